@@ -28,7 +28,8 @@ type FS interface {
 	// SyncDir makes the entries of a directory durable.
 	SyncDir(path string) error
 	// Lock takes an exclusive advisory lock on a file that it creates, and fails at once with ErrLocked
-	// where another process holds it. Closing gives it back; so does the end of the process.
+	// where another process holds it. Closing gives it back; so does the end of the process. If only a
+	// child of a dead owner still holds it (ShareLock), Lock waits up to a minute for that child to exit.
 	Lock(path string) (io.Closer, error)
 	// Free returns the bytes that an unprivileged process can still write.
 	Free(path string) (int64, error)

@@ -1,8 +1,6 @@
 package diskio
 
 import (
-	"errors"
-	"io"
 	"io/fs"
 	"os"
 
@@ -92,25 +90,6 @@ func (tree) Place(path string) (Place, error) {
 		return Place{}, &fs.PathError{Op: "stat", Path: path, Err: err}
 	}
 	return Place{uint64(stat.Dev), stat.Ino}, nil
-}
-
-// Lock implements FS. It uses flock: the lock belongs to the open description, so that a second lock in this
-// process is refused too, and closing another descriptor of the file does not give it away (as it would with
-// fcntl locks of the POSIX kind).
-func (tree) Lock(path string) (io.Closer, error) {
-	fd, err := openRetry(path, unix.O_RDWR|unix.O_CREAT)
-	if err != nil {
-		return nil, &fs.PathError{Op: "open", Path: path, Err: err}
-	}
-	err = retry(func() error { return unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB) })
-	if err != nil {
-		_ = unix.Close(fd)
-		if errors.Is(err, unix.EWOULDBLOCK) {
-			err = ErrLocked
-		}
-		return nil, &fs.PathError{Op: "lock", Path: path, Err: err}
-	}
-	return &file{fd: newDescriptor(fd), name: path}, nil
 }
 
 // openFile opens a file without handing it to the runtime's poller, which could not wait for it anyway.

@@ -26,8 +26,8 @@ type cleanJob struct {
 	// Last has the last append of each producer that has one in the segments: it stays, without records if need be, so that
 	// its repetition is known again.
 	Last map[int64]lastAppend
-	// Unfinished ends the names of files under way. No two compactors ever share one: of a broker that was killed one may
-	// still be at work when the next broker begins.
+	// Unfinished ends the names of files under way. No two compactors ever share one: what a killed one left may
+	// still await removal when the next begins.
 	Unfinished string
 }
 

@@ -6,8 +6,10 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"runtime"
 	"syscall"
 
+	"millrace/diskio"
 	"millrace/perf"
 )
 
@@ -27,7 +29,7 @@ type cleanWorker struct {
 func (c *cleaner) employ() *cleanWorker {
 	if c.worker == nil && c.store.opts.CompactCommand != nil {
 		var err error
-		if c.worker, err = startWorker(c.store.opts.CompactCommand()); err != nil && !c.within {
+		if c.worker, err = startWorker(c.store.opts.CompactCommand(), c.store.lock); err != nil && !c.within {
 			c.within = true
 			c.store.log.Warn("compaction runs within the broker, and slows others more: no process can be started for it", "err", err)
 		}
@@ -38,23 +40,43 @@ func (c *cleaner) employ() *cleanWorker {
 	return c.worker
 }
 
-// startWorker starts a process that runs Compact.
-func startWorker(cmd *exec.Cmd) (*cleanWorker, error) {
+// startWorker starts a process that runs Compact. The kernel kills it when the broker dies, and it shares the directory's
+// lock, so that the lock is not free before its last write has returned.
+func startWorker(cmd *exec.Cmd, lock io.Closer) (*cleanWorker, error) {
 	// In a group of its own, it does not get the signals that a terminal sends to the broker's.
-	cmd.SysProcAttr, cmd.Stderr = &syscall.SysProcAttr{Setpgid: true}, os.Stderr
+	cmd.SysProcAttr, cmd.Stderr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}, os.Stderr
+	diskio.ShareLock(lock, cmd)
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, fmt.Errorf("start compaction: %w", err)
 	}
 	out, err := cmd.StdoutPipe()
+	var wait func() error
 	if err == nil {
-		err = cmd.Start()
+		wait, err = startPinned(cmd)
 	}
 	if err != nil {
 		in.Close()
 		return nil, fmt.Errorf("start compaction: %w", err)
 	}
-	return &cleanWorker{orders: gob.NewEncoder(in), reports: gob.NewDecoder(out), in: in, out: out, ended: cmd.Wait}, nil
+	return &cleanWorker{orders: gob.NewEncoder(in), reports: gob.NewDecoder(out), in: in, out: out, ended: wait}, nil
+}
+
+// startPinned starts cmd from a thread that is reserved until wait is called. Pdeathsig fires when the parent thread
+// exits, and any other thread may do so early: perf.Aside ends the ones it uses.
+func startPinned(cmd *exec.Cmd) (wait func() error, err error) {
+	result, waiting := make(chan error), make(chan struct{})
+	go func() {
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		err := cmd.Start()
+		result <- err
+		if err == nil {
+			<-waiting // Wait closes the pipes
+			result <- cmd.Wait()
+		}
+	}()
+	return func() error { close(waiting); return <-result }, <-result
 }
 
 // workWithin starts a worker in this process.

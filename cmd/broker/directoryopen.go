@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"sync"
 	"syscall"
@@ -83,6 +84,13 @@ func (d *directories) open(ctx context.Context, o engine.Options) error {
 		opening.Go(func() {
 			mine := o
 			mine.Dir, mine.FS = at.path, at.fs
+			if o.CompactCommand != nil {
+				mine.CompactCommand = func() *exec.Cmd {
+					cmd := o.CompactCommand()
+					diskio.ShareLock(at.lock, cmd)
+					return cmd
+				}
+			}
 			if at.cause == nil {
 				at.store, at.cause = engine.Open(ctx, mine)
 			}

@@ -276,6 +276,7 @@ func (b *Broker) End() {
 	}
 	b.process.cmd.Process.Kill()
 	<-b.process.ended
+	b.awaitUnlocked()
 }
 
 // SkipOnKafka skips a test of something that this broker does better than Apache Kafka, when it runs against a
