@@ -1,4 +1,4 @@
-// Package logs says what each component of the broker logs at least, and lets that change while the broker runs.
+// Package logs is the broker's log: a level per component that can change at run time, and an output that never blocks.
 package logs
 
 import (
