@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"millrace/cmd/escape"
 )
 
 // endpoint is one path below /api/.
@@ -53,7 +55,7 @@ func refusef(status int, format string, values ...any) error {
 func fail(w http.ResponseWriter, status int, text string) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(map[string]string{"error": text}) // to one who is gone
+	_ = json.NewEncoder(escape.JSON(w)).Encode(map[string]string{"error": text}) // to one who is gone
 }
 
 // serveAPI answers below /api/.
@@ -85,7 +87,7 @@ func reply(w http.ResponseWriter, body []byte, err error) {
 	switch {
 	case err == nil:
 		w.Header().Set("Content-Type", "application/json")
-		_, _ = w.Write(body) // to one who is gone
+		_, _ = escape.JSON(w).Write(body) // to one who is gone
 	case errors.As(err, &refused):
 		if refused.status == http.StatusTooManyRequests {
 			w.Header().Set("Retry-After", "1")

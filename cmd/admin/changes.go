@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/cmd/escape"
 )
 
 // change is what a POST to a path below /api/ asks for, where millrace.admin.write allows it: a request of the Kafka
@@ -212,6 +214,6 @@ func deleteGroup(_ *view, body []byte) (kmsg.Request, error) {
 		ID string `json:"id"`
 	}](body)
 	req := kmsg.NewPtrDeleteGroupsRequest()
-	req.Groups = []string{wish.ID}
+	req.Groups = []string{escape.ParseID(wish.ID)}
 	return req, err
 }

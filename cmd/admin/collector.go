@@ -1,10 +1,13 @@
 package admin
 
 import (
+	"log/slog"
 	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"millrace/cmd/escape"
+	"millrace/cmd/logs"
 	"millrace/engine"
 	"millrace/kafka"
 	"millrace/kafka/group"
@@ -31,7 +34,7 @@ func (c *collector) Describe(out chan<- *prometheus.Desc) {
 // Collect is called by Prometheus.
 func (c *collector) Collect(out chan<- prometheus.Metric) {
 	for _, read := range c.reads {
-		read(out)
+		collectSafely(read, out)
 	}
 }
 
@@ -90,6 +93,13 @@ func build(version string) prometheus.Collector {
 	return c
 }
 
+// logDrops exports how many log lines were lost.
+func logDrops(log *slog.Logger) prometheus.Collector {
+	c := &collector{}
+	c.counter("log_lines_dropped_total", "Log lines dropped because standard error was blocked or not writable.", function(func() int64 { return logs.Dropped(log) }))
+	return c
+}
+
 // Pool exports the buffer pool.
 func Pool(p *perf.Pool) prometheus.Collector {
 	c := &collector{}
@@ -138,7 +148,7 @@ func Engine(m *engine.Metrics, limits func() engine.Limits, failed func() error,
 		c.gauge(name, help, function(func() int64 { return of(limits()) }))
 	}
 	if directory != "" {
-		c.labels = prometheus.Labels{"directory": directory}
+		c.labels = prometheus.Labels{"directory": escape.Label(directory)}
 	}
 	c.gauge("engine_failed", "1 when the data directory takes no more writes or could not be opened.", function(func() int64 {
 		if failed() != nil {
@@ -321,7 +331,7 @@ func Groups(s *kafka.Server) prometheus.Collector {
 				left++
 				continue
 			}
-			out <- prometheus.MustNewConstMetric(lag, prometheus.GaugeValue, float64(l.Records), l.Group, l.Topic, strconv.Itoa(int(l.Partition)))
+			out <- prometheus.MustNewConstMetric(lag, prometheus.GaugeValue, float64(l.Records), escape.Label(l.Group), l.Topic, strconv.Itoa(int(l.Partition)))
 		}
 		out <- prometheus.MustNewConstMetric(unshown, prometheus.GaugeValue, float64(left))
 		for i, counter := range counters {

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 
+	"millrace/cmd/escape"
 	"millrace/kafka"
 )
 
@@ -31,7 +32,7 @@ func (v *view) groupRows() []GroupRow {
 		summaries, _ := v.Kafka.GroupSummaries()
 		rows := make([]GroupRow, 0, len(summaries))
 		for _, s := range summaries {
-			row := GroupRow{ID: s.ID, Type: s.Type, State: s.State, Members: s.Members}
+			row := GroupRow{ID: escape.ID(s.ID), Type: s.Type, State: s.State, Members: s.Members}
 			row.Offsets, row.Lag, row.committed = v.Kafka.GroupLagSum(s.ID)
 			if o := old[row.ID]; o != nil {
 				row.ReadRate = rate(row.committed, o.committed, since)
@@ -87,9 +88,10 @@ type groupDetail struct {
 
 func (v *view) group(p *parameters) (any, error) {
 	out := groupDetail{MemberList: []groupMember{}, OffsetList: []groupOffset{}}
-	id, found := p.text("id"), false
+	id, found := escape.ParseID(p.text("id")), false
+	escaped := escape.ID(id)
 	for _, row := range v.groupRows() {
-		if row.ID == id {
+		if row.ID == escaped {
 			out.GroupRow, found = row, true
 		}
 	}
@@ -125,9 +127,9 @@ func sizeOf(m *kafka.GroupMember) int {
 }
 
 func memberOf(m *kafka.GroupMember) groupMember {
-	row := groupMember{ID: m.ID, InstanceID: m.InstanceID, ClientID: m.ClientID, Host: m.Host, Assigned: []groupAssigned{}}
+	row := groupMember{ID: escape.ID(m.ID), InstanceID: escape.ID(m.InstanceID), ClientID: escape.ID(m.ClientID), Host: m.Host, Assigned: []groupAssigned{}}
 	for _, a := range m.Assigned {
-		row.Assigned = append(row.Assigned, groupAssigned{a.Topic, a.Partitions})
+		row.Assigned = append(row.Assigned, groupAssigned{escape.ID(a.Topic), a.Partitions})
 	}
 	return row
 }
@@ -153,7 +155,7 @@ func (v *view) clients(p *parameters) (any, error) {
 		}
 		var rows []ClientRow
 		for _, c := range v.Kafka.Clients() {
-			row := ClientRow{ID: c.ID, Address: c.Address, Connections: c.Connections, Requests: c.Requests, Produced: c.ProducedBytes, Fetched: c.FetchedBytes}
+			row := ClientRow{ID: escape.ID(c.ID), Address: c.Address, Connections: c.Connections, Requests: c.Requests, Produced: c.ProducedBytes, Fetched: c.FetchedBytes}
 			if o := old[row.ID]; o != nil {
 				row.RequestRate, row.ProducedRate, row.FetchedRate =
 					rate(row.Requests, o.Requests, since), rate(row.Produced, o.Produced, since), rate(row.Fetched, o.Fetched, since)

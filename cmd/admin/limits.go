@@ -3,6 +3,7 @@ package admin
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"millrace/cmd/escape"
 	"millrace/meta/config"
 )
 
@@ -16,14 +17,14 @@ func Limits(settings *config.Broker, disks func() []Disk) prometheus.Collector {
 	cordoned := c.describe("disk_cordoned", "1 when a data directory gets no new partitions (cordoned.log.dirs).", "directory")
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
 		for _, d := range disks() {
-			value := 0.0
+			directory, value := escape.Label(d.Directory), 0.0
 			if d.Cordoned {
 				value = 1
 			}
-			out <- prometheus.MustNewConstMetric(cordoned, prometheus.GaugeValue, value, d.Directory)
+			out <- prometheus.MustNewConstMetric(cordoned, prometheus.GaugeValue, value, directory)
 			if d.TotalBytes >= 0 {
-				out <- prometheus.MustNewConstMetric(size, prometheus.GaugeValue, float64(d.TotalBytes), d.Directory)
-				out <- prometheus.MustNewConstMetric(free, prometheus.GaugeValue, float64(d.FreeBytes), d.Directory)
+				out <- prometheus.MustNewConstMetric(size, prometheus.GaugeValue, float64(d.TotalBytes), directory)
+				out <- prometheus.MustNewConstMetric(free, prometheus.GaugeValue, float64(d.FreeBytes), directory)
 			}
 		}
 	})

@@ -27,7 +27,7 @@ function svg(name, attributes = {}, ...children) {
 const setText = (e, text) => { if (e.textContent !== text) e.textContent = text; };
 
 // visible writes out characters that would be invisible or turn the text around.
-const visible = (s) => s.replace(/[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u200b-\u200f\u202a-\u202e\u2066-\u2069\ufeff]/g,
+const visible = (s) => s.replace(/[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u061c\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g,
   (c) => "\\u" + c.charCodeAt(0).toString(16).padStart(4, "0"));
 
 // -- Words for values
@@ -123,7 +123,7 @@ function table(label, columns, key, sorting) {
         if (m !== null) Object.assign(e, { min: 0, max: 1, low: 0.7, high: 0.9, optimum: 0, value: m, title: (m * 100).toFixed(1) + " %" });
         return;
       }
-      setText(e, c.text(row));
+      setText(e, visible(c.text(row)));
       if (c.link) e.setAttribute("href", c.link(row));
     });
   }
@@ -169,7 +169,7 @@ function changesOf(...forms) {
 // named is an input for the name of what is to be deleted, and what looks at it.
 function named(what, name) {
   const input = h("input", { required: true, autocomplete: "off" });
-  return [field(`Name of the ${what}, to delete it`, input), () => { if (input.value !== name) throw new Refused(`This is not the name of the ${what}: ${input.value}`); }];
+  return [field(`Name of the ${what}, to delete it`, input), () => { if (input.value !== name && input.value !== visible(name)) throw new Refused(`This is not the name of the ${what}: ${input.value}`); }];
 }
 
 // -- Charts
@@ -314,7 +314,7 @@ function overviewView() {
       setText(which, `Cluster ${o.cluster_id}, version ${o.version}`);
       setText($("where"), "node " + o.node_id);
       const faults = [o.health, o.damaged_shards > 0 ? whole(o.damaged_shards) + " partitions are damaged and not served" : ""].filter(Boolean);
-      health.replaceChildren(...faults.map((f) => h("p", { class: "bad" }, f)));
+      health.replaceChildren(...faults.map((f) => h("p", { class: "bad" }, visible(f))));
       charts.forEach((c) => c.update(points, new Date(o.now).getTime()));
       disks.update(o.disks); bounded.update(o.bounded); brokers.update(o.brokers);
       busiest.update(topics.rows, "There are no topics yet.");
@@ -505,7 +505,7 @@ const views = {
 };
 let view = null, paused = false, asking = false;
 
-const say = (text) => setText($("state"), text);
+const say = (text) => setText($("state"), visible(text));
 
 function open() {
   if (location.hash === "#main") { $("main").focus(); return; }

@@ -15,7 +15,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"millrace/cmd/escape"
 )
 
 // Options configure a Server.
@@ -58,7 +59,7 @@ func Start(o Options) (*Server, error) {
 		return nil, fmt.Errorf("admin endpoint: %w", err)
 	}
 	s := &Server{address: listener.Addr().String(), registry: prometheus.NewRegistry(), asks: make(chan struct{}, asksMax), stop: make(chan struct{})}
-	err = s.Export(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector(), build(o.Version))
+	err = s.Export(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector(), build(o.Version), logDrops(o.Logger))
 	if err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
@@ -84,7 +85,7 @@ func Start(o Options) (*Server, error) {
 // Export adds to what /metrics shows. It may be called while the server runs.
 func (s *Server) Export(all ...prometheus.Collector) error {
 	for _, c := range all {
-		if err := s.registry.Register(c); err != nil {
+		if err := s.registry.Register(withTimeout(c)); err != nil {
 			return fmt.Errorf("metrics: %w", err)
 		}
 	}
@@ -93,11 +94,11 @@ func (s *Server) Export(all ...prometheus.Collector) error {
 
 func (s *Server) handler(o *Options) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
+	mux.Handle("GET /metrics", serveMetrics(s.registry, o.Logger))
 	mux.HandleFunc("GET /healthz", o.answer(o.Healthy))
 	mux.HandleFunc("GET /readyz", o.answer(o.Ready))
 	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
-	mux.HandleFunc("GET /debug/pprof/cmdline", pprof.Cmdline)
+	mux.HandleFunc("GET /debug/pprof/cmdline", o.serveCmdline)
 	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
@@ -130,7 +131,7 @@ func (o *Options) answer(state func() error) http.HandlerFunc {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		if err := state(); err != nil {
 			w.WriteHeader(http.StatusServiceUnavailable)
-			fmt.Fprintln(w, err)
+			fmt.Fprintln(w, escape.Text(err.Error()))
 			return
 		}
 		fmt.Fprintln(w, "ok")
@@ -138,7 +139,7 @@ func (o *Options) answer(state func() error) http.HandlerFunc {
 			return
 		}
 		if err := o.Impaired(); err != nil {
-			fmt.Fprintln(w, err)
+			fmt.Fprintln(w, escape.Text(err.Error()))
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"millrace/cmd/escape"
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/kafka"
@@ -121,6 +122,9 @@ func (v *view) overview(*parameters) (any, error) {
 			{"segment files open", v.engine(func(m *engine.Metrics) int64 { return m.SegmentsOpen.Load() }), v.limit(func(l engine.Limits) int64 { return l.SegmentsOpen }), false},
 			{"pooled buffers in use", v.Pool.Leased(), 0, true},
 		},
+	}
+	for i := range out.Disks {
+		out.Disks[i].Directory = escape.ID(out.Disks[i].Directory)
 	}
 	for _, w := range v.Kafka.WorkerLoads() {
 		out.Bounded = append(out.Bounded, Gauge{w.Kind + " workers", int64(w.Running + w.Waiting), int64(w.Max), false})
