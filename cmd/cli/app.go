@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
+
+	"millrace/cmd/escape"
 )
 
 // Exit codes.
@@ -61,12 +63,12 @@ func (a *App) Run() int {
 	case errors.Is(err, errQuiet):
 		return exitFailed
 	}
+	printError(a.Err, err)
 	var usage *usageError
 	if errors.As(err, &usage) || !wasStarted(ran) {
-		fmt.Fprintf(a.Err, "millrace: %v\nTry: %s --help\n", err, ran.CommandPath())
+		fmt.Fprintf(a.Err, "Try: %s --help\n", ran.CommandPath())
 		return exitUsage
 	}
-	fmt.Fprintf(a.Err, "millrace: %v\n", err)
 	return exitFailed
 }
 
@@ -113,7 +115,7 @@ func markStarts(cmd *cobra.Command) {
 
 // printJSON writes v as indented JSON and a newline.
 func (a *App) printJSON(v any) error {
-	encoder := json.NewEncoder(a.Out)
+	encoder := json.NewEncoder(escape.JSON(a.Out))
 	encoder.SetEscapeHTML(false)
 	encoder.SetIndent("", "  ")
 	return encoder.Encode(v)

@@ -17,6 +17,7 @@ import (
 	"millrace/bench"
 	"millrace/bench/compare"
 	"millrace/bench/peer"
+	"millrace/cmd/escape"
 )
 
 // fullBytes is the payload of P1, which --bytes is a share of.
@@ -254,7 +255,7 @@ func compareLine(p compare.Progress) string {
 // printCompare writes the table, what must be known of it, and where the rest is.
 func (a *App) printCompare(r *compare.Report, out string) error {
 	h := r.Host
-	fmt.Fprintf(a.Out, "%s against %s %s\n%s, %d CPUs, Linux %s, data on %s (%s)\n\n", r.Brokers[0].Name+" "+r.Brokers[0].Version, r.Brokers[1].Name, r.Brokers[1].Version,
+	escape.Fprintf(a.Out, "%s against %s %s\n%s, %d CPUs, Linux %s, data on %s (%s)\n\n", r.Brokers[0].Name+" "+r.Brokers[0].Version, r.Brokers[1].Name, r.Brokers[1].Version,
 		h.CPU, h.CPUs, h.Kernel, h.FileSystem, h.Mount)
 	err := a.table(func(w *tabwriter.Writer) {
 		fmt.Fprintf(w, "WORKLOAD\tFIGURE\tUNIT\t%s\t%s\tRATIO (RANGE)\tVERDICT\n", strings.ToUpper(r.Brokers[0].Name), strings.ToUpper(r.Brokers[1].Name))
@@ -278,7 +279,7 @@ func (a *App) printCompare(r *compare.Report, out string) error {
 		lines = append(lines, "note: "+n)
 	}
 	lines = append(lines, "wrote "+filepath.Join(out, compare.ReportFile)+", "+compare.PageFile+" and "+compare.ChartFile)
-	_, err = fmt.Fprintln(a.Out, strings.Join(lines, "\n"))
+	_, err = fmt.Fprintln(a.Out, escape.Text(strings.Join(lines, "\n")))
 	return err
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"millrace/bench"
 	"millrace/bench/compare"
+	"millrace/cmd/escape"
 )
 
 // benchRow is a line of the table: a name, and what each part has there; empty where it has nothing.
@@ -23,7 +24,7 @@ func (a *App) printBench(r *bench.Result, changed string) error {
 	if changed != "" {
 		summary += "\nchanged by" + changed
 	}
-	if _, err := fmt.Fprintf(a.Out, "%s: %s\n%s\n\n", r.Workload, summary, hostLine(r)); err != nil {
+	if _, err := fmt.Fprintf(a.Out, "%s: %s\n%s\n\n", r.Workload, summary, escape.Text(hostLine(r))); err != nil {
 		return err
 	}
 	err := a.table(func(w *tabwriter.Writer) {
@@ -51,7 +52,7 @@ func (a *App) printBench(r *bench.Result, changed string) error {
 		return err
 	}
 	for _, line := range benchNotes(r) {
-		if _, err := fmt.Fprintln(a.Out, line); err != nil {
+		if _, err := fmt.Fprintln(a.Out, escape.Text(line)); err != nil {
 			return err
 		}
 	}

@@ -15,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"millrace/cmd/escape"
 )
 
 // clientFlags are those of every command that talks to a broker.
@@ -48,7 +50,10 @@ func (f *clientFlags) complete(cmd *cobra.Command, _ []string, begun string) (na
 		names = topics.Names()
 		return err
 	})
-	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, begun) })
+	// Candidates end up on the user's command line, so none may hold what a terminal or a shell would act on.
+	names = slices.DeleteFunc(names, func(name string) bool {
+		return !strings.HasPrefix(name, begun) || escape.Label(name) != name || strings.ContainsAny(name, "$`;&|<>()")
+	})
 	return names, cobra.ShellCompDirectiveNoFileComp
 }
 

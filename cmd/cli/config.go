@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/cmd/escape"
 )
 
 func (a *App) configCommand() *cobra.Command {
@@ -56,7 +58,8 @@ func parseOwner(cmd *cobra.Command, args []string) (configOwner, []string, error
 	if _, err := strconv.ParseInt(args[1], 10, 32); (args[0] == "broker" || args[0] == "loggers") && err != nil {
 		return configOwner{}, nil, usagef("broker %q is not the number of one", args[1])
 	}
-	return configOwner{kinds[args[0]], args[1], args[0] + " " + args[1]}, args[2:], nil
+	name := escape.ParseID(args[1])
+	return configOwner{kinds[args[0]], name, args[0] + " " + escape.Label(name)}, args[2:], nil
 }
 
 // configEntry is what --json prints of a config.
@@ -119,9 +122,9 @@ func writeConfigs(w *tabwriter.Writer, entries []configEntry, docs bool) {
 		if e.ReadOnly {
 			changes = "at start"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s", e.Name, value, e.Source, changes)
+		escape.Fprintf(w, "%s\t%s\t%s\t%s", e.Name, value, e.Source, changes)
 		if docs {
-			fmt.Fprintf(w, "\t%s", deref(e.Documentation))
+			escape.Fprintf(w, "\t%s", deref(e.Documentation))
 		}
 		fmt.Fprintln(w)
 	}
@@ -246,7 +249,7 @@ func (a *App) configAlterCommand(cmd *cobra.Command, what string, parse func(str
 			if dryRun {
 				done = "would change"
 			}
-			_, err = fmt.Fprintf(a.Out, "%s %s of %s\n", done, count(int64(len(resource.Configs)), "config"), owner.text)
+			_, err = escape.Fprintf(a.Out, "%s %s of %s\n", done, count(int64(len(resource.Configs)), "config"), owner.text)
 			return err
 		})
 	}

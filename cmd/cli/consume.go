@@ -14,6 +14,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"millrace/cmd/escape"
 )
 
 // consumeFlags are the options of consume.
@@ -38,7 +40,8 @@ func (a *App) consumeCommand() *cobra.Command {
 		Long: `Print the records of a topic from any broker that speaks the Kafka protocol, up to the end that the topic has
 at the start, or with --follow for ever. With --format lines a line is a value, with --key-separator key,
 separator and value; a null key is empty. With --format json a line is an object with all of the record; bytes
-that are not UTF-8 stand in base64 in key_base64, value_base64.
+that are not UTF-8 stand in base64 in key_base64, value_base64. On a terminal, control characters are escaped; a pipe
+or file gets keys and values byte for byte.
 
 With --group the records are those of the partitions that the group gives this member: it begins where the group has
 committed, or else where --from says, and commits what it has printed. Without --follow it ends when what it owns is read.
@@ -184,9 +187,9 @@ func (a *App) consume(parent context.Context, topic string, f *consumeFlags) err
 func (a *App) newConsumption(topic string, client *kgo.Client, f *consumeFlags, starts, ends map[int32]int64) *consumption {
 	c := &consumption{topic: topic, client: client, ends: ends, follow: f.follow, left: f.count,
 		patience: newPatience(topic, f.client.timeout, starts), out: bufio.NewWriterSize(a.Out, 1<<16)}
-	c.write = c.writeLine(f.keySeparator)
+	c.write = c.writeLine(f.keySeparator, a.OutTerminal)
 	if f.format == "json" {
-		c.write = c.writeJSON()
+		c.write = c.writeJSON(a.OutTerminal)
 	}
 	return c
 }
@@ -374,19 +377,27 @@ func (c *consumption) take(r *kgo.Record) (done bool, err error) {
 	return false, nil
 }
 
-func (c *consumption) writeLine(separator string) func(*kgo.Record) error {
+// writeLine prints payloads byte for byte, except to a terminal, which would obey their control characters.
+func (c *consumption) writeLine(separator string, terminal bool) func(*kgo.Record) error {
+	write := c.out.Write
+	if terminal {
+		write = func(b []byte) (int, error) { return c.out.WriteString(escape.Text(string(b))) }
+	}
 	return func(r *kgo.Record) error {
 		if separator != "" {
-			c.out.Write(r.Key)
+			write(r.Key)
 			c.out.WriteString(separator)
 		}
-		c.out.Write(r.Value)
+		write(r.Value)
 		return c.out.WriteByte('\n') // carries the error of the writes before
 	}
 }
 
-func (c *consumption) writeJSON() func(*kgo.Record) error {
+func (c *consumption) writeJSON(terminal bool) func(*kgo.Record) error {
 	encoder := json.NewEncoder(c.out)
+	if terminal {
+		encoder = json.NewEncoder(escape.JSON(c.out))
+	}
 	encoder.SetEscapeHTML(false)
 	return func(r *kgo.Record) error { return encoder.Encode(newJSONRecord(r)) }
 }

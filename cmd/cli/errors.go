@@ -3,11 +3,14 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"millrace/cmd/escape"
 )
 
 // errQuiet ends a command with code 1 after it has said everything itself.
@@ -21,6 +24,11 @@ func (e *usageError) Unwrap() error { return e.err }
 
 func usagef(format string, args ...any) error {
 	return &usageError{fmt.Errorf(format, args...)}
+}
+
+// printError reports err, which may quote what a client or a broker sent.
+func printError(w io.Writer, err error) {
+	fmt.Fprintf(w, "millrace: %s\n", escape.Text(err.Error()))
 }
 
 // isBrokenPipe tells that the reader of the output has gone, as `head` does: nothing is wrong then.

@@ -10,13 +10,17 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"millrace/cmd/escape"
 )
 
 func (a *App) groupCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "group",
 		Short: "List, describe, reset and delete consumer groups",
-		Args:  noArgs,
+		Long: `List, describe, reset and delete consumer groups. Control characters and invalid UTF-8 in an id are printed as
+escapes such as \x1b, and these commands accept a group id in that form.`,
+		Args: noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			return usagef("name what to do: list, describe, reset-offsets, delete or delete-offsets")
 		},
@@ -46,6 +50,7 @@ func someGroups(cmd *cobra.Command, args []string) error {
 
 // explainGroup names the group in an error of a broker and, where there is one, the way out.
 func explainGroup(group string, err error) error {
+	group = escape.Label(group)
 	hint := ""
 	switch {
 	case err == nil:
@@ -115,19 +120,20 @@ func viewGroup(ctx context.Context, adm *kadm.Client, name string) (groupView, e
 	g, ok := classic[name]
 	switch {
 	case !ok:
-		return groupView{}, fmt.Errorf("group %s: the broker did not answer for it", name)
+		return groupView{}, fmt.Errorf("group %s: the broker did not answer for it", escape.Label(name))
 	case g.Err != nil:
 		return groupView{}, explainGroup(name, g.Err)
 	case g.State == "Dead": // what older versions say of a group that is not there
 		return groupView{}, explainGroup(name, kerr.GroupIDNotFound)
 	}
-	v := groupView{Group: name, Type: "classic", State: g.State, Assignor: g.Protocol, Coordinator: g.Coordinator.NodeID, Members: []groupMember{}}
+	v := groupView{Group: escape.ID(name), Type: "classic", State: g.State, Assignor: escape.ID(g.Protocol), Coordinator: g.Coordinator.NodeID, Members: []groupMember{}}
 	for _, m := range g.Members {
-		member := groupMember{ID: m.MemberID, InstanceID: deref(m.InstanceID), ClientID: m.ClientID, Host: m.ClientHost, Assigned: []topicPartition{}}
+		member := groupMember{ID: escape.ID(m.MemberID), InstanceID: escape.ID(deref(m.InstanceID)), ClientID: escape.ID(m.ClientID),
+			Host: m.ClientHost, Assigned: []topicPartition{}}
 		if assigned, ok := m.Assigned.AsConsumer(); ok {
 			for _, t := range assigned.Topics {
 				for _, p := range t.Partitions {
-					member.Assigned = append(member.Assigned, topicPartition{t.Topic, p})
+					member.Assigned = append(member.Assigned, topicPartition{escape.ID(t.Topic), p})
 				}
 			}
 		}
@@ -138,9 +144,9 @@ func viewGroup(ctx context.Context, adm *kadm.Client, name string) (groupView, e
 }
 
 func modernView(g kadm.DescribedConsumerGroup) groupView {
-	v := groupView{Group: g.Group, Type: "consumer", State: g.State, Assignor: g.AssignorName, Epoch: &g.Epoch, Coordinator: g.Coordinator.NodeID, Members: []groupMember{}}
+	v := groupView{Group: escape.ID(g.Group), Type: "consumer", State: g.State, Assignor: g.AssignorName, Epoch: &g.Epoch, Coordinator: g.Coordinator.NodeID, Members: []groupMember{}}
 	for _, m := range g.Members {
-		v.Members = append(v.Members, groupMember{ID: m.MemberID, InstanceID: deref(m.InstanceID), ClientID: m.ClientID,
+		v.Members = append(v.Members, groupMember{ID: escape.ID(m.MemberID), InstanceID: escape.ID(deref(m.InstanceID)), ClientID: escape.ID(m.ClientID),
 			Host: m.ClientHost, Epoch: &m.MemberEpoch, Assigned: partitionsOf(m.Assignment)})
 	}
 	return v

@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"millrace/cmd/escape"
 )
 
 // groupResult is what --json prints of a change to a group or to one of its offsets.
@@ -28,14 +30,14 @@ func (a *App) reportGroups(asJSON bool, results []groupResult) error {
 			continue
 		}
 		if r.Error != "" {
-			fmt.Fprintf(a.Err, "millrace: %s\n", r.Error)
+			escape.Fprintf(a.Err, "millrace: %s\n", r.Error)
 			continue
 		}
 		line := r.Result + " " + r.Group
 		if r.Partition != nil {
 			line += fmt.Sprintf(" %s:%d", r.Topic, *r.Partition)
 		}
-		if _, err := fmt.Fprintln(a.Out, line); err != nil {
+		if _, err := fmt.Fprintln(a.Out, escape.Line(line)); err != nil {
 			return err
 		}
 	}
@@ -63,7 +65,8 @@ func (a *App) groupDeleteCommand() *cobra.Command {
 			return flags.admin(cmd.Context(), func(ctx context.Context, adm *kadm.Client) error {
 				results := []groupResult{}
 				for _, name := range names {
-					r := groupResult{Group: name, Result: "deleted"}
+					name = escape.ParseID(name)
+					r := groupResult{Group: escape.ID(name), Result: "deleted"}
 					if _, err := adm.DeleteGroup(ctx, name); err != nil {
 						r.Result, r.Error = "failed", explainGroup(name, err).Error()
 					}
@@ -90,6 +93,7 @@ func (a *App) groupDeleteOffsetsCommand() *cobra.Command {
 		Example: "  millrace group delete-offsets billing --topic orders:0,1",
 		Args:    oneGroup,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			group := escape.ParseID(args[0])
 			wanted, err := parseGroupTopics(topics)
 			if err != nil {
 				return err
@@ -98,23 +102,23 @@ func (a *App) groupDeleteOffsetsCommand() *cobra.Command {
 				return usagef("say which: --topic TOPIC or --topic TOPIC:P,P")
 			}
 			return flags.admin(cmd.Context(), func(ctx context.Context, adm *kadm.Client) error {
-				set, err := groupPartitions(ctx, adm, args[0], wanted)
+				set, err := groupPartitions(ctx, adm, group, wanted)
 				if err != nil {
 					return err
 				}
-				deleted, err := adm.DeleteOffsets(ctx, args[0], set)
+				deleted, err := adm.DeleteOffsets(ctx, group, set)
 				if err != nil {
-					return explainGroup(args[0], err)
+					return explainGroup(group, err)
 				}
 				results := []groupResult{}
 				for _, tp := range partitionsOf(set) {
-					r := groupResult{Group: args[0], Topic: tp.Topic, Partition: &tp.Partition, Result: "deleted"}
+					r := groupResult{Group: escape.ID(group), Topic: tp.Topic, Partition: &tp.Partition, Result: "deleted"}
 					failure, ok := deleted.Lookup(tp.Topic, tp.Partition)
 					if !ok {
 						failure = fmt.Errorf("the broker did not answer for it")
 					}
 					if failure != nil {
-						r.Result, r.Error = "failed", explainGroup(args[0], fmt.Errorf("%s:%d: %w", tp.Topic, tp.Partition, failure)).Error()
+						r.Result, r.Error = "failed", explainGroup(group, fmt.Errorf("%s:%d: %w", tp.Topic, tp.Partition, failure)).Error()
 					}
 					results = append(results, r)
 				}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"millrace/cmd/escape"
 )
 
 // groupLagRow is one partition of a group; an offset that is not known is null.
@@ -44,10 +46,10 @@ func (a *App) groupDescribeCommand() *cobra.Command {
 			return flags.admin(cmd.Context(), func(ctx context.Context, adm *kadm.Client) error {
 				descriptions, failed := []groupDescription{}, false
 				for _, name := range names {
-					d, err := describeGroup(ctx, adm, name)
+					d, err := describeGroup(ctx, adm, escape.ParseID(name))
 					if err != nil {
 						failed = true
-						fmt.Fprintf(a.Err, "millrace: %v\n", err)
+						escape.Fprintf(a.Err, "millrace: %v\n", err)
 						continue
 					}
 					descriptions = append(descriptions, d)
@@ -144,13 +146,13 @@ func writeGroups(w *tabwriter.Writer, groups []groupDescription, members, state 
 					}
 					assigned += fmt.Sprintf("%s:%d", tp.Topic, tp.Partition)
 				}
-				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s\n", g.Group, m.ID, dash(m.InstanceID), dash(m.ClientID), dash(m.Host), number(m.Epoch), len(m.Assigned), dash(assigned))
+				escape.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s\n", g.Group, m.ID, dash(m.InstanceID), dash(m.ClientID), dash(m.Host), number(m.Epoch), len(m.Assigned), dash(assigned))
 			}
 		case state:
-			fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%d\n", g.Group, g.Coordinator, g.Type, dash(g.Assignor), g.State, number(g.Epoch), len(g.Members))
+			escape.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%d\n", g.Group, g.Coordinator, g.Type, dash(g.Assignor), g.State, number(g.Epoch), len(g.Members))
 		default:
 			for _, r := range g.Partitions {
-				fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", g.Group, r.Topic, r.Partition, number(r.Current), number(r.End), number(r.Lag),
+				escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", g.Group, r.Topic, r.Partition, number(r.Current), number(r.End), number(r.Lag),
 					dash(r.MemberID), dash(r.InstanceID), dash(r.ClientID), dash(r.Host))
 			}
 		}

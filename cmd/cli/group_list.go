@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"millrace/cmd/escape"
 )
 
 // What groups can be, of classic groups and of those of the consumer protocol, as Apache Kafka 4.4 lists them.
@@ -55,7 +57,7 @@ func (a *App) groupListCommand() *cobra.Command {
 				}
 				rows := []row{}
 				for _, g := range listed.Sorted() {
-					rows = append(rows, row{g.Group, g.State, g.GroupType, g.ProtocolType})
+					rows = append(rows, row{escape.ID(g.Group), g.State, g.GroupType, escape.ID(g.ProtocolType)})
 				}
 				if asJSON {
 					return a.printJSON(rows)
@@ -63,7 +65,7 @@ func (a *App) groupListCommand() *cobra.Command {
 				return a.table(func(w *tabwriter.Writer) {
 					fmt.Fprintln(w, "GROUP\tSTATE\tTYPE\tPROTOCOL")
 					for _, r := range rows {
-						fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", r.Group, dash(r.State), dash(r.Type), dash(r.Protocol))
+						escape.Fprintf(w, "%s\t%s\t%s\t%s\n", r.Group, dash(r.State), dash(r.Type), dash(r.Protocol))
 					}
 				})
 			})

@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"millrace/cmd/escape"
 )
 
 // resetFlags are the options of reset-offsets.
@@ -55,7 +57,7 @@ committed is shown beside what is. An offset outside of the log moves to the log
 				return err
 			}
 			return f.client.admin(cmd.Context(), func(ctx context.Context, adm *kadm.Client) error {
-				return a.resetOffsets(ctx, adm, args[0], &f)
+				return a.resetOffsets(ctx, adm, escape.ParseID(args[0]), &f)
 			})
 		},
 	}
@@ -164,12 +166,12 @@ func (a *App) resetOffsets(ctx context.Context, adm *kadm.Client, group string, 
 		}
 	}
 	if f.asJSON {
-		return a.printJSON(map[string]any{"group": group, "executed": f.execute, "partitions": rows})
+		return a.printJSON(map[string]any{"group": escape.ID(group), "executed": f.execute, "partitions": rows})
 	}
 	if err := a.table(func(w *tabwriter.Writer) {
 		fmt.Fprintln(w, "TOPIC\tPARTITION\tBEFORE\tAFTER\tCHANGE\tNOTE")
 		for _, r := range rows {
-			fmt.Fprintf(w, "%s\t%d\t%s\t%d\t%s\t%s\n", r.Topic, r.Partition, number(r.Before), r.After, number(r.Change), r.Note)
+			escape.Fprintf(w, "%s\t%d\t%s\t%d\t%s\t%s\n", r.Topic, r.Partition, number(r.Before), r.After, number(r.Change), r.Note)
 		}
 	}); err != nil {
 		return err
@@ -216,7 +218,7 @@ func (f *resetFlags) plan(ctx context.Context, adm *kadm.Client, group string) (
 			row.Before = &c.At
 		}
 		if f.target == "shift-by" && row.Before == nil {
-			return nil, fmt.Errorf("group %s has committed nothing for %s:%d that --shift-by could begin at; give --to-earliest, --to-latest or --to-offset", group, tp.Topic, tp.Partition)
+			return nil, fmt.Errorf("group %s has committed nothing for %s:%d that --shift-by could begin at; give --to-earliest, --to-latest or --to-offset", escape.Label(group), tp.Topic, tp.Partition)
 		}
 		wanted := f.wanted(row, first.Offset, last.Offset, timed[tp.Topic][tp.Partition])
 		row.After = min(max(wanted, first.Offset), last.Offset)

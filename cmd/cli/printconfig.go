@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"text/tabwriter"
 
+	"millrace/cmd/escape"
 	"millrace/meta/config"
 )
 
@@ -14,7 +15,7 @@ func (a *App) printConfig(loaded *config.Broker, asJSON bool) error {
 		return a.table(func(w *tabwriter.Writer) {
 			fmt.Fprintln(w, "SETTING\tVALUE\tDEFAULT\tSOURCE\tEFFECT\tMEANING")
 			for _, r := range rows {
-				fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", r.Name, shown(r.Value), shown(r.Default), r.Source, r.Effect, r.Doc)
+				escape.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", r.Name, shown(r.Value), shown(r.Default), r.Source, r.Effect, r.Doc)
 			}
 		})
 	}

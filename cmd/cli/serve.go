@@ -15,7 +15,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/cmd/broker"
-	"millrace/cmd/logs"
 	"millrace/cmd/settings"
 	"millrace/meta/config"
 	"millrace/perf"
@@ -36,7 +35,7 @@ func (a *App) serveCommand() *cobra.Command {
 		Short: "Run a broker",
 		Long: `Run a broker until SIGTERM or SIGINT: then clients are answered and everything is synced; another signal a
 second or more after the first ends the process at once. SIGHUP reads the settings again: the dynamic ones take effect,
-and which others changed is logged.
+and which others changed is logged. SIGQUIT logs the stacks of all goroutines, and the broker keeps running.
 
 Settings carry Kafka's names; those of millrace alone begin with millrace. They come from the command line
 (--set and the short forms), the environment (MILLRACE_LOG_RETENTION_MS is log.retention.ms) and a properties
@@ -60,7 +59,8 @@ as log.retention.ms of retention.ms, stand in the same places; topic create --co
 			if asJSON {
 				return usagef("--json belongs to --print-config")
 			}
-			return a.serve(cmd.Context(), loaded, started, func() (*config.Broker, error) { return settings.Load(flags, a.Environ) })
+			again := func() (*config.Broker, error) { return settings.Load(flags, a.Environ) }
+			return a.withLog(loaded, func(log *slog.Logger) error { return a.serve(cmd.Context(), log, loaded, started, again) })
 		},
 	}
 	f := cmd.Flags()
@@ -84,15 +84,6 @@ func listed(err error) string {
 	return "\n  " + strings.Join(faults, "\n  ")
 }
 
-func (a *App) logger(loaded *config.Broker) *slog.Logger {
-	all := &slog.HandlerOptions{Level: slog.LevelDebug}
-	var form slog.Handler = slog.NewJSONHandler(a.Err, all)
-	if loaded.LogFormat == "text" || loaded.LogFormat != "json" && a.Terminal {
-		form = slog.NewTextHandler(a.Err, all)
-	}
-	return logs.New(form, loaded.LogLevels, "broker")
-}
-
 // garbagePercent is how much garbage may gather beside what is in use. What runs all the time leaves none, so that
 // a collection is rare; after a burst of large requests half of Go's own 100 keeps memory within its bounds, also
 // where the collector gets its turn late.
@@ -105,8 +96,7 @@ func tellManager(log *slog.Logger, state string) {
 	}
 }
 
-func (a *App) serve(parent context.Context, loaded *config.Broker, started time.Time, again func() (*config.Broker, error)) error {
-	log := a.logger(loaded)
+func (a *App) serve(parent context.Context, log *slog.Logger, loaded *config.Broker, started time.Time, again func() (*config.Broker, error)) error {
 	ctx, stop := interruptible(parent)
 	defer stop()
 	hangups := make(chan os.Signal, 1)

@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"millrace/cmd/escape"
 )
 
 func (a *App) shardCommand() *cobra.Command {
@@ -62,7 +64,7 @@ offset after its last, and its leader epoch. Directories that failed are named b
 				}
 				for _, d := range dirs.Sorted() {
 					if d.Err != nil {
-						fmt.Fprintf(a.Err, "millrace: directory %s of broker %d failed: %v\n", d.Dir, d.Broker, d.Err)
+						escape.Fprintf(a.Err, "millrace: directory %s of broker %d failed: %v\n", d.Dir, d.Broker, d.Err)
 					}
 				}
 				return err
@@ -99,7 +101,7 @@ func (a *App) printShards(rows []shardRow) error {
 	return a.table(func(w *tabwriter.Writer) {
 		fmt.Fprintln(w, "TOPIC\tPARTITION\tBROKER\tDIRECTORY\tBYTES\tSTART\tEND\tEPOCH")
 		for _, r := range rows {
-			fmt.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\t%s\t%d\n", r.Topic, r.Partition, r.Broker, shown(r.Directory),
+			escape.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\t%s\t%d\n", r.Topic, r.Partition, r.Broker, shown(r.Directory),
 				known(r.Bytes), known(r.StartOffset), known(r.EndOffset), r.LeaderEpoch)
 		}
 	})

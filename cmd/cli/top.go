@@ -19,6 +19,7 @@ import (
 	"golang.org/x/term"
 
 	"millrace/cmd/admin"
+	"millrace/cmd/escape"
 )
 
 // tokenName is the environment's name of the setting that the broker takes its token from.
@@ -221,37 +222,30 @@ func (b *busiest) write(out io.Writer) error {
 		}
 		return nil
 	}
-	health := ""
+	escape.Fprintf(out, "node %d, up %v, %s, %s, %s, %s\n", o.NodeID, o.Now.Sub(o.Started).Round(time.Second), count(int64(o.Topics), "topic"),
+		count(int64(o.Partitions), "partition"), count(int64(o.Groups), "group"), count(o.Connections, "connection"))
 	if o.Health != "" {
-		health = "\nNOT WELL: " + plain(o.Health)
+		escape.Fprintf(out, "NOT WELL: %s\n", o.Health)
 	}
-	fmt.Fprintf(out, "node %d, up %v, %s, %s, %s, %s%s\n", o.NodeID, o.Now.Sub(o.Started).Round(time.Second), count(int64(o.Topics), "topic"),
-		count(int64(o.Partitions), "partition"), count(int64(o.Groups), "group"), count(o.Connections, "connection"), health)
 	fixed := func(v float64) string { return strconv.FormatFloat(v, 'f', 2, 64) }
 	milliseconds := func(v float64) string { return strconv.FormatFloat(v*1000, 'f', 1, 64) + " ms" }
-	fmt.Fprintf(out, "in %s/s, out %s/s, %s requests/s, produce p99 %s, %s CPUs, %s memory\n\n",
+	escape.Fprintf(out, "in %s/s, out %s/s, %s requests/s, produce p99 %s, %s CPUs, %s memory\n\n",
 		sizeOf(figure("produced_bytes_per_second")), sizeOf(figure("fetched_bytes_per_second")), rateOf(figure("requests_per_second")),
 		knownAs(figure("produce_p99_seconds"), milliseconds), knownAs(figure("cpus"), fixed), sizeOf(figure("memory_bytes")))
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "TOPIC\tPARTITIONS\tOFFSETS\tSIZE\tRECORDS IN/S\tGROWTH/S")
 	for _, t := range b.Topics {
-		fmt.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\n", plain(t.Name), t.Partitions, t.Offsets, size(t.Bytes), rateOf(t.InRate), sizeOf(t.GrowthRate))
+		escape.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\n", t.Name, t.Partitions, t.Offsets, size(t.Bytes), rateOf(t.InRate), sizeOf(t.GrowthRate))
 	}
 	fmt.Fprintln(w, "\nCLIENT\tADDRESS\tCONNECTIONS\tREQUESTS/S\tPRODUCED/S\tFETCHED/S")
 	for _, c := range b.Clients {
-		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\n", dash(plain(c.ID)), c.Address, c.Connections, rateOf(c.RequestRate), sizeOf(c.ProducedRate), sizeOf(c.FetchedRate))
+		escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\n", dash(c.ID), c.Address, c.Connections, rateOf(c.RequestRate), sizeOf(c.ProducedRate), sizeOf(c.FetchedRate))
 	}
 	fmt.Fprintln(w, "\nGROUP\tSTATE\tMEMBERS\tLAG\tLAG GROWS/S\tCOMMITTED/S")
 	for _, g := range b.Groups {
-		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%s\t%s\n", dash(plain(g.ID)), g.State, g.Members, g.Lag, rateOf(g.LagRate), rateOf(g.ReadRate))
+		escape.Fprintf(w, "%s\t%s\t%d\t%d\t%s\t%s\n", dash(g.ID), g.State, g.Members, g.Lag, rateOf(g.LagRate), rateOf(g.ReadRate))
 	}
 	return w.Flush()
-}
-
-// plain writes out what a terminal would take for commands.
-func plain(s string) string {
-	quoted := strconv.QuoteToGraphic(s)
-	return strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)
 }
 
 // knownAs writes a figure in its own way, and a dash where it is not known.

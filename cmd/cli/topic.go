@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"millrace/cmd/escape"
 )
 
 func (a *App) topicCommand() *cobra.Command {
@@ -54,14 +56,14 @@ func (a *App) report(asJSON bool, results []topicResult) error {
 	}
 	for _, r := range results {
 		if r.Error != "" {
-			fmt.Fprintf(a.Err, "millrace: %s\n", r.Error)
+			escape.Fprintf(a.Err, "millrace: %s\n", r.Error)
 			continue
 		}
 		line := fmt.Sprintf("%s %s", r.Result, r.Topic)
 		if r.Partitions > 0 {
 			line += fmt.Sprintf(", %s", count(int64(r.Partitions), "partition"))
 		}
-		if _, err := fmt.Fprintln(a.Out, line); err != nil {
+		if _, err := fmt.Fprintln(a.Out, escape.Line(line)); err != nil {
 			return err
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"millrace/cmd/escape"
 )
 
 // deletionRow is what --json prints of a partition whose oldest records were deleted.
@@ -108,7 +110,7 @@ func (a *App) reportDeletions(asJSON bool, rows []deletionRow) error {
 		err = a.table(func(w *tabwriter.Writer) {
 			fmt.Fprintln(w, "PARTITION\tSTART\tEND")
 			for _, r := range rows {
-				fmt.Fprintf(w, "%d\t%s\t%d\n", r.Partition, known(r.StartOffset), r.EndOffset)
+				escape.Fprintf(w, "%d\t%s\t%d\n", r.Partition, known(r.StartOffset), r.EndOffset)
 			}
 		})
 	}
@@ -118,7 +120,7 @@ func (a *App) reportDeletions(asJSON bool, rows []deletionRow) error {
 		}
 		err = errors.Join(err, errQuiet)
 		if !asJSON {
-			fmt.Fprintf(a.Err, "millrace: %s\n", r.Error)
+			escape.Fprintf(a.Err, "millrace: %s\n", r.Error)
 		}
 	}
 	return err

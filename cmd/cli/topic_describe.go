@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/cmd/escape"
 )
 
 // topicDescription is what --json prints of a topic.
@@ -133,7 +135,7 @@ func (a *App) printTopic(t *topicDescription, separate bool) error {
 			return err
 		}
 	}
-	if _, err := fmt.Fprintf(a.Out, "%s  id %s, %s, %s\n", t.Topic, t.ID, count(int64(len(t.Partitions)), "partition"), count(int64(t.ReplicationFactor), "replica")); err != nil {
+	if _, err := escape.Fprintf(a.Out, "%s  id %s, %s, %s\n", t.Topic, t.ID, count(int64(len(t.Partitions)), "partition"), count(int64(t.ReplicationFactor), "replica")); err != nil {
 		return err
 	}
 	for _, c := range t.Configs {
@@ -141,14 +143,14 @@ func (a *App) printTopic(t *topicDescription, separate bool) error {
 		if c.Value != nil {
 			value = *c.Value
 		}
-		if _, err := fmt.Fprintf(a.Out, "  %s=%s\n", c.Name, value); err != nil {
+		if _, err := escape.Fprintf(a.Out, "  %s=%s\n", c.Name, value); err != nil {
 			return err
 		}
 	}
 	return a.table(func(w *tabwriter.Writer) {
 		fmt.Fprintln(w, "PARTITION\tLEADER\tEPOCH\tREPLICAS\tISR\tSTART\tEND\tOFFSETS")
 		for _, p := range t.Partitions {
-			fmt.Fprintf(w, "%d\t%d\t%d\t%v\t%v\t%d\t%d\t%d\n", p.Partition, p.Leader, p.LeaderEpoch, p.Replicas, p.ISR,
+			escape.Fprintf(w, "%d\t%d\t%d\t%v\t%v\t%d\t%d\t%d\n", p.Partition, p.Leader, p.LeaderEpoch, p.Replicas, p.ISR,
 				p.StartOffset, p.EndOffset, p.EndOffset-p.StartOffset)
 		}
 	})

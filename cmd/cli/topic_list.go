@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"millrace/cmd/escape"
 )
 
 func (a *App) topicListCommand() *cobra.Command {
@@ -44,7 +46,7 @@ func (a *App) topicListCommand() *cobra.Command {
 				return a.table(func(w *tabwriter.Writer) {
 					fmt.Fprintln(w, "TOPIC\tPARTITIONS\tREPLICAS")
 					for _, r := range rows {
-						fmt.Fprintf(w, "%s\t%d\t%d\n", r.Topic, r.Partitions, r.ReplicationFactor)
+						escape.Fprintf(w, "%s\t%d\t%d\n", r.Topic, r.Partitions, r.ReplicationFactor)
 					}
 				})
 			})

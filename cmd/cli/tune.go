@@ -16,6 +16,7 @@ import (
 	"millrace/bench"
 	"millrace/bench/compare"
 	"millrace/bench/tune"
+	"millrace/cmd/escape"
 	"millrace/cmd/hostspeed"
 	"millrace/perf"
 )
@@ -204,16 +205,16 @@ func tuneLine(p tune.Progress) string {
 
 // printTune writes what the host gives, what was tried, and what came of it.
 func (a *App) printTune(h *hostspeed.Report, r *tune.Report, dirs []string, out string) error {
-	fmt.Fprintf(a.Out, "%s, %d CPUs, Linux %s\n", r.Host.CPU, r.Host.CPUs, r.Host.Kernel)
+	escape.Fprintf(a.Out, "%s, %d CPUs, Linux %s\n", r.Host.CPU, r.Host.CPUs, r.Host.Kernel)
 	for _, dir := range dirs {
 		on := compare.HostOf(dir)
-		fmt.Fprintf(a.Out, "%s: on %s (%s)\n", dir, on.FileSystem, on.Mount)
+		escape.Fprintf(a.Out, "%s: on %s (%s)\n", dir, on.FileSystem, on.Mount)
 	}
 	fmt.Fprintln(a.Out)
 	if err := a.printHostSpeed(h); err != nil {
 		return err
 	}
-	fmt.Fprintf(a.Out, "\nfor %s: %d rounds, each workload for %v s beside the defaults\n\n", r.Goal, r.Rounds, r.Seconds)
+	escape.Fprintf(a.Out, "\nfor %s: %d rounds, each workload for %v s beside the defaults\n\n", r.Goal, r.Rounds, r.Seconds)
 	err := a.table(func(w *tabwriter.Writer) {
 		fmt.Fprintln(w, "SETTING\tWORKLOAD\tFIGURE\tUNIT\tWITH IT\tDEFAULTS\tRATIO (RANGE)\tVERDICT")
 		tuneRows(w, "", r.Control)
@@ -243,7 +244,7 @@ func (a *App) printTune(h *hostspeed.Report, r *tune.Report, dirs []string, out 
 	if out != "" {
 		lines = append(lines, "wrote "+out+", for millrace serve --config "+out)
 	}
-	_, err = fmt.Fprintln(a.Out, "\n"+strings.Join(lines, "\n"))
+	_, err = fmt.Fprintln(a.Out, "\n"+escape.Text(strings.Join(lines, "\n")))
 	return err
 }
 
@@ -263,7 +264,7 @@ func (a *App) printHostSpeed(h *hostspeed.Report) error {
 		}
 	})
 	for _, m := range h.Missing {
-		fmt.Fprintf(a.Out, "not measured: %s\n", m)
+		escape.Fprintf(a.Out, "not measured: %s\n", m)
 	}
 	return err
 }
