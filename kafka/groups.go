@@ -3,7 +3,9 @@ package kafka
 import (
 	"crypto/rand"
 	"encoding/hex"
+	"log/slog"
 	"net"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
@@ -162,7 +164,7 @@ func (g *groups) serve() {
 		SessionTimeoutMin: o.GroupSessionMin, SessionTimeoutMax: o.GroupSessionMax, InitialDelay: o.GroupInitialDelay,
 		MembersMax: o.GroupMembersMax, OffsetMetadataMax: o.OffsetMetadataMax,
 		OffsetsRetention: o.OffsetsRetention, OffsetsCheck: o.OffsetsCheck, NewID: newMemberID,
-		Topics: topics, Resolve: g.regexes.resolve, ConsumerConfig: g.server.consumerConfig,
+		Topics: topics, Resolve: g.regexes.resolve, ConsumerConfig: g.server.consumerConfig, SetAside: g.logSetAside,
 	}, g.server.o.Groups, g.now())
 	c.SweepTopics(func(id model.TopicID) bool { return topics.image.TopicByID(id) != nil })
 	timer := time.NewTimer(time.Hour)
@@ -193,14 +195,19 @@ func (g *groups) serve() {
 		case <-timer.C:
 		case <-way.stall.C:
 			way.stalled(g.now())
-		case err := <-way.result:
-			way.arrived(err, g.now())
+		case outcome := <-way.result:
+			way.arrived(outcome, g.now())
 		}
 	}
 	if way.busy {
 		way.arrived(<-way.result, g.now())
 	}
 	c.Lost(g.now())
+}
+
+func (g *groups) logSetAside(id, reason string, pause time.Duration) {
+	g.server.o.Logger.Error("group set aside after an internal error: its offsets are kept and its members rejoin after the pause; please report this",
+		slog.String("group", id), slog.String("reason", reason), slog.Duration("pause", pause), slog.String("stack", string(debug.Stack())))
 }
 
 // onChange tells the coordinator of topics that came, went or grew, and of configs.

@@ -12,8 +12,8 @@ import (
 type groupWay struct {
 	server      *Server
 	coordinator *group.Coordinator
-	result      chan error  // of the command on its way
-	stall       *time.Timer // runs while there is one
+	result      chan groupOutcome // of the command on its way
+	stall       *time.Timer       // runs while there is one
 
 	command []byte
 	upTo    uint64 // the coordinator's number of it
@@ -21,10 +21,16 @@ type groupWay struct {
 	lost    bool   // and nobody waits for it any more
 }
 
+// groupOutcome is what became of a command.
+type groupOutcome struct {
+	result []byte
+	err    error
+}
+
 func newGroupWay(s *Server, c *group.Coordinator) *groupWay {
 	stall := time.NewTimer(time.Hour)
 	stall.Stop()
-	return &groupWay{server: s, coordinator: c, result: make(chan error, 1), stall: stall}
+	return &groupWay{server: s, coordinator: c, result: make(chan groupOutcome, 1), stall: stall}
 }
 
 // send begins to replicate what the coordinator has, unless a command is on its way.
@@ -51,15 +57,15 @@ func (w *groupWay) stalled(now group.Now) {
 }
 
 // arrived takes the result of the command on its way. A coordinator that gave it up loads what came of it from the store.
-func (w *groupWay) arrived(err error, now group.Now) {
+func (w *groupWay) arrived(o groupOutcome, now group.Now) {
 	w.stall.Stop()
 	w.busy = false
-	if err == nil && !w.lost {
-		w.coordinator.Applied(w.upTo)
+	if o.err == nil && !w.lost {
+		w.coordinator.Applied(now, w.upTo, o.result)
 		return
 	}
-	if err != nil {
-		w.server.o.Logger.Warn("groups: changes were not replicated", slog.Any("err", err))
+	if o.err != nil {
+		w.server.o.Logger.Warn("groups: changes were not replicated", slog.Any("err", o.err))
 		w.command = nil // it may still be read
 	}
 	w.coordinator.Lost(now)
@@ -71,7 +77,7 @@ const proposePause = 250 * time.Millisecond
 
 // propose replicates the command.
 func (w *groupWay) propose() {
-	_, err := w.server.o.Proposer.Propose(w.server.ctx, w.server.o.GroupCode, w.command)
+	result, err := w.server.o.Proposer.Propose(w.server.ctx, w.server.o.GroupCode, w.command)
 	if err != nil {
 		pause := time.NewTimer(proposePause)
 		defer pause.Stop()
@@ -80,5 +86,5 @@ func (w *groupWay) propose() {
 		case <-w.server.ctx.Done():
 		}
 	}
-	w.result <- err
+	w.result <- groupOutcome{result, err}
 }

@@ -122,25 +122,35 @@ func appendChange(dst []byte, c *Change) []byte {
 	return dst
 }
 
-// parseCommand calls f for each change, up to the first that f refuses. It keeps nothing of src.
-func parseCommand(src []byte, f func(*Change) error) error {
+// parseCommand decodes a command. It keeps nothing of src.
+func parseCommand(src []byte) ([]Change, error) {
 	r := reader{fields.New(src)}
 	if v := r.Byte(); r.Err() == nil && v != commandVersion {
-		return fmt.Errorf("group command of version %d (this program knows %d): it was written by a newer one", v, commandVersion)
+		return nil, fmt.Errorf("group command of version %d (this program knows %d): it was written by a newer one", v, commandVersion)
 	}
 	changes := make([]Change, 0, 16)
 	for range r.Count(2) {
 		changes = append(changes, r.change())
 	}
 	if err := r.End(); err != nil {
-		return fmt.Errorf("group command: %w: %w", ErrMalformed, err)
+		return nil, fmt.Errorf("group command: %w: %w", ErrMalformed, err)
 	}
-	for i := range changes {
-		if err := f(&changes[i]); err != nil {
-			return err
-		}
+	return changes, nil
+}
+
+// refusal says why the store refused a group's changes. The result of a command is a sequence of refusals.
+type refusal struct{ group, reason string }
+
+func (r refusal) append(dst []byte) []byte {
+	return fields.AppendText(fields.AppendText(dst, r.group), r.reason)
+}
+
+func parseRefusals(result []byte) (list []refusal) {
+	r := fields.New(result)
+	for r.Err() == nil && len(r.Rest()) > 0 {
+		list = append(list, refusal{group: r.Text(), reason: r.Text()})
 	}
-	return nil
+	return list
 }
 
 // appendConsumer appends the changes of one operation on a group of the consumer protocol, with their number.

@@ -67,7 +67,7 @@ type protocol struct {
 
 func (c *Coordinator) newGroup(id string) *classic {
 	g := &classic{id: id, byID: make(map[string]*member), byInstance: make(map[string]*member),
-		pending: make(map[string]*timer), unsynced: make(map[string]bool), stateSince: c.now.Unix}
+		pending: make(map[string]*timer), unsynced: make(map[string]bool), stateSince: c.now.Unix, written: written{group: id}}
 	c.groups[id] = g
 	return g
 }
@@ -100,7 +100,7 @@ func (c *Coordinator) resume(g *classic, generation int32) {
 	g.generation = generation
 	if g.state == stable {
 		c.transition(g, preparing)
-		c.timers.set(&g.rebalance, c.now.Monotonic+g.rebalanceTimeout(), func() { c.completeJoin(g) })
+		c.schedule(g.id, &g.rebalance, c.now.Monotonic+g.rebalanceTimeout(), func() { c.completeJoin(g) })
 	}
 }
 
@@ -197,6 +197,14 @@ func (m *member) answerSync(r *kmsg.SyncGroupResponse) {
 		reply := m.sync
 		m.sync = nil
 		reply(r)
+	}
+}
+
+// refuseWaiting answers all waiting joins and syncs with NOT_COORDINATOR.
+func (g *classic) refuseWaiting() {
+	for _, m := range g.members {
+		m.answerJoin(failedJoin(m.id, kerr.NotCoordinator.Code))
+		m.answerSync(failedSync(kerr.NotCoordinator.Code))
 	}
 }
 

@@ -35,6 +35,7 @@ func (c *Coordinator) consumerOptions(id string) consumer.Options {
 // find out, are counted.
 func (c *Coordinator) Resolved(now Now, group string, found map[string][]string, givenUp int) {
 	c.now = now
+	defer c.contain(group, nil)
 	c.metrics.Refused += int64(givenUp)
 	if g := c.consumers[group]; g != nil {
 		c.conclude(g, g.Resolved(c.consumerTime(), found), "")
@@ -59,7 +60,7 @@ func (c *Coordinator) loadConsumer(id string, changes []consumer.Change) {
 }
 
 func (c *Coordinator) newConsumer(rules *consumer.Group) *consumerGroup {
-	return &consumerGroup{Group: rules, sizes: make(map[string]int)}
+	return &consumerGroup{Group: rules, written: written{group: rules.ID()}, sizes: make(map[string]int)}
 }
 
 func (c *Coordinator) addConsumer(g *consumerGroup) { c.consumers[g.ID()] = g }
@@ -110,7 +111,7 @@ func (c *Coordinator) arm(g *consumerGroup) {
 		return
 	}
 	if due := at.Sub(c.started); g.expire.fire == nil || g.expire.at != due {
-		c.timers.set(&g.expire, due, func() {
+		c.schedule(g.ID(), &g.expire, due, func() {
 			o := g.Expire(c.consumerTime())
 			c.metrics.MembersExpired += int64(len(o.Removed))
 			c.conclude(g, o, "")
@@ -149,12 +150,14 @@ func (c *Coordinator) conclude(g *consumerGroup, o consumer.Outcome, heard strin
 // ConsumerHeartbeat answers a ConsumerGroupHeartbeat request, once what it changed is kept.
 func (c *Coordinator) ConsumerHeartbeat(now Now, req *kmsg.ConsumerGroupHeartbeatRequest, client Client, reply Reply) {
 	c.now = now
+	reply = once(reply)
 	refuse := func(err error) {
 		r := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 		code, message := consumer.CodeOf(err)
 		r.ErrorCode, r.ErrorMessage = code, &message
 		reply(r)
 	}
+	defer c.contain(req.Group, func() { refuse(errNotCoordinator) })
 	if err := consumer.CheckHeartbeat(req, c.o.ConsumerConfig(req.Group)); err != nil {
 		refuse(err)
 		return
@@ -194,6 +197,9 @@ func (c *Coordinator) consumerFor(req *kmsg.ConsumerGroupHeartbeatRequest) (g *c
 		return nil, nil, &consumer.Refusal{Code: kerr.GroupIDNotFound, Message: "Group " + req.Group + " is not a consumer group."}
 	case g == nil && !joins:
 		return nil, nil, &consumer.Refusal{Code: kerr.GroupIDNotFound, Message: "Group " + req.Group + " not found."}
+	case joins && c.isAside(req.Group):
+		return nil, nil, &consumer.Refusal{Code: kerr.CoordinatorNotAvailable,
+			Message: "Group " + req.Group + " is set aside for one session timeout after an internal error; see the broker's log and retry."}
 	case !c.admitsConsumer(g, old, req):
 		c.metrics.Refused++
 		return nil, nil, &consumer.Refusal{Code: kerr.GroupMaxSizeReached, Message: "The broker holds as many groups, members or subscriptions as it can."}
@@ -236,12 +242,13 @@ func (c *Coordinator) admitsConsumer(g *consumerGroup, old *classic, req *kmsg.C
 func (c *Coordinator) groupCount() int { return len(c.groups) + len(c.consumers) }
 
 // ConsumerDescribe fills in a group of a ConsumerGroupDescribe response.
-func (c *Coordinator) ConsumerDescribe(id string) kmsg.ConsumerGroupDescribeResponseGroup {
+func (c *Coordinator) ConsumerDescribe(id string) (out kmsg.ConsumerGroupDescribeResponseGroup) {
+	out = kmsg.NewConsumerGroupDescribeResponseGroup()
+	out.Group = id
+	defer c.contain(id, func() { out.ErrorCode = kerr.NotCoordinator.Code })
 	if g := c.consumers[id]; g != nil {
 		return g.Describe()
 	}
-	out := kmsg.NewConsumerGroupDescribeResponseGroup()
-	out.Group = id
 	switch {
 	case id == "":
 		out.ErrorCode = kerr.InvalidGroupID.Code

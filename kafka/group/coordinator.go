@@ -45,6 +45,9 @@ type Options struct {
 	Resolve func(group string, regexes []string)
 	// ConsumerConfig returns the bounds of a group of the consumer protocol.
 	ConsumerConfig func(group string) consumer.Config
+	// SetAside is told when a group is set aside, why, and for how long; after a panic it is called on the panicking stack.
+	// If it is nil, the fault is a panic of the coordinator, so that simulations cannot miss one.
+	SetAside func(group, reason string, pause time.Duration)
 }
 
 // Coordinator holds the groups. It belongs to one goroutine.
@@ -57,6 +60,7 @@ type Coordinator struct {
 	timers    timers
 	now       Now
 	expiry    timer
+	aside     map[string]time.Duration // groups that were set aside, and until when (monotonic)
 
 	changes []Change // not yet taken by Take
 	emitted uint64   // number of the last change
@@ -71,6 +75,7 @@ type Coordinator struct {
 
 // effect is what happens once the changes up to after are applied.
 type effect struct {
+	group string
 	after uint64
 	run   func()
 	lost  func() // instead, when they are not
@@ -95,6 +100,7 @@ type GroupState struct{ Type, State string }
 
 // written is the part of a group that knows of its changes.
 type written struct {
+	group   string
 	changed uint64 // number of the last change that was emitted
 }
 
@@ -108,7 +114,7 @@ const (
 
 // New returns a coordinator of the groups in store.
 func New(o Options, store *Store, now Now) *Coordinator {
-	c := &Coordinator{o: o, store: store}
+	c := &Coordinator{o: o, store: store, aside: make(map[string]time.Duration)}
 	c.load(now)
 	return c
 }
@@ -125,26 +131,29 @@ func (c *Coordinator) load(now Now) {
 	c.changes, c.waiting = nil, nil
 	c.taken, c.applied = c.emitted, c.emitted
 	for _, k := range c.store.all() {
-		if k.consumer != nil {
-			c.loadConsumer(k.id, k.consumer)
-			continue
-		}
-		g := c.newGroup(k.id)
-		if k.classic != nil {
-			c.loadGroup(g, k.classic)
-		}
-		c.resume(g, k.generation)
+		c.loadKept(k)
 	}
 	c.timers.set(&c.expiry, now.Monotonic+c.o.OffsetsCheck, c.expireOffsets)
+}
+
+func (c *Coordinator) loadKept(k kept) {
+	defer c.contain(k.id, nil)
+	if k.consumer != nil {
+		c.loadConsumer(k.id, k.consumer)
+		return
+	}
+	g := c.newGroup(k.id)
+	if k.classic != nil {
+		c.loadGroup(g, k.classic)
+	}
+	c.resume(g, k.generation)
 }
 
 // Tick does what is due.
 func (c *Coordinator) Tick(now Now) {
 	c.now = now
 	for e := c.timers.due(now.Monotonic); e != nil; e = c.timers.due(now.Monotonic) {
-		fire := e.fire
-		e.fire = nil
-		fire()
+		c.fire(e)
 	}
 }
 
@@ -180,7 +189,12 @@ const (
 )
 
 // Applied tells that the changes up to a number are in the store, and gives the replies that waited for them.
-func (c *Coordinator) Applied(upTo uint64) {
+// result is that of Store.Apply: groups whose changes it refused are set aside.
+func (c *Coordinator) Applied(now Now, upTo uint64, result []byte) {
+	c.now = now
+	for _, r := range parseRefusals(result) {
+		c.setAside(r.group, "change refused: "+r.reason)
+	}
 	c.applied = upTo
 	n := 0
 	for ; n < len(c.waiting) && c.waiting[n].after <= upTo; n++ {
@@ -203,16 +217,19 @@ func (c *Coordinator) Lost(now Now) {
 		}
 	}
 	for _, g := range c.groups {
-		for _, m := range g.members {
-			m.answerJoin(failedJoin(m.id, kerr.NotCoordinator.Code))
-			m.answerSync(failedSync(kerr.NotCoordinator.Code))
-		}
+		g.refuseWaiting()
 	}
 	c.load(now)
 }
 
 // emit adds a change of a group.
 func (c *Coordinator) emit(of *written, change Change) {
+	if change.kind == kindConsumer {
+		// This kind has values that encode but do not decode. In the log one would stop every node; here it costs its group.
+		if _, err := parseCommand(AppendCommand(nil, []Change{change})); err != nil {
+			panic(err)
+		}
+	}
 	c.emitted++
 	of.changed = c.emitted
 	c.changes = append(c.changes, change)
@@ -224,7 +241,7 @@ func (c *Coordinator) settle(of *written, f, lost func()) {
 		f()
 		return
 	}
-	c.waiting = append(c.waiting, effect{after: c.emitted, run: f, lost: lost})
+	c.waiting = append(c.waiting, effect{group: of.group, after: c.emitted, run: f, lost: lost})
 }
 
 // DeleteTopic forgets all offsets of a topic that was deleted.
@@ -254,11 +271,11 @@ func (c *Coordinator) Metrics() Metrics {
 	for _, g := range c.groups {
 		m.States[GroupState{typeClassic, g.state.String()}]++
 	}
-	for _, phase := range consumer.Phases() {
+	for _, phase := range append(consumer.Phases(), stateSetAside) {
 		m.States[GroupState{typeConsumer, phase}] = 0
 	}
 	for _, g := range c.consumers {
-		m.States[GroupState{typeConsumer, g.Phase()}]++
+		m.States[GroupState{typeConsumer, c.shownState(g)}]++
 	}
 	return m
 }
@@ -276,7 +293,7 @@ func (c *Coordinator) Summaries() []Summary {
 		list = append(list, Summary{id, typeClassic, g.state.String(), len(g.members)})
 	}
 	for id, g := range c.consumers {
-		list = append(list, Summary{id, typeConsumer, g.Phase(), g.MemberCount()})
+		list = append(list, Summary{id, typeConsumer, c.shownState(g), g.MemberCount()})
 	}
 	slices.SortFunc(list, func(a, b Summary) int { return strings.Compare(a.ID, b.ID) })
 	return list

@@ -11,9 +11,10 @@ import (
 )
 
 // Describe fills in a group of a DescribeGroups response, in a version of the request.
-func (c *Coordinator) Describe(id string, version int16) kmsg.DescribeGroupsResponseGroup {
-	out := kmsg.NewDescribeGroupsResponseGroup()
+func (c *Coordinator) Describe(id string, version int16) (out kmsg.DescribeGroupsResponseGroup) {
+	out = kmsg.NewDescribeGroupsResponseGroup()
 	out.Group = id
+	defer c.contain(id, func() { out.ErrorCode, out.Members = kerr.NotCoordinator.Code, nil })
 	g := c.groups[id]
 	switch {
 	case id == "" && version < 6:

@@ -8,6 +8,8 @@
 // cannot be applied the memory is dropped and loaded from the store again. Sessions and joins are never
 // replicated: after a restart or a change of the leader each member has a new session, as in Apache Kafka.
 //
+// A panic in a group's rules, or a change that the store refuses, costs only that group: it is set aside (aside.go).
+//
 // The rules and the order of checks are those of Apache Kafka 4.4 (KIP-134, KIP-211, KIP-345, KIP-394, KIP-447,
 // KIP-800, KIP-814).
 package group

@@ -34,10 +34,11 @@ func (b *bench) apply() {
 		if len(command) == 0 {
 			return
 		}
-		if _, err := b.store.Apply(command); err != nil {
+		result, err := b.store.Apply(command)
+		if err != nil {
 			b.Fatal(err)
 		}
-		b.c.Applied(upTo)
+		b.c.Applied(b.now, upTo, result)
 	}
 }
 

@@ -315,8 +315,8 @@ func (w *world) replicate() {
 	w.command = nil
 	failed := w.failing && w.rnd.IntN(25) == 0
 	if !failed || w.rnd.IntN(2) == 0 { // an error does not tell that nothing was applied
-		if _, err := w.store.Apply(command); err != nil {
-			w.fail("apply: %v", err)
+		if refused, err := w.store.Apply(command); err != nil || len(refused) > 0 {
+			w.fail("apply: %q, %v", refused, err)
 		}
 		w.look()
 	}
@@ -324,7 +324,7 @@ func (w *world) replicate() {
 		w.c.Lost(w.now)
 		return
 	}
-	w.c.Applied(w.upTo)
+	w.c.Applied(w.now, w.upTo, nil)
 }
 
 // look compares the store with what it was.

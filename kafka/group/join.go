@@ -23,7 +23,9 @@ type joining struct {
 // Join answers a JoinGroup request, when the generation begins. The metadata in req becomes the group's.
 func (c *Coordinator) Join(now Now, req *kmsg.JoinGroupRequest, client Client, reply Reply) {
 	c.now = now
+	reply = once(reply)
 	j := &joining{req: req, client: client, reply: reply}
+	defer c.contain(req.Group, j.lost)
 	session := time.Duration(req.SessionTimeoutMillis) * time.Millisecond
 	g, other := c.groups[req.Group], c.consumers[req.Group]
 	switch {
@@ -32,6 +34,9 @@ func (c *Coordinator) Join(now Now, req *kmsg.JoinGroupRequest, client Client, r
 		return
 	case session < c.o.SessionTimeoutMin || session > c.o.SessionTimeoutMax:
 		j.refuse(kerr.InvalidSessionTimeout)
+		return
+	case c.isAside(req.Group) && req.MemberID == "":
+		j.refuse(kerr.CoordinatorNotAvailable)
 		return
 	case other != nil && !other.IsEmpty() && c.admitsClassic(other, j):
 		c.joinConsumer(other, j)
@@ -144,7 +149,7 @@ func (c *Coordinator) joinNew(g *classic, j *joining) {
 	e := &timer{}
 	g.pending[id] = e
 	c.members++
-	c.timers.set(e, c.now.Monotonic+time.Duration(req.SessionTimeoutMillis)*time.Millisecond, func() {
+	c.schedule(g.id, e, c.now.Monotonic+time.Duration(req.SessionTimeoutMillis)*time.Millisecond, func() {
 		c.dropPending(g, id)
 		c.completeWhenAllJoined(g)
 		c.forgetUnused(g)
@@ -283,14 +288,14 @@ func (c *Coordinator) rebalance(g *classic) {
 		c.delayInitial(g, c.o.InitialDelay, max(g.rebalanceTimeout()-c.o.InitialDelay, 0))
 		return
 	}
-	c.timers.set(&g.rebalance, c.now.Monotonic+g.rebalanceTimeout(), func() { c.completeJoin(g) })
+	c.schedule(g.id, &g.rebalance, c.now.Monotonic+g.rebalanceTimeout(), func() { c.completeJoin(g) })
 	c.completeWhenAllJoined(g)
 }
 
 // delayInitial lets the first generation wait for others to come, and again while some do, for no longer than a
 // rebalance may take (KIP-134).
 func (c *Coordinator) delayInitial(g *classic, delay, left time.Duration) {
-	c.timers.set(&g.rebalance, c.now.Monotonic+delay, func() {
+	c.schedule(g.id, &g.rebalance, c.now.Monotonic+delay, func() {
 		if g.added && left > 0 {
 			g.added = false
 			c.delayInitial(g, min(c.o.InitialDelay, left), max(left-delay, 0))
@@ -317,7 +322,7 @@ func (c *Coordinator) completeJoin(g *classic) {
 	}
 	if len(g.members) > 0 && !g.elect() {
 		// Only static members are left, and all of them away: their sessions decide.
-		c.timers.set(&g.rebalance, c.now.Monotonic+g.rebalanceTimeout(), func() { c.completeJoin(g) })
+		c.schedule(g.id, &g.rebalance, c.now.Monotonic+g.rebalanceTimeout(), func() { c.completeJoin(g) })
 		return
 	}
 	g.generation++
@@ -344,7 +349,7 @@ func (c *Coordinator) completeJoin(g *classic) {
 		c.settle(&g.written, func() { reply(r) }, func() { reply(failedJoin(id, kerr.NotCoordinator.Code)) })
 	}
 	generation := g.generation
-	c.timers.set(&g.syncs, c.now.Monotonic+g.rebalanceTimeout(), func() { c.expireSyncs(g, generation) })
+	c.schedule(g.id, &g.syncs, c.now.Monotonic+g.rebalanceTimeout(), func() { c.expireSyncs(g, generation) })
 }
 
 // emptied ends the generation of a group whose last member is gone.

@@ -362,15 +362,15 @@ func (w *mixed) replicate() {
 	w.command = nil
 	failed := w.failing && w.rnd.IntN(40) == 0
 	if !failed || w.rnd.IntN(2) == 0 {
-		if _, err := w.store.Apply(command); err != nil {
-			w.fail("apply: %v", err)
+		if refused, err := w.store.Apply(command); err != nil || len(refused) > 0 {
+			w.fail("apply: %q, %v", refused, err)
 		}
 	}
 	if failed {
 		w.c.Lost(w.now)
 		return
 	}
-	w.c.Applied(w.upTo)
+	w.c.Applied(w.now, w.upTo, nil)
 }
 
 func (w *mixed) turn() {

@@ -34,7 +34,7 @@ type CommitOffset struct {
 // Commit keeps offsets. done gets the code of each, in order, once they are kept.
 func (c *Coordinator) Commit(now Now, req *Commit, done func(codes []int16)) {
 	c.now = now
-	w, err := c.committer(req)
+	done = once(done)
 	codes := make([]int16, len(req.Offsets))
 	fill := func(to int16) {
 		for i := range codes {
@@ -42,6 +42,8 @@ func (c *Coordinator) Commit(now Now, req *Commit, done func(codes []int16)) {
 		}
 		done(codes)
 	}
+	defer c.contain(req.Group, func() { fill(kerr.NotCoordinator.Code) })
+	w, err := c.committer(req)
 	if err != nil {
 		fill(code(err))
 		return
@@ -145,27 +147,36 @@ type Place struct {
 // DeleteOffsets forgets offsets of a group. done gets the error of all, or the code of each.
 func (c *Coordinator) DeleteOffsets(now Now, group string, places []Place, done func(err error, codes []int16)) {
 	c.now = now
+	var codes []int16
+	answer := once(func(err error) {
+		if err != nil {
+			codes = nil
+		}
+		done(err, codes)
+	})
+	lost := func() { answer(kerr.NotCoordinator) }
+	defer c.contain(group, lost)
 	var w *written
 	var reads func(topic string) bool
 	g, other := c.groups[group], c.consumers[group]
 	switch {
 	case group == "":
-		done(kerr.InvalidGroupID, nil)
+		answer(kerr.InvalidGroupID)
 		return
 	case other != nil:
 		w, reads = &other.written, other.State().Subscribed
 	case g == nil:
-		done(kerr.GroupIDNotFound, nil)
+		answer(kerr.GroupIDNotFound)
 		return
 	case g.state != empty && g.protocolType != consumer.ProtocolType:
-		done(kerr.NonEmptyGroup, nil)
+		answer(kerr.NonEmptyGroup)
 		return
 	default:
 		w, reads = &g.written, func(topic string) bool {
 			return g.state != empty && (g.subscribed == nil || g.subscribed[topic])
 		}
 	}
-	codes := make([]int16, len(places))
+	codes = make([]int16, len(places))
 	for i, p := range places {
 		if reads(p.Name) {
 			codes[i] = kerr.GroupSubscribedToTopic.Code
@@ -173,12 +184,14 @@ func (c *Coordinator) DeleteOffsets(now Now, group string, places []Place, done 
 		}
 		c.emit(w, Change{kind: kindDeleteOffset, Group: group, Topic: p.Topic, Partition: p.Partition})
 	}
-	c.settle(w, func() { done(nil, codes) }, func() { done(kerr.NotCoordinator, nil) })
+	c.settle(w, func() { answer(nil) }, lost)
 }
 
 // DeleteGroup forgets a group without members, with its offsets. done gets why not.
 func (c *Coordinator) DeleteGroup(now Now, group string, done func(err error)) {
 	c.now = now
+	done = once(done)
+	defer c.contain(group, func() { done(kerr.NotCoordinator) })
 	g, other := c.groups[group], c.consumers[group]
 	var w *written
 	switch {
@@ -213,7 +226,7 @@ func (c *Coordinator) expireOffsets() {
 	}
 	for id, g := range c.consumers {
 		left, known := c.expireIn(id, &g.written, g.unneeded)
-		if known && left == 0 && g.IsEmpty() {
+		if known && left == 0 && g.IsEmpty() && !c.isAside(id) {
 			c.emit(&g.written, Change{kind: kindDeleteGroup, Group: id})
 			c.dropConsumer(g)
 		}
@@ -223,6 +236,7 @@ func (c *Coordinator) expireOffsets() {
 // expireIn forgets the offsets of a group that have had their time, and tells how many are left; that is not known
 // while the store does not show what the group will be. unneeded returns since when nobody needs an offset.
 func (c *Coordinator) expireIn(id string, w *written, unneeded func(*Committed) (since int64, ok bool)) (left int, known bool) {
+	defer c.contain(id, nil)
 	if w.changed > c.applied {
 		return 0, false
 	}

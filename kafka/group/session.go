@@ -9,7 +9,7 @@ import (
 
 // armSession gives m a time by which it must be heard of again.
 func (c *Coordinator) armSession(g *classic, m *member, d time.Duration) {
-	c.timers.set(&m.session, c.now.Monotonic+d, func() {
+	c.schedule(g.id, &m.session, c.now.Monotonic+d, func() {
 		// Who waits for the group cannot send heartbeats meanwhile; a fresh member has waited long enough.
 		if !m.fresh && (m.join != nil || m.sync != nil) {
 			return
@@ -33,11 +33,13 @@ func (c *Coordinator) remove(g *classic, m *member) {
 // Heartbeat answers a Heartbeat request.
 func (c *Coordinator) Heartbeat(now Now, req *kmsg.HeartbeatRequest, reply Reply) {
 	c.now = now
+	reply = once(reply)
 	answer := func(code int16) {
 		r := kmsg.NewPtrHeartbeatResponse()
 		r.ErrorCode = code
 		reply(r)
 	}
+	defer c.contain(req.Group, func() { answer(kerr.NotCoordinator.Code) })
 	if other := c.consumers[req.Group]; other != nil {
 		c.heartbeatConsumer(other, req, answer)
 		return
@@ -72,6 +74,8 @@ func (c *Coordinator) heartbeat(req *kmsg.HeartbeatRequest) error {
 // Leave answers a LeaveGroup request, each member apart from v3 on.
 func (c *Coordinator) Leave(now Now, req *kmsg.LeaveGroupRequest, reply Reply) {
 	c.now = now
+	reply = once(reply)
+	defer c.contain(req.Group, func() { reply(&kmsg.LeaveGroupResponse{ErrorCode: kerr.NotCoordinator.Code}) })
 	r := kmsg.NewPtrLeaveGroupResponse()
 	if req.Group == "" {
 		r.ErrorCode = kerr.InvalidGroupID.Code

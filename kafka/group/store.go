@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -41,11 +40,29 @@ type topicOffsets struct {
 // NewStore returns an empty store.
 func NewStore() *Store { return &Store{groups: make(map[string]*stored)} }
 
-// Apply applies a command of AppendCommand; its result is empty. See meta.Machine.
+// Apply applies a command of AppendCommand; see meta.Machine. A change that contradicts its group's state is refused,
+// together with that group's later changes in the command; other groups are unaffected. The result lists the refusals for
+// Coordinator.Applied and is empty if there are none. Only an unreadable command is an error, and it changes nothing.
 func (s *Store) Apply(command []byte) ([]byte, error) {
+	changes, err := parseCommand(command)
+	if err != nil {
+		return nil, err
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return nil, parseCommand(command, s.applyLocked)
+	var result []byte
+	refused := map[string]bool{}
+	for i := range changes {
+		c := &changes[i]
+		if refused[c.Group] && c.kind != kindDeleteTopic {
+			continue
+		}
+		if err := s.applyLocked(c); err != nil {
+			refused[c.Group] = true
+			result = refusal{c.Group, err.Error()}.append(result)
+		}
+	}
+	return result, nil
 }
 
 func (s *Store) applyLocked(c *Change) error {
@@ -92,27 +109,31 @@ func (s *Store) applyLocked(c *Change) error {
 	return nil
 }
 
-// errHistory is for changes that do not follow from what is there. That is nobody's input but a fault of this
-// program, and what it leaves of the group cannot be used.
-var errHistory = errors.New("change does not belong to the group's history")
-
 // applyConsumerLocked applies an operation on a group of the consumer protocol, which takes the place of a classic
 // one, and may give way to one. The offsets stay.
+//
+// An operation that is refused halfway leaves the group without members: half an operation is unusable, and a rollback
+// would cost every operation a copy of the group.
 func (s *Store) applyConsumerLocked(c *Change) error {
 	g := s.groupLocked(c.Group)
-	if g.consumer == nil {
-		g.consumer = &consumer.State{}
+	defer s.forgetLocked(c.Group, g)
+	state := g.consumer
+	if state == nil {
+		state = &consumer.State{}
 	}
-	for _, change := range c.Consumer {
-		if err := g.consumer.Apply(change); err != nil {
-			return fmt.Errorf("group %q: %w: %w", c.Group, errHistory, err)
+	epoch := state.Epoch()
+	for i, change := range c.Consumer {
+		if err := state.Apply(change); err != nil {
+			if i > 0 && g.consumer != nil {
+				g.consumer = consumer.EmptyState(epoch + 1)
+			}
+			return err
 		}
 	}
-	if !g.consumer.Exists() {
-		g.consumer = nil
+	if !state.Exists() {
+		state = nil
 	}
-	g.classic, g.generation = c.Classic, c.Generation
-	s.forgetLocked(c.Group, g)
+	g.consumer, g.classic, g.generation = state, c.Classic, c.Generation
 	return nil
 }
 
@@ -229,6 +250,20 @@ func (s *Store) has(group string) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.groups[group] != nil
+}
+
+// epoch returns a group's epoch or generation, 0 if it has neither.
+func (s *Store) epoch(group string) int32 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	switch g := s.groups[group]; {
+	case g == nil:
+		return 0
+	case g.consumer != nil:
+		return g.consumer.Epoch()
+	default:
+		return g.generation
+	}
 }
 
 // kept is what a coordinator begins with of one group.

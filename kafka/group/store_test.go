@@ -3,7 +3,6 @@ package group
 import (
 	"bytes"
 	"encoding/hex"
-	"errors"
 	"testing"
 
 	"millrace/engine/model"
@@ -95,7 +94,7 @@ func TestDeletedTopicTakesItsOffsets(t *testing.T) {
 	}
 }
 
-// A command applies whole or not at all, whatever bytes come.
+// Whatever bytes come, an unreadable command changes nothing and the state stays restorable.
 func FuzzApply(f *testing.F) {
 	f.Add(AppendCommand(nil, someChanges()))
 	f.Add([]byte{1, 0})
@@ -105,8 +104,8 @@ func FuzzApply(f *testing.F) {
 		before := snapshotOf(t, s)
 		_, err := s.Apply(command)
 		after := snapshotOf(t, s)
-		if err != nil && !errors.Is(err, errHistory) && !bytes.Equal(before, after) {
-			t.Fatal("a refused command changed something")
+		if err != nil && !bytes.Equal(before, after) {
+			t.Fatal("an unreadable command changed something")
 		}
 		if again := NewStore(); again.Restore(after) != nil || !bytes.Equal(snapshotOf(t, again), after) {
 			t.Fatal("what it made cannot be restored")

@@ -9,7 +9,9 @@ import (
 // group's.
 func (c *Coordinator) Sync(now Now, req *kmsg.SyncGroupRequest, reply Reply) {
 	c.now = now
+	reply = once(reply)
 	refuse := func(err error) { reply(failedSync(code(err))) }
+	defer c.contain(req.Group, func() { refuse(kerr.NotCoordinator) })
 	g := c.groups[req.Group]
 	if req.Group == "" {
 		refuse(kerr.InvalidGroupID)

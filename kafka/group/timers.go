@@ -10,6 +10,7 @@ type timer struct {
 	at    time.Duration
 	index int // in the heap, plus one; 0: not set
 	fire  func()
+	group string // whose timer it is, for all but Coordinator.expiry
 }
 
 // timers are those of all groups, on the monotonic clock that comes in with each call.
@@ -46,6 +47,22 @@ func (t *timers) set(e *timer, at time.Duration, fire func()) {
 		return
 	}
 	heap.Push(t, e)
+}
+
+// schedule sets a timer of a group.
+func (c *Coordinator) schedule(group string, e *timer, at time.Duration, fire func()) {
+	e.group = group
+	c.timers.set(e, at, fire)
+}
+
+// fire runs a timer that is due.
+func (c *Coordinator) fire(e *timer) {
+	if e != &c.expiry {
+		defer c.contain(e.group, nil)
+	}
+	f := e.fire
+	e.fire = nil
+	f()
 }
 
 func (t *timers) stop(e *timer) {

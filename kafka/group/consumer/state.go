@@ -31,6 +31,9 @@ var (
 	errTwoStatics = errors.New("instance id would have two members")
 )
 
+// EmptyState returns a group without members at an epoch, at least 1.
+func EmptyState(epoch int32) *State { return &State{epoch: max(epoch, 1), targetEpoch: max(epoch, 1)} }
+
 // Apply applies one change. An error says that the change does not belong to this group's history; the State
 // is as it was then.
 func (s *State) Apply(c Change) error {
@@ -195,6 +198,8 @@ func (c CurrentAssignment) apply(s *State) error {
 	c.Assigned.all(check)
 	c.Pending.all(check)
 	if err != nil {
+		// Again in sorted order, so that every node names the same partition.
+		c.all().each(check)
 		return err
 	}
 	s.release(m)
