@@ -79,6 +79,7 @@ type File interface {
 	Sync() error
 	// WriteBack has the device take what the page cache holds of [pos, pos+size), and with wait blocks until it has.
 	// Nothing is durable by it: Sync then has less to do, and writers elsewhere wait less for the device.
+	// Treat an error as a failed Sync: a later Sync does not report it again.
 	WriteBack(pos, size int64, wait bool) error
 	// Preallocate reserves blocks for [pos, pos+size) without changing the size. Failure is harmless.
 	Preallocate(pos, size int64) error

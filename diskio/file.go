@@ -90,16 +90,10 @@ func (f *file) ReadAt(b []byte, pos int64) (int, error) {
 
 // Sync implements File.
 func (f *file) Sync() error {
-	for {
-		err := unix.Fdatasync(f.fd.get())
-		switch err {
-		case nil:
-			return nil
-		case unix.EINTR: // interrupted before the data was out: says nothing of the disk
-		default:
-			return f.fail("sync", err)
-		}
+	if err := syncOnce(func() error { return unix.Fdatasync(f.fd.get()) }); err != nil {
+		return f.fail("sync", err)
 	}
+	return nil
 }
 
 // WriteBack implements File. It leaves the file system's journal alone, unlike Sync.
@@ -109,7 +103,7 @@ func (f *file) WriteBack(pos, size int64, wait bool) error {
 		flags |= unix.SYNC_FILE_RANGE_WAIT_BEFORE | unix.SYNC_FILE_RANGE_WAIT_AFTER
 	}
 	fd := f.fd.get()
-	if err := retry(func() error { return unix.SyncFileRange(fd, pos, size, flags) }); err != nil {
+	if err := syncOnce(func() error { return unix.SyncFileRange(fd, pos, size, flags) }); err != nil {
 		return f.fail("write back", err)
 	}
 	return nil

@@ -68,7 +68,7 @@ func (tree) SyncDir(path string) error {
 		return &fs.PathError{Op: "open", Path: path, Err: err}
 	}
 	defer func() { _ = unix.Close(fd) }()
-	if err := retry(func() error { return unix.Fsync(fd) }); err != nil {
+	if err := syncOnce(func() error { return unix.Fsync(fd) }); err != nil {
 		return &fs.PathError{Op: "sync", Path: path, Err: err}
 	}
 	return nil

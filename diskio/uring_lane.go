@@ -246,10 +246,14 @@ func (l *lane) complete(number uint32, res int32) {
 	l.again(number)
 }
 
-// failed decides what an error means. The first three say that the op was not carried out, for reasons that
-// pass; a sync that failed for any other reason is never repeated, since the kernel tells of lost pages once.
+// failed decides what an error means. A positioned write can safely be repeated. A sync cannot: the kernel reports a failed
+// writeback once, and block devices use EAGAIN, EINVAL and EOPNOTSUPP for it too. Only ECANCELED says that it never ran.
 func (l *lane) failed(number uint32, errno unix.Errno) {
 	s := &l.slots[number]
+	if l.writes == nil && errno != unix.ECANCELED {
+		l.finish(number, s.file.fail("sync", errno))
+		return
+	}
 	switch errno {
 	case unix.EAGAIN, unix.EINTR, unix.ECANCELED:
 		s.tries++
@@ -262,7 +266,7 @@ func (l *lane) failed(number uint32, errno unix.Errno) {
 		// Not taken by the ring; a plain call gives the definite answer.
 		l.finishPlain(number)
 	default:
-		l.finish(number, s.file.fail(l.verb(), errno))
+		l.finish(number, s.file.fail("write", errno))
 	}
 }
 
@@ -331,11 +335,4 @@ func (l *lane) finishBroken() {
 	for ; l.started < len(l.ready); l.started++ {
 		l.finishPlain(l.take(l.ready[l.started]))
 	}
-}
-
-func (l *lane) verb() string {
-	if l.writes == nil {
-		return "sync"
-	}
-	return "write"
 }

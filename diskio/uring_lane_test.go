@@ -298,7 +298,7 @@ func TestK12SyncErrors(t *testing.T) {
 			tried++
 			return -int32(unix.EIO), true
 		case k.random.IntN(3) == 0:
-			return -int32(unix.EAGAIN), true
+			return -int32(unix.ECANCELED), true
 		default:
 			return 0, true
 		}

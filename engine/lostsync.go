@@ -30,10 +30,10 @@ func (s *Store) noteSyncFailed() {
 	}
 }
 
-// syncFailed tells whether a sync failed before the start.
+// syncFailed tells whether a sync may have failed before the start. Rewriting needlessly does no harm.
 func (s *Store) syncFailed() bool {
 	_, err := s.fs.Size(filepath.Join(s.opts.Dir, syncFailedName))
-	return err == nil
+	return !errors.Is(err, fs.ErrNotExist)
 }
 
 // forgetSyncFailed removes the file when the shards were written again, unless one could not be. Where it stays the next start

@@ -275,8 +275,8 @@ func (m *shardMove) adopt(k *known, made bool) (*Shard, error) {
 			return nil, err
 		}
 		m.named = true
-		if err := m.to.fs.SyncDir(m.to.opts.Dir); err != nil {
-			return nil, err
+		if err := m.to.syncDir(m.to.opts.Dir); err != nil {
+			return nil, m.to.fail(err)
 		}
 		var err error
 		if moved, err = m.to.findLog(context.WithoutCancel(m.ctx), sh.id, k); err != nil {

@@ -59,6 +59,9 @@ func (sh *Shard) makeShardFile() error {
 func (sh *Shard) writeShardFile(logStart int64, durable bool) error {
 	path := filepath.Join(sh.dir, shardFileName)
 	if err := replaceFile(sh.store.fs, path, sh.fileContent(logStart), durable); err != nil {
+		if at := (*fs.PathError)(nil); errors.As(err, &at) && at.Op == "sync" && at.Path == sh.dir {
+			return sh.store.fail(err) // the entries of new segments may be lost, and no later fsync would say so
+		}
 		return fmt.Errorf("write %s: %w: %w", path, ErrStorage, err)
 	}
 	return nil

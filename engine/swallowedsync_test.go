@@ -1,0 +1,45 @@
+package engine
+
+import (
+	"testing"
+
+	"millrace/diskio/disktest"
+)
+
+// A failed fsync of a directory was only logged. The next one succeeded, and vouched for entries that may be lost.
+func TestFailedDirectorySyncStopsWrites(t *testing.T) {
+	f := func(name string, run func(*disktest.Disk, movePair, *Shard) (*testStore, error)) {
+		t.Helper()
+		disk := disktest.New(1)
+		p, err := openPair(t, disk)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer p.close()
+		if s, err := run(disk, p, p.filled(t)); err == nil || s.Failed() == nil {
+			t.Errorf("%s: returned %v, the store's failure is %v", name, err, s.Failed())
+		}
+	}
+	f("shard file", func(disk *disktest.Disk, p movePair, sh *Shard) (*testStore, error) {
+		disk.Inject(disktest.Fault{Kind: disktest.KindSyncDir, Path: sh.dir})
+		return p.a, sh.writeShardFile(1, true)
+	})
+	f("move", func(disk *disktest.Disk, p movePair, sh *Shard) (*testStore, error) {
+		m := &shardMove{ctx: t.Context(), from: sh, to: p.b.Store, dir: "/b/copy"}
+		if err := disk.MkdirAll(m.dir); err != nil {
+			t.Fatal(err)
+		}
+		disk.Inject(disktest.Fault{Kind: disktest.KindSyncDir, Path: "/b"})
+		_, err := m.adopt(&known{}, true)
+		return p.b, err
+	})
+}
+
+func TestUnreadableSyncMarkCountsAsSet(t *testing.T) {
+	disk := disktest.New(1)
+	s := simStore(t, disk, func(*Options) {})
+	disk.Inject(disktest.Fault{Kind: disktest.KindList, Path: syncFailedName})
+	if !s.syncFailed() {
+		t.Error("an I/O error is taken for the absence of the mark")
+	}
+}
