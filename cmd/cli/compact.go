@@ -27,7 +27,7 @@ func (a *App) compactCommand() *cobra.Command {
 			perf.StepAside()
 			_ = os.WriteFile("/proc/self/comm", []byte("millrace"), 0) // or tools show the name that it was started by, exe
 			// Signals are meant for the broker, which ends this process. After a kill the next start removes unfinished files.
-			signal.Ignore(os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE)
+			signal.Ignore(os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE, syscall.SIGQUIT)
 			return engine.Compact(diskio.Plain(), a.In, a.Out)
 		},
 	}

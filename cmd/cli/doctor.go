@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/cmd/doctor"
+	"millrace/cmd/escape"
 	"millrace/meta/config"
 )
 
@@ -68,7 +69,7 @@ func (a *App) printFindings(findings []doctor.Finding, asJSON bool) error {
 		if f.Repair != "" {
 			line += fmt.Sprintf("         repair: %s\n", f.Repair)
 		}
-		if _, err := fmt.Fprint(a.Out, line); err != nil {
+		if _, err := fmt.Fprint(a.Out, escape.Text(line)); err != nil {
 			return err
 		}
 	}

@@ -110,6 +110,11 @@ func TestHostileDirectoryName(t *testing.T) {
 	harmless(t, b.http("GET", "/metrics", ""), "millrace_disk_free_bytes{", `d\\xff\\x1b2`)
 	harmless(t, b.must("", "shard", "list"), `d\xff\x1b`)
 	harmless(t, b.must("", "config", "describe", "broker", "1"), `d\xff\x1b`)
+	b.cmd.Process.Kill()
+	b.cmd.Wait()
+	first, _, _ := strings.Cut(dirs, ",")
+	_, out, errOut := run(t, "", "inspect", "--data-dir", first)
+	harmless(t, out+errOut, `d\xff\x1b1`)
 }
 
 func TestCmdlineHidesSecrets(t *testing.T) {

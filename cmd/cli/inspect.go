@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/cmd/broker"
+	"millrace/cmd/escape"
 	"millrace/diskio"
 	"millrace/engine"
 	"millrace/engine/model"
@@ -78,7 +79,7 @@ func (a *App) inspect(f *inspectFlags) error {
 		return a.repair(f, fs)
 	}
 	out := bufio.NewWriterSize(a.Out, 1<<16)
-	i := &inspection{flags: f, out: out, encoder: json.NewEncoder(out)}
+	i := &inspection{flags: f, out: out, encoder: json.NewEncoder(escape.JSON(out))}
 	i.encoder.SetEscapeHTML(false)
 	role, unknown := broker.RoleOf(f.dir)
 	if unknown == nil {
@@ -113,7 +114,7 @@ func (a *App) nothing(f *inspectFlags, all int64, unknown error) error {
 	case filtered:
 		return fmt.Errorf("none of the %s in %s is one that --topic and --partition name; without them all are listed", count(all, "shard"), f.dir)
 	}
-	fmt.Fprintf(a.Err, "%s is a broker's data directory and has no partitions yet\n", f.dir)
+	escape.Fprintf(a.Err, "%s is a broker's data directory and has no partitions yet\n", f.dir)
 	return nil
 }
 
@@ -156,7 +157,7 @@ func (i *inspection) print(object any, format string, args ...any) error {
 	if i.flags.json {
 		return i.encoder.Encode(object)
 	}
-	_, err := fmt.Fprintf(i.out, format+"\n", args...)
+	_, err := fmt.Fprintln(i.out, escape.Text(fmt.Sprintf(format, args...)))
 	return err
 }
 

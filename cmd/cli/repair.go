@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"millrace/cmd/broker"
+	"millrace/cmd/escape"
 	"millrace/diskio"
 )
 
@@ -17,7 +18,7 @@ func (a *App) repair(f *inspectFlags, fs diskio.FS) error {
 	found := false
 	err := broker.Repair(a.Context, f.dir, fs, !f.dryRun, func(line string) {
 		found = true
-		fmt.Fprintln(a.Out, line)
+		fmt.Fprintln(a.Out, escape.Text(line))
 	})
 	switch {
 	case err != nil:
