@@ -50,7 +50,9 @@ func (d *Definition) parse(value string) (Parsed, error) {
 		}
 	}
 	if d.Standing == Refused && !d.isDefault(v) {
-		return v, &Error{Kind: KindRefused, Name: d.Name, Value: value, Reason: d.Reason}
+		err := d.invalid(value, d.Reason) // hides a sensitive value
+		err.Kind = KindRefused
+		return v, err
 	}
 	return v, nil
 }
