@@ -37,10 +37,7 @@ func (a *allocator) grown(s *segment, end int64) {
 	a.mu.Lock()
 	a.queue = append(a.queue, s)
 	a.mu.Unlock()
-	select {
-	case a.wake <- struct{}{}:
-	default:
-	}
+	signal(a.wake)
 }
 
 func (a *allocator) run() {

@@ -15,7 +15,7 @@ type Append struct {
 	// number of records less one; the shard moves the range). The encoder completes the timestamps in the
 	// Builder's header; when Submit has returned nil, Header is what was stored.
 	Header model.AppendHeader
-	// User and Slot are the caller's.
+	// User and Slot are the caller's. User must be comparable: appends that share it take turns with others as one request.
 	User any
 	Slot int32
 

@@ -16,13 +16,14 @@ type known struct {
 	producers  []producerState
 	cleaned    cleanedValue
 	movedTo    string // see Shard.movedTo
+	dropped    bool   // see keyDropped
 	damaged    bool   // some of it could not be read: everything is found again from the segments
 }
 
 // loadCatalogue reads what the index store says of all shards. Values that cannot be read cost their shard a
 // full scan, not the start.
 func (s *Store) loadCatalogue() (map[model.ShardID]*known, error) {
-	return s.index.catalogue(keyStart, keyCheckpoint, keySegment, keyProducer, keyCleaned, keyMoved)
+	return s.index.catalogue(keyStart, keyCheckpoint, keySegment, keyProducer, keyCleaned, keyMoved, keyDropped)
 }
 
 // catalogue reads the keys of some kinds.
@@ -86,6 +87,8 @@ func (k *known) take(kind byte, rest, value []byte) error {
 			return fmt.Errorf("move: %w", ErrCorrupt)
 		}
 		k.movedTo = string(value[1:])
+	case keyDropped:
+		k.dropped = true
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,17 +14,89 @@ const leaveTogether = 256
 
 // DropShards deletes shards, ensured or not: what waits in them fails, and their directories are renamed at once and
 // removed after FileDeleteDelay. Readers that hold a Span keep their bytes. A shard that is not there is no error. What could
-// not be deleted is an orphan after the next start. It blocks.
+// not be deleted is an orphan after the next start. It blocks; after GiveUp it only records the rest for the next start.
 func (s *Store) DropShards(ids ...model.ShardID) error {
-	return s.leaveStore(ids, func(*Shard) bool { return false })
+	var errs []error
+	for len(ids) > 0 {
+		if len(ids) > leaveTogether && s.stopping.Load() {
+			return errors.Join(append(errs, s.deferDrops(ids))...)
+		}
+		n := min(len(ids), leaveTogether)
+		errs = append(errs, s.letGo(s.detach(ids[:n]), func(*Shard) bool { return false }))
+		ids = ids[n:]
+	}
+	return errors.Join(errs...)
+}
+
+// deferDrops takes shards out of service and marks them for finishDrops in one commit, without touching their files.
+func (s *Store) deferDrops(ids []model.ShardID) error {
+	shards := s.detach(ids)
+	if s.offline || len(shards) == 0 {
+		return nil
+	}
+	b := s.index.db.NewBatch()
+	for _, sh := range shards {
+		sh.maintain.Lock()
+		if sh.markDeleted() {
+			b.Set(appendShardKey(nil, keyDropped, sh.id), []byte{valueVersion}, nil)
+		}
+		sh.maintain.Unlock()
+	}
+	s.log.Info("files of deleted shards are left for the next start to remove", "shards", len(shards))
+	return s.index.commit(b, true)
+}
+
+// finishDrops completes deferDrops at a start, and takes those shards out of dirs and catalogue, so they are not
+// recovered. Directories are only renamed here; they are removed in the background.
+func (s *Store) finishDrops(dirs map[model.ShardID]string, catalogue map[model.ShardID]*known) error {
+	var ids []model.ShardID
+	for id, k := range catalogue {
+		if k.dropped {
+			ids = append(ids, id)
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	s.log.Info("removing the files of deleted shards in the background", "shards", len(ids))
+	for _, id := range ids {
+		if dir, ok := dirs[id]; ok {
+			aside := s.asideName(dir, deletedSuffix)
+			if s.fs.Rename(dir, aside) == nil {
+				s.janitor.remove(aside, true, 0)
+			} else if err := s.fs.RemoveAll(dir); err != nil { // a full disk may have no room for the longer name
+				return fmt.Errorf("remove deleted shard %s: %w", dir, err)
+			}
+		}
+		delete(dirs, id)
+		delete(catalogue, id)
+	}
+	if err := s.syncDir(s.opts.Dir); err != nil {
+		return fmt.Errorf("sync directory %s: %w", s.opts.Dir, err)
+	}
+	return s.index.dropShards(ids...)
+}
+
+// asideName returns the name of a directory that leaves the store.
+func (s *Store) asideName(dir, suffix string) string {
+	return fmt.Sprintf("%s.%d%s", dir, s.nowMillis(), suffix)
 }
 
 // SetOrphansAside takes shards that were not ensured out of the store. One that has records is kept under another
 // name, for whoever misses it, unless gone says that its topic was deleted; others are deleted. It blocks.
 func (s *Store) SetOrphansAside(gone func(model.TopicID) bool) error {
-	return s.leaveStore(s.Orphans(), func(sh *Shard) bool {
+	keep := func(sh *Shard) bool {
 		return !gone(sh.id.Topic) && (sh.quarantine.Load() != nil || sh.logEnd.Load() > sh.logStart.Load())
-	})
+	}
+	var errs []error
+	for ids := range slices.Chunk(slices.SortedFunc(slices.Values(s.Orphans()), compareShardIDs), leaveTogether) {
+		orphans := s.detach(ids)
+		for _, sh := range orphans {
+			sh.SetConfig(ShardConfig{FileDeleteDelay: -1}) // an orphan has no readers to wait for
+		}
+		errs = append(errs, s.letGo(orphans, keep))
+	}
+	return errors.Join(errs...)
 }
 
 // leaving is a shard that leaves the store.
@@ -33,35 +106,31 @@ type leaving struct {
 	aside string // the directory's new name
 }
 
-// leaveStore takes shards out of the store: their entries leave the index store, and their directories are renamed, to
-// be removed or, where keep says so, to stay.
-func (s *Store) leaveStore(ids []model.ShardID, keep func(*Shard) bool) error {
-	var errs []error
-	for chunk := range slices.Chunk(ids, leaveTogether) {
-		var group []leaving
-		s.mu.Lock()
-		for _, id := range chunk {
-			for _, from := range []map[model.ShardID]*Shard{s.shards, s.orphans} {
-				if sh := from[id]; sh != nil {
-					delete(from, id)
-					group = append(group, leaving{Shard: sh, keep: keep(sh)})
-				}
+// detach removes shards from the store's look-ups and returns those that were there.
+func (s *Store) detach(ids []model.ShardID) (shards []*Shard) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, id := range ids {
+		for _, from := range []map[model.ShardID]*Shard{s.shards, s.orphans} {
+			if sh := from[id]; sh != nil {
+				delete(from, id)
+				shards = append(shards, sh)
 			}
 		}
-		s.mu.Unlock()
-		errs = append(errs, s.letGo(group))
 	}
-	return errors.Join(errs...)
+	return shards
 }
 
-func (s *Store) letGo(all []leaving) error {
+// letGo deletes the index store's entries of detached shards and renames their directories, to be removed or, where
+// keep says so, to stay.
+func (s *Store) letGo(all []*Shard, keep func(*Shard) bool) error {
 	var group []leaving
 	var shards []*Shard
 	for _, sh := range all {
 		sh.maintain.Lock()
 		defer sh.maintain.Unlock()
-		if sh.markDeleted() {
-			group, shards = append(group, sh), append(shards, sh.Shard)
+		if l := (leaving{Shard: sh, keep: keep(sh)}); sh.markDeleted() {
+			group, shards = append(group, l), append(shards, sh)
 		}
 	}
 	if s.offline || len(group) == 0 {
@@ -117,7 +186,7 @@ func (l *leaving) rename() error {
 	if l.keep {
 		suffix = orphanSuffix
 	}
-	aside := fmt.Sprintf("%s.%d%s", l.dir, l.store.nowMillis(), suffix)
+	aside := l.store.asideName(l.dir, suffix)
 	if err := l.store.fs.Rename(l.dir, aside); err != nil {
 		return fmt.Errorf("drop shard %s: %w: %w", l.id, ErrStorage, err)
 	}
@@ -135,7 +204,7 @@ func (l *leaving) remove() {
 			"shard", l.id.String(), "topic", l.topicName, "dir", l.aside)
 		return
 	}
-	l.store.log.Info("shard dropped", "shard", l.id.String(), "topic", l.topicName)
+	l.store.log.Log(context.Background(), perShardLevel(l.id), "shard dropped", "shard", l.id.String(), "topic", l.topicName)
 	l.store.janitor.remove(l.aside, true, l.config.Load().FileDeleteDelay)
 }
 

@@ -15,6 +15,7 @@ type handle struct {
 	segment *segment
 	file    diskio.File
 	refs    atomic.Int64
+	slot    int         // index in handleCache.open while it is there; guarded by the cache's mu
 	used    atomic.Bool // since the cache last looked
 
 	view    atomic.Pointer[view]

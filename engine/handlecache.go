@@ -153,6 +153,7 @@ func (c *handleCache) add(h *handle) {
 	c.store.metrics.SegmentsOpen.Add(1)
 	h.segment.handle.Store(h)
 	c.mu.Lock()
+	h.slot = len(c.open)
 	c.open = append(c.open, h)
 	out := c.evictLocked(c.max, h)
 	c.mu.Unlock()
@@ -225,6 +226,7 @@ func (c *handleCache) victimLocked(keep *handle) *handle {
 func (c *handleCache) removeLocked(i int) {
 	last := len(c.open) - 1
 	c.open[i] = c.open[last]
+	c.open[i].slot = i
 	c.open[last] = nil
 	c.open = c.open[:last]
 }
@@ -236,15 +238,14 @@ func (c *handleCache) forget(s *segment) {
 		return
 	}
 	c.mu.Lock()
-	for i := range c.open {
-		if c.open[i] == h {
-			c.removeLocked(i)
-			c.mu.Unlock()
-			h.release()
-			return
-		}
+	cached := h.slot < len(c.open) && c.open[h.slot] == h
+	if cached {
+		c.removeLocked(h.slot)
 	}
 	c.mu.Unlock()
+	if cached {
+		h.release()
+	}
 }
 
 // retire queues a handle that nobody uses for closing.

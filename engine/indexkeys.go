@@ -19,11 +19,12 @@ const (
 	keyIndex      = 'i' // + number u64, generation u32, offset u64
 	keyCleaned    = 'd' // how far compaction came
 	keyMoved      = 'm' // the directory that the shard was moved to
+	keyDropped    = 'x' // deleted just before a stop: the next start removes the files and the other keys
 )
 
 // shardKinds are the kinds that belong to shards.
 const shardKinds = string(keyStart) + string(keyCheckpoint) + string(keySegment) + string(keyProducer) + string(keyIndex) +
-	string(keyCleaned) + string(keyMoved)
+	string(keyCleaned) + string(keyMoved) + string(keyDropped)
 
 const shardKeySize = 1 + 16 + 4
 

@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -9,6 +11,7 @@ import (
 	"log/slog"
 	"math"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"syscall"
 
@@ -218,15 +221,27 @@ func setLogStart(b *pebble.Batch, id model.ShardID, offset int64) {
 	b.Set(appendShardKey(nil, keyStart, id), value, nil)
 }
 
-// dropShards removes everything of shards, durably.
+// dropShards removes everything of shards, durably. Consecutive partitions of a topic share their range deletions,
+// which are costly for Pebble.
 func (x *indexStore) dropShards(ids ...model.ShardID) error {
+	ids = slices.SortedFunc(slices.Values(ids), compareShardIDs)
 	b := x.db.NewBatch()
-	for _, id := range ids {
-		for _, kind := range []byte(shardKinds) {
-			b.DeleteRange(appendShardKey(nil, kind, id), shardKeyEnd(kind, id), nil)
+	for len(ids) > 0 {
+		n := 1
+		for n < len(ids) && ids[n].Topic == ids[0].Topic && ids[n].Partition == ids[n-1].Partition+1 {
+			n++
 		}
+		for _, kind := range []byte(shardKinds) {
+			b.DeleteRange(appendShardKey(nil, kind, ids[0]), shardKeyEnd(kind, ids[n-1]), nil)
+		}
+		ids = ids[n:]
 	}
 	return x.commit(b, true)
+}
+
+// compareShardIDs orders shards as their keys are ordered.
+func compareShardIDs(a, b model.ShardID) int {
+	return cmp.Or(bytes.Compare(a.Topic[:], b.Topic[:]), cmp.Compare(a.Partition, b.Partition))
 }
 
 // dropIndex adds to a batch the removal of the index entries of a segment's generation at and above an offset.

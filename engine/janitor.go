@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"slices"
+	"sort"
 	"sync"
 	"time"
 
@@ -15,9 +17,12 @@ type janitor struct {
 	stop  chan struct{}
 
 	mu       sync.Mutex
-	removals []removal
+	removals []removal // by time; the next start finds those left at a stop by their names
 	seals    []*segment
 }
+
+// removalsPerRound keeps a long list of removals from delaying the closing of files.
+const removalsPerRound = 256
 
 // removal is a path to be removed at a time.
 type removal struct {
@@ -32,10 +37,7 @@ func newJanitor(s *Store) *janitor {
 
 // kick wakes the janitor. It does not block.
 func (j *janitor) kick() {
-	select {
-	case j.wake <- struct{}{}:
-	default:
-	}
+	signal(j.wake)
 }
 
 // sealed takes note of a segment that gets no more appends.
@@ -49,9 +51,15 @@ func (j *janitor) sealed(s *segment) {
 // remove deletes a file or a tree after the delay.
 func (j *janitor) remove(path string, tree bool, delay time.Duration) {
 	j.mu.Lock()
-	j.removals = append(j.removals, removal{path, tree, time.Now().Add(max(delay, 0))})
+	at := time.Now().Add(max(delay, 0))
+	j.removals = slices.Insert(j.removals, j.dueLocked(at), removal{path, tree, at})
 	j.mu.Unlock()
 	j.kick()
+}
+
+// dueLocked returns how many removals are due at a time.
+func (j *janitor) dueLocked(at time.Time) int {
+	return sort.Search(len(j.removals), func(i int) bool { return j.removals[i].at.After(at) })
 }
 
 func (j *janitor) run() {
@@ -74,18 +82,14 @@ func (j *janitor) round(now time.Time) time.Duration {
 	j.mu.Lock()
 	seals := j.seals
 	j.seals = nil
-	var due []removal
+	due := j.removals[:min(j.dueLocked(now), removalsPerRound)]
+	j.removals = j.removals[len(due):]
 	next := time.Hour
-	kept := j.removals[:0]
-	for _, r := range j.removals {
-		if wait := r.at.Sub(now); wait > 0 {
-			kept = append(kept, r)
-			next = min(next, wait)
-		} else {
-			due = append(due, r)
-		}
+	if len(j.removals) > 0 {
+		next = j.removals[0].at.Sub(now)
+	} else {
+		j.removals = nil
 	}
-	j.removals = kept
 	j.mu.Unlock()
 	for _, s := range seals {
 		j.giveBack(s)
@@ -93,7 +97,7 @@ func (j *janitor) round(now time.Time) time.Duration {
 	if len(due) > 0 {
 		j.store.opts.Lender.During(func() {
 			_ = perf.Aside(func() error {
-				for i := range due {
+				for i := 0; i < len(due) && !stopped(j.stop); i++ {
 					j.carryOut(&due[i])
 				}
 				return nil
@@ -111,16 +115,6 @@ func (j *janitor) carryOut(r *removal) {
 	if err := remove(r.path); err != nil {
 		j.store.log.Warn("removal failed", "path", r.path, "err", err)
 	}
-}
-
-// removeAll removes at the end what would have gone later.
-func (j *janitor) removeAll() {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	for i := range j.removals {
-		j.carryOut(&j.removals[i])
-	}
-	j.removals = nil
 }
 
 // giveBack releases the preallocated tail of a sealed segment.

@@ -32,10 +32,7 @@ func newKeeper(s *Store) *keeper {
 }
 
 func (k *keeper) kick() {
-	select {
-	case k.wake <- struct{}{}:
-	default:
-	}
+	signal(k.wake)
 }
 
 // changed takes note of a shard that needs a checkpoint.

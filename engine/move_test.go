@@ -227,10 +227,11 @@ func TestRestOfAMoveIsSetAside(t *testing.T) {
 		t.Errorf("a new move would meet %v, %v", names, err)
 	}
 	close(removed)
+	eventually(t, "the rest is removed", func() bool {
+		names, err := disk.List("/b")
+		return err == nil && !slices.ContainsFunc(names, func(name string) bool { return strings.Contains(name, futureSuffix) })
+	})
 	p.close()
-	if names, err = disk.List("/b"); err != nil || slices.ContainsFunc(names, func(name string) bool { return strings.Contains(name, futureSuffix) }) {
-		t.Errorf("left %v, %v", names, err)
-	}
 }
 
 // movedAndKept moves a shard to the second store, appends to it there, and closes both. The first disk did not let go of it.

@@ -109,7 +109,7 @@ func (r *shardRecovery) run() error {
 		if r.cause != nil {
 			fields = append(fields, "cause", r.cause.Error())
 		}
-		level := slog.LevelInfo
+		level := perShardLevel(sh.id)
 		if r.cutAt >= 0 {
 			level = slog.LevelWarn
 			if sh.active != nil {

@@ -48,6 +48,9 @@ func (s *Store) recover(ctx context.Context) error {
 	// Where nothing was ever written that is as good as a clean stop. That there are no shards does not tell: a
 	// power cut may have taken the only ones, with records that were read.
 	s.clean = s.clean || first && !fresh && len(dirs) == 0
+	if err := s.finishDrops(dirs, catalogue); err != nil {
+		return err
+	}
 	for id := range catalogue {
 		if _, ok := dirs[id]; !ok {
 			s.missingShard(id, catalogue[id])
@@ -124,7 +127,7 @@ func (s *Store) listShards() (map[model.ShardID]string, error) {
 				continue
 			}
 			if strings.HasSuffix(name, futureSuffix) { // under its own name the removal would meet the next move of the shard
-				left := fmt.Sprintf("%s.%d%s", path, s.nowMillis(), deletedSuffix)
+				left := s.asideName(path, deletedSuffix)
 				if err := s.fs.Rename(path, left); err != nil {
 					return nil, fmt.Errorf("set the rest of a move %s aside: %w", path, err)
 				}

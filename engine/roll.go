@@ -134,7 +134,7 @@ func (sh *Shard) makeDir() error {
 }
 
 // rollAsked seals the active segment for those who asked, and tells them.
-func (w *writer) rollAsked(sh *Shard, rolls []chan struct{}, now int64, can bool) {
+func (w *writeBatch) rollAsked(sh *Shard, rolls []chan struct{}, now int64, can bool) {
 	if can {
 		w.rollIdle(sh, now)
 	}
@@ -148,7 +148,7 @@ func (w *writer) rollAsked(sh *Shard, rolls []chan struct{}, now int64, can bool
 }
 
 // rollIdle seals the active segment without an append, for retention.
-func (w *writer) rollIdle(sh *Shard, now int64) {
+func (w *writeBatch) rollIdle(sh *Shard, now int64) {
 	s := sh.active
 	if s == nil {
 		return

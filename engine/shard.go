@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"log/slog"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -57,6 +58,8 @@ type Shard struct {
 	pending   []*chunk        // taken by the writer and not finished, oldest first
 	syncing   int             // of them, waiting for the syncer
 	queued    bool            // in the writer's queue
+	diverted  bool            // the writer's opener has it
+	requeue   bool            // queued again meanwhile: the opener hands it back to the writer
 	exclusive bool            // a truncation or a drop keeps appends out
 	rolling   bool            // the writer seals it
 	rollAsked []chan struct{} // the writer should seal the active segment and close these
@@ -232,4 +235,13 @@ func newShard(s *Store, id model.ShardID) *Shard {
 	sh.nextNumber = 1
 	sh.SetConfig(ShardConfig{})
 	return sh
+}
+
+// perShardLevel is the level of routine log lines about a shard: a topic's first partitions stand for the rest, whose
+// lines would crowd out the warnings.
+func perShardLevel(id model.ShardID) slog.Level {
+	if id.Partition < 4 {
+		return slog.LevelInfo
+	}
+	return slog.LevelDebug
 }

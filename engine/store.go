@@ -58,6 +58,8 @@ type Store struct {
 	failed  atomic.Pointer[error] // a fsync failed: no more writes
 	refused atomic.Pointer[error] // the last write of log bytes, for want of what there may be again
 	closing atomic.Bool
+	// stopping: GiveUp was called, and long work is left to the next start.
+	stopping atomic.Bool
 	// cleanMark: the clean-stop mark is on the disk and must go before anything is written.
 	cleanMark atomic.Bool
 	markMu    sync.Mutex
@@ -158,10 +160,7 @@ func (s *Store) SetUpkeep(u Upkeep) {
 	u.EnsureDefaults()
 	s.upkeep.Store(&u)
 	for _, changed := range []chan struct{}{s.cleaner.upkept, s.keeper.upkept} {
-		select {
-		case changed <- struct{}{}:
-		default:
-		}
+		signal(changed)
 	}
 }
 
@@ -348,8 +347,10 @@ func (s *Store) all() []*Shard {
 	return out
 }
 
-// GiveUp ends what waits until there is room again, at the price of a stop that is not clean. A stop begins with it.
+// GiveUp ends what waits until there is room again, at the price of a stop that is not clean, and cuts DropShards
+// short. A stop begins with it.
 func (s *Store) GiveUp() {
+	s.stopping.Store(true)
 	if !s.offline {
 		s.index.fence.GiveUp()
 	}
@@ -378,7 +379,6 @@ func (s *Store) Close() error {
 	s.helpers.Wait()
 	err := s.closeClean()
 	s.handles.closeAll()
-	s.janitor.removeAll()
 	return errors.Join(err, s.index.close(), s.lock.Close())
 }
 

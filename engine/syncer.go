@@ -35,25 +35,10 @@ func (y *syncer) enqueue(c *chunk) {
 	y.mu.Lock()
 	y.queue = append(y.queue, c)
 	y.mu.Unlock()
-	select {
-	case y.wake <- struct{}{}:
-	default:
-	}
+	signal(y.wake)
 }
 
-func (y *syncer) run() {
-	for {
-		select {
-		case <-y.wake:
-			for y.round() {
-			}
-		case <-y.stop:
-			for y.round() {
-			}
-			return
-		}
-	}
-}
+func (y *syncer) run() { runRounds(y.wake, y.stop, y.round) }
 
 // round commits what waits. It returns false when there was nothing.
 func (y *syncer) round() bool {
@@ -351,10 +336,7 @@ func (f *flusher) note(sh *Shard, interval time.Duration) {
 	f.mu.Lock()
 	f.due = append(f.due, flushDue{sh, time.Now().Add(interval)})
 	f.mu.Unlock()
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
+	signal(f.wake)
 }
 
 func (f *flusher) run() {

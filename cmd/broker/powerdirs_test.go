@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"path/filepath"
 	"strings"
@@ -104,19 +105,14 @@ func TestDeletionIsFinishedByTheNextStart(t *testing.T) {
 				} else {
 					stayed++
 				}
+				for dir := range strings.SplitSeq(dirs, ",") {
+					brokertest.Eventually(t, fmt.Sprintf("after %d changes nothing of the topic is left in %s", after, dir), func() bool {
+						names, err := h.disk.List(dir)
+						return err == nil && (h.topics["late"] != nil || !strings.Contains(strings.Join(names, " "), late.id.String()))
+					})
+				}
 				if err := h.broker.Close(context.Background()); err != nil {
 					t.Error(err)
-				}
-				for dir := range strings.SplitSeq(dirs, ",") {
-					names, err := h.disk.List(dir)
-					if err != nil {
-						t.Fatal(err)
-					}
-					for _, name := range names {
-						if h.topics["late"] == nil && strings.HasPrefix(name, late.id.String()) {
-							t.Errorf("after %d changes: %s is left", after, filepath.Join(dir, name))
-						}
-					}
 				}
 				if whole {
 					break

@@ -1,0 +1,102 @@
+package engine
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"millrace/diskio/disktest"
+	"millrace/engine/model"
+)
+
+func submitAs(t *testing.T, request any, sh *Shard) {
+	t.Helper()
+	b := batchOf(1, 20, 0)
+	a := appendOf(b)
+	a.User = request
+	if err := sh.Submit(a, b); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestFirstAppendsOfManyShardsHoldNobodyUp(t *testing.T) {
+	const many = 200
+	disk := disktest.New(1)
+	s := simStore(t, disk, func(*Options) {})
+	open := s.shard(many, ShardConfig{})
+	s.append(open, batchOf(1, 20, 0))
+	created := make(chan struct{})
+	disk.Inject(disktest.Fault{Kind: disktest.KindCreate, Path: ".msg", Until: created})
+	func() {
+		defer close(created)
+		for i := range many {
+			submitAs(t, "wide", s.shard(i, ShardConfig{}))
+		}
+		submitAs(t, "new", s.shard(many+1, ShardConfig{}))
+		submitAs(t, "open", open)
+		if a := s.sink.wait(t, 1)[0]; a.User != "open" || a.Err != nil {
+			t.Fatalf("while a file is created, %v finished with %v", a.User, a.Err)
+		}
+		submitAs(t, "wide", s.shard(0, ShardConfig{})) // while the opener has the shard
+	}()
+	done := s.sink.wait(t, many+2)
+	if at := slices.IndexFunc(done, func(a *Append) bool { return a.User == "new" }); at > 2*openerBatchMax {
+		t.Errorf("a request for one new shard waited for %d shards of another", at)
+	}
+	wantValues(t, s.shard(0, ShardConfig{}), 0, 2)
+}
+
+func TestStopLeavesDeletedShardsToTheNextStart(t *testing.T) {
+	const many = leaveTogether + 10
+	disk := disktest.New(1)
+	s := simStore(t, disk, func(*Options) {})
+	var ids []model.ShardID
+	for i := range many + 1 {
+		submitAs(t, nil, s.shard(i, ShardConfig{}))
+		ids = append(ids, testID(i))
+	}
+	s.sink.wait(t, many+1)
+	dirs := func() int {
+		names, err := disk.List(s.dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return len(slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, "0") }))
+	}
+	s.GiveUp()
+	if err := s.DropShards(ids[:many]...); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Close(); err != nil || dirs() != many+1 {
+		t.Fatalf("the stop left %d directories: %v", dirs(), err)
+	}
+
+	s = openTest(t, s.opts)
+	if got := s.Orphans(); !s.Clean() || !slices.Equal(got, ids[many:]) {
+		t.Fatalf("clean %v, recovered %v", s.Clean(), got)
+	}
+	s.append(s.shard(0, ShardConfig{}), batchOf(3, 20, 0)) // the same id again
+	eventually(t, "deleted shards are removed", func() bool { return dirs() == 2 })
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	s = openTest(t, s.opts)
+	wantValues(t, s.shard(0, ShardConfig{}), 0, 3)
+	wantValues(t, s.shard(many, ShardConfig{}), 0, 1)
+}
+
+func TestDroppedPartitionsSpareTheOnesBetween(t *testing.T) {
+	s := simStore(t, disktest.New(1), func(*Options) {})
+	id := func(p int32) model.ShardID { return model.ShardID{Topic: testID(1).Topic, Partition: p} }
+	for p := range int32(6) {
+		if _, err := s.EnsureShard(id(p), ShardSpec{Record: true}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := s.DropShards(id(4), id(0), id(3), id(1)); err != nil {
+		t.Fatal(err)
+	}
+	if left, err := s.loadCatalogue(); err != nil || len(left) != 2 || left[id(2)] == nil || left[id(5)] == nil {
+		t.Fatalf("on record: %v, %v", left, err)
+	}
+}
