@@ -1,6 +1,5 @@
-# Targets: build run test test-backends race lint fuzz bench bench-full bench-micro bench-floor bench-check bench-crosscheck docs
-# test-clients torture crash hostile soak large install clean. Go and make are all that test needs of its own; the client runs of bench/clients install what
-# they need under ~/.cache, and bench brings Apache Kafka there.
+# Go and make are all that build, run and test need. docs/testing.md lists the other targets and what they need; clients
+# and Apache Kafka are installed under ~/.cache.
 
 GO         ?= go
 VERSION    ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
@@ -29,7 +28,7 @@ CRASH_ROUNDS    ?= 1000
 CRASH_SECONDS   ?= 3600
 HOSTILE_SECONDS ?= 10
 
-.PHONY: build run test test-go test-e2e test-backends race lint fuzz bench bench-full bench-micro bench-check bench-crosscheck docs test-clients torture crash hostile soak large install clean
+.PHONY: build run test test-long bench-growth bench-floor test-e2e test-backends race lint fuzz bench bench-full bench-micro bench-check bench-crosscheck docs test-clients torture crash hostile soak large install clean
 
 build:
 	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o bin/millrace ./cmd/millrace
@@ -37,12 +36,14 @@ build:
 run: build
 	./bin/millrace serve --data-dir $(DATA)
 
-test: test-go test-e2e
+# For each change: everything but the tests marked brokertest.Long, and a tenth of the random histories. Most tests wait
+# rather than compute, hence more packages at once than a small machine has cores. vet is part of lint.
+test:
+	CGO_ENABLED=0 $(GO) test -short -vet=off -p 4 -timeout 30m ./...
 
-# The second pass runs the costly checks that the tag turns on.
-test-go:
-	CGO_ENABLED=0 $(GO) test -timeout 30m ./...
-	CGO_ENABLED=0 $(GO) test -timeout 30m -tags invariants ./...
+# Every Go test at full length, with the costly checks that the tag turns on.
+test-long:
+	CGO_ENABLED=0 $(GO) test -vet=off -timeout 30m -tags invariants ./...
 
 test-e2e: build
 	@if [ -x bench/clients/e2e/run.sh ]; then MILLRACE=$(CURDIR)/bin/millrace bench/clients/e2e/run.sh; fi
@@ -52,14 +53,16 @@ test-backends:
 	CGO_ENABLED=0 .ci/test-backends
 
 race:
-	CGO_ENABLED=1 $(GO) test -timeout 30m -race ./...
+	CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m -race ./...
 
+lint: export CGO_ENABLED = 0
 lint:
 	@out=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$out" ]; then echo "gofmt would change:"; echo "$$out"; exit 1; fi
 	$(GO) vet ./...
 	$(GO) vet -tags invariants ./...
 	$(GO) run $(STATICCHECK) ./...
 	$(GO) test -run '^TestTidy' .
+	.ci/lint-scripts
 
 # Every fuzz target of every package, for FUZZTIME each.
 fuzz:
@@ -111,6 +114,11 @@ bench-full: build
 
 bench-micro:
 	CGO_ENABLED=0 $(GO) test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) $(HOT)
+
+# How first records, a neighbour's latency, start and stop grow from 3,000 to 100,000 partitions. MILLRACE_TEST_BINARY
+# names another build to measure.
+bench-growth:
+	CGO_ENABLED=0 $(GO) test ./cmd/broker -run '^$$' -bench '^BenchmarkGrowth$$' -benchtime 1x -timeout 1h
 
 # What the kernel alone takes here for the input and output of P1, P5, P7, L1, F1 and F2.
 bench-floor:

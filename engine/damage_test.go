@@ -466,7 +466,7 @@ func TestDamagedTableIsNotCompactedWithoutEnd(t *testing.T) {
 	}
 	failed := func() int { return text.count("could not be compacted") }
 	// A compaction that is under way may write the next table just now.
-	for deadline := time.Now().Add(20 * time.Second); failed() == 0; {
+	for deadline := time.Now().Add(2 * time.Minute); failed() == 0; {
 		if time.Now().After(deadline) {
 			t.Fatal("no compaction met the damage")
 		}

@@ -392,7 +392,7 @@ func TestK09DiskFull(t *testing.T) {
 	if _, err := sh.DeleteRecords(end / 2); err != nil {
 		t.Fatalf("making room: %v", err)
 	}
-	deadline := time.Now().Add(10 * time.Second)
+	deadline := time.Now().Add(2 * time.Minute)
 	for {
 		b := batchOf(1, 100, 1)
 		a := appendOf(b)
@@ -595,7 +595,7 @@ func TestRecoveryThatWaitsForRoomCanBeEnded(t *testing.T) {
 		if !errors.Is(err, context.Canceled) {
 			t.Error(err)
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(2 * time.Minute):
 		disk.ClearFaults()
 		t.Fatal("it goes on waiting")
 	}

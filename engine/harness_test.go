@@ -48,7 +48,7 @@ func (s *testSink) Complete(done *Append, advanced []*Shard) {
 // wait returns n finished appends.
 func (s *testSink) wait(t testing.TB, n int) []*Append {
 	t.Helper()
-	deadline := time.After(20 * time.Second)
+	deadline := time.After(2 * time.Minute)
 	for {
 		s.mu.Lock()
 		if len(s.done) >= n {

@@ -127,7 +127,7 @@ func TestCommitsWhileTheLogWaits(t *testing.T) {
 	}
 	h.apply.waits.Store(nil)
 	close(full)
-	for code, deadline := codeNotCoordinator, time.Now().Add(10*time.Second); code != codeNone; code = commit(3) {
+	for code, deadline := codeNotCoordinator, time.Now().Add(2*time.Minute); code != codeNone; code = commit(3) {
 		if code != codeNotCoordinator || time.Now().After(deadline) {
 			t.Fatalf("a commit when there is room: code %d", code)
 		}
@@ -224,7 +224,7 @@ func (h *handlerTest) answer(a *api, r *request) kmsg.Response {
 	select {
 	case resp := <-got:
 		return resp
-	case <-time.After(10 * time.Second):
+	case <-time.After(2 * time.Minute):
 		h.Fatalf("%s v%d: no answer", a.name, r.version)
 		return nil
 	}

@@ -110,7 +110,7 @@ func closeSoon(t *testing.T, n *Node) {
 		if err != nil && n.Failed() == nil {
 			t.Error(err)
 		}
-	case <-time.After(20 * time.Second):
+	case <-time.After(2 * time.Minute):
 		t.Fatal("Close does not end")
 	}
 }

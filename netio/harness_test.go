@@ -115,7 +115,7 @@ func balanced(t testing.TB, s *Server) {
 // eventually waits for a condition that nothing announces.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	deadline := time.After(30 * time.Second)
+	deadline := time.After(2 * time.Minute)
 	tick := time.NewTicker(200 * time.Microsecond) // a busy loop would take the processor from the server
 	defer tick.Stop()
 	for !ok() {

@@ -32,9 +32,6 @@ func TestIdleConnectionMemory(t *testing.T) {
 		serveForParent(t)
 		return
 	}
-	if testing.Short() {
-		t.Skip("starts a process")
-	}
 	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=60s")
 	cmd.Env = append(os.Environ(), "NETIO_IDLE_SERVER=1")
 	in, err := cmd.StdinPipe()

@@ -74,7 +74,7 @@ func TestEndedProcessIsNoticed(t *testing.T) {
 	}
 	in.Close()
 	// Dead but not waited for is as gone as waited for.
-	for deadline := time.Now().Add(10 * time.Second); p.Alive() == nil && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(2 * time.Minute); p.Alive() == nil && time.Now().Before(deadline); {
 	}
 	if err := p.Alive(); !errors.Is(err, ErrGone) {
 		t.Errorf("a zombie: %v", err)

@@ -3,6 +3,7 @@ package broker
 import (
 	"encoding/binary"
 	"io"
+	"math"
 	"net"
 	"runtime"
 	"testing"
@@ -69,19 +70,21 @@ func measure(t *testing.T, what string, c net.Conn, frame []byte) {
 			t.Fatal(err)
 		}
 	}
-	const requests = 3000
-	for range requests {
-		exchange()
+	// Background goroutines allocate by time, so a window that the host stalled counts too much. An allocation on the
+	// hot path shows in every window.
+	const requests, windows = 1000, 50
+	least := math.Inf(1)
+	for i := 0; i < windows && least > allocationsMax; i++ {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		for range requests {
+			exchange()
+		}
+		runtime.ReadMemStats(&after)
+		least = min(least, float64(after.Mallocs-before.Mallocs)/requests)
 	}
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	for range requests {
-		exchange()
-	}
-	runtime.ReadMemStats(&after)
-	if each := float64(after.Mallocs-before.Mallocs) / requests; each > allocationsMax {
-		t.Errorf("%s: %.3f allocations a request", what, each)
-	} else {
-		t.Logf("%s: %.3f allocations a request", what, each)
+	t.Logf("%s: %.3f allocations a request", what, least)
+	if least > allocationsMax {
+		t.Errorf("%s: more than %v allocations a request", what, allocationsMax)
 	}
 }

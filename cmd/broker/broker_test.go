@@ -69,7 +69,7 @@ func start(t *testing.T, settings *config.Broker) (*Broker, *logBuffer) {
 
 func stop(t *testing.T, b *Broker) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	if err := b.Close(ctx); err != nil {
 		t.Error(err)
@@ -106,7 +106,7 @@ func consume(t *testing.T, b *Broker, topic string, count int) {
 	t.Helper()
 	c := client(t, b, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	for next := 0; next < count; {
 		fetches := c.PollFetches(ctx)

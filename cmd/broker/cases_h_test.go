@@ -300,6 +300,7 @@ func TestH07CommitsAndFetchesOfMembers(t *testing.T) {
 }
 
 func TestH08RegularExpressions(t *testing.T) {
+	brokertest.Long(t)
 	b := startConsumers(t)
 	prefix := brokertest.FreshName("h08")
 	b.CreateTopic(t, prefix+"-a", 2, nil)

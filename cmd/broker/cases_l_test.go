@@ -85,6 +85,7 @@ func dropPackets(t *testing.T, nc net.Conn) {
 // One pipeline of 100,000 Metadata requests, whose answers are not read before the broker has stopped reading: they
 // come in order, and what waits is bounded.
 func TestL04PipelineOfASlowReader(t *testing.T) {
+	brokertest.Long(t)
 	b, c := start(t)
 	topic := b.NewTopic(t, 1, nil)
 	req := kmsg.NewPtrMetadataRequest()
@@ -120,6 +121,7 @@ func TestL04PipelineOfASlowReader(t *testing.T) {
 // 10,000 connections that were used once and lie idle (as many as the limit of descriptors allows): each takes at most
 // 8 KiB, and others are answered as before.
 func TestL08IdleConnections(t *testing.T) {
+	brokertest.Long(t)
 	if brokertest.Outside() != "" {
 		t.Skip("measures a broker of its own")
 	}

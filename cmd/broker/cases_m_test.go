@@ -187,6 +187,7 @@ func TestM10LastFetchedEpochNewerThanTheLog(t *testing.T) {
 }
 
 func TestM11WaitingConnectionIsNotIdle(t *testing.T) {
+	brokertest.Long(t)
 	b := brokertest.Start(t, map[string]string{"connections.max.idle.ms": "1000"})
 	b.SkipOnKafka(t, "it closes waiting connections")
 	topic := b.NewTopic(t, 1, nil)

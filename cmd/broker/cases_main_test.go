@@ -8,7 +8,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
+	"millrace/bench/proc"
 	"millrace/cmd/broker/brokertest"
 )
 
@@ -153,4 +155,21 @@ func openFiles(t *testing.T, b *brokertest.Broker) int {
 		t.Fatal(err)
 	}
 	return len(entries)
+}
+
+// cpuTime returns the CPU time that the process has used; 0 for a broker from outside.
+func cpuTime(t testing.TB, b *brokertest.Broker) time.Duration {
+	t.Helper()
+	if b.Pid == 0 {
+		return 0
+	}
+	p, err := proc.Open(b.Pid)
+	if err != nil {
+		t.Fatal(err)
+	}
+	u, err := p.Usage()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return u.CPU
 }

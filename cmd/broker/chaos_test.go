@@ -18,6 +18,7 @@ import (
 
 // TestTopicsComeAndGoUnderLoad deletes and makes topics and changes their configs while they are written and read.
 func TestTopicsComeAndGoUnderLoad(t *testing.T) {
+	brokertest.Long(t)
 	const span = 3 * time.Second
 	b := brokertest.Start(t, map[string]string{"log.segment.delete.delay.ms": "100", "auto.create.topics.enable": "false"})
 	brokertest.Dial(t, b.Addr).Alive()

@@ -29,6 +29,7 @@ type chromium struct {
 // startChromium starts a browser with one page, or skips the test where there is none.
 func startChromium(t *testing.T) *chromium {
 	t.Helper()
+	brokertest.Long(t)
 	binary, err := exec.LookPath("chromium")
 	if err != nil {
 		t.Skip("there is no chromium: apt-get install chromium")
@@ -39,6 +40,7 @@ func startChromium(t *testing.T) *chromium {
 		t.Fatal(err1, err2)
 	}
 	cmd := exec.Command(binary, "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run", "--hide-scrollbars",
+		"--disable-background-networking", "--disable-component-update", "--disable-sync",
 		"--remote-debugging-pipe", "--user-data-dir="+t.TempDir(), "about:blank")
 	cmd.ExtraFiles = []*os.File{inRead, outWrite}
 	if err := cmd.Start(); err != nil {
@@ -168,7 +170,8 @@ func (c *chromium) show(url string, width, height int, scheme string) {
 func (c *chromium) await(what, expression string) {
 	c.t.Helper()
 	deadline := time.Now().Add(brokertest.Patience)
-	for c.eval("Boolean("+expression+")") != "true" {
+	// The poll leaves the CPU to the page.
+	for poll := time.Tick(10 * time.Millisecond); c.eval("Boolean("+expression+")") != "true"; <-poll {
 		if time.Now().After(deadline) {
 			c.t.Fatalf("not within %v: %s\n%s\n%v", brokertest.Patience, what, c.eval("document.body.innerText"), c.reported())
 		}

@@ -82,6 +82,7 @@ func (d *device) comeBack() {
 // mount. The broker is frozen before: an fsync that is under way while ext4 gives its journal up may succeed and keep nothing,
 // and an answer that follows is one that nobody gets who sits on the same power.
 func TestDevicePowerCuts(t *testing.T) {
+	brokertest.Long(t)
 	if brokertest.Outside() != "" {
 		t.Skip("needs a file system of its own")
 	}

@@ -218,6 +218,7 @@ func crashRounds(t *testing.T, few uint64, round func(n int)) (rounds int) {
 // that was acknowledged is lost or wrong, of idempotent producers none comes twice or out of order, each group reads
 // all of them, and committed offsets and topics never fall behind what was acknowledged.
 func TestCrashes(t *testing.T) {
+	brokertest.Long(t)
 	backends := []string{diskio.BackendPosix, diskio.BackendRing}
 	if backend := os.Getenv("MILLRACE_TEST_BACKEND"); backend != "" {
 		backends = []string{backend}

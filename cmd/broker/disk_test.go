@@ -151,7 +151,7 @@ func TestK09StartOnAFullDisk(t *testing.T) {
 	go func() { // while the start is waited for
 		defer os.Remove(hog)
 		page := "nothing"
-		for deadline := time.Now().Add(brokertest.Patience / 2); time.Now().Before(deadline) && !strings.Contains(page, "for room"); {
+		for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline) && !strings.Contains(page, "for room"); {
 			if resp, err := http.Get("http://" + b.AdminAddr + "/readyz"); err == nil {
 				body, _ := io.ReadAll(resp.Body)
 				resp.Body.Close()

@@ -16,6 +16,7 @@ const errGroupMaxSize = 81
 
 // Members that misuse a group cost bounded memory, get the protocol's own codes, and leave a well-behaved group alone.
 func TestHostileMembers(t *testing.T) {
+	brokertest.Long(t)
 	b := startConsumers(t)
 	topic := b.NewTopic(t, 1, nil)
 	good := b.NewConsumer(t, brokertest.FreshName("good"), topic.Name)

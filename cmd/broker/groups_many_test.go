@@ -37,6 +37,7 @@ func inParallel(n, workers int, f func(worker, i int)) {
 
 // Ten thousand groups of one member, half of them of each protocol, are held, also over a kill.
 func TestManyGroups(t *testing.T) {
+	brokertest.Long(t)
 	const groups, workers = 10_000, 50
 	b := startConsumers(t)
 	topic := b.NewTopic(t, 1, nil)
@@ -85,6 +86,7 @@ func TestManyGroups(t *testing.T) {
 
 // One group of a thousand members of each protocol settles.
 func TestGroupsOfAThousand(t *testing.T) {
+	brokertest.Long(t)
 	const members = 1000
 	b := startConsumers(t)
 	topic := b.NewTopic(t, members, nil)

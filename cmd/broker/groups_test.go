@@ -15,6 +15,7 @@ import (
 // TestG25ChainedGroups lets three groups of three consumers hand records on from topic to topic, while members come
 // and go: each record arrives, and everything that a group reads is committed in the end.
 func TestG25ChainedGroups(t *testing.T) {
+	brokertest.Long(t)
 	const records, stages, members = 600, 3, 3
 	b := startGroups(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)

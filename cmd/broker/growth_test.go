@@ -17,6 +17,7 @@ import (
 // read, while producers and groups go on. New partitions are written and read, and of what is not deleted no record is
 // lost or doubled.
 func TestPartitionsComeAndRecordsGoUnderLoad(t *testing.T) {
+	brokertest.Long(t)
 	const partitions = 3
 	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer stop()

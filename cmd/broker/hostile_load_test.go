@@ -115,6 +115,7 @@ const idleSlack = 96 << 20
 // core and its clients on the other: what the pair waits for in both is printed, and besideMax bounds it. Without it each
 // part is short.
 func TestHostileLoad(t *testing.T) {
+	brokertest.Long(t)
 	if brokertest.Outside() != "" {
 		t.Skip("measures a broker of its own")
 	}

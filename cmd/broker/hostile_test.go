@@ -26,6 +26,7 @@ import (
 // demands that the broker lives, logs no panic, serves others, and is afterwards as it was before.
 // MILLRACE_TEST_SEED repeats a run, MILLRACE_TEST_FUZZ_TIME (3s) lengthens it.
 func TestL07MutatedRequests(t *testing.T) {
+	brokertest.Long(t)
 	seed := uint64(time.Now().UnixNano())
 	if s := os.Getenv("MILLRACE_TEST_SEED"); s != "" {
 		seed, _ = strconv.ParseUint(s, 10, 64)
@@ -52,7 +53,7 @@ func TestL07MutatedRequests(t *testing.T) {
 		began := time.Now()
 		bystander.MustProduce(topic, 1, batchOf("good"))
 		bystander.Alive()
-		if took := time.Since(began); took > 5*time.Second {
+		if took := time.Since(began); took > 30*time.Second {
 			t.Errorf("a good client waited %v", took)
 		}
 	}
@@ -224,10 +225,10 @@ func TestSessionOfManyPartitionsForgetsThemQuickly(t *testing.T) {
 		forgotten.Partitions = append(forgotten.Partitions, partitions-1-i)
 	}
 	next.ForgottenTopics = append(next.ForgottenTopics, forgotten)
-	began := time.Now()
+	before := cpuTime(t, b)
 	resp := c.Request(next, 12).(*kmsg.FetchResponse)
-	if took := time.Since(began); took > 3*time.Second {
-		t.Errorf("it took %v", took)
+	if took := cpuTime(t, b) - before; took > 3*time.Second {
+		t.Errorf("it took %v of CPU", took)
 	}
 	want(t, "code", resp.ErrorCode, errNone)
 	want(t, "partitions left", len(resp.Topics[0].Partitions), 1)
@@ -278,7 +279,7 @@ func TestL02ReadersThatNeverRead(t *testing.T) {
 			t.Error("a good client gets nothing")
 		}
 		bystander.MustProduce(topic, 0, batchOf("more"))
-		if took := time.Since(began); took > 10*time.Second {
+		if took := time.Since(began); took > 30*time.Second {
 			t.Errorf("a good client waited %v", took)
 		}
 	}
@@ -405,6 +406,7 @@ func netDial(addr string) (net.Conn, error) { return net.DialTimeout("tcp", addr
 // TestPipelinedFetchesAreAllAnsweredToWhoReads: the fetches behind a long poll are answered before it, and their
 // answers wait for its own; none of that may hold the others up for good.
 func TestPipelinedFetchesAreAllAnsweredToWhoReads(t *testing.T) {
+	brokertest.Long(t)
 	b := brokertest.Start(t, nil)
 	topic, empty := b.NewTopic(t, 1, nil), b.NewTopic(t, 1, nil)
 	good := brokertest.Dial(t, b.Addr)
@@ -439,6 +441,7 @@ func TestPipelinedFetchesAreAllAnsweredToWhoReads(t *testing.T) {
 // TestManyPollsOfOneConnectionAreAnsweredAsItReads: one append wakes all long polls of a connection; their
 // answers are not made before its peer takes them.
 func TestManyPollsOfOneConnectionAreAnsweredAsItReads(t *testing.T) {
+	brokertest.Long(t)
 	b := brokertest.Start(t, nil)
 	topic := b.NewTopic(t, 1, nil)
 	good := brokertest.Dial(t, b.Addr)

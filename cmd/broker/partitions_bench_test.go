@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"millrace/bench/proc"
 	"millrace/cmd/broker/brokertest"
 )
 
@@ -30,23 +29,12 @@ func BenchmarkManyPartitions(b *testing.B) {
 		for _, topic := range made {
 			fillPartitions(b, c, topic, partitions)
 		}
-		used := func() time.Duration {
-			p, err := proc.Open(broker.Pid)
-			if err != nil {
-				b.Fatal(err)
-			}
-			u, err := p.Usage()
-			if err != nil {
-				b.Fatal(err)
-			}
-			return u.CPU
-		}
 		const reads = 10
-		before := used()
+		before := cpuTime(b, broker)
 		for range reads {
 			metricsOf(b, broker)
 		}
-		sum["cpu-ms/metrics"] += float64((used() - before).Milliseconds()) / reads
+		sum["cpu-ms/metrics"] += float64((cpuTime(b, broker) - before).Milliseconds()) / reads
 		sum["MiB"] += float64(residentBytes(b, broker)) / (1 << 20)
 		restart := func() float64 {
 			broker.Kill(b)

@@ -164,6 +164,7 @@ func TestQuotas(t *testing.T) {
 
 // TestQuotasOfClients limits a client of franz-go through its administration client, and stops the broker in between.
 func TestQuotasOfClients(t *testing.T) {
+	brokertest.Long(t)
 	if brokertest.Outside() != "" {
 		t.Skip("needs settings of its own")
 	}

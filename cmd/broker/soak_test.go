@@ -169,6 +169,7 @@ func (s *soak) check(t *testing.T) {
 // What the broker takes stays within bounds and does not grow from the second quarter of the time to the last; in the
 // end everything that must be there is, also after a restart, and what clients had is given back.
 func TestSoak(t *testing.T) {
+	brokertest.Long(t)
 	if brokertest.Outside() != "" {
 		t.Skip("looks at the disk and the memory of a broker of its own")
 	}

@@ -34,7 +34,7 @@ func TestStartThatWaitsForRoomCanBeEnded(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	joined := make(chan error, 1)
 	go func() { joined <- b.join(ctx, nil) }()
-	deadline := time.After(20 * time.Second)
+	deadline := time.After(2 * time.Minute)
 	for b.store.list[0].store.Waiting() == nil && b.meta.Waiting() == nil { // what is removed in the background may make room for the shards
 		select {
 		case err := <-joined:

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"millrace/bench"
+	"millrace/cmd/broker/brokertest"
 )
 
 func TestBenchUsage(t *testing.T) {
@@ -72,6 +73,7 @@ func TestBenchList(t *testing.T) {
 
 // TestBenchRun runs every workload small, and holds that nothing is left.
 func TestBenchRun(t *testing.T) {
+	brokertest.Long(t)
 	c := serve(t, filepath.Join(t.TempDir(), "data"), "--set", "group.initial.rebalance.delay.ms=0")
 	saturated := []string{"--bytes", "2MB", "--warmup", "20ms"}
 	rated := []string{"--duration", "200ms", "--warmup", "20ms"}
@@ -232,6 +234,7 @@ func benchProcess(t *testing.T, c *child, do func(cmd *exec.Cmd), args ...string
 
 // TestBenchInterrupted holds that Ctrl-C leaves no topic.
 func TestBenchInterrupted(t *testing.T) {
+	brokertest.Long(t)
 	c := serve(t, filepath.Join(t.TempDir(), "data"))
 	for _, workload := range []string{"L1", "P1", "F3", "G1"} {
 		code, errOut := benchProcess(t, c, func(cmd *exec.Cmd) { cmd.Process.Signal(os.Interrupt) }, workload, "--duration", "5m")
@@ -253,6 +256,7 @@ func TestBenchInterrupted(t *testing.T) {
 // TestBenchStall holds that a broker which stands still while a run ends is charged for all that was due meanwhile, also
 // for what had no place in the window.
 func TestBenchStall(t *testing.T) {
+	brokertest.Long(t)
 	c := serve(t, filepath.Join(t.TempDir(), "data"))
 	const rate, seconds = 1000, 2
 	for _, workload := range []string{"L1", "L2"} {

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"millrace/bench/compare"
+	"millrace/cmd/broker/brokertest"
 )
 
 func TestBenchCompareUsage(t *testing.T) {
@@ -83,6 +84,7 @@ func names(t *testing.T, dir string) []string {
 
 // TestBenchCompare compares millrace with itself: the report is whole, goes on, and nothing else is left.
 func TestBenchCompare(t *testing.T) {
+	brokertest.Long(t)
 	out := filepath.Join(t.TempDir(), "out")
 	do := func(args ...string) (code int, stdout, stderr string) {
 		t.Helper()
@@ -139,6 +141,7 @@ func TestBenchCompare(t *testing.T) {
 
 // TestBenchCompareRunning compares with a broker that runs already, and leaves it as it was.
 func TestBenchCompareRunning(t *testing.T) {
+	brokertest.Long(t)
 	c := serve(t, filepath.Join(t.TempDir(), "data"))
 	out := filepath.Join(t.TempDir(), "out")
 	cmd := comparing(t, "--against", c.address, "--against-pid", strconv.Itoa(c.cmd.Process.Pid), "--workloads", "P1", "--rounds", "2", "--warm", "60ms", "--bytes", "20MB", "--out", out, "--json")

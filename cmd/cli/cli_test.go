@@ -69,7 +69,7 @@ func TestProduceStalled(t *testing.T) {
 		done <- fmt.Sprint(a.Run(), " ", e.String())
 	}()
 	io.WriteString(out, "one\n")
-	deadline := time.After(20 * time.Second)
+	deadline := time.After(2 * time.Minute)
 	for _, got, _ := run(t, "", "consume", "a", "--broker", c.address); got != "one\n"; _, got, _ = run(t, "", "consume", "a", "--broker", c.address) {
 		select {
 		case <-deadline:
@@ -92,7 +92,7 @@ func TestProduceStalled(t *testing.T) {
 		if !strings.HasPrefix(got, "1 ") || !strings.Contains(got, "1 record not acknowledged, 1 acknowledged") {
 			t.Errorf("got %s", got)
 		}
-	case <-time.After(20 * time.Second):
+	case <-time.After(2 * time.Minute):
 		t.Error("produce does not end")
 	}
 	c.cmd.Process.Signal(syscall.SIGCONT)

@@ -11,7 +11,7 @@ import (
 // passRemoved gets on in partitions whose next records compaction has removed. A broker gives batches without records in
 // their place, which the client passes without a word: where they end the log, no record tells that it is read.
 func (c *consumption) passRemoved(parent context.Context) {
-	ctx, cancel := context.WithTimeout(parent, pollInterval)
+	ctx, cancel := context.WithTimeout(parent, max(c.patience.timeout-c.patience.waited, pollInterval))
 	defer cancel()
 	began := time.Now()
 	defer func() { c.patience.waited += time.Since(began) }()

@@ -23,14 +23,14 @@ func TestConsumeToRemovedRecords(t *testing.T) {
 		"--config", "delete.retention.ms=0")
 	f(`{"key":"kept","value":"1"}{"key":"gone","value":"2"}`, "produce", "a", "--format", "json")
 	f(`{"key":"gone","value":null}`, "produce", "a", "--format", "json")
-	for end := time.Now().Add(10 * time.Second); strings.Contains(f("", "consume", "a", "-K", ":"), "gone"); {
+	for end := time.Now().Add(2 * time.Minute); strings.Contains(f("", "consume", "a", "-K", ":"), "gone"); {
 		if time.Now().After(end) {
 			t.Fatal("the tombstone stays")
 		}
 	}
 	read := func(want string, more ...string) {
 		t.Helper()
-		if out := f("", append([]string{"consume", "a", "-K", ":", "--timeout", "3s"}, more...)...); out != want {
+		if out := f("", append([]string{"consume", "a", "-K", ":", "--timeout", "2m"}, more...)...); out != want {
 			t.Errorf("%q: %q, want %q", more, out, want)
 		}
 	}

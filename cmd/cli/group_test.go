@@ -120,7 +120,7 @@ func testGroupCommands(t *testing.T, protocol string, opts ...kgo.Opt) {
 // awaitEmpty waits until a group has no members.
 func awaitEmpty(t *testing.T, address, group string) {
 	t.Helper()
-	deadline := time.After(20 * time.Second)
+	deadline := time.After(2 * time.Minute)
 	for {
 		code, out, errOut := run(t, "", "group", "describe", group, "--state", "--broker", address)
 		if code == 0 && strings.Contains(out, "Empty") {

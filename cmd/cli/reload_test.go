@@ -13,7 +13,7 @@ import (
 // logged waits until the broker has logged a line with all of these.
 func (c *child) logged(parts ...string) {
 	c.t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(2 * time.Minute); time.Now().Before(deadline); {
 	lines:
 		for line := range strings.Lines(c.text()) {
 			for _, part := range parts {
@@ -78,7 +78,7 @@ func TestReload(t *testing.T) {
 	}
 	awaitRetention := func(want string) {
 		t.Helper()
-		for deadline := time.Now().Add(30 * time.Second); ; {
+		for deadline := time.Now().Add(2 * time.Minute); ; {
 			code, out, errOut := run(t, "", "config", "describe", "topic", "a", "retention.ms", "--broker", c.address)
 			if code == 0 && strings.Contains(out, want) {
 				return

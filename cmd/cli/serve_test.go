@@ -67,7 +67,7 @@ func serve(t *testing.T, dir string, args ...string) *child {
 	case <-c.ready:
 	case <-c.done:
 		t.Fatalf("the broker ended:\n%s", c.text())
-	case <-time.After(30 * time.Second):
+	case <-time.After(2 * time.Minute):
 		t.Fatalf("the broker is not ready:\n%s", c.text())
 	}
 	return c
@@ -101,7 +101,7 @@ func (c *child) end(signal syscall.Signal) error {
 	}
 	select {
 	case <-c.done:
-	case <-time.After(30 * time.Second):
+	case <-time.After(2 * time.Minute):
 		c.cmd.Process.Kill()
 		c.t.Fatalf("the broker does not end:\n%s", c.text())
 	}
@@ -186,7 +186,7 @@ func checkNumbers(t *testing.T, address string, acknowledged int) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	for next := int64(0); next < int64(acknowledged); {
 		fetches := client.PollFetches(ctx)

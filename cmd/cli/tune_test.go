@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"millrace/bench/tune"
+	"millrace/cmd/broker/brokertest"
 	"millrace/cmd/hostspeed"
 )
 
@@ -56,6 +57,7 @@ func TestTuneUsage(t *testing.T) {
 
 // TestTune tunes with one short round: the report is whole, the file is one that serve takes, nothing else is left.
 func TestTune(t *testing.T) {
+	brokertest.Long(t)
 	dir := t.TempDir()
 	data, file := filepath.Join(dir, "a", "b")+","+filepath.Join(dir, "c"), filepath.Join(dir, "tuned.properties")
 	cmd := tuning(t, "--data-dir", data, "--out", file, "--json")
@@ -92,6 +94,7 @@ func TestTune(t *testing.T) {
 
 // TestTuneEnds holds that nothing is left of brokers and files after Ctrl-C and after a broker died.
 func TestTuneEnds(t *testing.T) {
+	brokertest.Long(t)
 	f := func(want string, do func(cmd *exec.Cmd, brokers []int)) {
 		t.Helper()
 		dir := t.TempDir()

@@ -34,3 +34,11 @@ func TimeLimit(t *testing.T) time.Duration {
 	}
 	return d
 }
+
+// Long marks a test that takes several seconds or needs more than Go. `make test` leaves it to `make test-long`.
+func Long(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("runs in make test-long")
+	}
+}

@@ -15,8 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Patience is how long a test waits for an answer that must come.
-const Patience = 20 * time.Second
+// Patience is how long a test waits for an answer that must come. Only a failing test waits that long, so it is
+// sized for a machine that is busy with other work.
+const Patience = 2 * time.Minute
 
 // frameBytesMax bounds what a reply may announce; larger is a fault of the broker under test.
 const frameBytesMax = 256 << 20
