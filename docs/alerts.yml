@@ -51,6 +51,14 @@ groups:
         expr: increase(millrace_engine_clean_errors_total[1h]) > 0 or increase(millrace_engine_clean_keys_full_total[1h]) > 10
         labels: {severity: warning}
         annotations: {summary: "Compaction on {{ $labels.instance }} does not keep up"}
+      - alert: MillraceLogDropped
+        expr: increase(millrace_log_lines_dropped_total[10m]) > 0
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} drops log lines"}
+      - alert: MillraceMetricsIncomplete
+        expr: increase(promhttp_metric_handler_errors_total{job="millrace", cause="gathering"}[10m]) > 0
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} cannot collect some of its metrics"}
       - alert: MillraceGroupLag
         expr: sum by (instance, group, topic) (millrace_group_lag) > 100000 and sum by (instance, group, topic) (delta(millrace_group_lag[10m])) > 0
         for: 15m

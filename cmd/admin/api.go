@@ -21,7 +21,7 @@ type endpoint struct {
 	answer     func(v *view, p *parameters) (any, error)
 }
 
-// endpoints lists all of them; docs/operations.md describes them.
+// endpoints lists all of them; docs/admin-api.md describes them.
 func endpoints() []endpoint {
 	return []endpoint{
 		{"/api/overview", nil, (*view).overview},
@@ -76,7 +76,7 @@ func (s *Server) serveAPI(o *Options) http.Handler {
 		}
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
-		fail(w, http.StatusNotFound, "there is no such path; docs/operations.md lists them")
+		fail(w, http.StatusNotFound, "there is no such path; docs/admin-api.md lists them")
 	})
 	return mux
 }

@@ -22,7 +22,7 @@ type change struct {
 	request func(v *view, body []byte) (kmsg.Request, error)
 }
 
-// changes lists all of them; docs/operations.md describes them.
+// changes lists all of them; docs/admin-api.md describes them.
 func changes() []change {
 	return []change{
 		{"/api/topic/create", createTopic},
