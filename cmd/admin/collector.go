@@ -1,8 +1,11 @@
 package admin
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"log/slog"
 	"strconv"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -293,6 +296,18 @@ func Kafka(s *kafka.Server) prometheus.Collector {
 // lagsMax bounds the series of lag: one for each group and partition. What is beyond is counted.
 const lagsMax = 20_000
 
+// labelBytesMax bounds a group's label, which every series of its lag repeats. An id can have 32 KiB.
+const labelBytesMax = 1024
+
+// groupLabel escapes a group id. A long one is truncated and ends in its hash, which keeps it distinct.
+func groupLabel(id string) string {
+	label := escape.Label(id)
+	if len(label) <= labelBytesMax {
+		return label
+	}
+	return fmt.Sprintf("%s...%x", strings.ToValidUTF8(label[:labelBytesMax], ""), sha256.Sum256([]byte(id)))
+}
+
 // Groups exports the coordinator of groups.
 func Groups(s *kafka.Server) prometheus.Collector {
 	c := &collector{}
@@ -325,13 +340,16 @@ func Groups(s *kafka.Server) prometheus.Collector {
 		if !ok {
 			return
 		}
-		left := 0
+		left, id, label := 0, "", ""
 		for i, l := range s.GroupLags() {
 			if i >= lagsMax {
 				left++
 				continue
 			}
-			out <- prometheus.MustNewConstMetric(lag, prometheus.GaugeValue, float64(l.Records), escape.Label(l.Group), l.Topic, strconv.Itoa(int(l.Partition)))
+			if l.Group != id {
+				id, label = l.Group, groupLabel(l.Group)
+			}
+			out <- prometheus.MustNewConstMetric(lag, prometheus.GaugeValue, float64(l.Records), label, l.Topic, strconv.Itoa(int(l.Partition)))
 		}
 		out <- prometheus.MustNewConstMetric(unshown, prometheus.GaugeValue, float64(left))
 		for i, counter := range counters {

@@ -62,6 +62,19 @@ func TestHostileGroupIDsStayApart(t *testing.T) {
 	}
 }
 
+func TestLongGroupIDsKeepMetricsSmall(t *testing.T) {
+	t.Parallel()
+	b := servePiped(t, t.TempDir())
+	b.must("", "topic", "create", "a")
+	for _, last := range []string{"1", "2"} {
+		b.must("", "group", "reset-offsets", strings.Repeat("注", 10_000)+last, "--topic", "a", "--to-earliest", "--execute")
+	}
+	metrics := b.http("GET", "/metrics", "")
+	if series, repeats := strings.Count(metrics, "millrace_group_lag{"), strings.Count(metrics, "注"); series != 2 || repeats > 1000 {
+		t.Errorf("%d series with %d characters of the ids", series, repeats)
+	}
+}
+
 func TestHostileMemberIsEscaped(t *testing.T) {
 	t.Parallel()
 	b := servePiped(t, t.TempDir(), "--set", "group.initial.rebalance.delay.ms=0")
