@@ -34,6 +34,7 @@ type produceRequest struct {
 	refusal        int16      // where set, every partition gets it and nothing is appended
 	work           int64      // that appending took, see loopWorkMax
 	accepted       int64      // bytes of batches
+	recordErrors   int        // listed so far
 	throttled      int32      // milliseconds that the client has to wait
 
 	away bool           // a worker has all but e and done
@@ -47,13 +48,13 @@ type produceTopic struct {
 }
 
 type produceSlot struct {
-	partition   int32
-	code        int16
-	baseOffset  int64
-	appendTime  int64
-	logStart    int64
-	recordIndex int32  // of the record that is to blame, -1: none is
-	message     string // empty: null
+	partition  int32
+	code       int16
+	baseOffset int64
+	appendTime int64
+	logStart   int64
+	bad        *recordErrors
+	message    string // empty: null
 }
 
 // produce starts a Produce request.
@@ -167,7 +168,7 @@ func (l *loop) replyProduce(p *produceRequest) {
 	e, flexible := p.e, p.e.flexible()
 	size := 64 + len(p.names) + len(p.topics)*32 + len(p.slots)*64
 	for i := range p.slots {
-		size += len(p.slots[i].message)
+		size += len(p.slots[i].message) + p.slots[i].bad.wireBytes()
 	}
 	reply := l.server.o.Pool.Get(size)
 	b := beginReply(reply.B, e.correlation, flexible)
@@ -202,14 +203,7 @@ func (s *produceSlot) append(b []byte, version int16, flexible bool) []byte {
 		b = appendInt64(b, s.logStart)
 	}
 	if version >= 8 {
-		if s.recordIndex < 0 {
-			b = appendArrayLength(b, 0, flexible)
-		} else {
-			b = appendArrayLength(b, 1, flexible)
-			b = appendInt32(b, s.recordIndex)
-			b = appendString(b, s.message, flexible)
-			b = appendNoTags(b, flexible)
-		}
+		b = s.bad.append(b, flexible)
 		if s.message == "" {
 			b = appendNullString(b, flexible)
 		} else {

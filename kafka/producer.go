@@ -103,7 +103,7 @@ func (c *producer) look(p *produceRequest) {
 // partition appends what one partition was sent. It returns false, and has done nothing, where that is too much for a
 // loop.
 func (c *producer) partition(p *produceRequest) bool {
-	s := produceSlot{partition: p.rest.int32(), code: p.refusal, baseOffset: -1, appendTime: -1, logStart: -1, recordIndex: -1}
+	s := produceSlot{partition: p.rest.int32(), code: p.refusal, baseOffset: -1, appendTime: -1, logStart: -1}
 	records, _ := p.rest.bytes()
 	p.rest.tags(noneTagged)
 	if p.work += partitionWork; c.loop != nil && p.work > loopWorkMax {
@@ -130,7 +130,7 @@ func (c *producer) append(p *produceRequest, s *produceSlot, shard *engine.Shard
 	a := c.newAppend(p)
 	a.User, a.Slot = p, int32(len(p.slots))
 	a.RequireHighWatermark = p.acks == -1
-	err := c.submit(p, shard, records, a)
+	err := c.submit(p, s, shard, records, a)
 	if err == nil {
 		p.pending++
 		p.accepted += int64(len(records))
@@ -144,10 +144,6 @@ func (c *producer) append(p *produceRequest, s *produceSlot, shard *engine.Shard
 	}
 	s.code = codeOf(err)
 	s.message = err.Error()
-	var bad *recordbatch.BatchError
-	if errors.As(err, &bad) {
-		s.recordIndex = bad.Index
-	}
 	return true
 }
 
@@ -159,7 +155,7 @@ func (c *producer) newAppend(p *produceRequest) *engine.Append {
 }
 
 // submit decodes a batch into its shard. The decoder is open only within the call.
-func (c *producer) submit(p *produceRequest, shard *engine.Shard, records []byte, a *engine.Append) error {
+func (c *producer) submit(p *produceRequest, s *produceSlot, shard *engine.Shard, records []byte, a *engine.Append) error {
 	config := p.view.config
 	if c.loop != nil && (p.work+int64(len(records)) > loopWorkMax || shard.Occupied()) {
 		return errNotOnLoop
@@ -191,6 +187,9 @@ func (c *producer) submit(p *produceRequest, shard *engine.Shard, records []byte
 			c.loop.net.Yield()
 		} else {
 			err = shard.SubmitLong(a, c.decoder)
+		}
+		if err != nil {
+			err = c.listBadRecords(p, s, err)
 		}
 	}
 	stored := int64(0)

@@ -30,6 +30,9 @@ const protocolTail = `
   By default CreateTopics may name some 70,000 topics, and DescribeConfigs some 40,000.
 - Answers that wait for slow readers stay within queued.max.request.bytes, but for small ones: an answer of more than 64 KiB
   that is larger than half of what is left of it closes its connection instead, and one to a Fetch is made smaller.
+- A Produce response lists every bad record of a refused batch (KIP-467), up to 1,000,000 per request, the first 1,000
+  with a message. Beyond that, or while queued.max.request.bytes is used up, it lists the first of each batch and gives
+  the count in the error message. Records after one with a wrong length cannot be checked.
 - One Metadata request creates at most 1,000 topics; for others it answers LEADER_NOT_AVAILABLE, and clients
   ask again.
 - DescribeTopicPartitions lists at most max.request.partition.size.limit partitions and then gives a cursor.

@@ -46,7 +46,3 @@ func (e *BatchError) Unwrap() error { return e.Err }
 func refuse(err error, format string, args ...any) error {
 	return &BatchError{Err: err, Index: -1, Message: fmt.Sprintf(format, args...)}
 }
-
-func refuseRecord(err error, index int, format string, args ...any) error {
-	return &BatchError{Err: err, Index: int32(index), Message: fmt.Sprintf(format, args...)}
-}

@@ -8,7 +8,7 @@ import (
 
 // EncodeAppend walks the records once, checks each, and adds them to the append that b has begun at
 // baseOffset. It sets the base and max timestamp of b.Header. On an error the append is to be given up.
-// Errors wrap ErrInvalidRecord or ErrTimestamp and name the first bad record.
+// Errors wrap ErrInvalidRecord or ErrTimestamp and name the first bad record; BadRecords finds all.
 //
 // Offset deltas must count up from 0: a compressed batch of an old client may say otherwise, and wrong
 // deltas are refused rather than stored.
@@ -21,8 +21,8 @@ func (d *Decoder) EncodeAppend(b *model.Builder, baseOffset int64) error {
 		if w.index == count {
 			break
 		}
-		if err := d.next(&w, b); err != nil {
-			return err
+		if fault := d.next(&w, b); fault != faultNone {
+			return BadRecord{fault, w}.Refusal()
 		}
 	}
 	if len(w.src) != 0 {
@@ -45,6 +45,10 @@ type walk struct {
 	least, most  int64 // timestamps allowed
 	keepTime     int64 // mask of the stored timestamp delta: none with log append time
 	sizeMax      int64
+
+	// Of the record that next refused.
+	badBytes int
+	badValue int64 // its offset delta or timestamp, where that is the fault
 }
 
 func (d *Decoder) newWalk(baseOffset int64) walk {
@@ -92,46 +96,44 @@ func (w *walk) values(b *model.Builder, count int) {
 	w.src, w.index, w.maxTimestamp = src, i, maxTimestamp
 }
 
-// next takes any one record.
-func (d *Decoder) next(w *walk, b *model.Builder) error {
+// next checks any one record and adds it to b, unless b is nil. On a fault w stays at the record.
+func (d *Decoder) next(w *walk, b *model.Builder) recordFault {
 	i, r := w.index, &d.record
 	size, at := varint(w.src, 0)
 	if at < 0 || size < 0 || size > int64(len(w.src)-at) {
-		return refuseRecord(ErrInvalidRecord, i, "its length is wrong")
+		return faultLength
 	}
 	end := at + int(size)
 	offsetDelta := parseRecord(w.src[at:end:end], r)
-	if offsetDelta != int64(i) {
-		return d.refuseParsed(i, offsetDelta, end)
-	}
-	if int64(end) > w.sizeMax {
-		return refuseRecord(ErrInvalidRecord, i, "it has %d bytes, %d are allowed", end, w.sizeMax)
-	}
-	if r.Key == nil && d.limits.KeyRequired {
-		return refuseRecord(ErrInvalidRecord, i, "a compacted topic takes no record without a key")
-	}
 	timestamp := w.base + r.TimestampDelta
-	if (w.base^timestamp)&(r.TimestampDelta^timestamp) < 0 {
-		return refuseRecord(ErrInvalidRecord, i, "its timestamp overflows")
-	}
-	if (timestamp < w.least || timestamp > w.most) && timestamp != -1 {
-		return refuseRecord(ErrTimestamp, i, "timestamp %d is not in [%d, %d]", timestamp, w.least, w.most)
+	switch {
+	case offsetDelta == badRecord:
+		return w.refuse(faultFields, end, 0)
+	case offsetDelta != int64(i):
+		return w.refuse(faultOffsetDelta, end, offsetDelta)
+	case int64(end) > w.sizeMax:
+		return w.refuse(faultSize, end, 0)
+	case r.Key == nil && d.limits.KeyRequired:
+		return w.refuse(faultNoKey, end, 0)
+	case (w.base^timestamp)&(r.TimestampDelta^timestamp) < 0:
+		return w.refuse(faultTimestampOverflow, end, 0)
+	case (timestamp < w.least || timestamp > w.most) && timestamp != -1:
+		return w.refuse(faultTimestampRange, end, timestamp)
 	}
 	w.maxTimestamp = max(w.maxTimestamp, timestamp)
 	r.TimestampDelta &= w.keepTime
 	r.Offset = w.baseOffset + int64(i)
-	b.Add(r)
+	if b != nil {
+		b.Add(r)
+	}
 	w.src = w.src[end:]
 	w.index++
-	return nil
+	return faultNone
 }
 
-// refuseParsed says what is wrong with a record that did not give the offset delta of its place.
-func (d *Decoder) refuseParsed(i int, offsetDelta int64, size int) error {
-	if offsetDelta == badRecord {
-		return refuseRecord(ErrInvalidRecord, i, "its lengths contradict each other in %d bytes", size)
-	}
-	return refuseRecord(ErrInvalidRecord, i, "its offset delta is %d", offsetDelta)
+func (w *walk) refuse(fault recordFault, bytes int, value int64) recordFault {
+	w.badBytes, w.badValue = bytes, value
+	return fault
 }
 
 // badRecord is no offset delta, which has 32 bits.

@@ -1,0 +1,72 @@
+package recordbatch
+
+import "fmt"
+
+// recordFault is why one record is refused.
+type recordFault uint8
+
+const (
+	faultNone recordFault = iota
+	faultLength
+	faultFields
+	faultOffsetDelta
+	faultSize
+	faultNoKey
+	faultTimestampOverflow
+	faultTimestampRange
+)
+
+// BadRecord is a record for which its batch is refused.
+type BadRecord struct {
+	fault recordFault
+	at    walk
+}
+
+// BadRecords yields the bad records of the open batch in order, without allocating. It stops after a record whose
+// lengths are wrong, because the start of the next record is then unknown.
+func (d *Decoder) BadRecords(yield func(BadRecord) bool) {
+	for w := d.newWalk(0); w.index < int(d.batch.Count); {
+		fault := d.next(&w, nil)
+		if fault == faultNone {
+			continue
+		}
+		if !yield(BadRecord{fault, w}) || fault == faultLength || fault == faultFields {
+			return
+		}
+		w.src = w.src[w.badBytes:]
+		w.index++
+	}
+}
+
+// Index returns the record's place in its batch, from 0.
+func (r BadRecord) Index() int32 { return int32(r.at.index) }
+
+// Cause returns ErrTimestamp or ErrInvalidRecord.
+func (r BadRecord) Cause() error {
+	if r.fault == faultTimestampRange {
+		return ErrTimestamp
+	}
+	return ErrInvalidRecord
+}
+
+// Refusal returns a *BatchError that says what is wrong with the record.
+func (r BadRecord) Refusal() error {
+	e := &BatchError{Err: r.Cause(), Index: r.Index()}
+	switch w := &r.at; r.fault {
+	case faultLength:
+		e.Message = "its length is wrong"
+	case faultFields:
+		e.Message = fmt.Sprintf("its lengths contradict each other in %d bytes", w.badBytes)
+	case faultOffsetDelta:
+		e.Message = fmt.Sprintf("its offset delta is %d", w.badValue)
+	case faultSize:
+		e.Message = fmt.Sprintf("it has %d bytes, %d are allowed", w.badBytes, w.sizeMax)
+	case faultNoKey:
+		e.Message = "a compacted topic takes no record without a key"
+	case faultTimestampOverflow:
+		e.Message = "its timestamp overflows"
+	case faultTimestampRange:
+		e.Message = fmt.Sprintf("timestamp %d is not in [%d, %d]", w.badValue, w.least, w.most)
+	}
+	return e
+}
