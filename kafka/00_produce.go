@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"fmt"
+	"slices"
 
 	"millrace/engine"
 	"millrace/engine/model"
@@ -60,15 +61,18 @@ type produceSlot struct {
 // produce starts a Produce request.
 func (l *loop) produce(e *exchange) {
 	most := l.server.o.Config.QueuedRequestBytesMax / 2 / producedPartitionBytes // others do not fit
-	partitions, whole := checkProduce(wireReader{b: e.body, flexible: e.flexible()}, e.version, int(most))
+	size, whole := checkProduce(wireReader{b: e.body, flexible: e.flexible()}, e.version, int(most))
 	if !whole {
 		l.closeConn(e, "malformed Produce request, or one of too many partitions")
 		return
 	}
-	if partitions > wideRequest && !l.afford(e, int64(partitions)*producedPartitionBytes) {
+	if n := size.topics + size.partitions; n > wideRequest && !l.afford(e, int64(n)*producedPartitionBytes) {
 		return
 	}
 	p := l.newProduce(e)
+	// Growing by append would leave several times as much garbage.
+	p.slots, p.names = slices.Grow(p.slots, size.partitions), slices.Grow(p.names, size.nameBytes)
+	p.topics = slices.Grow(p.topics, size.topics)
 	p.throttled = e.conn.throttle(cluster.ProducerByteRate, float64(len(e.body)))
 	p.rest = wireReader{b: e.body, flexible: e.flexible()}
 	_, transactional := p.rest.string()
@@ -93,20 +97,26 @@ func (l *loop) produce(e *exchange) {
 // the message of an error.
 const producedPartitionBytes = 256
 
-// checkProduce tells whether a request is whole, of at most most partitions, and how many it has.
-func checkProduce(r wireReader, version int16, most int) (partitions int, whole bool) {
+// produceSize counts what a request names.
+type produceSize struct{ topics, partitions, nameBytes int }
+
+// checkProduce tells whether a request is whole and names no more than most topics and partitions together.
+func checkProduce(r wireReader, version int16, most int) (size produceSize, whole bool) {
 	r.string()
 	r.int16()
 	r.int32()
 	for range r.array(1) {
 		if version >= 13 {
 			r.take(len(model.TopicID{}))
-		} else if _, ok := r.string(); !ok {
-			return 0, false
+		} else if name, ok := r.string(); ok {
+			size.nameBytes += len(name)
+		} else {
+			return size, false
 		}
 		n := r.array(6)
-		if partitions += n + 1; partitions > most { // an empty topic takes something, too
-			return 0, false
+		size.topics++
+		if size.partitions += n; size.topics+size.partitions > most {
+			return size, false
 		}
 		for range n {
 			r.int32()
@@ -116,7 +126,7 @@ func checkProduce(r wireReader, version int16, most int) (partitions int, whole 
 		r.tags(noneTagged)
 	}
 	r.tags(noneTagged)
-	return partitions, !r.bad
+	return size, !r.bad
 }
 
 // appended takes an append that its shard is done with.
@@ -170,7 +180,7 @@ func (l *loop) replyProduce(p *produceRequest) {
 	for i := range p.slots {
 		size += len(p.slots[i].message) + p.slots[i].bad.wireBytes()
 	}
-	reply := l.server.o.Pool.Get(size)
+	reply := l.server.o.Pool.Reserve(size)
 	b := beginReply(reply.B, e.correlation, flexible)
 	b = appendArrayLength(b, len(p.topics), flexible)
 	slots := p.slots

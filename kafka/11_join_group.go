@@ -1,8 +1,6 @@
 package kafka
 
 import (
-	"bytes"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/kafka/group"
@@ -15,7 +13,7 @@ import (
 func (s *Server) joinGroup(r *request) {
 	req := r.body.(*kmsg.JoinGroupRequest)
 	for i := range req.Protocols {
-		req.Protocols[i].Metadata = bytes.Clone(req.Protocols[i].Metadata)
+		req.Protocols[i].Metadata = r.own(req.Protocols[i].Metadata)
 	}
 	r.forget()
 	client := r.client()

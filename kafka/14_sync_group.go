@@ -1,8 +1,6 @@
 package kafka
 
 import (
-	"bytes"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/kafka/group"
@@ -24,7 +22,7 @@ func (s *Server) syncGroup(r *request) {
 		return
 	}
 	for i := range req.GroupAssignment {
-		req.GroupAssignment[i].MemberAssignment = bytes.Clone(req.GroupAssignment[i].MemberAssignment)
+		req.GroupAssignment[i].MemberAssignment = r.own(req.GroupAssignment[i].MemberAssignment)
 	}
 	r.forget()
 	if !s.groups.run(func(c *group.Coordinator, now group.Now) { c.Sync(now, req, r.finish) }) {

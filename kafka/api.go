@@ -57,6 +57,7 @@ type request struct {
 	listener string       // name of the listener that the connection came in by
 	remote   string       // host:port of the peer
 	body     kmsg.Request // nil for a writer
+	detached bool         // no slice of body points into the frame
 	frame    []byte       // the request's bytes behind its header, for a writer
 
 	quota      *quota.Client

@@ -63,6 +63,9 @@ func (e *exchange) forget() {
 	e.Forget()
 }
 
+// keepLast discards all of the frame but its last n bytes.
+func (e *exchange) keepLast(n int) { e.Discard(len(e.Frame) - n) }
+
 // flexible tells whether the request's version has compact types and tagged fields.
 func (e *exchange) flexible() bool { return e.api.flexibleIn(e.version) }
 

@@ -154,6 +154,7 @@ func (d *fetchReader) openSession(f *fetchRequest) {
 			sessions.Close(id)
 		}
 		d.fillSlots(f, &topics)
+		f.e.keepLast(0)
 		if epoch == 0 && len(f.slots) > 0 {
 			d.createSession(f, now)
 		}
@@ -225,6 +226,9 @@ func (d *fetchReader) createSession(f *fetchRequest, now int64) {
 // fillSlots takes the partitions of the request itself; of a partition that is named twice the last counts.
 func (d *fetchReader) fillSlots(f *fetchRequest, topics *wireReader) {
 	clear(d.seen)
+	if len(topics.b) > loopEstimateMax { // growing by append would leave several times as much garbage
+		f.names = slices.Grow(f.names, fetchedNameBytes(*topics, f.e.version))
+	}
 	ok := true
 	name, nameFrom := []byte(nil), 0
 	eachFetched(topics, f.e.version, func(n []byte, id model.TopicID, p fetchedPartition) {
@@ -249,6 +253,18 @@ func (d *fetchReader) fillSlots(f *fetchRequest, topics *wireReader) {
 		s := &f.slots[len(f.slots)-1]
 		s.nameFrom, s.nameTo = nameFrom, nameFrom+len(n)
 	}, &ok)
+}
+
+// fetchedNameBytes returns the bytes of topic names that fillSlots copies.
+func fetchedNameBytes(topics wireReader, version int16) (bytes int) {
+	last, ok := []byte(nil), true
+	eachFetched(&topics, version, func(name []byte, _ model.TopicID, _ fetchedPartition) {
+		if string(name) != string(last) {
+			bytes += len(name)
+		}
+		last = name
+	}, &ok)
+	return bytes
 }
 
 // replaceSlot overwrites the slot of a partition that was named before and tells whether there is one.

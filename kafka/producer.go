@@ -52,6 +52,7 @@ func (c *producer) walk(p *produceRequest) bool {
 				p.rest = before
 				return false
 			}
+			p.e.keepLast(len(p.rest.b))
 		}
 		if len(p.topics) > 0 {
 			p.rest.tags(noneTagged)
@@ -61,6 +62,7 @@ func (c *producer) walk(p *produceRequest) bool {
 		}
 		p.topicsLeft--
 		c.topic(p)
+		p.e.keepLast(len(p.rest.b))
 	}
 }
 

@@ -26,6 +26,8 @@ const protocolTail = `
 - A frame is at most socket.request.max.bytes long, an array holds at most 1,000,000 elements, a struct at most
   10,000 tagged fields; lengths and counts that reach beyond the frame are malformed. Each of these closes the
   connection before anything is allocated.
+- A frame above 16 MiB takes memory as its bytes arrive and frees it as they are stored or decoded. On top of that come
+  the response, the batch that is being stored, and the structures for each element that the request names.
 - A request that would take more memory than half of queued.max.request.bytes closes the connection, which the log tells.
   By default CreateTopics may name some 70,000 topics, and DescribeConfigs some 40,000.
 - Answers that wait for slow readers stay within queued.max.request.bytes, but for small ones: an answer of more than 64 KiB

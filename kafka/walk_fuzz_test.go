@@ -35,7 +35,8 @@ func FuzzWalkProduce(f *testing.F) {
 		if version < 3 || version > 13 {
 			return
 		}
-		partitions, whole := checkProduce(wireReader{b: body, flexible: version >= 9}, version, math.MaxInt)
+		size, whole := checkProduce(wireReader{b: body, flexible: version >= 9}, version, math.MaxInt)
+		partitions := size.topics + size.partitions
 		if !whole {
 			return
 		}

@@ -219,7 +219,7 @@ func (j *job) do(r *request) {
 	}
 	r.body = kmsg.RequestForKey(r.key)
 	r.body.SetVersion(r.version)
-	if err := r.body.ReadFrom(j.e.body); err != nil {
+	if err := r.decode(j.e); err != nil {
 		j.reason = "malformed request: " + err.Error()
 		j.loop.net.Post(j)
 		return
@@ -252,7 +252,11 @@ func (j *job) finish(r *request, response kmsg.Response) {
 			s.wide.acquire(n)
 			defer s.wide.release(n)
 		}
-		j.reply = j.lease(4096 + r.bytes)
+		room := 4096 + r.bytes
+		if j.e.charged > largeRequest { // the response may repeat all that was named; room that stays unused is free
+			room += perf.PooledBytesMax + 2*int(j.e.charged)
+		}
+		j.reply = j.lease(room)
 		j.reply.B = response.AppendTo(j.reply.B)
 		if r.conn != nil && int64(len(j.reply.B)) > max(s.replyRoom(r.conn)/2, leastReply) {
 			j.reply.Release()
@@ -279,7 +283,7 @@ func (j *job) count(r *request) {
 
 // lease returns a buffer with room for an answer of so many bytes, which begins with its header.
 func (j *job) lease(bytes int) *perf.Buffer {
-	b := j.loop.server.o.Pool.Get(bytes)
+	b := j.loop.server.o.Pool.Reserve(bytes)
 	b.B = beginReply(b.B, j.e.correlation, j.e.flexible() && j.e.api.key != keyApiVersions)
 	return b
 }

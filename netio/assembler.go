@@ -107,7 +107,11 @@ func (a *assembler) widen(pool *perf.Pool, n int) {
 	}
 	n = max(n, a.step())
 	if a.body == nil || cap(a.body.B) < n {
-		wider := pool.Get(n)
+		capacity := n
+		if n > bodyBytesMiddle {
+			capacity = a.size // the last copy: growing further in steps would leave the frame's size behind as garbage
+		}
+		wider := pool.Reserve(capacity)
 		if a.body != nil {
 			wider.B = append(wider.B, a.body.B...)
 			a.body.Release()

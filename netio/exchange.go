@@ -8,7 +8,7 @@ import (
 
 // Exchange is one request and the place of its answer among those of its connection. It is pooled: once it
 // is finished, and OnFrame has returned, neither it nor its Frame may be touched. Who was handed x by its loop,
-// after OnFrame, may call Charge and Uncharge until x is handed back.
+// after OnFrame, may call Charge, Uncharge and Discard until x is handed back.
 type Exchange struct {
 	Conn     *Conn
 	Frame    []byte    // the bytes after the length prefix; see Handler.OnFrame for how long they live
@@ -54,6 +54,10 @@ func (x *Exchange) Retain() {
 	x.owned.B = append(x.owned.B, x.Frame...)
 	x.Frame = x.owned.B
 }
+
+// Discard declares that Frame[:n] will not be read again. A very large frame frees that memory at once, so a handler
+// that copies from it does not hold the bytes twice. They stay counted as in flight.
+func (x *Exchange) Discard(n int) { x.owned.Discard(n) }
 
 // Charge counts n more bytes against InflightBytesMax until x is finished. It returns false, and counts
 // nothing, when they do not fit; the handler then does without or answers with an error.

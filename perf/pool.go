@@ -28,6 +28,9 @@ type Buffer struct {
 	full  []byte // what the pool gave, whatever becomes of B
 	pool  *Pool
 	class int8 // -1: too large for a class, never kept
+
+	mapped    bool // see Reserve
+	discarded int  // leading bytes of a mapping whose pages were freed
 }
 
 // Release gives the buffer back. A nil buffer is allowed.
@@ -90,6 +93,9 @@ func (p *Pool) Idle() int64 { return p.idle.Load() }
 func (p *Pool) put(b *Buffer) {
 	size := int64(cap(b.full))
 	p.leased.Add(-size)
+	if b.mapped {
+		b.unmap()
+	}
 	if b.class < 0 || p.idle.Add(size) > p.retainBytes {
 		if b.class >= 0 {
 			p.idle.Add(-size)
