@@ -38,6 +38,7 @@ type exchange struct {
 	clientID    []byte // in the frame
 	body        []byte // in the frame
 	retained    bool
+	overdrawn   bool          // see overdraw
 	started     time.Time     // when its turn came
 	waitsSince  time.Time     // for records, or for its peer to read
 	waited      time.Duration // so, before
@@ -61,6 +62,7 @@ func (e *exchange) forget() {
 	e.body, e.clientID = nil, nil
 	e.retained = false
 	e.Forget()
+	e.endOverdraft()
 }
 
 // keepLast discards all of the frame but its last n bytes.
@@ -107,6 +109,7 @@ func (c *conn) start(e *exchange) {
 // finished notes that e is answered and starts what waited for it.
 func (c *conn) finished(e *exchange) {
 	c.open--
+	e.endOverdraft()
 	if e.api != nil && e.api.class == onWorker {
 		c.alone--
 		c.waits = false

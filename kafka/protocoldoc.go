@@ -30,6 +30,7 @@ const protocolTail = `
   the response, the batch that is being stored, and the structures for each element that the request names.
 - A request that would take more memory than half of queued.max.request.bytes closes the connection, which the log tells.
   By default CreateTopics may name some 70,000 topics, and DescribeConfigs some 40,000.
+  A request that does not fit at the moment waits; after a second, one such request at a time may exceed the limit.
 - Answers that wait for slow readers stay within queued.max.request.bytes, but for small ones: an answer of more than 64 KiB
   that is larger than half of what is left of it closes its connection instead, and one to a Fetch is made smaller.
 - A Produce response lists every bad record of a refused batch (KIP-467), up to 1,000,000 per request, the first 1,000

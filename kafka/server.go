@@ -44,6 +44,7 @@ type Server struct {
 	encoders  sync.Pool                     // of *fetchEncoder, for workers
 	producers sync.Pool                     // of *producer, for workers
 	wide      wideReplies
+	overdrawn atomic.Bool // a request runs beyond queued.max.request.bytes
 
 	refusedLogged atomic.Int64 // second in which a refusal was logged last
 	damage        damageLog

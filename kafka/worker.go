@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"runtime"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -172,13 +173,32 @@ func (l *loop) retryAdmission() {
 			l.drop(e)
 			continue
 		}
-		if !e.Charge(e.charged) {
+		if !e.Charge(e.charged) && !e.overdraw() {
 			return
 		}
 		l.waiting = l.waiting[1:]
 		l.resume(e)
 	}
 	l.waiting = nil
+}
+
+// overdraftWait is how long a request waits for memory before it may exceed the limit.
+const overdraftWait = time.Second
+
+// overdraw lets one request at a time run without being charged. Requests that wait for memory hold their frames, so
+// a few large ones would otherwise block each other, and all requests behind them, for ever.
+func (e *exchange) overdraw() bool {
+	s := e.conn.loop.server
+	due := e.conn.hurried || s.o.Now().Sub(e.started) >= overdraftWait
+	e.overdrawn = due && s.overdrawn.CompareAndSwap(false, true)
+	return e.overdrawn
+}
+
+func (e *exchange) endOverdraft() {
+	if e.overdrawn {
+		e.overdrawn = false
+		e.conn.loop.server.overdrawn.Store(false)
+	}
 }
 
 // job is a request on its way through a worker and back.
