@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"crypto/subtle"
 	"fmt"
 	"log/slog"
@@ -108,6 +109,7 @@ type bounded struct {
 	net.Listener
 	places    chan struct{}
 	closeIdle func() // closes connections that wait for their next request
+	stopping  context.Context
 }
 
 // roomPause is how long a new connection waits for a place before idle ones have to give way.
@@ -120,6 +122,8 @@ func (l *bounded) Accept() (net.Conn, error) {
 		select {
 		case l.places <- struct{}{}:
 			placed = true
+		case <-l.stopping.Done():
+			return nil, net.ErrClosed
 		case <-time.After(roomPause):
 			l.closeIdle()
 		}
@@ -129,7 +133,9 @@ func (l *bounded) Accept() (net.Conn, error) {
 		<-l.places
 		return nil, err
 	}
-	return &placed{Conn: c, free: sync.OnceFunc(func() { <-l.places })}, nil
+	// At a stop, end of input ends silent connections, half-sent requests and running profiles; responses still go out.
+	unwatch := context.AfterFunc(l.stopping, func() { _ = c.(*net.TCPConn).CloseRead() })
+	return &placed{Conn: c, free: sync.OnceFunc(func() { unwatch(); <-l.places })}, nil
 }
 
 type placed struct {

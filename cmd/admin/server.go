@@ -70,12 +70,14 @@ func Start(o Options) (*Server, error) {
 		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
 	}
+	stopping, stop := context.WithCancel(context.Background())
+	s.http.RegisterOnShutdown(stop)
 	closeIdle := func() {
 		s.http.SetKeepAlivesEnabled(false) // which closes them
 		s.http.SetKeepAlivesEnabled(true)
 	}
 	s.served.Go(func() {
-		if err := s.http.Serve(&bounded{listener, make(chan struct{}, connectionsMax), closeIdle}); !errors.Is(err, http.ErrServerClosed) {
+		if err := s.http.Serve(&bounded{listener, make(chan struct{}, connectionsMax), closeIdle, stopping}); !errors.Is(err, http.ErrServerClosed) {
 			o.Logger.Error("admin endpoint ended", "err", err)
 		}
 	})
@@ -159,8 +161,8 @@ func (s *Server) Hide() {
 // Address returns HOST:PORT with the real port.
 func (s *Server) Address() string { return s.address }
 
-// closeTimeout is how long a stop waits for answers. A profile takes as long as was asked for.
-const closeTimeout = time.Second
+// closeTimeout is how long a stop waits for clients to take their answers.
+const closeTimeout = 250 * time.Millisecond
 
 // Close answers what is being asked, as long as closeTimeout and ctx allow, and waits for the end.
 func (s *Server) Close(ctx context.Context) error {
