@@ -13,19 +13,20 @@ const clientIDStart = 10
 
 // conn is what the handler keeps for a connection. It belongs to the connection's loop.
 type conn struct {
-	net      *netio.Conn
-	loop     *loop
-	open     int         // exchanges that were started and are not finished
-	alone    int         // exchanges that run on workers and that those behind them wait for
-	queue    []*exchange // wait for their turn; netio bounds how many
-	pumping  bool
-	hurried  bool            // the peer sends no more: nothing waits
-	fetching bool            // a worker makes a reply
-	waits    bool            // the one that is open waits for its group
-	stalled  []*fetchRequest // wait until the peer has read more
-	polls    *fetchRequest   // long polls of this connection, a list by fetchRequest.connNext
-	client   *clientCounts   // nil before the first request
-	quota    *quota.Client   // nil while there are no quotas
+	net        *netio.Conn
+	loop       *loop
+	open       int         // exchanges that were started and are not finished
+	alone      int         // exchanges that run on workers and that those behind them wait for
+	queue      []*exchange // wait for their turn; netio bounds how many
+	pumping    bool
+	hurried    bool            // no more requests will be read: nothing waits
+	halfClosed bool            // the peer sends no more
+	fetching   bool            // a worker makes a reply
+	waits      bool            // the one that is open waits for its group
+	stalled    []*fetchRequest // wait until the peer has read more
+	polls      *fetchRequest   // long polls of this connection, a list by fetchRequest.connNext
+	client     *clientCounts   // nil before the first request
+	quota      *quota.Client   // nil while there are no quotas
 }
 
 // exchange is a netio exchange with its parsed header. Exchanges are pooled per loop.
@@ -148,12 +149,11 @@ func (c *conn) hurry() {
 	for c.polls != nil {
 		c.loop.retryPoll(c.polls)
 	}
-	c.giveUp()
 }
 
 // giveUp closes the connection of a peer that sends no more and waits for its group: what it is told, it could not use.
 func (c *conn) giveUp() {
-	if c.hurried && c.waits {
+	if c.halfClosed && c.waits {
 		c.net.Close("a request waits for its group, and the peer sends no more")
 	}
 }

@@ -40,6 +40,12 @@ const protocolTail = `
   ask again.
 - DescribeTopicPartitions lists at most max.request.partition.size.limit partitions and then gives a cursor.
 
+## Shutdown
+
+On SIGTERM the broker stops reading and answers every request that it has read: a waiting Fetch at once with the records
+there are, a waiting JoinGroup or SyncGroup with NOT_COORDINATOR, a Produce when it is stored. A client that reads none of
+its pending responses for 250 ms is disconnected, and any other after 5 s.
+
 ## Where answers differ from Apache Kafka 4.4
 
 - Metadata answers with the topic that it has just created, where Kafka answers UNKNOWN_TOPIC_OR_PARTITION until

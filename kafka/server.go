@@ -127,9 +127,14 @@ func (s *Server) OnOpen(c *netio.Conn) {
 // kept for what others do in its group.
 func (s *Server) OnHalfClose(c *netio.Conn) {
 	if st, ok := c.State.(*conn); ok {
+		st.halfClosed = true
 		st.hurry()
+		st.giveUp()
 	}
 }
+
+// OnDrain is called by netio when the broker stops: long polls are answered with what there is, and no new one waits.
+func (s *Server) OnDrain(c *netio.Conn) { c.State.(*conn).hurry() }
 
 // OnClose is called by netio.
 func (s *Server) OnClose(c *netio.Conn) {

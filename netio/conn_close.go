@@ -93,14 +93,7 @@ func (c *Conn) letGo() {
 	l := c.loop
 	l.idle.remove(&c.idle)
 	l.slow.remove(&c.slow)
-	l.receiving.remove(&c.receiving)
-	l.server.budget.leave(c)
-	l.server.budget.release(c.bodyCharge + c.readCharge)
-	c.bodyCharge, c.readCharge, c.waiting = 0, 0, false
-	c.asm.reset()
-	if c.stash != nil {
-		c.dropStash()
-	}
+	c.dropInbound()
 	for c.sending.first != nil {
 		x := c.sending.pop()
 		x.Tell = true
@@ -114,4 +107,17 @@ func (c *Conn) letGo() {
 	}
 	c.loop.server.metrics.OutboundBytes.Add(-c.outboundBytes)
 	c.exchanges, c.outboundBytes = 0, 0
+}
+
+// dropInbound frees what was read and not yet delivered as a frame.
+func (c *Conn) dropInbound() {
+	l := c.loop
+	l.receiving.remove(&c.receiving)
+	l.server.budget.leave(c)
+	l.server.budget.release(c.bodyCharge + c.readCharge)
+	c.bodyCharge, c.readCharge, c.waiting = 0, 0, false
+	c.asm.reset()
+	if c.stash != nil {
+		c.dropStash()
+	}
 }

@@ -26,9 +26,10 @@ type Options struct {
 	ConnectionsMaxPerAddress int            // default 2^31-1; -1: none but those of ConnectionsMaxOverrides
 	ConnectionsMaxOverrides  map[string]int // address -> limit
 
-	IdleTimeout  time.Duration // no complete request and nothing owed for this long: closed; default 10 min
-	SlowTimeout  time.Duration // unsent bytes and no progress for this long: cut off; default 60 s
-	DrainTimeout time.Duration // Stop waits this long for answers that are due; default 5 s
+	IdleTimeout       time.Duration // no complete request and nothing owed for this long: closed; default 10 min
+	SlowTimeout       time.Duration // unsent bytes and no progress for this long: cut off; default 60 s
+	DrainTimeout      time.Duration // Stop waits this long for answers that are due; default 5 s
+	DrainStallTimeout time.Duration // Stop gives up on a peer that has taken nothing for this long; default 250 ms
 
 	Pool    *perf.Pool
 	Logger  *slog.Logger
@@ -49,6 +50,9 @@ type Handler interface {
 	// OnHalfClose says that the peer sends no more, beside what it sent before, which may not be read yet: it may wait for
 	// its answers, or be gone. Exchanges that wait for something to happen should be finished now.
 	OnHalfClose(c *Conn)
+	// OnDrain says that the server stops and reads no more frames. Exchanges that wait for something to happen should be
+	// finished now.
+	OnDrain(c *Conn)
 	// OnClose says that the connection is gone. Exchanges that are not finished must still be finished
 	// (their replies go nowhere).
 	OnClose(c *Conn)

@@ -48,6 +48,8 @@ func (h *handler) OnClose(c *Conn) {
 	}
 }
 
+func (h *handler) OnDrain(*Conn) {}
+
 func (h *handler) OnSent(x *Exchange) {
 	if h.onSent != nil {
 		h.onSent(x)

@@ -29,6 +29,7 @@ func (o *Options) EnsureDefaults() {
 	setDefault(&o.IdleTimeout, 10*time.Minute)
 	setDefault(&o.SlowTimeout, 60*time.Second)
 	setDefault(&o.DrainTimeout, 5*time.Second)
+	setDefault(&o.DrainStallTimeout, 250*time.Millisecond)
 	if o.Pool == nil {
 		o.Pool = perf.NewPool(poolRetainBytes)
 	}
@@ -73,5 +74,6 @@ func (o *Options) Validate() error {
 	check(o.IdleTimeout > 0, "idle timeout is %v", o.IdleTimeout)
 	check(o.SlowTimeout > 0, "slow timeout is %v", o.SlowTimeout)
 	check(o.DrainTimeout > 0, "drain timeout is %v", o.DrainTimeout)
+	check(o.DrainStallTimeout > 0, "drain stall timeout is %v", o.DrainStallTimeout)
 	return errors.Join(faults...)
 }

@@ -26,6 +26,7 @@ type Server struct {
 	stopOnce sync.Once
 	stopErr  error
 	draining atomic.Bool
+	cutOff   atomic.Int64  // connections that closeStalled closed with unsent answers
 	drained  chan struct{} // signalled when draining and the last connection left
 }
 
@@ -191,9 +192,9 @@ func (s *Server) stop(ctx context.Context) error {
 		case <-timeout.C:
 		case <-ctx.Done():
 		}
-		if n := s.limits.count(); n > 0 {
-			err = fmt.Errorf("stop: %d connections cut off while answers were due", n)
-		}
+	}
+	if n := int64(s.limits.count()) + s.cutOff.Load(); n > 0 {
+		err = fmt.Errorf("stop: %d connections cut off while answers were due", n)
 	}
 	for _, l := range s.loops {
 		l.Post(taskFunc((*Loop).halt))
@@ -214,8 +215,28 @@ func (l *Loop) drain() {
 	for _, c := range l.conns {
 		if c != nil {
 			c.draining = true
+			c.dropInbound() // requests that were read may be waiting for this memory
+			l.server.options.Handler.OnDrain(c)
 			l.markDirty(c)
 		}
+	}
+	l.timer.period = min(l.timer.period, lingerPoll)
+	l.timer.sweepBy(l.timer.period)
+}
+
+// closeStalled keeps peers that do not read from holding up a stop. The kernel still delivers what it has taken.
+func (l *Loop) closeStalled(now time.Time) {
+	timeout := l.server.options.DrainStallTimeout
+	for c := l.slow.expired(now, timeout); c != nil; c = l.slow.expired(now, timeout) {
+		taken := c.takenBytes
+		c.writable = true // the poller reports room only in large steps
+		if l.pump(c); !c.closed && c.takenBytes == taken {
+			l.server.cutOff.Add(1)
+			l.close(c, CauseStop)
+		}
+	}
+	for c := l.lingering.expired(now, timeout); c != nil; c = l.lingering.expired(now, timeout) {
+		l.close(c, c.closeCause)
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 
 func TestStopWaitsForDueAnswers(t *testing.T) {
 	var k keeper
-	s := start(t, Options{Loops: 2, Handler: &handler{onFrame: k.keep}})
+	s := start(t, Options{Loops: 2, DrainTimeout: time.Minute, DrainStallTimeout: time.Minute, Handler: &handler{onFrame: k.keep}})
 	idle, busy := dial(t, s), dial(t, s)
 	send(t, busy, appendFrame(nil, []byte("due")))
 	eventually(t, "open", func() bool { return k.n.Load() == 1 && s.metrics.ConnectionsOpen.Load() == 2 })

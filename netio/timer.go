@@ -117,6 +117,9 @@ func (l *Loop) sweep(now time.Time) {
 		l.reset(c, CauseSlow)
 	}
 	l.sweepLingering(now)
+	if l.draining {
+		l.closeStalled(now)
+	}
 	for c := l.receiving.expired(now, o.SlowTimeout); c != nil; c = l.receiving.expired(now, o.SlowTimeout) {
 		// Only a peer that could send and does not, while memory is short, is at fault.
 		if c.waiting || c.readable || c.paused != pauseNone || !c.granted && m.ConnectionsWaiting.Load() == 0 {

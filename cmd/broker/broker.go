@@ -410,10 +410,10 @@ func (b *Broker) ClusterID() string { return b.meta.ClusterID() }
 func (b *Broker) Close(ctx context.Context) error {
 	b.start.stage("stopping")
 	b.ready.Store(false)
+	b.giveUp() // first: Hide waits for admin requests, which may wait for disk space
 	if b.admin != nil {
 		b.admin.Hide()
 	}
-	b.giveUp()
 	var errs []error
 	if b.kafka != nil {
 		b.kafka.Drain()
