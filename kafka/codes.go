@@ -124,6 +124,8 @@ func codeOf(err error) int16 {
 		return codeFetchSessionTopicIDError
 	case is(context.DeadlineExceeded):
 		return codeRequestTimedOut
+	case is(meta.ErrNotLeader):
+		return codeNotController
 	case is(context.Canceled):
 		return codeNotController // the broker stops
 	default:

@@ -160,6 +160,7 @@ func (g *groups) serve() {
 	defer close(g.done)
 	o := g.server.o.Config
 	topics := &groupTopics{image: g.server.image()}
+	term := g.server.o.Proposer.Term()
 	c := group.New(group.Options{
 		SessionTimeoutMin: o.GroupSessionMin, SessionTimeoutMax: o.GroupSessionMax, InitialDelay: o.GroupInitialDelay,
 		MembersMax: o.GroupMembersMax, OffsetMetadataMax: o.OffsetMetadataMax,
@@ -169,7 +170,7 @@ func (g *groups) serve() {
 	c.SweepTopics(func(id model.TopicID) bool { return topics.image.TopicByID(id) != nil })
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
-	way := newGroupWay(g.server, c)
+	way := newGroupWay(g.server, c, term)
 	defer way.stall.Stop()
 	var spare []func(*group.Coordinator, group.Now)
 	for {

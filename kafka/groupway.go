@@ -15,6 +15,7 @@ type groupWay struct {
 	result      chan groupOutcome // of the command on its way
 	stall       *time.Timer       // runs while there is one
 
+	term    uint64 // read before the coordinator loaded its state
 	command []byte
 	upTo    uint64 // the coordinator's number of it
 	busy    bool   // a command is on its way
@@ -27,10 +28,10 @@ type groupOutcome struct {
 	err    error
 }
 
-func newGroupWay(s *Server, c *group.Coordinator) *groupWay {
+func newGroupWay(s *Server, c *group.Coordinator, term uint64) *groupWay {
 	stall := time.NewTimer(time.Hour)
 	stall.Stop()
-	return &groupWay{server: s, coordinator: c, result: make(chan groupOutcome, 1), stall: stall}
+	return &groupWay{server: s, coordinator: c, term: term, result: make(chan groupOutcome, 1), stall: stall}
 }
 
 // send begins to replicate what the coordinator has, unless a command is on its way.
@@ -68,6 +69,7 @@ func (w *groupWay) arrived(o groupOutcome, now group.Now) {
 		w.server.o.Logger.Warn("groups: changes were not replicated", slog.Any("err", o.err))
 		w.command = nil // it may still be read
 	}
+	w.term = w.server.o.Proposer.Term()
 	w.coordinator.Lost(now)
 }
 
@@ -77,7 +79,7 @@ const proposePause = 250 * time.Millisecond
 
 // propose replicates the command.
 func (w *groupWay) propose() {
-	result, err := w.server.o.Proposer.Propose(w.server.ctx, w.server.o.GroupCode, w.command)
+	result, err := w.server.o.Proposer.ProposeIn(w.server.ctx, w.term, w.server.o.GroupCode, w.command)
 	if err != nil {
 		pause := time.NewTimer(proposePause)
 		defer pause.Stop()

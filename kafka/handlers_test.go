@@ -35,6 +35,7 @@ type applier struct {
 	groups  *group.Store
 	before  func() // runs before each command, where set
 	err     error  // what Propose answers, where set
+	term    atomic.Uint64
 	waits   atomic.Pointer[error]
 }
 

@@ -19,6 +19,10 @@ import (
 // It blocks and may be called from many goroutines.
 type Proposer interface {
 	Propose(ctx context.Context, machine uint8, command []byte) ([]byte, error)
+	// ProposeIn is Propose for a command that is valid only in a term; in any other the error is meta.ErrNotLeader.
+	ProposeIn(ctx context.Context, term uint64, machine uint8, command []byte) ([]byte, error)
+	// Term returns the term of the last applied entry. It does not block.
+	Term() uint64
 	// Waiting returns why no command is taken for now, and those taken may wait, nil where they are. It does not block.
 	Waiting() error
 }

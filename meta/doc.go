@@ -4,4 +4,6 @@
 // A single node is a group of one voter and takes the same path as any other. One goroutine owns the Raft
 // node, the store and the machines; proposals from any number of goroutines are gathered by it and share
 // one write and one fsync.
+//
+// Anybody may Propose. A role that belongs to the leader uses ProposeIn, whose commands have no effect in another term.
 package meta

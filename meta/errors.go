@@ -13,6 +13,9 @@ var ErrFailed = errors.New("the meta node has failed and takes no more proposals
 // written, or the host is short of something else. It goes on by itself.
 var ErrShort = errors.New("changes of the cluster state wait")
 
+// ErrNotLeader says that this node does not lead in the term that a command was made in. The command has no effect.
+var ErrNotLeader = errors.New("not leader")
+
 // ErrTooLarge says that a command is longer than CommandBytesMax.
 var ErrTooLarge = errors.New("command is too large")
 

@@ -252,15 +252,26 @@ func (l *loop) serve() error {
 }
 
 // round proposes everything that waits by now, so that it shares one write and one sync.
+//
+// A leader's Step appends at once and in the current term. Checking a proposal's term here therefore makes it the term of its
+// entry, and no other node ever sees a late command.
 func (l *loop) round(first *proposal) error {
 	var entries []*raftpb.Entry
 	bytes := 0
+	status := l.raft.BasicStatus()
 	for p := first; p != nil; p = l.next(len(entries), bytes) {
+		if p.fenced && (status.RaftState != raft.StateLeader || p.term != status.GetTerm()) {
+			p.answer <- answer{err: fmt.Errorf("%w in term %d: the current term is %d", ErrNotLeader, p.term, status.GetTerm())}
+			continue
+		}
 		l.lastID++
 		l.waiting[l.lastID] = p
 		data := appendPayload(make([]byte, 0, payloadHeaderBytes+len(p.command)), p.machine, l.lastID, p.command)
 		entries = append(entries, &raftpb.Entry{Data: data})
 		bytes += len(data)
+	}
+	if len(entries) == 0 {
+		return nil
 	}
 	l.node.metrics.Proposals.Add(int64(len(entries)))
 	l.node.metrics.ProposalsBytes.Add(int64(bytes))
@@ -339,6 +350,7 @@ func (l *loop) persist(ready *raft.Ready) error {
 
 func (l *loop) apply(e *raftpb.Entry) error {
 	l.applied, l.appliedTerm = e.GetIndex(), e.GetTerm()
+	l.node.term.Store(l.appliedTerm)
 	l.node.metrics.Applied.Store(int64(l.applied))
 	if e.GetType() != raftpb.EntryNormal {
 		return fmt.Errorf("a change of membership, which this program does not know")

@@ -30,6 +30,7 @@ type Node struct {
 	failed    chan struct{} // closed by the first failure
 	done      chan struct{} // closed when the loop has ended
 	leader    atomic.Bool
+	term      atomic.Uint64 // of the last applied entry
 	failure   atomic.Pointer[error]
 	metrics   Metrics
 	found     uint64 // last entry that the start found
@@ -40,6 +41,8 @@ type Node struct {
 type proposal struct {
 	machine uint8
 	command []byte
+	fenced  bool // valid only in term
+	term    uint64
 	answer  chan answer
 }
 
@@ -97,16 +100,31 @@ func Open(ctx context.Context, o Options) (*Node, error) {
 // after which the command may or may not have been applied. command must not be changed before Propose
 // returns, nor after an error.
 func (n *Node) Propose(ctx context.Context, machine uint8, command []byte) ([]byte, error) {
-	if len(command) > CommandBytesMax {
-		return nil, fmt.Errorf("propose %d bytes: %w (%d at most)", len(command), ErrTooLarge, CommandBytesMax)
+	return n.propose(ctx, &proposal{machine: machine, command: command})
+}
+
+// ProposeIn is Propose for a role that belongs to the leader, such as a coordinator, whose commands follow from state that it
+// loaded in a term (see Term). The command enters the log in that term or not at all; in any other term the error is
+// ErrNotLeader, even if this node leads again.
+func (n *Node) ProposeIn(ctx context.Context, term uint64, machine uint8, command []byte) ([]byte, error) {
+	return n.propose(ctx, &proposal{machine: machine, command: command, fenced: true, term: term})
+}
+
+// Term returns the term of the last applied entry, so the machines hold everything from earlier terms. A role reads it before
+// it loads its state.
+func (n *Node) Term() uint64 { return n.term.Load() }
+
+func (n *Node) propose(ctx context.Context, p *proposal) ([]byte, error) {
+	if len(p.command) > CommandBytesMax {
+		return nil, fmt.Errorf("propose %d bytes: %w (%d at most)", len(p.command), ErrTooLarge, CommandBytesMax)
 	}
-	if n.options.Machines[machine] == nil {
-		return nil, fmt.Errorf("propose: there is no machine %d", machine)
+	if n.options.Machines[p.machine] == nil {
+		return nil, fmt.Errorf("propose: there is no machine %d", p.machine)
 	}
 	if err := errors.Join(n.ended(), n.Waiting()); err != nil {
 		return nil, err
 	}
-	p := &proposal{machine: machine, command: command, answer: make(chan answer, 1)}
+	p.answer = make(chan answer, 1)
 	n.metrics.Waiting.Add(1)
 	defer n.metrics.Waiting.Add(-1)
 	select {

@@ -59,10 +59,15 @@ func stateLost(dir string, shards int, state string) error {
 		dir, shards, state)
 }
 
+// newMachines returns every machine of the cluster state, empty.
+func newMachines() map[uint8]meta.Machine {
+	return map[uint8]meta.Machine{clusterMachine: cluster.NewMachine(), groupMachine: group.NewStore()}
+}
+
 // repairMeta repairs the cluster state in o.Dir.
 func repairMeta(ctx context.Context, o meta.Options, apply bool, report func(string)) error {
 	o.Logger = slog.New(slog.DiscardHandler)
-	o.Machines = map[uint8]meta.Machine{clusterMachine: cluster.NewMachine(), groupMachine: group.NewStore()}
+	o.Machines = newMachines()
 	repaired, err := meta.RepairDir(ctx, o, apply)
 	if err != nil {
 		return fmt.Errorf("cluster state: %w", err)
