@@ -147,7 +147,7 @@ func (l *loop) armTimer() {
 		return
 	}
 	l.timerAt = at
-	l.net.SetTimer(l.server.started.Add(time.Duration(at)))
+	l.net.SetTimer(l.server, l.server.started.Add(time.Duration(at)))
 }
 
 func (l *loop) newExchange(x *netio.Exchange, c *conn) *exchange {

@@ -28,12 +28,12 @@ const (
 
 // acceptor is one listening socket. It lives on loop 0.
 type acceptor struct {
-	server  *Server
-	name    string
-	address string // with the real port
-	fd      int
-	resume  time.Time // when accepting goes on; zero: it does
-	rate    bucket    // of this listener
+	server   *Server
+	listener *Listener
+	address  string // with the real port
+	fd       int
+	resume   time.Time // when accepting goes on; zero: it does
+	rate     bucket    // of this listener
 }
 
 // listen opens one listening socket. Accepted connections inherit its options.
@@ -48,7 +48,7 @@ func (s *Server) listen(n Listener) (*acceptor, error) {
 		return nil, fmt.Errorf("listener %s on %s: %w%s", n.Name, n.Address, err, remedy(err))
 	}
 	defer ln.Close()
-	a := &acceptor{server: s, name: n.Name, address: ln.Addr().String(), fd: -1}
+	a := &acceptor{server: s, listener: &n, address: ln.Addr().String(), fd: -1}
 	rc, err := ln.(*net.TCPListener).SyscallConn()
 	if err == nil {
 		var dupErr error
@@ -107,7 +107,7 @@ func (a *acceptor) accept() {
 		case unix.EMFILE, unix.ENFILE, unix.ENOBUFS, unix.ENOMEM:
 			a.pause(acceptPause)
 			if s.metrics.AcceptPauses.Add(1) == 1 {
-				s.options.Logger.Warn("accepting paused", slog.String("listener", a.name), slog.Any("error", err))
+				s.options.Logger.Warn("accepting paused", slog.String("listener", a.listener.Name), slog.Any("error", err))
 			}
 			return
 		default: // EAGAIN, or an error of the network that belongs to one connection
@@ -115,7 +115,7 @@ func (a *acceptor) accept() {
 		}
 		a.rate.take()
 		s.rate.take()
-		c := &Conn{fd: fd, listener: a.name, address: addressOf(sa)}
+		c := &Conn{socket: socket{fd: fd}, listener: a.listener, asm: assembler{framing: a.listener.Framing}, address: addressOf(sa)}
 		if !s.entered(c) {
 			_ = unix.Close(fd)
 			continue

@@ -1,13 +1,8 @@
 package netio
 
-import (
-	"encoding/binary"
-
-	"millrace/perf"
-)
+import "millrace/perf"
 
 const (
-	headBytes       = 4        // the big-endian length that precedes each frame
 	bodyBytesMin    = 512      // first room for a frame that arrives in pieces
 	bodyBytesSmall  = 32 << 10 // below it room grows fourfold
 	bodyBytesMiddle = 1 << 20  // the next step once bodyBytesSmall has arrived
@@ -17,12 +12,15 @@ const (
 // assembler cuts a stream of bytes into frames. It is fed with bytes and never sees where they come from,
 // so that a plain socket and a TLS session look alike to it. A frame that lies whole in what it is fed is
 // handed out in place; any other is gathered in a leased buffer whose room follows the bytes that arrived,
-// never the length that was announced: a peer that sends only a length costs the four bytes of head.
+// never the length that was announced: a peer that sends only a length costs no memory.
 type assembler struct {
-	body *perf.Buffer // the part of the frame that arrived, nil before its first byte had to be kept
-	room int          // bytes of body that may be filled; at most size
-	size int          // announced length, valid once headLength is headBytes
-	head [headBytes]byte
+	framing Framing
+
+	body  *perf.Buffer // the part of the frame that arrived, nil before its first byte had to be kept
+	room  int          // bytes of body that may be filled; at most size
+	size  int          // announced length, valid while sized
+	sized bool         // the head is complete
+	head  [HeadBytesMax]byte
 	// headLength is the number of bytes in head. It goes back to zero with each frame handed out.
 	headLength int
 	last       int // size of the frame before, where that was gathered
@@ -32,23 +30,15 @@ type assembler struct {
 // first, and what is left of chunk. The frame is a part of chunk when owned is nil; otherwise it lies in
 // owned, whose lease passes to the caller. check is asked once for each announced length; its cause, when
 // not zero, is returned and ends the stream.
-func (a *assembler) next(pool *perf.Pool, chunk []byte, check func(size int32) Cause) (frame []byte, owned *perf.Buffer, rest []byte, fault Cause) {
-	if a.headLength < headBytes {
-		n := copy(a.head[a.headLength:], chunk)
-		a.headLength += n
-		chunk = chunk[n:]
-		if a.headLength < headBytes {
-			return nil, nil, chunk, 0
-		}
-		size := int32(binary.BigEndian.Uint32(a.head[:]))
-		if fault = check(size); fault != 0 {
+func (a *assembler) next(pool *perf.Pool, chunk []byte, check func(size int) Cause) (frame []byte, owned *perf.Buffer, rest []byte, fault Cause) {
+	if !a.sized {
+		if chunk, fault = a.takeHead(chunk, check); !a.sized {
 			return nil, nil, chunk, fault
 		}
-		a.size = int(size)
 	}
 	if a.body == nil {
 		if len(chunk) >= a.size {
-			a.headLength, a.last = 0, 0
+			a.sized, a.headLength, a.last = false, 0, 0
 			return chunk[:a.size:a.size], nil, chunk[a.size:], 0
 		}
 		if len(chunk) == 0 {
@@ -60,6 +50,22 @@ func (a *assembler) next(pool *perf.Pool, chunk []byte, check func(size int32) C
 	a.body.B = append(a.body.B, chunk[:n]...)
 	frame, owned = a.complete()
 	return frame, owned, chunk[n:], 0
+}
+
+// takeHead takes bytes of the head from chunk and returns the rest. It sets sized once the head is complete and valid.
+func (a *assembler) takeHead(chunk []byte, check func(size int) Cause) (rest []byte, fault Cause) {
+	before := a.headLength
+	a.headLength += copy(a.head[before:], chunk)
+	headBytes, size := a.framing(a.head[:a.headLength])
+	switch {
+	case size < 0, headBytes == 0 && a.headLength == HeadBytesMax:
+		return nil, CauseFrameInvalid
+	case headBytes == 0:
+		return nil, 0
+	}
+	fault = check(size)
+	a.size, a.sized = size, fault == 0
+	return chunk[headBytes-before:], fault
 }
 
 // received returns the bytes of the current frame that are kept in body.
@@ -126,12 +132,12 @@ func (a *assembler) complete() (frame []byte, owned *perf.Buffer) {
 		return nil, nil
 	}
 	owned = a.body
-	a.body, a.room, a.headLength, a.last = nil, 0, 0, a.size
+	a.body, a.room, a.sized, a.headLength, a.last = nil, 0, false, 0, a.size
 	return owned.B, owned
 }
 
 // reset drops what was gathered.
 func (a *assembler) reset() {
 	a.body.Release()
-	*a = assembler{}
+	*a = assembler{framing: a.framing}
 }

@@ -173,17 +173,17 @@ type grantTask Conn
 // RunOnLoop implements Task.
 func (g *grantTask) RunOnLoop(l *Loop) {
 	c := (*Conn)(g)
-	if c.released {
+	if c.released() {
 		return // closing gave the grant back
 	}
 	n := l.server.budget.collect(c)
-	c.waiting = false
+	c.admission = admissionNone
 	switch {
 	case c.asm.gathering():
 		c.bodyCharge += n
-		c.granted = true
+		c.admission = admissionGranted
 		l.receiving.touch(&c.receiving, c, l.now())
-	case c.ending || c.deaf || c.draining || c.stopped():
+	case c.phase != phaseServing || c.stopped():
 		l.server.budget.release(n) // it will not read now: let the next one
 	default:
 		c.readCharge += n

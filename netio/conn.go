@@ -9,15 +9,18 @@ import (
 
 // Conn is one connection. Its methods, and State, may only be used on its loop. It stays usable after
 // OnClose, for the exchanges that are finished later.
+//
+// Two state machines decide what a connection does: phase for this end, and peerState, in the socket, for the other.
 type Conn struct {
 	// State belongs to the handler.
 	State any
 
 	loop       *Loop
 	id         uint64
-	fd         int
+	socket     socket
+	phase      phase
 	address    netip.AddrPort
-	listener   string
+	listener   *Listener
 	remote     string // address as text, made when first asked for
 	closeCause Cause
 
@@ -39,34 +42,46 @@ type Conn struct {
 	takenBytes    int64 // of replies, by the socket, since the connection was opened
 
 	frameBegan time.Time // when the first bytes of the frame in asm were read; zero: there are none
-	lagging    bool      // the last flush left something in sending
 
 	idle, slow, receiving ageNode
 	wait                  waitNode
 
-	readable   bool // edge seen, EAGAIN not yet
-	writable   bool
-	finSeen    bool // the poller reported a FIN, perhaps behind bytes not read yet
-	eof        bool // read up to the FIN
-	halfClosed bool // and the handler was told
-	broken     bool // both directions are gone
-	deaf       bool // an exchange closes the connection: no more requests
-	draining   bool // the server stops: no more requests
-	ending     bool // closes when sending is empty
-	closed     bool
-	released   bool // holds nothing any more; its open exchanges stand alone
-	lingering  bool // shut for sending, discards until the peer closes
-	waiting    bool // in the budget's line
-	granted    bool // the frame in asm was admitted over soft and must arrive within SlowTimeout
-	dirty      bool // in loop.dirty
-	ready      bool // in loop.ready
-	pumping    bool
-	muted      bool // in loop.muted
-	paused     pause
+	admission     admission
+	paused        pause
+	halfCloseTold bool // OnHalfClose was called
 
-	mutedUntil time.Time
+	dirty   bool // in loop.dirty
+	ready   bool // in loop.ready
+	pumping bool // in Loop.pump
+
+	mutedUntil time.Time     // zero: not in loop.muted
 	hold       time.Duration // for which it is muted as soon as it is open
 }
+
+// phase is how far this end of a connection is from closed. It only moves forward, and may skip steps.
+type phase uint8
+
+const (
+	phaseServing   phase = iota // reads and answers requests
+	phaseFinishing              // answers the requests it has read: the server stops, or an exchange will close it
+	phaseFlushing               // sends the replies in sending and accepts no others
+	phaseLingering              // has sent a FIN, and discards input until the peer has all replies
+	phaseClosed
+)
+
+func (c *Conn) enter(p phase) { c.phase = max(c.phase, p) }
+
+// released tells whether the connection has freed all it held; its open exchanges belong to the handler alone.
+func (c *Conn) released() bool { return c.phase >= phaseLingering }
+
+// admission is a connection's standing with the budget.
+type admission uint8
+
+const (
+	admissionNone    admission = iota
+	admissionWaiting           // in one of the budget's lines
+	admissionGranted           // the frame in asm was admitted above the soft limit and must arrive within SlowTimeout
+)
 
 // pause is why a connection is not read.
 type pause uint8
@@ -84,7 +99,7 @@ func (c *Conn) Loop() *Loop { return c.loop }
 func (c *Conn) ID() uint64 { return c.id }
 
 // Listener returns the name of the listener that accepted the connection.
-func (c *Conn) Listener() string { return c.listener }
+func (c *Conn) Listener() string { return c.listener.Name }
 
 // RemoteAddress returns the peer's address as host:port.
 func (c *Conn) RemoteAddress() string {
@@ -95,7 +110,7 @@ func (c *Conn) RemoteAddress() string {
 }
 
 // Closed tells whether the connection is closed or about to be: replies given from now on are not sent.
-func (c *Conn) Closed() bool { return c.closed || c.ending }
+func (c *Conn) Closed() bool { return c.phase >= phaseFlushing }
 
 // ServerOutboundBytes returns the bytes of replies of all connections that wait for their turn or for their
 // peers. Whoever makes large replies keeps them small while this is large.
@@ -112,7 +127,7 @@ func (c *Conn) TakenBytes() int64 { return c.takenBytes }
 // Close sends the replies finished so far that precede the first open exchange, then closes. It returns at
 // once; OnClose follows after the handler has returned. The reason is logged.
 func (c *Conn) Close(reason string) {
-	if c.closed || c.ending {
+	if c.Closed() {
 		return
 	}
 	c.advance()
@@ -123,10 +138,10 @@ func (c *Conn) Close(reason string) {
 // end makes the connection close once its finished replies are out. Exchanges that are still open are let
 // go of: the handler finishes them to no effect.
 func (c *Conn) end(cause Cause, reason string) {
-	if c.ending {
+	if c.Closed() {
 		return
 	}
-	c.ending = true
+	c.enter(phaseFlushing)
 	c.closeCause = cause
 	if reason != "" {
 		c.loop.logClose(c, reason)
@@ -135,7 +150,7 @@ func (c *Conn) end(cause Cause, reason string) {
 
 // advance moves replies whose turn has come to sending.
 func (c *Conn) advance() {
-	for x := c.open.first; x != nil && x.status != exchangeOpen && !c.ending; x = c.open.first {
+	for x := c.open.first; x != nil && x.status != exchangeOpen && !c.Closed(); x = c.open.first {
 		if x.fresh && x.status != exchangeReplied {
 			return // OnFrame is still at it: it may not be freed yet
 		}
@@ -153,7 +168,9 @@ func (c *Conn) advance() {
 }
 
 // owed tells whether the peer has something coming, so that it is not idle.
-func (c *Conn) owed() bool { return c.exchanges > 0 || c.waiting || c.readCharge > 0 || c.muted }
+func (c *Conn) owed() bool {
+	return c.exchanges > 0 || c.admission == admissionWaiting || c.readCharge > 0 || c.muted()
+}
 
 // stopped tells, and counts, why no further request may be taken; pauseNone when one may.
 func (c *Conn) stopped() bool {

@@ -1,10 +1,6 @@
 package netio
 
-import (
-	"time"
-
-	"golang.org/x/sys/unix"
-)
+import "time"
 
 const (
 	// lingerTimeout is how long a connection whose last answers are on their way may take to go.
@@ -17,29 +13,24 @@ const (
 // while the peer has not acknowledged everything, only our direction is shut, and what the peer sends is
 // thrown away until it closes too.
 func (l *Loop) part(c *Conn, cause Cause) {
-	if c.broken || c.eof || c.delivered() {
+	if c.socket.peer.broken() || c.socket.peer.eof() || c.socket.delivered() {
 		l.close(c, cause)
 		return
 	}
-	_ = unix.Shutdown(c.fd, unix.SHUT_WR)
-	c.ending, c.lingering, c.closeCause = true, true, cause
+	c.socket.closeWrite()
+	c.enter(phaseLingering)
+	c.closeCause = cause
 	c.letGo()
 	l.lingering.touch(&c.slow, c, l.now())
 	l.timer.sweepBy(lingerPoll)
 	l.discard(c)
 }
 
-// delivered tells whether the peer has acknowledged all that was sent.
-func (c *Conn) delivered() bool {
-	n, err := unix.IoctlGetInt(c.fd, unix.SIOCOUTQ)
-	return err != nil || n == 0
-}
-
 func (l *Loop) sweepLingering(now time.Time) {
 	for n := l.lingering.first; n != nil; {
 		c := n.conn
 		n = n.next
-		if now.Sub(c.slow.at) >= lingerTimeout || c.delivered() {
+		if now.Sub(c.slow.at) >= lingerTimeout || c.socket.delivered() {
 			l.close(c, c.closeCause)
 		}
 	}
@@ -47,7 +38,7 @@ func (l *Loop) sweepLingering(now time.Time) {
 
 // discard reads what the peer of a lingering connection sends, up to its end.
 func (l *Loop) discard(c *Conn) {
-	for left := turnBytesMax; c.readable && !c.closed; {
+	for left := turnBytesMax; c.socket.readable && c.phase != phaseClosed; {
 		if left <= 0 {
 			l.markReady(c)
 			return
@@ -55,41 +46,38 @@ func (l *Loop) discard(c *Conn) {
 		n, _ := c.read(l.chunk)
 		left -= n
 	}
-	if !c.closed && (c.eof || c.broken) {
+	if c.phase != phaseClosed && (c.socket.peer.eof() || c.socket.peer.broken()) {
 		l.close(c, c.closeCause)
 	}
 }
 
 // close ends c now: what was not sent is lost, and the exchanges still open are let go of.
 func (l *Loop) close(c *Conn, cause Cause) {
-	if c.closed {
+	if c.phase == phaseClosed {
 		return
 	}
-	c.closed = true
-	l.conns[c.fd] = nil
+	lingered := c.phase == phaseLingering
+	c.enter(phaseClosed)
+	l.conns[c.socket.fd] = nil
 	l.count--
-	if c.lingering {
+	if lingered {
 		l.lingering.remove(&c.slow)
+	} else {
+		c.letGo()
 	}
-	c.letGo()
 	l.server.left(c, cause)
-	// Closing also takes the descriptor off the poller: no copy of it exists.
-	_ = unix.Close(c.fd)
-	l.server.options.Handler.OnClose(c)
+	c.socket.close()
+	c.listener.Handler.OnClose(c)
 }
 
 // reset closes c so that the peer gets a reset and the kernel keeps none of the unsent bytes.
 func (l *Loop) reset(c *Conn, cause Cause) {
-	_ = unix.SetsockoptLinger(c.fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
+	c.socket.resetOnClose()
 	l.close(c, cause)
 }
 
 // letGo gives back all that c holds. Exchanges still open belong to the handler alone from here on.
 func (c *Conn) letGo() {
-	if c.released {
-		return
-	}
-	c.released = true
 	l := c.loop
 	l.idle.remove(&c.idle)
 	l.slow.remove(&c.slow)
@@ -115,7 +103,7 @@ func (c *Conn) dropInbound() {
 	l.receiving.remove(&c.receiving)
 	l.server.budget.leave(c)
 	l.server.budget.release(c.bodyCharge + c.readCharge)
-	c.bodyCharge, c.readCharge, c.waiting = 0, 0, false
+	c.bodyCharge, c.readCharge, c.admission = 0, 0, admissionNone
 	c.asm.reset()
 	if c.stash != nil {
 		c.dropStash()

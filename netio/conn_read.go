@@ -3,8 +3,6 @@ package netio
 import (
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"millrace/perf"
 )
 
@@ -37,19 +35,19 @@ type turn struct{ bytes, frames, send int }
 // (stopped, or waiting for the budget) is simply not read; its bytes stay in the kernel, whose window
 // closes on the peer. Nothing has to be taken off or put back on the poller for it.
 func (l *Loop) pump(c *Conn) {
-	switch {
-	case c.closed:
+	switch c.phase {
+	case phaseClosed:
 		return
-	case c.lingering:
+	case phaseLingering:
 		l.discard(c)
 		return
 	}
 	t := turn{bytes: turnBytesMax, frames: turnFramesMax, send: turnSendMax}
 	c.pumping = true
-	for more := true; more && !c.closed; {
+	for more := true; more && c.phase != phaseClosed; {
 		c.advance()
 		c.flush(&t)
-		more = !c.closed && c.intake(&t)
+		more = c.phase != phaseClosed && c.intake(&t)
 	}
 	c.pumping = false
 	c.settle()
@@ -58,30 +56,30 @@ func (l *Loop) pump(c *Conn) {
 // settle closes c when nothing can come of it any more.
 func (c *Conn) settle() {
 	switch {
-	case c.closed, c.lingering:
-	case c.ending:
+	case c.released():
+	case c.phase == phaseFlushing:
 		if c.sending.first == nil {
 			c.loop.part(c, c.closeCause)
 		}
 	case c.ready: // has another turn first
-	case c.draining && c.exchanges == 0:
+	case c.phase == phaseFinishing && c.exchanges == 0:
 		c.loop.part(c, CauseStop)
-	case c.eof && c.exchanges == 0 && c.stash == nil:
+	case c.socket.peer.eof() && c.exchanges == 0 && c.stash == nil:
 		c.loop.close(c, CausePeer)
-	case c.broken:
+	case c.socket.peer.broken():
 		c.loop.close(c, CauseIO)
-	case (c.finSeen || c.eof) && !c.halfClosed:
-		c.halfClosed = true
-		c.loop.server.options.Handler.OnHalfClose(c)
+	case c.socket.peer != peerSending && !c.halfCloseTold:
+		c.halfCloseTold = true
+		c.listener.Handler.OnHalfClose(c)
 	}
 }
 
 // intake takes requests: from the stash, or by one read. It returns whether to go on.
 func (c *Conn) intake(t *turn) bool {
-	if c.ending || c.deaf || c.draining || c.stopped() {
+	if c.phase != phaseServing || c.stopped() {
 		return false
 	}
-	canRead := c.readable && !c.eof && !c.waiting && !c.deafened()
+	canRead := c.socket.readable && !c.socket.peer.eof() && c.admission != admissionWaiting && !c.deafened()
 	if c.stash == nil && !canRead {
 		return false
 	}
@@ -93,7 +91,7 @@ func (c *Conn) intake(t *turn) bool {
 		c.feedStash(t)
 		return true
 	}
-	if c.asm.gathering() && (c.granted || c.muted || c.asm.missing() >= directBytesMin) {
+	if c.asm.gathering() && (c.admission == admissionGranted || c.muted() || c.asm.missing() >= directBytesMin) {
 		return c.widen() && c.readDirect(t)
 	}
 	return c.admitted() && c.readChunk(t)
@@ -117,7 +115,7 @@ func (c *Conn) admitted() bool {
 }
 
 func (c *Conn) waitFor(n int64, begun bool) {
-	c.waiting = true
+	c.admission = admissionWaiting
 	c.loop.server.budget.queue(c, n, begun)
 }
 
@@ -148,7 +146,7 @@ func (c *Conn) readDirect(t *turn) bool {
 	}
 	t.bytes -= n
 	l := c.loop
-	if !c.granted {
+	if c.admission != admissionGranted {
 		l.receiving.touch(&c.receiving, c, l.stamp())
 	}
 	if frame, owned := c.asm.filled(n); owned != nil {
@@ -169,7 +167,7 @@ func (c *Conn) readChunk(t *turn) bool {
 		t.bytes -= n
 		l.stamp()
 		rest := c.feed(l.chunk[:n], t)
-		if len(rest) > 0 && !c.ending && !c.deaf {
+		if len(rest) > 0 && c.phase == phaseServing {
 			c.stash = l.server.options.Pool.Get(len(rest))
 			c.stash.B = append(c.stash.B, rest...)
 			c.stashOffset = 0
@@ -191,30 +189,14 @@ func (c *Conn) charge(n int64) {
 	}
 }
 
-// read fills p from the socket. When there is nothing to be had it notes why and returns false.
+// read fills p from the socket and tells whether there were any bytes. An error closes the connection.
 func (c *Conn) read(p []byte) (int, bool) {
-	for {
-		n, err := unix.Read(c.fd, p)
-		switch {
-		case n > 0:
-			c.loop.server.metrics.BytesIn.Add(int64(n))
-			// A short read has drained the socket: what comes later brings another edge. A FIN that
-			// came with it was reported with the edge and is left to be read.
-			if n < len(p) && !c.finSeen {
-				c.readable = false
-			}
-			return n, true
-		case err == unix.EINTR:
-			continue
-		case err == unix.EAGAIN:
-			c.readable = false
-		case err == nil:
-			c.readable, c.eof = false, true
-		default:
-			c.loop.close(c, CauseIO)
-		}
-		return 0, false
+	n, err := c.socket.read(p)
+	if err != nil {
+		c.loop.close(c, CauseIO)
 	}
+	c.loop.server.metrics.BytesIn.Add(int64(n))
+	return n, n > 0
 }
 
 func (c *Conn) feedStash(t *turn) {
@@ -224,7 +206,7 @@ func (c *Conn) feedStash(t *turn) {
 		return // closed meanwhile
 	}
 	c.stashOffset += len(chunk) - len(rest)
-	if len(rest) == 0 || c.ending || c.deaf {
+	if len(rest) == 0 || c.phase != phaseServing {
 		c.dropStash()
 	}
 }
@@ -251,7 +233,7 @@ func (c *Conn) feed(chunk []byte, t *turn) []byte {
 			break
 		}
 		c.deliver(frame, owned, t)
-		if c.ending || c.deaf || c.stopped() {
+		if c.phase != phaseServing || c.stopped() {
 			return chunk
 		}
 	}
@@ -263,7 +245,7 @@ func (c *Conn) feed(chunk []byte, t *turn) []byte {
 			c.charge(more)
 			c.bodyCharge += more
 		}
-		if !c.granted {
+		if c.admission != admissionGranted {
 			l.receiving.touch(&c.receiving, c, l.time)
 		}
 	}
@@ -281,7 +263,7 @@ func (c *Conn) deliver(frame []byte, owned *perf.Buffer, t *turn) {
 	l, began := c.loop, c.frameBegan
 	t.frames--
 	x := l.newExchange(c)
-	x.Frame, x.owned, x.Received = frame, owned, l.stamped()
+	x.Kind, x.Frame, x.owned, x.Received = c.asm.head[0], frame, owned, l.stamped()
 	x.Began, c.frameBegan = x.Received, time.Time{}
 	if !began.IsZero() {
 		x.Began = began
@@ -289,7 +271,7 @@ func (c *Conn) deliver(frame []byte, owned *perf.Buffer, t *turn) {
 	x.charge = int64(len(frame))
 	if owned != nil {
 		c.charge(x.charge - c.bodyCharge)
-		c.bodyCharge, c.granted = 0, false
+		c.bodyCharge, c.admission = 0, admissionNone
 		l.receiving.remove(&c.receiving)
 	} else {
 		c.charge(x.charge)
@@ -299,7 +281,7 @@ func (c *Conn) deliver(frame []byte, owned *perf.Buffer, t *turn) {
 	c.exchanges++
 	l.idle.touch(&c.idle, c, x.Received)
 	x.fresh = true
-	l.server.options.Handler.OnFrame(x)
+	c.listener.Handler.OnFrame(x)
 	x.fresh = false
 	if x.status != exchangeOpen || !x.kept {
 		x.dropFrame()
@@ -307,11 +289,9 @@ func (c *Conn) deliver(frame []byte, owned *perf.Buffer, t *turn) {
 }
 
 // checkSize judges an announced length.
-func (s *Server) checkSize(size int32) Cause {
+func (s *Server) checkSize(size int) Cause {
 	switch {
-	case size <= 0:
-		return CauseFrameInvalid
-	case int(size) > s.options.FrameBytesMax:
+	case size > s.options.FrameBytesMax:
 		return CauseFrameTooLarge
 	case !s.budget.canFit(int64(size)):
 		return CauseFrameNeverFit

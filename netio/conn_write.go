@@ -1,7 +1,5 @@
 package netio
 
-import "golang.org/x/sys/unix"
-
 const (
 	// gatherBytesMax: replies shorter than this are copied together into one write; copying them costs less
 	// than the vector of a writev does. Longer ones go out of their own buffer.
@@ -17,39 +15,37 @@ func (c *Conn) flush(t *turn) {
 	}
 	l := c.loop
 	progress := false
-	for c.writable && c.sending.first != nil {
+	for c.socket.writable && c.sending.first != nil {
 		if t.send <= 0 {
 			l.markReady(c)
 			break
 		}
-		n, err := unix.Write(c.fd, c.gather())
+		n, err := c.socket.write(c.gather())
 		if err != nil {
-			if err == unix.EINTR {
-				continue
-			}
-			if err == unix.EAGAIN {
-				c.writable = false
-				break
-			}
 			l.close(c, CauseIO)
 			return
+		}
+		if !c.socket.writable {
+			break
 		}
 		progress = true
 		t.send -= n
 		l.server.metrics.BytesOut.Add(int64(n))
 		c.sent(n)
 	}
-	c.lagging = c.sending.first != nil
 	switch {
 	case c.sending.first == nil:
 		l.slow.remove(&c.slow)
 		if c.exchanges == 0 {
 			l.idle.touch(&c.idle, c, l.stamp())
 		}
-	case progress || c.slow.conn == nil:
+	case progress || !c.lagging():
 		l.slow.touch(&c.slow, c, l.now())
 	}
 }
+
+// lagging tells whether the last flush left replies unsent.
+func (c *Conn) lagging() bool { return c.slow.conn != nil }
 
 // gather returns the next bytes to send: of a long reply itself, or several short ones copied together.
 func (c *Conn) gather() []byte {
@@ -75,7 +71,7 @@ func (c *Conn) sent(n int) {
 		c.sentBytes -= len(x.reply.B)
 		c.sending.pop()
 		c.exchanges--
-		x.Tell = x.Tell || c.lagging
+		x.Tell = x.Tell || c.lagging()
 		c.loop.freeExchange(x)
 	}
 }

@@ -7,10 +7,13 @@ import (
 	"millrace/perf"
 )
 
-// Listener is one address to accept connections on.
+// Listener is one address to accept connections on, and the protocol spoken there. The listeners of a server share
+// its loops, connection limits and bytes in flight.
 type Listener struct {
-	Name    string // for Conn.Listener, e.g. "PLAINTEXT"
-	Address string // host:port; port 0 picks one, see Server.Addresses
+	Name    string  // for Conn.Listener, e.g. "PLAINTEXT"
+	Address string  // host:port; port 0 picks one, see Server.Addresses
+	Framing Framing // default: LengthPrefixed
+	Handler Handler // default: Options.Handler
 }
 
 // Options configure a Server. EnsureDefaults fills what is zero, Validate reports every fault at once.
@@ -33,14 +36,14 @@ type Options struct {
 
 	Pool    *perf.Pool
 	Logger  *slog.Logger
-	Handler Handler
+	Handler Handler // of the listeners that have none
 }
 
 // Handler receives the life of connections, always on the connection's loop. It must not block.
 type Handler interface {
 	// OnOpen may set Conn.State.
 	OnOpen(c *Conn)
-	// OnFrame is one whole frame, without its length prefix. x must be finished exactly once, now or later on the same loop, by
+	// OnFrame is one whole frame, without its head. x must be finished exactly once, now or later on the same loop, by
 	// Reply, Drop or Close. x.Frame is valid until OnFrame returns, or, after x.Retain, until x is finished.
 	OnFrame(x *Exchange)
 	// OnSent says that the answer of x was taken by the kernel or, where the connection is closed, never will be. It
@@ -56,7 +59,7 @@ type Handler interface {
 	// OnClose says that the connection is gone. Exchanges that are not finished must still be finished
 	// (their replies go nowhere).
 	OnClose(c *Conn)
-	// OnTimer runs when the time given to Loop.SetTimer has come.
+	// OnTimer runs when the time that this handler gave to Loop.SetTimer has come.
 	OnTimer(l *Loop)
 }
 

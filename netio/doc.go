@@ -1,6 +1,6 @@
-// Package netio carries length-prefixed frames over TCP connections on gnet event loops: limits,
-// back-pressure, order of replies, idle and slow peers, half-close and draining. Of Kafka it knows only
-// the 4-byte big-endian length that precedes each frame.
+// Package netio carries frames over TCP connections on gnet event loops: limits,
+// back-pressure, order of replies, idle and slow peers, half-close and draining. Each Listener has its own
+// Framing and Handler, so one server can speak several protocols.
 //
 // Everything of a connection happens on its loop's goroutine: Handler methods are called there, and the
 // methods of Conn and Exchange may only be called there (but see Exchange). Other goroutines come in through Loop.Post.
@@ -12,6 +12,7 @@
 // registered once, edge-triggered. An event only sets a flag; Loop.pump then moves the connection as far
 // as it may go: send, take requests, send again, close. Not reading is all that pausing takes.
 //
+// Bytes go from the socket (socket.go) through the assembler to the handler.
 // The assembler cuts bytes into frames without knowing where they come from. Small frames are handed out in
 // place from the loop's chunk; a frame that lacks 16 KiB or more is read straight into a leased buffer
 // whose room follows the bytes that arrived.

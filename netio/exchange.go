@@ -11,7 +11,8 @@ import (
 // after OnFrame, may call Charge, Uncharge and Discard until x is handed back.
 type Exchange struct {
 	Conn     *Conn
-	Frame    []byte    // the bytes after the length prefix; see Handler.OnFrame for how long they live
+	Frame    []byte    // the bytes after the head; see Handler.OnFrame for how long they live
+	Kind     byte      // the first byte of the head, for protocols that put a packet type there
 	Began    time.Time // when the first bytes of the frame were read
 	Received time.Time // when the frame was whole
 
@@ -95,7 +96,7 @@ func (x *Exchange) Forget() {
 	}
 }
 
-// Reply finishes x with a whole frame, its length prefix included, and takes b over. It is sent after the
+// Reply finishes x with a whole frame, its head included, and takes b over. It is sent after the
 // answers of all earlier exchanges of the connection. The bytes of the request are no longer in flight.
 func (x *Exchange) Reply(b *perf.Buffer) {
 	x.mustBeOpen()
@@ -121,7 +122,7 @@ func (x *Exchange) Drop() {
 func (x *Exchange) Close(reason string) {
 	x.mustBeOpen()
 	x.reason = reason
-	x.Conn.deaf = true
+	x.Conn.enter(phaseFinishing)
 	x.finish(exchangeCloses)
 }
 
@@ -139,7 +140,7 @@ func (x *Exchange) finish(s exchangeStatus) {
 	if !x.fresh {
 		x.dropFrame()
 	}
-	if c.released {
+	if c.released() {
 		// The connection let go of its exchanges, so this is the last hold on x. Within
 		// OnFrame the loop still looks at it.
 		if !x.fresh {

@@ -16,14 +16,16 @@ import (
 	"millrace/perf"
 )
 
-func TestRepliesLeaveInRequestOrder(t *testing.T) {
+func TestRepliesLeaveInRequestOrder(t *testing.T) { overBoth(t, testRepliesLeaveInRequestOrder) }
+
+func testRepliesLeaveInRequestOrder(t *testing.T, w protocol) {
 	var k keeper
-	s := start(t, Options{Handler: &handler{onFrame: k.keep}})
+	s := w.start(t, Options{Handler: &handler{onFrame: k.keep}})
 	c := dial(t, s)
 	const n = 200
 	var all []byte
 	for i := range n {
-		all = appendFrame(all, []byte{byte(i)})
+		all = w.appendFrame(all, []byte{byte(i)})
 	}
 	send(t, c, all)
 	eventually(t, "all open", func() bool { return k.n.Load() == n })
@@ -42,7 +44,7 @@ func TestRepliesLeaveInRequestOrder(t *testing.T) {
 		if i%7 == 3 {
 			continue
 		}
-		if got := receive(t, c); got[0] != byte(i) {
+		if got := w.receive(t, c); got[0] != byte(i) {
 			t.Fatalf("got the answer to %d, want %d", got[0], i)
 		}
 	}
@@ -50,11 +52,15 @@ func TestRepliesLeaveInRequestOrder(t *testing.T) {
 }
 
 func TestExchangeCloseSendsEarlierAnswersOnly(t *testing.T) {
+	overBoth(t, testExchangeCloseSendsEarlierAnswersOnly)
+}
+
+func testExchangeCloseSendsEarlierAnswersOnly(t *testing.T, w protocol) {
 	var k keeper
 	closed := make(chan struct{})
-	s := start(t, Options{Handler: &handler{onFrame: k.keep, onClose: func(*Conn) { close(closed) }}})
+	s := w.start(t, Options{Handler: &handler{onFrame: k.keep, onClose: func(*Conn) { close(closed) }}})
 	c := dial(t, s)
-	send(t, c, appendFrame(appendFrame(appendFrame(nil, []byte("a")), []byte("b")), []byte("c")))
+	send(t, c, w.appendFrame(w.appendFrame(w.appendFrame(nil, []byte("a")), []byte("b")), []byte("c")))
 	eventually(t, "all open", func() bool { return k.n.Load() == 3 })
 	a := k.held[0]
 	k.held = []*Exchange{k.held[2], k.held[1]}
@@ -66,7 +72,7 @@ func TestExchangeCloseSendsEarlierAnswersOnly(t *testing.T) {
 		}
 		echo(x)
 	})
-	if got := string(receive(t, c)); got != "a" {
+	if got := string(w.receive(t, c)); got != "a" {
 		t.Fatalf("got %q", got)
 	}
 	closedByPeer(t, c)
@@ -74,14 +80,16 @@ func TestExchangeCloseSendsEarlierAnswersOnly(t *testing.T) {
 	balanced(t, s)
 }
 
-func TestConnCloseInsideOnFrame(t *testing.T) {
-	s := start(t, Options{Handler: &handler{onFrame: func(x *Exchange) {
+func TestConnCloseInsideOnFrame(t *testing.T) { overBoth(t, testConnCloseInsideOnFrame) }
+
+func testConnCloseInsideOnFrame(t *testing.T, w protocol) {
+	s := w.start(t, Options{Handler: &handler{onFrame: func(x *Exchange) {
 		x.Reply(reply(x, x.Frame))
 		x.Conn.Close("test")
 	}}})
 	c := dial(t, s)
-	send(t, c, appendFrame(appendFrame(nil, []byte("a")), []byte("b")))
-	if got := string(receive(t, c)); got != "a" {
+	send(t, c, w.appendFrame(w.appendFrame(nil, []byte("a")), []byte("b")))
+	if got := string(w.receive(t, c)); got != "a" {
 		t.Fatalf("got %q", got)
 	}
 	closedByPeer(t, c)
@@ -89,12 +97,14 @@ func TestConnCloseInsideOnFrame(t *testing.T) {
 }
 
 // Exchanges that are open when the connection goes are finished to no effect.
-func TestFinishAfterClose(t *testing.T) {
+func TestFinishAfterClose(t *testing.T) { overBoth(t, testFinishAfterClose) }
+
+func testFinishAfterClose(t *testing.T, w protocol) {
 	var k keeper
 	closed := make(chan struct{})
-	s := start(t, Options{Handler: &handler{onFrame: k.keep, onClose: func(*Conn) { close(closed) }}})
+	s := w.start(t, Options{Handler: &handler{onFrame: k.keep, onClose: func(*Conn) { close(closed) }}})
 	c := dial(t, s)
-	send(t, c, appendFrame(nil, make([]byte, 200_000)))
+	send(t, c, w.appendFrame(nil, make([]byte, 200_000)))
 	eventually(t, "open", func() bool { return k.n.Load() == 1 })
 	must(t, c.SetLinger(0))
 	must(t, c.Close())
@@ -107,14 +117,16 @@ func TestFinishAfterClose(t *testing.T) {
 }
 
 // A peer that sends FIN and goes on reading gets all its answers, then FIN.
-func TestL09HalfClosedGetsItsAnswers(t *testing.T) {
+func TestL09HalfClosedGetsItsAnswers(t *testing.T) { overBoth(t, testL09HalfClosedGetsItsAnswers) }
+
+func testL09HalfClosedGetsItsAnswers(t *testing.T, w protocol) {
 	var k keeper
-	s := start(t, Options{Handler: &handler{onFrame: k.keep}})
+	s := w.start(t, Options{Handler: &handler{onFrame: k.keep}})
 	c := dial(t, s)
 	const n = 50
 	var all []byte
 	for i := range n {
-		all = appendFrame(all, []byte{byte(i)})
+		all = w.appendFrame(all, []byte{byte(i)})
 	}
 	send(t, c, all)
 	must(t, c.CloseWrite())
@@ -125,7 +137,7 @@ func TestL09HalfClosedGetsItsAnswers(t *testing.T) {
 		x.Reply(reply(x, p))
 	})
 	for i := range n {
-		if got := receive(t, c); got[0] != byte(i) {
+		if got := w.receive(t, c); got[0] != byte(i) {
 			t.Fatalf("got the answer to %d, want %d", got[0], i)
 		}
 	}
@@ -136,13 +148,15 @@ func TestL09HalfClosedGetsItsAnswers(t *testing.T) {
 }
 
 // A request that the peer cut short with its FIN is dropped with the connection.
-func TestFinInsideFrame(t *testing.T) {
-	s := start(t, Options{})
+func TestFinInsideFrame(t *testing.T) { overBoth(t, testFinInsideFrame) }
+
+func testFinInsideFrame(t *testing.T, w protocol) {
+	s := w.start(t, Options{})
 	c := dial(t, s)
-	send(t, c, appendFrame(nil, []byte("whole")))
-	send(t, c, []byte{0, 0, 0, 9, 'p'})
+	send(t, c, w.appendFrame(nil, []byte("whole")))
+	send(t, c, w.appendFrame(nil, []byte("cut short"))[:5])
 	must(t, c.CloseWrite())
-	if got := string(receive(t, c)); got != "whole" {
+	if got := string(w.receive(t, c)); got != "whole" {
 		t.Fatalf("got %q", got)
 	}
 	closedByPeer(t, c)
@@ -152,9 +166,13 @@ func TestFinInsideFrame(t *testing.T) {
 // 50 sockets pipeline 100 requests each for 1 MiB and never read. Nothing grows beyond the outbound
 // limit and one reply a socket, requests stay in the kernel, and another client is served meanwhile.
 func TestL02ReadersThatNeverReadStayBounded(t *testing.T) {
+	overBoth(t, testL02ReadersThatNeverReadStayBounded)
+}
+
+func testL02ReadersThatNeverReadStayBounded(t *testing.T, w protocol) {
 	const sockets, replyBytes, outboundMax = 50, 1 << 20, 1 << 20
 	pool := perf.NewPool(1 << 20)
-	s := start(t, Options{Pool: pool, OutboundBytesMax: outboundMax, Handler: &handler{onFrame: func(x *Exchange) {
+	s := w.start(t, Options{Pool: pool, OutboundBytesMax: outboundMax, Handler: &handler{onFrame: func(x *Exchange) {
 		if len(x.Frame) == 1 {
 			echo(x)
 			return
@@ -166,7 +184,7 @@ func TestL02ReadersThatNeverReadStayBounded(t *testing.T) {
 	}}})
 	var all []byte
 	for range 100 {
-		all = appendFrame(all, make([]byte, 50))
+		all = w.appendFrame(all, make([]byte, 50))
 	}
 	for range sockets {
 		send(t, dial(t, s), all)
@@ -174,8 +192,8 @@ func TestL02ReadersThatNeverReadStayBounded(t *testing.T) {
 	eventually(t, "all paused", func() bool { return s.metrics.PausesOutbound.Load() >= sockets })
 	c := dial(t, s)
 	for range 100 {
-		send(t, c, appendFrame(nil, []byte{1}))
-		receive(t, c)
+		send(t, c, w.appendFrame(nil, []byte{1}))
+		w.receive(t, c)
 	}
 	bound := int64(sockets * (outboundMax + replyBytes + chunkBytes))
 	if n := pool.Leased(); n > bound {
@@ -186,13 +204,15 @@ func TestL02ReadersThatNeverReadStayBounded(t *testing.T) {
 // Sending without reading the answers: 50 sockets x 22 large frames against a small budget and a handler
 // that does not answer. What the server holds stays within InflightBytesMax; when the handler answers, all
 // of it gets through, on every socket.
-func TestInflightBytesStayBounded(t *testing.T) {
+func TestInflightBytesStayBounded(t *testing.T) { overBoth(t, testInflightBytesStayBounded) }
+
+func testInflightBytesStayBounded(t *testing.T, w protocol) {
 	const sockets, frames, frameBytes, inflightMax = 50, 22, 200_000, 4 << 20
 	var k keeper
 	pool := perf.NewPool(1 << 20)
-	s := start(t, Options{Pool: pool, Loops: 2, FrameBytesMax: 1 << 20, InflightBytesMax: inflightMax,
+	s := w.start(t, Options{Pool: pool, Loops: 2, FrameBytesMax: 1 << 20, InflightBytesMax: inflightMax,
 		Handler: &handler{onFrame: k.keep}})
-	frame := appendFrame(nil, make([]byte, frameBytes))
+	frame := w.appendFrame(nil, make([]byte, frameBytes))
 	var clients sync.WaitGroup
 	for range sockets {
 		c := dial(t, s)
@@ -206,7 +226,7 @@ func TestInflightBytesStayBounded(t *testing.T) {
 		})
 		clients.Go(func() {
 			for range frames {
-				if _, err := readFrame(c); err != nil {
+				if _, err := w.readFrame(c); err != nil {
 					t.Error(err)
 					return
 				}
@@ -237,10 +257,14 @@ func TestInflightBytesStayBounded(t *testing.T) {
 // Frames that are half received must not lock each other out for ever: together they want more than the
 // budget has, and nothing is open that could give bytes back.
 func TestHalfReceivedFramesDoNotDeadlock(t *testing.T) {
+	overBoth(t, testHalfReceivedFramesDoNotDeadlock)
+}
+
+func testHalfReceivedFramesDoNotDeadlock(t *testing.T, w protocol) {
 	const sockets, frameBytes = 30, 600_000
-	s := start(t, Options{Loops: 2, FrameBytesMax: 1 << 20, InflightBytesMax: 4 << 20,
+	s := w.start(t, Options{Loops: 2, FrameBytesMax: 1 << 20, InflightBytesMax: 4 << 20,
 		Handler: &handler{onFrame: func(x *Exchange) { x.Reply(reply(x, x.Frame[:1])) }}})
-	frame := appendFrame(nil, make([]byte, frameBytes))
+	frame := w.appendFrame(nil, make([]byte, frameBytes))
 	half := len(frame) / 2
 	var begun, done sync.WaitGroup
 	begun.Add(sockets)
@@ -254,7 +278,7 @@ func TestHalfReceivedFramesDoNotDeadlock(t *testing.T) {
 				_, err = c.Write(frame[half:])
 			}
 			if err == nil {
-				_, err = readFrame(c)
+				_, err = w.readFrame(c)
 			}
 			if err != nil {
 				t.Error(err)
@@ -267,16 +291,20 @@ func TestHalfReceivedFramesDoNotDeadlock(t *testing.T) {
 
 // A peer that holds memory with half a frame while others wait for it is cut off.
 func TestStalledFrameIsCutWhileOthersWait(t *testing.T) {
-	s := start(t, Options{Loops: 1, FrameBytesMax: 1 << 20, InflightBytesMax: 2 << 20, SlowTimeout: 50 * time.Millisecond})
+	overBoth(t, testStalledFrameIsCutWhileOthersWait)
+}
+
+func testStalledFrameIsCutWhileOthersWait(t *testing.T, w protocol) {
+	s := w.start(t, Options{Loops: 1, FrameBytesMax: 1 << 20, InflightBytesMax: 2 << 20, SlowTimeout: 50 * time.Millisecond})
 	var stalled []*net.TCPConn
 	for range 8 {
 		c := dial(t, s)
-		send(t, c, appendFrame(nil, make([]byte, 900_000))[:800_000])
+		send(t, c, w.appendFrame(nil, make([]byte, 900_000))[:800_000])
 		stalled = append(stalled, c)
 	}
 	c := dial(t, s)
-	send(t, c, appendFrame(nil, []byte("hello")))
-	if got := string(receive(t, c)); got != "hello" {
+	send(t, c, w.appendFrame(nil, []byte("hello")))
+	if got := string(w.receive(t, c)); got != "hello" {
 		t.Fatalf("got %q", got)
 	}
 	if s.metrics.Closed(CauseStalled) == 0 {
@@ -288,11 +316,13 @@ func TestStalledFrameIsCutWhileOthersWait(t *testing.T) {
 	balanced(t, s)
 }
 
-func TestChargeCountsUntilFinished(t *testing.T) {
+func TestChargeCountsUntilFinished(t *testing.T) { overBoth(t, testChargeCountsUntilFinished) }
+
+func testChargeCountsUntilFinished(t *testing.T, w protocol) {
 	var k keeper
-	s := start(t, Options{InflightBytesMax: 2 << 20, FrameBytesMax: 1 << 16, Handler: &handler{onFrame: k.keep}})
+	s := w.start(t, Options{InflightBytesMax: 2 << 20, FrameBytesMax: 1 << 16, Handler: &handler{onFrame: k.keep}})
 	c := dial(t, s)
-	send(t, c, appendFrame(nil, []byte("x")))
+	send(t, c, w.appendFrame(nil, []byte("x")))
 	eventually(t, "open", func() bool { return k.n.Load() == 1 })
 	var fits, exceeds atomic.Bool
 	k.finish(func(x *Exchange) {
@@ -300,7 +330,7 @@ func TestChargeCountsUntilFinished(t *testing.T) {
 		exceeds.Store(!x.Charge(1 << 20))
 		echo(x)
 	})
-	receive(t, c)
+	w.receive(t, c)
 	if !fits.Load() || !exceeds.Load() {
 		t.Fatalf("first charge fits %v, second exceeds %v", fits.Load(), exceeds.Load())
 	}
@@ -308,14 +338,16 @@ func TestChargeCountsUntilFinished(t *testing.T) {
 }
 
 // Beyond 1,024 exchanges a connection is not read; it goes on when some are answered.
-func TestOpenExchangesAreBounded(t *testing.T) {
+func TestOpenExchangesAreBounded(t *testing.T) { overBoth(t, testOpenExchangesAreBounded) }
+
+func testOpenExchangesAreBounded(t *testing.T, w protocol) {
 	var k keeper
-	s := start(t, Options{Handler: &handler{onFrame: k.keep}})
+	s := w.start(t, Options{Handler: &handler{onFrame: k.keep}})
 	c := dial(t, s)
 	const n = 5000
 	var all []byte
 	for i := range n {
-		all = appendFrame(all, []byte{byte(i), byte(i >> 8)})
+		all = w.appendFrame(all, []byte{byte(i), byte(i >> 8)})
 	}
 	send(t, c, all)
 	eventually(t, "limit reached", func() bool { return k.n.Load() == exchangesMax })
@@ -324,7 +356,7 @@ func TestOpenExchangesAreBounded(t *testing.T) {
 			eventually(t, "next requests", func() bool { return k.n.Load() == int64(min(n, i+exchangesMax)) })
 			k.finish(echo)
 		}
-		if got := receive(t, c); got[0] != byte(i) || got[1] != byte(i>>8) {
+		if got := w.receive(t, c); got[0] != byte(i) || got[1] != byte(i>>8) {
 			t.Fatalf("answer %d is %v", i, got)
 		}
 	}
@@ -336,18 +368,22 @@ func TestOpenExchangesAreBounded(t *testing.T) {
 
 // 100k small requests in one pipeline, answered at once, from a peer that is slow to read.
 func TestL04ManySmallRequestsFromASlowReader(t *testing.T) {
-	s := start(t, Options{OutboundBytesMax: 64 << 10})
+	overBoth(t, testL04ManySmallRequestsFromASlowReader)
+}
+
+func testL04ManySmallRequestsFromASlowReader(t *testing.T, w protocol) {
+	s := w.start(t, Options{OutboundBytesMax: 64 << 10})
 	c := dial(t, s)
 	const n = 100_000
 	go func() {
 		var all []byte
 		for i := range n {
-			all = appendFrame(all, binary.BigEndian.AppendUint32(nil, uint32(i)))
+			all = w.appendFrame(all, binary.BigEndian.AppendUint32(nil, uint32(i)))
 		}
 		_, _ = c.Write(all)
 	}()
 	for i := range n {
-		if got := receive(t, c); binary.BigEndian.Uint32(got) != uint32(i) {
+		if got := w.receive(t, c); binary.BigEndian.Uint32(got) != uint32(i) {
 			t.Fatalf("answer %d is %v", i, got)
 		}
 	}
@@ -355,12 +391,14 @@ func TestL04ManySmallRequestsFromASlowReader(t *testing.T) {
 }
 
 // A peer that resets is noticed though it is not read: its replies and memory are given back at once.
-func TestResetWhilePaused(t *testing.T) {
-	s := start(t, Options{OutboundBytesMax: 1 << 10, Handler: &handler{onFrame: func(x *Exchange) {
+func TestResetWhilePaused(t *testing.T) { overBoth(t, testResetWhilePaused) }
+
+func testResetWhilePaused(t *testing.T, w protocol) {
+	s := w.start(t, Options{OutboundBytesMax: 1 << 10, Handler: &handler{onFrame: func(x *Exchange) {
 		x.Reply(reply(x, make([]byte, 20<<20)))
 	}}})
 	c := dial(t, s)
-	send(t, c, bytes.Repeat(appendFrame(nil, []byte("x")), 10))
+	send(t, c, bytes.Repeat(w.appendFrame(nil, []byte("x")), 10))
 	eventually(t, "paused", func() bool { return s.metrics.PausesOutbound.Load() == 1 })
 	must(t, c.SetLinger(0))
 	must(t, c.Close())
@@ -368,12 +406,14 @@ func TestResetWhilePaused(t *testing.T) {
 	balanced(t, s)
 }
 
-func TestSlowReaderIsReset(t *testing.T) {
-	s := start(t, Options{SlowTimeout: 50 * time.Millisecond, Handler: &handler{onFrame: func(x *Exchange) {
+func TestSlowReaderIsReset(t *testing.T) { overBoth(t, testSlowReaderIsReset) }
+
+func testSlowReaderIsReset(t *testing.T, w protocol) {
+	s := w.start(t, Options{SlowTimeout: 50 * time.Millisecond, Handler: &handler{onFrame: func(x *Exchange) {
 		x.Reply(reply(x, make([]byte, 50<<20)))
 	}}})
 	c := dial(t, s)
-	send(t, c, appendFrame(nil, []byte("x")))
+	send(t, c, w.appendFrame(nil, []byte("x")))
 	eventually(t, "cut off", func() bool { return s.metrics.Closed(CauseSlow) == 1 })
 	if _, err := io.Copy(io.Discard, c); !errors.Is(err, syscall.ECONNRESET) {
 		t.Fatalf("error %v, want a reset", err)
@@ -382,13 +422,15 @@ func TestSlowReaderIsReset(t *testing.T) {
 }
 
 // A reader that takes something now and then is not cut.
-func TestTakingBytesIsProgress(t *testing.T) {
+func TestTakingBytesIsProgress(t *testing.T) { overBoth(t, testTakingBytesIsProgress) }
+
+func testTakingBytesIsProgress(t *testing.T, w protocol) {
 	const size = 30 << 20
-	s := start(t, Options{SlowTimeout: time.Second, Handler: &handler{onFrame: func(x *Exchange) {
+	s := w.start(t, Options{SlowTimeout: time.Second, Handler: &handler{onFrame: func(x *Exchange) {
 		x.Reply(reply(x, make([]byte, size)))
 	}}})
 	c := dial(t, s)
-	send(t, c, appendFrame(nil, []byte("x")))
+	send(t, c, w.appendFrame(nil, []byte("x")))
 	// To take it all lasts twice as long as the timeout.
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
@@ -405,14 +447,18 @@ func TestTakingBytesIsProgress(t *testing.T) {
 }
 
 func TestL01IdleIsClosedThoughBytesTrickle(t *testing.T) {
-	s := start(t, Options{IdleTimeout: 80 * time.Millisecond})
+	overBoth(t, testL01IdleIsClosedThoughBytesTrickle)
+}
+
+func testL01IdleIsClosedThoughBytesTrickle(t *testing.T, w protocol) {
+	s := w.start(t, Options{IdleTimeout: 80 * time.Millisecond})
 	quiet, trickling := dial(t, s), dial(t, s)
 	stop := make(chan struct{})
 	var sender sync.WaitGroup
 	sender.Go(func() {
 		tick := time.NewTicker(10 * time.Millisecond)
 		defer tick.Stop()
-		for _, b := range appendFrame(nil, make([]byte, 1000)) {
+		for _, b := range w.appendFrame(nil, make([]byte, 1000)) {
 			select {
 			case <-stop:
 				return
@@ -434,20 +480,22 @@ func TestL01IdleIsClosedThoughBytesTrickle(t *testing.T) {
 }
 
 // M11: who waits for an answer is not idle.
-func TestWaitingForAnAnswerIsNotIdle(t *testing.T) {
+func TestWaitingForAnAnswerIsNotIdle(t *testing.T) { overBoth(t, testWaitingForAnAnswerIsNotIdle) }
+
+func testWaitingForAnAnswerIsNotIdle(t *testing.T, w protocol) {
 	const idle = 40 * time.Millisecond
 	var at atomic.Pointer[Exchange]
-	s := start(t, Options{IdleTimeout: idle, Handler: &handler{
+	s := w.start(t, Options{IdleTimeout: idle, Handler: &handler{
 		onFrame: func(x *Exchange) {
 			x.Retain()
 			at.Store(x)
-			x.Conn.Loop().SetTimer(time.Now().Add(8 * idle))
+			x.Conn.Loop().SetTimer(x.Conn.listener.Handler, time.Now().Add(8*idle))
 		},
 		onTimer: func(*Loop) { echo(at.Load()) },
 	}})
 	c := dial(t, s)
-	send(t, c, appendFrame(nil, []byte("poll")))
-	if got := receive(t, c); !bytes.Equal(got, []byte("poll")) {
+	send(t, c, w.appendFrame(nil, []byte("poll")))
+	if got := w.receive(t, c); !bytes.Equal(got, []byte("poll")) {
 		t.Fatalf("got %q", got)
 	}
 	closedByPeer(t, c)

@@ -139,8 +139,8 @@ func TestAnnouncedSizeAllocatesNothing(t *testing.T) {
 
 func TestAssemblerRoomFollowsBytes(t *testing.T) {
 	pool := perf.NewPool(0)
-	var a assembler
-	check := func(int32) Cause { return 0 }
+	a := assembler{framing: LengthPrefixed}
+	check := func(int) Cause { return 0 }
 	const size = 100 << 20
 	_, _, _, _ = a.next(pool, binary.BigEndian.AppendUint32(nil, size), check)
 	if a.gathering() {
@@ -173,13 +173,13 @@ func FuzzAssembler(f *testing.F) {
 	f.Add(appendFrame(nil, make([]byte, 3000)), uint8(200))
 	f.Fuzz(func(t *testing.T, stream []byte, cut uint8) {
 		pool := perf.NewPool(1 << 20)
-		check := func(size int32) Cause {
+		check := func(size int) Cause {
 			if size <= 0 || size > 4096 {
 				return CauseFrameTooLarge
 			}
 			return 0
 		}
-		var a assembler
+		a := assembler{framing: LengthPrefixed}
 		var got []byte
 		fault := Cause(0)
 		for at := 0; at < len(stream) && fault == 0; {

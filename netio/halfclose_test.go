@@ -14,8 +14,12 @@ func (h *handler) OnHalfClose(c *Conn) {
 
 // The end of what a peer sends is never read where a request closes the connection in its turn.
 func TestHandlerLearnsOfAHalfCloseThatIsNotRead(t *testing.T) {
+	overBoth(t, testHandlerLearnsOfAHalfCloseThatIsNotRead)
+}
+
+func testHandlerLearnsOfAHalfCloseThatIsNotRead(t *testing.T, w protocol) {
 	var first *Exchange
-	s := start(t, Options{Handler: &handler{
+	s := w.start(t, Options{Handler: &handler{
 		onFrame: func(x *Exchange) {
 			if first != nil {
 				x.Close("no more")
@@ -27,19 +31,21 @@ func TestHandlerLearnsOfAHalfCloseThatIsNotRead(t *testing.T) {
 		onHalfClose: func(*Conn) { echo(first) },
 	}, Loops: 1})
 	c := dial(t, s)
-	send(t, c, appendFrame(appendFrame(nil, []byte("one")), []byte("two")))
+	send(t, c, w.appendFrame(w.appendFrame(nil, []byte("one")), []byte("two")))
 	must(t, c.CloseWrite())
-	if got := receive(t, c); string(got) != "one" {
+	if got := w.receive(t, c); string(got) != "one" {
 		t.Fatalf("got %q", got)
 	}
 	closedByPeer(t, c)
 	eventually(t, "connection closed", func() bool { return s.metrics.ConnectionsOpen.Load() == 0 })
 }
 
-func TestHandlerLearnsOfAHalfClose(t *testing.T) {
+func TestHandlerLearnsOfAHalfClose(t *testing.T) { overBoth(t, testHandlerLearnsOfAHalfClose) }
+
+func testHandlerLearnsOfAHalfClose(t *testing.T, w protocol) {
 	var waiting []*Exchange
 	told := 0
-	s := start(t, Options{Handler: &handler{
+	s := w.start(t, Options{Handler: &handler{
 		onFrame: func(x *Exchange) { x.Retain(); waiting = append(waiting, x) },
 		onHalfClose: func(*Conn) {
 			told++
@@ -50,10 +56,10 @@ func TestHandlerLearnsOfAHalfClose(t *testing.T) {
 		},
 	}, Loops: 1})
 	c := dial(t, s)
-	send(t, c, appendFrame(appendFrame(nil, []byte("one")), []byte("two")))
+	send(t, c, w.appendFrame(w.appendFrame(nil, []byte("one")), []byte("two")))
 	must(t, c.CloseWrite())
 	for _, want := range []string{"one", "two"} {
-		if got := receive(t, c); !bytes.Equal(got, []byte(want)) {
+		if got := w.receive(t, c); !bytes.Equal(got, []byte(want)) {
 			t.Fatalf("got %q, want %q", got, want)
 		}
 	}

@@ -18,6 +18,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
+const headBytes = 4 // of LengthPrefixed
+
 // handler calls what is set and echoes otherwise.
 type handler struct {
 	onOpen      func(c *Conn)
@@ -67,7 +69,11 @@ func echo(x *Exchange) { x.Reply(reply(x, x.Frame)) }
 
 func reply(x *Exchange, payload []byte) *perf.Buffer {
 	b := x.Conn.loop.server.options.Pool.Get(headBytes + len(payload))
-	b.B = appendFrame(b.B, payload)
+	if x.Conn.Listener() == typedName {
+		b.B = appendTyped(b.B, payload)
+	} else {
+		b.B = appendFrame(b.B, payload)
+	}
 	return b
 }
 

@@ -32,8 +32,8 @@ type Loop struct {
 	load      atomic.Int64 // connections given to this loop, also those on their way
 	chunk     []byte       // what was read last; frames handed out in place lie here
 	outChunk  []byte
-	checkSize func(size int32) Cause // method value, made once
-	time      time.Time              // when chunk was read
+	checkSize func(size int) Cause // method value, made once
+	time      time.Time            // when chunk was read
 
 	dirty []*Conn // something was finished since their last pump
 	ready []*Conn // have more to do, after others had their turn
@@ -153,9 +153,9 @@ func (l *Loop) yield() {
 	}
 }
 
-// SetTimer makes Handler.OnTimer run at the given time, or at once if that is past. A loop has one timer:
-// the last call counts, and a zero time clears it. It may only be called on the loop.
-func (l *Loop) SetTimer(at time.Time) { l.timer.setHandler(at) }
+// SetTimer makes h.OnTimer run at the given time, or at once if that is past. A loop has one timer per handler, which
+// must be comparable: the last call counts, and a zero time clears it. It may only be called on the loop.
+func (l *Loop) SetTimer(h Handler, at time.Time) { l.timer.setHandler(h, at) }
 
 // run serves events until the server stops.
 func (l *Loop) run() {
@@ -168,7 +168,8 @@ func (l *Loop) run() {
 func (l *Loop) onEvent(fd int, event netpoll.IOEvent, _ netpoll.IOFlags) error {
 	switch {
 	case fd < len(l.conns) && l.conns[fd] != nil:
-		l.onSocket(l.conns[fd], event)
+		l.conns[fd].socket.note(event)
+		l.pump(l.conns[fd])
 	case fd == l.wakeFD:
 		l.onWake()
 	case fd == l.timer.fd:
@@ -185,29 +186,6 @@ func (l *Loop) onEvent(fd int, event netpoll.IOEvent, _ netpoll.IOFlags) error {
 		return gneterrors.ErrEngineShutdown
 	}
 	return nil
-}
-
-// onSocket notes what an event says and lets the connection move. Events may be stale: a descriptor that was
-// closed and accepted anew within one batch of events gets those of its predecessor. Being readable or
-// writable only means that a call is tried, and a hang-up is asked for again.
-func (l *Loop) onSocket(c *Conn, event netpoll.IOEvent) {
-	const hangUp = unix.EPOLLERR | unix.EPOLLHUP
-	if event&(unix.EPOLLIN|unix.EPOLLRDHUP|hangUp) != 0 {
-		c.readable = true
-	}
-	if event&(unix.EPOLLOUT|hangUp) != 0 {
-		c.writable = true
-	}
-	if event&unix.EPOLLRDHUP != 0 {
-		c.finSeen = true
-	}
-	if event&hangUp != 0 {
-		now := []unix.PollFd{{Fd: int32(c.fd)}}
-		if n, err := unix.Poll(now, 0); err == nil && n == 1 && now[0].Revents&(unix.POLLERR|unix.POLLHUP) != 0 {
-			c.finSeen, c.broken = true, true
-		}
-	}
-	l.pump(c)
 }
 
 func (l *Loop) onWake() {
@@ -270,31 +248,31 @@ func (l *Loop) markReady(c *Conn) {
 // openConn takes over a connection that was accepted.
 func (l *Loop) openConn(c *Conn) {
 	if l.draining {
-		_ = unix.Close(c.fd)
+		c.socket.close()
 		l.server.left(c, CauseStop)
 		return
 	}
-	if err := l.poller.AddReadWrite(&netpoll.PollAttachment{FD: c.fd}, true); err != nil {
+	if err := l.poller.AddReadWrite(&netpoll.PollAttachment{FD: c.socket.fd}, true); err != nil {
 		l.server.options.Logger.Warn("connection not registered", slog.Any("error", err))
-		_ = unix.Close(c.fd)
+		c.socket.close()
 		l.server.left(c, CauseIO)
 		return
 	}
-	for c.fd >= len(l.conns) {
+	for c.socket.fd >= len(l.conns) {
 		l.conns = append(l.conns, nil)
 	}
-	l.conns[c.fd] = c
+	l.conns[c.socket.fd] = c
 	l.count++
 	l.idle.touch(&c.idle, c, l.now())
 	l.timer.sweepBy(l.timer.period)
-	l.server.options.Handler.OnOpen(c)
+	c.listener.Handler.OnOpen(c)
 	c.Mute(c.hold)
 	l.markDirty(c)
 }
 
 func (l *Loop) logClose(c *Conn, reason string) {
 	l.server.options.Logger.Debug("closing connection", slog.String("reason", reason),
-		slog.String("remote", c.RemoteAddress()), slog.String("listener", c.listener))
+		slog.String("remote", c.RemoteAddress()), slog.String("listener", c.listener.Name))
 }
 
 func (l *Loop) newExchange(c *Conn) *Exchange {
@@ -317,7 +295,7 @@ func (l *Loop) freeExchange(x *Exchange) {
 	x.reply.Release()
 	x.owned.Release()
 	if x.Tell {
-		l.server.options.Handler.OnSent(x)
+		x.Conn.listener.Handler.OnSent(x)
 	}
 	*x = Exchange{}
 	if l.freeCount < freeExchangesMax {

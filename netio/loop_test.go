@@ -129,22 +129,25 @@ func TestTimerFiresInTimeAndCanBeMoved(t *testing.T) {
 		<-done
 	}
 	begin := time.Now()
-	on(func() { l.SetTimer(begin.Add(30 * time.Millisecond)) })
+	on(func() { l.SetTimer(l.server.options.Handler, begin.Add(30*time.Millisecond)) })
 	if at := <-fired; at.Sub(begin) < 30*time.Millisecond {
 		t.Fatalf("fired after %v", at.Sub(begin))
 	}
 	begin = time.Now()
 	on(func() {
-		l.SetTimer(begin.Add(time.Hour))
-		l.SetTimer(begin.Add(20 * time.Millisecond)) // nearer
-		l.SetTimer(begin.Add(60 * time.Millisecond)) // farther
+		l.SetTimer(l.server.options.Handler, begin.Add(time.Hour))
+		l.SetTimer(l.server.options.Handler, begin.Add(20*time.Millisecond)) // nearer
+		l.SetTimer(l.server.options.Handler, begin.Add(60*time.Millisecond)) // farther
 	})
 	if at := <-fired; at.Sub(begin) < 60*time.Millisecond {
 		t.Fatalf("fired after %v", at.Sub(begin))
 	}
-	on(func() { l.SetTimer(time.Now().Add(-time.Second)) }) // past: at once
+	on(func() { l.SetTimer(l.server.options.Handler, time.Now().Add(-time.Second)) }) // past: at once
 	<-fired
-	on(func() { l.SetTimer(time.Now().Add(10 * time.Millisecond)); l.SetTimer(time.Time{}) })
+	on(func() {
+		l.SetTimer(l.server.options.Handler, time.Now().Add(10*time.Millisecond))
+		l.SetTimer(l.server.options.Handler, time.Time{})
+	})
 	select {
 	case <-fired:
 		t.Fatal("a cleared timer fired")

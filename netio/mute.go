@@ -15,23 +15,26 @@ const (
 // was read still comes to the handler, and a frame that has begun to arrive is read to its end, so that a muted connection
 // holds no memory; answers go out as ever. A peer that sends no more is not kept waiting for its close.
 func (c *Conn) Mute(d time.Duration) {
-	if d <= 0 || c.closed {
+	if d <= 0 || c.phase == phaseClosed {
 		return
 	}
 	l := c.loop
-	if until := l.now().Add(d); until.After(c.mutedUntil) {
-		c.mutedUntil = until
-	}
-	if !c.muted {
-		c.muted = true
+	if !c.muted() {
 		l.muted = append(l.muted, c)
 		l.server.metrics.ConnectionsMuted.Add(1)
+	}
+	if until := l.now().Add(d); until.After(c.mutedUntil) {
+		c.mutedUntil = until
 	}
 	l.timer.unmuteIn(d)
 }
 
+func (c *Conn) muted() bool { return !c.mutedUntil.IsZero() }
+
 // deafened tells whether nothing is read because the connection is muted.
-func (c *Conn) deafened() bool { return c.muted && !c.finSeen && !c.asm.gathering() }
+func (c *Conn) deafened() bool {
+	return c.muted() && c.socket.peer == peerSending && !c.asm.gathering()
+}
 
 func (t *timer) unmuteIn(d time.Duration) {
 	t.unmute = earlier(t.unmute, time.Now().Add(min(max(d, unmuteMin), unmuteMax)))
@@ -42,11 +45,11 @@ func (t *timer) unmuteIn(d time.Duration) {
 func (l *Loop) unmute(now time.Time) {
 	next := unmuteMax
 	l.muted = slices.DeleteFunc(l.muted, func(c *Conn) bool {
-		if left := c.mutedUntil.Sub(now); left > 0 && !c.closed {
+		if left := c.mutedUntil.Sub(now); left > 0 && c.phase != phaseClosed {
 			next = min(next, left)
 			return false
 		}
-		c.muted = false
+		c.mutedUntil = time.Time{}
 		l.server.metrics.ConnectionsMuted.Add(-1)
 		l.markDirty(c)
 		return true

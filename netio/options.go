@@ -7,6 +7,7 @@ import (
 	"math"
 	"net"
 	"runtime"
+	"slices"
 	"time"
 
 	"millrace/perf"
@@ -30,6 +31,14 @@ func (o *Options) EnsureDefaults() {
 	setDefault(&o.SlowTimeout, 60*time.Second)
 	setDefault(&o.DrainTimeout, 5*time.Second)
 	setDefault(&o.DrainStallTimeout, 250*time.Millisecond)
+	o.Listeners = slices.Clone(o.Listeners)
+	for i := range o.Listeners {
+		n := &o.Listeners[i]
+		setDefault(&n.Handler, o.Handler)
+		if n.Framing == nil {
+			n.Framing = LengthPrefixed
+		}
+	}
 	if o.Pool == nil {
 		o.Pool = perf.NewPool(poolRetainBytes)
 	}
@@ -53,12 +62,12 @@ func (o *Options) Validate() error {
 			faults = append(faults, fmt.Errorf(format, args...))
 		}
 	}
-	check(o.Handler != nil, "no handler")
 	check(len(o.Listeners) > 0, "no listener")
 	names := make(map[string]bool)
 	for _, n := range o.Listeners {
 		check(n.Name != "" && !names[n.Name], "listener name %q is empty or used twice", n.Name)
 		names[n.Name] = true
+		check(n.Handler != nil, "listener %s: no handler", n.Name)
 		_, _, err := net.SplitHostPort(n.Address)
 		check(err == nil, "listener %s: address %q is not host:port", n.Name, n.Address)
 	}

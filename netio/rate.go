@@ -61,7 +61,7 @@ func (s *Server) Limit(to Limits) error {
 	s.loops[0].Post(taskFunc(func(l *Loop) {
 		s.rate.set(to.Rate)
 		for _, a := range l.acceptors {
-			a.rate.set(listeners[a.name])
+			a.rate.set(listeners[a.listener.Name])
 		}
 	}))
 	return nil

@@ -9,7 +9,7 @@ import (
 // TestConnectionRate: what comes faster than its listener may waits and is served, other listeners are not held up, and
 // the rate can be changed while the server runs.
 func TestConnectionRate(t *testing.T) {
-	s := start(t, Options{Listeners: []Listener{{"FREE", "127.0.0.1:0"}, {"SLOW", "127.0.0.1:0"}}})
+	s := start(t, Options{Listeners: []Listener{{Name: "FREE", Address: "127.0.0.1:0"}, {Name: "SLOW", Address: "127.0.0.1:0"}}})
 	served := func(listener, connections int) {
 		t.Helper()
 		var all []net.Conn

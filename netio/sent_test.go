@@ -61,7 +61,7 @@ func TestLittleIsSentToWhoDoesNotRead(t *testing.T) {
 	eventually(t, "the kernel to take no more", func() bool {
 		full := make(chan bool)
 		s.loops[0].Post(taskFunc(func(l *Loop) {
-			full <- slices.ContainsFunc(l.conns, func(c *Conn) bool { return c != nil && c.lagging && !c.writable })
+			full <- slices.ContainsFunc(l.conns, func(c *Conn) bool { return c != nil && c.lagging() && !c.socket.writable })
 		}))
 		return <-full
 	})

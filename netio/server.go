@@ -73,7 +73,7 @@ func (s *Server) open() error {
 		first.acceptors = append(first.acceptors, a)
 		s.addresses = append(s.addresses, a.address)
 		if err = a.watch(); err != nil {
-			return fmt.Errorf("listener %s: %w", a.name, err)
+			return fmt.Errorf("listener %s: %w", a.listener.Name, err)
 		}
 	}
 	return nil
@@ -214,9 +214,9 @@ func (l *Loop) drain() {
 	l.draining = true
 	for _, c := range l.conns {
 		if c != nil {
-			c.draining = true
+			c.enter(phaseFinishing)
 			c.dropInbound() // requests that were read may be waiting for this memory
-			l.server.options.Handler.OnDrain(c)
+			c.listener.Handler.OnDrain(c)
 			l.markDirty(c)
 		}
 	}
@@ -229,8 +229,8 @@ func (l *Loop) closeStalled(now time.Time) {
 	timeout := l.server.options.DrainStallTimeout
 	for c := l.slow.expired(now, timeout); c != nil; c = l.slow.expired(now, timeout) {
 		taken := c.takenBytes
-		c.writable = true // the poller reports room only in large steps
-		if l.pump(c); !c.closed && c.takenBytes == taken {
+		c.socket.writable = true // the poller reports room only in large steps
+		if l.pump(c); c.phase != phaseClosed && c.takenBytes == taken {
 			l.server.cutOff.Add(1)
 			l.close(c, CauseStop)
 		}

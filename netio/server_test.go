@@ -64,7 +64,7 @@ func TestStopGivesUpAfterDrainTimeout(t *testing.T) {
 func TestSeveralListenersAndFamilies(t *testing.T) {
 	names := make(chan string, 1)
 	s := start(t, Options{
-		Listeners: []Listener{{"INTERNAL", "localhost:0"}, {"EXTERNAL", "[::1]:0"}, {"ANY", ":0"}},
+		Listeners: []Listener{{Name: "INTERNAL", Address: "localhost:0"}, {Name: "EXTERNAL", Address: "[::1]:0"}, {Name: "ANY", Address: ":0"}},
 		Handler:   &handler{onOpen: func(c *Conn) { names <- c.Listener() + " " + c.RemoteAddress() }},
 	})
 	for i, n := range s.options.Listeners {
@@ -79,7 +79,7 @@ func TestSeveralListenersAndFamilies(t *testing.T) {
 
 func TestBusyPortNamesAddressAndRemedy(t *testing.T) {
 	s := start(t, Options{})
-	o := Options{Handler: &handler{}, Listeners: []Listener{{"PLAINTEXT", s.Addresses()[0]}}}
+	o := Options{Handler: &handler{}, Listeners: []Listener{{Name: "PLAINTEXT", Address: s.Addresses()[0]}}}
 	_, err := Start(o)
 	if err == nil || !strings.Contains(err.Error(), s.Addresses()[0]) || !strings.Contains(err.Error(), "choose another port") {
 		t.Fatalf("error %v", err)
@@ -87,7 +87,7 @@ func TestBusyPortNamesAddressAndRemedy(t *testing.T) {
 }
 
 func TestOptionsReportEveryFault(t *testing.T) {
-	_, err := Start(Options{Loops: -1, FrameBytesMax: -1, Listeners: []Listener{{"A", "nonsense"}}})
+	_, err := Start(Options{Loops: -1, FrameBytesMax: -1, Listeners: []Listener{{Name: "A", Address: "nonsense"}}})
 	for _, want := range []string{"no handler", "loops", "frame bytes", "nonsense"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v lacks %q", err, want)

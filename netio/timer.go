@@ -1,22 +1,28 @@
 package netio
 
 import (
+	"slices"
 	"time"
 
 	"github.com/panjf2000/gnet/v2/pkg/netpoll"
 	"golang.org/x/sys/unix"
 )
 
-// timer is the one clock of a loop: a timerfd on its poller, set to whichever comes first of the handler's
+// timer is the one clock of a loop: a timerfd on its poller, set to whichever comes first of a handler's
 // time and the next sweep for idle, slow and stalled connections. Edge-triggered: it is never read.
 type timer struct {
-	fd      int
-	handler time.Time // zero: not set
-	sweep   time.Time
-	accept  time.Time // when accepting is tried again
-	unmute  time.Time // when muted connections are looked at
-	armed   time.Time // when the descriptor fires; zero: not armed
-	period  time.Duration
+	fd       int
+	handlers []handlerTimer
+	sweep    time.Time
+	accept   time.Time // when accepting is tried again
+	unmute   time.Time // when muted connections are looked at
+	armed    time.Time // when the descriptor fires; zero: not armed
+	period   time.Duration
+}
+
+type handlerTimer struct {
+	handler Handler
+	at      time.Time // zero: not set
 }
 
 func (t *timer) open(p *netpoll.Poller) (err error) {
@@ -32,8 +38,12 @@ func (t *timer) close() {
 	}
 }
 
-func (t *timer) setHandler(at time.Time) {
-	t.handler = at
+func (t *timer) setHandler(h Handler, at time.Time) {
+	if i := slices.IndexFunc(t.handlers, func(o handlerTimer) bool { return o.handler == h }); i >= 0 {
+		t.handlers[i].at = at
+	} else {
+		t.handlers = append(t.handlers, handlerTimer{h, at})
+	}
 	t.arm()
 }
 
@@ -48,7 +58,10 @@ func (t *timer) sweepBy(in time.Duration) {
 // arm sets the descriptor unless it fires early enough anyway: firing early is harmless, and a handler that
 // puts its timer off again and again costs no call.
 func (t *timer) arm() {
-	at := earlier(earlier(t.handler, t.sweep), earlier(t.accept, t.unmute))
+	at := earlier(t.sweep, earlier(t.accept, t.unmute))
+	for _, h := range t.handlers {
+		at = earlier(at, h.at)
+	}
 	if at.IsZero() || !t.armed.IsZero() && !at.Before(t.armed) {
 		return
 	}
@@ -73,9 +86,11 @@ func (l *Loop) onTimer() {
 			t.sweep = now.Add(t.period)
 		}
 	}
-	if !t.handler.IsZero() && !now.Before(t.handler) {
-		t.handler = time.Time{}
-		l.server.options.Handler.OnTimer(l)
+	for i := range t.handlers {
+		if h := &t.handlers[i]; !h.at.IsZero() && !now.Before(h.at) {
+			h.at = time.Time{}
+			h.handler.OnTimer(l)
+		}
 	}
 	if !t.unmute.IsZero() && !now.Before(t.unmute) {
 		l.unmute(now)
@@ -122,7 +137,7 @@ func (l *Loop) sweep(now time.Time) {
 	}
 	for c := l.receiving.expired(now, o.SlowTimeout); c != nil; c = l.receiving.expired(now, o.SlowTimeout) {
 		// Only a peer that could send and does not, while memory is short, is at fault.
-		if c.waiting || c.readable || c.paused != pauseNone || !c.granted && m.ConnectionsWaiting.Load() == 0 {
+		if c.admission == admissionWaiting || c.socket.readable || c.paused != pauseNone || c.admission != admissionGranted && m.ConnectionsWaiting.Load() == 0 {
 			l.receiving.touch(&c.receiving, c, now)
 			continue
 		}

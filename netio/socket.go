@@ -1,0 +1,125 @@
+package netio
+
+import (
+	"github.com/panjf2000/gnet/v2/pkg/netpoll"
+	"golang.org/x/sys/unix"
+)
+
+// socket is the byte stream of a connection. Every byte enters by read and leaves by write, and nothing above them
+// knows how bytes travel, so this is the place for a layer such as TLS.
+type socket struct {
+	fd       int
+	peer     peerState
+	readable bool // an edge was seen, EAGAIN not yet
+	writable bool
+}
+
+// peerState is what is known of the other end. The poller's reports move it right, reading to the end moves it down:
+//
+//	peerSending -> peerShut -> peerBroken
+//	     |            |            |
+//	     +-------> peerEOF  -> peerGone
+type peerState uint8
+
+const (
+	peerSending peerState = iota
+	peerShut              // sent a FIN, perhaps after bytes that are not read yet
+	peerEOF               // sent a FIN and all is read; it may still read answers
+	peerBroken            // both directions are closed; bytes may be left to read
+	peerGone              // both directions are closed and all is read
+)
+
+func (p peerState) eof() bool    { return p == peerEOF || p == peerGone }
+func (p peerState) broken() bool { return p >= peerBroken }
+
+func (p peerState) afterEOF() peerState {
+	if p.broken() {
+		return peerGone
+	}
+	return peerEOF
+}
+
+func (p peerState) afterHangUp() peerState {
+	if p.eof() {
+		return peerGone
+	}
+	return peerBroken
+}
+
+// note records an event of the poller. Events may be stale: a descriptor that was closed and accepted again within one
+// batch of events gets those of its predecessor. So readable and writable only mean that a call is worth trying, and a
+// hang-up is verified.
+func (s *socket) note(event netpoll.IOEvent) {
+	const hangUp = unix.EPOLLERR | unix.EPOLLHUP
+	if event&(unix.EPOLLIN|unix.EPOLLRDHUP|hangUp) != 0 {
+		s.readable = true
+	}
+	if event&(unix.EPOLLOUT|hangUp) != 0 {
+		s.writable = true
+	}
+	if event&unix.EPOLLRDHUP != 0 {
+		s.peer = max(s.peer, peerShut)
+	}
+	if event&hangUp != 0 {
+		now := []unix.PollFd{{Fd: int32(s.fd)}}
+		if n, err := unix.Poll(now, 0); err == nil && n == 1 && now[0].Revents&(unix.POLLERR|unix.POLLHUP) != 0 {
+			s.peer = s.peer.afterHangUp()
+		}
+	}
+}
+
+// read fills p without blocking. It returns 0 and no error if nothing has arrived or the stream has ended.
+func (s *socket) read(p []byte) (int, error) {
+	for {
+		n, err := unix.Read(s.fd, p)
+		switch {
+		case n > 0:
+			// A short read has drained the socket, and later bytes bring another edge. A FIN that was already
+			// reported brings none, so it still has to be read.
+			if n < len(p) && s.peer == peerSending {
+				s.readable = false
+			}
+			return n, nil
+		case err == nil:
+			s.readable, s.peer = false, s.peer.afterEOF()
+			return 0, nil
+		case err == unix.EAGAIN:
+			s.readable = false
+			return 0, nil
+		case err != unix.EINTR:
+			return 0, err
+		}
+	}
+}
+
+// write sends a prefix of p without blocking. It returns 0 and no error if the kernel has no room.
+func (s *socket) write(p []byte) (int, error) {
+	for {
+		n, err := unix.Write(s.fd, p)
+		switch {
+		case err == nil:
+			return n, nil
+		case err == unix.EAGAIN:
+			s.writable = false
+			return 0, nil
+		case err != unix.EINTR:
+			return 0, err
+		}
+	}
+}
+
+// delivered tells whether the peer has acknowledged all that was written.
+func (s *socket) delivered() bool {
+	n, err := unix.IoctlGetInt(s.fd, unix.SIOCOUTQ)
+	return err != nil || n == 0
+}
+
+func (s *socket) closeWrite() { _ = unix.Shutdown(s.fd, unix.SHUT_WR) }
+
+// resetOnClose makes close send a reset and drop the unsent bytes.
+func (s *socket) resetOnClose() {
+	_ = unix.SetsockoptLinger(s.fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
+}
+
+// close also takes the descriptor off the poller, since no duplicate of it exists.
+func (s *socket) close() { _ = unix.Close(s.fd) }
