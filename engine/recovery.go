@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -165,7 +167,11 @@ func newEmptyShard(s *Store, id model.ShardID, start int64) *Shard {
 	return sh
 }
 
-// recoverShards recovers all shards on as many goroutines as there are processors.
+// recoveryDepth is how many shards are recovered at once on a host with fewer CPUs. A small shard costs a few dependent
+// reads, which miss the page cache when there are many shards, so recovery waits for the disk rather than the CPU.
+const recoveryDepth = 32
+
+// recoverShards recovers all shards, in the order of their ids, which keeps a topic's inodes and index keys together.
 func (s *Store) recoverShards(ctx context.Context, dirs map[model.ShardID]string, catalogue map[model.ShardID]*known) error {
 	s.progress.begin(s, len(dirs))
 	defer s.progress.end()
@@ -173,7 +179,7 @@ func (s *Store) recoverShards(ctx context.Context, dirs map[model.ShardID]string
 	var group sync.WaitGroup
 	var mu sync.Mutex
 	var faults []error
-	for range min(runtime.GOMAXPROCS(0), max(len(dirs), 1)) {
+	for range min(max(runtime.GOMAXPROCS(0), recoveryDepth), s.handles.syncMax(), len(dirs)) {
 		group.Go(func() {
 			for id := range work {
 				k := catalogue[id]
@@ -192,7 +198,7 @@ func (s *Store) recoverShards(ctx context.Context, dirs map[model.ShardID]string
 			}
 		})
 	}
-	for id := range dirs {
+	for _, id := range slices.SortedFunc(maps.Keys(dirs), compareShardIDs) {
 		work <- id
 	}
 	close(work)
