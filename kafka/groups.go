@@ -26,13 +26,14 @@ type groups struct {
 	queue   []func(*group.Coordinator, group.Now)
 	stopped bool
 
-	wake    chan struct{} // of size 1
-	done    chan struct{} // closed when the goroutine has ended
-	regexes regexResolver
+	wake     chan struct{} // of size 1
+	stopping chan struct{} // closed when stopped is set
+	done     chan struct{} // closed when the goroutine has ended
+	regexes  regexResolver
 }
 
 func newGroups(s *Server) *groups {
-	g := &groups{server: s, wake: make(chan struct{}, 1), done: make(chan struct{})}
+	g := &groups{server: s, wake: make(chan struct{}, 1), stopping: make(chan struct{}), done: make(chan struct{})}
 	g.regexes.groups = g
 	return g
 }
@@ -121,6 +122,7 @@ func (g *groups) stop() {
 	g.stopped = true
 	g.mu.Unlock()
 	if !was {
+		close(g.stopping)
 		g.nudge()
 	}
 	<-g.done

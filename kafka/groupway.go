@@ -85,7 +85,7 @@ func (w *groupWay) propose() {
 		defer pause.Stop()
 		select {
 		case <-pause.C:
-		case <-w.server.ctx.Done():
+		case <-w.server.groups.stopping:
 		}
 	}
 	w.result <- groupOutcome{result, err}

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -38,6 +39,10 @@ func (c *stateCopy) append(dst []byte) []byte {
 	dst = append(dst, c.state...)
 	binary.BigEndian.PutUint32(dst[at:], perf.UpdateCRC32C(0, dst[at+4:]))
 	return dst
+}
+
+func (c *stateCopy) equal(other *stateCopy) bool {
+	return other != nil && c.id == other.id && c.index == other.index && c.term == other.term && bytes.Equal(c.state, other.state)
 }
 
 func parseCopy(b []byte) (c *stateCopy, err error) {
@@ -147,7 +152,9 @@ func (l *loop) saveCopy() {
 	}
 	if err == nil {
 		c := stateCopy{id: identity{o.NodeID, l.node.clusterID}, index: l.applied, term: l.appliedTerm, state: state}
-		err = c.write(o)
+		if !c.equal(saved) { // an idle node stops without the two fsyncs
+			err = c.write(o)
+		}
 	}
 	if err != nil {
 		o.Logger.Warn("copy of the cluster state cannot be written", "path", o.Dir+copySuffix, "err", err)
