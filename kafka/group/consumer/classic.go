@@ -53,7 +53,7 @@ func (g *Group) JoinGroup(now time.Time, client Client, req *kmsg.JoinGroupReque
 		resp.Generation, o = classic.Generation, g.end(classic)
 	} else {
 		g.updateTarget(now)
-		g.reconcile(g.state.members[id], g.ownedTopics(e), changed, now)
+		g.reconcile(g.state.members[id], epochJoin, g.ownedTopics(e), changed, now)
 		m = g.state.members[id]
 		g.stopTimer(id, timerJoin)
 		g.stopTimer(id, timerRevoke)

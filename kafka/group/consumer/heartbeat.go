@@ -91,7 +91,7 @@ func (g *Group) Heartbeat(now time.Time, client Client, req *kmsg.ConsumerGroupH
 	before := g.admit(m, replaced)
 	changed := g.subscribe(now, m.MemberID, updated(m, client, req))
 	g.updateTarget(now)
-	g.reconcile(g.state.members[m.MemberID], owned, changed, now)
+	g.reconcile(g.state.members[m.MemberID], req.MemberEpoch, owned, changed, now)
 	m = g.state.members[m.MemberID]
 	g.stopTimer(m.MemberID, timerJoin)
 	g.stopTimer(m.MemberID, timerSync)
@@ -223,14 +223,15 @@ func checkInstance(holder *Member, memberID string) error {
 }
 
 // checkEpoch refuses a member that is not where the group knows it to be. The previous epoch is good where
-// the reply with the new one may have been lost.
+// the reply with the new one may have been lost. Unlike in Apache Kafka, the member may then still own what that reply
+// revoked: fencing it would make it drop its partitions without a commit.
 func checkEpoch(m *Member, epoch int32, owned reported) error {
 	switch {
 	case epoch == epochJoin || epoch == m.Epoch:
 		return nil
 	case epoch > m.Epoch:
 		return refuse(kerr.FencedMemberEpoch, "The consumer group member has a greater member epoch (%d) than the one known by the group coordinator (%d). The member must abandon all its partitions and rejoin.", epoch, m.Epoch)
-	case epoch == m.PreviousEpoch && owned.within(m.Assigned):
+	case epoch == m.PreviousEpoch && owned.within(m.all()):
 		return nil
 	}
 	return refuse(kerr.FencedMemberEpoch, "The consumer group member has a smaller member epoch (%d) than the one known by the group coordinator (%d). The member must abandon all its partitions and rejoin.", epoch, m.Epoch)

@@ -37,12 +37,17 @@ func (r reported) within(o Owned) bool {
 }
 
 // reconcile moves a member towards its target assignment as far as it can go now. subscriptionChanged says
-// that topics it is no longer subscribed to must be revoked although there is no new target.
-func (g *Group) reconcile(m *Member, owned reported, subscriptionChanged bool, now time.Time) {
+// that topics it is no longer subscribed to must be revoked although there is no new target. sent is the epoch in
+// the member's request.
+func (g *Group) reconcile(m *Member, sent int32, owned reported, subscriptionChanged bool, now time.Time) {
 	if !subscriptionChanged && m.reconciled(g.state.targetEpoch) {
 		return
 	}
 	next := g.progress(m, owned, subscriptionChanged)
+	if sent != epochJoin && sent == m.PreviousEpoch {
+		// The member missed the last reply and may miss this one too: the only epoch it knows must stay valid.
+		next.PreviousEpoch = sent
+	}
 	if next.equal(&m.Progress) {
 		return
 	}
