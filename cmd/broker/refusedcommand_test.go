@@ -12,6 +12,11 @@ import (
 	"millrace/meta/cluster"
 )
 
+// groupStep returns a command with one change of kind 7 to group "g": see docs/format.md.
+func groupStep(step consumer.Change) []byte {
+	return append(step.Append([]byte{1, 1, 7, 1, 'g', 1}), 0)
+}
+
 // sampleCommands returns a command that a machine accepts and one that it refuses.
 func sampleCommands(t *testing.T, machine uint8) (accepted, refused []byte) {
 	t.Helper()
@@ -19,9 +24,7 @@ func sampleCommands(t *testing.T, machine uint8) (accepted, refused []byte) {
 	case clusterMachine:
 		return cluster.AllocateProducerIDs{Count: 1}.AppendCommand(nil), cluster.AllocateProducerIDs{Count: -1}.AppendCommand(nil)
 	case groupMachine:
-		// One change of kind 7 to group "g", with one step: see docs/format.md.
-		command := func(step consumer.Change) []byte { return append(step.Append([]byte{1, 1, 7, 1, 'g', 1}), 0) }
-		return command(consumer.GroupEpoch{Epoch: 1}), command(consumer.DeleteMember{MemberID: "nobody"})
+		return groupStep(consumer.GroupEpoch{Epoch: 1}), groupStep(consumer.DeleteMember{MemberID: "nobody"})
 	}
 	t.Fatalf("machine %d needs sample commands", machine)
 	return nil, nil
