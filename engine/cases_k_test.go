@@ -117,7 +117,7 @@ func TestK22CheckpointOfNoUse(t *testing.T) {
 
 func spoilCheckpoint(t *testing.T, o Options, id model.ShardID, harm func([]byte) []byte) {
 	t.Helper()
-	db, err := pebble.Open(filepath.Join(o.Dir, indexDirName), &pebble.Options{FormatMajorVersion: pebble.FormatNewest, Logger: indexLogger{o.Logger}})
+	db, err := pebble.Open(filepath.Join(o.Dir, indexDirName), &pebble.Options{FormatMajorVersion: pebble.FormatNewest})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,7 +205,7 @@ func TestK07MissingSegmentOfALostRecord(t *testing.T) {
 	if err := errors.Join(s.Close(), os.Remove(gone.path)); err != nil {
 		t.Fatal(err)
 	}
-	db, err := pebble.Open(filepath.Join(o.Dir, indexDirName), &pebble.Options{FormatMajorVersion: pebble.FormatNewest, Logger: indexLogger{o.Logger}})
+	db, err := pebble.Open(filepath.Join(o.Dir, indexDirName), &pebble.Options{FormatMajorVersion: pebble.FormatNewest})
 	if err != nil {
 		t.Fatal(err)
 	}

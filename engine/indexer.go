@@ -54,7 +54,7 @@ func (x *indexer) flush() {
 	queue := x.queue
 	x.queue = nil
 	x.mu.Unlock()
-	if len(queue) == 0 || x.store.index.failure.Load() != nil {
+	if len(queue) == 0 || x.store.index.fence.Failed() != nil {
 		return
 	}
 	// What a truncation or deletion removes must not be put back by a flush that began before.

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"math"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
@@ -36,12 +35,10 @@ const (
 // indexStore is the data directory's one Pebble: sparse indexes, checkpoints, segments, log starts and
 // producers of all shards.
 type indexStore struct {
-	db    *pebble.DB
-	fence *fenceFS
-	dir   string
-	log   *slog.Logger
-	// failure is what froze it.
-	failure atomic.Pointer[error]
+	db      *lsm.DB
+	fence   *lsm.Fence
+	dir     string
+	log     *slog.Logger
 	damaged atomic.Bool // Pebble met damage
 }
 
@@ -74,49 +71,25 @@ func openIndexStore(ctx context.Context, o *Options, onFail func(error)) (x *ind
 
 func tryIndexStore(ctx context.Context, o *Options, dir string, onFail func(error)) (x *indexStore, err error) {
 	x = &indexStore{dir: dir, log: o.Logger}
-	x.fence = &fenceFS{WaitFS: lsm.NewWaitFS(o.IndexFS, o.Logger, "data directory"), onFail: func(err error) {
-		err = fmt.Errorf("index store %s: %w", dir, err)
-		x.failure.CompareAndSwap(nil, &err)
-		onFail(err)
-	}}
+	x.fence = lsm.NewFence(o.IndexFS, o.Logger, "data directory", func(err error) {
+		onFail(fmt.Errorf("index store %s: %w", dir, err))
+	})
 	if o.Watch != nil {
 		o.Watch(x.fence.Waiting)
 	}
 	defer context.AfterFunc(ctx, x.fence.GiveUp)()
-	cache := pebble.NewCache(o.IndexCacheBytes)
-	defer cache.Unref()
-	defer func() {
-		// Damage shows up as a panic in places.
-		if r := recover(); r != nil {
-			x, err = nil, fmt.Errorf("open index store %s: %v", dir, r)
-		}
-	}()
-	gate := lsm.NewGate()
-	options := &pebble.Options{
-		FS:                          x.fence,
-		Cache:                       cache,
-		MemTableSize:                memTableBytes,
-		MemTableStopWritesThreshold: 4,
-		L0CompactionThreshold:       4,
-		L0StopWritesThreshold:       math.MaxInt, // where a damaged table keeps them from being compacted
-		MaxOpenFiles:                256,
-		FormatMajorVersion:          pebble.FormatNewest,
-		CompactionConcurrencyRange:  func() (int, int) { return 1, 1 },
-		Logger:                      indexLogger{o.Logger},
-		EventListener: &pebble.EventListener{DataCorruption: x.corrupt(o), BackgroundError: func(err error) {
-			gate.Rest()
-			o.Logger.Warn("index store could not be compacted", "dir", dir, "err", err)
-		}},
-		DisableTableStats: true,
-	}
-	options.Experimental.CompactionScheduler = gate
-	if x.db, err = pebble.Open(dir, options); err != nil {
+	x.db, err = lsm.Open(dir, lsm.Options{
+		Name:              "index store",
+		Fence:             x.fence,
+		CacheBytes:        o.IndexCacheBytes,
+		MemTableBytes:     memTableBytes,
+		MemTablesMax:      4,
+		OpenFilesMax:      256,
+		OnDamage:          x.corrupt(o),
+		OnCompactionError: func(err error) { o.Logger.Warn("index store could not be compacted", "dir", dir, "err", err) },
+	})
+	if err != nil {
 		return nil, fmt.Errorf("open index store %s: %w", dir, err)
-	}
-	gate.Open()
-	if p := x.failure.Load(); p != nil {
-		x.db.Close()
-		return nil, *p
 	}
 	return x, nil
 }
@@ -140,34 +113,10 @@ func (x *indexStore) corrupt(o *Options) func(pebble.DataCorruptionInfo) {
 	}
 }
 
-// indexLogger passes on what Pebble says. What it calls fatal does not end the process: the fence has seen
-// the failed write and the store has stopped taking writes.
-type indexLogger struct{ log *slog.Logger }
-
-func (l indexLogger) Infof(format string, args ...any) {}
-func (l indexLogger) Errorf(format string, args ...any) {
-	l.log.Warn("index store", "message", fmt.Sprintf(format, args...))
-}
-func (l indexLogger) Fatalf(format string, args ...any) {
-	panic("index store: " + fmt.Sprintf(format, args...))
-}
-
 // commit applies a batch and closes it. With sync it returns when the batch is durable.
 func (x *indexStore) commit(b *pebble.Batch, sync bool) error {
-	defer b.Close()
-	if p := x.failure.Load(); p != nil {
-		return *p
-	}
-	options := pebble.NoSync
-	if sync {
-		options = pebble.Sync
-	}
-	if err := x.db.Apply(b, options); err != nil {
+	if err := x.db.Commit(b, sync); err != nil {
 		return fmt.Errorf("index store %s: %w", x.dir, err)
-	}
-	// A frozen fence lets the commit pass.
-	if p := x.failure.Load(); p != nil {
-		return *p
 	}
 	return nil
 }
@@ -269,12 +218,8 @@ func (x *indexStore) segmentIndex(s *segment) (entries []indexEntry, err error) 
 
 // close ends the store. It does not wait for room: what cannot be written is lost as in a crash.
 func (x *indexStore) close() error {
-	x.fence.GiveUp()
 	if err := x.db.Close(); err != nil {
 		return fmt.Errorf("close index store %s: %w", x.dir, err)
-	}
-	if p := x.failure.Load(); p != nil {
-		return *p
 	}
 	return nil
 }

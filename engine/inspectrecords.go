@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/diskio"
+	"millrace/diskio/lsm"
 	"millrace/engine/model"
 )
 
@@ -142,10 +143,11 @@ func tryReadRecords(dir string) (records map[model.ShardID]*known, err error) {
 			err = fmt.Errorf("index store %s: %v", dir, r)
 		}
 	}()
-	db, err := pebble.Open(dir, &pebble.Options{
-		FS: readOnlyFS{vfs.Default}, ReadOnly: true, Logger: indexLogger{silent},
-		EventListener:     &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}},
-		DisableTableStats: true,
+	db, err := lsm.Open(dir, lsm.Options{
+		Fence:             lsm.NewFence(readOnlyFS{vfs.Default}, silent, "index store", func(error) {}),
+		ReadOnly:          true,
+		OnDamage:          func(pebble.DataCorruptionInfo) {}, // the read returns it
+		OnCompactionError: func(error) {},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("index store %s: %w", dir, err)

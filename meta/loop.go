@@ -40,31 +40,28 @@ type loop struct {
 	serving       bool // the start is over
 }
 
-// run is the whole life of the goroutine. Pebble may end it (see storeLogger.Fatalf), so that what must
-// happen at the end stands in deferred calls.
+// run opens the store, serves proposals and closes the store.
 func (n *Node) run(opened chan<- error) {
+	defer close(n.done)
 	l := &loop{node: n, waiting: map[uint64]*proposal{}, lastID: rand.Uint64()}
-	defer func() {
-		n.leader.Store(false)
-		l.abandon()
-		close(n.done)
-	}()
 	err := l.open()
+	opened <- err
 	if err == nil {
 		l.serving = true
-		opened <- nil
-		err = l.serve()
-		if err != nil {
-			n.fail(err)
+		if err := l.serve(); err != nil {
+			n.fence.Freeze(err)
+		} else if n.Failed() == nil {
+			l.saveCopy()
 		}
-	} else {
-		opened <- err
 	}
-	if n.Failed() == nil && err == nil {
-		l.saveCopy()
-	}
-	if n.Failed() == nil && l.store != nil {
-		n.closeErr = l.store.close()
+	n.leader.Store(false)
+	l.abandon()
+	<-n.stop // a failed node keeps its directory locked until Close
+	if l.store != nil {
+		reported := n.Failed() != nil
+		if err := l.store.close(); !reported {
+			n.closeErr = err
+		}
 	}
 }
 
@@ -86,7 +83,7 @@ func (l *loop) abandon() {
 func (l *loop) open() error {
 	n, began := l.node, time.Now()
 	var err error
-	if l.store, err = openStore(&n.options, n.wait, &n.metrics, n.fail); err != nil {
+	if l.store, err = openStore(&n.options, n.fence, &n.metrics); err != nil {
 		return err
 	}
 	if err := l.identify(); err != nil {

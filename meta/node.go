@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,7 +23,7 @@ const (
 // Node is this process's member of the group. All methods are safe for concurrent use.
 type Node struct {
 	options   Options
-	wait      *lsm.WaitFS // what the store is written through
+	fence     *lsm.Fence // under the store; frozen exactly when the node has failed
 	clusterID string
 	proposals chan *proposal
 	stop      chan struct{}
@@ -31,7 +32,6 @@ type Node struct {
 	done      chan struct{} // closed when the loop has ended
 	leader    atomic.Bool
 	term      atomic.Uint64 // of the last applied entry
-	failure   atomic.Pointer[error]
 	metrics   Metrics
 	found     uint64 // last entry that the start found
 	closeErr  error  // written before done is closed
@@ -61,26 +61,24 @@ func Open(ctx context.Context, o Options) (*Node, error) {
 	}
 	n := &Node{
 		options:   o,
-		wait:      lsm.NewWaitFS(o.FS, o.Logger, "log of the cluster state"),
 		proposals: make(chan *proposal, proposalsQueued),
 		stop:      make(chan struct{}),
 		failed:    make(chan struct{}),
 		done:      make(chan struct{}),
 	}
+	n.fence = lsm.NewFence(o.FS, o.Logger, "log of the cluster state", n.onFreeze)
 	if o.Watch != nil {
 		o.Watch(n.Waiting)
 	}
 	opened := make(chan error, 1)
 	go n.run(opened)
-	// A failure in the background can leave Pebble's own Open waiting for ever, so it is not waited for.
 	var err error
 	select {
 	case err = <-opened:
 		if err == nil {
 			return n, nil
 		}
-	case <-n.failed:
-		err = n.Failed()
+		err = cmp.Or(n.Failed(), err)
 	case <-ctx.Done():
 		err = context.Cause(ctx)
 	}
@@ -157,7 +155,7 @@ func (n *Node) propose(ctx context.Context, p *proposal) ([]byte, error) {
 // Waiting returns an ErrShort that says why no proposal is taken for now, nil where they are: the log waits for something
 // that the host is short of, or would soon. It does not block.
 func (n *Node) Waiting() error {
-	if err := n.wait.Waiting(); err != nil {
+	if err := n.fence.Waiting(); err != nil {
 		return fmt.Errorf("%w: %w", ErrShort, err)
 	}
 	if usage, err := n.options.FS.GetDiskUsage(n.options.Dir); err == nil && usage.AvailBytes < reserveBytes {
@@ -197,12 +195,7 @@ func (n *Node) Leader() (id int32, ok bool) {
 func (n *Node) IsLeader() bool { return n.leader.Load() }
 
 // Failed returns what made the node stop taking proposals, nil if nothing did.
-func (n *Node) Failed() error {
-	if err := n.failure.Load(); err != nil {
-		return *err
-	}
-	return nil
-}
+func (n *Node) Failed() error { return n.fence.Failed() }
 
 // FailedSignal is closed when the node fails; see Failed.
 func (n *Node) FailedSignal() <-chan struct{} { return n.failed }
@@ -211,27 +204,20 @@ func (n *Node) FailedSignal() <-chan struct{} { return n.failed }
 func (n *Node) Metrics() *Metrics { return &n.metrics }
 
 // GiveUp ends what waits until there is room again, as a failure of the node. A stop begins with it.
-func (n *Node) GiveUp() { n.wait.GiveUp() }
+func (n *Node) GiveUp() { n.fence.GiveUp() }
 
-// Close answers what is proposed already with ErrClosed, closes the store and returns its error. It waits
-// for the end. The store of a node that has failed may not be written any more, not even to close it: it
-// stays open until the process ends, and Close returns at once.
+// Close answers pending proposals with ErrClosed, closes the store and returns its error. A node that has failed is closed
+// without writing and without an error. Either way the directory can be opened again when Close returns.
 func (n *Node) Close() error {
 	n.stopOnce.Do(func() { close(n.stop) })
 	n.GiveUp()
-	select {
-	case <-n.done:
-		return n.closeErr
-	case <-n.failed:
-		return nil
-	}
+	<-n.done
+	return n.closeErr
 }
 
-// fail records the first failure. It may be called from any goroutine.
-func (n *Node) fail(err error) {
-	if n.failure.CompareAndSwap(nil, &err) {
-		n.leader.Store(false)
-		close(n.failed)
-		n.options.Logger.Error("meta node failed, no more changes of cluster state", "err", err)
-	}
+// onFreeze announces the node's failure.
+func (n *Node) onFreeze(err error) {
+	n.leader.Store(false)
+	close(n.failed)
+	n.options.Logger.Error("meta node failed, no more changes of cluster state", "err", err)
 }

@@ -84,7 +84,7 @@ func mustPropose(t testing.TB, n *Node, v uint64) uint64 {
 }
 
 func TestReplaysAfterClose(t *testing.T) {
-	defer goleak.VerifyNone(t, goleak.IgnoreCurrent()) // failed nodes of other tests stay
+	defer goleak.VerifyNone(t)
 	fs := vfs.NewMem()
 	var clusterID string
 	for round := range uint64(3) {

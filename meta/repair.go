@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"millrace/diskio/lsm"
 )
 
 // Repair says what became, or would become, of a directory.
@@ -136,12 +139,13 @@ func (r *Repair) apply(o *Options, saved *stateCopy) error {
 
 // restoreCopy makes a new directory of a copy.
 func restoreCopy(o *Options, c *stateCopy) error {
-	var failure error
-	s, err := openStore(o, o.FS, &Metrics{}, func(err error) { failure = err })
+	fence := lsm.NewFence(o.FS, o.Logger, "repair of the cluster state", func(error) {})
+	fence.GiveUp() // a repair reports a full disk instead of waiting
+	s, err := openStore(o, fence, &Metrics{})
 	if err != nil {
 		return err
 	}
 	err = s.bootstrap(c.id, &raftpb.SnapshotMetadata{Index: &c.index, Term: &c.term,
 		ConfState: &raftpb.ConfState{Voters: []uint64{raftID(c.id.nodeID)}}}, c.state)
-	return errors.Join(err, s.close(), failure)
+	return cmp.Or(err, s.close())
 }

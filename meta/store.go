@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"runtime"
 	"strconv"
 	"syscall"
 
@@ -43,7 +42,7 @@ const lockFile = "LOCK"
 
 // store keeps the log, the hard state and the snapshot in Pebble. It belongs to the node's goroutine.
 type store struct {
-	db      *pebble.DB
+	db      *lsm.DB
 	lock    *pebble.Lock
 	scratch []byte
 	metrics *Metrics
@@ -54,9 +53,8 @@ type store struct {
 	path string // of a file that is there as long as the directory is
 }
 
-// openStore opens or makes the store, which is written through under. failed is told of faults that Pebble meets in the
-// background.
-func openStore(o *Options, under vfs.FS, metrics *Metrics, failed func(error)) (*store, error) {
+// openStore opens or creates the store. Damage and failed compactions freeze the fence, as failed writes do.
+func openStore(o *Options, fence *lsm.Fence, metrics *Metrics) (*store, error) {
 	if err := diskio.MakeDir(dirs{o.FS}, o.Dir); err != nil {
 		return nil, fmt.Errorf("make %s: %w", o.Dir, err)
 	}
@@ -64,40 +62,23 @@ func openStore(o *Options, under vfs.FS, metrics *Metrics, failed func(error)) (
 	if err != nil {
 		return nil, fmt.Errorf("%w: lock %s: %w", ErrInUse, o.Dir, err)
 	}
-	// The store of a failed node stays locked on purpose, which Pebble's invariants take for a leak.
-	runtime.SetFinalizer(lock, nil)
-	held := &heldLogs{fs: o.FS}
-	pebbleFS := storeFS{FS: under, syncLogs: o.Sync, failed: failed, held: held}
-	cache := pebble.NewCache(cacheBytes)
-	defer cache.Unref()
-	options := &pebble.Options{
-		FS:                 pebbleFS,
-		Lock:               lock,
-		Cache:              cache,
-		MemTableSize:       memTableBytes,
-		MaxOpenFiles:       64,
-		FormatMajorVersion: pebble.FormatNewest,
-		Logger:             storeLogger{logger: o.Logger, failed: failed},
-		// Those of a damaged table are tried again without end.
-		DisableTableStats: true,
-		// Pebble tries a flush or compaction that failed again at once and without end; ending its goroutine keeps it
-		// from that. Without DataCorruption it ends the process where it reads damage, in whatever goroutine that is.
-		EventListener: &pebble.EventListener{BackgroundError: func(err error) {
-			failed(err)
-			runtime.Goexit()
-		}, DataCorruption: func(info pebble.DataCorruptionInfo) {
-			failed(fmt.Errorf("%w: %s: %w", ErrDamaged, info.Path, info.Details))
-		}},
+	s := &store{lock: lock, metrics: metrics, held: &heldLogs{fs: fence}, fs: o.FS, path: o.FS.PathJoin(o.Dir, lockFile)}
+	if err = markFormat(fence, o.Dir); err == nil {
+		s.db, err = lsm.Open(o.Dir, lsm.Options{
+			Name:          "meta store",
+			Fence:         fence,
+			FS:            storeFS{Fence: fence, syncLogs: o.Sync, held: s.held},
+			Lock:          lock,
+			CacheBytes:    cacheBytes,
+			MemTableBytes: memTableBytes,
+			MemTablesMax:  2,
+			OpenFilesMax:  64,
+			OnDamage: func(info pebble.DataCorruptionInfo) {
+				fence.Freeze(fmt.Errorf("%w: %s: %w", ErrDamaged, info.Path, info.Details))
+			},
+			OnCompactionError: fence.Freeze,
+		})
 	}
-	gate := lsm.NewGate()
-	options.Experimental.CompactionScheduler = gate
-	s := &store{lock: lock, metrics: metrics, held: held, fs: o.FS, path: o.FS.PathJoin(o.Dir, lockFile)}
-	err = guard(func() (err error) {
-		if err = markFormat(pebbleFS, o.Dir); err == nil {
-			s.db, err = pebble.Open(o.Dir, options)
-		}
-		return err
-	})
 	if err != nil {
 		// What is not the system's refusal is damage, for which Pebble has errors of its own in places only; that a file is not
 		// there is too, since another one names it.
@@ -107,7 +88,6 @@ func openStore(o *Options, under vfs.FS, metrics *Metrics, failed func(error)) (
 		}
 		return nil, errors.Join(fmt.Errorf("open %s: %w", o.Dir, err), lock.Close())
 	}
-	gate.Open()
 	return s, nil
 }
 
@@ -162,7 +142,7 @@ func markFormat(fs vfs.FS, dir string) error {
 }
 
 func (s *store) close() error {
-	return errors.Join(s.durable.close(), guard(s.db.Close), s.lock.Close())
+	return errors.Join(s.durable.close(), s.db.Close(), s.lock.Close())
 }
 
 // get returns a copy of the value, nil if there is none.
@@ -263,29 +243,7 @@ func (s *store) putHardState(b *pebble.Batch, hard *raftpb.HardState) error {
 // commit writes the batch.
 func (s *store) commit(b *pebble.Batch) error {
 	s.metrics.Writes.Add(1)
-	return guard(func() error {
-		if err := s.db.Apply(b, pebble.Sync); err != nil {
-			return err
-		}
-		return b.Close()
-	})
-}
-
-// guard calls f and returns as an error what Pebble panics with where it cannot make a file. That is a
-// fault of the disk, not of this program; panics of the runtime go on.
-func guard(f func() error) (err error) {
-	defer func() {
-		switch fault := recover().(type) {
-		case nil:
-		case runtime.Error:
-			panic(fault)
-		case error:
-			err = fault
-		default:
-			panic(fault)
-		}
-	}()
-	return f()
+	return s.db.Commit(b, true)
 }
 
 // loaded is what a store held when it was opened.

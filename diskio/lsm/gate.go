@@ -7,11 +7,11 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Gate is a compaction scheduler that has Pebble compact one thing at a time, and nothing before its Open has
+// gate is a compaction scheduler that has Pebble compact one thing at a time, and nothing before its Open has
 // returned: an Open that fails, as on a disk that fails, closes what a compaction that a flush of the replayed log
 // began is still using, and the process ends in a panic of that goroutine (Pebble 2.1.7). Its own scheduler also
 // leaves a goroutine behind then. After a compaction that failed the gate can be made to rest.
-type Gate struct {
+type gate struct {
 	db pebble.DBForCompaction // set before all other calls
 
 	mu       sync.Mutex
@@ -27,15 +27,15 @@ type Gate struct {
 // restTime is for how long a gate rests.
 const restTime = time.Minute
 
-// NewGate returns a gate that is closed, for the Options of one Pebble.
-func NewGate() *Gate {
-	g := &Gate{}
+// newGate returns a gate that is closed, for the Options of one Pebble.
+func newGate() *gate {
+	g := &gate{}
 	g.idle = sync.NewCond(&g.mu)
 	return g
 }
 
 // Open lets compactions begin. It is to be called when Pebble's Open has succeeded.
-func (g *Gate) Open() {
+func (g *gate) Open() {
 	g.mu.Lock()
 	g.open = true
 	g.mu.Unlock()
@@ -44,7 +44,7 @@ func (g *Gate) Open() {
 
 // Rest lets no compaction begin for a minute. It is to be called when one failed: Pebble tries the same again at once,
 // and on a damaged table without end.
-func (g *Gate) Rest() {
+func (g *gate) Rest() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.resting == nil && !g.gone {
@@ -52,7 +52,7 @@ func (g *Gate) Rest() {
 	}
 }
 
-func (g *Gate) rested() {
+func (g *gate) rested() {
 	g.mu.Lock()
 	g.resting = nil
 	g.mu.Unlock()
@@ -60,13 +60,13 @@ func (g *Gate) rested() {
 }
 
 // freeLocked tells whether a compaction may begin.
-func (g *Gate) freeLocked() bool { return g.open && !g.gone && !g.busy && g.resting == nil }
+func (g *gate) freeLocked() bool { return g.open && !g.gone && !g.busy && g.resting == nil }
 
 // Register implements pebble.CompactionScheduler.
-func (g *Gate) Register(_ int, db pebble.DBForCompaction) { g.db = db }
+func (g *gate) Register(_ int, db pebble.DBForCompaction) { g.db = db }
 
 // Unregister implements pebble.CompactionScheduler.
-func (g *Gate) Unregister() {
+func (g *gate) Unregister() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.gone = true
@@ -79,7 +79,7 @@ func (g *Gate) Unregister() {
 }
 
 // TrySchedule implements pebble.CompactionScheduler. What is refused waits in the DB for a grant.
-func (g *Gate) TrySchedule() (bool, pebble.CompactionGrantHandle) {
+func (g *gate) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.freeLocked() {
@@ -91,19 +91,19 @@ func (g *Gate) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 }
 
 // UpdateGetAllowedWithoutPermission implements pebble.CompactionScheduler. One is allowed, whatever happens.
-func (g *Gate) UpdateGetAllowedWithoutPermission() {}
+func (g *gate) UpdateGetAllowedWithoutPermission() {}
 
 // Started implements pebble.CompactionGrantHandle.
-func (g *Gate) Started() {}
+func (g *gate) Started() {}
 
 // MeasureCPU implements pebble.CompactionGrantHandle.
-func (g *Gate) MeasureCPU(pebble.CompactionGoroutineKind) {}
+func (g *gate) MeasureCPU(pebble.CompactionGoroutineKind) {}
 
 // CumulativeStats implements pebble.CompactionGrantHandle.
-func (g *Gate) CumulativeStats(pebble.CompactionGrantHandleStats) {}
+func (g *gate) CumulativeStats(pebble.CompactionGrantHandleStats) {}
 
 // Done implements pebble.CompactionGrantHandle.
-func (g *Gate) Done() {
+func (g *gate) Done() {
 	g.mu.Lock()
 	g.busy = false
 	g.missed = true
@@ -112,7 +112,7 @@ func (g *Gate) Done() {
 }
 
 // grant lets the DB run what it waits for. The DB is asked without the lock, which it takes before its own.
-func (g *Gate) grant() {
+func (g *gate) grant() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.granting {

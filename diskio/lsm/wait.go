@@ -109,11 +109,6 @@ func (w *WaitFS) ReuseForWrite(old, name string, category vfs.DiskWriteCategory)
 	return w.OpenReadWrite(name, category) // apart, since only what failed can be tried again
 }
 
-// Open implements vfs.FS.
-func (w *WaitFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
-	return w.open(func() (vfs.File, error) { return w.FS.Open(name, opts...) })
-}
-
 // OpenReadWrite implements vfs.FS.
 func (w *WaitFS) OpenReadWrite(name string, category vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
 	return w.open(func() (vfs.File, error) { return w.FS.OpenReadWrite(name, category, opts...) })

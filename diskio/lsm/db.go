@@ -1,0 +1,141 @@
+package lsm
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"math"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// Options are what differs between stores. Fence and the two callbacks are required.
+type Options struct {
+	Name     string // the message of Pebble's log lines
+	Fence    *Fence
+	FS       vfs.FS       // a layer over Fence
+	Lock     *pebble.Lock // the directory's lock, if the caller holds it
+	ReadOnly bool
+
+	CacheBytes    int64
+	MemTableBytes uint64
+	MemTablesMax  int // commits stall while so many wait for a flush
+	OpenFilesMax  int
+
+	// OnDamage and OnCompactionError are called from any goroutine. They are not called once the fence is frozen, when
+	// Pebble misses the tables that were discarded.
+	OnDamage          func(pebble.DataCorruptionInfo)
+	OnCompactionError func(error)
+}
+
+// DB is a Pebble behind a fence. Write with Commit only: Pebble's own methods report success for discarded writes.
+type DB struct {
+	*pebble.DB
+	fence *Fence
+}
+
+// Open opens or creates the store in dir.
+func Open(dir string, o Options) (*DB, error) {
+	cache := pebble.NewCache(o.CacheBytes)
+	defer cache.Unref()
+	gate := newGate()
+	options := &pebble.Options{
+		FS:                          o.Fence,
+		Lock:                        o.Lock,
+		ReadOnly:                    o.ReadOnly,
+		Cache:                       cache,
+		MemTableSize:                o.MemTableBytes,
+		MemTableStopWritesThreshold: o.MemTablesMax,
+		MaxOpenFiles:                o.OpenFilesMax,
+		L0StopWritesThreshold:       math.MaxInt, // a commit must not wait for a compaction that cannot succeed
+		DisableTableStats:           true,        // Pebble retries those of a damaged table without end
+		FormatMajorVersion:          pebble.FormatNewest,
+		Logger:                      logger{o.Fence.log, o.Name},
+		EventListener: &pebble.EventListener{
+			DataCorruption: func(info pebble.DataCorruptionInfo) {
+				if o.Fence.Failed() == nil {
+					o.OnDamage(info)
+				}
+			},
+			BackgroundError: func(err error) {
+				gate.Rest()
+				if o.Fence.Failed() == nil {
+					o.OnCompactionError(err)
+				}
+			},
+		},
+	}
+	if o.FS != nil {
+		options.FS = o.FS
+	}
+	options.Experimental.CompactionScheduler = gate
+	opened, err := openPebble(dir, options)
+	if err != nil {
+		return nil, cmp.Or(o.Fence.Failed(), err)
+	}
+	db := &DB{DB: opened, fence: o.Fence}
+	if o.Fence.Failed() != nil {
+		return nil, db.Close()
+	}
+	if !o.ReadOnly {
+		gate.Open()
+	}
+	return db, nil
+}
+
+// openPebble returns as errors the panics that some damaged files cause.
+func openPebble(dir string, options *pebble.Options) (db *pebble.DB, err error) {
+	defer func() {
+		switch fault := recover().(type) {
+		case nil:
+		case error:
+			err = fault
+		default:
+			err = fmt.Errorf("%v", fault)
+		}
+	}()
+	return pebble.Open(dir, options)
+}
+
+// Commit applies and closes a batch. With sync the batch is durable when Commit returns nil. After an error the next
+// start may or may not find it.
+func (db *DB) Commit(b *pebble.Batch, sync bool) error {
+	defer b.Close()
+	if err := db.fence.Failed(); err != nil {
+		return err
+	}
+	options := pebble.NoSync
+	if sync {
+		options = pebble.Sync
+	}
+	err := db.Apply(b, options)
+	return cmp.Or(db.fence.Failed(), err)
+}
+
+// Close releases the store's goroutines and files, frozen or not, and returns the fence's failure if there is one. It does
+// not wait for disk space: what cannot be written is lost as in a crash.
+func (db *DB) Close() error {
+	db.fence.GiveUp()
+	err := db.DB.Close()
+	return cmp.Or(db.fence.Failed(), err)
+}
+
+// logger passes Pebble's log lines to slog.
+type logger struct {
+	log  *slog.Logger
+	name string
+}
+
+func (l logger) Infof(format string, args ...any) {
+	l.log.Debug(l.name, "detail", fmt.Sprintf(format, args...))
+}
+
+func (l logger) Errorf(format string, args ...any) {
+	l.log.Warn(l.name, "detail", fmt.Sprintf(format, args...))
+}
+
+// Fatalf reports a broken invariant of Pebble; write errors do not get past the fence.
+func (l logger) Fatalf(format string, args ...any) {
+	panic(l.name + ": " + fmt.Sprintf(format, args...))
+}
