@@ -498,7 +498,7 @@ function recordsView(given) {
 
 const views = {
   "": overviewView,
-  topics: listView("topics", "Topics", topicColumns, (t) => t.id, ["name", "rate", "size", "records"], [newTopicForm]),
+  topics: listView("topics", "Topics", topicColumns, (t) => t.id, ["name", "rate", "size", "offsets"], [newTopicForm]),
   groups: listView("groups", "Groups", groupColumns, (g) => g.id, ["id", "lag", "rate"]),
   clients: listView("clients", "Clients", clientColumns, (c) => c.id, ["id", "rate", "requests"]),
   topic: topicView, group: groupView, records: recordsView,
