@@ -33,10 +33,10 @@ const (
 	holdTime    = time.Minute // a host that gives memory slower than that is not waited for
 )
 
-// WarmPages keeps memory that was used just now for a broker's page cache. The host of a virtual machine takes back what
-// is free for some seconds, and to use it again costs several times as much as the write itself: the broker that wrote more or
-// later would pay for that. So memory is held here, and given back to the kernel just before others take it: always
-// aheadBytes more than they did.
+// WarmPages keeps memory warm for the broker's page cache. A hypervisor reclaims guest memory that stays free for a few
+// seconds, and faulting it back in costs more than the write itself (P4: 3.4 CPU s/GB cold, 1.3 warm). A benchmark would
+// then measure the hypervisor and penalize the broker that runs later. So WarmPages holds memory and releases it
+// aheadBytes ahead of demand.
 //
 // The kernel gives away its smallest free blocks first. The host leaves those alone that are smaller than a huge page, so that
 // they have only to be used once, and nothing is given back while others live on them. Of huge pages, which are held, those that lie

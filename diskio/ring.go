@@ -25,7 +25,8 @@ type ringFS struct {
 type ringUse int
 
 const (
-	// ringSyncs: batches of syncs, since the file system hands each buffered write to a worker.
+	// ringSyncs: only batches of fsyncs. On file systems without non-blocking buffered writes, such as ext4, io_uring
+	// hands every write to a kernel worker thread, so writes use plain system calls.
 	ringSyncs ringUse = iota
 	// ringBatches: batches of syncs and of writes.
 	ringBatches

@@ -14,6 +14,9 @@ import (
 
 // syncer is the goroutine that makes chunks durable before they are published: one group commit for all
 // that wait, while the writers go on with other chunks.
+//
+// One goroutine syncs because more are slower: with 100 partitions and flush.messages=1, one reached 6,600-11,900
+// requests/s, four 5,600-9,800 and eight 4,200-4,800 (millrace bench run P7).
 type syncer struct {
 	store   *Store
 	deliver deliverer

@@ -21,8 +21,8 @@ const (
 	keepAliveEverySec = 15
 	keepAliveProbes   = 4
 
-	// unsentBytesMax is what the kernel takes beyond what a peer has room for. It takes 4 MiB of its own accord, which a peer
-	// that never reads makes it fill with pages that others wait for.
+	// unsentBytesMax limits a connection's unsent bytes in the kernel (TCP_NOTSENT_LOWAT). Without it, each peer that
+	// never reads pins 4 MiB and delays other clients. Fetches measured the same with 256 KiB, 1 MiB and 4 MiB.
 	unsentBytesMax = 256 << 10
 )
 

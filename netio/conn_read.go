@@ -9,6 +9,7 @@ import (
 const (
 	// chunkBytes is the size of a loop's read buffer, and the most that is kept of what was read from a
 	// connection that may not be served at the moment.
+	// Larger reads gain nothing: 128, 256 and 512 KiB saved no CPU under saturated produce load.
 	chunkBytes = 64 << 10
 	// directBytesMin: a frame that lacks at least this much is read straight into its buffer. Below, a read
 	// into the loop's chunk, which brings the following frames along, is cheaper than a second call.
