@@ -1,0 +1,181 @@
+package millrace_test
+
+import (
+	"fmt"
+	"go/ast"
+	"go/constant"
+	"go/types"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func readPage(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile("docs/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// constants evaluates a package's integer constants from source, since those of the stored format are unexported.
+func constants(t *testing.T) func(dir string) map[string]int64 {
+	set, all := sources(t)
+	return func(dir string) map[string]int64 {
+		var files []*ast.File
+		for _, s := range all {
+			if s.dir == dir && !s.test {
+				files = append(files, s.file)
+			}
+		}
+		// Imports stay unresolved, so errors are expected; a constant that needs an import is left out.
+		config := types.Config{IgnoreFuncBodies: true, Error: func(error) {}}
+		pkg, _ := config.Check(dir, set, files, nil)
+		values := map[string]int64{}
+		for _, name := range pkg.Scope().Names() {
+			if c, ok := pkg.Scope().Lookup(name).(*types.Const); ok && c.Val().Kind() == constant.Int {
+				values[name], _ = constant.Int64Val(c.Val())
+			}
+		}
+		return values
+	}
+}
+
+// formatPhrases gives, by package, phrases of docs/format.md and the constants that fill them.
+var formatPhrases = map[string]map[string]string{
+	"engine/model": {
+		"Header frame, %d bytes":               "HeaderSize",
+		"| 4 | magic | u16 | 0x%X,":            "Magic",
+		"| 6 | version | u8 | %d |":            "Version",
+		"%d data, %d control marker, %d empty": "KindData KindControl KindEmpty",
+		"Block, %d bytes":                      "BlockHeaderSize",
+		"KiB (%d bytes); a larger":             "BlockPayloadTarget",
+	},
+	"engine": {
+		"begins with a header of %d bytes":     "segmentHeaderSize",
+		"| 4 | magic | u32 | 0x%X,":            "segmentMagic",
+		"| 8 | version | u16 | %d |":           "segmentHeaderVersion",
+		"its version, one byte, %d.":           "valueVersion",
+		"| `%c` | - | - | the clean-stop":      "keyClean",
+		"| `%c` | - | log start":               "keyStart",
+		"| `%c` | - | segment u64, position":   "keyCheckpoint",
+		"| `%c` | segment u64 | sealed":        "keySegment",
+		"| `%c` | producer id":                 "keyProducer",
+		"| `%c` | - | compacted":               "keyCleaned",
+		"| `%c` | - | the directory":           "keyMoved",
+		"| `%c` | - | - | with sync at a stop": "keyDropped",
+		"| `%c` | segment u64, generation":     "keyIndex",
+	},
+	"meta": {
+		"| `%c` | identity: version u8 (%d)": "keyIdentity identityVersion",
+		"| `%c` | Raft's hard state":         "keyHardState",
+		"| `%c` | snapshot":                  "keySnapshot",
+		"| `%c` and index":                   "keyEntry",
+		"version u8 (%d), index u64":         "copyVersion",
+		"| 0 | version | u8 | %d |":          "payloadVersion",
+		"| %d | command | the rest":          "payloadHeaderBytes",
+		"the machines: version u8 (%d)":      "snapshotVersion",
+	},
+	"meta/cluster": {
+		"its kind u8, its version u8 (%d)": "commandVersion",
+		"machine 1: version u8 (%d)":       "snapshotVersion",
+		"list of the %d topics":            "deletedTopicsMax",
+		"| %d | register broker |":         "kindRegisterBroker",
+		"| %d | create topics |":           "kindCreateTopics",
+		"| %d | delete topics |":           "kindDeleteTopics",
+		"| %d | create partitions |":       "kindCreatePartitions",
+		"| %d | alter configs |":           "kindAlterConfigs",
+		"| %d | allocate producer ids |":   "kindAllocateProducerIDs",
+		"| %d | raise leader epochs |":     "kindRaiseLeaderEpochs",
+		"| %d | alter quotas |":            "kindAlterQuotas",
+		"%d topic, %d broker, %d group":    "TopicResource BrokerResource GroupResource",
+		"%d absent, %d default, %d named":  "QuotaAny QuotaDefault QuotaNamed",
+		"%d `producer_byte_rate`":          "ProducerByteRate",
+		"%d `consumer_byte_rate`":          "ConsumerByteRate",
+		"%d `request_percentage`":          "RequestPercentage",
+		"%d `controller_mutation_rate`":    "ControllerMutationRate",
+		"%d `connection_creation_rate`":    "ConnectionCreationRate",
+	},
+	"kafka/group": {
+		"machine 2 is its version u8 (%d)":  "commandVersion",
+		"machine 2: version u8 (%d)":        "snapshotVersion",
+		"| %d | classic group |":            "kindPutClassic",
+		"| %d | delete group |":             "kindDeleteGroup",
+		"| %d | committed offset |":         "kindPutOffset",
+		"| %d | delete offset |":            "kindDeleteOffset",
+		"| %d | delete a topic's offsets |": "kindDeleteTopic",
+		"| %d | start generation |":         "kindPutGeneration",
+		"| %d | group of the consumer":      "kindConsumer",
+	},
+	"kafka/group/consumer": {
+		"*step*: kind u8, version u8 (%d)":   "changeVersion",
+		"| %d | group epoch |":               "kindGroupEpoch",
+		"| %d | member |":                    "kindPutMember",
+		"| %d | delete member |":             "kindDeleteMember",
+		"| %d | target epoch |":              "kindTargetEpoch",
+		"| %d | target assignment |":         "kindTargetAssignment",
+		"| %d | current assignment |":        "kindCurrentAssignment",
+		"| %d | regular expression |":        "kindPutRegex",
+		"| %d | delete regular expression |": "kindDeleteRegex",
+		"| %d | delete consumer group |":     "kindDeleteGroup",
+	},
+}
+
+// TestTidyFormatPage compares docs/format.md with the code's versions, sizes, keys and kinds.
+func TestTidyFormatPage(t *testing.T) {
+	page := strings.Join(strings.Fields(readPage(t, "format.md")), " ")
+	page = regexp.MustCompile(`(\d),(\d{3})`).ReplaceAllString(page, "$1$2")
+	required := regexp.MustCompile(`^kind[A-Z]|^[a-z]\w*Version$`)
+	of := constants(t)
+	for dir, phrases := range formatPhrases {
+		values := of(dir)
+		for phrase, names := range phrases {
+			var args []any
+			for name := range strings.FieldsSeq(names) {
+				value, ok := values[name]
+				if !ok {
+					t.Fatalf("%s has no constant %s: if it moved, update formatPhrases", dir, name)
+				}
+				args = append(args, value)
+				delete(values, name)
+			}
+			if want := fmt.Sprintf(phrase, args...); !strings.Contains(page, want) {
+				t.Errorf("docs/format.md lacks %q (%s in %s)", want, names, dir)
+			}
+		}
+		for name := range values {
+			if required.MatchString(name) {
+				t.Errorf("%s in %s: add it to docs/format.md and formatPhrases", name, dir)
+			}
+		}
+	}
+}
+
+// TestTidyBehaviourPage checks that every row of docs/behaviour.md has a test, and every id in a test's name a row.
+func TestTidyBehaviourPage(t *testing.T) {
+	page := readPage(t, "behaviour.md")
+	prefix, oneID := regexp.MustCompile(`^Test([A-Z]\d\d)+`), regexp.MustCompile(`[A-Z]\d\d`)
+	tested := map[string]bool{}
+	_, all := sources(t)
+	for _, s := range all {
+		for _, decl := range s.file.Decls {
+			f, ok := decl.(*ast.FuncDecl)
+			if !ok {
+				continue
+			}
+			for _, id := range oneID.FindAllString(prefix.FindString(f.Name.Name), -1) {
+				tested[id] = true
+				if !strings.Contains(page, "\n| "+id+" |") {
+					t.Errorf("%s: docs/behaviour.md has no row %s for %s", s.name, id, f.Name.Name)
+				}
+			}
+		}
+	}
+	for _, row := range regexp.MustCompile(`(?m)^\| ([A-Z]\d\d) \|`).FindAllStringSubmatch(page, -1) {
+		if !tested[row[1]] {
+			t.Errorf("docs/behaviour.md: no test is named Test%s...", row[1])
+		}
+	}
+}
