@@ -91,7 +91,7 @@ func (c *stateCopy) check(o *Options) (promised uint64, err error) {
 	}
 	promised, ok := parseDurable(b, c.id.clusterID)
 	if !ok {
-		return 0, fmt.Errorf("%s is of another cluster, %s, or %s is damaged too: remove this one if the copy is the right one", o.Dir+copySuffix, c.id.clusterID, path)
+		return 0, fmt.Errorf("%s is of another cluster, %s, or %s is damaged too: if the copy is the right one, rename the latter file and repair again", o.Dir+copySuffix, c.id.clusterID, path)
 	}
 	if err := restoreSnapshot(c.state, o.Machines); err != nil {
 		return 0, fmt.Errorf("%s: %w", o.Dir+copySuffix, err)

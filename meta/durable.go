@@ -111,7 +111,7 @@ func checkNew(o *Options) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: nothing is left in %s, which %s says was in use (to begin anew remove both)", ErrDamaged, o.Dir, path)
+	return fmt.Errorf("%w: nothing is left in %s, which %s says was in use (a new cluster needs another data directory)", ErrDamaged, o.Dir, path)
 }
 
 // logFault finds where a write-ahead log cannot be read on, nil where it ends well.

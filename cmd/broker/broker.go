@@ -11,7 +11,6 @@ import (
 	"math"
 	"net/netip"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -130,7 +129,7 @@ func (b *Broker) open(ctx context.Context) error {
 // openStores opens engine and Raft group at once: each waits for syncs of its own.
 func (b *Broker) openStores(ctx context.Context) error {
 	metaOptions := meta.Options{
-		Dir: filepath.Join(b.config.DataDir, metaName), NodeID: b.config.NodeID, Sync: b.config.MetaFsync,
+		Dir: b.store.stateDir(), NodeID: b.config.NodeID, Sync: b.config.MetaFsync,
 		Machines: map[uint8]meta.Machine{clusterMachine: b.machine, groupMachine: b.groups}, Logger: logs.For(b.log, "meta"),
 		Watch: b.start.watch,
 	}
@@ -187,7 +186,7 @@ func (b *Broker) checkOrphans() error {
 	}
 	for _, at := range b.store.list {
 		if found := at.store.Orphans(); len(found) > 0 {
-			return stateLost(at.path, len(found), filepath.Join(b.config.DataDir, metaName))
+			return stateLost(at.path, len(found), b.store.stateDir())
 		}
 	}
 	return nil

@@ -23,8 +23,8 @@ import (
 // here, shares nothing: the rule that decides is that whatever a disk does, hang, fill, fail or come back older than
 // it was, may reach the shards on it and no others. The price is a few goroutines and an index store for each.
 
-// directories are the data directories of the broker: a store for each, in the order of the settings. The first also
-// holds the cluster state.
+// directories are the data directories of the broker: a store for each. The one that holds the cluster state comes
+// first, the others follow in the order of the settings.
 type directories struct {
 	list []*directory
 	mu   sync.Mutex // guards what is believed of their room, and which are cordoned
@@ -64,7 +64,7 @@ func (d *directories) Shard(id model.ShardID) *engine.Shard {
 	return nil
 }
 
-// Stores returns the store of each directory, in the order of the settings.
+// Stores returns the store of each directory.
 func (d *directories) Stores() []*engine.Store {
 	stores := make([]*engine.Store, len(d.list))
 	for i, at := range d.list {

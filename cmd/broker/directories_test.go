@@ -202,10 +202,7 @@ func TestDirectoriesRefused(t *testing.T) {
 		}
 	}
 	f("each once", b.DataDir, second, third)
-	f("name that first", second, b.DataDir)
 	f("put it back", b.DataDir)
-	f("holds what is not this broker's", filepath.Join(t.TempDir(), "new"), second)
-	f("holds what is not this broker's", filepath.Join(t.TempDir(), "new"), b.DataDir)
 }
 
 // serveFails starts a broker that must refuse these directories and returns what it says.

@@ -11,7 +11,8 @@ import (
 	"slices"
 )
 
-// Files that keep the data directories of a broker together. The first directory lists the further ones, and each of
+// Files that keep the data directories of a broker together. The first directory is the one with the cluster state,
+// wherever it stands in log.dirs. It lists the further ones, and each of
 // these tells whose it is: a disk that is not mounted is not taken for a new one, and no partition begins anew because
 // its directory was left out of the settings or stands elsewhere.
 const (
@@ -72,13 +73,18 @@ func RoleOf(path string) (r Role, err error) {
 // errMissing: a directory that is known holds nothing.
 var errMissing = errors.New("it is empty, but held partitions: is its disk mounted?")
 
+// lostDiskAdvice is the way out when a further directory will never come back.
+func lostDiskAdvice(first string) string {
+	return fmt.Sprintf("Only if its disk is lost for good, take its entry out of %s: its partitions then start empty", filepath.Join(first, furtherName))
+}
+
 // identify finds out whose the further directories are, adds new ones to what the first knows, and refuses what cannot
 // be meant. opened are those that can be read, by their place in paths; for the others the path decides. It returns
 // which are known and, of these, which are to be left alone and why.
 func identify(nodeID int32, paths []string, opened []bool) (known []bool, missing []error, err error) {
 	first := absolute(paths[0])
 	if id, err := readIdentity(first); err == nil && id.ID != "" {
-		return nil, nil, fmt.Errorf("data directory %s is a further one of the broker whose first is %s: name that first in log.dirs", first, id.First)
+		return nil, nil, errStateElsewhere(first, id)
 	}
 	var list furtherFile
 	lost := readJSON(filepath.Join(first, furtherName), &list)
@@ -106,11 +112,13 @@ func identify(nodeID int32, paths []string, opened []bool) (known []bool, missin
 				found++
 			case id.ID == "" && at >= 0 && further:
 				unnamed[list.Further[at].ID] = true
+			case !empty && id.ID != "" && id.First != first:
+				return nil, nil, errStateElsewhere(path, id)
 			case !empty:
-				return nil, nil, fmt.Errorf("data directory %s holds what is not this broker's (%s in %s does not list it): give each broker directories of its own, or empty it",
-					path, furtherName, first)
+				return nil, nil, fmt.Errorf("data directory %s holds files, but is not known to belong with %s (%s there does not list it): "+
+					"name only one of the two in log.dirs; to add a disk, name a new subdirectory on it", path, first, furtherName)
 			case at >= 0:
-				missing[i] = fmt.Errorf("%w To give up what was there remove its entry from %s", errMissing, filepath.Join(first, furtherName))
+				missing[i] = fmt.Errorf("%w %s", errMissing, lostDiskAdvice(first))
 			default:
 				at = len(list.Further)
 				list.Further = append(list.Further, furtherEntry{ID: rand.Text()})
@@ -150,7 +158,7 @@ func checkListed(further []furtherEntry, paths []string, first string) error {
 	for i, e := range further {
 		if !slices.ContainsFunc(paths, func(p string) bool { return absolute(p) == e.Path }) {
 			return fmt.Errorf("data directory %s belongs to this broker and is not in log.dirs, and its partitions would begin anew: put it back, "+
-				"also where it cannot be read, or, to give up what is on it, remove its entry from %s", e.Path, filepath.Join(first, furtherName))
+				"also where it cannot be read. %s", e.Path, lostDiskAdvice(first))
 		}
 		if slices.ContainsFunc(further[:i], func(o furtherEntry) bool { return o.Path == e.Path }) {
 			return fmt.Errorf("data directory %s stands in the place of another one of this broker: put each back where it was", e.Path)

@@ -17,10 +17,14 @@ import (
 )
 
 // find makes the data directories where they are missing, locks them, probes their file systems and finds out whose
-// they are. Without the first there is no cluster state and no start; another that cannot be read is left out.
+// they are. There is no start without the one that holds the cluster state; another that cannot be read is left out.
 func (d *directories) find(settings *config.Broker, log *slog.Logger) error {
-	opened := make([]bool, len(settings.DataDirs))
-	for i, path := range settings.DataDirs {
+	paths, err := stateFirst(settings.DataDirs)
+	if err != nil {
+		return err
+	}
+	opened := make([]bool, len(paths))
+	for i, path := range paths {
 		at := &directory{path: absolute(path)}
 		d.list = append(d.list, at)
 		err := at.open(settings, i > 0, log)
@@ -29,7 +33,7 @@ func (d *directories) find(settings *config.Broker, log *slog.Logger) error {
 		}
 		at.cause, opened[i] = err, err == nil
 	}
-	known, missing, err := identify(settings.NodeID, settings.DataDirs, opened)
+	known, missing, err := identify(settings.NodeID, paths, opened)
 	if err != nil {
 		return err
 	}

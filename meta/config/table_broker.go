@@ -51,7 +51,7 @@ func brokerIdentity() []*Definition {
 			Doc: "The older name of node.id. Where both are set they must be equal."}),
 		{Name: "broker.rack", Type: String, Null: true, Doc: "The rack or zone of this broker, told to clients."},
 		ranked(High, &Definition{Name: "log.dirs", Type: List, Null: true,
-			Doc: "The data directories, one for each disk, separated by commas. The first also keeps topics, settings, groups and offsets. A new partition goes to the one with the most room, where they have about the same to the one with the fewest; one that fails takes only its partitions down. Where it is not set, log.dir counts."}),
+			Doc: "The data directories, one for each disk, separated by commas, in any order. The one that came first at the first start also keeps topics, settings, groups and offsets. A new partition goes to the one with the most room, where they have about the same to the one with the fewest; one that fails takes only its partitions down. Where it is not set, log.dir counts."}),
 		{Name: cordonedDirs, Type: List, Default: "", Dynamic: true,
 			Doc: "Those of log.dirs that get no new partitions, * for all of them: then no topic can be made. What is in them stays, and is served."},
 		dynamic(numbered("replica.alter.log.dirs.io.max.bytes.per.second", Long, "9223372036854775807", 1, "",

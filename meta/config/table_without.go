@@ -26,7 +26,7 @@ func brokerWithoutEffect() []*Definition {
 	refuse("A class of Java to be loaded.",
 		"classes of Java cannot be loaded here: leave it out", rowsOfClasses)
 	refuse("The directory of the cluster state.",
-		"the cluster state is in the first of log.dirs: leave it out, and name that directory first", rowsOfMetaDirectory)
+		"the cluster state is in one of log.dirs: leave it out, and name that directory first at the first start", rowsOfMetaDirectory)
 	refuse("The brokers that keep the cluster state.",
 		"a broker is a cluster of its own here so far: leave it out", rowsOfVoters)
 	refuse("The protocols of groups.",

@@ -1,0 +1,50 @@
+package broker
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+)
+
+// stateFirst returns log.dirs with the directory that holds the cluster state in front. If none does, the order stays and
+// a new cluster begins in the first.
+func stateFirst(paths []string) ([]string, error) {
+	var unknown error
+	for i, path := range paths {
+		holds, err := holdsState(path)
+		if holds {
+			return slices.Concat(paths[i:i+1], paths[:i], paths[i+1:]), nil
+		}
+		if err != nil && i > 0 { // opening the first reports its own faults
+			unknown = fmt.Errorf("data directory %s cannot be read and may hold the cluster state, which no other one does: %w; "+
+				"make it readable or, if it is new, leave it out of log.dirs", path, err)
+		}
+	}
+	return paths, unknown
+}
+
+// holdsState reports whether a directory has the cluster state, or traces of a lost one.
+func holdsState(path string) (bool, error) {
+	if id, err := readIdentity(path); err == nil && id.ID != "" {
+		return false, nil
+	}
+	for _, name := range []string{metaName, metaName + ".copy", furtherName} {
+		if _, err := os.Lstat(filepath.Join(path, name)); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// stateDir returns the path of the cluster state.
+func (d *directories) stateDir() string { return filepath.Join(d.list[0].path, metaName) }
+
+// errStateElsewhere refuses a further directory whose cluster state is not the one in log.dirs.
+func errStateElsewhere(path string, id identityFile) error {
+	return fmt.Errorf("data directory %s belongs to broker %d, whose cluster state was in %s: mount that directory and add it to log.dirs, "+
+		"or, if that is another broker, leave %s out of log.dirs", path, id.NodeID, id.First, path)
+}
