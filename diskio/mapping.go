@@ -31,10 +31,7 @@ type pageHost struct {
 // probePages asks the kernel, at the cost of two calls.
 func probePages() *pageHost {
 	host := &pageHost{pageBytes: int64(os.Getpagesize())}
-	// A bad descriptor is told apart from a missing call (Linux before 6.5) or a forbidden one.
-	var span unix.CachestatRange
-	var stat unix.Cachestat_t
-	host.cachestat = unix.Cachestat(^uint(0)>>1, &span, &stat, 0) == unix.EBADF
+	host.cachestat = probeCachestat() == unix.EBADF
 	// Linux before 5.14 does not know the advice, and says so for an empty range too.
 	_, _, errno := unix.Syscall(unix.SYS_MADVISE, 0, 0, unix.MADV_POPULATE_READ)
 	host.populate = errno == 0

@@ -19,6 +19,13 @@ func Open(dir string, o Options) (FS, error) {
 	o.Logger.Info("disk backend chosen", "backend", name, "reason", reason, "dir", dir,
 		"file_system", report.FileSystem, "mount_options", report.Options,
 		"io_uring", report.Uring, "nowait_writes", report.NowaitWrites)
+	if calls, effect := report.ResidencyFault(); calls != "" {
+		log := o.Logger.Info
+		if report.MincoreRefused {
+			log = o.Logger.Warn
+		}
+		log("page cache queries are refused", "calls", calls, "effect", effect, "remedy", ResidencyRemedy, "dir", dir)
+	}
 	return chosen, nil
 }
 

@@ -26,6 +26,8 @@ type Report struct {
 	// mincore and reads stand in.
 	Cachestat    bool
 	PopulateRead bool
+	// MincoreRefused and CachestatRefused say that the call is forbidden, as by a seccomp filter.
+	MincoreRefused, CachestatRefused bool
 	// Backend is the recommended one, BackendRing or BackendPosix, and Reason says why.
 	Backend string
 	Reason  string
@@ -48,6 +50,7 @@ func probe(dir string, entries int) (Report, *ring) {
 	report := Report{Dir: dir, Mount: findMount(dir)}
 	pages := probePages()
 	report.Cachestat, report.PopulateRead = pages.cachestat, pages.populate
+	report.probeResidency()
 	report.NowaitReason, report.Err = probeNowait(dir)
 	if Short(report.Err) {
 		report.NowaitReason, report.Err = report.Err.Error(), nil // it can be read, and may be written later

@@ -47,7 +47,7 @@ func Check(h Host) []Finding {
 		}
 		found = append(found, of...)
 	}
-	return append(found, openFiles(h), lockedMemory(h), mapCount(h), hugePages(h), dirty(h), swap(h), clock(h), clockSource(h))
+	return append(found, openFiles(h), lockedMemory(h), mapCount(h), hugePages(h), dirty(h), swap(h), clock(h), clockSource(h), pageCache(h))
 }
 
 // disk looks for a directory before d on the same file system.
@@ -75,7 +75,7 @@ func kernel(h Host) Finding {
 		f.Level = Warning
 		f.Says = fmt.Sprintf("older than %d.%d: the broker falls back to plain system calls", kernelMinimum[0], kernelMinimum[1])
 		f.Repair = "install a kernel of version 5.10 or later, best 6.5 or later, and reboot"
-	case !h.Directories[0].Probe.Cachestat && h.Directories[0].Probe.Err == nil:
+	case !h.Directories[0].Probe.Cachestat && !h.Directories[0].Probe.CachestatRefused && h.Directories[0].Probe.Err == nil:
 		f.Level = Note
 		f.Says = "no cachestat (Linux 6.5): what is in the page cache is found out at a higher cost"
 		f.Repair = "install a kernel of version 6.5 or later and reboot"
@@ -107,6 +107,18 @@ func ioUring(h Host) Finding {
 		f.Level, f.Found = Warning, "refused"
 		f.Says = p.UringReason + "; the broker works by plain system calls, and syncs of many files take two to four times as long"
 		f.Repair = p.UringRemedy
+	}
+	return f
+}
+
+func pageCache(h Host) Finding {
+	f := Finding{Check: "page cache queries", Level: OK, Found: "available"}
+	p := &h.Directories[0].Probe
+	if calls, effect := p.ResidencyFault(); calls != "" {
+		f.Level, f.Found, f.Says, f.Repair = Note, calls+" refused", effect, diskio.ResidencyRemedy
+		if p.MincoreRefused {
+			f.Level = Warning
+		}
 	}
 	return f
 }

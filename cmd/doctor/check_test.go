@@ -65,6 +65,10 @@ func TestCheck(t *testing.T) {
 	})
 	f("kernel", Warning, "5.10", func(h *Host, _ map[string]string) { h.Kernel = "5.4.0-42-generic" })
 	f("kernel", Note, "6.5", func(h *Host, _ map[string]string) { h.Directories[0].Probe.Cachestat = false })
+	f("page cache queries", Warning, "mincore", func(h *Host, _ map[string]string) { h.Directories[0].Probe.MincoreRefused = true })
+	f("page cache queries", Note, "cachestat", func(h *Host, _ map[string]string) {
+		h.Directories[0].Probe.Cachestat, h.Directories[0].Probe.CachestatRefused = false, true
+	})
 	f("kernel", Note, "", func(h *Host, _ map[string]string) { h.Kernel = "odd" })
 	f("io_uring", Warning, "sysctl -w", func(h *Host, _ map[string]string) {
 		p := &h.Directories[0].Probe
@@ -125,7 +129,7 @@ func TestDirectories(t *testing.T) {
 	if want := map[string]Level{"/full free space": Serious, "/d2 disk of its own": Note}; !maps.Equal(levels, want) {
 		t.Errorf("found %v, want %v", levels, want)
 	}
-	if want := map[string]int{"": 10, "/d": 5, "/full": 5, "/d2": 5}; !maps.Equal(of, want) {
+	if want := map[string]int{"": 11, "/d": 5, "/full": 5, "/d2": 5}; !maps.Equal(of, want) {
 		t.Errorf("checks %v, want %v", of, want)
 	}
 }
