@@ -46,12 +46,17 @@ type Damage struct {
 	Path     string
 	Position int64
 	Offset   int64 // expected there, -1 where it is not known
+	NextGood int64 // first offset behind the damage at which reading can go on; 0: none is known
 	Err      error
 }
 
 // Error names file, position and cause.
 func (d *Damage) Error() string {
-	return fmt.Sprintf("%s at %d (offset %d): %v", d.Path, d.Position, d.Offset, d.Err)
+	text := fmt.Sprintf("%s at %d (offset %d): %v", d.Path, d.Position, d.Offset, d.Err)
+	if d.NextGood > 0 {
+		text += fmt.Sprintf("; the next good offset is %d", d.NextGood)
+	}
+	return text
 }
 
 // Unwrap returns the cause.
@@ -260,7 +265,10 @@ func (d *shardInspection) walk(s *SegmentInfo, last bool) error {
 		}
 	}
 	w := segmentWalk{info: s, file: f, last: last, start: d.info.LogStart, visitor: v, epoch: math.MinInt32,
-		recorded: d.recordedBytes(s.Number)}
+		recorded: d.recordedBytes(s.Number), behind: s.Limit}
+	if last {
+		w.behind = d.recordedEnd(s)
+	}
 	skipped := false
 	for !w.done {
 		if err := w.step(); errors.Is(err, ErrSkipSegment) {
@@ -294,11 +302,16 @@ type segmentWalk struct {
 	damaged bool
 	// recorded is the length that the segment is known to have had, 0 where nothing is.
 	recorded int64
+	behind   int64 // offset after the segment, 0 if it is not known
+	records  bool  // the segment has some
 }
 
 // compare finds out whether the segment has lost what it is known to have had.
 func (w *segmentWalk) compare() error {
 	s := w.info
+	if !w.records && s.FileBytes < w.recorded && s.EndOffset >= s.Limit && w.visitor.Note != nil {
+		return w.visitor.Note(fmt.Sprintf("%s: offsets %d to %d are lost, and consumers skip them", s.Path, s.BaseOffset, s.Limit-1))
+	}
 	if w.damaged || s.Bytes >= w.recorded || s.EndOffset >= s.Limit {
 		return nil
 	}
@@ -344,7 +357,7 @@ func (w *segmentWalk) step() error {
 	if err := w.visit(&h, b); err != nil {
 		return err
 	}
-	w.epoch = h.LeaderEpoch
+	w.epoch, w.records = h.LeaderEpoch, w.records || h.RecordCount > 0
 	s.Bytes += int64(h.Length)
 	s.EndOffset = h.LastOffset + 1
 	return nil
@@ -378,7 +391,20 @@ func (w *segmentWalk) broken(err error) error {
 	} else if w.info.Bytes < w.recorded {
 		err = fmt.Errorf("%w: %d bytes are on record", err, w.recorded)
 	}
-	return w.visitor.damage(&Damage{Path: w.info.Path, Position: w.info.Bytes, Offset: w.info.EndOffset, Err: err})
+	return w.visitor.damage(&Damage{Path: w.info.Path, Position: w.info.Bytes, Offset: w.info.EndOffset, NextGood: w.nextGood(), Err: err})
+}
+
+// nextGood returns the base offset of the first intact append behind the damage, or else the offset after the segment.
+func (w *segmentWalk) nextGood() int64 {
+	s := w.info
+	r := resync{file: w.file, identity: s.Shard.Identity(), size: s.FileBytes, end: s.Limit, position: s.Bytes, buffer: w.buffer}
+	if found, _ := r.find(s.EndOffset); found && r.header.BaseOffset > s.EndOffset { // unreadable bytes are part of the damage
+		return r.header.BaseOffset
+	}
+	if w.behind > s.EndOffset {
+		return w.behind
+	}
+	return 0
 }
 
 func (w *segmentWalk) visit(h *model.AppendHeader, b []byte) error {

@@ -121,6 +121,16 @@ func (d *shardInspection) recordedBytes(number uint64) (bytes int64) {
 	return bytes
 }
 
+// recordedEnd returns the log end offset at the last checkpoint, if that lies within the segment's file, and otherwise 0.
+func (d *shardInspection) recordedEnd(s *SegmentInfo) int64 {
+	if d.record != nil && !d.record.damaged {
+		if c := d.record.checkpoint; c != nil && c.segment == s.Number && c.position <= s.FileBytes {
+			return c.next
+		}
+	}
+	return 0
+}
+
 // recordReads is how often a store is read that changes meanwhile.
 const recordReads = 3
 

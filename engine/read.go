@@ -11,17 +11,20 @@ import (
 // The bytes may hold records at and above upTo, and below offset: the reader cuts.
 //
 // Read may be called on event loops: it does not block and does not allocate. Errors: ErrOffsetOutOfRange,
-// ErrNeedsLoad (call ReadBlocking elsewhere), ErrCorrupt, ErrStorage, ErrShardDeleted. sp is released first.
+// ErrNeedsLoad (call ReadBlocking elsewhere), ErrStorage, ErrShardDeleted. sp is released first.
 func (sh *Shard) Read(sp *Span, offset, upTo int64, maxBytes int) error {
 	return sh.read(sp, offset, upTo, maxBytes, false)
 }
 
 // ReadBlocking is Read that brings into memory what is not there. After it sp.Load loads the bytes
-// themselves.
+// themselves. It reports damage as ErrCorrupt.
 func (sh *Shard) ReadBlocking(sp *Span, offset, upTo int64, maxBytes int) error {
 	err := sh.read(sp, offset, upTo, maxBytes, true)
 	if indexWrong(err) {
 		err = sh.repairAndRead(sp, offset, upTo, maxBytes, err)
+	}
+	if errors.Is(err, ErrCorrupt) {
+		err = sh.readBehindDamage(sp, offset, upTo, maxBytes, err)
 	}
 	return err
 }
@@ -62,6 +65,10 @@ func (sh *Shard) read(sp *Span, offset, upTo int64, maxBytes int, blocking bool)
 	if i == len(list.segments) {
 		return nil
 	}
+	// A gap that nothing follows is served as an empty batch, which takes consumers to the log end.
+	for ; list.segments[i].gap && i+1 < len(list.segments) && list.segments[i+1].base < min(upTo, sp.LogEnd); i++ {
+		sp.Offset = list.segments[i+1].base
+	}
 	err := sh.readSegment(sp, list.segments[i], max(maxBytes, 1), blocking)
 	for blocking && err != nil && sh.replaced(&list, err) {
 		// At most once for each compaction that ends meanwhile.
@@ -70,9 +77,11 @@ func (sh *Shard) read(sp *Span, offset, upTo int64, maxBytes int, blocking bool)
 		}
 		err = sh.readSegment(sp, list.segments[i], max(maxBytes, 1), true)
 	}
-	if err != nil && !blocking && !errors.Is(err, ErrCorrupt) {
-		sh.store.metrics.ReadsNotResident.Add(1)
-		return ErrNeedsLoad
+	if err != nil && !blocking {
+		if !errors.Is(err, ErrCorrupt) {
+			sh.store.metrics.ReadsNotResident.Add(1)
+		}
+		return ErrNeedsLoad // a blocking read may also find a way around damage
 	}
 	if errors.Is(err, ErrOffsetOutOfRange) && offset >= sh.logStart.Load() {
 		// The segment left the log for another reason than the log start: the next look finds its successor.
@@ -136,7 +145,9 @@ func (sh *Shard) planRead(sp *Span, s *segment, h *handle, maxBytes int, blockin
 	}
 	*w = walk{segment: s, mapping: mapping, limit: limit, blocking: blocking, offset: sp.Offset, most: int64(maxBytes)}
 	hinted := false
-	if w.from, hinted = sh.cursors.find(s, sp.Offset); !hinted {
+	if sp.resume.segment == s {
+		w.from = sp.resume.entry
+	} else if w.from, hinted = sh.cursors.find(s, sp.Offset); !hinted {
 		if err := sh.indexFloor(w, blocking); err != nil {
 			return err
 		}

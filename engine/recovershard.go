@@ -95,6 +95,9 @@ func (r *shardRecovery) run() error {
 	if err := r.dropSuperseded(); err != nil {
 		return err
 	}
+	if err := r.adoptGaps(); err != nil {
+		return err
+	}
 	if err := r.scan(); err != nil {
 		return err
 	}
@@ -266,9 +269,6 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 			Shard: sh.id, Number: number, Generation: m.generation, BaseOffset: m.base, LeaderEpoch: m.epoch, Created: m.created,
 		}, path)
 		s.restore(m)
-		if size < m.bytes {
-			store.log.Error("segment is shorter than it was", "segment", path, "bytes", size, "recorded_bytes", m.bytes)
-		}
 		return s, nil
 	}
 	header, err := readSegmentHeader(store.fs, path)

@@ -13,7 +13,7 @@ import (
 )
 
 // Repair tells report what keeps shards of a data directory out of service, segments that are on record and have no
-// file, and with apply puts an empty file into the place of each: their offsets cannot be read, all others can, and
+// file, and with apply puts a gap segment into the place of each: readers skip the lost offsets, and
 // the shards take appends again. Nothing is removed. No store may be open on the directory. Where the index store
 // cannot be read nothing is on record, and nothing is done.
 func Repair(dir string, fsys diskio.FS, apply bool, report func(string)) error {
@@ -54,38 +54,55 @@ func repairShard(dir string, fsys diskio.FS, id model.ShardID, k *known, apply b
 			continue // where only its generation is another the start looks at what compaction did
 		}
 		path := filepath.Join(dir, segmentFileName(m.number, m.generation))
+		end := successorBase(dir, fsys, names, k, m)
 		verb := "would be"
 		if apply {
 			verb = "was"
-			if err := makeEmptySegment(fsys, path, id, m); err != nil {
+			if err := writeSegment(fsys, path, gapSegment(id, m, end)); err != nil {
 				return fmt.Errorf("make segment %s: %w", path, err)
 			}
 		}
-		report(fmt.Sprintf("%s is missing, with the offsets from %d to %d: an empty one %s made in its place, and they cannot be read",
-			path, m.base, m.end-1, verb))
+		outcome := fmt.Sprintf("consumers go on at offset %d", end)
+		if end == m.base {
+			end, outcome = m.end, "the log ends before them"
+		}
+		report(fmt.Sprintf("%s is missing, with the offsets from %d to %d: an empty one %s made in its place, and %s",
+			path, m.base, end-1, verb, outcome))
 	}
 	return nil
 }
 
-// makeEmptySegment makes a segment's file as it was before its first append, durably.
-func makeEmptySegment(fsys diskio.FS, path string, id model.ShardID, m *segmentMeta) error {
-	dir := filepath.Dir(path)
-	if err := fsys.MkdirAll(dir); err != nil {
+// successorBase returns where the segment after m begins, or m's own base offset if none follows. Segments made since the
+// last checkpoint are known only by their files.
+func successorBase(dir string, fsys diskio.FS, names []string, k *known, m *segmentMeta) int64 {
+	var bases []int64
+	for i := range k.segments {
+		if later := &k.segments[i]; later.number > m.number {
+			bases = append(bases, later.base)
+		}
+	}
+	if len(bases) > 0 {
+		names = nil
+	}
+	for _, name := range names {
+		if number, _, ok := parseSegmentName(name); ok && number > m.number {
+			if h, err := readSegmentHeader(fsys, filepath.Join(dir, name)); err == nil {
+				bases = append(bases, h.BaseOffset)
+			} else if !errors.Is(err, ErrCorrupt) {
+				return m.base // unknown for now: the next start completes the gap segment
+			}
+		}
+	}
+	if len(bases) == 0 {
+		return m.base
+	}
+	return max(slices.Min(bases), m.base)
+}
+
+// writeSegment makes a segment's file, and its directory if need be, atomically and durably.
+func writeSegment(fsys diskio.FS, path string, content []byte) error {
+	if err := diskio.MakeDir(fsys, filepath.Dir(path)); err != nil {
 		return err
 	}
-	f, err := fsys.Create(path)
-	if err != nil {
-		return err
-	}
-	header := segmentHeader{Shard: id, Number: m.number, Generation: m.generation, BaseOffset: m.base, LeaderEpoch: m.epoch, Created: m.created}
-	var frame [segmentHeaderSize]byte
-	header.put(frame[:])
-	_, err = f.WriteAt(frame[:], 0)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	return errors.Join(fsys.SyncDir(dir), fsys.SyncDir(filepath.Dir(dir)))
+	return replaceFile(fsys, path, content, true)
 }

@@ -19,6 +19,7 @@ type segment struct {
 	epoch      int32 // leader epoch when it was made
 	created    int64 // milliseconds
 	path       string
+	gap        bool // stands in for a lost segment; set by recovery
 
 	// Readers may see [segmentHeaderSize, published) and the offsets [base, next). published is stored
 	// before next.

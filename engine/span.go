@@ -23,9 +23,10 @@ type Span struct {
 
 	handle     *handle
 	mapping    diskio.Mapping
-	start, end int64 // positions
-	resident   bool  // known to be
-	walk       walk  // of the read
+	start, end int64       // positions
+	resident   bool        // known to be
+	walk       walk        // of the read
+	resume     resumePoint // replaces the index for a read behind damage
 }
 
 // Bytes returns the leased bytes, none where the log ends at the offset. They may be touched only while

@@ -1,8 +1,11 @@
 package kafka
 
 import (
+	"sync"
 	"sync/atomic"
 	"time"
+
+	"millrace/engine"
 )
 
 // damageLogInterval is the least time between two lines about damage that reads met.
@@ -13,6 +16,8 @@ const damageLogInterval = time.Second
 type damageLog struct {
 	last       atomic.Int64 // nanoseconds since the epoch; 0: never
 	suppressed atomic.Int64
+	search     sync.WaitGroup
+	searching  atomic.Bool // a goroutine is looking for the next good offset
 }
 
 // readPlace is what was read. segment is empty where the error names it.
@@ -22,10 +27,11 @@ type readPlace struct {
 	offset    int64 // -1: not by offset
 	segment   string
 	position  int64
+	shard     *engine.Shard // nil: not by offset
 }
 
 func (f *fetchRequest) place(s *fetchSlot) readPlace {
-	return readPlace{topic: s.view.topic.Name, partition: s.partition, offset: s.offset}
+	return readPlace{topic: s.view.topic.Name, partition: s.partition, offset: s.offset, shard: s.shard}
 }
 
 // readFailed notes that a read of stored bytes failed and returns the code to answer.
@@ -49,6 +55,23 @@ func (s *Server) readFailed(p readPlace, err error) int16 {
 		fields = append(fields, "segment", p.segment, "position", p.position)
 	}
 	fields = append(fields, "err", err, "suppressed", s.damage.suppressed.Swap(0))
-	s.o.Logger.Error("stored records cannot be read: damaged or unreadable bytes", fields...)
+	s.logDamage(p, fields)
 	return code
+}
+
+// logDamage adds the offset at which consumers can go on. Finding it reads the disk, so a goroutine does that, and only one
+// at a time in case the disk hangs.
+func (s *Server) logDamage(p readPlace, fields []any) {
+	const message = "stored records cannot be read: damaged or unreadable bytes"
+	if p.shard == nil || s.damage.searching.Swap(true) {
+		s.o.Logger.Error(message, fields...)
+		return
+	}
+	s.damage.search.Go(func() {
+		defer s.damage.searching.Store(false)
+		if next, err := p.shard.NextGoodOffset(p.offset); err == nil && next > p.offset {
+			fields = append(fields, "next_good_offset", next, "remedy", "move consumers there with `millrace group reset-offsets --to-offset`")
+		}
+		s.o.Logger.Error(message, fields...)
+	})
 }

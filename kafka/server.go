@@ -105,6 +105,7 @@ func (s *Server) Close() {
 	s.large.wait()
 	s.busy.wait() // which the workers may have left something
 	s.replies.wait()
+	s.damage.search.Wait()
 }
 
 func (s *Server) image() *cluster.Image { return s.o.Cluster.Image() }

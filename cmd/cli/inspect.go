@@ -36,7 +36,7 @@ func (a *App) inspectCommand() *cobra.Command {
 		Use:   "inspect",
 		Short: "Read a data directory without a broker and verify every checksum",
 		Long: `Read a data directory without a broker, whether one runs on it or not, and verify every checksum. Of several data
-directories (log.dirs) name one; which of them it is comes first. The first damage of each segment is printed with file and position, and the exit code is then 1, as it is where
+directories (log.dirs) name one; which of them it is comes first. The first damage of each segment is printed with file, position and the next good offset, and the exit code is then 1, as it is where
 nothing is found to read. "offsets A to B" names the first and the last; end_offset in JSON is the one after it.
 
 With --repair say instead what would let a broker start again that refuses to, and with --dry-run=false do it. No broker
@@ -333,7 +333,8 @@ func (i *inspection) damage(d *engine.Damage) error {
 		Position int64  `json:"position"`
 		Offset   int64  `json:"offset"`
 		Error    string `json:"error"`
-	}{"damage", d.Path, d.Position, d.Offset, d.Err.Error()}, "  DAMAGE %v", d)
+		NextGood int64  `json:"next_good_offset,omitempty"`
+	}{"damage", d.Path, d.Position, d.Offset, d.Err.Error(), d.NextGood}, "  DAMAGE %v", d)
 }
 
 func (i *inspection) summary() error {
