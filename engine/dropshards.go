@@ -200,7 +200,7 @@ func (l *leaving) remove() {
 		return
 	}
 	if l.keep {
-		l.store.log.Warn("shard of a topic that does not exist is set aside: remove it when nothing of it is missed",
+		l.store.log.Warn("shard of a topic that does not exist is set aside, and its records are kept",
 			"shard", l.id.String(), "topic", l.topicName, "dir", l.aside)
 		return
 	}
