@@ -12,8 +12,8 @@ import (
 type known struct {
 	logStart   int64 // -1: nothing
 	checkpoint *checkpointValue
-	segments   []segmentMeta // by number
-	producers  []producerState
+	segments   []segmentMeta         // by number
+	states     map[byte][]stateEntry // derived state, by kind of key
 	cleaned    cleanedValue
 	movedTo    string // see Shard.movedTo
 	dropped    bool   // see keyDropped
@@ -23,7 +23,7 @@ type known struct {
 // loadCatalogue reads what the index store says of all shards. Values that cannot be read cost their shard a
 // full scan, not the start.
 func (s *Store) loadCatalogue() (map[model.ShardID]*known, error) {
-	return s.index.catalogue(keyStart, keyCheckpoint, keySegment, keyProducer, keyCleaned, keyMoved, keyDropped)
+	return s.index.catalogue(append(stateKeys(), keyStart, keyCheckpoint, keySegment, keyCleaned, keyMoved, keyDropped)...)
 }
 
 // catalogue reads the keys of some kinds.
@@ -74,12 +74,6 @@ func (k *known) take(kind byte, rest, value []byte) error {
 			return err
 		}
 		k.segments = append(k.segments, m)
-	case keyProducer:
-		p, err := parseProducer(rest, value)
-		if err != nil {
-			return err
-		}
-		k.producers = append(k.producers, p)
 	case keyCleaned:
 		return k.cleaned.parse(value)
 	case keyMoved:
@@ -89,30 +83,23 @@ func (k *known) take(kind byte, rest, value []byte) error {
 		k.movedTo = string(value[1:])
 	case keyDropped:
 		k.dropped = true
+	case keyIndex: // loaded on demand
+	default:
+		if k.states == nil {
+			k.states = make(map[byte][]stateEntry)
+		}
+		k.states[kind] = append(k.states[kind], stateEntry{key: slices.Clone(rest), value: slices.Clone(value)})
 	}
 	return nil
 }
 
 // distrust forgets what a full scan finds again.
 func (k *known) distrust() {
-	k.checkpoint, k.segments, k.producers, k.cleaned = nil, nil, nil, cleanedValue{}
+	k.checkpoint, k.segments, k.states, k.cleaned = nil, nil, nil, cleanedValue{}
 }
 
-// restoreProducers fills the table, the longest silent first. What a truncation took is left out.
-func (sh *Shard) restoreProducers(states []producerState, next int64) {
-	slices.SortFunc(states, func(a, b producerState) int { return int(min(max(a.seen-b.seen, -1), 1)) })
-	for i := range states {
-		from := &states[i]
-		kept := from.batches
-		for len(kept) > 0 && kept[len(kept)-1].lastOffset >= next {
-			kept = kept[:len(kept)-1]
-		}
-		if len(kept) == 0 && len(from.batches) > 0 {
-			sh.producers.dropped = append(sh.producers.dropped, from.id)
-			continue
-		}
-		if p := sh.producers.restore(from.id); p != nil {
-			p.epoch, p.seen, p.batches = from.epoch, from.seen, kept
-		}
-	}
+// stateEntry is one item of derived state, in the encoding of its owner.
+type stateEntry struct {
+	key   []byte // the part after the shard
+	value []byte // nil deletes the key
 }

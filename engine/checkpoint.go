@@ -1,8 +1,9 @@
 package engine
 
 import (
-	"slices"
 	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
 )
 
 // checkpointBatch is how many shards share one commit to the index store.
@@ -15,9 +16,6 @@ type checkpointState struct {
 	version atomic.Int64 // of the list of segments; changed under the store's catalogue lock
 }
 
-// noteCheckpoint counts published bytes.
-func (sh *Shard) noteCheckpoint(bytes int64) { sh.noteChanged(bytes) }
-
 // noteChanged makes sure that a checkpoint of the shard will come.
 func (sh *Shard) noteChanged(bytes int64) {
 	total := sh.checkpoint.bytes.Add(bytes)
@@ -29,7 +27,7 @@ func (sh *Shard) noteChanged(bytes int64) {
 	}
 }
 
-// captured is what a checkpoint of one shard will say, taken at one moment.
+// captured is a shard's checkpoint before it is committed.
 type captured struct {
 	shard    *Shard
 	version  int64
@@ -37,13 +35,11 @@ type captured struct {
 	value    checkpointValue
 	segments []segmentMeta
 	of       []*segment
-	dropped  []int64
-	dirty    []int64
-	states   []producerState // of dirty; those with epoch -1 and no batches are gone
+	states   []stateCheckpoint
+	retries  []func()
 }
 
-// capture takes the published state and the producers that belong to it. ok is false where the shard has no
-// segment.
+// capture snapshots the published log end and the state derived up to it. ok is false if the shard has no segment.
 func (sh *Shard) capture() (c captured, ok bool) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -56,7 +52,7 @@ func (sh *Shard) capture() (c captured, ok bool) {
 	c.value = checkpointValue{
 		// Not the log end: where a power cut took what was below the log start, the segment ends below both.
 		segment: active.number, position: active.published.Load(), next: active.next.Load(),
-		highWatermark: sh.highWatermark.Load(), epochs: slices.Clone(sh.epochs),
+		highWatermark: sh.highWatermark.Load(),
 	}
 	for _, s := range list.segments {
 		if !s.recorded.Load() || s == active {
@@ -64,55 +60,20 @@ func (sh *Shard) capture() (c captured, ok bool) {
 			c.of = append(c.of, s)
 		}
 	}
-	c.dropped = sh.producers.dropped
-	sh.producers.dropped = nil
-	c.captureProducers(sh)
+	c.states, c.retries = sh.states.checkpoint(&c.value)
 	return c, true
 }
 
-// captureProducers copies the changed producers as they were at the published end: appends that are under
-// way are left out by their undo copies.
-func (c *captured) captureProducers(sh *Shard) {
-	t := &sh.producers
-	c.dirty, t.dirty = t.dirty, nil
-	if len(c.dirty) == 0 {
-		return
+// write adds the checkpoint to a batch.
+func (c *captured) write(b *pebble.Batch) {
+	id := c.shard.id
+	key, value := appendShardKey(nil, keyCheckpoint, id), c.value.append(nil)
+	b.Set(key, value, nil)
+	for i := range c.segments {
+		key, value = appendSegmentKey(key[:0], id, c.segments[i].number), c.segments[i].append(value[:0])
+		b.Set(key, value, nil)
 	}
-	before := map[int64]*producerUndo{}
-	older := func(p *chunk) {
-		if p == nil {
-			return
-		}
-		for i := len(p.entries) - 1; i >= 0; i-- {
-			if u := p.entries[i].undo; u >= 0 {
-				before[p.undos[u].id] = &p.undos[u]
-			}
-		}
-	}
-	older(sh.gather)
-	for i := len(sh.pending) - 1; i >= 0; i-- {
-		older(sh.pending[i])
-	}
-	for _, id := range c.dirty {
-		state := producerState{id: id, epoch: -1}
-		p := t.byID[id]
-		if p != nil {
-			p.dirty = false
-		}
-		if u := before[id]; u != nil {
-			if u.existed {
-				state.epoch, state.seen = u.epoch, u.seen
-				state.batches = slices.Clone(u.batches[:u.count])
-			}
-			// What is under way is in no checkpoint yet.
-			if p != nil {
-				t.mark(p)
-			}
-		} else if p != nil {
-			state.epoch, state.seen, state.batches = p.epoch, p.seen, slices.Clone(p.batches)
-		}
-		c.states = append(c.states, state)
-	}
+	writeStates(b, id, c.states)
 }
 
 // giveBack undoes a capture that was not committed.
@@ -123,14 +84,9 @@ func (c *captured) giveBack() {
 	}
 	c.shard = nil
 	sh.mu.Lock()
-	for _, id := range c.dirty {
-		if p := sh.producers.byID[id]; p != nil {
-			sh.producers.mark(p)
-		} else {
-			sh.producers.dropped = append(sh.producers.dropped, id)
-		}
+	for _, retry := range c.retries {
+		retry()
 	}
-	sh.producers.dropped = append(sh.producers.dropped, c.dropped...)
 	sh.mu.Unlock()
 	sh.noteChanged(0)
 }
@@ -179,7 +135,6 @@ func (k *keeper) commit(taken []captured) error {
 	s.catalogue.Lock()
 	defer s.catalogue.Unlock()
 	b := s.index.db.NewBatch()
-	var key, value []byte
 	for i := range taken {
 		c := &taken[i]
 		sh := c.shard
@@ -191,24 +146,7 @@ func (k *keeper) commit(taken []captured) error {
 			c.giveBack()
 			continue
 		}
-		value = c.value.append(value[:0])
-		b.Set(appendShardKey(key[:0], keyCheckpoint, sh.id), value, nil)
-		for j := range c.segments {
-			value = c.segments[j].append(value[:0])
-			b.Set(appendSegmentKey(key[:0], sh.id, c.segments[j].number), value, nil)
-		}
-		for _, id := range c.dropped {
-			b.Delete(appendProducerKey(key[:0], sh.id, id), nil)
-		}
-		for j := range c.states {
-			p := &c.states[j]
-			if p.epoch < 0 && len(p.batches) == 0 {
-				b.Delete(appendProducerKey(key[:0], sh.id, p.id), nil)
-				continue
-			}
-			value = appendProducerValue(value[:0], p.epoch, p.seen, p.batches)
-			b.Set(appendProducerKey(key[:0], sh.id, p.id), value, nil)
-		}
+		c.write(b)
 	}
 	if err := s.index.commit(b, true); err != nil {
 		return err

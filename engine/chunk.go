@@ -24,10 +24,9 @@ type entry struct {
 	buffer       int32 // which of the chunk's buffers
 	position     uint32
 	epoch        int32
-	undo         int32 // of the producer's state, -1: none
 }
 
-// part is what of a chunk goes into one segment.
+// part is the run of a chunk's entries that goes into one segment.
 type part struct {
 	segment  *segment
 	from, to int   // entries
@@ -39,12 +38,11 @@ type part struct {
 	made     bool  // the segment was made for it
 }
 
-// chunk is what gathered in one shard and is written, published and acknowledged together.
+// chunk holds the appends of one shard that are written and published together.
 type chunk struct {
 	shard   *Shard
 	buffers []*perf.Buffer
 	entries []entry
-	undos   []producerUndo
 	parts   []part
 	bytes   int64
 	records int64
@@ -85,17 +83,6 @@ func (c *chunk) nextAfter(p *part) int64 {
 	panic("engine: part without an append")
 }
 
-// undoSlot returns the next free undo without clearing it.
-func (c *chunk) undoSlot() (*producerUndo, int32) {
-	n := len(c.undos)
-	if n < cap(c.undos) {
-		c.undos = c.undos[:n+1]
-	} else {
-		c.undos = append(c.undos, producerUndo{})
-	}
-	return &c.undos[n], int32(n)
-}
-
 // releaseBuffers gives the bytes back to the pool.
 func (c *chunk) releaseBuffers() {
 	for i, b := range c.buffers {
@@ -132,10 +119,10 @@ func (p *chunkPool) put(c *chunk) {
 	clear(c.entries)
 	clear(c.parts)
 	// One burst must not hold its memory for ever.
-	if cap(c.entries) > 1<<14 || cap(c.undos) > 1<<12 {
+	if cap(c.entries) > 1<<14 {
 		return
 	}
-	*c = chunk{buffers: c.buffers, entries: c.entries[:0], undos: c.undos[:0], parts: c.parts[:0]}
+	*c = chunk{buffers: c.buffers, entries: c.entries[:0], parts: c.parts[:0]}
 	p.mu.Lock()
 	if len(p.free) < chunksKept {
 		p.free = append(p.free, c)

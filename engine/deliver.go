@@ -75,7 +75,7 @@ func (d *deliverer) publish(c *chunk) {
 		for j := p.from; j < p.to; j++ {
 			e := &c.entries[j]
 			if e.length != 0 {
-				p.segment.indexAppend(e, c.bytesOf(e), p.position)
+				sh.states.place(p.segment, p.position, e, c.bytesOf(e))
 				p.position += int64(e.length)
 				records += int64(e.records)
 				bytes += int64(e.length)
@@ -95,7 +95,7 @@ func (d *deliverer) publish(c *chunk) {
 		metrics.Records.Add(records)
 		metrics.AppendBytes.Add(bytes)
 		metrics.GatheredBytes.Add(-bytes)
-		sh.noteCheckpoint(bytes)
+		sh.noteChanged(bytes)
 	}
 	d.store.chunks.put(c)
 }
@@ -113,6 +113,7 @@ func (sh *Shard) publishParts(c *chunk) {
 		s.published.Store(p.end)
 		s.next.Store(logEnd)
 	}
+	sh.states.confirm(logEnd)
 	sh.logEnd.Store(logEnd)
 	// On one node the high watermark follows the log end.
 	sh.highWatermark.Store(logEnd)
@@ -140,14 +141,10 @@ func (d *deliverer) fail(c *chunk, from int, err error) {
 	sh.mu.Lock()
 	behind := sh.gather
 	sh.gather = nil
-	if behind != nil {
-		sh.revertLocked(behind, 0)
-	}
-	sh.revertLocked(c, from)
-	// Cut under the lock: a checkpoint must not take the reverted appends for ones that are under way.
 	refused := c.entries[from:]
 	c.entries = c.entries[:from]
-	sh.epochs = sh.epochs.truncateEnd(sh.next)
+	sh.next = min(sh.next, refused[0].at) // an earlier chunk may have failed already
+	sh.states.undo(sh.next)
 	if from == 0 {
 		sh.finishLocked(c)
 	}

@@ -1,6 +1,10 @@
 package engine
 
-import "sort"
+import (
+	"fmt"
+	"slices"
+	"sort"
+)
 
 // epochEntry says that a leader epoch's first record has at least this offset.
 type epochEntry struct {
@@ -80,4 +84,46 @@ func (l epochList) endOffset(epoch int32, logEnd int64) (int32, int64) {
 		return epoch, l[0].start
 	}
 	return l[above-1].epoch, l[above].start
+}
+
+// epochLog is the logState of the leader epochs. They are few, so each checkpoint holds them all.
+type epochLog struct{ epochList }
+
+func openEpochs(*Shard) logState { return new(epochLog) }
+
+func (sh *Shard) epochsLocked() *epochLog { return stateOf[*epochLog](sh) }
+
+func (l *epochLog) begin(epoch int32, start int64) { l.epochList = l.assign(epoch, start) }
+
+func (l *epochLog) note(a notedAppend)                  { l.begin(a.header.LeaderEpoch, a.header.BaseOffset) }
+func (*epochLog) place(*segment, int64, *entry, []byte) {}
+func (*epochLog) confirm(int64)                         {}
+func (l *epochLog) undo(end int64)                      { l.epochList = l.truncateEnd(end) }
+func (l *epochLog) trim(start int64)                    { l.epochList = l.truncateStart(start) }
+
+func (l *epochLog) cut(c *logCut) func() {
+	return func() {
+		if c.recovering { // keeping the newest epoch would hide the older ones that the replay finds
+			l.epochList = slices.DeleteFunc(l.epochList, func(e epochEntry) bool { return e.start > c.end })
+		} else {
+			l.undo(c.end)
+		}
+	}
+}
+
+func (l *epochLog) checkpoint(c *stateCheckpoint) func() {
+	c.shared.epochs = slices.Clone(l.epochList)
+	return nil
+}
+
+func (l *epochLog) load(c *stateCheckpoint) error {
+	l.epochList = slices.Clone(c.shared.epochs)
+	return nil
+}
+
+func (l *epochLog) inspect() (lines []string) {
+	for _, e := range l.epochList {
+		lines = append(lines, fmt.Sprintf("epoch %d from offset %d", e.epoch, e.start))
+	}
+	return lines
 }

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"os"
@@ -92,9 +93,10 @@ func FuzzIndexValues(f *testing.F) {
 			return
 		}
 		k := known{logStart: -1}
-		for _, kind := range []byte(shardKinds) {
+		for _, kind := range shardKinds() {
 			_ = k.take(kind, rest, value)
 		}
+		_, _ = parseProducer(rest, value)
 		if e, ok := parseIndexEntry(key, value); ok && e.position < segmentHeaderSize {
 			t.Fatal("entry before the first append")
 		}
@@ -126,4 +128,8 @@ func TestIndexValuesRoundTrip(t *testing.T) {
 		}
 	}
 	_ = model.HeaderSize
+}
+
+func appendProducerKey(dst []byte, id model.ShardID, producer int64) []byte {
+	return binary.BigEndian.AppendUint64(appendShardKey(dst, keyProducer, id), uint64(producer))
 }

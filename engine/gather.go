@@ -91,13 +91,13 @@ func (sh *Shard) encodeLocked(a *Append, e Encoder, epoch int32) error {
 	}
 	n := entry{
 		append: a, at: sh.next, base: h.BaseOffset, last: h.LastOffset, maxTimestamp: h.MaxTimestamp,
-		records: int32(h.RecordCount), length: h.Length, buffer: index, position: uint32(start), epoch: epoch, undo: -1,
+		records: int32(h.RecordCount), length: h.Length, buffer: index, position: uint32(start), epoch: epoch,
 	}
+	noted := notedAppend{header: h, stored: buffer.B[start:], pending: true}
 	if h.ProducerID >= 0 {
-		var undo *producerUndo
-		undo, n.undo = c.undoSlot()
-		sh.producers.apply(h, sh.store.nowMillis(), undo)
+		noted.now = sh.store.nowMillis()
 	}
+	sh.states.note(noted)
 	a.BaseOffset, a.LastOffset, a.MaxTimestamp = h.BaseOffset, h.LastOffset, h.MaxTimestamp
 	sh.next = h.LastOffset + 1
 	c.entries = append(c.entries, n)
@@ -113,7 +113,7 @@ func (sh *Shard) gatherDuplicateLocked(a *Append, b *producerBatch) {
 	a.Duplicate = true
 	a.BaseOffset, a.LastOffset, a.MaxTimestamp = b.baseOffset, b.lastOffset, b.maxTimestamp
 	c := sh.chunkLocked()
-	c.entries = append(c.entries, entry{append: a, at: sh.next, base: b.baseOffset, last: b.lastOffset, undo: -1})
+	c.entries = append(c.entries, entry{append: a, at: sh.next, base: b.baseOffset, last: b.lastOffset})
 	sh.store.metrics.DuplicateAppends.Add(1)
 }
 
@@ -144,17 +144,6 @@ func (sh *Shard) take() (c *chunk, rolls []chan struct{}) {
 	sh.rolling = len(rolls) > 0
 	sh.signalLocked()
 	return c, rolls
-}
-
-// revertLocked takes back what the entries from index from on changed.
-func (sh *Shard) revertLocked(c *chunk, from int) {
-	for i := len(c.entries) - 1; i >= from; i-- {
-		e := &c.entries[i]
-		if e.undo >= 0 {
-			sh.producers.revert(&c.undos[e.undo])
-		}
-		sh.next = e.at
-	}
 }
 
 // finishLocked removes a chunk from the pending ones.

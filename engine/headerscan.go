@@ -20,6 +20,7 @@ type headerScan struct {
 	latestBase int64 // base offset of the first append that has it
 	next       int64 // offset after the last append
 	started    bool
+	visit      func(h model.AppendHeader, stored []byte) // may be nil
 }
 
 // loadWindow is how much is brought into memory at once by long scans.
@@ -67,6 +68,9 @@ func (s *headerScan) step() error {
 	if h.MaxTimestamp > s.latest {
 		s.latest, s.latestBase = h.MaxTimestamp, h.BaseOffset
 	}
+	if s.visit != nil {
+		s.visit(h, s.mapping.Slice(s.position, end))
+	}
 	s.position, s.next = end, h.LastOffset+1
 	return nil
 }
@@ -87,4 +91,24 @@ func (s *headerScan) load(end int64) error {
 	}
 	s.loaded = to
 	return nil
+}
+
+// scanHeaders walks a segment's appends below a position. visit may be nil.
+func (sh *Shard) scanHeaders(s *segment, limit int64, visit func(model.AppendHeader, []byte)) (*headerScan, error) {
+	scan := &headerScan{segment: s, limit: limit, position: segmentHeaderSize, latest: noTimestamp, latestBase: -1, next: s.base, visit: visit}
+	if limit == segmentHeaderSize {
+		return scan, nil
+	}
+	h, err := sh.store.handles.openSegment(s)
+	if err != nil {
+		return nil, err
+	}
+	defer h.release()
+	if scan.mapping, err = h.mapTo(limit); err != nil {
+		return nil, err
+	}
+	if err := Guard(scan); err != nil {
+		return nil, fmt.Errorf("segment %s at %d: %w", s.path, scan.position, err)
+	}
+	return scan, nil
 }

@@ -449,10 +449,31 @@ func (h *history) truncate(i int) {
 	}
 	h.cut(i, cut)
 	m.durable = cut
+	h.rewindProducers(i)
+}
+
+// rewindProducers lets each producer continue after its last batch below a truncation, and retries some batches.
+func (h *history) rewindProducers(i int) {
+	m := h.shards[i]
 	for k := range m.appends {
-		m.appends[k].producer = -1 // of a producer whose last five batches were cut nothing is known
+		if a := &m.appends[k]; a.base < m.start || len(m.replaced) > 0 {
+			a.producer = -1 // a batch that left the log cannot be restored from it
+		}
 	}
-	h.forget(i)
+	for p := range h.next[i] {
+		h.next[i][p] = 0
+		for _, a := range m.appends {
+			if a.producer == p && a.epoch == h.epochs[i][p] {
+				h.next[i][p] = a.sequence + a.n
+			}
+		}
+		if h.next[i][p] == 0 {
+			h.epochs[i][p]++
+		}
+	}
+	for range 4 {
+		h.resend(i)
+	}
 }
 
 // cut ends the model's log.

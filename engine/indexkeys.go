@@ -15,16 +15,16 @@ const (
 	keyStart      = 'l' // log start
 	keyCheckpoint = 'k' // recovery checkpoint
 	keySegment    = 's' // + number u64: a segment whose file is durable
-	keyProducer   = 'p' // + producer id u64
 	keyIndex      = 'i' // + number u64, generation u32, offset u64
 	keyCleaned    = 'd' // how far compaction came
 	keyMoved      = 'm' // the directory that the shard was moved to
 	keyDropped    = 'x' // deleted just before a stop: the next start removes the files and the other keys
 )
 
-// shardKinds are the kinds that belong to shards.
-const shardKinds = string(keyStart) + string(keyCheckpoint) + string(keySegment) + string(keyProducer) + string(keyIndex) +
-	string(keyCleaned) + string(keyMoved) + string(keyDropped)
+// shardKinds returns all kinds of keys that belong to shards.
+func shardKinds() []byte {
+	return append(stateKeys(), keyStart, keyCheckpoint, keySegment, keyIndex, keyCleaned, keyMoved, keyDropped)
+}
 
 const shardKeySize = 1 + 16 + 4
 
@@ -239,43 +239,4 @@ func (c *cleanedValue) parse(value []byte) error {
 	c.upTo = int64(binary.BigEndian.Uint64(value[1:]))
 	c.horizon = int64(binary.BigEndian.Uint64(value[9:]))
 	return nil
-}
-
-func appendProducerKey(dst []byte, id model.ShardID, producer int64) []byte {
-	return binary.BigEndian.AppendUint64(appendShardKey(dst, keyProducer, id), uint64(producer))
-}
-
-const producerBatchSize = 4 + 4 + 3*8
-
-func appendProducerValue(dst []byte, epoch int16, seen int64, batches []producerBatch) []byte {
-	dst = append(dst, valueVersion, byte(len(batches)))
-	dst = binary.BigEndian.AppendUint16(dst, uint16(epoch))
-	dst = binary.BigEndian.AppendUint64(dst, uint64(seen))
-	for _, b := range batches {
-		dst = binary.BigEndian.AppendUint32(dst, uint32(b.baseSequence))
-		dst = binary.BigEndian.AppendUint32(dst, uint32(b.lastSequence))
-		dst = binary.BigEndian.AppendUint64(dst, uint64(b.baseOffset))
-		dst = binary.BigEndian.AppendUint64(dst, uint64(b.lastOffset))
-		dst = binary.BigEndian.AppendUint64(dst, uint64(b.maxTimestamp))
-	}
-	return dst
-}
-
-// parseProducer reads a producer's state.
-func parseProducer(rest, value []byte) (p producerState, err error) {
-	if len(rest) != 8 || len(value) < 12 || value[0] != valueVersion || value[1] > producerBatchesMax ||
-		len(value)-12 != int(value[1])*producerBatchSize {
-		return p, fmt.Errorf("producer: %w", ErrCorrupt)
-	}
-	be := binary.BigEndian
-	p.id = int64(be.Uint64(rest))
-	p.epoch = int16(be.Uint16(value[2:]))
-	p.seen = int64(be.Uint64(value[4:]))
-	for b := value[12:]; len(b) > 0; b = b[producerBatchSize:] {
-		p.batches = append(p.batches, producerBatch{
-			int32(be.Uint32(b)), int32(be.Uint32(b[4:])),
-			int64(be.Uint64(b[8:])), int64(be.Uint64(b[16:])), int64(be.Uint64(b[24:])),
-		})
-	}
-	return p, nil
 }

@@ -180,7 +180,7 @@ func (x *indexStore) dropShards(ids ...model.ShardID) error {
 		for n < len(ids) && ids[n].Topic == ids[0].Topic && ids[n].Partition == ids[n-1].Partition+1 {
 			n++
 		}
-		for _, kind := range []byte(shardKinds) {
+		for _, kind := range shardKinds() {
 			b.DeleteRange(appendShardKey(nil, kind, ids[0]), shardKeyEnd(kind, ids[n-1]), nil)
 		}
 		ids = ids[n:]

@@ -112,7 +112,7 @@ func (k *keeper) syncEarly() {
 
 // expireProducers forgets producers that have been silent too long.
 func (k *keeper) expireProducers() {
-	before := k.store.opts.Now().Add(-k.store.upkeep.Load().ProducerExpiration).UnixMilli()
+	before := k.store.producerCutoff()
 	for _, sh := range k.store.all() {
 		sh.mu.Lock()
 		n := len(sh.producers.dropped)

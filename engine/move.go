@@ -240,7 +240,7 @@ func (m *shardMove) copyRecords() (*known, error) {
 	id, from, to := m.from.id, m.from.store.index, m.to.index
 	k := &known{logStart: -1}
 	b := to.db.NewBatch()
-	for _, kind := range []byte(shardKinds) {
+	for _, kind := range shardKinds() {
 		err := from.scan(appendShardKey(nil, kind, id), shardKeyEnd(kind, id), func(key, value []byte) error {
 			if b.Len() > moveChunkBytes {
 				full := b
@@ -253,7 +253,7 @@ func (m *shardMove) copyRecords() (*known, error) {
 				return err
 			}
 			_, rest, _ := parseShardKey(key)
-			return k.take(kind, append([]byte(nil), rest...), append([]byte(nil), value...))
+			return k.take(kind, rest, value)
 		})
 		if err != nil {
 			b.Close()

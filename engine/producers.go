@@ -31,6 +31,7 @@ type producerState struct {
 
 // producerUndo restores a producer to what it was before an append.
 type producerUndo struct {
+	offset  int64 // base offset of the append
 	id      int64
 	existed bool
 	epoch   int16
@@ -149,36 +150,11 @@ func (t *producerTable) revert(u *producerUndo) {
 	t.mark(p)
 }
 
-// truncate forgets the batches at and above an offset, and producers of which nothing is left.
-func (t *producerTable) truncate(offset int64) {
-	for p := t.head; p != nil; {
-		next := p.next
-		n := len(p.batches)
-		for len(p.batches) > 0 && p.batches[len(p.batches)-1].lastOffset >= offset {
-			p.batches = p.batches[:len(p.batches)-1]
-		}
-		if len(p.batches) == 0 && n > 0 {
-			t.drop(p)
-		} else if len(p.batches) != n {
-			t.mark(p)
-		}
-		p = next
-	}
-}
-
 // expire forgets producers that have been silent since before the given time.
 func (t *producerTable) expire(before int64) {
 	for t.head != nil && t.head.seen < before {
 		t.drop(t.head)
 	}
-}
-
-// restore puts a producer from a checkpoint into the table. It returns nil where the table knows it.
-func (t *producerTable) restore(id int64) *producerState {
-	if t.byID[id] != nil {
-		return nil
-	}
-	return t.add(id)
 }
 
 func (t *producerTable) add(id int64) *producerState {

@@ -71,6 +71,10 @@ func (r *shardRecovery) run() error {
 	if err := r.readFile(); err != nil { // first, so that whatever is found names the topic
 		return err
 	}
+	if err := sh.states.load(r.known); err != nil {
+		sh.store.log.Error("index store entry is damaged", "shard", sh.id.String(), "err", err)
+		r.known.damaged = true
+	}
 	if r.known.damaged {
 		if err := r.distrust(); err != nil {
 			return err
@@ -127,6 +131,9 @@ func (r *shardRecovery) run() error {
 // distrust forgets what a full scan finds again. Segments go off the record at once: the next start would miss those that this
 // one does not find.
 func (r *shardRecovery) distrust() error {
+	if err := r.forgetStates(); err != nil {
+		return err
+	}
 	r.known.distrust()
 	id, index := r.shard.id, r.shard.store.index
 	b := index.db.NewBatch()
@@ -405,7 +412,10 @@ func (r *shardRecovery) setAside(s *segment, compacted bool) error {
 // where it is not whole.
 func (r *shardRecovery) scan() error {
 	sh := r.shard
-	first, position, next := r.begin()
+	first, position, next, resumed := r.begin()
+	if err := r.rewindStates(first, position, next, resumed); err != nil {
+		return err
+	}
 	if first == len(r.segments) {
 		return nil
 	}
@@ -441,7 +451,7 @@ func (r *shardRecovery) scan() error {
 }
 
 // begin finds where to scan from: the checkpoint, or the first segment that is not below the log start.
-func (r *shardRecovery) begin() (first int, position, next int64) {
+func (r *shardRecovery) begin() (first int, position, next int64, resumed bool) {
 	sh := r.shard
 	if c := r.known.checkpoint; c != nil {
 		first = -1
@@ -453,19 +463,13 @@ func (r *shardRecovery) begin() (first int, position, next int64) {
 		if first >= 0 {
 			s := r.segments[first]
 			position, next = c.position, c.next
-			whole := false
 			if s.number != c.segment || !r.fits(first, c) {
 				// A cut that was not recorded any more, or a file that lost its end.
 				sh.store.log.Warn("segment does not reach its checkpoint: it is scanned whole", "segment", s.path,
 					"bytes", r.sizes[s.number], "checkpoint_segment", c.segment, "checkpoint_position", c.position)
-				position, next, whole = segmentHeaderSize, s.base, true
+				position, next = segmentHeaderSize, s.base
 			}
-			sh.epochs = slices.Clone(c.epochs)
-			for n := len(sh.epochs); whole && n > 0 && sh.epochs[n-1].start >= next; n-- {
-				sh.epochs = sh.epochs[:n-1]
-			}
-			sh.restoreProducers(r.known.producers, next)
-			return first, position, next
+			return first, position, next, true
 		}
 		sh.store.log.Warn("checkpoint does not fit the files: the whole log is scanned", "shard", sh.id.String(),
 			"segment", c.segment, "position", c.position)
@@ -474,9 +478,9 @@ func (r *shardRecovery) begin() (first int, position, next int64) {
 		if i+1 < len(r.segments) && r.segments[i+1].base <= sh.logStart.Load() {
 			continue
 		}
-		return i, segmentHeaderSize, r.segments[i].base
+		return i, segmentHeaderSize, r.segments[i].base, false
 	}
-	return len(r.segments), 0, 0
+	return len(r.segments), 0, 0, false
 }
 
 // fits tells whether a checkpoint lies within its segment as it is now.
@@ -611,12 +615,9 @@ func (r *shardRecovery) settle() {
 	sh.next = next
 	sh.logEnd.Store(next)
 	sh.highWatermark.Store(next)
-	for len(sh.epochs) > 0 && sh.epochs[len(sh.epochs)-1].start > next {
-		sh.epochs = sh.epochs[:len(sh.epochs)-1]
-	}
-	sh.epochs = sh.epochs.truncateStart(sh.logStart.Load())
-	sh.leaderEpoch.Store(sh.epochs.latest())
-	sh.producers.expire(sh.store.opts.Now().Add(-sh.store.upkeep.Load().ProducerExpiration).UnixMilli())
+	sh.states.trim(sh.logStart.Load())
+	sh.leaderEpoch.Store(sh.epochsLocked().latest())
+	sh.producers.expire(sh.store.producerCutoff())
 	if r.scanned > 0 || r.cutAt >= 0 || r.known.checkpoint == nil {
 		sh.noteChanged(r.scanned)
 	}

@@ -166,7 +166,7 @@ func (sh *Shard) deleteSegments(n int, start int64) error {
 	}
 	sh.mu.Lock()
 	sh.logStart.Store(max(start, sh.logStart.Load()))
-	sh.epochs = sh.epochs.truncateStart(start)
+	sh.states.trim(start)
 	// The writer may have added a segment since.
 	sh.list.Store(&segmentList{append([]*segment(nil), sh.list.Load().segments[n:]...)})
 	sh.mu.Unlock()

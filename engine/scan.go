@@ -23,6 +23,10 @@ type appendScan struct {
 	next     int64
 	epoch    int32
 
+	// The current append. As locals, these would escape to the heap.
+	header model.AppendHeader
+	entry  entry
+
 	loaded int64
 	yield  int64 // where to return to the caller, which may report progress
 	done   bool
@@ -65,7 +69,7 @@ func (s *appendScan) step() {
 	if err == nil {
 		b := s.mapping.Slice(s.position, min(s.position+int64(h.Length), s.size))
 		if h, n, err = scanAppend(b, s.segment.generation, s.shard.identity, s.next, s.epoch); err == nil {
-			s.take(&h, b)
+			s.take(h, b)
 		}
 	}
 	if err != nil {
@@ -95,14 +99,10 @@ func scanAppend(b []byte, generation, identity uint32, next int64, epoch int32) 
 }
 
 // take notes a verified append.
-func (s *appendScan) take(h *model.AppendHeader, b []byte) {
-	sh := s.shard
-	e := entry{base: h.BaseOffset, last: h.LastOffset, maxTimestamp: h.MaxTimestamp}
-	s.segment.indexAppend(&e, b, s.position)
-	sh.epochs = sh.epochs.assign(h.LeaderEpoch, h.BaseOffset)
-	if h.ProducerID >= 0 {
-		sh.producers.apply(h, s.now, nil)
-	}
+func (s *appendScan) take(h model.AppendHeader, b []byte) {
+	s.header, s.entry = h, entry{base: h.BaseOffset, last: h.LastOffset, maxTimestamp: h.MaxTimestamp}
+	s.shard.states.note(notedAppend{header: &s.header, stored: b, now: s.now})
+	s.shard.states.place(s.segment, s.position, &s.entry, b)
 	s.next, s.epoch = h.LastOffset+1, h.LeaderEpoch
 }
 

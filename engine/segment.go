@@ -144,15 +144,8 @@ func (l *segmentList) active() *segment {
 	return l.segments[len(l.segments)-1]
 }
 
-// indexAppend notes an append at a position in the index and in the segment's largest timestamp, and has the
-// index stored. b is the stored append.
-func (s *segment) indexAppend(e *entry, b []byte, position int64) {
-	if s.noteAppend(e, b, position) {
-		s.shard.store.indexer.enqueue(s)
-	}
-}
-
-// noteAppend is indexAppend in memory only. It tells whether the segment has to be queued for a flush.
+// noteAppend adds the stored append b to the in-memory index and the largest timestamp. It reports whether the segment
+// has to be queued for the indexer.
 func (s *segment) noteAppend(e *entry, b []byte, position int64) (queue bool) {
 	before := s.maxTimestamp.Load()
 	queue = s.index.add(indexEntry{offset: e.base, position: position, maxBefore: before})

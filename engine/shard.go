@@ -53,8 +53,8 @@ type Shard struct {
 	builder   model.Builder
 	gather    *chunk // not yet taken by the writer
 	next      int64  // offset of the next append
-	epochs    epochList
-	producers producerTable
+	states    logStates
+	producers producerTable   // maintained by its logState
 	pending   []*chunk        // taken by the writer and not finished, oldest first
 	syncing   int             // of them, waiting for the syncer
 	queued    bool            // in the writer's queue
@@ -119,7 +119,7 @@ func (sh *Shard) SetLeaderEpoch(epoch int32) {
 	changed := epoch > sh.leaderEpoch.Load()
 	if changed {
 		sh.leaderEpoch.Store(epoch)
-		sh.epochs = sh.epochs.assign(epoch, sh.next)
+		sh.epochsLocked().begin(epoch, sh.next)
 	}
 	sh.mu.Unlock()
 	if changed {
@@ -154,14 +154,14 @@ func (sh *Shard) notify() {
 func (sh *Shard) EndOffsetForEpoch(epoch int32) (int32, int64) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	return sh.epochs.endOffset(epoch, sh.logEnd.Load())
+	return sh.epochsLocked().endOffset(epoch, sh.logEnd.Load())
 }
 
 // EpochAt returns the leader epoch of the record at offset, -1 where it is not known.
 func (sh *Shard) EpochAt(offset int64) int32 {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	return sh.epochs.at(offset)
+	return sh.epochsLocked().at(offset)
 }
 
 // Size returns the bytes of the log's segments, as far as they are published.
@@ -229,7 +229,7 @@ func newShard(s *Store, id model.ShardID) *Shard {
 		config: new(atomic.Pointer[ShardConfig])}
 	sh.writer = s.writers[sh.identity%uint32(len(s.writers))]
 	sh.idle = sync.NewCond(&sh.mu)
-	sh.producers.max = s.opts.ProducersMax
+	sh.resetStates()
 	sh.leaderEpoch.Store(-1)
 	sh.list.Store(&segmentList{})
 	sh.nextNumber = 1

@@ -2,6 +2,8 @@ package engine
 
 import (
 	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
 )
 
 // enter keeps appends out and waits until nothing is under way. leave lets them in again.
@@ -28,11 +30,12 @@ func (sh *Shard) leave() {
 	sh.mu.Unlock()
 }
 
-// Truncate ends the log at the append that holds offset: that append and all behind it are gone, also from
-// producer states and leader epochs; appends under way are finished first and new ones answered
-// ErrBackpressure meanwhile. At or above the log end it does nothing. No file is made shorter: the segment is
-// sealed at the cut, and a new one, durable before Truncate returns, holds the base offset by which the rest
-// does not exist. ErrOffsetOutOfRange: offset is below the log start. It blocks.
+// Truncate removes the append that holds offset and all later ones, and rewinds the derived state. Pending appends finish
+// first; new ones get ErrBackpressure meanwhile. At or above the log end it does nothing; below the log start it returns
+// ErrOffsetOutOfRange. It blocks.
+//
+// No file is shortened. In order: the derived state is prepared; a new segment that begins at the cut is made durable,
+// which supersedes the tail; the cut is applied in memory; a checkpoint is committed; superseded segments are deleted.
 func (sh *Shard) Truncate(offset int64) error {
 	if err := sh.unusable(); err != nil {
 		return err
@@ -63,16 +66,21 @@ func (sh *Shard) truncateTo(offset int64) error {
 	if err != nil {
 		return fmt.Errorf("truncate to %d: %w", offset, err)
 	}
-	latest, latestBase, end, err := sh.measure(s, position)
+	below, err := sh.scanHeaders(s, position, nil)
 	if err != nil {
 		return fmt.Errorf("truncate to %d: %w", offset, err)
 	}
 	if s.generation > 1 {
 		// Between two appends there may be nothing: the log ends with the one below.
-		cut = min(cut, end)
+		cut = min(cut, below.next)
 	}
 	// An append that reaches over the log start is cut whole, but no offset below the log start comes again.
 	cut = max(cut, sh.logStart.Load())
+	c := &logCut{end: cut, segments: list.segments[:i+1], position: position, batch: sh.store.index.db.NewBatch()}
+	cutStatesLocked, err := sh.prepareCut(c)
+	if err != nil {
+		return fmt.Errorf("truncate to %d: %w", offset, err)
+	}
 	if err := sh.roll(cut, sh.store.nowMillis()); err != nil {
 		return fmt.Errorf("truncate to %d: %w", offset, err)
 	}
@@ -85,24 +93,26 @@ func (sh *Shard) truncateTo(offset int64) error {
 	if position == segmentHeaderSize {
 		kept, gone = list.segments[:i], list.segments[i:]
 	}
+	// A checkpoint in flight holds changes that the cut's own checkpoint would miss.
+	sh.store.keeper.checkpoints.Lock()
 	sh.mu.Lock()
+	s.recorded.Store(false)
 	s.sealed.Store(true)
 	s.next.Store(cut)
 	s.published.Store(position)
 	s.written.Store(position)
-	s.maxTimestamp.Store(latest)
-	s.maxTimestampBase.Store(latestBase)
+	s.maxTimestamp.Store(below.latest)
+	s.maxTimestampBase.Store(below.latestBase)
 	sh.next = cut
-	sh.producers.truncate(cut)
-	sh.epochs = sh.epochs.truncateEnd(cut)
+	cutStatesLocked()
 	sh.highWatermark.Store(min(sh.highWatermark.Load(), cut))
 	sh.logEnd.Store(cut)
 	sh.active.previous = nil
 	sh.list.Store(&segmentList{append(append([]*segment(nil), kept...), sh.active)})
 	sh.mu.Unlock()
-	s.index.truncate(position)
 	sh.cursors.forget(s)
-	err = sh.commitCut(s, cut, kept, gone)
+	err = sh.commitCut(c.batch, cut, gone)
+	sh.store.keeper.checkpoints.Unlock()
 	for _, g := range gone {
 		if err == nil {
 			sh.discard(g)
@@ -137,54 +147,28 @@ func (sh *Shard) findCut(s *segment, offset int64) (cut, position int64, err err
 }
 
 // commitCut records the cut as a checkpoint at the start of the new segment: recovery begins there.
-func (sh *Shard) commitCut(s *segment, cut int64, kept, gone []*segment) error {
+func (sh *Shard) commitCut(b *pebble.Batch, cut int64, gone []*segment) error {
 	store := sh.store
 	store.catalogue.Lock()
 	defer store.catalogue.Unlock()
-	b := store.index.db.NewBatch()
-	value := checkpointValue{segment: sh.active.number, position: segmentHeaderSize, next: cut, highWatermark: cut}
-	sh.mu.Lock()
-	value.epochs = append(value.epochs, sh.epochs...)
-	sh.mu.Unlock()
-	b.Set(appendShardKey(nil, keyCheckpoint, sh.id), value.append(nil), nil)
-	for _, k := range append(append([]*segment(nil), kept...), sh.active) {
-		meta := k.meta()
-		b.Set(appendSegmentKey(nil, sh.id, k.number), meta.append(nil), nil)
+	checkpoint, ok := sh.capture()
+	if !ok {
+		return ErrShardDeleted
 	}
+	checkpoint.write(b)
 	sh.cleaned.cuts.Add(1)
 	if sh.cleaned.upTo.Load() > cut {
 		sh.cleaned.upTo.Store(cut)
 		sh.setCleaned(b, cleanedValue{cut, sh.cleaned.horizon.Load()})
 	}
-	dropIndex(b, s, cut)
 	for _, g := range gone {
 		b.Delete(appendSegmentKey(nil, sh.id, g.number), nil)
 		dropIndex(b, g, 0)
 	}
 	sh.checkpoint.version.Add(1)
 	if err := store.index.commit(b, true); err != nil {
+		checkpoint.giveBack()
 		return fmt.Errorf("%w: %w", ErrStorage, err)
 	}
 	return nil
-}
-
-// measure finds the largest timestamp of a segment below a position, and the offset after its last append there.
-func (sh *Shard) measure(s *segment, position int64) (latest, latestBase, end int64, err error) {
-	if position == segmentHeaderSize {
-		return noTimestamp, -1, s.base, nil
-	}
-	h, err := sh.store.handles.openSegment(s)
-	if err != nil {
-		return 0, 0, 0, err
-	}
-	defer h.release()
-	mapping, err := h.mapTo(position)
-	if err != nil {
-		return 0, 0, 0, err
-	}
-	scan := headerScan{segment: s, mapping: mapping, limit: position, position: segmentHeaderSize}
-	if err := Guard(&scan); err != nil {
-		return 0, 0, 0, fmt.Errorf("segment %s at %d: %w", s.path, scan.position, err)
-	}
-	return scan.latest, scan.latestBase, scan.next, nil
 }

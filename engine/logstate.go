@@ -1,0 +1,177 @@
+package engine
+
+import (
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"millrace/engine/model"
+)
+
+// stateKinds lists the state that is derived from a shard's log. Appends, truncation, retention, checkpoints, recovery,
+// moves and deletion all work from this list, so a new kind is one logState and one line here.
+func stateKinds() []stateKind {
+	return []stateKind{
+		{name: "producers", key: keyProducer, open: openProducers},
+		{name: "epochs", open: openEpochs},
+		{name: "index", open: openSparseIndex},
+	}
+}
+
+type stateKind struct {
+	name string
+	key  byte                  // kind of the index store keys that checkpoint writes and load gets back; 0: none
+	open func(*Shard) logState // returns the state of an empty log
+}
+
+// logState is one kind of derived state of one shard. An append passes note, then either place and confirm, or undo.
+// Recovery calls load, cuts back to where its scan begins, and calls note and place for each append from there on.
+// All methods but place run with Shard.mu held or before the shard is shared. Those on the append path must not allocate
+// in the steady state.
+type logState interface {
+	// note applies an append that has its offsets. The next append is validated against the result.
+	note(a notedAppend)
+	// place reports where an append was written, just before readers can see it.
+	place(s *segment, position int64, e *entry, stored []byte)
+	// confirm reports that the appends below end are published and will not be undone.
+	confirm(end int64)
+	// undo reverts the pending appends at and above end, whose write failed.
+	undo(end int64)
+	// cut prepares a truncation and returns the function that applies it, which is not called if the truncation fails.
+	// No append is pending.
+	cut(c *logCut) (apply func())
+	// trim reports a new log start offset.
+	trim(start int64)
+	// checkpoint adds the changes since the last checkpoint, without pending appends. retry, if not nil, is called when
+	// the checkpoint is not committed, and marks those changes as unsaved again.
+	checkpoint(c *stateCheckpoint) (retry func())
+	// load restores what all checkpoints together left. After an error every kind is rebuilt from the whole log.
+	load(c *stateCheckpoint) error
+	// inspect describes the state, one item per line. Equal logs give equal lines.
+	inspect() []string
+}
+
+// notedAppend is an append as logState.note sees it. header and stored are valid during the call only.
+type notedAppend struct {
+	header  *model.AppendHeader
+	stored  []byte
+	now     int64 // milliseconds; only set for appends with a producer id
+	pending bool  // not written yet, so confirm or undo follows
+}
+
+// stateCheckpoint is one kind's part of a checkpoint.
+type stateCheckpoint struct {
+	shared  *checkpointValue
+	entries []stateEntry // applied in order
+}
+
+// logStates holds a shard's states in the order of stateKinds.
+type logStates []logState
+
+// resetStates gives the shard the states of an empty log.
+func (sh *Shard) resetStates() {
+	kinds := stateKinds()
+	sh.states = make(logStates, len(kinds))
+	for i, kind := range kinds {
+		sh.states[i] = kind.open(sh)
+	}
+}
+
+// stateOf returns the shard's state of type T.
+func stateOf[T logState](sh *Shard) T {
+	for _, state := range sh.states {
+		if found, ok := state.(T); ok {
+			return found
+		}
+	}
+	panic("engine: a kind of state is missing from stateKinds")
+}
+
+// stateKeys returns the kinds of index store keys that belong to stateKinds.
+func stateKeys() (keys []byte) {
+	for _, kind := range stateKinds() {
+		if kind.key != 0 {
+			keys = append(keys, kind.key)
+		}
+	}
+	return keys
+}
+
+func (l logStates) note(a notedAppend) {
+	for _, state := range l {
+		state.note(a)
+	}
+}
+
+func (l logStates) place(s *segment, position int64, e *entry, stored []byte) {
+	for _, state := range l {
+		state.place(s, position, e, stored)
+	}
+}
+
+func (l logStates) confirm(end int64) {
+	for _, state := range l {
+		state.confirm(end)
+	}
+}
+
+func (l logStates) undo(end int64) {
+	for _, state := range l {
+		state.undo(end)
+	}
+}
+
+func (l logStates) trim(start int64) {
+	for _, state := range l {
+		state.trim(start)
+	}
+}
+
+func (l logStates) checkpoint(shared *checkpointValue) (parts []stateCheckpoint, retries []func()) {
+	parts = make([]stateCheckpoint, len(l))
+	for i, state := range l {
+		parts[i].shared = shared
+		if retry := state.checkpoint(&parts[i]); retry != nil {
+			retries = append(retries, retry)
+		}
+	}
+	return parts, retries
+}
+
+// writeStates adds the result of logStates.checkpoint to a batch.
+func writeStates(b *pebble.Batch, id model.ShardID, parts []stateCheckpoint) {
+	var key []byte
+	for i, kind := range stateKinds() {
+		for _, e := range parts[i].entries {
+			key = append(appendShardKey(key[:0], kind.key, id), e.key...)
+			if e.value == nil {
+				b.Delete(key, nil)
+			} else {
+				b.Set(key, e.value, nil)
+			}
+		}
+	}
+}
+
+func (l logStates) load(k *known) error {
+	if k.checkpoint == nil {
+		return nil
+	}
+	for i, kind := range stateKinds() {
+		if err := l[i].load(&stateCheckpoint{shared: k.checkpoint, entries: k.states[kind.key]}); err != nil {
+			return fmt.Errorf("load %s: %w", kind.name, err)
+		}
+	}
+	return nil
+}
+
+// DescribeState lists the state derived from the log, by kind, for diagnosis. Appends wait meanwhile.
+func (sh *Shard) DescribeState() map[string][]string {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	out := make(map[string][]string)
+	for i, kind := range stateKinds() {
+		out[kind.name] = sh.states[i].inspect()
+	}
+	return out
+}
