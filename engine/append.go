@@ -2,8 +2,16 @@ package engine
 
 import "millrace/engine/model"
 
-// Append is one append on its way through a shard: the facts that come with it and, when it is done, what
-// became of it. Its owner may reuse it as soon as its Sink gave it back.
+// Append is one batch on its way through a shard, and then its result. The owner may reuse it once its Sink has it.
+// The stages, in order:
+//
+//  1. Gathered (Submit): epoch and sequence are checked, offsets assigned, and the records encoded into the shard's chunk.
+//  2. Written (writeBatch), in one submission with the chunks of other shards.
+//  3. Synced (syncer), if flush.messages requires it.
+//  4. Published (deliverer.publish): the log end passes the append. A failure before this stage undoes it.
+//  5. Replicated (SetReplicatedEnd): the high watermark passes the append, and consumers may read it.
+//
+// It is acknowledged after stage 4, or with RequireHighWatermark after stage 5. Without followers the two are one step.
 type Append struct {
 	// Loop is the event loop that it came from and whose Sink it goes to.
 	Loop int
@@ -29,7 +37,7 @@ type Append struct {
 	LeaderEpoch    int32
 	// Duplicate: the append had been stored before.
 	Duplicate bool
-	// Err is why nothing was stored; nil after success.
+	// Err is nil after success. After an error nothing was stored, unless the append was waiting for the high watermark.
 	Err error
 	// Next links appends that a Sink is given.
 	Next *Append
@@ -47,9 +55,9 @@ type Encoder interface {
 
 // Sink takes what finished for one event loop.
 type Sink interface {
-	// Complete is called by a writer or syncer goroutine once for each batch: done is a list, linked by
-	// Next, in the order of each shard's log, which the sink takes over; advanced are the shards watched by
-	// the loop whose high watermark, log start, epoch or existence changed. advanced is valid during the
-	// call only. Complete must not block.
+	// Complete is called once per batch, from any goroutine, and must not block. The sink takes over done, a list linked
+	// by Next. A shard's appends come in log order, except that those waiting for the high watermark can be overtaken.
+	// advanced, valid during the call only, holds the watched shards whose high watermark, log start, epoch or existence
+	// changed.
 	Complete(done *Append, advanced []*Shard)
 }

@@ -15,8 +15,8 @@ const (
 
 // entry is one append in a chunk. A duplicate has no bytes.
 type entry struct {
-	append       *Append
-	at           int64 // the shard's next offset before it
+	append       *Append // nil once holdLocked has taken it
+	at           int64   // the shard's next offset before it
 	base, last   int64
 	maxTimestamp int64
 	records      int32

@@ -1,7 +1,7 @@
 package engine
 
-// deliverer collects what finished and tells each loop's Sink once a batch. A writer and the syncer have
-// one each.
+// deliverer collects completed appends and changed shards, and calls each loop's Sink once per batch. It belongs to one
+// goroutine. Collecting is allowed under Shard.mu, flush is not.
 type deliverer struct {
 	store *Store
 	loops []loopBatch
@@ -12,8 +12,12 @@ type loopBatch struct {
 	advanced   []*Shard
 }
 
-// done hands an append to its loop.
-func (d *deliverer) done(a *Append) {
+// complete fills in an append's result and queues it for its loop.
+func (d *deliverer) complete(sh *Shard, a *Append, err error) {
+	if err != nil {
+		a.Err, a.BaseOffset, a.LastOffset, a.MaxTimestamp = err, -1, -1, -1
+	}
+	a.LogStartOffset, a.LeaderEpoch = sh.logStart.Load(), sh.leaderEpoch.Load()
 	b := d.loop(a.Loop)
 	a.Next = nil
 	if b.tail == nil {
@@ -65,7 +69,7 @@ func (d *deliverer) flush() {
 	}
 }
 
-// publish makes the written entries of a chunk visible, acknowledges them and gives the chunk back.
+// publish adds a chunk's written appends to the log, acknowledges those that need no replication, and recycles the chunk.
 func (d *deliverer) publish(c *chunk) {
 	sh := c.shard
 	metrics := d.store.metrics
@@ -83,14 +87,15 @@ func (d *deliverer) publish(c *chunk) {
 			}
 		}
 	}
-	sh.publishParts(c)
+	if sh.publishParts(d, c) {
+		d.advanced(sh)
+	}
 	for i := range c.entries[:c.good] {
-		a := c.entries[i].append
-		a.LogStartOffset, a.LeaderEpoch = sh.logStart.Load(), sh.leaderEpoch.Load()
-		d.done(a)
+		if a := c.entries[i].append; a != nil {
+			d.complete(sh, a, nil)
+		}
 	}
 	if appends > 0 {
-		d.advanced(sh)
 		metrics.Appends.Add(appends)
 		metrics.Records.Add(records)
 		metrics.AppendBytes.Add(bytes)
@@ -100,8 +105,8 @@ func (d *deliverer) publish(c *chunk) {
 	d.store.chunks.put(c)
 }
 
-// publishParts moves the watermarks over a chunk's written entries.
-func (sh *Shard) publishParts(c *chunk) {
+// publishParts moves the log end over a chunk's written entries, and reports whether the high watermark moved too.
+func (sh *Shard) publishParts(d *deliverer, c *chunk) (advanced bool) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	logEnd := sh.logEnd.Load()
@@ -115,9 +120,10 @@ func (sh *Shard) publishParts(c *chunk) {
 	}
 	sh.states.confirm(logEnd)
 	sh.logEnd.Store(logEnd)
-	// On one node the high watermark follows the log end.
-	sh.highWatermark.Store(logEnd)
+	advanced = sh.raiseHighWatermarkLocked(d)
+	sh.holdLocked(d, c)
 	sh.finishLocked(c)
+	return advanced
 }
 
 // enlist puts a new segment at the end of the log; the one before is sealed by that.
@@ -135,7 +141,7 @@ func (sh *Shard) enlist(s *segment) {
 	}
 }
 
-// fail reverts and answers the entries of a chunk from index from on, and what gathered behind them.
+// fail undoes and fails c.entries[from:] and all appends gathered since, whose offsets depended on them.
 func (d *deliverer) fail(c *chunk, from int, err error) {
 	sh := c.shard
 	sh.mu.Lock()
@@ -165,10 +171,7 @@ func (d *deliverer) refuse(sh *Shard, entries []entry, err error) {
 	for i := range entries {
 		e := &entries[i]
 		bytes += int64(e.length)
-		a := e.append
-		a.Err, a.BaseOffset, a.LastOffset, a.MaxTimestamp = err, -1, -1, -1
-		a.LogStartOffset, a.LeaderEpoch = sh.logStart.Load(), sh.leaderEpoch.Load()
-		d.done(a)
+		d.complete(sh, e.append, err)
 	}
 	d.store.metrics.AppendErrors.Add(int64(len(entries)))
 	d.store.metrics.GatheredBytes.Add(-bytes)

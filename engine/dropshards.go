@@ -165,6 +165,7 @@ func (sh *Shard) markDeleted() bool {
 	sh.deleted.Store(true)
 	sh.mu.Unlock()
 	sh.leave()
+	sh.FailWaiting(ErrShardDeleted, nil)
 	sh.notify()
 	if sh.store.offline {
 		return true

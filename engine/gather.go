@@ -113,7 +113,7 @@ func (sh *Shard) gatherDuplicateLocked(a *Append, b *producerBatch) {
 	a.Duplicate = true
 	a.BaseOffset, a.LastOffset, a.MaxTimestamp = b.baseOffset, b.lastOffset, b.maxTimestamp
 	c := sh.chunkLocked()
-	c.entries = append(c.entries, entry{append: a, at: sh.next, base: b.baseOffset, last: b.lastOffset})
+	c.entries = append(c.entries, entry{append: a, at: sh.next, base: b.baseOffset, last: b.lastOffset, epoch: sh.leaderEpoch.Load()})
 	sh.store.metrics.DuplicateAppends.Add(1)
 }
 

@@ -290,6 +290,10 @@ func (m *shardMove) adopt(k *known, made bool) (*Shard, error) {
 	}
 	moved.config = sh.config // so that no change is lost that comes while it is swapped
 	moved.topicName = sh.topicName
+	sh.mu.Lock()
+	high, replicatedEnd := sh.highWatermark.Load(), sh.replicatedEnd
+	sh.mu.Unlock()
+	moved.resumeReplication(high, replicatedEnd)
 	moved.SetLeaderEpoch(sh.leaderEpoch.Load())
 	return moved, nil
 }
@@ -300,6 +304,7 @@ func (sh *Shard) leaveMoved() error {
 	sh.mu.Lock()
 	sh.deleted.Store(true)
 	sh.mu.Unlock()
+	sh.FailWaiting(ErrShardDeleted, nil)
 	sh.notify()
 	store := sh.store
 	aside := fmt.Sprintf("%s.%d%s", sh.dir, store.nowMillis(), deletedSuffix)

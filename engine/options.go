@@ -242,4 +242,7 @@ type ShardSpec struct {
 	// Record puts a new shard on record, durable after SyncRecords, so that the next start finds it here although
 	// nothing was appended.
 	Record bool
+	// Replicated starts the high watermark at the last checkpoint's instead of the log end, and holds it there until
+	// SetReplicatedEnd. Only the first EnsureShard of a shard looks at it.
+	Replicated bool
 }

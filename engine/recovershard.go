@@ -608,13 +608,17 @@ func (r *shardRecovery) settle() {
 		}
 		next = max(next, end)
 	}
-	if c := r.known.checkpoint; c != nil && next < c.next {
-		sh.store.lost.Store(true)
+	high := int64(0)
+	if c := r.known.checkpoint; c != nil {
+		high = c.highWatermark
+		if next < c.next {
+			sh.store.lost.Store(true)
+		}
 	}
 	sh.list.Store(&segmentList{r.segments})
 	sh.next = next
 	sh.logEnd.Store(next)
-	sh.highWatermark.Store(next)
+	sh.resumeReplication(high, 0) // until EnsureShard says whether there are followers
 	sh.states.trim(sh.logStart.Load())
 	sh.leaderEpoch.Store(sh.epochsLocked().latest())
 	sh.producers.expire(sh.store.producerCutoff())

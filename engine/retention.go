@@ -84,7 +84,7 @@ func (sh *Shard) retain(now int64, byAge bool) error {
 	for _, s := range list.segments[:max(len(list.segments)-1, 0)] {
 		bytes := s.published.Load()
 		tooMany := nothing || config.RetentionBytes >= 0 && size-bytes >= config.RetentionBytes
-		if !expired(s) && !tooMany && s.next.Load() > start {
+		if s.next.Load() > sh.highWatermark.Load() || !expired(s) && !tooMany && s.next.Load() > start {
 			break
 		}
 		size -= bytes

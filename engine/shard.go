@@ -66,6 +66,9 @@ type Shard struct {
 	unsynced  []*segment      // have bytes that may not be durable, oldest first
 	topicName string
 
+	replicatedEnd int64     // bounds the high watermark, see SetReplicatedEnd
+	waiting       []*Append // published but not acknowledged, by offset; bounded by the callers' requests in flight
+
 	// maintain serialises retention, DeleteRecords, truncation, the drop and the replacement of segments by
 	// compaction. It is held over I/O, never on an event loop and never together with mu over I/O.
 	maintain   sync.Mutex
@@ -113,18 +116,19 @@ func (sh *Shard) SetConfig(c ShardConfig) {
 // Config returns the settings.
 func (sh *Shard) Config() ShardConfig { return *sh.config.Load() }
 
-// SetLeaderEpoch begins a leader epoch at the log end. An older one than the shard has is ignored.
+// SetLeaderEpoch begins a leader epoch at the log end; older epochs are ignored. Appends that wait for the high watermark
+// fail with ErrFencedEpoch, since the new leader may truncate them.
 func (sh *Shard) SetLeaderEpoch(epoch int32) {
+	d := deliverer{store: sh.store}
 	sh.mu.Lock()
-	changed := epoch > sh.leaderEpoch.Load()
-	if changed {
+	if epoch > sh.leaderEpoch.Load() {
 		sh.leaderEpoch.Store(epoch)
 		sh.epochsLocked().begin(epoch, sh.next)
+		sh.failWaitingLocked(&d, ErrFencedEpoch, nil)
+		d.advanced(sh)
 	}
 	sh.mu.Unlock()
-	if changed {
-		sh.notify()
-	}
+	d.flush()
 }
 
 // Watch asks that the loop's Sink be told when the shard's high watermark, log start, epoch or existence
@@ -136,16 +140,9 @@ func (sh *Shard) Unwatch(loop int) { sh.watchers.And(^uint64(1 << (uint(loop) & 
 
 // notify tells the watchers outside of an append.
 func (sh *Shard) notify() {
-	mask := sh.watchers.Load()
-	if mask == 0 {
-		return
-	}
-	advanced := []*Shard{sh}
-	for i, sink := range sh.store.sinkList() {
-		if mask&(1<<(uint(i)&63)) != 0 && sink != nil {
-			sink.Complete(nil, advanced)
-		}
-	}
+	d := deliverer{store: sh.store}
+	d.advanced(sh)
+	d.flush()
 }
 
 // EndOffsetForEpoch answers where a leader epoch ended: the largest known epoch at or below the asked one
@@ -233,6 +230,7 @@ func newShard(s *Store, id model.ShardID) *Shard {
 	sh.leaderEpoch.Store(-1)
 	sh.list.Store(&segmentList{})
 	sh.nextNumber = 1
+	sh.replicatedEnd = Unreplicated
 	sh.SetConfig(ShardConfig{})
 	return sh
 }

@@ -298,6 +298,11 @@ func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
 				sh.quarantine.Store(&quarantine{fmt.Errorf("shard %s: %w", id, s.Failed())})
 			}
 		}
+		if spec.Replicated {
+			sh.resumeReplication(sh.highWatermark.Load(), 0)
+		} else {
+			sh.resumeReplication(sh.logEnd.Load(), Unreplicated)
+		}
 		s.shards[id] = sh
 	}
 	s.mu.Unlock()
@@ -377,6 +382,9 @@ func (s *Store) Close() error {
 		close(stop)
 	}
 	s.helpers.Wait()
+	for _, sh := range s.all() {
+		sh.FailWaiting(ErrClosed, nil)
+	}
 	err := s.closeClean()
 	s.handles.closeAll()
 	return errors.Join(err, s.index.close(), s.lock.Close())

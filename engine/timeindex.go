@@ -50,7 +50,13 @@ func (sh *Shard) MaxTimestamp() (offset, timestamp int64, epoch int32, found boo
 			// The append that had it may lie below the log start: look at all.
 			search.ts, search.largest = math.MinInt64, true
 		}
-		if err := sh.search(s, &search); err != nil {
+		err := sh.search(s, &search)
+		if err == nil && !search.found && !search.largest && s.next.Load() > end {
+			// The segment's largest timestamp lies above the high watermark.
+			search = timeSearch{from: start, below: end, ts: math.MinInt64, largest: true}
+			err = sh.search(s, &search)
+		}
+		if err != nil {
 			return -1, -1, -1, false, fmt.Errorf("largest timestamp: %w", err)
 		}
 		if search.found && search.timestamp > best.timestamp {

@@ -105,7 +105,9 @@ func (sh *Shard) truncateTo(offset int64) error {
 	s.maxTimestampBase.Store(below.latestBase)
 	sh.next = cut
 	cutStatesLocked()
-	sh.highWatermark.Store(min(sh.highWatermark.Load(), cut))
+	d := deliverer{store: sh.store}
+	defer d.flush()
+	sh.cutHighWatermarkLocked(&d, cut)
 	sh.logEnd.Store(cut)
 	sh.active.previous = nil
 	sh.list.Store(&segmentList{append(append([]*segment(nil), kept...), sh.active)})
@@ -119,7 +121,7 @@ func (sh *Shard) truncateTo(offset int64) error {
 		}
 	}
 	sh.noteChanged(0)
-	sh.notify()
+	d.advanced(sh)
 	return err
 }
 

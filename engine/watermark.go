@@ -1,0 +1,100 @@
+package engine
+
+import (
+	"math"
+	"slices"
+	"sort"
+)
+
+// Unreplicated is the replicated end of a shard without followers: the high watermark is the log end, and no append waits.
+const Unreplicated int64 = math.MaxInt64
+
+// SetReplicatedEnd says that all in-sync replicas have the log below end. From now on the high watermark rises to the
+// lesser of end and the log end, and the appends that it passes are acknowledged. It never falls, so an end of 0 holds it
+// where it is. SetReplicatedEnd does not block, and calls the sinks before it returns.
+func (sh *Shard) SetReplicatedEnd(end int64) {
+	d := deliverer{store: sh.store}
+	sh.mu.Lock()
+	sh.replicatedEnd = end
+	moved := sh.raiseHighWatermarkLocked(&d)
+	sh.mu.Unlock()
+	if moved {
+		d.advanced(sh)
+		sh.noteChanged(0)
+	}
+	d.flush()
+}
+
+// FailWaiting completes appends that wait for the high watermark with err: those that match, or all if match is nil. It
+// serves timeouts and a shrunken ISR. The records stay in the log, and appends that are still being written are not
+// affected. match runs under the shard's lock. FailWaiting does not block, and calls the sinks before it returns.
+func (sh *Shard) FailWaiting(err error, match func(*Append) bool) {
+	d := deliverer{store: sh.store}
+	sh.mu.Lock()
+	sh.failWaitingLocked(&d, err, match)
+	sh.mu.Unlock()
+	d.flush()
+}
+
+func (sh *Shard) failWaitingLocked(d *deliverer, err error, match func(*Append) bool) {
+	sh.waiting = slices.DeleteFunc(sh.waiting, func(a *Append) bool {
+		if match != nil && !match(a) {
+			return false
+		}
+		d.complete(sh, a, err)
+		return true
+	})
+}
+
+// raiseHighWatermarkLocked moves the high watermark as far as allowed and acknowledges the waiting appends below it.
+func (sh *Shard) raiseHighWatermarkLocked(d *deliverer) (moved bool) {
+	high := min(sh.replicatedEnd, sh.logEnd.Load())
+	if high <= sh.highWatermark.Load() {
+		return false
+	}
+	sh.highWatermark.Store(high)
+	n := 0
+	for ; n < len(sh.waiting) && sh.waiting[n].LastOffset < high; n++ {
+		d.complete(sh, sh.waiting[n], nil)
+	}
+	sh.waiting = slices.Delete(sh.waiting, 0, n)
+	return true
+}
+
+// holdLocked takes those appends out of a published chunk that still need replication, and queues them in offset order.
+func (sh *Shard) holdLocked(d *deliverer, c *chunk) {
+	high := sh.highWatermark.Load()
+	if high == sh.logEnd.Load() {
+		return
+	}
+	for i := range c.entries[:c.good] {
+		e := &c.entries[i]
+		if !e.append.RequireHighWatermark || e.last < high {
+			continue
+		}
+		if e.epoch != sh.leaderEpoch.Load() {
+			d.complete(sh, e.append, ErrFencedEpoch)
+		} else { // at the end, unless it is a duplicate
+			at := sort.Search(len(sh.waiting), func(i int) bool { return sh.waiting[i].LastOffset > e.last })
+			sh.waiting = slices.Insert(sh.waiting, at, e.append)
+		}
+		e.append = nil
+	}
+}
+
+// cutHighWatermarkLocked follows a truncation. Offsets from end on will be reused, so confirmations of them no longer count.
+func (sh *Shard) cutHighWatermarkLocked(d *deliverer, end int64) {
+	sh.highWatermark.Store(min(sh.highWatermark.Load(), end))
+	if sh.replicatedEnd != Unreplicated {
+		sh.replicatedEnd = min(sh.replicatedEnd, end)
+	}
+	sh.failWaitingLocked(d, ErrFencedEpoch, func(a *Append) bool { return a.LastOffset >= end })
+}
+
+// resumeReplication sets the high watermark and the replicated end of a shard that has no readers yet.
+func (sh *Shard) resumeReplication(high, replicatedEnd int64) {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	sh.replicatedEnd = replicatedEnd
+	sh.highWatermark.Store(min(max(high, sh.logStart.Load()), sh.logEnd.Load()))
+}
