@@ -134,9 +134,10 @@ bench-crosscheck: build
 	-bench/clients/setup/setup.sh rdkafka_performance
 	$(GO) run ./bench/crosscheck -rdkafka "$${MILLRACE_CLIENTS_CACHE:-$$HOME/.cache/millrace-clients}/rdkafka_performance/rdkafka_performance"
 
-# docs/configuration.md and docs/protocol.md are written from the tables that the broker itself runs on.
+# These pages are written from the tables that the broker itself runs on.
 docs: build
 	./bin/millrace docs configuration > docs/configuration.md
+	./bin/millrace docs inactive-settings > docs/inactive-settings.md
 	./bin/millrace docs protocol > docs/protocol.md
 
 # The longer matrix of clients; its result table is docs/clients.md.

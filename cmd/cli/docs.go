@@ -21,12 +21,14 @@ func (a *App) docsCommand() *cobra.Command {
 		Hidden: true,
 		Args:   noArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return usagef("name a page: configuration, protocol or man")
+			return usagef("name a page: configuration, inactive-settings, protocol or man")
 		},
 	}
 	cmd.AddCommand(
 		&cobra.Command{Use: "configuration", Short: "Print docs/configuration.md", Args: noArgs,
 			RunE: func(*cobra.Command, []string) error { return config.WriteDocumentation(a.Out) }},
+		&cobra.Command{Use: "inactive-settings", Short: "Print docs/inactive-settings.md", Args: noArgs,
+			RunE: func(*cobra.Command, []string) error { return config.WriteInactiveSettings(a.Out) }},
 		&cobra.Command{Use: "protocol", Short: "Print docs/protocol.md", Args: noArgs,
 			RunE: func(*cobra.Command, []string) error { return kafka.WriteProtocol(a.Out) }},
 		&cobra.Command{Use: "man DIR", Short: "Write a man page for each command into a directory", Args: cobra.ExactArgs(1),

@@ -17,8 +17,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"millrace/meta/config"
 )
 
 // childVariable makes this test binary a millrace: its arguments are a command line.
@@ -368,17 +366,14 @@ func TestPrintConfig(t *testing.T) {
 	}
 }
 
-// TestConfigurationPage holds that the committed page is the one that the table makes.
-func TestConfigurationPage(t *testing.T) {
-	var want bytes.Buffer
-	if err := config.WriteDocumentation(&want); err != nil {
-		t.Fatal(err)
-	}
-	got, err := os.ReadFile("../../docs/configuration.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Equal(got, want.Bytes()) {
-		t.Error("docs/configuration.md is not what the table of settings says: run make docs")
+func TestConfigurationPagesAreCurrent(t *testing.T) {
+	for _, page := range []string{"configuration", "inactive-settings"} {
+		got, err := os.ReadFile("../../docs/" + page + ".md")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, want, _ := run(t, "", "docs", page); string(got) != want {
+			t.Errorf("docs/%s.md is not what the table of settings says: run make docs", page)
+		}
 	}
 }

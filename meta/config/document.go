@@ -58,24 +58,46 @@ with ` + "`millrace.`" + `. They come from a properties file (` + "`--config FIL
 is ` + "`node.id`, `MILLRACE_IO_BACKEND` is `millrace.io.backend`" + `) and from ` + "`--set KEY=VALUE`" + `. An unknown or ill-typed
 setting stops the start. ` + "`millrace serve --print-config`" + ` shows every setting with its value and where it is from.
 
-A value of a topic is looked for in the topic's own configs, in the dynamic configs of the broker, in those
-of all brokers, in the broker's static settings, and last in the table below. *Dynamic* settings can be
-altered while the broker runs. What has *no meaning* is accepted, so that tools work, and changes nothing. Of what is
-*default only* another value is refused with the reason.
+A topic's value is the first one found in: the topic's configs, the broker's dynamic configs, the cluster-wide dynamic
+configs, the broker's static settings, the default below. *Dynamic* settings can be altered while the broker runs.
 
-## Settings of the broker
-
+Every setting on this page takes effect. Kafka's other settings are listed in [inactive-settings.md](inactive-settings.md).
 `)
-	works := func(d *Definition) bool { return d.Standing == Effective }
-	writeTable(&b, slices.DeleteFunc(slices.Clone(BrokerDefinitions()), func(d *Definition) bool { return !works(d) }))
-	b.WriteString("\n## Settings of Apache Kafka that do nothing here\n\nA file of settings written for Kafka is taken as far as it asks for nothing that is not there.\n\n")
-	writeTable(&b, slices.DeleteFunc(slices.Clone(BrokerDefinitions()), works))
-	b.WriteString("\n## Configs of topics\n\n")
-	writeTable(&b, TopicDefinitions())
-	b.WriteString("\n## Configs of groups\n\nOf groups of the consumer protocol (KIP-848); set with the resource type GROUP.\n\n")
-	writeTable(&b, GroupDefinitions())
+	writeSections(&b, true)
 	_, err := w.Write(b.Bytes())
 	return err
+}
+
+// WriteInactiveSettings writes docs/inactive-settings.md.
+func WriteInactiveSettings(w io.Writer) error {
+	var b bytes.Buffer
+	b.WriteString(`# Kafka settings that do nothing here
+
+<!-- Generated from the table in meta/config; do not edit. -->
+
+millrace recognizes these settings so that properties files and tools written for Apache Kafka keep working. The settings
+that take effect are in [configuration.md](configuration.md).
+
+- *no meaning*: any valid value is accepted and changes nothing.
+- *default only*: another value asks for a feature that millrace lacks, and is refused with the reason.
+`)
+	writeSections(&b, false)
+	_, err := w.Write(b.Bytes())
+	return err
+}
+
+// writeSections writes a table for each scope, either of the effective settings or of the others.
+func writeSections(b *bytes.Buffer, effective bool) {
+	section := func(heading string, all []*Definition) {
+		shown := slices.DeleteFunc(slices.Clone(all), func(d *Definition) bool { return (d.Standing == Effective) != effective })
+		if len(shown) > 0 {
+			fmt.Fprintf(b, "\n## %s\n\n", heading)
+			writeTable(b, shown)
+		}
+	}
+	section("Broker settings", BrokerDefinitions())
+	section("Topic configs", TopicDefinitions())
+	section("Group configs\n\nSet with the resource type GROUP, for groups that use the consumer protocol (KIP-848).", GroupDefinitions())
 }
 
 func writeTable(b *bytes.Buffer, definitions []*Definition) {

@@ -2,8 +2,10 @@ package config
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -168,14 +170,15 @@ func TestNearestName(t *testing.T) {
 	f(ScopeBroker, strings.Repeat("x", 1<<20), "")
 }
 
-func TestDocumentation(t *testing.T) {
-	var b strings.Builder
-	if err := WriteDocumentation(&b); err != nil {
+func TestEachSettingIsOnOnePage(t *testing.T) {
+	var active, inactive strings.Builder
+	if err := errors.Join(WriteDocumentation(&active), WriteInactiveSettings(&inactive)); err != nil {
 		t.Fatal(err)
 	}
-	for _, d := range append(TopicDefinitions(), BrokerDefinitions()...) {
-		if !strings.Contains(b.String(), "\n| `"+d.Name+"` | ") {
-			t.Errorf("%s is not documented", d.Name)
+	for _, d := range slices.Concat(TopicDefinitions(), BrokerDefinitions(), GroupDefinitions()) {
+		row, effective := "\n| `"+d.Name+"` | ", d.Standing == Effective
+		if strings.Contains(active.String(), row) != effective || strings.Contains(inactive.String(), row) == effective {
+			t.Errorf("%s (%s) is missing or on the wrong page", d.Name, d.Standing)
 		}
 	}
 }
