@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"runtime/debug"
+	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -312,7 +314,7 @@ func (l *loop) drive() error {
 		}
 		for _, e := range ready.CommittedEntries {
 			if err := l.apply(e); err != nil {
-				return fmt.Errorf("apply entry %d: %w", e.GetIndex(), err)
+				return &entryError{index: e.GetIndex(), soleVoter: l.soleVoter(), err: err}
 			}
 		}
 		l.raft.Advance(ready)
@@ -363,7 +365,7 @@ func (l *loop) apply(e *raftpb.Entry) error {
 	if machine == nil {
 		return fmt.Errorf("machine %d, which this program does not have", number)
 	}
-	result, err := machine.Apply(command)
+	result, err := applyCommand(machine, command)
 	if err != nil {
 		return fmt.Errorf("machine %d: %w", number, err)
 	}
@@ -372,6 +374,20 @@ func (l *loop) apply(e *raftpb.Entry) error {
 		p.answer <- answer{result: result}
 	}
 	return nil
+}
+
+// applyCommand turns a machine's panic into an error, so that the entry is named and can be skipped.
+func applyCommand(machine Machine, command []byte) (result []byte, err error) {
+	defer func() {
+		if fault := recover(); fault != nil {
+			err = fmt.Errorf("panic: %v\n%s", fault, debug.Stack())
+		}
+	}()
+	return machine.Apply(command)
+}
+
+func (l *loop) soleVoter() bool {
+	return slices.Equal(l.conf.GetVoters(), []uint64{raftID(l.node.options.NodeID)}) && len(l.conf.GetVotersOutgoing()) == 0
 }
 
 // compact replaces the log by a snapshot when it is long enough.

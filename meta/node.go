@@ -90,6 +90,10 @@ func Open(ctx context.Context, o Options) (*Node, error) {
 		err = fmt.Errorf("%w; `millrace inspect --repair --data-dir %s` shows what can be saved, or restore %s from a backup: "+
 			"topics and configs live there, the records in the shards are not affected", err, o.FS.PathDir(o.Dir), o.Dir)
 	}
+	var entry *entryError
+	if errors.As(err, &entry) {
+		err = fmt.Errorf("%w; %s", err, entry.advice(o.FS.PathDir(o.Dir)))
+	}
 	return nil, fmt.Errorf("open meta node: %w", err)
 }
 

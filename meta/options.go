@@ -12,9 +12,9 @@ import (
 // in the same order give the same state and the same results on every node and on every replay. All calls
 // come from one goroutine.
 type Machine interface {
-	// Apply applies one command and returns what its proposer gets. It does not keep the slice. An error,
-	// such as for a command that it does not know, stops the node: going on would let this node's state
-	// differ from that of others.
+	// Apply applies one command and returns what its proposer gets. It does not keep the slice. A refusal is
+	// a result. An error is only for a command that cannot be read, and stops the node, as a panic does: going
+	// on would let this node's state differ from that of others.
 	Apply(command []byte) (result []byte, err error)
 	// Snapshot appends the whole state to dst.
 	Snapshot(dst []byte) ([]byte, error)

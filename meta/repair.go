@@ -22,6 +22,8 @@ type Repair struct {
 	Damage error  // why Open refuses it; nil: it does not, and nothing is to be done
 	From   string // what the directory is made of again
 	Aside  string // where the damaged files are kept
+
+	skip uint64 // index of the entry to drop; 0: none
 }
 
 // RepairDir finds out whether Open would refuse the directory as damaged and, where apply is set, makes it of the
@@ -46,7 +48,7 @@ func RepairDir(ctx context.Context, o Options, apply bool) (*Repair, error) {
 	if damage == nil || !errors.Is(damage, ErrDamaged) {
 		return &Repair{}, damage
 	}
-	r := &Repair{Damage: damage, Aside: fmt.Sprintf("%s.damaged-%d", o.Dir, time.Now().UnixMilli())}
+	r := &Repair{Damage: damage, Aside: asideName(o.Dir)}
 	var promised uint64
 	if saved != nil {
 		if promised, unfit = saved.check(&o); unfit != nil {
@@ -71,6 +73,8 @@ func RepairDir(ctx context.Context, o Options, apply bool) (*Repair, error) {
 	}
 	return r, r.apply(&o, saved)
 }
+
+func asideName(dir string) string { return fmt.Sprintf("%s.damaged-%d", dir, time.Now().UnixMilli()) }
 
 // needless tells the files that a repaired directory does without: the lock, what was promised, and the settings that Pebble
 // compares with its own.
@@ -120,6 +124,11 @@ func (r *Repair) apply(o *Options, saved *stateCopy) error {
 			return fmt.Errorf("copy %s: %w", o.Dir, err)
 		}
 	}
+	if r.skip != 0 {
+		if err := editStore(&made, func(s *store) error { return s.blank(r.skip) }); err != nil {
+			return fmt.Errorf("skip entry %d in %s: %w", r.skip, made.Dir, err)
+		}
+	}
 	if err := o.FS.Rename(o.Dir, r.Aside); errors.Is(err, fs.ErrNotExist) {
 		r.Aside = ""
 	} else if err != nil {
@@ -139,13 +148,19 @@ func (r *Repair) apply(o *Options, saved *stateCopy) error {
 
 // restoreCopy makes a new directory of a copy.
 func restoreCopy(o *Options, c *stateCopy) error {
+	return editStore(o, func(s *store) error {
+		return s.bootstrap(c.id, &raftpb.SnapshotMetadata{Index: &c.index, Term: &c.term,
+			ConfState: &raftpb.ConfState{Voters: []uint64{raftID(c.id.nodeID)}}}, c.state)
+	})
+}
+
+// editStore opens a store without a node, calls edit and closes the store.
+func editStore(o *Options, edit func(*store) error) error {
 	fence := lsm.NewFence(o.FS, o.Logger, "repair of the cluster state", func(error) {})
 	fence.GiveUp() // a repair reports a full disk instead of waiting
 	s, err := openStore(o, fence, &Metrics{})
 	if err != nil {
 		return err
 	}
-	err = s.bootstrap(c.id, &raftpb.SnapshotMetadata{Index: &c.index, Term: &c.term,
-		ConfState: &raftpb.ConfState{Voters: []uint64{raftID(c.id.nodeID)}}}, c.state)
-	return cmp.Or(err, s.close())
+	return cmp.Or(edit(s), s.close())
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -20,12 +21,9 @@ import (
 // done, or without apply would be done, about it; nothing where there is nothing to do. Nothing is removed: what is replaced is kept beside it. It refuses
 // a directory that is in use, and one that it cannot repair. fsys is any that reaches the directory.
 func Repair(ctx context.Context, dir string, fsys diskio.FS, apply bool, report func(string)) error {
-	lock, err := fsys.Lock(filepath.Join(dir, lockName))
-	if errors.Is(err, diskio.ErrLocked) {
-		return fmt.Errorf("data directory %s is in use by a broker; stop it first", dir)
-	}
+	lock, err := lockForRepair(dir, fsys)
 	if err != nil {
-		return fmt.Errorf("data directory: lock: %w", err)
+		return err
 	}
 	err = repairMeta(ctx, meta.Options{Dir: filepath.Join(dir, metaName)}, apply, report)
 	if err == nil {
@@ -35,6 +33,30 @@ func Repair(ctx context.Context, dir string, fsys diskio.FS, apply bool, report 
 		err = checkState(dir)
 	}
 	return errors.Join(err, lock.Close())
+}
+
+// SkipEntry drops the entry of the cluster state's log that a failed start has named. Its other arguments are those of Repair.
+func SkipEntry(ctx context.Context, dir string, fsys diskio.FS, index uint64, apply bool, report func(string)) error {
+	lock, err := lockForRepair(dir, fsys)
+	if err != nil {
+		return err
+	}
+	repaired, err := meta.SkipEntry(ctx, meta.Options{Dir: filepath.Join(dir, metaName), Machines: newMachines()}, index, apply)
+	if err == nil {
+		reportMetaRepair(repaired, apply, report)
+	}
+	return errors.Join(err, lock.Close())
+}
+
+func lockForRepair(dir string, fsys diskio.FS) (io.Closer, error) {
+	lock, err := fsys.Lock(filepath.Join(dir, lockName))
+	if errors.Is(err, diskio.ErrLocked) {
+		return nil, fmt.Errorf("data directory %s is in use by a broker; stop it first", dir)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("data directory: lock: %w", err)
+	}
+	return lock, nil
 }
 
 // checkState returns an error where partitions are left without the cluster state that names their topics.
@@ -72,9 +94,13 @@ func repairMeta(ctx context.Context, o meta.Options, apply bool, report func(str
 	if err != nil {
 		return fmt.Errorf("cluster state: %w", err)
 	}
-	if repaired.Damage == nil {
-		return nil
+	if repaired.Damage != nil {
+		reportMetaRepair(repaired, apply, report)
 	}
+	return nil
+}
+
+func reportMetaRepair(repaired *meta.Repair, apply bool, report func(string)) {
 	verb := "would be"
 	if apply {
 		verb = "was"
@@ -84,5 +110,4 @@ func repairMeta(ctx context.Context, o meta.Options, apply bool, report func(str
 	if repaired.Aside != "" {
 		report(fmt.Sprintf("  the damaged files %s kept in %s", verb, repaired.Aside))
 	}
-	return nil
 }

@@ -28,6 +28,7 @@ type inspectFlags struct {
 	json       bool
 	repair     bool
 	dryRun     bool
+	skipEntry  uint64
 }
 
 func (a *App) inspectCommand() *cobra.Command {
@@ -58,12 +59,16 @@ With --json each line is an object: its type is directory, note, shard, segment,
 	flags.BoolVar(&f.json, "json", false, "print JSON, an object a line")
 	flags.BoolVar(&f.repair, "repair", false, "say what would let a broker start again")
 	flags.BoolVar(&f.dryRun, "dry-run", true, "with --repair: change nothing")
+	flags.Uint64Var(&f.skipEntry, "skip-entry", 0, "with --repair: drop this unreadable entry of the cluster state, as named by the failed start")
 	return cmd
 }
 
 func (a *App) inspect(f *inspectFlags) error {
 	if f.dir == "" {
 		return usagef("say which directory: --data-dir DIR")
+	}
+	if f.skipEntry != 0 && !f.repair {
+		return usagef("--skip-entry needs --repair")
 	}
 	info, err := os.Stat(f.dir)
 	if err != nil && strings.Contains(f.dir, ",") {

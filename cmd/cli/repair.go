@@ -16,10 +16,18 @@ func (a *App) repair(f *inspectFlags, fs diskio.FS) error {
 		return fmt.Errorf("%s is no data directory of a broker: %w", f.dir, err)
 	}
 	found := false
-	err := broker.Repair(a.Context, f.dir, fs, !f.dryRun, func(line string) {
+	report := func(line string) {
 		found = true
 		fmt.Fprintln(a.Out, escape.Text(line))
-	})
+	}
+	var err error
+	if f.skipEntry != 0 {
+		err = broker.SkipEntry(a.Context, f.dir, fs, f.skipEntry, !f.dryRun, report)
+	}
+	// After a dry run the entry is still there, and would hide whatever else needs repair.
+	if err == nil && (f.skipEntry == 0 || !f.dryRun) {
+		err = broker.Repair(a.Context, f.dir, fs, !f.dryRun, report)
+	}
 	switch {
 	case err != nil:
 		return err

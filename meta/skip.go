@@ -1,0 +1,74 @@
+package meta
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
+	"go.etcd.io/raft/v3/raftpb"
+)
+
+// entryError says that an entry of the log is intact on disk but cannot be applied.
+type entryError struct {
+	index     uint64
+	soleVoter bool // no other voter has applied it, so it may be skipped
+	err       error
+}
+
+// Error implements error.
+func (e *entryError) Error() string { return fmt.Sprintf("apply entry %d: %v", e.index, e.err) }
+
+// Unwrap returns the cause.
+func (e *entryError) Unwrap() error { return e.err }
+
+func (e *entryError) advice(dataDir string) string {
+	if !e.soleVoter {
+		return "the entry cannot be skipped because this node is not the only voter: run the version of millrace that wrote it"
+	}
+	return fmt.Sprintf("if a newer version of millrace wrote the entry, run that version; otherwise "+
+		"`millrace inspect --repair --skip-entry %d --data-dir %s` drops the entry and keeps all others", e.index, dataDir)
+}
+
+// SkipEntry drops the entry at which Open fails; without apply it only checks that it could. The caller must name the entry,
+// because one that a newer version wrote holds an acknowledged change. It refuses any other entry, and a node that is not the
+// only voter. Options are used as by RepairDir.
+func SkipEntry(ctx context.Context, o Options, index uint64, apply bool) (*Repair, error) {
+	o.EnsureDefaults()
+	o.Sync, o.anyNode, o.ClusterID = true, true, ""
+	if _, err := o.FS.Stat(o.Dir); err != nil {
+		return nil, fmt.Errorf("entry %d is not skipped: %w; name the data directory that holds the cluster state", index, err)
+	}
+	lock, err := pebble.LockDirectory(o.Dir, o.FS)
+	if err != nil {
+		return nil, fmt.Errorf("%w: lock %s: %w", ErrInUse, o.Dir, err)
+	}
+	defer lock.Close()
+	_, err = openClone(ctx, o, readCopy(&o), func(name string) bool { return name == lockFile })
+	var entry *entryError
+	switch {
+	case err == nil:
+		return nil, fmt.Errorf("entry %d is not skipped: every entry can be applied", index)
+	case !errors.As(err, &entry) || entry.index != index || !entry.soleVoter:
+		return nil, fmt.Errorf("entry %d is not skipped: %w", index, err)
+	}
+	r := &Repair{Damage: entry, From: fmt.Sprintf("its log without entry %d, whose change is lost", index), Aside: asideName(o.Dir), skip: index}
+	if !apply {
+		return r, nil
+	}
+	return r, r.apply(&o, nil)
+}
+
+// blank replaces an entry by an empty one, like a new leader's first, so that indexes and terms stay as they are.
+func (s *store) blank(index uint64) error {
+	stored, err := s.load()
+	if err != nil {
+		return err
+	}
+	for _, e := range stored.entries {
+		if e.GetIndex() == index {
+			return s.append(nil, []*raftpb.Entry{{Index: e.Index, Term: e.Term}})
+		}
+	}
+	return errors.New("the log has no such entry")
+}
