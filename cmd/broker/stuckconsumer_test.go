@@ -100,6 +100,7 @@ func TestFlippedBitNamesNextGoodOffset(t *testing.T) {
 	want(t, "write", os.WriteFile(l.segments[1], l.middle, 0o644), nil)
 	l.inspect(t, 1, "the next good offset is 6")
 	l.inspect(t, 1, `"next_good_offset":6`, "--json")
+	l.inspect(t, 1, "the next good offset is 6", "--repair")
 	l.Restart(t)
 	want(t, "fetch", brokertest.Dial(t, l.Addr).Fetch(l.topic, 0, 5).ErrorCode, errCorruptMessage)
 	brokertest.Eventually(t, "the offset in the log", func() bool { return strings.Contains(l.LogTail(1<<20), `"next_good_offset":6`) })

@@ -28,9 +28,15 @@ func (a *App) repair(f *inspectFlags, fs diskio.FS) error {
 	if err == nil && (f.skipEntry == 0 || !f.dryRun) {
 		err = broker.Repair(a.Context, f.dir, fs, !f.dryRun, report)
 	}
+	damaged := false
+	if err == nil && (!found || !f.dryRun) { // or what is yet to be repaired would be listed as beyond repair
+		damaged, err = a.reportDamage(f.dir, fs)
+	}
 	switch {
 	case err != nil:
 		return err
+	case !found && damaged:
+		return errQuiet
 	case !found:
 		fmt.Fprintln(a.Out, "nothing to repair: a broker starts on this directory with all its partitions")
 		return nil
