@@ -38,18 +38,21 @@ var rooms = []room{
 	{dir: "meta", may: []string{"diskio/.", "diskio/lsm", "engine/model", "perf"}, packages: []string{pebble, "go.etcd.io/raft/v3", "google.golang.org/grpc", "google.golang.org/protobuf"}},
 	{dir: "meta/cluster", may: []string{"engine/model", "meta/config", "perf/fields"}, packages: []string{"github.com/hashicorp/go-immutable-radix/v2"}, pure: true},
 	{dir: "meta/config", may: []string{"engine/model"}, pure: true},
-	{dir: "kafka", may: []string{"netio", "engine", "meta", "perf"}, packages: append(codecs(), kmsg...)},
+	{dir: "node", may: []string{"netio", "engine", "meta", "perf"}},
+	{dir: "node/datadir", may: []string{"diskio/.", "engine", "meta/config"}},
+	{dir: "node/quota", may: []string{"meta/cluster"}, pure: true},
+	{dir: "node/work"},
+	{dir: "kafka", may: []string{"node", "netio", "engine", "meta", "perf"}, packages: append(codecs(), kmsg...)},
 	{dir: "kafka/recordbatch", may: []string{"engine/model", "perf"}, packages: codecs()},
 	{dir: "kafka/group", may: []string{"engine/model", "perf"}, packages: kmsg, pure: true},
 	{dir: "kafka/purgatory", may: []string{"engine/model", "perf"}, pure: true},
 	{dir: "kafka/fetchsession", may: []string{"engine/model", "perf"}, pure: true},
-	{dir: "kafka/quota", may: []string{"meta/cluster"}, pure: true},
 	{dir: "kafka/group/assignor", may: []string{"engine/model"}, pure: true},
 	{dir: "kafka/group/consumer", may: []string{"engine/model", "kafka/group/assignor", "perf/fields"}, packages: kmsg, pure: true},
 	{dir: "bench", may: []string{"perf"}, packages: append([]string{"github.com/HdrHistogram/hdrhistogram-go", "golang.org/x/perf", "github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"}, clients...)},
-	{dir: "cmd", may: []string{"perf", "diskio/.", "netio", "engine", "meta", "kafka", "bench"}, packages: append([]string{
+	{dir: "cmd", may: []string{"perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "bench"}, packages: append([]string{
 		"github.com/spf13/cobra", "github.com/spf13/pflag", "github.com/coreos/go-systemd", "github.com/prometheus", "golang.org/x/sys", "golang.org/x/term"}, clients...)},
-	{dir: "cmd/broker/brokertest", may: []string{"perf", "diskio", "netio", "engine", "meta", "kafka", "cmd"}, packages: append(codecs(), clients...)},
+	{dir: "cmd/broker/brokertest", may: []string{"perf", "diskio", "netio", "engine", "meta", "node", "kafka", "cmd"}, packages: append(codecs(), clients...)},
 	{dir: "", packages: nil},
 }
 
@@ -168,6 +171,9 @@ func TestTidyTable(t *testing.T) {
 	f("meta/a.go", "millrace/engine", false)
 	f("meta/a.go", "millrace/meta/cluster", true)
 	f("meta/cluster/a.go", "go.etcd.io/raft/v3", false)
+	f("node/a.go", "millrace/kafka", false)
+	f("node/a_test.go", "millrace/kafka", false)
+	f("engine/a.go", "millrace/node", false)
 	f("netio/a.go", "millrace/kafka", false)
 	f("perf/a.go", "millrace/diskio", false)
 	f("perf/a.go", "unsafe", true)

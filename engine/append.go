@@ -23,9 +23,9 @@ type Append struct {
 	// number of records less one; the shard moves the range). The encoder completes the timestamps in the
 	// Builder's header; when Submit has returned nil, Header is what was stored.
 	Header model.AppendHeader
-	// User and Slot are the caller's. User must be comparable: appends that share it take turns with others as one request.
-	User any
-	Slot int32
+	// Owner and Slot are the caller's. Appends with the same Owner take turns with others as one request.
+	Owner Owner
+	Slot  int32
 
 	// BaseOffset and LastOffset are the offsets that the append was given, both inclusive; of a duplicate
 	// those that it was given first. -1 after an error.
@@ -41,6 +41,12 @@ type Append struct {
 	Err error
 	// Next links appends that a Sink is given.
 	Next *Append
+}
+
+// Owner is the request that an append belongs to. Its dynamic type must be comparable, as a pointer is.
+type Owner interface {
+	// Appended takes back a finished append. The Sink calls it on the append's event loop.
+	Appended(a *Append)
 }
 
 // Encoder writes an append's records. It is called under the shard's lock: pure CPU work, no waiting.

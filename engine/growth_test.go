@@ -9,11 +9,15 @@ import (
 	"millrace/engine/model"
 )
 
-func submitAs(t *testing.T, request any, sh *Shard) {
+type namedOwner string
+
+func (namedOwner) Appended(*Append) {}
+
+func submitAs(t *testing.T, request namedOwner, sh *Shard) {
 	t.Helper()
 	b := batchOf(1, 20, 0)
 	a := appendOf(b)
-	a.User = request
+	a.Owner = request
 	if err := sh.Submit(a, b); err != nil {
 		t.Fatal(err)
 	}
@@ -34,13 +38,13 @@ func TestFirstAppendsOfManyShardsHoldNobodyUp(t *testing.T) {
 		}
 		submitAs(t, "new", s.shard(many+1, ShardConfig{}))
 		submitAs(t, "open", open)
-		if a := s.sink.wait(t, 1)[0]; a.User != "open" || a.Err != nil {
-			t.Fatalf("while a file is created, %v finished with %v", a.User, a.Err)
+		if a := s.sink.wait(t, 1)[0]; a.Owner != namedOwner("open") || a.Err != nil {
+			t.Fatalf("while a file is created, %v finished with %v", a.Owner, a.Err)
 		}
 		submitAs(t, "wide", s.shard(0, ShardConfig{})) // while the opener has the shard
 	}()
 	done := s.sink.wait(t, many+2)
-	if at := slices.IndexFunc(done, func(a *Append) bool { return a.User == "new" }); at > 2*openerBatchMax {
+	if at := slices.IndexFunc(done, func(a *Append) bool { return a.Owner == namedOwner("new") }); at > 2*openerBatchMax {
 		t.Errorf("a request for one new shard waited for %d shards of another", at)
 	}
 	wantValues(t, s.shard(0, ShardConfig{}), 0, 2)
@@ -52,7 +56,7 @@ func TestStopLeavesDeletedShardsToTheNextStart(t *testing.T) {
 	s := simStore(t, disk, func(*Options) {})
 	var ids []model.ShardID
 	for i := range many + 1 {
-		submitAs(t, nil, s.shard(i, ShardConfig{}))
+		submitAs(t, "", s.shard(i, ShardConfig{}))
 		ids = append(ids, testID(i))
 	}
 	s.sink.wait(t, many+1)

@@ -78,6 +78,8 @@ type testBatch struct {
 // keyOf makes one of 16 keys of a value of batchOf.
 func keyOf(value []byte) []byte { return []byte{'a' + (value[7]*3+value[15])%16} }
 
+func (*testBatch) Appended(*Append) {}
+
 func (b *testBatch) SizeBound() int {
 	n := 0
 	for _, v := range b.values {

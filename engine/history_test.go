@@ -251,7 +251,7 @@ func (h *history) appendSome(i int) {
 		}
 		b.timestamp, b.keyed = h.clock.UnixMilli()+int64(h.random.IntN(1000)), m.config.Compact
 		a := appendOf(b)
-		a.User = b
+		a.Owner = b
 		if p := h.random.IntN(6); p < 4 {
 			a.Header.ProducerID, a.Header.ProducerEpoch = int64(100+p), h.epochs[i][p]
 			a.Header.BaseSequence = h.next[i][p]
@@ -277,7 +277,7 @@ func (h *history) appendSome(i int) {
 
 // settle notes what became of an append.
 func (h *history) settle(m *modelShard, i int, a *Append) {
-	b := a.User.(*testBatch)
+	b := a.Owner.(*testBatch)
 	if a.Err != nil {
 		h.note("append to %d failed: %v", i, a.Err)
 		if !h.disk.IsCut() {
@@ -332,7 +332,7 @@ func (h *history) resend(i int) {
 	want := last[h.random.IntN(len(last))]
 	b := batchOf(int(want.n), 20, 1)
 	a := appendOf(b)
-	a.User, a.Slot = b, int32(p)
+	a.Owner, a.Slot = b, int32(p)
 	a.Header.ProducerID, a.Header.ProducerEpoch = int64(100+p), want.epoch
 	a.Header.BaseSequence, a.Header.LastSequence = want.sequence, want.sequence+want.n-1
 	err := sh.Submit(a, b)

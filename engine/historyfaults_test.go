@@ -169,7 +169,7 @@ func (h *history) stillKnown(i int, m *modelShard, st State) {
 		}
 		b := batchOf(int(last.n), 20, 1)
 		a := appendOf(b)
-		a.User, a.Slot = b, int32(last.producer)
+		a.Owner, a.Slot = b, int32(last.producer)
 		a.Header.ProducerID, a.Header.ProducerEpoch = int64(100+last.producer), last.epoch
 		a.Header.BaseSequence, a.Header.LastSequence = last.sequence, last.sequence+last.n-1
 		err := sh.Submit(a, b)

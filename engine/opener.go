@@ -16,13 +16,13 @@ type opener struct {
 	stop  chan struct{}
 
 	mu sync.Mutex
-	// Requests (Append.User) take turns, so one with a single partition does not wait for one with thousands.
-	turns   []any
-	waiting map[any][]*Shard
+	// Requests (Append.Owner) take turns, so one with a single partition does not wait for one with thousands.
+	turns   []Owner
+	waiting map[Owner][]*Shard
 }
 
 func newOpener(s *Store) *opener {
-	return &opener{batch: newWriteBatch(s), wake: make(chan struct{}, 1), stop: make(chan struct{}), waiting: map[any][]*Shard{}}
+	return &opener{batch: newWriteBatch(s), wake: make(chan struct{}, 1), stop: make(chan struct{}), waiting: map[Owner][]*Shard{}}
 }
 
 // divert takes a queued shard from its writer if the shard needs a file or the opener still has it.
@@ -33,9 +33,9 @@ func (o *opener) divert(sh *Shard, now int64) bool {
 		sh.requeue = true
 		return true
 	}
-	var request any
+	var request Owner
 	if c := sh.gather; c != nil && (sh.rollDue(c.bytes, now) || sh.active.handle.Load() == nil) {
-		request = c.entries[0].append.User
+		request = c.entries[0].append.Owner
 	} else if len(sh.rollAsked) == 0 {
 		return false
 	}
@@ -44,7 +44,7 @@ func (o *opener) divert(sh *Shard, now int64) bool {
 	return true
 }
 
-func (o *opener) enqueue(request any, sh *Shard) {
+func (o *opener) enqueue(request Owner, sh *Shard) {
 	o.mu.Lock()
 	if len(o.waiting[request]) == 0 {
 		o.turns = append(o.turns, request)

@@ -30,8 +30,6 @@ type produceRequest struct {
 	rest           wireReader // what is not appended yet, in the frame
 	topicsLeft     int        // in rest, beside the one at hand
 	partitionsLeft int        // in rest, of the one at hand
-	view           *topicView // of the topic at hand, nil: there is none
-	unknown        int16      // the code for that
 	refusal        int16      // where set, every partition gets it and nothing is appended
 	work           int64      // that appending took, see loopWorkMax
 	accepted       int64      // bytes of batches
@@ -60,7 +58,7 @@ type produceSlot struct {
 
 // produce starts a Produce request.
 func (l *loop) produce(e *exchange) {
-	most := l.server.o.Config.QueuedRequestBytesMax / 2 / producedPartitionBytes // others do not fit
+	most := l.server.node.Config.QueuedRequestBytesMax / 2 / producedPartitionBytes // others do not fit
 	size, whole := checkProduce(wireReader{b: e.body, flexible: e.flexible()}, e.version, int(most))
 	if !whole {
 		l.closeConn(e, "malformed Produce request, or one of too many partitions")
@@ -129,15 +127,14 @@ func checkProduce(r wireReader, version int16, most int) (size produceSize, whol
 	return size, !r.bad
 }
 
-// appended takes an append that its shard is done with.
-func (l *loop) appended(a *engine.Append) {
-	p := a.User.(*produceRequest)
+// Appended implements engine.Owner.
+func (p *produceRequest) Appended(a *engine.Append) {
 	if p.away { // a worker has the slots
 		a.Next, p.done = p.done, a
 		return
 	}
 	if p.finished(a); p.pending == 0 {
-		l.produced(p)
+		p.e.conn.loop.produced(p)
 	}
 }
 
@@ -162,7 +159,7 @@ func (l *loop) produced(p *produceRequest) {
 	e := p.e
 	l.server.answered(e)
 	l.server.metrics.ProducedBytes.Add(p.accepted)
-	e.conn.client.produced.Add(p.accepted)
+	e.conn.client.Produced.Add(p.accepted)
 	switch {
 	case p.acks != 0:
 		l.replyProduce(p)
@@ -255,7 +252,7 @@ func (l *loop) newAppend() *engine.Append {
 		l.freeAppends = a.Next
 		a.Next = nil
 	}
-	a.Loop, a.ExpectedEpoch = l.index, -1
+	a.Loop, a.ExpectedEpoch = l.inbox.Index, -1
 	return a
 }
 

@@ -9,6 +9,8 @@ import (
 	"millrace/kafka/fetchsession"
 	"millrace/kafka/purgatory"
 	"millrace/meta/cluster"
+	"millrace/node"
+	"millrace/node/work"
 	"millrace/perf"
 )
 
@@ -60,8 +62,7 @@ type fetchSlot struct {
 	leaderEpoch      int32
 	lastFetchedEpoch int32
 
-	view          *topicView
-	shard         *engine.Shard
+	found         node.Partition
 	code          int16
 	state         engine.State
 	upTo          int64 // bound of what may be served, exclusive
@@ -120,9 +121,9 @@ func (l *loop) attempt(f *fetchRequest) {
 	total, outOfReach := f.plan(false)
 	switch {
 	case outOfReach:
-		l.fetchOnWorker(f, &l.server.workers)
+		l.fetchOnWorker(f, work.Ordinary)
 	case hurried || f.due(total, failed):
-		if of := f.encoders(total); of != nil {
+		if of := f.encoders(total); of != work.Ordinary {
 			l.fetchOnWorker(f, of)
 			return
 		}
@@ -145,58 +146,31 @@ func (f *fetchRequest) due(total int, failed bool) bool {
 
 // resolve finds each partition's shard and checks what is asked of it. failed tells whether any is in error.
 func (d *fetchReader) resolve(f *fetchRequest) (failed bool) {
-	image := d.image()
-	var last *fetchSlot
 	for i := range f.slots {
 		s := &f.slots[i]
-		s.code, s.shard, s.spanBytes, s.divergesEpoch, s.recordBytes = codeNone, nil, 0, -1, 0
-		switch {
-		case last != nil && last.view != nil && f.sameTopic(last, s):
-			s.view = last.view
-		default:
-			s.view = nil
-			topic := image.TopicByID(s.topic)
-			if !f.usesIDs {
-				topic = image.TopicByName(f.name(s))
-			}
-			if topic != nil {
-				s.view = d.view(image, topic)
-			}
-		}
-		last = s
-		s.check(d.server, f)
+		s.spanBytes, s.divergesEpoch, s.recordBytes = 0, -1, 0
+		s.check(d.lookup, f)
 		failed = failed || s.code != codeNone || s.divergesEpoch >= 0
 	}
 	return failed
 }
 
 // check finds what the partition can serve.
-func (s *fetchSlot) check(server *Server, f *fetchRequest) {
-	unknown := int16(codeUnknownTopicOrPartition)
-	if f.usesIDs {
-		unknown = codeUnknownTopicID
-	}
-	if s.view == nil {
-		s.code = unknown
+func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
+	var err error
+	if s.found, err = lookup.Partition(node.TopicRef{Name: f.name(s), ID: s.topic, ByID: f.usesIDs}, s.partition); err != nil {
+		s.code = codeOf(err)
 		return
 	}
-	if s.shard, s.code = s.view.shard(server, s.partition); s.code != codeNone {
-		return
-	}
-	s.state = s.shard.State()
+	s.state, err = s.found.State(max(s.leaderEpoch, -1))
 	s.upTo = s.state.HighWatermark
 	if f.readCommitted {
 		s.upTo = s.state.LastStable
 	}
-	switch {
-	case s.state.Deleted:
-		s.code = unknown
-	case s.state.Quarantined:
-		s.code = codeKafkaStorageError
-	case s.leaderEpoch >= 0 && s.leaderEpoch < s.state.LeaderEpoch:
-		s.code = codeFencedLeaderEpoch
-	case s.leaderEpoch > s.state.LeaderEpoch:
-		s.code = codeUnknownLeaderEpoch
+	switch s.code = codeOf(err); {
+	case s.state.Deleted && f.usesIDs:
+		s.code = codeUnknownTopicID
+	case err != nil:
 	case s.offset < s.state.LogStart || s.offset > s.state.LogEnd:
 		s.code = codeOffsetOutOfRange
 	case s.lastFetchedEpoch >= 0:
@@ -206,7 +180,7 @@ func (s *fetchSlot) check(server *Server, f *fetchRequest) {
 
 // checkDivergence compares the epoch of the client's last record with the log (KIP-595 as of Fetch v12).
 func (s *fetchSlot) checkDivergence() {
-	epoch, end := s.shard.EndOffsetForEpoch(s.lastFetchedEpoch)
+	epoch, end := s.found.Shard.EndOffsetForEpoch(s.lastFetchedEpoch)
 	switch {
 	case epoch < 0 || end < 0:
 		s.code = codeOffsetOutOfRange
@@ -243,9 +217,9 @@ func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 
 func (f *fetchRequest) read(s *fetchSlot, limit int, block bool) error {
 	if block {
-		return s.shard.ReadLoaded(&s.span, s.offset, s.upTo, limit)
+		return s.found.Shard.ReadLoaded(&s.span, s.offset, s.upTo, limit)
 	}
-	if err := s.shard.Read(&s.span, s.offset, s.upTo, limit); err != nil {
+	if err := s.found.Shard.Read(&s.span, s.offset, s.upTo, limit); err != nil {
 		return err
 	}
 	if !s.span.Resident() {
@@ -259,7 +233,7 @@ func (f *fetchRequest) read(s *fetchSlot, limit int, block bool) error {
 func (f *fetchRequest) compresses() bool {
 	for i := range f.slots {
 		if s := &f.slots[i]; s.spanBytes > 0 {
-			if codec, _ := codecOf(s.view.config); codec != model.CodecNone {
+			if codec, _ := codecOf(s.found.Config); codec != model.CodecNone {
 				return true
 			}
 		}
@@ -312,7 +286,7 @@ func (l *loop) sendFetch(f *fetchRequest, reply *perf.Buffer) {
 	m := &l.server.metrics
 	l.server.answered(e)
 	m.FetchedBytes.Add(int64(f.bytes))
-	e.conn.client.fetched.Add(int64(f.bytes))
+	e.conn.client.Fetched.Add(int64(f.bytes))
 	m.FetchedRecords.Add(int64(f.records))
 	if reply == nil {
 		reply = f.replyWithoutTopics()
@@ -340,7 +314,7 @@ func (l *loop) freeFetch(f *fetchRequest) {
 	f.releaseSpans()
 	for i := range f.slots {
 		s := &f.slots[i]
-		s.known, s.view, s.shard = nil, nil, nil
+		s.known, s.found = nil, node.Partition{}
 	}
 	*f = fetchRequest{loop: l, slots: f.slots[:0], names: f.names[:0], wait: f.wait}
 	if l.keeps(len(l.freeFetches), f.holds()) {

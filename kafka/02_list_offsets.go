@@ -4,7 +4,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/engine"
-	"millrace/meta/cluster"
 )
 
 // ListOffsets (2), versions 1 to 11: v1 one offset each, v2 isolation level, v4 leader epochs (KIP-320),
@@ -36,7 +35,6 @@ func nothingListed(code int16) listedOffset {
 func (s *Server) listOffsets(r *request) kmsg.Response {
 	req := r.body.(*kmsg.ListOffsetsRequest)
 	resp := req.ResponseKind().(*kmsg.ListOffsetsResponse)
-	image := s.image()
 	twice := repeatedPartitions(req)
 	var done repeated[partitionName]
 	for i := range req.Topics {
@@ -56,7 +54,7 @@ func (s *Server) listOffsets(r *request) kmsg.Response {
 			case req.IsolationLevel < 0 || req.IsolationLevel > 1:
 				found = nothingListed(codeInvalidRequest)
 			default:
-				found = s.listOffset(image, r.version, req.IsolationLevel == 1, in.Topic, p)
+				found = s.listOffset(r, req.IsolationLevel == 1, in.Topic, p)
 			}
 			answer := kmsg.NewListOffsetsResponseTopicPartition()
 			answer.Partition, answer.ErrorCode = p.Partition, found.code
@@ -88,16 +86,13 @@ func repeatedPartitions(req *kmsg.ListOffsetsRequest) map[partitionName]bool {
 	return twice
 }
 
-func (s *Server) listOffset(image *cluster.Image, version int16, committed bool, topic string, p *kmsg.ListOffsetsRequestTopicPartition) listedOffset {
-	sh, code := s.locate(image, topic, p.Partition)
+func (s *Server) listOffset(r *request, committed bool, topic string, p *kmsg.ListOffsetsRequestTopicPartition) listedOffset {
+	partition, state, code := r.locate(topic, p.Partition, p.CurrentLeaderEpoch)
 	if code != codeNone {
 		return nothingListed(code)
 	}
-	state := sh.State()
-	if code := checkEpoch(p.CurrentLeaderEpoch, state); code != codeNone {
-		return nothingListed(code)
-	}
-	if !offsetSpecAllowed(p.Timestamp, version) {
+	sh := partition.Shard
+	if !offsetSpecAllowed(p.Timestamp, r.version) {
 		return nothingListed(codeUnsupportedVersion)
 	}
 	bound := state.HighWatermark

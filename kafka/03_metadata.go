@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"millrace/meta/cluster"
+	"millrace/node"
 	"millrace/perf"
 )
 
@@ -27,11 +28,11 @@ func (s *Server) metadata(r *request, lease func(bytes int) *perf.Buffer) *perf.
 		return nil
 	}
 	var created map[string]int16
-	creates := !asked.all && asked.mayCreate && s.o.Config.AutoCreateTopics
+	creates := !asked.all && asked.mayCreate && s.node.Config.AutoCreateTopics
 	if creates {
-		created = s.autoCreate(r, asked.missing(s.image(), autoCreateMax))
+		created = s.autoCreate(r, asked.missing(s.node.Image(), autoCreateMax))
 	}
-	image := s.image()
+	image := s.node.Image()
 	partitions, topics, names := asked.extent(image)
 	if !r.describes(s, partitions) {
 		return nil
@@ -42,11 +43,11 @@ func (s *Server) metadata(r *request, lease func(bytes int) *perf.Buffer) *perf.
 		r.throttleAt = len(w.b)
 	}
 	w.int32From(3, 0)
-	w.brokers(s.endpointsOf(image, r.listener))
+	w.brokers(s.node.Endpoints(image, r.listener))
 	if r.version >= 2 {
 		w.textOrNull(image.ClusterID)
 	}
-	w.int32From(1, s.o.NodeID)
+	w.int32From(1, s.node.ID)
 	w.b = appendArrayLength(w.b, topics, w.flexible)
 	if asked.all {
 		image.Topics(func(t *cluster.Topic) bool { w.topic(image, t); return true })
@@ -104,7 +105,7 @@ func (t *askedTopic) codeOf(creates bool, created map[string]int16) int16 {
 		return codeUnknownTopicID
 	case !cluster.LegalTopicName(t.name):
 		return codeInvalidTopic
-	case creates && string(t.name) != reservedTopic:
+	case creates && string(t.name) != node.ReservedTopic:
 		if code, tried := created[string(t.name)]; !tried {
 			return codeLeaderNotAvailable
 		} else if code != codeNone {
@@ -123,12 +124,11 @@ func (s *Server) autoCreate(r *request, names []string) map[string]int16 {
 	codes := make(map[string]int16, len(names))
 	command := cluster.CreateTopics{Time: s.o.Now()}
 	for _, name := range names {
-		command.Topics = append(command.Topics, cluster.NewTopic{Name: name, ID: newTopicID(),
-			Partitions: s.o.Config.NumPartitions, ReplicationFactor: s.o.Config.DefaultReplicationFactor})
+		command.Topics = append(command.Topics, s.node.NewTopic(name))
 	}
 	ctx, cancel := r.deadline(5000)
 	defer cancel()
-	results, err := s.makeTopics(ctx, command, false)
+	results, err := s.node.CreateTopics(ctx, command, false)
 	if err != nil {
 		s.o.Logger.Warn("automatic creation of topics failed", slog.Int("topics", len(names)), slog.Any("error", err))
 		for _, name := range names {

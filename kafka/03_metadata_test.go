@@ -56,7 +56,7 @@ func TestB02UnknownTopicIsNotCreated(t *testing.T) {
 	h := newHandlerTest(t)
 	h.create("good", 1)
 	equal(h, "v4", summary(h.metadata(4, metadataOf(false, "good", "none", "good"))), "good/0/1 none/3/0") // B06, M08
-	equal(h, "topics", h.s.image().TopicCount(), 1)
+	equal(h, "topics", h.s.node.Image().TopicCount(), 1)
 	off := newHandlerTest(t, "auto.create.topics.enable", "false")
 	equal(off, "v1 with the setting off", summary(off.metadata(1, metadataOf(true, "none"))), "none/3/0")
 }
@@ -92,7 +92,7 @@ func TestAutoCreationIsBounded(t *testing.T) {
 		names = append(names, fmt.Sprintf("t%d", i))
 	}
 	resp := h.metadata(12, metadataOf(true, names...))
-	equal(h, "topics", h.s.image().TopicCount(), autoCreateMax)
+	equal(h, "topics", h.s.node.Image().TopicCount(), autoCreateMax)
 	equal(h, "answers", len(resp.Topics), len(names))
 	equal(h, "code beyond the bound", resp.Topics[autoCreateMax].ErrorCode, codeLeaderNotAvailable)
 }
@@ -142,7 +142,7 @@ func TestMetadataByIDInOldVersions(t *testing.T) {
 		req.SetVersion(version)
 		room := 0
 		lease := func(bytes int) *perf.Buffer { room = bytes; return h.s.o.Pool.Get(bytes) }
-		r := &request{ctx: t.Context(), version: version, frame: req.AppendTo(nil), listener: h.listener}
+		r := &request{lookup: h.s.node.Lookup(), ctx: t.Context(), version: version, frame: req.AppendTo(nil), listener: h.listener}
 		b := h.s.metadata(r, lease)
 		h.s.wide.release(r.wide)
 		if room > 1<<20 {
@@ -220,7 +220,7 @@ func TestMetadataAnswersAsKmsgWritesThem(t *testing.T) {
 				continue
 			}
 			req.SetVersion(version)
-			b := h.s.metadata(&request{ctx: t.Context(), version: version, frame: req.AppendTo(nil), listener: h.listener}, h.s.o.Pool.Get)
+			b := h.s.metadata(&request{lookup: h.s.node.Lookup(), ctx: t.Context(), version: version, frame: req.AppendTo(nil), listener: h.listener}, h.s.o.Pool.Get)
 			resp := req.ResponseKind()
 			if err := resp.ReadFrom(b.B); err != nil {
 				t.Fatalf("v%d: %v", version, err)
@@ -244,7 +244,7 @@ func TestMetadataOfManyNames(t *testing.T) {
 	}
 	req := metadataOf(false, names...)
 	req.SetVersion(12)
-	r := &request{ctx: t.Context(), version: 12, frame: req.AppendTo(nil), listener: h.listener}
+	r := &request{lookup: h.s.node.Lookup(), ctx: t.Context(), version: 12, frame: req.AppendTo(nil), listener: h.listener}
 	var bytes int
 	allocations := testing.AllocsPerRun(3, func() {
 		b := h.s.metadata(r, h.s.o.Pool.Get)

@@ -5,6 +5,7 @@ import (
 
 	"millrace/kafka/group"
 	"millrace/meta/cluster"
+	"millrace/node"
 )
 
 // OffsetCommit (8), versions 2 to 10: retention in v2 to v4 only (KIP-211), v6 leader epochs (KIP-320), v7 static
@@ -20,7 +21,7 @@ func (s *Server) offsetCommit(r *request) {
 	if r.version < 5 {
 		commit.Retention = req.RetentionTimeMillis
 	}
-	image := s.image()
+	image := s.node.Image()
 	var at []*int16
 	resp.Topics = make([]kmsg.OffsetCommitResponseTopic, len(req.Topics))
 	for i := range req.Topics {
@@ -67,10 +68,8 @@ func (s *Server) offsetCommit(r *request) {
 
 // namedOrIdentified looks a topic up by its name or its id; missing is the code for one that is not there.
 func namedOrIdentified(image *cluster.Image, byID bool, name string, id [16]byte) (topic *cluster.Topic, missing int16) {
-	if byID {
-		return image.TopicByID(id), codeUnknownTopicID
-	}
-	return image.TopicByName([]byte(name)), codeUnknownTopicOrPartition
+	topic, err := node.TopicRef{Name: []byte(name), ID: id, ByID: byID}.Find(image)
+	return topic, codeOf(err)
 }
 
 // textIn is a text that may be missing.

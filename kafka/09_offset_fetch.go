@@ -73,7 +73,7 @@ func (s *Server) offsetFetch(r *request) kmsg.Response {
 
 // offsetsOf returns what is asked of one group, or all of it.
 func (s *Server) offsetsOf(r *request, asked *kmsg.OffsetFetchRequestGroup) []kmsg.OffsetFetchResponseGroupTopic {
-	image := s.image()
+	image := s.node.Image()
 	if asked.Topics == nil {
 		list := s.allOffsetsOf(image, asked.Group)
 		for i := range list {

@@ -29,9 +29,9 @@ func (s *Server) findCoordinator(r *request) kmsg.Response {
 	switch kind {
 	case coordinatorOfGroup:
 		answer.ErrorCode = codeCoordinatorNotAvailable
-		for _, e := range s.endpointsOf(s.image(), r.listener) {
-			if e.node == s.o.NodeID {
-				answer.ErrorCode, answer.NodeID, answer.Host, answer.Port = codeNone, e.node, e.host, e.port
+		for _, e := range s.node.Endpoints(s.node.Image(), r.listener) {
+			if e.Node == s.node.ID {
+				answer.ErrorCode, answer.NodeID, answer.Host, answer.Port = codeNone, e.Node, e.Host, e.Port
 			}
 		}
 	case coordinatorOfTransaction:

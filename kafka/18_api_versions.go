@@ -69,7 +69,7 @@ func (s *Server) checkExpectedBroker(req *kmsg.ApiVersionsRequest) int16 {
 		return codeNone // bootstrapping
 	case req.ClusterID == nil || req.NodeID == -1:
 		return codeInvalidRequest
-	case *req.ClusterID != s.image().ClusterID || req.NodeID != s.o.NodeID:
+	case *req.ClusterID != s.node.Image().ClusterID || req.NodeID != s.node.ID:
 		return codeRebootstrapRequired
 	}
 	return codeNone

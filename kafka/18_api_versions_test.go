@@ -61,7 +61,7 @@ func TestA03NamesOfSoftware(t *testing.T) {
 
 func TestM15ExpectedBroker(t *testing.T) {
 	h := newHandlerTest(t)
-	right, wrong := h.s.image().ClusterID, "other"
+	right, wrong := h.s.node.Image().ClusterID, "other"
 	f := func(clusterID *string, node int32, want int16) {
 		t.Helper()
 		req := software("a", "1")

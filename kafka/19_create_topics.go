@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
@@ -9,6 +8,7 @@ import (
 
 	"millrace/meta/cluster"
 	"millrace/meta/config"
+	"millrace/node"
 )
 
 // CreateTopics (19), versions 2 to 7: v4 defaults for counts (taken in earlier ones too, as Kafka does),
@@ -16,14 +16,11 @@ import (
 //
 // A topic is answered with NONE only when its logs can be used here.
 
-// reservedTopic is a name that nobody can have: Kafka's tools take it for the log of the cluster state.
-const reservedTopic = "__cluster_metadata"
-
 // createTopics judges each topic alone; what cannot be made does not keep others from it.
 func (s *Server) createTopics(r *request) kmsg.Response {
 	req := r.body.(*kmsg.CreateTopicsRequest)
 	resp := req.ResponseKind().(*kmsg.CreateTopicsResponse)
-	image := s.image()
+	image := s.node.Image()
 	counts := make(map[string]int, len(req.Topics))
 	for i := range req.Topics {
 		counts[req.Topics[i].Topic]++
@@ -53,7 +50,9 @@ func (s *Server) createTopics(r *request) kmsg.Response {
 	if len(command.Topics) == 0 {
 		return resp
 	}
-	results, err := s.runCreateTopics(r, req, command)
+	ctx, cancel := r.deadline(req.TimeoutMillis)
+	defer cancel()
+	results, err := s.node.CreateTopics(ctx, command, req.ValidateOnly)
 	defaults := s.defaultConfigs()
 	for i, index := range at {
 		out := &resp.Topics[index]
@@ -78,32 +77,6 @@ func newPartitionsOf(image *cluster.Image, command cluster.CreateTopics) []int {
 	return counts
 }
 
-func (s *Server) runCreateTopics(r *request, req *kmsg.CreateTopicsRequest, command cluster.CreateTopics) ([]cluster.CreateTopicResult, error) {
-	ctx, cancel := r.deadline(req.TimeoutMillis)
-	defer cancel()
-	return s.makeTopics(ctx, command, req.ValidateOnly)
-}
-
-// makeTopics makes topics, or with validateOnly judges whether they could be made.
-func (s *Server) makeTopics(ctx context.Context, command cluster.CreateTopics, validateOnly bool) ([]cluster.CreateTopicResult, error) {
-	_, cordoned := s.o.Shards.Cordoned(nil)
-	if !validateOnly && !cordoned {
-		return s.client().CreateTopics(ctx, command)
-	}
-	results := s.image().CheckCreateTopics(command)
-	for i := range results {
-		refuseCordoned(&results[i].Outcome, cordoned)
-	}
-	return results, nil
-}
-
-// refuseCordoned refuses what could be made but for there being no directory that takes new partitions (KIP-1066).
-func refuseCordoned(o *cluster.Outcome, cordoned bool) {
-	if cordoned && !o.Failed() {
-		*o = cluster.Outcome{Code: cluster.ErrInvalidReplicationFactor, Message: "all data directories are cordoned: take one out of cordoned.log.dirs"}
-	}
-}
-
 func createdTopic(name string, code int16, message string) kmsg.CreateTopicsResponseTopic {
 	out := kmsg.NewCreateTopicsResponseTopic()
 	out.Topic, out.ErrorCode, out.ErrorMessage = name, code, textOrNull(message)
@@ -126,7 +99,7 @@ func fillCreated(out *kmsg.CreateTopicsResponseTopic, result cluster.CreateTopic
 // defaultConfigs describes what a topic has of configs that sets none.
 func (s *Server) defaultConfigs() []kmsg.CreateTopicsResponseTopicConfig {
 	var configs []kmsg.CreateTopicsResponseTopicConfig
-	for _, e := range s.resolver(s.image()).DescribeTopic(nil) {
+	for _, e := range s.node.Settings().DescribeTopic(nil) {
 		c := kmsg.NewCreateTopicsResponseTopicConfig()
 		c.Name, c.ReadOnly, c.Source, c.IsSensitive = e.Name, e.ReadOnly, int8(configSource(e.Source)), e.Sensitive
 		if !e.Null {
@@ -164,10 +137,10 @@ func (s *Server) newTopic(image *cluster.Image, in *kmsg.CreateTopicsRequestTopi
 	if image.TopicByName([]byte(in.Topic)) != nil {
 		return refuse(codeTopicAlreadyExists, "topic %q already exists", in.Topic)
 	}
-	if in.Topic == reservedTopic {
+	if in.Topic == node.ReservedTopic {
 		return refuse(codeInvalidRequest, "topic %q is reserved", in.Topic)
 	}
-	topic := cluster.NewTopic{Name: in.Topic, ID: newTopicID(), Partitions: in.NumPartitions, ReplicationFactor: in.ReplicationFactor}
+	topic := s.node.NewTopic(in.Topic)
 	if len(in.Configs) > 0 {
 		topic.Configs = make(map[string]string, len(in.Configs))
 	}
@@ -179,21 +152,21 @@ func (s *Server) newTopic(image *cluster.Image, in *kmsg.CreateTopicsRequestTopi
 	}
 	err := config.CheckTopicConfigs(topic.Configs)
 	if err == nil {
-		err = s.resolver(image).CheckTopic(topic.Configs)
+		err = s.node.Settings().CheckTopic(topic.Configs)
 	}
 	if err != nil {
 		return refuse(codeInvalidConfig, "%v", err)
 	}
 	if len(in.ReplicaAssignment) > 0 {
 		assignments, code, message := assignmentsOf(in)
-		topic.Assignments = assignments
+		topic.Assignments, topic.Partitions, topic.ReplicationFactor = assignments, -1, -1
 		return topic, code, message
 	}
-	if topic.Partitions == -1 {
-		topic.Partitions = s.o.Config.NumPartitions
+	if in.NumPartitions != -1 {
+		topic.Partitions = in.NumPartitions
 	}
-	if topic.ReplicationFactor == -1 {
-		topic.ReplicationFactor = s.o.Config.DefaultReplicationFactor
+	if in.ReplicationFactor != -1 {
+		topic.ReplicationFactor = in.ReplicationFactor
 	}
 	return topic, codeNone, ""
 }

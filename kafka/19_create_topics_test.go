@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/engine/model"
+	"millrace/node"
 )
 
 func (h *handlerTest) createTopics(version int16, validateOnly bool, topics ...kmsg.CreateTopicsRequestTopic) []kmsg.CreateTopicsResponseTopic {
@@ -21,12 +22,12 @@ func (h *handlerTest) createTopics(version int16, validateOnly bool, topics ...k
 // refused makes one topic and compares the code; a refusal says why and makes nothing.
 func (h *handlerTest) refused(want int16, topic kmsg.CreateTopicsRequestTopic) {
 	h.Helper()
-	before := h.s.image().TopicCount()
+	before := h.s.node.Image().TopicCount()
 	out := h.createTopics(7, false, topic)
 	if len(out) != 1 || out[0].ErrorCode != want || out[0].ErrorMessage == nil || out[0].Topic != topic.Topic {
 		h.Errorf("%+v, want code %d with a message", out, want)
 	}
-	equal(h, "topics", h.s.image().TopicCount(), before)
+	equal(h, "topics", h.s.node.Image().TopicCount(), before)
 }
 
 func TestI01ValidateOnly(t *testing.T) {
@@ -39,7 +40,7 @@ func TestI01ValidateOnly(t *testing.T) {
 	equal(h, "M18: id is there", out[0].TopicID != [16]byte{}, true)
 	equal(h, "there", out[1].ErrorCode, codeTopicAlreadyExists)
 	equal(h, "bad", out[2].ErrorCode, codeInvalidConfig)
-	equal(h, "topics", h.s.image().TopicCount(), 1)
+	equal(h, "topics", h.s.node.Image().TopicCount(), 1)
 	for _, c := range out[0].Configs {
 		switch c.Name {
 		case "retention.ms":
@@ -57,7 +58,7 @@ func TestI02CountsAndAssignments(t *testing.T) {
 	for v := int16(2); v <= 7; v++ {
 		out := h.createTopics(v, false, topicToCreate(fmt.Sprint("v", v), -1, -1))
 		equal(h, "code", out[0].ErrorCode, codeNone)
-		equal(h, "partitions", len(h.s.image().TopicByName([]byte(out[0].Topic)).Partitions), 4)
+		equal(h, "partitions", len(h.s.node.Image().TopicByName([]byte(out[0].Topic)).Partitions), 4)
 	}
 	h.refused(codeInvalidPartitions, topicToCreate("n", 0, 1))
 	h.refused(codeInvalidPartitions, topicToCreate("n", -2, 1))
@@ -100,7 +101,7 @@ func TestI04NamesThatLookAlike(t *testing.T) {
 	for _, name := range []string{"", ".", "..", "a b", strings.Repeat("x", 250)} {
 		h.refused(codeInvalidTopic, topicToCreate(name, 1, 1))
 	}
-	h.refused(codeInvalidRequest, topicToCreate(reservedTopic, 1, 1))
+	h.refused(codeInvalidRequest, topicToCreate(node.ReservedTopic, 1, 1))
 }
 
 func TestI05NameTwice(t *testing.T) {
@@ -121,7 +122,7 @@ func TestI06IllegalConfigs(t *testing.T) {
 	h.refused(codeInvalidConfig, topicToCreate("n", 9, 9, "segment.ms", "0"))
 	h.create("forever", 1, "retention.ms", "-1")
 	h.create("last-wins", 1, "retention.ms", "1", "retention.ms", "2")
-	equal(h, "last wins", h.s.image().TopicByName([]byte("last-wins")).Configs["retention.ms"], "2")
+	equal(h, "last wins", h.s.node.Image().TopicByName([]byte("last-wins")).Configs["retention.ms"], "2")
 }
 
 func TestM18TooManyPartitions(t *testing.T) {
@@ -134,7 +135,7 @@ func TestM21ShardsAreThere(t *testing.T) {
 	h := newHandlerTest(t)
 	id := h.create("n", 5)
 	for p := range int32(5) {
-		if h.s.shard(model.TopicID(id), p) == nil {
+		if h.s.node.Replica(model.TopicID(id), p) == nil {
 			t.Errorf("partition %d has no log", p)
 		}
 	}

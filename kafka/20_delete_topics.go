@@ -29,12 +29,12 @@ func (s *Server) deleteTopics(r *request) kmsg.Response {
 			asked = append(asked, namedTopic{req.Topics[i].Topic, req.Topics[i].TopicID})
 		}
 	}
-	image := s.image()
+	image := s.node.Image()
 	resp.Topics = make([]kmsg.DeleteTopicsResponseTopic, 0, len(asked))
 	var command cluster.DeleteTopics
 	var at []int
 	for _, topic := range judgeDeletions(image, asked) {
-		if topic.code == codeNone && !s.o.Config.DeleteTopics {
+		if topic.code == codeNone && !s.node.Config.DeleteTopics {
 			topic.refuse(codeTopicDeletionDisabled, "topic deletion is disabled")
 			if r.version < 3 {
 				topic.code = codeInvalidRequest
@@ -54,7 +54,7 @@ func (s *Server) deleteTopics(r *request) kmsg.Response {
 	}
 	ctx, cancel := r.deadline(req.TimeoutMillis)
 	defer cancel()
-	outcomes, err := s.client().DeleteTopics(ctx, command)
+	outcomes, err := s.node.Controller.DeleteTopics(ctx, command)
 	for i, index := range at {
 		out := &resp.Topics[index]
 		switch {

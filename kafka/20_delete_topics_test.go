@@ -41,7 +41,7 @@ func TestI13DeleteTopics(t *testing.T) {
 	equal(h, "name twice", h.deleteTopics(byName("c"), byName("c")), "c/"+hex(c)+"/42")
 	equal(h, "id twice", h.deleteTopics(byID(c), byID(c)), "(null)/"+hex(c)+"/42")
 	equal(h, "name and id", h.deleteTopics(byName("c"), byID(c)), "c/"+hex(c)+"/42 (null)/"+hex(c)+"/42")
-	equal(h, "topics", h.s.image().TopicCount(), 1)
+	equal(h, "topics", h.s.node.Image().TopicCount(), 1)
 	equal(h, "made anew with another id", h.create("a", 1) != a, true)
 	for v := int16(1); v <= 5; v++ {
 		req := kmsg.NewPtrDeleteTopicsRequest()
@@ -59,5 +59,5 @@ func TestDeleteTopicsSwitchedOff(t *testing.T) {
 	h := newHandlerTest(t, "delete.topic.enable", "false")
 	h.create("a", 1)
 	equal(h, "v6", strings.HasSuffix(h.deleteTopics(byName("a")), "/73"), true)
-	equal(h, "topics", h.s.image().TopicCount(), 1)
+	equal(h, "topics", h.s.node.Image().TopicCount(), 1)
 }

@@ -2,8 +2,6 @@ package kafka
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"millrace/meta/cluster"
 )
 
 // DeleteRecords (21), versions 0 to 2 (KIP-107): moves the log start of partitions up. What was asked last
@@ -13,7 +11,6 @@ import (
 func (s *Server) deleteRecords(r *request) kmsg.Response {
 	req := r.body.(*kmsg.DeleteRecordsRequest)
 	resp := req.ResponseKind().(*kmsg.DeleteRecordsResponse)
-	image := s.image()
 	last := make(map[partitionName]int64)
 	for i := range req.Topics {
 		for _, p := range req.Topics[i].Partitions {
@@ -33,7 +30,7 @@ func (s *Server) deleteRecords(r *request) kmsg.Response {
 			delete(last, name)
 			answer := kmsg.NewDeleteRecordsResponseTopicPartition()
 			answer.Partition = p.Partition
-			answer.LowWatermark, answer.ErrorCode = s.deleteRecordsOf(image, name, offset)
+			answer.LowWatermark, answer.ErrorCode = deleteRecordsOf(r, name, offset)
 			out.Partitions = append(out.Partitions, answer)
 		}
 		resp.Topics = append(resp.Topics, out)
@@ -41,22 +38,21 @@ func (s *Server) deleteRecords(r *request) kmsg.Response {
 	return resp
 }
 
-func (s *Server) deleteRecordsOf(image *cluster.Image, name partitionName, offset int64) (int64, int16) {
-	sh, code := s.locate(image, name.topic, name.partition)
+func deleteRecordsOf(r *request, name partitionName, offset int64) (int64, int16) {
+	p, state, code := r.locate(name.topic, name.partition, -1)
 	if code != codeNone {
 		return -1, code
 	}
-	if c := s.topicConfig(image, image.TopicByName([]byte(name.topic))); c.CleanupCompact && !c.CleanupDelete {
+	if c := p.Config; c.CleanupCompact && !c.CleanupDelete {
 		return -1, codePolicyViolation
 	}
-	state := sh.State()
 	if offset == -1 {
 		offset = state.HighWatermark
 	}
 	if offset < 0 || offset > state.HighWatermark {
 		return -1, codeOffsetOutOfRange
 	}
-	logStart, err := sh.DeleteRecords(offset)
+	logStart, err := p.Shard.DeleteRecords(offset)
 	if err != nil {
 		return -1, codeOf(err)
 	}

@@ -28,7 +28,7 @@ func (s *Server) initProducerID(r *request) kmsg.Response {
 		resp.ErrorCode = codeTransactionalIDAuthorizationFailed
 		return resp
 	}
-	id, err := s.o.ProducerIDs.Next(r.ctx)
+	id, err := s.node.ProducerIDs.Next(r.ctx)
 	if err != nil {
 		// Clients retry this one; a timeout would end some of them.
 		s.o.Logger.Warn("no producer id", slog.Any("error", err))

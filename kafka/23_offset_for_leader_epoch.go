@@ -9,7 +9,6 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 func (s *Server) offsetForLeaderEpoch(r *request) kmsg.Response {
 	req := r.body.(*kmsg.OffsetForLeaderEpochRequest)
 	resp := req.ResponseKind().(*kmsg.OffsetForLeaderEpochResponse)
-	image := s.image()
 	for i := range req.Topics {
 		in := &req.Topics[i]
 		out := kmsg.NewOffsetForLeaderEpochResponseTopic()
@@ -18,12 +17,9 @@ func (s *Server) offsetForLeaderEpoch(r *request) kmsg.Response {
 			p := &in.Partitions[j]
 			answer := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
 			answer.Partition, answer.LeaderEpoch, answer.EndOffset = p.Partition, -1, -1
-			sh, code := s.locate(image, in.Topic, p.Partition)
-			if code == codeNone {
-				code = checkEpoch(p.CurrentLeaderEpoch, sh.State())
-			}
+			found, _, code := r.locate(in.Topic, p.Partition, p.CurrentLeaderEpoch)
 			if answer.ErrorCode = code; code == codeNone && p.LeaderEpoch >= 0 {
-				answer.LeaderEpoch, answer.EndOffset = sh.EndOffsetForEpoch(p.LeaderEpoch)
+				answer.LeaderEpoch, answer.EndOffset = found.Shard.EndOffsetForEpoch(p.LeaderEpoch)
 			}
 			out.Partitions = append(out.Partitions, answer)
 		}

@@ -22,8 +22,8 @@ const configOnWire = 64
 func (s *Server) describeConfigs(r *request) kmsg.Response {
 	req := r.body.(*kmsg.DescribeConfigsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
-	d := configDescriber{server: s, image: s.image(), synonyms: req.IncludeSynonyms, documentation: req.IncludeDocumentation}
-	d.resolver = s.resolver(d.image)
+	d := configDescriber{server: s, image: s.node.Image(), synonyms: req.IncludeSynonyms, documentation: req.IncludeDocumentation}
+	d.resolver = s.node.Settings()
 	d.documents = make(map[*config.Definition]*string)
 	d.defaults = make(map[*config.Definition]kmsg.DescribeConfigsResponseResourceConfig)
 	type resourceName struct {
@@ -117,8 +117,8 @@ func (s *Server) checkBrokerName(name string) string {
 	switch {
 	case err != nil:
 		return fmt.Sprintf("broker id must be an integer, but it is %q", name)
-	case int32(id) != s.o.NodeID:
-		return fmt.Sprintf("unexpected broker id: %d or nothing was expected, not %d", s.o.NodeID, id)
+	case int32(id) != s.node.ID:
+		return fmt.Sprintf("unexpected broker id: %d or nothing was expected, not %d", s.node.ID, id)
 	}
 	return ""
 }

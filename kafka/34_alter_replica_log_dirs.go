@@ -4,7 +4,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/engine"
-	"millrace/meta/cluster"
 )
 
 // AlterReplicaLogDirs (34), versions 1 to 2 (KIP-113): moves partitions to other data directories. The answer says that
@@ -15,7 +14,7 @@ import (
 func (s *Server) alterReplicaLogDirs(r *request) kmsg.Response {
 	req := r.body.(*kmsg.AlterReplicaLogDirsRequest)
 	resp := req.ResponseKind().(*kmsg.AlterReplicaLogDirsResponse)
-	image, stores := s.image(), s.o.Shards.Stores()
+	stores := s.node.Dirs.Stores()
 	for i := range req.Dirs {
 		var to *engine.Store
 		for _, store := range stores {
@@ -29,7 +28,7 @@ func (s *Server) alterReplicaLogDirs(r *request) kmsg.Response {
 			out.Topic = in.Topic
 			for _, partition := range in.Partitions {
 				p := kmsg.NewAlterReplicaLogDirsResponseTopicPartition()
-				p.Partition, p.ErrorCode = partition, s.moveTo(image, to, in.Topic, partition)
+				p.Partition, p.ErrorCode = partition, s.moveTo(r, to, in.Topic, partition)
 				out.Partitions = append(out.Partitions, p)
 			}
 			resp.Topics = append(resp.Topics, out)
@@ -38,9 +37,9 @@ func (s *Server) alterReplicaLogDirs(r *request) kmsg.Response {
 	return resp
 }
 
-func (s *Server) moveTo(image *cluster.Image, to *engine.Store, topic string, partition int32) int16 {
-	sh, code := s.locate(image, topic, partition)
-	cordoned, _ := s.o.Shards.Cordoned(to)
+func (s *Server) moveTo(r *request, to *engine.Store, topic string, partition int32) int16 {
+	p, _, code := r.locate(topic, partition, -1)
+	cordoned, _ := s.node.Dirs.Cordoned(to)
 	switch {
 	case to == nil:
 		return codeLogDirNotFound
@@ -48,9 +47,9 @@ func (s *Server) moveTo(image *cluster.Image, to *engine.Store, topic string, pa
 		return codeKafkaStorageError
 	case code != codeNone:
 		return code
-	case cordoned && sh.Store() != to: // where it is already, a move ends
+	case cordoned && p.Shard.Store() != to: // where it is already, a move ends
 		return codeInvalidReplicaAssignment
 	}
-	s.o.Shards.Move(sh, to)
+	s.node.Dirs.Move(p.Shard, to)
 	return codeNone
 }

@@ -1,8 +1,6 @@
 package kafka
 
 import (
-	"syscall"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/engine"
@@ -18,11 +16,11 @@ func (s *Server) describeLogDirs(r *request) kmsg.Response {
 	req := r.body.(*kmsg.DescribeLogDirsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeLogDirsResponse)
 	d := logDirs{server: s, at: make(map[*engine.Store]int)}
-	for i, store := range s.o.Shards.Stores() {
+	disks := s.node.Dirs.Disks()
+	for i, store := range s.node.Dirs.Stores() {
 		dir := kmsg.NewDescribeLogDirsResponseDir()
-		dir.Dir = store.Dir()
-		dir.TotalBytes, dir.UsableBytes = volumeOf(dir.Dir)
-		dir.IsCordoned, _ = s.o.Shards.Cordoned(store)
+		dir.Dir, dir.IsCordoned = disks[i].Directory, disks[i].Cordoned
+		dir.TotalBytes, dir.UsableBytes = disks[i].TotalBytes, disks[i].FreeBytes
 		if store.Failed() != nil {
 			dir.ErrorCode, dir.TotalBytes, dir.UsableBytes = codeKafkaStorageError, -1, -1
 		} else {
@@ -30,9 +28,9 @@ func (s *Server) describeLogDirs(r *request) kmsg.Response {
 		}
 		d.list = append(d.list, dir)
 	}
-	image := s.image()
+	image := s.node.Image()
 	if req.Topics == nil {
-		if !r.describes(s, partitionsOfAll(image)) {
+		if !r.describes(s, image.PartitionCount()) {
 			return nil
 		}
 		image.Topics(func(t *cluster.Topic) bool {
@@ -67,12 +65,12 @@ type logDirs struct {
 }
 
 func (d *logDirs) add(t *cluster.Topic, partition int32) {
-	sh := d.server.shard(t.ID, partition)
+	sh := d.server.node.Replica(t.ID, partition)
 	if sh == nil {
 		return
 	}
 	d.put(sh.Store(), t, kmsg.DescribeLogDirsResponseDirTopicPartition{Partition: partition, Size: sh.Size()})
-	if to, progress := d.server.o.Shards.Moving(sh.ID()); to != nil {
+	if to, progress := d.server.node.Dirs.Moving(sh.ID()); to != nil {
 		lag := max(sh.State().LogEnd-progress.Next.Load(), 0)
 		d.put(to, t, kmsg.DescribeLogDirsResponseDirTopicPartition{Partition: partition, Size: progress.Bytes.Load(), OffsetLag: lag, IsFuture: true})
 	}
@@ -91,13 +89,4 @@ func (d *logDirs) put(store *engine.Store, t *cluster.Topic, p kmsg.DescribeLogD
 	}
 	topic := &dir.Topics[len(dir.Topics)-1]
 	topic.Partitions = append(topic.Partitions, p)
-}
-
-// volumeOf returns the size of the file system and what is left of it, -1 where that is not known.
-func volumeOf(dir string) (total, usable int64) {
-	var stat syscall.Statfs_t
-	if dir == "" || syscall.Statfs(dir, &stat) != nil {
-		return -1, -1
-	}
-	return int64(stat.Blocks) * stat.Bsize, int64(stat.Bavail) * stat.Bsize
 }

@@ -16,7 +16,7 @@ func (s *Server) createPartitions(r *request) kmsg.Response {
 	for i := range req.Topics {
 		counts[req.Topics[i].Topic]++
 	}
-	image := s.image()
+	image := s.node.Image()
 	var command cluster.CreatePartitions
 	var at []int
 	for i := range req.Topics {
@@ -43,26 +43,14 @@ func (s *Server) createPartitions(r *request) kmsg.Response {
 	if len(at) == 0 {
 		return resp
 	}
-	outcomes, err := s.runCreatePartitions(r, req, command)
+	ctx, cancel := r.deadline(req.TimeoutMillis)
+	defer cancel()
+	outcomes, err := s.node.CreatePartitions(ctx, command, req.ValidateOnly)
 	for i, index := range at {
 		out := &resp.Topics[index]
 		out.ErrorCode, out.ErrorMessage = outcomeAt(outcomes, i, err)
 	}
 	return resp
-}
-
-func (s *Server) runCreatePartitions(r *request, req *kmsg.CreatePartitionsRequest, command cluster.CreatePartitions) ([]cluster.Outcome, error) {
-	_, cordoned := s.o.Shards.Cordoned(nil)
-	if req.ValidateOnly || cordoned {
-		outcomes := s.image().CheckCreatePartitions(command)
-		for i := range outcomes {
-			refuseCordoned(&outcomes[i], cordoned)
-		}
-		return outcomes, nil
-	}
-	ctx, cancel := r.deadline(req.TimeoutMillis)
-	defer cancel()
-	return s.client().CreatePartitions(ctx, command)
 }
 
 // addedPartitions counts the partitions that each topic of a command would get.

@@ -41,10 +41,10 @@ func TestI07CreatePartitions(t *testing.T) {
 	f("a/39 ", false, topic("a", 3, []int32{1, 1}))
 	f("a/42 b/0 ", true, topic("a", 3), topic("b", 2), topic("a", 4))
 	f("a/44 ", false, topic("a", 2147483647))
-	equal(h, "partitions", len(h.s.image().TopicByName([]byte("a")).Partitions), 2)
+	equal(h, "partitions", len(h.s.node.Image().TopicByName([]byte("a")).Partitions), 2)
 	f("a/0 ", false, topic("a", 3, []int32{1}))
-	equal(h, "partitions", len(h.s.image().TopicByName([]byte("a")).Partitions), 3)
-	if _, code := h.s.locate(h.s.image(), "a", 2); code != codeNone {
+	equal(h, "partitions", len(h.s.node.Image().TopicByName([]byte("a")).Partitions), 3)
+	if _, _, code := (&request{lookup: h.s.node.Lookup()}).locate("a", 2, -1); code != codeNone {
 		t.Error("the new partition has no log")
 	}
 }

@@ -18,7 +18,7 @@ func (s *Server) alterPartitionReassignments(r *request) kmsg.Response {
 	req := r.body.(*kmsg.AlterPartitionAssignmentsRequest)
 	resp := req.ResponseKind().(*kmsg.AlterPartitionAssignmentsResponse)
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
-	image := s.image()
+	image := s.node.Image()
 	for i := range req.Topics {
 		in := &req.Topics[i]
 		out := kmsg.NewAlterPartitionAssignmentsResponseTopic()

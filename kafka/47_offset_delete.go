@@ -12,7 +12,7 @@ import (
 func (s *Server) offsetDelete(r *request) {
 	req := r.body.(*kmsg.OffsetDeleteRequest)
 	resp := req.ResponseKind().(*kmsg.OffsetDeleteResponse)
-	image := s.image()
+	image := s.node.Image()
 	var places []group.Place
 	var at []*int16
 	resp.Topics = make([]kmsg.OffsetDeleteResponseTopic, len(req.Topics))

@@ -22,7 +22,7 @@ func (s *Server) describeClientQuotas(r *request) kmsg.Response {
 			return resp
 		}
 	}
-	image := s.image()
+	image := s.node.Image()
 	entities := image.QuotaEntities()
 	if !r.describes(s, len(entities)) {
 		return nil

@@ -49,11 +49,11 @@ func (s *Server) alterClientQuotas(r *request) kmsg.Response {
 
 func (s *Server) alterQuotas(ctx context.Context, command cluster.AlterQuotas, validateOnly bool) ([]cluster.Outcome, error) {
 	if validateOnly || len(command.Changes) == 0 {
-		return s.image().CheckAlterQuotas(command), nil
+		return s.node.Image().CheckAlterQuotas(command), nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, alterTimeout)
 	defer cancel()
-	return s.client().AlterQuotas(ctx, command)
+	return s.node.Controller.AlterQuotas(ctx, command)
 }
 
 // quotaChange reads one entry of a request. What can be known only of the whole of it the cluster state judges.

@@ -35,12 +35,12 @@ func (s *Server) describeCluster(r *request) kmsg.Response {
 		}
 		return resp
 	}
-	image := s.image()
+	image := s.node.Image()
 	resp.ClusterID = image.ClusterID
-	resp.ControllerID = s.o.NodeID
-	for _, e := range s.endpointsOf(image, r.listener) {
+	resp.ControllerID = s.node.ID
+	for _, e := range s.node.Endpoints(image, r.listener) {
 		b := kmsg.NewDescribeClusterResponseBroker()
-		b.NodeID, b.Host, b.Port, b.Rack = e.node, e.host, e.port, textOrNull(e.rack)
+		b.NodeID, b.Host, b.Port, b.Rack = e.Node, e.Host, e.Port, textOrNull(e.Rack)
 		resp.Brokers = append(resp.Brokers, b)
 	}
 	if req.IncludeClusterAuthorizedOperations {

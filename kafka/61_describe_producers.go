@@ -12,7 +12,6 @@ import (
 func (s *Server) describeProducers(r *request) kmsg.Response {
 	req := r.body.(*kmsg.DescribeProducersRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)
-	image := s.image()
 	var done repeated[partitionName]
 	for i := range req.Topics {
 		in := &req.Topics[i]
@@ -20,7 +19,7 @@ func (s *Server) describeProducers(r *request) kmsg.Response {
 		out.Topic = in.Topic
 		for _, p := range in.Partitions {
 			if !done.again(partitionName{in.Topic, p}) {
-				out.Partitions = append(out.Partitions, s.producersOf(image, in.Topic, p))
+				out.Partitions = append(out.Partitions, producersOf(r, in.Topic, p))
 			}
 		}
 		resp.Topics = append(resp.Topics, out)
@@ -28,19 +27,19 @@ func (s *Server) describeProducers(r *request) kmsg.Response {
 	return resp
 }
 
-func (s *Server) producersOf(image *cluster.Image, topic string, partition int32) kmsg.DescribeProducersResponseTopicPartition {
+func producersOf(r *request, topic string, partition int32) kmsg.DescribeProducersResponseTopicPartition {
 	answer := kmsg.NewDescribeProducersResponseTopicPartition()
 	answer.Partition = partition
 	if err := cluster.CheckTopicName(topic); err != nil {
 		answer.ErrorCode, answer.ErrorMessage = codeInvalidTopic, textOrNull(err.Error())
 		return answer
 	}
-	sh, code := s.locate(image, topic, partition)
+	found, _, code := r.locate(topic, partition, -1)
 	if code != codeNone {
 		answer.ErrorCode = code
 		return answer
 	}
-	for _, p := range sh.Producers() {
+	for _, p := range found.Shard.Producers() {
 		a := kmsg.NewDescribeProducersResponseTopicPartitionActiveProducer()
 		a.ProducerID, a.ProducerEpoch = p.ID, int32(p.Epoch)
 		a.LastSequence, a.LastTimestamp = p.LastSequence, p.LastTimestamp

@@ -50,7 +50,7 @@ func (s *Server) listConfigResources(r *request) kmsg.Response {
 		resource.Name, resource.Type = name, kind
 		resp.ConfigResources = append(resp.ConfigResources, resource)
 	}
-	image := s.image()
+	image := s.node.Image()
 	for _, b := range image.Brokers() {
 		if brokers {
 			add(strconv.Itoa(int(b.NodeID)), resourceBroker)

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/meta/cluster"
+	"millrace/node"
 )
 
 // DescribeTopicPartitions (75), version 0 (KIP-966): topics in the order of their names, at most so many
@@ -15,7 +16,7 @@ import (
 func (s *Server) describeTopicPartitions(r *request) kmsg.Response {
 	req := r.body.(*kmsg.DescribeTopicPartitionsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeTopicPartitionsResponse)
-	d := partitionDescriber{image: s.image(), resp: resp, left: max(1, min(int(req.ResponsePartitionLimit), s.o.Config.DescribedPartitionsMax))}
+	d := partitionDescriber{image: s.node.Image(), resp: resp, left: max(1, min(int(req.ResponsePartitionLimit), s.node.Config.DescribedPartitionsMax))}
 	if !r.describes(s, min(d.left, d.image.PartitionCount())) {
 		return nil
 	}
@@ -101,7 +102,7 @@ func (d *partitionDescriber) partition(t *cluster.Topic, i int) kmsg.DescribeTop
 	out := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
 	out.Partition, out.LeaderID, out.LeaderEpoch, out.Replicas, out.ISR = int32(i), p.Leader, p.LeaderEpoch, p.Replicas, p.ISR
 	out.EligibleLeaderReplicas, out.LastKnownELR = []int32{}, []int32{}
-	out.OfflineReplicas = offlineReplicas(d.image, p)
+	out.OfflineReplicas = node.OfflineReplicas(d.image, p)
 	if p.Leader < 0 {
 		out.ErrorCode = codeLeaderNotAvailable
 	}

@@ -45,7 +45,7 @@ func (s *Server) alterConfigsOf(ctx context.Context, list []*alteration, validat
 	defer cancel()
 	due := slices.DeleteFunc(slices.Clone(list), func(a *alteration) bool { return s.alterLoggers(a, validateOnly) })
 	for range alterAttempts {
-		image := s.image()
+		image := s.node.Image()
 		var command cluster.AlterConfigs
 		var proposed []*alteration
 		for _, a := range due {
@@ -60,7 +60,7 @@ func (s *Server) alterConfigsOf(ctx context.Context, list []*alteration, validat
 		if validateOnly || len(proposed) == 0 {
 			return
 		}
-		outcomes, err := s.client().AlterConfigs(ctx, command)
+		outcomes, err := s.node.Controller.AlterConfigs(ctx, command)
 		due = nil
 		for i, a := range proposed {
 			switch {
@@ -144,13 +144,13 @@ func (s *Server) alteredResource(image *cluster.Image, a *alteration) (cluster.R
 	}
 	configs, err := a.compute(scope, current)
 	if err == nil && scope == config.ScopeTopic {
-		err = s.resolver(image).CheckTopic(configs)
+		err = s.node.Settings().CheckTopic(configs)
 	}
 	if err == nil && scope == config.ScopeGroup {
-		err = s.o.Config.Consumer.Check(configs, s.resolver(image).Group(configs))
+		err = s.node.Config.Consumer.Check(configs, s.node.Settings().Group(configs))
 	}
 	if err == nil && scope == config.ScopeBroker {
-		err = s.o.Config.CheckDynamic(configs)
+		err = s.node.Config.CheckDynamic(configs)
 	}
 	if err != nil {
 		a.refuse(codeOfConfig(err), "%v", err)

@@ -59,7 +59,7 @@ func (h *handlerTest) replace(kind kmsg.ConfigResourceType, name string, configs
 }
 
 func (h *handlerTest) configsOf(topic string) string {
-	return fmt.Sprint(h.s.image().TopicByName([]byte(topic)).Configs)
+	return fmt.Sprint(h.s.node.Image().TopicByName([]byte(topic)).Configs)
 }
 
 func TestI09IncrementalAlterConfigs(t *testing.T) {
@@ -121,7 +121,7 @@ func TestAlterConfigsOfBrokers(t *testing.T) {
 	h := newHandlerTest(t)
 	set := configOp{"log.retention.ms", 0, "777777"}
 	equal(h, "all", h.increment(brokerKind, "", false, set), 0)
-	equal(h, "all", h.s.image().BrokerConfigs(cluster.AllBrokers).Configs["log.retention.ms"], "777777")
+	equal(h, "all", h.s.node.Image().BrokerConfigs(cluster.AllBrokers).Configs["log.retention.ms"], "777777")
 	equal(h, "own", h.increment(brokerKind, "1", false, configOp{"log.retention.ms", 0, "888888"}), 0)
 	equal(h, "other", h.increment(brokerKind, "2", false, set), codeInvalidRequest)
 	equal(h, "no number", h.increment(brokerKind, "x", false, set), codeInvalidRequest)

@@ -5,8 +5,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/kafka/quota"
 	"millrace/netio"
+	"millrace/node"
+	"millrace/node/quota"
 	"millrace/perf"
 )
 
@@ -60,6 +61,7 @@ type request struct {
 	detached bool         // no slice of body points into the frame
 	frame    []byte       // the request's bytes behind its header, for a writer
 
+	lookup     node.Lookup
 	quota      *quota.Client
 	throttling throttling
 

@@ -14,6 +14,7 @@ import (
 	"millrace/meta"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
+	"millrace/node"
 )
 
 // The error codes of the wire that are sent, with the names of the protocol guide. This file is the only
@@ -71,13 +72,25 @@ const (
 // codeOf returns the code of an error of the engine or the batch codec, or of a proposal that did not come
 // back. An error it does not know is UNKNOWN_SERVER_ERROR.
 func codeOf(err error) int16 {
+	switch err { // what the hot path meets for each partition, without unwrapping or allocating
+	case nil:
+		return codeNone
+	case node.ErrUnknownTopic, node.ErrUnknownPartition:
+		return codeUnknownTopicOrPartition
+	case node.ErrUnknownTopicID:
+		return codeUnknownTopicID
+	case node.ErrNotLeader:
+		return codeNotLeaderOrFollower
+	}
+	return ofWrapped(err)
+}
+
+func ofWrapped(err error) int16 {
 	is := func(targets ...error) bool {
 		return slices.ContainsFunc(targets, func(t error) bool { return errors.Is(err, t) })
 	}
 	var wire *kerr.Error
 	switch {
-	case err == nil:
-		return codeNone
 	case errors.As(err, &wire): // of the coordinator of groups
 		return wire.Code
 	case is(engine.ErrFencedEpoch):
@@ -114,16 +127,12 @@ func codeOf(err error) int16 {
 		return codeInvalidRecord
 	case is(recordbatch.ErrTransactional):
 		return codeTransactionalIDAuthorizationFailed
-	case is(recordbatch.ErrMemory):
-		return codeRequestTimedOut
 	case is(fetchsession.ErrNotFound):
 		return codeFetchSessionIDNotFound
 	case is(fetchsession.ErrInvalidEpoch):
 		return codeInvalidFetchSessionEpoch
 	case is(fetchsession.ErrTopicID):
 		return codeFetchSessionTopicIDError
-	case is(context.DeadlineExceeded):
-		return codeRequestTimedOut
 	case is(meta.ErrNotLeader):
 		return codeNotController
 	case is(context.Canceled):

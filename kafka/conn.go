@@ -3,8 +3,9 @@ package kafka
 import (
 	"time"
 
-	"millrace/kafka/quota"
 	"millrace/netio"
+	"millrace/node"
+	"millrace/node/quota"
 	"millrace/perf"
 )
 
@@ -19,14 +20,14 @@ type conn struct {
 	alone      int         // exchanges that run on workers and that those behind them wait for
 	queue      []*exchange // wait for their turn; netio bounds how many
 	pumping    bool
-	hurried    bool            // no more requests will be read: nothing waits
-	halfClosed bool            // the peer sends no more
-	fetching   bool            // a worker makes a reply
-	waits      bool            // the one that is open waits for its group
-	stalled    []*fetchRequest // wait until the peer has read more
-	polls      *fetchRequest   // long polls of this connection, a list by fetchRequest.connNext
-	client     *clientCounts   // nil before the first request
-	quota      *quota.Client   // nil while there are no quotas
+	hurried    bool               // no more requests will be read: nothing waits
+	halfClosed bool               // the peer sends no more
+	fetching   bool               // a worker makes a reply
+	waits      bool               // the one that is open waits for its group
+	stalled    []*fetchRequest    // wait until the peer has read more
+	polls      *fetchRequest      // long polls of this connection, a list by fetchRequest.connNext
+	client     *node.ClientCounts // nil before the first request
+	quota      *quota.Client      // nil while there are no quotas
 }
 
 // exchange is a netio exchange with its parsed header. Exchanges are pooled per loop.
@@ -74,11 +75,11 @@ func (e *exchange) flexible() bool { return e.api.flexibleIn(e.version) }
 
 // count notes a request of a client id.
 func (c *conn) count(clientID []byte) {
-	if !c.client.is(clientID) {
-		c.client = c.loop.server.clients.join(c.client, clientID, c.net.RemoteAddress())
+	if !c.client.Is(clientID) {
+		c.client = c.loop.server.node.Clients.Join(c.client, clientID, c.net.RemoteAddress())
 	}
-	c.client.requests.Add(1)
-	c.quota = c.loop.server.quotas.Client(c.quota, clientID)
+	c.client.Requests.Add(1)
+	c.quota = c.loop.server.node.Quotas.Client(c.quota, clientID)
 }
 
 // enqueue starts e or lets it wait for its turn.
@@ -161,7 +162,7 @@ func (c *conn) giveUp() {
 // closed gives up what waits for a connection that is gone.
 func (c *conn) closed() {
 	if c.client != nil {
-		c.loop.server.clients.leave(c.client)
+		c.loop.server.node.Clients.Leave(c.client)
 	}
 	for _, e := range c.queue {
 		e.Drop()

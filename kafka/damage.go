@@ -31,7 +31,7 @@ type readPlace struct {
 }
 
 func (f *fetchRequest) place(s *fetchSlot) readPlace {
-	return readPlace{topic: s.view.topic.Name, partition: s.partition, offset: s.offset, shard: s.shard}
+	return readPlace{topic: s.found.Topic.Name, partition: s.partition, offset: s.offset, shard: s.found.Shard}
 }
 
 // readFailed notes that a read of stored bytes failed and returns the code to answer.

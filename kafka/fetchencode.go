@@ -209,11 +209,11 @@ func (f *fetchRequest) encodePartitionHead(w *replyWriter, s *fetchSlot) {
 func (f *fetchRequest) encodeRecords(c *fetchEncoder, w *replyWriter, s *fetchSlot) error {
 	in := &c.in
 	in.Span, in.AtBlock, in.Header = s.span.Bytes(), s.span.AtBlock, s.span.Header
-	in.Identity, in.From, in.UpTo = s.shard.Identity(), s.offset, s.upTo
+	in.Identity, in.From, in.UpTo = s.found.Shard.Identity(), s.offset, s.upTo
 	in.MaxBytes = max(min(s.maxBytes, f.maxBytes-f.bytes), 0)
 	in.AtLeastOne = f.bytes == 0
 	before := len(w.b)
-	if err := c.useCodec(s.view.config); err != nil {
+	if err := c.useCodec(s.found.Config); err != nil {
 		return err
 	}
 	c.dst = w.b

@@ -6,6 +6,7 @@ import (
 
 	"millrace/engine/model"
 	"millrace/kafka/fetchsession"
+	"millrace/node"
 )
 
 // maxWaitMax bounds the wait that a client may ask for; beyond it the answer comes early.
@@ -27,8 +28,9 @@ const fetchedPartitionBytes = 640
 // fetchReader takes Fetch requests apart and finds what they ask for. A loop has one, and a worker makes one for a wide
 // request.
 type fetchReader struct {
-	views
-	seen map[fetchsession.Key]int // slots of the request that is being read
+	server *Server
+	lookup *node.Lookup
+	seen   map[fetchsession.Key]int // slots of the request that is being read
 }
 
 // parseFetch reads a Fetch request into f, but for its partitions.
@@ -40,14 +42,14 @@ func (l *loop) parseFetch(f *fetchRequest, r *wireReader) fetchParsed {
 	}
 	f.maxWait = min(max(time.Duration(r.int32()), 0)*time.Millisecond, maxWaitMax)
 	f.minBytes, f.maxBytes = int(r.int32()), int(r.int32())
-	f.maxBytes = max(min(f.maxBytes, l.server.o.Config.FetchBytesMax), 0)
+	f.maxBytes = max(min(f.maxBytes, l.server.node.Config.FetchBytesMax), 0)
 	f.readCommitted = r.int8() == 1
 	id, epoch := int32(0), int32(-1)
 	if version >= 7 {
 		id, epoch = r.int32(), r.int32()
 	}
 	topics := *r
-	partitions, whole := checkFetch(r, version, int(l.server.o.Config.QueuedRequestBytesMax/2/fetchedPartitionBytes))
+	partitions, whole := checkFetch(r, version, int(l.server.node.Config.QueuedRequestBytesMax/2/fetchedPartitionBytes))
 	if !whole {
 		return fetchMalformed
 	}
@@ -243,7 +245,7 @@ func (d *fetchReader) fillSlots(f *fetchRequest, topics *wireReader) {
 			f.names = append(f.names, n...)
 		}
 		key := fetchsession.Key{Index: p.index}
-		if t := d.image().TopicByName(n); t != nil {
+		if t := d.server.node.Image().TopicByName(n); t != nil {
 			key.Topic = t.ID
 			if d.replaceSlot(f, key, p) {
 				return

@@ -7,6 +7,7 @@ import (
 	"millrace/kafka/fetchsession"
 	"millrace/meta/config"
 	"millrace/netio"
+	"millrace/node/work"
 )
 
 // Long polls hold their slots for as long as they wait. A wide one is answered at once where many wait already.
@@ -39,8 +40,8 @@ func (l *loop) poll(f *fetchRequest) {
 		watched, until = nil, min(until, l.now()+int64(unwatchedRetry))
 	}
 	for i := range watched {
-		if sh := watched[i].shard; sh != nil {
-			sh.Watch(l.index)
+		if sh := watched[i].found.Shard; sh != nil {
+			sh.Watch(l.inbox.Index)
 			l.keys = append(l.keys, sh)
 		}
 	}
@@ -54,7 +55,7 @@ func (l *loop) poll(f *fetchRequest) {
 	// What moved between planning and watching is told by nobody.
 	for i := range watched {
 		s := &watched[i]
-		if s.shard != nil && s.shard.State() != s.state {
+		if s.found.Shard != nil && s.found.Shard.State() != s.state {
 			l.unpoll(f)
 			l.attempt(f)
 			return
@@ -94,12 +95,12 @@ func (l *loop) abandon(f *fetchRequest) {
 }
 
 // fetchOnWorker lets one of the workers read what is not resident, compress, or encode what is large.
-func (l *loop) fetchOnWorker(f *fetchRequest, of *workers) {
+func (l *loop) fetchOnWorker(f *fetchRequest, of work.Class) {
 	f.e.conn.fetching = true
 	l.server.metrics.FetchesBlocking.Add(1)
 	l.chargeReply(f, f.askedBytes(), f.e.conn.credit())
 	q := f.e.conn.quota
-	of.run(func() { q.During(func() { f.runOnWorker(of) }) })
+	l.server.node.Work.Run(of, func() { q.During(func() { f.runOnWorker(of) }) })
 }
 
 // askedBytes is the most that the reply can hold.
@@ -117,25 +118,25 @@ func (f *fetchRequest) askedBytes() int {
 	return total
 }
 
-func (f *fetchRequest) runOnWorker(of *workers) {
+func (f *fetchRequest) runOnWorker(of work.Class) {
 	f.releaseSpans()
 	total, _ := f.plan(true)
-	if next := f.encoders(total); next != nil && next != of {
-		next.run(f.encodeOnWorker)
+	if next := f.encoders(total); next != work.Ordinary && next != of {
+		f.loop.server.node.Work.Run(next, f.encodeOnWorker)
 		return
 	}
 	f.encodeOnWorker()
 }
 
-// encoders returns the workers that encode a reply of so many bytes, nil: an event loop can.
-func (f *fetchRequest) encoders(total int) *workers {
+// encoders returns the class of work that a reply of so many bytes is. An event loop can encode an ordinary one.
+func (f *fetchRequest) encoders(total int) work.Class {
 	switch {
 	case f.compresses():
-		return &f.loop.server.busy
+		return work.Busy
 	case total > loopReplyMax:
-		return &f.loop.server.replies
+		return work.Replies
 	}
-	return nil
+	return work.Ordinary
 }
 
 func (f *fetchRequest) encodeOnWorker() {
@@ -153,12 +154,12 @@ func (l *loop) fetchWide(f *fetchRequest, hurried bool) {
 	f.e.conn.alone++
 	l.server.metrics.FetchesBlocking.Add(1)
 	q, credit := f.e.conn.quota, f.e.conn.credit()
-	l.server.large.run(func() { l.server.o.Lender.During(func() { q.During(func() { f.runWide(hurried, credit) }) }) })
+	l.server.node.Work.Run(work.Large, func() { l.server.o.Lender.During(func() { q.During(func() { f.runWide(hurried, credit) }) }) })
 }
 
 // runWide makes the reply or, where there is too little to send, none.
 func (f *fetchRequest) runWide(hurried bool, credit int) {
-	d := fetchReader{views: views{server: f.loop.server}}
+	d := fetchReader{server: f.loop.server, lookup: new(f.loop.server.node.Lookup())}
 	if !f.opened {
 		f.opened = true
 		d.seen = make(map[fetchsession.Key]int, cap(f.slots))
@@ -176,7 +177,7 @@ func (f *fetchRequest) runWide(hurried bool, credit int) {
 		return
 	}
 	f.loop.chargeReply(f, f.askedBytes(), credit)
-	f.runOnWorker(&f.loop.server.large)
+	f.runOnWorker(work.Large)
 }
 
 // RunOnLoop sends what a worker made, or lets f wait.

@@ -26,9 +26,9 @@ func (s *Server) GroupLagsOf(id string) []GroupLag { return s.appendGroupLags(ni
 // GroupLagSum returns how many offsets a group has committed of partitions that are here, and the sums of their lags and
 // of the offsets.
 func (s *Server) GroupLagSum(id string) (offsets int, lag, committed int64) {
-	image := s.image()
+	image := s.node.Image()
 	s.o.Groups.EachOffset(id, func(topic model.TopicID, partition int32, offset int64) {
-		sh := s.shard(topic, partition)
+		sh := s.node.Replica(topic, partition)
 		if sh == nil || image.TopicByID(topic) == nil {
 			return
 		}
@@ -40,13 +40,13 @@ func (s *Server) GroupLagSum(id string) (offsets int, lag, committed int64) {
 }
 
 func (s *Server) appendGroupLags(list []GroupLag, id string) []GroupLag {
-	image := s.image()
+	image := s.node.Image()
 	for _, o := range s.o.Groups.Offsets(id) {
 		topic := image.TopicByID(o.Topic)
 		if topic == nil {
 			continue
 		}
-		if sh := s.shard(o.Topic, o.Partition); sh != nil {
+		if sh := s.node.Replica(o.Topic, o.Partition); sh != nil {
 			list = append(list, GroupLag{Group: id, Topic: topic.Name, Partition: o.Partition, Offset: o.Offset.Offset,
 				Records: max(sh.State().HighWatermark-o.Offset.Offset, 0)})
 		}

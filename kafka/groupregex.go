@@ -56,7 +56,7 @@ func (r *regexResolver) work() {
 
 func (r *regexResolver) match(job regexJob) {
 	g := r.groups
-	image := g.server.image()
+	image := g.server.node.Image()
 	names := func(f func(string) bool) { image.Topics(func(t *cluster.Topic) bool { return f(t.Name) }) }
 	found := make(map[string][]string, len(job.regexes))
 	givenUp := 0

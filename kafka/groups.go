@@ -4,7 +4,6 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"log/slog"
-	"net"
 	"runtime/debug"
 	"slices"
 	"sync"
@@ -14,6 +13,7 @@ import (
 	"millrace/kafka/group"
 	"millrace/kafka/group/consumer"
 	"millrace/meta/cluster"
+	"millrace/node"
 )
 
 // groups drives the coordinator: one goroutine owns it, takes what is asked of it in order, and has its changes
@@ -138,15 +138,7 @@ func (g *groups) ended() bool {
 
 // client is who sent a request.
 func (r *request) client() group.Client {
-	return group.Client{ID: r.clientID, Host: "/" + hostOf(r.remote)}
-}
-
-// hostOf returns an address without its port.
-func hostOf(address string) string {
-	if host, _, err := net.SplitHostPort(address); err == nil {
-		return host
-	}
-	return address
+	return group.Client{ID: r.clientID, Host: "/" + node.HostOf(r.remote)}
 }
 
 // take returns what is queued, and whether nothing will come any more.
@@ -160,8 +152,8 @@ func (g *groups) take(into []func(*group.Coordinator, group.Now)) (list []func(*
 // serve is the goroutine.
 func (g *groups) serve() {
 	defer close(g.done)
-	o := g.server.o.Config
-	topics := &groupTopics{image: g.server.image()}
+	o := g.server.node.Config
+	topics := &groupTopics{image: g.server.node.Image()}
 	term := g.server.o.Proposer.Term()
 	c := group.New(group.Options{
 		SessionTimeoutMin: o.GroupSessionMin, SessionTimeoutMax: o.GroupSessionMax, InitialDelay: o.GroupInitialDelay,
@@ -179,12 +171,12 @@ func (g *groups) serve() {
 		list, stopped := g.take(spare)
 		now := g.now()
 		for _, f := range list {
-			topics.image = g.server.image()
+			topics.image = g.server.node.Image()
 			f(c, now)
 		}
 		clear(list)
 		spare = list
-		topics.image = g.server.image()
+		topics.image = g.server.node.Image()
 		c.Tick(now)
 		if stopped {
 			break
@@ -240,3 +232,14 @@ func newMemberID() string {
 
 // GroupStore returns the groups' durable state.
 func (s *Server) GroupStore() *group.Store { return s.o.Groups }
+
+// consumerConfig returns what takes effect for a group of the consumer protocol.
+func (s *Server) consumerConfig(id string) consumer.Config {
+	b, image := s.node.Config, s.node.Image()
+	g := b.Consumer.Clamp(s.node.Settings().Group(image.GroupConfigs(id).Configs))
+	c := consumer.DefaultConfig()
+	c.SessionTimeout, c.HeartbeatInterval, c.AssignmentInterval = g.ConsumerSession, g.ConsumerHeartbeat, g.ConsumerAssignment
+	c.MembersMax, c.ClassicMax, c.Assignors = b.ConsumersMax, b.GroupMembersMax, b.ConsumerAssignors
+	c.Policy, _ = consumer.ParsePolicy(b.ConsumerMigration)
+	return c
+}

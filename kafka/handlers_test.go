@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -11,11 +12,12 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine"
-	"millrace/engine/model"
 	"millrace/kafka/group"
 	"millrace/meta"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
+	"millrace/node"
+	"millrace/node/datadir"
 	"millrace/perf"
 )
 
@@ -59,7 +61,7 @@ const testNode = 1
 
 func newHandlerTest(t *testing.T, settings ...string) *handlerTest {
 	t.Helper()
-	values := config.Settings{"node.id": {Value: "1", Origin: "test"}}
+	values := config.Settings{"node.id": {Value: "1", Origin: "test"}, "broker.rack": {Value: "r1", Origin: "test"}}
 	for i := 0; i < len(settings); i += 2 {
 		values[settings[i]] = config.Setting{Value: settings[i+1], Origin: "test"}
 	}
@@ -72,22 +74,23 @@ func newHandlerTest(t *testing.T, settings ...string) *handlerTest {
 	if err != nil {
 		t.Fatal(err)
 	}
-	store, err := engine.Open(t.Context(), engine.Options{Dir: dir, FS: fs, Pool: perf.NewPool(1 << 20)})
-	if err != nil {
+	var dirs datadir.Set
+	dirs.Add(dir, fs)
+	if err := dirs.Open(t.Context(), engine.Options{Pool: perf.NewPool(1 << 20)}); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { store.Close(); fs.Close() })
+	t.Cleanup(func() { dirs.Close(); dirs.Release() })
 	machine := cluster.NewMachine()
 	apply := &applier{machine: machine, groups: group.NewStore()}
 	client := cluster.NewClient(apply, 1, machine)
-	machine.OnChange(func(d cluster.Delta) { followTopics(t, store, d) })
+	endpoints := []cluster.Endpoint{{Listener: "IN", Host: "inside", Port: 1}, {Listener: "OUT", Host: "outside", Port: 2}}
+	host := node.New(node.Options{Config: broker, Advertised: endpoints, Dirs: &dirs, Cluster: machine, Controller: client, Logger: slog.New(slog.DiscardHandler)})
+	t.Cleanup(host.Close)
 	if _, err := client.RegisterBroker(t.Context(), cluster.RegisterBroker{ClusterID: "abcdefghijklmnopqrstuv", NodeID: testNode, Time: time.Now(),
-		Endpoints: []cluster.Endpoint{{Listener: "IN", Host: "inside", Port: 1}, {Listener: "OUT", Host: "outside", Port: 2}}}); err != nil {
+		Endpoints: endpoints}); err != nil {
 		t.Fatal(err)
 	}
-	s, err := New(Options{NodeID: testNode, Rack: "r1", Loops: 1, Shards: oneStore{store}, Cluster: machine, Proposer: apply, ClusterCode: 1, Groups: apply.groups, GroupCode: 2,
-		ProducerIDs: cluster.NewProducerIDs(client), Config: broker, Pool: perf.NewPool(1 << 20),
-		Advertised: []Endpoint{{"IN", "inside", 1}, {"OUT", "outside", 2}}})
+	s, err := New(Options{Node: host, Loops: 1, Proposer: apply, Groups: apply.groups, GroupCode: 2, Pool: perf.NewPool(1 << 20)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -139,40 +142,6 @@ func TestCommitsWhileTheLogWaits(t *testing.T) {
 	}
 }
 
-// oneStore are the shards of one data directory.
-type oneStore struct{ *engine.Store }
-
-func (s oneStore) Stores() []*engine.Store { return []*engine.Store{s.Store} }
-
-func (s oneStore) Move(*engine.Shard, *engine.Store) {}
-
-func (s oneStore) Cordoned(*engine.Store) (it, all bool)                      { return false, false }
-func (s oneStore) Moving(model.ShardID) (*engine.Store, *engine.MoveProgress) { return nil, nil }
-
-func followTopics(t *testing.T, store *engine.Store, d cluster.Delta) {
-	for _, change := range d.Topics {
-		for p := range partitionsOf(change.Old) {
-			if change.New == nil {
-				if err := store.DropShards(model.ShardID{Topic: change.Old.ID, Partition: int32(p)}); err != nil {
-					t.Error(err)
-				}
-			}
-		}
-		for p := range partitionsOf(change.New) {
-			if _, err := store.EnsureShard(model.ShardID{Topic: change.New.ID, Partition: int32(p)}, engine.ShardSpec{TopicName: change.New.Name}); err != nil {
-				t.Error(err)
-			}
-		}
-	}
-}
-
-func partitionsOf(t *cluster.Topic) []cluster.Partition {
-	if t == nil {
-		return nil
-	}
-	return t.Partitions
-}
-
 // ask sends a request in one version. nil means that the connection would be closed.
 func (h *handlerTest) ask(version int16, req kmsg.Request) kmsg.Response {
 	h.Helper()
@@ -189,7 +158,7 @@ func (h *handlerTest) ask(version int16, req kmsg.Request) kmsg.Response {
 	if err != nil {
 		h.Fatal(err)
 	}
-	resp := h.answer(a, &request{ctx: h.Context(), key: a.key, version: version, listener: h.listener, body: decoded})
+	resp := h.answer(a, &request{lookup: h.s.node.Lookup(), ctx: h.Context(), key: a.key, version: version, listener: h.listener, body: decoded})
 	if resp == nil {
 		return nil
 	}
@@ -313,9 +282,9 @@ func TestHandlersTakeAnyRequest(t *testing.T) {
 					t.Fatal(err)
 				}
 				if m, ok := req.(*kmsg.CreateTopicsRequest); ok {
-					m.ValidateOnly = m.ValidateOnly || len(h.s.image().Brokers()) == 0 || h.s.image().TopicCount() > 100
+					m.ValidateOnly = m.ValidateOnly || len(h.s.node.Image().Brokers()) == 0 || h.s.node.Image().TopicCount() > 100
 				}
-				resp := h.answer(&a, &request{ctx: t.Context(), key: a.key, version: v, listener: "IN", body: req})
+				resp := h.answer(&a, &request{lookup: h.s.node.Lookup(), ctx: t.Context(), key: a.key, version: v, listener: "IN", body: req})
 				if resp == nil {
 					continue
 				}

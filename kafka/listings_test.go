@@ -107,7 +107,7 @@ func TestDescribeClusterEndpointTypes(t *testing.T) {
 		equal(h, "code", resp.ErrorCode, want)
 		equal(h, "brokers are there", len(resp.Brokers) > 0, want == 0)
 		if want == 0 {
-			equal(h, "cluster", resp.ClusterID, h.s.image().ClusterID)
+			equal(h, "cluster", resp.ClusterID, h.s.node.Image().ClusterID)
 			equal(h, "controller", resp.ControllerID, testNode)
 			equal(h, "operations", resp.ClusterAuthorizedOperations, operationsOfCluster)
 		}

@@ -19,7 +19,7 @@ func (s *Server) Do(ctx context.Context, body kmsg.Request) (kmsg.Response, erro
 	defer cancel()
 	defer context.AfterFunc(s.ctx, cancel)()
 	answered := make(chan kmsg.Response, 1)
-	r := &request{ctx: ctx, key: a.key, version: a.max, body: body,
+	r := &request{lookup: s.node.Lookup(), ctx: ctx, key: a.key, version: a.max, body: body,
 		finish: func(response kmsg.Response) { answered <- response }, forget: func() {}}
 	if a.later == nil {
 		return a.response(s, r)

@@ -1,16 +1,12 @@
 package kafka
 
 import (
-	"cmp"
 	"context"
-	"crypto/rand"
-	"slices"
 	"strings"
 	"time"
 
 	"millrace/engine"
-	"millrace/engine/model"
-	"millrace/meta/cluster"
+	"millrace/node"
 )
 
 // Bounds of the time that a request may ask the broker to take over it.
@@ -19,93 +15,11 @@ const (
 	timeoutMax = 5 * time.Minute
 )
 
-// locate returns the log of a partition, or the code that says why there is none to use here.
-func (s *Server) locate(image *cluster.Image, topic string, partition int32) (*engine.Shard, int16) {
-	t := image.TopicByName([]byte(topic))
-	if t == nil {
-		return nil, codeUnknownTopicOrPartition
-	}
-	p := t.Partition(partition)
-	switch {
-	case p == nil:
-		return nil, codeUnknownTopicOrPartition
-	case p.Leader != s.o.NodeID:
-		return nil, codeNotLeaderOrFollower
-	}
-	sh := s.shard(t.ID, partition)
-	if sh == nil {
-		return nil, codeNotLeaderOrFollower
-	}
-	if sh.State().Quarantined {
-		return nil, codeKafkaStorageError
-	}
-	return sh, codeNone
-}
-
-// checkEpoch compares the leader epoch that a client knows with the log's; -1 is unchecked (KIP-320).
-func checkEpoch(known int32, state engine.State) int16 {
-	switch {
-	case state.Deleted:
-		return codeUnknownTopicOrPartition
-	case known == -1 || known == state.LeaderEpoch:
-		return codeNone
-	case known < state.LeaderEpoch:
-		return codeFencedLeaderEpoch
-	default:
-		return codeUnknownLeaderEpoch
-	}
-}
-
-// client proposes changes of the cluster state.
-func (s *Server) client() *cluster.Client {
-	return cluster.NewClient(s.o.Proposer, s.o.ClusterCode, s.o.Cluster)
-}
-
 // deadline bounds a proposal by what the client asked for. A time that is too short to do anything in is
 // lengthened, since the change would be made all the same and only the answer lost.
 func (r *request) deadline(milliseconds int32) (context.Context, context.CancelFunc) {
 	d := min(max(time.Duration(milliseconds)*time.Millisecond, timeoutMin), timeoutMax)
 	return context.WithTimeout(r.ctx, d)
-}
-
-// newTopicID returns a random id. Ids whose text begins with a dash are passed over, as in Kafka, since
-// they are a nuisance on command lines.
-func newTopicID() model.TopicID {
-	for {
-		var id model.TopicID
-		rand.Read(id[:]) // never fails
-		if first := id[0] >> 2; first != 62 && !id.IsZero() {
-			return id
-		}
-	}
-}
-
-// endpointsOf returns the registered brokers with the addresses that are reached through one listener, in
-// the order of their ids. This broker is always among them, with the address it advertises there.
-func (s *Server) endpointsOf(image *cluster.Image, listener string) []brokerEndpoint {
-	list := make([]brokerEndpoint, 0, len(image.Brokers())+1)
-	for _, e := range s.o.Advertised {
-		if e.Listener == listener {
-			list = append(list, brokerEndpoint{node: s.o.NodeID, host: e.Host, port: e.Port, rack: s.o.Rack})
-		}
-	}
-	for _, b := range image.Brokers() {
-		if b.NodeID == s.o.NodeID {
-			continue
-		}
-		if e, ok := b.Endpoint(listener); ok {
-			list = append(list, brokerEndpoint{node: b.NodeID, host: e.Host, port: e.Port, rack: b.Rack})
-		}
-	}
-	slices.SortFunc(list, func(a, b brokerEndpoint) int { return cmp.Compare(a.node, b.node) })
-	return list
-}
-
-type brokerEndpoint struct {
-	node int32
-	host string
-	port int32
-	rack string // empty: none
 }
 
 // textBytesMax bounds texts that go out: older versions have no room for more than 32,767 bytes, and requests of many
@@ -135,4 +49,14 @@ func (r *repeated[K]) again(key K) bool {
 	}
 	r.seen[key] = struct{}{}
 	return false
+}
+
+// locate returns a partition that this broker leads with its state, or the code that says why it cannot be used.
+// knownEpoch is the client's leader epoch, -1 for none.
+func (r *request) locate(topic string, index, knownEpoch int32) (p node.Partition, state engine.State, code int16) {
+	p, err := r.lookup.Partition(node.TopicRef{Name: []byte(topic)}, index)
+	if err == nil {
+		state, err = p.State(knownEpoch)
+	}
+	return p, state, codeOf(err)
 }

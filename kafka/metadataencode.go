@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"millrace/meta/cluster"
+	"millrace/node"
 )
 
 // metadataWriter appends the parts of an answer to Metadata in one version.
@@ -32,14 +33,14 @@ func (w *metadataWriter) textOrNull(text string) {
 	}
 }
 
-func (w *metadataWriter) brokers(endpoints []brokerEndpoint) {
+func (w *metadataWriter) brokers(endpoints []node.Endpoint) {
 	w.b = appendArrayLength(w.b, len(endpoints), w.flexible)
 	for _, e := range endpoints {
-		w.b = appendInt32(w.b, e.node)
-		w.b = appendString(w.b, e.host, w.flexible)
-		w.b = appendInt32(w.b, e.port)
+		w.b = appendInt32(w.b, e.Node)
+		w.b = appendString(w.b, e.Host, w.flexible)
+		w.b = appendInt32(w.b, e.Port)
 		if w.version >= 1 {
-			w.textOrNull(e.rack)
+			w.textOrNull(e.Rack)
 		}
 		w.b = appendNoTags(w.b, w.flexible)
 	}
@@ -108,7 +109,7 @@ func (w *metadataWriter) partition(image *cluster.Image, number int32, p *cluste
 	w.nodes(p.Replicas)
 	w.nodes(p.ISR)
 	if w.version >= 5 {
-		w.nodes(offlineReplicas(image, p))
+		w.nodes(node.OfflineReplicas(image, p))
 	}
 	w.b = appendNoTags(w.b, w.flexible)
 }
@@ -118,15 +119,4 @@ func (w *metadataWriter) nodes(ids []int32) {
 	for _, id := range ids {
 		w.b = appendInt32(w.b, id)
 	}
-}
-
-// offlineReplicas returns the replicas on brokers that are not registered; mostly there are none.
-func offlineReplicas(image *cluster.Image, p *cluster.Partition) []int32 {
-	var offline []int32
-	for _, id := range p.Replicas {
-		if image.Broker(id) == nil {
-			offline = append(offline, id)
-		}
-	}
-	return offline
 }

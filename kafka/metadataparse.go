@@ -7,6 +7,7 @@ import (
 
 	"millrace/engine/model"
 	"millrace/meta/cluster"
+	"millrace/node"
 )
 
 // metadataAsked is a Metadata request, read in place: one of a million names is no more work for the collector than
@@ -120,7 +121,7 @@ func (a *metadataAsked) missing(image *cluster.Image, limit int) []string {
 }
 
 func creatable(name []byte) bool {
-	return cluster.LegalTopicName(name) && string(name) != reservedTopic
+	return cluster.LegalTopicName(name) && string(name) != node.ReservedTopic
 }
 
 // seenKeys is a set of parts of one slice. It holds places and no pointers, so that the collector passes it over.

@@ -30,9 +30,6 @@ type ThrottleMetrics struct {
 	Micros atomic.Int64 // that they had to wait, in all
 }
 
-// QuotaClients returns how many clients are measured against their quotas, and the bound of that.
-func (s *Server) QuotaClients() (n, most int) { return s.quotas.Measured() }
-
 // RequestMetrics counts the requests of one API.
 type RequestMetrics struct {
 	Count  atomic.Int64
@@ -51,25 +48,6 @@ func (s *Server) Metrics() *Metrics { return &s.metrics }
 
 // SessionCount returns the number of incremental fetch sessions.
 func (s *Server) SessionCount() int { return s.sessions.Len() }
-
-// WorkerLoad is how busy the workers of one kind are.
-type WorkerLoad struct {
-	Kind    string // ordinary; large: for requests that take much memory; busy: for what takes a processor for long; replies: for large ones to Fetch
-	Running int
-	Max     int
-	Waiting int // requests that wait for one
-}
-
-// WorkerLoads returns the load of each kind.
-func (s *Server) WorkerLoads() []WorkerLoad {
-	return []WorkerLoad{s.workers.load("ordinary"), s.large.load("large"), s.busy.load("busy"), s.replies.load("replies")}
-}
-
-func (w *workers) load(kind string) WorkerLoad {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return WorkerLoad{Kind: kind, Running: w.running, Max: w.max, Waiting: len(w.queue)}
-}
 
 // APIName returns the name of an API that is answered, and whether there is one of this key.
 func (s *Server) APIName(key int) (string, bool) {

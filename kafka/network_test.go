@@ -12,6 +12,7 @@ import (
 
 	"millrace/meta/cluster"
 	"millrace/netio"
+	"millrace/node/work"
 	"millrace/perf"
 )
 
@@ -94,10 +95,10 @@ func (n *networkTest) fetch(req *kmsg.FetchRequest) *kmsg.FetchResponse {
 }
 
 // hold keeps workers from what comes, until the function that it returns is called.
-func hold(w *workers) (release func()) {
+func (n *networkTest) hold(w work.Class) (release func()) {
 	gate := make(chan struct{})
-	for range w.max {
-		w.run(func() { <-gate })
+	for range n.s.node.Work.Loads()[w].Max {
+		n.s.node.Work.Run(w, func() { <-gate })
 	}
 	return func() { close(gate) }
 }
@@ -134,7 +135,7 @@ func produceToNone(partitions int32) *kmsg.ProduceRequest {
 func TestWideFetchEndsBesideProduce(t *testing.T) {
 	n := newNetworkTest(t)
 	n.create("t", 1)
-	release := hold(&n.s.busy)
+	release := n.hold(work.Busy)
 	n.send(fetchOften("t", wideRequest+1, 500*time.Millisecond), produceToNone(loopWorkMax/partitionWork+1), produceToNone(1))
 	n.receive(1)
 	equal(n.handlerTest, "produces on workers", n.s.Metrics().ProducesLeft.Load(), 1)
@@ -147,7 +148,7 @@ func TestWideFetchEndsBesideProduce(t *testing.T) {
 func TestWideFetchOfPeerThatGoes(t *testing.T) {
 	n := newNetworkTest(t)
 	n.create("t", 1)
-	release := hold(&n.s.large)
+	release := n.hold(work.Large)
 	n.send(fetchOften("t", wideRequest+1, time.Hour))
 	if err := n.CloseWrite(); err != nil {
 		t.Fatal(err)
@@ -187,7 +188,7 @@ func TestFetchOverQuota(t *testing.T) {
 		req.SessionID = n.fetch(req).SessionID
 		equal(n.handlerTest, "sessions", n.s.SessionCount(), 1)
 		n.limitQuotas(false, "user=ANONYMOUS", "consumer_byte_rate=1000")
-		n.s.quotas.Client(nil, nil).Record(cluster.ConsumerByteRate, 11_000) // a second too much, 11 windows being looked at
+		n.s.node.Quotas.Client(nil, nil).Record(cluster.ConsumerByteRate, 11_000) // a second too much, 11 windows being looked at
 		f := func(epoch int32, code int16) {
 			t.Helper()
 			req.SessionEpoch = epoch
@@ -195,7 +196,7 @@ func TestFetchOverQuota(t *testing.T) {
 			equal(n.handlerTest, fmt.Sprint("topics for epoch ", epoch), len(resp.Topics), 0)
 			equal(n.handlerTest, fmt.Sprint("code for epoch ", epoch), resp.ErrorCode, code)
 			equal(n.handlerTest, fmt.Sprint("has to wait at epoch ", epoch), resp.ThrottleMillis > 0, true)
-			n.s.quotas.Client(nil, nil).Record(cluster.ConsumerByteRate, 10_100)
+			n.s.node.Quotas.Client(nil, nil).Record(cluster.ConsumerByteRate, 10_100)
 		}
 		f(1, codeNone)
 		f(-1, codeNone)

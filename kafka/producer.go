@@ -6,13 +6,14 @@ import (
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/kafka/recordbatch"
-	"millrace/meta/cluster"
 	"millrace/netio"
+	"millrace/node"
+	"millrace/node/work"
 )
 
 // To append what a request brings is work on each of its bytes, and on each byte that these decompress to. An event
 // loop does as much of it for one request as takes a few milliseconds; the rest of a request is left to a worker of
-// Server.busy. What is behind such a request on its connection waits, so that batches stay in their order.
+// class work.Busy. What is behind such a request on its connection waits, so that batches stay in their order.
 const (
 	// loopWorkMax bounds what a loop appends of one request: its bytes, uncompressed, and more for each record and
 	// partition, in units that take about a nanosecond.
@@ -30,7 +31,9 @@ var errNotOnLoop = errors.New("batch is too much work for an event loop, or wait
 
 // producer appends what Produce requests bring. A loop has one, and each worker that appends takes one.
 type producer struct {
-	views
+	server   *Server
+	loop     *loop // nil on a worker
+	lookup   *node.Lookup
 	decoder  *recordbatch.Decoder
 	batch    recordbatch.Batch
 	limits   recordbatch.Limits
@@ -38,7 +41,10 @@ type producer struct {
 }
 
 func newProducer(s *Server, l *loop) *producer {
-	c := &producer{views: views{s, l}}
+	c := &producer{server: s, loop: l, lookup: new(s.node.Lookup())}
+	if l != nil {
+		c.lookup = &l.lookup
+	}
 	c.decoder = recordbatch.NewDecoder(s.o.Pool, c.charge)
 	return c
 }
@@ -69,10 +75,8 @@ func (c *producer) walk(p *produceRequest) bool {
 // topic begins with the next topic.
 func (c *producer) topic(p *produceRequest) {
 	t := produceTopic{nameFrom: len(p.names)}
-	p.unknown = codeUnknownTopicOrPartition
 	if p.e.version >= 13 {
 		copy(t.id[:], p.rest.take(len(t.id)))
-		p.unknown = codeUnknownTopicID
 	} else {
 		name, _ := p.rest.string()
 		p.names = append(p.names, name...)
@@ -80,26 +84,6 @@ func (c *producer) topic(p *produceRequest) {
 	t.nameTo = len(p.names)
 	p.topics = append(p.topics, t)
 	p.partitionsLeft = p.rest.array(1)
-	c.look(p)
-}
-
-// look finds the topic at hand.
-func (c *producer) look(p *produceRequest) {
-	p.view = nil
-	if len(p.topics) == 0 {
-		return
-	}
-	t := &p.topics[len(p.topics)-1]
-	image := c.image()
-	var topic *cluster.Topic
-	if p.e.version >= 13 {
-		topic = image.TopicByID(t.id)
-	} else {
-		topic = image.TopicByName(p.names[t.nameFrom:t.nameTo])
-	}
-	if topic != nil {
-		p.view = c.view(image, topic)
-	}
 }
 
 // partition appends what one partition was sent. It returns false, and has done nothing, where that is too much for a
@@ -111,13 +95,9 @@ func (c *producer) partition(p *produceRequest) bool {
 	if p.work += partitionWork; c.loop != nil && p.work > loopWorkMax {
 		return false
 	}
-	switch {
-	case s.code != codeNone:
-	case p.view == nil:
-		s.code = p.unknown
-	default:
-		var shard *engine.Shard
-		if shard, s.code = p.view.shard(c.server, s.partition); s.code == codeNone && !c.append(p, &s, shard, records) {
+	if t := &p.topics[len(p.topics)-1]; s.code == codeNone {
+		to, err := c.lookup.Partition(node.TopicRef{Name: p.names[t.nameFrom:t.nameTo], ID: t.id, ByID: p.e.version >= 13}, s.partition)
+		if s.code = codeOf(err); err == nil && !c.append(p, &s, to, records) {
 			return false
 		}
 	}
@@ -128,11 +108,11 @@ func (c *producer) partition(p *produceRequest) bool {
 }
 
 // append checks one batch and hands it to its shard.
-func (c *producer) append(p *produceRequest, s *produceSlot, shard *engine.Shard, records []byte) bool {
+func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, records []byte) bool {
 	a := c.newAppend(p)
-	a.User, a.Slot = p, int32(len(p.slots))
+	a.Owner, a.Slot = p, int32(len(p.slots))
 	a.RequireHighWatermark = p.acks == -1
-	err := c.submit(p, s, shard, records, a)
+	err := c.submit(p, s, to, records, a)
 	if err == nil {
 		p.pending++
 		p.accepted += int64(len(records))
@@ -153,12 +133,12 @@ func (c *producer) newAppend(p *produceRequest) *engine.Append {
 	if c.loop != nil {
 		return c.loop.newAppend()
 	}
-	return &engine.Append{Loop: p.e.conn.loop.index, ExpectedEpoch: -1}
+	return &engine.Append{Loop: p.e.conn.loop.inbox.Index, ExpectedEpoch: -1}
 }
 
 // submit decodes a batch into its shard. The decoder is open only within the call.
-func (c *producer) submit(p *produceRequest, s *produceSlot, shard *engine.Shard, records []byte, a *engine.Append) error {
-	config := p.view.config
+func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, records []byte, a *engine.Append) error {
+	shard, config := to.Shard, to.Config
 	if c.loop != nil && (p.work+int64(len(records)) > loopWorkMax || shard.Occupied()) {
 		return errNotOnLoop
 	}
@@ -173,7 +153,7 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, shard *engine.Shard
 	c.limits = recordbatch.Limits{
 		Now:                c.server.o.Now().UnixMilli(),
 		RecordBytesMax:     int64(config.DecompressedMessageBytesMax),
-		DecodedBytesMax:    c.server.o.Config.ProduceDecodedBytesMax,
+		DecodedBytesMax:    c.server.node.Config.ProduceDecodedBytesMax,
 		KeyRequired:        config.CleanupCompact,
 		LogAppendTime:      config.LogAppendTime,
 		TimestampBeforeMax: config.TimestampBeforeMaxMS,
@@ -245,14 +225,13 @@ func (l *loop) leave(p *produceRequest) {
 	p.away = true
 	e.conn.alone++
 	l.server.metrics.ProducesLeft.Add(1)
-	l.server.busy.run(p.runOnWorker)
+	l.server.node.Work.Run(work.Busy, p.runOnWorker)
 }
 
 func (p *produceRequest) runOnWorker() {
 	l := p.e.conn.loop
 	c := l.server.producers.Get().(*producer)
 	l.server.o.Lender.During(func() {
-		c.look(p)
 		c.walk(p)
 	})
 	l.server.producers.Put(c)

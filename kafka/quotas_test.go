@@ -177,7 +177,7 @@ func TestControllerMutationRate(t *testing.T) {
 	h.limitQuotas(false, "user=ANONYMOUS", "controller_mutation_rate=0.01") // of which there is less than one at first
 	h.create("a", 3)
 	client := func() *request {
-		return &request{ctx: t.Context(), listener: "OUT", quota: h.s.quotas.Client(nil, []byte("c"))}
+		return &request{lookup: h.s.node.Lookup(), ctx: t.Context(), listener: "OUT", quota: h.s.node.Quotas.Client(nil, []byte("c"))}
 	}
 	f := func(req kmsg.Request, version, want int16, throttled bool, code func(kmsg.Response) int16) {
 		t.Helper()
@@ -210,7 +210,7 @@ func TestControllerMutationRate(t *testing.T) {
 	auto := kmsg.NewPtrMetadataRequest()
 	auto.Topics, auto.AllowAutoTopicCreation = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr("auto")}}, true
 	f(auto, 9, 0, true, func(r kmsg.Response) int16 { return r.(*kmsg.MetadataResponse).Topics[0].ErrorCode })
-	if h.s.image().TopicByName([]byte("auto")) == nil {
+	if h.s.node.Image().TopicByName([]byte("auto")) == nil {
 		t.Error("a topic was not made")
 	}
 }
@@ -223,7 +223,7 @@ func TestMutationsThatAreRefusedCountForNothing(t *testing.T) {
 	f := func(want int16, version int16, req kmsg.Request, code func(kmsg.Response) int16) {
 		t.Helper()
 		req.SetVersion(version)
-		r := &request{ctx: t.Context(), listener: "OUT", quota: h.s.quotas.Client(nil, nil), version: version, key: req.Key(), body: req}
+		r := &request{lookup: h.s.node.Lookup(), ctx: t.Context(), listener: "OUT", quota: h.s.node.Quotas.Client(nil, nil), version: version, key: req.Key(), body: req}
 		equal(h, fmt.Sprintf("%T v%d", req, version), code(h.answer(h.s.table[req.Key()], r)), want)
 		equal(h, fmt.Sprintf("wait after %T v%d", req, version), r.throttling.wait, 0)
 	}

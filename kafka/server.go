@@ -7,42 +7,31 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/engine"
-	"millrace/engine/model"
 	"millrace/kafka/fetchsession"
-	"millrace/kafka/quota"
-	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/netio"
+	"millrace/node"
 )
 
 // keyMax bounds the table of APIs.
 const keyMax = 128
 
-// Server answers the Kafka protocol. It implements netio.Handler; its Sinks receive what the engine has
-// written. Close it after the netio server has stopped and before the engine is closed.
+// Server answers the Kafka protocol. It implements netio.Handler.
+// Close it after the netio server has stopped and before the engine is closed.
 type Server struct {
 	o        Options
+	node     *node.Node
 	table    [keyMax]*api
 	loops    []*loop
-	workers  workers
-	large    workers // for large requests
-	busy     workers // for appending and compressing much, which never wait
-	replies  workers // for large replies to Fetch
 	sessions *fetchsession.Cache
 	groups   *groups
 	started  time.Time // origin of the loops' monotonic clock
 	ctx      context.Context
 	cancel   context.CancelFunc
 	metrics  Metrics
-	clients  clientTable
-	quotas   *quota.Keeper
 
-	resolved  atomic.Pointer[resolvedSettings]
-	static    atomic.Pointer[config.Broker] // as it was read last; what is not dynamic stays as in o.Config
-	readings  atomic.Uint64                 // of static, after the first
-	encoders  sync.Pool                     // of *fetchEncoder, for workers
-	producers sync.Pool                     // of *producer, for workers
+	encoders  sync.Pool // of *fetchEncoder, for workers
+	producers sync.Pool // of *producer, for workers
 	wide      wideReplies
 	overdrawn atomic.Bool // a request runs beyond queued.max.request.bytes
 
@@ -58,12 +47,9 @@ func New(o Options) (*Server, error) {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &Server{o: o, started: time.Now(), ctx: ctx, cancel: cancel,
-		sessions: fetchsession.NewCache(o.Config.FetchSessionSlots)}
-	s.static.Store(o.Config)
-	s.workers.max = o.Workers
+	s := &Server{o: o, node: o.Node, started: time.Now(), ctx: ctx, cancel: cancel,
+		sessions: fetchsession.NewCache(o.Node.Config.FetchSessionSlots)}
 	s.wide.free.L = &s.wide.mu
-	s.large.max, s.busy.max, s.replies.max = busyMax(), busyMax(), busyMax()
 	s.producers.New = func() any { return newProducer(s, nil) }
 	s.encoders.New = func() any {
 		c := new(fetchEncoder)
@@ -71,16 +57,16 @@ func New(o Options) (*Server, error) {
 		c.in.Yields = true
 		return c
 	}
-	s.quotas = s.newQuotas()
+	o.Node.OnSettings(func(r *config.Resolver) { s.slow.least.Store(int64(r.SlowRequest())) })
 	for _, a := range apis() {
 		s.table[a.key] = &a
 	}
-	for i := range o.Loops {
-		s.loops = append(s.loops, newLoop(s, i))
+	for range o.Loops {
+		s.loops = append(s.loops, newLoop(s))
 	}
 	s.groups = newGroups(s)
 	go s.groups.serve() // until Drain or Close
-	o.Cluster.OnChange(s.groups.onChange)
+	o.Node.Cluster.OnChange(s.groups.onChange)
 	return s, nil
 }
 
@@ -88,38 +74,18 @@ func New(o Options) (*Server, error) {
 // is stopped, which waits for answers.
 func (s *Server) Drain() { s.groups.stop() }
 
-// Sinks returns one sink per event loop, in the order of their indexes, for engine.Options.
-func (s *Server) Sinks() []engine.Sink {
-	sinks := make([]engine.Sink, len(s.loops))
-	for i, l := range s.loops {
-		sinks[i] = l
-	}
-	return sinks
-}
-
 // Close ends what workers still do and waits for them.
 func (s *Server) Close() {
 	s.groups.stop()
 	s.cancel()
-	s.workers.wait()
-	s.large.wait()
-	s.busy.wait() // which the workers may have left something
-	s.replies.wait()
-	s.damage.search.Wait()
-}
-
-func (s *Server) image() *cluster.Image { return s.o.Cluster.Image() }
-
-// shard returns the log of a partition, nil where this broker has none.
-func (s *Server) shard(topic model.TopicID, partition int32) *engine.Shard {
-	return s.o.Shards.Shard(model.ShardID{Topic: topic, Partition: partition})
+	s.node.Work.Wait()
 }
 
 // OnOpen is called by netio.
 func (s *Server) OnOpen(c *netio.Conn) {
 	l := s.loops[c.Loop().Index()]
 	if l.net == nil { // once: workers read it
-		l.net = c.Loop()
+		l.net, l.inbox.Loop = c.Loop(), c.Loop()
 	}
 	c.State = &conn{net: c, loop: l}
 }

@@ -25,9 +25,6 @@ type slowKind struct {
 	suppressed atomic.Int64
 }
 
-// LogSlowRequests sets from how long on a request is logged; 0: none is. It may be called at any time.
-func (s *Server) LogSlowRequests(least time.Duration) { s.slow.least.Store(int64(least)) }
-
 // phases are where the time of a request went. What it waited for records, or for its peer to read what is there before,
 // lies within work's time and is taken out of it.
 type phases struct{ read, queue, work, wait, send time.Duration }
@@ -85,7 +82,7 @@ func (s *Server) logSlow(kind *slowKind, message string, x *netio.Exchange, p ph
 	}
 	total := p.read + p.queue + p.work + p.wait + p.send
 	s.o.Logger.Warn(message, slog.String("api", s.apiOf(key).name), slog.Int("api_version", int(int16(x.Notes[0]))),
-		slog.String("client_id", x.Conn.State.(*conn).client.id), slog.String("remote", x.Conn.RemoteAddress()),
+		slog.String("client_id", x.Conn.State.(*conn).client.ID), slog.String("remote", x.Conn.RemoteAddress()),
 		slog.Int64("took_ms", total.Milliseconds()), slog.Int64("read_ms", p.read.Milliseconds()), slog.Int64("queue_ms", p.queue.Milliseconds()),
 		slog.Int64(work, p.work.Milliseconds()), slog.Int64("wait_ms", p.wait.Milliseconds()), slog.Int64("send_ms", p.send.Milliseconds()),
 		slog.Bool("client_left", x.Conn.Closed()), slog.Int64("suppressed", kind.suppressed.Swap(0)))

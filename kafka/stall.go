@@ -26,7 +26,7 @@ func (l *loop) stalls(f *fetchRequest) bool {
 // mayAnswer tells whether a reply to f may be made now: no other fetch waits for the peer, and little of the replies made
 // so far does, also beside what was taken. The oldest request always goes on: the replies to those behind it wait for its own.
 func (c *conn) mayAnswer(f *fetchRequest) bool {
-	waits := min(c.loop.server.o.Config.OutboundBytesMax, c.net.TakenBytes()/2)
+	waits := min(c.loop.server.node.Config.OutboundBytesMax, c.net.TakenBytes()/2)
 	return !c.fetching && (len(c.stalled) == 0 && c.net.OutboundBytes() <= waits || f.e.First())
 }
 

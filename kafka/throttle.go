@@ -5,16 +5,12 @@ import (
 	"math"
 	"time"
 
-	"millrace/kafka/quota"
 	"millrace/meta/cluster"
 )
 
 // Clients that are over a quota are throttled as in Kafka (KIP-219): they are answered at once, with the time that they are
 // to wait, and for that long no more is read from their connection. A fetch of a client that is over its quota is answered
 // without records.
-
-// anonymous is the user that all clients are as long as users are not told apart.
-const anonymous = "ANONYMOUS"
 
 // throttling is how long a client has to wait, and for which of its quotas.
 type throttling struct {
@@ -31,17 +27,6 @@ func (t *throttling) add(wait time.Duration, quota cluster.QuotaKey) {
 
 func (t throttling) milliseconds() int32 {
 	return int32(min((t.wait+time.Millisecond-1)/time.Millisecond, math.MaxInt32))
-}
-
-func (s *Server) newQuotas() *quota.Keeper {
-	k := quota.New(quota.Options{User: anonymous, Rates: quota.Windows(s.o.Config.QuotaWindows),
-		Mutations: quota.Windows(s.o.Config.MutationWindows), Now: s.o.Now})
-	s.o.Cluster.OnChange(func(d cluster.Delta) {
-		if d.Quotas {
-			k.Set(d.Image)
-		}
-	})
-	return k
 }
 
 // throttle counts what a request took of a rate, and lets its connection wait for as long as the client has to. It returns

@@ -3,7 +3,6 @@ package kafka
 import (
 	"sync"
 
-	"millrace/meta/cluster"
 	"millrace/netio"
 )
 
@@ -45,7 +44,7 @@ func (r *request) describes(s *Server, partitions int) bool {
 	if partitions < widePartitionsMin {
 		return true
 	}
-	if r.conn != nil && s.replyRoom(r.conn) < s.o.Config.QueuedRequestBytesMax/2 {
+	if r.conn != nil && s.replyRoom(r.conn) < s.node.Config.QueuedRequestBytesMax/2 {
 		r.reason = "many partitions are asked for while much waits for slow readers"
 		return false
 	}
@@ -57,12 +56,5 @@ func (r *request) describes(s *Server, partitions int) bool {
 // replyRoom returns how many bytes of answers may still wait for slow readers. No answer takes more than half of it, or
 // leastReply, so that they stay within queued.max.request.bytes but for the small ones.
 func (s *Server) replyRoom(c *netio.Conn) int64 {
-	return s.o.Config.QueuedRequestBytesMax - c.ServerOutboundBytes()
-}
-
-// partitionsOfAll counts the partitions of all topics.
-func partitionsOfAll(image *cluster.Image) int {
-	n := 0
-	image.Topics(func(t *cluster.Topic) bool { n += len(t.Partitions); return true })
-	return n
+	return s.node.Config.QueuedRequestBytesMax - c.ServerOutboundBytes()
 }

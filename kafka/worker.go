@@ -2,62 +2,15 @@ package kafka
 
 import (
 	"encoding/binary"
-	"runtime"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/meta/cluster"
 	"millrace/netio"
+	"millrace/node/work"
 	"millrace/perf"
 )
-
-// workers runs jobs on goroutines that come and go, at most max at once; the rest queue, bounded by the
-// bytes in flight that each was admitted with.
-type workers struct {
-	max int
-
-	mu      sync.Mutex
-	running int
-	queue   []func()
-	all     sync.WaitGroup
-}
-
-func (w *workers) run(work func()) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.running >= w.max {
-		w.queue = append(w.queue, work)
-		return
-	}
-	w.running++
-	w.all.Add(1)
-	go w.loop(work)
-}
-
-func (w *workers) loop(work func()) {
-	defer w.all.Done()
-	for {
-		work()
-		w.mu.Lock()
-		if len(w.queue) == 0 {
-			w.running--
-			w.queue = nil
-			w.mu.Unlock()
-			return
-		}
-		work = w.queue[0]
-		w.queue[0] = nil
-		w.queue = w.queue[1:]
-		w.mu.Unlock()
-	}
-}
-
-func (w *workers) wait() { w.all.Wait() }
-
-// busyMax is how many workers may be busy with what takes nothing but a processor for long.
-func busyMax() int { return max(1, runtime.GOMAXPROCS(0)/2) }
 
 // largeRequest is the memory from which on a request goes to the few workers for large ones: decoding and answering
 // it takes tens of milliseconds of a processor.
@@ -78,7 +31,7 @@ func (l *loop) admit(e *exchange) {
 		l.estimated(e, bytes, err)
 		return
 	}
-	l.server.busy.run(func() {
+	l.server.node.Work.Run(work.Busy, func() {
 		l.server.o.Lender.During(func() {
 			bytes, err := e.api.estimate(version, e.body)
 			l.net.Post(&estimate{l, e, bytes, err})
@@ -114,7 +67,7 @@ func (l *loop) estimated(e *exchange, bytes int64, err error) {
 	case err != nil:
 		l.closeConn(e, err.Error())
 		return
-	case bytes > l.server.o.Config.QueuedRequestBytesMax/2:
+	case bytes > l.server.node.Config.QueuedRequestBytesMax/2:
 		l.closeConn(e, requestTooLarge)
 		return
 	}
@@ -137,7 +90,7 @@ func (l *loop) afford(e *exchange, bytes int64) bool {
 	switch {
 	case e.charged > 0:
 		return true // it has waited for it
-	case bytes > l.server.o.Config.QueuedRequestBytesMax/2:
+	case bytes > l.server.node.Config.QueuedRequestBytesMax/2:
 		l.closeConn(e, requestTooLarge)
 		return false
 	}
@@ -213,17 +166,17 @@ type job struct {
 
 func (l *loop) work(e *exchange) {
 	j := &job{loop: l, e: e}
-	r := &request{ctx: l.server.ctx, key: e.api.key, version: e.version, clientID: string(e.clientID),
+	r := &request{lookup: l.server.node.Lookup(), ctx: l.server.ctx, key: e.api.key, version: e.version, clientID: string(e.clientID),
 		quota: e.conn.quota, conn: e.conn.net, listener: e.conn.net.Listener(), remote: e.conn.net.RemoteAddress()}
 	if r.key == keyApiVersions {
 		j.do(r) // a client begins with it, it costs microseconds, and slow requests must not hold it up
 		return
 	}
 	if e.charged > largeRequest {
-		l.server.large.run(func() { l.server.o.Lender.During(func() { j.do(r) }) })
+		l.server.node.Work.Run(work.Large, func() { l.server.o.Lender.During(func() { j.do(r) }) })
 		return
 	}
-	l.server.workers.run(func() { j.do(r) })
+	l.server.node.Work.Run(work.Ordinary, func() { j.do(r) })
 }
 
 func (j *job) do(r *request) {
@@ -267,7 +220,7 @@ func (j *job) finish(r *request, response kmsg.Response) {
 		}
 		response.SetVersion(r.version)
 		s := j.loop.server
-		if int64(r.bytes) > s.o.Config.OutboundBytesMax && r.wide == 0 { // large ones are written one after the other
+		if int64(r.bytes) > s.node.Config.OutboundBytesMax && r.wide == 0 { // large ones are written one after the other
 			n := r.bytes / widePartitionOnWire
 			s.wide.acquire(n)
 			defer s.wide.release(n)

@@ -17,6 +17,7 @@ import (
 	"millrace/meta"
 	"millrace/meta/cluster"
 	"millrace/netio"
+	"millrace/node"
 	"millrace/perf"
 )
 
@@ -234,7 +235,7 @@ func Meta(n *meta.Node, machine *cluster.Machine) prometheus.Collector {
 }
 
 // Kafka exports requests by API.
-func Kafka(s *kafka.Server) prometheus.Collector {
+func Kafka(s *kafka.Server, host *node.Node) prometheus.Collector {
 	m, c := s.Metrics(), &collector{}
 	c.counter("kafka_refused_total", "Requests that cost their connection.", &m.Refused)
 	c.counter("kafka_produced_bytes_total", "Bytes of batches accepted, as on the wire.", &m.ProducedBytes)
@@ -251,7 +252,7 @@ func Kafka(s *kafka.Server) prometheus.Collector {
 	most := c.describe("kafka_workers_limit", "Limit of requests that are worked on at once.", "kind")
 	waiting := c.describe("kafka_workers_waiting", "Requests that wait for a worker.", "kind")
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
-		for _, w := range s.WorkerLoads() {
+		for _, w := range host.Work.Loads() {
 			out <- prometheus.MustNewConstMetric(running, prometheus.GaugeValue, float64(w.Running), w.Kind)
 			out <- prometheus.MustNewConstMetric(most, prometheus.GaugeValue, float64(w.Max), w.Kind)
 			out <- prometheus.MustNewConstMetric(waiting, prometheus.GaugeValue, float64(w.Waiting), w.Kind)
@@ -267,7 +268,7 @@ func Kafka(s *kafka.Server) prometheus.Collector {
 			out <- prometheus.MustNewConstMetric(throttled, prometheus.CounterValue, float64(t.Count.Load()), name)
 			out <- prometheus.MustNewConstMetric(waits, prometheus.CounterValue, float64(t.Micros.Load())*microsecond, name)
 		}
-		n, most := s.QuotaClients()
+		n, most := host.Quotas.Measured()
 		out <- prometheus.MustNewConstMetric(measured, prometheus.GaugeValue, float64(n))
 		out <- prometheus.MustNewConstMetric(measuredLimit, prometheus.GaugeValue, float64(most))
 	})

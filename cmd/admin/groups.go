@@ -154,7 +154,7 @@ func (v *view) clients(p *parameters) (any, error) {
 			old[before[i].ID] = &before[i]
 		}
 		var rows []ClientRow
-		for _, c := range v.Kafka.Clients() {
+		for _, c := range v.Clients.List() {
 			row := ClientRow{ID: escape.ID(c.ID), Address: c.Address, Connections: c.Connections, Requests: c.Requests, Produced: c.ProducedBytes, Fetched: c.FetchedBytes}
 			if o := old[row.ID]; o != nil {
 				row.RequestRate, row.ProducedRate, row.FetchedRate =

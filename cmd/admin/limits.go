@@ -5,10 +5,11 @@ import (
 
 	"millrace/cmd/escape"
 	"millrace/meta/config"
+	"millrace/node/datadir"
 )
 
 // Limits exports what the figures beside them may reach, and how much room there is on disk.
-func Limits(settings *config.Broker, disks func() []Disk) prometheus.Collector {
+func Limits(settings *config.Broker, disks func() []datadir.Disk) prometheus.Collector {
 	c := &collector{}
 	c.gauge("net_inflight_limit_bytes", "Limit of bytes of requests being received or answered.", function(func() int64 { return settings.QueuedRequestBytesMax }))
 	c.gauge("kafka_fetch_sessions_limit", "Limit of incremental fetch sessions.", function(func() int64 { return int64(settings.FetchSessionSlots) }))

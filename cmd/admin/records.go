@@ -149,7 +149,7 @@ func (v *view) records(p *parameters) (any, error) {
 	if p.choice("whole", "false", "true") == "true" {
 		most, limit = wholeBytesMax, 1
 	}
-	sh := v.Shards.Shard(model.ShardID{Topic: t.ID, Partition: int32(number)})
+	sh := v.Dirs.Shard(model.ShardID{Topic: t.ID, Partition: int32(number)})
 	if p.fault == nil && (sh == nil || sh.State().Quarantined) {
 		return nil, refusef(http.StatusNotFound, "partition %d of topic %q is not served here", number, t.Name)
 	}

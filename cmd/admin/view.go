@@ -16,34 +16,21 @@ import (
 	"millrace/engine/model"
 	"millrace/kafka"
 	"millrace/meta/cluster"
-	"millrace/meta/config"
 	"millrace/netio"
+	"millrace/node"
+	"millrace/node/datadir"
 	"millrace/perf"
 )
 
 // Source is what the page shows. All of it may be read at any time.
 type Source struct {
-	Config  *config.Broker
-	Cluster *cluster.Machine
-	Shards  kafka.Shards
+	*node.Node
 	Kafka   *kafka.Server
 	Net     *netio.Metrics
 	Pool    *perf.Pool
-	Disks   func() []Disk
 	Healthy func() error // what is wrong, nil: nothing
 	Version string
 	Started time.Time
-}
-
-// Disk is a data directory.
-type Disk struct {
-	Directory  string `json:"directory"`
-	Backend    string `json:"backend"` // how it is written
-	Reason     string `json:"reason"`  // why so
-	TotalBytes int64  `json:"total_bytes"`
-	FreeBytes  int64  `json:"free_bytes"` // for the broker
-	Cordoned   bool   `json:"cordoned"`   // it gets no new partitions
-	Error      string `json:"error,omitempty"`
 }
 
 // view answers from a source.
@@ -57,7 +44,7 @@ type view struct {
 
 // engine adds up a figure of the stores of all directories.
 func (v *view) engine(figure func(*engine.Metrics) int64) (sum int64) {
-	for _, s := range v.Shards.Stores() {
+	for _, s := range v.Dirs.Stores() {
 		sum += figure(s.Metrics())
 	}
 	return sum
@@ -65,7 +52,7 @@ func (v *view) engine(figure func(*engine.Metrics) int64) (sum int64) {
 
 // limit adds up a limit of the stores of all directories.
 func (v *view) limit(of func(engine.Limits) int64) (sum int64) {
-	for _, s := range v.Shards.Stores() {
+	for _, s := range v.Dirs.Stores() {
 		sum += of(s.Limits())
 	}
 	return sum
@@ -81,21 +68,21 @@ type Gauge struct {
 
 // Overview is what /api/overview answers.
 type Overview struct {
-	ClusterID     string       `json:"cluster_id"`
-	NodeID        int32        `json:"node_id"`
-	Version       string       `json:"version"`
-	Started       time.Time    `json:"started"`
-	Now           time.Time    `json:"now"`
-	Health        string       `json:"health"` // empty: well
-	Write         bool         `json:"write"`  // millrace.admin.write
-	Topics        int          `json:"topics"`
-	Partitions    int          `json:"partitions"`
-	Groups        int          `json:"groups"`
-	Connections   int64        `json:"connections"`
-	DamagedShards int64        `json:"damaged_shards"`
-	Brokers       []Registered `json:"brokers"`
-	Disks         []Disk       `json:"disks"`
-	Bounded       []Gauge      `json:"bounded"` // what has a limit, and how near it is
+	ClusterID     string         `json:"cluster_id"`
+	NodeID        int32          `json:"node_id"`
+	Version       string         `json:"version"`
+	Started       time.Time      `json:"started"`
+	Now           time.Time      `json:"now"`
+	Health        string         `json:"health"` // empty: well
+	Write         bool           `json:"write"`  // millrace.admin.write
+	Topics        int            `json:"topics"`
+	Partitions    int            `json:"partitions"`
+	Groups        int            `json:"groups"`
+	Connections   int64          `json:"connections"`
+	DamagedShards int64          `json:"damaged_shards"`
+	Brokers       []Registered   `json:"brokers"`
+	Disks         []datadir.Disk `json:"disks"`
+	Bounded       []Gauge        `json:"bounded"` // what has a limit, and how near it is
 }
 
 // Registered is a broker of the cluster.
@@ -112,7 +99,7 @@ func (v *view) overview(*parameters) (any, error) {
 	out := Overview{
 		ClusterID: image.ClusterID, NodeID: v.Config.NodeID, Version: v.Version, Started: v.Started, Now: time.Now(), Write: v.Config.AdminWrite,
 		Topics: image.TopicCount(), Partitions: image.PartitionCount(), Groups: groups,
-		Connections: v.Net.ConnectionsOpen.Load(), DamagedShards: v.engine(func(m *engine.Metrics) int64 { return m.QuarantinedShards.Load() }), Disks: v.Disks(),
+		Connections: v.Net.ConnectionsOpen.Load(), DamagedShards: v.engine(func(m *engine.Metrics) int64 { return m.QuarantinedShards.Load() }), Disks: v.Dirs.Disks(),
 		Bounded: []Gauge{
 			{"connections", v.Net.ConnectionsOpen.Load(), v.Net.ConnectionsMax.Load(), false},
 			{"bytes of requests in flight", v.Net.InflightBytes.Load(), v.Config.QueuedRequestBytesMax, true},
@@ -126,7 +113,7 @@ func (v *view) overview(*parameters) (any, error) {
 	for i := range out.Disks {
 		out.Disks[i].Directory = escape.ID(out.Disks[i].Directory)
 	}
-	for _, w := range v.Kafka.WorkerLoads() {
+	for _, w := range v.Work.Loads() {
 		out.Bounded = append(out.Bounded, Gauge{w.Kind + " workers", int64(w.Running + w.Waiting), int64(w.Max), false})
 	}
 	if err := v.Healthy(); err != nil {
@@ -165,7 +152,7 @@ func (v *view) topicRows() []TopicRow {
 		v.Cluster.Image().Topics(func(t *cluster.Topic) bool {
 			row := TopicRow{Name: t.Name, ID: base64.RawURLEncoding.EncodeToString(t.ID[:]), Partitions: len(t.Partitions)}
 			for p := range t.Partitions {
-				if sh := v.Shards.Shard(model.ShardID{Topic: t.ID, Partition: int32(p)}); sh != nil {
+				if sh := v.Dirs.Shard(model.ShardID{Topic: t.ID, Partition: int32(p)}); sh != nil {
 					state := sh.State()
 					row.Bytes += sh.Size()
 					row.Offsets += state.HighWatermark - state.LogStart
@@ -244,7 +231,7 @@ func (v *view) topic(p *parameters) (any, error) {
 	for i := from; i < min(from+limit, int64(len(t.Partitions))); i++ {
 		in := &t.Partitions[i]
 		row := partitionRow{Partition: int32(i), Leader: in.Leader, LeaderEpoch: in.LeaderEpoch, Replicas: in.Replicas, ISR: in.ISR}
-		if sh := v.Shards.Shard(model.ShardID{Topic: t.ID, Partition: int32(i)}); sh != nil {
+		if sh := v.Dirs.Shard(model.ShardID{Topic: t.ID, Partition: int32(i)}); sh != nil {
 			state := sh.State()
 			row.Here, row.Damaged, row.Bytes = true, state.Quarantined, sh.Size()
 			row.LogStart, row.HighWatermark, row.LogEnd = state.LogStart, state.HighWatermark, state.LogEnd

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"millrace/cmd/admin"
 )
@@ -12,27 +12,20 @@ import (
 // showAdmin fills the admin page.
 func (b *Broker) showAdmin() {
 	b.admin.Show(admin.Source{
-		Config: b.config, Cluster: b.machine, Shards: &b.store, Kafka: b.kafka, Net: b.net.Metrics(), Pool: b.pool, Disks: b.store.disks,
+		Node: b.node, Kafka: b.kafka, Net: b.net.Metrics(), Pool: b.pool,
 		Healthy: func() error { return errors.Join(b.Impaired(), b.meta.Failed()) }, Version: b.program.Version, Started: time.Now(),
 	})
 }
 
-// disks describes the data directories.
-func (d *directories) disks() (list []admin.Disk) {
-	for _, at := range d.list {
-		disk := admin.Disk{Directory: at.path, TotalBytes: -1, FreeBytes: -1}
-		disk.Cordoned, _ = d.Cordoned(at.store)
-		if at.fs != nil {
-			disk.Backend, disk.Reason = at.fs.Backend()
+// storeCollectors export the metrics of each directory. Where there are several, each series names its directory.
+func (b *Broker) storeCollectors() (list []prometheus.Collector) {
+	stores := b.dirs.Stores()
+	for _, s := range stores {
+		name := ""
+		if len(stores) > 1 {
+			name = s.Dir()
 		}
-		var stat unix.Statfs_t
-		if unix.Statfs(at.path, &stat) == nil {
-			disk.TotalBytes, disk.FreeBytes = int64(stat.Blocks)*stat.Bsize, int64(stat.Bavail)*stat.Bsize
-		}
-		if err := at.store.Failed(); err != nil {
-			disk.Error = err.Error()
-		}
-		list = append(list, disk)
+		list = append(list, admin.Engine(s.Metrics(), s.Limits, s.Failed, name))
 	}
 	return list
 }

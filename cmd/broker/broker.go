@@ -7,11 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"math"
-	"net/netip"
 	"os/exec"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +21,8 @@ import (
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/netio"
+	"millrace/node"
+	"millrace/node/datadir"
 	"millrace/perf"
 )
 
@@ -33,12 +32,6 @@ const clusterMachine uint8 = 1
 
 // groupMachine is that of the consumer groups.
 const groupMachine uint8 = 2
-
-// Names in the data directory beside those of shards.
-const (
-	lockName = "broker.lock"
-	metaName = "meta"
-)
 
 // poolRetainBytes bounds the idle buffers that are kept for the next burst. The buffer of the largest batch that
 // may be decompressed by default fits beside the small ones: without it each would be garbage of 64 MiB.
@@ -56,12 +49,12 @@ type Broker struct {
 	admin   *admin.Server
 	pool    *perf.Pool
 	lender  perf.Lender
-	memory  *memoryKeeper
-	store   directories
+	memory  *memoryTrimmer
+	dirs    datadir.Set
 	machine *cluster.Machine
 	groups  *group.Store
 	meta    *meta.Node
-	shards  *shardKeeper
+	node    *node.Node
 	kafka   *kafka.Server
 	net     *netio.Server
 
@@ -98,9 +91,9 @@ func (b *Broker) open(ctx context.Context) error {
 	if err := b.openAdmin(); err != nil {
 		return err
 	}
-	b.memory = newMemoryKeeper(b.pool)
+	b.memory = newMemoryTrimmer(b.pool)
 	go b.memory.run() // until Close
-	if err := b.store.find(b.config, b.log); err != nil {
+	if err := b.dirs.Find(b.config, b.log); err != nil {
 		return err
 	}
 	b.start.stage("recovering")
@@ -129,11 +122,14 @@ func (b *Broker) open(ctx context.Context) error {
 // openStores opens engine and Raft group at once: each waits for syncs of its own.
 func (b *Broker) openStores(ctx context.Context) error {
 	metaOptions := meta.Options{
-		Dir: b.store.stateDir(), NodeID: b.config.NodeID, Sync: b.config.MetaFsync,
+		Dir: b.dirs.StateDir(), NodeID: b.config.NodeID, Sync: b.config.MetaFsync,
 		Machines: map[uint8]meta.Machine{clusterMachine: b.machine, groupMachine: b.groups}, Logger: logs.For(b.log, "meta"),
 		Watch: b.start.watch,
 	}
-	engineOptions := b.engineOptions()
+	engineOptions := b.dirs.EngineOptions(b.config)
+	engineOptions.Pool, engineOptions.Logger, engineOptions.Watch = b.pool, logs.For(b.log, "engine"), b.start.watch
+	engineOptions.CompactCommand = b.program.Compact
+	engineOptions.Lender = &b.lender
 	if b.simulate != nil {
 		b.simulate(&engineOptions, &metaOptions)
 	}
@@ -143,7 +139,7 @@ func (b *Broker) openStores(ctx context.Context) error {
 		b.meta, err = meta.Open(ctx, metaOptions)
 		opened <- err
 	}()
-	err := b.store.open(ctx, engineOptions)
+	err := b.dirs.Open(ctx, engineOptions)
 	metaErr := <-opened
 	if errors.Is(metaErr, meta.ErrIdentity) {
 		metaErr = fmt.Errorf("%w; or start with another --data-dir", metaErr)
@@ -152,30 +148,13 @@ func (b *Broker) openStores(ctx context.Context) error {
 		return err
 	}
 	defer context.AfterFunc(ctx, b.giveUp)()
-	if err := engine.SettleMoves(b.store.Stores()); err != nil {
+	if err := b.dirs.StartMoves(b.log); err != nil {
 		return err
 	}
-	b.store.moves.begin(b.log)
 	if b.admin != nil {
-		return b.admin.Export(append(b.store.collectors(), admin.Meta(b.meta, b.machine), admin.Pool(b.pool))...)
+		return b.admin.Export(append(b.storeCollectors(), admin.Meta(b.meta, b.machine), admin.Pool(b.pool))...)
 	}
 	return nil
-}
-
-// engineOptions are those of each directory. What bounds the whole broker is divided among them.
-func (b *Broker) engineOptions() engine.Options {
-	o := engine.Options{
-		Pool: b.pool, Lender: &b.lender, Logger: logs.For(b.log, "engine"), Watch: b.start.watch,
-		CheckClock: b.config.ClockCheck, RetentionCheckInterval: b.config.RetentionCheckInterval, Upkeep: b.store.upkeep(b.config.Upkeep),
-		CompactCommand: b.program.Compact,
-	}
-	if n := len(b.store.list); n > 1 {
-		o.EnsureDefaults()
-		o.OpenSegmentsMax = max(o.OpenSegmentsMax/n, 16)
-		o.MappingsMax = o.OpenSegmentsMax
-		o.GatherBytesMax = max(o.GatherBytesMax/int64(n), 16<<20)
-	}
-	return o
 }
 
 // checkOrphans refuses to make a new cluster over the shards of an old one: their topics would be unknown,
@@ -184,19 +163,14 @@ func (b *Broker) checkOrphans() error {
 	if len(b.machine.Image().Brokers()) > 0 {
 		return nil
 	}
-	for _, at := range b.store.list {
-		if found := at.store.Orphans(); len(found) > 0 {
-			return stateLost(at.path, len(found), b.store.stateDir())
-		}
-	}
-	return nil
+	return b.dirs.CheckEmpty()
 }
 
 // join makes this broker a part of the cluster and its shards follow the cluster's state.
 func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 	defer context.AfterFunc(ctx, b.giveUp)()
 	client := cluster.NewClient(patient{b}, clusterMachine, b.machine)
-	if !b.store.clean() && b.machine.Image().TopicCount() > 0 {
+	if !b.dirs.Clean() && b.machine.Image().TopicCount() > 0 {
 		// Readers may have seen records that the stop took: the new epoch makes them look where theirs ended.
 		raised, err := client.RaiseLeaderEpochs(ctx, cluster.RaiseLeaderEpochs{NodeID: b.config.NodeID})
 		if err = errors.Join(err, raised.Err()); err != nil {
@@ -206,9 +180,10 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 			b.log.Info("leader epochs raised after an unclean stop", "partitions", raised.Partitions)
 		}
 	}
-	b.shards = newShardKeeper(b.config, &b.store, b.log, b.settle)
-	b.machine.OnChange(b.shards.onChange)
-	if err := b.shards.removeOrphans(b.machine.Image().Deleted()); err != nil {
+	b.node = node.New(node.Options{Config: b.config, Advertised: endpoints, Dirs: &b.dirs, Cluster: b.machine,
+		Controller: cluster.NewClient(b.meta, clusterMachine, b.machine), Logger: b.log})
+	b.node.OnSettings(b.setLogLevels)
+	if err := b.node.RemoveOrphans(); err != nil {
 		return err
 	}
 	registration := cluster.RegisterBroker{ClusterID: b.meta.ClusterID(), NodeID: b.config.NodeID, Rack: b.config.Rack,
@@ -257,47 +232,25 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 	network.EnsureDefaults()
 	var err error
 	b.kafka, err = kafka.New(kafka.Options{
-		NodeID: b.config.NodeID, Rack: b.config.Rack, Advertised: kafkaEndpoints(endpoints), Shards: &b.store, Cluster: b.machine,
-		Proposer: b.meta, ClusterCode: clusterMachine, Groups: b.groups, GroupCode: groupMachine,
-		ProducerIDs: cluster.NewProducerIDs(cluster.NewClient(b.meta, clusterMachine, b.machine)),
-		Config:      b.config, Pool: b.pool, Lender: &b.lender, Logger: logs.For(b.log, "kafka"), Loops: network.Loops, LogLevels: logs.Levels(b.log),
+		Node: b.node, Proposer: b.meta, Groups: b.groups, GroupCode: groupMachine,
+		Pool: b.pool, Lender: &b.lender, Logger: logs.For(b.log, "kafka"), Loops: network.Loops, LogLevels: logs.Levels(b.log),
 	})
 	if err != nil {
 		return err
 	}
-	b.store.setSinks(b.kafka.Sinks())
 	network.Handler = b.kafka
 	server, err := netio.Start(network)
 	if err != nil {
 		return listenHint(err)
 	}
-	b.machine.Between(func(image *cluster.Image) {
-		b.net = server
-		b.shards.resolve(image)
-	})
+	b.net = server
+	b.node.OnSettings(b.limitConnections)
 	b.machine.OnChange(b.limitAddresses)
 	if b.admin != nil {
 		b.showAdmin()
-		return b.admin.Export(admin.Kafka(b.kafka), admin.Groups(b.kafka), admin.Net(b.net.Metrics()), admin.Limits(b.config, b.store.disks))
+		return b.admin.Export(admin.Kafka(b.kafka, b.node), admin.Groups(b.kafka), admin.Net(b.net.Metrics()), admin.Limits(b.config, b.dirs.Disks))
 	}
 	return nil
-}
-
-// limitAddresses puts the quotas of addresses in force.
-func (b *Broker) limitAddresses(d cluster.Delta) {
-	if !d.Quotas {
-		return
-	}
-	other, own := 0, make(map[netip.Addr]int)
-	for _, e := range d.Image.QuotaEntities() {
-		rate := int(d.Image.Quotas(e)[cluster.ConnectionCreationRate])
-		if ip := e[cluster.QuotaIP]; ip.Match == cluster.QuotaDefault {
-			other = rate
-		} else if address, err := netip.ParseAddr(ip.Name); err == nil {
-			own[address.Unmap()] = rate
-		}
-	}
-	b.net.LimitAddresses(other, own)
 }
 
 // orNever makes a limit that is off one that is never reached.
@@ -319,45 +272,6 @@ func (b *Broker) openAdmin() error {
 	return err
 }
 
-// Reread takes over the dynamic settings of again, which were read from where the broker's own came from, and logs what
-// cannot change before the next start. Configs of the cluster count before either.
-func (b *Broker) Reread(again *config.Broker) error {
-	now, waiting, err := b.config.Reread(again)
-	if err != nil {
-		return err
-	}
-	b.machine.Between(func(image *cluster.Image) { b.shards.reread(now, image) })
-	b.kafka.Reread(now)
-	b.log.Info("settings read again")
-	if len(waiting) > 0 {
-		b.log.Warn("settings that changed wait for the next start", "settings", strings.Join(waiting, ","))
-	}
-	return nil
-}
-
-// settle takes over the dynamic settings that are no topic's. It is called between two changes of the cluster state.
-func (b *Broker) settle(r *config.Resolver) {
-	if levels := r.LogLevels(); !maps.Equal(levels, b.levels) { // clients may have changed those that count
-		b.levels = levels
-		logs.Levels(b.log).Store(&levels)
-	}
-	b.store.cordon(r.Cordoned)
-	b.store.moves.rate.Store(r.MoveRate())
-	b.store.setUpkeep(r.Upkeep())
-	if b.net == nil {
-		return // serve calls again
-	}
-	b.kafka.LogSlowRequests(r.SlowRequest())
-	limits := netio.Limits{Rate: r.ConnectionRate(""), ListenerRate: map[string]int{}}
-	limits.Max, limits.PerAddress, limits.Overrides = r.ConnectionsMax()
-	for _, l := range b.config.Listeners {
-		limits.ListenerRate[l.Name] = r.ConnectionRate(l.Name)
-	}
-	if err := b.net.Limit(limits); err != nil {
-		b.log.Error("limits of connections stay as they were", "err", err)
-	}
-}
-
 // Ready returns why clients are not served now, nil while they are.
 func (b *Broker) Ready() error {
 	if b.ready.Load() {
@@ -371,7 +285,7 @@ func (b *Broker) Healthy() error {
 	if !b.ready.Load() {
 		return nil // starting or stopping; the stores may not be there
 	}
-	if errs, all := b.store.failed(); all {
+	if errs, all := b.dirs.Failed(); all {
 		return errors.Join(append(errs, b.meta.Failed())...)
 	}
 	return b.meta.Failed()
@@ -383,8 +297,8 @@ func (b *Broker) Impaired() error {
 	if !b.ready.Load() {
 		return nil
 	}
-	errs, _ := b.store.failed()
-	for _, s := range b.store.Stores() {
+	errs, _ := b.dirs.Failed()
+	for _, s := range b.dirs.Stores() {
 		errs = append(errs, s.Waiting())
 	}
 	return errors.Join(append(errs, b.meta.Waiting())...)
@@ -425,18 +339,18 @@ func (b *Broker) Close(ctx context.Context) error {
 	if b.kafka != nil {
 		b.kafka.Close()
 	}
-	b.store.moves.end()
+	b.dirs.StopMoves()
 	if b.meta != nil {
 		errs = append(errs, b.meta.Close())
 	}
-	if b.shards != nil {
-		b.shards.close()
+	if b.node != nil {
+		b.node.Close()
 	}
-	errs = append(errs, b.store.closeStores())
+	errs = append(errs, b.dirs.Close())
 	if b.admin != nil {
 		errs = append(errs, b.admin.Close(ctx))
 	}
-	errs = append(errs, b.store.release())
+	errs = append(errs, b.dirs.Release())
 	if b.memory != nil {
 		b.memory.close()
 	}
@@ -448,9 +362,5 @@ func (b *Broker) giveUp() {
 	if b.meta != nil {
 		b.meta.GiveUp()
 	}
-	for _, at := range b.store.list {
-		if at.store != nil {
-			at.store.GiveUp()
-		}
-	}
+	b.dirs.GiveUp()
 }

@@ -20,6 +20,7 @@ import (
 	"go.uber.org/goleak"
 
 	"millrace/meta/config"
+	"millrace/node/datadir"
 )
 
 // logBuffer is a log that a test reads.
@@ -234,8 +235,8 @@ func TestOpenRefusals(t *testing.T) {
 			return parse(t, used, "node.id", "3")
 		}
 	}
-	f("cluster state removed", "inspect --repair --data-dir "+used, without(metaName))
-	f("records without cluster state", "no cluster state says which topics", without(metaName+".copy"))
+	f("cluster state removed", "inspect --repair --data-dir "+used, without(datadir.StateName))
+	f("records without cluster state", "no cluster state says which topics", without(datadir.StateName+".copy"))
 }
 
 func TestWarnsOfOpenListener(t *testing.T) {
@@ -260,17 +261,6 @@ func TestWarnsOfOpenListener(t *testing.T) {
 	f("", true)
 	f("0.0.0.0", true)
 	f("192.0.2.1", true)
-}
-
-func TestShardConfig(t *testing.T) {
-	got := shardConfig(&config.Topic{CleanupDelete: true, RetentionBytes: -1, SegmentBytes: 5, FlushMessages: 1})
-	if got.RetentionAge != 1 || got.RetentionBytes != -1 || got.FileDeleteDelay != -1 || got.FlushInterval != 1 {
-		t.Errorf("zero settings give %+v", got)
-	}
-	got = shardConfig(&config.Topic{RetentionAge: time.Hour, RetentionBytes: 7})
-	if got.RetentionAge >= 0 || got.RetentionBytes != -1 {
-		t.Errorf("without delete in cleanup.policy: %+v", got)
-	}
 }
 
 func TestResolvePorts(t *testing.T) {

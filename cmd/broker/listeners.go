@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"syscall"
 
-	"millrace/kafka"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/netio"
@@ -70,14 +69,6 @@ func netListeners(settings *config.Broker, endpoints []cluster.Endpoint) []netio
 		listeners = append(listeners, netio.Listener{Name: l.Name, Address: net.JoinHostPort(l.Host, strconv.Itoa(port))})
 	}
 	return listeners
-}
-
-func kafkaEndpoints(endpoints []cluster.Endpoint) []kafka.Endpoint {
-	var list []kafka.Endpoint
-	for _, e := range endpoints {
-		list = append(list, kafka.Endpoint{Listener: e.Listener, Host: e.Host, Port: e.Port})
-	}
-	return list
 }
 
 // listenHint adds the commands to the remedy of a port in use.

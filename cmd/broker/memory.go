@@ -8,9 +8,9 @@ import (
 	"millrace/perf"
 )
 
-// memoryKeeper gives memory back that a burst of work left behind. Where little happens afterwards, nothing else would:
+// memoryTrimmer gives memory back that a burst of work left behind. Where little happens afterwards, nothing else would:
 // the pool keeps its buffers, and the collector, which runs when enough was allocated, does not run.
-type memoryKeeper struct {
+type memoryTrimmer struct {
 	pool      *perf.Pool
 	samples   []metrics.Sample
 	cycles    uint64 // of the collector, when it was looked at last
@@ -27,14 +27,14 @@ const (
 	memorySlack = 32 << 20
 )
 
-func newMemoryKeeper(pool *perf.Pool) *memoryKeeper {
-	return &memoryKeeper{pool: pool, end: make(chan struct{}), ended: make(chan struct{}), samples: []metrics.Sample{
+func newMemoryTrimmer(pool *perf.Pool) *memoryTrimmer {
+	return &memoryTrimmer{pool: pool, end: make(chan struct{}), ended: make(chan struct{}), samples: []metrics.Sample{
 		{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/objects:bytes"},
 		{Name: "/memory/classes/heap/unused:bytes"}, {Name: "/memory/classes/heap/free:bytes"}, {Name: "/gc/cycles/total:gc-cycles"}}}
 }
 
 // run looks again and again until close.
-func (k *memoryKeeper) run() {
+func (k *memoryTrimmer) run() {
 	defer close(k.ended)
 	tick := time.NewTicker(memoryInterval)
 	defer tick.Stop()
@@ -48,7 +48,7 @@ func (k *memoryKeeper) run() {
 	}
 }
 
-func (k *memoryKeeper) close() {
+func (k *memoryTrimmer) close() {
 	close(k.end)
 	<-k.ended
 }
@@ -56,7 +56,7 @@ func (k *memoryKeeper) close() {
 // look trims the pool and, where much of the heap is needless for the second time, has it collected: the runtime gives back
 // what it has too much of after that, in pieces. debug.FreeOSMemory does it at once, and what runs beside it waits: 115 ms
 // for a gigabyte. What is live is known from the last collection: where that may have been amid the burst, there is one more.
-func (k *memoryKeeper) look() {
+func (k *memoryTrimmer) look() {
 	k.pool.Trim()
 	metrics.Read(k.samples)
 	value := func(i int) uint64 { return k.samples[i].Value.Uint64() }

@@ -11,7 +11,7 @@ import (
 // TestMemoryOfABurstIsGivenBack: of what a burst leaves in the pool and as garbage nothing stays after three looks.
 func TestMemoryOfABurstIsGivenBack(t *testing.T) {
 	brokertest.Long(t)
-	k := newMemoryKeeper(perf.NewPool(poolRetainBytes))
+	k := newMemoryTrimmer(perf.NewPool(poolRetainBytes))
 	held := func() int64 {
 		var m runtime.MemStats
 		runtime.ReadMemStats(&m)

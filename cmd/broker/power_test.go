@@ -186,8 +186,8 @@ func (h *powerHistory) open(cuts bool) {
 func simulated(settings *config.Broker, disk *disktest.Disk, sink engine.Sink, log *slog.Logger) *Broker {
 	b := &Broker{config: settings, log: log, pool: perf.NewPool(1 << 20), machine: cluster.NewMachine(),
 		groups: group.NewStore()}
-	for i, path := range settings.DataDirs {
-		b.store.list = append(b.store.list, &directory{path: path, fs: disk, known: i > 0})
+	for _, path := range settings.DataDirs {
+		b.dirs.Add(path, disk)
 	}
 	b.simulate = func(e *engine.Options, m *meta.Options) {
 		e.IndexFS, e.ReserveBytes, e.Sinks = disk.PebbleFS(), 1, []engine.Sink{sink}
@@ -235,7 +235,7 @@ func (h *powerHistory) shrink() {
 }
 
 func (h *powerHistory) shard(topic *powerTopic, partition int) *engine.Shard {
-	return h.broker.store.Shard(model.ShardID{Topic: topic.id, Partition: int32(partition)})
+	return h.broker.dirs.Shard(model.ShardID{Topic: topic.id, Partition: int32(partition)})
 }
 
 func (h *powerHistory) step() {

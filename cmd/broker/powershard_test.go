@@ -106,7 +106,7 @@ func (h *powerHistory) append() {
 			copy(v[8:], topic.id[:8])
 			b.values = append(b.values, v)
 		}
-		a := &engine.Append{ExpectedEpoch: -1, User: b}
+		a := &engine.Append{ExpectedEpoch: -1, Owner: b}
 		a.Header = model.AppendHeader{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LastSequence: -1, LastOffset: int64(len(b.values) - 1)}
 		if err := sh.Submit(a, b); err != nil {
 			if !h.disk.IsCut() {
@@ -130,7 +130,7 @@ func (h *powerHistory) append() {
 
 // settle notes what became of an append.
 func (h *powerHistory) settle(topic *powerTopic, l *powerLog, name string, p int, a *engine.Append) {
-	b := a.User.(*powerBatch)
+	b := a.Owner.(*powerBatch)
 	if a.Err != nil {
 		if !h.disk.IsCut() {
 			h.fault("%s-%d append: %v", name, p, a.Err)
@@ -258,3 +258,5 @@ func spanValues(sh *engine.Shard, sp *engine.Span, values map[int64][]byte) (nex
 	}
 	return next, nil
 }
+
+func (*powerBatch) Appended(*engine.Append) {}

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
-	"os"
 	"path/filepath"
 
 	"millrace/diskio"
@@ -15,6 +13,7 @@ import (
 	"millrace/kafka/group"
 	"millrace/meta"
 	"millrace/meta/cluster"
+	"millrace/node/datadir"
 )
 
 // Repair tells report what keeps a broker from starting on the data directory, or partitions out of service, and what is
@@ -25,12 +24,12 @@ func Repair(ctx context.Context, dir string, fsys diskio.FS, apply bool, report 
 	if err != nil {
 		return err
 	}
-	err = repairMeta(ctx, meta.Options{Dir: filepath.Join(dir, metaName)}, apply, report)
+	err = repairMeta(ctx, meta.Options{Dir: filepath.Join(dir, datadir.StateName)}, apply, report)
 	if err == nil {
 		err = engine.Repair(dir, fsys, apply, report)
 	}
 	if err == nil {
-		err = checkState(dir)
+		err = datadir.CheckState(dir)
 	}
 	return errors.Join(err, lock.Close())
 }
@@ -41,7 +40,7 @@ func SkipEntry(ctx context.Context, dir string, fsys diskio.FS, index uint64, ap
 	if err != nil {
 		return err
 	}
-	repaired, err := meta.SkipEntry(ctx, meta.Options{Dir: filepath.Join(dir, metaName), Machines: newMachines()}, index, apply)
+	repaired, err := meta.SkipEntry(ctx, meta.Options{Dir: filepath.Join(dir, datadir.StateName), Machines: newMachines()}, index, apply)
 	if err == nil {
 		reportMetaRepair(repaired, apply, report)
 	}
@@ -49,7 +48,7 @@ func SkipEntry(ctx context.Context, dir string, fsys diskio.FS, index uint64, ap
 }
 
 func lockForRepair(dir string, fsys diskio.FS) (io.Closer, error) {
-	lock, err := fsys.Lock(filepath.Join(dir, lockName))
+	lock, err := fsys.Lock(filepath.Join(dir, datadir.LockName))
 	if errors.Is(err, diskio.ErrLocked) {
 		return nil, fmt.Errorf("data directory %s is in use by a broker; stop it first", dir)
 	}
@@ -57,28 +56,6 @@ func lockForRepair(dir string, fsys diskio.FS) (io.Closer, error) {
 		return nil, fmt.Errorf("data directory: lock: %w", err)
 	}
 	return lock, nil
-}
-
-// checkState returns an error where partitions are left without the cluster state that names their topics.
-func checkState(dir string) error {
-	if _, err := os.Stat(filepath.Join(dir, metaName)); !errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if further, _ := readIdentity(dir); further.First != "" {
-		return nil // that is in the first directory
-	}
-	shards, _ := filepath.Glob(filepath.Join(dir, "*", "shard.json"))
-	if len(shards) == 0 {
-		return nil
-	}
-	return stateLost(dir, len(shards), filepath.Join(dir, metaName))
-}
-
-// stateLost says that nobody knows the topics of the shards in a directory.
-func stateLost(dir string, shards int, state string) error {
-	return fmt.Errorf("data directory %s holds %d shards, but no cluster state says which topics they are: %s is missing or new; "+
-		"put it back from where it was, or, to begin anew without these records, move the shard directories away or start with an empty --data-dir",
-		dir, shards, state)
 }
 
 // newMachines returns every machine of the cluster state, empty.
@@ -111,3 +88,9 @@ func reportMetaRepair(repaired *meta.Repair, apply bool, report func(string)) {
 		report(fmt.Sprintf("  the damaged files %s kept in %s", verb, repaired.Aside))
 	}
 }
+
+// Role is what a data directory is to its broker.
+type Role = datadir.Role
+
+// RoleOf reads the role of a data directory; see datadir.RoleOf.
+func RoleOf(path string) (Role, error) { return datadir.RoleOf(path) }

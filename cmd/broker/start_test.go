@@ -17,7 +17,7 @@ func TestStartThatWaitsForRoomCanBeEnded(t *testing.T) {
 	settings, disk, log := parse(t, "/data"), disktest.New(1), slog.New(slog.DiscardHandler)
 	b, err := openSimulated(settings, disk, newPowerSink(), log)
 	if err == nil {
-		_, err = b.store.list[0].store.EnsureShard(model.ShardID{Topic: model.TopicID{1}}, engine.ShardSpec{TopicName: "a", Record: true})
+		_, err = b.dirs.Stores()[0].EnsureShard(model.ShardID{Topic: model.TopicID{1}}, engine.ShardSpec{TopicName: "a", Record: true})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +35,7 @@ func TestStartThatWaitsForRoomCanBeEnded(t *testing.T) {
 	joined := make(chan error, 1)
 	go func() { joined <- b.join(ctx, nil) }()
 	deadline := time.After(2 * time.Minute)
-	for b.store.list[0].store.Waiting() == nil && b.meta.Waiting() == nil { // what is removed in the background may make room for the shards
+	for b.dirs.Stores()[0].Waiting() == nil && b.meta.Waiting() == nil { // what is removed in the background may make room for the shards
 		select {
 		case err := <-joined:
 			t.Fatalf("not waiting: %v", err)

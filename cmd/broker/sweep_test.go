@@ -287,7 +287,7 @@ func sweepLook(t *testing.T, h *powerHistory, b *Broker, log *logBuffer, clean b
 	for _, name := range sortedNames(h.topics) {
 		topic := h.topics[name]
 		for p, l := range topic.logs {
-			sh := b.store.Shard(model.ShardID{Topic: topic.id, Partition: int32(p)})
+			sh := b.dirs.Shard(model.ShardID{Topic: topic.id, Partition: int32(p)})
 			if sh == nil {
 				t.Errorf("%s: %s-%d has no shard", what, name, p)
 				continue

@@ -1,6 +1,7 @@
-package kafka
+package node
 
 import (
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -24,24 +25,24 @@ type Client struct {
 	FetchedBytes  int64 // of batches sent
 }
 
-// clientCounts is what event loops add to.
-type clientCounts struct {
-	requests, produced, fetched atomic.Int64
+// ClientCounts is what event loops add to.
+type ClientCounts struct {
+	Requests, Produced, Fetched atomic.Int64
 
-	connections int    // guarded by clientTable.mu, as is address
+	connections int    // guarded by Clients.mu, as is address
 	address     string // host:port
-	id          string
+	ID          string
 }
 
-// clientTable knows the clients by id. Loops ask it when a connection sends another client id than before.
-type clientTable struct {
+// Clients knows the clients by id. Loops ask it when a connection sends another client id than before.
+type Clients struct {
 	mu     sync.Mutex
-	byID   map[string]*clientCounts
-	others clientCounts
+	byID   map[string]*ClientCounts
+	others ClientCounts
 }
 
-// join moves a connection that was counted at from, nil for none, to an id.
-func (t *clientTable) join(from *clientCounts, id []byte, address string) *clientCounts {
+// Join moves a connection that was counted at from, nil for none, to an id.
+func (t *Clients) Join(from *ClientCounts, id []byte, address string) *ClientCounts {
 	id = id[:min(len(id), clientNameMax)]
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -57,9 +58,9 @@ func (t *clientTable) join(from *clientCounts, id []byte, address string) *clien
 	return c
 }
 
-func (t *clientTable) add(id string) *clientCounts {
+func (t *Clients) add(id string) *ClientCounts {
 	if t.byID == nil {
-		t.byID = make(map[string]*clientCounts)
+		t.byID = make(map[string]*ClientCounts)
 	}
 	if len(t.byID) >= clientsMax {
 		for old, c := range t.byID {
@@ -69,42 +70,49 @@ func (t *clientTable) add(id string) *clientCounts {
 		}
 	}
 	if len(t.byID) >= clientsMax {
-		t.others.id = "(others)"
+		t.others.ID = "(others)"
 		return &t.others
 	}
-	c := &clientCounts{id: id}
+	c := &ClientCounts{ID: id}
 	t.byID[id] = c
 	return c
 }
 
-// leave takes a closed connection out.
-func (t *clientTable) leave(c *clientCounts) {
+// Leave takes a closed connection out.
+func (t *Clients) Leave(c *ClientCounts) {
 	t.mu.Lock()
 	c.connections--
 	t.mu.Unlock()
 }
 
-// is tells whether a client id is that of c.
-func (c *clientCounts) is(id []byte) bool {
-	return c != nil && c.id == string(id[:min(len(id), clientNameMax)])
+// Is tells whether a client id is that of c.
+func (c *ClientCounts) Is(id []byte) bool {
+	return c != nil && c.ID == string(id[:min(len(id), clientNameMax)])
 }
 
-// Clients lists what is counted, by id.
-func (s *Server) Clients() []Client {
-	t := &s.clients
+// List returns what is counted, by id.
+func (t *Clients) List() []Client {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var list []Client
-	add := func(c *clientCounts) {
-		list = append(list, Client{ID: c.id, Address: hostOf(c.address), Connections: c.connections,
-			Requests: c.requests.Load(), ProducedBytes: c.produced.Load(), FetchedBytes: c.fetched.Load()})
+	add := func(c *ClientCounts) {
+		list = append(list, Client{ID: c.ID, Address: HostOf(c.address), Connections: c.connections,
+			Requests: c.Requests.Load(), ProducedBytes: c.Produced.Load(), FetchedBytes: c.Fetched.Load()})
 	}
 	for _, c := range t.byID {
 		add(c)
 	}
-	if t.others.id != "" {
+	if t.others.ID != "" {
 		add(&t.others)
 	}
 	slices.SortFunc(list, func(a, b Client) int { return strings.Compare(a.ID, b.ID) })
 	return list
+}
+
+// HostOf returns an address without its port.
+func HostOf(address string) string {
+	if host, _, err := net.SplitHostPort(address); err == nil {
+		return host
+	}
+	return address
 }

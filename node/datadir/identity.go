@@ -1,4 +1,4 @@
-package broker
+package datadir
 
 import (
 	"crypto/rand"
@@ -55,7 +55,7 @@ func RoleOf(path string) (r Role, err error) {
 	if id, err := readIdentity(path); err == nil || !errors.Is(err, fs.ErrNotExist) {
 		return Role{First: id.First, NodeID: id.NodeID}, err
 	}
-	for _, name := range []string{lockName, metaName} {
+	for _, name := range []string{LockName, StateName} {
 		if _, err := os.Stat(filepath.Join(path, name)); err != nil {
 			return r, err
 		}
@@ -178,7 +178,7 @@ func whose(path string) (id identityFile, empty, further bool, err error) {
 		return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return slices.Contains(names, e.Name()) })
 	}
 	empty = !slices.ContainsFunc(entries, func(e os.DirEntry) bool {
-		return !slices.Contains([]string{identityName, identityName + ".new", lockName, "lost+found"}, e.Name())
+		return !slices.Contains([]string{identityName, identityName + ".new", LockName, "lost+found"}, e.Name())
 	})
 	id, err = readIdentity(path)
 	if unread := (*fs.PathError)(nil); errors.As(err, &unread) && !errors.Is(err, fs.ErrNotExist) {
@@ -186,7 +186,7 @@ func whose(path string) (id identityFile, empty, further bool, err error) {
 	} else if err != nil {
 		id = identityFile{}
 	}
-	return id, empty, has("index") && !has(metaName, metaName+".copy"), nil
+	return id, empty, has("index") && !has(StateName, StateName+".copy"), nil
 }
 
 func readIdentity(path string) (id identityFile, err error) {

@@ -1,4 +1,4 @@
-package broker
+package datadir
 
 import (
 	"context"
@@ -16,9 +16,9 @@ import (
 	"millrace/meta/config"
 )
 
-// find makes the data directories where they are missing, locks them, probes their file systems and finds out whose
+// Find makes the data directories where they are missing, locks them, probes their file systems and finds out whose
 // they are. There is no start without the one that holds the cluster state; another that cannot be read is left out.
-func (d *directories) find(settings *config.Broker, log *slog.Logger) error {
+func (d *Set) Find(settings *config.Broker, log *slog.Logger) error {
 	paths, err := stateFirst(settings.DataDirs)
 	if err != nil {
 		return err
@@ -60,7 +60,7 @@ func (at *directory) open(settings *config.Broker, further bool, log *slog.Logge
 		return unwritable(dir, fmt.Errorf("data directory: %w", err))
 	}
 	at.fs = fs
-	at.lock, err = fs.Lock(filepath.Join(dir, lockName))
+	at.lock, err = fs.Lock(filepath.Join(dir, LockName))
 	switch {
 	case errors.Is(err, diskio.ErrLocked) && further:
 		return fmt.Errorf("data directory %s is in use by another broker, or is another one of log.dirs by a second path: %w; give each broker directories of its own, each once", dir, err)
@@ -80,8 +80,25 @@ func unwritable(dir string, err error) error {
 	return err
 }
 
-// open opens the store of each directory, all at once. A further one that fails is offline.
-func (d *directories) open(ctx context.Context, o engine.Options) error {
+// Add takes a directory on a given file system, in place of Find, without locking or identifying it.
+func (d *Set) Add(path string, fs diskio.FS) {
+	d.list = append(d.list, &directory{path: path, fs: fs, known: len(d.list) > 0})
+}
+
+// EngineOptions returns each directory's share of the limits that hold for the whole broker.
+func (d *Set) EngineOptions(settings *config.Broker) engine.Options {
+	o := engine.Options{CheckClock: settings.ClockCheck, RetentionCheckInterval: settings.RetentionCheckInterval, Upkeep: d.upkeep(settings.Upkeep)}
+	if n := len(d.list); n > 1 {
+		o.EnsureDefaults()
+		o.OpenSegmentsMax = max(o.OpenSegmentsMax/n, 16)
+		o.MappingsMax = o.OpenSegmentsMax
+		o.GatherBytesMax = max(o.GatherBytesMax/int64(n), 16<<20)
+	}
+	return o
+}
+
+// Open opens the stores in parallel. Only a failure of the first directory is fatal; another one goes offline.
+func (d *Set) Open(ctx context.Context, o engine.Options) error {
 	errs := make([]error, len(d.list))
 	var opening sync.WaitGroup
 	for i, at := range d.list {

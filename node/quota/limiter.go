@@ -29,7 +29,7 @@ type Windows struct {
 	Length time.Duration
 }
 
-// Options configure a Keeper.
+// Options configure a Limiter.
 type Options struct {
 	User      string // that all clients are
 	Rates     Windows
@@ -37,8 +37,8 @@ type Options struct {
 	Now       func() time.Time
 }
 
-// Keeper knows the quotas in force and what clients have used of them. It is safe for concurrent use.
-type Keeper struct {
+// Limiter knows the quotas in force and what clients have used of them. It is safe for concurrent use.
+type Limiter struct {
 	o       Options
 	started time.Time
 	rules   atomic.Pointer[rules] // nil: there are none
@@ -60,15 +60,15 @@ type meterKey struct {
 	client string
 }
 
-// New returns a keeper of no quotas.
-func New(o Options) *Keeper {
-	return &Keeper{o: o, started: o.Now(), meters: make(map[meterKey]*meter)}
+// New returns a limiter of no quotas.
+func New(o Options) *Limiter {
+	return &Limiter{o: o, started: o.Now(), meters: make(map[meterKey]*meter)}
 }
 
-func (k *Keeper) now() time.Duration { return k.o.Now().Sub(k.started) }
+func (k *Limiter) now() time.Duration { return k.o.Now().Sub(k.started) }
 
 // Set puts the quotas of an image in force. What clients have used stays.
-func (k *Keeper) Set(image *cluster.Image) {
+func (k *Limiter) Set(image *cluster.Image) {
 	of := make(map[cluster.QuotaEntity]cluster.Quotas)
 	for _, e := range image.QuotaEntities() {
 		if e[cluster.QuotaIP].Match == cluster.QuotaAny {
@@ -94,7 +94,7 @@ type Client struct {
 
 // Client returns the client of an id. was is what it returned before, perhaps for another id: as long as nothing changed it
 // is returned again, at the cost of an atomic load. It returns nil while there are no quotas at all.
-func (k *Keeper) Client(was *Client, id []byte) *Client {
+func (k *Limiter) Client(was *Client, id []byte) *Client {
 	r := k.rules.Load()
 	if r == nil {
 		return nil
@@ -106,7 +106,7 @@ func (k *Keeper) Client(was *Client, id []byte) *Client {
 	return k.client(string(id))
 }
 
-func (k *Keeper) client(id string) *Client {
+func (k *Limiter) client(id string) *Client {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.sweep()
@@ -121,7 +121,7 @@ func (k *Keeper) client(id string) *Client {
 }
 
 // sweep forgets who did nothing for long.
-func (k *Keeper) sweep() {
+func (k *Limiter) sweep() {
 	now, every, full := k.now(), meterSweep, len(k.meters) >= metersMax
 	if full {
 		every = meterSweepFull
@@ -141,7 +141,7 @@ func (k *Keeper) sweep() {
 	}
 }
 
-func (k *Keeper) meter(r *rules, quota cluster.QuotaKey, id string) *meter {
+func (k *Limiter) meter(r *rules, quota cluster.QuotaKey, id string) *meter {
 	rule, limit := r.find(quota, k.o.User, id)
 	if limit == 0 {
 		return nil
@@ -180,7 +180,7 @@ func (r *rules) find(quota cluster.QuotaKey, user, id string) (rule cluster.Quot
 }
 
 // Measured returns how many clients are measured, and the bound of that.
-func (k *Keeper) Measured() (n, most int) {
+func (k *Limiter) Measured() (n, most int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return len(k.meters), metersMax

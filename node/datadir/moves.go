@@ -1,4 +1,4 @@
-package broker
+package datadir
 
 import (
 	"context"
@@ -32,6 +32,15 @@ type move struct {
 	cancel   context.CancelFunc
 }
 
+// StartMoves settles the moves that a crash interrupted and carries out new ones until StopMoves.
+func (d *Set) StartMoves(log *slog.Logger) error {
+	if err := engine.SettleMoves(d.Stores()); err != nil {
+		return err
+	}
+	d.moves.begin(log)
+	return nil
+}
+
 func (m *moves) begin(log *slog.Logger) {
 	ctx, stop := context.WithCancel(context.Background())
 	m.of, m.wake, m.stop = make(map[model.ShardID]*move), make(chan struct{}, 1), stop
@@ -49,9 +58,9 @@ func (m *moves) begin(log *slog.Logger) {
 	})
 }
 
-// end ends what is under way and waits for it.
-func (m *moves) end() {
-	if m.stop != nil {
+// StopMoves cancels the moves under way and waits for them.
+func (d *Set) StopMoves() {
+	if m := &d.moves; m.stop != nil {
 		m.stop()
 		m.ended.Wait()
 	}
@@ -93,7 +102,7 @@ func (m *moves) carryOut(ctx context.Context, next *move, log *slog.Logger) {
 }
 
 // Move asks that a shard goes to another store. It does not block.
-func (d *directories) Move(sh *engine.Shard, to *engine.Store) {
+func (d *Set) Move(sh *engine.Shard, to *engine.Store) {
 	m := &d.moves
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -120,7 +129,7 @@ func (d *directories) Move(sh *engine.Shard, to *engine.Store) {
 }
 
 // Moving returns where a shard is moved to and how far that came, nil where it is not.
-func (d *directories) Moving(id model.ShardID) (*engine.Store, *engine.MoveProgress) {
+func (d *Set) Moving(id model.ShardID) (*engine.Store, *engine.MoveProgress) {
 	d.moves.mu.Lock()
 	defer d.moves.mu.Unlock()
 	if next := d.moves.of[id]; next != nil {

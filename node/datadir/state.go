@@ -1,4 +1,4 @@
-package broker
+package datadir
 
 import (
 	"errors"
@@ -32,7 +32,7 @@ func holdsState(path string) (bool, error) {
 	if id, err := readIdentity(path); err == nil && id.ID != "" {
 		return false, nil
 	}
-	for _, name := range []string{metaName, metaName + ".copy", furtherName} {
+	for _, name := range []string{StateName, StateName + ".copy", furtherName} {
 		if _, err := os.Lstat(filepath.Join(path, name)); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
 			return err == nil, err
 		}
@@ -40,11 +40,43 @@ func holdsState(path string) (bool, error) {
 	return false, nil
 }
 
-// stateDir returns the path of the cluster state.
-func (d *directories) stateDir() string { return filepath.Join(d.list[0].path, metaName) }
+// StateDir returns the path of the cluster state.
+func (d *Set) StateDir() string { return filepath.Join(d.list[0].path, StateName) }
 
 // errStateElsewhere refuses a further directory whose cluster state is not the one in log.dirs.
 func errStateElsewhere(path string, id identityFile) error {
 	return fmt.Errorf("data directory %s belongs to broker %d, whose cluster state was in %s: mount that directory and add it to log.dirs, "+
 		"or, if that is another broker, leave %s out of log.dirs", path, id.NodeID, id.First, path)
+}
+
+// CheckState returns an error where partitions are left without the cluster state that names their topics.
+func CheckState(dir string) error {
+	if _, err := os.Stat(filepath.Join(dir, StateName)); !errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if further, _ := readIdentity(dir); further.First != "" {
+		return nil // that is in the first directory
+	}
+	shards, _ := filepath.Glob(filepath.Join(dir, "*", "shard.json"))
+	if len(shards) == 0 {
+		return nil
+	}
+	return stateLost(dir, len(shards), filepath.Join(dir, StateName))
+}
+
+// stateLost says that nobody knows the topics of the shards in a directory.
+func stateLost(dir string, shards int, state string) error {
+	return fmt.Errorf("data directory %s holds %d shards, but no cluster state says which topics they are: %s is missing or new; "+
+		"put it back from where it was, or, to begin anew without these records, move the shard directories away or start with an empty --data-dir",
+		dir, shards, state)
+}
+
+// CheckEmpty refuses to found a new cluster over the shards of an old one, whose topics would be taken for deleted.
+func (d *Set) CheckEmpty() error {
+	for _, at := range d.list {
+		if found := at.store.Orphans(); len(found) > 0 {
+			return stateLost(at.path, len(found), d.StateDir())
+		}
+	}
+	return nil
 }

@@ -18,10 +18,10 @@ const (
 	mutated   = cluster.ControllerMutationRate
 )
 
-// quotaTest is a keeper with a clock that stands still.
+// quotaTest is a limiter with a clock that stands still.
 type quotaTest struct {
 	*testing.T
-	*Keeper
+	*Limiter
 	machine *cluster.Machine
 	clock   time.Time
 }
@@ -33,7 +33,7 @@ func (q *quotaTest) Propose(_ context.Context, _ uint8, command []byte) ([]byte,
 
 func newQuotaTest(t *testing.T) *quotaTest {
 	q := &quotaTest{T: t, machine: cluster.NewMachine(), clock: time.Unix(1_000_000, 0)}
-	q.Keeper = New(Options{User: "me", Rates: Windows{11, time.Second}, Mutations: Windows{11, time.Second}, Now: func() time.Time { return q.clock }})
+	q.Limiter = New(Options{User: "me", Rates: Windows{11, time.Second}, Mutations: Windows{11, time.Second}, Now: func() time.Time { return q.clock }})
 	return q
 }
 

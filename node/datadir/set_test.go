@@ -1,4 +1,4 @@
-package broker
+package datadir
 
 import (
 	"errors"
@@ -15,7 +15,7 @@ import (
 // TestDirectoryFailsWhileServing: a failed sync stops the writes of one directory alone, and new shards go elsewhere.
 func TestDirectoryFailsWhileServing(t *testing.T) {
 	disks := []*disktest.Disk{disktest.New(1), disktest.New(2)}
-	d := &directories{list: []*directory{{path: "/first"}, {path: "/second"}}}
+	d := &Set{list: []*directory{{path: "/first"}, {path: "/second"}}}
 	for i, at := range d.list {
 		at.fs = disks[i]
 		var err error
@@ -24,9 +24,9 @@ func TestDirectoryFailsWhileServing(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	defer d.closeStores()
+	defer d.Close()
 	ensure := func(partition int32) *engine.Shard {
-		sh, err := d.ensure(model.ShardID{Topic: model.TopicID{1}, Partition: partition}, engine.ShardSpec{TopicName: "a", Config: engine.ShardConfig{SegmentBytes: 1 << 20}}, false)
+		sh, err := d.Ensure(model.ShardID{Topic: model.TopicID{1}, Partition: partition}, engine.ShardSpec{TopicName: "a", Config: engine.ShardConfig{SegmentBytes: 1 << 20}}, false)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -42,7 +42,7 @@ func TestDirectoryFailsWhileServing(t *testing.T) {
 	if err := d.list[1].store.SyncRecords(); err == nil {
 		t.Fatal("a failed sync is not told")
 	}
-	errs, all := d.failed()
+	errs, all := d.Failed()
 	if len(errs) != 1 || all || !errors.Is(errs[0], engine.ErrStorage) {
 		t.Errorf("failed: %v, all %v", errs, all)
 	}
@@ -72,14 +72,14 @@ func TestPick(t *testing.T) {
 		"nearly full":           {[]*directory{dir(2, 9), dir(1, 0)}, []int{0, 1, 0, 1}},
 		"none left":             {[]*directory{dir(-5, 0), dir(-2, 7)}, []int{1, 1, 1, 0, 1}},
 	} {
-		d := &directories{list: c.list}
+		d := &Set{list: c.list}
 		for i, want := range c.want {
 			if got := slices.Index(d.list, d.pick(segment)); got != want {
 				t.Errorf("%s: shard %d goes to directory %d, want %d", name, i, got, want)
 			}
 		}
 	}
-	d := &directories{list: []*directory{dir(1000, 0), dir(10, 0)}}
+	d := &Set{list: []*directory{dir(1000, 0), dir(10, 0)}}
 	d.list[0].cordoned = true
 	if d.pick(segment) != d.list[1] {
 		t.Error("a shard goes to a cordoned directory")

@@ -1,0 +1,62 @@
+package broker
+
+import (
+	"maps"
+	"net/netip"
+	"strings"
+
+	"millrace/cmd/logs"
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+	"millrace/netio"
+)
+
+// Reread takes over the dynamic settings of again, which were read from where the broker's own came from, and logs what
+// cannot change before the next start. Configs of the cluster count before either.
+func (b *Broker) Reread(again *config.Broker) error {
+	now, waiting, err := b.config.Reread(again)
+	if err != nil {
+		return err
+	}
+	b.node.Reread(now)
+	b.log.Info("settings read again")
+	if len(waiting) > 0 {
+		b.log.Warn("settings that changed wait for the next start", "settings", strings.Join(waiting, ","))
+	}
+	return nil
+}
+
+func (b *Broker) setLogLevels(r *config.Resolver) {
+	if levels := r.LogLevels(); !maps.Equal(levels, b.levels) { // clients may have changed those that count
+		b.levels = levels
+		logs.Levels(b.log).Store(&levels)
+	}
+}
+
+func (b *Broker) limitConnections(r *config.Resolver) {
+	limits := netio.Limits{Rate: r.ConnectionRate(""), ListenerRate: map[string]int{}}
+	limits.Max, limits.PerAddress, limits.Overrides = r.ConnectionsMax()
+	for _, l := range b.config.Listeners {
+		limits.ListenerRate[l.Name] = r.ConnectionRate(l.Name)
+	}
+	if err := b.net.Limit(limits); err != nil {
+		b.log.Error("limits of connections stay as they were", "err", err)
+	}
+}
+
+// limitAddresses puts the quotas of addresses in force.
+func (b *Broker) limitAddresses(d cluster.Delta) {
+	if !d.Quotas {
+		return
+	}
+	other, own := 0, make(map[netip.Addr]int)
+	for _, e := range d.Image.QuotaEntities() {
+		rate := int(d.Image.Quotas(e)[cluster.ConnectionCreationRate])
+		if ip := e[cluster.QuotaIP]; ip.Match == cluster.QuotaDefault {
+			other = rate
+		} else if address, err := netip.ParseAddr(ip.Name); err == nil {
+			own[address.Unmap()] = rate
+		}
+	}
+	b.net.LimitAddresses(other, own)
+}

@@ -1,0 +1,34 @@
+package datadir
+
+import "syscall"
+
+// Disk is a data directory.
+type Disk struct {
+	Directory  string `json:"directory"`
+	Backend    string `json:"backend"` // how it is written
+	Reason     string `json:"reason"`  // why so
+	TotalBytes int64  `json:"total_bytes"`
+	FreeBytes  int64  `json:"free_bytes"` // for the broker
+	Cordoned   bool   `json:"cordoned"`   // it gets no new partitions
+	Error      string `json:"error,omitempty"`
+}
+
+// Disks describes the data directories.
+func (d *Set) Disks() (list []Disk) {
+	for _, at := range d.list {
+		disk := Disk{Directory: at.path, TotalBytes: -1, FreeBytes: -1}
+		disk.Cordoned, _ = d.Cordoned(at.store)
+		if at.fs != nil {
+			disk.Backend, disk.Reason = at.fs.Backend()
+		}
+		var stat syscall.Statfs_t
+		if syscall.Statfs(at.path, &stat) == nil {
+			disk.TotalBytes, disk.FreeBytes = int64(stat.Blocks)*stat.Bsize, int64(stat.Bavail)*stat.Bsize
+		}
+		if err := at.store.Failed(); err != nil {
+			disk.Error = err.Error()
+		}
+		list = append(list, disk)
+	}
+	return list
+}

@@ -1,0 +1,178 @@
+package datadir
+
+import (
+	"errors"
+	"io"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"millrace/diskio"
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/meta/config"
+)
+
+// Names in a data directory beside those of shards.
+const (
+	LockName  = "broker.lock"
+	StateName = "meta" // the cluster state
+)
+
+// Set is a broker's data directories. The one that holds the cluster state comes first, the others follow in the order
+// of log.dirs. Its life is Find, Open, Close, Release; the last two may follow a failure of the first two.
+type Set struct {
+	list []*directory
+	mu   sync.Mutex // guards what is believed of their room, and which are cordoned
+
+	moves moves
+}
+
+// directory is one data directory.
+type directory struct {
+	path  string
+	fs    diskio.FS // nil where it cannot be opened
+	lock  io.Closer
+	store *engine.Store
+	known bool  // it may hold partitions from before the start
+	cause error // why it cannot be opened
+
+	looked time.Time // when room and shards were found
+	room   int64
+	shards int
+
+	cordoned bool // it gets no new partitions
+}
+
+// Shard returns a shard that was ensured, nil where there is none. It does not block or allocate.
+func (d *Set) Shard(id model.ShardID) *engine.Shard {
+	for _, at := range d.list {
+		if sh := at.store.Shard(id); sh != nil {
+			return sh
+		}
+	}
+	return nil
+}
+
+// Stores returns the store of each directory.
+func (d *Set) Stores() []*engine.Store {
+	stores := make([]*engine.Store, len(d.list))
+	for i, at := range d.list {
+		stores[i] = at.store
+	}
+	return stores
+}
+
+// Ensure returns the shard from where it is, or makes it. One that was there before the start and is not found lies
+// in the directory that cannot be opened, where there is one.
+func (d *Set) Ensure(id model.ShardID, spec engine.ShardSpec, before bool) (*engine.Shard, error) {
+	var at *directory
+	for _, a := range d.list {
+		if a.store.Holds(id) || at == nil && before && a.known && a.store.Offline() {
+			at = a
+		}
+	}
+	if at == nil {
+		at = d.pick(spec.Config.SegmentBytes)
+		spec.Record = len(d.list) > 1
+	}
+	return at.store.EnsureShard(id, spec)
+}
+
+// Drop deletes a shard wherever it is.
+func (d *Set) Drop(ids []model.ShardID) error {
+	var errs []error
+	for range len(d.list) { // it may come to the one before while the one after is asked
+		for _, at := range d.list {
+			errs = append(errs, at.store.DropShards(ids...))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// SyncRecords makes durable which directory new shards are in. Of a lost one the next start knows nothing, and takes
+// it to be in the directory that cannot be opened, where there is one then.
+func (d *Set) SyncRecords(log *slog.Logger) {
+	if len(d.list) == 1 {
+		return
+	}
+	for _, at := range d.list {
+		if err := at.store.SyncRecords(); err != nil {
+			log.Warn("where new shards are is not durable", "dir", at.path, "err", err)
+		}
+	}
+}
+
+// Clean tells whether the last stop was clean in every directory.
+func (d *Set) Clean() bool {
+	return !slices.ContainsFunc(d.list, func(at *directory) bool { return !at.store.Clean() })
+}
+
+// Failed returns what is wrong with which directory. With all, nothing can be served.
+func (d *Set) Failed() (errs []error, all bool) {
+	for _, at := range d.list {
+		if err := at.store.Failed(); err != nil {
+			errs = append(errs, err)
+		}
+	}
+	return errs, len(errs) == len(d.list)
+}
+
+// upkeep is the part of each directory in what bounds the whole broker.
+func (d *Set) upkeep(u config.Upkeep) engine.Upkeep {
+	n := int64(len(d.list))
+	part := engine.Upkeep{CleanInterval: u.CleanInterval, CleanMemoryBytes: max(u.CleanMemoryBytes/n, 1<<20),
+		CleanBytesPerSecond: u.CleanBytesPerSecond, ProducerExpiration: u.ProducerIDExpiration}
+	if part.CleanBytesPerSecond != 0 {
+		part.CleanBytesPerSecond = max(part.CleanBytesPerSecond/n, 1)
+	}
+	return part
+}
+
+// Close closes the stores at once: each syncs.
+func (d *Set) Close() error {
+	errs := make([]error, len(d.list))
+	var closing sync.WaitGroup
+	for i, at := range d.list {
+		if at.store != nil {
+			closing.Go(func() { errs[i] = at.store.Close() })
+		}
+	}
+	closing.Wait()
+	return errors.Join(errs...)
+}
+
+// Release gives up what the stores were opened on.
+func (d *Set) Release() error {
+	var errs []error
+	for _, at := range d.list {
+		if at.fs != nil {
+			errs = append(errs, at.fs.Close())
+		}
+		if at.lock != nil {
+			errs = append(errs, at.lock.Close())
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// Configure puts dynamic settings in force: cordons, the rate of moves, compaction and producer expiry.
+func (d *Set) Configure(r *config.Resolver) {
+	d.moves.rate.Store(r.MoveRate())
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, at := range d.list {
+		at.cordoned = r.Cordoned(at.path)
+		at.store.SetUpkeep(d.upkeep(r.Upkeep()))
+	}
+}
+
+// GiveUp ends the stores' waits for disk space; see engine.Store.GiveUp.
+func (d *Set) GiveUp() {
+	for _, at := range d.list {
+		if at.store != nil {
+			at.store.GiveUp()
+		}
+	}
+}

@@ -1,0 +1,76 @@
+package node
+
+import (
+	"sync"
+
+	"millrace/engine"
+	"millrace/netio"
+)
+
+// Inbox brings the engine's results to one protocol on one event loop, with one wake for all that has gathered. Each
+// finished append goes to its Owner.
+type Inbox struct {
+	// Index is what Append.Loop and Shard.Watch take to reach this inbox.
+	Index int
+	// Loop must be set, once, before the first append or watch.
+	Loop *netio.Loop
+
+	onAdvance func(*engine.Shard)
+	spare     []*engine.Shard // the loop's half of the double buffer
+
+	mu         sync.Mutex
+	head, tail *engine.Append
+	advanced   []*engine.Shard
+	posted     bool
+}
+
+// NewInbox registers an inbox. onAdvance runs on the loop for each watched shard whose state changed.
+func (n *Node) NewInbox(onAdvance func(*engine.Shard)) *Inbox {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	in := &Inbox{Index: len(n.inboxes), onAdvance: onAdvance}
+	n.inboxes = append(n.inboxes, in)
+	for _, store := range n.Dirs.Stores() {
+		store.SetSinks(n.inboxes)
+	}
+	return in
+}
+
+// Complete implements engine.Sink.
+func (in *Inbox) Complete(done *engine.Append, advanced []*engine.Shard) {
+	in.mu.Lock()
+	if done != nil {
+		if in.tail == nil {
+			in.head = done
+		} else {
+			in.tail.Next = done
+		}
+		for in.tail = done; in.tail.Next != nil; in.tail = in.tail.Next {
+		}
+	}
+	in.advanced = append(in.advanced, advanced...)
+	post := !in.posted
+	in.posted = true
+	in.mu.Unlock()
+	if post {
+		in.Loop.Post(in)
+	}
+}
+
+// RunOnLoop implements netio.Task.
+func (in *Inbox) RunOnLoop(*netio.Loop) {
+	in.mu.Lock()
+	done, advanced := in.head, in.advanced
+	in.head, in.tail, in.advanced, in.posted = nil, nil, in.spare[:0], false
+	in.mu.Unlock()
+	for done != nil {
+		a := done
+		done, a.Next = a.Next, nil
+		a.Owner.Appended(a)
+	}
+	for _, sh := range advanced {
+		in.onAdvance(sh)
+	}
+	clear(advanced)
+	in.spare = advanced
+}

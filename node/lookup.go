@@ -1,0 +1,154 @@
+package node
+
+import (
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+)
+
+const (
+	viewsMax          = 1 << 16 // topics that a Lookup caches; beyond it the cache starts over
+	topicNameBytesMax = 249
+)
+
+// TopicRef is a topic as a client names it.
+type TopicRef struct {
+	Name []byte
+	ID   model.TopicID
+	ByID bool // ID counts rather than Name
+}
+
+// Find returns the topic, or ErrUnknownTopic or ErrUnknownTopicID.
+func (r TopicRef) Find(image *cluster.Image) (*cluster.Topic, error) {
+	if r.ByID {
+		if t := image.TopicByID(r.ID); t != nil {
+			return t, nil
+		}
+		return nil, ErrUnknownTopicID
+	}
+	if len(r.Name) <= topicNameBytesMax { // a longer name would be hashed again for each of its partitions
+		if t := image.TopicByName(r.Name); t != nil {
+			return t, nil
+		}
+	}
+	return nil, ErrUnknownTopic
+}
+
+func (r TopicRef) names(t *cluster.Topic) bool {
+	if r.ByID {
+		return r.ID == t.ID
+	}
+	return string(r.Name) == t.Name
+}
+
+// Partition is what a request needs to know of one partition.
+type Partition struct {
+	Shard       *engine.Shard
+	Topic       *cluster.Topic
+	Config      *config.Topic // in force
+	Leader      int32
+	LeaderEpoch int32
+}
+
+// State reads the watermarks and checks the leader epoch that the client knows; -1 is unchecked (KIP-320). The errors
+// are the engine's: ErrShardDeleted, ErrStorage, ErrFencedEpoch, ErrUnknownEpoch.
+func (p Partition) State(knownEpoch int32) (engine.State, error) {
+	switch state := p.Shard.State(); {
+	case state.Deleted:
+		return state, engine.ErrShardDeleted
+	case state.Quarantined:
+		return state, engine.ErrStorage
+	case knownEpoch == -1 || knownEpoch == state.LeaderEpoch:
+		return state, nil
+	case knownEpoch < state.LeaderEpoch:
+		return state, engine.ErrFencedEpoch
+	default:
+		return state, engine.ErrUnknownEpoch
+	}
+}
+
+// Lookup finds the partitions that this broker leads. It never blocks, and belongs to one goroutine at a time.
+type Lookup struct {
+	node  *Node
+	views map[model.TopicID]*topicView // nil: only last is kept
+	last  *topicView                   // requests name a topic's partitions in a row
+	image *cluster.Image               // in which last was found
+}
+
+// topicView is one version of a topic under one version of the settings.
+type topicView struct {
+	topic    *cluster.Topic
+	settings *config.Resolver
+	config   *config.Topic
+	shards   []*engine.Shard // by partition, filled on demand; nil without a cache
+}
+
+// Lookup returns a Lookup for one request.
+func (n *Node) Lookup() Lookup { return Lookup{node: n} }
+
+// CachedLookup returns a Lookup for an event loop, which neither allocates nor locks in the steady state.
+func (n *Node) CachedLookup() Lookup {
+	return Lookup{node: n, views: make(map[model.TopicID]*topicView)}
+}
+
+// Partition returns a partition that clients may use here, or one of this package's errors. With ErrNotLeader all but
+// the shard is set.
+func (l *Lookup) Partition(topic TopicRef, index int32) (Partition, error) {
+	v, err := l.view(topic)
+	if err != nil {
+		return Partition{}, err
+	}
+	assigned := v.topic.Partition(index)
+	if assigned == nil {
+		return Partition{}, ErrUnknownPartition
+	}
+	p := Partition{Topic: v.topic, Config: v.config, Leader: assigned.Leader, LeaderEpoch: assigned.LeaderEpoch}
+	if p.Leader == l.node.ID {
+		p.Shard = l.shard(v, index)
+	}
+	if p.Shard == nil {
+		return p, ErrNotLeader
+	}
+	return p, nil
+}
+
+func (l *Lookup) view(ref TopicRef) (*topicView, error) {
+	image, settings := l.node.Image(), l.node.Settings()
+	if v := l.last; l.image == image && v.settings == settings && ref.names(v.topic) {
+		return v, nil
+	}
+	topic, err := ref.Find(image)
+	if err != nil {
+		return nil, err
+	}
+	v := l.views[topic.ID]
+	if v == nil || v.topic != topic || v.settings != settings {
+		v = &topicView{topic: topic, settings: settings, config: settings.Topic(topic.Configs)}
+		if len(l.views) >= viewsMax {
+			clear(l.views)
+		}
+		if l.views != nil {
+			v.shards = make([]*engine.Shard, len(topic.Partitions))
+			l.views[topic.ID] = v
+		}
+	}
+	l.last, l.image = v, image
+	return v, nil
+}
+
+func (l *Lookup) shard(v *topicView, index int32) *engine.Shard {
+	if v.shards == nil {
+		return l.node.Replica(v.topic.ID, index)
+	}
+	if sh := v.shards[index]; sh == nil || sh.Gone() { // it may have moved to another directory
+		v.shards[index] = l.node.Replica(v.topic.ID, index)
+	}
+	return v.shards[index]
+}
+
+// Replica returns this broker's copy of a partition whoever leads it, nil if there is none. It is for reports of sizes
+// and lag; records are served through a Lookup.
+func (n *Node) Replica(topic model.TopicID, index int32) *engine.Shard {
+	return n.Dirs.Shard(model.ShardID{Topic: topic, Partition: index})
+}

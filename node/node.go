@@ -1,0 +1,114 @@
+package node
+
+import (
+	"cmp"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"millrace/engine"
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+	"millrace/node/datadir"
+	"millrace/node/quota"
+	"millrace/node/work"
+)
+
+// anonymous is the user of every client while there are no logins.
+const anonymous = "ANONYMOUS"
+
+// Options are the parts that a Node is made of. All are required.
+type Options struct {
+	Config     *config.Broker     // as read at the start; Node.Settings has what can change
+	Advertised []cluster.Endpoint // one per listener
+	Dirs       *datadir.Set       // opened
+	Cluster    *cluster.Machine
+	Controller *cluster.Client // proposes changes of Cluster
+	Logger     *slog.Logger
+}
+
+// Node is one broker's share of the cluster. It is safe for concurrent use.
+type Node struct {
+	Options
+	ID          int32
+	ProducerIDs *cluster.ProducerIDs
+	Quotas      *quota.Limiter
+	Clients     Clients
+	Work        *work.Scheduler
+
+	settings   atomic.Pointer[config.Resolver]
+	reconciler *reconciler
+
+	// Guarded by the lock under which Cluster publishes changes.
+	static     *config.Broker // as read last
+	onSettings []func(*config.Resolver)
+
+	mu      sync.Mutex
+	inboxes []engine.Sink
+}
+
+// New returns a node whose shards match the cluster state and follow it until Close.
+func New(o Options) *Node {
+	n := &Node{Options: o, ID: o.Config.NodeID, static: o.Config, ProducerIDs: cluster.NewProducerIDs(o.Controller), Work: work.New()}
+	n.Quotas = quota.New(quota.Options{User: anonymous, Rates: quota.Windows(o.Config.QuotaWindows),
+		Mutations: quota.Windows(o.Config.MutationWindows), Now: time.Now})
+	n.reconciler = newReconciler(n.ID, o.Dirs, o.Logger)
+	o.Cluster.OnChange(n.onChange)
+	return n
+}
+
+// onChange runs before the change's proposer is answered, so a topic can be written as soon as it is created.
+func (n *Node) onChange(d cluster.Delta) {
+	if d.BrokerConfigs || n.Settings() == nil {
+		n.resolveSettings(d.Image)
+	}
+	n.reconciler.apply(d, n.Settings())
+	if d.Quotas {
+		n.Quotas.Set(d.Image)
+	}
+}
+
+// Close waits for queued deletions of shards. Call it before the directories are closed.
+func (n *Node) Close() { n.reconciler.close() }
+
+// Image returns the newest cluster state. It costs one atomic load.
+func (n *Node) Image() *cluster.Image { return n.Cluster.Image() }
+
+// Endpoint is where clients of one listener reach a broker.
+type Endpoint struct {
+	Node int32
+	Host string
+	Port int32
+	Rack string // empty: none
+}
+
+// Endpoints returns the brokers that have a listener of that name, ordered by id. This broker is among them even if
+// the image does not have its registration yet.
+func (n *Node) Endpoints(image *cluster.Image, listener string) []Endpoint {
+	list := make([]Endpoint, 0, len(image.Brokers())+1)
+	for _, e := range n.Advertised {
+		if e.Listener == listener {
+			list = append(list, Endpoint{n.ID, e.Host, e.Port, n.Config.Rack})
+		}
+	}
+	for _, b := range image.Brokers() {
+		if e, ok := b.Endpoint(listener); ok && b.NodeID != n.ID {
+			list = append(list, Endpoint{b.NodeID, e.Host, e.Port, b.Rack})
+		}
+	}
+	slices.SortFunc(list, func(a, b Endpoint) int { return cmp.Compare(a.Node, b.Node) })
+	return list
+}
+
+// OfflineReplicas returns a partition's replicas on brokers that are not registered.
+func OfflineReplicas(image *cluster.Image, p *cluster.Partition) []int32 {
+	var offline []int32
+	for _, id := range p.Replicas {
+		if image.Broker(id) == nil {
+			offline = append(offline, id)
+		}
+	}
+	return offline
+}

@@ -1,0 +1,63 @@
+package node
+
+import (
+	"context"
+	"crypto/rand"
+
+	"millrace/engine/model"
+	"millrace/meta/cluster"
+)
+
+// ReservedTopic is a name that nobody can have: Kafka's tools take it for the log of the cluster state.
+const ReservedTopic = "__cluster_metadata"
+
+// NewTopic returns a topic to create, with a fresh id and this broker's default partitions and replication factor.
+func (n *Node) NewTopic(name string) cluster.NewTopic {
+	return cluster.NewTopic{Name: name, ID: newTopicID(), Partitions: n.Config.NumPartitions, ReplicationFactor: n.Config.DefaultReplicationFactor}
+}
+
+// newTopicID returns a random id. Ids whose text begins with a dash are passed over, as in Kafka, since
+// they are a nuisance on command lines.
+func newTopicID() model.TopicID {
+	for {
+		var id model.TopicID
+		rand.Read(id[:]) // never fails
+		if first := id[0] >> 2; first != 62 && !id.IsZero() {
+			return id
+		}
+	}
+}
+
+// CreateTopics creates topics, or with validateOnly tells whether they could be created. It blocks until their shards
+// can be used.
+func (n *Node) CreateTopics(ctx context.Context, command cluster.CreateTopics, validateOnly bool) ([]cluster.CreateTopicResult, error) {
+	_, cordoned := n.Dirs.Cordoned(nil)
+	if !validateOnly && !cordoned {
+		return n.Controller.CreateTopics(ctx, command)
+	}
+	results := n.Image().CheckCreateTopics(command)
+	for i := range results {
+		refuseCordoned(&results[i].Outcome, cordoned)
+	}
+	return results, nil
+}
+
+// CreatePartitions is CreateTopics for more partitions of existing topics.
+func (n *Node) CreatePartitions(ctx context.Context, command cluster.CreatePartitions, validateOnly bool) ([]cluster.Outcome, error) {
+	_, cordoned := n.Dirs.Cordoned(nil)
+	if !validateOnly && !cordoned {
+		return n.Controller.CreatePartitions(ctx, command)
+	}
+	outcomes := n.Image().CheckCreatePartitions(command)
+	for i := range outcomes {
+		refuseCordoned(&outcomes[i], cordoned)
+	}
+	return outcomes, nil
+}
+
+// refuseCordoned fails an otherwise valid change when no directory takes new partitions (KIP-1066).
+func refuseCordoned(o *cluster.Outcome, cordoned bool) {
+	if cordoned && !o.Failed() {
+		*o = cluster.Outcome{Code: cluster.ErrInvalidReplicationFactor, Message: "all data directories are cordoned: take one out of cordoned.log.dirs"}
+	}
+}

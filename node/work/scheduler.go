@@ -1,0 +1,107 @@
+// Package work runs what is too slow for an event loop, for all protocols, on goroutines that come and go.
+package work
+
+import (
+	"runtime"
+	"sync"
+)
+
+// Class is a kind of job. Each has a FIFO queue, bounded by the bytes in flight of the requests that wait in it.
+type Class int
+
+// All classes but Ordinary are CPU-heavy: they share one bound and take turns.
+const (
+	Ordinary Class = iota // little CPU; may block on the disk or on Raft
+	Large                 // requests that take megabytes to decode and answer; may block
+	Busy                  // appending, decompressing and compressing much
+	Replies               // encoding large fetch replies
+	classes
+)
+
+// String returns the class's label in metrics.
+func (c Class) String() string { return [classes]string{"ordinary", "large", "busy", "replies"}[c] }
+
+const ordinaryMax = 64
+
+// Scheduler is a broker's one pool of workers. It is safe for concurrent use.
+type Scheduler struct {
+	heavyMax int // CPU-heavy jobs at once
+	workers  sync.WaitGroup
+
+	mu      sync.Mutex
+	running [classes]int
+	queues  [classes][]func()
+}
+
+// New returns a scheduler that leaves about half of the CPUs to event loops and writers.
+func New() *Scheduler { return &Scheduler{heavyMax: max(1, runtime.GOMAXPROCS(0)/2) + 1} }
+
+// classMax keeps one class from taking the whole bound: a large request that waits for Raft must not stop fetches.
+func (s *Scheduler) classMax(c Class) int {
+	if c == Ordinary {
+		return ordinaryMax
+	}
+	return s.heavyMax - 1
+}
+
+func (s *Scheduler) hasRoomLocked(c Class) bool {
+	heavy := s.running[Large] + s.running[Busy] + s.running[Replies]
+	return s.running[c] < s.classMax(c) && (c == Ordinary || heavy < s.heavyMax)
+}
+
+// Run starts or queues a job. It does not block.
+func (s *Scheduler) Run(c Class, job func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.hasRoomLocked(c) {
+		s.queues[c] = append(s.queues[c], job)
+		return
+	}
+	s.running[c]++
+	s.workers.Add(1)
+	go s.work(c, job)
+}
+
+func (s *Scheduler) work(c Class, job func()) {
+	defer s.workers.Done()
+	for ; job != nil; c, job = s.next(c) {
+		job()
+	}
+}
+
+// next gives the place of a finished job to a queued one, trying the other classes first.
+func (s *Scheduler) next(finished Class) (Class, func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.running[finished]--
+	for i := range classes {
+		c := (finished + 1 + i) % classes
+		if queue := s.queues[c]; len(queue) > 0 && s.hasRoomLocked(c) {
+			job := queue[0]
+			queue[0], s.queues[c] = nil, queue[1:]
+			s.running[c]++
+			return c, job
+		}
+	}
+	return 0, nil
+}
+
+// Wait returns when no job runs or waits. Only jobs may call Run meanwhile.
+func (s *Scheduler) Wait() { s.workers.Wait() }
+
+// Load is how busy one class is.
+type Load struct {
+	Kind                  string
+	Running, Max, Waiting int
+}
+
+// Loads returns the load of each class, indexed by Class.
+func (s *Scheduler) Loads() []Load {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	loads := make([]Load, classes)
+	for c := range classes {
+		loads[c] = Load{c.String(), s.running[c], s.classMax(c), len(s.queues[c])}
+	}
+	return loads
+}
