@@ -6,6 +6,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/kafka/errcode"
 	"millrace/kafka/recordbatch"
 	"millrace/meta/cluster"
 )
@@ -78,9 +79,9 @@ func (l *loop) produce(e *exchange) {
 	p.rest.int32() // timeout: one replica has nobody to wait for
 	switch {
 	case transactional:
-		p.refusal = codeTransactionalIDAuthorizationFailed
+		p.refusal = errcode.TransactionalIDAuthorizationFailed
 	case p.acks < -1 || p.acks > 1:
-		p.refusal = codeInvalidRequiredAcks
+		p.refusal = errcode.InvalidRequiredAcks
 	}
 	p.topicsLeft = p.rest.array(1)
 	switch {
@@ -142,7 +143,7 @@ func (p *produceRequest) Appended(a *engine.Append) {
 func (p *produceRequest) finished(a *engine.Append) {
 	s := &p.slots[a.Slot]
 	if a.Err != nil {
-		s.code, s.message, p.failed = codeOf(a.Err), a.Err.Error(), true
+		s.code, s.message, p.failed = errcode.Of(a.Err), a.Err.Error(), true
 	} else {
 		s.baseOffset, s.logStart = a.BaseOffset, a.LogStartOffset
 		if a.Duplicate || a.Header.Flags&model.FlagLogAppendTime != 0 {

@@ -6,6 +6,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/kafka/errcode"
 	"millrace/kafka/fetchsession"
 	"millrace/kafka/purgatory"
 	"millrace/meta/cluster"
@@ -105,7 +106,7 @@ func (l *loop) fetch(e *exchange) {
 }
 
 // withoutTopics tells whether f, whose session is open, is answered without looking at its partitions.
-func (f *fetchRequest) withoutTopics() bool { return f.code != codeNone || f.overQuota }
+func (f *fetchRequest) withoutTopics() bool { return f.code != errcode.None || f.overQuota }
 
 // attempt answers f with what there is, lets a worker do it, or lets it wait.
 func (l *loop) attempt(f *fetchRequest) {
@@ -150,7 +151,7 @@ func (d *fetchReader) resolve(f *fetchRequest) (failed bool) {
 		s := &f.slots[i]
 		s.spanBytes, s.divergesEpoch, s.recordBytes = 0, -1, 0
 		s.check(d.lookup, f)
-		failed = failed || s.code != codeNone || s.divergesEpoch >= 0
+		failed = failed || s.code != errcode.None || s.divergesEpoch >= 0
 	}
 	return failed
 }
@@ -159,7 +160,7 @@ func (d *fetchReader) resolve(f *fetchRequest) (failed bool) {
 func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 	var err error
 	if s.found, err = lookup.Partition(node.TopicRef{Name: f.name(s), ID: s.topic, ByID: f.usesIDs}, s.partition); err != nil {
-		s.code = codeOf(err)
+		s.code = errcode.Of(err)
 		return
 	}
 	s.state, err = s.found.State(max(s.leaderEpoch, -1))
@@ -167,12 +168,12 @@ func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 	if f.readCommitted {
 		s.upTo = s.state.LastStable
 	}
-	switch s.code = codeOf(err); {
+	switch s.code = errcode.Of(err); {
 	case s.state.Deleted && f.usesIDs:
-		s.code = codeUnknownTopicID
+		s.code = errcode.UnknownTopicID
 	case err != nil:
 	case s.offset < s.state.LogStart || s.offset > s.state.LogEnd:
-		s.code = codeOffsetOutOfRange
+		s.code = errcode.OffsetOutOfRange
 	case s.lastFetchedEpoch >= 0:
 		s.checkDivergence()
 	}
@@ -183,7 +184,7 @@ func (s *fetchSlot) checkDivergence() {
 	epoch, end := s.found.Shard.EndOffsetForEpoch(s.lastFetchedEpoch)
 	switch {
 	case epoch < 0 || end < 0:
-		s.code = codeOffsetOutOfRange
+		s.code = errcode.OffsetOutOfRange
 	case epoch < s.lastFetchedEpoch || end < s.offset:
 		s.divergesEpoch, s.divergesAt = epoch, end
 	}
@@ -195,7 +196,7 @@ func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 	left := f.maxBytes
 	for i := range f.slots {
 		s := &f.slots[i]
-		if s.code != codeNone || s.divergesEpoch >= 0 || s.offset >= s.upTo || (left <= 0 && total > 0) {
+		if s.code != errcode.None || s.divergesEpoch >= 0 || s.offset >= s.upTo || (left <= 0 && total > 0) {
 			continue
 		}
 		limit := max(min(s.maxBytes, left), 1)

@@ -4,6 +4,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/engine"
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
 )
 
 // ListOffsets (2), versions 1 to 11: v1 one offset each, v2 isolation level, v4 leader epochs (KIP-320),
@@ -32,27 +34,27 @@ func nothingListed(code int16) listedOffset {
 }
 
 // listOffsets looks places up by time. It may read the disk.
-func (s *Server) listOffsets(r *request) kmsg.Response {
-	req := r.body.(*kmsg.ListOffsetsRequest)
+func (s *Server) listOffsets(r *call.Request) kmsg.Response {
+	req := r.Body.(*kmsg.ListOffsetsRequest)
 	resp := req.ResponseKind().(*kmsg.ListOffsetsResponse)
 	twice := repeatedPartitions(req)
-	var done repeated[partitionName]
+	var done call.Seen[call.PartitionName]
 	for i := range req.Topics {
 		in := &req.Topics[i]
 		out := kmsg.NewListOffsetsResponseTopic()
 		out.Topic = in.Topic
 		for j := range in.Partitions {
 			p := &in.Partitions[j]
-			name := partitionName{in.Topic, p.Partition}
-			if done.again(name) {
+			name := call.PartitionName{Topic: in.Topic, Partition: p.Partition}
+			if done.Again(name) {
 				continue
 			}
 			var found listedOffset
 			switch {
 			case twice[name]:
-				found = nothingListed(codeInvalidRequest)
+				found = nothingListed(errcode.InvalidRequest)
 			case req.IsolationLevel < 0 || req.IsolationLevel > 1:
-				found = nothingListed(codeInvalidRequest)
+				found = nothingListed(errcode.InvalidRequest)
 			default:
 				found = s.listOffset(r, req.IsolationLevel == 1, in.Topic, p)
 			}
@@ -66,19 +68,14 @@ func (s *Server) listOffsets(r *request) kmsg.Response {
 	return resp
 }
 
-type partitionName struct {
-	topic     string
-	partition int32
-}
-
 // repeatedPartitions returns the partitions that a request names more than once.
-func repeatedPartitions(req *kmsg.ListOffsetsRequest) map[partitionName]bool {
-	var seen repeated[partitionName]
-	twice := make(map[partitionName]bool)
+func repeatedPartitions(req *kmsg.ListOffsetsRequest) map[call.PartitionName]bool {
+	var seen call.Seen[call.PartitionName]
+	twice := make(map[call.PartitionName]bool)
 	for i := range req.Topics {
 		for j := range req.Topics[i].Partitions {
-			name := partitionName{req.Topics[i].Topic, req.Topics[i].Partitions[j].Partition}
-			if seen.again(name) {
+			name := call.PartitionName{Topic: req.Topics[i].Topic, Partition: req.Topics[i].Partitions[j].Partition}
+			if seen.Again(name) {
 				twice[name] = true
 			}
 		}
@@ -86,14 +83,14 @@ func repeatedPartitions(req *kmsg.ListOffsetsRequest) map[partitionName]bool {
 	return twice
 }
 
-func (s *Server) listOffset(r *request, committed bool, topic string, p *kmsg.ListOffsetsRequestTopicPartition) listedOffset {
-	partition, state, code := r.locate(topic, p.Partition, p.CurrentLeaderEpoch)
-	if code != codeNone {
+func (s *Server) listOffset(r *call.Request, committed bool, topic string, p *kmsg.ListOffsetsRequestTopicPartition) listedOffset {
+	partition, state, code := r.Locate(topic, p.Partition, p.CurrentLeaderEpoch)
+	if code != errcode.None {
 		return nothingListed(code)
 	}
 	sh := partition.Shard
-	if !offsetSpecAllowed(p.Timestamp, r.version) {
-		return nothingListed(codeUnsupportedVersion)
+	if !offsetSpecAllowed(p.Timestamp, r.Version) {
+		return nothingListed(errcode.UnsupportedVersion)
 	}
 	bound := state.HighWatermark
 	if committed {
@@ -105,17 +102,17 @@ func (s *Server) listOffset(r *request, committed bool, topic string, p *kmsg.Li
 	case offsetEarliest, offsetEarliestLocal:
 		return listedOffset{offset: state.LogStart, timestamp: -1, epoch: epochOf(sh, state.LogStart, state)}
 	case offsetLatestTiered, offsetEarliestPending:
-		return nothingListed(codeNone)
+		return nothingListed(errcode.None)
 	}
 	if state.LogStart >= bound {
-		return nothingListed(codeNone)
+		return nothingListed(errcode.None)
 	}
 	offset, timestamp, epoch, found, err := lookUpTime(sh, p.Timestamp)
 	switch {
 	case err != nil:
 		return nothingListed(s.readFailed(readPlace{topic: topic, partition: p.Partition, offset: -1}, err))
 	case !found || offset >= bound:
-		return nothingListed(codeNone)
+		return nothingListed(errcode.None)
 	}
 	return listedOffset{offset: offset, timestamp: timestamp, epoch: epoch}
 }

@@ -4,9 +4,12 @@ import (
 	"log/slog"
 	"math"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
 	"millrace/node"
-	"millrace/perf"
 )
 
 // Metadata (3), versions 0 to 13: v1 null lists, v4 says whether topics may be created, v7 leader epochs,
@@ -21,12 +24,8 @@ const autoCreateMax = 1000
 
 // metadata describes topics and brokers, and creates topics that are missing where that is allowed: they
 // are there when the answer leaves, which Kafka needs a second request for.
-func (s *Server) metadata(r *request, lease func(bytes int) *perf.Buffer) *perf.Buffer {
-	asked, ok := parseMetadata(r.version, r.frame)
-	if !ok {
-		r.reason = "malformed request"
-		return nil
-	}
+func (s *Server) metadata(r *call.Request) kmsg.Response {
+	asked := &r.Body.(*metadataRequest).asked
 	var created map[string]int16
 	creates := !asked.all && asked.mayCreate && s.node.Config.AutoCreateTopics
 	if creates {
@@ -34,44 +33,13 @@ func (s *Server) metadata(r *request, lease func(bytes int) *perf.Buffer) *perf.
 	}
 	image := s.node.Image()
 	partitions, topics, names := asked.extent(image)
-	if !r.describes(s, partitions) {
+	if !r.Reserve(partitions) {
 		return nil
 	}
-	b := lease(metadataOnWire + topics*topicOnWire + names + partitions*widePartitionOnWire)
-	w := metadataWriter{b: b.B, version: r.version, flexible: r.version >= 9, ofTopics: asked.operations.topics}
-	if r.version >= 3 {
-		r.throttleAt = len(w.b)
-	}
-	w.int32From(3, 0)
-	w.brokers(s.node.Endpoints(image, r.listener))
-	if r.version >= 2 {
-		w.textOrNull(image.ClusterID)
-	}
-	w.int32From(1, s.node.ID)
-	w.b = appendArrayLength(w.b, topics, w.flexible)
-	if asked.all {
-		image.Topics(func(t *cluster.Topic) bool { w.topic(image, t); return true })
-	} else {
-		for t := range asked.each {
-			if found := t.find(image); found != nil {
-				w.topic(image, found)
-			} else {
-				w.failedTopic(t, t.codeOf(creates, created))
-			}
-		}
-	}
-	if r.version >= 8 && r.version <= 10 {
-		operations := int32(notAsked)
-		if asked.operations.cluster {
-			operations = operationsOfCluster
-		}
-		w.b = appendInt32(w.b, operations)
-	}
-	if r.version >= 13 {
-		w.b = appendInt16(w.b, codeNone)
-	}
-	b.B = appendNoTags(w.b, w.flexible)
-	return b
+	r.ReplyBytes = metadataOnWire + topics*topicOnWire + names + partitions*widePartitionOnWire
+	resp := &metadataResponse{asked: asked, image: image, brokers: s.node.Endpoints(image, r.Listener), topics: topics, creates: creates, created: created}
+	resp.ControllerID = s.node.ID
+	return resp
 }
 
 // extent counts what the answer describes: partitions, topics, and the bytes of their names.
@@ -100,24 +68,24 @@ func (a *metadataAsked) extent(image *cluster.Image) (partitions, topics, names 
 func (t *askedTopic) codeOf(creates bool, created map[string]int16) int16 {
 	switch {
 	case t.invalid:
-		return codeInvalidRequest
+		return errcode.InvalidRequest
 	case !t.id.IsZero():
-		return codeUnknownTopicID
+		return errcode.UnknownTopicID
 	case !cluster.LegalTopicName(t.name):
-		return codeInvalidTopic
+		return errcode.InvalidTopic
 	case creates && string(t.name) != node.ReservedTopic:
 		if code, tried := created[string(t.name)]; !tried {
-			return codeLeaderNotAvailable
-		} else if code != codeNone {
+			return errcode.LeaderNotAvailable
+		} else if code != errcode.None {
 			return code
 		}
 	}
-	return codeUnknownTopicOrPartition
+	return errcode.UnknownTopicOrPartition
 }
 
 // autoCreate makes topics with the broker's defaults and returns the codes for those that were tried. Ones
 // that another request makes at the same time are found in the image afterwards.
-func (s *Server) autoCreate(r *request, names []string) map[string]int16 {
+func (s *Server) autoCreate(r *call.Request, names []string) map[string]int16 {
 	if len(names) == 0 {
 		return nil
 	}
@@ -126,13 +94,13 @@ func (s *Server) autoCreate(r *request, names []string) map[string]int16 {
 	for _, name := range names {
 		command.Topics = append(command.Topics, s.node.NewTopic(name))
 	}
-	ctx, cancel := r.deadline(5000)
+	ctx, cancel := r.Deadline(5000)
 	defer cancel()
 	results, err := s.node.CreateTopics(ctx, command, false)
 	if err != nil {
 		s.o.Logger.Warn("automatic creation of topics failed", slog.Int("topics", len(names)), slog.Any("error", err))
 		for _, name := range names {
-			codes[name] = codeLeaderNotAvailable
+			codes[name] = errcode.LeaderNotAvailable
 		}
 		return codes
 	}
@@ -143,19 +111,19 @@ func (s *Server) autoCreate(r *request, names []string) map[string]int16 {
 			made += len(result.Topic.Partitions)
 		}
 	}
-	r.mutates(made, math.MaxInt16) // the client waits, and no topic does
+	r.Mutates(made, math.MaxInt16) // the client waits, and no topic does
 	return codes
 }
 
 func codeOfAutoCreation(o cluster.Code) int16 {
 	switch o {
 	case cluster.OK, cluster.ErrTopicExists:
-		return codeNone
+		return errcode.None
 	case cluster.ErrInvalidReplicationFactor:
-		return codeInvalidReplicationFactor // too few brokers for the default, as in Kafka
+		return errcode.InvalidReplicationFactor // too few brokers for the default, as in Kafka
 	case cluster.ErrNameCollision:
-		return codeInvalidTopic
+		return errcode.InvalidTopic
 	default:
-		return codeUnknownTopicOrPartition
+		return errcode.UnknownTopicOrPartition
 	}
 }

@@ -7,9 +7,10 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
 
-	"millrace/perf"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 func metadataOf(create bool, names ...string) *kmsg.MetadataRequest {
@@ -94,7 +95,7 @@ func TestAutoCreationIsBounded(t *testing.T) {
 	resp := h.metadata(12, metadataOf(true, names...))
 	equal(h, "topics", h.s.node.Image().TopicCount(), autoCreateMax)
 	equal(h, "answers", len(resp.Topics), len(names))
-	equal(h, "code beyond the bound", resp.Topics[autoCreateMax].ErrorCode, codeLeaderNotAvailable)
+	equal(h, "code beyond the bound", resp.Topics[autoCreateMax].ErrorCode, errcode.LeaderNotAvailable)
 }
 
 func TestB04IllegalNames(t *testing.T) {
@@ -104,7 +105,7 @@ func TestB04IllegalNames(t *testing.T) {
 			equal(h, name, summary(h.metadata(12, metadataOf(create, name))), name+"/17/0")
 		}
 	}
-	equal(h, "249", h.metadata(12, metadataOf(true, strings.Repeat("x", 249))).Topics[0].ErrorCode, codeNone)
+	equal(h, "249", h.metadata(12, metadataOf(true, strings.Repeat("x", 249))).Topics[0].ErrorCode, errcode.None)
 }
 
 func TestB05ByTopicID(t *testing.T) {
@@ -140,15 +141,9 @@ func TestMetadataByIDInOldVersions(t *testing.T) {
 	}
 	for _, version := range []int16{10, 11} {
 		req.SetVersion(version)
-		room := 0
-		lease := func(bytes int) *perf.Buffer { room = bytes; return h.s.o.Pool.Get(bytes) }
-		r := &request{lookup: h.s.node.Lookup(), ctx: t.Context(), version: version, frame: req.AppendTo(nil), listener: h.listener}
-		b := h.s.metadata(r, lease)
-		h.s.wide.release(r.wide)
-		if room > 1<<20 {
-			t.Errorf("v%d: %d bytes for an answer of %d", version, room, len(b.B))
+		if b, room := h.encodedMetadata(version, req.AppendTo(nil)); room > 1<<20 {
+			t.Errorf("v%d: %d bytes for an answer of %d", version, room, len(b))
 		}
-		b.Release()
 	}
 }
 
@@ -220,13 +215,12 @@ func TestMetadataAnswersAsKmsgWritesThem(t *testing.T) {
 				continue
 			}
 			req.SetVersion(version)
-			b := h.s.metadata(&request{lookup: h.s.node.Lookup(), ctx: t.Context(), version: version, frame: req.AppendTo(nil), listener: h.listener}, h.s.o.Pool.Get)
+			b, _ := h.encodedMetadata(version, req.AppendTo(nil))
 			resp := req.ResponseKind()
-			if err := resp.ReadFrom(b.B); err != nil {
+			if err := resp.ReadFrom(b); err != nil {
 				t.Fatalf("v%d: %v", version, err)
 			}
-			equal(h, fmt.Sprint("answer of v", version), fmt.Sprintf("%x", b.B), fmt.Sprintf("%x", resp.AppendTo(nil)))
-			b.Release()
+			equal(h, fmt.Sprint("answer of v", version), fmt.Sprintf("%x", b), fmt.Sprintf("%x", resp.AppendTo(nil)))
 		}
 	}
 }
@@ -244,12 +238,11 @@ func TestMetadataOfManyNames(t *testing.T) {
 	}
 	req := metadataOf(false, names...)
 	req.SetVersion(12)
-	r := &request{lookup: h.s.node.Lookup(), ctx: t.Context(), version: 12, frame: req.AppendTo(nil), listener: h.listener}
+	frame := req.AppendTo(nil)
 	var bytes int
 	allocations := testing.AllocsPerRun(3, func() {
-		b := h.s.metadata(r, h.s.o.Pool.Get)
-		bytes = len(b.B)
-		b.Release()
+		b, _ := h.encodedMetadata(12, frame)
+		bytes = len(b)
 	})
 	if allocations > 100 || bytes < count*30 {
 		t.Errorf("%v allocations, %d bytes", allocations, bytes)
@@ -279,4 +272,17 @@ func BenchmarkMetadataNames(b *testing.B) {
 	}
 	f("same", func(int) string { return "a" })
 	f("distinct", func(i int) string { return fmt.Sprint("name", i) })
+}
+
+// encodedMetadata returns the response's bytes and the room that was asked for them.
+func (h *handlerTest) encodedMetadata(version int16, frame []byte) (b []byte, room int) {
+	t := &localTransport{wide: &h.s.wide}
+	r := &call.Request{Ctx: h.Context(), Version: version, Listener: h.listener, Body: h.s.table[3].newBody(version), Transport: t}
+	if err := r.Body.ReadFrom(frame); err != nil {
+		h.Fatal(err)
+	}
+	resp := h.s.metadata(r)
+	defer h.s.wide.release(t.reserved)
+	resp.SetVersion(version)
+	return resp.AppendTo(make([]byte, 0, r.ReplyBytes)), r.ReplyBytes
 }

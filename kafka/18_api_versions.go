@@ -3,6 +3,8 @@ package kafka
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
 	"millrace/perf"
 )
 
@@ -16,16 +18,16 @@ import (
 const featureGroups = "group.version"
 
 // apiVersions answers a request of a version in the range.
-func (s *Server) apiVersions(r *request) kmsg.Response {
-	req := r.body.(*kmsg.ApiVersionsRequest)
+func (s *Server) apiVersions(r *call.Request) kmsg.Response {
+	req := r.Body.(*kmsg.ApiVersionsRequest)
 	resp := req.ResponseKind().(*kmsg.ApiVersionsResponse)
 	resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{}
-	if r.version >= 3 && !(softwareText(req.ClientSoftwareName) && softwareText(req.ClientSoftwareVersion)) {
-		resp.ErrorCode = codeInvalidRequest
+	if r.Version >= 3 && !(softwareText(req.ClientSoftwareName) && softwareText(req.ClientSoftwareVersion)) {
+		resp.ErrorCode = errcode.InvalidRequest
 		return resp
 	}
-	if r.version >= 5 {
-		if resp.ErrorCode = s.checkExpectedBroker(req); resp.ErrorCode != codeNone {
+	if r.Version >= 5 {
+		if resp.ErrorCode = s.checkExpectedBroker(req); resp.ErrorCode != errcode.None {
 			return resp
 		}
 	}
@@ -34,7 +36,7 @@ func (s *Server) apiVersions(r *request) kmsg.Response {
 	finalized := kmsg.NewApiVersionsResponseFinalizedFeature()
 	finalized.Name, finalized.MinVersionLevel, finalized.MaxVersionLevel = featureGroups, 1, 1
 	resp.FinalizedFeaturesEpoch = 0 // it never changes
-	if r.version < 4 {
+	if r.Version < 4 {
 		supported.MinVersion = 1 // clients of before KIP-1022 do not take a minimum of 0
 	}
 	resp.SupportedFeatures = append(resp.SupportedFeatures, supported)
@@ -54,7 +56,7 @@ func (s *Server) apiVersions(r *request) kmsg.Response {
 func (s *Server) apiVersionsUnsupported() kmsg.Response {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.Version = 0
-	resp.ErrorCode = codeUnsupportedVersion
+	resp.ErrorCode = errcode.UnsupportedVersion
 	k := kmsg.NewApiVersionsResponseApiKey()
 	a := s.table[keyApiVersions]
 	k.ApiKey, k.MinVersion, k.MaxVersion = a.key, a.min, a.max
@@ -66,13 +68,13 @@ func (s *Server) apiVersionsUnsupported() kmsg.Response {
 func (s *Server) checkExpectedBroker(req *kmsg.ApiVersionsRequest) int16 {
 	switch {
 	case req.ClusterID == nil && req.NodeID == -1:
-		return codeNone // bootstrapping
+		return errcode.None // bootstrapping
 	case req.ClusterID == nil || req.NodeID == -1:
-		return codeInvalidRequest
+		return errcode.InvalidRequest
 	case *req.ClusterID != s.node.Image().ClusterID || req.NodeID != s.node.ID:
-		return codeRebootstrapRequired
+		return errcode.RebootstrapRequired
 	}
-	return codeNone
+	return errcode.None
 }
 
 // softwareText tells whether a client's name or version has the form that KIP-511 asks for: letters and

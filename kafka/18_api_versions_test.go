@@ -3,6 +3,8 @@ package kafka
 import (
 	"testing"
 
+	"millrace/kafka/errcode"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -16,8 +18,8 @@ func TestApiVersionsListsTheTable(t *testing.T) {
 	h := newHandlerTest(t)
 	for v := int16(0); v <= 5; v++ {
 		resp := ask[*kmsg.ApiVersionsResponse](h, v, software("franz-go", "v1.22.3"))
-		equal(h, "code", resp.ErrorCode, codeNone)
-		equal(h, "keys", len(resp.ApiKeys), len(apis()))
+		equal(h, "code", resp.ErrorCode, errcode.None)
+		equal(h, "keys", len(resp.ApiKeys), len(new(Server).apis()))
 		equal(h, "Produce from", resp.ApiKeys[0].MinVersion, 0)
 		if v < 3 {
 			equal(h, "features", len(resp.SupportedFeatures), 0)
@@ -49,14 +51,14 @@ func TestA03NamesOfSoftware(t *testing.T) {
 		t.Helper()
 		equal(h, name, ask[*kmsg.ApiVersionsResponse](h, 3, software(name, version)).ErrorCode, want)
 	}
-	f("a", "1", codeNone)
-	f("apache-kafka-java", "4.4.0", codeNone)
-	f("a b", "1", codeInvalidRequest)
-	f("", "1", codeInvalidRequest)
-	f("a", "", codeInvalidRequest)
-	f("-a", "1", codeInvalidRequest)
-	f("a.", "1", codeInvalidRequest)
-	f("ü", "1", codeInvalidRequest)
+	f("a", "1", errcode.None)
+	f("apache-kafka-java", "4.4.0", errcode.None)
+	f("a b", "1", errcode.InvalidRequest)
+	f("", "1", errcode.InvalidRequest)
+	f("a", "", errcode.InvalidRequest)
+	f("-a", "1", errcode.InvalidRequest)
+	f("a.", "1", errcode.InvalidRequest)
+	f("ü", "1", errcode.InvalidRequest)
 }
 
 func TestM15ExpectedBroker(t *testing.T) {
@@ -68,12 +70,12 @@ func TestM15ExpectedBroker(t *testing.T) {
 		req.ClusterID, req.NodeID = clusterID, node
 		resp := ask[*kmsg.ApiVersionsResponse](h, 5, req)
 		equal(h, "code", resp.ErrorCode, want)
-		equal(h, "keys are there", len(resp.ApiKeys) > 0, want == codeNone)
+		equal(h, "keys are there", len(resp.ApiKeys) > 0, want == errcode.None)
 	}
-	f(nil, -1, codeNone)
-	f(&right, 1, codeNone)
-	f(&right, -1, codeInvalidRequest)
-	f(nil, 1, codeInvalidRequest)
-	f(&right, 2, codeRebootstrapRequired)
-	f(&wrong, 1, codeRebootstrapRequired)
+	f(nil, -1, errcode.None)
+	f(&right, 1, errcode.None)
+	f(&right, -1, errcode.InvalidRequest)
+	f(nil, 1, errcode.InvalidRequest)
+	f(&right, 2, errcode.RebootstrapRequired)
+	f(&wrong, 1, errcode.RebootstrapRequired)
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/kafka/errcode"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -16,7 +18,7 @@ func (h *handlerTest) deleteTopics(topics ...kmsg.DeleteTopicsRequestTopic) stri
 	var b strings.Builder
 	for _, t := range ask[*kmsg.DeleteTopicsResponse](h, 6, req).Topics {
 		fmt.Fprintf(&b, "%s/%x/%d ", textOf(t.Topic), t.TopicID[:1], t.ErrorCode)
-		equal(h, "message", t.ErrorMessage == nil, t.ErrorCode == codeNone)
+		equal(h, "message", t.ErrorMessage == nil, t.ErrorCode == errcode.None)
 	}
 	return strings.TrimSpace(b.String())
 }
@@ -48,9 +50,9 @@ func TestI13DeleteTopics(t *testing.T) {
 		req.TopicNames = []string{"a", "gone", "a b"}
 		resp := ask[*kmsg.DeleteTopicsResponse](h, v, req)
 		equal(h, "answers", len(resp.Topics), 3)
-		equal(h, "a", resp.Topics[0].ErrorCode, codeNone)
-		equal(h, "gone", resp.Topics[1].ErrorCode, codeUnknownTopicOrPartition)
-		equal(h, "a b", resp.Topics[2].ErrorCode, codeUnknownTopicOrPartition)
+		equal(h, "a", resp.Topics[0].ErrorCode, errcode.None)
+		equal(h, "gone", resp.Topics[1].ErrorCode, errcode.UnknownTopicOrPartition)
+		equal(h, "a b", resp.Topics[2].ErrorCode, errcode.UnknownTopicOrPartition)
 		h.create("a", 1)
 	}
 }

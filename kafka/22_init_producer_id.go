@@ -3,6 +3,9 @@ package kafka
 import (
 	"log/slog"
 
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -13,26 +16,26 @@ import (
 
 // initProducerID hands out a producer id that nobody had before. A producer that comes with an id and an
 // epoch of its own gets a new id as well, as in Kafka.
-func (s *Server) initProducerID(r *request) kmsg.Response {
-	req := r.body.(*kmsg.InitProducerIDRequest)
+func (s *Server) initProducerID(r *call.Request) kmsg.Response {
+	req := r.Body.(*kmsg.InitProducerIDRequest)
 	resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
 	resp.ProducerID, resp.ProducerEpoch = -1, -1
 	switch {
 	case (req.ProducerID == -1) != (req.ProducerEpoch == -1):
-		resp.ErrorCode = codeInvalidRequest
+		resp.ErrorCode = errcode.InvalidRequest
 		return resp
 	case req.TransactionalID != nil && *req.TransactionalID == "":
-		resp.ErrorCode = codeInvalidRequest
+		resp.ErrorCode = errcode.InvalidRequest
 		return resp
 	case req.TransactionalID != nil:
-		resp.ErrorCode = codeTransactionalIDAuthorizationFailed
+		resp.ErrorCode = errcode.TransactionalIDAuthorizationFailed
 		return resp
 	}
-	id, err := s.node.ProducerIDs.Next(r.ctx)
+	id, err := s.node.ProducerIDs.Next(r.Ctx)
 	if err != nil {
 		// Clients retry this one; a timeout would end some of them.
 		s.o.Logger.Warn("no producer id", slog.Any("error", err))
-		resp.ErrorCode = codeCoordinatorLoadInProgress
+		resp.ErrorCode = errcode.CoordinatorLoadInProgress
 		return resp
 	}
 	resp.ProducerID, resp.ProducerEpoch = id, 0

@@ -1,13 +1,18 @@
 package kafka
 
-import "github.com/twmb/franz-go/pkg/kmsg"
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
+)
 
 // OffsetForLeaderEpoch (23), versions 2 to 4 (KIP-279, KIP-320): where the log of a leader epoch ends, for
 // clients and followers that look for the point where their data and the log part.
 
 // offsetForLeaderEpoch answers each partition asked in its place, also one that is named twice.
-func (s *Server) offsetForLeaderEpoch(r *request) kmsg.Response {
-	req := r.body.(*kmsg.OffsetForLeaderEpochRequest)
+func (s *Server) offsetForLeaderEpoch(r *call.Request) kmsg.Response {
+	req := r.Body.(*kmsg.OffsetForLeaderEpochRequest)
 	resp := req.ResponseKind().(*kmsg.OffsetForLeaderEpochResponse)
 	for i := range req.Topics {
 		in := &req.Topics[i]
@@ -17,8 +22,8 @@ func (s *Server) offsetForLeaderEpoch(r *request) kmsg.Response {
 			p := &in.Partitions[j]
 			answer := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
 			answer.Partition, answer.LeaderEpoch, answer.EndOffset = p.Partition, -1, -1
-			found, _, code := r.locate(in.Topic, p.Partition, p.CurrentLeaderEpoch)
-			if answer.ErrorCode = code; code == codeNone && p.LeaderEpoch >= 0 {
+			found, _, code := r.Locate(in.Topic, p.Partition, p.CurrentLeaderEpoch)
+			if answer.ErrorCode = code; code == errcode.None && p.LeaderEpoch >= 0 {
 				answer.LeaderEpoch, answer.EndOffset = found.Shard.EndOffsetForEpoch(p.LeaderEpoch)
 			}
 			out.Partitions = append(out.Partitions, answer)

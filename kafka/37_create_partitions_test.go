@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"testing"
 
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -44,7 +47,7 @@ func TestI07CreatePartitions(t *testing.T) {
 	equal(h, "partitions", len(h.s.node.Image().TopicByName([]byte("a")).Partitions), 2)
 	f("a/0 ", false, topic("a", 3, []int32{1}))
 	equal(h, "partitions", len(h.s.node.Image().TopicByName([]byte("a")).Partitions), 3)
-	if _, _, code := (&request{lookup: h.s.node.Lookup()}).locate("a", 2, -1); code != codeNone {
+	if _, _, code := (&call.Request{Lookup: h.s.node.Lookup()}).Locate("a", 2, -1); code != errcode.None {
 		t.Error("the new partition has no log")
 	}
 }

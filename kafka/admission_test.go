@@ -106,7 +106,7 @@ func decode(key, version int16, body []byte) (kmsg.Request, error) {
 
 func TestEstimateAcceptsWhatKmsgWrites(t *testing.T) {
 	f := newFiller(t)
-	for _, a := range workerAPIs() {
+	for _, a := range new(Server).workerAPIs() {
 		for version := a.min; version <= a.max; version++ {
 			for range 50 {
 				body := f.body(a.key, version)
@@ -128,7 +128,7 @@ func TestEstimateAcceptsWhatKmsgWrites(t *testing.T) {
 // A07: a request cut at any byte is malformed; junk behind it is ignored.
 func TestA07CutRequestIsMalformed(t *testing.T) {
 	f := newFiller(t)
-	for _, a := range workerAPIs() {
+	for _, a := range new(Server).workerAPIs() {
 		for version := a.min; version <= a.max; version++ {
 			body := f.body(a.key, version)
 			for n := range body {
@@ -178,7 +178,7 @@ func TestEstimateCoversHeap(t *testing.T) {
 		"one":  func() int { return 1 },
 		"some": func() int { return f.rnd.IntN(30) },
 	}
-	for _, a := range workerAPIs() {
+	for _, a := range new(Server).workerAPIs() {
 		for version := a.min; version <= a.max; version++ {
 			for countName, count := range counts {
 				for textName, text := range texts {
@@ -261,7 +261,7 @@ func TestA09AnnouncedSizesAreMalformed(t *testing.T) {
 
 func TestEstimateDoesNotAllocate(t *testing.T) {
 	f := newFiller(t)
-	for _, a := range workerAPIs() {
+	for _, a := range new(Server).workerAPIs() {
 		body := f.body(a.key, a.max)
 		if n := testing.AllocsPerRun(20, func() { a.estimate(a.max, body) }); n != 0 {
 			t.Errorf("%s: %v allocations", a.name, n)
@@ -270,7 +270,7 @@ func TestEstimateDoesNotAllocate(t *testing.T) {
 }
 
 func workerAPI(t testing.TB, key int16) *api {
-	for _, a := range workerAPIs() {
+	for _, a := range new(Server).workerAPIs() {
 		if a.key == key {
 			return &a
 		}
@@ -281,7 +281,7 @@ func workerAPI(t testing.TB, key int16) *api {
 
 func FuzzAdmission(f *testing.F) {
 	fill := &filler{rnd: rand.New(rand.NewPCG(7, 7)), count: func() int { return 2 }, text: func() int { return 3 }, tags: func() int { return 1 }}
-	apis := workerAPIs()
+	apis := new(Server).workerAPIs()
 	for i, a := range apis {
 		for version := a.min; version <= a.max; version++ {
 			f.Add(uint8(i), uint8(version), fill.body(a.key, version))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
 )
 
@@ -71,24 +72,24 @@ func TestI09IncrementalAlterConfigs(t *testing.T) {
 		equal(h, fmt.Sprint(ops), h.configsOf("a"), "map["+configs+"]")
 	}
 	f(0, "segment.ms:9999", configOp{"segment.ms", 0, "9999"}, configOp{"retention.ms", 1, "NULL"})
-	f(codeInvalidConfig, "segment.ms:9999", configOp{"retention.ms", 2, "1"})                                                                 // no list
-	f(codeInvalidConfig, "segment.ms:9999", configOp{"flush.ms", 0, "1"}, configOp{"segment.ms", 0, "x"}, configOp{"flush.messages", 0, "5"}) // all or nothing
-	f(codeInvalidConfig, "segment.ms:9999", configOp{"nonsense", 0, "1"})
-	f(codeInvalidRequest, "segment.ms:9999", configOp{"segment.ms", 0, "NULL"})
-	f(codeInvalidRequest, "segment.ms:9999", configOp{"cleanup.policy", 2, "NULL"})
-	f(0, "segment.ms:9999", configOp{"nonsense", 1, "NULL"})                                                 // M19
-	f(codeInvalidRequest, "segment.ms:9999", configOp{"segment.ms", 9, "1"})                                 // M19
-	f(codeInvalidRequest, "segment.ms:9999", configOp{"segment.ms", 0, "1"}, configOp{"segment.ms", 0, "2"}) // M19
+	f(errcode.InvalidConfig, "segment.ms:9999", configOp{"retention.ms", 2, "1"})                                                                 // no list
+	f(errcode.InvalidConfig, "segment.ms:9999", configOp{"flush.ms", 0, "1"}, configOp{"segment.ms", 0, "x"}, configOp{"flush.messages", 0, "5"}) // all or nothing
+	f(errcode.InvalidConfig, "segment.ms:9999", configOp{"nonsense", 0, "1"})
+	f(errcode.InvalidRequest, "segment.ms:9999", configOp{"segment.ms", 0, "NULL"})
+	f(errcode.InvalidRequest, "segment.ms:9999", configOp{"cleanup.policy", 2, "NULL"})
+	f(0, "segment.ms:9999", configOp{"nonsense", 1, "NULL"})                                                     // M19
+	f(errcode.InvalidRequest, "segment.ms:9999", configOp{"segment.ms", 9, "1"})                                 // M19
+	f(errcode.InvalidRequest, "segment.ms:9999", configOp{"segment.ms", 0, "1"}, configOp{"segment.ms", 0, "2"}) // M19
 	f(0, "cleanup.policy:delete segment.ms:9999", configOp{"cleanup.policy", 0, "delete"})
 	f(0, "cleanup.policy:delete segment.ms:9999", configOp{"cleanup.policy", 2, "delete"})
 	f(0, "segment.ms:9999", configOp{"cleanup.policy", 1, "NULL"})
 	f(0, "segment.ms:9999")
 	equal(h, "validate", h.increment(topicKind, "a", true, configOp{"segment.ms", 0, "1"}), 0)
 	equal(h, "validated", h.configsOf("a"), "map[segment.ms:9999]")
-	equal(h, "unknown topic", h.increment(topicKind, "none", false, configOp{"segment.ms", 0, "1"}), codeUnknownTopicOrPartition)
-	equal(h, "illegal topic", h.increment(topicKind, "a b", false, configOp{"segment.ms", 0, "1"}), codeInvalidTopic)
-	equal(h, "all topics", h.increment(topicKind, "", false, configOp{"segment.ms", 0, "1"}), codeInvalidRequest)
-	equal(h, "kind 3", h.increment(3, "a", false, configOp{"segment.ms", 0, "1"}), codeInvalidRequest)
+	equal(h, "unknown topic", h.increment(topicKind, "none", false, configOp{"segment.ms", 0, "1"}), errcode.UnknownTopicOrPartition)
+	equal(h, "illegal topic", h.increment(topicKind, "a b", false, configOp{"segment.ms", 0, "1"}), errcode.InvalidTopic)
+	equal(h, "all topics", h.increment(topicKind, "", false, configOp{"segment.ms", 0, "1"}), errcode.InvalidRequest)
+	equal(h, "kind 3", h.increment(3, "a", false, configOp{"segment.ms", 0, "1"}), errcode.InvalidRequest)
 }
 
 func TestI09ResourceTwice(t *testing.T) {
@@ -99,7 +100,7 @@ func TestI09ResourceTwice(t *testing.T) {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Resources = append(req.Resources, r, r)
 	for _, out := range ask[*kmsg.IncrementalAlterConfigsResponse](h, 1, req).Resources {
-		equal(h, "code", out.ErrorCode, codeInvalidRequest)
+		equal(h, "code", out.ErrorCode, errcode.InvalidRequest)
 	}
 }
 
@@ -108,10 +109,10 @@ func TestI10AlterConfigsReplacesAll(t *testing.T) {
 	h.create("a", 1, "retention.ms", "5000", "flush.ms", "7000")
 	equal(h, "set", h.replace(topicKind, "a", "segment.ms", "9999"), 0)
 	equal(h, "configs", h.configsOf("a"), "map[segment.ms:9999]")
-	equal(h, "null", h.replace(topicKind, "a", "segment.ms", "NULL"), codeInvalidRequest)
-	equal(h, "twice", h.replace(topicKind, "a", "segment.ms", "1", "segment.ms", "2"), codeInvalidRequest)
-	equal(h, "bad", h.replace(topicKind, "a", "segment.ms", "x"), codeInvalidConfig)
-	equal(h, "unknown", h.replace(topicKind, "none", "segment.ms", "1"), codeUnknownTopicOrPartition)
+	equal(h, "null", h.replace(topicKind, "a", "segment.ms", "NULL"), errcode.InvalidRequest)
+	equal(h, "twice", h.replace(topicKind, "a", "segment.ms", "1", "segment.ms", "2"), errcode.InvalidRequest)
+	equal(h, "bad", h.replace(topicKind, "a", "segment.ms", "x"), errcode.InvalidConfig)
+	equal(h, "unknown", h.replace(topicKind, "none", "segment.ms", "1"), errcode.UnknownTopicOrPartition)
 	equal(h, "configs", h.configsOf("a"), "map[segment.ms:9999]")
 	equal(h, "none", h.replace(topicKind, "a"), 0)
 	equal(h, "configs", h.configsOf("a"), "map[]")
@@ -123,10 +124,10 @@ func TestAlterConfigsOfBrokers(t *testing.T) {
 	equal(h, "all", h.increment(brokerKind, "", false, set), 0)
 	equal(h, "all", h.s.node.Image().BrokerConfigs(cluster.AllBrokers).Configs["log.retention.ms"], "777777")
 	equal(h, "own", h.increment(brokerKind, "1", false, configOp{"log.retention.ms", 0, "888888"}), 0)
-	equal(h, "other", h.increment(brokerKind, "2", false, set), codeInvalidRequest)
-	equal(h, "no number", h.increment(brokerKind, "x", false, set), codeInvalidRequest)
-	equal(h, "read-only", h.increment(brokerKind, "1", false, configOp{"node.id", 0, "5"}), codeInvalidRequest)
-	equal(h, "unknown", h.increment(brokerKind, "1", false, configOp{"foo.bar", 0, "5"}), codeInvalidConfig)
+	equal(h, "other", h.increment(brokerKind, "2", false, set), errcode.InvalidRequest)
+	equal(h, "no number", h.increment(brokerKind, "x", false, set), errcode.InvalidRequest)
+	equal(h, "read-only", h.increment(brokerKind, "1", false, configOp{"node.id", 0, "5"}), errcode.InvalidRequest)
+	equal(h, "unknown", h.increment(brokerKind, "1", false, configOp{"foo.bar", 0, "5"}), errcode.InvalidConfig)
 	h.create("a", 1)
 	equal(h, "topic", h.described(4, topicKind, "a", "retention.ms"), "retention.ms=888888 2 [log.retention.ms=888888 2][log.retention.ms=777777 3]\n")
 	equal(h, "own gone", h.increment(brokerKind, "1", false, configOp{"log.retention.ms", 1, "NULL"}), 0)
@@ -139,15 +140,15 @@ func TestLagsOfCompactionWithTheBrokers(t *testing.T) {
 	h := newHandlerTest(t)
 	least, most := "min.compaction.lag.ms", "max.compaction.lag.ms"
 	equal(h, "broker", h.increment(brokerKind, "", false, configOp{"log.cleaner." + most, 0, "1000"}), 0)
-	h.refused(codeInvalidConfig, topicToCreate("a", 1, 1, least, "1001"))
+	h.refused(errcode.InvalidConfig, topicToCreate("a", 1, 1, least, "1001"))
 	h.create("a", 1, least, "1000")
-	equal(h, "above", h.increment(topicKind, "a", false, configOp{least, 0, "1001"}), codeInvalidConfig)
-	equal(h, "replaced", h.replace(topicKind, "a", least, "1001"), codeInvalidConfig)
+	equal(h, "above", h.increment(topicKind, "a", false, configOp{least, 0, "1001"}), errcode.InvalidConfig)
+	equal(h, "replaced", h.replace(topicKind, "a", least, "1001"), errcode.InvalidConfig)
 	equal(h, "both", h.increment(topicKind, "a", false, configOp{least, 0, "1001"}, configOp{most, 0, "1001"}), 0)
-	equal(h, "without", h.increment(topicKind, "a", false, configOp{most, 1, "NULL"}), codeInvalidConfig)
+	equal(h, "without", h.increment(topicKind, "a", false, configOp{most, 1, "NULL"}), errcode.InvalidConfig)
 	h.create("b", 1, least, "1000")
 	equal(h, "lower", h.increment(brokerKind, "", false, configOp{"log.cleaner." + most, 0, "10"}), 0)
-	equal(h, "another config", h.increment(topicKind, "b", false, configOp{"retention.ms", 0, "5"}), codeInvalidConfig)
+	equal(h, "another config", h.increment(topicKind, "b", false, configOp{"retention.ms", 0, "5"}), errcode.InvalidConfig)
 	equal(h, "back", h.increment(topicKind, "b", false, configOp{least, 1, "NULL"}), 0)
 }
 

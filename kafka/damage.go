@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/kafka/errcode"
 )
 
 // damageLogInterval is the least time between two lines about damage that reads met.
@@ -36,8 +37,8 @@ func (f *fetchRequest) place(s *fetchSlot) readPlace {
 
 // readFailed notes that a read of stored bytes failed and returns the code to answer.
 func (s *Server) readFailed(p readPlace, err error) int16 {
-	code := codeOf(err)
-	if code != codeCorruptMessage && code != codeKafkaStorageError {
+	code := errcode.Of(err)
+	if code != errcode.CorruptMessage && code != errcode.KafkaStorageError {
 		return code
 	}
 	s.metrics.CorruptReads.Add(1)

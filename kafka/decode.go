@@ -10,19 +10,21 @@ import (
 	"millrace/perf"
 )
 
-// decode fills r.body from the frame. Strings and bytes of a very large frame are moved rather than copied.
-func (r *request) decode(e *exchange) error {
-	if len(e.Frame) <= perf.PooledBytesMax {
-		return r.body.ReadFrom(e.body)
+// decode fills the request's body from the frame. Strings and bytes of a very large frame are moved rather than copied.
+func (j *job) decode() error {
+	e := j.e
+	j.request.Body = e.api.newBody(e.version)
+	if e.api.inPlace != nil || len(e.Frame) <= perf.PooledBytesMax {
+		return j.request.Body.ReadFrom(e.body)
 	}
-	r.detached = true
+	j.detached = true
 	defer e.keepLast(0)
-	return decodeMoving(r.body, e.body, e.Discard)
+	return decodeMoving(j.request.Body, e.body, e.Discard)
 }
 
-// own returns a bytes field of r.body in memory that outlives the frame.
-func (r *request) own(field []byte) []byte {
-	if r.detached {
+// Own implements call.Transport.
+func (j *job) Own(field []byte) []byte {
+	if j.detached {
 		return field
 	}
 	return bytes.Clone(field)

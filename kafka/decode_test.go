@@ -12,7 +12,7 @@ func TestMovingDecodeReadsNoDiscardedByte(t *testing.T) {
 	f := newFiller(t)
 	f.tags = func() int { return 0 }
 	f.text = func() int { return f.rnd.IntN(400) }
-	for _, a := range workerAPIs() {
+	for _, a := range new(Server).workerAPIs() {
 		for version := a.min; version <= a.max; version++ {
 			for range 20 {
 				body := f.body(a.key, version)

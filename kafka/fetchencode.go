@@ -5,6 +5,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/kafka/errcode"
 	"millrace/kafka/recordbatch"
 	"millrace/meta/config"
 	"millrace/perf"
@@ -97,7 +98,7 @@ func (f *fetchRequest) beginReply(w *replyWriter) {
 func (f *fetchRequest) replyWithoutTopics() *perf.Buffer {
 	reply := f.loop.server.o.Pool.Get(replyOverhead)
 	w := replyWriter{b: reply.B, flexible: f.e.flexible()}
-	if f.code != codeNone || f.sessionEpoch <= 0 {
+	if f.code != errcode.None || f.sessionEpoch <= 0 {
 		f.sessionID = 0
 	}
 	f.beginReply(&w)
@@ -183,7 +184,7 @@ func (f *fetchRequest) encodePartition(c *fetchEncoder, w *replyWriter, s *fetch
 func (f *fetchRequest) encodePartitionHead(w *replyWriter, s *fetchSlot) {
 	version := f.e.version
 	high, stable, start := s.state.HighWatermark, s.state.LastStable, s.state.LogStart
-	if s.code != codeNone {
+	if s.code != errcode.None {
 		high, stable, start = -1, -1, -1
 		s.state = engine.State{HighWatermark: -1, LastStable: -1, LogStart: -1}
 	}
@@ -194,7 +195,7 @@ func (f *fetchRequest) encodePartitionHead(w *replyWriter, s *fetchSlot) {
 	if version >= 5 {
 		w.b = appendInt64(w.b, start)
 	}
-	if f.readCommitted && s.code == codeNone {
+	if f.readCommitted && s.code == errcode.None {
 		w.b = appendArrayLength(w.b, 0, w.flexible) // aborted transactions
 	} else {
 		w.b = appendArrayLength(w.b, -1, w.flexible)

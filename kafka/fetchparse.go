@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"millrace/engine/model"
+	"millrace/kafka/errcode"
 	"millrace/kafka/fetchsession"
 	"millrace/node"
 )
@@ -164,7 +165,7 @@ func (d *fetchReader) openSession(f *fetchRequest) {
 	}
 	s, err := sessions.Continue(now, id, epoch, f.usesIDs)
 	if err != nil {
-		f.code = codeOf(err)
+		f.code = errcode.Of(err)
 		return
 	}
 	defer s.Unlock()
@@ -177,7 +178,7 @@ func (d *fetchReader) openSession(f *fetchRequest) {
 	eachForgotten(&topics, f.e.version, s.Forget, &ok)
 	if full { // the client begins again, without a session
 		sessions.Close(s.ID)
-		f.code = codeFetchSessionIDNotFound
+		f.code = errcode.FetchSessionIDNotFound
 		return
 	}
 	if len(s.Partitions()) == 0 {

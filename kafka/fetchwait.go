@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"millrace/engine/model"
+	"millrace/kafka/errcode"
 	"millrace/kafka/fetchsession"
 	"millrace/meta/config"
 	"millrace/netio"
@@ -108,7 +109,7 @@ func (f *fetchRequest) askedBytes() int {
 	total := 0
 	for i := range f.slots {
 		s := &f.slots[i]
-		if s.code == codeNone && s.offset < s.upTo {
+		if s.code == errcode.None && s.offset < s.upTo {
 			total += max(s.maxBytes, 0)
 		}
 		if total >= f.maxBytes {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/errcode"
 	"millrace/meta"
 )
 
@@ -30,8 +31,8 @@ func TestCoordinatorOfAnOldTermChangesNothing(t *testing.T) {
 		equal(h, "code", ask[*kmsg.OffsetCommitResponse](h, 8, req).Topics[0].Partitions[0].ErrorCode, code)
 		equal(h, "stored offset", h.apply.groups.Offsets("g")[0].Offset.Offset, stored)
 	}
-	f(1, codeNone, 1)
+	f(1, errcode.None, 1)
 	h.apply.term.Add(1)
-	f(2, codeNotCoordinator, 1)
-	f(3, codeNone, 3) // the coordinator has reloaded in the new term
+	f(2, errcode.NotCoordinator, 1)
+	f(3, errcode.None, 3) // the coordinator has reloaded in the new term
 }

@@ -12,6 +12,8 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine"
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
 	"millrace/kafka/group"
 	"millrace/meta"
 	"millrace/meta/cluster"
@@ -119,7 +121,7 @@ func TestCommitsWhileTheLogWaits(t *testing.T) {
 		req.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{p}}}
 		return ask[*kmsg.OffsetCommitResponse](h, 8, req).Topics[0].Partitions[0].ErrorCode
 	}
-	equal(h, "a commit", commit(1), codeNone)
+	equal(h, "a commit", commit(1), errcode.None)
 	full := make(chan struct{})
 	short := meta.ErrShort
 	h.apply.mu.Lock()
@@ -127,12 +129,12 @@ func TestCommitsWhileTheLogWaits(t *testing.T) {
 	h.apply.mu.Unlock()
 	h.apply.waits.Store(&short)
 	for range 2 {
-		equal(h, "a commit on a full disk", commit(2), codeNotCoordinator)
+		equal(h, "a commit on a full disk", commit(2), errcode.NotCoordinator)
 	}
 	h.apply.waits.Store(nil)
 	close(full)
-	for code, deadline := codeNotCoordinator, time.Now().Add(2*time.Minute); code != codeNone; code = commit(3) {
-		if code != codeNotCoordinator || time.Now().After(deadline) {
+	for code, deadline := errcode.NotCoordinator, time.Now().Add(2*time.Minute); code != errcode.None; code = commit(3) {
+		if code != errcode.NotCoordinator || time.Now().After(deadline) {
 			t.Fatalf("a commit when there is room: code %d", code)
 		}
 	}
@@ -158,7 +160,7 @@ func (h *handlerTest) ask(version int16, req kmsg.Request) kmsg.Response {
 	if err != nil {
 		h.Fatal(err)
 	}
-	resp := h.answer(a, &request{lookup: h.s.node.Lookup(), ctx: h.Context(), key: a.key, version: version, listener: h.listener, body: decoded})
+	resp := h.answer(a, &call.Request{Ctx: h.Context(), Version: version, Listener: h.listener, Body: decoded})
 	if resp == nil {
 		return nil
 	}
@@ -173,31 +175,13 @@ func (h *handlerTest) ask(version int16, req kmsg.Request) kmsg.Response {
 }
 
 // answer lets a handler answer. One that waits for the coordinator is awaited; a Join may wait for its group.
-func (h *handlerTest) answer(a *api, r *request) kmsg.Response {
+func (h *handlerTest) answer(a *api, r *call.Request) kmsg.Response {
 	h.Helper()
-	if a.later == nil {
-		resp, err := a.response(h.s, r)
-		if err != nil {
-			h.Fatalf("%s v%d: %v", a.name, r.version, err)
-		}
-		return resp
+	resp, err := h.s.doLocally(a, r)
+	if err != nil {
+		h.Fatalf("%s v%d: %v", a.name, r.Version, err)
 	}
-	got := make(chan kmsg.Response, 1)
-	r.forget = func() {}
-	r.finish = func(resp kmsg.Response) {
-		if resp != nil {
-			resp.SetVersion(r.version)
-		}
-		got <- resp
-	}
-	a.later(h.s, r)
-	select {
-	case resp := <-got:
-		return resp
-	case <-time.After(2 * time.Minute):
-		h.Fatalf("%s v%d: no answer", a.name, r.version)
-		return nil
-	}
+	return resp
 }
 
 // ask answers with the response type of the request.
@@ -254,7 +238,7 @@ func textOf(s *string) string {
 // A15: every advertised API answers a minimal request in each of its versions, and the answer decodes.
 func TestA15EveryVersionIsAnswered(t *testing.T) {
 	h := newHandlerTest(t)
-	for _, a := range workerAPIs() {
+	for _, a := range h.s.workerAPIs() {
 		for v := a.min; v <= a.max; v++ {
 			req := kmsg.RequestForKey(a.key)
 			if r, ok := req.(*kmsg.ApiVersionsRequest); ok {
@@ -273,7 +257,7 @@ func TestHandlersTakeAnyRequest(t *testing.T) {
 	f := newFiller(t)
 	names := []string{"known", "known", "", "1", "a b", "x"}
 	f.name = func() string { return names[f.rnd.IntN(len(names))] }
-	for _, a := range workerAPIs() {
+	for _, a := range h.s.workerAPIs() {
 		for v := a.min; v <= a.max; v++ {
 			for range 40 {
 				body := f.body(a.key, v)
@@ -284,7 +268,7 @@ func TestHandlersTakeAnyRequest(t *testing.T) {
 				if m, ok := req.(*kmsg.CreateTopicsRequest); ok {
 					m.ValidateOnly = m.ValidateOnly || len(h.s.node.Image().Brokers()) == 0 || h.s.node.Image().TopicCount() > 100
 				}
-				resp := h.answer(&a, &request{lookup: h.s.node.Lookup(), ctx: t.Context(), key: a.key, version: v, listener: "IN", body: req})
+				resp := h.answer(&a, &call.Request{Ctx: t.Context(), Version: v, Listener: "IN", Body: req})
 				if resp == nil {
 					continue
 				}

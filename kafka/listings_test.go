@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"testing"
 
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -109,13 +112,13 @@ func TestDescribeClusterEndpointTypes(t *testing.T) {
 		if want == 0 {
 			equal(h, "cluster", resp.ClusterID, h.s.node.Image().ClusterID)
 			equal(h, "controller", resp.ControllerID, testNode)
-			equal(h, "operations", resp.ClusterAuthorizedOperations, operationsOfCluster)
+			equal(h, "operations", resp.ClusterAuthorizedOperations, call.OperationsOfCluster)
 		}
 	}
-	f(0, 2, codeNone) // v0 does not carry the type
-	f(1, 1, codeNone)
-	f(2, 1, codeNone)
-	f(2, 2, codeMismatchedEndpointType)
-	f(2, 3, codeUnsupportedEndpointType)
-	f(2, 0, codeUnsupportedEndpointType)
+	f(0, 2, errcode.None) // v0 does not carry the type
+	f(1, 1, errcode.None)
+	f(2, 1, errcode.None)
+	f(2, 2, errcode.MismatchedEndpointType)
+	f(2, 3, errcode.UnsupportedEndpointType)
+	f(2, 0, errcode.UnsupportedEndpointType)
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/call"
 )
 
 // Do answers a request of this process as it answers those of clients, in the newest version. The API must be one that
@@ -18,33 +20,54 @@ func (s *Server) Do(ctx context.Context, body kmsg.Request) (kmsg.Response, erro
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.ctx, cancel)()
-	answered := make(chan kmsg.Response, 1)
-	r := &request{lookup: s.node.Lookup(), ctx: ctx, key: a.key, version: a.max, body: body,
-		finish: func(response kmsg.Response) { answered <- response }, forget: func() {}}
-	if a.later == nil {
-		return a.response(s, r)
-	}
-	a.later(s, r)
-	select {
-	case response := <-answered:
-		return response, nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
+	return s.doLocally(a, &call.Request{Ctx: ctx, Version: a.max, Body: body})
 }
 
-// response lets an API that answers at once do so, and returns nil where the connection would be closed.
-func (a *api) response(s *Server, r *request) (kmsg.Response, error) {
-	defer func() { s.wide.release(r.wide) }()
-	if a.write == nil {
-		return a.handle(s, r), nil
+// doLocally runs a handler on the caller's goroutine. The response is nil where a connection would be closed.
+func (s *Server) doLocally(a *api, r *call.Request) (kmsg.Response, error) {
+	t, asked := &localTransport{wide: &s.wide, replied: make(chan kmsg.Response, 1)}, r.Body
+	defer func() { s.wide.release(t.reserved) }()
+	r.Transport, r.Lookup = t, s.node.Lookup()
+	if a.inPlace != nil {
+		r.Body = a.newBody(r.Version)
+		if err := r.Body.ReadFrom(asked.AppendTo(nil)); err != nil {
+			return nil, err
+		}
 	}
-	r.frame = r.body.AppendTo(nil)
-	b := a.write(s, r, s.o.Pool.Get)
-	if b == nil {
+	response := a.handle(r)
+	if _, pending := response.(call.Pending); pending {
+		select {
+		case response = <-t.replied:
+		case <-r.Ctx.Done():
+			return nil, r.Ctx.Err()
+		}
+	}
+	if response == nil {
 		return nil, nil
 	}
-	defer b.Release()
-	response := r.body.ResponseKind()
-	return response, response.ReadFrom(b.B)
+	response.SetVersion(r.Version)
+	if a.inPlace != nil {
+		decoded := asked.ResponseKind()
+		return decoded, decoded.ReadFrom(response.AppendTo(nil))
+	}
+	return response, nil
+}
+
+// localTransport is the call.Transport of a request without a connection or a frame.
+type localTransport struct {
+	wide     *wideReplies
+	reserved int
+	replied  chan kmsg.Response
+}
+
+func (t *localTransport) Reply(response kmsg.Response) { t.replied <- response }
+func (t *localTransport) Own(field []byte) []byte      { return field }
+func (t *localTransport) Forget()                      {}
+
+func (t *localTransport) Reserve(partitions int) bool {
+	if partitions >= widePartitionsMin {
+		t.wide.acquire(partitions)
+		t.reserved = partitions
+	}
+	return true
 }

@@ -1,9 +1,59 @@
 package kafka
 
 import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
 	"millrace/node"
 )
+
+// metadataResponse is encoded straight from the image, without a struct for each topic and partition.
+type metadataResponse struct {
+	kmsg.MetadataResponse // version, throttle and controller only
+	asked                 *metadataAsked
+	image                 *cluster.Image
+	brokers               []node.Endpoint
+	topics                int
+	creates               bool
+	created               map[string]int16
+}
+
+// AppendTo implements kmsg.Response.
+func (m *metadataResponse) AppendTo(dst []byte) []byte {
+	asked, image := m.asked, m.image
+	w := metadataWriter{b: dst, version: m.Version, flexible: m.IsFlexible(), ofTopics: asked.operations.topics}
+	w.int32From(3, m.ThrottleMillis)
+	w.brokers(m.brokers)
+	if w.version >= 2 {
+		w.textOrNull(image.ClusterID)
+	}
+	w.int32From(1, m.ControllerID)
+	w.b = appendArrayLength(w.b, m.topics, w.flexible)
+	if asked.all {
+		image.Topics(func(t *cluster.Topic) bool { w.topic(image, t); return true })
+	} else {
+		for t := range asked.each {
+			if found := t.find(image); found != nil {
+				w.topic(image, found)
+			} else {
+				w.failedTopic(t, t.codeOf(m.creates, m.created))
+			}
+		}
+	}
+	if w.version >= 8 && w.version <= 10 {
+		operations := int32(notAsked)
+		if asked.operations.cluster {
+			operations = call.OperationsOfCluster
+		}
+		w.b = appendInt32(w.b, operations)
+	}
+	if w.version >= 13 {
+		w.b = appendInt16(w.b, errcode.None)
+	}
+	return appendNoTags(w.b, w.flexible)
+}
 
 // metadataWriter appends the parts of an answer to Metadata in one version.
 type metadataWriter struct {
@@ -26,7 +76,7 @@ func (w *metadataWriter) int32From(version int16, v int32) {
 }
 
 func (w *metadataWriter) textOrNull(text string) {
-	if t := textOrNull(text); t != nil {
+	if t := call.TextOrNull(text); t != nil {
 		w.b = appendString(w.b, *t, w.flexible)
 	} else {
 		w.b = appendNullString(w.b, w.flexible)
@@ -47,7 +97,7 @@ func (w *metadataWriter) brokers(endpoints []node.Endpoint) {
 }
 
 func (w *metadataWriter) topic(image *cluster.Image, t *cluster.Topic) {
-	w.b = appendInt16(w.b, codeNone)
+	w.b = appendInt16(w.b, errcode.None)
 	w.b = appendString(w.b, t.Name, w.flexible)
 	if w.version >= 10 {
 		w.b = append(w.b, t.ID[:]...)
@@ -91,16 +141,16 @@ func (w *metadataWriter) internal() {
 func (w *metadataWriter) endTopic() {
 	operations := int32(notAsked)
 	if w.ofTopics {
-		operations = operationsOfTopic
+		operations = call.OperationsOfTopic
 	}
 	w.int32From(8, operations)
 	w.b = appendNoTags(w.b, w.flexible)
 }
 
 func (w *metadataWriter) partition(image *cluster.Image, number int32, p *cluster.Partition) {
-	code := codeNone
+	code := errcode.None
 	if p.Leader < 0 {
-		code = codeLeaderNotAvailable
+		code = errcode.LeaderNotAvailable
 	}
 	w.b = appendInt16(w.b, code)
 	w.b = appendInt32(w.b, number)

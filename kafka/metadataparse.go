@@ -2,13 +2,31 @@ package kafka
 
 import (
 	"bytes"
+	"errors"
 	"hash/maphash"
 	"math/bits"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/engine/model"
 	"millrace/meta/cluster"
 	"millrace/node"
 )
+
+// metadataRequest takes the place of kmsg's decoder.
+type metadataRequest struct {
+	kmsg.MetadataRequest // version only
+	asked                metadataAsked
+}
+
+// ReadFrom implements kmsg.Request. src must outlive the response.
+func (m *metadataRequest) ReadFrom(src []byte) error {
+	var ok bool
+	if m.asked, ok = parseMetadata(m.Version, src); !ok {
+		return errors.New("not a whole Metadata request")
+	}
+	return nil
+}
 
 // metadataAsked is a Metadata request, read in place: one of a million names is no more work for the collector than
 // one of a single name.

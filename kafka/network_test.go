@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
 	"millrace/netio"
 	"millrace/node/work"
@@ -198,8 +199,8 @@ func TestFetchOverQuota(t *testing.T) {
 			equal(n.handlerTest, fmt.Sprint("has to wait at epoch ", epoch), resp.ThrottleMillis > 0, true)
 			n.s.node.Quotas.Client(nil, nil).Record(cluster.ConsumerByteRate, 10_100)
 		}
-		f(1, codeNone)
-		f(-1, codeNone)
+		f(1, errcode.None)
+		f(-1, errcode.None)
 		equal(n.handlerTest, "sessions that are left", n.s.SessionCount(), 0)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
 )
 
@@ -28,9 +29,9 @@ func TestFollowerServesNoClient(t *testing.T) {
 	if err := produced.ReadFrom(n.receive(1)[5:]); err != nil {
 		t.Fatal(err)
 	}
-	equal(h, "Produce", produced.Topics[0].Partitions[0].ErrorCode, codeNotLeaderOrFollower)
-	equal(h, "Fetch", n.fetch(fetchOften("t", 1, 0)).Topics[0].Partitions[0].ErrorCode, codeNotLeaderOrFollower)
+	equal(h, "Produce", produced.Topics[0].Partitions[0].ErrorCode, errcode.NotLeaderOrFollower)
+	equal(h, "Fetch", n.fetch(fetchOften("t", 1, 0)).Topics[0].Partitions[0].ErrorCode, errcode.NotLeaderOrFollower)
 	list := kmsg.NewPtrListOffsetsRequest()
 	list.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: "t", Partitions: []kmsg.ListOffsetsRequestTopicPartition{kmsg.NewListOffsetsRequestTopicPartition()}}}
-	equal(h, "ListOffsets", ask[*kmsg.ListOffsetsResponse](h, 7, list).Topics[0].Partitions[0].ErrorCode, codeNotLeaderOrFollower)
+	equal(h, "ListOffsets", ask[*kmsg.ListOffsetsResponse](h, 7, list).Topics[0].Partitions[0].ErrorCode, errcode.NotLeaderOrFollower)
 }

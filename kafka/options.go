@@ -1,34 +1,22 @@
 package kafka
 
 import (
-	"context"
 	"errors"
 	"log/slog"
 	"sync/atomic"
 	"time"
 
 	"millrace/kafka/group"
+	"millrace/kafka/groupapi"
 	"millrace/meta/config"
 	"millrace/node"
 	"millrace/perf"
 )
 
-// Proposer replicates a command of the cluster's state and returns the machine's result once it is applied.
-// It blocks and may be called from many goroutines.
-type Proposer interface {
-	Propose(ctx context.Context, machine uint8, command []byte) ([]byte, error)
-	// ProposeIn is Propose for a command that is valid only in a term; in any other the error is meta.ErrNotLeader.
-	ProposeIn(ctx context.Context, term uint64, machine uint8, command []byte) ([]byte, error)
-	// Term returns the term of the last applied entry. It does not block.
-	Term() uint64
-	// Waiting returns why no command is taken for now, and those taken may wait, nil where they are. It does not block.
-	Waiting() error
-}
-
 // Options wire a Server.
 type Options struct {
 	Node      *node.Node
-	Proposer  Proposer
+	Proposer  groupapi.Proposer
 	Groups    *group.Store // registered with Proposer as the machine GroupCode
 	GroupCode uint8
 	Pool      *perf.Pool

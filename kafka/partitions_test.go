@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"millrace/kafka/errcode"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -117,7 +119,7 @@ func TestD13ProducerIDsAreDistinct(t *testing.T) {
 	h.apply.err = fmt.Errorf("no quorum")
 	for range 1000 { // what is left of the block
 		if resp := ask[*kmsg.InitProducerIDResponse](h, 5, kmsg.NewPtrInitProducerIDRequest()); resp.ErrorCode != 0 {
-			equal(h, "code", resp.ErrorCode, codeCoordinatorLoadInProgress)
+			equal(h, "code", resp.ErrorCode, errcode.CoordinatorLoadInProgress)
 			equal(h, "id", resp.ProducerID, -1)
 			return
 		}
@@ -138,10 +140,10 @@ func TestD14TransactionalIDIsRefused(t *testing.T) {
 		}
 	}
 	name, empty := "orders", ""
-	f(&name, -1, -1, codeTransactionalIDAuthorizationFailed)
-	f(&name, 5, 5, codeTransactionalIDAuthorizationFailed)
-	f(&empty, -1, -1, codeInvalidRequest)
-	f(nil, 5, -1, codeInvalidRequest)
-	f(nil, -1, 5, codeInvalidRequest)
+	f(&name, -1, -1, errcode.TransactionalIDAuthorizationFailed)
+	f(&name, 5, 5, errcode.TransactionalIDAuthorizationFailed)
+	f(&empty, -1, -1, errcode.InvalidRequest)
+	f(nil, 5, -1, errcode.InvalidRequest)
+	f(nil, -1, 5, errcode.InvalidRequest)
 	f(nil, 5, 5, 0)
 }

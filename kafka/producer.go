@@ -5,6 +5,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/kafka/errcode"
 	"millrace/kafka/recordbatch"
 	"millrace/netio"
 	"millrace/node"
@@ -95,15 +96,15 @@ func (c *producer) partition(p *produceRequest) bool {
 	if p.work += partitionWork; c.loop != nil && p.work > loopWorkMax {
 		return false
 	}
-	if t := &p.topics[len(p.topics)-1]; s.code == codeNone {
+	if t := &p.topics[len(p.topics)-1]; s.code == errcode.None {
 		to, err := c.lookup.Partition(node.TopicRef{Name: p.names[t.nameFrom:t.nameTo], ID: t.id, ByID: p.e.version >= 13}, s.partition)
-		if s.code = codeOf(err); err == nil && !c.append(p, &s, to, records) {
+		if s.code = errcode.Of(err); err == nil && !c.append(p, &s, to, records) {
 			return false
 		}
 	}
 	p.slots = append(p.slots, s)
 	p.topics[len(p.topics)-1].slots++
-	p.failed = p.failed || s.code != codeNone
+	p.failed = p.failed || s.code != errcode.None
 	return true
 }
 
@@ -124,7 +125,7 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 	if err == errNotOnLoop {
 		return false
 	}
-	s.code = codeOf(err)
+	s.code = errcode.Of(err)
 	s.message = err.Error()
 	return true
 }

@@ -28,14 +28,14 @@ func TestProtocolDocumentIsCurrent(t *testing.T) {
 // flexible.
 func TestTableAgreesWithKmsg(t *testing.T) {
 	last := int16(-1)
-	for _, a := range workerAPIs() {
+	for _, a := range new(Server).workerAPIs() {
 		if a.key <= last {
 			t.Errorf("%s: not in the order of keys", a.name)
 		}
 		last = a.key
 	}
 	theirs := map[int16]string{45: "AlterPartitionAssignments"} // Kafka has the longer name
-	for _, a := range apis() {
+	for _, a := range new(Server).apis() {
 		r := kmsg.RequestForKey(a.key)
 		if r == nil || a.max > r.MaxVersion() || a.min > a.max {
 			t.Errorf("%s: versions %d-%d", a.name, a.min, a.max)
@@ -50,13 +50,7 @@ func TestTableAgreesWithKmsg(t *testing.T) {
 				t.Errorf("%s v%d: flexible is %v, not %v", a.name, v, r.IsFlexible(), got)
 			}
 		}
-		ways := 0
-		for _, is := range []bool{a.handle != nil, a.later != nil, a.write != nil} {
-			if is {
-				ways++
-			}
-		}
-		if (a.class == onWorker) != (ways == 1 && a.request != nil) {
+		if (a.class == onWorker) != (a.handle != nil && a.request != nil) {
 			t.Errorf("%s: handler or layout is missing", a.name)
 		}
 	}

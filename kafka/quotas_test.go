@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
 	"millrace/meta"
 	"millrace/meta/cluster"
 )
@@ -100,20 +102,20 @@ func TestAlterClientQuotas(t *testing.T) {
 	f(0, "client-id=*", "consumer_byte_rate=7")
 	f(0, "ip=10.0.0.1", "connection_creation_rate=3")
 	equal(h, "quotas", h.quotas(false, ""), "client-id=* consumer_byte_rate:7; ip=10.0.0.1 connection_creation_rate:3; user=u producer_byte_rate:100 request_percentage:0.5")
-	f(codeInvalidRequest, "", "producer_byte_rate=100")
-	f(codeInvalidRequest, "group=g", "producer_byte_rate=100")
-	f(codeInvalidRequest, "user=u user=u", "producer_byte_rate=100")
-	f(codeInvalidRequest, "user=", "producer_byte_rate=100")
-	f(codeInvalidRequest, "ip=localhost", "connection_creation_rate=3")
-	f(codeInvalidRequest, "ip=10.0.0.1 user=u", "connection_creation_rate=3")
-	f(codeInvalidRequest, "user=u", "connection_creation_rate=3")
-	f(codeInvalidRequest, "ip=10.0.0.1", "producer_byte_rate=100")
-	f(codeInvalidRequest, "user=u", "nonsense=1")
-	f(codeInvalidRequest, "user=u", "consumer_byte_rate=1", "producer_byte_rate=0")
-	f(codeInvalidRequest, "user=u", "producer_byte_rate=-1")
-	f(codeInvalidRequest, "user=u", "producer_byte_rate=0.5")
-	f(codeInvalidRequest, "user=u", "producer_byte_rate=NaN")
-	f(codeInvalidRequest, "user=u", "producer_byte_rate=1", "producer_byte_rate=2")
+	f(errcode.InvalidRequest, "", "producer_byte_rate=100")
+	f(errcode.InvalidRequest, "group=g", "producer_byte_rate=100")
+	f(errcode.InvalidRequest, "user=u user=u", "producer_byte_rate=100")
+	f(errcode.InvalidRequest, "user=", "producer_byte_rate=100")
+	f(errcode.InvalidRequest, "ip=localhost", "connection_creation_rate=3")
+	f(errcode.InvalidRequest, "ip=10.0.0.1 user=u", "connection_creation_rate=3")
+	f(errcode.InvalidRequest, "user=u", "connection_creation_rate=3")
+	f(errcode.InvalidRequest, "ip=10.0.0.1", "producer_byte_rate=100")
+	f(errcode.InvalidRequest, "user=u", "nonsense=1")
+	f(errcode.InvalidRequest, "user=u", "consumer_byte_rate=1", "producer_byte_rate=0")
+	f(errcode.InvalidRequest, "user=u", "producer_byte_rate=-1")
+	f(errcode.InvalidRequest, "user=u", "producer_byte_rate=0.5")
+	f(errcode.InvalidRequest, "user=u", "producer_byte_rate=NaN")
+	f(errcode.InvalidRequest, "user=u", "producer_byte_rate=1", "producer_byte_rate=2")
 	f(0, "user=u", "producer_byte_rate=", "request_percentage=")
 	f(0, "user=nobody", "producer_byte_rate=")
 	equal(h, "quotas", h.quotas(false, "user"), "")
@@ -176,36 +178,36 @@ func TestControllerMutationRate(t *testing.T) {
 	h := newHandlerTest(t, "controller.quota.window.num", "1")
 	h.limitQuotas(false, "user=ANONYMOUS", "controller_mutation_rate=0.01") // of which there is less than one at first
 	h.create("a", 3)
-	client := func() *request {
-		return &request{lookup: h.s.node.Lookup(), ctx: t.Context(), listener: "OUT", quota: h.s.node.Quotas.Client(nil, []byte("c"))}
+	client := func() *call.Request {
+		return &call.Request{Ctx: t.Context(), Listener: "OUT", Quota: h.s.node.Quotas.Client(nil, []byte("c"))}
 	}
 	f := func(req kmsg.Request, version, want int16, throttled bool, code func(kmsg.Response) int16) {
 		t.Helper()
 		r := client()
 		req.SetVersion(version)
-		r.version, r.key, r.body = version, req.Key(), req
+		r.Version, r.Body = version, req
 		got := code(h.answer(h.s.table[req.Key()], r))
 		equal(h, fmt.Sprintf("%T v%d", req, version), got, want)
-		equal(h, fmt.Sprintf("%T v%d has to wait", req, version), r.throttling.wait > 0, throttled)
+		equal(h, fmt.Sprintf("%T v%d has to wait", req, version), r.Throttle.Wait > 0, throttled)
 	}
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.Topics = append(create.Topics, topicToCreate("b", 2, 1))
 	created := func(r kmsg.Response) int16 { return r.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode }
 	f(create, 7, 0, false, created)
 	create.Topics[0].Topic = "c"
-	f(create, 7, codeThrottlingQuotaExceeded, true, created)
+	f(create, 7, errcode.ThrottlingQuotaExceeded, true, created)
 	f(create, 5, 0, true, created)
 	create.ValidateOnly, create.Topics[0].Topic = true, "d" // counts as well
-	f(create, 7, codeThrottlingQuotaExceeded, true, created)
+	f(create, 7, errcode.ThrottlingQuotaExceeded, true, created)
 	more := kmsg.NewPtrCreatePartitionsRequest()
 	more.Topics = append(more.Topics, kmsg.CreatePartitionsRequestTopic{Topic: "a", Count: 4})
 	added := func(r kmsg.Response) int16 { return r.(*kmsg.CreatePartitionsResponse).Topics[0].ErrorCode }
-	f(more, 3, codeThrottlingQuotaExceeded, true, added)
+	f(more, 3, errcode.ThrottlingQuotaExceeded, true, added)
 	f(more, 2, 0, true, added)
 	gone := kmsg.NewPtrDeleteTopicsRequest()
 	gone.TopicNames = []string{"a"}
 	deleted := func(r kmsg.Response) int16 { return r.(*kmsg.DeleteTopicsResponse).Topics[0].ErrorCode }
-	f(gone, 5, codeThrottlingQuotaExceeded, true, deleted)
+	f(gone, 5, errcode.ThrottlingQuotaExceeded, true, deleted)
 	f(gone, 4, 0, true, deleted)
 	auto := kmsg.NewPtrMetadataRequest()
 	auto.Topics, auto.AllowAutoTopicCreation = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr("auto")}}, true
@@ -223,9 +225,9 @@ func TestMutationsThatAreRefusedCountForNothing(t *testing.T) {
 	f := func(want int16, version int16, req kmsg.Request, code func(kmsg.Response) int16) {
 		t.Helper()
 		req.SetVersion(version)
-		r := &request{lookup: h.s.node.Lookup(), ctx: t.Context(), listener: "OUT", quota: h.s.node.Quotas.Client(nil, nil), version: version, key: req.Key(), body: req}
+		r := &call.Request{Ctx: t.Context(), Listener: "OUT", Quota: h.s.node.Quotas.Client(nil, nil), Version: version, Body: req}
 		equal(h, fmt.Sprintf("%T v%d", req, version), code(h.answer(h.s.table[req.Key()], r)), want)
-		equal(h, fmt.Sprintf("wait after %T v%d", req, version), r.throttling.wait, 0)
+		equal(h, fmt.Sprintf("wait after %T v%d", req, version), r.Throttle.Wait, 0)
 	}
 	create := func(want, version int16, partitions int32, replication int16) {
 		t.Helper()
@@ -240,20 +242,20 @@ func TestMutationsThatAreRefusedCountForNothing(t *testing.T) {
 		f(want, version, req, func(r kmsg.Response) int16 { return r.(*kmsg.CreatePartitionsResponse).Topics[0].ErrorCode })
 	}
 	for _, version := range []int16{5, 7} {
-		create(codeInvalidReplicationFactor, version, 1000, 3)
-		create(codeOfOutcome(cluster.ErrTooManyPartitions), version, 2_000_000_000, 1)
+		create(errcode.InvalidReplicationFactor, version, 1000, 3)
+		create(errcode.OfOutcome(cluster.ErrTooManyPartitions), version, 2_000_000_000, 1)
 	}
 	for _, version := range []int16{2, 3} {
-		grow(codeOfOutcome(cluster.ErrTooManyPartitions), version, "a", 2_000_000_000)
-		grow(codeUnknownTopicOrPartition, version, "none", 5)
+		grow(errcode.OfOutcome(cluster.ErrTooManyPartitions), version, "a", 2_000_000_000)
+		grow(errcode.UnknownTopicOrPartition, version, "none", 5)
 	}
 	h.apply.mu.Lock()
 	h.apply.err = meta.ErrShort
 	h.apply.mu.Unlock()
 	auto := metadataOf(true, "c", "d", "e")
-	f(codeLeaderNotAvailable, 9, auto, func(r kmsg.Response) int16 { return r.(*kmsg.MetadataResponse).Topics[0].ErrorCode })
+	f(errcode.LeaderNotAvailable, 9, auto, func(r kmsg.Response) int16 { return r.(*kmsg.MetadataResponse).Topics[0].ErrorCode })
 	h.apply.mu.Lock()
 	h.apply.err = nil
 	h.apply.mu.Unlock()
-	create(codeNone, 7, 5, 1)
+	create(errcode.None, 7, 5, 1)
 }

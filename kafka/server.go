@@ -7,7 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/kafka/adminapi"
 	"millrace/kafka/fetchsession"
+	"millrace/kafka/groupapi"
 	"millrace/meta/config"
 	"millrace/netio"
 	"millrace/node"
@@ -24,7 +26,8 @@ type Server struct {
 	table    [keyMax]*api
 	loops    []*loop
 	sessions *fetchsession.Cache
-	groups   *groups
+	groups   *groupapi.Service
+	admin    *adminapi.Service
 	started  time.Time // origin of the loops' monotonic clock
 	ctx      context.Context
 	cancel   context.CancelFunc
@@ -58,25 +61,27 @@ func New(o Options) (*Server, error) {
 		return c
 	}
 	o.Node.OnSettings(func(r *config.Resolver) { s.slow.least.Store(int64(r.SlowRequest())) })
-	for _, a := range apis() {
+	s.admin = adminapi.New(o.Node, o.LogLevels, o.Logger)
+	s.groups = groupapi.Start(ctx, groupapi.Options{Node: o.Node, Proposer: o.Proposer, Groups: o.Groups, GroupCode: o.GroupCode, Logger: o.Logger, Now: o.Now})
+	for _, a := range s.apis() {
 		s.table[a.key] = &a
 	}
 	for range o.Loops {
 		s.loops = append(s.loops, newLoop(s))
 	}
-	s.groups = newGroups(s)
-	go s.groups.serve() // until Drain or Close
-	o.Node.Cluster.OnChange(s.groups.onChange)
 	return s, nil
 }
 
+// Groups returns the coordinator of consumer groups.
+func (s *Server) Groups() *groupapi.Service { return s.groups }
+
 // Drain answers who waits for a group, and whoever comes after, with NOT_COORDINATOR. Call it before the netio server
 // is stopped, which waits for answers.
-func (s *Server) Drain() { s.groups.stop() }
+func (s *Server) Drain() { s.groups.Stop() }
 
 // Close ends what workers still do and waits for them.
 func (s *Server) Close() {
-	s.groups.stop()
+	s.groups.Stop()
 	s.cancel()
 	s.node.Work.Wait()
 }

@@ -34,7 +34,7 @@ func (s *Server) answered(e *exchange) {
 	now := s.o.Now()
 	s.metrics.request(e, now)
 	least := time.Duration(s.slow.least.Load())
-	if least <= 0 || e.api.later != nil { // what answers later waits for its group
+	if least <= 0 || e.api.waits {
 		return
 	}
 	x := e.Exchange

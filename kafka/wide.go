@@ -38,18 +38,18 @@ func (w *wideReplies) release(n int) {
 	w.free.Broadcast()
 }
 
-// describes is told by a handler how many partitions its answer will describe, before it makes that. It waits
-// for its turn; false says that the request is not to be answered. A handler calls it once.
-func (r *request) describes(s *Server, partitions int) bool {
+// Reserve implements call.Transport.
+func (j *job) Reserve(partitions int) bool {
+	s := j.loop.server
 	if partitions < widePartitionsMin {
 		return true
 	}
-	if r.conn != nil && s.replyRoom(r.conn) < s.node.Config.QueuedRequestBytesMax/2 {
-		r.reason = "many partitions are asked for while much waits for slow readers"
+	if s.replyRoom(j.e.Conn) < s.node.Config.QueuedRequestBytesMax/2 {
+		j.reason = "many partitions are asked for while much waits for slow readers"
 		return false
 	}
 	s.wide.acquire(partitions)
-	r.wide, r.bytes = partitions, partitions*widePartitionOnWire
+	j.reserved, j.request.ReplyBytes = partitions, partitions*widePartitionOnWire
 	return true
 }
 

@@ -14,6 +14,7 @@ import (
 	"millrace/engine"
 	"millrace/kafka"
 	"millrace/kafka/group"
+	"millrace/kafka/groupapi"
 	"millrace/meta"
 	"millrace/meta/cluster"
 	"millrace/netio"
@@ -310,7 +311,7 @@ func groupLabel(id string) string {
 }
 
 // Groups exports the coordinator of groups.
-func Groups(s *kafka.Server) prometheus.Collector {
+func Groups(s *groupapi.Service) prometheus.Collector {
 	c := &collector{}
 	counters := []struct {
 		name, help string

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"millrace/cmd/escape"
-	"millrace/kafka"
+	"millrace/kafka/groupapi"
 )
 
 // GroupRow is a group in /api/groups. Rates are nil where they are not known yet.
@@ -29,11 +29,11 @@ func (v *view) groupRows() []GroupRow {
 		for i := range before {
 			old[before[i].ID] = &before[i]
 		}
-		summaries, _ := v.Kafka.GroupSummaries()
+		summaries, _ := v.Kafka.Groups().GroupSummaries()
 		rows := make([]GroupRow, 0, len(summaries))
 		for _, s := range summaries {
 			row := GroupRow{ID: escape.ID(s.ID), Type: s.Type, State: s.State, Members: s.Members}
-			row.Offsets, row.Lag, row.committed = v.Kafka.GroupLagSum(s.ID)
+			row.Offsets, row.Lag, row.committed = v.Kafka.Groups().GroupLagSum(s.ID)
 			if o := old[row.ID]; o != nil {
 				row.ReadRate = rate(row.committed, o.committed, since)
 				growth := float64(row.Lag-o.Lag) / since
@@ -99,7 +99,7 @@ func (v *view) group(p *parameters) (any, error) {
 		return nil, refusef(http.StatusNotFound, "there is no group %q", id)
 	}
 	room := listBytesMax
-	for _, m := range v.Kafka.GroupMembers(id) {
+	for _, m := range v.Kafka.Groups().GroupMembers(id) {
 		room -= sizeOf(&m)
 		if len(out.MemberList) == listMax || room < 0 {
 			out.MembersLeft++
@@ -107,7 +107,7 @@ func (v *view) group(p *parameters) (any, error) {
 		}
 		out.MemberList = append(out.MemberList, memberOf(&m))
 	}
-	for _, l := range v.Kafka.GroupLagsOf(id) {
+	for _, l := range v.Kafka.Groups().GroupLagsOf(id) {
 		if len(out.OffsetList) == listMax {
 			out.OffsetsLeft++
 			continue
@@ -118,7 +118,7 @@ func (v *view) group(p *parameters) (any, error) {
 }
 
 // sizeOf returns about how many bytes a member takes.
-func sizeOf(m *kafka.GroupMember) int {
+func sizeOf(m *groupapi.GroupMember) int {
 	n := len(m.ID) + len(m.InstanceID) + len(m.ClientID) + len(m.Host)
 	for _, a := range m.Assigned {
 		n += len(a.Topic) + 8*len(a.Partitions)
@@ -126,7 +126,7 @@ func sizeOf(m *kafka.GroupMember) int {
 	return n
 }
 
-func memberOf(m *kafka.GroupMember) groupMember {
+func memberOf(m *groupapi.GroupMember) groupMember {
 	row := groupMember{ID: escape.ID(m.ID), InstanceID: escape.ID(m.InstanceID), ClientID: escape.ID(m.ClientID), Host: m.Host, Assigned: []groupAssigned{}}
 	for _, a := range m.Assigned {
 		row.Assigned = append(row.Assigned, groupAssigned{escape.ID(a.Topic), a.Partitions})

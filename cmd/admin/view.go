@@ -95,7 +95,7 @@ type Registered struct {
 
 func (v *view) overview(*parameters) (any, error) {
 	image := v.Cluster.Image()
-	groups, _ := v.Kafka.GroupStore().Sizes()
+	groups, _ := v.Kafka.Groups().GroupStore().Sizes()
 	out := Overview{
 		ClusterID: image.ClusterID, NodeID: v.Config.NodeID, Version: v.Version, Started: v.Started, Now: time.Now(), Write: v.Config.AdminWrite,
 		Topics: image.TopicCount(), Partitions: image.PartitionCount(), Groups: groups,

@@ -248,7 +248,7 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 	b.machine.OnChange(b.limitAddresses)
 	if b.admin != nil {
 		b.showAdmin()
-		return b.admin.Export(admin.Kafka(b.kafka, b.node), admin.Groups(b.kafka), admin.Net(b.net.Metrics()), admin.Limits(b.config, b.dirs.Disks))
+		return b.admin.Export(admin.Kafka(b.kafka, b.node), admin.Groups(b.kafka.Groups()), admin.Net(b.net.Metrics()), admin.Limits(b.config, b.dirs.Disks))
 	}
 	return nil
 }

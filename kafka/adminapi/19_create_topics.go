@@ -1,0 +1,196 @@
+package adminapi
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+	"millrace/node"
+)
+
+// CreateTopics (19), versions 2 to 7: v4 defaults for counts (taken in earlier ones too, as Kafka does),
+// v5 answers with counts and configs (KIP-525), v7 with topic ids (KIP-516).
+//
+// A topic is answered with NONE only when its logs can be used here.
+
+// CreateTopics judges each topic alone; what cannot be made does not keep others from it.
+func (s *Service) CreateTopics(r *call.Request) kmsg.Response {
+	req := r.Body.(*kmsg.CreateTopicsRequest)
+	resp := req.ResponseKind().(*kmsg.CreateTopicsResponse)
+	image := s.node.Image()
+	counts := make(map[string]int, len(req.Topics))
+	for i := range req.Topics {
+		counts[req.Topics[i].Topic]++
+	}
+	command := cluster.CreateTopics{Time: time.Now()}
+	var at []int // index in the answer of each topic of the command
+	for i := range req.Topics {
+		in := &req.Topics[i]
+		n := counts[in.Topic]
+		if n == 0 {
+			continue // answered already
+		}
+		counts[in.Topic] = 0
+		topic, code, message := s.newTopic(image, in)
+		if n > 1 {
+			code, message = errcode.InvalidRequest, "topic stands in the request more than once"
+		}
+		if code == errcode.None {
+			command.Topics = append(command.Topics, topic)
+			at = append(at, len(resp.Topics))
+		}
+		resp.Topics = append(resp.Topics, createdTopic(in.Topic, code, message))
+	}
+	command.Topics, at = mayMutate(r, 6, command.Topics, at, func() []int { return newPartitionsOf(image, command) }, func(place int) {
+		resp.Topics[place] = createdTopic(resp.Topics[place].Topic, errcode.ThrottlingQuotaExceeded, overMutations)
+	})
+	if len(command.Topics) == 0 {
+		return resp
+	}
+	ctx, cancel := r.Deadline(req.TimeoutMillis)
+	defer cancel()
+	results, err := s.node.CreateTopics(ctx, command, req.ValidateOnly)
+	defaults := s.defaultConfigs()
+	for i, index := range at {
+		out := &resp.Topics[index]
+		if err != nil {
+			out.ErrorCode, out.ErrorMessage = errcode.Of(err), call.TextOrNull(err.Error())
+			continue
+		}
+		fillCreated(out, results[i], defaults)
+		r.ReplyBytes += len(out.Configs) * configOnWire
+	}
+	return resp
+}
+
+// newPartitionsOf counts the partitions that each topic of a command would get.
+func newPartitionsOf(image *cluster.Image, command cluster.CreateTopics) []int {
+	counts := make([]int, len(command.Topics))
+	for i, result := range image.CheckCreateTopics(command) {
+		if !result.Failed() {
+			counts[i] = len(result.Topic.Partitions)
+		}
+	}
+	return counts
+}
+
+func createdTopic(name string, code int16, message string) kmsg.CreateTopicsResponseTopic {
+	out := kmsg.NewCreateTopicsResponseTopic()
+	out.Topic, out.ErrorCode, out.ErrorMessage = name, code, call.TextOrNull(message)
+	out.NumPartitions, out.ReplicationFactor = -1, -1
+	out.Configs = []kmsg.CreateTopicsResponseTopicConfig{}
+	return out
+}
+
+func fillCreated(out *kmsg.CreateTopicsResponseTopic, result cluster.CreateTopicResult, defaults []kmsg.CreateTopicsResponseTopicConfig) {
+	if result.Failed() {
+		out.ErrorCode, out.ErrorMessage = errcode.OfOutcome(result.Code), call.TextOrNull(result.Message)
+		return
+	}
+	out.TopicID = result.Topic.ID
+	out.NumPartitions = int32(len(result.Topic.Partitions))
+	out.ReplicationFactor = int16(len(result.Topic.Partitions[0].Replicas))
+	out.Configs = withOwn(defaults, result.Topic.Configs)
+}
+
+// defaultConfigs describes what a topic has of configs that sets none.
+func (s *Service) defaultConfigs() []kmsg.CreateTopicsResponseTopicConfig {
+	var configs []kmsg.CreateTopicsResponseTopicConfig
+	for _, e := range s.node.Settings().DescribeTopic(nil) {
+		c := kmsg.NewCreateTopicsResponseTopicConfig()
+		c.Name, c.ReadOnly, c.Source, c.IsSensitive = e.Name, e.ReadOnly, int8(configSource(e.Source)), e.Sensitive
+		if !e.Null {
+			c.Value = &e.Value
+		}
+		configs = append(configs, c)
+	}
+	return configs
+}
+
+// withOwn describes the configs of a topic that sets some. What it does not set it has in common with all others of an
+// answer, of which there may be tens of thousands.
+func withOwn(defaults []kmsg.CreateTopicsResponseTopicConfig, own map[string]string) []kmsg.CreateTopicsResponseTopicConfig {
+	if len(own) == 0 {
+		return defaults
+	}
+	configs := slices.Clone(defaults)
+	for i := range configs {
+		if value, ok := own[configs[i].Name]; ok {
+			configs[i].Value, configs[i].Source = kmsg.StringPtr(value), int8(kmsg.ConfigSourceDynamicTopicConfig)
+		}
+	}
+	return configs
+}
+
+// newTopic turns a request into what is proposed. It judges what needs no more than the request: but that
+// the name is taken comes before all other faults.
+func (s *Service) newTopic(image *cluster.Image, in *kmsg.CreateTopicsRequestTopic) (cluster.NewTopic, int16, string) {
+	refuse := func(code int16, format string, args ...any) (cluster.NewTopic, int16, string) {
+		return cluster.NewTopic{}, code, fmt.Sprintf(format, args...)
+	}
+	if err := cluster.CheckTopicName(in.Topic); err != nil {
+		return refuse(errcode.InvalidTopic, "%v", err)
+	}
+	if image.TopicByName([]byte(in.Topic)) != nil {
+		return refuse(errcode.TopicAlreadyExists, "topic %q already exists", in.Topic)
+	}
+	if in.Topic == node.ReservedTopic {
+		return refuse(errcode.InvalidRequest, "topic %q is reserved", in.Topic)
+	}
+	topic := s.node.NewTopic(in.Topic)
+	if len(in.Configs) > 0 {
+		topic.Configs = make(map[string]string, len(in.Configs))
+	}
+	for _, c := range in.Configs {
+		if c.Value == nil {
+			return refuse(errcode.InvalidConfig, "config %s has no value", c.Name)
+		}
+		topic.Configs[c.Name] = *c.Value
+	}
+	err := config.CheckTopicConfigs(topic.Configs)
+	if err == nil {
+		err = s.node.Settings().CheckTopic(topic.Configs)
+	}
+	if err != nil {
+		return refuse(errcode.InvalidConfig, "%v", err)
+	}
+	if len(in.ReplicaAssignment) > 0 {
+		assignments, code, message := assignmentsOf(in)
+		topic.Assignments, topic.Partitions, topic.ReplicationFactor = assignments, -1, -1
+		return topic, code, message
+	}
+	if in.NumPartitions != -1 {
+		topic.Partitions = in.NumPartitions
+	}
+	if in.ReplicationFactor != -1 {
+		topic.ReplicationFactor = in.ReplicationFactor
+	}
+	return topic, errcode.None, ""
+}
+
+// assignmentsOf orders a manual assignment by partition. What it says of brokers the cluster state judges.
+func assignmentsOf(in *kmsg.CreateTopicsRequestTopic) ([][]int32, int16, string) {
+	if in.ReplicationFactor != -1 || in.NumPartitions != -1 {
+		return nil, errcode.InvalidRequest, "a manual partition assignment was given, but replication factor or number of partitions is not -1"
+	}
+	assignments := make([][]int32, len(in.ReplicaAssignment))
+	for _, a := range in.ReplicaAssignment {
+		if a.Partition < 0 || int(a.Partition) >= len(assignments) {
+			return nil, errcode.InvalidReplicaAssignment, "partitions must be numbered from 0 without a gap"
+		}
+		if assignments[a.Partition] != nil {
+			return nil, errcode.InvalidReplicaAssignment, fmt.Sprintf("partition %d is assigned more than once", a.Partition)
+		}
+		assignments[a.Partition] = a.Replicas
+		if a.Replicas == nil {
+			assignments[a.Partition] = []int32{}
+		}
+	}
+	return assignments, errcode.None, ""
+}

@@ -1,0 +1,63 @@
+package adminapi
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
+)
+
+// DeleteRecords (21), versions 0 to 2 (KIP-107): moves the log start of partitions up. What was asked last
+// counts for a partition that is named twice.
+
+// DeleteRecords waits until the new log starts are durable.
+func (s *Service) DeleteRecords(r *call.Request) kmsg.Response {
+	req := r.Body.(*kmsg.DeleteRecordsRequest)
+	resp := req.ResponseKind().(*kmsg.DeleteRecordsResponse)
+	last := make(map[call.PartitionName]int64)
+	for i := range req.Topics {
+		for _, p := range req.Topics[i].Partitions {
+			last[call.PartitionName{Topic: req.Topics[i].Topic, Partition: p.Partition}] = p.Offset
+		}
+	}
+	for i := range req.Topics {
+		in := &req.Topics[i]
+		out := kmsg.NewDeleteRecordsResponseTopic()
+		out.Topic = in.Topic
+		for _, p := range in.Partitions {
+			name := call.PartitionName{Topic: in.Topic, Partition: p.Partition}
+			offset, due := last[name]
+			if !due {
+				continue
+			}
+			delete(last, name)
+			answer := kmsg.NewDeleteRecordsResponseTopicPartition()
+			answer.Partition = p.Partition
+			answer.LowWatermark, answer.ErrorCode = deleteRecordsOf(r, name, offset)
+			out.Partitions = append(out.Partitions, answer)
+		}
+		resp.Topics = append(resp.Topics, out)
+	}
+	return resp
+}
+
+func deleteRecordsOf(r *call.Request, name call.PartitionName, offset int64) (int64, int16) {
+	p, state, code := r.Locate(name.Topic, name.Partition, -1)
+	if code != errcode.None {
+		return -1, code
+	}
+	if c := p.Config; c.CleanupCompact && !c.CleanupDelete {
+		return -1, errcode.PolicyViolation
+	}
+	if offset == -1 {
+		offset = state.HighWatermark
+	}
+	if offset < 0 || offset > state.HighWatermark {
+		return -1, errcode.OffsetOutOfRange
+	}
+	logStart, err := p.Shard.DeleteRecords(offset)
+	if err != nil {
+		return -1, errcode.Of(err)
+	}
+	return logStart, errcode.None
+}

@@ -1,0 +1,57 @@
+package adminapi
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/engine"
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
+)
+
+// AlterReplicaLogDirs (34), versions 1 to 2 (KIP-113): moves partitions to other data directories. The answer says that
+// a move was begun; DescribeLogDirs shows how far it came. What is asked last counts for a partition; asking for the
+// directory that it is in ends a move of it. A cordoned one is INVALID_REPLICA_ASSIGNMENT (KIP-1066). A restart ends all moves, and the partitions are where they were.
+
+// AlterReplicaLogDirs begins moves and answers each partition.
+func (s *Service) AlterReplicaLogDirs(r *call.Request) kmsg.Response {
+	req := r.Body.(*kmsg.AlterReplicaLogDirsRequest)
+	resp := req.ResponseKind().(*kmsg.AlterReplicaLogDirsResponse)
+	stores := s.node.Dirs.Stores()
+	for i := range req.Dirs {
+		var to *engine.Store
+		for _, store := range stores {
+			if store.Dir() == req.Dirs[i].Dir {
+				to = store
+			}
+		}
+		for j := range req.Dirs[i].Topics {
+			in := &req.Dirs[i].Topics[j]
+			out := kmsg.NewAlterReplicaLogDirsResponseTopic()
+			out.Topic = in.Topic
+			for _, partition := range in.Partitions {
+				p := kmsg.NewAlterReplicaLogDirsResponseTopicPartition()
+				p.Partition, p.ErrorCode = partition, s.moveTo(r, to, in.Topic, partition)
+				out.Partitions = append(out.Partitions, p)
+			}
+			resp.Topics = append(resp.Topics, out)
+		}
+	}
+	return resp
+}
+
+func (s *Service) moveTo(r *call.Request, to *engine.Store, topic string, partition int32) int16 {
+	p, _, code := r.Locate(topic, partition, -1)
+	cordoned, _ := s.node.Dirs.Cordoned(to)
+	switch {
+	case to == nil:
+		return errcode.LogDirNotFound
+	case to.Failed() != nil:
+		return errcode.KafkaStorageError
+	case code != errcode.None:
+		return code
+	case cordoned && p.Shard.Store() != to: // where it is already, a move ends
+		return errcode.InvalidReplicaAssignment
+	}
+	s.node.Dirs.Move(p.Shard, to)
+	return errcode.None
+}

@@ -1,0 +1,52 @@
+package adminapi
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
+	"millrace/meta/cluster"
+)
+
+// DescribeProducers (61), version 0 (KIP-664): the producers that partitions remember.
+
+// DescribeProducers answers each partition once, however often it is named: one may have many producers.
+func (s *Service) DescribeProducers(r *call.Request) kmsg.Response {
+	req := r.Body.(*kmsg.DescribeProducersRequest)
+	resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)
+	var done call.Seen[call.PartitionName]
+	for i := range req.Topics {
+		in := &req.Topics[i]
+		out := kmsg.NewDescribeProducersResponseTopic()
+		out.Topic = in.Topic
+		for _, p := range in.Partitions {
+			if !done.Again(call.PartitionName{Topic: in.Topic, Partition: p}) {
+				out.Partitions = append(out.Partitions, producersOf(r, in.Topic, p))
+			}
+		}
+		resp.Topics = append(resp.Topics, out)
+	}
+	return resp
+}
+
+func producersOf(r *call.Request, topic string, partition int32) kmsg.DescribeProducersResponseTopicPartition {
+	answer := kmsg.NewDescribeProducersResponseTopicPartition()
+	answer.Partition = partition
+	if err := cluster.CheckTopicName(topic); err != nil {
+		answer.ErrorCode, answer.ErrorMessage = errcode.InvalidTopic, call.TextOrNull(err.Error())
+		return answer
+	}
+	found, _, code := r.Locate(topic, partition, -1)
+	if code != errcode.None {
+		answer.ErrorCode = code
+		return answer
+	}
+	for _, p := range found.Shard.Producers() {
+		a := kmsg.NewDescribeProducersResponseTopicPartitionActiveProducer()
+		a.ProducerID, a.ProducerEpoch = p.ID, int32(p.Epoch)
+		a.LastSequence, a.LastTimestamp = p.LastSequence, p.LastTimestamp
+		a.CoordinatorEpoch, a.CurrentTxnStartOffset = -1, -1
+		answer.ActiveProducers = append(answer.ActiveProducers, a)
+	}
+	return answer
+}

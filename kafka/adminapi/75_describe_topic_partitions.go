@@ -1,0 +1,118 @@
+package adminapi
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
+	"millrace/meta/cluster"
+	"millrace/node"
+)
+
+// DescribeTopicPartitions (75), version 0 (KIP-966): topics in the order of their names, at most so many
+// partitions at once (max.request.partition.size.limit); where the answer ends, the cursor of the next request begins.
+
+// DescribeTopicPartitions lists all topics where none is named.
+func (s *Service) DescribeTopicPartitions(r *call.Request) kmsg.Response {
+	req := r.Body.(*kmsg.DescribeTopicPartitionsRequest)
+	resp := req.ResponseKind().(*kmsg.DescribeTopicPartitionsResponse)
+	d := partitionDescriber{image: s.node.Image(), resp: resp, left: max(1, min(int(req.ResponsePartitionLimit), s.node.Config.DescribedPartitionsMax))}
+	if !r.Reserve(min(d.left, d.image.PartitionCount())) {
+		return nil
+	}
+	names := make([]string, 0, len(req.Topics))
+	for i := range req.Topics {
+		names = append(names, req.Topics[i].Topic)
+	}
+	slices.Sort(names)
+	names = slices.Compact(names)
+	if c := req.Cursor; c != nil {
+		if c.Partition < 0 || len(names) > 0 && !slices.Contains(names, c.Topic) {
+			refuseAll(resp, names)
+			return resp
+		}
+		d.first, d.firstPartition = c.Topic, int(c.Partition)
+	}
+	if len(names) == 0 {
+		d.image.TopicsFrom(d.first, func(t *cluster.Topic) bool { return d.topic(t.Name) })
+		return resp
+	}
+	for _, name := range names {
+		if name >= d.first && !d.topic(name) {
+			break
+		}
+	}
+	return resp
+}
+
+func refuseAll(resp *kmsg.DescribeTopicPartitionsResponse, names []string) {
+	for _, name := range names {
+		out := kmsg.NewDescribeTopicPartitionsResponseTopic()
+		out.Topic, out.ErrorCode = &name, errcode.InvalidRequest
+		resp.Topics = append(resp.Topics, out)
+	}
+}
+
+type partitionDescriber struct {
+	image          *cluster.Image
+	resp           *kmsg.DescribeTopicPartitionsResponse
+	left           int    // partitions that the answer may still hold
+	first          string // topic that the cursor names
+	firstPartition int
+}
+
+// topic adds one topic and returns false when the answer is full.
+func (d *partitionDescriber) topic(name string) bool {
+	if d.left == 0 {
+		d.stopAt(name, 0)
+		return false
+	}
+	out := kmsg.NewDescribeTopicPartitionsResponseTopic()
+	out.Topic = &name
+	out.AuthorizedOperations = call.OperationsOfTopic
+	t := d.image.TopicByName([]byte(name))
+	if t == nil {
+		out.ErrorCode = errcode.UnknownTopicOrPartition
+		if cluster.CheckTopicName(name) != nil {
+			out.ErrorCode = errcode.InvalidTopic
+		}
+		d.resp.Topics = append(d.resp.Topics, out)
+		return true
+	}
+	out.TopicID = t.ID
+	from := 0
+	if name == d.first {
+		from = min(d.firstPartition, len(t.Partitions))
+	}
+	to := min(len(t.Partitions), from+d.left)
+	for i := from; i < to; i++ {
+		out.Partitions = append(out.Partitions, d.partition(t, i))
+	}
+	d.left -= to - from
+	d.resp.Topics = append(d.resp.Topics, out)
+	if to < len(t.Partitions) {
+		d.stopAt(name, to)
+		return false
+	}
+	return true
+}
+
+func (d *partitionDescriber) partition(t *cluster.Topic, i int) kmsg.DescribeTopicPartitionsResponseTopicPartition {
+	p := &t.Partitions[i]
+	out := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
+	out.Partition, out.LeaderID, out.LeaderEpoch, out.Replicas, out.ISR = int32(i), p.Leader, p.LeaderEpoch, p.Replicas, p.ISR
+	out.EligibleLeaderReplicas, out.LastKnownELR = []int32{}, []int32{}
+	out.OfflineReplicas = node.OfflineReplicas(d.image, p)
+	if p.Leader < 0 {
+		out.ErrorCode = errcode.LeaderNotAvailable
+	}
+	return out
+}
+
+func (d *partitionDescriber) stopAt(topic string, partition int) {
+	c := kmsg.NewDescribeTopicPartitionsResponseNextCursor()
+	c.Topic, c.Partition = topic, int32(partition)
+	d.resp.NextCursor = &c
+}

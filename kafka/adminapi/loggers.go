@@ -1,0 +1,82 @@
+package adminapi
+
+import (
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/errcode"
+	"millrace/meta/config"
+)
+
+// The levels that components log at are configs of the broker's loggers, as in Kafka (KIP-412): they change at once, and
+// the next start goes by the settings again.
+
+// describeLoggers returns the level that counts for each component, and that of those without one of their own.
+func (s *Service) describeLoggers() []config.Entry {
+	levels := *s.logLevels.Load()
+	var entries []config.Entry
+	add := func(name, component string) {
+		entries = append(entries, config.Entry{Name: name, Value: config.LogLevelName(levels.Of(component)), Source: config.SourceLogger})
+	}
+	add(config.RootLogger, "")
+	for _, component := range config.LogComponents() {
+		add(component, component)
+	}
+	return entries
+}
+
+// alterLoggers changes levels of loggers, all that are asked for or none. It returns false where a is about something else.
+func (s *Service) alterLoggers(a *alteration, validateOnly bool) bool {
+	if a.kind != kmsg.ConfigResourceTypeBrokerLogger {
+		return false
+	}
+	if message := s.checkBrokerName(a.name); message != "" {
+		a.refuse(errcode.InvalidRequest, "%s", message)
+	}
+	if a.ops == nil && a.code == errcode.None {
+		a.refuse(errcode.InvalidRequest, "loggers can only be changed one by one, by IncrementalAlterConfigs")
+	}
+	for a.code == errcode.None {
+		old := s.logLevels.Load()
+		levels := maps.Clone(*old)
+		for i := range a.ops {
+			a.alterLogger(levels, &a.ops[i])
+		}
+		if a.code != errcode.None || validateOnly {
+			break
+		}
+		if s.logLevels.CompareAndSwap(old, &levels) {
+			s.log.Info("levels of loggers changed", slog.Int("loggers", len(a.ops)))
+			break
+		}
+	}
+	return true
+}
+
+func (a *alteration) alterLogger(levels config.LogLevels, op *config.Op) {
+	component := op.Name
+	if component == config.RootLogger {
+		component = ""
+	}
+	switch {
+	case op.Kind != config.Set && op.Kind != config.Delete:
+		a.refuse(errcode.InvalidRequest, "the level of a logger can be set or deleted, and nothing else")
+	case component != "" && !slices.Contains(config.LogComponents(), component) || op.Name == "":
+		a.refuse(errcode.InvalidConfig, "there is no logger %q, only %s and %s", op.Name, config.RootLogger, strings.Join(config.LogComponents(), ", "))
+	case op.Kind == config.Delete && component == "":
+		a.refuse(errcode.InvalidRequest, "the level of the logger %s can be set, not deleted", config.RootLogger)
+	case op.Kind == config.Delete:
+		delete(levels, component)
+	default:
+		level, err := config.ParseLogLevelName(op.Value)
+		if err != nil {
+			a.refuse(errcode.InvalidConfig, "logger %s: %v", op.Name, err)
+			return
+		}
+		levels[component] = level
+	}
+}

@@ -1,0 +1,151 @@
+package kafka
+
+import (
+	"time"
+
+	"millrace/netio"
+	"millrace/node/work"
+	"millrace/perf"
+)
+
+// largeRequest is the memory from which on a request goes to the few workers for large ones: decoding and answering
+// it takes tens of milliseconds of a processor.
+const largeRequest = 4 << 20
+
+const requestTooLarge = "request would take more memory than half of queued.max.request.bytes"
+
+// admit lets a request go to a worker when what it will take fits into the bytes in flight. One that can
+// never fit closes its connection; one that does not fit now is tried again.
+func (l *loop) admit(e *exchange) {
+	version := e.version
+	if e.api.key == keyApiVersions && version > e.api.max {
+		l.reply(e, l.server.apiVersionsTooNew(e.correlation))
+		return
+	}
+	if len(e.body) <= loopEstimateMax {
+		bytes, err := e.api.estimate(version, e.body)
+		l.estimated(e, bytes, err)
+		return
+	}
+	l.server.node.Work.Run(work.Busy, func() {
+		l.server.o.Lender.During(func() {
+			bytes, err := e.api.estimate(version, e.body)
+			l.net.Post(&estimate{l, e, bytes, err})
+		})
+	})
+}
+
+// loopEstimateMax is the size of the largest request whose memory an event loop estimates itself: that takes up to 10
+// nanoseconds a byte.
+const loopEstimateMax = 256 << 10
+
+// giveWayAt lets others have their turn after every 512 elements that a worker reads, some 50 microseconds.
+func giveWayAt(element int) {
+	if element%512 == 511 {
+		perf.GiveWay()
+	}
+}
+
+// estimate is what a worker found that a request will take.
+type estimate struct {
+	loop  *loop
+	e     *exchange
+	bytes int64
+	err   error
+}
+
+// RunOnLoop goes on with the request.
+func (s *estimate) RunOnLoop(*netio.Loop) { s.loop.estimated(s.e, s.bytes, s.err) }
+
+// estimated lets a request go on that will take so much.
+func (l *loop) estimated(e *exchange, bytes int64, err error) {
+	switch {
+	case err != nil:
+		l.closeConn(e, err.Error())
+		return
+	case bytes > l.server.node.Config.QueuedRequestBytesMax/2:
+		l.closeConn(e, requestTooLarge)
+		return
+	}
+	e.charged = bytes
+	if len(l.waiting) > 0 || !e.Charge(bytes) {
+		l.waiting = append(l.waiting, e)
+		l.armTimer()
+		return
+	}
+	l.work(e)
+}
+
+// wideRequest is the number of partitions from which on a Produce or Fetch is counted beyond its frame: below,
+// what is kept of each is small beside the rest.
+const wideRequest = 4096
+
+// afford counts what a request that runs on the loop takes beside its frame. It returns false when the request
+// is not to go on: it can never fit and was closed, or it does not fit now and will be started again.
+func (l *loop) afford(e *exchange, bytes int64) bool {
+	switch {
+	case e.charged > 0:
+		return true // it has waited for it
+	case bytes > l.server.node.Config.QueuedRequestBytesMax/2:
+		l.closeConn(e, requestTooLarge)
+		return false
+	}
+	e.charged = bytes
+	if len(l.waiting) == 0 && e.Charge(bytes) {
+		return true
+	}
+	e.retain()
+	e.conn.alone++ // those behind it stay behind it
+	l.waiting = append(l.waiting, e)
+	l.armTimer()
+	return false
+}
+
+// resume starts a request whose bytes were granted.
+func (l *loop) resume(e *exchange) {
+	e.started = l.server.o.Now()
+	if e.api.class == onWorker {
+		l.work(e)
+		return
+	}
+	c := e.conn
+	c.alone--
+	e.api.start(l, e)
+	c.pump()
+}
+
+func (l *loop) retryAdmission() {
+	for len(l.waiting) > 0 {
+		e := l.waiting[0]
+		if e.conn.net.Closed() {
+			l.waiting = l.waiting[1:]
+			l.drop(e)
+			continue
+		}
+		if !e.Charge(e.charged) && !e.overdraw() {
+			return
+		}
+		l.waiting = l.waiting[1:]
+		l.resume(e)
+	}
+	l.waiting = nil
+}
+
+// overdraftWait is how long a request waits for memory before it may exceed the limit.
+const overdraftWait = time.Second
+
+// overdraw lets one request at a time run without being charged. Requests that wait for memory hold their frames, so
+// a few large ones would otherwise block each other, and all requests behind them, for ever.
+func (e *exchange) overdraw() bool {
+	s := e.conn.loop.server
+	due := e.conn.hurried || s.o.Now().Sub(e.started) >= overdraftWait
+	e.overdrawn = due && s.overdrawn.CompareAndSwap(false, true)
+	return e.overdrawn
+}
+
+func (e *exchange) endOverdraft() {
+	if e.overdrawn {
+		e.overdrawn = false
+		e.conn.loop.server.overdrawn.Store(false)
+	}
+}

@@ -1,0 +1,74 @@
+package kafka
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/call"
+)
+
+// apis lists every API that is answered. An API is listed only when it is complete for its range.
+func (s *Server) apis() []api {
+	return append([]api{
+		{key: 0, name: "Produce", min: 0, max: 13, flexible: 9, class: onLoop, start: (*loop).produce,
+			note: "v0-v2 are advertised for the feature negotiation of old clients and closed, as Kafka 4.4 does"},
+		{key: 1, name: "Fetch", min: 4, max: 18, flexible: 12, class: onLoop, start: (*loop).fetch,
+			note: "always from the leader; incremental sessions of KIP-227"},
+	}, s.workerAPIs()...)
+}
+
+// workerAPIs lists the APIs whose requests are answered on a worker, by key.
+func (s *Server) workerAPIs() []api {
+	row := func(key int16, name string, min, max, flexible int16, handle call.Handler, note string) api {
+		return api{key: key, name: name, min: min, max: max, flexible: flexible, class: onWorker,
+			handle: handle, request: layoutOf(key), note: note}
+	}
+	later := func(key int16, name string, min, max, flexible int16, start func(*call.Request), note string) api {
+		a := row(key, name, min, max, flexible, nil, note)
+		a.waits, a.handle = true, func(r *call.Request) kmsg.Response { start(r); return call.Pending{} }
+		return a
+	}
+	metadata := row(3, "Metadata", 0, 13, 9, s.metadata,
+		"creates missing topics where auto.create.topics.enable and the request allow it")
+	metadata.inPlace = func() kmsg.Request { return new(metadataRequest) }
+	return []api{
+		row(2, "ListOffsets", 1, 11, 6, s.listOffsets,
+			"-4 from v8, -5 from v9, -6 from v11; without tiering -4 is the log start, -5 and -6 answer offset -1"),
+		metadata,
+		later(8, "OffsetCommit", 2, 10, 8, s.groups.OffsetCommit, "v10 names topics by id"),
+		row(9, "OffsetFetch", 1, 10, 6, s.groups.OffsetFetch, "several groups from v8, topics by id in v10"),
+		row(10, "FindCoordinator", 0, 6, 3, s.groups.FindCoordinator,
+			"of groups; for a transactional id TRANSACTIONAL_ID_AUTHORIZATION_FAILED, since there are no transactions yet"),
+		later(11, "JoinGroup", 0, 9, 6, s.groups.JoinGroup, ""),
+		later(12, "Heartbeat", 0, 4, 4, s.groups.Heartbeat, ""),
+		later(13, "LeaveGroup", 0, 5, 4, s.groups.LeaveGroup, ""),
+		later(14, "SyncGroup", 0, 5, 4, s.groups.SyncGroup, ""),
+		later(15, "DescribeGroups", 0, 6, 5, s.groups.DescribeGroups, ""),
+		later(16, "ListGroups", 0, 5, 3, s.groups.ListGroups, "groups of the types Classic and Consumer"),
+		row(18, "ApiVersions", 0, 5, 3, s.apiVersions,
+			"a version above the range is answered in the layout of v0; v5 checks cluster id and node id"),
+		row(19, "CreateTopics", 2, 7, 5, s.admin.CreateTopics, ""),
+		row(20, "DeleteTopics", 1, 6, 4, s.admin.DeleteTopics, ""),
+		row(21, "DeleteRecords", 0, 2, 2, s.admin.DeleteRecords, ""),
+		row(22, "InitProducerId", 0, 5, 2, s.initProducerID,
+			"without a transactional id only; with one TRANSACTIONAL_ID_AUTHORIZATION_FAILED, since there are no transactions yet"),
+		row(23, "OffsetForLeaderEpoch", 2, 4, 4, s.offsetForLeaderEpoch, ""),
+		row(32, "DescribeConfigs", 1, 4, 4, s.admin.DescribeConfigs, ""),
+		row(33, "AlterConfigs", 0, 2, 2, s.admin.AlterConfigs, ""),
+		row(34, "AlterReplicaLogDirs", 1, 2, 2, s.admin.AlterReplicaLogDirs, "a restart ends moves under way"),
+		row(35, "DescribeLogDirs", 1, 5, 2, s.admin.DescribeLogDirs, ""),
+		row(37, "CreatePartitions", 0, 3, 2, s.admin.CreatePartitions, ""),
+		later(42, "DeleteGroups", 0, 3, 2, s.groups.DeleteGroups, ""),
+		row(44, "IncrementalAlterConfigs", 0, 1, 1, s.admin.IncrementalAlterConfigs, ""),
+		row(45, "AlterPartitionReassignments", 0, 1, 0, s.admin.AlterPartitionReassignments, "to the replica that a partition has; others do not exist"),
+		row(46, "ListPartitionReassignments", 0, 0, 0, s.admin.ListPartitionReassignments, "there never are any"),
+		later(47, "OffsetDelete", 0, 0, -1, s.groups.OffsetDelete, ""),
+		row(48, "DescribeClientQuotas", 0, 1, 1, s.admin.DescribeClientQuotas, ""),
+		row(49, "AlterClientQuotas", 0, 1, 1, s.admin.AlterClientQuotas, "of clients without users: all are ANONYMOUS"),
+		row(60, "DescribeCluster", 0, 2, 0, s.admin.DescribeCluster, ""),
+		row(61, "DescribeProducers", 0, 0, 0, s.admin.DescribeProducers, ""),
+		later(68, "ConsumerGroupHeartbeat", 0, 1, 0, s.groups.ConsumerGroupHeartbeat, "v1 has regular expressions, of the syntax of RE2"),
+		later(69, "ConsumerGroupDescribe", 0, 1, 0, s.groups.ConsumerGroupDescribe, ""),
+		row(74, "ListConfigResources", 0, 1, 0, s.admin.ListConfigResources, ""),
+		row(75, "DescribeTopicPartitions", 0, 0, 0, s.admin.DescribeTopicPartitions, ""),
+	}
+}

@@ -1,0 +1,45 @@
+package call
+
+import "strings"
+
+// textBytesMax bounds texts that go out: older versions have no room for more than 32,767 bytes, and requests of many
+// faults would be answered with more than they are.
+const textBytesMax = 8 << 10
+
+// TextOrNull is how a text that may be missing goes out.
+func TextOrNull(text string) *string {
+	if text == "" {
+		return nil
+	}
+	if len(text) > textBytesMax {
+		text = strings.ToValidUTF8(text[:textBytesMax], "") + "..."
+	}
+	return &text
+}
+
+// Seen is the set of keys that a request has named. The zero value knows none.
+type Seen[K comparable] struct{ seen map[K]struct{} }
+
+// Again adds a key and tells whether it was there.
+func (r *Seen[K]) Again(key K) bool {
+	if r.seen == nil {
+		r.seen = make(map[K]struct{})
+	}
+	if _, ok := r.seen[key]; ok {
+		return true
+	}
+	r.seen[key] = struct{}{}
+	return false
+}
+
+// PartitionName is a partition as requests name it.
+type PartitionName struct {
+	Topic     string
+	Partition int32
+}
+
+// What may be done without an authorizer, as bits by operation (KIP-430).
+const (
+	OperationsOfCluster = 1<<5 | 1<<7 | 1<<8 | 1<<9 | 1<<10 | 1<<11 | 1<<12
+	OperationsOfTopic   = 1<<3 | 1<<4 | 1<<5 | 1<<6 | 1<<7 | 1<<8 | 1<<10 | 1<<11
+)

@@ -1,0 +1,182 @@
+// Package errcode holds Kafka's error codes, and is the only place that turns errors of the layers below into them.
+package errcode
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/kafka/fetchsession"
+	"millrace/kafka/recordbatch"
+	"millrace/meta"
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+	"millrace/node"
+)
+
+// The error codes of the wire that are sent, with the names of the protocol guide.
+const (
+	UnknownServerError                 int16 = -1
+	None                               int16 = 0
+	OffsetOutOfRange                   int16 = 1
+	CorruptMessage                     int16 = 2
+	UnknownTopicOrPartition            int16 = 3
+	LeaderNotAvailable                 int16 = 5
+	NotLeaderOrFollower                int16 = 6
+	RequestTimedOut                    int16 = 7
+	MessageTooLarge                    int16 = 10
+	CoordinatorLoadInProgress          int16 = 14
+	CoordinatorNotAvailable            int16 = 15
+	NotCoordinator                     int16 = 16
+	InvalidTopic                       int16 = 17
+	NotEnoughReplicas                  int16 = 19
+	InvalidRequiredAcks                int16 = 21
+	InconsistentGroupProtocol          int16 = 23
+	InvalidTimestamp                   int16 = 32
+	UnsupportedVersion                 int16 = 35
+	TopicAlreadyExists                 int16 = 36
+	InvalidPartitions                  int16 = 37
+	InvalidReplicationFactor           int16 = 38
+	InvalidReplicaAssignment           int16 = 39
+	InvalidConfig                      int16 = 40
+	NotController                      int16 = 41
+	InvalidRequest                     int16 = 42
+	PolicyViolation                    int16 = 44
+	OutOfOrderSequence                 int16 = 45
+	InvalidProducerEpoch               int16 = 47
+	TransactionalIDAuthorizationFailed int16 = 53
+	KafkaStorageError                  int16 = 56
+	LogDirNotFound                     int16 = 57
+	UnknownProducerID                  int16 = 59
+	FetchSessionIDNotFound             int16 = 70
+	InvalidFetchSessionEpoch           int16 = 71
+	TopicDeletionDisabled              int16 = 73
+	FencedLeaderEpoch                  int16 = 74
+	UnknownLeaderEpoch                 int16 = 75
+	UnsupportedCompressionType         int16 = 76
+	NoReassignmentInProgress           int16 = 85
+	InvalidRecord                      int16 = 87
+	ThrottlingQuotaExceeded            int16 = 89
+	UnknownTopicID                     int16 = 100
+	InconsistentTopicID                int16 = 103
+	FetchSessionTopicIDError           int16 = 106
+	MismatchedEndpointType             int16 = 114
+	UnsupportedEndpointType            int16 = 115
+	RebootstrapRequired                int16 = 129
+)
+
+// Of returns the code of an error of the engine or the batch codec, or of a proposal that did not come
+// back. An error it does not know is UNKNOWN_SERVER_ERROR.
+func Of(err error) int16 {
+	switch err { // what the hot path meets for each partition, without unwrapping or allocating
+	case nil:
+		return None
+	case node.ErrUnknownTopic, node.ErrUnknownPartition:
+		return UnknownTopicOrPartition
+	case node.ErrUnknownTopicID:
+		return UnknownTopicID
+	case node.ErrNotLeader:
+		return NotLeaderOrFollower
+	}
+	return ofWrapped(err)
+}
+
+func ofWrapped(err error) int16 {
+	is := func(targets ...error) bool {
+		return slices.ContainsFunc(targets, func(t error) bool { return errors.Is(err, t) })
+	}
+	var wire *kerr.Error
+	switch {
+	case errors.As(err, &wire): // of the coordinator of groups
+		return wire.Code
+	case is(engine.ErrFencedEpoch):
+		return FencedLeaderEpoch
+	case is(engine.ErrUnknownEpoch):
+		return UnknownLeaderEpoch
+	case is(engine.ErrOutOfOrderSequence):
+		return OutOfOrderSequence
+	case is(engine.ErrInvalidProducerEpoch):
+		return InvalidProducerEpoch
+	case is(engine.ErrUnknownProducer):
+		return UnknownProducerID
+	case is(engine.ErrOffsetOutOfRange):
+		return OffsetOutOfRange
+	case is(engine.ErrShardDeleted):
+		return UnknownTopicOrPartition
+	case is(engine.ErrBackpressure, recordbatch.ErrMemory, context.DeadlineExceeded):
+		return RequestTimedOut // retriable
+	case is(engine.ErrClosed):
+		return NotLeaderOrFollower
+	case is(engine.ErrCorrupt, model.ErrChecksum, model.ErrNotAppend, model.ErrForeign, model.ErrMalformed, model.ErrShort):
+		return CorruptMessage
+	case is(engine.ErrStorage, meta.ErrShort, meta.ErrFailed):
+		return KafkaStorageError
+	case is(recordbatch.ErrCorrupt):
+		return CorruptMessage
+	case is(recordbatch.ErrTooLarge):
+		return MessageTooLarge
+	case is(recordbatch.ErrTimestamp):
+		return InvalidTimestamp
+	case is(recordbatch.ErrUnsupportedCodec):
+		return UnsupportedCompressionType
+	case is(recordbatch.ErrInvalidRecord):
+		return InvalidRecord
+	case is(recordbatch.ErrTransactional):
+		return TransactionalIDAuthorizationFailed
+	case is(fetchsession.ErrNotFound):
+		return FetchSessionIDNotFound
+	case is(fetchsession.ErrInvalidEpoch):
+		return InvalidFetchSessionEpoch
+	case is(fetchsession.ErrTopicID):
+		return FetchSessionTopicIDError
+	case is(meta.ErrNotLeader):
+		return NotController
+	case is(context.Canceled):
+		return NotController // the broker stops
+	default:
+		return UnknownServerError
+	}
+}
+
+// OfConfig returns the code of a refusal of configs that are altered: INVALID_REQUEST where the request
+// cannot be meant, as in Kafka, INVALID_CONFIG where a value is at fault.
+func OfConfig(err error) int16 {
+	if e := (*config.Error)(nil); errors.As(err, &e) && (e.Kind == config.KindNotDynamic || e.Kind == config.KindNull) {
+		return InvalidRequest
+	}
+	return InvalidConfig
+}
+
+// OfOutcome returns the code of what the cluster state answered.
+func OfOutcome(o cluster.Code) int16 {
+	switch o {
+	case cluster.OK:
+		return None
+	case cluster.ErrTopicExists:
+		return TopicAlreadyExists
+	case cluster.ErrUnknownTopic:
+		return UnknownTopicOrPartition
+	case cluster.ErrUnknownTopicID:
+		return UnknownTopicID
+	case cluster.ErrInvalidName, cluster.ErrNameCollision:
+		return InvalidTopic
+	case cluster.ErrInvalidPartitions:
+		return InvalidPartitions
+	case cluster.ErrTooManyPartitions:
+		return PolicyViolation
+	case cluster.ErrInvalidReplicationFactor:
+		return InvalidReplicationFactor
+	case cluster.ErrInvalidAssignment:
+		return InvalidReplicaAssignment
+	case cluster.ErrInvalidRequest, cluster.ErrUnknownBroker:
+		return InvalidRequest
+	case cluster.ErrConflict:
+		return RequestTimedOut // somebody else was faster again and again: retriable
+	default:
+		return UnknownServerError
+	}
+}

@@ -1,0 +1,58 @@
+package groupapi
+
+import (
+	"fmt"
+
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// FindCoordinator (10), versions 0 to 6: v1 types of keys, v4 several keys (KIP-699), v6 share groups (KIP-932).
+// There are no transactions and no share groups yet. A transactional id is refused with
+// TRANSACTIONAL_ID_AUTHORIZATION_FAILED, which every client takes as final, where "not available" would make them
+// ask again for ever; a share key is a type that is not known.
+
+const (
+	coordinatorOfGroup       = 0
+	coordinatorOfTransaction = 1
+)
+
+// FindCoordinator names this broker for every group.
+func (s *Service) FindCoordinator(r *call.Request) kmsg.Response {
+	req := r.Body.(*kmsg.FindCoordinatorRequest)
+	resp := req.ResponseKind().(*kmsg.FindCoordinatorResponse)
+	kind := int8(coordinatorOfGroup)
+	if r.Version >= 1 {
+		kind = req.CoordinatorType
+	}
+	answer := kmsg.NewFindCoordinatorResponseCoordinator()
+	answer.NodeID, answer.Port = -1, -1
+	switch kind {
+	case coordinatorOfGroup:
+		answer.ErrorCode = errcode.CoordinatorNotAvailable
+		for _, e := range s.node.Endpoints(s.node.Image(), r.Listener) {
+			if e.Node == s.node.ID {
+				answer.ErrorCode, answer.NodeID, answer.Host, answer.Port = errcode.None, e.Node, e.Host, e.Port
+			}
+		}
+	case coordinatorOfTransaction:
+		answer.ErrorCode = errcode.TransactionalIDAuthorizationFailed
+		answer.ErrorMessage = call.TextOrNull("transactions are not supported")
+	default:
+		answer.ErrorCode = errcode.InvalidRequest
+		answer.ErrorMessage = call.TextOrNull(fmt.Sprintf("coordinator type %d is not known", kind))
+	}
+	if r.Version < 4 {
+		resp.ErrorCode, resp.ErrorMessage = answer.ErrorCode, answer.ErrorMessage
+		resp.NodeID, resp.Host, resp.Port = answer.NodeID, answer.Host, answer.Port
+		return resp
+	}
+	resp.Coordinators = make([]kmsg.FindCoordinatorResponseCoordinator, len(req.CoordinatorKeys))
+	for i, key := range req.CoordinatorKeys {
+		resp.Coordinators[i] = answer
+		resp.Coordinators[i].Key = key
+	}
+	return resp
+}

@@ -1,0 +1,25 @@
+package groupapi
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
+	"millrace/kafka/group"
+)
+
+// ListGroups (16), versions 0 to 5: v4 filter by state (KIP-518), v5 types and a filter by them (KIP-848).
+
+// ListGroups lists the groups by id.
+func (s *Service) ListGroups(r *call.Request) {
+	req := r.Body.(*kmsg.ListGroupsRequest)
+	resp := req.ResponseKind().(*kmsg.ListGroupsResponse)
+	list := func(c *group.Coordinator, _ group.Now) {
+		resp.Groups = c.List(req.StatesFilter, req.TypesFilter)
+		r.Reply(resp)
+	}
+	if !s.run(list) {
+		resp.ErrorCode = errcode.NotCoordinator
+		r.Reply(resp)
+	}
+}

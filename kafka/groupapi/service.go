@@ -1,0 +1,270 @@
+package groupapi
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"log/slog"
+	"runtime/debug"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"millrace/engine/model"
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
+	"millrace/kafka/group"
+	"millrace/kafka/group/consumer"
+	"millrace/meta/cluster"
+	"millrace/node"
+)
+
+// Service drives the coordinator: one goroutine owns it, takes what is asked of it in order, and has its changes
+// replicated, one command at a time. What comes in while a command is in flight goes into the next one: commits
+// of many members share a command and a sync.
+type Service struct {
+	o       Options
+	node    *node.Node
+	ctx     context.Context
+	started time.Time // origin of the monotonic clock
+
+	mu      sync.Mutex
+	queue   []func(*group.Coordinator, group.Now)
+	stopped bool
+
+	wake     chan struct{} // of size 1
+	stopping chan struct{} // closed when stopped is set
+	done     chan struct{} // closed when the goroutine has ended
+	regexes  regexResolver
+}
+
+// Start runs the coordinator until Stop. ctx bounds its proposals.
+func Start(ctx context.Context, o Options) *Service {
+	s := &Service{o: o, node: o.Node, ctx: ctx, started: time.Now(),
+		wake: make(chan struct{}, 1), stopping: make(chan struct{}), done: make(chan struct{})}
+	s.regexes.groups = s
+	go s.serve()
+	o.Node.Cluster.OnChange(s.onChange)
+	return s
+}
+
+// groupTopics are the topics of one image: the coordinator's goroutine takes a newer one between calls only.
+type groupTopics struct{ image *cluster.Image }
+
+func groupTopic(t *cluster.Topic) (consumer.Topic, bool) {
+	if t == nil {
+		return consumer.Topic{}, false
+	}
+	return consumer.Topic{ID: t.ID, Name: t.Name, Partitions: int32(len(t.Partitions))}, true
+}
+
+// Topic implements consumer.Topics.
+func (s *groupTopics) Topic(name string) (consumer.Topic, bool) {
+	return groupTopic(s.image.TopicByName([]byte(name)))
+}
+
+// TopicByID implements consumer.Topics.
+func (s *groupTopics) TopicByID(id model.TopicID) (consumer.Topic, bool) {
+	return groupTopic(s.image.TopicByID(id))
+}
+
+// now is the time of both clocks.
+func (s *Service) now() group.Now {
+	return group.Now{Monotonic: time.Since(s.started), Unix: s.o.Now().UnixMilli()}
+}
+
+// run lets f run on the coordinator's goroutine. It returns false, and f never runs, when that has stopped. What
+// is queued is bounded by the bytes in flight of the requests that it is for.
+func (s *Service) run(f func(*group.Coordinator, group.Now)) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stopped {
+		return false
+	}
+	s.queue = append(s.queue, f)
+	s.nudge()
+	return true
+}
+
+// groupsInTurn is how many groups of one request the coordinator shows at a time.
+const groupsInTurn = 256
+
+// each lets show run for every group that a request names, once for one that it names again: its members may take a
+// megabyte of the answer. Other requests come between, however many there are. Then it lets end run. From where the
+// coordinator has stopped, show is given none. Both run on one goroutine, the coordinator's or the caller's.
+func (s *Service) each(ids []string, show func(c *group.Coordinator, id string), end func()) {
+	var named call.Seen[string]
+	ids = slices.DeleteFunc(ids, named.Again)
+	turn := func(c *group.Coordinator, n int) {
+		for _, id := range ids[:n] {
+			show(c, id)
+		}
+		ids = ids[n:]
+	}
+	var next func(*group.Coordinator, group.Now)
+	goOn := func() {
+		switch {
+		case len(ids) == 0:
+			end()
+		case !s.run(next):
+			turn(nil, len(ids))
+			end()
+		}
+	}
+	next = func(c *group.Coordinator, _ group.Now) {
+		turn(c, min(len(ids), groupsInTurn))
+		goOn()
+	}
+	goOn()
+}
+
+func (s *Service) nudge() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Stop refuses what waits and whatever comes, with NOT_COORDINATOR, and ends the goroutine.
+func (s *Service) Stop() {
+	s.mu.Lock()
+	was := s.stopped
+	s.stopped = true
+	s.mu.Unlock()
+	if !was {
+		close(s.stopping)
+		s.nudge()
+	}
+	<-s.done
+	s.regexes.running.Wait()
+}
+
+// ended tells whether this broker coordinates no more.
+func (s *Service) ended() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.stopped
+}
+
+// clientOf is who sent a request.
+func clientOf(r *call.Request) group.Client {
+	return group.Client{ID: r.ClientID, Host: "/" + node.HostOf(r.Remote)}
+}
+
+// take returns what is queued, and whether nothing will come any more.
+func (s *Service) take(into []func(*group.Coordinator, group.Now)) (list []func(*group.Coordinator, group.Now), stopped bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	list, s.queue = s.queue, into[:0]
+	return list, s.stopped
+}
+
+// serve is the goroutine.
+func (s *Service) serve() {
+	defer close(s.done)
+	o := s.node.Config
+	topics := &groupTopics{image: s.node.Image()}
+	term := s.o.Proposer.Term()
+	c := group.New(group.Options{
+		SessionTimeoutMin: o.GroupSessionMin, SessionTimeoutMax: o.GroupSessionMax, InitialDelay: o.GroupInitialDelay,
+		MembersMax: o.GroupMembersMax, OffsetMetadataMax: o.OffsetMetadataMax,
+		OffsetsRetention: o.OffsetsRetention, OffsetsCheck: o.OffsetsCheck, NewID: newMemberID,
+		Topics: topics, Resolve: s.regexes.resolve, ConsumerConfig: s.consumerConfig, SetAside: s.logSetAside,
+	}, s.o.Groups, s.now())
+	c.SweepTopics(func(id model.TopicID) bool { return topics.image.TopicByID(id) != nil })
+	timer := time.NewTimer(time.Hour)
+	defer timer.Stop()
+	raft := newReplicator(s, c, term)
+	defer raft.stall.Stop()
+	var spare []func(*group.Coordinator, group.Now)
+	for {
+		list, stopped := s.take(spare)
+		now := s.now()
+		for _, f := range list {
+			topics.image = s.node.Image()
+			f(c, now)
+		}
+		clear(list)
+		spare = list
+		topics.image = s.node.Image()
+		c.Tick(now)
+		if stopped {
+			break
+		}
+		raft.send()
+		if at, ok := c.Deadline(); ok {
+			timer.Reset(at - time.Since(s.started))
+		}
+		select {
+		case <-s.wake:
+		case <-timer.C:
+		case <-raft.stall.C:
+			raft.stalled(s.now())
+		case outcome := <-raft.result:
+			raft.arrived(outcome, s.now())
+		}
+	}
+	if raft.busy {
+		raft.arrived(<-raft.result, s.now())
+	}
+	c.Lost(s.now())
+}
+
+func (s *Service) logSetAside(id, reason string, pause time.Duration) {
+	s.o.Logger.Error("group set aside after an internal error: its offsets are kept and its members rejoin after the pause; please report this",
+		slog.String("group", id), slog.String("reason", reason), slog.Duration("pause", pause), slog.String("stack", string(debug.Stack())))
+}
+
+// onChange tells the coordinator of topics that came, went or grew, and of configs.
+func (s *Service) onChange(d cluster.Delta) {
+	if len(d.Topics) > 0 {
+		s.run(func(c *group.Coordinator, _ group.Now) { c.TopicsChanged() })
+	}
+	if d.BrokerConfigs || d.GroupConfigs {
+		s.run(func(c *group.Coordinator, _ group.Now) { c.ConfigsChanged() })
+	}
+	for _, t := range d.Topics {
+		if t.Old != nil && t.New == nil {
+			id := t.Old.ID
+			s.run(func(c *group.Coordinator, _ group.Now) { c.DeleteTopic(id) })
+		}
+	}
+}
+
+// newMemberID returns a random text in the form of a UUID.
+func newMemberID() string {
+	var b [16]byte
+	rand.Read(b[:]) // never fails
+	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
+	h := hex.EncodeToString(b[:])
+	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
+}
+
+// GroupStore returns the groups' durable state.
+func (s *Service) GroupStore() *group.Store { return s.o.Groups }
+
+// consumerConfig returns what takes effect for a group of the consumer protocol.
+func (s *Service) consumerConfig(id string) consumer.Config {
+	b, image := s.node.Config, s.node.Image()
+	g := b.Consumer.Clamp(s.node.Settings().Group(image.GroupConfigs(id).Configs))
+	c := consumer.DefaultConfig()
+	c.SessionTimeout, c.HeartbeatInterval, c.AssignmentInterval = g.ConsumerSession, g.ConsumerHeartbeat, g.ConsumerAssignment
+	c.MembersMax, c.ClassicMax, c.Assignors = b.ConsumersMax, b.GroupMembersMax, b.ConsumerAssignors
+	c.Policy, _ = consumer.ParsePolicy(b.ConsumerMigration)
+	return c
+}
+
+// codeOfGroup returns the code of an error of the coordinator, which are all Kafka's own.
+func codeOfGroup(err error) (int16, *string) {
+	if err == nil {
+		return errcode.None, nil
+	}
+	var e *kerr.Error
+	if errors.As(err, &e) {
+		return e.Code, call.TextOrNull(e.Description)
+	}
+	return errcode.UnknownServerError, nil
+}

@@ -1,0 +1,121 @@
+package kafka
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/call"
+	"millrace/meta/cluster"
+	"millrace/netio"
+	"millrace/node/work"
+	"millrace/perf"
+)
+
+// job is a request on its way through a worker and back, and the request's call.Transport. The stages, in order: the
+// loop admits it against the bytes in flight (admit.go); a worker decodes it and runs the handler; Reply encodes the
+// response, there or later elsewhere; the loop sends it and throttles the client.
+type job struct {
+	request  call.Request
+	loop     *loop
+	e        *exchange
+	detached bool         // no slice of the body points into the frame
+	reserved int          // partitions counted in Server.wide
+	reply    *perf.Buffer // nil: close the connection
+	reason   string       // why
+}
+
+func (l *loop) work(e *exchange) {
+	j := &job{loop: l, e: e, reason: "request is not answered"}
+	j.request = call.Request{Ctx: l.server.ctx, Version: e.version, ClientID: string(e.clientID), Listener: e.Conn.Listener(),
+		Remote: e.Conn.RemoteAddress(), Lookup: l.server.node.Lookup(), Quota: e.conn.quota, Transport: j}
+	switch {
+	case e.api.key == keyApiVersions:
+		j.run() // a client begins with it, it costs microseconds, and slow requests must not hold it up
+	case e.charged > largeRequest:
+		l.server.node.Work.Run(work.Large, func() { l.server.o.Lender.During(j.run) })
+	default:
+		l.server.node.Work.Run(work.Ordinary, j.run)
+	}
+}
+
+func (j *job) run() {
+	if err := j.decode(); err != nil {
+		j.reason = "malformed request: " + err.Error()
+		j.loop.net.Post(j)
+		return
+	}
+	var response kmsg.Response
+	j.request.Quota.During(func() { response = j.e.api.handle(&j.request) })
+	if _, pending := response.(call.Pending); !pending {
+		j.Reply(response)
+	}
+}
+
+// Reply implements call.Transport.
+func (j *job) Reply(response kmsg.Response) {
+	r := &j.request
+	r.Throttle.Add(r.Quota.Record(cluster.RequestPercentage, 0), cluster.RequestPercentage)
+	if response != nil {
+		if t, ok := response.(kmsg.SetThrottleResponse); ok && r.Throttle.Wait > 0 {
+			t.SetThrottle(r.Throttle.Milliseconds())
+		}
+		response.SetVersion(r.Version)
+		if j.e.api.inPlace != nil { // encoding is most of its work, and its size is known
+			r.Quota.During(func() { j.encode(response, r.ReplyBytes) })
+		} else {
+			j.encodeBounded(response)
+		}
+	}
+	if j.reserved > 0 {
+		j.loop.server.wide.release(j.reserved)
+	}
+	j.loop.net.Post(j)
+}
+
+// encodeBounded encodes a response whose size is only estimated, and drops it if it is more than may wait for readers.
+func (j *job) encodeBounded(response kmsg.Response) {
+	s, estimate := j.loop.server, j.request.ReplyBytes
+	if int64(estimate) > s.node.Config.OutboundBytesMax && j.reserved == 0 { // large ones are written one after the other
+		j.reserved = estimate / widePartitionOnWire
+		s.wide.acquire(j.reserved)
+	}
+	room := 4096 + estimate
+	if j.e.charged > largeRequest { // the response may repeat all that was named; room that stays unused is free
+		room += perf.PooledBytesMax + 2*int(j.e.charged)
+	}
+	j.encode(response, room)
+	if int64(len(j.reply.B)) > max(s.replyRoom(j.e.Conn)/2, leastReply) {
+		j.reply.Release()
+		j.reply, j.reason = nil, "the answer is large while much waits for slow readers"
+	}
+}
+
+func (j *job) encode(response kmsg.Response, room int) {
+	j.reply = j.loop.server.o.Pool.Reserve(room)
+	j.reply.B = response.AppendTo(beginReply(j.reply.B, j.e.correlation, j.e.flexible() && j.e.api.key != keyApiVersions))
+	endReply(j.reply.B)
+}
+
+// RunOnLoop sends the response.
+func (j *job) RunOnLoop(*netio.Loop) {
+	j.loop.server.answered(j.e)
+	if j.reply == nil {
+		j.loop.closeConn(j.e, j.reason)
+		return
+	}
+	j.e.conn.mute(j.request.Throttle)
+	j.loop.reply(j.e, j.reply)
+}
+
+// Forget implements call.Transport.
+func (j *job) Forget() { j.loop.net.Post((*forgotten)(j.e)) }
+
+// forgotten is an exchange whose request was read and waits.
+type forgotten exchange
+
+// RunOnLoop gives the request's bytes back.
+func (f *forgotten) RunOnLoop(*netio.Loop) {
+	e := (*exchange)(f)
+	e.forget()
+	e.conn.waits = true
+	e.conn.giveUp()
+}
