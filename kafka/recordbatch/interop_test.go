@@ -2,7 +2,6 @@ package recordbatch
 
 import (
 	"bytes"
-	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"math/rand/v2"
@@ -65,21 +64,29 @@ func TestClientReadsWhatIsEncoded(t *testing.T) {
 	}
 }
 
-// TestGoldenBatches: batches as other programs wrote them, and what they hold.
-func TestGoldenBatches(t *testing.T) {
-	paths, err := filepath.Glob("testdata/*.hex")
+// hexFiles decodes the files that match pattern, keyed by path.
+func hexFiles(t *testing.T, pattern string) map[string][]byte {
+	t.Helper()
+	paths, err := filepath.Glob(pattern)
 	if err != nil || len(paths) == 0 {
-		t.Fatal("no golden batches", err)
+		t.Fatal("no file matches", pattern, err)
 	}
+	files := map[string][]byte{}
 	for _, path := range paths {
 		digits, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		wire, err := hex.DecodeString(string(bytes.Join(bytes.Fields(digits), nil)))
-		if err != nil {
+		if files[path], err = hex.DecodeString(string(bytes.Join(bytes.Fields(digits), nil))); err != nil {
 			t.Fatal(path, err)
 		}
+	}
+	return files
+}
+
+// TestGoldenBatches round-trips batches that real clients wrote.
+func TestGoldenBatches(t *testing.T) {
+	for path, wire := range hexFiles(t, "testdata/*.hex") {
 		want, _ := readWithClient(t, wire, 0)
 		if len(want) == 0 {
 			t.Error(path, "holds nothing")
@@ -88,45 +95,11 @@ func TestGoldenBatches(t *testing.T) {
 	}
 }
 
-// TestCapturedFetches decodes the v2 batches of captured fetch answers and refuses the older message sets.
-func TestCapturedFetches(t *testing.T) {
-	paths, _ := filepath.Glob("../../../shared/cases/vectors/kafka-go/*.hex")
-	if len(paths) == 0 {
-		t.Skip("the captures are not here")
-	}
-	var v2, legacy int
-	for _, path := range paths {
-		digits, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		frame, err := hex.DecodeString(string(bytes.Join(bytes.Fields(digits), nil)))
-		if err != nil {
-			t.Fatal(path, err)
-		}
-		response := kmsg.NewPtrFetchResponse()
-		response.SetVersion(10)
-		if err := response.ReadFrom(frame[8:]); err != nil {
-			t.Fatal(path, err)
-		}
-		for rest := response.Topics[0].Partitions[0].RecordBatches; len(rest) > 0; {
-			size := int(binary.BigEndian.Uint32(rest[8:])) + logOverhead
-			wire := append([]byte(nil), rest[:size]...)
-			want, _ := readWithClient(t, wire, 0)
-			rest = rest[size:]
-			clear(wire[:8])
-			var b Batch
-			err := b.ParseProduced(wire, 1<<20)
-			if wire[16] < 2 {
-				if !errors.Is(err, ErrInvalidRecord) {
-					t.Error(path, err)
-				}
-				legacy++
-				continue
-			}
-			sameRecords(t, want, roundTrip(t, wire, 0))
-			v2++
+func TestLegacyMessageSetsAreRefused(t *testing.T) {
+	for path, wire := range hexFiles(t, "testdata/legacy/*.hex") {
+		var b Batch
+		if err := b.ParseProduced(wire, 1<<20); !errors.Is(err, ErrInvalidRecord) {
+			t.Errorf("%s: got %v, want %v", path, err, ErrInvalidRecord)
 		}
 	}
-	t.Log(v2, "batches,", legacy, "older messages")
 }
