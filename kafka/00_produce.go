@@ -8,6 +8,7 @@ import (
 	"millrace/engine/model"
 	"millrace/kafka/errcode"
 	"millrace/kafka/recordbatch"
+	"millrace/kafka/wire"
 	"millrace/meta/cluster"
 )
 
@@ -28,14 +29,14 @@ type produceRequest struct {
 	slots   []produceSlot
 	names   []byte // of the topics, copied: the frame is gone when the answer is made
 
-	rest           wireReader // what is not appended yet, in the frame
-	topicsLeft     int        // in rest, beside the one at hand
-	partitionsLeft int        // in rest, of the one at hand
-	refusal        int16      // where set, every partition gets it and nothing is appended
-	work           int64      // that appending took, see loopWorkMax
-	accepted       int64      // bytes of batches
-	recordErrors   int        // listed so far
-	throttled      int32      // milliseconds that the client has to wait
+	rest           wire.Reader // what is not appended yet, in the frame
+	topicsLeft     int         // in rest, beside the one at hand
+	partitionsLeft int         // in rest, of the one at hand
+	refusal        int16       // where set, every partition gets it and nothing is appended
+	work           int64       // that appending took, see loopWorkMax
+	accepted       int64       // bytes of batches
+	recordErrors   int         // listed so far
+	throttled      int32       // milliseconds that the client has to wait
 
 	away bool           // a worker has all but e and done
 	done *engine.Append // finished meanwhile
@@ -60,7 +61,7 @@ type produceSlot struct {
 // produce starts a Produce request.
 func (l *loop) produce(e *exchange) {
 	most := l.server.node.Config.QueuedRequestBytesMax / 2 / producedPartitionBytes // others do not fit
-	size, whole := checkProduce(wireReader{b: e.body, flexible: e.flexible()}, e.version, int(most))
+	size, whole := checkProduce(wire.NewReader(e.body, e.flexible()), e.version, int(most))
 	if !whole {
 		l.closeConn(e, "malformed Produce request, or one of too many partitions")
 		return
@@ -73,17 +74,17 @@ func (l *loop) produce(e *exchange) {
 	p.slots, p.names = slices.Grow(p.slots, size.partitions), slices.Grow(p.names, size.nameBytes)
 	p.topics = slices.Grow(p.topics, size.topics)
 	p.throttled = e.conn.throttle(cluster.ProducerByteRate, float64(len(e.body)))
-	p.rest = wireReader{b: e.body, flexible: e.flexible()}
-	_, transactional := p.rest.string()
-	p.acks = p.rest.int16()
-	p.rest.int32() // timeout: one replica has nobody to wait for
+	p.rest = wire.NewReader(e.body, e.flexible())
+	_, transactional := p.rest.NullableString()
+	p.acks = p.rest.Int16()
+	p.rest.Int32() // timeout: one replica has nobody to wait for
 	switch {
 	case transactional:
 		p.refusal = errcode.TransactionalIDAuthorizationFailed
 	case p.acks < -1 || p.acks > 1:
 		p.refusal = errcode.InvalidRequiredAcks
 	}
-	p.topicsLeft = p.rest.array(1)
+	p.topicsLeft = p.rest.Array(1)
 	switch {
 	case !l.producer.walk(p):
 		l.leave(p)
@@ -100,32 +101,32 @@ const producedPartitionBytes = 256
 type produceSize struct{ topics, partitions, nameBytes int }
 
 // checkProduce tells whether a request is whole and names no more than most topics and partitions together.
-func checkProduce(r wireReader, version int16, most int) (size produceSize, whole bool) {
-	r.string()
-	r.int16()
-	r.int32()
-	for range r.array(1) {
+func checkProduce(r wire.Reader, version int16, most int) (size produceSize, whole bool) {
+	r.NullableString()
+	r.Int16()
+	r.Int32()
+	for range r.Array(1) {
 		if version >= 13 {
-			r.take(len(model.TopicID{}))
-		} else if name, ok := r.string(); ok {
+			r.Take(len(model.TopicID{}))
+		} else if name, ok := r.NullableString(); ok {
 			size.nameBytes += len(name)
 		} else {
 			return size, false
 		}
-		n := r.array(6)
+		n := r.Array(6)
 		size.topics++
 		if size.partitions += n; size.topics+size.partitions > most {
 			return size, false
 		}
 		for range n {
-			r.int32()
-			r.bytes()
-			r.tags(noneTagged)
+			r.Int32()
+			r.NullableBytes()
+			r.SkipTags()
 		}
-		r.tags(noneTagged)
+		r.SkipTags()
 	}
-	r.tags(noneTagged)
-	return size, !r.bad
+	r.SkipTags()
+	return size, !r.Bad()
 }
 
 // Appended implements engine.Owner.
@@ -179,46 +180,46 @@ func (l *loop) replyProduce(p *produceRequest) {
 		size += len(p.slots[i].message) + p.slots[i].bad.wireBytes()
 	}
 	reply := l.server.o.Pool.Reserve(size)
-	b := beginReply(reply.B, e.correlation, flexible)
-	b = appendArrayLength(b, len(p.topics), flexible)
+	b := wire.BeginReply(reply.B, e.correlation, flexible)
+	b = wire.AppendArrayLength(b, len(p.topics), flexible)
 	slots := p.slots
 	for i := range p.topics {
 		t := &p.topics[i]
 		if e.version >= 13 {
 			b = append(b, t.id[:]...)
 		} else {
-			b = appendString(b, p.names[t.nameFrom:t.nameTo], flexible)
+			b = wire.AppendString(b, p.names[t.nameFrom:t.nameTo], flexible)
 		}
-		b = appendArrayLength(b, t.slots, flexible)
+		b = wire.AppendArrayLength(b, t.slots, flexible)
 		for j := range slots[:t.slots] {
 			b = slots[j].append(b, e.version, flexible)
 		}
 		slots = slots[t.slots:]
-		b = appendNoTags(b, flexible)
+		b = wire.AppendNoTags(b, flexible)
 	}
-	b = appendInt32(b, p.throttled)
-	reply.B = appendNoTags(b, flexible)
-	endReply(reply.B)
+	b = wire.AppendInt32(b, p.throttled)
+	reply.B = wire.AppendNoTags(b, flexible)
+	wire.EndReply(reply.B)
 	l.reply(e, reply)
 }
 
 func (s *produceSlot) append(b []byte, version int16, flexible bool) []byte {
-	b = appendInt32(b, s.partition)
-	b = appendInt16(b, s.code)
-	b = appendInt64(b, s.baseOffset)
-	b = appendInt64(b, s.appendTime)
+	b = wire.AppendInt32(b, s.partition)
+	b = wire.AppendInt16(b, s.code)
+	b = wire.AppendInt64(b, s.baseOffset)
+	b = wire.AppendInt64(b, s.appendTime)
 	if version >= 5 {
-		b = appendInt64(b, s.logStart)
+		b = wire.AppendInt64(b, s.logStart)
 	}
 	if version >= 8 {
 		b = s.bad.append(b, flexible)
 		if s.message == "" {
-			b = appendNullString(b, flexible)
+			b = wire.AppendNullString(b, flexible)
 		} else {
-			b = appendString(b, s.message, flexible)
+			b = wire.AppendString(b, s.message, flexible)
 		}
 	}
-	return appendNoTags(b, flexible)
+	return wire.AppendNoTags(b, flexible)
 }
 
 func (l *loop) newProduce(e *exchange) *produceRequest {

@@ -9,6 +9,7 @@ import (
 	"millrace/kafka/errcode"
 	"millrace/kafka/fetchsession"
 	"millrace/kafka/purgatory"
+	"millrace/kafka/wire"
 	"millrace/meta/cluster"
 	"millrace/node"
 	"millrace/node/work"
@@ -30,7 +31,7 @@ type fetchRequest struct {
 	readCommitted bool
 	usesIDs       bool
 
-	topics       wireReader            // what is asked for, until the session is opened
+	topics       wire.Reader           // what is asked for, until the session is opened
 	session      *fetchsession.Session // nil: none
 	sessionID    int32                 // for the reply; until the session is opened that of the request
 	sessionEpoch int32                 // of the request
@@ -77,7 +78,7 @@ type fetchSlot struct {
 // fetch starts a Fetch request.
 func (l *loop) fetch(e *exchange) {
 	f := l.newFetch(e)
-	r := wireReader{b: e.body, flexible: e.flexible()}
+	r := wire.NewReader(e.body, e.flexible())
 	switch l.parseFetch(f, &r) {
 	case fetchMalformed:
 		l.freeFetch(f)
@@ -95,9 +96,9 @@ func (l *loop) fetch(e *exchange) {
 		return
 	}
 	if f.wide {
-		at := len(e.body) - len(f.topics.b)
+		at := len(e.body) - len(f.topics.Rest())
 		e.retain()
-		f.topics.b = e.body[at:]
+		f.topics = wire.NewReader(e.body[at:], e.flexible())
 	} else if l.reader.openSession(f); f.withoutTopics() {
 		l.sendFetch(f, nil)
 		return

@@ -5,6 +5,7 @@ import (
 
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
+	"millrace/kafka/wire"
 	"millrace/perf"
 )
 
@@ -94,8 +95,8 @@ func softwareText(text string) bool {
 // apiVersionsTooNew is that answer as a whole frame, from an event loop.
 func (s *Server) apiVersionsTooNew(correlation int32) *perf.Buffer {
 	b := s.o.Pool.Get(64)
-	b.B = beginReply(b.B, correlation, false)
+	b.B = wire.BeginReply(b.B, correlation, false)
 	b.B = s.apiVersionsUnsupported().AppendTo(b.B)
-	endReply(b.B)
+	wire.EndReply(b.B)
 	return b
 }

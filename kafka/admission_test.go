@@ -11,6 +11,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/layout"
+	"millrace/kafka/wire"
 )
 
 // filler makes random requests through reflection.
@@ -34,7 +37,7 @@ func (f *filler) fill(v reflect.Value) {
 	case reflect.Struct:
 		if tags, ok := v.Addr().Interface().(*kmsg.Tags); ok {
 			for range f.tags() {
-				tags.Set(f.rnd.Uint32(), make([]byte, f.text()))
+				tags.Set(f.rnd.Uint32()|64, make([]byte, f.text()))
 			}
 			return
 		}
@@ -106,19 +109,19 @@ func decode(key, version int16, body []byte) (kmsg.Request, error) {
 
 func TestEstimateAcceptsWhatKmsgWrites(t *testing.T) {
 	f := newFiller(t)
-	for _, a := range new(Server).workerAPIs() {
+	for _, a := range everyAPI() {
 		for version := a.min; version <= a.max; version++ {
 			for range 50 {
 				body := f.body(a.key, version)
 				if _, err := decode(a.key, version, body); err != nil {
 					t.Fatalf("%s v%d: kmsg does not read itself: %v", a.name, version, err)
 				}
-				w := a.walk(version, body)
-				if w.err != nil {
-					t.Fatalf("%s v%d: %v in % x", a.name, version, w.err, body)
+				size, err := a.request.Measure(version, body, nil)
+				if err != nil {
+					t.Fatalf("%s v%d: %v in % x", a.name, version, err, body)
 				}
-				if len(w.src) != 0 {
-					t.Fatalf("%s v%d: %d bytes left of % x", a.name, version, len(w.src), body)
+				if size.Wire != len(body) {
+					t.Fatalf("%s v%d: %d bytes left of % x", a.name, version, len(body)-size.Wire, body)
 				}
 			}
 		}
@@ -128,7 +131,7 @@ func TestEstimateAcceptsWhatKmsgWrites(t *testing.T) {
 // A07: a request cut at any byte is malformed; junk behind it is ignored.
 func TestA07CutRequestIsMalformed(t *testing.T) {
 	f := newFiller(t)
-	for _, a := range new(Server).workerAPIs() {
+	for _, a := range everyAPI() {
 		for version := a.min; version <= a.max; version++ {
 			body := f.body(a.key, version)
 			for n := range body {
@@ -185,17 +188,17 @@ func TestEstimateCoversHeap(t *testing.T) {
 					for tagName, tag := range tags {
 						f.count, f.text, f.tags = count, text, tag
 						body := f.body(a.key, version)
-						w := a.walk(version, body)
+						size, err := a.request.Measure(version, body, nil)
 						var r kmsg.Request
-						took := heapOf(w.decoded, func() { r, _ = decode(a.key, version, body) })
+						took := heapOf(size.Decoded, func() { r, _ = decode(a.key, version, body) })
 						runtime.KeepAlive(r)
-						if w.err != nil || w.decoded < took {
+						if err != nil || size.Decoded < took {
 							t.Errorf("%s v%d %s/%s/%s: estimate %d, took %d: %v",
-								a.name, version, countName, textName, tagName, w.decoded, took, w.err)
+								a.name, version, countName, textName, tagName, size.Decoded, took, err)
 						}
-						if w.decoded > 3*took+512 {
+						if size.Decoded > 3*took+512 {
 							t.Errorf("%s v%d %s/%s/%s: estimate %d is over three times the %d it took",
-								a.name, version, countName, textName, tagName, w.decoded, took)
+								a.name, version, countName, textName, tagName, size.Decoded, took)
 						}
 					}
 				}
@@ -241,32 +244,42 @@ func TestA09AnnouncedSizesAreMalformed(t *testing.T) {
 		}
 		return append(binary.BigEndian.AppendUint32(nil, n), make([]byte, 4_000_000)...)
 	}
-	f(3, 1, errElements, 0x7f, 0xff, 0xff, 0xff)
-	f(3, 9, errLength, 0xff, 0xff, 0xff, 0xff, 0x0f)
-	f(3, 1, errElements, million(1_000_001, false)...)
+	f(3, 1, wire.ErrElements, 0x7f, 0xff, 0xff, 0xff)
+	f(3, 9, wire.ErrLength, 0xff, 0xff, 0xff, 0xff, 0x0f)
+	f(3, 1, wire.ErrElements, million(1_000_001, false)...)
 	f(3, 1, nil, million(1_000_000, false)...)
-	f(3, 9, errElements, million(1_000_001, true)...)
-	f(3, 0, errNull, 0xff, 0xff, 0xff, 0xff)
-	f(3, 1, nil, 0xff, 0xff, 0xff, 0xfe)                            // M20: -2 is null too
-	f(3, 4, errLength, 0, 0, 0, 1, 0x7f, 0xff, 'a')                 // a string beyond the frame
-	f(3, 4, errNull, 0, 0, 0, 1, 0xff, 0xff, 1)                     // a null name
-	f(3, 9, errLength, 1, 0, 0, 0, 1, 0, 0x7f)                      // a tag beyond the frame
-	f(3, 9, errTags, append([]byte{1, 0, 0, 0}, 0x91, 0x4e, 0)...)  // 10,001 tags
-	f(3, 9, errTags, 1, 0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f)      // 2^32-1 tags
-	f(3, 9, errTruncated, 1, 0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x1f) // a varint of more than 32 bits
-	f(75, 0, errNull, 1, 0, 0, 0, 0, 0xfe)
+	f(3, 9, wire.ErrElements, million(1_000_001, true)...)
+	f(3, 0, wire.ErrNull, 0xff, 0xff, 0xff, 0xff)
+	f(3, 1, nil, 0xff, 0xff, 0xff, 0xfe)                                 // M20: -2 is null too
+	f(3, 4, wire.ErrLength, 0, 0, 0, 1, 0x7f, 0xff, 'a')                 // a string beyond the frame
+	f(3, 4, wire.ErrNull, 0, 0, 0, 1, 0xff, 0xff, 1)                     // a null name
+	f(3, 9, wire.ErrLength, 1, 0, 0, 0, 1, 0, 0x7f)                      // a tag beyond the frame
+	f(3, 9, wire.ErrTags, append([]byte{1, 0, 0, 0}, 0x91, 0x4e, 0)...)  // 10,001 tags
+	f(3, 9, wire.ErrTags, 1, 0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f)      // 2^32-1 tags
+	f(3, 9, wire.ErrTruncated, 1, 0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x1f) // a varint of more than 32 bits
+	f(75, 0, wire.ErrNull, 1, 0, 0, 0, 0, 0xfe)
 	f(75, 0, nil, 1, 0, 0, 0, 0, 0xff, 0)
-	f(32, 4, errTruncated)
+	f(32, 4, wire.ErrTruncated)
 }
 
 func TestEstimateDoesNotAllocate(t *testing.T) {
 	f := newFiller(t)
-	for _, a := range new(Server).workerAPIs() {
+	for _, a := range everyAPI() {
 		body := f.body(a.key, a.max)
 		if n := testing.AllocsPerRun(20, func() { a.estimate(a.max, body) }); n != 0 {
 			t.Errorf("%s: %v allocations", a.name, n)
 		}
 	}
+}
+
+// everyAPI lists all requests and versions that kmsg knows, served or not.
+func everyAPI() (all []api) {
+	for key := range int16(kmsg.MaxKey + 1) {
+		if r := kmsg.RequestForKey(key); r != nil {
+			all = append(all, api{key: key, name: kmsg.NameForKey(key), max: r.MaxVersion(), request: layout.Of(key)})
+		}
+	}
+	return all
 }
 
 func workerAPI(t testing.TB, key int16) *api {
@@ -290,18 +303,18 @@ func FuzzAdmission(f *testing.F) {
 	f.Fuzz(func(t *testing.T, i, v uint8, body []byte) {
 		a := &apis[int(i)%len(apis)]
 		version := a.min + int16(v)%(a.max-a.min+1)
-		w := a.walk(version, body)
-		if w.err != nil {
+		size, err := a.request.Measure(version, body, nil)
+		if err != nil {
 			return
 		}
 		r, err := decode(a.key, version, body)
 		if err != nil {
 			t.Fatalf("%s v%d: accepted, but kmsg says %v", a.name, version, err)
 		}
-		if len(w.src) > 0 {
+		if size.Wire < len(body) {
 			return
 		}
-		if again := r.AppendTo(nil); w.decoded <= 0 || len(again) > 2*len(body)+64 {
+		if again := r.AppendTo(nil); size.Decoded <= 0 || len(again) > 2*len(body)+64 {
 			t.Fatalf("%s v%d: % x became % x", a.name, version, body, again)
 		}
 	})

@@ -35,6 +35,16 @@ func (l *loop) admit(e *exchange) {
 	})
 }
 
+// estimate validates a request and returns the bytes of heap that it and its response will take.
+func (a *api) estimate(version int16, body []byte) (int64, error) {
+	var onElement func(int)
+	if len(body) > loopEstimateMax {
+		onElement = giveWayAt
+	}
+	size, err := a.request.Measure(version, body, onElement)
+	return size.Decoded + size.Reply, err
+}
+
 // loopEstimateMax is the size of the largest request whose memory an event loop estimates itself: that takes up to 10
 // nanoseconds a byte.
 const loopEstimateMax = 256 << 10

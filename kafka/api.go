@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/kafka/call"
+	"millrace/kafka/layout"
 )
 
 // Keys that the core treats apart.
@@ -32,7 +33,7 @@ type api struct {
 	handle   call.Handler               // onWorker only
 	inPlace  func() kmsg.Request        // makes a body that reads the frame in place; nil: kmsg decodes it
 	waits    bool                       // for its group, so its time is not that of a slow request
-	request  *layout                    // onWorker only: what a request of this kind holds
+	request  *layout.Layout             // onWorker only: what a request of this kind holds
 	note     string                     // what stands in the protocol table of the docs
 }
 

@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/kafka/call"
+	"millrace/kafka/layout"
 )
 
 // apis lists every API that is answered. An API is listed only when it is complete for its range.
@@ -20,7 +21,7 @@ func (s *Server) apis() []api {
 func (s *Server) workerAPIs() []api {
 	row := func(key int16, name string, min, max, flexible int16, handle call.Handler, note string) api {
 		return api{key: key, name: name, min: min, max: max, flexible: flexible, class: onWorker,
-			handle: handle, request: layoutOf(key), note: note}
+			handle: handle, request: layout.Of(key), note: note}
 	}
 	later := func(key int16, name string, min, max, flexible int16, start func(*call.Request), note string) api {
 		a := row(key, name, min, max, flexible, nil, note)

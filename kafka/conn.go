@@ -3,6 +3,7 @@ package kafka
 import (
 	"time"
 
+	"millrace/kafka/wire"
 	"millrace/netio"
 	"millrace/node"
 	"millrace/node/quota"
@@ -189,9 +190,9 @@ func (l *loop) drop(e *exchange) {
 
 // closeConn finishes e by closing its connection.
 func (l *loop) closeConn(e *exchange, reason string) {
-	h := header{version: e.version}
+	h := wire.Header{Version: e.version}
 	if e.api != nil {
-		h.key = e.api.key
+		h.Key = e.api.key
 	}
 	l.server.logRefused(e.conn.net, &h, reason)
 	l.server.metrics.Refused.Add(1)
@@ -200,7 +201,7 @@ func (l *loop) closeConn(e *exchange, reason string) {
 }
 
 // refuse closes the connection of a request that was not started.
-func (l *loop) refuse(e *exchange, h *header, reason string) {
+func (l *loop) refuse(e *exchange, h *wire.Header, reason string) {
 	l.server.logRefused(e.conn.net, h, reason)
 	l.server.metrics.Refused.Add(1)
 	e.Close(reason)

@@ -7,6 +7,7 @@ import (
 	"millrace/engine/model"
 	"millrace/kafka/errcode"
 	"millrace/kafka/recordbatch"
+	"millrace/kafka/wire"
 	"millrace/meta/config"
 	"millrace/perf"
 )
@@ -74,8 +75,8 @@ func (f *fetchRequest) encode(c *fetchEncoder) {
 		i = f.encodeTopic(c, &w, &topics, i)
 	}
 	w.closeCount(topics)
-	w.b = appendNoTags(w.b, w.flexible)
-	endReply(w.b)
+	w.b = wire.AppendNoTags(w.b, w.flexible)
+	wire.EndReply(w.b)
 	f.reply.B = w.b
 	if f.session != nil && !f.full {
 		f.session.Lock()
@@ -86,11 +87,11 @@ func (f *fetchRequest) encode(c *fetchEncoder) {
 }
 
 func (f *fetchRequest) beginReply(w *replyWriter) {
-	w.b = beginReply(w.b, f.e.correlation, w.flexible)
-	w.b = appendInt32(w.b, 0) // throttle time
+	w.b = wire.BeginReply(w.b, f.e.correlation, w.flexible)
+	w.b = wire.AppendInt32(w.b, 0) // throttle time
 	if f.e.version >= 7 {
-		w.b = appendInt16(w.b, f.code)
-		w.b = appendInt32(w.b, f.sessionID)
+		w.b = wire.AppendInt16(w.b, f.code)
+		w.b = wire.AppendInt32(w.b, f.sessionID)
 	}
 }
 
@@ -102,9 +103,9 @@ func (f *fetchRequest) replyWithoutTopics() *perf.Buffer {
 		f.sessionID = 0
 	}
 	f.beginReply(&w)
-	w.b = appendArrayLength(w.b, 0, w.flexible)
-	reply.B = appendNoTags(w.b, w.flexible)
-	endReply(reply.B)
+	w.b = wire.AppendArrayLength(w.b, 0, w.flexible)
+	reply.B = wire.AppendNoTags(w.b, w.flexible)
+	wire.EndReply(reply.B)
 	return reply
 }
 
@@ -116,7 +117,7 @@ func (f *fetchRequest) encodeTopic(c *fetchEncoder, w *replyWriter, topics *coun
 	if f.usesIDs {
 		w.b = append(w.b, s.topic[:]...)
 	} else {
-		w.b = appendString(w.b, f.name(s), w.flexible)
+		w.b = wire.AppendString(w.b, f.name(s), w.flexible)
 	}
 	for next = first + 1; next < len(f.slots) && f.sameTopic(s, &f.slots[next]); {
 		next++
@@ -137,7 +138,7 @@ func (f *fetchRequest) encodeTopic(c *fetchEncoder, w *replyWriter, topics *coun
 		return next
 	}
 	w.closeCount(partitions)
-	w.b = appendNoTags(w.b, w.flexible)
+	w.b = wire.AppendNoTags(w.b, w.flexible)
 	topics.n++
 	return next
 }
@@ -172,12 +173,12 @@ func (f *fetchRequest) encodePartition(c *fetchEncoder, w *replyWriter, s *fetch
 	}
 	s.recordBytes = w.closeLength(records)
 	if s.divergesEpoch < 0 {
-		w.b = appendNoTags(w.b, w.flexible)
+		w.b = wire.AppendNoTags(w.b, w.flexible)
 		return
 	}
 	w.b = append(w.b, 1, 0, 13) // one tag: 0, the diverging epoch, of 13 bytes
-	w.b = appendInt32(w.b, s.divergesEpoch)
-	w.b = appendInt64(w.b, s.divergesAt)
+	w.b = wire.AppendInt32(w.b, s.divergesEpoch)
+	w.b = wire.AppendInt64(w.b, s.divergesAt)
 	w.b = append(w.b, 0)
 }
 
@@ -188,20 +189,20 @@ func (f *fetchRequest) encodePartitionHead(w *replyWriter, s *fetchSlot) {
 		high, stable, start = -1, -1, -1
 		s.state = engine.State{HighWatermark: -1, LastStable: -1, LogStart: -1}
 	}
-	w.b = appendInt32(w.b, s.partition)
-	w.b = appendInt16(w.b, s.code)
-	w.b = appendInt64(w.b, high)
-	w.b = appendInt64(w.b, stable)
+	w.b = wire.AppendInt32(w.b, s.partition)
+	w.b = wire.AppendInt16(w.b, s.code)
+	w.b = wire.AppendInt64(w.b, high)
+	w.b = wire.AppendInt64(w.b, stable)
 	if version >= 5 {
-		w.b = appendInt64(w.b, start)
+		w.b = wire.AppendInt64(w.b, start)
 	}
 	if f.readCommitted && s.code == errcode.None {
-		w.b = appendArrayLength(w.b, 0, w.flexible) // aborted transactions
+		w.b = wire.AppendArrayLength(w.b, 0, w.flexible) // aborted transactions
 	} else {
-		w.b = appendArrayLength(w.b, -1, w.flexible)
+		w.b = wire.AppendArrayLength(w.b, -1, w.flexible)
 	}
 	if version >= 11 {
-		w.b = appendInt32(w.b, -1) // preferred read replica
+		w.b = wire.AppendInt32(w.b, -1) // preferred read replica
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"millrace/engine/model"
 	"millrace/kafka/errcode"
 	"millrace/kafka/fetchsession"
+	"millrace/kafka/wire"
 	"millrace/node"
 )
 
@@ -35,19 +36,19 @@ type fetchReader struct {
 }
 
 // parseFetch reads a Fetch request into f, but for its partitions.
-func (l *loop) parseFetch(f *fetchRequest, r *wireReader) fetchParsed {
+func (l *loop) parseFetch(f *fetchRequest, r *wire.Reader) fetchParsed {
 	version := f.e.version
 	f.usesIDs = version >= 13
 	if version < 15 {
-		r.int32() // replica id
+		r.Int32() // replica id
 	}
-	f.maxWait = min(max(time.Duration(r.int32()), 0)*time.Millisecond, maxWaitMax)
-	f.minBytes, f.maxBytes = int(r.int32()), int(r.int32())
+	f.maxWait = min(max(time.Duration(r.Int32()), 0)*time.Millisecond, maxWaitMax)
+	f.minBytes, f.maxBytes = int(r.Int32()), int(r.Int32())
 	f.maxBytes = max(min(f.maxBytes, l.server.node.Config.FetchBytesMax), 0)
-	f.readCommitted = r.int8() == 1
+	f.readCommitted = r.Int8() == 1
 	id, epoch := int32(0), int32(-1)
 	if version >= 7 {
-		id, epoch = r.int32(), r.int32()
+		id, epoch = r.Int32(), r.Int32()
 	}
 	topics := *r
 	partitions, whole := checkFetch(r, version, int(l.server.node.Config.QueuedRequestBytesMax/2/fetchedPartitionBytes))
@@ -65,11 +66,11 @@ func (l *loop) parseFetch(f *fetchRequest, r *wireReader) fetchParsed {
 }
 
 // checkFetch tells whether the request is whole from its topics on, of at most most partitions, and how many it names.
-func checkFetch(r *wireReader, version int16, most int) (partitions int, whole bool) {
+func checkFetch(r *wire.Reader, version int16, most int) (partitions int, whole bool) {
 	ok := true
 	count := func() {
 		if partitions++; partitions > most {
-			r.bad, r.b = true, nil
+			r.Fail(wire.ErrElements)
 		}
 	}
 	eachFetched(r, version, func([]byte, model.TopicID, fetchedPartition) { count() }, &ok)
@@ -77,11 +78,40 @@ func checkFetch(r *wireReader, version int16, most int) (partitions int, whole b
 		eachForgotten(r, version, func([]byte, model.TopicID, int32) { count() }, &ok)
 	}
 	if version >= 11 {
-		_, rack := r.string() // which may be empty, but not null
+		_, rack := r.NullableString() // which may be empty, but not null
 		ok = ok && rack
 	}
-	r.tags(taggedInFetch)
-	return partitions, ok && !r.bad
+	checkFetchTags(r)
+	return partitions, ok && !r.Bad()
+}
+
+// checkFetchTags validates the tagged fields of a Fetch request. Only followers send known ones.
+func checkFetchTags(r *wire.Reader) {
+	for n := r.TagCount(); n > 0 && !r.Bad(); n-- {
+		switch tag, value := r.Tag(); tag {
+		case 0: // cluster id
+			value.NullableString()
+			r.EndTag(&value)
+		case 1: // replica id and epoch
+			value.Take(4 + 8)
+			value.SkipTags()
+			r.EndTag(&value)
+		}
+	}
+}
+
+// checkPartitionTags validates the tagged fields of a fetched partition.
+func checkPartitionTags(r *wire.Reader) {
+	for n := r.TagCount(); n > 0 && !r.Bad(); n-- {
+		switch tag, value := r.Tag(); tag {
+		case 0: // directory id
+			value.Take(16)
+			r.EndTag(&value)
+		case 1: // high watermark
+			value.Int64()
+			r.EndTag(&value)
+		}
+	}
 }
 
 // fetchedPartition is one partition as the request names it.
@@ -93,53 +123,53 @@ type fetchedPartition struct {
 	maxBytes         int32
 }
 
-func eachFetched(r *wireReader, version int16, f func(name []byte, id model.TopicID, p fetchedPartition), ok *bool) {
-	for range r.array(1) {
+func eachFetched(r *wire.Reader, version int16, f func(name []byte, id model.TopicID, p fetchedPartition), ok *bool) {
+	for range r.Array(1) {
 		name, id := topicRef(r, version, ok)
-		for range r.array(16) {
-			p := fetchedPartition{index: r.int32(), leaderEpoch: -1, lastFetchedEpoch: -1}
+		for range r.Array(16) {
+			p := fetchedPartition{index: r.Int32(), leaderEpoch: -1, lastFetchedEpoch: -1}
 			if version >= 9 {
-				p.leaderEpoch = r.int32()
+				p.leaderEpoch = r.Int32()
 			}
-			p.offset = r.int64()
+			p.offset = r.Int64()
 			if version >= 12 {
-				p.lastFetchedEpoch = r.int32()
+				p.lastFetchedEpoch = r.Int32()
 			}
 			if version >= 5 {
-				r.int64() // the follower's log start
+				r.Int64() // the follower's log start
 			}
-			p.maxBytes = r.int32()
-			r.tags(taggedInFetchedPartition)
-			if r.bad {
+			p.maxBytes = r.Int32()
+			checkPartitionTags(r)
+			if r.Bad() {
 				return
 			}
 			f(name, id, p)
 		}
-		r.tags(noneTagged)
+		r.SkipTags()
 	}
 }
 
-func eachForgotten(r *wireReader, version int16, f func(name []byte, id model.TopicID, index int32), ok *bool) {
-	for range r.array(1) {
+func eachForgotten(r *wire.Reader, version int16, f func(name []byte, id model.TopicID, index int32), ok *bool) {
+	for range r.Array(1) {
 		name, id := topicRef(r, version, ok)
-		for range r.array(4) {
-			index := r.int32()
-			if r.bad {
+		for range r.Array(4) {
+			index := r.Int32()
+			if r.Bad() {
 				return
 			}
 			f(name, id, index)
 		}
-		r.tags(noneTagged)
+		r.SkipTags()
 	}
 }
 
 // topicRef reads a topic's id or, before v13, its name, which must not be null.
-func topicRef(r *wireReader, version int16, ok *bool) (name []byte, id model.TopicID) {
+func topicRef(r *wire.Reader, version int16, ok *bool) (name []byte, id model.TopicID) {
 	if version >= 13 {
-		copy(id[:], r.take(len(id)))
+		copy(id[:], r.Take(len(id)))
 		return nil, id
 	}
-	name, present := r.string()
+	name, present := r.NullableString()
 	*ok = *ok && present
 	return name, id
 }
@@ -150,7 +180,7 @@ func (d *fetchReader) openSession(f *fetchRequest) {
 	sessions := d.server.sessions
 	now := d.server.now() / int64(time.Millisecond)
 	topics, id, epoch := f.topics, f.sessionID, f.sessionEpoch
-	f.topics, f.sessionID = wireReader{}, 0
+	f.topics, f.sessionID = wire.Reader{}, 0
 	if epoch == 0 || epoch == -1 {
 		f.full = true
 		if id != 0 {
@@ -227,9 +257,9 @@ func (d *fetchReader) createSession(f *fetchRequest, now int64) {
 }
 
 // fillSlots takes the partitions of the request itself; of a partition that is named twice the last counts.
-func (d *fetchReader) fillSlots(f *fetchRequest, topics *wireReader) {
+func (d *fetchReader) fillSlots(f *fetchRequest, topics *wire.Reader) {
 	clear(d.seen)
-	if len(topics.b) > loopEstimateMax { // growing by append would leave several times as much garbage
+	if len(topics.Rest()) > loopEstimateMax { // growing by append would leave several times as much garbage
 		f.names = slices.Grow(f.names, fetchedNameBytes(*topics, f.e.version))
 	}
 	ok := true
@@ -259,7 +289,7 @@ func (d *fetchReader) fillSlots(f *fetchRequest, topics *wireReader) {
 }
 
 // fetchedNameBytes returns the bytes of topic names that fillSlots copies.
-func fetchedNameBytes(topics wireReader, version int16) (bytes int) {
+func fetchedNameBytes(topics wire.Reader, version int16) (bytes int) {
 	last, ok := []byte(nil), true
 	eachFetched(&topics, version, func(name []byte, _ model.TopicID, _ fetchedPartition) {
 		if string(name) != string(last) {

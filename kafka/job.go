@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/kafka/call"
+	"millrace/kafka/wire"
 	"millrace/meta/cluster"
 	"millrace/netio"
 	"millrace/node/work"
@@ -91,8 +92,8 @@ func (j *job) encodeBounded(response kmsg.Response) {
 
 func (j *job) encode(response kmsg.Response, room int) {
 	j.reply = j.loop.server.o.Pool.Reserve(room)
-	j.reply.B = response.AppendTo(beginReply(j.reply.B, j.e.correlation, j.e.flexible() && j.e.api.key != keyApiVersions))
-	endReply(j.reply.B)
+	j.reply.B = response.AppendTo(wire.BeginReply(j.reply.B, j.e.correlation, j.e.flexible() && j.e.api.key != keyApiVersions))
+	wire.EndReply(j.reply.B)
 }
 
 // RunOnLoop sends the response.

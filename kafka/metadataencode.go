@@ -5,6 +5,7 @@ import (
 
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
+	"millrace/kafka/wire"
 	"millrace/meta/cluster"
 	"millrace/node"
 )
@@ -30,7 +31,7 @@ func (m *metadataResponse) AppendTo(dst []byte) []byte {
 		w.textOrNull(image.ClusterID)
 	}
 	w.int32From(1, m.ControllerID)
-	w.b = appendArrayLength(w.b, m.topics, w.flexible)
+	w.b = wire.AppendArrayLength(w.b, m.topics, w.flexible)
 	if asked.all {
 		image.Topics(func(t *cluster.Topic) bool { w.topic(image, t); return true })
 	} else {
@@ -47,12 +48,12 @@ func (m *metadataResponse) AppendTo(dst []byte) []byte {
 		if asked.operations.cluster {
 			operations = call.OperationsOfCluster
 		}
-		w.b = appendInt32(w.b, operations)
+		w.b = wire.AppendInt32(w.b, operations)
 	}
 	if w.version >= 13 {
-		w.b = appendInt16(w.b, errcode.None)
+		w.b = wire.AppendInt16(w.b, errcode.None)
 	}
-	return appendNoTags(w.b, w.flexible)
+	return wire.AppendNoTags(w.b, w.flexible)
 }
 
 // metadataWriter appends the parts of an answer to Metadata in one version.
@@ -71,39 +72,39 @@ const (
 
 func (w *metadataWriter) int32From(version int16, v int32) {
 	if w.version >= version {
-		w.b = appendInt32(w.b, v)
+		w.b = wire.AppendInt32(w.b, v)
 	}
 }
 
 func (w *metadataWriter) textOrNull(text string) {
 	if t := call.TextOrNull(text); t != nil {
-		w.b = appendString(w.b, *t, w.flexible)
+		w.b = wire.AppendString(w.b, *t, w.flexible)
 	} else {
-		w.b = appendNullString(w.b, w.flexible)
+		w.b = wire.AppendNullString(w.b, w.flexible)
 	}
 }
 
 func (w *metadataWriter) brokers(endpoints []node.Endpoint) {
-	w.b = appendArrayLength(w.b, len(endpoints), w.flexible)
+	w.b = wire.AppendArrayLength(w.b, len(endpoints), w.flexible)
 	for _, e := range endpoints {
-		w.b = appendInt32(w.b, e.Node)
-		w.b = appendString(w.b, e.Host, w.flexible)
-		w.b = appendInt32(w.b, e.Port)
+		w.b = wire.AppendInt32(w.b, e.Node)
+		w.b = wire.AppendString(w.b, e.Host, w.flexible)
+		w.b = wire.AppendInt32(w.b, e.Port)
 		if w.version >= 1 {
 			w.textOrNull(e.Rack)
 		}
-		w.b = appendNoTags(w.b, w.flexible)
+		w.b = wire.AppendNoTags(w.b, w.flexible)
 	}
 }
 
 func (w *metadataWriter) topic(image *cluster.Image, t *cluster.Topic) {
-	w.b = appendInt16(w.b, errcode.None)
-	w.b = appendString(w.b, t.Name, w.flexible)
+	w.b = wire.AppendInt16(w.b, errcode.None)
+	w.b = wire.AppendString(w.b, t.Name, w.flexible)
 	if w.version >= 10 {
 		w.b = append(w.b, t.ID[:]...)
 	}
 	w.internal()
-	w.b = appendArrayLength(w.b, len(t.Partitions), w.flexible)
+	w.b = wire.AppendArrayLength(w.b, len(t.Partitions), w.flexible)
 	for i := range t.Partitions {
 		w.partition(image, int32(i), &t.Partitions[i])
 	}
@@ -113,11 +114,11 @@ func (w *metadataWriter) topic(image *cluster.Image, t *cluster.Topic) {
 // failedTopic answers for a topic that cannot be described. A name that is missing is null only where the topic was asked
 // for by its id, which versions do that know null; elsewhere it goes out empty.
 func (w *metadataWriter) failedTopic(t *askedTopic, code int16) {
-	w.b = appendInt16(w.b, code)
+	w.b = wire.AppendInt16(w.b, code)
 	if t.id.IsZero() || t.invalid {
-		w.b = appendString(w.b, t.name, w.flexible)
+		w.b = wire.AppendString(w.b, t.name, w.flexible)
 	} else {
-		w.b = appendNullString(w.b, w.flexible)
+		w.b = wire.AppendNullString(w.b, w.flexible)
 	}
 	if w.version >= 10 {
 		id := t.id
@@ -127,7 +128,7 @@ func (w *metadataWriter) failedTopic(t *askedTopic, code int16) {
 		w.b = append(w.b, id[:]...)
 	}
 	w.internal()
-	w.b = appendArrayLength(w.b, 0, w.flexible)
+	w.b = wire.AppendArrayLength(w.b, 0, w.flexible)
 	w.endTopic()
 }
 
@@ -144,7 +145,7 @@ func (w *metadataWriter) endTopic() {
 		operations = call.OperationsOfTopic
 	}
 	w.int32From(8, operations)
-	w.b = appendNoTags(w.b, w.flexible)
+	w.b = wire.AppendNoTags(w.b, w.flexible)
 }
 
 func (w *metadataWriter) partition(image *cluster.Image, number int32, p *cluster.Partition) {
@@ -152,21 +153,21 @@ func (w *metadataWriter) partition(image *cluster.Image, number int32, p *cluste
 	if p.Leader < 0 {
 		code = errcode.LeaderNotAvailable
 	}
-	w.b = appendInt16(w.b, code)
-	w.b = appendInt32(w.b, number)
-	w.b = appendInt32(w.b, p.Leader)
+	w.b = wire.AppendInt16(w.b, code)
+	w.b = wire.AppendInt32(w.b, number)
+	w.b = wire.AppendInt32(w.b, p.Leader)
 	w.int32From(7, p.LeaderEpoch)
 	w.nodes(p.Replicas)
 	w.nodes(p.ISR)
 	if w.version >= 5 {
 		w.nodes(node.OfflineReplicas(image, p))
 	}
-	w.b = appendNoTags(w.b, w.flexible)
+	w.b = wire.AppendNoTags(w.b, w.flexible)
 }
 
 func (w *metadataWriter) nodes(ids []int32) {
-	w.b = appendArrayLength(w.b, len(ids), w.flexible)
+	w.b = wire.AppendArrayLength(w.b, len(ids), w.flexible)
 	for _, id := range ids {
-		w.b = appendInt32(w.b, id)
+		w.b = wire.AppendInt32(w.b, id)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/engine/model"
+	"millrace/kafka/wire"
 	"millrace/meta/cluster"
 	"millrace/node"
 )
@@ -51,57 +52,55 @@ type askedTopic struct {
 
 // parseMetadata reads a request; false says that it is malformed.
 func parseMetadata(version int16, body []byte) (metadataAsked, bool) {
-	r := wireReader{b: body, flexible: version >= 9}
+	r := wire.NewReader(body, version >= 9)
+	r.LiftTagLimit()
 	a := metadataAsked{version: version, mayCreate: true}
-	n := r.length(false)
-	if n > arrayElementsMax || n > len(r.b) {
-		return a, false
-	}
-	a.all = n < 0 || version == 0 && n == 0
-	a.count, a.topics = max(n, 0), r.b
+	n, listed := r.NullableArray(1)
+	a.all = !listed || version == 0 && n == 0
+	a.count, a.topics = n, r.Rest()
 	for i := range a.count {
 		giveWayAt(i)
-		t := r.askedTopic(version)
+		t := readAskedTopic(&r, version)
 		a.byID = a.byID || version >= 12 && !t.id.IsZero()
 	}
 	if version >= 4 {
-		a.mayCreate = r.int8() != 0
+		a.mayCreate = r.Int8() != 0
 	}
 	if version >= 8 && version <= 10 {
-		a.operations.cluster = r.int8() != 0
+		a.operations.cluster = r.Int8() != 0
 	}
 	if version >= 8 {
-		a.operations.topics = r.int8() != 0
+		a.operations.topics = r.Int8() != 0
 	}
-	r.tags(noneTagged)
-	return a, !r.bad
+	r.SkipTags()
+	return a, !r.Bad()
 }
 
-func (r *wireReader) askedTopic(version int16) (t askedTopic) {
+func readAskedTopic(r *wire.Reader, version int16) (t askedTopic) {
 	if version >= 10 {
-		t.key = r.take(len(t.id))
-		t.behind = len(r.b)
+		t.key = r.Take(len(t.id))
+		t.behind = len(r.Rest())
 		copy(t.id[:], t.key)
 	}
-	name, named := r.string()
+	name, named := r.NullableString()
 	t.name, t.invalid = name, version < 12 && !t.id.IsZero() || !named && t.id.IsZero()
 	if t.id.IsZero() {
-		t.key, t.behind = t.name, len(r.b)
+		t.key, t.behind = t.name, len(r.Rest())
 	}
-	r.fields = 0 // admission has bounded them
-	r.tags(noneTagged)
+	r.SkipTags()
 	return t
 }
 
 // each yields the topics that are to be answered, each once, and every one that is asked for in an invalid way. What
 // it yields is valid until the next.
 func (a *metadataAsked) each(yield func(t *askedTopic) bool) {
-	r := wireReader{b: a.topics, flexible: a.version >= 9}
+	r := wire.NewReader(a.topics, a.version >= 9)
+	r.LiftTagLimit()
 	seen := newSeenKeys(a.topics, a.count)
 	var t askedTopic
 	for i := range a.count {
 		giveWayAt(i)
-		t = r.askedTopic(a.version)
+		t = readAskedTopic(&r, a.version)
 		switch {
 		case t.invalid:
 		case a.byID && t.id.IsZero(), seen.again(len(a.topics)-t.behind-len(t.key), len(t.key)):

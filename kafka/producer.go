@@ -7,6 +7,7 @@ import (
 	"millrace/engine/model"
 	"millrace/kafka/errcode"
 	"millrace/kafka/recordbatch"
+	"millrace/kafka/wire"
 	"millrace/netio"
 	"millrace/node"
 	"millrace/node/work"
@@ -59,17 +60,17 @@ func (c *producer) walk(p *produceRequest) bool {
 				p.rest = before
 				return false
 			}
-			p.e.keepLast(len(p.rest.b))
+			p.e.keepLast(len(p.rest.Rest()))
 		}
 		if len(p.topics) > 0 {
-			p.rest.tags(noneTagged)
+			p.rest.SkipTags()
 		}
 		if p.topicsLeft == 0 {
 			return true
 		}
 		p.topicsLeft--
 		c.topic(p)
-		p.e.keepLast(len(p.rest.b))
+		p.e.keepLast(len(p.rest.Rest()))
 	}
 }
 
@@ -77,22 +78,22 @@ func (c *producer) walk(p *produceRequest) bool {
 func (c *producer) topic(p *produceRequest) {
 	t := produceTopic{nameFrom: len(p.names)}
 	if p.e.version >= 13 {
-		copy(t.id[:], p.rest.take(len(t.id)))
+		copy(t.id[:], p.rest.Take(len(t.id)))
 	} else {
-		name, _ := p.rest.string()
+		name, _ := p.rest.NullableString()
 		p.names = append(p.names, name...)
 	}
 	t.nameTo = len(p.names)
 	p.topics = append(p.topics, t)
-	p.partitionsLeft = p.rest.array(1)
+	p.partitionsLeft = p.rest.Array(1)
 }
 
 // partition appends what one partition was sent. It returns false, and has done nothing, where that is too much for a
 // loop.
 func (c *producer) partition(p *produceRequest) bool {
-	s := produceSlot{partition: p.rest.int32(), code: p.refusal, baseOffset: -1, appendTime: -1, logStart: -1}
-	records, _ := p.rest.bytes()
-	p.rest.tags(noneTagged)
+	s := produceSlot{partition: p.rest.Int32(), code: p.refusal, baseOffset: -1, appendTime: -1, logStart: -1}
+	records, _ := p.rest.NullableBytes()
+	p.rest.SkipTags()
 	if p.work += partitionWork; c.loop != nil && p.work > loopWorkMax {
 		return false
 	}
@@ -220,9 +221,9 @@ func (c *producer) charge(bytes int64) bool {
 // leave lets a worker append the rest of p.
 func (l *loop) leave(p *produceRequest) {
 	e := p.e
-	at := len(e.body) - len(p.rest.b)
+	at := len(e.body) - len(p.rest.Rest())
 	e.retain()
-	p.rest.b = e.body[at:]
+	p.rest = wire.NewReader(e.body[at:], e.flexible())
 	p.away = true
 	e.conn.alone++
 	l.server.metrics.ProducesLeft.Add(1)

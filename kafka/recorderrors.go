@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"millrace/kafka/recordbatch"
+	"millrace/kafka/wire"
 )
 
 // A Produce response lists the bad records of each refused batch (KIP-467), so that the producer can drop them all at
@@ -82,17 +83,17 @@ func (r *recordErrors) wireBytes() int {
 
 func (r *recordErrors) append(b []byte, flexible bool) []byte {
 	if r == nil {
-		return appendArrayLength(b, 0, flexible)
+		return wire.AppendArrayLength(b, 0, flexible)
 	}
-	b = appendArrayLength(b, len(r.indexes), flexible)
+	b = wire.AppendArrayLength(b, len(r.indexes), flexible)
 	for i, index := range r.indexes {
-		b = appendInt32(b, index)
+		b = wire.AppendInt32(b, index)
 		if i < len(r.messages) {
-			b = appendString(b, r.messages[i], flexible)
+			b = wire.AppendString(b, r.messages[i], flexible)
 		} else {
-			b = appendNullString(b, flexible)
+			b = wire.AppendNullString(b, flexible)
 		}
-		b = appendNoTags(b, flexible)
+		b = wire.AppendNoTags(b, flexible)
 	}
 	return b
 }

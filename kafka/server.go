@@ -10,6 +10,7 @@ import (
 	"millrace/kafka/adminapi"
 	"millrace/kafka/fetchsession"
 	"millrace/kafka/groupapi"
+	"millrace/kafka/wire"
 	"millrace/meta/config"
 	"millrace/netio"
 	"millrace/node"
@@ -123,21 +124,21 @@ func (s *Server) OnTimer(l *netio.Loop) { s.loops[l.Index()].onTimer() }
 func (s *Server) OnFrame(x *netio.Exchange) {
 	c := x.Conn.State.(*conn)
 	e := c.loop.newExchange(x, c)
-	r := wireReader{b: x.Frame}
-	var h header
-	h.parseStart(&r)
-	a := s.apiOf(h.key)
-	if r.bad || a == nil || !a.admits(h.version) {
+	r := wire.NewReader(x.Frame, false)
+	var h wire.Header
+	h.ParseStart(&r)
+	a := s.apiOf(h.Key)
+	if r.Bad() || a == nil || !a.admits(h.Version) {
 		c.loop.refuse(e, &h, "unknown api or version")
 		return
 	}
-	h.parseRest(&r, a.flexibleIn(h.version))
-	if r.bad {
+	h.ParseRest(&r, a.flexibleIn(h.Version))
+	if r.Bad() {
 		c.loop.refuse(e, &h, "malformed request header")
 		return
 	}
-	e.api, e.version, e.correlation, e.clientID, e.body = a, h.version, h.correlation, h.clientID, r.b
-	c.count(h.clientID)
+	e.api, e.version, e.correlation, e.clientID, e.body = a, h.Version, h.Correlation, h.ClientID, r.Rest()
+	c.count(h.ClientID)
 	c.enqueue(e)
 }
 
@@ -161,12 +162,12 @@ func (a *api) admits(version int16) bool {
 }
 
 // logRefused logs that a connection was closed for what it sent, at most once a second.
-func (s *Server) logRefused(c *netio.Conn, h *header, reason string) {
+func (s *Server) logRefused(c *netio.Conn, h *wire.Header, reason string) {
 	now := int64(time.Since(s.started)/time.Second) + 1
 	if s.refusedLogged.Swap(now) == now {
 		return
 	}
 	s.o.Logger.Info("request refused, closing connection", slog.String("reason", reason),
 		slog.String("remote", c.RemoteAddress()), slog.String("listener", c.Listener()),
-		slog.Int("api_key", int(h.key)), slog.Int("api_version", int(h.version)))
+		slog.Int("api_key", int(h.Key)), slog.Int("api_version", int(h.Version)))
 }

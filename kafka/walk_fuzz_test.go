@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/wire"
 )
 
 // FuzzWalkHeader: any bytes are a header or make the reader bad; what is left lies in the frame.
@@ -13,12 +15,12 @@ func FuzzWalkHeader(f *testing.F) {
 	f.Add([]byte{0, 3, 0, 9, 1, 2, 3, 4, 0, 1, 't', 0xff, 0xff, 0xff, 0xff, 0x0f}, true)
 	f.Add([]byte{0, 3, 0, 1, 1, 2, 3, 4, 0xff, 0xff}, false)
 	f.Fuzz(func(t *testing.T, frame []byte, flexible bool) {
-		r := wireReader{b: frame}
-		var h header
-		h.parseStart(&r)
-		h.parseRest(&r, flexible)
-		if !r.bad && clientIDStart+len(h.clientID)+len(r.b) > len(frame) {
-			t.Fatalf("client id of %d bytes and a body of %d in a frame of %d", len(h.clientID), len(r.b), len(frame))
+		r := wire.NewReader(frame, false)
+		var h wire.Header
+		h.ParseStart(&r)
+		h.ParseRest(&r, flexible)
+		if !r.Bad() && clientIDStart+len(h.ClientID)+len(r.Rest()) > len(frame) {
+			t.Fatalf("client id of %d bytes and a body of %d in a frame of %d", len(h.ClientID), len(r.Rest()), len(frame))
 		}
 	})
 }
@@ -35,7 +37,7 @@ func FuzzWalkProduce(f *testing.F) {
 		if version < 3 || version > 13 {
 			return
 		}
-		size, whole := checkProduce(wireReader{b: body, flexible: version >= 9}, version, math.MaxInt)
+		size, whole := checkProduce(wire.NewReader(body, version >= 9), version, math.MaxInt)
 		partitions := size.topics + size.partitions
 		if !whole {
 			return
@@ -82,7 +84,7 @@ func FuzzWalkFetch(f *testing.F) {
 		if len(body) < head {
 			return
 		}
-		r := wireReader{b: body[head:], flexible: version >= 12}
+		r := wire.NewReader(body[head:], version >= 12)
 		if _, whole := checkFetch(&r, version, math.MaxInt); !whole {
 			return
 		}

@@ -1,0 +1,25 @@
+package wire
+
+// Fault says why a request is malformed. Each costs the sender its connection.
+type Fault uint8
+
+// The faults.
+const (
+	ErrTruncated Fault = iota + 1
+	ErrLength
+	ErrNull
+	ErrElements
+	ErrTags
+	ErrTagSize
+)
+
+func (f Fault) Error() string {
+	return [...]string{
+		ErrTruncated: "request ends before its fields do",
+		ErrLength:    "a length in the request reaches beyond its end",
+		ErrNull:      "a field that must have a value is null",
+		ErrElements:  "an array in the request announces too many elements",
+		ErrTags:      "the request announces too many tagged fields",
+		ErrTagSize:   "a tagged field in the request is longer than its value",
+	}[f]
+}
