@@ -29,7 +29,7 @@ type bystanders struct {
 }
 
 // watchBystanders starts a pair; its stop ends it.
-func watchBystanders(t *testing.T, b *brokertest.Broker) *bystanders {
+func watchBystanders(t testing.TB, b *brokertest.Broker) *bystanders {
 	const every = 5 * time.Millisecond
 	p, topic := &bystanders{}, b.NewTopic(t, 1, nil)
 	in, out := brokertest.Dial(t, b.Addr), brokertest.Dial(t, b.Addr)
