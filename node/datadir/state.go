@@ -67,7 +67,7 @@ func CheckState(dir string) error {
 // stateLost says that nobody knows the topics of the shards in a directory.
 func stateLost(dir string, shards int, state string) error {
 	return fmt.Errorf("data directory %s holds %d shards, but no cluster state says which topics they are: %s is missing or new; "+
-		"put it back from where it was, or, to begin anew without these records, move the shard directories away or start with an empty --data-dir",
+		"mount its disk or restore it from a backup; a new cluster needs another --data-dir",
 		dir, shards, state)
 }
 
