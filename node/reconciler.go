@@ -126,8 +126,7 @@ func (r *reconciler) dropAll() {
 	}
 }
 
-// close waits for what is queued. A change may still come where the log of the cluster state failed, whose end is not
-// waited for: the next start carries it out.
+// close waits for what is queued.
 func (r *reconciler) close() {
 	close(r.stop)
 	r.ended.Wait()

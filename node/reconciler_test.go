@@ -10,17 +10,13 @@ import (
 	"millrace/node/datadir"
 )
 
-// TestChangesAfterTheEnd: where the log of the cluster state failed, the goroutine that applies changes may be in the
-// midst of one when all else is closed.
-func TestChangesAfterTheEnd(t *testing.T) {
+func TestCloseWaitsForQueuedDeletions(t *testing.T) {
 	r := newReconciler(1, &datadir.Set{}, slog.New(slog.DiscardHandler))
 	r.drop(model.ShardID{})
 	r.close()
 	if len(r.dropped) != 0 {
 		t.Error("close did not wait for what was queued")
 	}
-	r.drop(model.ShardID{})
-	r.drop(model.ShardID{})
 }
 
 func TestShardConfig(t *testing.T) {

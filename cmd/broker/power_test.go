@@ -37,9 +37,7 @@ const (
 // MILLRACE_TEST_CUTS says how many cuts there are, MILLRACE_TEST_TIME how long it may take, MILLRACE_TEST_SEED which
 // history to run alone.
 func TestPowerCuts(t *testing.T) {
-	if !inOwnProcess(t) {
-		return
-	}
+	wantNoLeakedGoroutines(t)
 	cuts := int64(brokertest.Number(t, "MILLRACE_TEST_CUTS", powerCutsDefault))
 	if raceEnabled && os.Getenv("MILLRACE_TEST_CUTS") == "" {
 		cuts /= 10

@@ -79,9 +79,7 @@ func filledHistory(t *testing.T, dirs string) (h *powerHistory, before *disktest
 // finishes a deletion that is on record, and nothing is left of the topic, also under another name. Shards with records were
 // set aside for ever before.
 func TestDeletionIsFinishedByTheNextStart(t *testing.T) {
-	if !inOwnProcess(t) {
-		return
-	}
+	wantNoLeakedGoroutines(t)
 	for dirs, mode := range map[string]disktest.CrashMode{"/data": disktest.CrashKeep, "/data,/more": disktest.CrashDrop} {
 		t.Run(dirs, func(t *testing.T) {
 			t.Parallel()

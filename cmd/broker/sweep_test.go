@@ -41,9 +41,7 @@ type harm struct {
 // of a broker on it: the outcome is one of a few, and what is served is right. MILLRACE_TEST_SWEEP=8 tries every
 // eighth byte of each file, and tells each file when it is done.
 func TestOfflineDamage(t *testing.T) {
-	if !inOwnProcess(t) {
-		return
-	}
+	wantNoLeakedGoroutines(t)
 	step := brokertest.Number(t, "MILLRACE_TEST_SWEEP", 0)
 	every := 3
 	if step > 0 {
