@@ -7,7 +7,7 @@ import "millrace/engine/model"
 //
 //  1. Gathered (Submit): epoch and sequence are checked, offsets assigned, and the records encoded into the shard's chunk.
 //  2. Written (writeBatch), in one submission with the chunks of other shards.
-//  3. Synced (syncer), if flush.messages requires it.
+//  3. Synced (groupCommitter), if flush.messages requires it.
 //  4. Published (deliverer.publish): the log end passes the append. A failure before this stage undoes it.
 //  5. Replicated (SetReplicatedEnd): the high watermark passes the append, and consumers may read it.
 //

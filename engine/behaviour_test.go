@@ -305,7 +305,7 @@ func TestD08DuplicatesAfterRestart(t *testing.T) {
 		for i := range int32(4) {
 			send(s, sh, i)
 		}
-		if err := s.keeper.checkpointAll(s.all()); err != nil {
+		if err := s.checkpointer.checkpointAll(s.all()); err != nil {
 			t.Fatal(err)
 		}
 		for i := int32(4); i < 8; i++ {
@@ -451,7 +451,7 @@ func TestOpenSegmentsAreBounded(t *testing.T) {
 		for i, sh := range all {
 			s.append(sh, batchOf(10, 100, int64(i)))
 		}
-		if err := s.keeper.checkpointAll(s.all()); err != nil {
+		if err := s.checkpointer.checkpointAll(s.all()); err != nil {
 			t.Fatal(err)
 		}
 		for _, sh := range all {

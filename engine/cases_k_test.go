@@ -94,7 +94,7 @@ func TestK22CheckpointOfNoUse(t *testing.T) {
 				if clean {
 					s.Close()
 				} else {
-					if err := s.keeper.checkpointAll(s.all()); err != nil {
+					if err := s.checkpointer.checkpointAll(s.all()); err != nil {
 						t.Fatal(err)
 					}
 					kill(s)

@@ -12,7 +12,7 @@ const checkpointBatch = 256
 // checkpointState is what a shard's checkpoints need to know.
 type checkpointState struct {
 	bytes   atomic.Int64 // published since the last
-	queued  atomic.Bool  // in the keeper's list
+	queued  atomic.Bool  // in the checkpointer's list
 	version atomic.Int64 // of the list of segments; changed under the store's catalogue lock
 }
 
@@ -20,10 +20,10 @@ type checkpointState struct {
 func (sh *Shard) noteChanged(bytes int64) {
 	total := sh.checkpoint.bytes.Add(bytes)
 	if !sh.checkpoint.queued.Load() && !sh.checkpoint.queued.Swap(true) {
-		sh.store.keeper.changed(sh)
+		sh.store.checkpointer.changed(sh)
 	}
 	if most := sh.store.opts.CheckpointBytes; total >= most && total-bytes < most {
-		sh.store.keeper.kick()
+		sh.store.checkpointer.kick()
 	}
 }
 
@@ -92,7 +92,7 @@ func (c *captured) giveBack() {
 }
 
 // checkpointAll makes the shards' published bytes durable and then says so in the index store.
-func (k *keeper) checkpointAll(shards []*Shard) error {
+func (k *checkpointer) checkpointAll(shards []*Shard) error {
 	for len(shards) > 0 {
 		n := min(len(shards), checkpointBatch)
 		if err := k.checkpointSome(shards[:n]); err != nil {
@@ -103,7 +103,7 @@ func (k *keeper) checkpointAll(shards []*Shard) error {
 	return nil
 }
 
-func (k *keeper) checkpointSome(shards []*Shard) error {
+func (k *checkpointer) checkpointSome(shards []*Shard) error {
 	k.checkpoints.Lock()
 	defer k.checkpoints.Unlock()
 	var taken []captured
@@ -130,7 +130,7 @@ func (k *keeper) checkpointSome(shards []*Shard) error {
 }
 
 // commit writes the checkpoints whose shards have not been truncated or cut since they were taken.
-func (k *keeper) commit(taken []captured) error {
+func (k *checkpointer) commit(taken []captured) error {
 	s := k.store
 	s.catalogue.Lock()
 	defer s.catalogue.Unlock()

@@ -51,7 +51,7 @@ func keyedBenchLog(b *testing.B) (s *testStore, sh *Shard, records int) {
 	}
 	s.sink.wait(b, min(ahead, records/perAppend))
 	roll(sh)
-	if err := s.keeper.checkpointAll(s.all()); err != nil {
+	if err := s.checkpointer.checkpointAll(s.all()); err != nil {
 		b.Fatal(err)
 	}
 	return s, sh, records

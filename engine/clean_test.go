@@ -81,8 +81,8 @@ func cleanNow(t testing.TB, s *testStore, sh *Shard) error {
 
 // cleanPlanned compacts as planned, with a worker of its own.
 func (s *Store) cleanPlanned(plan *cleanPlan) error {
-	defer s.cleaner.dismiss()
-	return s.cleaner.clean(plan)
+	defer s.compaction.dismiss()
+	return s.compaction.clean(plan)
 }
 
 // roll seals the active segment.
@@ -347,7 +347,7 @@ func TestCleanMeetsDamage(t *testing.T) {
 	if err := disk.FlipBit(segmentPath(1, 1), segmentHeaderSize+model.HeaderSize+model.BlockHeaderSize+30, 1, false); err != nil {
 		t.Fatal(err)
 	}
-	s.cleaner.look(now, now)
+	s.compaction.look(now, now)
 	if !sh.cleaned.damaged.Load() || s.metrics.UncleanableShards.Load() != 1 {
 		t.Error("it goes on")
 	}

@@ -464,7 +464,7 @@ func TestCleanOverPowerCuts(t *testing.T) {
 		}
 		roll(sh)
 		put(t, s, sh, -1, 0, "active=1")
-		if err := s.keeper.checkpointAll(s.all()); err != nil {
+		if err := s.checkpointer.checkpointAll(s.all()); err != nil {
 			t.Fatal(err)
 		}
 		return disk, s, sh

@@ -47,7 +47,7 @@ type lastAppend struct {
 	Offset   int64 // of its last record
 }
 
-// cleanReport is what a compactor tells its cleaner. It waits for an answer to each but the last of a job, which has a
+// cleanReport is what a compactor tells its compactionScheduler. It waits for an answer to each but the last of a job, which has a
 // Result or a Failure.
 type cleanReport struct {
 	Read, Written int64 // bytes since the last report
@@ -92,7 +92,7 @@ func (f *cleanFailure) Is(target error) bool {
 const cleanStride = 4 << 20
 
 // compactor compacts segments, job by job. It knows files only, and shares nothing with the store but those: what it
-// made takes effect by cleaner.replace.
+// made takes effect by compactionScheduler.replace.
 type compactor struct {
 	fs     diskio.FS
 	orders *gob.Decoder

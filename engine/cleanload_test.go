@@ -10,7 +10,7 @@ import (
 	"millrace/engine/model"
 )
 
-// Producers, readers and retention go on while the cleaner runs all the time; no read fails, and each key ends with
+// Producers, readers and retention go on while the compactionScheduler runs all the time; no read fails, and each key ends with
 // its last value.
 func TestCleanUnderLoad(t *testing.T) {
 	const keys, appends = 20, 700
@@ -72,7 +72,7 @@ func TestCleanUnderLoad(t *testing.T) {
 			t.Fatalf("%d records of %d keys are left", n, keys)
 		}
 		cleanings := s.metrics.Cleanings.Load()
-		put(t, s, sh, -1, 0, "k0=again") // gives the cleaner something to do
+		put(t, s, sh, -1, 0, "k0=again") // gives the compactionScheduler something to do
 		last["k0"] = "again"
 		roll(sh)
 		for s.metrics.Cleanings.Load() == cleanings && time.Now().Before(deadline) {

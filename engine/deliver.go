@@ -137,7 +137,7 @@ func (sh *Shard) enlist(s *segment) {
 	sh.list.Store(list.with(s))
 	if last != nil {
 		last.sealed.Store(true)
-		sh.store.janitor.sealed(last)
+		sh.store.fileReaper.sealed(last)
 	}
 }
 

@@ -63,7 +63,7 @@ func (s *Store) finishDrops(dirs map[model.ShardID]string, catalogue map[model.S
 		if dir, ok := dirs[id]; ok {
 			aside := s.asideName(dir, deletedSuffix)
 			if s.fs.Rename(dir, aside) == nil {
-				s.janitor.remove(aside, true, 0)
+				s.fileReaper.remove(aside, true, 0)
 			} else if err := s.fs.RemoveAll(dir); err != nil { // a full disk may have no room for the longer name
 				return fmt.Errorf("remove deleted shard %s: %w", dir, err)
 			}
@@ -206,7 +206,7 @@ func (l *leaving) remove() {
 		return
 	}
 	l.store.log.Log(context.Background(), perShardLevel(l.id), "shard dropped", "shard", l.id.String(), "topic", l.topicName)
-	l.store.janitor.remove(l.aside, true, l.config.Load().FileDeleteDelay)
+	l.store.fileReaper.remove(l.aside, true, l.config.Load().FileDeleteDelay)
 }
 
 // forgetRecords takes deleted shards off the index store, durably, and closes their files.

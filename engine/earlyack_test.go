@@ -125,7 +125,7 @@ func TestUnreplicatedRecordsStayUncommitted(t *testing.T) {
 	check("a stop", s.Close())
 	// A start that never ensures the shard still checkpoints it.
 	s = openSimulated(t, disk)
-	if err := errors.Join(s.keeper.checkpointAll(s.all()), s.Close()); err != nil {
+	if err := errors.Join(s.checkpointer.checkpointAll(s.all()), s.Close()); err != nil {
 		t.Fatal(err)
 	}
 	sh, err = openSimulated(t, disk).EnsureShard(sh.id, ShardSpec{Replicated: true})

@@ -291,7 +291,7 @@ func TestSyncBesideOneThatFails(t *testing.T) {
 	disk.Inject(disktest.Fault{Kind: disktest.KindSync, Path: segmentPath(2, 1), Until: slow})
 	syncs := disk.Count(disktest.KindSync)
 	checkpoint := make(chan error, 1)
-	go func() { checkpoint <- s.keeper.checkpointAll([]*Shard{sh, other}) }()
+	go func() { checkpoint <- s.checkpointer.checkpointAll([]*Shard{sh, other}) }()
 	eventually(t, "the checkpoint syncs", func() bool { return disk.Count(disktest.KindSync) == syncs+2 })
 	b := batchOf(5, 100, 2)
 	a := appendOf(b)
@@ -454,7 +454,7 @@ func TestDeletionWithoutFilesToOpen(t *testing.T) {
 			for i := range 4 {
 				s.append(sh, batchOf(5, 100, int64(i)))
 			}
-			if err := s.keeper.checkpointAll(s.all()); err != nil {
+			if err := s.checkpointer.checkpointAll(s.all()); err != nil {
 				t.Fatal(err)
 			}
 			few.none.Store(true)

@@ -9,7 +9,7 @@ import (
 )
 
 // handle is an open segment file with its mapping. It is counted: the cache of open segments holds one
-// reference, and so does whoever writes, syncs or reads. The last one to let go hands it to the janitor,
+// reference, and so does whoever writes, syncs or reads. The last one to let go hands it to the fileReaper,
 // which unmaps and closes, so that no reader ever loses bytes from under it and no event loop unmaps.
 type handle struct {
 	segment *segment

@@ -13,7 +13,7 @@ const makeRoomSyncs = 64
 
 // handleCache bounds the open segment files and mappings. A segment that is written or has bytes to be synced
 // stays open: an error of writeback is reported for certain only to a descriptor that was open when it
-// happened. Where such segments fill the cache, those that have waited longest are synced early, by the keeper
+// happened. Where such segments fill the cache, those that have waited longest are synced early, by the checkpointer
 // once they are most of it and by the writer once they are all. The bound is passed by what one round of a
 // writer pins, and by files that are synced or read at the moment.
 type handleCache struct {
@@ -24,10 +24,10 @@ type handleCache struct {
 	mu      sync.Mutex
 	open    []*handle
 	hand    int
-	retired []*handle // to be closed by the janitor
+	retired []*handle // to be closed by the fileReaper
 
 	order   atomic.Int64 // counts segments that came to have unsynced bytes
-	crowded atomic.Bool  // most files wait for a sync: the keeper should not wait for the checkpoints
+	crowded atomic.Bool  // most files wait for a sync: the checkpointer should not wait for the checkpoints
 }
 
 // openSegment returns a reference to the segment's open file, opening it where needed. It may block.
@@ -177,7 +177,7 @@ func (c *handleCache) evictLocked(most int, keep *handle) (out []*handle) {
 	return out
 }
 
-// letGo drops the cache's reference to what was taken out of it. Where the janitor falls behind, or does not
+// letGo drops the cache's reference to what was taken out of it. Where the fileReaper falls behind, or does not
 // run yet as in recovery, it does its work.
 func (c *handleCache) letGo(out []*handle) {
 	for _, victim := range out {
@@ -197,12 +197,12 @@ func (c *handleCache) letGo(out []*handle) {
 }
 
 // victimLocked takes the next handle out of the cache that was not used since the last look (clock). It calls
-// the keeper where most of what it met waits for a sync.
+// the checkpointer where most of what it met waits for a sync.
 func (c *handleCache) victimLocked(keep *handle) *handle {
 	held := 0
 	defer func() {
 		if held > len(c.open)/2 && !c.crowded.Swap(true) {
-			c.store.keeper.kick()
+			c.store.checkpointer.kick()
 		}
 	}()
 	for range 2 * len(c.open) {
@@ -253,7 +253,7 @@ func (c *handleCache) retire(h *handle) {
 	c.mu.Lock()
 	c.retired = append(c.retired, h)
 	c.mu.Unlock()
-	c.store.janitor.kick()
+	c.store.fileReaper.kick()
 }
 
 // closeRetired closes what nobody uses any more.

@@ -138,7 +138,7 @@ func TestCheckpointAfterCrashOpensFewFiles(t *testing.T) {
 	if n := s.metrics.SegmentsOpen.Load(); n > 16 {
 		t.Fatalf("recovery leaves %d segments open", n)
 	}
-	if err := s.keeper.checkpointAll(s.all()); err != nil {
+	if err := s.checkpointer.checkpointAll(s.all()); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "few segments are open", func() bool { return s.metrics.SegmentsOpen.Load() <= 8 })

@@ -210,7 +210,7 @@ func (h *history) step() {
 		h.truncate(i)
 	case p < 70:
 		h.note("checkpoint")
-		if err := h.store.keeper.checkpointAll(h.store.all()); err != nil && !h.disk.IsCut() {
+		if err := h.store.checkpointer.checkpointAll(h.store.all()); err != nil && !h.disk.IsCut() {
 			h.t.Errorf("checkpoint: %v", err)
 		}
 	case p < 73:

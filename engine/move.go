@@ -186,7 +186,7 @@ func (m *shardMove) swap() error {
 	}
 	// What is on record here says everything of the files there.
 	store.indexer.flush()
-	if err := store.keeper.checkpointAll([]*Shard{sh}); err != nil {
+	if err := store.checkpointer.checkpointAll([]*Shard{sh}); err != nil {
 		return err
 	}
 	made := sh.dirMade.Load()
@@ -312,7 +312,7 @@ func (sh *Shard) leaveMoved() error {
 		if err := errors.Join(store.fs.Rename(sh.dir, aside), store.syncDir(store.opts.Dir)); err != nil {
 			return fmt.Errorf("shard %s was moved, and its old directory %s stays until the next start: %w", sh.id, sh.dir, err)
 		}
-		store.janitor.remove(aside, true, sh.config.Load().FileDeleteDelay)
+		store.fileReaper.remove(aside, true, sh.config.Load().FileDeleteDelay)
 	}
 	return store.forgetRecords(sh)
 }

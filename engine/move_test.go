@@ -55,7 +55,7 @@ func (p movePair) filled(t *testing.T) *Shard {
 	if _, err := sh.DeleteRecords(1); err != nil {
 		t.Fatal(err)
 	}
-	if err := p.a.keeper.checkpointAll([]*Shard{sh}); err != nil {
+	if err := p.a.checkpointer.checkpointAll([]*Shard{sh}); err != nil {
 		t.Fatal(err)
 	}
 	return sh

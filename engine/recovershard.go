@@ -252,7 +252,7 @@ func (r *shardRecovery) other(name, path string) {
 	if number, _, ok := parseSegmentName(first + segmentSuffix); ok {
 		sh.nextNumber = max(sh.nextNumber, number+1)
 		if "."+suffix == segmentSuffix+deletedSuffix || strings.HasSuffix(suffix, unfinishedSuffix) {
-			sh.store.janitor.remove(path, false, 0)
+			sh.store.fileReaper.remove(path, false, 0)
 		}
 		return
 	}

@@ -135,7 +135,7 @@ func (s *Store) listShards() (map[model.ShardID]string, error) {
 				}
 				path = left
 			}
-			s.janitor.remove(path, true, 0)
+			s.fileReaper.remove(path, true, 0)
 		}
 	}
 	return dirs, nil

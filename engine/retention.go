@@ -41,24 +41,6 @@ func (c *clockWatch) trusted(wall, mono time.Time) bool {
 	return c.hold == 0
 }
 
-// retain deletes what retention no longer wants, in all shards.
-func (k *keeper) retain() {
-	now := k.store.opts.Now()
-	byAge := k.clock.trusted(now, time.Now())
-	if !byAge {
-		k.store.metrics.RetentionHeld.Add(1)
-		k.store.log.Warn("clock jumped: retention by age waits", "looks", k.clock.hold)
-	}
-	for _, sh := range k.store.all() {
-		if k.store.Failed() != nil || k.store.closing.Load() {
-			return
-		}
-		if err := sh.retain(now.UnixMilli(), byAge); err != nil {
-			k.store.log.Warn("retention failed", "shard", sh.id.String(), "err", err)
-		}
-	}
-}
-
 // retain deletes the shard's oldest sealed segments as far as they are too old, too many bytes, or below the
 // log start. An active segment whose newest record is too old, or that lies below the log start, is sealed
 // first, so that retention holds for idle topics too, and so is one of a shard that is to keep nothing.
@@ -157,7 +139,7 @@ func (sh *Shard) deleteSegments(n int, start int64) error {
 	if n > 0 {
 		// The header of what stays must be durable before what was before it goes, and so must what only the
 		// deleted records tell of producers.
-		if err := store.keeper.checkpointSome([]*Shard{sh}); err != nil {
+		if err := store.checkpointer.checkpointSome([]*Shard{sh}); err != nil {
 			return err
 		}
 	}
@@ -226,5 +208,5 @@ func (sh *Shard) letGo(s *segment) {
 		store.log.Warn("segment rename failed", "segment", s.path, "err", err)
 		aside = s.path
 	}
-	store.janitor.remove(aside, false, sh.config.Load().FileDeleteDelay)
+	store.fileReaper.remove(aside, false, sh.config.Load().FileDeleteDelay)
 }

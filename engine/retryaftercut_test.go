@@ -41,7 +41,7 @@ func TestRetryAfterTruncationIsNotStoredTwice(t *testing.T) {
 			s.sendSequence(sh, 1, sequence)
 		}
 		if checkpoint {
-			if err := s.keeper.checkpointAll(s.all()); err != nil {
+			if err := s.checkpointer.checkpointAll(s.all()); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -182,7 +182,7 @@ func (sh *Shard) noteWritten(s *segment, end, next, now int64) {
 		s.staleEnd = 0
 	}
 	sh.noteUnsynced(s)
-	sh.store.allocator.grown(s, end)
+	sh.store.preallocator.grown(s, end)
 }
 
 // noteUnsynced remembers that the segment has bytes to be made durable.

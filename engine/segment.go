@@ -39,7 +39,7 @@ type segment struct {
 	inherited  atomic.Bool  // what waits for a sync was all written before the start
 	recorded   atomic.Bool  // as sealed in the index store
 	allocated  atomic.Int64 // end of the preallocated space
-	allocating atomic.Bool  // waits for the allocator
+	allocating atomic.Bool  // waits for the preallocator
 	handle     atomic.Pointer[handle]
 	pins       int        // writes under way, for which the file stays open; guarded by the cache's mu
 	syncs      int        // under way; guarded by the store's syncEnded

@@ -56,7 +56,7 @@ type Shard struct {
 	states    logStates
 	producers producerTable   // maintained by its logState
 	pending   []*chunk        // taken by the writer and not finished, oldest first
-	syncing   int             // of them, waiting for the syncer
+	syncing   int             // of them, waiting for the groupCommitter
 	queued    bool            // in the writer's queue
 	diverted  bool            // the writer's opener has it
 	requeue   bool            // queued again meanwhile: the opener hands it back to the writer

@@ -47,7 +47,7 @@ func TestAppendsDoNotGoOnBehindAGap(t *testing.T) {
 	s := simStore(t, disk, nil)
 	sh := s.shard(1, ShardConfig{})
 	s.append(sh, batchOf(5, 100, 1))
-	if err := s.keeper.checkpointAll(s.all()); err != nil {
+	if err := s.checkpointer.checkpointAll(s.all()); err != nil {
 		t.Fatal(err)
 	}
 	s.append(sh, batchOf(5, 100, 2))
@@ -148,7 +148,7 @@ func TestStartAfterAFailedSyncWritesAgain(t *testing.T) {
 		s.append(sh, batchOf(5, 100, int64(i)))
 	}
 	disk.Inject(disktest.Fault{Kind: disktest.KindSync, Path: testID(1).String(), Times: 4})
-	if err := s.keeper.checkpointAll(s.all()); err == nil {
+	if err := s.checkpointer.checkpointAll(s.all()); err == nil {
 		t.Fatal("no error")
 	}
 	if err := s.Close(); err == nil {

@@ -37,19 +37,20 @@ type Store struct {
 	clean   bool
 	offline bool // see OpenOffline
 
-	writers   []*writer
-	syncer    *syncer
-	syncEnded *sync.Cond // a group's syncs did; its lock guards segment.syncs
-	flusher   *flusher
-	janitor   *janitor
-	indexer   *indexer
-	allocator *allocator
-	keeper    *keeper
-	cleaner   *cleaner
-	space     *space
-	progress  progress
-	tasks     sync.WaitGroup // the writers'
-	helpers   sync.WaitGroup // all others
+	writers        []*writer
+	groupCommitter *groupCommitter
+	syncEnded      *sync.Cond // a group's syncs did; its lock guards segment.syncs
+	flushTimer     *flushTimer
+	fileReaper     *fileReaper
+	indexer        *indexer
+	preallocator   *preallocator
+	checkpointer   *checkpointer
+	expirer        *expirer
+	compaction     *compactionScheduler
+	space          *spaceMonitor
+	progress       progress
+	tasks          sync.WaitGroup // the writers'
+	helpers        sync.WaitGroup // all others
 
 	appendWarnings logLimit
 	openWarnings   logLimit
@@ -123,9 +124,10 @@ func newStore(o Options, lock io.Closer) *Store {
 	for range o.Writers {
 		s.writers = append(s.writers, newWriter(s))
 	}
-	s.syncer, s.flusher = newSyncer(s), newFlusher(s)
-	s.janitor, s.indexer, s.allocator = newJanitor(s), newIndexer(s), newAllocator(s)
-	s.keeper, s.cleaner, s.space = newKeeper(s), newCleaner(s), newSpace(s)
+	s.groupCommitter, s.flushTimer = newGroupCommitter(s), newFlushTimer(s)
+	s.fileReaper, s.indexer, s.preallocator = newFileReaper(s), newIndexer(s), newPreallocator(s)
+	s.checkpointer, s.expirer = newCheckpointer(s), newExpirer(s)
+	s.compaction, s.space = newCompactionScheduler(s), newSpaceMonitor(s)
 	return s
 }
 
@@ -134,10 +136,30 @@ func (s *Store) start() {
 	for _, w := range s.writers {
 		s.tasks.Go(w.run)
 	}
-	for _, run := range []func(){s.janitor.run, s.indexer.run, s.allocator.run, s.keeper.run, s.cleaner.run, s.flusher.run, s.space.run} {
-		s.helpers.Go(run)
+	for _, task := range s.backgroundTasks() {
+		s.helpers.Go(task.run)
 	}
-	s.helpers.Go(s.syncer.run)
+}
+
+// backgroundTask is a goroutine that runs until stop is closed.
+type backgroundTask struct {
+	run  func()
+	stop chan struct{}
+}
+
+// backgroundTasks lists the store's goroutines except the writers, which have to stop first.
+func (s *Store) backgroundTasks() []backgroundTask {
+	return []backgroundTask{
+		{s.groupCommitter.run, s.groupCommitter.stop},
+		{s.flushTimer.run, s.flushTimer.stop},
+		{s.fileReaper.run, s.fileReaper.stop},
+		{s.indexer.run, s.indexer.stop},
+		{s.preallocator.run, s.preallocator.stop},
+		{s.checkpointer.run, s.checkpointer.stop},
+		{s.expirer.run, s.expirer.stop},
+		{s.compaction.run, s.compaction.stop},
+		{s.space.run, s.space.stop},
+	}
 }
 
 // Clean tells whether the last stop was clean. After one that was not, the caller raises the leader epochs
@@ -159,7 +181,7 @@ func (s *Store) SetSinks(sinks []Sink) {
 func (s *Store) SetUpkeep(u Upkeep) {
 	u.EnsureDefaults()
 	s.upkeep.Store(&u)
-	for _, changed := range []chan struct{}{s.cleaner.upkept, s.keeper.upkept} {
+	for _, changed := range []chan struct{}{s.compaction.reconfigured, s.expirer.reconfigured} {
 		signal(changed)
 	}
 }
@@ -312,7 +334,7 @@ func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
 	sh.topicName = spec.TopicName
 	sh.mu.Unlock()
 	if unsynced { // since before the start
-		s.flusher.note(sh, sh.config.Load().FlushInterval)
+		s.flushTimer.note(sh, sh.config.Load().FlushInterval)
 	}
 	if q := sh.quarantine.Load(); q != nil && !named && !s.offline { // thousands of lines would tell nothing new
 		s.log.Error("quarantined shard is one of this topic", "shard", id.String(), "topic", spec.TopicName, "partition", id.Partition,
@@ -376,10 +398,8 @@ func (s *Store) Close() error {
 	}
 	s.tasks.Wait()
 	s.refuseLeft()
-	for _, stop := range []chan struct{}{
-		s.syncer.stop, s.flusher.stop, s.janitor.stop, s.indexer.stop, s.allocator.stop, s.keeper.stop, s.cleaner.stop, s.space.stop,
-	} {
-		close(stop)
+	for _, task := range s.backgroundTasks() {
+		close(task.stop)
 	}
 	s.helpers.Wait()
 	for _, sh := range s.all() {
@@ -421,7 +441,7 @@ func (s *Store) closeClean() error {
 	if s.cleanMark.Load() {
 		return nil // nothing was written
 	}
-	if err := s.keeper.checkpointAll(s.all()); err != nil {
+	if err := s.checkpointer.checkpointAll(s.all()); err != nil {
 		return err
 	}
 	return s.index.setClean(true)

@@ -19,7 +19,7 @@ func TestRepairedGapIsAWholeLog(t *testing.T) {
 			for i, key := range []string{"a", "b", "c"} {
 				put(t, s, sh, -1, 0, key+"=1", key+"=2")
 				if i == 1 {
-					if err := s.keeper.checkpointAll([]*Shard{sh}); err != nil {
+					if err := s.checkpointer.checkpointAll([]*Shard{sh}); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -44,7 +44,7 @@ func TestRepairedGapIsAWholeLog(t *testing.T) {
 			if _, _, _, found, err := sh.OffsetForTimestamp(0); !found || err != nil {
 				t.Errorf("search by time: found %v, %v", found, err)
 			}
-			s.cleaner.look(time.Now(), time.Now())
+			s.compaction.look(time.Now(), time.Now())
 			wantLog(t, sh, compacted)
 		})
 	}

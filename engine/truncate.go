@@ -94,7 +94,7 @@ func (sh *Shard) truncateTo(offset int64) error {
 		kept, gone = list.segments[:i], list.segments[i:]
 	}
 	// A checkpoint in flight holds changes that the cut's own checkpoint would miss.
-	sh.store.keeper.checkpoints.Lock()
+	sh.store.checkpointer.checkpoints.Lock()
 	sh.mu.Lock()
 	s.recorded.Store(false)
 	s.sealed.Store(true)
@@ -114,7 +114,7 @@ func (sh *Shard) truncateTo(offset int64) error {
 	sh.mu.Unlock()
 	sh.cursors.forget(s)
 	err = sh.commitCut(c.batch, cut, gone)
-	sh.store.keeper.checkpoints.Unlock()
+	sh.store.checkpointer.checkpoints.Unlock()
 	for _, g := range gone {
 		if err == nil {
 			sh.discard(g)

@@ -17,7 +17,7 @@ var zeros [tailGuard]byte
 // writeBatch writes the gathered chunks of several shards in one submission. One goroutine owns and reuses it. The
 // stages, in order: plan assigns each append a segment and position, rolling where due; write submits all at once;
 // settle undoes and fails everything from a shard's first failed write on; finish publishes the rest, or hands it to
-// the syncer where the flush policy wants an fsync first.
+// the groupCommitter where the flush policy wants an fsync first.
 type writeBatch struct {
 	store   *Store
 	deliver deliverer
@@ -160,7 +160,7 @@ func (w *writeBatch) addOp(c *chunk, p *part) {
 	})
 }
 
-// settle looks at what became of a chunk's writes and publishes it, hands it to the syncer, or fails it.
+// settle looks at what became of a chunk's writes and publishes it, hands it to the groupCommitter, or fails it.
 // Parts behind a failed one are undone: nothing may follow a hole.
 func (w *writeBatch) settle(c *chunk, now int64) {
 	sh := c.shard
@@ -214,8 +214,7 @@ func (w *writeBatch) undoPart(sh *Shard, p *part, remove bool) {
 	sh.unroll(p.segment)
 }
 
-// finish publishes a written chunk, or hands it to the syncer where it has to be durable first or stands
-// behind one that has.
+// finish publishes a written chunk, or hands it to the groupCommitter if it or an earlier chunk of the shard needs an fsync.
 func (w *writeBatch) finish(c *chunk) {
 	sh := c.shard
 	config := sh.config.Load()
@@ -230,11 +229,11 @@ func (w *writeBatch) finish(c *chunk) {
 	sh.mu.Unlock()
 	if wait {
 		sh.unflushed = 0
-		w.store.syncer.enqueue(c)
+		w.store.groupCommitter.enqueue(c)
 		return
 	}
 	if config.FlushInterval != math.MaxInt64 && c.records > 0 {
-		w.store.flusher.note(sh, config.FlushInterval)
+		w.store.flushTimer.note(sh, config.FlushInterval)
 	}
 	w.deliver.publish(c)
 }

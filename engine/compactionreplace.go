@@ -8,7 +8,7 @@ import (
 // replace puts a finished segment into the place of those that it was made of. The order is such that every crash leaves
 // files that can be judged: the new one, which is durable, gets its name, it counts when the index store says so, and only
 // then do the old ones go.
-func (c *cleaner) replace(p *cleanPlan, job *cleanJob, done *cleanedSegment) error {
+func (c *compactionScheduler) replace(p *cleanPlan, job *cleanJob, done *cleanedSegment) error {
 	sh, store := p.shard, c.store
 	old := p.segments[done.First : done.First+done.Count]
 	sh.maintain.Lock()

@@ -5,18 +5,16 @@ import (
 	"time"
 )
 
-// keeper is the goroutine that takes checkpoints, keeps retention and forgets silent producers.
-type keeper struct {
+// checkpointer is the goroutine that bounds the work of recovery. A checkpoint has three stages: capture snapshots each
+// shard under its lock; one group commit fsyncs their segments; commit writes the snapshots to the index store. A snapshot
+// whose shard changed its list of segments in between is discarded and taken again later.
+type checkpointer struct {
 	store *Store
 	wake  chan struct{}
 	stop  chan struct{}
-	// upkept: the settings of Upkeep changed.
-	upkept chan struct{}
 
 	mu    sync.Mutex
 	dirty []dirtyShard // changed since their last checkpoint
-
-	clock clockWatch
 
 	// one checkpoint of a shard at a time: an older one must not be committed behind a newer
 	checkpoints sync.Mutex
@@ -27,30 +25,26 @@ type dirtyShard struct {
 	since time.Time
 }
 
-func newKeeper(s *Store) *keeper {
-	return &keeper{store: s, wake: make(chan struct{}, 1), stop: make(chan struct{}), upkept: make(chan struct{}, 1)}
+func newCheckpointer(s *Store) *checkpointer {
+	return &checkpointer{store: s, wake: make(chan struct{}, 1), stop: make(chan struct{})}
 }
 
-func (k *keeper) kick() {
+func (k *checkpointer) kick() {
 	signal(k.wake)
 }
 
 // changed takes note of a shard that needs a checkpoint.
-func (k *keeper) changed(sh *Shard) {
+func (k *checkpointer) changed(sh *Shard) {
 	k.mu.Lock()
 	k.dirty = append(k.dirty, dirtyShard{sh, time.Now()})
 	k.mu.Unlock()
 }
 
-func (k *keeper) run() {
+func (k *checkpointer) run() {
 	o := &k.store.opts
 	tick := min(max(o.CheckpointInterval/8, 10*time.Millisecond), time.Second)
 	checkpoints := time.NewTicker(tick)
-	retention := time.NewTicker(max(o.RetentionCheckInterval, time.Millisecond))
-	expiry := time.NewTicker(k.expiryInterval())
 	defer checkpoints.Stop()
-	defer retention.Stop()
-	defer expiry.Stop()
 	for {
 		select {
 		case <-k.stop:
@@ -60,23 +54,12 @@ func (k *keeper) run() {
 			k.checkpointDue(time.Now())
 		case <-checkpoints.C:
 			k.checkpointDue(time.Now())
-		case <-retention.C:
-			k.retain()
-		case <-k.upkept:
-			expiry.Reset(k.expiryInterval())
-		case <-expiry.C:
-			k.expireProducers()
 		}
 	}
 }
 
-// expiryInterval is the time between two looks for silent producers.
-func (k *keeper) expiryInterval() time.Duration {
-	return min(max(k.store.upkeep.Load().ProducerExpiration/16, 100*time.Millisecond), 10*time.Minute)
-}
-
 // checkpointDue takes the checkpoints whose time, or number of bytes, has come.
-func (k *keeper) checkpointDue(now time.Time) {
+func (k *checkpointer) checkpointDue(now time.Time) {
 	var due []*Shard
 	k.mu.Lock()
 	kept := k.dirty[:0]
@@ -99,28 +82,13 @@ func (k *keeper) checkpointDue(now time.Time) {
 	}
 }
 
-// syncEarly makes room in the cache of open files, where most wait for a sync, before writers have to.
-func (k *keeper) syncEarly() {
+// syncEarly fsyncs the oldest dirty files when they crowd the cache of open files, so that writers need not.
+func (k *checkpointer) syncEarly() {
 	handles := &k.store.handles
 	if !handles.crowded.Swap(false) {
 		return
 	}
 	if err := handles.syncOldest(handles.syncMax()); err != nil {
 		k.store.log.Error("early sync failed", "err", err)
-	}
-}
-
-// expireProducers forgets producers that have been silent too long.
-func (k *keeper) expireProducers() {
-	before := k.store.producerCutoff()
-	for _, sh := range k.store.all() {
-		sh.mu.Lock()
-		n := len(sh.producers.dropped)
-		sh.producers.expire(before)
-		changed := len(sh.producers.dropped) != n
-		sh.mu.Unlock()
-		if changed {
-			sh.noteChanged(0)
-		}
 	}
 }

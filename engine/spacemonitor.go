@@ -9,9 +9,9 @@ import (
 // errSpaceLow is what Submit answers while the file system has less free space than the reserve.
 var errSpaceLow = fmt.Errorf("%w: the disk is full", ErrStorage)
 
-// space watches the free space. Appends are refused before nothing is left: the index store and the rest of
-// the broker on the same file system need some to go on, and to make room.
-type space struct {
+// spaceMonitor is the goroutine that refuses appends while free space is below the reserve. The index store and the
+// cluster state need the reserve to keep running and to delete data.
+type spaceMonitor struct {
 	store *Store
 	since atomic.Int64 // bytes written since the last look
 	wake  chan struct{}
@@ -25,20 +25,19 @@ const (
 	spaceLookFull  = 100 * time.Millisecond
 )
 
-func newSpace(s *Store) *space {
-	return &space{store: s, wake: make(chan struct{}, 1), stop: make(chan struct{})}
+func newSpaceMonitor(s *Store) *spaceMonitor {
+	return &spaceMonitor{store: s, wake: make(chan struct{}, 1), stop: make(chan struct{})}
 }
 
-// wrote is told by the writers how many bytes went out; it looks when they could have used up what is left
-// of the reserve's distance.
-func (p *space) wrote(bytes int64) {
+// wrote counts written bytes and checks the free space after each quarter of the reserve.
+func (p *spaceMonitor) wrote(bytes int64) {
 	if p.since.Add(bytes) >= max(p.store.opts.ReserveBytes/4, spaceLookBytes) {
 		p.look()
 	}
 }
 
 // look compares the free space with the reserve, where the directory is still there.
-func (p *space) look() {
+func (p *spaceMonitor) look() {
 	p.since.Store(0)
 	if p.store.checkPlace() != nil {
 		return
@@ -62,7 +61,7 @@ func (p *space) look() {
 	}
 }
 
-func (p *space) run() {
+func (p *spaceMonitor) run() {
 	timer := time.NewTimer(spaceLookIdle)
 	defer timer.Stop()
 	for {

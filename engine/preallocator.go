@@ -2,16 +2,15 @@ package engine
 
 import "sync"
 
-// Preallocation grows with what a segment got: nothing for a small one, then as much again as it holds, in
-// steps of at most allocateMax.
+// Preallocation doubles a segment's size, in steps of at most allocateMax. Segments below allocateMin get none.
 const (
 	allocateMin = 256 << 10
 	allocateMax = 32 << 20
 )
 
-// allocator is the goroutine that reserves blocks ahead of busy segments, off the way of appends. Its
-// failure is never an append's failure.
-type allocator struct {
+// preallocator is the goroutine that calls fallocate ahead of busy segments, off the append path. Its failures never
+// fail an append.
+type preallocator struct {
 	store *Store
 	wake  chan struct{}
 	stop  chan struct{}
@@ -20,12 +19,12 @@ type allocator struct {
 	queue []*segment
 }
 
-func newAllocator(s *Store) *allocator {
-	return &allocator{store: s, wake: make(chan struct{}, 1), stop: make(chan struct{})}
+func newPreallocator(s *Store) *preallocator {
+	return &preallocator{store: s, wake: make(chan struct{}, 1), stop: make(chan struct{})}
 }
 
 // grown is told by the writer how far a segment is written.
-func (a *allocator) grown(s *segment, end int64) {
+func (a *preallocator) grown(s *segment, end int64) {
 	if end < allocateMin {
 		return
 	}
@@ -40,7 +39,7 @@ func (a *allocator) grown(s *segment, end int64) {
 	signal(a.wake)
 }
 
-func (a *allocator) run() {
+func (a *preallocator) run() {
 	for {
 		select {
 		case <-a.stop:
@@ -59,7 +58,7 @@ func (a *allocator) run() {
 }
 
 // allocate reserves the next step, not beyond the size at which the segment is sealed.
-func (a *allocator) allocate(s *segment) {
+func (a *preallocator) allocate(s *segment) {
 	end := s.written.Load()
 	from := max(s.allocated.Load(), end)
 	to := min(end+min(end, allocateMax), s.shard.config.Load().SegmentBytes)
@@ -73,7 +72,7 @@ func (a *allocator) allocate(s *segment) {
 	defer h.release()
 	if h.file.Preallocate(from, to-from) == nil {
 		s.allocated.Store(to)
-		// The janitor may have looked before.
+		// The fileReaper may have looked before.
 		if s.sealed.Load() {
 			h.file.ReleasePreallocated()
 		}

@@ -21,27 +21,28 @@ type cleanState struct {
 	damaged atomic.Bool  // it met damage: not again before the next start
 }
 
-// cleaner is the goroutine that has shards compacted, one after the other, the one with the most to do first. The work on
-// sealed segments is done elsewhere, by a cleanWorker; no lock of the hot path is held meanwhile.
-type cleaner struct {
+// compactionScheduler is the goroutine that compacts one shard at a time, the dirtiest first. The stages, in order:
+// planClean selects sealed segments; record checkpoints them; a cleanWorker rewrites them, throttled by pause; replace
+// swaps in each finished file; noteCleaned stores the progress. No lock of the append path is held over I/O.
+type compactionScheduler struct {
 	store *Store
 	stop  chan struct{}
-	// upkept: the settings of Upkeep changed.
-	upkept chan struct{}
+	// reconfigured: the settings of Upkeep changed.
+	reconfigured chan struct{}
 
 	clock    clockWatch
 	throttle throttle
 	worker   *cleanWorker // nil while there is nothing to do
-	within   bool         // it was told that compaction runs in this process
+	within   bool         // the fallback to compacting in this process was logged
 }
 
-func newCleaner(s *Store) *cleaner {
-	c := &cleaner{store: s, stop: make(chan struct{}), upkept: make(chan struct{}, 1)}
+func newCompactionScheduler(s *Store) *compactionScheduler {
+	c := &compactionScheduler{store: s, stop: make(chan struct{}), reconfigured: make(chan struct{}, 1)}
 	c.throttle.perSecond, c.throttle.stop = func() int64 { return s.upkeep.Load().CleanBytesPerSecond }, c.stop
 	return c
 }
 
-func (c *cleaner) run() {
+func (c *compactionScheduler) run() {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -49,7 +50,7 @@ func (c *cleaner) run() {
 		select {
 		case <-c.stop:
 			return
-		case <-c.upkept:
+		case <-c.reconfigured:
 		case <-timer.C:
 			c.look(c.store.opts.Now(), time.Now())
 		}
@@ -58,7 +59,7 @@ func (c *cleaner) run() {
 
 // look compacts what is due. Where the clock jumped, nothing is done until it can be believed: it decides about
 // tombstones.
-func (c *cleaner) look(wall, mono time.Time) {
+func (c *compactionScheduler) look(wall, mono time.Time) {
 	if !c.clock.trusted(wall, mono) {
 		return
 	}
@@ -81,11 +82,13 @@ func (c *cleaner) look(wall, mono time.Time) {
 }
 
 // usable tells whether compaction may go on.
-func (c *cleaner) usable() bool { return !c.store.closing.Load() && c.store.Failed() == nil }
+func (c *compactionScheduler) usable() bool {
+	return !c.store.closing.Load() && c.store.Failed() == nil
+}
 
 // rollIdle seals active segments that hold back for too long what is to be compacted, and get no appends that
 // would do it.
-func (c *cleaner) rollIdle(now int64) {
+func (c *compactionScheduler) rollIdle(now int64) {
 	for _, sh := range c.store.all() {
 		config := sh.config.Load()
 		if !config.Compact || sh.unusable() != nil || !c.usable() {
@@ -99,7 +102,7 @@ func (c *cleaner) rollIdle(now int64) {
 }
 
 // pick returns the plan of the dirtiest of the shards that are due, nil where none is.
-func (c *cleaner) pick(now int64, but map[*Shard]bool) *cleanPlan {
+func (c *compactionScheduler) pick(now int64, but map[*Shard]bool) *cleanPlan {
 	var best *cleanPlan
 	dirtiest := 0.0
 	for _, sh := range c.store.all() {
@@ -118,7 +121,7 @@ func (c *cleaner) pick(now int64, but map[*Shard]bool) *cleanPlan {
 
 // failed tells of a compaction that did not succeed. Damage ends compaction of the shard: what it holds is
 // served as it is.
-func (c *cleaner) failed(sh *Shard, err error) {
+func (c *compactionScheduler) failed(sh *Shard, err error) {
 	if errors.Is(err, errCleanStopped) || c.store.closing.Load() {
 		return
 	}
@@ -132,7 +135,7 @@ func (c *cleaner) failed(sh *Shard, err error) {
 }
 
 // clean compacts a shard as planned.
-func (c *cleaner) clean(p *cleanPlan) error {
+func (c *compactionScheduler) clean(p *cleanPlan) error {
 	start := time.Now()
 	metrics := c.store.metrics
 	read, written, removed := metrics.CleanReadBytes.Load(), metrics.CleanWrittenBytes.Load(), metrics.CleanedRecords.Load()
@@ -165,7 +168,7 @@ func (c *cleaner) clean(p *cleanPlan) error {
 }
 
 // compact has a worker do a job, and puts what it finishes into its place.
-func (c *cleaner) compact(p *cleanPlan, job *cleanJob) (*cleanResult, error) {
+func (c *compactionScheduler) compact(p *cleanPlan, job *cleanJob) (*cleanResult, error) {
 	w := c.employ()
 	err := w.orders.Encode(job)
 	for err == nil {
@@ -206,7 +209,7 @@ func (c *cleaner) compact(p *cleanPlan, job *cleanJob) (*cleanResult, error) {
 }
 
 // sweep removes what a worker that broke off left behind.
-func (c *cleaner) sweep(job *cleanJob) {
+func (c *compactionScheduler) sweep(job *cleanJob) {
 	names, _ := c.store.fs.List(job.Dir)
 	for _, name := range names {
 		if strings.HasSuffix(name, job.Unfinished) {
@@ -216,7 +219,7 @@ func (c *cleaner) sweep(job *cleanJob) {
 }
 
 // record makes sure that all segments of a plan are on record as sealed, and leaves out those that are not.
-func (c *cleaner) record(p *cleanPlan) error {
+func (c *compactionScheduler) record(p *cleanPlan) error {
 	for range 2 {
 		n := 0
 		for n < len(p.segments) && p.segments[n].recorded.Load() {
@@ -225,7 +228,7 @@ func (c *cleaner) record(p *cleanPlan) error {
 		if n == len(p.segments) {
 			return nil
 		}
-		if err := c.store.keeper.checkpointSome([]*Shard{p.shard}); err != nil {
+		if err := c.store.checkpointer.checkpointSome([]*Shard{p.shard}); err != nil {
 			return err
 		}
 	}
@@ -233,7 +236,7 @@ func (c *cleaner) record(p *cleanPlan) error {
 }
 
 // pause waits where compaction is too fast, and stops what is not wanted any more.
-func (c *cleaner) pause(sh *Shard, bytes int64) error {
+func (c *compactionScheduler) pause(sh *Shard, bytes int64) error {
 	if !c.usable() || sh.deleted.Load() || !sh.config.Load().Compact {
 		return errCleanStopped
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,12 +11,16 @@ import (
 	"millrace/diskio"
 )
 
-// syncer is the goroutine that makes chunks durable before they are published: one group commit for all
+// groupCommitter is the goroutine that makes chunks durable before they are published: one group commit for all
 // that wait, while the writers go on with other chunks.
 //
 // One goroutine syncs because more are slower: with 100 partitions and flush.messages=1, one reached 6,600-11,900
 // requests/s, four 5,600-9,800 and eight 4,200-4,800 (millrace bench run P7).
-type syncer struct {
+//
+// A round, in order: collect notes how far each dirty segment is written; syncDirs makes new directory entries durable;
+// syncTogether fsyncs the files in one batch and waits for concurrent fsyncs of the same files; noteSynced records the
+// durable positions; the chunks are published, or all fail; the sinks are called.
+type groupCommitter struct {
 	store   *Store
 	deliver deliverer
 	group   syncGroup
@@ -29,22 +32,22 @@ type syncer struct {
 	spare []*chunk
 }
 
-func newSyncer(s *Store) *syncer {
-	return &syncer{store: s, deliver: deliverer{store: s}, wake: make(chan struct{}, 1), stop: make(chan struct{})}
+func newGroupCommitter(s *Store) *groupCommitter {
+	return &groupCommitter{store: s, deliver: deliverer{store: s}, wake: make(chan struct{}, 1), stop: make(chan struct{})}
 }
 
 // enqueue hands a written chunk over. Chunks of a shard come in the order of its log.
-func (y *syncer) enqueue(c *chunk) {
+func (y *groupCommitter) enqueue(c *chunk) {
 	y.mu.Lock()
 	y.queue = append(y.queue, c)
 	y.mu.Unlock()
 	signal(y.wake)
 }
 
-func (y *syncer) run() { runRounds(y.wake, y.stop, y.round) }
+func (y *groupCommitter) run() { runRounds(y.wake, y.stop, y.round) }
 
 // round commits what waits. It returns false when there was nothing.
-func (y *syncer) round() bool {
+func (y *groupCommitter) round() bool {
 	y.mu.Lock()
 	chunks := y.queue
 	y.queue = y.spare[:0]
@@ -89,7 +92,7 @@ func (g *syncGroup) reset() {
 	g.handles, g.ops = g.handles[:0], g.ops[:0]
 }
 
-// add puts a shard into the group. The same one twice in a row counts once; elsewhere it costs little.
+// add puts a shard into the group. Only consecutive duplicates are filtered; others are harmless.
 func (g *syncGroup) add(sh *Shard) {
 	if n := len(g.shards); n == 0 || g.shards[n-1] != sh {
 		g.shards = append(g.shards, sh)
@@ -173,8 +176,8 @@ func (g *syncGroup) syncFiles(s *Store, segments []*segment) error {
 	return g.syncTogether(s, segments)
 }
 
-// syncTogether carries out the group's syncs. Of a writeback that failed the kernel tells one sync of an open file. So where
-// others sync the same files, theirs have to end well too, whose failure stops the store before it is known here.
+// syncTogether submits the group's fsyncs. The kernel reports a writeback error to only one fsync per open file, so
+// success counts only after concurrent fsyncs of the same files have succeeded too.
 func (g *syncGroup) syncTogether(s *Store, segments []*segment) error {
 	s.syncEnded.L.Lock()
 	for _, seg := range segments {
@@ -202,11 +205,11 @@ func (g *syncGroup) syncTogether(s *Store, segments []*segment) error {
 	return s.Failed()
 }
 
-// openRetry is the time between two tries to open what is to be synced.
+// openRetry is the pause between attempts to open a file for fsync.
 const openRetry = 50 * time.Millisecond
 
-// openLater tells, after a pause, whether what failed to open a file to sync it is to be tried again: the host has none to
-// open. That is no failed sync, and those who wait for it go on waiting. A store that closes does not.
+// openLater pauses and reports true if an open failed for lack of file descriptors or memory. Unlike a failed fsync,
+// that can be retried, until the store closes.
 func (s *Store) openLater(err error) bool {
 	var at *fs.PathError
 	if !diskio.Short(err) || !errors.As(err, &at) || at.Op != "open" || s.closing.Load() {
@@ -228,8 +231,7 @@ func (s *Store) syncDir(dir string) error {
 	return err
 }
 
-// dirSyncsMax is how many directories are made durable at once. There is no batch of these in a ring; side by
-// side they share flushes of the device.
+// dirSyncsMax bounds concurrent directory fsyncs. They bypass io_uring, and running them together shares device flushes.
 const dirSyncsMax = 16
 
 // syncDirs makes the entries of new files and directories durable.
@@ -309,75 +311,4 @@ func (sh *Shard) noteSynced(s *segment, upTo int64) {
 		}
 	}
 	s.unsynced = false
-}
-
-// flusher is the goroutine that keeps flush.ms: it syncs a shard so long after its first unsynced append.
-type flusher struct {
-	store *Store
-	group syncGroup
-	wake  chan struct{}
-	stop  chan struct{}
-
-	mu  sync.Mutex
-	due []flushDue
-}
-
-type flushDue struct {
-	shard *Shard
-	at    time.Time
-}
-
-func newFlusher(s *Store) *flusher {
-	return &flusher{store: s, wake: make(chan struct{}, 1), stop: make(chan struct{})}
-}
-
-// note starts the shard's time, if it does not run.
-func (f *flusher) note(sh *Shard, interval time.Duration) {
-	if interval == math.MaxInt64 || sh.flushWaits.Swap(true) {
-		return
-	}
-	f.mu.Lock()
-	f.due = append(f.due, flushDue{sh, time.Now().Add(interval)})
-	f.mu.Unlock()
-	signal(f.wake)
-}
-
-func (f *flusher) run() {
-	timer := time.NewTimer(time.Hour)
-	defer timer.Stop()
-	for {
-		select {
-		case <-f.stop:
-			return
-		case <-f.wake:
-		case <-timer.C:
-		}
-		timer.Reset(f.round(time.Now()))
-	}
-}
-
-// round syncs the shards whose time has come and returns the time to the next.
-func (f *flusher) round(now time.Time) time.Duration {
-	f.group.reset()
-	next := time.Hour
-	f.mu.Lock()
-	kept := f.due[:0]
-	for _, d := range f.due {
-		if wait := d.at.Sub(now); wait > 0 {
-			kept = append(kept, d)
-			next = min(next, wait)
-			continue
-		}
-		d.shard.flushWaits.Store(false)
-		f.group.add(d.shard)
-	}
-	clear(f.due[len(kept):])
-	f.due = kept
-	f.mu.Unlock()
-	if len(f.group.shards) > 0 {
-		if err := f.group.sync(f.store); err != nil {
-			f.store.log.Error("timed flush failed", "err", err)
-		}
-	}
-	return next
 }

@@ -26,7 +26,7 @@ type cleanWorker struct {
 //
 // A process of its own shares no memory with this one: neither Go's scheduler, which a thread that works for long and
 // is stopped in favour of others holds up, nor the collector. Where none can be started compaction runs here.
-func (c *cleaner) employ() *cleanWorker {
+func (c *compactionScheduler) employ() *cleanWorker {
 	if c.worker == nil && c.store.opts.CompactCommand != nil {
 		var err error
 		if c.worker, err = startWorker(c.store.opts.CompactCommand(), c.store.lock); err != nil && !c.within {
@@ -80,7 +80,7 @@ func startPinned(cmd *exec.Cmd) (wait func() error, err error) {
 }
 
 // workWithin starts a worker in this process.
-func (c *cleaner) workWithin() *cleanWorker {
+func (c *compactionScheduler) workWithin() *cleanWorker {
 	orders, in := io.Pipe()
 	out, reports := io.Pipe()
 	done := make(chan error, 1)
@@ -93,7 +93,7 @@ func (c *cleaner) workWithin() *cleanWorker {
 }
 
 // dismiss ends the worker and waits until it has given up what it was at. Its error is why it ended by itself.
-func (c *cleaner) dismiss() error {
+func (c *compactionScheduler) dismiss() error {
 	w := c.worker
 	if w == nil {
 		return nil

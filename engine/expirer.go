@@ -1,0 +1,72 @@
+package engine
+
+import "time"
+
+// expirer is the goroutine that applies retention and expires idle producers.
+type expirer struct {
+	store        *Store
+	stop         chan struct{}
+	reconfigured chan struct{} // Upkeep changed
+	clock        clockWatch
+}
+
+func newExpirer(s *Store) *expirer {
+	return &expirer{store: s, stop: make(chan struct{}), reconfigured: make(chan struct{}, 1)}
+}
+
+func (e *expirer) run() {
+	retention := time.NewTicker(max(e.store.opts.RetentionCheckInterval, time.Millisecond))
+	defer retention.Stop()
+	producers := time.NewTicker(e.expiryInterval())
+	defer producers.Stop()
+	for {
+		select {
+		case <-e.stop:
+			return
+		case <-retention.C:
+			e.retain()
+		case <-e.reconfigured:
+			producers.Reset(e.expiryInterval())
+		case <-producers.C:
+			e.expireProducers()
+		}
+	}
+}
+
+// retain applies retention to all shards.
+func (e *expirer) retain() {
+	now := e.store.opts.Now()
+	byAge := e.clock.trusted(now, time.Now())
+	if !byAge {
+		e.store.metrics.RetentionHeld.Add(1)
+		e.store.log.Warn("clock jumped: retention by age waits", "looks", e.clock.hold)
+	}
+	for _, sh := range e.store.all() {
+		if e.store.Failed() != nil || e.store.closing.Load() {
+			return
+		}
+		if err := sh.retain(now.UnixMilli(), byAge); err != nil {
+			e.store.log.Warn("retention failed", "shard", sh.id.String(), "err", err)
+		}
+	}
+}
+
+// expiryInterval is the time between checks for idle producers.
+func (e *expirer) expiryInterval() time.Duration {
+	return min(max(e.store.upkeep.Load().ProducerExpiration/16, 100*time.Millisecond), 10*time.Minute)
+}
+
+// expireProducers forgets producers that have been silent too long.
+func (e *expirer) expireProducers() {
+	before := e.store.producerCutoff()
+	for _, sh := range e.store.all() {
+		sh.mu.Lock()
+		n := len(sh.producers.dropped)
+		sh.producers.expire(before)
+		changed := len(sh.producers.dropped) != n
+		sh.mu.Unlock()
+		if changed {
+			sh.noteChanged(0)
+		}
+	}
+}

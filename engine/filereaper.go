@@ -1,0 +1,133 @@
+package engine
+
+import (
+	"slices"
+	"sort"
+	"sync"
+	"time"
+
+	"millrace/perf"
+)
+
+// fileReaper is the goroutine that closes unused files, deletes files after their delay, and releases the preallocated
+// tails of sealed segments.
+type fileReaper struct {
+	store *Store
+	wake  chan struct{}
+	stop  chan struct{}
+
+	mu       sync.Mutex
+	removals []removal // by time; the next start finds those left at a stop by their names
+	seals    []*segment
+}
+
+// removalsPerRound keeps a long list of removals from delaying the closing of files.
+const removalsPerRound = 256
+
+// removal is a path to be removed at a time.
+type removal struct {
+	path string
+	tree bool
+	at   time.Time
+}
+
+func newFileReaper(s *Store) *fileReaper {
+	return &fileReaper{store: s, wake: make(chan struct{}, 1), stop: make(chan struct{})}
+}
+
+// kick wakes the fileReaper. It does not block.
+func (f *fileReaper) kick() {
+	signal(f.wake)
+}
+
+// sealed takes note of a segment that gets no more appends.
+func (f *fileReaper) sealed(s *segment) {
+	f.mu.Lock()
+	f.seals = append(f.seals, s)
+	f.mu.Unlock()
+	f.kick()
+}
+
+// remove deletes a file or a tree after the delay.
+func (f *fileReaper) remove(path string, tree bool, delay time.Duration) {
+	f.mu.Lock()
+	at := time.Now().Add(max(delay, 0))
+	f.removals = slices.Insert(f.removals, f.dueLocked(at), removal{path, tree, at})
+	f.mu.Unlock()
+	f.kick()
+}
+
+// dueLocked returns how many removals are due at a time.
+func (f *fileReaper) dueLocked(at time.Time) int {
+	return sort.Search(len(f.removals), func(i int) bool { return f.removals[i].at.After(at) })
+}
+
+func (f *fileReaper) run() {
+	timer := time.NewTimer(time.Hour)
+	defer timer.Stop()
+	for {
+		select {
+		case <-f.stop:
+			return
+		case <-f.wake:
+		case <-timer.C:
+		}
+		timer.Reset(f.round(time.Now()))
+	}
+}
+
+// round does what is due and returns the time to the next removal.
+func (f *fileReaper) round(now time.Time) time.Duration {
+	f.store.handles.closeRetired()
+	f.mu.Lock()
+	seals := f.seals
+	f.seals = nil
+	due := f.removals[:min(f.dueLocked(now), removalsPerRound)]
+	f.removals = f.removals[len(due):]
+	next := time.Hour
+	if len(f.removals) > 0 {
+		next = f.removals[0].at.Sub(now)
+	} else {
+		f.removals = nil
+	}
+	f.mu.Unlock()
+	for _, s := range seals {
+		f.giveBack(s)
+	}
+	if len(due) > 0 {
+		f.store.opts.Lender.During(func() {
+			_ = perf.Aside(func() error {
+				for i := 0; i < len(due) && !stopped(f.stop); i++ {
+					f.carryOut(&due[i])
+				}
+				return nil
+			})
+		})
+	}
+	return next
+}
+
+func (f *fileReaper) carryOut(r *removal) {
+	remove := f.store.fs.Remove
+	if r.tree {
+		remove = f.store.fs.RemoveAll
+	}
+	if err := remove(r.path); err != nil {
+		f.store.log.Warn("removal failed", "path", r.path, "err", err)
+	}
+}
+
+// giveBack releases the preallocated tail of a sealed segment.
+func (f *fileReaper) giveBack(s *segment) {
+	if s.allocated.Load() == 0 {
+		return
+	}
+	h := s.acquire()
+	if h == nil {
+		return
+	}
+	defer h.release()
+	if err := h.file.ReleasePreallocated(); err != nil {
+		f.store.log.Debug("preallocated space stays", "segment", s.path, "err", err)
+	}
+}

@@ -1,0 +1,78 @@
+package engine
+
+import (
+	"math"
+	"sync"
+	"time"
+)
+
+// flushTimer is the goroutine that enforces flush.ms: it fsyncs a shard that long after its first unsynced append.
+type flushTimer struct {
+	store *Store
+	group syncGroup
+	wake  chan struct{}
+	stop  chan struct{}
+
+	mu  sync.Mutex
+	due []flushDue
+}
+
+type flushDue struct {
+	shard *Shard
+	at    time.Time
+}
+
+func newFlushTimer(s *Store) *flushTimer {
+	return &flushTimer{store: s, wake: make(chan struct{}, 1), stop: make(chan struct{})}
+}
+
+// note starts the shard's timer unless it is running.
+func (f *flushTimer) note(sh *Shard, interval time.Duration) {
+	if interval == math.MaxInt64 || sh.flushWaits.Swap(true) {
+		return
+	}
+	f.mu.Lock()
+	f.due = append(f.due, flushDue{sh, time.Now().Add(interval)})
+	f.mu.Unlock()
+	signal(f.wake)
+}
+
+func (f *flushTimer) run() {
+	timer := time.NewTimer(time.Hour)
+	defer timer.Stop()
+	for {
+		select {
+		case <-f.stop:
+			return
+		case <-f.wake:
+		case <-timer.C:
+		}
+		timer.Reset(f.round(time.Now()))
+	}
+}
+
+// round syncs the shards whose time has come and returns the time to the next.
+func (f *flushTimer) round(now time.Time) time.Duration {
+	f.group.reset()
+	next := time.Hour
+	f.mu.Lock()
+	kept := f.due[:0]
+	for _, d := range f.due {
+		if wait := d.at.Sub(now); wait > 0 {
+			kept = append(kept, d)
+			next = min(next, wait)
+			continue
+		}
+		d.shard.flushWaits.Store(false)
+		f.group.add(d.shard)
+	}
+	clear(f.due[len(kept):])
+	f.due = kept
+	f.mu.Unlock()
+	if len(f.group.shards) > 0 {
+		if err := f.group.sync(f.store); err != nil {
+			f.store.log.Error("timed flush failed", "err", err)
+		}
+	}
+	return next
+}
