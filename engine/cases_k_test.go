@@ -13,7 +13,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/indexstore"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
 // Every append makes a segment of its own, and power goes right after its answer: also what only a directory entry
@@ -117,12 +119,12 @@ func TestK22CheckpointOfNoUse(t *testing.T) {
 
 func spoilCheckpoint(t *testing.T, o Options, id model.ShardID, harm func([]byte) []byte) {
 	t.Helper()
-	db, err := pebble.Open(filepath.Join(o.Dir, indexDirName), &pebble.Options{FormatMajorVersion: pebble.FormatNewest})
+	db, err := pebble.Open(filepath.Join(o.Dir, indexstore.DirName), &pebble.Options{FormatMajorVersion: pebble.FormatNewest})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	key := appendShardKey(nil, keyCheckpoint, id)
+	key := ondisk.AppendShardKey(nil, ondisk.KeyCheckpoint, id)
 	value, closer, err := db.Get(key)
 	if err != nil {
 		t.Fatal(err)
@@ -205,11 +207,11 @@ func TestK07MissingSegmentOfALostRecord(t *testing.T) {
 	if err := errors.Join(s.Close(), os.Remove(gone.path)); err != nil {
 		t.Fatal(err)
 	}
-	db, err := pebble.Open(filepath.Join(o.Dir, indexDirName), &pebble.Options{FormatMajorVersion: pebble.FormatNewest})
+	db, err := pebble.Open(filepath.Join(o.Dir, indexstore.DirName), &pebble.Options{FormatMajorVersion: pebble.FormatNewest})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(db.Delete(appendSegmentKey(nil, testID(1), 1), pebble.Sync), db.Close()); err != nil {
+	if err := errors.Join(db.Delete(ondisk.AppendSegmentKey(nil, testID(1), 1), pebble.Sync), db.Close()); err != nil {
 		t.Fatal(err)
 	}
 	s = openTest(t, o)

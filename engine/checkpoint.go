@@ -3,7 +3,8 @@ package engine
 import (
 	"sync/atomic"
 
-	"github.com/cockroachdb/pebble/v2"
+	"millrace/engine/indexstore"
+	"millrace/engine/ondisk"
 )
 
 // checkpointBatch is how many shards share one commit to the index store.
@@ -32,8 +33,8 @@ type captured struct {
 	shard    *Shard
 	version  int64
 	bytes    int64
-	value    checkpointValue
-	segments []segmentMeta
+	value    ondisk.CheckpointValue
+	segments []ondisk.SegmentMeta
 	of       []*segment
 	states   []stateCheckpoint
 	retries  []func()
@@ -49,10 +50,10 @@ func (sh *Shard) capture() (c captured, ok bool) {
 		return c, false
 	}
 	c.shard, c.version, c.bytes = sh, sh.checkpoint.version.Load(), sh.checkpoint.bytes.Load()
-	c.value = checkpointValue{
+	c.value = ondisk.CheckpointValue{
 		// Not the log end: where a power cut took what was below the log start, the segment ends below both.
-		segment: active.number, position: active.published.Load(), next: active.next.Load(),
-		highWatermark: sh.highWatermark.Load(),
+		Segment: active.number, Position: active.published.Load(), Next: active.next.Load(),
+		HighWatermark: sh.highWatermark.Load(),
 	}
 	for _, s := range list.segments {
 		if !s.recorded.Load() || s == active {
@@ -65,13 +66,11 @@ func (sh *Shard) capture() (c captured, ok bool) {
 }
 
 // write adds the checkpoint to a batch.
-func (c *captured) write(b *pebble.Batch) {
+func (c *captured) write(b *indexstore.Batch) {
 	id := c.shard.id
-	key, value := appendShardKey(nil, keyCheckpoint, id), c.value.append(nil)
-	b.Set(key, value, nil)
+	b.SetCheckpoint(id, &c.value)
 	for i := range c.segments {
-		key, value = appendSegmentKey(key[:0], id, c.segments[i].number), c.segments[i].append(value[:0])
-		b.Set(key, value, nil)
+		b.SetSegment(id, &c.segments[i])
 	}
 	writeStates(b, id, c.states)
 }
@@ -134,7 +133,7 @@ func (k *checkpointer) commit(taken []captured) error {
 	s := k.store
 	s.catalogue.Lock()
 	defer s.catalogue.Unlock()
-	b := s.index.db.NewBatch()
+	b := s.index.NewBatch()
 	for i := range taken {
 		c := &taken[i]
 		sh := c.shard
@@ -148,7 +147,7 @@ func (k *checkpointer) commit(taken []captured) error {
 		}
 		c.write(b)
 	}
-	if err := s.index.commit(b, true); err != nil {
+	if err := s.index.Commit(b, true); err != nil {
 		return err
 	}
 	for i := range taken {
@@ -163,7 +162,7 @@ func (k *checkpointer) commit(taken []captured) error {
 			}
 		}
 		for j, seg := range c.of {
-			if c.segments[j].sealed {
+			if c.segments[j].Sealed {
 				seg.recorded.Store(true)
 			}
 		}
@@ -173,10 +172,10 @@ func (k *checkpointer) commit(taken []captured) error {
 }
 
 // meta describes the segment as it is published.
-func (s *segment) meta() segmentMeta {
-	return segmentMeta{
-		number: s.number, generation: s.generation, sealed: s.sealed.Load(), base: s.base, end: s.next.Load(),
-		bytes: s.published.Load(), epoch: s.epoch, created: s.created, maxTimestamp: s.maxTimestamp.Load(),
-		maxTimestampBase: s.maxTimestampBase.Load(), lastWritten: s.lastWritten.Load(),
+func (s *segment) meta() ondisk.SegmentMeta {
+	return ondisk.SegmentMeta{
+		Number: s.number, Generation: s.generation, Sealed: s.sealed.Load(), Base: s.base, End: s.next.Load(),
+		Bytes: s.published.Load(), Epoch: s.epoch, Created: s.created, MaxTimestamp: s.maxTimestamp.Load(),
+		MaxTimestampBase: s.maxTimestampBase.Load(), LastWritten: s.lastWritten.Load(),
 	}
 }

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"encoding/binary"
+	"hash/maphash"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -86,24 +87,23 @@ func BenchmarkCleanFloor(b *testing.B) {
 	for b.Loop() {
 		start := time.Now()
 		read := s.readLog(b, sh, func([]byte) {})
-		keys := newKeyMap(1 << 20)
+		high, low := maphash.MakeSeed(), maphash.MakeSeed()
 		var key [8]byte
-		hashed := keyHash{}
+		hashed := uint64(0)
 		for i := range records {
 			binary.BigEndian.PutUint64(key[:], uint64(i))
-			h := keys.hash(key[:])
-			hashed.high, hashed.low = hashed.high^h.high, hashed.low^h.low
+			hashed ^= maphash.Bytes(high, key[:]) ^ maphash.Bytes(low, key[:])
 		}
 		file, err := s.fs.Create(path)
 		if err != nil {
 			b.Fatal(err)
 		}
-		buffer, at, left := make([]byte, 0, 2*cleanWriteBytes), int64(0), sh.Size()/int64(records)*benchKeys
+		buffer, at, left := make([]byte, 0, 2*floorWriteBytes), int64(0), sh.Size()/int64(records)*benchKeys
 		s.readLog(b, sh, func(piece []byte) {
 			if left <= 0 {
 				return
 			}
-			if buffer = append(buffer, piece...); len(buffer) < cleanWriteBytes {
+			if buffer = append(buffer, piece...); len(buffer) < floorWriteBytes {
 				return
 			}
 			if _, err := file.WriteAt(buffer, at); err != nil {
@@ -124,7 +124,7 @@ func BenchmarkCleanFloor(b *testing.B) {
 
 // readLog reads a shard's segments as compaction does, and returns how many bytes they are.
 func (s *testStore) readLog(b *testing.B, sh *Shard, visit func(piece []byte)) (bytes int64) {
-	buffer, sum := make([]byte, cleanReadBytes), uint32(0)
+	buffer, sum := make([]byte, floorReadBytes), uint32(0)
 	for _, segment := range sh.list.Load().segments {
 		if segment.empty() {
 			continue
@@ -147,3 +147,6 @@ func (s *testStore) readLog(b *testing.B, sh *Shard, visit func(piece []byte)) (
 	}
 	return bytes
 }
+
+// The I/O sizes of compaction.
+const floorReadBytes, floorWriteBytes = 128 << 10, 256 << 10

@@ -12,6 +12,7 @@ import (
 
 	"millrace/diskio/disktest"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
 // keyed encodes records with keys; a nil value is a tombstone.
@@ -80,7 +81,7 @@ func cleanNow(t testing.TB, s *testStore, sh *Shard) error {
 }
 
 // cleanPlanned compacts as planned, with a worker of its own.
-func (s *Store) cleanPlanned(plan *cleanPlan) error {
+func (s *Store) cleanPlanned(plan *compactionPlan) error {
 	defer s.compaction.dismiss()
 	return s.compaction.clean(plan)
 }
@@ -344,7 +345,7 @@ func TestCleanMeetsDamage(t *testing.T) {
 	put(t, s, sh, -1, 0, "a=1", "b=1")
 	put(t, s, sh, -1, 0, "a=2")
 	roll(sh)
-	if err := disk.FlipBit(segmentPath(1, 1), segmentHeaderSize+model.HeaderSize+model.BlockHeaderSize+30, 1, false); err != nil {
+	if err := disk.FlipBit(segmentPath(1, 1), ondisk.SegmentHeaderSize+model.HeaderSize+model.BlockHeaderSize+30, 1, false); err != nil {
 		t.Fatal(err)
 	}
 	s.compaction.look(now, now)

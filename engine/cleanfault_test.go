@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/compact"
+	"millrace/engine/indexstore"
+	"millrace/engine/ondisk"
 )
 
 // Whatever of a compaction's work fails, the log stays as it was, nothing is left behind, and the next one succeeds.
@@ -28,14 +31,14 @@ func TestCleanFails(t *testing.T) {
 					t.Fatal(err)
 				}
 				before := keyedLog(t, sh)
-				disk.Inject(disktest.Fault{Kind: kind, Path: unfinishedSuffix, Err: cause})
+				disk.Inject(disktest.Fault{Kind: kind, Path: ondisk.UnfinishedSuffix, Err: cause})
 				s.compaction.look(now, now)
 				wantLog(t, sh, before)
 				if s.metrics.CleanErrors.Load() != 1 || s.Failed() != nil || sh.cleaned.damaged.Load() {
 					t.Errorf("%d compactions failed, store %v", s.metrics.CleanErrors.Load(), s.Failed())
 				}
 				names, err := disk.List(filepath.Dir(segmentPath(1, 1)))
-				if err != nil || strings.Contains(fmt.Sprint(names), unfinishedSuffix) {
+				if err != nil || strings.Contains(fmt.Sprint(names), ondisk.UnfinishedSuffix) {
 					t.Errorf("files %v, %v", names, err)
 				}
 				disk.ClearFaults()
@@ -154,7 +157,7 @@ func TestCleanAfterTruncation(t *testing.T) {
 func TestCleanInPasses(t *testing.T) {
 	disk, now := disktest.New(1), time.UnixMilli(1_000_000)
 	s := cleanStore(t, disk, &now)
-	s.SetUpkeep(Upkeep{CleanMemoryBytes: keySlotSize * keySlotsMin, CleanInterval: time.Hour})
+	s.SetUpkeep(Upkeep{CleanMemoryBytes: compact.KeySlotSize * compact.KeySlotsMin, CleanInterval: time.Hour})
 	config := compacting
 	config.MinDirtyRatio = 0
 	sh := s.shard(1, config)
@@ -187,7 +190,7 @@ func TestCleanForgottenByTheIndexStore(t *testing.T) {
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
-	index, before := filepath.Join(o.Dir, indexDirName), filepath.Join(t.TempDir(), indexDirName)
+	index, before := filepath.Join(o.Dir, indexstore.DirName), filepath.Join(t.TempDir(), indexstore.DirName)
 	if err := os.CopyFS(before, os.DirFS(index)); err != nil {
 		t.Fatal(err)
 	}

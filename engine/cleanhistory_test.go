@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/compact"
+	"millrace/engine/inspect"
 	"millrace/engine/model"
 )
 
@@ -261,7 +263,7 @@ func (h *cleanHistory) clean() {
 		// The keys fill their memory again and again.
 		before := *h.store.upkeep.Load()
 		few := before
-		few.CleanMemoryBytes = keySlotSize * (1 + h.random.Int64N(12))
+		few.CleanMemoryBytes = compact.KeySlotSize * (1 + h.random.Int64N(12))
 		h.store.SetUpkeep(few)
 		err = h.store.cleanPlanned(&plan)
 		h.store.SetUpkeep(before)
@@ -438,7 +440,7 @@ func (h *cleanHistory) restart(clean bool) {
 
 // inspect looks for damage in the files of a store that is stopped.
 func (h *cleanHistory) inspect() {
-	err := Inspect("/data", h.disk, &Visitor{Damage: func(d *Damage) error {
+	err := inspect.Walk("/data", h.disk, &inspect.Visitor{Damage: func(d *inspect.Damage) error {
 		if !bytes.Contains([]byte(d.Error()), []byte("shard.json")) {
 			h.note("inspect: %v", d)
 		}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"millrace/diskio"
+	"millrace/engine/compact"
+	"millrace/engine/ondisk"
 )
 
 // compactVariable makes this test binary a process that compacts: "yes", or one that ends in the middle: "dies".
@@ -66,7 +68,7 @@ func TestCleanInAProcess(t *testing.T) {
 		t.Errorf("%d compactions failed, log:\n%s", n, log)
 	}
 	names, err := s.fs.List(sh.dir)
-	if err != nil || strings.Contains(strings.Join(names, " "), unfinishedSuffix) {
+	if err != nil || strings.Contains(strings.Join(names, " "), ondisk.UnfinishedSuffix) {
 		t.Errorf("files %v, %v", names, err)
 	}
 	how = "yes"
@@ -100,7 +102,7 @@ func TestLastAppends(t *testing.T) {
 	below := sh.State().LogEnd
 	put(t, s, sh, 1, 1, "k=2")
 	last := sh.lastAppends(below)
-	if len(last) != producers-1 || last[2] != (lastAppend{0, 0, 2}) {
+	if len(last) != producers-1 || last[2] != (compact.LastAppend{Epoch: 0, Sequence: 0, Offset: 2}) {
 		t.Errorf("%d producers, the third %v", len(last), last[2])
 	}
 }

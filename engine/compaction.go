@@ -7,6 +7,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"millrace/engine/compact"
+	"millrace/engine/ondisk"
 )
 
 // errCleanStopped ends a compaction that is not wanted any more: the store closes, or the shard was dropped,
@@ -22,7 +25,7 @@ type cleanState struct {
 }
 
 // compactionScheduler is the goroutine that compacts one shard at a time, the dirtiest first. The stages, in order:
-// planClean selects sealed segments; record checkpoints them; a cleanWorker rewrites them, throttled by pause; replace
+// planClean selects sealed segments; record checkpoints them; a compactionWorker rewrites them, throttled by pause; replace
 // swaps in each finished file; noteCleaned stores the progress. No lock of the append path is held over I/O.
 type compactionScheduler struct {
 	store *Store
@@ -32,8 +35,8 @@ type compactionScheduler struct {
 
 	clock    clockWatch
 	throttle throttle
-	worker   *cleanWorker // nil while there is nothing to do
-	within   bool         // the fallback to compacting in this process was logged
+	worker   *compactionWorker // nil while there is nothing to do
+	within   bool              // the fallback to compacting in this process was logged
 }
 
 func newCompactionScheduler(s *Store) *compactionScheduler {
@@ -102,8 +105,8 @@ func (c *compactionScheduler) rollIdle(now int64) {
 }
 
 // pick returns the plan of the dirtiest of the shards that are due, nil where none is.
-func (c *compactionScheduler) pick(now int64, but map[*Shard]bool) *cleanPlan {
-	var best *cleanPlan
+func (c *compactionScheduler) pick(now int64, but map[*Shard]bool) *compactionPlan {
+	var best *compactionPlan
 	dirtiest := 0.0
 	for _, sh := range c.store.all() {
 		if but[sh] {
@@ -135,7 +138,7 @@ func (c *compactionScheduler) failed(sh *Shard, err error) {
 }
 
 // clean compacts a shard as planned.
-func (c *compactionScheduler) clean(p *cleanPlan) error {
+func (c *compactionScheduler) clean(p *compactionPlan) error {
 	start := time.Now()
 	metrics := c.store.metrics
 	read, written, removed := metrics.CleanReadBytes.Load(), metrics.CleanWrittenBytes.Load(), metrics.CleanedRecords.Load()
@@ -155,7 +158,7 @@ func (c *compactionScheduler) clean(p *cleanPlan) error {
 		metrics.CleanMapFull.Add(1)
 	}
 	p.moved = result.End > p.from || result.Horizon != p.shard.cleaned.horizon.Load()
-	if err := p.noteCleaned(cleanedValue{max(result.End, p.from), result.Horizon}); err != nil {
+	if err := p.noteCleaned(ondisk.CleanedValue{UpTo: max(result.End, p.from), Horizon: result.Horizon}); err != nil {
 		return err
 	}
 	metrics.Cleanings.Add(1)
@@ -168,11 +171,11 @@ func (c *compactionScheduler) clean(p *cleanPlan) error {
 }
 
 // compact has a worker do a job, and puts what it finishes into its place.
-func (c *compactionScheduler) compact(p *cleanPlan, job *cleanJob) (*cleanResult, error) {
+func (c *compactionScheduler) compact(p *compactionPlan, job *compact.Job) (*compact.Result, error) {
 	w := c.employ()
 	err := w.orders.Encode(job)
 	for err == nil {
-		var r cleanReport
+		var r compact.Report
 		if err = w.reports.Decode(&r); err != nil {
 			break
 		}
@@ -209,7 +212,7 @@ func (c *compactionScheduler) compact(p *cleanPlan, job *cleanJob) (*cleanResult
 }
 
 // sweep removes what a worker that broke off left behind.
-func (c *compactionScheduler) sweep(job *cleanJob) {
+func (c *compactionScheduler) sweep(job *compact.Job) {
 	names, _ := c.store.fs.List(job.Dir)
 	for _, name := range names {
 		if strings.HasSuffix(name, job.Unfinished) {
@@ -219,7 +222,7 @@ func (c *compactionScheduler) sweep(job *cleanJob) {
 }
 
 // record makes sure that all segments of a plan are on record as sealed, and leaves out those that are not.
-func (c *compactionScheduler) record(p *cleanPlan) error {
+func (c *compactionScheduler) record(p *compactionPlan) error {
 	for range 2 {
 		n := 0
 		for n < len(p.segments) && p.segments[n].recorded.Load() {

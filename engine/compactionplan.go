@@ -4,11 +4,12 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
+	"millrace/engine/compact"
+	"millrace/engine/ondisk"
 )
 
-// cleanPlan is what one compaction of a shard looks at.
-type cleanPlan struct {
+// compactionPlan is what one compaction of a shard looks at.
+type compactionPlan struct {
 	shard    *Shard
 	segments []*segment // sealed ones that may be compacted, from the log start on
 	from     int64      // records from here on were not taken into account before
@@ -21,13 +22,13 @@ type cleanPlan struct {
 
 // planClean finds out what of a shard can be compacted, and whether that is due: because enough of it is new,
 // because some of it has waited for the longest time allowed, or because the time of a tombstone has come.
-func (sh *Shard) planClean(now int64) (p cleanPlan, due bool) {
+func (sh *Shard) planClean(now int64) (p compactionPlan, due bool) {
 	config := sh.config.Load()
 	if !config.Compact || sh.cleaned.damaged.Load() || sh.unusable() != nil {
 		return p, false
 	}
 	start, below := sh.logStart.Load(), sh.highWatermark.Load()
-	p = cleanPlan{shard: sh, cuts: sh.cleaned.cuts.Load(), from: max(sh.cleaned.upTo.Load(), start), now: now}
+	p = compactionPlan{shard: sh, cuts: sh.cleaned.cuts.Load(), from: max(sh.cleaned.upTo.Load(), start), now: now}
 	list := sh.list.Load().segments
 	clean, dirty := int64(0), int64(0)
 	late := false
@@ -57,23 +58,23 @@ func (sh *Shard) planClean(now int64) (p cleanPlan, due bool) {
 }
 
 // job says all that the plan's compaction has to know.
-func (p *cleanPlan) job() *cleanJob {
+func (p *compactionPlan) job() *compact.Job {
 	sh := p.shard
 	store, config := sh.store, sh.config.Load()
-	job := &cleanJob{
+	job := &compact.Job{
 		Shard: sh.id, Dir: sh.dir, From: p.from, Now: p.now, DeleteRetention: config.DeleteRetention.Milliseconds(),
 		SegmentBytes: config.SegmentBytes, MemoryBytes: store.upkeep.Load().CleanMemoryBytes, ReserveBytes: store.opts.ReserveBytes,
-		Unfinished: fmt.Sprintf(".%x%s", time.Now().UnixNano(), unfinishedSuffix),
+		Unfinished: fmt.Sprintf(".%x%s", time.Now().UnixNano(), ondisk.UnfinishedSuffix),
 	}
 	for _, s := range p.segments {
-		job.Segments = append(job.Segments, cleanSegment{Path: s.path, Meta: s.meta()})
+		job.Segments = append(job.Segments, compact.Segment{Path: s.path, Meta: s.meta()})
 	}
 	job.Last = sh.lastAppends(p.segments[len(p.segments)-1].next.Load())
 	return job
 }
 
 // stands tells whether what is left to do of a job is part of the log as it was.
-func (p *cleanPlan) stands(job *cleanJob) bool {
+func (p *compactionPlan) stands(job *compact.Job) bool {
 	p.shard.maintain.Lock()
 	defer p.shard.maintain.Unlock()
 	return p.replaced == len(p.segments) || p.shard.holds(p.segments[p.replaced:], job.Segments[p.replaced:])
@@ -84,8 +85,8 @@ const lastAppendsStep = 256
 
 // lastAppends returns the last append of each producer whose last append ends below an offset. Appends go on meanwhile: a
 // producer whose last one was below and is not any more may be among them or not.
-func (sh *Shard) lastAppends(below int64) map[int64]lastAppend {
-	last := make(map[int64]lastAppend)
+func (sh *Shard) lastAppends(below int64) map[int64]compact.LastAppend {
+	last := make(map[int64]compact.LastAppend)
 	var at *producerState // looked at last, with its place in the list by when it wrote
 	seen, done := int64(0), false
 	for !done {
@@ -98,7 +99,7 @@ func (sh *Shard) lastAppends(below int64) map[int64]lastAppend {
 		for n := 0; n < lastAppendsStep && next != nil; n++ {
 			at, seen = next, next.seen
 			if n := len(at.batches); n > 0 && at.batches[n-1].lastOffset < below {
-				last[at.id] = lastAppend{at.epoch, at.batches[n-1].lastSequence, at.batches[n-1].lastOffset}
+				last[at.id] = compact.LastAppend{Epoch: at.epoch, Sequence: at.batches[n-1].lastSequence, Offset: at.batches[n-1].lastOffset}
 			}
 			next = at.next
 		}
@@ -109,7 +110,7 @@ func (sh *Shard) lastAppends(below int64) map[int64]lastAppend {
 }
 
 // noteCleaned remembers how far compaction came. It is not synced: what a power cut takes of it is done again.
-func (p *cleanPlan) noteCleaned(v cleanedValue) error {
+func (p *compactionPlan) noteCleaned(v ondisk.CleanedValue) error {
 	sh := p.shard
 	store := sh.store
 	store.catalogue.Lock()
@@ -117,19 +118,14 @@ func (p *cleanPlan) noteCleaned(v cleanedValue) error {
 	if sh.deleted.Load() || sh.cleaned.cuts.Load() != p.cuts {
 		return errCleanStopped
 	}
-	b := store.index.db.NewBatch()
-	sh.setCleaned(b, v)
-	if err := store.index.commit(b, false); err != nil {
+	b := store.index.NewBatch()
+	b.SetCleaned(sh.id, v)
+	if err := store.index.Commit(b, false); err != nil {
 		return fmt.Errorf("%w: %w", ErrStorage, err)
 	}
-	sh.cleaned.upTo.Store(v.upTo)
-	sh.cleaned.horizon.Store(v.horizon)
+	sh.cleaned.upTo.Store(v.UpTo)
+	sh.cleaned.horizon.Store(v.Horizon)
 	return nil
-}
-
-// setCleaned adds to a batch how far compaction came.
-func (sh *Shard) setCleaned(b *pebble.Batch, v cleanedValue) {
-	b.Set(appendShardKey(nil, keyCleaned, sh.id), v.append(nil), nil)
 }
 
 // name returns the topic's name for people.

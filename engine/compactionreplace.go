@@ -3,12 +3,15 @@ package engine
 import (
 	"fmt"
 	"slices"
+
+	"millrace/engine/compact"
+	"millrace/engine/ondisk"
 )
 
 // replace puts a finished segment into the place of those that it was made of. The order is such that every crash leaves
 // files that can be judged: the new one, which is durable, gets its name, it counts when the index store says so, and only
 // then do the old ones go.
-func (c *compactionScheduler) replace(p *cleanPlan, job *cleanJob, done *cleanedSegment) error {
+func (c *compactionScheduler) replace(p *compactionPlan, job *compact.Job, done *compact.Output) error {
 	sh, store := p.shard, c.store
 	old := p.segments[done.First : done.First+done.Count]
 	sh.maintain.Lock()
@@ -23,12 +26,12 @@ func (c *compactionScheduler) replace(p *cleanPlan, job *cleanJob, done *cleaned
 		return store.fail(err)
 	}
 	m := &done.Meta
-	s := newSegment(sh, &segmentHeader{
-		Shard: sh.id, Number: m.number, Generation: m.generation, BaseOffset: m.base, LeaderEpoch: m.epoch, Created: m.created,
+	s := newSegment(sh, &ondisk.SegmentHeader{
+		Shard: sh.id, Number: m.Number, Generation: m.Generation, BaseOffset: m.Base, LeaderEpoch: m.Epoch, Created: m.Created,
 	}, done.Path)
 	s.restore(m)
 	s.sealed.Store(true)
-	s.index.replace(&segmentIndex{entries: done.Index}, m.bytes, m.bytes)
+	s.index.replace(&segmentIndex{entries: done.Index}, m.Bytes, m.Bytes)
 	if err := sh.commitReplaced(old, s); err != nil {
 		return err
 	}
@@ -41,7 +44,7 @@ func (c *compactionScheduler) replace(p *cleanPlan, job *cleanJob, done *cleaned
 
 // holds tells whether segments are part of the log, and below its active one, as a job has them: a truncation changes their
 // ends. The caller holds maintain.
-func (sh *Shard) holds(segments []*segment, as []cleanSegment) bool {
+func (sh *Shard) holds(segments []*segment, as []compact.Segment) bool {
 	if sh.deleted.Load() || sh.store.Failed() != nil {
 		return false
 	}
@@ -51,7 +54,7 @@ func (sh *Shard) holds(segments []*segment, as []cleanSegment) bool {
 		return false // retention took some, or one is active
 	}
 	for i, s := range segments {
-		if list[at+i] != s || s.next.Load() != as[i].Meta.end {
+		if list[at+i] != s || s.next.Load() != as[i].Meta.End {
 			return false
 		}
 	}
@@ -63,16 +66,15 @@ func (sh *Shard) commitReplaced(old []*segment, s *segment) error {
 	store := sh.store
 	store.catalogue.Lock()
 	defer store.catalogue.Unlock()
-	b := store.index.db.NewBatch()
+	b := store.index.NewBatch()
 	for _, o := range old {
-		b.Delete(appendSegmentKey(nil, sh.id, o.number), nil)
-		dropIndex(b, o, 0)
+		b.DeleteSegment(o.id())
 	}
 	meta := s.meta()
-	b.Set(appendSegmentKey(nil, sh.id, s.number), meta.append(nil), nil)
-	dropIndex(b, s, 0) // of an attempt that failed
+	b.SetSegment(sh.id, &meta)
+	b.DeleteIndex(s.id(), 0) // of an attempt that failed
 	sh.checkpoint.version.Add(1)
-	if err := store.index.commit(b, true); err != nil {
+	if err := store.index.Commit(b, true); err != nil {
 		return fmt.Errorf("%w: %w", ErrStorage, err)
 	}
 	sh.mu.Lock()

@@ -10,11 +10,12 @@ import (
 	"syscall"
 
 	"millrace/diskio"
+	"millrace/engine/compact"
 	"millrace/perf"
 )
 
-// cleanWorker runs Compact at the other end of two pipes: in a process of its own, or on a thread of this one.
-type cleanWorker struct {
+// compactionWorker runs Compact at the other end of two pipes: in a process of its own, or on a thread of this one.
+type compactionWorker struct {
 	orders  *gob.Encoder
 	reports *gob.Decoder
 	in      io.Closer // of its orders
@@ -26,7 +27,7 @@ type cleanWorker struct {
 //
 // A process of its own shares no memory with this one: neither Go's scheduler, which a thread that works for long and
 // is stopped in favour of others holds up, nor the collector. Where none can be started compaction runs here.
-func (c *compactionScheduler) employ() *cleanWorker {
+func (c *compactionScheduler) employ() *compactionWorker {
 	if c.worker == nil && c.store.opts.CompactCommand != nil {
 		var err error
 		if c.worker, err = startWorker(c.store.opts.CompactCommand(), c.store.lock); err != nil && !c.within {
@@ -42,7 +43,7 @@ func (c *compactionScheduler) employ() *cleanWorker {
 
 // startWorker starts a process that runs Compact. The kernel kills it when the broker dies, and it shares the directory's
 // lock, so that the lock is not free before its last write has returned.
-func startWorker(cmd *exec.Cmd, lock io.Closer) (*cleanWorker, error) {
+func startWorker(cmd *exec.Cmd, lock io.Closer) (*compactionWorker, error) {
 	// In a group of its own, it does not get the signals that a terminal sends to the broker's.
 	cmd.SysProcAttr, cmd.Stderr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}, os.Stderr
 	diskio.ShareLock(lock, cmd)
@@ -59,7 +60,7 @@ func startWorker(cmd *exec.Cmd, lock io.Closer) (*cleanWorker, error) {
 		in.Close()
 		return nil, fmt.Errorf("start compaction: %w", err)
 	}
-	return &cleanWorker{orders: gob.NewEncoder(in), reports: gob.NewDecoder(out), in: in, out: out, ended: wait}, nil
+	return &compactionWorker{orders: gob.NewEncoder(in), reports: gob.NewDecoder(out), in: in, out: out, ended: wait}, nil
 }
 
 // startPinned starts cmd from a thread that is reserved until wait is called. Pdeathsig fires when the parent thread
@@ -80,7 +81,7 @@ func startPinned(cmd *exec.Cmd) (wait func() error, err error) {
 }
 
 // workWithin starts a worker in this process.
-func (c *compactionScheduler) workWithin() *cleanWorker {
+func (c *compactionScheduler) workWithin() *compactionWorker {
 	orders, in := io.Pipe()
 	out, reports := io.Pipe()
 	done := make(chan error, 1)
@@ -89,7 +90,7 @@ func (c *compactionScheduler) workWithin() *cleanWorker {
 		reports.Close()
 		done <- err
 	}()
-	return &cleanWorker{orders: gob.NewEncoder(in), reports: gob.NewDecoder(out), in: in, out: out, ended: func() error { return <-done }}
+	return &compactionWorker{orders: gob.NewEncoder(in), reports: gob.NewDecoder(out), in: in, out: out, ended: func() error { return <-done }}
 }
 
 // dismiss ends the worker and waits until it has given up what it was at. Its error is why it ended by itself.
@@ -103,3 +104,7 @@ func (c *compactionScheduler) dismiss() error {
 	_, _ = io.Copy(io.Discard, w.out) // or it could not end for a report that nobody reads
 	return w.ended()
 }
+
+// Compact carries out the compactions that a store requests through in, and reports through out, until in ends.
+// Options.CompactCommand has to run it.
+func Compact(fs diskio.FS, in io.Reader, out io.Writer) error { return compact.Serve(fs, in, out) }

@@ -1,6 +1,10 @@
 package engine
 
-import "sync"
+import (
+	"sync"
+
+	"millrace/engine/ondisk"
+)
 
 const cursorSlots = 4
 
@@ -14,27 +18,27 @@ type cursorCache struct {
 
 type cursor struct {
 	segment *segment
-	entry   indexEntry
+	entry   ondisk.IndexEntry
 }
 
 // find returns the cursor at exactly this offset.
-func (c *cursorCache) find(s *segment, offset int64) (indexEntry, bool) {
+func (c *cursorCache) find(s *segment, offset int64) (ondisk.IndexEntry, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i := range c.slots {
-		if c.slots[i].entry.offset == offset && c.slots[i].segment == s {
+		if c.slots[i].entry.Offset == offset && c.slots[i].segment == s {
 			return c.slots[i].entry, true
 		}
 	}
-	return indexEntry{}, false
+	return ondisk.IndexEntry{}, false
 }
 
 // note remembers where a read ended.
-func (c *cursorCache) note(s *segment, e indexEntry) {
+func (c *cursorCache) note(s *segment, e ondisk.IndexEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i := range c.slots {
-		if c.slots[i].segment == s && c.slots[i].entry.offset == e.offset {
+		if c.slots[i].segment == s && c.slots[i].entry.Offset == e.Offset {
 			c.slots[i].entry = e
 			return
 		}

@@ -14,7 +14,10 @@ import (
 	"time"
 
 	"millrace/diskio"
+	"millrace/engine/indexstore"
+	"millrace/engine/inspect"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
 // filled returns a stopped directory with one shard of n appends of 10 records.
@@ -101,8 +104,8 @@ func TestK02K03TailJunk(t *testing.T) {
 		{"zeros 1 MiB", func([]byte) []byte { return make([]byte, 1<<20) }, false},
 		{"noise", func([]byte) []byte { return noise }, true},
 		{"zeros and noise", func([]byte) []byte { return append(make([]byte, 8192), noise...) }, true},
-		{"own old bytes", func(log []byte) []byte { return log[segmentHeaderSize:3000] }, true},
-		{"zeros and own old bytes", func(log []byte) []byte { return append(make([]byte, 4096), log[segmentHeaderSize:3000]...) }, true},
+		{"own old bytes", func(log []byte) []byte { return log[ondisk.SegmentHeaderSize:3000] }, true},
+		{"zeros and own old bytes", func(log []byte) []byte { return append(make([]byte, 4096), log[ondisk.SegmentHeaderSize:3000]...) }, true},
 	} {
 		for _, clean := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s,clean=%v", c.name, clean), func(t *testing.T) {
@@ -172,7 +175,7 @@ func TestK05IndexStoreLost(t *testing.T) {
 			s.append(sh, batchOf(10, 100, 1))
 			want := sh.State()
 			s.Close()
-			c.harm(t, filepath.Join(o.Dir, indexDirName))
+			c.harm(t, filepath.Join(o.Dir, indexstore.DirName))
 			again := openTest(t, o)
 			if again.Clean() {
 				t.Error("taken for a clean stop")
@@ -200,20 +203,20 @@ func TestK05IndexEntriesWrong(t *testing.T) {
 		}
 		s.indexer.flush()
 		active := sh.active
-		entries, err := s.index.segmentIndex(active)
+		entries, err := s.index.SegmentIndex(active.id(), active.published.Load())
 		if err != nil || len(entries) < 10 {
 			t.Fatal(len(entries), err)
 		}
-		b := s.index.db.NewBatch()
-		dropIndex(b, active, 0)
+		b := s.index.NewBatch()
+		b.DeleteIndex(active.id(), 0)
 		for i := range entries {
 			if wrong {
 				e := entries[i]
-				e.position += 13
-				b.Set(appendIndexKey(nil, sh.id, active.number, active.generation, e.offset), appendIndexValue(nil, &e), nil)
+				e.Position += 13
+				b.SetIndexEntry(active.id(), &e)
 			}
 		}
-		if err := s.index.commit(b, true); err != nil {
+		if err := s.index.Commit(b, true); err != nil {
 			t.Fatal(err)
 		}
 		active.index.unload()
@@ -242,8 +245,8 @@ func TestK07MissingSegment(t *testing.T) {
 	}
 	s.Close()
 	dir := filepath.Join(o.Dir, testID(1).String())
-	foreign := filepath.Join(dir, segmentName(1000))
-	if err := os.Remove(filepath.Join(dir, segmentName(3))); err != nil {
+	foreign := filepath.Join(dir, ondisk.SegmentName(1000))
+	if err := os.Remove(filepath.Join(dir, ondisk.SegmentName(3))); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(foreign, []byte(strings.Repeat("not ours", 100)), 0o644); err != nil {
@@ -288,7 +291,7 @@ func TestRepairOfMissingSegments(t *testing.T) {
 	s.Close()
 	gone := []string{}
 	for i, number := range numbers {
-		gone = append(gone, filepath.Join(o.Dir, testID(i+1).String(), segmentName(number)))
+		gone = append(gone, filepath.Join(o.Dir, testID(i+1).String(), ondisk.SegmentName(number)))
 		if err := os.Remove(gone[i]); err != nil {
 			t.Fatal(err)
 		}
@@ -298,7 +301,7 @@ func TestRepairOfMissingSegments(t *testing.T) {
 	}
 	for _, apply := range []bool{false, true} {
 		var lines []string
-		if err := Repair(o.Dir, o.FS, apply, func(line string) { lines = append(lines, line) }); err != nil {
+		if err := inspect.Repair(o.Dir, o.FS, apply, func(line string) { lines = append(lines, line) }); err != nil {
 			t.Fatal(err)
 		}
 		for i, path := range gone {
@@ -308,7 +311,7 @@ func TestRepairOfMissingSegments(t *testing.T) {
 		}
 	}
 	s = openTest(t, o)
-	if err := Repair(o.Dir, o.FS, true, nil); !errors.Is(err, diskio.ErrLocked) {
+	if err := inspect.Repair(o.Dir, o.FS, true, nil); !errors.Is(err, diskio.ErrLocked) {
 		t.Errorf("in use: %v", err)
 	}
 	f := func(n int, lost int) {
@@ -361,12 +364,12 @@ func TestK18RestartsDoNotGrow(t *testing.T) {
 // Bits turn over in a sealed segment: reads of the range fail, others go on, and inspection finds the place.
 func TestInspectFindsDamage(t *testing.T) {
 	o, end := filled(t, 40, true, ShardConfig{SegmentBytes: 10_000})
-	seen := func() (records int64, damages []*Damage) {
-		v := &Visitor{
-			Record: func(*SegmentInfo, *model.AppendHeader, *model.Record) error { records++; return nil },
-			Damage: func(d *Damage) error { damages = append(damages, d); return nil },
+	seen := func() (records int64, damages []*inspect.Damage) {
+		v := &inspect.Visitor{
+			Record: func(*inspect.SegmentInfo, *model.AppendHeader, *model.Record) error { records++; return nil },
+			Damage: func(d *inspect.Damage) error { damages = append(damages, d); return nil },
 		}
-		if err := Inspect(o.Dir, o.FS, v); err != nil {
+		if err := inspect.Walk(o.Dir, o.FS, v); err != nil {
 			t.Fatal(err)
 		}
 		return records, damages
@@ -374,7 +377,7 @@ func TestInspectFindsDamage(t *testing.T) {
 	if records, damages := seen(); records != end || len(damages) != 0 {
 		t.Fatalf("%d records, damages %v", records, damages)
 	}
-	path := filepath.Join(o.Dir, testID(1).String(), segmentName(2))
+	path := filepath.Join(o.Dir, testID(1).String(), ondisk.SegmentName(2))
 	b, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -397,7 +400,7 @@ func TestInspectFindsDamage(t *testing.T) {
 	if _, damages = seen(); len(damages) != 2 {
 		t.Fatalf("a segment that is shorter than it was at the clean stop is no damage: %v", damages)
 	}
-	if err := os.RemoveAll(filepath.Join(o.Dir, indexDirName)); err != nil {
+	if err := os.RemoveAll(filepath.Join(o.Dir, indexstore.DirName)); err != nil {
 		t.Fatal(err)
 	}
 	if _, damages = seen(); len(damages) != 1 {
@@ -415,10 +418,10 @@ func TestK05IndexStoreDamagedInUse(t *testing.T) {
 		s.append(sh, batchOf(20, 1000, int64(i)))
 	}
 	s.indexer.flush()
-	if err := s.index.db.Flush(); err != nil {
+	if err := s.index.DB.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	files, _ := filepath.Glob(filepath.Join(o.Dir, indexDirName, "*.sst"))
+	files, _ := filepath.Glob(filepath.Join(o.Dir, indexstore.DirName, "*.sst"))
 	if len(files) == 0 {
 		t.Fatal("no tables")
 	}
@@ -434,7 +437,7 @@ func TestK05IndexStoreDamagedInUse(t *testing.T) {
 	}
 	sh.active.index.unload()
 	wantValues(t, sh, 0, 6000)
-	if !s.index.damaged.Load() {
+	if !s.index.Damaged.Load() {
 		t.Error("the damage was not met")
 	}
 	kill(s)
@@ -457,8 +460,8 @@ func TestDamagedTableIsNotCompactedWithoutEnd(t *testing.T) {
 	s := openTest(t, o)
 	write := func(tables int) {
 		for range tables {
-			err := errors.Join(s.index.db.Set([]byte{0xfe, 1}, make([]byte, 100), nil), s.index.db.Set([]byte{0xfe, 2}, make([]byte, 100), nil),
-				s.index.db.Flush())
+			err := errors.Join(s.index.DB.Set([]byte{0xfe, 1}, make([]byte, 100), nil), s.index.DB.Set([]byte{0xfe, 2}, make([]byte, 100), nil),
+				s.index.DB.Flush())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -471,7 +474,7 @@ func TestDamagedTableIsNotCompactedWithoutEnd(t *testing.T) {
 			t.Fatal("no compaction met the damage")
 		}
 		write(2)
-		files, _ := filepath.Glob(filepath.Join(o.Dir, indexDirName, "*.sst"))
+		files, _ := filepath.Glob(filepath.Join(o.Dir, indexstore.DirName, "*.sst"))
 		for _, path := range files {
 			f, err := os.OpenFile(path, os.O_RDWR, 0)
 			if errors.Is(err, fs.ErrNotExist) {
@@ -490,8 +493,8 @@ func TestDamagedTableIsNotCompactedWithoutEnd(t *testing.T) {
 	if n := failed(); n > 2 {
 		t.Errorf("%d compactions failed", n)
 	}
-	if !s.index.damaged.Load() || s.Failed() != nil {
-		t.Errorf("damaged %v, failed: %v", s.index.damaged.Load(), s.Failed())
+	if !s.index.Damaged.Load() || s.Failed() != nil {
+		t.Errorf("damaged %v, failed: %v", s.index.Damaged.Load(), s.Failed())
 	}
 }
 
@@ -506,15 +509,15 @@ func TestInspectMissesNothingThatIsOnRecord(t *testing.T) {
 		{"newest segment cut by 10 bytes", func(t *testing.T, dir string) error { return cutFile(t, newestIn(t, dir), 10) },
 			[]string{"bytes, ", "are on record"}, "newest"},
 		{"newest segment cut to its header", func(t *testing.T, dir string) error {
-			return os.Truncate(newestIn(t, dir), segmentHeaderSize)
+			return os.Truncate(newestIn(t, dir), ondisk.SegmentHeaderSize)
 		}, []string{"the file has 128 bytes", "are on record"}, "newest"},
 		{"newest segment removed", func(t *testing.T, dir string) error { return os.Remove(newestIn(t, dir)) },
 			[]string{"the segment is missing"}, "newest"},
 		{"shard file broken", func(_ *testing.T, dir string) error {
-			return os.WriteFile(filepath.Join(dir, shardFileName), []byte("{\"vers"), 0o644)
-		}, []string{"damaged"}, shardFileName},
-		{"shard file removed", func(_ *testing.T, dir string) error { return os.Remove(filepath.Join(dir, shardFileName)) },
-			[]string{"no such file"}, shardFileName},
+			return os.WriteFile(filepath.Join(dir, ondisk.ShardFileName), []byte("{\"vers"), 0o644)
+		}, []string{"damaged"}, ondisk.ShardFileName},
+		{"shard file removed", func(_ *testing.T, dir string) error { return os.Remove(filepath.Join(dir, ondisk.ShardFileName)) },
+			[]string{"no such file"}, ondisk.ShardFileName},
 		{"directory removed", func(_ *testing.T, dir string) error { return os.RemoveAll(dir) }, []string{"the directory is missing"}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -524,7 +527,7 @@ func TestInspectMissesNothingThatIsOnRecord(t *testing.T) {
 			if c.file == "newest" {
 				path = newestIn(t, dir)
 			}
-			before := listing(t, filepath.Join(o.Dir, indexDirName))
+			before := listing(t, filepath.Join(o.Dir, indexstore.DirName))
 			if err := c.harm(t, dir); err != nil {
 				t.Fatal(err)
 			}
@@ -539,7 +542,7 @@ func TestInspectMissesNothingThatIsOnRecord(t *testing.T) {
 					}
 				}
 			}
-			if after := listing(t, filepath.Join(o.Dir, indexDirName)); after != before {
+			if after := listing(t, filepath.Join(o.Dir, indexstore.DirName)); after != before {
 				t.Errorf("the index store was changed:\n%s\n%s", before, after)
 			}
 		})
@@ -555,7 +558,7 @@ func TestInspectWithoutRecords(t *testing.T) {
 		t.Errorf("with a running broker: %d shards, damages %v, notes %v", shards, damages, notes)
 	}
 	s.Close()
-	index := filepath.Join(o.Dir, indexDirName)
+	index := filepath.Join(o.Dir, indexstore.DirName)
 	manifests, err := filepath.Glob(filepath.Join(index, "MANIFEST*"))
 	if err != nil || len(manifests) == 0 {
 		t.Fatal("no manifest", err)
@@ -576,11 +579,11 @@ func TestInspectWithoutRecords(t *testing.T) {
 	}
 }
 
-func inspected(t *testing.T, o Options) (shards int, damages []*Damage, notes []string) {
+func inspected(t *testing.T, o Options) (shards int, damages []*inspect.Damage, notes []string) {
 	t.Helper()
-	err := Inspect(o.Dir, o.FS, &Visitor{
-		Shard:  func(*ShardInfo) error { shards++; return nil },
-		Damage: func(d *Damage) error { damages = append(damages, d); return nil },
+	err := inspect.Walk(o.Dir, o.FS, &inspect.Visitor{
+		Shard:  func(*inspect.ShardInfo) error { shards++; return nil },
+		Damage: func(d *inspect.Damage) error { damages = append(damages, d); return nil },
 		Note:   func(text string) error { notes = append(notes, text); return nil },
 	})
 	if err != nil {
@@ -591,7 +594,7 @@ func inspected(t *testing.T, o Options) (shards int, damages []*Damage, notes []
 
 func newestIn(t *testing.T, dir string) string {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(dir, "*"+segmentSuffix))
+	files, err := filepath.Glob(filepath.Join(dir, "*"+ondisk.SegmentSuffix))
 	if err != nil || len(files) == 0 {
 		t.Fatal("no segments", err)
 	}

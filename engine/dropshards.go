@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"slices"
 
+	"millrace/engine/indexstore"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
 // leaveTogether is how many shards leave a store with the same two syncs.
@@ -34,24 +36,24 @@ func (s *Store) deferDrops(ids []model.ShardID) error {
 	if s.offline || len(shards) == 0 {
 		return nil
 	}
-	b := s.index.db.NewBatch()
+	b := s.index.NewBatch()
 	for _, sh := range shards {
 		sh.maintain.Lock()
 		if sh.markDeleted() {
-			b.Set(appendShardKey(nil, keyDropped, sh.id), []byte{valueVersion}, nil)
+			b.SetDropped(sh.id)
 		}
 		sh.maintain.Unlock()
 	}
 	s.log.Info("files of deleted shards are left for the next start to remove", "shards", len(shards))
-	return s.index.commit(b, true)
+	return s.index.Commit(b, true)
 }
 
 // finishDrops completes deferDrops at a start, and takes those shards out of dirs and catalogue, so they are not
 // recovered. Directories are only renamed here; they are removed in the background.
-func (s *Store) finishDrops(dirs map[model.ShardID]string, catalogue map[model.ShardID]*known) error {
+func (s *Store) finishDrops(dirs map[model.ShardID]string, catalogue map[model.ShardID]*indexstore.ShardRecord) error {
 	var ids []model.ShardID
 	for id, k := range catalogue {
-		if k.dropped {
+		if k.Dropped {
 			ids = append(ids, id)
 		}
 	}
@@ -74,7 +76,7 @@ func (s *Store) finishDrops(dirs map[model.ShardID]string, catalogue map[model.S
 	if err := s.syncDir(s.opts.Dir); err != nil {
 		return fmt.Errorf("sync directory %s: %w", s.opts.Dir, err)
 	}
-	return s.index.dropShards(ids...)
+	return s.index.DropShards(ids...)
 }
 
 // asideName returns the name of a directory that leaves the store.
@@ -89,7 +91,7 @@ func (s *Store) SetOrphansAside(gone func(model.TopicID) bool) error {
 		return !gone(sh.id.Topic) && (sh.quarantine.Load() != nil || sh.logEnd.Load() > sh.logStart.Load())
 	}
 	var errs []error
-	for ids := range slices.Chunk(slices.SortedFunc(slices.Values(s.Orphans()), compareShardIDs), leaveTogether) {
+	for ids := range slices.Chunk(slices.SortedFunc(slices.Values(s.Orphans()), ondisk.CompareShardIDs), leaveTogether) {
 		orphans := s.detach(ids)
 		for _, sh := range orphans {
 			sh.SetConfig(ShardConfig{FileDeleteDelay: -1}) // an orphan has no readers to wait for
@@ -217,7 +219,7 @@ func (s *Store) forgetRecords(shards ...*Shard) error {
 		ids[i] = sh.id
 		sh.checkpoint.version.Add(1)
 	}
-	err := s.index.dropShards(ids...)
+	err := s.index.DropShards(ids...)
 	s.catalogue.Unlock()
 	if err != nil {
 		return fmt.Errorf("drop %d shards, %s the first: %w: %w", len(shards), ids[0], ErrStorage, err)

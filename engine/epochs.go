@@ -4,28 +4,24 @@ import (
 	"fmt"
 	"slices"
 	"sort"
-)
 
-// epochEntry says that a leader epoch's first record has at least this offset.
-type epochEntry struct {
-	epoch int32
-	start int64
-}
+	"millrace/engine/ondisk"
+)
 
 // epochList is the history of a shard's leader epochs: both fields rise strictly. It is pure and is guarded
 // by its owner.
-type epochList []epochEntry
+type epochList []ondisk.EpochEntry
 
 // assign notes that epoch begins at start. Entries that contradict it go: those of no older epoch, and
 // those that begin no earlier (an epoch that wrote nothing).
 func (l epochList) assign(epoch int32, start int64) epochList {
-	if n := len(l); n > 0 && l[n-1].epoch >= epoch {
+	if n := len(l); n > 0 && l[n-1].Epoch >= epoch {
 		return l
 	}
-	for len(l) > 0 && l[len(l)-1].start >= start {
+	for len(l) > 0 && l[len(l)-1].Start >= start {
 		l = l[:len(l)-1]
 	}
-	return append(l, epochEntry{epoch, start})
+	return append(l, ondisk.EpochEntry{Epoch: epoch, Start: start})
 }
 
 // latest returns the newest epoch, -1 where none is known.
@@ -33,26 +29,26 @@ func (l epochList) latest() int32 {
 	if len(l) == 0 {
 		return -1
 	}
-	return l[len(l)-1].epoch
+	return l[len(l)-1].Epoch
 }
 
 // at returns the epoch of the record at offset, -1 where none is known.
 func (l epochList) at(offset int64) int32 {
-	i := sort.Search(len(l), func(i int) bool { return l[i].start > offset })
+	i := sort.Search(len(l), func(i int) bool { return l[i].Start > offset })
 	if i == 0 {
 		return -1
 	}
-	return l[i-1].epoch
+	return l[i-1].Epoch
 }
 
 // truncateStart drops what lies below the log start; the epoch that reaches over it begins there.
 func (l epochList) truncateStart(logStart int64) epochList {
-	i := sort.Search(len(l), func(i int) bool { return l[i].start > logStart })
+	i := sort.Search(len(l), func(i int) bool { return l[i].Start > logStart })
 	if i == 0 {
 		return l
 	}
 	out := append(epochList(nil), l[i-1:]...)
-	out[0].start = logStart
+	out[0].Start = logStart
 	return out
 }
 
@@ -60,11 +56,11 @@ func (l epochList) truncateStart(logStart int64) epochList {
 // announced, even if it wrote nothing that stayed. It also serves after appends that failed.
 func (l epochList) truncateEnd(logEnd int64) epochList {
 	newest := l.latest()
-	for len(l) > 0 && l[len(l)-1].start >= logEnd {
+	for len(l) > 0 && l[len(l)-1].Start >= logEnd {
 		l = l[:len(l)-1]
 	}
 	if newest >= 0 && l.latest() != newest {
-		l = append(l, epochEntry{newest, logEnd})
+		l = append(l, ondisk.EpochEntry{Epoch: newest, Start: logEnd})
 	}
 	return l
 }
@@ -79,11 +75,11 @@ func (l epochList) endOffset(epoch int32, logEnd int64) (int32, int64) {
 	if epoch == l.latest() {
 		return epoch, logEnd
 	}
-	above := sort.Search(len(l), func(i int) bool { return l[i].epoch > epoch })
+	above := sort.Search(len(l), func(i int) bool { return l[i].Epoch > epoch })
 	if above == 0 {
-		return epoch, l[0].start
+		return epoch, l[0].Start
 	}
-	return l[above-1].epoch, l[above].start
+	return l[above-1].Epoch, l[above].Start
 }
 
 // epochLog is the logState of the leader epochs. They are few, so each checkpoint holds them all.
@@ -104,7 +100,7 @@ func (l *epochLog) trim(start int64)                    { l.epochList = l.trunca
 func (l *epochLog) cut(c *logCut) func() {
 	return func() {
 		if c.recovering { // keeping the newest epoch would hide the older ones that the replay finds
-			l.epochList = slices.DeleteFunc(l.epochList, func(e epochEntry) bool { return e.start > c.end })
+			l.epochList = slices.DeleteFunc(l.epochList, func(e ondisk.EpochEntry) bool { return e.Start > c.end })
 		} else {
 			l.undo(c.end)
 		}
@@ -112,18 +108,18 @@ func (l *epochLog) cut(c *logCut) func() {
 }
 
 func (l *epochLog) checkpoint(c *stateCheckpoint) func() {
-	c.shared.epochs = slices.Clone(l.epochList)
+	c.shared.Epochs = slices.Clone(l.epochList)
 	return nil
 }
 
 func (l *epochLog) load(c *stateCheckpoint) error {
-	l.epochList = slices.Clone(c.shared.epochs)
+	l.epochList = slices.Clone(c.shared.Epochs)
 	return nil
 }
 
 func (l *epochLog) inspect() (lines []string) {
 	for _, e := range l.epochList {
-		lines = append(lines, fmt.Sprintf("epoch %d from offset %d", e.epoch, e.start))
+		lines = append(lines, fmt.Sprintf("epoch %d from offset %d", e.Epoch, e.Start))
 	}
 	return lines
 }

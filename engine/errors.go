@@ -1,12 +1,16 @@
 package engine
 
-import "errors"
+import (
+	"errors"
+
+	"millrace/engine/ondisk"
+)
 
 // What Submit, Read and the methods of a shard answer. Errors that are returned wrap one of these.
 var (
 	// ErrStorage: the disk did not take or give the bytes: it is full, it failed, or the shard's files are
 	// damaged or missing. Nothing was appended.
-	ErrStorage = errors.New("storage error")
+	ErrStorage = ondisk.ErrStorage
 	// ErrFencedEpoch: the caller's leader epoch is older than the shard's.
 	ErrFencedEpoch = errors.New("leader epoch is fenced")
 	// ErrUnknownEpoch: the caller's leader epoch is newer than the shard's.
@@ -29,7 +33,7 @@ var (
 	// ErrNeedsLoad: what the read needs is not in memory; ReadBlocking on a helper goroutine brings it there.
 	ErrNeedsLoad = errors.New("not in memory")
 	// ErrCorrupt: stored bytes do not verify. It comes with the segment and the position.
-	ErrCorrupt = errors.New("stored bytes are damaged")
+	ErrCorrupt = ondisk.ErrCorrupt
 	// ErrClock: the clock is far off the time of the newest append; see Options.CheckClock.
 	ErrClock = errors.New("the clock is far off the newest records")
 	// ErrNotEmpty: a data directory belongs to something else.

@@ -16,6 +16,8 @@ import (
 
 	"millrace/diskio"
 	"millrace/diskio/disktest"
+	"millrace/engine/indexstore"
+	"millrace/engine/ondisk"
 )
 
 // simStore opens a store on a simulated disk.
@@ -65,7 +67,7 @@ func crashed(t *testing.T, s *testStore, disk *disktest.Disk, mode disktest.Cras
 }
 
 func segmentPath(n int, number uint64) string {
-	return filepath.Join("/data", testID(n).String(), segmentName(number))
+	return filepath.Join("/data", testID(n).String(), ondisk.SegmentName(number))
 }
 
 func wantValues(t *testing.T, sh *Shard, from, end int64) {
@@ -335,7 +337,7 @@ func TestPartOfChunkFails(t *testing.T) {
 	sh.mu.Lock()
 	sh.queued = true
 	sh.mu.Unlock()
-	disk.Inject(disktest.Fault{Kind: disktest.KindWrite, Path: segmentName(2), After: 1, Err: syscall.EDQUOT}) // 0 is the header
+	disk.Inject(disktest.Fault{Kind: disktest.KindWrite, Path: ondisk.SegmentName(2), After: 1, Err: syscall.EDQUOT}) // 0 is the header
 	for i := range 5 {
 		b := batchOf(10, 100, int64(i))
 		if err := sh.Submit(appendOf(b), b); err != nil {
@@ -554,7 +556,7 @@ func TestStartThatWaitsForRoomKeepsTheIndex(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range names {
-		if strings.HasPrefix(name, indexDamagedName) {
+		if strings.HasPrefix(name, indexstore.DamagedName) {
 			t.Errorf("%s was set aside", name)
 		}
 	}
@@ -618,7 +620,7 @@ func TestStartWithoutFilesKeepsTheIndex(t *testing.T) {
 		t.Errorf("%v, %v", err, listErr)
 	}
 	for _, name := range names {
-		if strings.HasPrefix(name, indexDamagedName) {
+		if strings.HasPrefix(name, indexstore.DamagedName) {
 			t.Errorf("%s was set aside", name)
 		}
 	}

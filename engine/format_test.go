@@ -8,11 +8,13 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/engine/indexstore"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
-func goldenHeader() segmentHeader {
-	h := segmentHeader{Number: 7, Generation: 1, BaseOffset: 4096, LeaderEpoch: 5, Created: 1_767_225_600_000}
+func goldenHeader() ondisk.SegmentHeader {
+	h := ondisk.SegmentHeader{Number: 7, Generation: 1, BaseOffset: 4096, LeaderEpoch: 5, Created: 1_767_225_600_000}
 	for i := range h.Shard.Topic {
 		h.Shard.Topic[i] = byte(i + 1)
 	}
@@ -37,8 +39,8 @@ func TestSegmentHeaderGolden(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := goldenHeader()
-	var frame [segmentHeaderSize]byte
-	h.put(frame[:])
+	var frame [ondisk.SegmentHeaderSize]byte
+	h.Put(frame[:])
 	if got := dump(frame[:]); got != string(want) {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
@@ -46,15 +48,15 @@ func TestSegmentHeaderGolden(t *testing.T) {
 	if err != nil || !strings.Contains(string(page), string(want)) {
 		t.Errorf("docs/format.md does not show the golden bytes (%v)", err)
 	}
-	var again segmentHeader
-	if err := again.parse(frame[:]); err != nil || again != h {
+	var again ondisk.SegmentHeader
+	if err := again.Parse(frame[:]); err != nil || again != h {
 		t.Errorf("parsed %+v, %v", again, err)
 	}
 	for i := range frame {
 		for bit := range 8 {
 			bad := frame
 			bad[i] ^= 1 << bit
-			if err := again.parse(bad[:]); !errors.Is(err, ErrCorrupt) {
+			if err := again.Parse(bad[:]); !errors.Is(err, ErrCorrupt) {
 				t.Fatalf("bit %d of byte %d turned over: %v", bit, i, err)
 			}
 		}
@@ -63,14 +65,14 @@ func TestSegmentHeaderGolden(t *testing.T) {
 
 func FuzzSegmentHeader(f *testing.F) {
 	h := goldenHeader()
-	var frame [segmentHeaderSize]byte
-	h.put(frame[:])
+	var frame [ondisk.SegmentHeaderSize]byte
+	h.Put(frame[:])
 	f.Add(frame[:])
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var h segmentHeader
-		if h.parse(b) == nil {
-			var again [segmentHeaderSize]byte
-			h.put(again[:])
+		var h ondisk.SegmentHeader
+		if h.Parse(b) == nil {
+			var again [ondisk.SegmentHeaderSize]byte
+			h.Put(again[:])
 			if h.BaseOffset < 0 {
 				t.Fatal("negative offset")
 			}
@@ -81,49 +83,49 @@ func FuzzSegmentHeader(f *testing.F) {
 // FuzzIndexValues feeds what the index store may hold to its parsers.
 func FuzzIndexValues(f *testing.F) {
 	id := testID(1)
-	c := checkpointValue{segment: 3, position: 500, next: 9, epochs: epochList{{1, 2}}}
-	m := segmentMeta{number: 4, generation: 1, base: 3, end: 9, bytes: 500}
-	f.Add(appendShardKey(nil, keyCheckpoint, id), c.append(nil))
-	f.Add(appendSegmentKey(nil, id, 4), m.append(nil))
+	c := ondisk.CheckpointValue{Segment: 3, Position: 500, Next: 9, Epochs: epochList{{Epoch: 1, Start: 2}}}
+	m := ondisk.SegmentMeta{Number: 4, Generation: 1, Base: 3, End: 9, Bytes: 500}
+	f.Add(ondisk.AppendShardKey(nil, ondisk.KeyCheckpoint, id), c.Append(nil))
+	f.Add(ondisk.AppendSegmentKey(nil, id, 4), m.Append(nil))
 	f.Add(appendProducerKey(nil, id, 4), appendProducerValue(nil, 1, 2, []producerBatch{{1, 2, 3, 4, 5}}))
-	f.Add(appendIndexKey(nil, id, 4, 1, 9), appendIndexValue(nil, &indexEntry{offset: 9, position: 200}))
+	f.Add(ondisk.AppendIndexKey(nil, id, 4, 1, 9), ondisk.AppendIndexValue(nil, &ondisk.IndexEntry{Offset: 9, Position: 200}))
 	f.Fuzz(func(t *testing.T, key, value []byte) {
-		_, rest, ok := parseShardKey(key)
+		_, rest, ok := ondisk.ParseShardKey(key)
 		if !ok {
 			return
 		}
-		k := known{logStart: -1}
-		for _, kind := range shardKinds() {
-			_ = k.take(kind, rest, value)
+		k := indexstore.ShardRecord{LogStart: -1}
+		for _, kind := range ondisk.ShardKinds(stateKeys()) {
+			_ = k.Decode(kind, rest, value)
 		}
 		_, _ = parseProducer(rest, value)
-		if e, ok := parseIndexEntry(key, value); ok && e.position < segmentHeaderSize {
+		if e, ok := ondisk.ParseIndexEntry(key, value); ok && e.Position < ondisk.SegmentHeaderSize {
 			t.Fatal("entry before the first append")
 		}
 	})
 }
 
 func TestIndexValuesRoundTrip(t *testing.T) {
-	c := checkpointValue{segment: 3, position: 500, next: 9, highWatermark: 8, epochs: epochList{{1, 2}, {4, 7}}}
-	var c2 checkpointValue
-	if err := c2.parse(c.append(nil)); err != nil || c2.segment != 3 || c2.position != 500 || len(c2.epochs) != 2 || c2.epochs[1] != c.epochs[1] {
+	c := ondisk.CheckpointValue{Segment: 3, Position: 500, Next: 9, HighWatermark: 8, Epochs: epochList{{Epoch: 1, Start: 2}, {Epoch: 4, Start: 7}}}
+	var c2 ondisk.CheckpointValue
+	if err := c2.Parse(c.Append(nil)); err != nil || c2.Segment != 3 || c2.Position != 500 || len(c2.Epochs) != 2 || c2.Epochs[1] != c.Epochs[1] {
 		t.Errorf("checkpoint %+v, %v", c2, err)
 	}
-	m := segmentMeta{4, 1, true, 3, 9, 500, 2, 77, -1 << 63, -1, 78}
-	var m2 segmentMeta
-	if err := m2.parse(appendSegmentKey(nil, testID(1), 4)[shardKeySize:], m.append(nil)); err != nil || m2 != m {
+	m := ondisk.SegmentMeta{Number: 4, Generation: 1, Sealed: true, Base: 3, End: 9, Bytes: 500, Epoch: 2, Created: 77, MaxTimestamp: -1 << 63, MaxTimestampBase: -1, LastWritten: 78}
+	var m2 ondisk.SegmentMeta
+	if err := m2.Parse(ondisk.AppendSegmentKey(nil, testID(1), 4)[ondisk.ShardKeySize:], m.Append(nil)); err != nil || m2 != m {
 		t.Errorf("segment %+v, %v", m2, err)
 	}
-	p, err := parseProducer(appendProducerKey(nil, testID(1), 9)[shardKeySize:],
+	p, err := parseProducer(appendProducerKey(nil, testID(1), 9)[ondisk.ShardKeySize:],
 		appendProducerValue(nil, 3, 4, []producerBatch{{1, 2, 3, 4, 5}, {6, 7, 8, 9, 10}}))
 	if err != nil || p.id != 9 || p.epoch != 3 || p.seen != 4 || len(p.batches) != 2 || p.batches[1].lastOffset != 9 {
 		t.Errorf("producer %+v, %v", p, err)
 	}
-	if id, ok := parseShardName(testID(5).String()); !ok || id != testID(5) {
+	if id, ok := ondisk.ParseShardName(testID(5).String()); !ok || id != testID(5) {
 		t.Errorf("shard name %v", id)
 	}
 	for _, name := range []string{"", "x", "0-1", strings.Repeat("0", 32), strings.Repeat("0", 32) + "-01", strings.Repeat("Z", 32) + "-1", strings.Repeat("0", 32) + "--1"} {
-		if _, ok := parseShardName(name); ok {
+		if _, ok := ondisk.ParseShardName(name); ok {
 			t.Errorf("%q is taken for a shard", name)
 		}
 	}
@@ -131,5 +133,5 @@ func TestIndexValuesRoundTrip(t *testing.T) {
 }
 
 func appendProducerKey(dst []byte, id model.ShardID, producer int64) []byte {
-	return binary.BigEndian.AppendUint64(appendShardKey(dst, keyProducer, id), uint64(producer))
+	return binary.BigEndian.AppendUint64(ondisk.AppendShardKey(dst, keyProducer, id), uint64(producer))
 }

@@ -100,7 +100,7 @@ func TestDroppedPartitionsSpareTheOnesBetween(t *testing.T) {
 	if err := s.DropShards(id(4), id(0), id(3), id(1)); err != nil {
 		t.Fatal(err)
 	}
-	if left, err := s.loadCatalogue(); err != nil || len(left) != 2 || left[id(2)] == nil || left[id(5)] == nil {
+	if left, err := s.index.Load(); err != nil || len(left) != 2 || left[id(2)] == nil || left[id(5)] == nil {
 		t.Fatalf("on record: %v, %v", left, err)
 	}
 }

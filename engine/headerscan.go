@@ -5,6 +5,7 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
 // headerScan walks all appends of a segment by their headers, from a position to the published end, and
@@ -29,7 +30,7 @@ const loadWindow = 4 << 20
 // RunGuarded implements diskio.Guarded.
 func (s *headerScan) RunGuarded() error {
 	if !s.started {
-		s.started, s.latest, s.latestBase = true, noTimestamp, -1
+		s.started, s.latest, s.latestBase = true, ondisk.NoTimestamp, -1
 	}
 	for s.position < s.limit {
 		if err := s.step(); err != nil {
@@ -54,22 +55,19 @@ func (s *headerScan) step() error {
 	if end > s.limit {
 		return fmt.Errorf("%w: %w", ErrCorrupt, model.ErrShort)
 	}
-	s.index.add(indexEntry{offset: h.BaseOffset, position: s.position, maxBefore: s.latest})
-	if h.Length > indexStride {
+	if h.Length > ondisk.IndexStride {
 		if err := s.load(end); err != nil {
 			return err
 		}
-		b := s.mapping.Slice(s.position, end)
-		before := max(s.latest, h.MaxTimestamp)
-		for pos := nextBlock(b, 0); pos != 0; pos = nextBlock(b, pos) {
-			s.index.add(indexEntry{offset: firstOffset(b[pos:]), position: s.position + int64(pos), maxBefore: before, block: true})
-		}
 	}
+	stored := s.mapping.Slice(s.position, end)
+	first := ondisk.IndexEntry{Offset: h.BaseOffset, Position: s.position, MaxBefore: s.latest}
+	ondisk.IndexCandidates(first, stored, h.MaxTimestamp, func(at ondisk.IndexEntry) { s.index.add(at) })
 	if h.MaxTimestamp > s.latest {
 		s.latest, s.latestBase = h.MaxTimestamp, h.BaseOffset
 	}
 	if s.visit != nil {
-		s.visit(h, s.mapping.Slice(s.position, end))
+		s.visit(h, stored)
 	}
 	s.position, s.next = end, h.LastOffset+1
 	return nil
@@ -95,8 +93,8 @@ func (s *headerScan) load(end int64) error {
 
 // scanHeaders walks a segment's appends below a position. visit may be nil.
 func (sh *Shard) scanHeaders(s *segment, limit int64, visit func(model.AppendHeader, []byte)) (*headerScan, error) {
-	scan := &headerScan{segment: s, limit: limit, position: segmentHeaderSize, latest: noTimestamp, latestBase: -1, next: s.base, visit: visit}
-	if limit == segmentHeaderSize {
+	scan := &headerScan{segment: s, limit: limit, position: ondisk.SegmentHeaderSize, latest: ondisk.NoTimestamp, latestBase: -1, next: s.base, visit: visit}
+	if limit == ondisk.SegmentHeaderSize {
 		return scan, nil
 	}
 	h, err := sh.store.handles.openSegment(s)

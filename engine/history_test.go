@@ -20,6 +20,7 @@ import (
 	"millrace/diskio"
 	"millrace/diskio/disktest"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
 var (
@@ -541,7 +542,7 @@ func (h *history) times(i int) {
 	if err != nil || found != (want >= 0) || found && (offset != want || timestamp != m.times[want]) {
 		h.t.Errorf("shard %d: offset for %d is %d (%d, %v, %v), want %d", i, ts, offset, timestamp, found, err, want)
 	}
-	most, at := int64(noTimestamp), int64(-1)
+	most, at := int64(ondisk.NoTimestamp), int64(-1)
 	for o := m.start; o < m.end; o++ {
 		if m.times[o] > most {
 			most, at = m.times[o], o

@@ -7,7 +7,9 @@ import (
 	"path/filepath"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/inspect"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
 // publish notes what can be read at an offset of an epoch, for good.
@@ -82,7 +84,7 @@ func (h *history) flip(i int) {
 	for _, name := range names {
 		path := filepath.Join(sh.dir, name)
 		size, err := h.disk.Size(path)
-		if filepath.Ext(name) != segmentSuffix || err != nil || size == 0 || h.random.IntN(3) > 0 {
+		if filepath.Ext(name) != ondisk.SegmentSuffix || err != nil || size == 0 || h.random.IntN(3) > 0 {
 			continue
 		}
 		position := h.random.Int64N(size)
@@ -230,25 +232,25 @@ func (h *history) noteFiles(disk *disktest.Disk, dir string) {
 	}
 	for _, name := range names {
 		size, _ := disk.Size(filepath.Join(dir, name))
-		header, err := readSegmentHeader(disk, filepath.Join(dir, name))
+		header, err := ondisk.ReadSegmentHeader(disk, filepath.Join(dir, name))
 		h.note("%s of %d bytes: segment %d from %d on in epoch %d (%v)", name, size, header.Number, header.BaseOffset, header.LeaderEpoch, err)
 	}
 }
 
 // noteAppends says where the appends of a shard stand.
 func (h *history) noteAppends(disk *disktest.Disk, id model.ShardID) {
-	err := Inspect("/data", disk, &Visitor{
-		Shard: func(s *ShardInfo) error {
+	err := inspect.Walk("/data", disk, &inspect.Visitor{
+		Shard: func(s *inspect.ShardInfo) error {
 			if s.ID != id {
-				return ErrSkipShard
+				return inspect.ErrSkipShard
 			}
 			return nil
 		},
-		Append: func(s *SegmentInfo, position int64, a *model.AppendHeader) error {
+		Append: func(s *inspect.SegmentInfo, position int64, a *model.AppendHeader) error {
 			h.note("segment %d at %d: offsets %d to %d, epoch %d", s.Number, position, a.BaseOffset, a.LastOffset, a.LeaderEpoch)
 			return nil
 		},
-		Damage: func(d *Damage) error { h.note("%v", d); return nil },
+		Damage: func(d *inspect.Damage) error { h.note("%v", d); return nil },
 	})
 	h.note("inspection: %v", err)
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"millrace/engine/ondisk"
 )
 
 const indexFlushInterval = time.Second
@@ -19,9 +21,7 @@ type indexer struct {
 	queue []*segment
 
 	round   sync.Mutex // one flush at a time
-	entries []indexEntry
-	key     []byte
-	value   []byte
+	entries []ondisk.IndexEntry
 }
 
 func newIndexer(s *Store) *indexer { return &indexer{store: s, stop: make(chan struct{})} }
@@ -54,13 +54,13 @@ func (x *indexer) flush() {
 	queue := x.queue
 	x.queue = nil
 	x.mu.Unlock()
-	if len(queue) == 0 || x.store.index.fence.Failed() != nil {
+	if len(queue) == 0 || x.store.index.Fence.Failed() != nil {
 		return
 	}
 	// What a truncation or deletion removes must not be put back by a flush that began before.
 	x.store.catalogue.Lock()
 	defer x.store.catalogue.Unlock()
-	b := x.store.index.db.NewBatch()
+	b := x.store.index.NewBatch()
 	count := 0
 	for _, s := range queue {
 		x.entries = s.index.unflushed(x.entries[:0])
@@ -68,14 +68,11 @@ func (x *indexer) flush() {
 			continue
 		}
 		for i := range x.entries {
-			e := &x.entries[i]
-			x.key = appendIndexKey(x.key[:0], s.shard.id, s.number, s.generation, e.offset)
-			x.value = appendIndexValue(x.value[:0], e)
-			b.Set(x.key, x.value, nil)
+			b.SetIndexEntry(s.id(), &x.entries[i])
 		}
 		count += len(x.entries)
 	}
-	if err := x.store.index.commit(b, false); err != nil {
+	if err := x.store.index.Commit(b, false); err != nil {
 		x.store.log.Warn("index flush failed", "err", err)
 		return
 	}
@@ -89,12 +86,12 @@ func (sh *Shard) loadIndex(s *segment) error {
 	if s.index.complete() {
 		return nil
 	}
-	entries, err := sh.store.index.segmentIndex(s)
+	entries, err := sh.store.index.SegmentIndex(s.id(), s.published.Load())
 	if err != nil {
 		sh.store.log.Warn("index entries cannot be read", "segment", s.path, "err", err)
 		return sh.rebuildIndex(s)
 	}
-	if len(entries) == 0 && s.published.Load() > segmentHeaderSize+walkMax {
+	if len(entries) == 0 && s.published.Load() > ondisk.SegmentHeaderSize+walkMax {
 		return sh.rebuildIndex(s)
 	}
 	s.index.loaded(entries, true)
@@ -115,10 +112,10 @@ func (sh *Shard) rebuildIndex(s *segment) error {
 	if err != nil {
 		return err
 	}
-	stored, _ := sh.store.index.segmentIndex(s)
+	stored, _ := sh.store.index.SegmentIndex(s.id(), s.published.Load())
 	scan := headerScan{segment: s, mapping: mapping, limit: limit}
 	scan.index.reset(true)
-	for pos := int64(segmentHeaderSize); ; {
+	for pos := int64(ondisk.SegmentHeaderSize); ; {
 		scan.position = pos
 		scanErr := Guard(&scan)
 		if scanErr == nil {
@@ -133,8 +130,8 @@ func (sh *Shard) rebuildIndex(s *segment) error {
 		// Go on where the index store has the next entry.
 		pos = 0
 		for _, e := range stored {
-			if e.position > scan.position && !e.block {
-				pos = e.position
+			if e.Position > scan.position && !e.Block {
+				pos = e.Position
 				break
 			}
 		}

@@ -18,7 +18,7 @@ func (sparseIndex) cut(c *logCut) func() {
 	return func() {
 		if !c.recovering { // recovery resets the index of each segment that it scans
 			c.last().index.truncate(c.position)
-			dropIndex(c.batch, c.last(), c.end)
+			c.batch.DeleteIndex(c.last().id(), c.end)
 		}
 	}
 }

@@ -3,10 +3,10 @@ package engine
 import (
 	"errors"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"millrace/diskio"
+	"millrace/engine/indexstore"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
 // logCut describes a truncation to logState.cut, and lets it read the log that remains.
@@ -16,7 +16,7 @@ type logCut struct {
 	position int64      // of the cut in the last segment
 	// recovering: only the state is rewound, and recovery replays the log from end on.
 	recovering bool
-	batch      *pebble.Batch // committed with the truncation; nil when recovering
+	batch      *indexstore.Batch // committed with the truncation; nil when recovering
 	err        error
 }
 
@@ -76,12 +76,12 @@ func (r *shardRecovery) rewindStates(first int, position, next int64, resumed bo
 func (r *shardRecovery) forgetStates() error {
 	sh, index := r.shard, r.shard.store.index
 	sh.resetStates()
-	if len(r.known.states) == 0 {
+	if len(r.known.States) == 0 {
 		return nil
 	}
-	b := index.db.NewBatch()
-	for _, kind := range append(stateKeys(), keyCheckpoint) {
-		b.DeleteRange(appendShardKey(nil, kind, sh.id), shardKeyEnd(kind, sh.id), nil)
+	b := index.NewBatch()
+	for _, kind := range append(stateKeys(), ondisk.KeyCheckpoint) {
+		b.DeleteKind(kind, sh.id)
 	}
-	return index.commit(b, false)
+	return index.Commit(b, false)
 }

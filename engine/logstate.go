@@ -3,9 +3,9 @@ package engine
 import (
 	"fmt"
 
-	"github.com/cockroachdb/pebble/v2"
-
+	"millrace/engine/indexstore"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
 // stateKinds lists the state that is derived from a shard's log. Appends, truncation, retention, checkpoints, recovery,
@@ -61,8 +61,8 @@ type notedAppend struct {
 
 // stateCheckpoint is one kind's part of a checkpoint.
 type stateCheckpoint struct {
-	shared  *checkpointValue
-	entries []stateEntry // applied in order
+	shared  *ondisk.CheckpointValue
+	entries []indexstore.StateEntry // applied in order
 }
 
 // logStates holds a shard's states in the order of stateKinds.
@@ -127,7 +127,7 @@ func (l logStates) trim(start int64) {
 	}
 }
 
-func (l logStates) checkpoint(shared *checkpointValue) (parts []stateCheckpoint, retries []func()) {
+func (l logStates) checkpoint(shared *ondisk.CheckpointValue) (parts []stateCheckpoint, retries []func()) {
 	parts = make([]stateCheckpoint, len(l))
 	for i, state := range l {
 		parts[i].shared = shared
@@ -139,26 +139,20 @@ func (l logStates) checkpoint(shared *checkpointValue) (parts []stateCheckpoint,
 }
 
 // writeStates adds the result of logStates.checkpoint to a batch.
-func writeStates(b *pebble.Batch, id model.ShardID, parts []stateCheckpoint) {
-	var key []byte
+func writeStates(b *indexstore.Batch, id model.ShardID, parts []stateCheckpoint) {
 	for i, kind := range stateKinds() {
 		for _, e := range parts[i].entries {
-			key = append(appendShardKey(key[:0], kind.key, id), e.key...)
-			if e.value == nil {
-				b.Delete(key, nil)
-			} else {
-				b.Set(key, e.value, nil)
-			}
+			b.SetState(kind.key, id, e)
 		}
 	}
 }
 
-func (l logStates) load(k *known) error {
-	if k.checkpoint == nil {
+func (l logStates) load(k *indexstore.ShardRecord) error {
+	if k.Checkpoint == nil {
 		return nil
 	}
 	for i, kind := range stateKinds() {
-		if err := l[i].load(&stateCheckpoint{shared: k.checkpoint, entries: k.states[kind.key]}); err != nil {
+		if err := l[i].load(&stateCheckpoint{shared: k.Checkpoint, entries: k.States[kind.key]}); err != nil {
 			return fmt.Errorf("load %s: %w", kind.name, err)
 		}
 	}

@@ -10,7 +10,9 @@ import (
 	"sync/atomic"
 
 	"millrace/diskio"
+	"millrace/engine/indexstore"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
 const (
@@ -191,23 +193,23 @@ func (m *shardMove) swap() error {
 	}
 	made := sh.dirMade.Load()
 	if made {
-		if err := replaceFile(m.to.fs, filepath.Join(m.dir, shardFileName), sh.fileContent(sh.logStart.Load()), true); err != nil {
+		if err := ondisk.ReplaceFile(m.to.fs, filepath.Join(m.dir, ondisk.ShardFileName), sh.fileContent(sh.logStart.Load()), true); err != nil {
 			return err
 		}
 	}
-	known, err := m.copyRecords()
+	known, err := store.index.CopyShard(m.to.index, sh.id, sh.logStart.Load())
 	if err != nil {
-		return errors.Join(err, m.to.index.dropShards(sh.id))
+		return errors.Join(err, m.to.index.DropShards(sh.id))
 	}
 	moved, err := m.adopt(known, made)
 	if err != nil {
-		return errors.Join(err, m.to.index.dropShards(sh.id))
+		return errors.Join(err, m.to.index.DropShards(sh.id))
 	}
 	// From here on the copy takes appends, and what is left here must not be taken for the log where a start finds that alone.
-	b := store.index.db.NewBatch()
-	b.Set(appendShardKey(nil, keyMoved, sh.id), append([]byte{valueVersion}, m.to.opts.Dir...), nil)
-	if err := store.index.commit(b, true); err != nil {
-		return errors.Join(err, m.to.index.dropShards(sh.id))
+	b := store.index.NewBatch()
+	b.SetMoved(sh.id, m.to.opts.Dir)
+	if err := store.index.Commit(b, true); err != nil {
+		return errors.Join(err, m.to.index.DropShards(sh.id))
 	}
 	m.done = true
 	m.to.mu.Lock()
@@ -235,40 +237,10 @@ func (m *shardMove) dropGone() error {
 	return nil
 }
 
-// copyRecords copies what the index store has of the shard, durably, and returns it.
-func (m *shardMove) copyRecords() (*known, error) {
-	id, from, to := m.from.id, m.from.store.index, m.to.index
-	k := &known{logStart: -1}
-	b := to.db.NewBatch()
-	for _, kind := range shardKinds() {
-		err := from.scan(appendShardKey(nil, kind, id), shardKeyEnd(kind, id), func(key, value []byte) error {
-			if b.Len() > moveChunkBytes {
-				full := b
-				b = to.db.NewBatch()
-				if err := to.commit(full, false); err != nil {
-					return err
-				}
-			}
-			if err := b.Set(key, value, nil); err != nil {
-				return err
-			}
-			_, rest, _ := parseShardKey(key)
-			return k.take(kind, rest, value)
-		})
-		if err != nil {
-			b.Close()
-			return nil, err
-		}
-	}
-	setLogStart(b, id, m.from.logStart.Load())
-	k.logStart = m.from.logStart.Load()
-	return k, to.commit(b, true)
-}
-
 // adopt gives the copy its name and makes a shard of it.
-func (m *shardMove) adopt(k *known, made bool) (*Shard, error) {
+func (m *shardMove) adopt(k *indexstore.ShardRecord, made bool) (*Shard, error) {
 	sh := m.from
-	moved := newEmptyShard(m.to, sh.id, k.logStart)
+	moved := newEmptyShard(m.to, sh.id, k.LogStart)
 	if made {
 		dir := filepath.Join(m.to.opts.Dir, sh.id.String())
 		if err := m.to.fs.Rename(m.dir, dir); err != nil {
@@ -364,9 +336,9 @@ func SettleMoves(stores []*Store) error {
 				"shard", id.String(), "moved_to", sh.movedTo, "old", sh.dir)
 			continue
 		}
-		b := s.index.db.NewBatch() // the move did not end, or its copy is given up
-		b.Delete(appendShardKey(nil, keyMoved, id), nil)
-		if err := s.index.commit(b, true); err != nil {
+		b := s.index.NewBatch() // the move did not end, or its copy is given up
+		b.DeleteKind(ondisk.KeyMoved, id)
+		if err := s.index.Commit(b, true); err != nil {
 			return err
 		}
 	}

@@ -53,7 +53,5 @@ func (s *Store) SyncRecords() error {
 	if s.offline {
 		return nil
 	}
-	b := s.index.db.NewBatch()
-	b.LogData(nil, nil)
-	return s.index.commit(b, true)
+	return s.index.Sync()
 }

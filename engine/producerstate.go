@@ -7,7 +7,9 @@ import (
 	"maps"
 	"slices"
 
+	"millrace/engine/indexstore"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
 // keyProducer is the kind of the index store keys of producers. The producer id (u64) follows the shard.
@@ -136,13 +138,13 @@ func (l *producerLog) checkpoint(c *stateCheckpoint) func() {
 		published[l.journal[i].id] = &l.journal[i]
 	}
 	for _, id := range changed {
-		e := stateEntry{key: binary.BigEndian.AppendUint64(nil, uint64(id))}
+		e := indexstore.StateEntry{Key: binary.BigEndian.AppendUint64(nil, uint64(id))}
 		if u := published[id]; u != nil {
 			if u.existed {
-				e.value = appendProducerValue(nil, u.epoch, u.seen, u.batches[:u.count])
+				e.Value = appendProducerValue(nil, u.epoch, u.seen, u.batches[:u.count])
 			}
 		} else if p := l.byID[id]; p != nil {
-			e.value = appendProducerValue(nil, p.epoch, p.seen, p.batches)
+			e.Value = appendProducerValue(nil, p.epoch, p.seen, p.batches)
 		}
 		if p := l.byID[id]; p != nil {
 			p.dirty = false
@@ -171,7 +173,7 @@ func (l *producerLog) markUnsaved(id int64) {
 func (l *producerLog) load(c *stateCheckpoint) (err error) {
 	saved := make([]producerState, len(c.entries))
 	for i, e := range c.entries {
-		if saved[i], err = parseProducer(e.key, e.value); err != nil {
+		if saved[i], err = parseProducer(e.Key, e.Value); err != nil {
 			return err
 		}
 	}
@@ -198,7 +200,7 @@ const producerBatchSize = 4 + 4 + 3*8
 
 func appendProducerValue(dst []byte, epoch int16, seen int64, batches []producerBatch) []byte {
 	dst = slices.Grow(dst, 12+len(batches)*producerBatchSize)
-	dst = append(dst, valueVersion, byte(len(batches)))
+	dst = append(dst, ondisk.ValueVersion, byte(len(batches)))
 	dst = binary.BigEndian.AppendUint16(dst, uint16(epoch))
 	dst = binary.BigEndian.AppendUint64(dst, uint64(seen))
 	for _, b := range batches {
@@ -213,7 +215,7 @@ func appendProducerValue(dst []byte, epoch int16, seen int64, batches []producer
 
 // parseProducer reads a producer's state.
 func parseProducer(rest, value []byte) (p producerState, err error) {
-	if len(rest) != 8 || len(value) < 12 || value[0] != valueVersion || value[1] > producerBatchesMax ||
+	if len(rest) != 8 || len(value) < 12 || value[0] != ondisk.ValueVersion || value[1] > producerBatchesMax ||
 		len(value)-12 != int(value[1])*producerBatchSize {
 		return p, fmt.Errorf("producer: %w", ErrCorrupt)
 	}

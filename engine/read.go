@@ -3,6 +3,8 @@ package engine
 import (
 	"errors"
 	"fmt"
+
+	"millrace/engine/ondisk"
 )
 
 // Read leases the stored bytes from the append or block that holds offset, or, where that was removed, from
@@ -164,8 +166,8 @@ func (sh *Shard) planRead(sp *Span, s *segment, h *handle, maxBytes int, blockin
 	}
 	switch {
 	case w.end == limit && !s.sealed.Load():
-		sh.cursors.note(s, indexEntry{offset: next, position: limit})
-	case w.floors && w.end == w.floor.position:
+		sh.cursors.note(s, ondisk.IndexEntry{Offset: next, Position: limit})
+	case w.floors && w.end == w.floor.Position:
 		sh.cursors.note(s, w.floor)
 	}
 	return nil

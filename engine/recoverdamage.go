@@ -9,8 +9,8 @@ import (
 // to an older state. What was deleted or cut has a successor on record that begins at or below the log start, or
 // where the segment does.
 func (r *shardRecovery) recordLost(number uint64, base int64) bool {
-	for i := range r.known.segments {
-		if m := &r.known.segments[i]; m.number > number && m.base <= max(base, r.known.logStart) {
+	for i := range r.known.Segments {
+		if m := &r.known.Segments[i]; m.Number > number && m.Base <= max(base, r.known.LogStart) {
 			return false
 		}
 	}
@@ -21,14 +21,14 @@ func (r *shardRecovery) recordLost(number uint64, base int64) bool {
 // record, as where damage took the index store back to an older state. Nothing has been removed yet.
 func (r *shardRecovery) recordBehind(files map[uint64][]segmentFile) error {
 	for number, m := range r.metas {
-		there := func(f segmentFile) bool { return f.generation == m.generation }
+		there := func(f segmentFile) bool { return f.generation == m.Generation }
 		if slices.ContainsFunc(files[number], there) {
 			continue
 		}
 		for later, generations := range files {
 			for _, f := range generations {
 				recorded := r.metas[later]
-				if later >= number && f.generation > 1 && (recorded == nil || f.generation > recorded.generation) {
+				if later >= number && f.generation > 1 && (recorded == nil || f.generation > recorded.Generation) {
 					return fmt.Errorf("%w: segment %d, which %s may stand for", errRecordLost, number, f.path)
 				}
 			}
@@ -45,7 +45,7 @@ const checkpointsUntilDurable = 10
 // index store, be it before an earlier start that ended too soon to take new ones.
 func (r *shardRecovery) longDurable(i int) bool {
 	age := r.segments[len(r.segments)-1].created - r.segments[i+1].created
-	return r.known.checkpoint == nil && age > checkpointsUntilDurable*max(r.shard.store.opts.CheckpointInterval.Milliseconds(), 1)
+	return r.known.Checkpoint == nil && age > checkpointsUntilDurable*max(r.shard.store.opts.CheckpointInterval.Milliseconds(), 1)
 }
 
 // bridge keeps what is behind a hole in a segment that was durable: one flipped bit must not cost all that came

@@ -12,7 +12,9 @@ import (
 	"strings"
 
 	"millrace/diskio"
+	"millrace/engine/indexstore"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
 // cutSuffix marks segment files that hold nothing of the log any more, because it was cut before them. They
@@ -21,8 +23,8 @@ const cutSuffix = ".cut"
 
 // recoverShard finds one shard's log. What is wrong with its files alone costs the shard (quarantine), not
 // the start, and what the host is short of is waited for; the error is for what ends the start.
-func (s *Store) recoverShard(ctx context.Context, id model.ShardID, k *known) (sh *Shard, err error) {
-	err = s.index.fence.Try(func() error { sh, err = s.findLog(ctx, id, k); return err })
+func (s *Store) recoverShard(ctx context.Context, id model.ShardID, k *indexstore.ShardRecord) (sh *Shard, err error) {
+	err = s.index.Fence.Try(func() error { sh, err = s.findLog(ctx, id, k); return err })
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
@@ -33,10 +35,10 @@ func (s *Store) recoverShard(ctx context.Context, id model.ShardID, k *known) (s
 }
 
 // findLog makes a shard of its files. After an error for which diskio.Short holds it may be called again.
-func (s *Store) findLog(ctx context.Context, id model.ShardID, k *known) (*Shard, error) {
+func (s *Store) findLog(ctx context.Context, id model.ShardID, k *indexstore.ShardRecord) (*Shard, error) {
 	sh := newShard(s, id)
 	sh.dirMade.Store(true)
-	sh.movedTo = k.movedTo
+	sh.movedTo = k.MovedTo
 	sh.anchored.Store(s.clean)
 	r := shardRecovery{ctx: ctx, shard: sh, known: k}
 	err := r.run()
@@ -53,9 +55,9 @@ func (s *Store) findLog(ctx context.Context, id model.ShardID, k *known) (*Shard
 type shardRecovery struct {
 	ctx      context.Context
 	shard    *Shard
-	known    *known
+	known    *indexstore.ShardRecord
 	segments []*segment
-	metas    map[uint64]*segmentMeta
+	metas    map[uint64]*ondisk.SegmentMeta
 	sizes    map[uint64]int64
 	scanned  int64
 	// fileStart is the log start in the shard's file.
@@ -73,9 +75,9 @@ func (r *shardRecovery) run() error {
 	}
 	if err := sh.states.load(r.known); err != nil {
 		sh.store.log.Error("index store entry is damaged", "shard", sh.id.String(), "err", err)
-		r.known.damaged = true
+		r.known.Damaged = true
 	}
-	if r.known.damaged {
+	if r.known.Damaged {
 		if err := r.distrust(); err != nil {
 			return err
 		}
@@ -134,11 +136,11 @@ func (r *shardRecovery) distrust() error {
 	if err := r.forgetStates(); err != nil {
 		return err
 	}
-	r.known.distrust()
+	r.known.Distrust()
 	id, index := r.shard.id, r.shard.store.index
-	b := index.db.NewBatch()
-	b.DeleteRange(appendShardKey(nil, keySegment, id), shardKeyEnd(keySegment, id), nil)
-	return index.commit(b, true)
+	b := index.NewBatch()
+	b.DeleteKind(ondisk.KeySegment, id)
+	return index.Commit(b, true)
 }
 
 // collect lists the shard's segments by their files, and finds out which that should be there are not.
@@ -149,16 +151,16 @@ func (r *shardRecovery) collect() error {
 	if err != nil {
 		return fmt.Errorf("list %s: %w", sh.dir, err)
 	}
-	r.metas, r.sizes = make(map[uint64]*segmentMeta), make(map[uint64]int64)
-	for i := range r.known.segments {
-		m := &r.known.segments[i]
-		r.metas[m.number] = m
-		sh.nextNumber = max(sh.nextNumber, m.number+1)
+	r.metas, r.sizes = make(map[uint64]*ondisk.SegmentMeta), make(map[uint64]int64)
+	for i := range r.known.Segments {
+		m := &r.known.Segments[i]
+		r.metas[m.Number] = m
+		sh.nextNumber = max(sh.nextNumber, m.Number+1)
 	}
 	files := make(map[uint64][]segmentFile)
 	for _, name := range names {
 		path := filepath.Join(sh.dir, name)
-		number, generation, ok := parseSegmentName(name)
+		number, generation, ok := ondisk.ParseSegmentName(name)
 		if !ok {
 			r.other(name, path)
 			continue
@@ -175,7 +177,7 @@ func (r *shardRecovery) collect() error {
 		}
 	}
 	for number := range r.metas {
-		return fmt.Errorf("segment %s is missing; `millrace inspect --repair` brings the shard back without it", filepath.Join(sh.dir, segmentFileName(number, r.metas[number].generation)))
+		return fmt.Errorf("segment %s is missing; `millrace inspect --repair` brings the shard back without it", filepath.Join(sh.dir, ondisk.SegmentFileName(number, r.metas[number].Generation)))
 	}
 	slices.SortFunc(r.segments, func(a, b *segment) int {
 		if a.number < b.number {
@@ -202,7 +204,7 @@ func (r *shardRecovery) choose(files []segmentFile) error {
 	recorded := r.metas[number]
 	chosen := -1
 	for i, f := range files {
-		if recorded != nil && f.generation != recorded.generation {
+		if recorded != nil && f.generation != recorded.Generation {
 			continue
 		}
 		s, err := r.adopt(f)
@@ -237,8 +239,8 @@ func (r *shardRecovery) removeLeft(path string) error {
 
 // compacted tells whether what a file that is not on record holds is in a later segment that compaction made.
 func (r *shardRecovery) compacted(number uint64, base int64) bool {
-	for i := range r.known.segments {
-		if m := &r.known.segments[i]; m.number > number && m.generation > 1 && m.base <= base {
+	for i := range r.known.Segments {
+		if m := &r.known.Segments[i]; m.Number > number && m.Generation > 1 && m.Base <= base {
 			return true
 		}
 	}
@@ -249,14 +251,14 @@ func (r *shardRecovery) compacted(number uint64, base int64) bool {
 func (r *shardRecovery) other(name, path string) {
 	sh := r.shard
 	first, suffix, _ := strings.Cut(name, ".")
-	if number, _, ok := parseSegmentName(first + segmentSuffix); ok {
+	if number, _, ok := ondisk.ParseSegmentName(first + ondisk.SegmentSuffix); ok {
 		sh.nextNumber = max(sh.nextNumber, number+1)
-		if "."+suffix == segmentSuffix+deletedSuffix || strings.HasSuffix(suffix, unfinishedSuffix) {
+		if "."+suffix == ondisk.SegmentSuffix+deletedSuffix || strings.HasSuffix(suffix, ondisk.UnfinishedSuffix) {
 			sh.store.fileReaper.remove(path, false, 0)
 		}
 		return
 	}
-	if name != shardFileName && name != shardFileName+".new" {
+	if name != ondisk.ShardFileName && name != ondisk.ShardFileName+".new" {
 		sh.store.log.Warn("file in a shard's directory is not known and left alone", "path", path)
 	}
 }
@@ -272,13 +274,13 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 	}
 	r.sizes[number] = size
 	if m := r.metas[number]; m != nil {
-		s := newSegment(sh, &segmentHeader{
-			Shard: sh.id, Number: number, Generation: m.generation, BaseOffset: m.base, LeaderEpoch: m.epoch, Created: m.created,
+		s := newSegment(sh, &ondisk.SegmentHeader{
+			Shard: sh.id, Number: number, Generation: m.Generation, BaseOffset: m.Base, LeaderEpoch: m.Epoch, Created: m.Created,
 		}, path)
 		s.restore(m)
 		return s, nil
 	}
-	header, err := readSegmentHeader(store.fs, path)
+	header, err := ondisk.ReadSegmentHeader(store.fs, path)
 	if err == nil && (header.Shard != sh.id || header.Number != number || header.Generation != f.generation) {
 		err = fmt.Errorf("%w: header is of shard %s segment %d generation %d", ErrCorrupt, header.Shard, header.Number,
 			header.Generation)
@@ -287,7 +289,7 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 		return nil, err // the disk did not give it: that says nothing of what is in it
 	}
 	if err != nil {
-		if size <= segmentHeaderSize {
+		if size <= ondisk.SegmentHeaderSize {
 			// Its making was cut short by a crash; nothing was in it.
 			store.log.Info("unfinished segment removed", "segment", path, "bytes", size)
 			return nil, store.fs.Remove(path)
@@ -295,14 +297,14 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 		store.log.Error("segment file is not used: its header is damaged or foreign", "segment", path, "err", err)
 		return nil, nil
 	}
-	if c := r.known.checkpoint; c != nil && number < c.segment {
+	if c := r.known.Checkpoint; c != nil && number < c.Segment {
 		if r.compacted(number, header.BaseOffset) {
 			return nil, r.removeLeft(path)
 		}
 		if r.recordLost(number, header.BaseOffset) {
 			return nil, fmt.Errorf("%w: segment %s", errRecordLost, path)
 		}
-		if header.BaseOffset < r.known.logStart {
+		if header.BaseOffset < r.known.LogStart {
 			// A power cut brought it back.
 			store.log.Warn("deleted segment is there again and removed", "segment", path, "base_offset", header.BaseOffset)
 			return nil, store.fs.Remove(path)
@@ -314,24 +316,24 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 }
 
 // restore fills a segment from its record. The file and its entry are durable up to there.
-func (s *segment) restore(m *segmentMeta) {
-	s.published.Store(m.bytes)
-	s.written.Store(m.bytes)
-	s.synced.Store(m.bytes)
+func (s *segment) restore(m *ondisk.SegmentMeta) {
+	s.published.Store(m.Bytes)
+	s.written.Store(m.Bytes)
+	s.synced.Store(m.Bytes)
 	s.anchored.Store(true)
-	s.next.Store(m.end)
-	s.tail, s.writtenNext = m.bytes, m.end
-	s.maxTimestamp.Store(m.maxTimestamp)
-	s.maxTimestampBase.Store(m.maxTimestampBase)
-	s.lastWritten.Store(m.lastWritten)
-	s.recorded.Store(m.sealed)
+	s.next.Store(m.End)
+	s.tail, s.writtenNext = m.Bytes, m.End
+	s.maxTimestamp.Store(m.MaxTimestamp)
+	s.maxTimestampBase.Store(m.MaxTimestampBase)
+	s.lastWritten.Store(m.LastWritten)
+	s.recorded.Store(m.Sealed)
 	s.index.reset(false)
 }
 
-// readFile takes the topic's name and the copy of the log start from the shard's file.
+// ReadFile takes the topic's name and the copy of the log start from the shard's file.
 func (r *shardRecovery) readFile() error {
 	sh := r.shard
-	content, err := readShardFile(sh.store.fs, sh.dir, sh.id)
+	content, err := ondisk.ReadShardFile(sh.store.fs, sh.dir, sh.id)
 	switch {
 	case err == nil:
 		sh.topicName, r.fileStart = content.Topic, content.LogStart
@@ -349,7 +351,7 @@ func (r *shardRecovery) readFile() error {
 // findLogStart takes the highest of the index store's, the shard file's copy and the first segment's.
 func (r *shardRecovery) findLogStart() {
 	sh := r.shard
-	start := max(r.known.logStart, r.fileStart, 0)
+	start := max(r.known.LogStart, r.fileStart, 0)
 	if len(r.segments) > 0 {
 		// Not the first by number: what a later one has below does not count.
 		first := int64(math.MaxInt64)
@@ -392,13 +394,12 @@ func (r *shardRecovery) setAside(s *segment, compacted bool) error {
 	s.removed.Store(true)
 	store.handles.forget(s)
 	// Off the record first, or the next start would miss it.
-	b := store.index.db.NewBatch()
-	b.Delete(appendSegmentKey(nil, r.shard.id, s.number), nil)
-	dropIndex(b, s, 0)
-	if err := store.index.commit(b, true); err != nil {
+	b := store.index.NewBatch()
+	b.DeleteSegment(s.id())
+	if err := store.index.Commit(b, true); err != nil {
 		return err
 	}
-	r.known.segments = slices.DeleteFunc(slices.Clone(r.known.segments), func(m segmentMeta) bool { return m.number == s.number })
+	r.known.Segments = slices.DeleteFunc(slices.Clone(r.known.Segments), func(m ondisk.SegmentMeta) bool { return m.Number == s.number })
 	if compacted {
 		return r.removeLeft(s.path)
 	}
@@ -426,7 +427,7 @@ func (r *shardRecovery) scan() error {
 	for i := first; i < len(r.segments); i++ {
 		s := r.segments[i]
 		if i > first {
-			position, next = segmentHeaderSize, s.base
+			position, next = ondisk.SegmentHeaderSize, s.base
 		}
 		last := i == len(r.segments)-1
 		limit := int64(math.MaxInt64)
@@ -453,46 +454,46 @@ func (r *shardRecovery) scan() error {
 // begin finds where to scan from: the checkpoint, or the first segment that is not below the log start.
 func (r *shardRecovery) begin() (first int, position, next int64, resumed bool) {
 	sh := r.shard
-	if c := r.known.checkpoint; c != nil {
+	if c := r.known.Checkpoint; c != nil {
 		first = -1
 		for i, s := range r.segments {
-			if s.number <= c.segment {
+			if s.number <= c.Segment {
 				first = i
 			}
 		}
 		if first >= 0 {
 			s := r.segments[first]
-			position, next = c.position, c.next
-			if s.number != c.segment || !r.fits(first, c) {
+			position, next = c.Position, c.Next
+			if s.number != c.Segment || !r.fits(first, c) {
 				// A cut that was not recorded any more, or a file that lost its end.
 				sh.store.log.Warn("segment does not reach its checkpoint: it is scanned whole", "segment", s.path,
-					"bytes", r.sizes[s.number], "checkpoint_segment", c.segment, "checkpoint_position", c.position)
-				position, next = segmentHeaderSize, s.base
+					"bytes", r.sizes[s.number], "checkpoint_segment", c.Segment, "checkpoint_position", c.Position)
+				position, next = ondisk.SegmentHeaderSize, s.base
 			}
 			return first, position, next, true
 		}
 		sh.store.log.Warn("checkpoint does not fit the files: the whole log is scanned", "shard", sh.id.String(),
-			"segment", c.segment, "position", c.position)
+			"segment", c.Segment, "position", c.Position)
 	}
 	for i := range r.segments {
 		if i+1 < len(r.segments) && r.segments[i+1].base <= sh.logStart.Load() {
 			continue
 		}
-		return i, segmentHeaderSize, r.segments[i].base, false
+		return i, ondisk.SegmentHeaderSize, r.segments[i].base, false
 	}
 	return len(r.segments), 0, 0, false
 }
 
 // fits tells whether a checkpoint lies within its segment as it is now.
-func (r *shardRecovery) fits(i int, c *checkpointValue) bool {
+func (r *shardRecovery) fits(i int, c *ondisk.CheckpointValue) bool {
 	s := r.segments[i]
-	return c.next >= s.base && r.sizes[s.number] >= c.position &&
-		(i+1 == len(r.segments) || c.next <= r.segments[i+1].base)
+	return c.Next >= s.base && r.sizes[s.number] >= c.Position &&
+		(i+1 == len(r.segments) || c.Next <= r.segments[i+1].base)
 }
 
 // trusted tells whether a clean stop left the file just as the checkpoint says.
 func (r *shardRecovery) trusted(first int, position int64) bool {
-	return r.known.checkpoint != nil && first == len(r.segments)-1 && r.sizes[r.segments[first].number] == position
+	return r.known.Checkpoint != nil && first == len(r.segments)-1 && r.sizes[r.segments[first].number] == position
 }
 
 // activate takes a segment as the checkpoint left it.
@@ -506,17 +507,17 @@ func (r *shardRecovery) activate(s *segment, position, next int64) {
 
 func (r *shardRecovery) scanOne(s *segment, position, next, limit int64) (*appendScan, error) {
 	sh := r.shard
-	if position == segmentHeaderSize {
+	if position == ondisk.SegmentHeaderSize {
 		s.index.reset(true)
-		s.maxTimestamp.Store(noTimestamp)
+		s.maxTimestamp.Store(ondisk.NoTimestamp)
 		s.maxTimestampBase.Store(-1)
 	} else {
 		s.index.reset(false)
 	}
 	// Index entries behind the checkpoint may point to bytes that were lost.
-	b := sh.store.index.db.NewBatch()
-	dropIndex(b, s, next)
-	if err := sh.store.index.commit(b, false); err != nil {
+	b := sh.store.index.NewBatch()
+	b.DeleteIndex(s.id(), next)
+	if err := sh.store.index.Commit(b, false); err != nil {
 		return nil, err
 	}
 	s.inherited.Store(true)
@@ -525,7 +526,7 @@ func (r *shardRecovery) scanOne(s *segment, position, next, limit int64) (*appen
 		return nil, err
 	}
 	if sh.store.unsaved {
-		if position == segmentHeaderSize {
+		if position == ondisk.SegmentHeaderSize {
 			position = 0 // the header is as new
 		}
 		if err := sh.writeAgain(s, position, scan.position); err != nil {
@@ -579,17 +580,17 @@ func (r *shardRecovery) cutBehind(i int, scan *appendScan) error {
 // never saw.
 func (r *shardRecovery) settleCleaned() error {
 	sh := r.shard
-	v := r.known.cleaned
-	lower := v.upTo > sh.next
-	v.upTo = min(v.upTo, sh.next)
-	sh.cleaned.upTo.Store(v.upTo)
-	sh.cleaned.horizon.Store(v.horizon)
+	v := r.known.Cleaned
+	lower := v.UpTo > sh.next
+	v.UpTo = min(v.UpTo, sh.next)
+	sh.cleaned.upTo.Store(v.UpTo)
+	sh.cleaned.horizon.Store(v.Horizon)
 	if !lower {
 		return nil
 	}
-	b := sh.store.index.db.NewBatch()
-	sh.setCleaned(b, v)
-	return sh.store.index.commit(b, true)
+	b := sh.store.index.NewBatch()
+	b.SetCleaned(sh.id, v)
+	return sh.store.index.Commit(b, true)
 }
 
 // settle puts the shard together.
@@ -609,9 +610,9 @@ func (r *shardRecovery) settle() {
 		next = max(next, end)
 	}
 	high := int64(0)
-	if c := r.known.checkpoint; c != nil {
-		high = c.highWatermark
-		if next < c.next {
+	if c := r.known.Checkpoint; c != nil {
+		high = c.HighWatermark
+		if next < c.Next {
 			sh.store.lost.Store(true)
 		}
 	}
@@ -622,7 +623,7 @@ func (r *shardRecovery) settle() {
 	sh.states.trim(sh.logStart.Load())
 	sh.leaderEpoch.Store(sh.epochsLocked().latest())
 	sh.producers.expire(sh.store.producerCutoff())
-	if r.scanned > 0 || r.cutAt >= 0 || r.known.checkpoint == nil {
+	if r.scanned > 0 || r.cutAt >= 0 || r.known.Checkpoint == nil {
 		sh.noteChanged(r.scanned)
 	}
 }

@@ -15,19 +15,21 @@ import (
 	"time"
 
 	"millrace/diskio"
+	"millrace/engine/indexstore"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
 // recover finds every shard of the data directory.
 func (s *Store) recover(ctx context.Context) error {
-	_, err := s.opts.IndexFS.Stat(filepath.Join(s.opts.Dir, indexDirName))
+	_, err := s.opts.IndexFS.Stat(filepath.Join(s.opts.Dir, indexstore.DirName))
 	first := errors.Is(err, fs.ErrNotExist)
-	x, fresh, err := openIndexStore(ctx, &s.opts, func(err error) { s.fail(err) })
+	x, fresh, err := indexstore.Open(ctx, s.indexOptions())
 	if err != nil {
 		return err
 	}
 	s.index = x
-	catalogue, err := s.loadCatalogue()
+	catalogue, err := s.index.Load()
 	if diskio.Short(err) {
 		return err // it is not damaged
 	}
@@ -41,7 +43,7 @@ func (s *Store) recover(ctx context.Context) error {
 	if err := s.checkClock(catalogue); err != nil {
 		return err
 	}
-	s.clean = !fresh && s.index.clean()
+	s.clean = !fresh && s.index.Clean()
 	s.cleanMark.Store(s.clean)
 	dirs, err := s.listShards()
 	if err != nil {
@@ -74,11 +76,11 @@ const (
 )
 
 // checkClock compares the clock with the newest append on record, before anything goes by age.
-func (s *Store) checkClock(catalogue map[model.ShardID]*known) error {
+func (s *Store) checkClock(catalogue map[model.ShardID]*indexstore.ShardRecord) error {
 	newest := int64(0)
 	for _, k := range catalogue {
-		for i := range k.segments {
-			newest = max(newest, k.segments[i].lastWritten)
+		for i := range k.Segments {
+			newest = max(newest, k.Segments[i].LastWritten)
 		}
 	}
 	if newest == 0 || !s.opts.CheckClock {
@@ -93,9 +95,9 @@ func (s *Store) checkClock(catalogue map[model.ShardID]*known) error {
 }
 
 // replaceIndexStore sets an index store aside that opened but cannot be read.
-func (s *Store) replaceIndexStore(ctx context.Context, cause error) (map[model.ShardID]*known, error) {
-	s.index.close()
-	dir := s.index.dir
+func (s *Store) replaceIndexStore(ctx context.Context, cause error) (map[model.ShardID]*indexstore.ShardRecord, error) {
+	s.index.Close()
+	dir := s.index.Dir
 	s.index = nil // or Open closes it again where what follows fails
 	aside := fmt.Sprintf("%s.damaged-%d", dir, s.opts.Now().UnixMilli())
 	s.log.Error("index store cannot be read: set aside and made again from the segments", "dir", dir,
@@ -103,12 +105,12 @@ func (s *Store) replaceIndexStore(ctx context.Context, cause error) (map[model.S
 	if err := s.opts.IndexFS.Rename(dir, aside); err != nil {
 		return nil, fmt.Errorf("set index store %s aside: %w", dir, err)
 	}
-	x, _, err := openIndexStore(ctx, &s.opts, func(err error) { s.fail(err) })
+	x, _, err := indexstore.Open(ctx, s.indexOptions())
 	if err != nil {
 		return nil, err
 	}
 	s.index = x
-	return s.loadCatalogue()
+	return s.index.Load()
 }
 
 // listShards finds the shards' directories and has those removed that were dropped.
@@ -120,12 +122,12 @@ func (s *Store) listShards() (map[model.ShardID]string, error) {
 	dirs := make(map[model.ShardID]string)
 	for _, name := range names {
 		path := filepath.Join(s.opts.Dir, name)
-		if id, ok := parseShardName(name); ok {
+		if id, ok := ondisk.ParseShardName(name); ok {
 			dirs[id] = path
 			continue
 		}
 		if first, _, _ := strings.Cut(name, "."); strings.HasSuffix(name, deletedSuffix) || strings.HasSuffix(name, futureSuffix) {
-			if _, ok := parseShardName(first); !ok {
+			if _, ok := ondisk.ParseShardName(first); !ok {
 				continue
 			}
 			if strings.HasSuffix(name, futureSuffix) { // under its own name the removal would meet the next move of the shard
@@ -144,14 +146,14 @@ func (s *Store) listShards() (map[model.ShardID]string, error) {
 // missingShard deals with a shard that is on record and has no directory. Where segments of it are on record
 // it is kept out of service. Where only a log start is, nothing was appended (see ShardSpec.Record), or a power cut
 // took the directory before any of it was durable: the offsets below were given out and do not come again.
-func (s *Store) missingShard(id model.ShardID, k *known) {
-	if len(k.segments) == 0 && k.logStart < 0 {
+func (s *Store) missingShard(id model.ShardID, k *indexstore.ShardRecord) {
+	if len(k.Segments) == 0 && k.LogStart < 0 {
 		return
 	}
-	sh := newEmptyShard(s, id, k.logStart)
-	sh.movedTo = k.movedTo
+	sh := newEmptyShard(s, id, k.LogStart)
+	sh.movedTo = k.MovedTo
 	s.orphans[id] = sh
-	if len(k.segments) > 0 {
+	if len(k.Segments) > 0 {
 		sh.setQuarantine(fmt.Errorf("directory %s is missing; `millrace inspect --repair` brings the shard back without its records", sh.dir))
 	}
 }
@@ -172,7 +174,7 @@ func newEmptyShard(s *Store, id model.ShardID, start int64) *Shard {
 const recoveryDepth = 32
 
 // recoverShards recovers all shards, in the order of their ids, which keeps a topic's inodes and index keys together.
-func (s *Store) recoverShards(ctx context.Context, dirs map[model.ShardID]string, catalogue map[model.ShardID]*known) error {
+func (s *Store) recoverShards(ctx context.Context, dirs map[model.ShardID]string, catalogue map[model.ShardID]*indexstore.ShardRecord) error {
 	s.progress.begin(s, len(dirs))
 	defer s.progress.end()
 	work := make(chan model.ShardID)
@@ -184,7 +186,7 @@ func (s *Store) recoverShards(ctx context.Context, dirs map[model.ShardID]string
 			for id := range work {
 				k := catalogue[id]
 				if k == nil {
-					k = &known{logStart: -1}
+					k = &indexstore.ShardRecord{LogStart: -1}
 				}
 				sh, err := s.recoverShard(ctx, id, k)
 				mu.Lock()
@@ -198,7 +200,7 @@ func (s *Store) recoverShards(ctx context.Context, dirs map[model.ShardID]string
 			}
 		})
 	}
-	for _, id := range slices.SortedFunc(maps.Keys(dirs), compareShardIDs) {
+	for _, id := range slices.SortedFunc(maps.Keys(dirs), ondisk.CompareShardIDs) {
 		work <- id
 	}
 	close(work)
@@ -245,4 +247,12 @@ func (p *progress) end() {
 	p.ended.Wait()
 	p.store.log.Info("shards recovered", "shards", p.total, "clean", p.store.Clean(), "scanned_bytes", p.bytes.Load(),
 		"took_ms", time.Since(p.start).Milliseconds())
+}
+
+func (s *Store) indexOptions() *indexstore.Options {
+	o := &s.opts
+	return &indexstore.Options{
+		Dir: o.Dir, FS: o.IndexFS, CacheBytes: o.IndexCacheBytes, StateKeys: stateKeys(), Logger: o.Logger, Now: o.Now,
+		Watch: o.Watch, OnFail: func(err error) { s.fail(err) },
+	}
 }

@@ -175,14 +175,13 @@ func (sh *Shard) commitStart(gone []*segment, start int64) error {
 	store := sh.store
 	store.catalogue.Lock()
 	defer store.catalogue.Unlock()
-	b := store.index.db.NewBatch()
-	setLogStart(b, sh.id, start)
+	b := store.index.NewBatch()
+	b.SetLogStart(sh.id, start)
 	for _, s := range gone {
-		b.Delete(appendSegmentKey(nil, sh.id, s.number), nil)
-		dropIndex(b, s, 0)
+		b.DeleteSegment(s.id())
 	}
 	sh.checkpoint.version.Add(1)
-	if err := store.index.commit(b, true); err != nil {
+	if err := store.index.Commit(b, true); err != nil {
 		return fmt.Errorf("%w: %w", ErrStorage, err)
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/ondisk"
 )
 
 // openSimulated opens a store on a simulated disk, without timed checkpoints.
@@ -77,7 +78,7 @@ func TestRetryAfterTruncationIsNotStoredTwice(t *testing.T) {
 }
 
 func TestKindsOfKeysAreDistinct(t *testing.T) {
-	kinds := append(shardKinds(), keyClean)
+	kinds := append(ondisk.ShardKinds(stateKeys()), ondisk.KeyClean)
 	slices.Sort(kinds)
 	if len(slices.Compact(slices.Clone(kinds))) != len(kinds) {
 		t.Errorf("a kind of key is used twice: %s", kinds)

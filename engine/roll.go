@@ -7,6 +7,8 @@ import (
 	"math/bits"
 	"path/filepath"
 	"time"
+
+	"millrace/engine/ondisk"
 )
 
 // rollDue tells whether an append of so many bytes opens a new segment: there is none, it would take the
@@ -17,7 +19,7 @@ func (sh *Shard) rollDue(bytes, now int64) bool {
 	if s == nil || s.mustRoll {
 		return true
 	}
-	if s.tail == segmentHeaderSize {
+	if s.tail == ondisk.SegmentHeaderSize {
 		return false
 	}
 	config := sh.config.Load()
@@ -63,7 +65,7 @@ func (sh *Shard) roll(base, now int64) error {
 	if err := sh.makeDir(); err != nil {
 		return err
 	}
-	header := segmentHeader{
+	header := ondisk.SegmentHeader{
 		Shard: sh.id, Generation: 1, BaseOffset: base, LeaderEpoch: sh.leaderEpoch.Load(), Created: now,
 	}
 	store := sh.store
@@ -72,7 +74,7 @@ func (sh *Shard) roll(base, now int64) error {
 	}
 	for {
 		header.Number = sh.nextNumber
-		s := newSegment(sh, &header, filepath.Join(sh.dir, segmentName(header.Number)))
+		s := newSegment(sh, &header, filepath.Join(sh.dir, ondisk.SegmentName(header.Number)))
 		s.index.reset(true)
 		file, err := store.fs.Create(s.path)
 		if errors.Is(err, fs.ErrExist) {
@@ -83,8 +85,8 @@ func (sh *Shard) roll(base, now int64) error {
 		if err != nil {
 			return fmt.Errorf("make segment %s: %w: %w", s.path, ErrStorage, err)
 		}
-		var frame [segmentHeaderSize]byte
-		header.put(frame[:])
+		var frame [ondisk.SegmentHeaderSize]byte
+		header.Put(frame[:])
 		if _, err := file.WriteAt(frame[:], 0); err != nil {
 			file.Close()
 			store.fs.Remove(s.path)
@@ -153,7 +155,7 @@ func (w *writeBatch) rollIdle(sh *Shard, now int64) {
 	if s == nil {
 		return
 	}
-	if s.tail != segmentHeaderSize {
+	if s.tail != ondisk.SegmentHeaderSize {
 		// Below the log start there may be nothing to follow.
 		if err := sh.roll(max(s.writtenNext, sh.logStart.Load()), now); err != nil {
 			w.store.log.Warn("segment roll failed", "shard", sh.id.String(), "topic", sh.topicName, "err", err)

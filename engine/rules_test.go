@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
 func TestF09EpochEnds(t *testing.T) {
 	var l epochList
-	for _, e := range []epochEntry{{0, 0}, {2, 100}, {5, 130}} {
-		l = l.assign(e.epoch, e.start)
+	for _, e := range []ondisk.EpochEntry{{Epoch: 0, Start: 0}, {Epoch: 2, Start: 100}, {Epoch: 5, Start: 130}} {
+		l = l.assign(e.Epoch, e.Start)
 	}
 	check := func(ask int32, logEnd int64, epoch int32, end int64) {
 		t.Helper()

@@ -1,12 +1,12 @@
 package engine
 
 import (
-	"encoding/binary"
 	"slices"
 	"sync"
 	"sync/atomic"
 
-	"millrace/engine/model"
+	"millrace/engine/indexstore"
+	"millrace/engine/ondisk"
 )
 
 // segment is one file of a shard's log. What readers use is atomic; the fields of the writer belong to
@@ -21,7 +21,7 @@ type segment struct {
 	path       string
 	gap        bool // stands in for a lost segment; set by recovery
 
-	// Readers may see [segmentHeaderSize, published) and the offsets [base, next). published is stored
+	// Readers may see [SegmentHeaderSize, published) and the offsets [base, next). published is stored
 	// before next.
 	published atomic.Int64
 	next      atomic.Int64
@@ -58,26 +58,23 @@ type segment struct {
 	unsyncedOrder atomic.Int64 // when the oldest bytes that wait for a sync came, counted by the cache
 }
 
-func newSegment(sh *Shard, h *segmentHeader, path string) *segment {
+func newSegment(sh *Shard, h *ondisk.SegmentHeader, path string) *segment {
 	s := &segment{
 		shard: sh, number: h.Number, generation: h.Generation, base: h.BaseOffset,
 		epoch: h.LeaderEpoch, created: h.Created, path: path,
 	}
-	s.published.Store(segmentHeaderSize)
-	s.written.Store(segmentHeaderSize)
+	s.published.Store(ondisk.SegmentHeaderSize)
+	s.written.Store(ondisk.SegmentHeaderSize)
 	s.next.Store(h.BaseOffset)
-	s.tail, s.writtenNext = segmentHeaderSize, h.BaseOffset
-	s.maxTimestamp.Store(noTimestamp)
+	s.tail, s.writtenNext = ondisk.SegmentHeaderSize, h.BaseOffset
+	s.maxTimestamp.Store(ondisk.NoTimestamp)
 	s.maxTimestampBase.Store(-1)
 	s.lastWritten.Store(h.Created)
 	return s
 }
 
-// noTimestamp is below every timestamp of a record.
-const noTimestamp = -1 << 63
-
 // empty tells whether nothing is published in the segment.
-func (s *segment) empty() bool { return s.published.Load() == segmentHeaderSize }
+func (s *segment) empty() bool { return s.published.Load() == ondisk.SegmentHeaderSize }
 
 // dirty tells whether written bytes are not known to be durable.
 func (s *segment) dirty() bool { return s.synced.Load() < s.written.Load() || !s.anchored.Load() }
@@ -147,36 +144,13 @@ func (l *segmentList) active() *segment {
 // noteAppend adds the stored append b to the in-memory index and the largest timestamp. It reports whether the segment
 // has to be queued for the indexer.
 func (s *segment) noteAppend(e *entry, b []byte, position int64) (queue bool) {
-	before := s.maxTimestamp.Load()
-	queue = s.index.add(indexEntry{offset: e.base, position: position, maxBefore: before})
-	if len(b) > indexStride {
-		before = max(before, e.maxTimestamp)
-		for pos := nextBlock(b, 0); pos != 0; pos = nextBlock(b, pos) {
-			at := indexEntry{offset: firstOffset(b[pos:]), position: position + int64(pos), maxBefore: before, block: true}
-			queue = s.index.add(at) || queue
-		}
-	}
+	first := ondisk.IndexEntry{Offset: e.base, Position: position, MaxBefore: s.maxTimestamp.Load()}
+	ondisk.IndexCandidates(first, b, e.maxTimestamp, func(at ondisk.IndexEntry) { queue = s.index.add(at) || queue })
 	s.noteTimestamp(e.maxTimestamp, e.base)
 	return queue
 }
 
-// nextBlock returns the position in the append b of the block after the one at pos, 0 after the last. With
-// pos 0 it begins after the first block, which the append's own header stands for.
-func nextBlock(b []byte, pos int) int {
-	if pos == 0 {
-		pos = model.HeaderSize
-	}
-	var block model.BlockHeader
-	if pos >= len(b) || block.Parse(b[pos:]) != nil || block.Last {
-		return 0
-	}
-	if pos += block.Size(); pos+model.BlockHeaderSize+8 > len(b) {
-		return 0
-	}
-	return pos
-}
-
-// firstOffset returns the offset of the first record of the block that b begins with.
-func firstOffset(b []byte) int64 {
-	return int64(binary.BigEndian.Uint64(b[model.BlockHeaderSize:]))
+// id names the segment in the index store.
+func (s *segment) id() indexstore.SegmentID {
+	return indexstore.SegmentID{Shard: s.shard.id, Number: s.number, Generation: s.generation}
 }

@@ -10,7 +10,9 @@ import (
 	"testing"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/indexstore"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 	"millrace/perf"
 )
 
@@ -35,7 +37,7 @@ func segmentDisks(t testing.TB) (disks []*disktest.Disk, segment []byte) {
 			kill(s)
 		}
 		if i == 2 {
-			if err := disk.RemoveAll(filepath.Join("/data", indexDirName)); err != nil {
+			if err := disk.RemoveAll(filepath.Join("/data", indexstore.DirName)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -61,7 +63,7 @@ func segmentDisks(t testing.TB) (disks []*disktest.Disk, segment []byte) {
 func resealed(b []byte, identity uint32) []byte {
 	b = slices.Clone(b)
 	seal := func(b []byte) { binary.BigEndian.PutUint32(b, perf.UpdateCRC32C(identity, b[4:])) }
-	for pos := segmentHeaderSize; pos+model.HeaderSize <= len(b); {
+	for pos := ondisk.SegmentHeaderSize; pos+model.HeaderSize <= len(b); {
 		seal(b[pos : pos+model.HeaderSize])
 		end := pos + int(min(binary.BigEndian.Uint32(b[pos+16:]), uint32(len(b)-pos)))
 		for at := pos + model.HeaderSize; at+model.BlockHeaderSize <= end; {
@@ -117,9 +119,9 @@ func FuzzSegment(f *testing.F) {
 	disks, segment := segmentDisks(f)
 	for mode := range byte(6) {
 		f.Add([]byte{}, mode)
-		f.Add([]byte{2, 2, 0, 0, 0}, mode)                 // half of it
-		f.Add([]byte{5, 0, segmentHeaderSize, 0, 0}, mode) // all appends twice
-		for _, at := range []int{20, segmentHeaderSize + 16, segmentHeaderSize + 33, segmentHeaderSize + model.HeaderSize + 5, len(segment) - 200} {
+		f.Add([]byte{2, 2, 0, 0, 0}, mode)                        // half of it
+		f.Add([]byte{5, 0, ondisk.SegmentHeaderSize, 0, 0}, mode) // all appends twice
+		for _, at := range []int{20, ondisk.SegmentHeaderSize + 16, ondisk.SegmentHeaderSize + 33, ondisk.SegmentHeaderSize + model.HeaderSize + 5, len(segment) - 200} {
 			f.Add([]byte{0, byte(at >> 8), byte(at), 1, 0x41}, mode)
 			f.Add([]byte{6, byte(at >> 8), byte(at), 4, 2}, mode)
 		}

@@ -15,7 +15,9 @@ import (
 	"time"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/indexstore"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 	"millrace/perf"
 )
 
@@ -174,12 +176,12 @@ func TestNewerAppendIsNotTheEndOfTheLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	var h model.AppendHeader
-	if err := h.Parse(before[segmentHeaderSize:], testID(1).Identity()); err != nil {
+	if err := h.Parse(before[ondisk.SegmentHeaderSize:], testID(1).Identity()); err != nil {
 		t.Fatal(err)
 	}
-	second := before[segmentHeaderSize+int(h.Length):]
+	second := before[ondisk.SegmentHeaderSize+int(h.Length):]
 	newer := bytes.Clone(before)
-	header := newer[segmentHeaderSize+int(h.Length):]
+	header := newer[ondisk.SegmentHeaderSize+int(h.Length):]
 	header[6]++
 	binary.BigEndian.PutUint32(header, perf.UpdateCRC32C(testID(1).Identity(), header[4:model.HeaderSize]))
 	if err := h.Parse(header, testID(1).Identity()); !errors.Is(err, model.ErrVersion) || bytes.Equal(second, header) {
@@ -235,7 +237,7 @@ func TestFlippedBitWithoutIndexCostsItsSegmentOnly(t *testing.T) {
 	o, damaged, next := flippedBit(t)
 	for _, lost := range []bool{true, false} { // the next start has an index store again
 		if lost {
-			if err := os.RemoveAll(filepath.Join(o.Dir, indexDirName)); err != nil {
+			if err := os.RemoveAll(filepath.Join(o.Dir, indexstore.DirName)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -256,7 +258,7 @@ func TestFlippedBitWithoutIndexCostsItsSegmentOnly(t *testing.T) {
 // A kill soon after a start without the index store cut the log at a flipped bit.
 func TestFlippedBitAfterAKillInTheStartWithoutIndex(t *testing.T) {
 	o, _, next := flippedBit(t)
-	if err := os.RemoveAll(filepath.Join(o.Dir, indexDirName)); err != nil {
+	if err := os.RemoveAll(filepath.Join(o.Dir, indexstore.DirName)); err != nil {
 		t.Fatal(err)
 	}
 	s := openTest(t, o)

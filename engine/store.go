@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"millrace/diskio"
+	"millrace/engine/indexstore"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 	"millrace/perf"
 )
-
-const lockName = "LOCK"
 
 // Store is a data directory: its shards, the index store and the goroutines that write, sync and tidy.
 type Store struct {
@@ -30,7 +30,7 @@ type Store struct {
 
 	lock    io.Closer
 	place   diskio.Place // of the directory
-	index   *indexStore
+	index   *indexstore.Store
 	handles handleCache
 	chunks  chunkPool
 	sinks   atomic.Pointer[[]Sink]
@@ -87,7 +87,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	if err := diskio.MakeDir(o.FS, o.Dir); err != nil {
 		return nil, fmt.Errorf("make data directory %s: %w", o.Dir, err)
 	}
-	lock, err := o.FS.Lock(filepath.Join(o.Dir, lockName))
+	lock, err := o.FS.Lock(filepath.Join(o.Dir, ondisk.LockName))
 	if err != nil {
 		if errors.Is(err, diskio.ErrLocked) {
 			return nil, fmt.Errorf("data directory %s is in use: %w", o.Dir, err)
@@ -102,7 +102,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	if err != nil {
 		s.handles.closeAll()
 		if s.index != nil {
-			s.index.close()
+			s.index.Close()
 		}
 		lock.Close()
 		return nil, err
@@ -253,7 +253,7 @@ func (s *Store) Waiting() error {
 	if p := s.refused.Load(); p != nil && full == nil {
 		refused = *p
 	}
-	return errors.Join(full, refused, s.index.fence.Waiting())
+	return errors.Join(full, refused, s.index.Fence.Waiting())
 }
 
 // refusal returns why no append is taken now.
@@ -267,7 +267,7 @@ func (s *Store) refusal() error {
 	if s.metrics.SpaceLow.Load() != 0 {
 		return errSpaceLow
 	}
-	if err := s.index.fence.Waiting(); err != nil {
+	if err := s.index.Fence.Waiting(); err != nil {
 		return fmt.Errorf("%w: the index store waits: %w", ErrStorage, err)
 	}
 	if s.metrics.GatheredBytes.Load() > s.opts.GatherBytesMax {
@@ -287,7 +287,7 @@ func (s *Store) markUnclean() error {
 	if !s.cleanMark.Load() {
 		return nil
 	}
-	if err := s.index.setClean(false); err != nil {
+	if err := s.index.SetClean(false); err != nil {
 		return s.fail(err)
 	}
 	s.cleanMark.Store(false)
@@ -342,9 +342,9 @@ func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
 	}
 	sh.SetLeaderEpoch(spec.LeaderEpoch)
 	if made && spec.Record && !s.offline {
-		b := s.index.db.NewBatch()
-		setLogStart(b, id, 0)
-		return sh, s.index.commit(b, false)
+		b := s.index.NewBatch()
+		b.SetLogStart(id, 0)
+		return sh, s.index.Commit(b, false)
 	}
 	return sh, nil
 }
@@ -379,7 +379,7 @@ func (s *Store) all() []*Shard {
 func (s *Store) GiveUp() {
 	s.stopping.Store(true)
 	if !s.offline {
-		s.index.fence.GiveUp()
+		s.index.Fence.GiveUp()
 	}
 }
 
@@ -407,7 +407,7 @@ func (s *Store) Close() error {
 	}
 	err := s.closeClean()
 	s.handles.closeAll()
-	return errors.Join(err, s.index.close(), s.lock.Close())
+	return errors.Join(err, s.index.Close(), s.lock.Close())
 }
 
 // refuseLeft answers the appends that came in while the writers ended.
@@ -434,7 +434,7 @@ func (s *Store) closeClean() error {
 	if err := s.Failed(); err != nil {
 		return err
 	}
-	if err := s.index.fence.Waiting(); err != nil {
+	if err := s.index.Fence.Waiting(); err != nil {
 		return fmt.Errorf("%w: the index store cannot be written; the next start scans what is new: %w", ErrStorage, err)
 	}
 	s.indexer.flush()
@@ -444,5 +444,5 @@ func (s *Store) closeClean() error {
 	if err := s.checkpointer.checkpointAll(s.all()); err != nil {
 		return err
 	}
-	return s.index.setClean(true)
+	return s.index.SetClean(true)
 }

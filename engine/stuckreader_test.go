@@ -6,6 +6,10 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"millrace/engine/indexstore"
+	"millrace/engine/inspect"
+	"millrace/engine/ondisk"
 )
 
 // A repaired log reads, compacts and survives the loss of the index store, whichever segments were missing.
@@ -35,7 +39,7 @@ func TestRepairedGapIsAWholeLog(t *testing.T) {
 			for _, i := range lost {
 				err = errors.Join(err, os.Remove(segments[i].path))
 			}
-			if err = errors.Join(err, Repair(o.Dir, o.FS, true, func(string) {}), after(o.Dir, segments[lost[0]].path)); err != nil {
+			if err = errors.Join(err, inspect.Repair(o.Dir, o.FS, true, func(string) {}), after(o.Dir, segments[lost[0]].path)); err != nil {
 				t.Fatal(err)
 			}
 			s = openTest(t, o)
@@ -54,8 +58,8 @@ func TestRepairedGapIsAWholeLog(t *testing.T) {
 	f("active at the last checkpoint", true, []int{1}, nothing, whole, compacted)
 	f("first two", false, []int{0, 1}, nothing, "4:c=1 5:c=2", "5:c=2")
 	f("nothing follows", false, []int{1, 2}, nothing, "0:a=1 1:a=2", "1:a=2")
-	f("repaired by an earlier version", false, []int{1}, func(_, segment string) error { return os.Truncate(segment, segmentHeaderSize) }, whole, compacted)
-	f("index lost", false, []int{1}, func(dir, _ string) error { return os.RemoveAll(filepath.Join(dir, indexDirName)) }, whole, compacted)
+	f("repaired by an earlier version", false, []int{1}, func(_, segment string) error { return os.Truncate(segment, ondisk.SegmentHeaderSize) }, whole, compacted)
+	f("index lost", false, []int{1}, func(dir, _ string) error { return os.RemoveAll(filepath.Join(dir, indexstore.DirName)) }, whole, compacted)
 }
 
 // Wherever a bit flips, Inspect and the shard name the same next good offset, and everything from there on can be read.
@@ -76,17 +80,17 @@ func TestReadingResumesAtNextGoodOffset(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer file.Close()
-		length := (first.published.Load() - segmentHeaderSize) / appends
+		length := (first.published.Load() - ondisk.SegmentHeaderSize) / appends
 		for i := range int64(appends) {
 			for _, within := range []int64{0, 4, 18, 105, 110, 115, length / 2, length - 1} {
 				flip := func() {
-					b, position := []byte{0}, segmentHeaderSize+i*length+within
+					b, position := []byte{0}, ondisk.SegmentHeaderSize+i*length+within
 					file.ReadAt(b, position)
 					file.WriteAt([]byte{b[0] ^ 1}, position)
 				}
 				flip()
 				want, inspected := (i+1)*records, int64(0)
-				err := Inspect(o.Dir, o.FS, &Visitor{Damage: func(d *Damage) error { inspected = d.NextGood; return nil }})
+				err := inspect.Walk(o.Dir, o.FS, &inspect.Visitor{Damage: func(d *inspect.Damage) error { inspected = d.NextGood; return nil }})
 				next, nextErr := sh.NextGoodOffset(i * records)
 				sh.cursors.forget(first)
 				values, readErr := readUntil(sh, want, appends*records+1)

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"millrace/diskio/disktest"
+	"millrace/engine/indexstore"
 )
 
 // A failed fsync of a directory was only logged. The next one succeeded, and vouched for entries that may be lost.
@@ -30,7 +31,7 @@ func TestFailedDirectorySyncStopsWrites(t *testing.T) {
 			t.Fatal(err)
 		}
 		disk.Inject(disktest.Fault{Kind: disktest.KindSyncDir, Path: "/b"})
-		_, err := m.adopt(&known{}, true)
+		_, err := m.adopt(&indexstore.ShardRecord{}, true)
 		return p.b, err
 	})
 }

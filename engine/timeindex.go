@@ -6,6 +6,7 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
 // OffsetForTimestamp finds the first record, in order of offsets, that is not older than ts, in
@@ -40,7 +41,7 @@ func (sh *Shard) MaxTimestamp() (offset, timestamp int64, epoch int32, found boo
 		return -1, -1, -1, false, err
 	}
 	start, end := sh.logStart.Load(), sh.highWatermark.Load()
-	best := timeSearch{timestamp: noTimestamp}
+	best := timeSearch{timestamp: ondisk.NoTimestamp}
 	for _, s := range sh.list.Load().segments {
 		if s.next.Load() <= start || s.base >= end || s.maxTimestamp.Load() <= best.timestamp {
 			continue
@@ -105,16 +106,16 @@ func (sh *Shard) search(s *segment, t *timeSearch) error {
 	if t.largest {
 		entry, _ = s.index.floor(s.base, t.from)
 	}
-	t.position = entry.position
-	if entry.block {
+	t.position = entry.Position
+	if entry.Block {
 		if t.position, err = t.headerOf(&entry); err != nil {
-			t.position = segmentHeaderSize
+			t.position = ondisk.SegmentHeaderSize
 		}
 	}
 	err = Guard(t)
-	if err != nil && t.position == entry.position && entry.position != segmentHeaderSize {
+	if err != nil && t.position == entry.Position && entry.Position != ondisk.SegmentHeaderSize {
 		// The entry was wrong.
-		t.position, t.loaded = segmentHeaderSize, 0
+		t.position, t.loaded = ondisk.SegmentHeaderSize, 0
 		err = Guard(t)
 	}
 	t.mapping = nil
@@ -122,8 +123,8 @@ func (sh *Shard) search(s *segment, t *timeSearch) error {
 }
 
 // headerOf returns the position of the append header of a block entry.
-func (t *timeSearch) headerOf(e *indexEntry) (int64, error) {
-	w := walk{segment: t.segment, mapping: t.mapping, limit: t.limit, blocking: true, from: *e, offset: e.offset}
+func (t *timeSearch) headerOf(e *ondisk.IndexEntry) (int64, error) {
+	w := walk{segment: t.segment, mapping: t.mapping, limit: t.limit, blocking: true, from: *e, offset: e.Offset}
 	lander := landing{walk: &w}
 	if err := Guard(&lander); err != nil {
 		return 0, err
@@ -177,7 +178,7 @@ func (t *timeSearch) RunGuarded() error {
 	return nil
 }
 
-// scanAppend looks at the records of an append, whose blocks it verifies.
+// ScanAppend looks at the records of an append, whose blocks it verifies.
 func (t *timeSearch) scanAppend(h *model.AppendHeader, least int64) error {
 	end := t.position + int64(h.Length)
 	if err := t.load(t.position, end); err != nil {

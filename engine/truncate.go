@@ -3,7 +3,8 @@ package engine
 import (
 	"fmt"
 
-	"github.com/cockroachdb/pebble/v2"
+	"millrace/engine/indexstore"
+	"millrace/engine/ondisk"
 )
 
 // enter keeps appends out and waits until nothing is under way. leave lets them in again.
@@ -76,7 +77,7 @@ func (sh *Shard) truncateTo(offset int64) error {
 	}
 	// An append that reaches over the log start is cut whole, but no offset below the log start comes again.
 	cut = max(cut, sh.logStart.Load())
-	c := &logCut{end: cut, segments: list.segments[:i+1], position: position, batch: sh.store.index.db.NewBatch()}
+	c := &logCut{end: cut, segments: list.segments[:i+1], position: position, batch: sh.store.index.NewBatch()}
 	cutStatesLocked, err := sh.prepareCut(c)
 	if err != nil {
 		return fmt.Errorf("truncate to %d: %w", offset, err)
@@ -90,7 +91,7 @@ func (sh *Shard) truncateTo(offset int64) error {
 		return err // for good
 	}
 	kept, gone := list.segments[:i+1], list.segments[i+1:]
-	if position == segmentHeaderSize {
+	if position == ondisk.SegmentHeaderSize {
 		kept, gone = list.segments[:i], list.segments[i:]
 	}
 	// A checkpoint in flight holds changes that the cut's own checkpoint would miss.
@@ -149,7 +150,7 @@ func (sh *Shard) findCut(s *segment, offset int64) (cut, position int64, err err
 }
 
 // commitCut records the cut as a checkpoint at the start of the new segment: recovery begins there.
-func (sh *Shard) commitCut(b *pebble.Batch, cut int64, gone []*segment) error {
+func (sh *Shard) commitCut(b *indexstore.Batch, cut int64, gone []*segment) error {
 	store := sh.store
 	store.catalogue.Lock()
 	defer store.catalogue.Unlock()
@@ -161,14 +162,13 @@ func (sh *Shard) commitCut(b *pebble.Batch, cut int64, gone []*segment) error {
 	sh.cleaned.cuts.Add(1)
 	if sh.cleaned.upTo.Load() > cut {
 		sh.cleaned.upTo.Store(cut)
-		sh.setCleaned(b, cleanedValue{cut, sh.cleaned.horizon.Load()})
+		b.SetCleaned(sh.id, ondisk.CleanedValue{UpTo: cut, Horizon: sh.cleaned.horizon.Load()})
 	}
 	for _, g := range gone {
-		b.Delete(appendSegmentKey(nil, sh.id, g.number), nil)
-		dropIndex(b, g, 0)
+		b.DeleteSegment(g.id())
 	}
 	sh.checkpoint.version.Add(1)
-	if err := store.index.commit(b, true); err != nil {
+	if err := store.index.Commit(b, true); err != nil {
 		checkpoint.giveBack()
 		return fmt.Errorf("%w: %w", ErrStorage, err)
 	}

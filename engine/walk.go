@@ -5,6 +5,7 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
 // Bounds of a walk over mapped bytes.
@@ -13,7 +14,7 @@ const (
 	residencyStep = 256 << 10
 	// walkMax is the distance after which a walk gives up on a thin index; entries stand a stride apart, and
 	// an append or block beyond that is stepped over whatever its size.
-	walkMax  = 4 * indexStride
+	walkMax  = 4 * ondisk.IndexStride
 	stepsMin = 4
 )
 
@@ -25,12 +26,12 @@ type walk struct {
 	limit    int64 // published bytes
 	blocking bool  // may load what is not resident
 
-	from   indexEntry // where to begin
-	offset int64      // what to find
-	most   int64      // bytes wished
-	ending int64      // position wished for the end
-	floor  indexEntry // an entry at or below ending
-	floors bool       // there is one
+	from   ondisk.IndexEntry // where to begin
+	offset int64             // what to find
+	most   int64             // bytes wished
+	ending int64             // position wished for the end
+	floor  ondisk.IndexEntry // an entry at or below ending
+	floors bool              // there is one
 
 	resident       int64 // [residentFrom, resident) is known to be in memory
 	residentFrom   int64
@@ -113,30 +114,30 @@ func (w *walk) parseHeader(pos int64, h *model.AppendHeader) error {
 }
 
 // land verifies the bytes that an index entry points to, and finds their append's header.
-func (w *walk) land(e *indexEntry, h *model.AppendHeader) (position int64, err error) {
-	position = e.position
-	if e.block {
-		b, err := w.bytes(e.position, model.BlockHeaderSize+8)
+func (w *walk) land(e *ondisk.IndexEntry, h *model.AppendHeader) (position int64, err error) {
+	position = e.Position
+	if e.Block {
+		b, err := w.bytes(e.Position, model.BlockHeaderSize+8)
 		if err != nil {
 			return 0, err
 		}
 		var block model.BlockHeader
 		if err := block.Parse(b); err != nil {
-			return 0, fmt.Errorf("%w: %s at %d: %w", ErrCorrupt, w.segment.path, e.position, err)
+			return 0, fmt.Errorf("%w: %s at %d: %w", ErrCorrupt, w.segment.path, e.Position, err)
 		}
-		if position -= int64(block.Back); position < segmentHeaderSize || firstOffset(b) != e.offset {
+		if position -= int64(block.Back); position < ondisk.SegmentHeaderSize || ondisk.FirstOffset(b) != e.Offset {
 			return 0, fmt.Errorf("%w: %s at %d: block %d back with offset %d instead of %d", ErrCorrupt,
-				w.segment.path, e.position, block.Back, firstOffset(b), e.offset)
+				w.segment.path, e.Position, block.Back, ondisk.FirstOffset(b), e.Offset)
 		}
 	}
 	if err := w.parseHeader(position, h); err != nil {
 		return 0, err
 	}
 	// Of a segment's first appends compaction may have removed some.
-	before := e.offset < h.BaseOffset && position != segmentHeaderSize
-	if before || e.offset > h.LastOffset || e.position >= position+int64(h.Length) {
+	before := e.Offset < h.BaseOffset && position != ondisk.SegmentHeaderSize
+	if before || e.Offset > h.LastOffset || e.Position >= position+int64(h.Length) {
 		return 0, fmt.Errorf("%w: %s at %d: append of offsets %d to %d instead of %d", ErrCorrupt,
-			w.segment.path, e.position, h.BaseOffset, h.LastOffset, e.offset)
+			w.segment.path, e.Position, h.BaseOffset, h.LastOffset, e.Offset)
 	}
 	return position, nil
 }
@@ -150,10 +151,10 @@ func (w *walk) seek() error {
 		}
 		return fmt.Errorf("%w: %w", errBadLanding, err)
 	}
-	block := w.from.block && w.header.LastOffset >= w.offset
+	block := w.from.Block && w.header.LastOffset >= w.offset
 	for steps := 0; w.header.LastOffset < w.offset; steps++ {
 		next := pos + int64(w.header.Length)
-		if next-w.from.position > walkMax && steps > stepsMin {
+		if next-w.from.Position > walkMax && steps > stepsMin {
 			return errThinIndex
 		}
 		expect := w.header.LastOffset + 1
@@ -172,7 +173,7 @@ func (w *walk) seek() error {
 	}
 	first := pos + model.HeaderSize
 	if block {
-		first = w.from.position
+		first = w.from.Position
 	}
 	return w.seekBlock(first)
 }
@@ -197,7 +198,7 @@ func (w *walk) seekBlock(pos int64) error {
 		if b, err = w.bytes(next, model.BlockHeaderSize+8); err != nil {
 			return err
 		}
-		if firstOffset(b) > w.offset {
+		if ondisk.FirstOffset(b) > w.offset {
 			break
 		}
 		pos = next
@@ -217,17 +218,17 @@ func (w *walk) measure() error {
 		return nil
 	}
 	w.floor, w.floors = w.segment.index.floorPosition(w.segment.base, w.ending)
-	if w.floors && w.floor.position > w.start+(w.ending-w.start)/2 {
-		w.end = w.floor.position
+	if w.floors && w.floor.Position > w.start+(w.ending-w.start)/2 {
+		w.end = w.floor.Position
 		return nil
 	}
 	pos, headerPosition, header := w.start, w.headerPosition, &w.header
-	if w.floors && w.floor.position > w.start {
+	if w.floors && w.floor.Position > w.start {
 		hp, err := w.land(&w.floor, &w.nextHeader)
 		if err == nil {
-			pos, headerPosition, header = w.floor.position, hp, &w.nextHeader
+			pos, headerPosition, header = w.floor.Position, hp, &w.nextHeader
 		} else if isNeedsLoad(err) {
-			w.end = w.floor.position
+			w.end = w.floor.Position
 			return nil
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"millrace/diskio"
-	"millrace/engine"
+	"millrace/engine/inspect"
 	"millrace/kafka/group"
 	"millrace/meta"
 	"millrace/meta/cluster"
@@ -26,7 +26,7 @@ func Repair(ctx context.Context, dir string, fsys diskio.FS, apply bool, report 
 	}
 	err = repairMeta(ctx, meta.Options{Dir: filepath.Join(dir, datadir.StateName)}, apply, report)
 	if err == nil {
-		err = engine.Repair(dir, fsys, apply, report)
+		err = inspect.Repair(dir, fsys, apply, report)
 	}
 	if err == nil {
 		err = datadir.CheckState(dir)

@@ -14,7 +14,7 @@ import (
 	"millrace/cmd/broker"
 	"millrace/cmd/escape"
 	"millrace/diskio"
-	"millrace/engine"
+	"millrace/engine/inspect"
 	"millrace/engine/model"
 )
 
@@ -91,7 +91,7 @@ func (a *App) inspect(f *inspectFlags) error {
 		err = i.directory(role)
 	}
 	if err == nil {
-		err = engine.Inspect(f.dir, fs, i.visitor())
+		err = inspect.Walk(f.dir, fs, i.visitor())
 	}
 	if err == nil {
 		err = i.summary()
@@ -123,7 +123,7 @@ func (a *App) nothing(f *inspectFlags, all int64, unknown error) error {
 	return nil
 }
 
-// inspection prints what engine.Inspect finds.
+// inspection prints what inspect.Walk finds.
 type inspection struct {
 	flags   *inspectFlags
 	out     *bufio.Writer
@@ -145,12 +145,12 @@ type inspectSummary struct {
 	Damages  int64  `json:"damages"`
 }
 
-func (i *inspection) visitor() *engine.Visitor {
-	return &engine.Visitor{Shard: i.shard, Segment: i.segment, Append: i.append, Record: i.recordVisitor(), End: i.end,
+func (i *inspection) visitor() *inspect.Visitor {
+	return &inspect.Visitor{Shard: i.shard, Segment: i.segment, Append: i.append, Record: i.recordVisitor(), End: i.end,
 		Damage: i.damage, Note: i.note}
 }
 
-func (i *inspection) recordVisitor() func(*engine.SegmentInfo, *model.AppendHeader, *model.Record) error {
+func (i *inspection) recordVisitor() func(*inspect.SegmentInfo, *model.AppendHeader, *model.Record) error {
 	if !i.flags.records {
 		return nil
 	}
@@ -188,12 +188,12 @@ func (i *inspection) directory(r broker.Role) error {
 	return i.print(object, "%s: %s", i.flags.dir, line)
 }
 
-func (i *inspection) shard(s *engine.ShardInfo) error {
+func (i *inspection) shard(s *inspect.ShardInfo) error {
 	i.all++
 	// A shard whose file does not tell may be of any topic.
 	if len(i.flags.topics) > 0 && s.Topic != "" && !slices.Contains(i.flags.topics, s.Topic) ||
 		len(i.flags.partitions) > 0 && !slices.Contains(i.flags.partitions, s.ID.Partition) {
-		return engine.ErrSkipShard
+		return inspect.ErrSkipShard
 	}
 	i.topic = s.Topic
 	i.total.Shards++
@@ -209,13 +209,13 @@ func (i *inspection) shard(s *engine.ShardInfo) error {
 		"topic %s partition %d: %s, shard %s", cmp.Or(s.Topic, "(unknown)"), s.ID.Partition, count(int64(s.Segments), "segment"), s.ID)
 }
 
-func (i *inspection) segment(*engine.SegmentInfo) error {
+func (i *inspection) segment(*inspect.SegmentInfo) error {
 	i.appends, i.records = 0, 0
 	i.total.Segments++
 	return nil
 }
 
-func (i *inspection) end(s *engine.SegmentInfo) error {
+func (i *inspection) end(s *inspect.SegmentInfo) error {
 	i.total.Bytes += s.Bytes
 	offsets := fmt.Sprintf("offsets %d to %d", s.BaseOffset, s.EndOffset-1)
 	if s.EndOffset == s.BaseOffset {
@@ -239,7 +239,7 @@ func (i *inspection) end(s *engine.SegmentInfo) error {
 		count(i.appends, "append"), count(i.records, "record"), s.Bytes, s.FileBytes, s.LeaderEpoch)
 }
 
-func (i *inspection) append(s *engine.SegmentInfo, position int64, h *model.AppendHeader) error {
+func (i *inspection) append(s *inspect.SegmentInfo, position int64, h *model.AppendHeader) error {
 	i.appends++
 	i.records += int64(h.RecordCount)
 	i.total.Appends++
@@ -283,7 +283,7 @@ type inspectedRecord struct {
 	Headers     []jsonHeader `json:"headers,omitempty"`
 }
 
-func (i *inspection) record(_ *engine.SegmentInfo, h *model.AppendHeader, r *model.Record) error {
+func (i *inspection) record(_ *inspect.SegmentInfo, h *model.AppendHeader, r *model.Record) error {
 	timestamp := h.BaseTimestamp + r.TimestampDelta
 	if !i.flags.json {
 		_, err := fmt.Fprintf(i.out, "      record %d: timestamp %d, key %s, value %s\n", r.Offset, timestamp, quoted(r.Key), quoted(r.Value))
@@ -330,7 +330,7 @@ func (i *inspection) note(text string) error {
 	}{"note", text}, "note: %s", text)
 }
 
-func (i *inspection) damage(d *engine.Damage) error {
+func (i *inspection) damage(d *inspect.Damage) error {
 	i.total.Damages++
 	return i.print(struct {
 		Type     string `json:"type"`

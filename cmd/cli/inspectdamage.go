@@ -5,7 +5,7 @@ import (
 
 	"millrace/cmd/escape"
 	"millrace/diskio"
-	"millrace/engine"
+	"millrace/engine/inspect"
 )
 
 const skipDamageAdvice = "consumers stop at damaged records: restore the file from a backup, or move them to the next good offset with " +
@@ -13,15 +13,15 @@ const skipDamageAdvice = "consumers stop at damaged records: restore the file fr
 
 // reportDamage lists the damaged records of a directory, which a repair cannot bring back, and reports whether there are any.
 func (a *App) reportDamage(dir string, fs diskio.FS) (found bool, err error) {
-	var shard *engine.ShardInfo
-	err = engine.Inspect(dir, fs, &engine.Visitor{
-		Shard:   func(s *engine.ShardInfo) error { shard = s; return nil },
-		Segment: func(*engine.SegmentInfo) error { return a.Context.Err() },
+	var shard *inspect.ShardInfo
+	err = inspect.Walk(dir, fs, &inspect.Visitor{
+		Shard:   func(s *inspect.ShardInfo) error { shard = s; return nil },
+		Segment: func(*inspect.SegmentInfo) error { return a.Context.Err() },
 		Note: func(text string) error {
 			_, err := fmt.Fprintln(a.Out, "note:", escape.Text(text))
 			return err
 		},
-		Damage: func(d *engine.Damage) error {
+		Damage: func(d *inspect.Damage) error {
 			if d.NextGood == 0 { // no consumer will stop there: a torn tail, for example, which the next start cuts off
 				_, err := fmt.Fprintln(a.Out, "note:", escape.Text(d.Error()))
 				return err

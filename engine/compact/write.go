@@ -1,4 +1,4 @@
-package engine
+package compact
 
 import (
 	"fmt"
@@ -6,24 +6,23 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
 const (
-	// unfinishedSuffix marks the file of a compaction under way. It does not count and goes at the next start.
-	unfinishedSuffix = ".new"
-	cleanWriteBytes  = 256 << 10
-	// cleanWriteBackBytes is how much of what compaction wrote may wait for the disk: writers of records are slowed
-	// down by the kernel where much does.
+	cleanWriteBytes = 256 << 10
+	// cleanWriteBackBytes bounds the dirty pages of compaction, since the kernel throttles all writers when there are many.
 	cleanWriteBackBytes = 8 << 20
 )
 
 // errCleanSpace: compaction needs space for what it writes beside the old segments.
-var errCleanSpace = fmt.Errorf("%w: too little free space to compact", ErrStorage)
+var errCleanSpace = fmt.Errorf("%w: too little free space to compact", ondisk.ErrStorage)
 
 // segmentOutput writes the segment that takes the place of a group.
 type segmentOutput struct {
 	compactor *compactor
-	segment   *segment // nil: not open
+	segment   *Output // nil: not open
+	indexed   int64   // position of the last index entry
 	file      diskio.File
 	buffer    []byte
 	position  int64 // in the file of what buffer begins with
@@ -33,36 +32,38 @@ type segmentOutput struct {
 	builder   model.Builder
 }
 
-// open makes the file. The segment has the number of the group's last, so that those before it count for
-// nothing beside it, and the base offset of its first.
-func (o *segmentOutput) open(group []cleanSegment) error {
+// open creates the file. It takes the number of the group's last segment and the base offset of the first, so recovery
+// treats the whole group as superseded.
+func (o *segmentOutput) open(group []Segment) error {
 	job, fs, bytes := o.compactor.job, o.compactor.fs, int64(0)
 	for i := range group {
-		bytes += group[i].Meta.bytes
+		bytes += group[i].Meta.Bytes
 	}
 	if free, err := fs.Free(job.Dir); err == nil && free-bytes < job.ReserveBytes {
 		return fmt.Errorf("%w: %d bytes free, %d to be written", errCleanSpace, free, bytes)
 	}
 	first, last := &group[0].Meta, &group[len(group)-1].Meta
-	header := segmentHeader{
-		Shard: job.Shard, Number: last.number, Generation: last.generation + 1, BaseOffset: first.base,
-		LeaderEpoch: first.epoch, Created: first.created,
+	header := ondisk.SegmentHeader{
+		Shard: job.Shard, Number: last.Number, Generation: last.Generation + 1, BaseOffset: first.Base,
+		LeaderEpoch: first.Epoch, Created: first.Created,
 	}
-	path := filepath.Join(job.Dir, segmentFileName(header.Number, header.Generation))
+	path := filepath.Join(job.Dir, ondisk.SegmentFileName(header.Number, header.Generation))
 	file, err := fs.Create(path + job.Unfinished)
 	if err != nil {
-		return fmt.Errorf("compact into %s: %w: %w", path, ErrStorage, err)
+		return fmt.Errorf("compact into %s: %w: %w", path, ondisk.ErrStorage, err)
 	}
-	o.segment, o.file = newSegment(nil, &header, path), file
-	o.segment.index.reset(true)
-	o.segment.lastWritten.Store(last.lastWritten)
+	o.file, o.indexed = file, ondisk.SegmentHeaderSize
+	o.segment = &Output{Path: path, Meta: ondisk.SegmentMeta{
+		Number: header.Number, Generation: header.Generation, Sealed: true, Base: first.Base, Epoch: first.Epoch,
+		Created: first.Created, MaxTimestamp: ondisk.NoTimestamp, MaxTimestampBase: -1, LastWritten: last.LastWritten,
+	}}
 	_ = file.Preallocate(0, bytes) // where it fails blocks are found one by one
-	o.position, o.waited, o.next, o.end = 0, 0, header.BaseOffset, last.end
+	o.position, o.waited, o.next, o.end = 0, 0, header.BaseOffset, last.End
 	if cap(o.buffer) < cleanWriteBytes {
 		o.buffer = make([]byte, 0, 2*cleanWriteBytes)
 	}
-	o.buffer = o.buffer[:segmentHeaderSize]
-	header.put(o.buffer)
+	o.buffer = o.buffer[:ondisk.SegmentHeaderSize]
+	header.Put(o.buffer)
 	return nil
 }
 
@@ -116,15 +117,23 @@ func (o *segmentOutput) addKept(h *model.AppendHeader, b []byte, kept []bool, la
 	}
 	o.buffer = o.builder.Finish(h)
 	if h.LastOffset != last {
-		return fmt.Errorf("%w: append at offset %d has a record at %d behind its last", ErrCorrupt, h.BaseOffset, h.LastOffset)
+		return fmt.Errorf("%w: append at offset %d has a record at %d behind its last", ondisk.ErrCorrupt, h.BaseOffset, h.LastOffset)
 	}
 	return o.added(h, start)
 }
 
-// added notes the append that stands in the buffer from start on.
+// added indexes the append at buffer[start:] and flushes a full buffer.
 func (o *segmentOutput) added(h *model.AppendHeader, start int) error {
-	e := entry{base: h.BaseOffset, last: h.LastOffset, maxTimestamp: h.MaxTimestamp}
-	o.segment.noteAppend(&e, o.buffer[start:], o.position+int64(start))
+	s := o.segment
+	first := ondisk.IndexEntry{Offset: h.BaseOffset, Position: o.position + int64(start), MaxBefore: s.Meta.MaxTimestamp}
+	ondisk.IndexCandidates(first, o.buffer[start:], h.MaxTimestamp, func(e ondisk.IndexEntry) {
+		if e.Position-o.indexed >= ondisk.IndexStride {
+			s.Index, o.indexed = append(s.Index, e), e.Position
+		}
+	})
+	if h.MaxTimestamp > s.Meta.MaxTimestamp {
+		s.Meta.MaxTimestamp, s.Meta.MaxTimestampBase = h.MaxTimestamp, h.BaseOffset
+	}
 	o.next = h.LastOffset + 1
 	if len(o.buffer) < cleanWriteBytes {
 		return nil
@@ -133,7 +142,7 @@ func (o *segmentOutput) added(h *model.AppendHeader, start int) error {
 }
 
 // copyPrefix takes over a segment's appends below a position, which all stay.
-func (o *segmentOutput) copyPrefix(s *cleanSegment, position int64) error {
+func (o *segmentOutput) copyPrefix(s *Segment, position int64) error {
 	reader := appendReader{compactor: o.compactor}
 	if err := reader.open(s); err != nil {
 		return err
@@ -159,14 +168,14 @@ func (o *segmentOutput) flush() error {
 		return err
 	}
 	if _, err := o.file.WriteAt(o.buffer, o.position); err != nil {
-		return fmt.Errorf("write segment %s at %d: %w: %w", o.segment.path, o.position, ErrStorage, err)
+		return fmt.Errorf("write segment %s at %d: %w: %w", o.segment.Path, o.position, ondisk.ErrStorage, err)
 	}
 	o.position += int64(n)
 	o.buffer = o.buffer[:0]
 	return o.writeBack(int64(n))
 }
 
-// writeBack has the disk take the last n bytes, and waits where too many do.
+// writeBack starts writeback of the last n bytes, and waits if too many are dirty.
 func (o *segmentOutput) writeBack(n int64) error {
 	err := o.file.WriteBack(o.position-n, n, false)
 	if err == nil && o.position-o.waited >= cleanWriteBackBytes {
@@ -174,16 +183,16 @@ func (o *segmentOutput) writeBack(n int64) error {
 		o.waited += cleanWriteBackBytes / 2
 	}
 	if err != nil {
-		return fmt.Errorf("write segment %s: %w: %w", o.segment.path, ErrStorage, err)
+		return fmt.Errorf("write segment %s: %w: %w", o.segment.Path, ondisk.ErrStorage, err)
 	}
 	return nil
 }
 
 // finish makes the file whole and durable under its unfinished name.
-func (o *segmentOutput) finish() (*cleanedSegment, error) {
+func (o *segmentOutput) finish() (*Output, error) {
 	s := o.segment
 	if o.next != o.end {
-		return nil, fmt.Errorf("%w: appends of %s end at offset %d instead of %d", ErrCorrupt, s.path, o.next, o.end)
+		return nil, fmt.Errorf("%w: appends of %s end at offset %d instead of %d", ondisk.ErrCorrupt, s.Path, o.next, o.end)
 	}
 	if err := o.flush(); err != nil {
 		return nil, err
@@ -198,18 +207,16 @@ func (o *segmentOutput) finish() (*cleanedSegment, error) {
 		o.file = nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("finish segment %s: %w: %w", s.path, ErrStorage, err)
+		return nil, fmt.Errorf("finish segment %s: %w: %w", s.Path, ondisk.ErrStorage, err)
 	}
-	s.published.Store(o.position)
-	s.next.Store(o.next)
-	s.sealed.Store(true)
-	return &cleanedSegment{Path: s.path, Meta: s.meta(), Index: s.index.entries}, nil
+	s.Meta.Bytes, s.Meta.End = o.position, o.next
+	return s, nil
 }
 
 // handedOver is called when the file has its place in the log.
 func (o *segmentOutput) handedOver() { o.segment = nil }
 
-// abandon removes what was not handed over. It does nothing where there is nothing.
+// abandon deletes the output file, if there is one that was not handed over.
 func (o *segmentOutput) abandon() {
 	s := o.segment
 	o.buffer = o.buffer[:0]
@@ -220,5 +227,5 @@ func (o *segmentOutput) abandon() {
 		o.file.Close()
 	}
 	o.segment, o.file = nil, nil
-	_ = o.compactor.fs.Remove(s.path + o.compactor.job.Unfinished) // or else the next start does
+	_ = o.compactor.fs.Remove(s.Path + o.compactor.job.Unfinished) // or else the next start does
 }

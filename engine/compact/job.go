@@ -1,4 +1,4 @@
-package engine
+package compact
 
 import (
 	"encoding/gob"
@@ -9,15 +9,16 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
-// cleanJob is all that a compaction has to know of a shard beside its files.
-type cleanJob struct {
+// Job describes one compaction of a shard.
+type Job struct {
 	Shard    model.ShardID
 	Dir      string
-	Segments []cleanSegment // sealed ones that may be compacted, from the log start on
-	From     int64          // records from here on were not taken into account before
-	Now      int64          // milliseconds
+	Segments []Segment // sealed ones that may be compacted, from the log start on
+	From     int64     // records from here on were not taken into account before
+	Now      int64     // milliseconds
 
 	DeleteRetention int64 // milliseconds
 	SegmentBytes    int64
@@ -25,81 +26,81 @@ type cleanJob struct {
 	ReserveBytes    int64 // of free space, which are left
 	// Last has the last append of each producer that has one in the segments: it stays, without records if need be, so that
 	// its repetition is known again.
-	Last map[int64]lastAppend
+	Last map[int64]LastAppend
 	// Unfinished ends the names of files under way. No two compactors ever share one: what a killed one left may
 	// still await removal when the next begins.
 	Unfinished string
 }
 
-// cleanSegment is a segment to be compacted.
-type cleanSegment struct {
+// Segment is a segment to be compacted.
+type Segment struct {
 	Path string
-	Meta segmentMeta
+	Meta ondisk.SegmentMeta
 }
 
 // empty tells whether nothing is in the segment.
-func (s *cleanSegment) empty() bool { return s.Meta.bytes == segmentHeaderSize }
+func (s *Segment) empty() bool { return s.Meta.Bytes == ondisk.SegmentHeaderSize }
 
-// lastAppend tells a producer's last append from others.
-type lastAppend struct {
+// LastAppend identifies a producer's last append.
+type LastAppend struct {
 	Epoch    int16
 	Sequence int32 // of its last record
 	Offset   int64 // of its last record
 }
 
-// cleanReport is what a compactor tells its compactionScheduler. It waits for an answer to each but the last of a job, which has a
-// Result or a Failure.
-type cleanReport struct {
+// Report is a message to the store. The last one of a job has a Result or a Failure; after any other, the compactor
+// waits for the store to send true.
+type Report struct {
 	Read, Written int64 // bytes since the last report
 	MapBytes      int64 // in use for keys
-	Segment       *cleanedSegment
-	Result        *cleanResult
-	Failure       *cleanFailure
+	Segment       *Output
+	Result        *Result
+	Failure       *Failure
 }
 
-// cleanedSegment is a finished file, durable under its unfinished name, that is to take the place of a job's segments from
-// First on, Count in number.
-type cleanedSegment struct {
+// Output is a durable file, still under its temporary name, that replaces Count of the job's segments from First on.
+type Output struct {
 	First, Count int
 	Path         string // without the unfinished ending
-	Meta         segmentMeta
-	Index        []indexEntry
+	Meta         ondisk.SegmentMeta
+	Index        []ondisk.IndexEntry
 	Removed      int64 // records
 }
 
-// cleanResult is what became of a job.
-type cleanResult struct {
+// Result is the outcome of a successful job.
+type Result struct {
 	End     int64 // every record below was taken into account
 	Horizon int64 // the earliest at which a tombstone below may go, milliseconds; 0: there is none
 	Keys    int
 	Full    bool // the keys filled the memory
 }
 
-// cleanFailure is an error that went through a pipe.
-type cleanFailure struct {
+// Failure is an error that went through a pipe.
+type Failure struct {
 	Text    string
 	Corrupt bool // ErrCorrupt, or else ErrStorage
 }
 
-func (f *cleanFailure) Error() string { return f.Text }
+func (f *Failure) Error() string { return f.Text }
 
 // Is implements the interface that errors.Is looks for.
-func (f *cleanFailure) Is(target error) bool {
-	return f.Corrupt && target == ErrCorrupt || !f.Corrupt && target == ErrStorage
+func (f *Failure) Is(target error) bool {
+	return f.Corrupt && target == ondisk.ErrCorrupt || !f.Corrupt && target == ondisk.ErrStorage
 }
 
-// cleanStride is after how many bytes a compactor reports, and waits to be told to go on.
+// cleanStride is the number of bytes read or written between reports.
 const cleanStride = 4 << 20
 
-// compactor compacts segments, job by job. It knows files only, and shares nothing with the store but those: what it
-// made takes effect by compactionScheduler.replace.
+// compactor runs one job at a time. The stages, in order: fill maps each key in the dirty range to its last offset;
+// settle turns the map into a bitmap if memory allows; cleanGroup rewrites each group of segments and reports the new
+// file, which the store swaps in.
 type compactor struct {
 	fs     diskio.FS
 	orders *gob.Decoder
 	out    *gob.Encoder
-	report cleanReport // what is to be told next
+	report Report // what is to be told next
 
-	job    *cleanJob
+	job    *Job
 	keys   *keyMap
 	end    int64 // records from here on are not judged
 	reader appendReader
@@ -110,13 +111,12 @@ type compactor struct {
 	touched int64          // see keyMap.touch
 }
 
-// Compact carries out the compactions that a store asks for through in, and reports to it through out, until in ends. It is
-// what Options.CompactCommand has to run.
-func Compact(fs diskio.FS, in io.Reader, out io.Writer) error {
+// Serve reads jobs from in and writes reports to out, both in gob, until in ends.
+func Serve(fs diskio.FS, in io.Reader, out io.Writer) error {
 	c := &compactor{fs: fs, orders: gob.NewDecoder(in), out: gob.NewEncoder(out)}
 	c.reader.compactor, c.output.compactor = c, c
 	for {
-		job := &cleanJob{}
+		job := &Job{}
 		if err := c.orders.Decode(job); err == io.EOF {
 			return nil
 		} else if err != nil {
@@ -124,7 +124,7 @@ func Compact(fs diskio.FS, in io.Reader, out io.Writer) error {
 		}
 		result, err := c.compact(job)
 		if err != nil {
-			c.report.Failure = &cleanFailure{Text: err.Error(), Corrupt: errors.Is(err, ErrCorrupt)}
+			c.report.Failure = &Failure{Text: err.Error(), Corrupt: errors.Is(err, ondisk.ErrCorrupt)}
 		} else {
 			c.report.Result = result
 		}
@@ -135,7 +135,7 @@ func Compact(fs diskio.FS, in io.Reader, out io.Writer) error {
 }
 
 // compact does one job.
-func (c *compactor) compact(job *cleanJob) (*cleanResult, error) {
+func (c *compactor) compact(job *Job) (*Result, error) {
 	c.job, c.keys = job, newKeyMap(job.MemoryBytes)
 	defer c.reader.close()
 	end, full, err := c.fill()
@@ -144,8 +144,8 @@ func (c *compactor) compact(job *cleanJob) (*cleanResult, error) {
 	}
 	c.end = end
 	c.keys.settle(job.From, end)
-	result := &cleanResult{End: end, Keys: c.keys.count, Full: full}
-	for first := 0; first < len(job.Segments) && job.Segments[first].Meta.base < end; {
+	result := &Result{End: end, Keys: c.keys.count, Full: full}
+	for first := 0; first < len(job.Segments) && job.Segments[first].Meta.Base < end; {
 		count := job.group(first, end)
 		earliest, err := c.cleanGroup(first, count)
 		if err != nil {
@@ -159,20 +159,19 @@ func (c *compactor) compact(job *cleanJob) (*cleanResult, error) {
 	return result, nil
 }
 
-// group returns how many segments from first on become one: neighbours that begin below end, and together are no larger
-// than a segment may be.
-func (j *cleanJob) group(first int, end int64) (count int) {
-	bytes := j.Segments[first].Meta.bytes
+// group returns how many adjacent segments from first on are merged: they begin below end and fit into SegmentBytes.
+func (j *Job) group(first int, end int64) (count int) {
+	bytes := j.Segments[first].Meta.Bytes
 	for count = 1; first+count < len(j.Segments); count++ {
 		m := &j.Segments[first+count].Meta
-		if bytes += m.bytes; bytes > j.SegmentBytes || m.base >= end {
+		if bytes += m.Bytes; bytes > j.SegmentBytes || m.Base >= end {
 			break
 		}
 	}
 	return count
 }
 
-// pace is called before so many bytes are read or written. It lets others run, and waits for the store now and then.
+// pace accounts for upcoming I/O, yields the CPU, and lets the store throttle or cancel the job.
 func (c *compactor) pace(read, written int) error {
 	runtime.Gosched()
 	c.report.Read += int64(read)
@@ -191,14 +190,14 @@ func (c *compactor) ask() error {
 	}
 	var goOn bool
 	if err := c.orders.Decode(&goOn); err != nil {
-		return errCleanStopped
+		return fmt.Errorf("compaction stopped: %w", err)
 	}
 	return nil
 }
 
 func (c *compactor) tell() error {
 	err := c.out.Encode(&c.report)
-	c.report = cleanReport{}
+	c.report = Report{}
 	if err != nil {
 		return fmt.Errorf("report a compaction: %w", err)
 	}

@@ -1,4 +1,4 @@
-package engine
+package compact
 
 import (
 	"hash/maphash"
@@ -27,28 +27,28 @@ type keySlot struct {
 }
 
 const (
-	keySlotSize   = int64(3 * 8)
-	keySlotsMin   = 4
+	KeySlotSize   = int64(3 * 8)
+	KeySlotsMin   = 4
 	keySlotsFirst = 1 << 10
 	keyLoadParts  = 8 // of ten slots in use at most
 )
 
-// newKeyMap makes a map that never takes more memory than bytesMax, the moments included in which it grows.
+// newKeyMap returns a map that stays within bytesMax, even while it grows.
 func newKeyMap(bytesMax int64) *keyMap {
-	size := min(keySlotsFirst, max(bytesMax/keySlotSize, keySlotsMin))
+	size := min(keySlotsFirst, max(bytesMax/KeySlotSize, KeySlotsMin))
 	return &keyMap{high: maphash.MakeSeed(), low: maphash.MakeSeed(), slots: make([]keySlot, size), bytesMax: bytesMax}
 }
 
 // bytes returns the memory in use.
-func (m *keyMap) bytes() int64 { return int64(len(m.slots))*keySlotSize + int64(len(m.last))*8 }
+func (m *keyMap) bytes() int64 { return int64(len(m.slots))*KeySlotSize + int64(len(m.last))*8 }
 
 // hash returns the hash under which the map keeps a key.
 func (m *keyMap) hash(key []byte) keyHash {
 	return keyHash{maphash.Bytes(m.high, key), maphash.Bytes(m.low, key)}
 }
 
-// touch brings the slots of some keys into the cache: many misses at once, which take little longer than one. The
-// result is of no use but to keep the compiler from leaving it out.
+// touch prefetches the records' slots, so that their cache misses overlap. The result only keeps the compiler from
+// removing the loads.
 func (m *keyMap) touch(records []judgedRecord) (sum int64) {
 	n := uint64(len(m.slots))
 	for i := range records {
@@ -80,8 +80,8 @@ func (m *keyMap) put(key keyHash, offset int64) bool {
 // get returns the last offset of a key, -1 where it is not known.
 func (m *keyMap) get(key keyHash) int64 { return m.find(key.high, key.low).next - 1 }
 
-// settle is called when all records from from to end are noted: it has a bit of each of them tell whether it is the
-// last of its key, where the memory allows. Bits are asked in their order, while each key is a miss of the cache.
+// settle builds, if memory allows, a bitmap of the offsets in [from, end) that are the last of their key. The copy pass
+// reads the bitmap sequentially, which avoids a cache miss per key.
 func (m *keyMap) settle(from, end int64) {
 	m.settled, m.end = end, end
 	words := (end - from + 63) / 64
@@ -117,10 +117,10 @@ func (m *keyMap) find(high, low uint64) *keySlot {
 	}
 }
 
-// grow makes room for more keys: twice as much, or what is left of the memory while the old slots are in use.
+// grow doubles the table, or enlarges it as far as the memory limit allows while both tables exist.
 func (m *keyMap) grow() bool {
 	n := int64(len(m.slots))
-	size := min(2*n, m.bytesMax/keySlotSize-n)
+	size := min(2*n, m.bytesMax/KeySlotSize-n)
 	if size < n+n/4 {
 		return false
 	}
@@ -134,8 +134,8 @@ func (m *keyMap) grow() bool {
 	return true
 }
 
-// makeElsewhere makes a large slice on another thread than that of perf.Aside: the runtime holds locks meanwhile that
-// all others need, and the nicest thread may be stopped under them.
+// makeElsewhere allocates a large slice off the low-priority thread of perf.Aside, which the kernel could preempt while
+// it holds the runtime's heap locks.
 func makeElsewhere[T any](n int64) []T {
 	made := make(chan []T)
 	go func() { made <- make([]T, n) }()

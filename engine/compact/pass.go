@@ -1,19 +1,22 @@
-package engine
+package compact
 
-import "millrace/engine/model"
+import (
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+)
 
 // cleanPass is the compaction of one group of segments: which records stay, and what is written.
 type cleanPass struct {
 	*compactor
-	group []cleanSegment
+	group []Segment
 	// earliest is the earliest delete horizon of what stays, 0 where there is none.
 	earliest int64
 	removed  int64
 	writing  bool // something changed: the output is open and has everything before
 }
 
-// cleanGroup compacts a group of the job's segments: it writes what stays beside them, and has that take their place. A
-// single segment of which everything stays as it is costs no write.
+// cleanGroup writes the retained records of a group of segments to a new file and hands it to the store. A single segment
+// without changes is not rewritten.
 func (c *compactor) cleanGroup(first, count int) (earliest int64, err error) {
 	pass := &cleanPass{compactor: c, group: c.job.Segments[first : first+count]}
 	defer c.output.abandon()
@@ -70,7 +73,7 @@ func (p *cleanPass) begin() error {
 	return p.output.open(p.group)
 }
 
-// change is called before the first append that does not stay as it is, with its position in the segment.
+// change opens the output at the first modified append, and copies the segment up to its position.
 func (p *cleanPass) change(position int64) error {
 	if p.writing {
 		return nil
@@ -81,7 +84,7 @@ func (p *cleanPass) change(position int64) error {
 	return p.output.copyPrefix(&p.group[0], position)
 }
 
-// verdict is what becomes of an append's records.
+// verdict summarises the retained records of an append.
 type verdict struct {
 	kept       int
 	tombstones bool  // of what stays and was looked at
@@ -141,7 +144,7 @@ func (p *cleanPass) append(h *model.AppendHeader, b []byte, position int64, last
 	return nil
 }
 
-// copy takes an append over as it is.
+// copy retains an append unchanged.
 func (p *cleanPass) copy(h *model.AppendHeader, b []byte) error {
 	if !p.writing {
 		return nil
@@ -156,7 +159,7 @@ func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error
 		return v, err
 	}
 	p.kept = p.kept[:0]
-	v.latest = noTimestamp
+	v.latest = ondisk.NoTimestamp
 	expired := h.Flags&model.FlagDeleteHorizon != 0 && h.DeleteHorizon <= p.job.Now
 	for left := p.records; len(left) > 0; {
 		batch := left[:min(judgeBatch, len(left))]
@@ -187,7 +190,7 @@ func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error
 }
 
 // isLastOfProducer tells whether an append is in Last.
-func (j *cleanJob) isLastOfProducer(h *model.AppendHeader) bool {
+func (j *Job) isLastOfProducer(h *model.AppendHeader) bool {
 	last, ok := j.Last[h.ProducerID]
-	return ok && last == lastAppend{h.ProducerEpoch, h.LastSequence, h.LastOffset}
+	return ok && last == LastAppend{h.ProducerEpoch, h.LastSequence, h.LastOffset}
 }

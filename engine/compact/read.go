@@ -1,4 +1,4 @@
-package engine
+package compact
 
 import (
 	"encoding/binary"
@@ -9,6 +9,7 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
 // cleanReadBytes is how much compaction reads at once.
@@ -18,7 +19,7 @@ const cleanReadBytes = 128 << 10
 // own: a mapping would stall on cold pages, which stops more than the goroutine.
 type appendReader struct {
 	compactor *compactor
-	segment   *cleanSegment // nil: not open
+	segment   *Segment // nil: not open
 	file      diskio.File
 	buffer    []byte
 	window    []byte // of buffer, begins at position
@@ -28,17 +29,17 @@ type appendReader struct {
 }
 
 // open begins with a segment. It is closed by the next open and by close.
-func (r *appendReader) open(s *cleanSegment) error {
+func (r *appendReader) open(s *Segment) error {
 	r.close()
 	file, err := r.compactor.fs.OpenReadOnly(s.Path)
 	if err != nil {
-		return fmt.Errorf("open segment: %w: %w", ErrStorage, err)
+		return fmt.Errorf("open segment: %w: %w", ondisk.ErrStorage, err)
 	}
 	if r.buffer == nil {
 		r.buffer = make([]byte, cleanReadBytes)
 	}
 	r.segment, r.file = s, file
-	r.window, r.position, r.limit, r.next = r.buffer[:0], segmentHeaderSize, s.Meta.bytes, s.Meta.base
+	r.window, r.position, r.limit, r.next = r.buffer[:0], ondisk.SegmentHeaderSize, s.Meta.Bytes, s.Meta.Base
 	return nil
 }
 
@@ -107,27 +108,27 @@ func (r *appendReader) fill(n int) error {
 	}
 	got, err := r.file.ReadAt(r.buffer[have:end], r.position+int64(have))
 	if err != nil && !(errors.Is(err, io.EOF) && got == end-have) {
-		return fmt.Errorf("read segment %s at %d: %w: %w", r.segment.Path, r.position, ErrStorage, err)
+		return fmt.Errorf("read segment %s at %d: %w: %w", r.segment.Path, r.position, ondisk.ErrStorage, err)
 	}
 	r.window = r.buffer[:end]
 	return nil
 }
 
 func (r *appendReader) damage(err error) error {
-	return fmt.Errorf("%w: segment %s at %d: %w", ErrCorrupt, r.segment.Path, r.position, err)
+	return fmt.Errorf("%w: segment %s at %d: %w", ondisk.ErrCorrupt, r.segment.Path, r.position, err)
 }
 
 // recordSize returns the bytes of the record at the start of b, which was parsed before.
 func recordSize(b []byte) int { return 12 + int(binary.BigEndian.Uint32(b[8:])) }
 
-// fill looks at what is new in a job and notes the last offset of each key. It returns where it stopped: at the end of the
-// job's segments, or at the first record whose key finds no room, the memory being full.
+// fill maps each key in the dirty range to its last offset. It returns the end of the job's segments, or the offset at
+// which the map became full.
 func (c *compactor) fill() (end int64, full bool, err error) {
 	from := c.job.From
 	end = from
 	for i := range c.job.Segments {
 		s := &c.job.Segments[i]
-		if s.Meta.end <= from {
+		if s.Meta.End <= from {
 			continue
 		}
 		if err := c.reader.open(s); err != nil {
@@ -155,7 +156,7 @@ func (c *compactor) fill() (end int64, full bool, err error) {
 	return end, false, nil
 }
 
-// judgedRecord is what compaction looks at of a record.
+// judgedRecord holds the fields of a record that decide whether it is retained.
 type judgedRecord struct {
 	hash           keyHash
 	offset         int64
@@ -165,12 +166,11 @@ type judgedRecord struct {
 	replaced       bool // by a later record of its key; nothing else is known then
 }
 
-// judgeBatch is how many records are looked up in the map of keys at once: their slots are brought into the cache
-// together before. One after the other each of a million keys is a miss of 300 ns.
+// judgeBatch is how many slots of the key map are prefetched together. Without prefetching, each look-up among a million
+// keys is a cache miss of 300 ns.
 const judgeBatch = 128
 
-// parse reads an append's records into c.records, with the hashes of the keys of those from from to to. Of a record
-// that is known to be replaced it reads nothing.
+// parse decodes an append into c.records and hashes the keys at offsets [from, to). Superseded records are not decoded.
 func (c *compactor) parse(h *model.AppendHeader, b []byte, from, to int64) error {
 	c.records = c.records[:0]
 	rest := b[model.HeaderSize:]

@@ -1,4 +1,4 @@
-package engine
+package inspect
 
 import (
 	"errors"
@@ -10,7 +10,9 @@ import (
 	"slices"
 
 	"millrace/diskio"
+	"millrace/engine/indexstore"
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 )
 
 // ShardInfo describes a shard's directory.
@@ -62,7 +64,7 @@ func (d *Damage) Error() string {
 // Unwrap returns the cause.
 func (d *Damage) Unwrap() error { return d.Err }
 
-// Visitor is told what Inspect finds, in order of directories, segments and positions. Fields may be nil. An
+// Visitor is told what Walk finds, in order of directories, segments and positions. Fields may be nil. An
 // error that one returns ends the inspection; ErrSkipShard and ErrSkipSegment go on with the next. Slices in
 // headers and records are valid during the call only.
 type Visitor struct {
@@ -86,11 +88,10 @@ var (
 	ErrSkipSegment = errors.New("skip this segment")
 )
 
-// Inspect reads the shards of a data directory, whether a broker runs on it or not: it takes no lock and
-// changes nothing. It verifies every checksum, and that what the index store has on record of segments is
-// there; an index store that cannot be read is a note. It returns what the visitor returned, or why the
-// directory cannot be listed; damage is the visitor's business.
-func Inspect(dir string, fsys diskio.FS, v *Visitor) error {
+// Walk verifies every checksum in a data directory and compares the segments with the index store. It takes no lock
+// and changes nothing, so a broker may be running. Damage goes to the visitor; the returned error is the visitor's, or
+// says that the directory cannot be listed.
+func Walk(dir string, fsys diskio.FS, v *Visitor) error {
 	names, err := fsys.List(dir)
 	if err != nil {
 		return fmt.Errorf("list %s: %w", dir, err)
@@ -101,7 +102,7 @@ func Inspect(dir string, fsys diskio.FS, v *Visitor) error {
 	}
 	seen := make(map[model.ShardID]bool)
 	for _, name := range names {
-		id, ok := parseShardName(name)
+		id, ok := ondisk.ParseShardName(name)
 		if !ok {
 			continue
 		}
@@ -150,7 +151,7 @@ func (in *inspection) shard(dir string, id model.ShardID) error {
 type shardInspection struct {
 	*inspection
 	info     ShardInfo
-	record   *known // nil: nothing is on record
+	record   *indexstore.ShardRecord // nil: nothing is on record
 	files    map[uint64]bool
 	segments []*SegmentInfo
 	damages  []Damage // found before any segment is walked
@@ -167,9 +168,9 @@ func (d *shardInspection) readSegments(names []string) {
 	for number, name := range d.counting(names) {
 		d.files[number] = true
 		path := filepath.Join(d.info.Dir, name)
-		h, err := readSegmentHeader(d.fs, path)
+		h, err := ondisk.ReadSegmentHeader(d.fs, path)
 		if err == nil && (h.Shard != id || h.Number != number) {
-			err = fmt.Errorf("%w: header is of shard %s segment %d", ErrCorrupt, h.Shard, h.Number)
+			err = fmt.Errorf("%w: header is of shard %s segment %d", ondisk.ErrCorrupt, h.Shard, h.Number)
 		}
 		if err != nil {
 			d.found(path, -1, err)
@@ -177,24 +178,24 @@ func (d *shardInspection) readSegments(names []string) {
 		}
 		d.segments = append(d.segments, &SegmentInfo{
 			Shard: id, Path: path, Number: number, Generation: h.Generation, BaseOffset: h.BaseOffset,
-			EndOffset: h.BaseOffset, Bytes: segmentHeaderSize, LeaderEpoch: h.LeaderEpoch, Created: h.Created,
+			EndOffset: h.BaseOffset, Bytes: ondisk.SegmentHeaderSize, LeaderEpoch: h.LeaderEpoch, Created: h.Created,
 			Limit: math.MaxInt64,
 		})
 	}
 	d.segments = visible(d.segments)
 }
 
-// counting returns the name of each segment's file that counts: of the generation on record, else the highest.
+// counting returns each segment's current file: the recorded generation, or else the highest.
 func (d *shardInspection) counting(names []string) map[uint64]string {
 	recorded := make(map[uint64]uint32)
-	if d.record != nil && !d.record.damaged {
-		for i := range d.record.segments {
-			recorded[d.record.segments[i].number] = d.record.segments[i].generation
+	if d.record != nil && !d.record.Damaged {
+		for i := range d.record.Segments {
+			recorded[d.record.Segments[i].Number] = d.record.Segments[i].Generation
 		}
 	}
 	generations, out := make(map[uint64]uint32), make(map[uint64]string)
 	for _, name := range names {
-		number, generation, ok := parseSegmentName(name)
+		number, generation, ok := ondisk.ParseSegmentName(name)
 		if !ok {
 			continue
 		}
@@ -206,20 +207,20 @@ func (d *shardInspection) counting(names []string) map[uint64]string {
 	return out
 }
 
-// readFile reads the shard's file. It is made before the first segment.
+// ReadFile reads the shard's file. It is made before the first segment.
 func (d *shardInspection) readFile() {
-	content, err := readShardFile(d.fs, d.info.Dir, d.info.ID)
+	content, err := ondisk.ReadShardFile(d.fs, d.info.Dir, d.info.ID)
 	if err == nil {
 		d.info.Topic, d.info.LogStart = content.Topic, content.LogStart
 	} else if len(d.files) > 0 || !errors.Is(err, fs.ErrNotExist) {
-		d.found(filepath.Join(d.info.Dir, shardFileName), -1, err)
+		d.found(filepath.Join(d.info.Dir, ondisk.ShardFileName), -1, err)
 	}
 	if d.record != nil {
-		d.info.LogStart = max(d.info.LogStart, d.record.logStart)
+		d.info.LogStart = max(d.info.LogStart, d.record.LogStart)
 	}
 }
 
-// visible sorts segments and leaves out those that a later one begins before.
+// visible sorts segments and omits those superseded by a truncation or compaction.
 func visible(segments []*SegmentInfo) []*SegmentInfo {
 	slices.SortFunc(segments, func(a, b *SegmentInfo) int {
 		if a.Number < b.Number {
@@ -306,7 +307,7 @@ type segmentWalk struct {
 	records  bool  // the segment has some
 }
 
-// compare finds out whether the segment has lost what it is known to have had.
+// compare reports a segment that is shorter than recorded.
 func (w *segmentWalk) compare() error {
 	s := w.info
 	if !w.records && s.FileBytes < w.recorded && s.EndOffset >= s.Limit && w.visitor.Note != nil {
@@ -315,7 +316,7 @@ func (w *segmentWalk) compare() error {
 	if w.damaged || s.Bytes >= w.recorded || s.EndOffset >= s.Limit {
 		return nil
 	}
-	return w.broken(fmt.Errorf("%w: appends are missing", ErrCorrupt))
+	return w.broken(fmt.Errorf("%w: appends are missing", ondisk.ErrCorrupt))
 }
 
 func (w *segmentWalk) step() error {
@@ -323,7 +324,7 @@ func (w *segmentWalk) step() error {
 	if s.EndOffset >= s.Limit || s.Bytes >= s.FileBytes {
 		w.done = true
 		if s.EndOffset < s.Limit && !w.last && s.Limit > w.start {
-			return w.broken(fmt.Errorf("%w: offsets %d to %d are missing", ErrCorrupt, s.EndOffset, s.Limit))
+			return w.broken(fmt.Errorf("%w: offsets %d to %d are missing", ondisk.ErrCorrupt, s.EndOffset, s.Limit))
 		}
 		return nil
 	}
@@ -351,7 +352,7 @@ func (w *segmentWalk) step() error {
 		return w.broken(err)
 	}
 	expect := s.EndOffset
-	if h, _, err = scanAppend(b, s.Generation, s.Shard.Identity(), expect, w.epoch); err != nil {
+	if h, _, err = ondisk.ScanAppend(b, s.Generation, s.Shard.Identity(), expect, w.epoch); err != nil {
 		return w.broken(err)
 	}
 	if err := w.visit(&h, b); err != nil {
@@ -397,9 +398,9 @@ func (w *segmentWalk) broken(err error) error {
 // nextGood returns the base offset of the first intact append behind the damage, or else the offset after the segment.
 func (w *segmentWalk) nextGood() int64 {
 	s := w.info
-	r := resync{file: w.file, identity: s.Shard.Identity(), size: s.FileBytes, end: s.Limit, position: s.Bytes, buffer: w.buffer}
-	if found, _ := r.find(s.EndOffset); found && r.header.BaseOffset > s.EndOffset { // unreadable bytes are part of the damage
-		return r.header.BaseOffset
+	r := ondisk.Resync{File: w.file, Identity: s.Shard.Identity(), Size: s.FileBytes, End: s.Limit, Position: s.Bytes, Buffer: w.buffer}
+	if found, _ := r.Find(s.EndOffset); found && r.Header.BaseOffset > s.EndOffset { // unreadable bytes are part of the damage
+		return r.Header.BaseOffset
 	}
 	if w.behind > s.EndOffset {
 		return w.behind

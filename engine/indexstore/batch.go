@@ -1,0 +1,110 @@
+package indexstore
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+)
+
+// SegmentID names one generation of a segment.
+type SegmentID struct {
+	Shard      model.ShardID
+	Number     uint64
+	Generation uint32
+}
+
+// Batch collects changes that Commit applies atomically, in order. It belongs to one goroutine.
+type Batch struct {
+	raw        *pebble.Batch
+	key, value []byte // scratch space
+}
+
+// NewBatch returns an empty batch.
+func (x *Store) NewBatch() *Batch { return &Batch{raw: x.DB.NewBatch()} }
+
+// Commit applies a batch and closes it. With sync it returns when the batch is durable.
+func (x *Store) Commit(b *Batch, sync bool) error {
+	if err := x.DB.Commit(b.raw, sync); err != nil {
+		return fmt.Errorf("index store %s: %w", x.Dir, err)
+	}
+	return nil
+}
+
+// Sync makes all earlier commits durable.
+func (x *Store) Sync() error {
+	b := x.NewBatch()
+	b.raw.LogData(nil, nil)
+	return x.Commit(b, true)
+}
+
+// set keeps key and value as scratch space, since Pebble copies them.
+func (b *Batch) set(key, value []byte) {
+	b.raw.Set(key, value, nil)
+	b.key, b.value = key[:0], value[:0]
+}
+
+// SetLogStart stores the log start offset.
+func (b *Batch) SetLogStart(id model.ShardID, offset int64) {
+	b.set(ondisk.AppendShardKey(b.key, ondisk.KeyStart, id), binary.BigEndian.AppendUint64(append(b.value, ondisk.ValueVersion), uint64(offset)))
+}
+
+// SetCheckpoint stores where recovery begins.
+func (b *Batch) SetCheckpoint(id model.ShardID, c *ondisk.CheckpointValue) {
+	b.set(ondisk.AppendShardKey(b.key, ondisk.KeyCheckpoint, id), c.Append(b.value))
+}
+
+// SetCleaned stores the progress of compaction.
+func (b *Batch) SetCleaned(id model.ShardID, v ondisk.CleanedValue) {
+	b.set(ondisk.AppendShardKey(b.key, ondisk.KeyCleaned, id), v.Append(b.value))
+}
+
+// SetMoved stores the data directory that a shard was moved to.
+func (b *Batch) SetMoved(id model.ShardID, dir string) {
+	b.set(ondisk.AppendShardKey(b.key, ondisk.KeyMoved, id), append(append(b.value, ondisk.ValueVersion), dir...))
+}
+
+// SetDropped marks a shard for deletion at the next start.
+func (b *Batch) SetDropped(id model.ShardID) {
+	b.set(ondisk.AppendShardKey(b.key, ondisk.KeyDropped, id), append(b.value, ondisk.ValueVersion))
+}
+
+// SetSegment records a durable segment.
+func (b *Batch) SetSegment(id model.ShardID, m *ondisk.SegmentMeta) {
+	b.set(ondisk.AppendSegmentKey(b.key, id, m.Number), m.Append(b.value))
+}
+
+// SetIndexEntry stores an entry of a sparse index.
+func (b *Batch) SetIndexEntry(s SegmentID, e *ondisk.IndexEntry) {
+	b.set(ondisk.AppendIndexKey(b.key, s.Shard, s.Number, s.Generation, e.Offset), ondisk.AppendIndexValue(b.value, e))
+}
+
+// SetState stores or deletes an item of derived state.
+func (b *Batch) SetState(kind byte, id model.ShardID, e StateEntry) {
+	key := append(ondisk.AppendShardKey(b.key, kind, id), e.Key...)
+	if e.Value == nil {
+		b.raw.Delete(key, nil)
+		return
+	}
+	b.set(key, append(b.value, e.Value...))
+}
+
+// DeleteSegment deletes a segment and its index entries.
+func (b *Batch) DeleteSegment(s SegmentID) {
+	b.raw.Delete(ondisk.AppendSegmentKey(b.key, s.Shard, s.Number), nil)
+	b.DeleteIndex(s, 0)
+}
+
+// DeleteIndex deletes a segment's index entries at and above an offset.
+func (b *Batch) DeleteIndex(s SegmentID, from int64) {
+	b.raw.DeleteRange(ondisk.AppendIndexKey(b.key, s.Shard, s.Number, s.Generation, from),
+		ondisk.AppendIndexKey(nil, s.Shard, s.Number, s.Generation+1, 0), nil)
+}
+
+// DeleteKind deletes a shard's keys of one kind.
+func (b *Batch) DeleteKind(kind byte, id model.ShardID) {
+	b.raw.DeleteRange(ondisk.AppendShardKey(b.key, kind, id), ondisk.ShardKeyEnd(kind, id), nil)
+}

@@ -1,0 +1,88 @@
+package indexstore
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"millrace/diskio/lsm"
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+)
+
+// recordReads bounds the attempts of ReadRecords.
+const recordReads = 3
+
+// ReadRecords reads log starts, checkpoints and segments without locking or changing the store. It retries, since a
+// running broker may delete files meanwhile.
+func ReadRecords(dir string) (records map[model.ShardID]*ShardRecord, err error) {
+	for range recordReads {
+		if records, err = tryReadRecords(dir); err == nil {
+			return records, nil
+		}
+	}
+	return nil, err
+}
+
+func tryReadRecords(dir string) (records map[model.ShardID]*ShardRecord, err error) {
+	silent := slog.New(slog.DiscardHandler)
+	defer func() {
+		// Damage shows up as a panic in places.
+		if r := recover(); r != nil {
+			err = fmt.Errorf("index store %s: %v", dir, r)
+		}
+	}()
+	db, err := lsm.Open(dir, lsm.Options{
+		Fence:             lsm.NewFence(readOnlyFS{vfs.Default}, silent, "index store", func(error) {}),
+		ReadOnly:          true,
+		OnDamage:          func(pebble.DataCorruptionInfo) {}, // the read returns it
+		OnCompactionError: func(error) {},
+	})
+	if err != nil {
+		return nil, fmt.Errorf("index store %s: %w", dir, err)
+	}
+	x := &Store{DB: db, Dir: dir, log: silent}
+	records, err = x.catalogue(ondisk.KeyStart, ondisk.KeyCheckpoint, ondisk.KeySegment)
+	return records, errors.Join(err, db.Close())
+}
+
+// readOnlyFS is a file system that cannot be changed, and needs no lock for it.
+type readOnlyFS struct{ vfs.FS }
+
+// Lock implements vfs.FS.
+func (readOnlyFS) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil }
+
+// Create implements vfs.FS.
+func (readOnlyFS) Create(string, vfs.DiskWriteCategory) (vfs.File, error) {
+	return nil, fs.ErrPermission
+}
+
+// ReuseForWrite implements vfs.FS.
+func (readOnlyFS) ReuseForWrite(string, string, vfs.DiskWriteCategory) (vfs.File, error) {
+	return nil, fs.ErrPermission
+}
+
+// OpenReadWrite implements vfs.FS.
+func (readOnlyFS) OpenReadWrite(string, vfs.DiskWriteCategory, ...vfs.OpenOption) (vfs.File, error) {
+	return nil, fs.ErrPermission
+}
+
+// Link implements vfs.FS.
+func (readOnlyFS) Link(string, string) error { return fs.ErrPermission }
+
+// Remove implements vfs.FS.
+func (readOnlyFS) Remove(string) error { return fs.ErrPermission }
+
+// RemoveAll implements vfs.FS.
+func (readOnlyFS) RemoveAll(string) error { return fs.ErrPermission }
+
+// Rename implements vfs.FS.
+func (readOnlyFS) Rename(string, string) error { return fs.ErrPermission }
+
+// MkdirAll implements vfs.FS.
+func (readOnlyFS) MkdirAll(string, fs.FileMode) error { return fs.ErrPermission }

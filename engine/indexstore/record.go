@@ -1,0 +1,136 @@
+package indexstore
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+)
+
+// ShardRecord is everything that the store holds about one shard, except its index entries.
+type ShardRecord struct {
+	LogStart   int64 // -1: nothing
+	Checkpoint *ondisk.CheckpointValue
+	Segments   []ondisk.SegmentMeta  // by number
+	States     map[byte][]StateEntry // derived state, by kind of key
+	Cleaned    ondisk.CleanedValue
+	MovedTo    string // data directory that the shard was moved to
+	Dropped    bool   // see KeyDropped
+	Damaged    bool   // an entry could not be decoded
+}
+
+// Load reads the records of all shards. An undecodable value marks its shard as damaged and is not an error.
+func (x *Store) Load() (map[model.ShardID]*ShardRecord, error) {
+	return x.catalogue(slices.DeleteFunc(slices.Clone(x.kinds), func(kind byte) bool { return kind == ondisk.KeyIndex })...)
+}
+
+// catalogue reads the keys of some kinds.
+func (x *Store) catalogue(kinds ...byte) (map[model.ShardID]*ShardRecord, error) {
+	shards := make(map[model.ShardID]*ShardRecord)
+	of := func(id model.ShardID) *ShardRecord {
+		k := shards[id]
+		if k == nil {
+			k = &ShardRecord{LogStart: -1}
+			shards[id] = k
+		}
+		return k
+	}
+	for _, kind := range kinds {
+		err := x.scan([]byte{kind}, []byte{kind + 1}, func(key, value []byte) error {
+			id, rest, ok := ondisk.ParseShardKey(key)
+			if !ok {
+				x.log.Warn("index store has a key that is not understood", "key", fmt.Sprintf("%x", key))
+				return nil
+			}
+			k := of(id)
+			if err := k.Decode(kind, rest, value); err != nil {
+				k.Damaged = true
+				x.log.Error("index store entry is damaged", "shard", id.String(), "key", fmt.Sprintf("%x", key), "err", err)
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return shards, nil
+}
+
+// Decode decodes one entry into the record. rest is the part of the key after the shard.
+func (k *ShardRecord) Decode(kind byte, rest, value []byte) error {
+	switch kind {
+	case ondisk.KeyStart:
+		if len(value) != 9 || value[0] != ondisk.ValueVersion {
+			return fmt.Errorf("log start: %w", ondisk.ErrCorrupt)
+		}
+		k.LogStart = int64(binary.BigEndian.Uint64(value[1:]))
+	case ondisk.KeyCheckpoint:
+		k.Checkpoint = new(ondisk.CheckpointValue)
+		return k.Checkpoint.Parse(value)
+	case ondisk.KeySegment:
+		var m ondisk.SegmentMeta
+		if err := m.Parse(rest, value); err != nil {
+			return err
+		}
+		k.Segments = append(k.Segments, m)
+	case ondisk.KeyCleaned:
+		return k.Cleaned.Parse(value)
+	case ondisk.KeyMoved:
+		if len(value) < 2 || value[0] != ondisk.ValueVersion {
+			return fmt.Errorf("move: %w", ondisk.ErrCorrupt)
+		}
+		k.MovedTo = string(value[1:])
+	case ondisk.KeyDropped:
+		k.Dropped = true
+	case ondisk.KeyIndex: // loaded on demand
+	default:
+		if k.States == nil {
+			k.States = make(map[byte][]StateEntry)
+		}
+		k.States[kind] = append(k.States[kind], StateEntry{Key: slices.Clone(rest), Value: slices.Clone(value)})
+	}
+	return nil
+}
+
+// Distrust clears the fields that a full scan rebuilds.
+func (k *ShardRecord) Distrust() {
+	k.Checkpoint, k.Segments, k.States, k.Cleaned = nil, nil, nil, ondisk.CleanedValue{}
+}
+
+// StateEntry is one item of derived state, in the encoding of its owner.
+type StateEntry struct {
+	Key   []byte // the part after the shard
+	Value []byte // nil deletes the key
+}
+
+// CopyShard durably copies a shard's entries to another store, with the given log start, and returns its record.
+func (x *Store) CopyShard(to *Store, id model.ShardID, logStart int64) (*ShardRecord, error) {
+	const batchBytes = 1 << 20
+	k := &ShardRecord{LogStart: -1}
+	b := to.NewBatch()
+	for _, kind := range x.kinds {
+		err := x.scan(ondisk.AppendShardKey(nil, kind, id), ondisk.ShardKeyEnd(kind, id), func(key, value []byte) error {
+			if b.raw.Len() > batchBytes {
+				full := b
+				b = to.NewBatch()
+				if err := to.Commit(full, false); err != nil {
+					return err
+				}
+			}
+			if err := b.raw.Set(key, value, nil); err != nil {
+				return err
+			}
+			_, rest, _ := ondisk.ParseShardKey(key)
+			return k.Decode(kind, rest, value)
+		})
+		if err != nil {
+			b.raw.Close()
+			return nil, err
+		}
+	}
+	b.SetLogStart(id, logStart)
+	k.LogStart = logStart
+	return k, to.Commit(b, true)
+}

@@ -1,0 +1,210 @@
+package indexstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"millrace/diskio"
+	"millrace/diskio/lsm"
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+)
+
+// memTableBytes is small, since what is written is a few hundred bytes for each 64 KiB of data; the block
+// cache must be a multiple of it, for memtables count against it.
+const memTableBytes = 2 << 20
+
+const (
+	DirName = "index"
+	// DamagedName is a file that tells the next start not to trust the index store.
+	DamagedName = "index.damaged"
+)
+
+// Options configure Open. Only Watch may be left unset.
+type Options struct {
+	Dir        string // the data directory
+	FS         vfs.FS
+	CacheBytes int64
+	StateKeys  []byte // kinds of keys whose values the caller encodes, see StateEntry
+	Logger     *slog.Logger
+	Now        func() time.Time
+	Watch      func(waiting func() error) // receives a probe that says why writes are waiting
+	OnFail     func(error)                // called when a write has failed for good
+}
+
+// Store is the data directory's one Pebble: sparse indexes, checkpoints, segments, log starts and
+// producers of all shards.
+type Store struct {
+	DB      *lsm.DB
+	Fence   *lsm.Fence
+	Dir     string
+	kinds   []byte // of the keys that belong to shards
+	log     *slog.Logger
+	Damaged atomic.Bool // Pebble met damage
+}
+
+// Open opens the store. A damaged one is renamed and replaced by an empty one, which fresh reports: the caller
+// then has to scan all segments.
+func Open(ctx context.Context, o *Options) (x *Store, fresh bool, err error) {
+	dir := filepath.Join(o.Dir, DirName)
+	marker := filepath.Join(o.Dir, DamagedName)
+	if _, statErr := o.FS.Stat(marker); statErr == nil {
+		err = fmt.Errorf("%w: found damaged while it was in use", ondisk.ErrCorrupt)
+	} else if x, err = tryOpen(ctx, o, dir); err == nil {
+		return x, false, nil
+	} else if ctx.Err() != nil || diskio.Short(err) || errors.Is(err, syscall.EAGAIN) {
+		return nil, false, err // it is not damaged: the start was ended while it waited, or another process has it
+	}
+	aside := fmt.Sprintf("%s.damaged-%d", dir, o.Now().UnixMilli())
+	o.Logger.Error("index store cannot be opened: set aside and made again from the segments", "dir", dir,
+		"aside", aside, "err", err)
+	if err := o.FS.Rename(dir, aside); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, false, fmt.Errorf("set index store %s aside: %w", dir, err)
+	}
+	if x, err = tryOpen(ctx, o, dir); err != nil {
+		return nil, true, err
+	}
+	if err := o.FS.Remove(marker); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		o.Logger.Warn("mark of a damaged index store cannot be removed", "path", marker, "err", err)
+	}
+	return x, true, nil
+}
+
+func tryOpen(ctx context.Context, o *Options, dir string) (x *Store, err error) {
+	x = &Store{Dir: dir, log: o.Logger, kinds: ondisk.ShardKinds(o.StateKeys)}
+	x.Fence = lsm.NewFence(o.FS, o.Logger, "data directory", func(err error) {
+		o.OnFail(fmt.Errorf("index store %s: %w", dir, err))
+	})
+	if o.Watch != nil {
+		o.Watch(x.Fence.Waiting)
+	}
+	defer context.AfterFunc(ctx, x.Fence.GiveUp)()
+	x.DB, err = lsm.Open(dir, lsm.Options{
+		Name:              "index store",
+		Fence:             x.Fence,
+		CacheBytes:        o.CacheBytes,
+		MemTableBytes:     memTableBytes,
+		MemTablesMax:      4,
+		OpenFilesMax:      256,
+		OnDamage:          x.corrupt(o),
+		OnCompactionError: func(err error) { o.Logger.Warn("index store could not be compacted", "dir", dir, "err", err) },
+	})
+	if err != nil {
+		return nil, fmt.Errorf("open index store %s: %w", dir, err)
+	}
+	return x, nil
+}
+
+// corrupt returns the handler for corruption in Pebble's files. It leaves a marker, so the next start rebuilds the store.
+func (x *Store) corrupt(o *Options) func(pebble.DataCorruptionInfo) {
+	return func(info pebble.DataCorruptionInfo) {
+		if x.Damaged.Swap(true) {
+			return
+		}
+		o.Logger.Error("index store is damaged: the next start makes it again from the segments", "dir", x.Dir,
+			"path", info.Path, "err", info.Details)
+		f, err := o.FS.Create(filepath.Join(o.Dir, DamagedName), vfs.WriteCategoryUnspecified)
+		if err == nil {
+			err = f.Close()
+		}
+		if err != nil {
+			o.Logger.Warn("mark of a damaged index store cannot be made", "err", err)
+		}
+	}
+}
+
+// scan calls visit for every key in [lower, upper).
+func (x *Store) scan(lower, upper []byte, visit func(key, value []byte) error) error {
+	it, err := x.DB.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	if err != nil {
+		return fmt.Errorf("index store %s: %w", x.Dir, err)
+	}
+	for ok := it.First(); ok; ok = it.Next() {
+		value, err := it.ValueAndErr()
+		if err == nil {
+			err = visit(it.Key(), value)
+		}
+		if err != nil {
+			it.Close()
+			return err
+		}
+	}
+	if err := it.Close(); err != nil {
+		return fmt.Errorf("index store %s: %w", x.Dir, err)
+	}
+	return nil
+}
+
+// Clean tells whether the clean-stop mark is there.
+func (x *Store) Clean() bool {
+	_, closer, err := x.DB.Get([]byte{ondisk.KeyClean})
+	if err != nil {
+		return false
+	}
+	closer.Close()
+	return true
+}
+
+// SetClean sets or removes the clean-stop mark, durably.
+func (x *Store) SetClean(clean bool) error {
+	b := x.NewBatch()
+	if clean {
+		b.raw.Set([]byte{ondisk.KeyClean}, []byte{ondisk.ValueVersion}, nil)
+	} else {
+		b.raw.Delete([]byte{ondisk.KeyClean}, nil)
+	}
+	return x.Commit(b, true)
+}
+
+// DropShards removes everything of shards, durably. Consecutive partitions of a topic share their range deletions,
+// which are costly for Pebble.
+func (x *Store) DropShards(ids ...model.ShardID) error {
+	ids = slices.SortedFunc(slices.Values(ids), ondisk.CompareShardIDs)
+	b := x.NewBatch()
+	for len(ids) > 0 {
+		n := 1
+		for n < len(ids) && ids[n].Topic == ids[0].Topic && ids[n].Partition == ids[n-1].Partition+1 {
+			n++
+		}
+		for _, kind := range x.kinds {
+			b.raw.DeleteRange(ondisk.AppendShardKey(nil, kind, ids[0]), ondisk.ShardKeyEnd(kind, ids[n-1]), nil)
+		}
+		ids = ids[n:]
+	}
+	return x.Commit(b, true)
+}
+
+// SegmentIndex reads a segment's index entries below the position limit.
+func (x *Store) SegmentIndex(s SegmentID, limit int64) (entries []ondisk.IndexEntry, err error) {
+	id := s.Shard
+	lower := ondisk.AppendIndexKey(nil, id, s.Number, s.Generation, 0)
+	upper := ondisk.AppendIndexKey(nil, id, s.Number, s.Generation+1, 0)
+	err = x.scan(lower, upper, func(key, value []byte) error {
+		e, ok := ondisk.ParseIndexEntry(key, value)
+		if n := len(entries); !ok || e.Position >= limit || n > 0 && e.Position <= entries[n-1].Position {
+			return nil // not usable; a seek begins at the one before
+		}
+		entries = append(entries, e)
+		return nil
+	})
+	return entries, err
+}
+
+// Close closes the store without waiting for disk space. Unwritten changes are lost, as in a crash.
+func (x *Store) Close() error {
+	if err := x.DB.Close(); err != nil {
+		return fmt.Errorf("close index store %s: %w", x.Dir, err)
+	}
+	return nil
+}

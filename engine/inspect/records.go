@@ -1,0 +1,125 @@
+package inspect
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"millrace/diskio"
+	"millrace/engine/indexstore"
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+)
+
+// inspection is one run of Walk.
+type inspection struct {
+	dir     string
+	fs      diskio.FS
+	visitor *Visitor
+	// records is what the index store had on record at the beginning.
+	records map[model.ShardID]*indexstore.ShardRecord
+	// again is the same, read after a segment was found missing; nil: not read yet.
+	again map[model.ShardID]*indexstore.ShardRecord
+}
+
+// ReadRecords reads what the index store has on record.
+func (in *inspection) readRecords(names []string) (err error) {
+	if !slices.ContainsFunc(names, func(name string) bool { return name == indexstore.DirName }) {
+		if slices.ContainsFunc(names, func(name string) bool { _, ok := ondisk.ParseShardName(name); return ok }) {
+			return in.note("there is no index store: the segments are not compared with what is on record")
+		}
+		return nil
+	}
+	if in.records, err = indexstore.ReadRecords(filepath.Join(in.dir, indexstore.DirName)); err != nil {
+		return in.note(fmt.Sprintf("the segments are not compared with what is on record: %v", err))
+	}
+	return nil
+}
+
+func (in *inspection) note(text string) error {
+	if in.visitor.Note == nil {
+		return nil
+	}
+	return in.visitor.Note(text)
+}
+
+// stillRecorded tells whether a segment that has no file is on record now. A running broker deletes segments:
+// it takes them off the record before their files go.
+func (in *inspection) stillRecorded(id model.ShardID, number uint64) bool {
+	if in.again == nil {
+		var err error
+		if in.again, err = indexstore.ReadRecords(filepath.Join(in.dir, indexstore.DirName)); err != nil {
+			in.again = in.records
+		}
+	}
+	k := in.again[id]
+	return k != nil && slices.ContainsFunc(k.Segments, func(m ondisk.SegmentMeta) bool { return m.Number == number })
+}
+
+// missingShards reports the shards of which segments are on record and that have no directory.
+func (in *inspection) missingShards(seen map[model.ShardID]bool) error {
+	var missing []model.ShardID
+	for id, k := range in.records {
+		if !seen[id] && len(k.Segments) > 0 && in.stillRecorded(id, k.Segments[0].Number) {
+			missing = append(missing, id)
+		}
+	}
+	slices.SortFunc(missing, ondisk.CompareShardIDs)
+	for _, id := range missing {
+		info := ShardInfo{ID: id, Dir: filepath.Join(in.dir, id.String()), LogStart: max(in.records[id].LogStart, 0)}
+		if in.visitor.Shard != nil {
+			if err := in.visitor.Shard(&info); errors.Is(err, ErrSkipShard) {
+				continue
+			} else if err != nil {
+				return err
+			}
+		}
+		cause := fmt.Errorf("%w: the directory is missing, %d segments are on record", ondisk.ErrCorrupt, len(in.records[id].Segments))
+		if err := in.visitor.damage(&Damage{Path: info.Dir, Offset: info.LogStart, Err: cause}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// findMissing finds the segments that are on record and have no file.
+func (d *shardInspection) findMissing() {
+	if d.record == nil {
+		return
+	}
+	for i := range d.record.Segments {
+		m := &d.record.Segments[i]
+		if d.files[m.Number] || !d.stillRecorded(d.info.ID, m.Number) {
+			continue
+		}
+		d.found(filepath.Join(d.info.Dir, ondisk.SegmentName(m.Number)), m.Base,
+			fmt.Errorf("%w: the segment is missing, %d bytes are on record", ondisk.ErrCorrupt, m.Bytes))
+	}
+}
+
+// recordedBytes returns the length that a segment is known to have had, 0 where nothing is.
+func (d *shardInspection) recordedBytes(number uint64) (bytes int64) {
+	if d.record == nil || d.record.Damaged {
+		return 0
+	}
+	for i := range d.record.Segments {
+		if m := &d.record.Segments[i]; m.Number == number {
+			bytes = m.Bytes
+		}
+	}
+	if c := d.record.Checkpoint; c != nil && c.Segment == number {
+		bytes = max(bytes, c.Position)
+	}
+	return bytes
+}
+
+// recordedEnd returns the log end offset at the last checkpoint, if that lies within the segment's file, and otherwise 0.
+func (d *shardInspection) recordedEnd(s *SegmentInfo) int64 {
+	if d.record != nil && !d.record.Damaged {
+		if c := d.record.Checkpoint; c != nil && c.Segment == s.Number && c.Position <= s.FileBytes {
+			return c.Next
+		}
+	}
+	return 0
+}

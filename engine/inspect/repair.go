@@ -1,0 +1,107 @@
+package inspect
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"millrace/diskio"
+	"millrace/engine/indexstore"
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+)
+
+// Repair reports recorded segments whose files are missing, which quarantines their shards. With apply it writes a gap
+// segment for each, so that readers skip the lost offsets. It deletes nothing, and does nothing if the index store is
+// unreadable. No broker may have the directory open.
+func Repair(dir string, fsys diskio.FS, apply bool, report func(string)) error {
+	lock, err := fsys.Lock(filepath.Join(dir, ondisk.LockName))
+	if err != nil {
+		return fmt.Errorf("lock data directory %s: %w", dir, err)
+	}
+	defer lock.Close()
+	records, err := indexstore.ReadRecords(filepath.Join(dir, indexstore.DirName))
+	if err != nil {
+		return nil
+	}
+	ids := slices.SortedFunc(maps.Keys(records), ondisk.CompareShardIDs)
+	for _, id := range ids {
+		if err := repairShard(filepath.Join(dir, id.String()), fsys, id, records[id], apply, report); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func repairShard(dir string, fsys diskio.FS, id model.ShardID, k *indexstore.ShardRecord, apply bool, report func(string)) error {
+	names, err := fsys.List(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("list %s: %w", dir, err)
+	}
+	there := make(map[uint64]bool)
+	for _, name := range names {
+		if number, _, ok := ondisk.ParseSegmentName(name); ok {
+			there[number] = true
+		}
+	}
+	for i := range k.Segments {
+		m := &k.Segments[i]
+		if there[m.Number] || k.Damaged {
+			continue // where only its generation is another the start looks at what compaction did
+		}
+		path := filepath.Join(dir, ondisk.SegmentFileName(m.Number, m.Generation))
+		end := successorBase(dir, fsys, names, k, m)
+		verb := "would be"
+		if apply {
+			verb = "was"
+			if err := writeSegment(fsys, path, ondisk.GapSegment(id, m, end)); err != nil {
+				return fmt.Errorf("make segment %s: %w", path, err)
+			}
+		}
+		outcome := fmt.Sprintf("consumers go on at offset %d", end)
+		if end == m.Base {
+			end, outcome = m.End, "the log ends before them"
+		}
+		report(fmt.Sprintf("%s is missing, with the offsets from %d to %d: an empty one %s made in its place, and %s",
+			path, m.Base, end-1, verb, outcome))
+	}
+	return nil
+}
+
+// successorBase returns where the segment after m begins, or m's own base offset if none follows. Segments made since the
+// last checkpoint are known only by their files.
+func successorBase(dir string, fsys diskio.FS, names []string, k *indexstore.ShardRecord, m *ondisk.SegmentMeta) int64 {
+	var bases []int64
+	for i := range k.Segments {
+		if later := &k.Segments[i]; later.Number > m.Number {
+			bases = append(bases, later.Base)
+		}
+	}
+	if len(bases) > 0 {
+		names = nil
+	}
+	for _, name := range names {
+		if number, _, ok := ondisk.ParseSegmentName(name); ok && number > m.Number {
+			if h, err := ondisk.ReadSegmentHeader(fsys, filepath.Join(dir, name)); err == nil {
+				bases = append(bases, h.BaseOffset)
+			} else if !errors.Is(err, ondisk.ErrCorrupt) {
+				return m.Base // unknown for now: the next start completes the gap segment
+			}
+		}
+	}
+	if len(bases) == 0 {
+		return m.Base
+	}
+	return max(slices.Min(bases), m.Base)
+}
+
+// writeSegment makes a segment's file, and its directory if need be, atomically and durably.
+func writeSegment(fsys diskio.FS, path string, content []byte) error {
+	if err := diskio.MakeDir(fsys, filepath.Dir(path)); err != nil {
+		return err
+	}
+	return ondisk.ReplaceFile(fsys, path, content, true)
+}

@@ -1,0 +1,268 @@
+package ondisk
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"millrace/engine/model"
+)
+
+// Kinds of keys in the index store. A key is its kind, and for all but KeyClean the topic id (16 bytes) and
+// the partition (u32), so that a shard's keys of one kind are adjacent. Integers are
+// big-endian; docs/format.md lists keys and values.
+const (
+	KeyClean      = 'c' // the last stop was clean
+	KeyStart      = 'l' // log start
+	KeyCheckpoint = 'k' // recovery checkpoint
+	KeySegment    = 's' // + number u64: a segment whose file is durable
+	KeyIndex      = 'i' // + number u64, generation u32, offset u64
+	KeyCleaned    = 'd' // how far compaction came
+	KeyMoved      = 'm' // the directory that the shard was moved to
+	KeyDropped    = 'x' // deleted just before a stop: the next start removes the files and the other keys
+)
+
+// ShardKinds returns all kinds of keys that belong to shards, given those of derived state.
+func ShardKinds(stateKeys []byte) []byte {
+	return append(slices.Clone(stateKeys), KeyStart, KeyCheckpoint, KeySegment, KeyIndex, KeyCleaned, KeyMoved, KeyDropped)
+}
+
+// ShardKeySize is the length of a key's kind and shard.
+const ShardKeySize = 1 + 16 + 4
+
+// ValueVersion stands first in every value.
+const ValueVersion = 1
+
+// AppendShardKey appends the part of a key that names the shard.
+func AppendShardKey(dst []byte, kind byte, id model.ShardID) []byte {
+	dst = append(dst, kind)
+	dst = append(dst, id.Topic[:]...)
+	return binary.BigEndian.AppendUint32(dst, uint32(id.Partition))
+}
+
+// ShardKeyEnd returns the exclusive upper bound of a shard's keys of one kind.
+func ShardKeyEnd(kind byte, id model.ShardID) []byte {
+	return prefixEnd(AppendShardKey(nil, kind, id))
+}
+
+// prefixEnd returns the first key after all that begin with prefix, which is changed.
+func prefixEnd(prefix []byte) []byte {
+	for i := len(prefix) - 1; i >= 0; i-- {
+		if prefix[i]++; prefix[i] != 0 {
+			return prefix[:i+1]
+		}
+	}
+	return nil
+}
+
+// ParseShardKey splits a key into its shard and the rest.
+func ParseShardKey(key []byte) (id model.ShardID, rest []byte, ok bool) {
+	if len(key) < ShardKeySize {
+		return id, nil, false
+	}
+	copy(id.Topic[:], key[1:])
+	id.Partition = int32(binary.BigEndian.Uint32(key[17:]))
+	return id, key[ShardKeySize:], id.Partition >= 0
+}
+
+// AppendIndexKey appends the key of an index entry.
+func AppendIndexKey(dst []byte, id model.ShardID, number uint64, generation uint32, offset int64) []byte {
+	dst = AppendShardKey(dst, KeyIndex, id)
+	dst = binary.BigEndian.AppendUint64(dst, number)
+	dst = binary.BigEndian.AppendUint32(dst, generation)
+	return binary.BigEndian.AppendUint64(dst, uint64(offset))
+}
+
+const indexValueSize = 1 + 1 + 8 + 8
+
+// AppendIndexValue appends the value of an index entry.
+func AppendIndexValue(dst []byte, e *IndexEntry) []byte {
+	block := byte(0)
+	if e.Block {
+		block = 1
+	}
+	dst = append(dst, ValueVersion, block)
+	dst = binary.BigEndian.AppendUint64(dst, uint64(e.Position))
+	return binary.BigEndian.AppendUint64(dst, uint64(e.MaxBefore))
+}
+
+// MarshalBinary implements encoding.BinaryMarshaler.
+func (e IndexEntry) MarshalBinary() ([]byte, error) {
+	return AppendIndexValue(binary.BigEndian.AppendUint64(nil, uint64(e.Offset)), &e), nil
+}
+
+// UnmarshalBinary implements encoding.BinaryUnmarshaler.
+func (e *IndexEntry) UnmarshalBinary(b []byte) error {
+	if len(b) != 8+indexValueSize || !e.parse(b[:8], b[8:]) {
+		return fmt.Errorf("index entry: %w", ErrCorrupt)
+	}
+	return nil
+}
+
+// ParseIndexEntry decodes an index entry.
+func ParseIndexEntry(key, value []byte) (e IndexEntry, ok bool) {
+	if len(key) != ShardKeySize+20 {
+		return e, false
+	}
+	ok = e.parse(key[ShardKeySize+12:], value)
+	return e, ok
+}
+
+// parse reads an entry from its offset, 8 bytes, and its value.
+func (e *IndexEntry) parse(offset, value []byte) (ok bool) {
+	if len(value) != indexValueSize || value[0] != ValueVersion {
+		return false
+	}
+	e.Offset = int64(binary.BigEndian.Uint64(offset))
+	e.Block = value[1] == 1
+	e.Position = int64(binary.BigEndian.Uint64(value[2:]))
+	e.MaxBefore = int64(binary.BigEndian.Uint64(value[10:]))
+	return e.Offset >= 0 && e.Position >= SegmentHeaderSize
+}
+
+// SegmentMeta describes a segment whose file and directory entry are durable. For an active segment, End and Bytes are
+// those of the last checkpoint.
+type SegmentMeta struct {
+	Number           uint64
+	Generation       uint32
+	Sealed           bool
+	Base, End        int64
+	Bytes            int64
+	Epoch            int32
+	Created          int64
+	MaxTimestamp     int64
+	MaxTimestampBase int64
+	LastWritten      int64
+}
+
+const segmentValueSize = 1 + 1 + 4 + 4 + 7*8
+
+// AppendSegmentKey appends the key of a SegmentMeta.
+func AppendSegmentKey(dst []byte, id model.ShardID, number uint64) []byte {
+	return binary.BigEndian.AppendUint64(AppendShardKey(dst, KeySegment, id), number)
+}
+
+// Append appends the encoded value.
+func (m *SegmentMeta) Append(dst []byte) []byte {
+	sealed := byte(0)
+	if m.Sealed {
+		sealed = 1
+	}
+	dst = append(dst, ValueVersion, sealed)
+	dst = binary.BigEndian.AppendUint32(dst, m.Generation)
+	dst = binary.BigEndian.AppendUint32(dst, uint32(m.Epoch))
+	for _, v := range [...]int64{m.Base, m.End, m.Bytes, m.Created, m.MaxTimestamp, m.MaxTimestampBase, m.LastWritten} {
+		dst = binary.BigEndian.AppendUint64(dst, uint64(v))
+	}
+	return dst
+}
+
+// Parse decodes the value. Errors wrap ErrCorrupt.
+func (m *SegmentMeta) Parse(rest, value []byte) error {
+	if len(rest) != 8 || len(value) != segmentValueSize || value[0] != ValueVersion {
+		return fmt.Errorf("segment entry: %w", ErrCorrupt)
+	}
+	be := binary.BigEndian
+	m.Number = be.Uint64(rest)
+	m.Sealed = value[1] == 1
+	m.Generation = be.Uint32(value[2:])
+	m.Epoch = int32(be.Uint32(value[6:]))
+	for i, v := range [...]*int64{&m.Base, &m.End, &m.Bytes, &m.Created, &m.MaxTimestamp, &m.MaxTimestampBase, &m.LastWritten} {
+		*v = int64(be.Uint64(value[10+8*i:]))
+	}
+	if m.Base < 0 || m.End < m.Base || m.Bytes < SegmentHeaderSize {
+		return fmt.Errorf("segment entry: %w", ErrCorrupt)
+	}
+	return nil
+}
+
+// MarshalBinary implements encoding.BinaryMarshaler.
+func (m SegmentMeta) MarshalBinary() ([]byte, error) {
+	return m.Append(binary.BigEndian.AppendUint64(nil, m.Number)), nil
+}
+
+// UnmarshalBinary implements encoding.BinaryUnmarshaler.
+func (m *SegmentMeta) UnmarshalBinary(b []byte) error {
+	return m.Parse(b[:min(8, len(b))], b[min(8, len(b)):])
+}
+
+// CheckpointValue says how far a shard's log is known to be durable and whole: recovery scans what follows.
+type CheckpointValue struct {
+	Segment       uint64
+	Position      int64
+	Next          int64
+	HighWatermark int64
+	Epochs        []EpochEntry
+}
+
+// Append appends the encoded value.
+func (c *CheckpointValue) Append(dst []byte) []byte {
+	dst = append(dst, ValueVersion)
+	for _, v := range [...]int64{int64(c.Segment), c.Position, c.Next, c.HighWatermark} {
+		dst = binary.BigEndian.AppendUint64(dst, uint64(v))
+	}
+	dst = binary.BigEndian.AppendUint32(dst, uint32(len(c.Epochs)))
+	for _, e := range c.Epochs {
+		dst = binary.BigEndian.AppendUint32(dst, uint32(e.Epoch))
+		dst = binary.BigEndian.AppendUint64(dst, uint64(e.Start))
+	}
+	return dst
+}
+
+// Parse decodes the value. Errors wrap ErrCorrupt.
+func (c *CheckpointValue) Parse(value []byte) error {
+	const fixed = 1 + 4*8 + 4
+	be := binary.BigEndian
+	if len(value) < fixed || value[0] != ValueVersion || int64(len(value)-fixed) != 12*int64(be.Uint32(value[33:])) {
+		return fmt.Errorf("checkpoint: %w", ErrCorrupt)
+	}
+	c.Segment = be.Uint64(value[1:])
+	c.Position = int64(be.Uint64(value[9:]))
+	c.Next = int64(be.Uint64(value[17:]))
+	c.HighWatermark = int64(be.Uint64(value[25:]))
+	for b := value[fixed:]; len(b) > 0; b = b[12:] {
+		c.Epochs = append(c.Epochs, EpochEntry{int32(be.Uint32(b)), int64(be.Uint64(b[4:]))})
+	}
+	if c.Position < SegmentHeaderSize || c.Next < 0 {
+		return fmt.Errorf("checkpoint: %w", ErrCorrupt)
+	}
+	return nil
+}
+
+// CleanedValue records the progress of compaction.
+type CleanedValue struct {
+	UpTo    int64 // every record below was taken into account
+	Horizon int64 // the earliest at which a tombstone below may go, milliseconds; 0: there is none
+}
+
+const cleanedValueSize = 1 + 2*8
+
+// Append appends the encoded value.
+func (c *CleanedValue) Append(dst []byte) []byte {
+	dst = append(dst, ValueVersion)
+	dst = binary.BigEndian.AppendUint64(dst, uint64(c.UpTo))
+	return binary.BigEndian.AppendUint64(dst, uint64(c.Horizon))
+}
+
+// Parse decodes the value. Errors wrap ErrCorrupt.
+func (c *CleanedValue) Parse(value []byte) error {
+	if len(value) != cleanedValueSize || value[0] != ValueVersion {
+		return fmt.Errorf("compaction: %w", ErrCorrupt)
+	}
+	c.UpTo = int64(binary.BigEndian.Uint64(value[1:]))
+	c.Horizon = int64(binary.BigEndian.Uint64(value[9:]))
+	return nil
+}
+
+// EpochEntry says that a leader epoch's first record has at least this offset.
+type EpochEntry struct {
+	Epoch int32
+	Start int64
+}
+
+// CompareShardIDs orders shards as their keys are ordered.
+func CompareShardIDs(a, b model.ShardID) int {
+	return cmp.Or(bytes.Compare(a.Topic[:], b.Topic[:]), cmp.Compare(a.Partition, b.Partition))
+}

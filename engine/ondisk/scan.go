@@ -1,0 +1,91 @@
+package ondisk
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"math"
+
+	"millrace/diskio"
+	"millrace/engine/model"
+)
+
+// ScanAppend verifies an append. Offsets have gaps only where compaction made them.
+func ScanAppend(b []byte, generation, identity uint32, next int64, epoch int32) (h model.AppendHeader, n int, err error) {
+	expect := next
+	if generation > 1 {
+		expect = -1
+	}
+	h, n, err = model.ScanAppend(b, identity, expect, epoch)
+	if err == nil && h.BaseOffset < next {
+		return h, 0, fmt.Errorf("%w: base offset %d after %d", model.ErrOrder, h.BaseOffset, next-1)
+	}
+	return h, n, err
+}
+
+// resyncWindow is how much is read at once in the search for an append header.
+const resyncWindow = 64 << 10
+
+// Resync finds intact appends behind damage in a segment file. It blocks.
+type Resync struct {
+	File     diskio.File
+	Identity uint32
+	Size     int64 // bytes to search
+	End      int64 // offsets from here on are not the segment's
+
+	Position int64 // where the search begins, and then the append that was found
+	Header   model.AppendHeader
+	Damaged  bool // the bytes just before position do not verify
+	Buffer   []byte
+}
+
+// Find advances to the first intact append that ends at or after offset, and reports whether there is one.
+func (r *Resync) Find(offset int64) (bool, error) {
+	for h := &r.Header; ; r.Position += int64(h.Length) {
+		if found, err := r.findHeader(); !found {
+			return false, err
+		}
+		if h.LastOffset < offset {
+			r.Damaged = false
+			continue
+		}
+		b, err := r.read(int64(h.Length))
+		if err != nil {
+			return false, err
+		}
+		if _, _, err := model.ScanAppend(b, r.Identity, -1, math.MinInt32); err == nil {
+			return true, nil
+		}
+		r.Damaged = true
+	}
+}
+
+// findHeader advances to the next append header whose checksum is right for this shard.
+func (r *Resync) findHeader() (bool, error) {
+	for n := int64(model.HeaderSize); ; n = resyncWindow {
+		b, err := r.read(n)
+		if err != nil || len(b) < model.HeaderSize {
+			return false, err
+		}
+		for ; len(b) >= model.HeaderSize; b = b[1:] {
+			if r.Header.Parse(b, r.Identity) == nil && r.Header.LastOffset < r.End {
+				return true, nil
+			}
+			r.Position++
+			r.Damaged = true
+		}
+	}
+}
+
+// read returns up to n bytes at the position.
+func (r *Resync) read(n int64) ([]byte, error) {
+	n = max(min(n, r.Size-r.Position), 0)
+	if int64(len(r.Buffer)) < n {
+		r.Buffer = make([]byte, n)
+	}
+	got, err := r.File.ReadAt(r.Buffer[:n], r.Position)
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return r.Buffer[:got], err
+}

@@ -1,0 +1,90 @@
+package ondisk
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+
+	"millrace/diskio"
+	"millrace/engine/model"
+	"millrace/perf"
+)
+
+// SegmentHeaderSize is the size of the frame that a segment file begins with; docs/format.md lists its bytes.
+const (
+	SegmentHeaderSize    = 128
+	segmentMagic         = 0x4D525347 // "MRSG"
+	segmentHeaderVersion = 1
+)
+
+// SegmentHeader is what a segment file says of itself.
+type SegmentHeader struct {
+	Shard       model.ShardID
+	Number      uint64
+	Generation  uint32
+	BaseOffset  int64
+	LeaderEpoch int32
+	Created     int64 // milliseconds since the epoch
+}
+
+// Put writes the frame with its checksum into dst[:SegmentHeaderSize].
+func (h *SegmentHeader) Put(dst []byte) {
+	be := binary.BigEndian
+	d := dst[:SegmentHeaderSize:SegmentHeaderSize]
+	clear(d)
+	be.PutUint32(d[4:], segmentMagic)
+	be.PutUint16(d[8:], segmentHeaderVersion)
+	copy(d[12:], h.Shard.Topic[:])
+	be.PutUint32(d[28:], uint32(h.Shard.Partition))
+	be.PutUint64(d[32:], h.Number)
+	be.PutUint32(d[40:], h.Generation)
+	be.PutUint32(d[44:], uint32(h.LeaderEpoch))
+	be.PutUint64(d[48:], uint64(h.BaseOffset))
+	be.PutUint64(d[56:], uint64(h.Created))
+	be.PutUint32(d, perf.CRC32C(d[4:]))
+}
+
+// Parse reads and verifies the frame at the start of b. Errors wrap ErrCorrupt, or model.ErrVersion.
+func (h *SegmentHeader) Parse(b []byte) error {
+	be := binary.BigEndian
+	if len(b) < SegmentHeaderSize {
+		return fmt.Errorf("segment header: %w: %d bytes", ErrCorrupt, len(b))
+	}
+	d := b[:SegmentHeaderSize:SegmentHeaderSize]
+	if be.Uint32(d[4:]) != segmentMagic {
+		return fmt.Errorf("segment header: %w: not a segment", ErrCorrupt)
+	}
+	if be.Uint32(d) != perf.CRC32C(d[4:]) {
+		return fmt.Errorf("segment header: %w: checksum does not match", ErrCorrupt)
+	}
+	if v := be.Uint16(d[8:]); v != segmentHeaderVersion {
+		return fmt.Errorf("segment header: %w %d, this program knows %d", model.ErrVersion, v, segmentHeaderVersion)
+	}
+	copy(h.Shard.Topic[:], d[12:])
+	h.Shard.Partition = int32(be.Uint32(d[28:]))
+	h.Number = be.Uint64(d[32:])
+	h.Generation = be.Uint32(d[40:])
+	h.LeaderEpoch = int32(be.Uint32(d[44:]))
+	h.BaseOffset = int64(be.Uint64(d[48:]))
+	h.Created = int64(be.Uint64(d[56:]))
+	if h.BaseOffset < 0 || h.Shard.Partition < 0 {
+		return fmt.Errorf("segment header: %w: base offset %d, partition %d", ErrCorrupt, h.BaseOffset, h.Shard.Partition)
+	}
+	return nil
+}
+
+// ReadSegmentHeader reads the header of a segment file.
+func ReadSegmentHeader(fsys diskio.FS, path string) (h SegmentHeader, err error) {
+	f, err := fsys.OpenReadOnly(path)
+	if err != nil {
+		return h, fmt.Errorf("open segment %s: %w", path, err)
+	}
+	defer f.Close()
+	var frame [SegmentHeaderSize]byte
+	n, err := f.ReadAt(frame[:], 0)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return h, fmt.Errorf("read segment %s: %w", path, err)
+	}
+	return h, h.Parse(frame[:n])
+}
