@@ -147,8 +147,10 @@ func TestK15K16RetentionTimes(t *testing.T) {
 	if err := sh.retain(clock.Now().UnixMilli(), true); err != nil || sh.State().LogStart != 20 {
 		t.Errorf("retention by bytes: %+v, %v", sh.State(), err)
 	}
-	c.RetentionBytes = KeepNothing
-	if err := s.shard(2, c).retain(clock.Now().UnixMilli(), true); err != nil || sh.State().LogStart != 30 {
+	nothing := sh.Config()
+	nothing.RetentionBytes = 0
+	sh.SetConfig(&nothing)
+	if err := sh.retain(clock.Now().UnixMilli(), true); err != nil || sh.State().LogStart != 30 {
 		t.Errorf("retention of nothing: %+v, %v", sh.State(), err)
 	}
 }

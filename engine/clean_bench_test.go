@@ -33,7 +33,7 @@ func keyedBenchLog(b *testing.B) (s *testStore, sh *Shard, records int) {
 	o := testOptions(b, b.TempDir())
 	o.CleanInterval = time.Hour
 	s = openTest(b, o)
-	sh = s.shard(1, ShardConfig{Compact: true, SegmentBytes: 128 << 20, FileDeleteDelay: -1})
+	sh = s.shard(1, ShardConfig{CleanupCompact: true, SegmentBytes: 128 << 20, FileDeleteDelay: -1})
 	random := rand.New(rand.NewPCG(1, 2))
 	batch := &keyed{timestamp: 1, records: make([]keyedRecord, perAppend)}
 	value := make([]byte, 100)

@@ -195,7 +195,7 @@ func TestCleanLargeKeys(t *testing.T) {
 	}
 }
 
-var compacting = ShardConfig{Compact: true, DeleteRetention: time.Minute, MinDirtyRatio: 0.5}
+var compacting = ShardConfig{CleanupCompact: true, DeleteRetention: time.Minute, MinCleanableDirtyRatio: 0.5}
 
 func TestCleanKeepsTheLastOfEachKey(t *testing.T) {
 	disk, now := disktest.New(1), time.UnixMilli(1_000_000)

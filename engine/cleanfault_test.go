@@ -86,16 +86,16 @@ func TestCleanIsDue(t *testing.T) {
 	roll(sh)
 	due(true, "all is new")
 	config.MinCompactionLag = time.Minute
-	sh.SetConfig(config)
+	sh.SetConfig(withDefaults(config))
 	due(false, "before the least lag")
 	now = now.Add(time.Minute + time.Second)
 	due(true, "after the least lag")
 	config.MinCompactionLag = 0
-	config.Compact = false
-	sh.SetConfig(config)
+	config.CleanupCompact = false
+	sh.SetConfig(withDefaults(config))
 	due(false, "another policy")
-	config.Compact = true
-	sh.SetConfig(config)
+	config.CleanupCompact = true
+	sh.SetConfig(withDefaults(config))
 	s.compaction.look(now, now)
 	due(false, "compacted")
 	for range 3 {
@@ -103,11 +103,11 @@ func TestCleanIsDue(t *testing.T) {
 	}
 	roll(sh)
 	due(true, "most is new")
-	config.MinDirtyRatio = 0.9
-	sh.SetConfig(config)
+	config.MinCleanableDirtyRatio = 0.9
+	sh.SetConfig(withDefaults(config))
 	due(false, "too little is new")
 	config.MaxCompactionLag = time.Hour
-	sh.SetConfig(config)
+	sh.SetConfig(withDefaults(config))
 	put(t, s, sh, -1, 0, "a=2")
 	now = now.Add(59 * time.Minute)
 	due(false, "before the largest lag")
@@ -159,7 +159,7 @@ func TestCleanInPasses(t *testing.T) {
 	s := cleanStore(t, disk, &now)
 	s.SetUpkeep(Upkeep{CleanMemoryBytes: compact.KeySlotSize * compact.KeySlotsMin, CleanInterval: time.Hour})
 	config := compacting
-	config.MinDirtyRatio = 0
+	config.MinCleanableDirtyRatio = 0
 	sh := s.shard(1, config)
 	var want []string
 	for i := range 20 {
@@ -219,7 +219,7 @@ func TestCleanMeetsDamageLate(t *testing.T) {
 	disk, now := disktest.New(1), time.UnixMilli(1_000_000)
 	s := cleanStore(t, disk, &now)
 	config := compacting
-	config.MinDirtyRatio, config.SegmentBytes = 0, 300
+	config.MinCleanableDirtyRatio, config.SegmentBytes = 0, 300
 	sh := s.shard(1, config)
 	put(t, s, sh, -1, 0, "a=1", "b=1")
 	roll(sh)

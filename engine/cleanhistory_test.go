@@ -73,7 +73,7 @@ func TestCleanHistory(t *testing.T) {
 			h := &cleanHistory{t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 3)), disk: disktest.New(seed),
 				now: time.UnixMilli(1_000_000), records: map[int64]written{}, replaced: map[int64]bool{}}
 			h.loses = h.random.IntN(2) == 0
-			h.config = ShardConfig{Compact: true, DeleteRetention: time.Minute, RetentionAge: Forever, FileDeleteDelay: -1,
+			h.config = ShardConfig{CleanupCompact: true, DeleteRetention: time.Minute, RetentionAge: Forever, FileDeleteDelay: -1,
 				SegmentBytes: int64(600 + h.random.IntN(3000))}
 			defer func() {
 				if t.Failed() {
@@ -455,7 +455,7 @@ func (h *cleanHistory) inspect() {
 // it can be compacted again.
 func TestCleanOverPowerCuts(t *testing.T) {
 	const keys = 5
-	config := ShardConfig{Compact: true, FileDeleteDelay: -1, SegmentBytes: 700}
+	config := ShardConfig{CleanupCompact: true, FileDeleteDelay: -1, SegmentBytes: 700}
 	now := time.UnixMilli(1_000_000)
 	build := func() (*disktest.Disk, *testStore, *Shard) {
 		disk := disktest.New(1)

@@ -17,7 +17,7 @@ func TestCleanUnderLoad(t *testing.T) {
 	o := testOptions(t, t.TempDir())
 	o.CleanInterval, o.OpenSegmentsMax, o.CheckpointInterval = time.Millisecond, 8, 20*time.Millisecond
 	s := openTest(t, o)
-	config := ShardConfig{Compact: true, SegmentBytes: 4000, FileDeleteDelay: -1, DeleteRetention: 5 * time.Millisecond}
+	config := ShardConfig{CleanupCompact: true, SegmentBytes: 4000, FileDeleteDelay: -1, DeleteRetention: 5 * time.Millisecond}
 	sh := s.shard(1, config)
 	var over atomic.Bool
 	var all sync.WaitGroup
@@ -125,7 +125,7 @@ func TestUpkeepChanges(t *testing.T) {
 	o := testOptions(t, t.TempDir())
 	o.CleanInterval = time.Hour
 	s := openTest(t, o)
-	sh := s.shard(1, ShardConfig{Compact: true})
+	sh := s.shard(1, ShardConfig{CleanupCompact: true})
 	put(t, s, sh, 5, 0, "a=1", "a=2")
 	put(t, s, sh, -1, 0, "b=1")
 	roll(sh)

@@ -15,7 +15,7 @@ import (
 func TestCleanLeavesSeekableSegments(t *testing.T) {
 	o := testOptions(t, t.TempDir())
 	s := openTest(t, o)
-	config := ShardConfig{Compact: true, SegmentBytes: 8 << 20}
+	config := ShardConfig{CleanupCompact: true, SegmentBytes: 8 << 20}
 	sh := s.shard(1, config)
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)

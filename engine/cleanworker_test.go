@@ -56,7 +56,7 @@ func TestCleanInAProcess(t *testing.T) {
 		return cmd
 	}
 	s := openTest(t, o)
-	sh := s.shard(1, ShardConfig{Compact: true, FileDeleteDelay: -1})
+	sh := s.shard(1, ShardConfig{CleanupCompact: true, FileDeleteDelay: -1})
 	put(t, s, sh, 7, 0, "a=1", "b=1", "a=2")
 	roll(sh)
 	put(t, s, sh, -1, 0, "b=2")

@@ -94,7 +94,7 @@ func (c *compactionScheduler) usable() bool {
 func (c *compactionScheduler) rollIdle(now int64) {
 	for _, sh := range c.store.all() {
 		config := sh.config.Load()
-		if !config.Compact || sh.unusable() != nil || !c.usable() {
+		if !config.CleanupCompact || sh.unusable() != nil || !c.usable() {
 			continue
 		}
 		active := sh.list.Load().active()
@@ -240,7 +240,7 @@ func (c *compactionScheduler) record(p *compactionPlan) error {
 
 // pause waits where compaction is too fast, and stops what is not wanted any more.
 func (c *compactionScheduler) pause(sh *Shard, bytes int64) error {
-	if !c.usable() || sh.deleted.Load() || !sh.config.Load().Compact {
+	if !c.usable() || sh.deleted.Load() || !sh.config.Load().CleanupCompact {
 		return errCleanStopped
 	}
 	return c.throttle.wait(bytes)

@@ -24,7 +24,7 @@ type compactionPlan struct {
 // because some of it has waited for the longest time allowed, or because the time of a tombstone has come.
 func (sh *Shard) planClean(now int64) (p compactionPlan, due bool) {
 	config := sh.config.Load()
-	if !config.Compact || sh.cleaned.damaged.Load() || sh.unusable() != nil {
+	if !config.CleanupCompact || sh.cleaned.damaged.Load() || sh.unusable() != nil {
 		return p, false
 	}
 	start, below := sh.logStart.Load(), sh.highWatermark.Load()
@@ -54,7 +54,7 @@ func (sh *Shard) planClean(now int64) (p compactionPlan, due bool) {
 	}
 	p.ratio = float64(dirty) / float64(clean+dirty)
 	horizon := sh.cleaned.horizon.Load()
-	return p, dirty > 0 && (late || p.ratio > config.MinDirtyRatio) || horizon != 0 && horizon <= now
+	return p, dirty > 0 && (late || p.ratio > config.MinCleanableDirtyRatio) || horizon != 0 && horizon <= now
 }
 
 // job says all that the plan's compaction has to know.

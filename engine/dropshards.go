@@ -94,7 +94,9 @@ func (s *Store) SetOrphansAside(gone func(model.TopicID) bool) error {
 	for ids := range slices.Chunk(slices.SortedFunc(slices.Values(s.Orphans()), ondisk.CompareShardIDs), leaveTogether) {
 		orphans := s.detach(ids)
 		for _, sh := range orphans {
-			sh.SetConfig(ShardConfig{FileDeleteDelay: -1}) // an orphan has no readers to wait for
+			config := unconfigured
+			config.FileDeleteDelay = 0 // an orphan has no readers to wait for
+			sh.SetConfig(&config)
 		}
 		errs = append(errs, s.letGo(orphans, keep))
 	}

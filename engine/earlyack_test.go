@@ -108,7 +108,10 @@ func TestWaitingAppendIsAlwaysAnswered(t *testing.T) {
 func TestUnreplicatedRecordsStayUncommitted(t *testing.T) {
 	disk := disktest.New(1)
 	s := openSimulated(t, disk)
-	sh := s.shard(0, ShardConfig{RetentionBytes: KeepNothing})
+	sh := s.shard(0, ShardConfig{})
+	keepNothing := sh.Config()
+	keepNothing.RetentionBytes = 0
+	sh.SetConfig(&keepNothing)
 	check := func(after string, err error) {
 		t.Helper()
 		if st := sh.State(); err != nil || st.LogStart > 1 || st.HighWatermark != 1 || st.LogEnd != 2 {

@@ -287,7 +287,7 @@ func TestSyncBesideOneThatFails(t *testing.T) {
 	sh, other := s.shard(1, ShardConfig{}), s.shard(2, ShardConfig{})
 	s.append(sh, batchOf(5, 100, 1))
 	s.append(other, batchOf(5, 100, 1))
-	sh.SetConfig(ShardConfig{FlushMessages: 1})
+	sh.SetConfig(withDefaults(ShardConfig{FlushMessages: 1}))
 	slow := make(chan struct{})
 	disk.Inject(disktest.Fault{Kind: disktest.KindSync, Path: segmentPath(1, 1)})
 	disk.Inject(disktest.Fault{Kind: disktest.KindSync, Path: segmentPath(2, 1), Until: slow})

@@ -179,7 +179,7 @@ func testID(n int) model.ShardID {
 
 func (s *testStore) shard(n int, c ShardConfig) *Shard {
 	s.t.Helper()
-	sh, err := s.EnsureShard(testID(n), ShardSpec{TopicName: fmt.Sprintf("topic-%d", n), LeaderEpoch: 0, Config: c})
+	sh, err := s.EnsureShard(testID(n), ShardSpec{TopicName: fmt.Sprintf("topic-%d", n), LeaderEpoch: 0, Config: withDefaults(c)})
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -144,7 +144,7 @@ func (h *history) newModel(i int) *modelShard {
 	if i == 1 {
 		m.config.FlushMessages = 1
 	}
-	m.config.Compact = i == 0
+	m.config.CleanupCompact = i == 0
 	return m
 }
 
@@ -185,7 +185,7 @@ func (h *history) open() {
 
 func (h *history) shard(i int) *Shard {
 	h.t.Helper()
-	sh, err := h.store.EnsureShard(h.shards[i].id, ShardSpec{TopicName: "t", LeaderEpoch: h.epoch, Config: h.shards[i].config})
+	sh, err := h.store.EnsureShard(h.shards[i].id, ShardSpec{TopicName: "t", LeaderEpoch: h.epoch, Config: withDefaults(h.shards[i].config)})
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -250,7 +250,7 @@ func (h *history) appendSome(i int) {
 		if h.random.IntN(20) == 0 {
 			b = batchOf(3, 90_000, h.tag)
 		}
-		b.timestamp, b.keyed = h.clock.UnixMilli()+int64(h.random.IntN(1000)), m.config.Compact
+		b.timestamp, b.keyed = h.clock.UnixMilli()+int64(h.random.IntN(1000)), m.config.CleanupCompact
 		a := appendOf(b)
 		a.Owner = b
 		if p := h.random.IntN(6); p < 4 {
@@ -429,7 +429,7 @@ func (h *history) truncate(i int) {
 	}
 	known := false
 	for _, a := range m.appends {
-		if a.base <= at && at <= a.last && !m.config.Compact {
+		if a.base <= at && at <= a.last && !m.config.CleanupCompact {
 			cut, known = max(a.base, m.start), true
 		}
 	}
@@ -497,10 +497,9 @@ func (h *history) retain(i int) {
 	sh, m := h.shard(i), h.shards[i]
 	c := m.config
 	c.RetentionAge = 30 * time.Minute
-	c.EnsureDefaults()
-	sh.SetConfig(c)
+	sh.SetConfig(withDefaults(c))
 	err := sh.retain(h.clock.UnixMilli(), true)
-	sh.SetConfig(m.config)
+	sh.SetConfig(withDefaults(m.config))
 	if err != nil && !h.disk.IsCut() {
 		h.t.Errorf("retention: %v", err)
 	}

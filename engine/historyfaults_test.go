@@ -198,7 +198,7 @@ func (h *history) withoutIndex(bare *disktest.Disk) {
 	}
 	defer s.Close()
 	for i, m := range h.shards {
-		sh, err := s.EnsureShard(m.id, ShardSpec{TopicName: "t", LeaderEpoch: h.epoch, Config: m.config})
+		sh, err := s.EnsureShard(m.id, ShardSpec{TopicName: "t", LeaderEpoch: h.epoch, Config: withDefaults(m.config)})
 		if err != nil {
 			h.t.Fatal(err)
 		}

@@ -112,7 +112,7 @@ func TestMove(t *testing.T) {
 	if err := sh.Submit(appendOf(batchOf(1, 10, 1)), batchOf(1, 10, 1)); !errors.Is(err, ErrShardDeleted) {
 		t.Errorf("an append where it was: %v", err)
 	}
-	sh.SetConfig(ShardConfig{SegmentBytes: 700}) // by who looked the shard up before it moved
+	sh.SetConfig(withDefaults(ShardConfig{SegmentBytes: 700})) // by who looked the shard up before it moved
 	if got := p.b.Shard(testID(1)).Config().SegmentBytes; got != 700 {
 		t.Errorf("a change that came while it moved is lost: segments of %d bytes", got)
 	}

@@ -12,14 +12,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/diskio"
+	"millrace/engine/topicconfig"
 	"millrace/perf"
 )
 
 // Forever switches an age limit off.
 const Forever = time.Duration(-1)
-
-// KeepNothing is the RetentionBytes of a shard that is to be emptied.
-const KeepNothing = -2
 
 // Bounds of Options.
 const (
@@ -183,53 +181,16 @@ func (o *Options) Validate() error {
 	return errors.Join(faults...)
 }
 
-// ShardConfig is what a topic's settings say about its shards. Zero values mean the defaults of
-// EnsureDefaults.
-type ShardConfig struct {
-	// SegmentBytes is where a segment is sealed: it exceeds this by at most one append. Default 1 GiB.
-	SegmentBytes int64
-	// SegmentAge seals a segment so long after its first append, earlier by up to SegmentJitter, which differs
-	// from segment to segment. Default 7 days, no jitter.
-	SegmentAge    time.Duration
-	SegmentJitter time.Duration
-	// RetentionAge deletes a sealed segment whose largest timestamp is older; Forever never. Default 7 days.
-	RetentionAge time.Duration
-	// RetentionBytes deletes the oldest sealed segments while the others hold at least so many; -1 never,
-	// KeepNothing all of them, the active one too. Default -1.
-	RetentionBytes int64
-	// FlushMessages makes records durable before they are acknowledged as soon as so many are not yet.
-	// Default never.
-	FlushMessages int64
-	// FlushInterval makes records durable so long after they were written. Default never.
-	FlushInterval time.Duration
-	// FileDeleteDelay is the time between a segment's removal from the log and of its file. Default 1 minute.
-	// A negative one means at once.
-	FileDeleteDelay time.Duration
-	// Compact keeps of sealed segments the last record of each key. Records without a key are dropped.
-	Compact bool
-	// DeleteRetention keeps tombstones so long after the first compaction that met them. Default 24 hours.
-	DeleteRetention time.Duration
-	// MinCompactionLag leaves a segment alone whose largest timestamp is not so old. Default none.
-	MinCompactionLag time.Duration
-	// MaxCompactionLag seals and compacts what was written so long ago, whatever MinDirtyRatio says. Default
-	// never.
-	MaxCompactionLag time.Duration
-	// MinDirtyRatio leaves a shard alone while not more than this part of what could be compacted was written
-	// since the last compaction: 0 to 1.
-	MinDirtyRatio float64
-}
+// ShardConfig is the settings of a shard's topic.
+type ShardConfig = topicconfig.Topic
 
-// EnsureDefaults fills what is not set.
-func (c *ShardConfig) EnsureDefaults() {
-	fill(&c.SegmentBytes, 1<<30)
-	fill(&c.SegmentAge, 7*24*time.Hour)
-	fill(&c.RetentionAge, 7*24*time.Hour)
-	fill(&c.RetentionBytes, -1)
-	fill(&c.FlushMessages, math.MaxInt64)
-	fill(&c.FlushInterval, math.MaxInt64)
-	fill(&c.FileDeleteDelay, time.Minute)
-	fill(&c.DeleteRetention, 24*time.Hour)
-	fill(&c.MaxCompactionLag, math.MaxInt64)
+// unconfigured applies to a shard until its topic's settings are known. It neither deletes nor compacts records.
+var unconfigured = ShardConfig{
+	SegmentBytes:    1 << 30,
+	SegmentAge:      7 * 24 * time.Hour,
+	FlushMessages:   math.MaxInt64,
+	FlushInterval:   math.MaxInt64,
+	FileDeleteDelay: time.Minute,
 }
 
 // ShardSpec says what a shard is for.
@@ -238,7 +199,8 @@ type ShardSpec struct {
 	TopicName string
 	// LeaderEpoch is the epoch that appends are written under.
 	LeaderEpoch int32
-	Config      ShardConfig
+	// Config is passed to Shard.SetConfig.
+	Config *ShardConfig
 	// Record puts a new shard on record, durable after SyncRecords, so that the next start finds it here although
 	// nothing was appended.
 	Record bool

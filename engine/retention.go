@@ -52,9 +52,10 @@ func (sh *Shard) retain(now int64, byAge bool) error {
 	}
 	config := sh.config.Load()
 	expired := func(s *segment) bool {
-		return byAge && config.RetentionAge >= 0 && now-s.retentionTime() > config.RetentionAge.Milliseconds()
+		return byAge && config.CleanupDelete && config.RetentionAge >= 0 && now-s.retentionTime() > config.RetentionAge.Milliseconds()
 	}
-	start, nothing := sh.logStart.Load(), config.RetentionBytes == KeepNothing
+	bySize := config.CleanupDelete && config.RetentionBytes >= 0
+	start, nothing := sh.logStart.Load(), bySize && config.RetentionBytes == 0
 	if !active.empty() && (nothing || expired(active) || active.next.Load() <= start) {
 		sh.rollAndWait()
 	}
@@ -65,7 +66,7 @@ func (sh *Shard) retain(now int64, byAge bool) error {
 	n := 0
 	for _, s := range list.segments[:max(len(list.segments)-1, 0)] {
 		bytes := s.published.Load()
-		tooMany := nothing || config.RetentionBytes >= 0 && size-bytes >= config.RetentionBytes
+		tooMany := nothing || bySize && size-bytes >= config.RetentionBytes
 		if s.next.Load() > sh.highWatermark.Load() || !expired(s) && !tooMany && s.next.Load() > start {
 			break
 		}

@@ -34,7 +34,7 @@ func (sh *Shard) tooOld(s *segment, config *ShardConfig, now int64) bool {
 		draw, _ := bits.Mul64(mix(uint64(sh.identity)<<32^s.number), uint64(config.SegmentJitter))
 		age -= min(age, time.Duration(draw))
 	}
-	if config.Compact {
+	if config.CleanupCompact {
 		age = min(age, config.MaxCompactionLag)
 	}
 	return now-s.begun() >= age.Milliseconds()

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -107,11 +108,8 @@ func (sh *Shard) State() State {
 // Gone tells whether the shard was dropped or moved. It does not block or allocate.
 func (sh *Shard) Gone() bool { return sh.deleted.Load() }
 
-// SetConfig changes the settings, from the next append or look on.
-func (sh *Shard) SetConfig(c ShardConfig) {
-	c.EnsureDefaults()
-	sh.config.Store(&c)
-}
+// SetConfig replaces the settings. c is shared and must not change afterwards; with nil the shard keeps all records.
+func (sh *Shard) SetConfig(c *ShardConfig) { sh.config.Store(cmp.Or(c, &unconfigured)) }
 
 // Config returns the settings.
 func (sh *Shard) Config() ShardConfig { return *sh.config.Load() }
@@ -231,7 +229,7 @@ func newShard(s *Store, id model.ShardID) *Shard {
 	sh.list.Store(&segmentList{})
 	sh.nextNumber = 1
 	sh.replicatedEnd = Unreplicated
-	sh.SetConfig(ShardConfig{})
+	sh.SetConfig(nil)
 	return sh
 }
 

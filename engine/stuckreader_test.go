@@ -43,7 +43,7 @@ func TestRepairedGapIsAWholeLog(t *testing.T) {
 				t.Fatal(err)
 			}
 			s = openTest(t, o)
-			sh = s.shard(1, ShardConfig{Compact: true})
+			sh = s.shard(1, ShardConfig{CleanupCompact: true})
 			wantLog(t, sh, want)
 			if _, _, _, found, err := sh.OffsetForTimestamp(0); !found || err != nil {
 				t.Errorf("search by time: found %v, %v", found, err)

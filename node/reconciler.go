@@ -3,10 +3,8 @@ package node
 import (
 	"fmt"
 	"log/slog"
-	"math"
 	"slices"
 	"sync"
-	"time"
 
 	"millrace/engine"
 	"millrace/engine/model"
@@ -63,7 +61,7 @@ func (r *reconciler) follow(change cluster.TopicChange, resolver *config.Resolve
 	if change.New == nil {
 		return
 	}
-	settings := shardConfig(resolver.Topic(change.New.Configs))
+	settings := resolver.Topic(change.New.Configs)
 	for p := range change.New.Partitions {
 		if r.hosts(change.New, int32(p)) {
 			r.ensure(change.New, int32(p), settings)
@@ -76,7 +74,7 @@ func (r *reconciler) hosts(t *cluster.Topic, partition int32) bool {
 	return p != nil && slices.Contains(p.Replicas, r.nodeID)
 }
 
-func (r *reconciler) ensure(t *cluster.Topic, partition int32, settings engine.ShardConfig) {
+func (r *reconciler) ensure(t *cluster.Topic, partition int32, settings *config.Topic) {
 	id, epoch := model.ShardID{Topic: t.ID, Partition: partition}, t.Partitions[partition].LeaderEpoch
 	if sh := r.dirs.Shard(id); sh != nil {
 		sh.SetLeaderEpoch(epoch)
@@ -151,39 +149,4 @@ func (n *Node) RemoveOrphans() error {
 		n.Logger.Info("shards of topics that do not exist taken away", "shards", orphans)
 	}
 	return nil
-}
-
-// shardConfig is what a topic's settings say about its shards. The engine takes zero for "not set", so zero
-// becomes the least value there is.
-func shardConfig(t *config.Topic) engine.ShardConfig {
-	c := engine.ShardConfig{
-		SegmentBytes: t.SegmentBytes, SegmentAge: orLeast(t.SegmentAge), SegmentJitter: t.SegmentJitter,
-		RetentionAge: orLeast(t.RetentionAge), RetentionBytes: max(t.RetentionBytes, -1),
-		FlushMessages: max(t.FlushMessages, 1), FlushInterval: orLeast(t.FlushInterval), FileDeleteDelay: t.FileDeleteDelay,
-		Compact: t.CleanupCompact, DeleteRetention: orLeast(t.DeleteRetention), MinDirtyRatio: t.MinCleanableDirtyRatio,
-		MinCompactionLag: t.MinCompactionLag, MaxCompactionLag: orLeast(t.MaxCompactionLag),
-	}
-	if t.FileDeleteDelay == 0 {
-		c.FileDeleteDelay = -1
-	}
-	if c.RetentionBytes == 0 {
-		c.RetentionBytes = engine.KeepNothing
-	}
-	if t.RetentionAge < 0 || !t.CleanupDelete {
-		c.RetentionAge = engine.Forever
-	}
-	if !t.CleanupDelete {
-		c.RetentionBytes = -1
-	}
-	if t.FlushInterval < 0 {
-		c.FlushInterval = math.MaxInt64
-	}
-	return c
-}
-
-func orLeast(d time.Duration) time.Duration {
-	if d == 0 {
-		return 1
-	}
-	return d
 }

@@ -226,7 +226,7 @@ func (h *powerHistory) shrink() {
 			if sh := h.shard(topic, p); sh != nil {
 				c := sh.Config()
 				c.SegmentBytes, c.RetentionAge, c.FileDeleteDelay = 8<<10, engine.Forever, -1
-				sh.SetConfig(c)
+				sh.SetConfig(&c)
 			}
 		}
 	}

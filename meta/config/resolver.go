@@ -167,59 +167,6 @@ func (r *Resolver) Upkeep() Upkeep {
 	return u
 }
 
-func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
-	value := func(name string) Parsed { return r.topicValue(name, overrides) }
-	number := func(name string) int64 { return value(name).Number }
-	duration := func(name string) time.Duration { return milliseconds(number(name)) }
-	t := &Topic{
-		Compression:                 compressionOf(value("compression.type").Text),
-		CompressionGzipLevel:        int(number("compression.gzip.level")),
-		CompressionLZ4Level:         int(number("compression.lz4.level")),
-		CompressionZstdLevel:        int(number("compression.zstd.level")),
-		MessageBytesMax:             int(number("max.message.bytes")),
-		DecompressedMessageBytesMax: int(number("max.decompressed.message.bytes")),
-		LogAppendTime:               value("message.timestamp.type").Text == "LogAppendTime",
-		TimestampBeforeMaxMS:        number("message.timestamp.before.max.ms"),
-		TimestampAfterMaxMS:         number("message.timestamp.after.max.ms"),
-		RetentionBytes:              number("retention.bytes"),
-		RetentionAge:                -1,
-		SegmentBytes:                number("segment.bytes"),
-		SegmentAge:                  duration("segment.ms"),
-		SegmentJitter:               duration("segment.jitter.ms"),
-		FlushMessages:               number("flush.messages"),
-		FlushInterval:               duration("flush.ms"),
-		FileDeleteDelay:             duration("file.delete.delay.ms"),
-		DeleteRetention:             duration("delete.retention.ms"),
-		MinCleanableDirtyRatio:      value("min.cleanable.dirty.ratio").Double,
-		MinCompactionLag:            duration("min.compaction.lag.ms"),
-		MaxCompactionLag:            duration("max.compaction.lag.ms"),
-	}
-	for _, policy := range value("cleanup.policy").List {
-		t.CleanupDelete = t.CleanupDelete || policy == "delete"
-		t.CleanupCompact = t.CleanupCompact || policy == "compact"
-	}
-	if age := number("retention.ms"); age >= 0 {
-		t.RetentionAge = milliseconds(age)
-	}
-	return t
-}
-
-func compressionOf(text string) Compression {
-	switch text {
-	case "uncompressed":
-		return CompressionUncompressed
-	case "gzip":
-		return CompressionGzip
-	case "snappy":
-		return CompressionSnappy
-	case "lz4":
-		return CompressionLZ4
-	case "zstd":
-		return CompressionZstd
-	}
-	return CompressionProducer
-}
-
 // DescribeTopic returns every config of a topic with these overrides, in the order of names.
 func (r *Resolver) DescribeTopic(overrides map[string]string) []Entry {
 	return r.describe(TopicDefinitions(), overrides)

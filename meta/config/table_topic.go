@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"time"
 )
 
 const (
@@ -32,6 +33,44 @@ func topicTable() []*Definition {
 		}
 	}
 	return list
+}
+
+// parseTopic resolves every effective row of topicTable into its field.
+func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
+	value := func(name string) Parsed { return r.topicValue(name, overrides) }
+	number := func(name string) int64 { return value(name).Number }
+	duration := func(name string) time.Duration { return milliseconds(number(name)) }
+	t := &Topic{
+		Compression:                 compressionOf(value("compression.type").Text),
+		CompressionGzipLevel:        int(number("compression.gzip.level")),
+		CompressionLZ4Level:         int(number("compression.lz4.level")),
+		CompressionZstdLevel:        int(number("compression.zstd.level")),
+		MessageBytesMax:             int(number("max.message.bytes")),
+		DecompressedMessageBytesMax: int(number("max.decompressed.message.bytes")),
+		LogAppendTime:               value("message.timestamp.type").Text == "LogAppendTime",
+		TimestampBeforeMaxMS:        number("message.timestamp.before.max.ms"),
+		TimestampAfterMaxMS:         number("message.timestamp.after.max.ms"),
+		RetentionBytes:              number("retention.bytes"),
+		RetentionAge:                -1,
+		SegmentBytes:                number("segment.bytes"),
+		SegmentAge:                  duration("segment.ms"),
+		SegmentJitter:               duration("segment.jitter.ms"),
+		FlushMessages:               number("flush.messages"),
+		FlushInterval:               duration("flush.ms"),
+		FileDeleteDelay:             duration("file.delete.delay.ms"),
+		DeleteRetention:             duration("delete.retention.ms"),
+		MinCleanableDirtyRatio:      value("min.cleanable.dirty.ratio").Double,
+		MinCompactionLag:            duration("min.compaction.lag.ms"),
+		MaxCompactionLag:            duration("max.compaction.lag.ms"),
+	}
+	for _, policy := range value("cleanup.policy").List {
+		t.CleanupDelete = t.CleanupDelete || policy == "delete"
+		t.CleanupCompact = t.CleanupCompact || policy == "compact"
+	}
+	if age := number("retention.ms"); age >= 0 {
+		t.RetentionAge = milliseconds(age)
+	}
+	return t
 }
 
 func checked(d *Definition, check func(Parsed) error, valid string) *Definition {

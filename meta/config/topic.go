@@ -1,46 +1,35 @@
 package config
 
-import "time"
+import "millrace/engine/topicconfig"
+
+// Topic holds the settings in force for a topic.
+type Topic = topicconfig.Topic
 
 // Compression is what compression.type names.
-type Compression uint8
+type Compression = topicconfig.Compression
 
-// The codecs. CompressionProducer leaves the choice to the broker, which then fetches uncompressed.
+// The codecs.
 const (
-	CompressionProducer Compression = iota
-	CompressionUncompressed
-	CompressionGzip
-	CompressionSnappy
-	CompressionLZ4
-	CompressionZstd
+	CompressionProducer     = topicconfig.CompressionProducer
+	CompressionUncompressed = topicconfig.CompressionUncompressed
+	CompressionGzip         = topicconfig.CompressionGzip
+	CompressionSnappy       = topicconfig.CompressionSnappy
+	CompressionLZ4          = topicconfig.CompressionLZ4
+	CompressionZstd         = topicconfig.CompressionZstd
 )
 
-// Topic holds the values that take effect for one topic. It is immutable and shared by all topics that
-// have the same overrides, so that holding one per partition costs a pointer.
-type Topic struct {
-	Compression          Compression
-	CompressionGzipLevel int
-	CompressionLZ4Level  int
-	CompressionZstdLevel int
-
-	MessageBytesMax             int // max.message.bytes
-	DecompressedMessageBytesMax int // max.decompressed.message.bytes, of one record
-
-	LogAppendTime          bool  // message.timestamp.type
-	TimestampBeforeMaxMS   int64 // message.timestamp.before.max.ms
-	TimestampAfterMaxMS    int64 // message.timestamp.after.max.ms
-	CleanupDelete          bool  // cleanup.policy holds delete
-	CleanupCompact         bool  // cleanup.policy holds compact
-	RetentionBytes         int64
-	RetentionAge           time.Duration // -1: forever
-	SegmentBytes           int64
-	SegmentAge             time.Duration
-	SegmentJitter          time.Duration
-	FlushMessages          int64         // math.MaxInt64: never
-	FlushInterval          time.Duration // math.MaxInt64: never
-	FileDeleteDelay        time.Duration
-	DeleteRetention        time.Duration
-	MinCleanableDirtyRatio float64
-	MinCompactionLag       time.Duration
-	MaxCompactionLag       time.Duration
+func compressionOf(text string) Compression {
+	switch text {
+	case "uncompressed":
+		return CompressionUncompressed
+	case "gzip":
+		return CompressionGzip
+	case "snappy":
+		return CompressionSnappy
+	case "lz4":
+		return CompressionLZ4
+	case "zstd":
+		return CompressionZstd
+	}
+	return CompressionProducer
 }

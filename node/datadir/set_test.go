@@ -26,7 +26,7 @@ func TestDirectoryFailsWhileServing(t *testing.T) {
 	}
 	defer d.Close()
 	ensure := func(partition int32) *engine.Shard {
-		sh, err := d.Ensure(model.ShardID{Topic: model.TopicID{1}, Partition: partition}, engine.ShardSpec{TopicName: "a", Config: engine.ShardConfig{SegmentBytes: 1 << 20}}, false)
+		sh, err := d.Ensure(model.ShardID{Topic: model.TopicID{1}, Partition: partition}, engine.ShardSpec{TopicName: "a", Config: &engine.ShardConfig{SegmentBytes: 1 << 20}}, false)
 		if err != nil {
 			t.Fatal(err)
 		}
