@@ -76,6 +76,9 @@ func (o *opener) run() { runRounds(o.wake, o.stop, o.round) }
 
 func (o *opener) round() bool {
 	shards := o.next(make([]*Shard, 0, openerBatchMax))
+	if len(shards) == 0 {
+		return false
+	}
 	o.batch.writeShards(shards, o.batch.store.nowMillis())
 	for _, sh := range shards {
 		sh.mu.Lock()
@@ -86,5 +89,5 @@ func (o *opener) round() bool {
 			sh.writer.enqueue(sh)
 		}
 	}
-	return len(shards) > 0
+	return true
 }
