@@ -19,7 +19,10 @@ import (
 // errZstdVersion refuses zstd from clients whose version does not know it (KIP-110).
 var errZstdVersion = fmt.Errorf("%w: zstd needs Produce version 7", recordbatch.ErrUnsupportedCodec)
 
-// produceRequest is a request whose appends are under way. Pooled per loop.
+// produceRequest is a request whose appends are under way. It is pooled per loop. The stages, in order: the frame is
+// checked to be whole; a request of many partitions is charged against the bytes in flight, and waits if it does not
+// fit; the client's quota is charged; each batch is looked up, validated and submitted, on the loop up to loopWorkMax
+// and on a worker beyond; the response is sent when the last append has come back through Appended.
 type produceRequest struct {
 	e       *exchange
 	acks    int16

@@ -74,6 +74,29 @@ func (e *exchange) keepLast(n int) { e.Discard(len(e.Frame) - n) }
 // flexible tells whether the request's version has compact types and tagged fields.
 func (e *exchange) flexible() bool { return e.api.flexibleIn(e.version) }
 
+// OnFrame is called by netio with each request. A request that is not Produce or Fetch waits until all
+// before it on its connection are finished, and holds up those behind it.
+func (s *Server) OnFrame(x *netio.Exchange) {
+	c := x.Conn.State.(*conn)
+	e := c.loop.newExchange(x, c)
+	r := wire.NewReader(x.Frame, false)
+	var h wire.Header
+	h.ParseStart(&r)
+	a := s.apiOf(h.Key)
+	if r.Bad() || a == nil || !a.admits(h.Version) {
+		c.loop.refuse(e, &h, "unknown api or version")
+		return
+	}
+	h.ParseRest(&r, a.flexibleIn(h.Version))
+	if r.Bad() {
+		c.loop.refuse(e, &h, "malformed request header")
+		return
+	}
+	e.api, e.version, e.correlation, e.clientID, e.body = a, h.Version, h.Correlation, h.ClientID, r.Rest()
+	c.count(h.ClientID)
+	c.enqueue(e)
+}
+
 // count notes a request of a client id.
 func (c *conn) count(clientID []byte) {
 	if !c.client.Is(clientID) {
@@ -206,4 +229,21 @@ func (l *loop) refuse(e *exchange, h *wire.Header, reason string) {
 	l.server.metrics.Refused.Add(1)
 	e.Close(reason)
 	l.freeExchange(e)
+}
+
+func (l *loop) newExchange(x *netio.Exchange, c *conn) *exchange {
+	if n := len(l.freeExchanges); n > 0 {
+		e := l.freeExchanges[n-1]
+		l.freeExchanges = l.freeExchanges[:n-1]
+		e.Exchange, e.conn = x, c
+		return e
+	}
+	return &exchange{Exchange: x, conn: c}
+}
+
+func (l *loop) freeExchange(e *exchange) {
+	*e = exchange{}
+	if len(l.freeExchanges) < freeListMax {
+		l.freeExchanges = append(l.freeExchanges, e)
+	}
 }

@@ -31,10 +31,6 @@ type readPlace struct {
 	shard     *engine.Shard // nil: not by offset
 }
 
-func (f *fetchRequest) place(s *fetchSlot) readPlace {
-	return readPlace{topic: s.found.Topic.Name, partition: s.partition, offset: s.offset, shard: s.found.Shard}
-}
-
 // readFailed notes that a read of stored bytes failed and returns the code to answer.
 func (s *Server) readFailed(p readPlace, err error) int16 {
 	code := errcode.Of(err)

@@ -288,3 +288,16 @@ func uvarintSize(v uint64) int {
 	}
 	return n
 }
+
+// putThrottle puts the time to wait into a reply to Fetch, behind length, correlation and the tags of the header.
+func (f *fetchRequest) putThrottle(reply []byte, milliseconds int32) {
+	at := 8
+	if f.e.flexible() {
+		at++
+	}
+	binary.BigEndian.PutUint32(reply[at:], uint32(milliseconds))
+}
+
+func (f *fetchRequest) place(s *fetchSlot) readPlace {
+	return readPlace{topic: s.found.Topic.Name, partition: s.partition, offset: s.offset, shard: s.found.Shard}
+}

@@ -8,6 +8,7 @@ import (
 	"millrace/kafka/errcode"
 	"millrace/kafka/fetchsession"
 	"millrace/kafka/wire"
+	"millrace/meta/cluster"
 	"millrace/node"
 )
 
@@ -321,4 +322,12 @@ func (f *fetchRequest) addSlot(id model.TopicID, p fetchedPartition) {
 	s := &f.slots[len(f.slots)-1]
 	*s = fetchSlot{topic: id, partition: p.index, offset: p.offset, maxBytes: int(p.maxBytes),
 		leaderEpoch: p.leaderEpoch, lastFetchedEpoch: p.lastFetchedEpoch, divergesEpoch: -1}
+}
+
+// withinQuota makes f ask for no more than its client may get at once.
+func (f *fetchRequest) withinQuota() {
+	if most, limited := f.e.conn.quota.Burst(cluster.ConsumerByteRate); limited {
+		f.maxBytes = int(min(float64(f.maxBytes), most))
+		f.minBytes = min(f.minBytes, f.maxBytes)
+	}
 }

@@ -91,23 +91,6 @@ func (l *loop) armTimer() {
 	l.net.SetTimer(l.server, l.server.started.Add(time.Duration(at)))
 }
 
-func (l *loop) newExchange(x *netio.Exchange, c *conn) *exchange {
-	if n := len(l.freeExchanges); n > 0 {
-		e := l.freeExchanges[n-1]
-		l.freeExchanges = l.freeExchanges[:n-1]
-		e.Exchange, e.conn = x, c
-		return e
-	}
-	return &exchange{Exchange: x, conn: c}
-}
-
-func (l *loop) freeExchange(e *exchange) {
-	*e = exchange{}
-	if len(l.freeExchanges) < freeListMax {
-		l.freeExchanges = append(l.freeExchanges, e)
-	}
-}
-
 // Bounds of the pooled objects of each kind that one loop keeps, and of what the requests among them hold.
 const (
 	freeListMax  = 1024

@@ -58,9 +58,8 @@ func (s *Server) APIName(key int) (string, bool) {
 	return a.name, true
 }
 
-func (m *Metrics) request(e *exchange, now time.Time) {
-	r := &m.Requests[e.api.key]
-	took := now.Sub(e.Received)
+func (m *Metrics) request(key int16, took time.Duration) {
+	r := &m.Requests[key]
 	r.Count.Add(1)
 	r.Micros.Add(took.Microseconds())
 	bucket := 0

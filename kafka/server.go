@@ -119,29 +119,6 @@ func (s *Server) OnClose(c *netio.Conn) {
 // OnTimer is called by netio.
 func (s *Server) OnTimer(l *netio.Loop) { s.loops[l.Index()].onTimer() }
 
-// OnFrame is called by netio with each request. A request that is not Produce or Fetch waits until all
-// before it on its connection are finished, and holds up those behind it.
-func (s *Server) OnFrame(x *netio.Exchange) {
-	c := x.Conn.State.(*conn)
-	e := c.loop.newExchange(x, c)
-	r := wire.NewReader(x.Frame, false)
-	var h wire.Header
-	h.ParseStart(&r)
-	a := s.apiOf(h.Key)
-	if r.Bad() || a == nil || !a.admits(h.Version) {
-		c.loop.refuse(e, &h, "unknown api or version")
-		return
-	}
-	h.ParseRest(&r, a.flexibleIn(h.Version))
-	if r.Bad() {
-		c.loop.refuse(e, &h, "malformed request header")
-		return
-	}
-	e.api, e.version, e.correlation, e.clientID, e.body = a, h.Version, h.Correlation, h.ClientID, r.Rest()
-	c.count(h.ClientID)
-	c.enqueue(e)
-}
-
 func (s *Server) apiOf(key int16) *api {
 	if key < 0 || key >= keyMax {
 		return nil

@@ -32,7 +32,7 @@ type phases struct{ read, queue, work, wait, send time.Duration }
 // answered counts a request that is answered now, and notes its phases for when the answer has gone out.
 func (s *Server) answered(e *exchange) {
 	now := s.o.Now()
-	s.metrics.request(e, now)
+	s.metrics.request(e.api.key, now.Sub(e.Received))
 	least := time.Duration(s.slow.least.Load())
 	if least <= 0 || e.api.waits {
 		return

@@ -1,8 +1,6 @@
 package kafka
 
 import (
-	"encoding/binary"
-
 	"millrace/meta/cluster"
 	"millrace/node/quota"
 )
@@ -37,21 +35,4 @@ func (c *conn) mute(t quota.Throttle) {
 // overQuota tells whether a fetch is answered without records.
 func (c *conn) overQuota() bool {
 	return c.quota.Record(cluster.ConsumerByteRate, 0) > 0 || c.quota.Record(cluster.RequestPercentage, 0) > 0
-}
-
-// withinQuota makes f ask for no more than its client may get at once.
-func (f *fetchRequest) withinQuota() {
-	if most, limited := f.e.conn.quota.Burst(cluster.ConsumerByteRate); limited {
-		f.maxBytes = int(min(float64(f.maxBytes), most))
-		f.minBytes = min(f.minBytes, f.maxBytes)
-	}
-}
-
-// putThrottle puts the time to wait into a reply to Fetch, behind length, correlation and the tags of the header.
-func (f *fetchRequest) putThrottle(reply []byte, milliseconds int32) {
-	at := 8
-	if f.e.flexible() {
-		at++
-	}
-	binary.BigEndian.PutUint32(reply[at:], uint32(milliseconds))
 }

@@ -19,7 +19,7 @@ import (
 func TestRepliesLeaveInRequestOrder(t *testing.T) { overBoth(t, testRepliesLeaveInRequestOrder) }
 
 func testRepliesLeaveInRequestOrder(t *testing.T, w protocol) {
-	var k keeper
+	var k heldExchanges
 	s := w.start(t, Options{Handler: &handler{onFrame: k.keep}})
 	c := dial(t, s)
 	const n = 200
@@ -56,7 +56,7 @@ func TestExchangeCloseSendsEarlierAnswersOnly(t *testing.T) {
 }
 
 func testExchangeCloseSendsEarlierAnswersOnly(t *testing.T, w protocol) {
-	var k keeper
+	var k heldExchanges
 	closed := make(chan struct{})
 	s := w.start(t, Options{Handler: &handler{onFrame: k.keep, onClose: func(*Conn) { close(closed) }}})
 	c := dial(t, s)
@@ -100,7 +100,7 @@ func testConnCloseInsideOnFrame(t *testing.T, w protocol) {
 func TestFinishAfterClose(t *testing.T) { overBoth(t, testFinishAfterClose) }
 
 func testFinishAfterClose(t *testing.T, w protocol) {
-	var k keeper
+	var k heldExchanges
 	closed := make(chan struct{})
 	s := w.start(t, Options{Handler: &handler{onFrame: k.keep, onClose: func(*Conn) { close(closed) }}})
 	c := dial(t, s)
@@ -120,7 +120,7 @@ func testFinishAfterClose(t *testing.T, w protocol) {
 func TestL09HalfClosedGetsItsAnswers(t *testing.T) { overBoth(t, testL09HalfClosedGetsItsAnswers) }
 
 func testL09HalfClosedGetsItsAnswers(t *testing.T, w protocol) {
-	var k keeper
+	var k heldExchanges
 	s := w.start(t, Options{Handler: &handler{onFrame: k.keep}})
 	c := dial(t, s)
 	const n = 50
@@ -208,7 +208,7 @@ func TestInflightBytesStayBounded(t *testing.T) { overBoth(t, testInflightBytesS
 
 func testInflightBytesStayBounded(t *testing.T, w protocol) {
 	const sockets, frames, frameBytes, inflightMax = 50, 22, 200_000, 4 << 20
-	var k keeper
+	var k heldExchanges
 	pool := perf.NewPool(1 << 20)
 	s := w.start(t, Options{Pool: pool, Loops: 2, FrameBytesMax: 1 << 20, InflightBytesMax: inflightMax,
 		Handler: &handler{onFrame: k.keep}})
@@ -319,7 +319,7 @@ func testStalledFrameIsCutWhileOthersWait(t *testing.T, w protocol) {
 func TestChargeCountsUntilFinished(t *testing.T) { overBoth(t, testChargeCountsUntilFinished) }
 
 func testChargeCountsUntilFinished(t *testing.T, w protocol) {
-	var k keeper
+	var k heldExchanges
 	s := w.start(t, Options{InflightBytesMax: 2 << 20, FrameBytesMax: 1 << 16, Handler: &handler{onFrame: k.keep}})
 	c := dial(t, s)
 	send(t, c, w.appendFrame(nil, []byte("x")))
@@ -341,7 +341,7 @@ func testChargeCountsUntilFinished(t *testing.T, w protocol) {
 func TestOpenExchangesAreBounded(t *testing.T) { overBoth(t, testOpenExchangesAreBounded) }
 
 func testOpenExchangesAreBounded(t *testing.T, w protocol) {
-	var k keeper
+	var k heldExchanges
 	s := w.start(t, Options{Handler: &handler{onFrame: k.keep}})
 	c := dial(t, s)
 	const n = 5000

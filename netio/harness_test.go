@@ -184,14 +184,14 @@ func closedByPeer(t testing.TB, c net.Conn) {
 	}
 }
 
-// keeper holds exchanges open until the test finishes them on their loops.
-type keeper struct {
+// heldExchanges holds exchanges open until the test finishes them on their loops.
+type heldExchanges struct {
 	mu   sync.Mutex
 	held []*Exchange
 	n    atomic.Int64
 }
 
-func (k *keeper) keep(x *Exchange) {
+func (k *heldExchanges) keep(x *Exchange) {
 	x.Retain()
 	k.mu.Lock()
 	k.held = append(k.held, x)
@@ -200,7 +200,7 @@ func (k *keeper) keep(x *Exchange) {
 }
 
 // finish hands every exchange held to f, on its loop.
-func (k *keeper) finish(f func(x *Exchange)) {
+func (k *heldExchanges) finish(f func(x *Exchange)) {
 	k.mu.Lock()
 	held := k.held
 	k.held = nil

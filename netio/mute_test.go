@@ -18,7 +18,7 @@ func onLoop(s *Server, f func()) {
 func TestMute(t *testing.T) {
 	var muted *Conn
 	frames := 0
-	k := &keeper{}
+	k := &heldExchanges{}
 	s := start(t, Options{Loops: 1, Handler: &handler{onFrame: func(x *Exchange) {
 		frames++
 		if string(x.Frame) == "mute" {

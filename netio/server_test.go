@@ -18,7 +18,7 @@ import (
 )
 
 func TestStopWaitsForDueAnswers(t *testing.T) {
-	var k keeper
+	var k heldExchanges
 	s := start(t, Options{Loops: 2, DrainTimeout: time.Minute, DrainStallTimeout: time.Minute, Handler: &handler{onFrame: k.keep}})
 	idle, busy := dial(t, s), dial(t, s)
 	send(t, busy, appendFrame(nil, []byte("due")))
@@ -47,7 +47,7 @@ func TestStopWaitsForDueAnswers(t *testing.T) {
 }
 
 func TestStopGivesUpAfterDrainTimeout(t *testing.T) {
-	var k keeper
+	var k heldExchanges
 	closed := make(chan *Conn, 1)
 	s := start(t, Options{DrainTimeout: 30 * time.Millisecond,
 		Handler: &handler{onFrame: k.keep, onClose: func(c *Conn) { closed <- c }}})
@@ -196,7 +196,7 @@ func TestConnectionsMaxRespectsDescriptors(t *testing.T) {
 
 // 500 connections, half of them reset in the middle of a request, leave no descriptor or goroutine.
 func TestL05ConnectsAndResetsLeaveNothing(t *testing.T) {
-	var k keeper
+	var k heldExchanges
 	s := start(t, Options{Loops: 2, Handler: &handler{onFrame: func(x *Exchange) {
 		if len(x.Frame)%2 == 0 {
 			k.keep(x)
@@ -239,7 +239,7 @@ func TestL05ConnectsAndResetsLeaveNothing(t *testing.T) {
 	eventually(t, "goroutines back", func() bool { return runtime.NumGoroutine() <= goroutines })
 }
 
-func (k *keeper) openConns() int64 {
+func (k *heldExchanges) openConns() int64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	open := make(map[uint64]bool)
