@@ -5,8 +5,6 @@ import (
 	"sort"
 	"sync"
 	"time"
-
-	"millrace/perf"
 )
 
 // fileReaper is the goroutine that closes unused files, deletes files after their delay, and releases the preallocated
@@ -94,15 +92,8 @@ func (f *fileReaper) round(now time.Time) time.Duration {
 	for _, s := range seals {
 		f.giveBack(s)
 	}
-	if len(due) > 0 {
-		f.store.opts.Lender.During(func() {
-			_ = perf.Aside(func() error {
-				for i := 0; i < len(due) && !stopped(f.stop); i++ {
-					f.carryOut(&due[i])
-				}
-				return nil
-			})
-		})
+	for i := 0; i < len(due) && !stopped(f.stop); i++ {
+		f.carryOut(&due[i])
 	}
 	return next
 }

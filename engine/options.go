@@ -45,9 +45,7 @@ type Options struct {
 	// IndexFS is the file system of the index store; nil means the operating system's.
 	IndexFS vfs.FS
 	Pool    *perf.Pool
-	// Lender is the program's one; default: a new one.
-	Lender *perf.Lender
-	Logger *slog.Logger
+	Logger  *slog.Logger
 	// Watch, where set, is given early what of Store.Waiting holds for Open as well, which may wait for the index store.
 	Watch func(waiting func() error)
 	// Now is the only clock that decides about data: ages of segments and producers, times in files.
@@ -121,9 +119,6 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.Pool == nil {
 		o.Pool = perf.NewPool(64 << 20)
-	}
-	if o.Lender == nil {
-		o.Lender = new(perf.Lender)
 	}
 	fill(&o.Writers, 1)
 	fill(&o.IndexCacheBytes, indexCacheDefault)

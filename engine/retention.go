@@ -76,9 +76,7 @@ func (sh *Shard) retain(now int64, byAge bool) error {
 	if n == 0 {
 		return nil
 	}
-	var err error
-	sh.store.opts.Lender.During(func() { err = sh.deleteSegments(n, list.segments[n].base) })
-	return err
+	return sh.deleteSegments(n, list.segments[n].base)
 }
 
 // rollAndWait lets the writer seal the active segment.

@@ -151,6 +151,7 @@ func (d *fetchReader) resolve(f *fetchRequest) (failed bool) {
 	for i := range f.slots {
 		s := &f.slots[i]
 		s.spanBytes, s.divergesEpoch, s.recordBytes = 0, -1, 0
+		f.giveWayAt(i)
 		s.check(d.lookup, f)
 		failed = failed || s.code != errcode.None || s.divergesEpoch >= 0
 	}
@@ -196,6 +197,7 @@ func (s *fetchSlot) checkDivergence() {
 func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 	left := f.maxBytes
 	for i := range f.slots {
+		f.giveWayAt(i)
 		s := &f.slots[i]
 		if s.code != errcode.None || s.divergesEpoch >= 0 || s.offset >= s.upTo || (left <= 0 && total > 0) {
 			continue

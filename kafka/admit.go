@@ -28,10 +28,8 @@ func (l *loop) admit(e *exchange) {
 		return
 	}
 	l.server.node.Work.Run(work.Busy, func() {
-		l.server.o.Lender.During(func() {
-			bytes, err := e.api.estimate(version, e.body)
-			l.net.Post(&estimate{l, e, bytes, err})
-		})
+		bytes, err := e.api.estimate(version, e.body)
+		l.net.Post(&estimate{l, e, bytes, err})
 	})
 }
 

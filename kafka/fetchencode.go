@@ -126,6 +126,7 @@ func (f *fetchRequest) encodeTopic(c *fetchEncoder, w *replyWriter, topics *coun
 	for i := first; i < next; i++ {
 		at := len(w.b)
 		s := &f.slots[i]
+		f.giveWayAt(i)
 		f.encodePartition(c, w, s)
 		if f.news(s) || f.full || s.divergesEpoch >= 0 {
 			partitions.n++

@@ -264,8 +264,10 @@ func (d *fetchReader) fillSlots(f *fetchRequest, topics *wire.Reader) {
 		f.names = slices.Grow(f.names, fetchedNameBytes(*topics, f.e.version))
 	}
 	ok := true
-	name, nameFrom := []byte(nil), 0
+	name, nameFrom, named := []byte(nil), 0, 0
 	eachFetched(topics, f.e.version, func(n []byte, id model.TopicID, p fetchedPartition) {
+		f.giveWayAt(named)
+		named++
 		if f.usesIDs {
 			if !d.replaceSlot(f, fetchsession.Key{Topic: id, Index: p.index}, p) {
 				f.addSlot(id, p)

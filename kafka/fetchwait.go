@@ -155,7 +155,7 @@ func (l *loop) fetchWide(f *fetchRequest, hurried bool) {
 	f.e.conn.alone++
 	l.server.metrics.FetchesBlocking.Add(1)
 	q, credit := f.e.conn.quota, f.e.conn.credit()
-	l.server.node.Work.Run(work.Large, func() { l.server.o.Lender.During(func() { q.During(func() { f.runWide(hurried, credit) }) }) })
+	l.server.node.Work.Run(work.Large, func() { q.During(func() { f.runWide(hurried, credit) }) })
 }
 
 // runWide makes the reply or, where there is too little to send, none.
@@ -218,4 +218,11 @@ func codecOf(c *config.Topic) (codec model.Codec, level int) {
 		return model.CodecZstd, c.CompressionZstdLevel
 	}
 	return model.CodecNone, 0
+}
+
+// giveWayAt is called for each partition. Only a wide request, which is on a worker, gives way.
+func (f *fetchRequest) giveWayAt(slot int) {
+	if f.wide {
+		giveWayAt(slot)
+	}
 }

@@ -32,7 +32,7 @@ func (l *loop) work(e *exchange) {
 	case e.api.key == keyApiVersions:
 		j.run() // a client begins with it, it costs microseconds, and slow requests must not hold it up
 	case e.charged > largeRequest:
-		l.server.node.Work.Run(work.Large, func() { l.server.o.Lender.During(j.run) })
+		l.server.node.Work.Run(work.Large, j.run)
 	default:
 		l.server.node.Work.Run(work.Ordinary, j.run)
 	}

@@ -20,7 +20,6 @@ type Options struct {
 	Groups    *group.Store // registered with Proposer as the machine GroupCode
 	GroupCode uint8
 	Pool      *perf.Pool
-	Lender    *perf.Lender // the program's one; default: a new one
 	Logger    *slog.Logger
 	LogLevels *atomic.Pointer[config.LogLevels] // what components log at least, for clients to see and to change
 	Now       func() time.Time
@@ -29,9 +28,6 @@ type Options struct {
 
 // EnsureDefaults fills what is not set.
 func (o *Options) EnsureDefaults() {
-	if o.Lender == nil {
-		o.Lender = new(perf.Lender)
-	}
 	if o.Now == nil {
 		o.Now = time.Now
 	}

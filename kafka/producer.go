@@ -103,6 +103,9 @@ func (c *producer) partition(p *produceRequest) bool {
 			return false
 		}
 	}
+	if c.loop == nil {
+		giveWayAt(len(p.slots))
+	}
 	p.slots = append(p.slots, s)
 	p.topics[len(p.topics)-1].slots++
 	p.failed = p.failed || s.code != errcode.None
@@ -233,9 +236,7 @@ func (l *loop) leave(p *produceRequest) {
 func (p *produceRequest) runOnWorker() {
 	l := p.e.conn.loop
 	c := l.server.producers.Get().(*producer)
-	l.server.o.Lender.During(func() {
-		c.walk(p)
-	})
+	c.walk(p)
 	l.server.producers.Put(c)
 	l.net.Post(p)
 }

@@ -48,7 +48,6 @@ type Broker struct {
 
 	admin   *admin.Server
 	pool    *perf.Pool
-	lender  perf.Lender
 	memory  *memoryTrimmer
 	dirs    datadir.Set
 	machine *cluster.Machine
@@ -129,7 +128,6 @@ func (b *Broker) openStores(ctx context.Context) error {
 	engineOptions := b.dirs.EngineOptions(b.config)
 	engineOptions.Pool, engineOptions.Logger, engineOptions.Watch = b.pool, logs.For(b.log, "engine"), b.start.watch
 	engineOptions.CompactCommand = b.program.Compact
-	engineOptions.Lender = &b.lender
 	if b.simulate != nil {
 		b.simulate(&engineOptions, &metaOptions)
 	}
@@ -233,7 +231,7 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 	var err error
 	b.kafka, err = kafka.New(kafka.Options{
 		Node: b.node, Proposer: b.meta, Groups: b.groups, GroupCode: groupMachine,
-		Pool: b.pool, Lender: &b.lender, Logger: logs.For(b.log, "kafka"), Loops: network.Loops, LogLevels: logs.Levels(b.log),
+		Pool: b.pool, Logger: logs.For(b.log, "kafka"), Loops: network.Loops, LogLevels: logs.Levels(b.log),
 	})
 	if err != nil {
 		return err
