@@ -564,7 +564,7 @@ func (r *shardRecovery) endAt(s *segment, scan *appendScan) error {
 func (r *shardRecovery) cutBehind(i int, scan *appendScan) error {
 	r.cutAt, r.cause = scan.next, scan.bad
 	if r.cause == nil {
-		r.cause = fmt.Errorf("offsets %d to %d are missing", scan.next, r.segments[i+1].base)
+		r.cause = fmt.Errorf("offsets %d to %d are missing", scan.next, r.segments[i+1].base-1)
 	}
 	for _, s := range r.segments[i+1:] {
 		if err := r.setAside(s, false); err != nil {

@@ -27,7 +27,7 @@ func (e *entryError) advice(dataDir string) string {
 		return "the entry cannot be skipped because this node is not the only voter: run the version of millrace that wrote it"
 	}
 	return fmt.Sprintf("if a newer version of millrace wrote the entry, run that version; otherwise "+
-		"`millrace inspect --repair --skip-entry %d --data-dir %s` drops the entry and keeps all others", e.index, dataDir)
+		"`millrace inspect --repair --skip-entry %d --data-dir %s` with --dry-run=false drops the entry and keeps all others", e.index, dataDir)
 }
 
 // SkipEntry drops the entry at which Open fails; without apply it only checks that it could. The caller must name the entry,

@@ -85,7 +85,7 @@ func reportMetaRepair(repaired *meta.Repair, apply bool, report func(string)) {
 	report(fmt.Sprintf("cluster state: %v", repaired.Damage))
 	report(fmt.Sprintf("  it %s made again of %s", verb, repaired.From))
 	if repaired.Aside != "" {
-		report(fmt.Sprintf("  the damaged files %s kept in %s", verb, repaired.Aside))
+		report(fmt.Sprintf("  the damaged state %s kept in %s", verb, repaired.Aside))
 	}
 }
 

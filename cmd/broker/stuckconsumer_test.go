@@ -3,6 +3,7 @@ package broker_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -105,4 +106,28 @@ func TestFlippedBitNamesNextGoodOffset(t *testing.T) {
 	want(t, "fetch", brokertest.Dial(t, l.Addr).Fetch(l.topic, 0, 5).ErrorCode, errCorruptMessage)
 	brokertest.Eventually(t, "the offset in the log", func() bool { return strings.Contains(l.LogTail(1<<20), `"next_good_offset":6`) })
 	want(t, "offsets", l.consume(t, 6), "[6 7 8 9 10 11]")
+}
+
+func TestOffsetsOfALostNewestSegmentAreNotReused(t *testing.T) {
+	l := newStoppedLog(t)
+	want(t, "remove", os.Remove(l.segments[2]), nil)
+	l.inspect(t, 0, "go on at offset 12", "--repair", "--dry-run=false")
+	l.Restart(t)
+	brokertest.Dial(t, l.Addr).MustProduce(l.topic, 0, batchOf("new"))
+	for _, end := range []func(testing.TB){l.Kill, l.Stop} {
+		want(t, "offsets", l.consume(t, 6), "[6 7 12]")
+		end(t)
+		l.Restart(t)
+	}
+	want(t, "offsets from within the gap", l.consume(t, 9), "[12]")
+}
+
+func TestInspectSaysWhatAStartWillServe(t *testing.T) {
+	l := newStoppedLog(t)
+	l.middle[20] ^= 1 // of the header, which the index store has too
+	want(t, "write", os.WriteFile(l.segments[1], l.middle, 0o644), nil)
+	l.inspect(t, 1, "12 records")
+
+	want(t, "remove", errors.Join(os.Remove(l.segments[1]), os.RemoveAll(filepath.Join(l.DataDir, "index"))), nil)
+	l.inspect(t, 1, "end the log here", "--repair")
 }

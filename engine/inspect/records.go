@@ -123,3 +123,16 @@ func (d *shardInspection) recordedEnd(s *SegmentInfo) int64 {
 	}
 	return 0
 }
+
+// recordedHeader returns a segment's header as the index store has it. A broker serves the segment by that, whatever
+// became of the header in the file.
+func (d *shardInspection) recordedHeader(number uint64) (ondisk.SegmentHeader, bool) {
+	if d.record != nil && !d.record.Damaged {
+		for _, m := range d.record.Segments {
+			if m.Number == number {
+				return ondisk.SegmentHeader{Generation: m.Generation, BaseOffset: m.Base, LeaderEpoch: m.Epoch, Created: m.Created}, true
+			}
+		}
+	}
+	return ondisk.SegmentHeader{}, false
+}

@@ -41,10 +41,10 @@ func repairShard(dir string, fsys diskio.FS, id model.ShardID, k *indexstore.Sha
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("list %s: %w", dir, err)
 	}
-	there := make(map[uint64]bool)
+	there, lastFile := make(map[uint64]bool), uint64(0)
 	for _, name := range names {
 		if number, _, ok := ondisk.ParseSegmentName(name); ok {
-			there[number] = true
+			there[number], lastFile = true, max(lastFile, number)
 		}
 	}
 	for i := range k.Segments {
@@ -54,6 +54,16 @@ func repairShard(dir string, fsys diskio.FS, id model.ShardID, k *indexstore.Sha
 		}
 		path := filepath.Join(dir, ondisk.SegmentFileName(m.Number, m.Generation))
 		end := successorBase(dir, fsys, names, k, m)
+		newest := i == len(k.Segments)-1 && m.Number > lastFile && m.End > m.Base
+		if newest {
+			end = m.End
+		}
+		if newest && apply { // reusing the lost offsets would hide new records from groups that had committed them
+			next := ondisk.SegmentMeta{Number: m.Number + 1, Generation: 1, Base: end, Epoch: m.Epoch, Created: m.Created}
+			if err := writeSegment(fsys, filepath.Join(dir, ondisk.SegmentFileName(next.Number, 1)), ondisk.GapSegment(id, &next, end)); err != nil {
+				return fmt.Errorf("make the segment after %s: %w", path, err)
+			}
+		}
 		verb := "would be"
 		if apply {
 			verb = "was"
@@ -61,12 +71,12 @@ func repairShard(dir string, fsys diskio.FS, id model.ShardID, k *indexstore.Sha
 				return fmt.Errorf("make segment %s: %w", path, err)
 			}
 		}
-		outcome := fmt.Sprintf("consumers go on at offset %d", end)
+		end = max(end, m.End)
+		held := fmt.Sprintf("the offsets from %d to %d", m.Base, end-1)
 		if end == m.Base {
-			end, outcome = m.End, "the log ends before them"
+			held = "no known records"
 		}
-		report(fmt.Sprintf("%s is missing, with the offsets from %d to %d: an empty one %s made in its place, and %s",
-			path, m.Base, end-1, verb, outcome))
+		report(fmt.Sprintf("%s is missing, with %s: an empty one %s made in its place, and consumers go on at offset %d", path, held, verb, end))
 	}
 	return nil
 }

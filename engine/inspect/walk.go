@@ -174,7 +174,10 @@ func (d *shardInspection) readSegments(names []string) {
 		}
 		if err != nil {
 			d.found(path, -1, err)
-			continue
+			var recorded bool
+			if h, recorded = d.recordedHeader(number); !recorded {
+				continue
+			}
 		}
 		d.segments = append(d.segments, &SegmentInfo{
 			Shard: id, Path: path, Number: number, Generation: h.Generation, BaseOffset: h.BaseOffset,
@@ -207,7 +210,7 @@ func (d *shardInspection) counting(names []string) map[uint64]string {
 	return out
 }
 
-// ReadFile reads the shard's file. It is made before the first segment.
+// readFile reads the shard's file. It is made before the first segment.
 func (d *shardInspection) readFile() {
 	content, err := ondisk.ReadShardFile(d.fs, d.info.Dir, d.info.ID)
 	if err == nil {
@@ -267,6 +270,9 @@ func (d *shardInspection) walk(s *SegmentInfo, last bool) error {
 	}
 	w := segmentWalk{info: s, file: f, last: last, start: d.info.LogStart, visitor: v, epoch: math.MinInt32,
 		recorded: d.recordedBytes(s.Number), behind: s.Limit}
+	if r := d.record; r != nil && !r.Damaged && r.Checkpoint != nil {
+		w.checkpointed = r.Checkpoint.Segment > s.Number
+	}
 	if last {
 		w.behind = d.recordedEnd(s)
 	}
@@ -302,9 +308,10 @@ type segmentWalk struct {
 	done    bool
 	damaged bool
 	// recorded is the length that the segment is known to have had, 0 where nothing is.
-	recorded int64
-	behind   int64 // offset after the segment, 0 if it is not known
-	records  bool  // the segment has some
+	recorded     int64
+	behind       int64 // offset after the segment, 0 if it is not known
+	checkpointed bool  // a checkpoint lies in a later segment, so recovery does not scan this one
+	records      bool  // the segment has some
 }
 
 // compare reports a segment that is shorter than recorded.
@@ -324,7 +331,7 @@ func (w *segmentWalk) step() error {
 	if s.EndOffset >= s.Limit || s.Bytes >= s.FileBytes {
 		w.done = true
 		if s.EndOffset < s.Limit && !w.last && s.Limit > w.start {
-			return w.broken(fmt.Errorf("%w: offsets %d to %d are missing", ondisk.ErrCorrupt, s.EndOffset, s.Limit))
+			return w.broken(fmt.Errorf("%w: offsets %d to %d are missing", ondisk.ErrCorrupt, s.EndOffset, s.Limit-1))
 		}
 		return nil
 	}
@@ -391,6 +398,9 @@ func (w *segmentWalk) broken(err error) error {
 		err = fmt.Errorf("%w: the file has %d bytes, %d are on record", err, w.info.FileBytes, w.recorded)
 	} else if w.info.Bytes < w.recorded {
 		err = fmt.Errorf("%w: %d bytes are on record", err, w.recorded)
+	} else if !w.checkpointed {
+		err = fmt.Errorf("%w: no checkpoint covers this place, so a start may take it for a torn write, end the log here and keep "+
+			"later segments as *.cut; restore the damaged or missing file, or index/, from a backup first", err)
 	}
 	return w.visitor.damage(&Damage{Path: w.info.Path, Position: w.info.Bytes, Offset: w.info.EndOffset, NextGood: w.nextGood(), Err: err})
 }
