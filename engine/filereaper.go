@@ -5,6 +5,8 @@ import (
 	"sort"
 	"sync"
 	"time"
+
+	"millrace/diskio"
 )
 
 // fileReaper is the goroutine that closes unused files, deletes files after their delay, and releases the preallocated
@@ -14,6 +16,8 @@ type fileReaper struct {
 	wake  chan struct{}
 	stop  chan struct{}
 
+	warnings logLimit
+
 	mu       sync.Mutex
 	removals []removal // by time; the next start finds those left at a stop by their names
 	seals    []*segment
@@ -21,6 +25,9 @@ type fileReaper struct {
 
 // removalsPerRound keeps a long list of removals from delaying the closing of files.
 const removalsPerRound = 256
+
+// removalRetry is the pause after a removal that failed for lack of descriptors, memory or space.
+const removalRetry = time.Second
 
 // removal is a path to be removed at a time.
 type removal struct {
@@ -103,7 +110,12 @@ func (f *fileReaper) carryOut(r *removal) {
 	if r.tree {
 		remove = f.store.fs.RemoveAll
 	}
-	if err := remove(r.path); err != nil {
+	if err := remove(r.path); diskio.Short(err) {
+		if suppressed, ok := f.warnings.allow(time.Now()); ok {
+			f.store.log.Warn("removal will be retried", "path", r.path, "err", err, "suppressed", suppressed)
+		}
+		f.remove(r.path, r.tree, removalRetry)
+	} else if err != nil {
 		f.store.log.Warn("removal failed", "path", r.path, "err", err)
 	}
 }

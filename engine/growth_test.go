@@ -3,6 +3,7 @@ package engine
 import (
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"millrace/diskio/disktest"
@@ -103,4 +104,15 @@ func TestDroppedPartitionsSpareTheOnesBetween(t *testing.T) {
 	if left, err := s.index.Load(); err != nil || len(left) != 2 || left[id(2)] == nil || left[id(5)] == nil {
 		t.Fatalf("on record: %v, %v", left, err)
 	}
+}
+
+func TestRemovalIsRetriedWhenDescriptorsAreShort(t *testing.T) {
+	disk := disktest.New(1)
+	s := simStore(t, disk, func(*Options) {})
+	if err := disk.MkdirAll("/gone"); err != nil {
+		t.Fatal(err)
+	}
+	disk.Inject(disktest.Fault{Kind: disktest.KindRemove, Path: "/gone", Err: syscall.EMFILE})
+	s.fileReaper.remove("/gone", true, 0)
+	eventually(t, "the directory is removed", func() bool { _, err := disk.List("/gone"); return err != nil })
 }

@@ -281,3 +281,9 @@ func (c *handleCache) closeAll() {
 	}
 	c.closeRetired()
 }
+
+// ShortOfFiles tells whether leases keep far more segments open than OpenSegmentsMax. A reader that already holds a Span
+// should then serve what it has rather than open another file.
+func (s *Store) ShortOfFiles() bool {
+	return s.metrics.SegmentsOpen.Load() > int64(s.handles.max+s.handles.max/4)
+}

@@ -202,6 +202,9 @@ func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 		if s.code != errcode.None || s.divergesEpoch >= 0 || s.offset >= s.upTo || (left <= 0 && total > 0) {
 			continue
 		}
+		if block && total > 0 && s.found.Shard.Store().ShortOfFiles() {
+			continue // as if the reply were full: the next fetch gets it
+		}
 		limit := max(min(s.maxBytes, left), 1)
 		err := f.read(s, limit, block)
 		if errors.Is(err, engine.ErrNeedsLoad) {

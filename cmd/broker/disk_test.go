@@ -245,6 +245,21 @@ func TestK17FewDescriptors(t *testing.T) {
 	for p := range int32(partitions) {
 		c.MustProduce(topic, p, batchOf("v"))
 	}
+	// One fetch of more partitions than there are descriptors is served in parts.
+	unread := make([]brokertest.FetchFrom, partitions)
+	for p := range unread {
+		unread[p].Partition = int32(p)
+	}
+	for len(unread) > 0 && !t.Failed() {
+		parts := c.FetchParts(brokertest.FetchRequest(12, 0, topic, unread...))
+		unread = unread[:0]
+		for _, p := range parts {
+			if want(t, "wide fetch", p.ErrorCode, errNone); len(p.RecordBatches) == 0 {
+				unread = append(unread, brokertest.FetchFrom{Partition: p.Partition})
+			}
+		}
+		want(t, "some partition is served", len(unread) < len(parts), true)
+	}
 	for range 300 {
 		if nc, err := netDial(addrs[0]); err == nil {
 			defer nc.Close()

@@ -1,6 +1,8 @@
 package groupapi
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/kafka/call"
@@ -18,6 +20,7 @@ const operationsOfGroup = 1<<3 | 1<<6 | 1<<8 | 1<<10 | 1<<11
 func (s *Service) DescribeGroups(r *call.Request) {
 	req := r.Body.(*kmsg.DescribeGroupsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeGroupsResponse)
+	resp.Groups = slices.Grow(resp.Groups, len(req.Groups)) // growing by append would leave several times as much garbage
 	s.each(req.Groups, func(c *group.Coordinator, id string) {
 		out := kmsg.NewDescribeGroupsResponseGroup()
 		out.Group, out.ErrorCode = id, errcode.NotCoordinator

@@ -1,6 +1,8 @@
 package groupapi
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/kafka/call"
@@ -15,6 +17,7 @@ import (
 func (s *Service) ConsumerGroupDescribe(r *call.Request) {
 	req := r.Body.(*kmsg.ConsumerGroupDescribeRequest)
 	resp := req.ResponseKind().(*kmsg.ConsumerGroupDescribeResponse)
+	resp.Groups = slices.Grow(resp.Groups, len(req.Groups)) // growing by append would leave several times as much garbage
 	s.each(req.Groups, func(c *group.Coordinator, id string) {
 		out := kmsg.NewConsumerGroupDescribeResponseGroup()
 		out.Group, out.ErrorCode = id, errcode.NotCoordinator
