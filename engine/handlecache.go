@@ -282,8 +282,11 @@ func (c *handleCache) closeAll() {
 	c.closeRetired()
 }
 
+// leasedFilesMax is half of the descriptors that netio leaves for everything but cached segments.
+const leasedFilesMax = 512
+
 // ShortOfFiles tells whether leases keep far more segments open than OpenSegmentsMax. A reader that already holds a Span
 // should then serve what it has rather than open another file.
 func (s *Store) ShortOfFiles() bool {
-	return s.metrics.SegmentsOpen.Load() > int64(s.handles.max+s.handles.max/4)
+	return s.metrics.SegmentsOpen.Load() > int64(s.handles.max+min(s.handles.max/4, leasedFilesMax))
 }
