@@ -16,7 +16,8 @@ func (sh *Shard) OffsetForTimestamp(ts int64) (offset, timestamp int64, epoch in
 		return -1, -1, -1, false, err
 	}
 	start, end := sh.logStart.Load(), sh.highWatermark.Load()
-	for _, s := range sh.list.Load().segments {
+	list := sh.list.Load()
+	for _, s := range list.segments {
 		if s.next.Load() <= start || s.maxTimestamp.Load() < ts {
 			continue
 		}
@@ -24,7 +25,9 @@ func (sh *Shard) OffsetForTimestamp(ts int64) (offset, timestamp int64, epoch in
 			break
 		}
 		search := timeSearch{from: start, below: end, ts: ts}
-		if err := sh.search(s, &search); err != nil {
+		if err := sh.search(s, &search); sh.replaced(&list, err) {
+			return sh.OffsetForTimestamp(ts)
+		} else if err != nil {
 			return -1, -1, -1, false, fmt.Errorf("offset for timestamp %d: %w", ts, err)
 		}
 		if search.found {
@@ -41,8 +44,9 @@ func (sh *Shard) MaxTimestamp() (offset, timestamp int64, epoch int32, found boo
 		return -1, -1, -1, false, err
 	}
 	start, end := sh.logStart.Load(), sh.highWatermark.Load()
+	list := sh.list.Load()
 	best := timeSearch{timestamp: ondisk.NoTimestamp}
-	for _, s := range sh.list.Load().segments {
+	for _, s := range list.segments {
 		if s.next.Load() <= start || s.base >= end || s.maxTimestamp.Load() <= best.timestamp {
 			continue
 		}
@@ -57,7 +61,9 @@ func (sh *Shard) MaxTimestamp() (offset, timestamp int64, epoch int32, found boo
 			search = timeSearch{from: start, below: end, ts: math.MinInt64, largest: true}
 			err = sh.search(s, &search)
 		}
-		if err != nil {
+		if sh.replaced(&list, err) {
+			return sh.MaxTimestamp()
+		} else if err != nil {
 			return -1, -1, -1, false, fmt.Errorf("largest timestamp: %w", err)
 		}
 		if search.found && search.timestamp > best.timestamp {
@@ -178,7 +184,7 @@ func (t *timeSearch) RunGuarded() error {
 	return nil
 }
 
-// ScanAppend looks at the records of an append, whose blocks it verifies.
+// scanAppend looks at the records of an append, whose blocks it verifies.
 func (t *timeSearch) scanAppend(h *model.AppendHeader, least int64) error {
 	end := t.position + int64(h.Length)
 	if err := t.load(t.position, end); err != nil {
