@@ -52,8 +52,10 @@ test-e2e: build
 test-backends:
 	CGO_ENABLED=0 .ci/test-backends
 
+# These slow tests drive a broker process that is built without the detector, so it would watch only the test's own code.
+UNWATCHED := ^Test(Crashes|DevicePowerCuts|Soak|GroupsOfAThousand|ManyGroups|HostileMembers|HostileLoad|G25ChainedGroups|H08RegularExpressions|BombWideRequests|BombDecompression|LargeFrameCostsItsOwnSize)$$
 race:
-	CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m -race ./...
+	CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m -race -skip '$(UNWATCHED)' ./...
 
 lint: export CGO_ENABLED = 0
 lint:
@@ -74,8 +76,8 @@ fuzz:
 	done
 
 # Power cuts, kills and flipped bits on a simulated disk: CUTS in all, or as many as TORTURE_SECONDS allow, half of
-# them under the engine alone and half under a whole broker's stores, in processes of 300, since a broker whose disk
-# failed keeps its memory. Then every file of a small directory is damaged, at every SWEEP-th byte.
+# them under the engine alone and half under a whole broker's stores, in processes of 300.
+# Then every file of a small directory is damaged, at every SWEEP-th byte.
 torture:
 	@set -e; dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; end=$$(($$(date +%s) + $(TORTURE_SECONDS))); \
 	$(GO) test -c -o "$$dir/broker" ./cmd/broker; $(GO) test -c -o "$$dir/engine" ./engine; \

@@ -157,7 +157,8 @@ func (w *lossy) replicate() {
 	if command == nil {
 		return
 	}
-	failed := w.lost() && w.lost()
+	failed := w.lost()
+	failed = failed && w.lost() // rarer than a lost message
 	if !failed || w.rnd.IntN(2) == 0 {
 		if refused, err := w.store.Apply(command); err != nil || len(refused) > 0 {
 			w.faults[fmt.Sprintf("apply: %q, %v", refused, err)] = true
