@@ -54,22 +54,29 @@ func (j *job) run() {
 // Reply implements call.Transport.
 func (j *job) Reply(response kmsg.Response) {
 	r := &j.request
-	r.Throttle.Add(r.Quota.Record(cluster.RequestPercentage, 0), cluster.RequestPercentage)
-	if response != nil {
-		if t, ok := response.(kmsg.SetThrottleResponse); ok && r.Throttle.Wait > 0 {
-			t.SetThrottle(r.Throttle.Milliseconds())
-		}
+	switch {
+	case response == nil:
+	case j.e.api.inPlace != nil: // encoding is most of its work, so the throttle is set in the encoded bytes
 		response.SetVersion(r.Version)
-		if j.e.api.inPlace != nil { // encoding is most of its work, and its size is known
-			r.Quota.During(func() { j.encode(response, r.ReplyBytes) })
-		} else {
-			j.encodeBounded(response)
-		}
+		r.Quota.During(func() { j.encode(response, r.ReplyBytes) })
+		j.throttle(response)
+	default:
+		response.SetVersion(r.Version)
+		j.throttle(response)
+		j.encodeBounded(response)
 	}
 	if j.reserved > 0 {
 		j.loop.server.wide.release(j.reserved)
 	}
 	j.loop.net.Post(j)
+}
+
+func (j *job) throttle(response kmsg.Response) {
+	r := &j.request
+	r.Throttle.Add(r.Quota.Record(cluster.RequestPercentage, 0), cluster.RequestPercentage)
+	if t, ok := response.(kmsg.SetThrottleResponse); ok && r.Throttle.Wait > 0 {
+		t.SetThrottle(r.Throttle.Milliseconds())
+	}
 }
 
 // encodeBounded encodes a response whose size is only estimated, and drops it if it is more than may wait for readers.

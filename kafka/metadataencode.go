@@ -1,6 +1,8 @@
 package kafka
 
 import (
+	"encoding/binary"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/kafka/call"
@@ -12,20 +14,28 @@ import (
 
 // metadataResponse is encoded straight from the image, without a struct for each topic and partition.
 type metadataResponse struct {
-	kmsg.MetadataResponse // version, throttle and controller only
+	kmsg.MetadataResponse // version and controller only
 	asked                 *metadataAsked
 	image                 *cluster.Image
 	brokers               []node.Endpoint
 	topics                int
 	creates               bool
 	created               map[string]int16
+	encoded               []byte // by AppendTo
+}
+
+// SetThrottle implements kmsg.SetThrottleResponse. It must follow AppendTo.
+func (m *metadataResponse) SetThrottle(milliseconds int32) {
+	if m.Version >= 3 {
+		binary.BigEndian.PutUint32(m.encoded, uint32(milliseconds))
+	}
 }
 
 // AppendTo implements kmsg.Response.
 func (m *metadataResponse) AppendTo(dst []byte) []byte {
 	asked, image := m.asked, m.image
 	w := metadataWriter{b: dst, version: m.Version, flexible: m.IsFlexible(), ofTopics: asked.operations.topics}
-	w.int32From(3, m.ThrottleMillis)
+	w.int32From(3, 0) // see SetThrottle
 	w.brokers(m.brokers)
 	if w.version >= 2 {
 		w.textOrNull(image.ClusterID)
@@ -53,7 +63,9 @@ func (m *metadataResponse) AppendTo(dst []byte) []byte {
 	if w.version >= 13 {
 		w.b = wire.AppendInt16(w.b, errcode.None)
 	}
-	return wire.AppendNoTags(w.b, w.flexible)
+	w.b = wire.AppendNoTags(w.b, w.flexible)
+	m.encoded = w.b[len(dst):]
+	return w.b
 }
 
 // metadataWriter appends the parts of an answer to Metadata in one version.
