@@ -179,7 +179,7 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 		}
 	}
 	b.node = node.New(node.Options{Config: b.config, Advertised: endpoints, Dirs: &b.dirs, Cluster: b.machine,
-		Controller: cluster.NewClient(b.meta, clusterMachine, b.machine), Logger: b.log})
+		Controller: cluster.NewClient(inTerm{b.meta}, clusterMachine, b.machine), Logger: b.log})
 	b.node.OnSettings(b.setLogLevels)
 	if err := b.node.RemoveOrphans(); err != nil {
 		return err
@@ -192,30 +192,6 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 		return fmt.Errorf("register broker: %w", err)
 	}
 	return nil
-}
-
-// shortRetry is the time between two looks whether a start can go on.
-const shortRetry = 250 * time.Millisecond
-
-// patient proposes changes of a start, which waits while the cluster state takes none.
-type patient struct{ b *Broker }
-
-// Propose implements cluster.Proposer.
-func (p patient) Propose(ctx context.Context, machine uint8, command []byte) ([]byte, error) {
-	for waited := false; ; waited = true {
-		result, err := p.b.meta.Propose(ctx, machine, command)
-		if !errors.Is(err, meta.ErrShort) {
-			return result, err
-		}
-		if !waited {
-			p.b.log.Error("start waits", "err", err)
-		}
-		select {
-		case <-ctx.Done():
-			return nil, errors.Join(err, context.Cause(ctx))
-		case <-time.After(shortRetry):
-		}
-	}
 }
 
 // serve lets clients in.
