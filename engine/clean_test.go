@@ -73,7 +73,7 @@ func put(t testing.TB, s *testStore, sh *Shard, producer int64, sequence int32, 
 // cleanNow compacts the shard whatever its ratio says.
 func cleanNow(t testing.TB, s *testStore, sh *Shard) error {
 	t.Helper()
-	plan, _ := sh.planClean(s.nowMillis())
+	plan, _ := sh.planCompaction(s.nowMillis())
 	if plan.shard == nil || len(plan.segments) == 0 {
 		return nil
 	}
@@ -220,7 +220,7 @@ func TestCleanKeepsTheLastOfEachKey(t *testing.T) {
 	}
 	want := "3:a=2 4:d=1 5:b=2 6:e=1 7:c=2"
 	wantLog(t, sh, want)
-	if _, due := sh.planClean(s.nowMillis()); due {
+	if _, due := sh.planCompaction(s.nowMillis()); due {
 		t.Error("due again at once")
 	}
 	s.Close()
@@ -246,7 +246,7 @@ func TestCleanTombstones(t *testing.T) {
 	}
 	wantLog(t, sh, "1:b=1 2:a")
 	now = now.Add(59 * time.Second)
-	if _, due := sh.planClean(s.nowMillis()); due {
+	if _, due := sh.planCompaction(s.nowMillis()); due {
 		t.Error("due before the tombstone's time")
 	}
 	if err := cleanNow(t, s, sh); err != nil {
@@ -257,14 +257,14 @@ func TestCleanTombstones(t *testing.T) {
 	s = cleanStore(t, disk, &now)
 	sh = s.shard(1, compacting)
 	now = now.Add(time.Second)
-	if _, due := sh.planClean(s.nowMillis()); !due {
+	if _, due := sh.planCompaction(s.nowMillis()); !due {
 		t.Error("not due at the tombstone's time")
 	}
 	if err := cleanNow(t, s, sh); err != nil {
 		t.Fatal(err)
 	}
 	wantLog(t, sh, "1:b=1")
-	if _, due := sh.planClean(s.nowMillis()); due {
+	if _, due := sh.planCompaction(s.nowMillis()); due {
 		t.Error("due again at once")
 	}
 	put(t, s, sh, -1, 0, "c=1")

@@ -76,7 +76,7 @@ func TestCleanIsDue(t *testing.T) {
 	sh := s.shard(1, config)
 	due := func(want bool, what string) {
 		t.Helper()
-		if _, got := sh.planClean(s.nowMillis()); got != want {
+		if _, got := sh.planCompaction(s.nowMillis()); got != want {
 			t.Errorf("%s: due %t", what, got)
 		}
 	}

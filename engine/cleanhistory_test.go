@@ -247,7 +247,7 @@ func (h *cleanHistory) resend() {
 }
 
 func (h *cleanHistory) clean() {
-	plan, due := h.sh.planClean(h.store.nowMillis())
+	plan, due := h.sh.planCompaction(h.store.nowMillis())
 	if plan.shard == nil || len(plan.segments) == 0 {
 		return
 	}

@@ -25,7 +25,7 @@ type cleanState struct {
 }
 
 // compactionScheduler is the goroutine that compacts one shard at a time, the dirtiest first. The stages, in order:
-// planClean selects sealed segments; record checkpoints them; a compactionWorker rewrites them, throttled by pause; replace
+// planCompaction selects sealed segments; record checkpoints them; a compactionWorker rewrites them, throttled by pause; replace
 // swaps in each finished file; noteCleaned stores the progress. No lock of the append path is held over I/O.
 type compactionScheduler struct {
 	store *Store
@@ -112,7 +112,7 @@ func (c *compactionScheduler) pick(now int64, but map[*Shard]bool) *compactionPl
 		if but[sh] {
 			continue
 		}
-		plan, due := sh.planClean(now)
+		plan, due := sh.planCompaction(now)
 		dirtiest = max(dirtiest, plan.ratio)
 		if due && (best == nil || plan.ratio > best.ratio) {
 			best = &plan

@@ -20,9 +20,9 @@ type compactionPlan struct {
 	moved    bool       // it got on
 }
 
-// planClean finds out what of a shard can be compacted, and whether that is due: because enough of it is new,
-// because some of it has waited for the longest time allowed, or because the time of a tombstone has come.
-func (sh *Shard) planClean(now int64) (p compactionPlan, due bool) {
+// planCompaction returns the segments that may be compacted, and whether that is due: by the dirty ratio, by
+// max.compaction.lag.ms, or because a tombstone has expired.
+func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 	config := sh.config.Load()
 	if !config.CleanupCompact || sh.cleaned.damaged.Load() || sh.unusable() != nil {
 		return p, false

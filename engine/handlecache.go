@@ -89,8 +89,8 @@ func (c *handleCache) unpin(parts []part) {
 	c.mu.Unlock()
 }
 
-// roundMax is how many files one round of a writer may pin before it is carried out.
-func (c *handleCache) roundMax() int { return max(1, c.max/(2*len(c.store.writers))) }
+// roundMax is how many files one round of a writer or opener may pin: all together, half of the cache.
+func (c *handleCache) roundMax() int { return max(1, c.max/(4*len(c.store.writers))) }
 
 // syncMax is how many files are open for one batch of syncs: after a crash those with something to sync are
 // not open yet.

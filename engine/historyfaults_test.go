@@ -53,7 +53,7 @@ func (h *history) removeOrphans() {
 // compact compacts a shard whose policy says so: of each key all but the last record may go, for good.
 func (h *history) compact(i int) {
 	sh, m := h.shard(i), h.shards[i]
-	plan, _ := sh.planClean(h.clock.UnixMilli())
+	plan, _ := sh.planCompaction(h.clock.UnixMilli())
 	if len(plan.segments) == 0 {
 		return
 	}

@@ -279,7 +279,7 @@ func (sh *Shard) leaveMoved() error {
 	sh.FailWaiting(ErrShardDeleted, nil)
 	sh.notify()
 	store := sh.store
-	aside := fmt.Sprintf("%s.%d%s", sh.dir, store.nowMillis(), deletedSuffix)
+	aside := store.asideName(sh.dir, deletedSuffix)
 	if sh.dirMade.Load() {
 		if err := errors.Join(store.fs.Rename(sh.dir, aside), store.syncDir(store.opts.Dir)); err != nil {
 			return fmt.Errorf("shard %s was moved, and its old directory %s stays until the next start: %w", sh.id, sh.dir, err)

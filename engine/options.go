@@ -46,7 +46,7 @@ type Options struct {
 	IndexFS vfs.FS
 	Pool    *perf.Pool
 	Logger  *slog.Logger
-	// Watch, where set, is given early what of Store.Waiting holds for Open as well, which may wait for the index store.
+	// Watch, if set, gets a function that tells what the index store waits for, since Open itself may wait for space.
 	Watch func(waiting func() error)
 	// Now is the only clock that decides about data: ages of segments and producers, times in files.
 	Now func() time.Time

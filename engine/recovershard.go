@@ -330,7 +330,7 @@ func (s *segment) restore(m *ondisk.SegmentMeta) {
 	s.index.reset(false)
 }
 
-// ReadFile takes the topic's name and the copy of the log start from the shard's file.
+// readFile takes the topic's name and the copy of the log start from the shard's file.
 func (r *shardRecovery) readFile() error {
 	sh := r.shard
 	content, err := ondisk.ReadShardFile(sh.store.fs, sh.dir, sh.id)

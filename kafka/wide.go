@@ -21,7 +21,7 @@ type wideReplies struct {
 	used int
 }
 
-// acquire waits until n more partitions may be described. Who describes them needs nothing that a waiter has.
+// acquire waits until n more partitions may be described. Holders never wait for a waiter, so it cannot deadlock.
 func (w *wideReplies) acquire(n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -17,7 +17,7 @@ const clientNameMax = 256
 
 // Client is what the connections with one client id have done since its first one.
 type Client struct {
-	ID            string // cut at 256 bytes; of the rest together: "(others)"
+	ID            string // cut at 256 bytes; "(others)" sums the clients beyond clientsMax
 	Address       string // of the newest connection, without port
 	Connections   int
 	Requests      int64
@@ -41,7 +41,7 @@ type Clients struct {
 	others ClientCounts
 }
 
-// Join moves a connection that was counted at from, nil for none, to an id.
+// Join moves a connection from its previous counters, nil for a new connection, to those of a client id.
 func (t *Clients) Join(from *ClientCounts, id []byte, address string) *ClientCounts {
 	id = id[:min(len(id), clientNameMax)]
 	t.mu.Lock()

@@ -22,7 +22,7 @@ type reconciler struct {
 	started bool // the first delta, which holds everything from before the start, was applied
 
 	// Deleting shards and fsyncing the placement of new ones wait for the disk, which the goroutine that applies Raft
-	// entries must not do. Both are queued for dropAll.
+	// entries must not do. Both are queued for run.
 	mu      sync.Mutex
 	dropped []model.ShardID
 	made    bool
@@ -33,7 +33,7 @@ type reconciler struct {
 
 func newReconciler(nodeID int32, dirs *datadir.Set, log *slog.Logger) *reconciler {
 	r := &reconciler{nodeID: nodeID, dirs: dirs, log: log, wake: make(chan struct{}, 1), stop: make(chan struct{})}
-	r.ended.Go(r.dropAll)
+	r.ended.Go(r.run)
 	return r
 }
 
@@ -92,7 +92,7 @@ func (r *reconciler) drop(id model.ShardID) {
 	r.later(func() { r.dropped = append(r.dropped, id) })
 }
 
-// later notes what dropAll is to do.
+// later notes what run is to do.
 func (r *reconciler) later(note func()) {
 	r.mu.Lock()
 	note()
@@ -103,8 +103,8 @@ func (r *reconciler) later(note func()) {
 	}
 }
 
-// dropAll deletes what is queued, and syncs where new shards are, until close.
-func (r *reconciler) dropAll() {
+// run deletes the queued shards and fsyncs the placement of new ones, until close.
+func (r *reconciler) run() {
 	for stopped := false; !stopped; {
 		select {
 		case <-r.wake:
@@ -124,7 +124,7 @@ func (r *reconciler) dropAll() {
 	}
 }
 
-// close waits for what is queued.
+// close waits for the queued work. Changes that arrive later are carried out by the next start.
 func (r *reconciler) close() {
 	close(r.stop)
 	r.ended.Wait()

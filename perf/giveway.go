@@ -6,9 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// GiveWay lets goroutines and threads run that wait for the caller's P or processor. Long work that somebody else's request
-// waits beside calls it every tenth of a millisecond or so: the kernel lets a thread that wakes up wait for milliseconds
-// while another is at work.
+// GiveWay yields to goroutines that wait for the caller's P and to threads that wait for its CPU. Long work calls it about
+// every 0.1 ms: the kernel would let a woken thread wait for the rest of the time slice (see docs/performance.md).
 func GiveWay() {
 	runtime.Gosched()
 	_, _, _ = unix.RawSyscall(unix.SYS_SCHED_YIELD, 0, 0, 0)

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/engine"
-	"millrace/engine/model"
 	"millrace/kafka/recordbatch"
+	"millrace/node"
 )
 
 // Bounds of one look at records. A look that reaches one says where it ended, and the next goes on there.
@@ -149,8 +149,10 @@ func (v *view) records(p *parameters) (any, error) {
 	if p.choice("whole", "false", "true") == "true" {
 		most, limit = wholeBytesMax, 1
 	}
-	sh := v.Dirs.Shard(model.ShardID{Topic: t.ID, Partition: int32(number)})
-	if p.fault == nil && (sh == nil || sh.State().Quarantined) {
+	lookup := v.Lookup()
+	found, err := lookup.Partition(node.TopicRef{ID: t.ID, ByID: true}, int32(number))
+	sh := found.Shard
+	if p.fault == nil && (err != nil || sh.State().Quarantined) {
 		return nil, refusef(http.StatusNotFound, "partition %d of topic %q is not served here", number, t.Name)
 	}
 	if p.fault != nil {

@@ -11,8 +11,8 @@ import (
 	"millrace/netio"
 )
 
-// Reread takes over the dynamic settings of again, which were read from where the broker's own came from, and logs what
-// cannot change before the next start. Configs of the cluster count before either.
+// Reread applies the dynamic settings of a reloaded configuration and logs the changes that need a restart. The cluster's
+// dynamic configs still take precedence.
 func (b *Broker) Reread(again *config.Broker) error {
 	now, waiting, err := b.config.Reread(again)
 	if err != nil {
@@ -27,7 +27,7 @@ func (b *Broker) Reread(again *config.Broker) error {
 }
 
 func (b *Broker) setLogLevels(r *config.Resolver) {
-	if levels := r.LogLevels(); !maps.Equal(levels, b.levels) { // clients may have changed those that count
+	if levels := r.LogLevels(); !maps.Equal(levels, b.levels) { // or levels that clients have set would be reset
 		b.levels = levels
 		logs.Levels(b.log).Store(&levels)
 	}

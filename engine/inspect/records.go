@@ -23,7 +23,7 @@ type inspection struct {
 	again map[model.ShardID]*indexstore.ShardRecord
 }
 
-// ReadRecords reads what the index store has on record.
+// readRecords reads what the index store has on record.
 func (in *inspection) readRecords(names []string) (err error) {
 	if !slices.ContainsFunc(names, func(name string) bool { return name == indexstore.DirName }) {
 		if slices.ContainsFunc(names, func(name string) bool { _, ok := ondisk.ParseShardName(name); return ok }) {

@@ -69,7 +69,7 @@ const (
 	RebootstrapRequired                int16 = 129
 )
 
-// Of returns the code of an error of the engine or the batch codec, or of a proposal that did not come
+// Of returns the code of an error of the node, the engine or the batch codec, or of a proposal that did not come
 // back. An error it does not know is UNKNOWN_SERVER_ERROR.
 func Of(err error) int16 {
 	switch err { // what the hot path meets for each partition, without unwrapping or allocating

@@ -36,7 +36,7 @@ type Scheduler struct {
 // New returns a scheduler that leaves about half of the CPUs to event loops and writers.
 func New() *Scheduler { return &Scheduler{heavyMax: max(1, runtime.GOMAXPROCS(0)/2) + 1} }
 
-// classMax keeps one class from taking the whole bound: a large request that waits for Raft must not stop fetches.
+// classMax keeps one class from taking the whole bound: a Large job that waits for Raft must not stop the other classes.
 func (s *Scheduler) classMax(c Class) int {
 	if c == Ordinary {
 		return ordinaryMax
