@@ -76,7 +76,7 @@ func TestCleanUnderLoad(t *testing.T) {
 		last["k0"] = "again"
 		roll(sh)
 		for s.metrics.Cleanings.Load() == cleanings && time.Now().Before(deadline) {
-			<-time.After(time.Millisecond) // it is the nicest thread: others here would keep it from its work
+			<-time.After(time.Millisecond)
 		}
 	}
 	if s.metrics.CleanErrors.Load() != 0 || s.metrics.Cleanings.Load() == 0 {

@@ -11,7 +11,6 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine/compact"
-	"millrace/perf"
 )
 
 // compactionWorker runs Compact at the other end of two pipes: in a process of its own, or on a thread of this one.
@@ -64,7 +63,7 @@ func startWorker(cmd *exec.Cmd, lock io.Closer) (*compactionWorker, error) {
 }
 
 // startPinned starts cmd from a thread that is reserved until wait is called. Pdeathsig fires when the parent thread
-// exits, and any other thread may do so early: perf.Aside ends the ones it uses.
+// exits, and any other thread may do so early, with a goroutine that was locked to it.
 func startPinned(cmd *exec.Cmd) (wait func() error, err error) {
 	result, waiting := make(chan error), make(chan struct{})
 	go func() {
@@ -86,7 +85,7 @@ func (c *compactionScheduler) workWithin() *compactionWorker {
 	out, reports := io.Pipe()
 	done := make(chan error, 1)
 	go func() {
-		err := perf.Aside(func() error { return Compact(c.store.fs, orders, reports) })
+		err := Compact(c.store.fs, orders, reports)
 		reports.Close()
 		done <- err
 	}()

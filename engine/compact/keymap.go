@@ -88,7 +88,7 @@ func (m *keyMap) settle(from, end int64) {
 	if words > (m.bytesMax-m.bytes())/8 {
 		return
 	}
-	m.settled, m.last = from, makeElsewhere[uint64](words)
+	m.settled, m.last = from, make([]uint64, words)
 	for i := range m.slots {
 		if next := m.slots[i].next; next != 0 {
 			at := uint64(next - 1 - from)
@@ -125,19 +125,11 @@ func (m *keyMap) grow() bool {
 		return false
 	}
 	old := m.slots
-	m.slots = makeElsewhere[keySlot](size)
+	m.slots = make([]keySlot, size)
 	for i := range old {
 		if s := &old[i]; s.next != 0 {
 			*m.find(s.high, s.low) = *s
 		}
 	}
 	return true
-}
-
-// makeElsewhere allocates a large slice off the low-priority thread of perf.Aside, which the kernel could preempt while
-// it holds the runtime's heap locks.
-func makeElsewhere[T any](n int64) []T {
-	made := make(chan []T)
-	go func() { made <- make([]T, n) }()
-	return <-made
 }
