@@ -1,0 +1,195 @@
+package peer
+
+import (
+	"bufio"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"math"
+	"net"
+	"slices"
+	"sync"
+	"time"
+)
+
+// FrameBytesMax is the largest frame of every service but Discovery. Settings allow appends of 2 GiB, and an append
+// travels in one frame.
+const FrameBytesMax = min(math.MaxUint32, math.MaxInt)
+
+const (
+	discoveryFrameBytesMax = 4 << 20
+	// growBytes is how much Receive allocates on the word of a length prefix. Beyond it the buffer doubles as bytes arrive.
+	growBytes = 8 << 20
+	// readAheadBytes lets one read take a small frame with its prefix. The bulk of a larger frame bypasses this buffer.
+	readAheadBytes = 4 << 10
+	prefixBytes    = 4
+)
+
+// Conn is one link. Only one goroutine at a time may call Receive; all other methods are safe for concurrent use.
+type Conn struct {
+	network       *Network
+	socket        net.Conn
+	reader        *bufio.Reader
+	remote        Identity
+	self          bool
+	frameBytesMax int64
+
+	sending sync.Mutex // held while a frame is written, so that frames do not interleave
+	prefix  [prefixBytes]byte
+	queued  [][]byte
+	vector  net.Buffers // a field because WriteTo would move a local variable to the heap
+	files   *fileSender // made on first use
+}
+
+// Part is a piece of a frame: a range of an open file if Length is above 0, and Bytes otherwise.
+type Part struct {
+	Bytes    []byte
+	FD       int
+	Position int64
+	Length   int64
+}
+
+func newConn(n *Network, socket net.Conn) *Conn {
+	return &Conn{network: n, socket: socket, reader: bufio.NewReaderSize(socket, readAheadBytes), frameBytesMax: introductionBytesMax}
+}
+
+// establish lifts the limits of the handshake.
+func (c *Conn) establish(service Service) error {
+	c.frameBytesMax = FrameBytesMax
+	if service == Discovery {
+		c.frameBytesMax = discoveryFrameBytesMax
+	}
+	detectDeadPeer(c.socket)
+	return c.socket.SetDeadline(time.Time{})
+}
+
+// Remote returns the identity that the other side had at the handshake.
+func (c *Conn) Remote() Identity { return c.remote }
+
+// Self reports whether both ends belong to the same Network.
+func (c *Conn) Self() bool { return c.self }
+
+// RemoteAddr returns the address of the other end.
+func (c *Conn) RemoteAddr() net.Addr { return c.socket.RemoteAddr() }
+
+// LocalAddr returns the address of this end.
+func (c *Conn) LocalAddr() net.Addr { return c.socket.LocalAddr() }
+
+// SetReadDeadline bounds current and future calls of Receive; the zero time means no bound.
+func (c *Conn) SetReadDeadline(t time.Time) error { return c.socket.SetReadDeadline(t) }
+
+// SetWriteDeadline bounds current and future calls of Send and SendParts; the zero time means no bound.
+func (c *Conn) SetWriteDeadline(t time.Time) error { return c.socket.SetWriteDeadline(t) }
+
+// Close ends the link and interrupts blocked calls. It may be called again.
+func (c *Conn) Close() error {
+	c.network.forget(c)
+	return c.socket.Close()
+}
+
+// Send writes the parts as one frame with writev, and blocks until the kernel has taken it. It neither allocates nor keeps
+// the parts. Any error but ErrFrameSize closes the link, because half a frame may have been sent.
+func (c *Conn) Send(parts ...[]byte) error {
+	var size int64
+	for _, part := range parts {
+		size += int64(len(part))
+	}
+	c.sending.Lock()
+	defer c.sending.Unlock()
+	if err := c.beginLocked(size); err != nil {
+		return err
+	}
+	c.queued = append(c.queued, parts...)
+	return c.closeOn(c.flushLocked())
+}
+
+// SendParts is Send for frames with file ranges, which go by sendfile. The files may be closed when it returns, but the
+// kernel reads their pages later: if a range is overwritten or truncated meanwhile, the receiver may get other bytes.
+func (c *Conn) SendParts(parts []Part) error {
+	var inMemory, inFiles int64
+	for _, part := range parts {
+		if part.Length > 0 {
+			inFiles += part.Length
+		} else {
+			inMemory += int64(len(part.Bytes))
+		}
+	}
+	c.sending.Lock()
+	defer c.sending.Unlock()
+	err := c.beginLocked(inMemory + inFiles)
+	if err != nil {
+		return err
+	}
+	if inFiles > 0 {
+		if c.files == nil {
+			if c.files, err = newFileSender(c.socket); err != nil {
+				return c.closeOn(err)
+			}
+		}
+		c.files.cork()
+		defer c.files.uncork()
+	}
+	for _, part := range parts {
+		if part.Length <= 0 {
+			c.queued = append(c.queued, part.Bytes)
+		} else if err := c.flushLocked(); err != nil {
+			return c.closeOn(err)
+		} else if err := c.files.send(part); err != nil {
+			return c.closeOn(err)
+		}
+	}
+	return c.closeOn(c.flushLocked())
+}
+
+func (c *Conn) beginLocked(size int64) error {
+	binary.BigEndian.PutUint32(c.prefix[:], uint32(size))
+	c.queued = append(c.queued[:0], c.prefix[:])
+	return c.checkSize(size)
+}
+
+func (c *Conn) flushLocked() error {
+	c.vector = c.queued
+	_, err := c.vector.WriteTo(c.socket)
+	clear(c.queued)
+	c.queued = c.queued[:0]
+	return err
+}
+
+// Receive returns the next frame, in buf if its capacity suffices. It returns io.EOF if the other side closed between
+// frames. A deadline that passes between frames leaves the link usable; an error within a frame closes it.
+func (c *Conn) Receive(buf []byte) ([]byte, error) {
+	buf = buf[:0]
+	prefix, err := c.reader.Peek(prefixBytes)
+	if err != nil {
+		return buf, err
+	}
+	size := int64(binary.BigEndian.Uint32(prefix))
+	_, _ = c.reader.Discard(prefixBytes) // they are buffered
+	err = c.checkSize(size)
+	for have := 0; err == nil && have < int(size); have = len(buf) {
+		buf = slices.Grow(buf, min(int(size)-have, max(have, growBytes)))
+		buf = buf[:min(int(size), cap(buf))]
+		if _, err = io.ReadFull(c.reader, buf[have:]); err == io.EOF {
+			err = io.ErrUnexpectedEOF
+		}
+	}
+	if err != nil {
+		c.reader.Reset(c.socket) // what was read ahead is no frame
+		return buf[:0], c.closeOn(err)
+	}
+	return buf, nil
+}
+
+func (c *Conn) checkSize(size int64) error {
+	if size > c.frameBytesMax {
+		return fmt.Errorf("%w: %d bytes, the limit is %d", ErrFrameSize, size, c.frameBytesMax)
+	}
+	return nil
+}
+
+func (c *Conn) closeOn(err error) error {
+	if err != nil {
+		c.Close()
+	}
+	return err
+}

@@ -1,0 +1,181 @@
+package peer
+
+import (
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+)
+
+// Both sides send a greeting at once. The dialer then sends its introduction, and the acceptor answers with its own, or
+// with an empty frame if the MAC is wrong. Numbers are big-endian.
+//
+//	greeting      magic 8, oldest version 1, newest version 1, has a secret 1, challenge 32
+//	introduction  a frame: service 1, instance 16, recovery 8, node id 4, member 8, cluster id, MAC 32
+//
+// The MAC is HMAC-SHA256 of everything before it in the handshake, beginning with the dialer's greeting. The acceptor
+// repeats the service if it serves the link, and sends notServed otherwise.
+const (
+	// magic is a negative length to a Kafka port and a malformed request line to an HTTP port, so both react at once.
+	magic = "\x89MRPEER\n"
+
+	versionOldest = 1
+	versionNewest = 1
+
+	challengeBytes       = 32
+	introductionBytesMin = 1 + 16 + 8 + 4 + 8 + sha256.Size
+	introductionBytesMax = 1024
+
+	notServed Service = 0
+
+	secretRemedy = "run `millrace cluster secret FILE` once, copy the file to every node and start each with --cluster-secret FILE"
+	portRemedy   = "name the node's peer address (--peer-listen), not its client or admin address"
+)
+
+// handshake is one side's state while a link is set up.
+type handshake struct {
+	network    *Network
+	conn       *Conn
+	transcript []byte
+}
+
+// dial runs the dialer's side.
+func (h *handshake) dial(service Service, own Identity) error {
+	sent, err := h.greet()
+	var received []byte
+	if err == nil {
+		received, err = h.readGreeting()
+	}
+	if hungUp(err) {
+		return fmt.Errorf("%w: it closed the connection without a greeting; unless it was stopping, %s", ErrNotPeer, portRemedy)
+	}
+	if err != nil {
+		return err
+	}
+	h.transcript = append(sent, received...)
+	if err := h.introduce(service, own); err != nil {
+		return err
+	}
+	served, err := h.readIntroduction()
+	if err != nil || served == service {
+		return err
+	}
+	if err := own.mismatch(h.conn.remote); err != nil && service != Discovery && h.conn.remote.ClusterID != "" {
+		return err
+	}
+	return fmt.Errorf("%w: it takes no %s link now; if this lasts, see its log", ErrNotServed, service)
+}
+
+// accept runs the acceptor's side and returns the handler of the link.
+func (h *handshake) accept() (func(*Conn), error) {
+	sent, err := h.greet()
+	if err != nil {
+		return nil, err
+	}
+	received, err := h.readGreeting()
+	if err != nil {
+		return nil, err
+	}
+	h.transcript = append(received, sent...)
+	service, err := h.readIntroduction()
+	if err != nil {
+		_ = h.conn.Send() // the link ends either way
+		return nil, err
+	}
+	own, handler, err := h.network.admit(h.conn, service)
+	if err != nil {
+		_ = h.introduce(notServed, own)
+		return nil, err
+	}
+	if err := h.introduce(service, own); err != nil {
+		return nil, err
+	}
+	return handler, h.conn.establish(service)
+}
+
+func (h *handshake) greet() ([]byte, error) {
+	var challenge [challengeBytes]byte
+	rand.Read(challenge[:])
+	greeting := append([]byte(magic), versionOldest, versionNewest, byte(min(len(h.network.secret), 1)))
+	greeting = append(greeting, challenge[:]...)
+	_, err := h.conn.socket.Write(greeting)
+	return greeting, err
+}
+
+func (h *handshake) readGreeting() ([]byte, error) {
+	if start, err := h.conn.reader.Peek(len(magic)); string(start) != magic[:len(start)] {
+		return nil, fmt.Errorf("%w: it sent %q; %s", ErrNotPeer, start, portRemedy)
+	} else if err != nil {
+		return nil, err
+	}
+	greeting := make([]byte, len(magic)+3+challengeBytes)
+	if _, err := io.ReadFull(h.conn.reader, greeting); err != nil {
+		return nil, err
+	}
+	oldest, newest := greeting[len(magic)], greeting[len(magic)+1]
+	remoteSecret, ownSecret := greeting[len(magic)+2] != 0, len(h.network.secret) > 0
+	switch {
+	case oldest > versionNewest || newest < versionOldest:
+		return nil, fmt.Errorf("%w: it speaks versions %d to %d and this node %d to %d; upgrade the older program",
+			ErrVersion, oldest, newest, versionOldest, versionNewest)
+	case remoteSecret && !ownSecret:
+		return nil, fmt.Errorf("%w: it has a secret and this node has none; copy its file here and add --cluster-secret FILE", ErrSecret)
+	case ownSecret && !remoteSecret:
+		return nil, fmt.Errorf("%w: this node has a secret and it has none; copy the file there and add --cluster-secret FILE", ErrSecret)
+	case !ownSecret && !isLoopback(h.conn.RemoteAddr()):
+		return nil, fmt.Errorf("%w: links beyond loopback need a secret; %s", ErrSecret, secretRemedy)
+	}
+	return greeting, nil
+}
+
+func (h *handshake) introduce(service Service, own Identity) error {
+	body := append([]byte{byte(service)}, h.network.instance[:]...)
+	body = binary.BigEndian.AppendUint64(body, own.Recovery)
+	body = binary.BigEndian.AppendUint32(body, uint32(own.NodeID))
+	body = binary.BigEndian.AppendUint64(body, own.Member)
+	body = append(body, own.ClusterID...)
+	return h.conn.Send(body, h.sign(body))
+}
+
+func (h *handshake) readIntroduction() (Service, error) {
+	frame, err := h.conn.Receive(nil)
+	if err != nil {
+		return 0, err
+	}
+	end := len(frame) - sha256.Size
+	if len(frame) < introductionBytesMin || !hmac.Equal(frame[end:], h.sign(frame[:end])) {
+		return 0, fmt.Errorf("%w: its secret differs from this node's; give every node a copy of the same --cluster-secret file", ErrSecret)
+	}
+	h.conn.self = [16]byte(frame[1:]) == h.network.instance
+	h.conn.remote = Identity{
+		Recovery:  binary.BigEndian.Uint64(frame[17:]),
+		NodeID:    int32(binary.BigEndian.Uint32(frame[25:])),
+		Member:    binary.BigEndian.Uint64(frame[29:]),
+		ClusterID: string(frame[37:end]),
+	}
+	return Service(frame[0]), nil
+}
+
+// sign adds an introduction to the transcript and returns its MAC. The length keeps the two introductions apart.
+func (h *handshake) sign(body []byte) []byte {
+	h.transcript = append(binary.BigEndian.AppendUint32(h.transcript, uint32(len(body))), body...)
+	mac := hmac.New(sha256.New, h.network.secret)
+	mac.Write(h.transcript)
+	return mac.Sum(nil)
+}
+
+// hungUp reports whether the other side ended the connection.
+func hungUp(err error) bool {
+	_, fromKernel := errors.AsType[*os.SyscallError](err)
+	return errors.Is(err, io.EOF) || fromKernel && !os.IsTimeout(err)
+}
+
+func isLoopback(address net.Addr) bool {
+	tcp, ok := address.(*net.TCPAddr)
+	return ok && tcp.IP.IsLoopback()
+}

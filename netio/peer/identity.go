@@ -1,0 +1,48 @@
+package peer
+
+import (
+	"fmt"
+	"strconv"
+)
+
+// Service is what a link is for.
+type Service uint8
+
+// The services. Their numbers are part of the protocol.
+const (
+	Discovery Service = iota + 1 // the only one that is open to blank nodes and to other clusters
+	Raft
+	Snapshot
+	Control
+	Replication
+	Query
+)
+
+// String returns the lower-case name.
+func (s Service) String() string {
+	if s < Discovery || s > Query {
+		return "service " + strconv.Itoa(int(s))
+	}
+	return [...]string{"discovery", "raft", "snapshot", "control", "replication", "query"}[s-1]
+}
+
+// Identity is what a node says about itself in the handshake.
+type Identity struct {
+	ClusterID string // empty for a blank node
+	Recovery  uint64 // raised by each forced recovery of the cluster
+	NodeID    int32
+	Member    uint64 // the Raft member id
+}
+
+// mismatch explains why remote does not belong to the same cluster, or returns nil.
+func (own Identity) mismatch(remote Identity) error {
+	switch {
+	case own.ClusterID != remote.ClusterID:
+		return fmt.Errorf("%w: its cluster id is %q and this node's is %q; check --cluster and --data-dir on both",
+			ErrOtherCluster, remote.ClusterID, own.ClusterID)
+	case own.Recovery != remote.Recovery:
+		return fmt.Errorf("%w: its recovery epoch is %d and this node's is %d; the node with the lower epoch missed a `millrace cluster recover` and must join as a new member",
+			ErrOtherCluster, remote.Recovery, own.Recovery)
+	}
+	return nil
+}

@@ -1,0 +1,251 @@
+package peer
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+)
+
+const (
+	// handshakeTimeout bounds a whole Dial, and the handshake of an accepted connection.
+	handshakeTimeout = 10 * time.Second
+	// handshakesMax bounds accepted connections that have proved nothing yet. One more closes the oldest, so idle
+	// connections cannot lock the real peers out.
+	handshakesMax = 256
+	// linksMax bounds all connections. Beyond it dialers get ErrNotServed.
+	linksMax = 8192
+	// acceptBackoff is the pause after a failed accept, which usually means that file descriptors ran out.
+	acceptBackoff = 50 * time.Millisecond
+)
+
+var errTooManyLinks = fmt.Errorf("more than %d peer links are open; `ss -tn` shows from where", linksMax)
+
+// Options configure a Network.
+type Options struct {
+	Listener net.Listener // closed by Network.Close; nil for a Network that only dials
+	Secret   []byte       // empty: loopback links only
+	Logger   *slog.Logger // nil: no log
+}
+
+// Network is one node's end of all its links. It is safe for concurrent use.
+type Network struct {
+	listener net.Listener
+	secret   []byte
+	instance [16]byte // random, so that a node recognizes a link to itself
+	warnings warnings
+	lifetime context.Context
+	cancel   context.CancelFunc
+	running  sync.WaitGroup
+
+	mu         sync.Mutex
+	identity   Identity
+	handlers   map[Service]func(*Conn)
+	conns      map[*Conn]struct{}
+	handshakes []*Conn // oldest first
+}
+
+// New returns a Network with a blank identity that accepts links until Close.
+func New(o Options) *Network {
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	n := &Network{
+		listener: o.Listener, secret: o.Secret, warnings: warnings{log: o.Logger},
+		handlers: map[Service]func(*Conn){}, conns: map[*Conn]struct{}{},
+	}
+	rand.Read(n.instance[:])
+	n.lifetime, n.cancel = context.WithCancel(context.Background())
+	if n.listener != nil {
+		n.running.Go(n.acceptLoop)
+	}
+	return n
+}
+
+// SetIdentity sets the identity for future handshakes. Open links are not affected.
+func (n *Network) SetIdentity(identity Identity) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.identity = identity
+}
+
+// Handle sets the handler for future links of a service; nil removes it. Each link gets its own goroutine and is closed
+// when the handler returns.
+func (n *Network) Handle(service Service, handler func(*Conn)) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.handlers[service] = handler
+}
+
+// Dial opens a link to a service of the node at address. ctx bounds the dial only, not the link.
+func (n *Network) Dial(ctx context.Context, address string, service Service) (*Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	c, err := n.dial(ctx, address, service)
+	switch {
+	case err == nil:
+		return c, nil
+	case n.lifetime.Err() != nil:
+		err = net.ErrClosed
+	case errors.Is(err, syscall.ECONNREFUSED):
+		err = fmt.Errorf("%w: start that node, or correct the address", ErrRefused)
+	case errors.Is(err, context.DeadlineExceeded):
+		err = fmt.Errorf("no answer (%w): check the node, the address and the firewall", context.DeadlineExceeded)
+	}
+	return nil, fmt.Errorf("peer %s: %w", address, err)
+}
+
+func (n *Network) dial(ctx context.Context, address string, service Service) (*Conn, error) {
+	socket, err := n.connect(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	c := n.track(socket)
+	n.mu.Lock()
+	own := n.identity
+	n.mu.Unlock()
+	stop := context.AfterFunc(ctx, func() { c.Close() })
+	err = (&handshake{network: n, conn: c}).dial(service, own)
+	if !stop() {
+		err = ctx.Err()
+	}
+	if err == nil {
+		err = c.establish(service)
+	}
+	if err != nil {
+		c.Close()
+		return nil, err
+	}
+	return c, nil
+}
+
+// Refuses reports whether the host at address answers that nothing listens on the port. Silence is not a refusal.
+func (n *Network) Refuses(ctx context.Context, address string) bool {
+	socket, err := n.connect(ctx, address)
+	if err == nil {
+		socket.Close()
+	}
+	return errors.Is(err, syscall.ECONNREFUSED)
+}
+
+func (n *Network) connect(ctx context.Context, address string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	defer context.AfterFunc(n.lifetime, cancel)()
+	return (&net.Dialer{KeepAlive: -1}).DialContext(ctx, "tcp", address)
+}
+
+// Close closes the listener and every link, dialed ones too, and waits for the handlers. It may be called again.
+func (n *Network) Close() error {
+	n.cancel()
+	var err error
+	// The port closes first: a peer that sees its link end then finds the port refusing.
+	if n.listener != nil {
+		if err = n.listener.Close(); errors.Is(err, net.ErrClosed) {
+			err = nil
+		}
+	}
+	n.mu.Lock()
+	conns := slices.Collect(maps.Keys(n.conns))
+	n.mu.Unlock()
+	for _, c := range conns {
+		c.Close()
+	}
+	n.running.Wait()
+	return err
+}
+
+func (n *Network) acceptLoop() {
+	for {
+		socket, err := n.listener.Accept()
+		if err == nil {
+			c := n.track(socket)
+			if oldest := n.beginHandshake(c); oldest != nil {
+				oldest.Close()
+			}
+			n.running.Go(func() { n.serve(c) })
+			continue
+		}
+		if errors.Is(err, net.ErrClosed) || n.lifetime.Err() != nil {
+			return
+		}
+		n.warnings.warn("peer port cannot accept", n.listener.Addr(), err)
+		time.Sleep(acceptBackoff)
+	}
+}
+
+func (n *Network) serve(c *Conn) {
+	defer c.Close()
+	_ = c.socket.SetDeadline(time.Now().Add(handshakeTimeout)) // fails only on a closed socket, as the handshake then does
+	handler, err := (&handshake{network: n, conn: c}).accept()
+	// Health checks, Refuses and dialers that gave up are not worth a log line.
+	switch {
+	case err == nil:
+		handler(c)
+	case errors.Is(err, ErrNotPeer):
+		n.warnings.warn("peer link refused", c.RemoteAddr(), errors.New("this port is for the nodes of the cluster; point clients at the --listen address"))
+	case errors.Is(err, ErrSecret), errors.Is(err, ErrOtherCluster), errors.Is(err, ErrVersion), errors.Is(err, errTooManyLinks):
+		n.warnings.warn("peer link refused", c.RemoteAddr(), err)
+	}
+}
+
+// admit decides whether an authenticated dialer is served.
+func (n *Network) admit(c *Conn, service Service) (Identity, func(*Conn), error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.endHandshakeLocked(c)
+	own, handler := n.identity, n.handlers[service]
+	if err := own.mismatch(c.remote); err != nil && service != Discovery {
+		if own.ClusterID == "" {
+			err = ErrNotServed // members dial a node that is still joining
+		}
+		return own, nil, err
+	}
+	if handler == nil {
+		return own, nil, ErrNotServed
+	}
+	if len(n.conns) > linksMax {
+		return own, nil, errTooManyLinks
+	}
+	return own, handler, nil
+}
+
+// track makes a Conn that Close will end. After Close it is closed from the start.
+func (n *Network) track(socket net.Conn) *Conn {
+	c := newConn(n, socket)
+	n.mu.Lock()
+	n.conns[c] = struct{}{}
+	n.mu.Unlock()
+	if n.lifetime.Err() != nil {
+		c.Close()
+	}
+	return c
+}
+
+func (n *Network) forget(c *Conn) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	delete(n.conns, c)
+	n.endHandshakeLocked(c)
+}
+
+// beginHandshake counts c against handshakesMax and returns the connection that must make room, if any.
+func (n *Network) beginHandshake(c *Conn) *Conn {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.handshakes = append(n.handshakes, c); len(n.handshakes) > handshakesMax {
+		return n.handshakes[0]
+	}
+	return nil
+}
+
+func (n *Network) endHandshakeLocked(c *Conn) {
+	n.handshakes = slices.DeleteFunc(n.handshakes, func(other *Conn) bool { return other == c })
+}

@@ -1,0 +1,68 @@
+package peer
+
+import (
+	"bytes"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+)
+
+const (
+	secretBytesMin     = 16
+	secretFileBytesMax = 4096
+)
+
+// ReadSecret returns the secret in a file, or nil for an empty path. A byte order mark and white space are ignored, so the
+// secret survives editors and copy and paste.
+func ReadSecret(path string) ([]byte, error) {
+	if path == "" {
+		return nil, nil
+	}
+	secret, err := readSecret(path)
+	if errors.Is(err, fs.ErrPermission) {
+		return nil, fmt.Errorf("cluster secret: %w; make the user that runs millrace the file's owner", err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cluster secret: %w; copy the file from another node or, for a new cluster, create it with `millrace cluster secret FILE`", err)
+	}
+	return secret, nil
+}
+
+func readSecret(path string) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	text, err := io.ReadAll(io.LimitReader(file, secretFileBytesMax+1))
+	if err != nil {
+		return nil, err
+	}
+	if len(text) > secretFileBytesMax {
+		return nil, fmt.Errorf("%s is larger than %d bytes", path, secretFileBytesMax)
+	}
+	secret := bytes.Join(bytes.Fields(bytes.TrimPrefix(text, []byte("\ufeff"))), nil)
+	if len(secret) < secretBytesMin {
+		return nil, fmt.Errorf("%s is too short: it has %d characters and needs at least %d", path, len(secret), secretBytesMin)
+	}
+	return secret, nil
+}
+
+// WriteSecret creates a file with a random secret that only its owner can read. If the path exists, the error wraps
+// fs.ErrExist.
+func WriteSecret(path string) error {
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	var secret [32]byte
+	rand.Read(secret[:])
+	_, err = fmt.Fprintf(file, "%x\n", secret)
+	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
+		os.Remove(path)
+	}
+	return err
+}

@@ -1,0 +1,98 @@
+package peer
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// deadPeerTimeout ends a link whose other host acknowledges nothing. The kernel's default is a quarter of an hour.
+	deadPeerTimeout = 5 * time.Second
+	// tcpRTOMaxMS is TCP_RTO_MAX_MS of Linux 6.15. Capping the retransmission backoff revives a link soon after an outage.
+	tcpRTOMaxMS = 44
+)
+
+// detectDeadPeer sets keepalive and timeouts, as far as the kernel supports them. The link works without them.
+func detectDeadPeer(socket net.Conn) {
+	tcp, ok := socket.(*net.TCPConn)
+	if !ok {
+		return
+	}
+	_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 2 * time.Second, Interval: time.Second, Count: 3})
+	if raw, err := tcp.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) {
+			setTCPOption(fd, unix.TCP_USER_TIMEOUT, int(deadPeerTimeout.Milliseconds()))
+			setTCPOption(fd, tcpRTOMaxMS, 1000)
+		})
+	}
+}
+
+func setTCPOption(fd uintptr, option, value int) {
+	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, option, value)
+}
+
+// fileSender sends file ranges to one socket. io.Copy would move the file's shared position, and allocate.
+type fileSender struct {
+	raw   syscall.RawConn
+	write func(fd uintptr) bool // writeSome, bound once
+	rest  Part
+	err   error
+}
+
+func newFileSender(socket net.Conn) (*fileSender, error) {
+	conn, ok := socket.(syscall.Conn)
+	if !ok {
+		return nil, fmt.Errorf("sendfile needs a socket, not a %T", socket)
+	}
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	s := &fileSender{raw: raw}
+	s.write = s.writeSome
+	return s, nil
+}
+
+// cork holds back partial packets until uncork, so that each small part does not wake the receiver.
+func (s *fileSender) cork() {
+	_ = s.raw.Control(func(fd uintptr) { setTCPOption(fd, unix.TCP_CORK, 1) })
+}
+
+func (s *fileSender) uncork() {
+	_ = s.raw.Control(func(fd uintptr) { setTCPOption(fd, unix.TCP_CORK, 0) })
+}
+
+func (s *fileSender) send(part Part) error {
+	s.rest, s.err = part, nil
+	if err := s.raw.Write(s.write); err != nil {
+		return err
+	}
+	if s.err != nil {
+		return fmt.Errorf("sendfile at position %d: %w", s.rest.Position, s.err)
+	}
+	return nil
+}
+
+// writeSome returns false when the socket is full.
+func (s *fileSender) writeSome(fd uintptr) bool {
+	for s.rest.Length > 0 && s.err == nil {
+		n, err := unix.Sendfile(int(fd), s.rest.FD, &s.rest.Position, int(min(s.rest.Length, 1<<30)))
+		switch {
+		case err == unix.EAGAIN:
+			return false
+		case err == unix.EINTR:
+		case err != nil:
+			s.err = err
+		case n == 0:
+			s.err = io.ErrUnexpectedEOF
+		default:
+			s.rest.Length -= int64(n)
+		}
+	}
+	return true
+}

@@ -1,0 +1,40 @@
+package peer
+
+import (
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+)
+
+// A window logs each distinct warning once, and warningsMax of them at most.
+const (
+	warningsWindow = 30 * time.Second
+	warningsMax    = 10
+)
+
+// warnings rate-limits the log lines that other hosts can cause.
+type warnings struct {
+	log *slog.Logger
+
+	mu         sync.Mutex
+	since      time.Time
+	seen       map[string]bool
+	suppressed int // since the last line
+}
+
+func (w *warnings) warn(message string, address net.Addr, err error) {
+	host, _, _ := net.SplitHostPort(address.String())
+	key := host + " " + err.Error()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if time.Since(w.since) > warningsWindow {
+		w.since, w.seen = time.Now(), map[string]bool{}
+	}
+	if w.seen[key] || len(w.seen) == warningsMax {
+		w.suppressed++
+		return
+	}
+	w.log.Warn(message, "address", address.String(), "err", err, "suppressed", w.suppressed)
+	w.seen[key], w.suppressed = true, 0
+}
