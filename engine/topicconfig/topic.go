@@ -38,6 +38,11 @@ type Topic struct {
 	MinCleanableDirtyRatio float64       // compaction waits until more than this share of the log is dirty
 	MinCompactionLag       time.Duration // a segment whose largest timestamp is younger is not compacted
 	MaxCompactionLag       time.Duration // older records are sealed and compacted whatever the dirty ratio
+
+	MinInsyncReplicas     int         // as configured; a partition with fewer replicas needs all of them
+	UncleanLeaderElection bool        // an out-of-sync replica may lead when no other is left
+	LeaderThrottled       *ReplicaSet // replicas that send to out-of-sync followers at a limited rate
+	FollowerThrottled     *ReplicaSet // replicas that pull at a limited rate while out of sync
 }
 
 // Compression is what compression.type names.

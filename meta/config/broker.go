@@ -26,7 +26,11 @@ type Broker struct {
 	// DataDirs are log.dirs, at least one.
 	DataDirs []string
 
-	Listeners []Listener
+	Listeners []Listener // for clients
+	Cluster   Cluster
+
+	// NodeIDSet and ReplicationFactorSet tell a value that the user gave from the default, which a cluster replaces.
+	NodeIDSet, ReplicationFactorSet bool
 
 	NumPartitions            int32
 	DefaultReplicationFactor int16
@@ -117,7 +121,7 @@ func (b *Broker) Reread(again *Broker) (now *Broker, waiting []string, err error
 			delete(merged, d.Name)
 		}
 	}
-	now, err = ParseBroker(merged)
+	now, err = parseBroker(merged, b.Cluster.Enabled)
 	return now, waiting, err
 }
 

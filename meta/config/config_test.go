@@ -301,7 +301,7 @@ func TestDescribeBroker(t *testing.T) {
 	f("num.partitions", "takes effect", "How many partitions a topic gets that does not say so itself.")
 	f("log.cleaner.min.compaction.lag.ms", "takes effect", "Of topics, min.compaction.lag.ms: How old the newest record of a segment must be before the segment is compacted.")
 	f("log.roll.hours", "takes effect", "Of topics, segment.ms in hours: How old a segment may get before a new one is begun, so that retention can delete it.")
-	f("min.insync.replicas", "no meaning here", "Of topics, min.insync.replicas: How many replicas must be in sync for a produce request with acks=all to be taken.")
+	f("min.insync.replicas", "takes effect", "Of topics, min.insync.replicas: How many replicas must be in sync for a produce request with acks=all to be taken.")
 	if len(rows) != len(BrokerDefinitions()) {
 		t.Errorf("%d rows", len(rows))
 	}

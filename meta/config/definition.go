@@ -130,7 +130,16 @@ type Definition struct {
 	// Valid describes the legal values for the documentation, for example "[0,...]".
 	Valid string
 
-	short string // Doc in one sentence; empty: its first one
+	short          string // Doc in one sentence; empty: its first one
+	clusterDefault string // replaces Default in a cluster; empty: the same
+}
+
+// defaultFor returns the default of a broker alone or in a cluster.
+func (d *Definition) defaultFor(clustered bool) string {
+	if clustered && d.clusterDefault != "" {
+		return d.clusterDefault
+	}
+	return d.Default
 }
 
 // Parsed is a value in the form that its type asks for. Text always holds the trimmed text.

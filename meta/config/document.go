@@ -23,7 +23,8 @@ type Row struct {
 func (b *Broker) Rows() []Row {
 	var rows []Row
 	for _, d := range brokerDefinitions(maps.Keys(b.settings)) {
-		row := Row{Name: d.Name, Value: d.Default, Default: d.Default, Source: SourceDefault.String(), Effect: d.Standing.String(), Doc: d.short}
+		value := d.defaultFor(b.Cluster.Enabled)
+		row := Row{Name: d.Name, Value: value, Default: value, Source: SourceDefault.String(), Effect: d.Standing.String(), Doc: d.short}
 		if row.Doc == "" {
 			row.Doc = firstSentence(d.Doc)
 		}
@@ -121,6 +122,8 @@ func (d *Definition) shownDefault() string {
 		return "none"
 	case d.Default == "":
 		return "empty"
+	case d.clusterDefault != "":
+		return "`" + d.Default + "`; in a cluster `" + d.clusterDefault + "`"
 	}
 	return "`" + escape(d.Default) + "`"
 }

@@ -124,18 +124,18 @@ func (e endpoint) conflicts(other endpoint) bool {
 }
 
 // listeners joins listeners, advertised.listeners and listener.security.protocol.map.
-func (p *brokerParser) listeners() []Listener {
+func (p *brokerParser) listeners() (listeners []Listener, peer *Listener) {
 	bound := p.endpoints("listeners")
 	protocols, err := parseProtocols(p.value("listener.security.protocol.map").Text)
 	if err != nil {
 		p.fault("listener.security.protocol.map", err.Error())
-		return nil
+		return nil, nil
 	}
 	advertised := map[string]endpoint{}
 	for _, e := range p.advertised() {
 		advertised[e.name] = e
 	}
-	var listeners []Listener
+	bound, peer = p.takePeerListener(bound, advertised, protocols)
 	for i, e := range bound {
 		for _, other := range bound[:i] {
 			if e.conflicts(other) {
@@ -169,7 +169,7 @@ func (p *brokerParser) listeners() []Listener {
 	for name := range advertised {
 		p.fault("advertised.listeners", fmt.Sprintf("listener %s is advertised but not in listeners", name))
 	}
-	return listeners
+	return listeners, peer
 }
 
 func (p *brokerParser) advertised() []endpoint {

@@ -12,11 +12,14 @@ import (
 // ParseBroker checks the static settings, each alone and against each other, and returns them typed. The
 // error names every fault at once: setting, origin, reason, and for an unknown setting the nearest valid
 // name.
-func ParseBroker(settings Settings) (*Broker, error) {
+func ParseBroker(settings Settings) (*Broker, error) { return parseBroker(settings, false) }
+
+func parseBroker(settings Settings, member bool) (*Broker, error) {
 	p := &brokerParser{settings: settings, values: map[string]Parsed{}, bad: map[string]bool{}}
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		p.check(name, settings[name])
 	}
+	p.clustered = member || len(p.peerAddresses()) > 0
 	b := p.broker()
 	b.settings = maps.Clone(settings)
 	resolver := NewResolver(b, nil, nil)
@@ -28,10 +31,11 @@ func ParseBroker(settings Settings) (*Broker, error) {
 }
 
 type brokerParser struct {
-	settings Settings
-	values   map[string]Parsed
-	bad      map[string]bool
-	faults   []error
+	settings  Settings
+	values    map[string]Parsed
+	bad       map[string]bool
+	faults    []error
+	clustered bool
 }
 
 func (p *brokerParser) check(name string, s Setting) {
@@ -79,12 +83,17 @@ func (p *brokerParser) broker() *Broker {
 	number := func(name string) int64 { return p.value(name).Number }
 	overrides, _ := parseOverrides(p.value("max.connections.per.ip.overrides").Text)
 	dirs := p.dataDirs()
+	listeners, peerListener := p.listeners()
 	b := &Broker{
 		NodeID:    p.nodeID(),
 		Rack:      p.value("broker.rack").Text,
 		DataDir:   dirs[0],
 		DataDirs:  dirs,
-		Listeners: p.listeners(),
+		Listeners: listeners,
+		Cluster:   p.cluster(peerListener),
+
+		NodeIDSet:            p.isSet("node.id") || p.isSet("broker.id"),
+		ReplicationFactorSet: p.isSet("default.replication.factor"),
 
 		NumPartitions:            int32(number("num.partitions")),
 		DefaultReplicationFactor: int16(number("default.replication.factor")),

@@ -16,12 +16,13 @@ type Resolver struct {
 	dynamic      map[string]string // of this broker
 	dynamicAll   map[string]string // of all brokers
 	defaultTopic *Topic
+	clustered    bool
 }
 
 // NewResolver returns a resolver over the static settings of b and the dynamic configs of all brokers and
 // of this one. It keeps the maps, which must not change any more.
 func NewResolver(b *Broker, dynamicAll, dynamicBroker map[string]string) *Resolver {
-	r := &Resolver{static: b.settings, dynamic: dynamicBroker, dynamicAll: dynamicAll}
+	r := &Resolver{static: b.settings, dynamic: dynamicBroker, dynamicAll: dynamicAll, clustered: b.Cluster.Enabled}
 	r.defaultTopic = r.parseTopic(nil)
 	return r
 }
@@ -237,7 +238,7 @@ func (r *Resolver) DescribeBroker(own bool) []Entry {
 		add(value, ok, SourceDynamicDefaultBroker)
 		setting, ok := r.static[d.Name]
 		add(setting.Value, ok, SourceStaticBroker)
-		add(d.Default, !d.Null, SourceDefault)
+		add(d.defaultFor(r.clustered), !d.Null, SourceDefault)
 		e := d.entry(synonyms)
 		if len(synonyms) > 0 {
 			e.Value, e.Null, e.Source = synonyms[0].Value, synonyms[0].Null, synonyms[0].Source

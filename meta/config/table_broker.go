@@ -10,6 +10,7 @@ import (
 func brokerTable() []*Definition {
 	var list []*Definition
 	list = append(list, brokerIdentity()...)
+	list = append(list, brokerCluster()...)
 	list = append(list, brokerTopics()...)
 	list = append(list, brokerNetwork()...)
 	list = append(list, brokerQuotas()...)
@@ -46,7 +47,7 @@ func limited(name string, t Type, value string, low, high int64, doc string) *De
 
 func brokerIdentity() []*Definition {
 	return []*Definition{
-		ranked(High, numbered("node.id", Int, "1", 0, "", "The id of this broker, unlike that of any other in the cluster. The data directory remembers it.")),
+		ranked(High, numbered("node.id", Int, "1", 0, "", "The id of this broker, unlike that of any other in the cluster. The data directory remembers it. If it is not set, a new node of a cluster gets a free id when it joins.")),
 		ranked(High, &Definition{Name: "broker.id", Type: Int, Null: true,
 			Doc: "The older name of node.id. Where both are set they must be equal."}),
 		{Name: "broker.rack", Type: String, Null: true, Doc: "The rack or zone of this broker, told to clients."},
@@ -77,7 +78,7 @@ func brokerTopics() []*Definition {
 	}
 	return []*Definition{
 		limited("num.partitions", Int, "1", 1, 100_000, "How many partitions a topic gets that does not say so itself."),
-		limited("default.replication.factor", Int, "1", 1, math.MaxInt16, "How many replicas a partition gets where its topic does not say so itself."),
+		limited("default.replication.factor", Int, "1", 1, math.MaxInt16, "How many replicas a partition gets where its topic does not say so itself. If it is not set, a cluster uses 3, or the number of brokers if that is less."),
 		ranked(High, &Definition{Name: "auto.create.topics.enable", Type: Bool, Default: "true",
 			Doc: "Whether a topic is made when a client asks for the metadata of one that does not exist, and allows it."}),
 		ranked(High, &Definition{Name: "delete.topic.enable", Type: Bool, Default: "true", Doc: "Whether topics can be deleted."}),

@@ -115,7 +115,7 @@ func TestClassesOfSettings(t *testing.T) {
 	f("ssl.keystore.location", "/k", "TLS does not exist")
 	f("ssl.client.auth", "none", "")
 	f("authorizer.class.name", "a.b.C", "leave it out")
-	f("controller.quorum.voters", "1@a:1,2@b:1", "cluster of its own")
+	f("controller.quorum.auto.join.enable", "true", "chooses its voters")
 	if b := mustBroker(t, map[string]string{"log.cleaner.enable": "false"}); b.CleanInterval < 1<<60 {
 		t.Errorf("compaction every %v although it is off", b.CleanInterval)
 	}

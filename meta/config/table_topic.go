@@ -9,11 +9,10 @@ import (
 )
 
 const (
-	forever    = "9223372036854775807"
-	minute     = int64(60_000)
-	hour       = 60 * minute
-	noTiers    = "There is no tiered storage here: accepted, and changes nothing."
-	oneReplica = "Partitions have one replica here: accepted, and changes nothing."
+	forever = "9223372036854775807"
+	minute  = int64(60_000)
+	hour    = 60 * minute
+	noTiers = "There is no tiered storage here: accepted, and changes nothing."
 )
 
 // topicTable lists the configs of topics: those of Apache Kafka 4.4.
@@ -24,6 +23,7 @@ func topicTable() []*Definition {
 	list = append(list, topicRetention()...)
 	list = append(list, topicFlush()...)
 	list = append(list, topicCompaction()...)
+	list = append(list, topicReplication()...)
 	list = append(list, topicWithoutMeaning()...)
 	for _, d := range list {
 		d.Scope = ScopeTopic
@@ -62,6 +62,10 @@ func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
 		MinCleanableDirtyRatio:      value("min.cleanable.dirty.ratio").Double,
 		MinCompactionLag:            duration("min.compaction.lag.ms"),
 		MaxCompactionLag:            duration("max.compaction.lag.ms"),
+		MinInsyncReplicas:           int(number("min.insync.replicas")),
+		UncleanLeaderElection:       value("unclean.leader.election.enable").Bool,
+		LeaderThrottled:             replicaSetOf(value("leader.replication.throttled.replicas").List),
+		FollowerThrottled:           replicaSetOf(value("follower.replication.throttled.replicas").List),
 	}
 	for _, policy := range value("cleanup.policy").List {
 		t.CleanupDelete = t.CleanupDelete || policy == "delete"
@@ -135,8 +139,6 @@ func topicMessages() []*Definition {
 			"How far a record's timestamp may lie before the broker's clock; an older one is refused. It counts for CreateTime only."),
 		numbered("message.timestamp.after.max.ms", Long, "3600000", 0, "log.message.timestamp.after.max.ms",
 			"How far a record's timestamp may lie after the broker's clock; a later one is refused. It counts for CreateTime only."),
-		without(numbered("min.insync.replicas", Int, "1", 1, "min.insync.replicas",
-			"How many replicas must be in sync for a produce request with acks=all to be taken. Partitions have one replica here, and the minimum that counts is never above the number of replicas: accepted, and changes nothing.")),
 	}
 }
 
@@ -219,10 +221,6 @@ func topicWithoutMeaning() []*Definition {
 			"How large the index of a segment may get. The index here is one for all segments and has no bound of its own: accepted, and changes nothing.")),
 		without(&Definition{Name: "preallocate", Type: Bool, Default: "false", Synonyms: same("log.preallocate"),
 			Doc: "Whether a new segment's file is allocated at once. Files are allocated ahead here in steps that follow the rate of writing: accepted, and changes nothing."}),
-		without(&Definition{Name: "unclean.leader.election.enable", Type: Bool, Default: "false", Synonyms: same("unclean.leader.election.enable"),
-			Doc: "Whether a replica out of sync may become leader when no other is left. " + oneReplica}),
-		without(throttled("leader.replication.throttled.replicas", "leader")),
-		without(throttled("follower.replication.throttled.replicas", "follower")),
 		{Name: "remote.storage.enable", Type: Bool, Default: "false", Standing: Refused,
 			Doc:    "Whether old segments move to tiered storage. Only false is possible here.",
 			Reason: "there is no tiered storage here; leave it out"},
@@ -235,6 +233,17 @@ func topicWithoutMeaning() []*Definition {
 		{Name: "errors.deadletterqueue.group.enable", Type: Bool, Default: "false", Standing: Refused,
 			Doc:    "Whether the topic may be the dead letter queue of share groups. Only false is possible here.",
 			Reason: "share groups do not exist here yet; leave it out"},
+	}
+}
+
+func topicReplication() []*Definition {
+	return []*Definition{
+		numbered("min.insync.replicas", Int, "1", 1, "min.insync.replicas",
+			"How many replicas must be in sync for a produce request with acks=all to be taken. With fewer, the high watermark does not advance either. A value above the replication factor counts as the replication factor."),
+		{Name: "unclean.leader.election.enable", Type: Bool, Default: "false", Synonyms: same("unclean.leader.election.enable"),
+			Doc: "Whether an out-of-sync replica may become leader when no other is left. Acknowledged records that it lacks are then lost."},
+		throttled("leader.replication.throttled.replicas", "leader"),
+		throttled("follower.replication.throttled.replicas", "follower"),
 	}
 }
 
@@ -252,6 +261,6 @@ func throttled(name, role string) *Definition {
 		return nil
 	}
 	return checked(&Definition{Name: name, Type: List, Default: "",
-		Doc: "Replicas whose replication is throttled on the " + role + "'s side. " + oneReplica},
+		Doc: "Replicas whose replication is throttled on the " + role + "'s side, to " + role + ".replication.throttled.rate; * means all. In-sync followers are never throttled."},
 		check, "[partitionId]:[brokerId],[partitionId]:[brokerId],...")
 }

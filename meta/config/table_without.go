@@ -27,8 +27,8 @@ func brokerWithoutEffect() []*Definition {
 		"classes of Java cannot be loaded here: leave it out", rowsOfClasses)
 	refuse("The directory of the cluster state.",
 		"the cluster state is in one of log.dirs: leave it out, and name that directory first at the first start", rowsOfMetaDirectory)
-	refuse("The brokers that keep the cluster state.",
-		"a broker is a cluster of its own here so far: leave it out", rowsOfVoters)
+	refuse("Whether a controller adds itself to the voters.",
+		"the cluster chooses its voters by itself: leave it out", rowsOfVoters)
 	refuse("The protocols of groups.",
 		"classic and consumer groups are always possible here: leave it out; group.consumer.migration.policy says whether a group may change", rowsOfProtocols)
 	refuse("Of transactions, which do not exist here yet.",
@@ -41,7 +41,7 @@ func brokerWithoutEffect() []*Definition {
 	accept("Of groups of the streams protocol, which do not exist here yet; Kafka Streams works with groups of the classic protocol.", rowsOfStreams)
 	accept("Of the topic of offsets and the threads of its coordinator. Groups and offsets are in the cluster state here.", rowsOfOffsets)
 	accept("Of the controllers and their log. The cluster state here bounds and compacts its log by itself.", rowsOfQuorum)
-	accept("Of replication among brokers or directories. Partitions have one replica here.", rowsOfReplication)
+	accept("Of replication among brokers or directories. Followers pull over the peer listener, which needs no tuning.", rowsOfReplication)
 	accept("Of threads and queues. Event loops (millrace.net.loops) and workers take their place here, and queued.max.request.bytes bounds what waits.", rowsOfThreads)
 	accept("Of when and how files are read and written. The broker decides that here.", rowsOfDisk)
 	accept("Of sockets. The kernel fits their buffers to each connection here.", rowsOfSockets)
@@ -176,15 +176,12 @@ create.topic.policy.class.name class none
 group.streams.topology.description.plugin.class class none
 kafka.metrics.reporters list ""
 metric.reporters list "org.apache.kafka.common.metrics.JmxReporter" dynamic
-replica.selector.class string none
 `
 	rowsOfMetaDirectory = `
 metadata.log.dir string none
 `
 	rowsOfVoters = `
 controller.quorum.auto.join.enable boolean "false"
-controller.quorum.bootstrap.servers list ""
-controller.quorum.voters list ""
 `
 	rowsOfProtocols = `
 group.coordinator.rebalance.protocols list "classic,consumer,streams"
@@ -303,11 +300,6 @@ offsets.topic.replication.factor short "3"
 offsets.topic.segment.bytes int "104857600"
 `
 	rowsOfQuorum = `
-auto.leader.rebalance.enable boolean "true"
-broker.heartbeat.interval.ms int "2000"
-broker.session.timeout.ms int "9000"
-controlled.shutdown.enable boolean "true"
-controller.listener.names list none
 controller.quorum.append.linger.ms int "25"
 controller.quorum.election.backoff.max.ms int "1000"
 controller.quorum.election.timeout.ms int "1000"
@@ -320,7 +312,6 @@ controller.socket.timeout.ms int "30000"
 early.start.listeners list none
 initial.broker.registration.timeout.ms int "60000"
 inter.broker.listener.name string none
-leader.imbalance.check.interval.seconds long "300"
 log.dir.failure.timeout.ms long "30000"
 metadata.log.max.record.bytes.between.snapshots long "20971520"
 metadata.log.max.snapshot.interval.ms long "3600000"
@@ -332,8 +323,6 @@ metadata.max.retention.ms long "604800000"
 process.roles list none
 `
 	rowsOfReplication = `
-follower.replication.throttled.rate long "9223372036854775807" dynamic
-leader.replication.throttled.rate long "9223372036854775807" dynamic
 alter.log.dirs.replication.quota.window.num int "11"
 alter.log.dirs.replication.quota.window.size.seconds int "1"
 num.replica.alter.log.dirs.threads int none
@@ -344,7 +333,6 @@ replica.fetch.min.bytes int "1"
 replica.fetch.response.max.bytes int "10485760"
 replica.fetch.wait.max.ms int "500"
 replica.high.watermark.checkpoint.interval.ms long "5000"
-replica.lag.time.max.ms long "30000"
 replica.socket.receive.buffer.bytes int "65536"
 replica.socket.timeout.ms int "30000"
 replication.quota.window.num int "11"

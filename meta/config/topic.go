@@ -33,3 +33,20 @@ func compressionOf(text string) Compression {
 	}
 	return CompressionProducer
 }
+
+// replicaSetOf reads a checked list of throttled replicas. A number beyond 32 bits names no replica.
+func replicaSetOf(list []string) *topicconfig.ReplicaSet {
+	if len(list) == 0 {
+		return nil
+	}
+	set := &topicconfig.ReplicaSet{All: list[0] == "*", Listed: map[topicconfig.Replica]bool{}}
+	for _, element := range list {
+		before, after, _ := cutLast(element, ':')
+		partition, isPartition := parseNumber(before, Int)
+		broker, isBroker := parseNumber(after, Int)
+		if isPartition && isBroker {
+			set.Listed[topicconfig.Replica{Partition: int32(partition), Broker: int32(broker)}] = true
+		}
+	}
+	return set
+}

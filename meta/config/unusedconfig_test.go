@@ -8,7 +8,7 @@ import (
 // A row that parseTopic forgets would be accepted, documented as effective, and ignored.
 func TestEveryEffectiveTopicConfigReachesTheStruct(t *testing.T) {
 	r := NewResolver(&Broker{}, nil, nil)
-	values := []string{"2", "2000000", "0.25", "true", "false", "gzip", "compact", "LogAppendTime"}
+	values := []string{"2", "2000000", "0.25", "true", "false", "gzip", "compact", "LogAppendTime", "*"}
 	for _, d := range TopicDefinitions() {
 		changes := slices.ContainsFunc(values, func(value string) bool {
 			return *r.Topic(map[string]string{d.Name: value}) != *r.Topic(nil)

@@ -1,0 +1,172 @@
+package config
+
+import (
+	"fmt"
+	"math"
+	"net"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+)
+
+// DefaultPeerPort is the port of a peer address that names none.
+const DefaultPeerPort = 9093
+
+const peerListenerName = "PEER"
+
+// Cluster holds the static settings of a node of a cluster.
+type Cluster struct {
+	// Enabled is set if there are Addresses, and by Broker.AsMember. The other fields are checked only then.
+	Enabled bool
+	// Addresses are the peers to ask, as HOST:PORT in lower case, in the order given and without duplicates.
+	Addresses []string
+	// Listener is the explicit peer listener or nil. AdvertisedHost is empty if it binds every address and is not advertised.
+	Listener   *Listener
+	SecretFile string
+	Voters     int
+
+	HeartbeatInterval    time.Duration
+	SessionTimeout       time.Duration
+	ReplicaLagMax        time.Duration
+	LeaderImbalanceCheck time.Duration
+
+	AutoLeaderRebalance bool
+	RackAwareSelector   bool
+	ControlledShutdown  bool
+}
+
+// AsMember returns the settings for a node whose data directory belongs to a cluster, with or without a list of addresses:
+// the cluster's defaults and checks apply, and the peer listener is not among Listeners.
+func (b *Broker) AsMember() (*Broker, error) {
+	if b.Cluster.Enabled {
+		return b, nil
+	}
+	parsed, err := parseBroker(b.settings, true)
+	if err != nil {
+		return nil, err
+	}
+	member := *b
+	member.Cluster, member.Listeners = parsed.Cluster, parsed.Listeners
+	return &member, nil
+}
+
+func (p *brokerParser) cluster(listener *Listener) Cluster {
+	duration := func(name string, unit time.Duration) time.Duration {
+		n := p.value(name).Number
+		if d := BrokerDefinition(name); !p.isSet(name) {
+			n, _ = parseNumber(d.defaultFor(true), d.Type)
+		}
+		if n < 1 && p.clustered {
+			p.fault(name, "must be at least 1 in a cluster")
+		}
+		return time.Duration(min(n, math.MaxInt64/int64(unit))) * unit
+	}
+	c := Cluster{
+		Enabled:              p.clustered,
+		Addresses:            p.peerAddresses(),
+		Listener:             listener,
+		SecretFile:           p.value("millrace.cluster.secret.file").Text,
+		Voters:               int(p.value("millrace.meta.voters").Number),
+		HeartbeatInterval:    duration(heartbeatInterval, time.Millisecond),
+		SessionTimeout:       duration(sessionTimeout, time.Millisecond),
+		ReplicaLagMax:        duration("replica.lag.time.max.ms", time.Millisecond),
+		LeaderImbalanceCheck: duration("leader.imbalance.check.interval.seconds", time.Second),
+		AutoLeaderRebalance:  p.value("auto.leader.rebalance.enable").Bool,
+		RackAwareSelector:    p.isSet("replica.selector.class"),
+		ControlledShutdown:   p.value("controlled.shutdown.enable").Bool,
+	}
+	if c.Enabled && c.SessionTimeout < 2*c.HeartbeatInterval {
+		p.fault(sessionTimeout, fmt.Sprintf("is %d and must be at least twice %s (%d), or one late heartbeat fences a healthy node",
+			c.SessionTimeout.Milliseconds(), heartbeatInterval, c.HeartbeatInterval.Milliseconds()))
+	}
+	if c.Enabled && !p.value("millrace.meta.fsync").Bool {
+		p.fault("millrace.meta.fsync", "must be true in a cluster: a node that forgets its vote can elect two leaders")
+	}
+	return c
+}
+
+func (p *brokerParser) peerAddresses() []string {
+	addresses, _ := parsePeerAddresses(p.value(bootstrapServers).Text) // both passed their Check
+	voters, _ := parsePeerAddresses(p.value(quorumVoters).Text)
+	return append(addresses, slices.DeleteFunc(voters, func(a string) bool { return slices.Contains(addresses, a) })...)
+}
+
+// parsePeerAddresses reads a list separated by commas, semicolons or white space. Quotes, which environment files tend to
+// leave in, are ignored.
+func parsePeerAddresses(text string) ([]string, error) {
+	var addresses []string
+	for element := range strings.FieldsFuncSeq(text, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`,;"'`, r) }) {
+		address, err := parsePeerAddress(element)
+		if err != nil {
+			return nil, err
+		}
+		if slices.Contains(addresses, address) {
+			return nil, fmt.Errorf("%s is listed twice: each node needs an address of its own", address)
+		}
+		addresses = append(addresses, address)
+	}
+	return addresses, nil
+}
+
+// parsePeerAddress reads [ID@][NAME://]HOST[:PORT] and returns a canonical HOST:PORT, so that nodes can compare lists.
+func parsePeerAddress(element string) (string, error) {
+	text := regexp.MustCompile(`^(\d+@)?(\w+://)?|/$`).ReplaceAllString(element, "")
+	host, port := text, DefaultPeerPort
+	if _, err := parseAddress(text); err != nil && strings.Contains(text, ":") {
+		if host, port, err = splitHostPort(text); err != nil {
+			return "", err
+		}
+	}
+	// The last label of a name has a letter, which catches 10.0.0.256, a lone port, and a dot typed for the colon.
+	if ip, err := parseAddress(host); err == nil {
+		host = ip
+	} else if host = strings.ToLower(host); !regexp.MustCompile(`^([\w-]+\.)*[\w-]*[a-z][\w-]*\.?$`).MatchString(host) {
+		return "", fmt.Errorf("%q is not HOST:PORT", element)
+	}
+	if isWildcard(host) || port == 0 {
+		return "", fmt.Errorf("other nodes cannot connect to %q: name the host and the port at which they reach it", element)
+	}
+	return net.JoinHostPort(host, strconv.Itoa(port)), nil
+}
+
+// takePeerListener removes the peer listener from the bound and the advertised endpoints. A broker alone serves clients on
+// a listener of such a name, provided that it is set up for clients.
+func (p *brokerParser) takePeerListener(bound []endpoint, advertised map[string]endpoint, protocols map[string]string) ([]endpoint, *Listener) {
+	names := append(slices.Collect(splitList(strings.ToUpper(p.value("controller.listener.names").Text))), peerListenerName)
+	var clients, peers []endpoint
+	for _, e := range bound {
+		_, isAdvertised := advertised[e.name]
+		fitsClients := protocols[e.name] != "" && (isAdvertised || !isWildcard(e.host))
+		if slices.Contains(names, e.name) && (p.clustered || !fitsClients) {
+			peers = append(peers, e)
+		} else {
+			clients = append(clients, e)
+		}
+	}
+	if host, port, err := splitHostPort(p.value(peerListen).Text); err == nil {
+		peers = append(peers, endpoint{peerListenerName, host, port})
+	}
+	if len(peers) == 0 {
+		return clients, nil
+	}
+	e := peers[0]
+	switch protocol := protocols[e.name]; {
+	case len(peers) > 1:
+		p.fault("listeners", "there is more than one peer listener: keep one of --peer-listen, the entry PEER and those in controller.listener.names")
+	case len(clients) == 0 && len(bound) > 0:
+		p.fault("listeners", "has only the peer listener "+e.name+", but every node is also a broker: add PLAINTEXT://HOST:PORT")
+	case slices.ContainsFunc(clients, e.conflicts):
+		p.fault("listeners", fmt.Sprintf("port %d cannot serve both clients and peers: give --listen and --peer-listen different ports", e.port))
+	case protocol != "" && protocol != plaintext:
+		p.fault("listeners", fmt.Sprintf("peer listener %s cannot speak %s: map it to PLAINTEXT and use --cluster-secret", e.name, protocol))
+	}
+	a, ok := advertised[e.name]
+	delete(advertised, e.name)
+	if !ok && !isWildcard(e.host) {
+		a = e
+	}
+	return clients, &Listener{Name: e.name, Protocol: plaintext, Host: e.host, Port: e.port, AdvertisedHost: a.host, AdvertisedPort: a.port}
+}

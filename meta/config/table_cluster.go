@@ -1,0 +1,81 @@
+package config
+
+import (
+	"errors"
+	"math"
+)
+
+// Names of the cluster's settings that are used in several places.
+const (
+	bootstrapServers  = "controller.quorum.bootstrap.servers"
+	quorumVoters      = "controller.quorum.voters"
+	peerListen        = "millrace.cluster.listen"
+	heartbeatInterval = "broker.heartbeat.interval.ms"
+	sessionTimeout    = "broker.session.timeout.ms"
+)
+
+const rackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
+
+// brokerCluster lists the settings of a cluster's nodes. The durations have no Check, because a broker alone accepts any
+// number for them; brokerParser.cluster checks them.
+func brokerCluster() []*Definition {
+	addresses := func(v Parsed) error {
+		_, err := parsePeerAddresses(v.Text)
+		return err
+	}
+	listen := func(v Parsed) error {
+		_, _, err := splitHostPort(v.Text)
+		return err
+	}
+	voters := func(v Parsed) error {
+		if v.Number != 3 && v.Number != 5 {
+			return errors.New("value must be 3 or 5")
+		}
+		return nil
+	}
+	selector, selectorValid := oneOf(rackAwareSelector)
+	return []*Definition{
+		{Name: bootstrapServers, Type: List, Importance: High, Check: addresses, Valid: "HOST:PORT,...",
+			Doc: "The peer addresses of the cluster to found or join (--cluster). The port defaults to 9093. A new cluster is founded when all listed nodes are up and have the same list; after that the data directory remembers the members."},
+		{Name: quorumVoters, Type: List, Check: addresses, Valid: "ID@HOST:PORT,...",
+			Doc: "More addresses for " + bootstrapServers + ". The ids are not used: the cluster chooses its voters."},
+		{Name: "controller.listener.names", Type: List, Null: true,
+			Doc: "In a cluster, the entry of listeners that is for the other nodes and not for clients, if it is not named PEER."},
+		{Name: peerListen, Type: String, Null: true, Importance: High, Check: listen, Valid: "HOST:PORT",
+			Doc: "The address to listen on for the other nodes of the cluster (--peer-listen). Equivalent to an entry named PEER in listeners."},
+		{Name: "millrace.cluster.secret.file", Type: String, Null: true, Importance: High,
+			Doc: "The file with the secret that all nodes of the cluster share (--cluster-secret). 'millrace cluster secret FILE' creates one. Required unless every peer address is loopback."},
+		{Name: "millrace.meta.voters", Type: Int, Default: "3", Check: voters, Valid: "[3, 5]",
+			Doc: "How many nodes vote on the cluster state once there are enough. Three tolerate one failure, five tolerate two."},
+		{Name: heartbeatInterval, Type: Int, Default: "2000", clusterDefault: "500",
+			Doc: "How often a node of a cluster sends a heartbeat to the controller."},
+		{Name: sessionTimeout, Type: Int, Default: "9000", clusterDefault: "3000",
+			Doc: "How long the controller waits for a heartbeat before it fences a node and elects other leaders. A node whose peer port refuses connections is fenced at once."},
+		{Name: "controlled.shutdown.enable", Type: Bool, Default: "true",
+			Doc: "Whether a node of a cluster hands its partitions over to other replicas before a clean stop."},
+		{Name: "auto.leader.rebalance.enable", Type: Bool, Default: "true",
+			Doc: "Whether leadership returns to each partition's preferred replica once that is in sync again."},
+		{Name: "leader.imbalance.check.interval.seconds", Type: Long, Default: "300",
+			Doc: "How often the controller looks for partitions to return to their preferred replica."},
+		{Name: "replica.lag.time.max.ms", Type: Long, Default: "30000",
+			Doc: "How long a follower may lag behind its leader before it leaves the in-sync replicas."},
+		{Name: "replica.selector.class", Type: String, Null: true, Check: selector, Valid: selectorValid,
+			Doc: "If set, consumers are sent to an in-sync replica whose broker.rack matches their client.rack. This selector is built in; other classes cannot be loaded."},
+		{Name: "leader.replication.throttled.rate", Type: Long, Default: forever, Dynamic: true,
+			Doc: "Bytes per second that this broker sends to out-of-sync followers of the replicas in leader.replication.throttled.replicas. Negative means unlimited."},
+		{Name: "follower.replication.throttled.rate", Type: Long, Default: forever, Dynamic: true,
+			Doc: "Bytes per second that this broker pulls for its out-of-sync replicas in follower.replication.throttled.replicas. Negative means unlimited."},
+	}
+}
+
+// ReplicationRates returns the limits of throttled replication in bytes per second; 0 means unlimited.
+func (r *Resolver) ReplicationRates() (leader, follower int64) {
+	rate := func(name string) int64 {
+		n := r.broker(name).Number
+		if n < 0 || n == math.MaxInt64 {
+			return 0
+		}
+		return max(n, 1) // a configured 0 asks for a standstill
+	}
+	return rate("leader.replication.throttled.rate"), rate("follower.replication.throttled.rate")
+}
