@@ -46,7 +46,7 @@ as log.retention.ms of retention.ms, stand in the same places; topic create --co
   millrace serve --config broker.properties --set log.retention.ms=86400000`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := refuseEmpty(cmd, "config", "data-dir", "listen", "advertise", "node-id"); err != nil {
+			if err := refuseEmpty(cmd, "config", "data-dir", "listen", "advertise", "node-id", "peer-listen", "cluster-secret"); err != nil {
 				return err
 			}
 			loaded, err := settings.Load(flags, a.Environ)
@@ -70,6 +70,9 @@ as log.retention.ms of retention.ms, stand in the same places; topic create --co
 	f.StringVarP(&flags.Listen, "listen", "l", "", "HOST:PORT to listen on (listeners)")
 	f.StringVarP(&flags.Advertise, "advertise", "a", "", "HOST:PORT that clients are told to connect to (advertised.listeners)")
 	f.StringVar(&flags.NodeID, "node-id", "", "number of this broker in its cluster (node.id)")
+	f.StringArrayVar(&flags.Cluster, "cluster", nil, "peer addresses of the cluster to found or join, as `HOST:PORT,...` (controller.quorum.bootstrap.servers)")
+	f.StringVar(&flags.PeerListen, "peer-listen", "", "HOST:PORT to listen on for the other nodes (millrace.cluster.listen)")
+	f.StringVar(&flags.ClusterSecret, "cluster-secret", "", "`FILE` with the secret that all nodes share (millrace.cluster.secret.file)")
 	f.BoolVar(&print, "print-config", false, "print every setting with value, source, effect and meaning, and end")
 	f.BoolVar(&asJSON, "json", false, "print JSON (with --print-config)")
 	return cmd

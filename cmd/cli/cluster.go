@@ -1,0 +1,24 @@
+package cli
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+func (a *App) clusterCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "cluster",
+		Short: "Set up and operate a cluster of brokers",
+		Args:  noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var names []string
+			for _, sub := range cmd.Commands() {
+				names = append(names, sub.Name())
+			}
+			return usagef("name what to do: %s", strings.Join(names, ", "))
+		},
+	}
+	cmd.AddCommand(a.clusterSecretCommand())
+	return cmd
+}
