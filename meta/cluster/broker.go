@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -50,25 +49,34 @@ func (r *reader) broker() *Broker {
 }
 
 func (c RegisterBroker) apply(t *transaction) []byte {
+	b, outcome := c.register(t)
+	if outcome.Failed() {
+		return RegisterBrokerResult{Outcome: outcome}.append(nil)
+	}
+	return RegisterBrokerResult{Epoch: b.Epoch}.append(nil)
+}
+
+func (c RegisterBroker) register(t *transaction) (*Broker, Outcome) {
 	if t.next.ClusterID != "" && t.next.ClusterID != c.ClusterID {
-		return RegisterBrokerResult{Outcome: Outcome{ErrClusterMismatch,
-			fmt.Sprintf("broker %d belongs to cluster %q, this is cluster %q", c.NodeID, c.ClusterID, t.next.ClusterID)}}.append(nil)
+		return nil, Outcome{ErrClusterMismatch, fmt.Sprintf("broker %d belongs to cluster %q, this is cluster %q", c.NodeID, c.ClusterID, t.next.ClusterID)}
 	}
 	if c.NodeID < 0 || c.ClusterID == "" {
-		return RegisterBrokerResult{Outcome: Outcome{ErrInvalidRequest,
-			fmt.Sprintf("broker %d of cluster %q: both must be set", c.NodeID, c.ClusterID)}}.append(nil)
+		return nil, Outcome{ErrInvalidRequest, fmt.Sprintf("broker %d of cluster %q: both must be set", c.NodeID, c.ClusterID)}
 	}
 	t.next.ClusterID = c.ClusterID
 	b := &Broker{NodeID: c.NodeID, Rack: c.Rack, Incarnation: c.Incarnation, Epoch: int64(t.next.Version), Endpoints: c.Endpoints, Registered: c.Time}
+	t.putBroker(b)
+	return b, Outcome{}
+}
+
+func (t *transaction) putBroker(b *Broker) {
 	t.next.brokers = slices.Clone(t.next.brokers)
-	at, found := slices.BinarySearchFunc(t.next.brokers, c.NodeID, func(b *Broker, id int32) int { return cmp.Compare(b.NodeID, id) })
-	if found {
+	if at, found := t.next.findBroker(b.NodeID); found {
 		t.next.brokers[at] = b
 	} else {
 		t.next.brokers = slices.Insert(t.next.brokers, at, b)
 	}
 	t.delta.Brokers = true
-	return RegisterBrokerResult{Epoch: b.Epoch}.append(nil)
 }
 
 func (c RaiseLeaderEpochs) apply(t *transaction) []byte {

@@ -31,7 +31,7 @@ func (c *Client) propose(ctx context.Context, command Command) ([]byte, error) {
 	encoded := command.AppendCommand(nil)
 	result, err := c.proposer.Propose(ctx, c.machine, encoded)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", commandName(encoded[0]), err)
+		return nil, fmt.Errorf("%s: %w", commandKinds[encoded[0]].name, err)
 	}
 	return result, nil
 }
@@ -81,6 +81,26 @@ func (c *Client) AllocateProducerIDs(ctx context.Context, command AllocateProduc
 func (c *Client) RaiseLeaderEpochs(ctx context.Context, command RaiseLeaderEpochs) (RaiseLeaderEpochsResult, error) {
 	o, partitions, err := c.number(ctx, command)
 	return RaiseLeaderEpochsResult{Outcome: o, Partitions: partitions}, err
+}
+
+// RegisterMember makes a broker of a cluster known.
+func (c *Client) RegisterMember(ctx context.Context, command RegisterMember) (RegisterBrokerResult, error) {
+	o, epoch, err := c.number(ctx, command)
+	return RegisterBrokerResult{Outcome: o, Epoch: epoch}, err
+}
+
+// Operate applies any other command of LevelCluster and returns an outcome per item, or one if it has no list. A single
+// broker has nothing that they could change, and keeps them out of its log.
+func (c *Client) Operate(ctx context.Context, command Command) ([]Outcome, error) {
+	if image := c.Image(); image.Level < LevelCluster {
+		return image.Check(command)
+	}
+	return c.outcomes(ctx, command)
+}
+
+// Check tells what Client.Operate would answer for the image.
+func (i *Image) Check(command Command) ([]Outcome, error) {
+	return parseOutcomes(command.apply(newTransaction(i)))
 }
 
 func (c *Client) outcomes(ctx context.Context, command Command) ([]Outcome, error) {

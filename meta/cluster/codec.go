@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"millrace/engine/model"
 	"millrace/perf/fields"
 )
 
@@ -76,3 +77,26 @@ func (r *reader) outcome() Outcome {
 	}
 	return o
 }
+
+func appendList[T any](dst []byte, list []T, appendOne func([]byte, T) []byte) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(list)))
+	for _, v := range list {
+		dst = appendOne(dst, v)
+	}
+	return dst
+}
+
+func readList[T any](r *reader, elementBytes int, readOne func() T) (list []T) {
+	for range r.Count(elementBytes) {
+		list = append(list, readOne())
+	}
+	return list
+}
+
+const shardBytesMin = len(model.TopicID{}) + 1
+
+func appendShard(dst []byte, id model.ShardID) []byte {
+	return binary.AppendVarint(append(dst, id.Topic[:]...), int64(id.Partition))
+}
+
+func (r *reader) shard() model.ShardID { return model.ShardID{Topic: r.ID(), Partition: r.Int32()} }

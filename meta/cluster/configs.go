@@ -20,6 +20,7 @@ func (c AlterConfigs) apply(t *transaction) []byte {
 			outcomes[i] = Outcome{ErrInvalidRequest, fmt.Sprintf("resource kind %d is unknown", r.Kind)}
 		}
 	}
+	t.settleAll()
 	return appendOutcomes(nil, outcomes)
 }
 

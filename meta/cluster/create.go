@@ -3,13 +3,14 @@ package cluster
 import (
 	"encoding/binary"
 	"fmt"
-	"slices"
 	"strings"
 )
 
 // CheckCreateTopics tells what CreateTopics would answer for the image, without making anything.
 func (i *Image) CheckCreateTopics(c CreateTopics) []CreateTopicResult {
-	return c.run(newTransaction(i))
+	t := newTransaction(i)
+	t.dry = true
+	return c.run(t)
 }
 
 func (c CreateTopics) apply(t *transaction) []byte {
@@ -50,7 +51,11 @@ func (t *transaction) createTopic(n *NewTopic, c CreateTopics) CreateTopicResult
 		return CreateTopicResult{Outcome: o}
 	}
 	topic := &Topic{ID: n.ID, Name: n.Name, Created: c.Time, Partitions: partitions, Configs: n.Configs}
-	t.put(topic)
+	if t.dry {
+		t.next.partitionCount += len(partitions)
+	} else {
+		t.put(topic)
+	}
 	return CreateTopicResult{Topic: topic}
 }
 
@@ -96,70 +101,6 @@ func (t *transaction) newPartitions(n *NewTopic) ([]Partition, Outcome) {
 	}
 	start := binary.BigEndian.Uint32(n.ID[:])
 	return t.placed(int(n.Partitions), int(n.ReplicationFactor), start)
-}
-
-// placed spreads partitions over the registered brokers, each partition one broker further on.
-func (t *transaction) placed(count, factor int, start uint32) ([]Partition, Outcome) {
-	brokers := t.next.brokers
-	if factor > len(brokers) {
-		return nil, Outcome{ErrInvalidReplicationFactor,
-			fmt.Sprintf("replication factor %d is larger than the number of brokers, %d", factor, len(brokers))}
-	}
-	if o := t.checkRoom(count); o.Failed() {
-		return nil, o
-	}
-	// One slice of replicas per first broker is shared by all partitions that begin there.
-	replicas := make([][]int32, len(brokers))
-	partitions := make([]Partition, count)
-	for i := range partitions {
-		first := int((uint64(start) + uint64(i)) % uint64(len(brokers)))
-		if replicas[first] == nil {
-			list := make([]int32, factor)
-			for r := range list {
-				list[r] = brokers[(first+r)%len(brokers)].NodeID
-			}
-			replicas[first] = list
-		}
-		partitions[i] = newPartition(replicas[first])
-	}
-	return partitions, Outcome{}
-}
-
-func newPartition(replicas []int32) Partition {
-	return Partition{Leader: replicas[0], Replicas: replicas, ISR: replicas}
-}
-
-// assigned follows a manual assignment. factor is what earlier partitions have, 0 for a new topic.
-func (t *transaction) assigned(assignments [][]int32, factor int) ([]Partition, Outcome) {
-	if len(assignments) == 0 {
-		return nil, Outcome{ErrInvalidPartitions, "a manual partition assignment names no partition"}
-	}
-	if o := t.checkRoom(len(assignments)); o.Failed() {
-		return nil, o
-	}
-	partitions := make([]Partition, len(assignments))
-	for i, replicas := range assignments {
-		if len(replicas) == 0 {
-			return nil, Outcome{ErrInvalidAssignment, "the manual partition assignment includes an empty replica list"}
-		}
-		if factor == 0 {
-			factor = len(replicas)
-		}
-		if len(replicas) != factor {
-			return nil, Outcome{ErrInvalidAssignment, fmt.Sprintf(
-				"the manual partition assignment includes a partition with %d replica(s), other partitions have %d", len(replicas), factor)}
-		}
-		for at, id := range replicas {
-			if t.next.Broker(id) == nil {
-				return nil, Outcome{ErrInvalidAssignment, fmt.Sprintf("the manual partition assignment includes broker %d, which is not registered", id)}
-			}
-			if slices.Contains(replicas[:at], id) {
-				return nil, Outcome{ErrInvalidAssignment, fmt.Sprintf("the manual partition assignment includes broker %d more than once in one partition", id)}
-			}
-		}
-		partitions[i] = newPartition(slices.Clone(replicas))
-	}
-	return partitions, Outcome{}
 }
 
 func (t *transaction) checkRoom(count int) Outcome {

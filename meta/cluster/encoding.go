@@ -3,6 +3,7 @@ package cluster
 import (
 	"encoding/binary"
 	"fmt"
+	"reflect"
 
 	"millrace/engine/model"
 	"millrace/perf/fields"
@@ -25,23 +26,61 @@ const (
 	kindAllocateProducerIDs
 	kindRaiseLeaderEpochs
 	kindAlterQuotas
+
+	// From LevelCluster on.
+	kindRegisterMember
+	kindUpdateBroker
+	kindUnregisterBroker
+	kindFenceBrokers
+	kindUnfenceBrokers
+	kindAlterISR
+	kindResignReplicas
+	kindPreferLeaders
+	kindElectLeaders
+	kindReassignPartitions
+	kindRaiseLevel
 )
 
 // commandVersion is the version of every command so far.
 const commandVersion = 1
 
-func commandName(kind byte) string {
-	names := [...]string{"", "RegisterBroker", "CreateTopics", "DeleteTopics", "CreatePartitions", "AlterConfigs",
-		"AllocateProducerIDs", "RaiseLeaderEpochs", "AlterQuotas"}
-	if kind == 0 || int(kind) >= len(names) {
-		return ""
-	}
-	return names[kind]
+type commandKind struct {
+	name  string
+	parse func(*reader) Command
+}
+
+func parsedBy[C Command](parse func(*reader) C) commandKind {
+	return commandKind{reflect.TypeFor[C]().Name(), func(r *reader) Command { return parse(r) }}
+}
+
+var commandKinds = map[byte]commandKind{
+	kindRegisterBroker:      parsedBy(parseRegisterBroker),
+	kindCreateTopics:        parsedBy(parseCreateTopics),
+	kindDeleteTopics:        parsedBy(parseDeleteTopics),
+	kindCreatePartitions:    parsedBy(parseCreatePartitions),
+	kindAlterConfigs:        parsedBy(parseAlterConfigs),
+	kindAllocateProducerIDs: parsedBy(parseAllocateProducerIDs),
+	kindRaiseLeaderEpochs:   parsedBy(parseRaiseLeaderEpochs),
+	kindAlterQuotas:         parsedBy(parseAlterQuotas),
+	kindRegisterMember:      parsedBy(parseRegisterMember),
+	kindUpdateBroker:        parsedBy(parseUpdateBroker),
+	kindUnregisterBroker:    parsedBy(parseUnregisterBroker),
+	kindFenceBrokers:        parsedBy(parseFenceBrokers),
+	kindUnfenceBrokers:      parsedBy(parseUnfenceBrokers),
+	kindAlterISR:            parsedBy(parseAlterISR),
+	kindResignReplicas:      parsedBy(parseResignReplicas),
+	kindPreferLeaders:       parsedBy(parsePreferLeaders),
+	kindElectLeaders:        parsedBy(parseElectLeaders),
+	kindReassignPartitions:  parsedBy(parseReassignPartitions),
+	kindRaiseLevel:          parsedBy(parseRaiseLevel),
 }
 
 // AppendCommand implements Command.
 func (c RegisterBroker) AppendCommand(dst []byte) []byte {
-	dst = append(dst, kindRegisterBroker, commandVersion)
+	return c.appendFields(append(dst, kindRegisterBroker, commandVersion))
+}
+
+func (c RegisterBroker) appendFields(dst []byte) []byte {
 	dst = fields.AppendText(dst, c.ClusterID)
 	return appendBroker(dst, &Broker{NodeID: c.NodeID, Rack: c.Rack, Incarnation: c.Incarnation, Endpoints: c.Endpoints, Registered: c.Time})
 }
@@ -179,17 +218,21 @@ func (c AllocateProducerIDs) AppendCommand(dst []byte) []byte {
 	return binary.AppendVarint(append(dst, kindAllocateProducerIDs, commandVersion), int64(c.Count))
 }
 
+func parseAllocateProducerIDs(r *reader) AllocateProducerIDs { return AllocateProducerIDs{r.Int32()} }
+
 // AppendCommand implements Command.
 func (c RaiseLeaderEpochs) AppendCommand(dst []byte) []byte {
 	return binary.AppendVarint(append(dst, kindRaiseLeaderEpochs, commandVersion), int64(c.NodeID))
 }
+
+func parseRaiseLeaderEpochs(r *reader) RaiseLeaderEpochs { return RaiseLeaderEpochs{r.Int32()} }
 
 // ParseCommand reads one encoded command. It keeps nothing of src. Any bytes may come in; what is not a
 // command, or is of a kind or version that this program does not know, is an error that names it.
 func ParseCommand(src []byte) (Command, error) {
 	r := &reader{fields.New(src)}
 	kind, version := r.Byte(), r.Byte()
-	name := commandName(kind)
+	name := commandKinds[kind].name
 	switch {
 	case r.Err() != nil:
 		return nil, fmt.Errorf("parse command: %w", r.Err())
@@ -199,25 +242,7 @@ func ParseCommand(src []byte) (Command, error) {
 		return nil, fmt.Errorf("parse command: version %d of %s is unknown (this program knows %d): it was written by a newer one",
 			version, name, commandVersion)
 	}
-	var c Command
-	switch kind {
-	case kindRegisterBroker:
-		c = parseRegisterBroker(r)
-	case kindCreateTopics:
-		c = parseCreateTopics(r)
-	case kindDeleteTopics:
-		c = parseDeleteTopics(r)
-	case kindCreatePartitions:
-		c = parseCreatePartitions(r)
-	case kindAlterConfigs:
-		c = parseAlterConfigs(r)
-	case kindAllocateProducerIDs:
-		c = AllocateProducerIDs{Count: r.Int32()}
-	case kindRaiseLeaderEpochs:
-		c = RaiseLeaderEpochs{NodeID: r.Int32()}
-	case kindAlterQuotas:
-		c = parseAlterQuotas(r)
-	}
+	c := commandKinds[kind].parse(r)
 	if err := r.End(); err != nil {
 		return nil, fmt.Errorf("parse %s: %w", name, err)
 	}

@@ -22,6 +22,12 @@ const (
 	ErrClusterMismatch // the broker belongs to another cluster
 	ErrConflict        // the configs changed since the caller read them: read and propose again
 	ErrTopicIDExists
+	ErrStaleBroker
+	ErrUnsupportedLevel
+	ErrElectionNotNeeded
+	ErrPreferredUnavailable
+	ErrNoEligibleLeader
+	ErrNoReassignment
 )
 
 // Outcome is a code with what there is to say about it. OK has no message.

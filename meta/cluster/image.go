@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"cmp"
 	"hash/maphash"
+	"slices"
 	"time"
 
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
@@ -24,6 +26,12 @@ type Broker struct {
 	Epoch       int64 // rises with each registration
 	Endpoints   []Endpoint
 	Registered  time.Time
+
+	// Set by members of a cluster only.
+	Traits
+	LevelMax Level
+	Fenced   bool // it is down or cut off: it leads nothing, is in no ISR, and clients are not told of it
+	Stopped  bool // it fenced itself for a clean stop
 }
 
 // Endpoint returns the address of the named listener.
@@ -34,15 +42,6 @@ func (b *Broker) Endpoint(listener string) (Endpoint, bool) {
 		}
 	}
 	return Endpoint{}, false
-}
-
-// Partition is one partition of a topic. Its slices may be shared and are never changed.
-type Partition struct {
-	Leader         int32 // -1: none
-	LeaderEpoch    int32
-	PartitionEpoch int32
-	Replicas       []int32
-	ISR            []int32
 }
 
 // Topic is one topic. It is immutable: a change makes a new Topic with the same ID.
@@ -78,6 +77,7 @@ type Image struct {
 	ClusterID string
 	// Version is the number of commands applied.
 	Version uint64
+	Level   Level
 
 	brokers        []*Broker // by node id
 	brokerConfigs  map[int32]*ConfigResource
@@ -98,12 +98,14 @@ func (i *Image) Brokers() []*Broker { return i.brokers }
 
 // Broker returns a registered broker, nil if there is none.
 func (i *Image) Broker(nodeID int32) *Broker {
-	for _, b := range i.brokers {
-		if b.NodeID == nodeID {
-			return b
-		}
+	if at, found := i.findBroker(nodeID); found {
+		return i.brokers[at]
 	}
 	return nil
+}
+
+func (i *Image) findBroker(nodeID int32) (at int, found bool) {
+	return slices.BinarySearchFunc(i.brokers, nodeID, func(b *Broker, id int32) int { return cmp.Compare(b.NodeID, id) })
 }
 
 // TopicByName returns the topic of that name, nil if there is none. It does not allocate.

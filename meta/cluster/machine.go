@@ -42,7 +42,7 @@ func NewMachine() *Machine {
 }
 
 func emptyImage() *Image {
-	return &Image{seed: maphash.MakeSeed(), ordered: iradix.New[*Topic]()}
+	return &Image{Level: LevelAlone, seed: maphash.MakeSeed(), ordered: iradix.New[*Topic]()}
 }
 
 // Image returns the newest image. It is never nil and costs one atomic load.

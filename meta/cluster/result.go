@@ -14,6 +14,11 @@ func appendOutcomes(dst []byte, outcomes []Outcome) []byte {
 	return dst
 }
 
+// each applies the items of a command and returns their outcomes as its result.
+func each[T any](items []T, apply func(T) Outcome) []byte {
+	return appendList(nil, items, func(dst []byte, item T) []byte { return appendOutcome(dst, apply(item)) })
+}
+
 func parseOutcomes(src []byte) ([]Outcome, error) {
 	r := &reader{fields.New(src)}
 	outcomes := make([]Outcome, r.Count(1))

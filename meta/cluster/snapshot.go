@@ -9,11 +9,20 @@ import (
 )
 
 // snapshotVersion is the format of appendImage. Version 1 had no configs of groups, version 2 no deleted topics, version 3 no
-// quotas.
-const snapshotVersion = 4
+// quotas. Version 4, which LevelAlone writes, ends before appendReplication.
+const (
+	snapshotVersion      = 5
+	aloneSnapshotVersion = 4
+)
 
 func appendImage(dst []byte, i *Image) []byte {
-	dst = append(dst, snapshotVersion)
+	if i.Level == LevelAlone {
+		return appendState(append(dst, aloneSnapshotVersion), i)
+	}
+	return appendReplication(appendState(append(dst, snapshotVersion), i), i)
+}
+
+func appendState(dst []byte, i *Image) []byte {
 	dst = fields.AppendText(dst, i.ClusterID)
 	dst = binary.AppendUvarint(dst, i.Version)
 	dst = binary.AppendVarint(dst, i.nextProducerID)
@@ -89,6 +98,9 @@ func parseImage(src []byte) (*Image, error) {
 	if version >= 4 {
 		r.quotas(t)
 	}
+	if version >= 5 {
+		r.replication(&t.next)
+	}
 	if err := r.End(); err != nil {
 		return nil, fmt.Errorf("snapshot is damaged: %w", err)
 	}
@@ -104,5 +116,46 @@ func (r *reader) groupConfigs(i *Image) {
 	for range n {
 		group := r.Text()
 		i.groupConfigs[group] = &ConfigResource{Version: r.Uvarint(), Configs: r.strings()}
+	}
+}
+
+// appendReplication writes what only a cluster has: its level, the state of its brokers, and the partitions in transition.
+func appendReplication(dst []byte, i *Image) []byte {
+	dst = append(dst, byte(i.Level))
+	for _, b := range i.brokers {
+		dst = append(appendTraits(dst, b.Traits), byte(b.LevelMax))
+		dst = fields.AppendBool(fields.AppendBool(dst, b.Fenced), b.Stopped)
+	}
+	var ids []model.ShardID
+	for topic := range i.Topics {
+		for n := range topic.Partitions {
+			if topic.Partitions[n].transition != nil {
+				ids = append(ids, model.ShardID{Topic: topic.ID, Partition: int32(n)})
+			}
+		}
+	}
+	return appendList(dst, ids, func(dst []byte, id model.ShardID) []byte {
+		_, p := i.Partition(id)
+		t := p.transition
+		dst = appendInts(appendInts(appendShard(dst, id), t.elr), t.lastKnown)
+		return fields.AppendBool(appendInts(appendInts(dst, t.from), t.to), t.prefer)
+	})
+}
+
+func (r *reader) replication(i *Image) {
+	if i.Level = Level(r.Byte()); i.Level < LevelCluster {
+		r.Fail(fmt.Errorf("feature level %d", i.Level))
+	}
+	for _, b := range i.brokers {
+		b.Traits, b.LevelMax, b.Fenced, b.Stopped = r.traits(), Level(r.Byte()), r.Bool(), r.Bool()
+	}
+	for range r.Count(shardBytesMin) {
+		id := r.shard()
+		_, p := i.Partition(id)
+		if p == nil {
+			r.Fail(fmt.Errorf("state of unknown partition %s", id))
+			return
+		}
+		p.transition = &transition{elr: r.ints(), lastKnown: r.ints(), from: r.ints(), to: r.ints(), prefer: r.Bool()}
 	}
 }

@@ -15,6 +15,8 @@ type transaction struct {
 	next    Image
 	delta   Delta
 	ordered *iradix.Txn[*Topic]
+	owned   map[*Topic]bool // see own
+	dry     bool            // new topics are only counted: indexing them is most of the work
 }
 
 func newTransaction(before *Image) *transaction {

@@ -129,3 +129,14 @@ func (r *Reader) Count(elementBytes int) int {
 
 // Text reads a string.
 func (r *Reader) Text() string { return string(r.Take(r.Count(1))) }
+
+// AppendBool appends one byte, 1 or 0.
+func AppendBool(dst []byte, b bool) []byte {
+	if b {
+		return append(dst, 1)
+	}
+	return append(dst, 0)
+}
+
+// Bool reads what AppendBool wrote.
+func (r *Reader) Bool() bool { return r.Byte() != 0 }

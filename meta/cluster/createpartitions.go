@@ -42,7 +42,7 @@ func (t *transaction) addPartitions(n *NewPartitions, added *int64) Outcome {
 	case *added+count > PartitionsPerRequestMax:
 		return Outcome{ErrTooManyPartitions, fmt.Sprintf("%d more partitions in one request are more than %d", *added+count, PartitionsPerRequestMax)}
 	}
-	factor := len(topic.Partitions[0].Replicas)
+	factor := len(topic.Partitions[0].Target())
 	var more []Partition
 	var o Outcome
 	if n.Assignments != nil {

@@ -1,0 +1,131 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+
+	"millrace/engine/model"
+)
+
+// draft is a partition while a command changes it. The command edits ISR, ELR or replicas; settle draws the consequences,
+// the election among them. Every node computes the same leaders, so fencing a broker is a few bytes of log.
+type draft struct {
+	Partition // whose transition is the draft's own, never nil
+	id        model.ShardID
+	image     *Image
+	minISR    int
+	newEpoch  bool // raise the leader epoch even if the leader stays
+	touched   bool // raise the partition epoch even if nothing changes
+}
+
+// setISR keeps those who leave in the ELR, until settle finds that the high watermark can move without them.
+func (d *draft) setISR(isr []int32) {
+	d.transition.elr = without(union(d.transition.elr, d.ISR), isr...)
+	d.transition.lastKnown = without(d.transition.lastKnown, isr...)
+	d.ISR = isr
+}
+
+// disqualify takes out a replica that may have lost committed records.
+func (d *draft) disqualify(id int32) {
+	if d.Eligible(id) {
+		d.transition.lastKnown = union(d.transition.lastKnown, []int32{id})
+	}
+	d.ISR, d.transition.elr = without(d.ISR, id), without(d.transition.elr, id)
+}
+
+// elect picks the first in-sync replica, else the first live eligible one. Where there is neither, the controller has to
+// compare logs (see ElectLeaders), unless there is only one.
+func (d *draft) elect() {
+	candidates := within(d.Replicas, d.ISR)
+	if len(candidates) == 0 {
+		candidates = filter(d.Replicas, func(id int32) bool { return d.image.Live(id) && (d.Eligible(id) || len(d.Replicas) == 1) })
+	}
+	d.Leader = NoLeader
+	if len(candidates) > 0 {
+		d.Leader = candidates[0]
+		d.setISR(union(d.ISR, candidates[:1]))
+	}
+}
+
+func (d *draft) settle() {
+	d.finishReassignment()
+	if !slices.Contains(d.ISR, d.Leader) {
+		d.elect()
+		d.finishReassignment()
+	}
+	if !d.UnderMinISR(d.minISR) {
+		d.transition.elr = nil
+	}
+	if preferred := d.Replicas[0]; preferred == d.Leader || !slices.Contains(d.ISR, preferred) {
+		d.transition.prefer = false
+	}
+	d.ISR = within(d.Replicas, d.ISR)
+}
+
+func (d *draft) equal(p *Partition) bool {
+	a, b := d.transition, p.pending()
+	return equalPartitions(&d.Partition, p) && a.prefer == b.prefer && slices.Equal(a.elr, b.elr) &&
+		slices.Equal(a.lastKnown, b.lastKnown) && slices.Equal(a.from, b.from) && slices.Equal(a.to, b.to)
+}
+
+// edit changes one partition; change leaves the draft alone if it refuses.
+func (t *transaction) edit(id model.ShardID, change func(*draft) Outcome) Outcome {
+	topic, old := t.next.Partition(id)
+	if old == nil {
+		return Outcome{ErrUnknownTopic, fmt.Sprintf("there is no partition %d of the topic with id %s", id.Partition, id.Topic)}
+	}
+	pending := old.pending()
+	d := &draft{Partition: *old, id: id, image: &t.next, minISR: t.next.MinISR(topic)}
+	d.transition = &pending
+	outcome := change(d)
+	d.settle()
+	if d.newEpoch || d.Leader != old.Leader {
+		d.LeaderEpoch++
+	}
+	if !d.touched && d.equal(old) {
+		return outcome
+	}
+	d.PartitionEpoch++
+	if pending.empty() {
+		d.transition = nil
+	}
+	t.own(topic).Partitions[id.Partition] = d.Partition
+	return outcome
+}
+
+// editAll changes and settles the partitions that match.
+func (t *transaction) editAll(match func(*Partition) bool, change func(*draft)) {
+	t.before.Topics(func(topic *Topic) bool {
+		for i := range topic.Partitions {
+			if match(&topic.Partitions[i]) {
+				t.edit(model.ShardID{Topic: topic.ID, Partition: int32(i)}, func(d *draft) Outcome {
+					change(d)
+					return Outcome{}
+				})
+			}
+		}
+		return true
+	})
+}
+
+// settleAll follows a change that settle depends on: a broker that became live, or another min.insync.replicas.
+func (t *transaction) settleAll() {
+	if t.next.Level >= LevelCluster {
+		t.editAll(func(p *Partition) bool { return p.transition != nil || p.Leader == NoLeader }, func(*draft) {})
+	}
+}
+
+// own returns the transaction's private copy of a topic, whose partitions may be overwritten.
+func (t *transaction) own(topic *Topic) *Topic {
+	if t.owned[topic] {
+		return topic
+	}
+	if t.owned == nil {
+		t.owned = map[*Topic]bool{}
+	}
+	copied := *topic
+	copied.Partitions = slices.Clone(topic.Partitions)
+	t.owned[&copied] = true
+	t.put(&copied)
+	return &copied
+}

@@ -1,0 +1,98 @@
+package cluster
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"millrace/perf/fields"
+)
+
+// Session names one run of a broker. What an earlier run said or confirmed does not count for a later one (KIP-903).
+type Session struct {
+	NodeID int32
+	Epoch  int64
+}
+
+func appendSession(dst []byte, s Session) []byte {
+	return binary.AppendVarint(binary.AppendVarint(dst, int64(s.NodeID)), s.Epoch)
+}
+
+func (r *reader) session() Session { return Session{r.Int32(), r.Varint()} }
+
+// Session returns the broker's current run.
+func (b *Broker) Session() Session { return Session{b.NodeID, b.Epoch} }
+
+// Current reports whether a session is its broker's latest.
+func (i *Image) Current(s Session) bool {
+	b := i.Broker(s.NodeID)
+	return b != nil && b.Epoch == s.Epoch
+}
+
+// Live reports whether a broker is registered and not fenced.
+func (i *Image) Live(nodeID int32) bool {
+	b := i.Broker(nodeID)
+	return b != nil && !b.Fenced
+}
+
+func staleSession(s Session) Outcome {
+	return Outcome{ErrStaleBroker, fmt.Sprintf("broker %d is not registered with epoch %d", s.NodeID, s.Epoch)}
+}
+
+func (t *transaction) editBroker(s Session, change func(*Broker)) Outcome {
+	if !t.next.Current(s) {
+		return staleSession(s)
+	}
+	b := *t.next.Broker(s.NodeID)
+	change(&b)
+	t.putBroker(&b)
+	return Outcome{}
+}
+
+// FenceBrokers takes brokers out of every ISR and elects other leaders. They go at once, so that none is elected in place
+// of another, and all stay eligible if too few remain.
+type FenceBrokers struct {
+	Brokers []Session
+	Stopped bool // a clean stop: the sessions cannot be unfenced
+}
+
+// AppendCommand implements Command.
+func (c FenceBrokers) AppendCommand(dst []byte) []byte {
+	return fields.AppendBool(appendList(append(dst, kindFenceBrokers, commandVersion), c.Brokers, appendSession), c.Stopped)
+}
+
+func parseFenceBrokers(r *reader) FenceBrokers {
+	return FenceBrokers{readList(r, 2, r.session), r.Bool()}
+}
+
+func (c FenceBrokers) apply(t *transaction) []byte {
+	var fenced []int32
+	result := each(c.Brokers, func(s Session) Outcome {
+		return t.editBroker(s, func(b *Broker) {
+			b.Fenced, b.Stopped = true, b.Stopped || c.Stopped
+			fenced = append(fenced, b.NodeID)
+		})
+	})
+	t.editAll(func(p *Partition) bool {
+		return slices.ContainsFunc(fenced, func(id int32) bool { return slices.Contains(p.ISR, id) })
+	}, func(d *draft) { d.setISR(without(d.ISR, fenced...)) })
+	return result
+}
+
+// UnfenceBrokers lets brokers join ISRs again, and lead the offline partitions for which they are eligible.
+type UnfenceBrokers struct {
+	Brokers []Session
+}
+
+// AppendCommand implements Command.
+func (c UnfenceBrokers) AppendCommand(dst []byte) []byte {
+	return appendList(append(dst, kindUnfenceBrokers, commandVersion), c.Brokers, appendSession)
+}
+
+func parseUnfenceBrokers(r *reader) UnfenceBrokers { return UnfenceBrokers{readList(r, 2, r.session)} }
+
+func (c UnfenceBrokers) apply(t *transaction) []byte {
+	result := each(c.Brokers, func(s Session) Outcome { return t.editBroker(s, func(b *Broker) { b.Fenced = b.Stopped }) })
+	t.settleAll()
+	return result
+}

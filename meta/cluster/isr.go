@@ -1,0 +1,105 @@
+package cluster
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"millrace/engine/model"
+)
+
+// ISRChange is a leader's proposal for one partition. If PartitionEpoch is current it rises, even on a refusal, so a
+// leader knows from the image alone that its proposal can no longer take effect.
+type ISRChange struct {
+	ID             model.ShardID
+	PartitionEpoch int32
+	Add            []Session
+	Remove         []int32
+	Leader         int32 // the proposer, or its Partition.Successor
+}
+
+// AlterISR changes the ISRs of partitions that one broker leads.
+type AlterISR struct {
+	Changes []ISRChange
+}
+
+// AppendCommand implements Command.
+func (c AlterISR) AppendCommand(dst []byte) []byte {
+	return appendList(append(dst, kindAlterISR, commandVersion), c.Changes, func(dst []byte, c ISRChange) []byte {
+		dst = binary.AppendVarint(appendShard(dst, c.ID), int64(c.PartitionEpoch))
+		return binary.AppendVarint(appendInts(appendList(dst, c.Add, appendSession), c.Remove), int64(c.Leader))
+	})
+}
+
+func parseAlterISR(r *reader) AlterISR {
+	return AlterISR{readList(r, shardBytesMin, func() ISRChange {
+		return ISRChange{r.shard(), r.Int32(), readList(r, 2, r.session), r.ints(), r.Int32()}
+	})}
+}
+
+func (c AlterISR) apply(t *transaction) []byte {
+	return each(c.Changes, func(change ISRChange) Outcome { return t.edit(change.ID, change.apply) })
+}
+
+func (c ISRChange) apply(d *draft) Outcome {
+	if c.PartitionEpoch != d.PartitionEpoch || d.Leader == NoLeader {
+		return Outcome{ErrConflict, "the partition changed meanwhile"}
+	}
+	d.touched = true
+	isr := without(d.ISR, c.Remove...)
+	for _, s := range c.Add {
+		if !d.image.Current(s) {
+			return staleSession(s)
+		}
+		if !d.image.Live(s.NodeID) || !slices.Contains(d.Replicas, s.NodeID) {
+			return Outcome{ErrInvalidRequest, fmt.Sprintf("broker %d is fenced or no replica", s.NodeID)}
+		}
+		isr = union(isr, []int32{s.NodeID})
+	}
+	if !slices.Contains(isr, c.Leader) {
+		return Outcome{ErrInvalidRequest, fmt.Sprintf("leader %d is not in the ISR", c.Leader)}
+	}
+	d.setISR(isr)
+	d.Leader = c.Leader
+	if !d.UnderMinISR(d.minISR) {
+		d.transition.lastKnown = nil
+	}
+	return Outcome{}
+}
+
+// ResignReplicas takes a running broker's damaged or unwritable replicas out of ISR and ELR. The leader epoch rises, which
+// voids all that they confirmed. It is refused where no other replica can lead.
+type ResignReplicas struct {
+	Broker Session
+	IDs    []model.ShardID
+}
+
+// AppendCommand implements Command.
+func (c ResignReplicas) AppendCommand(dst []byte) []byte {
+	return appendList(appendSession(append(dst, kindResignReplicas, commandVersion), c.Broker), c.IDs, appendShard)
+}
+
+func parseResignReplicas(r *reader) ResignReplicas {
+	return ResignReplicas{r.session(), readList(r, shardBytesMin, r.shard)}
+}
+
+// CanResign reports whether a replica other than a broker's own could lead now.
+func (i *Image) CanResign(p *Partition, nodeID int32) bool {
+	return slices.ContainsFunc(p.Replicas, func(id int32) bool { return id != nodeID && p.Eligible(id) && i.Live(id) })
+}
+
+func (c ResignReplicas) apply(t *transaction) []byte {
+	return each(c.IDs, func(id model.ShardID) Outcome { return t.edit(id, c.resign) })
+}
+
+func (c ResignReplicas) resign(d *draft) Outcome {
+	if !d.image.Current(c.Broker) {
+		return staleSession(c.Broker)
+	}
+	if !d.image.CanResign(&d.Partition, c.Broker.NodeID) {
+		return Outcome{ErrNoEligibleLeader, "no other replica can lead"}
+	}
+	d.disqualify(c.Broker.NodeID)
+	d.newEpoch = true
+	return Outcome{}
+}

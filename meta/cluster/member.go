@@ -1,0 +1,160 @@
+package cluster
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"millrace/engine/model"
+	"millrace/perf/fields"
+)
+
+// Traits are the settings of a broker that the state machine's rules depend on.
+type Traits struct {
+	MinISR   int32 // its default of min.insync.replicas
+	Cordoned bool  // it takes no new partitions
+}
+
+func appendTraits(dst []byte, t Traits) []byte {
+	return fields.AppendBool(binary.AppendVarint(dst, int64(t.MinISR)), t.Cordoned)
+}
+
+func (r *reader) traits() Traits { return Traits{MinISR: r.Int32(), Cordoned: r.Bool()} }
+
+// MinISR returns a topic's min.insync.replicas. Leaders and elections must agree on it, so where the brokers' own defaults
+// differ the largest counts.
+func (i *Image) MinISR(t *Topic) int {
+	for _, configs := range [...]map[string]string{t.Configs, i.BrokerConfigs(AllBrokers).Configs} {
+		if text, ok := configs["min.insync.replicas"]; ok {
+			n, _ := strconv.Atoi(strings.TrimSpace(text)) // validated before it was proposed
+			return max(n, 1)
+		}
+	}
+	n := int32(1)
+	for _, b := range i.brokers {
+		n = max(n, b.MinISR)
+	}
+	return int(n)
+}
+
+// RegisterMember is RegisterBroker in a cluster, where a start also decides what the broker may still lead.
+type RegisterMember struct {
+	RegisterBroker
+	Traits
+	LevelMax Level
+	// PreviousEpoch is the registration that this one replaces, 0 if there is none.
+	PreviousEpoch int64
+	// Intact says whether the broker's logs have all that it confirmed under PreviousEpoch. For Except the opposite holds.
+	Intact bool
+	Except []model.ShardID
+}
+
+// AppendCommand implements Command.
+func (c RegisterMember) AppendCommand(dst []byte) []byte {
+	dst = appendTraits(c.appendFields(append(dst, kindRegisterMember, commandVersion)), c.Traits)
+	dst = binary.AppendVarint(append(dst, byte(c.LevelMax)), c.PreviousEpoch)
+	return appendList(fields.AppendBool(dst, c.Intact), c.Except, appendShard)
+}
+
+func parseRegisterMember(r *reader) RegisterMember {
+	return RegisterMember{RegisterBroker: parseRegisterBroker(r), Traits: r.traits(), LevelMax: Level(r.Byte()),
+		PreviousEpoch: r.Varint(), Intact: r.Bool(), Except: readList(r, shardBytesMin, r.shard)}
+}
+
+func (c RegisterMember) apply(t *transaction) []byte { return c.run(t).append(nil) }
+
+func (c RegisterMember) run(t *transaction) RegisterBrokerResult {
+	previous := t.next.Broker(c.NodeID)
+	switch {
+	case previous != nil && previous.Incarnation == c.Incarnation: // a retry
+		return RegisterBrokerResult{Epoch: previous.Epoch}
+	case previous != nil && previous.Epoch != c.PreviousEpoch:
+		return RegisterBrokerResult{Outcome: Outcome{ErrStaleBroker, fmt.Sprintf("another process registered as broker %d meanwhile", c.NodeID)}}
+	case c.LevelMax < max(t.next.Level, LevelCluster):
+		return RegisterBrokerResult{Outcome: Outcome{ErrUnsupportedLevel, fmt.Sprintf(
+			"the cluster is at feature level %d and this program supports up to %d: install the release that the other nodes run", t.next.Level, c.LevelMax)}}
+	}
+	b, outcome := c.register(t)
+	if outcome.Failed() {
+		return RegisterBrokerResult{Outcome: outcome}
+	}
+	t.next.Level = max(t.next.Level, LevelCluster)
+	if t.before.ClusterID == "" {
+		t.next.Level = c.LevelMax
+	}
+	b.Traits, b.LevelMax = c.Traits, c.LevelMax
+	// An intact broker that is back before it was fenced stays in its ISRs: after a restart of all, the others may not return.
+	b.Fenced = previous == nil || previous.Fenced
+	except := make(map[model.ShardID]bool, len(c.Except))
+	for _, id := range c.Except {
+		except[id] = true
+	}
+	t.editAll(func(p *Partition) bool { return p.Eligible(c.NodeID) }, func(d *draft) {
+		d.newEpoch = d.Leader == c.NodeID
+		if c.Intact == except[d.id] {
+			d.disqualify(c.NodeID)
+		}
+	})
+	t.settleAll()
+	return RegisterBrokerResult{Epoch: b.Epoch}
+}
+
+// UpdateBroker replaces a broker's traits.
+type UpdateBroker struct {
+	Broker Session
+	Traits
+}
+
+// AppendCommand implements Command.
+func (c UpdateBroker) AppendCommand(dst []byte) []byte {
+	return appendTraits(appendSession(append(dst, kindUpdateBroker, commandVersion), c.Broker), c.Traits)
+}
+
+func parseUpdateBroker(r *reader) UpdateBroker { return UpdateBroker{r.session(), r.traits()} }
+
+func (c UpdateBroker) apply(t *transaction) []byte {
+	outcome := t.editBroker(c.Broker, func(b *Broker) { b.Traits = c.Traits })
+	t.settleAll()
+	return appendOutcomes(nil, []Outcome{outcome})
+}
+
+// UnregisterBroker forgets a broker that has stopped for good.
+type UnregisterBroker struct {
+	NodeID int32
+}
+
+// AppendCommand implements Command.
+func (c UnregisterBroker) AppendCommand(dst []byte) []byte {
+	return binary.AppendVarint(append(dst, kindUnregisterBroker, commandVersion), int64(c.NodeID))
+}
+
+func parseUnregisterBroker(r *reader) UnregisterBroker { return UnregisterBroker{r.Int32()} }
+
+func (c UnregisterBroker) apply(t *transaction) []byte {
+	return appendOutcomes(nil, []Outcome{c.run(t)})
+}
+
+func (c UnregisterBroker) run(t *transaction) Outcome {
+	switch b := t.next.Broker(c.NodeID); {
+	case b == nil:
+		return Outcome{ErrUnknownBroker, fmt.Sprintf("there is no broker %d", c.NodeID)}
+	case !b.Fenced:
+		return Outcome{ErrInvalidRequest, fmt.Sprintf("broker %d is running: stop it first", c.NodeID)}
+	}
+	for topic := range t.before.Topics {
+		for i := range topic.Partitions {
+			if p := &topic.Partitions[i]; p.Leader == NoLeader && slices.Contains(p.Replicas, c.NodeID) && len(without(p.ELR(), c.NodeID)) == 0 {
+				return Outcome{ErrInvalidRequest, fmt.Sprintf("%s-%d has no clean replica without broker %d: start that broker, "+
+					"run `millrace topic elect --unclean`, or delete the topic", topic.Name, i, c.NodeID)}
+			}
+		}
+	}
+	t.next.brokers = slices.DeleteFunc(slices.Clone(t.next.brokers), func(b *Broker) bool { return b.NodeID == c.NodeID })
+	t.delta.Brokers = true
+	t.editAll(func(p *Partition) bool { return p.transition != nil }, func(d *draft) {
+		d.transition.elr, d.transition.lastKnown = without(d.ELR(), c.NodeID), without(d.LastKnownELR(), c.NodeID)
+	})
+	return Outcome{}
+}

@@ -1,0 +1,129 @@
+package cluster
+
+import (
+	"slices"
+
+	"millrace/engine/model"
+)
+
+// NoLeader is the Leader of a partition that is offline.
+const NoLeader int32 = -1
+
+// Partition is one partition of a topic. Its slices may be shared and are never changed.
+type Partition struct {
+	Leader         int32
+	LeaderEpoch    int32
+	PartitionEpoch int32 // rises with every change
+	Replicas       []int32
+	ISR            []int32 // never has a fenced broker
+
+	transition *transition // nil in the steady state
+}
+
+// transition is what a partition has only during a failure or a move.
+type transition struct {
+	elr, lastKnown []int32
+	from, to       []int32 // the replicas before and after a reassignment
+	prefer         bool    // the first replica is to take over
+}
+
+func (t *transition) empty() bool { return len(t.elr)+len(t.lastKnown)+len(t.to) == 0 && !t.prefer }
+
+func (p *Partition) pending() transition {
+	if p.transition == nil {
+		return transition{}
+	}
+	return *p.transition
+}
+
+// ELR returns the eligible leader replicas (KIP-966). They left an ISR that was then below min.insync.replicas, so the high
+// watermark has not moved since, and they still have every committed record.
+func (p *Partition) ELR() []int32 { return p.pending().elr }
+
+// LastKnownELR returns the replicas that were eligible until they came back without evidence of an intact log.
+func (p *Partition) LastKnownELR() []int32 { return p.pending().lastKnown }
+
+// Eligible reports whether a broker is in the ISR or the ELR.
+func (p *Partition) Eligible(id int32) bool {
+	return slices.Contains(p.ISR, id) || slices.Contains(p.ELR(), id)
+}
+
+// Reassigning reports whether a reassignment is under way.
+func (p *Partition) Reassigning() bool { return p.pending().to != nil }
+
+// Target returns the replicas that the partition has once no reassignment is under way.
+func (p *Partition) Target() []int32 {
+	if p.Reassigning() {
+		return p.transition.to
+	}
+	return p.Replicas
+}
+
+// Adding returns the replicas that a reassignment adds.
+func (p *Partition) Adding() []int32 { return without(p.pending().to, p.pending().from...) }
+
+// Removing returns the replicas that a reassignment removes.
+func (p *Partition) Removing() []int32 {
+	if !p.Reassigning() {
+		return nil
+	}
+	return without(p.Replicas, p.transition.to...)
+}
+
+// ReplicationFactor does not count the replicas that a reassignment is still adding.
+func (p *Partition) ReplicationFactor() int {
+	if p.Reassigning() {
+		return len(p.transition.from)
+	}
+	return len(p.Replicas)
+}
+
+// UnderMinISR reports whether acks=all is refused and the high watermark stands still. minISR is Image.MinISR.
+func (p *Partition) UnderMinISR(minISR int) bool {
+	return len(p.ISR) < min(minISR, p.ReplicationFactor())
+}
+
+// Successor returns the in-sync replica to which the leader is to hand over by AlterISR, or NoLeader. Planned moves go
+// through the leader, since it alone can make sure that no acks=1 record is lost.
+func (p *Partition) Successor(minISR int) int32 {
+	if p.pending().prefer {
+		return p.Replicas[0]
+	}
+	if p.Leader != NoLeader && p.targetReady(minISR) { // only the leader's own removal holds the reassignment up
+		return within(p.Target(), p.ISR)[0]
+	}
+	return NoLeader
+}
+
+// Partition returns a partition and its topic, or nils.
+func (i *Image) Partition(id model.ShardID) (*Topic, *Partition) {
+	if t := i.TopicByID(id.Topic); t != nil && t.Partition(id.Partition) != nil {
+		return t, t.Partition(id.Partition)
+	}
+	return nil, nil
+}
+
+// without returns the members of list that are not among ids.
+func without(list []int32, ids ...int32) []int32 {
+	return filter(list, func(id int32) bool { return !slices.Contains(ids, id) })
+}
+
+// within returns the members of list that are among ids.
+func within(list, ids []int32) []int32 {
+	return filter(list, func(id int32) bool { return slices.Contains(ids, id) })
+}
+
+func union(a, b []int32) []int32 { return append(slices.Clip(a), without(b, a...)...) }
+
+// filter shares list if it keeps everything.
+func filter(list []int32, keep func(int32) bool) (kept []int32) {
+	if !slices.ContainsFunc(list, func(id int32) bool { return !keep(id) }) {
+		return list
+	}
+	for _, id := range list {
+		if keep(id) {
+			kept = append(kept, id)
+		}
+	}
+	return kept
+}

@@ -1,0 +1,81 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+
+	"millrace/engine/model"
+	"millrace/perf/fields"
+)
+
+// Reassignment gives a partition other replicas. Without any it cancels the reassignment under way.
+type Reassignment struct {
+	ID       model.ShardID
+	Replicas []int32
+}
+
+// ReassignPartitions starts, redirects or cancels reassignments (KIP-455). Each ends with the command that brings its new
+// replicas into the ISR, so there is no further step that a failing controller could lose.
+type ReassignPartitions struct {
+	Reassignments []Reassignment
+	KeepFactor    bool // refuse a change of the replication factor
+}
+
+// AppendCommand implements Command.
+func (c ReassignPartitions) AppendCommand(dst []byte) []byte {
+	dst = appendList(append(dst, kindReassignPartitions, commandVersion), c.Reassignments, func(dst []byte, r Reassignment) []byte {
+		return appendInts(appendShard(dst, r.ID), r.Replicas)
+	})
+	return fields.AppendBool(dst, c.KeepFactor)
+}
+
+func parseReassignPartitions(r *reader) ReassignPartitions {
+	return ReassignPartitions{readList(r, shardBytesMin, func() Reassignment { return Reassignment{r.shard(), r.ints()} }), r.Bool()}
+}
+
+func (c ReassignPartitions) apply(t *transaction) []byte {
+	return each(c.Reassignments, func(r Reassignment) Outcome {
+		return t.edit(r.ID, func(d *draft) Outcome { return d.reassign(r.Replicas, c.KeepFactor) })
+	})
+}
+
+func (d *draft) reassign(to []int32, keepFactor bool) Outcome {
+	if o := d.image.checkReplicas(to, d.Replicas); o.Failed() {
+		return o
+	}
+	switch {
+	case len(to) == 0 && !d.Reassigning():
+		return Outcome{ErrNoReassignment, "no reassignment of the partition is in progress"}
+	case len(to) == 0:
+		to = d.transition.from
+	case keepFactor && len(to) != d.ReplicationFactor():
+		return Outcome{ErrInvalidReplicationFactor, fmt.Sprintf("the replication factor would change from %d to %d", d.ReplicationFactor(), len(to))}
+	case !d.Reassigning():
+		d.transition.from = d.Replicas
+	}
+	d.transition.to, d.Replicas = to, union(to, d.Replicas)
+	return Outcome{}
+}
+
+// targetReady reports whether the new replicas are in sync, and enough remain without those that go.
+func (p *Partition) targetReady(minISR int) bool {
+	if !p.Reassigning() || len(without(p.Adding(), p.ISR...)) > 0 {
+		return false
+	}
+	needed := func(id int32) bool {
+		return p.Eligible(id) || p.Leader == NoLeader && slices.Contains(p.transition.from, id)
+	}
+	return !slices.ContainsFunc(p.Removing(), needed) || len(within(p.ISR, p.Target())) >= min(minISR, len(p.Target()))
+}
+
+func (d *draft) finishReassignment() {
+	removing := d.Removing()
+	if !d.targetReady(d.minISR) || slices.Contains(removing, d.Leader) {
+		return
+	}
+	t := d.transition
+	d.Replicas, d.ISR = t.to, within(d.ISR, t.to)
+	t.elr, t.lastKnown = within(t.elr, t.to), within(t.lastKnown, t.to)
+	t.from, t.to = nil, nil
+	d.newEpoch = d.newEpoch || len(removing) > 0
+}
