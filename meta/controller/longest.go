@@ -1,0 +1,47 @@
+package controller
+
+import (
+	"cmp"
+	"slices"
+
+	"millrace/meta/cluster"
+)
+
+// Tail is the end of one replica's log.
+type Tail struct {
+	cluster.Session
+	LastEpoch int32 // of its last record, -1 if it has none
+	LogEnd    int64 // -1: the log cannot be read
+}
+
+// Comparable reports whether an offline partition's logs should be compared now. Unless the election is unclean, that is
+// when no replica is eligible and all that last were are back, as after a power failure of the whole cluster.
+func Comparable(image *cluster.Image, p *cluster.Partition, unclean bool) bool {
+	if p.Leader != cluster.NoLeader || !slices.ContainsFunc(p.Replicas, image.Live) {
+		return false
+	}
+	return unclean || len(p.ELR()) == 0 && !slices.ContainsFunc(p.LastKnownELR(), func(id int32) bool { return !image.Live(id) })
+}
+
+// Longest picks the leader of a Comparable partition from the tails of all its live replicas.
+func Longest(image *cluster.Image, p *cluster.Partition, tails []Tail, unclean bool) (leader cluster.Session, ok bool) {
+	for _, id := range p.Replicas {
+		if image.Live(id) && !slices.ContainsFunc(tails, func(t Tail) bool { return t.Session == image.Broker(id).Session() }) {
+			return leader, false
+		}
+	}
+	if len(tails) == 0 {
+		return leader, false
+	}
+	best := slices.MaxFunc(tails, func(a, b Tail) int {
+		if a.LastEpoch < 0 || b.LastEpoch < 0 { // retention may have emptied the longer log
+			return cmp.Compare(a.LogEnd, b.LogEnd)
+		}
+		return cmp.Or(cmp.Compare(a.LastEpoch, b.LastEpoch), cmp.Compare(a.LogEnd, b.LogEnd))
+	})
+	// A wiped replica must not empty one that is merely down.
+	if best.LogEnd < 0 || best.LogEnd == 0 && len(tails) < len(p.Replicas) && !unclean {
+		return leader, false
+	}
+	return best.Session, true
+}

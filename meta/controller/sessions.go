@@ -1,0 +1,60 @@
+package controller
+
+import (
+	"maps"
+	"time"
+
+	"millrace/meta/cluster"
+)
+
+// Sessions tracks the brokers' heartbeats during one Raft term.
+type Sessions struct {
+	timeout  time.Duration
+	sessions map[cluster.Session]session
+}
+
+type session struct {
+	expires time.Duration
+	heard   bool // by a heartbeat, rather than assumed
+}
+
+// NewSessions returns a tracker that gives every broker a full timeout from when it first sees it.
+func NewSessions(timeout time.Duration) *Sessions {
+	return &Sessions{timeout: timeout, sessions: map[cluster.Session]session{}}
+}
+
+// Heartbeat renews a session.
+func (s *Sessions) Heartbeat(id cluster.Session, now time.Duration) {
+	s.sessions[id] = session{expires: now + s.timeout, heard: true}
+}
+
+// ExpireAt ends a session at the given time unless it is renewed: at once for a refused port, early for the previous controller.
+func (s *Sessions) ExpireAt(id cluster.Session, at time.Duration) {
+	s.sessions[id] = session{expires: at}
+}
+
+// Forgive starts all timeouts anew, after a stall of the controller itself.
+func (s *Sessions) Forgive() { clear(s.sessions) }
+
+// Review returns the commands that make the image agree with the heartbeats.
+func (s *Sessions) Review(image *cluster.Image, now time.Duration) (commands []cluster.Command) {
+	maps.DeleteFunc(s.sessions, func(id cluster.Session, _ session) bool { return !image.Current(id) })
+	var fence, unfence []cluster.Session
+	for _, b := range image.Brokers() {
+		switch at, known := s.sessions[b.Session()]; {
+		case !known:
+			s.ExpireAt(b.Session(), now+s.timeout)
+		case now >= at.expires && !b.Fenced:
+			fence = append(fence, b.Session())
+		case now < at.expires && at.heard && b.Fenced && !b.Stopped:
+			unfence = append(unfence, b.Session())
+		}
+	}
+	if fence != nil {
+		commands = append(commands, cluster.FenceBrokers{Brokers: fence})
+	}
+	if unfence != nil {
+		commands = append(commands, cluster.UnfenceBrokers{Brokers: unfence})
+	}
+	return commands
+}

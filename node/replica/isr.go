@@ -1,0 +1,65 @@
+package replica
+
+import (
+	"slices"
+	"time"
+
+	"millrace/meta/cluster"
+)
+
+// Under steady load a follower outside the ISR is always a little below the high watermark. Once it is less than joinLag
+// behind, the watermark waits for it, at most for joinWait in every joinPause.
+const (
+	joinLag   = 200 * time.Millisecond
+	joinWait  = 400 * time.Millisecond
+	joinPause = 5 * time.Second
+)
+
+// Review returns the change of ISR or leader that is to be proposed, nil if there is none. It returns the same change
+// until Update shows its outcome. Call it after Update and Pull, and regularly.
+func (l *Leader) Review(image *cluster.Image, now time.Duration) *cluster.ISRChange {
+	successor := l.reviewHandover(now)
+	if l.proposed != nil {
+		return l.proposed
+	}
+	change := cluster.ISRChange{ID: l.id, PartitionEpoch: l.state.PartitionEpoch, Leader: successor}
+	_, _, end := l.log.Offsets()
+	for _, f := range l.followers {
+		if f.LogEnd >= end {
+			f.CaughtUp = now
+		}
+		if l.mayJoin(image, f) && l.join(f, now) {
+			change.Add = append(change.Add, f.Session)
+		} else if now-f.CaughtUp > l.lagMax && slices.Contains(l.state.ISR, f.NodeID) {
+			change.Remove, change.Leader = append(change.Remove, f.NodeID), l.state.Leader
+		}
+	}
+	if len(change.Add)+len(change.Remove) > 0 || change.Leader != l.state.Leader {
+		l.proposed = new(change)
+	}
+	return l.proposed
+}
+
+func (l *Leader) mayJoin(image *cluster.Image, f *Progress) bool {
+	// Records of earlier epochs may be committed although this leader's high watermark has not reached them.
+	return !slices.Contains(l.state.ISR, f.NodeID) && f.Connected && f.LogEnd >= l.epochStart &&
+		image.Current(f.Session) && image.Live(f.NodeID)
+}
+
+// join reports whether a follower has all that is committed, and keeps that true.
+func (l *Leader) join(f *Progress, now time.Duration) bool {
+	_, high, _ := l.log.Offsets()
+	if !f.joining && (f.LogEnd >= high && now-f.CaughtUp < l.lagMax || f.near && now-f.joinBegan >= joinPause) {
+		f.joining, f.joinBegan = true, now
+		l.bound()
+		_, high, _ = l.log.Offsets() // it may have moved before it was bound
+	}
+	if f.joining && f.LogEnd >= high {
+		return true
+	}
+	if f.joining && now-f.joinBegan > joinWait {
+		f.joining = false
+		l.bound()
+	}
+	return false
+}

@@ -1,0 +1,183 @@
+package replica
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"millrace/engine/model"
+	"millrace/meta/cluster"
+)
+
+// unbounded is the replicated end of a leader that is its own ISR, as engine.Unreplicated.
+const unbounded = math.MaxInt64
+
+// Progress is what a leader knows of one follower.
+type Progress struct {
+	cluster.Session
+	LogEnd    int64 // confirmed in this leader epoch; -1: nothing yet
+	LogStart  int64
+	Connected bool          // it pulls
+	CaughtUp  time.Duration // it has all that the leader had then
+
+	number    uint64 // of its last pull
+	cleaned   int64
+	target    int64 // the leader's log end at targetAt
+	targetAt  time.Duration
+	near      bool // it reached the last target within joinLag
+	joining   bool // outside the ISR, but the high watermark waits for it
+	joinBegan time.Duration
+}
+
+// Leader is the leading side of one partition in one leader epoch.
+type Leader struct {
+	id         model.ShardID
+	log        Log
+	epochStart int64
+	lagMax     time.Duration
+
+	state     cluster.Partition
+	minISR    int
+	followers []*Progress
+	proposed  *cluster.ISRChange // may take effect until the partition epoch rises
+	handover  handover
+}
+
+// NewLeader begins an epoch at epochStart, with the log's high watermark held. Update comes next.
+func NewLeader(id model.ShardID, log Log, epochStart int64, lagMax time.Duration) *Leader {
+	return &Leader{id: id, log: log, epochStart: epochStart, lagMax: lagMax}
+}
+
+// Update takes the partition's state from an image in which the epoch still holds.
+func (l *Leader) Update(image *cluster.Image, now time.Duration) {
+	topic, state := image.Partition(l.id)
+	if state.PartitionEpoch != l.state.PartitionEpoch {
+		l.proposed = nil
+	}
+	l.state, l.minISR = *state, image.MinISR(topic)
+	for _, id := range state.Replicas { // a removal would have ended the epoch
+		if id != state.Leader && l.Follower(id) == nil {
+			l.followers = append(l.followers, &Progress{Session: cluster.Session{NodeID: id}, LogEnd: -1, CaughtUp: now, joinBegan: now - joinPause})
+		}
+	}
+	for _, f := range l.followers {
+		f.joining = f.joining && l.mayJoin(image, f)
+	}
+	l.bound()
+}
+
+// Followers returns the progress of every follower. The caller must not change it.
+func (l *Leader) Followers() []*Progress { return l.followers }
+
+// Follower returns one of Followers, nil for a broker that is no replica.
+func (l *Leader) Follower(nodeID int32) *Progress {
+	for _, f := range l.followers {
+		if f.NodeID == nodeID {
+			return f
+		}
+	}
+	return nil
+}
+
+// UnderMinISR reports whether the high watermark stands still for lack of in-sync replicas.
+func (l *Leader) UnderMinISR() bool { return l.state.UnderMinISR(l.minISR) }
+
+// Awaits reports whether the high watermark waits for a follower. A proposed member counts: it may be in the ISR, and be
+// elected, before this leader hears of it.
+func (l *Leader) Awaits(f *Progress) bool {
+	proposed := l.proposed != nil && slices.ContainsFunc(l.proposed.Add, func(s cluster.Session) bool { return s.NodeID == f.NodeID })
+	return slices.Contains(l.state.ISR, f.NodeID) || f.joining || proposed
+}
+
+// confirmed returns the least log end of the awaited followers.
+func (l *Leader) confirmed() int64 {
+	end := int64(unbounded)
+	for _, f := range l.followers {
+		if l.Awaits(f) {
+			end = min(end, max(f.LogEnd, 0))
+		}
+	}
+	return end
+}
+
+func (l *Leader) bound() {
+	if l.UnderMinISR() { // the ELR stays eligible only because nothing is committed without it
+		l.log.SetReplicatedEnd(0)
+	} else {
+		l.log.SetReplicatedEnd(l.confirmed())
+	}
+}
+
+// Pull takes a follower's pull; ok is false if it is stale or comes from a state that the image does not show yet. An answer
+// of kind Records is due when the log has something between the pull's Next and ReadLimit, any other at once.
+func (l *Leader) Pull(image *cluster.Image, from cluster.Session, p Pull, now time.Duration) (a Answer, ok bool) {
+	f := l.Follower(from.NodeID)
+	if f == nil || p.Epoch != l.state.LeaderEpoch || !image.Current(from) || f.Session == from && p.Number <= f.number {
+		return Answer{}, false
+	}
+	if f.Session != from {
+		f.Session, f.LogEnd = from, -1
+	}
+	f.number, f.Connected = p.Number, true
+	if a = l.match(f, p); a.Kind == Records {
+		l.confirm(f, p, now)
+	} else {
+		f.LogEnd, f.joining = -1, false
+	}
+	l.bound()
+	a.Number, a.Marks = p.Number, l.Marks()
+	return a, true
+}
+
+// match compares the follower's log with the leader's.
+func (l *Leader) match(f *Progress, p Pull) Answer {
+	start, _, end := l.log.Offsets()
+	// Logs that do not overlap cannot be compared, so a replica that nothing vouches for has to begin where the leader does.
+	disjoint := p.LastEpoch < 0 || p.Next == start
+	unproven := f.LogEnd < 0 && !l.state.Eligible(f.NodeID) && !l.Awaits(f)
+	if p.Next < start || p.LastEpoch < 0 && p.Next > end || disjoint && unproven && p.LogStart != start {
+		return Answer{Kind: Restart}
+	}
+	if epoch, epochEnd := l.log.EndOffsetForEpoch(p.LastEpoch); !disjoint && (epoch != p.LastEpoch || epochEnd < p.Next) {
+		return Answer{Kind: Diverged, Epoch: epoch, EpochEnd: epochEnd}
+	}
+	return Answer{Kind: Records}
+}
+
+func (l *Leader) confirm(f *Progress, p Pull, now time.Duration) {
+	_, _, end := l.log.Offsets()
+	first := f.LogEnd < 0
+	f.LogEnd, f.LogStart, f.cleaned, f.near = p.Next, p.LogStart, p.Cleaned, false
+	switch {
+	case p.Next >= end:
+		f.CaughtUp, f.near = now, true
+	case first:
+	case p.Next >= f.target:
+		f.CaughtUp, f.near = max(f.CaughtUp, f.targetAt), now-f.targetAt < joinLag
+	default:
+		return
+	}
+	f.target, f.targetAt = end, now
+}
+
+// Disconnect notes that a follower has stopped pulling.
+func (l *Leader) Disconnect(nodeID int32) {
+	if f := l.Follower(nodeID); f != nil {
+		f.Connected, f.joining = false, false
+		l.bound()
+	}
+}
+
+// Marks returns what followers are to adopt. A tombstone has to stay until every replica has compacted past it, or one
+// that was away would keep the deleted key for good.
+func (l *Leader) Marks() Marks {
+	start, high, _ := l.log.Offsets()
+	if len(l.followers) == 0 {
+		return Marks{high, start, unbounded}
+	}
+	m := Marks{high, start, l.log.Cleaned()}
+	for _, f := range l.followers {
+		m.TombstoneBound = min(m.TombstoneBound, f.cleaned)
+	}
+	return m
+}

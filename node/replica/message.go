@@ -1,0 +1,48 @@
+package replica
+
+// Marks are the offsets that a leader decides and its followers adopt.
+type Marks struct {
+	HighWatermark  int64
+	LogStart       int64
+	TombstoneBound int64 // every replica has compacted below it
+}
+
+// Pull confirms a follower's log and asks for what follows. It stands until it is answered with anything but News.
+type Pull struct {
+	Number    uint64 // rises within the follower's session
+	Epoch     int32  // of the leader, as the follower knows it
+	Next      int64  // the follower's log end
+	LastEpoch int32  // of its last record, -1 if it has none
+	Cleaned   int64  // how far it has compacted
+	Marks            // its own
+}
+
+// Kind is what an Answer tells the follower to do.
+type Kind uint8
+
+// The kinds.
+const (
+	Records  Kind = iota // append the records that come with it, adopt the marks
+	News                 // adopt the marks
+	Diverged             // truncate
+	Restart              // empty the log and begin at LogStart
+)
+
+// Answer answers the Pull of the same number.
+type Answer struct {
+	Number uint64
+	Kind   Kind
+	Marks
+	// For Diverged: the leader's largest epoch up to the pull's LastEpoch, and where it ends (KIP-279).
+	Epoch    int32
+	EpochEnd int64
+}
+
+// Log is the local replica. The methods are those of engine.Shard. A leader's offsets may rise between any two calls.
+type Log interface {
+	Offsets() (logStart, highWatermark, logEnd int64)
+	EndOffsetForEpoch(epoch int32) (int32, int64)
+	SetReplicatedEnd(end int64)
+	HoldAcks(on bool) (logEnd int64)
+	Cleaned() int64
+}
