@@ -37,7 +37,7 @@ func (l *loop) admit(e *exchange) {
 func (a *api) estimate(version int16, body []byte) (int64, error) {
 	var onElement func(int)
 	if len(body) > loopEstimateMax {
-		onElement = giveWayAt
+		onElement = perf.GiveWayAt
 	}
 	size, err := a.request.Measure(version, body, onElement)
 	return size.Decoded + size.Reply, err
@@ -46,13 +46,6 @@ func (a *api) estimate(version int16, body []byte) (int64, error) {
 // loopEstimateMax is the size of the largest request whose memory an event loop estimates itself: that takes up to 10
 // nanoseconds a byte.
 const loopEstimateMax = 256 << 10
-
-// giveWayAt lets others have their turn after every 512 elements that a worker reads, some 50 microseconds.
-func giveWayAt(element int) {
-	if element%512 == 511 {
-		perf.GiveWay()
-	}
-}
 
 // estimate is what a worker found that a request will take.
 type estimate struct {

@@ -73,7 +73,7 @@ func (m *mover) move(v reflect.Value) {
 			return
 		}
 		for i := range v.Len() {
-			giveWayAt(i)
+			perf.GiveWayAt(i)
 			m.move(v.Index(i))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"millrace/meta/config"
 	"millrace/netio"
 	"millrace/node/work"
+	"millrace/perf"
 )
 
 // Long polls hold their slots for as long as they wait. A wide one is answered at once where many wait already.
@@ -223,6 +224,6 @@ func codecOf(c *config.Topic) (codec model.Codec, level int) {
 // giveWayAt is called for each partition. Only a wide request, which is on a worker, gives way.
 func (f *fetchRequest) giveWayAt(slot int) {
 	if f.wide {
-		giveWayAt(slot)
+		perf.GiveWayAt(slot)
 	}
 }

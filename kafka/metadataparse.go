@@ -12,6 +12,7 @@ import (
 	"millrace/kafka/wire"
 	"millrace/meta/cluster"
 	"millrace/node"
+	"millrace/perf"
 )
 
 // metadataRequest takes the place of kmsg's decoder.
@@ -59,7 +60,7 @@ func parseMetadata(version int16, body []byte) (metadataAsked, bool) {
 	a.all = !listed || version == 0 && n == 0
 	a.count, a.topics = n, r.Rest()
 	for i := range a.count {
-		giveWayAt(i)
+		perf.GiveWayAt(i)
 		t := readAskedTopic(&r, version)
 		a.byID = a.byID || version >= 12 && !t.id.IsZero()
 	}
@@ -99,7 +100,7 @@ func (a *metadataAsked) each(yield func(t *askedTopic) bool) {
 	seen := newSeenKeys(a.topics, a.count)
 	var t askedTopic
 	for i := range a.count {
-		giveWayAt(i)
+		perf.GiveWayAt(i)
 		t = readAskedTopic(&r, a.version)
 		switch {
 		case t.invalid:

@@ -11,6 +11,7 @@ import (
 	"millrace/netio"
 	"millrace/node"
 	"millrace/node/work"
+	"millrace/perf"
 )
 
 // To append what a request brings is work on each of its bytes, and on each byte that these decompress to. An event
@@ -104,7 +105,7 @@ func (c *producer) partition(p *produceRequest) bool {
 		}
 	}
 	if c.loop == nil {
-		giveWayAt(len(p.slots))
+		perf.GiveWayAt(len(p.slots))
 	}
 	p.slots = append(p.slots, s)
 	p.topics[len(p.topics)-1].slots++

@@ -12,3 +12,10 @@ func GiveWay() {
 	runtime.Gosched()
 	_, _, _ = unix.RawSyscall(unix.SYS_SCHED_YIELD, 0, 0, 0)
 }
+
+// GiveWayAt gives way after every 512 elements of a loop.
+func GiveWayAt(element int) {
+	if element%512 == 511 {
+		GiveWay()
+	}
+}

@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/node"
+	"millrace/perf"
 )
 
 // CreateTopics (19), versions 2 to 7: v4 defaults for counts (taken in earlier ones too, as Kafka does),
@@ -28,9 +30,11 @@ func (s *Service) CreateTopics(r *call.Request) kmsg.Response {
 	for i := range req.Topics {
 		counts[req.Topics[i].Topic]++
 	}
-	command := cluster.CreateTopics{Time: time.Now()}
+	command := cluster.CreateTopics{Time: time.Now(), Topics: make([]cluster.NewTopic, 0, len(counts))}
+	resp.Topics = make([]kmsg.CreateTopicsResponseTopic, 0, len(counts))
 	var at []int // index in the answer of each topic of the command
 	for i := range req.Topics {
+		perf.GiveWayAt(i)
 		in := &req.Topics[i]
 		n := counts[in.Topic]
 		if n == 0 {
@@ -58,6 +62,7 @@ func (s *Service) CreateTopics(r *call.Request) kmsg.Response {
 	results, err := s.node.CreateTopics(ctx, command, req.ValidateOnly)
 	defaults := s.defaultConfigs()
 	for i, index := range at {
+		perf.GiveWayAt(i)
 		out := &resp.Topics[index]
 		if err != nil {
 			out.ErrorCode, out.ErrorMessage = errcode.Of(err), call.TextOrNull(err.Error())
@@ -66,7 +71,26 @@ func (s *Service) CreateTopics(r *call.Request) kmsg.Response {
 		fillCreated(out, results[i], defaults)
 		r.ReplyBytes += len(out.Configs) * configOnWire
 	}
-	return resp
+	return createdTopics{resp}
+}
+
+// createdTopics is encoded a few topics at a time: each has a kilobyte of configs, and kmsg cannot give way.
+type createdTopics struct{ *kmsg.CreateTopicsResponse }
+
+// AppendTo implements kmsg.Response.
+func (r createdTopics) AppendTo(dst []byte) []byte {
+	const step, headBytes, tagBytes = 100, 4 + 1, 1 // the head is the throttle and a count below 127
+	if !r.IsFlexible() || len(r.Topics) <= step {
+		return r.CreateTopicsResponse.AppendTo(dst)
+	}
+	dst = binary.AppendUvarint(binary.BigEndian.AppendUint32(dst, uint32(r.ThrottleMillis)), uint64(len(r.Topics))+1)
+	part, encoded := *r.CreateTopicsResponse, []byte(nil)
+	for part.Topics = range slices.Chunk(r.Topics, step) {
+		encoded = part.AppendTo(encoded[:0])
+		dst = append(dst, encoded[headBytes:len(encoded)-tagBytes]...)
+		perf.GiveWay()
+	}
+	return append(dst, 0)
 }
 
 // newPartitionsOf counts the partitions that each topic of a command would get.
