@@ -1,7 +1,6 @@
 package brokertest
 
 import (
-	"bytes"
 	"fmt"
 	"net"
 	"net/http"
@@ -26,6 +25,7 @@ type Broker struct {
 
 	settings map[string]string
 	process  *process
+	wrapper  []string // a command that executes the broker
 }
 
 // process is one life of a broker: the command, and a channel that closes when it has ended.
@@ -158,7 +158,15 @@ func FreeAddrs(n int) ([]string, error) {
 
 // launch starts the process on b's addresses and directory and returns when /readyz says so.
 func (b *Broker) launch(binary string) error {
-	args := []string{"serve", "--set", "millrace.admin.listen=" + b.AdminAddr}
+	if err := b.spawn(binary); err != nil {
+		return err
+	}
+	return b.awaitReady()
+}
+
+// spawn starts the process without waiting for it.
+func (b *Broker) spawn(binary string, flags ...string) error {
+	args := slices.Concat(b.wrapper, []string{binary, "serve", "--set", "millrace.admin.listen=" + b.AdminAddr}, flags)
 	if b.settings["log.dirs"] == "" {
 		args = append(args, "--data-dir", b.DataDir)
 	}
@@ -178,7 +186,7 @@ func (b *Broker) launch(binary string) error {
 	if err != nil {
 		return err
 	}
-	p := &process{cmd: exec.Command(binary, args...), log: log, ended: make(chan struct{})}
+	p := &process{cmd: exec.Command(args[0], args[1:]...), log: log, ended: make(chan struct{})}
 	p.cmd.Stdout, p.cmd.Stderr = log, log
 	// What begins with MILLRACE_ is a setting to the broker, and an option of the tests to us.
 	p.cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "MILLRACE_") })
@@ -194,7 +202,7 @@ func (b *Broker) launch(binary string) error {
 		close(p.ended)
 	}()
 	b.process, b.Pid = p, p.cmd.Process.Pid
-	return b.awaitReady()
+	return nil
 }
 
 func (b *Broker) awaitReady() error {
@@ -297,9 +305,15 @@ func skipOutside(t testing.TB, what string) {
 
 // LogTail returns the last bytes of what the broker wrote to its log.
 func (b *Broker) LogTail(bytesMax int) string {
+	log := b.Log()
+	return strings.TrimSpace(log[max(0, len(log)-bytesMax):])
+}
+
+// Log returns what the broker has logged in all its runs.
+func (b *Broker) Log() string {
 	raw, err := os.ReadFile(b.DataDir + ".log")
 	if err != nil {
 		return err.Error()
 	}
-	return string(bytes.TrimSpace(raw[max(0, len(raw)-bytesMax):]))
+	return string(raw)
 }
