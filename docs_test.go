@@ -54,7 +54,8 @@ var formatPhrases = map[string]map[string]string{
 		"KiB (%d bytes); a larger":             "BlockPayloadTarget",
 	},
 	"engine": {
-		"| `%c` | producer id": "keyProducer",
+		"`version` (%d), `broker_epoch`": "evidenceVersion",
+		"| `%c` | producer id":           "keyProducer",
 	},
 	"engine/ondisk": {
 		"begins with a header of %d bytes":     "SegmentHeaderSize",

@@ -34,6 +34,14 @@ type file struct {
 	loads atomic.Int32
 }
 
+// Descriptor returns the descriptor of a file of the host, valid until Close. ok is false for any other File.
+func Descriptor(f File) (fd int, ok bool) {
+	if host, ok := f.(*file); ok {
+		return host.fd.get(), true
+	}
+	return closedDescriptor, false
+}
+
 // Name implements File.
 func (f *file) Name() string { return f.name }
 

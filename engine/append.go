@@ -28,7 +28,7 @@ type Append struct {
 	Slot  int32
 
 	// BaseOffset and LastOffset are the offsets that the append was given, both inclusive; of a duplicate
-	// those that it was given first. -1 after an error.
+	// those that it was given first. -1 if nothing was stored.
 	BaseOffset, LastOffset int64
 	// MaxTimestamp is the largest timestamp of what is stored.
 	MaxTimestamp int64
@@ -37,7 +37,7 @@ type Append struct {
 	LeaderEpoch    int32
 	// Duplicate: the append had been stored before.
 	Duplicate bool
-	// Err is nil after success. After an error nothing was stored, unless the append was waiting for the high watermark.
+	// Err is nil after success. After an error the records are in the log, uncommitted, if BaseOffset is not -1.
 	Err error
 	// Next links appends that a Sink is given.
 	Next *Append

@@ -210,7 +210,7 @@ func TestK13ReaderKeepsItsBytes(t *testing.T) {
 func TestSubmitRefusals(t *testing.T) {
 	s := openTest(t, testOptions(t, t.TempDir()))
 	sh := s.shard(1, ShardConfig{})
-	sh.SetLeaderEpoch(5)
+	sh.Lead(5, Unreplicated)
 	submit := func(change func(*Append, *testBatch)) error {
 		b := batchOf(2, 10, 1)
 		a := appendOf(b)
@@ -232,7 +232,7 @@ func TestSubmitRefusals(t *testing.T) {
 	check(ErrUnknownEpoch, func(a *Append, _ *testBatch) { a.ExpectedEpoch = 6 })
 	check(own, func(_ *Append, b *testBatch) { b.err = own })
 	check(nil, func(a *Append, _ *testBatch) { a.ExpectedEpoch = 5 })
-	sh.SetLeaderEpoch(3)
+	sh.Lead(3, Unreplicated)
 	if st := sh.State(); st.LeaderEpoch != 5 || st.LogEnd != 2 {
 		t.Errorf("state %+v", st)
 	}
@@ -390,7 +390,7 @@ func TestWatchersAreTold(t *testing.T) {
 	if _, err := sh.DeleteRecords(2); err != nil || told(sh) != 2 {
 		t.Fatalf("log start: %v, told %d times", err, told(sh))
 	}
-	if sh.SetLeaderEpoch(9); told(sh) != 3 {
+	if sh.Lead(9, Unreplicated); told(sh) != 3 {
 		t.Fatal("epoch")
 	}
 	if err := s.DropShards(sh.ID()); err != nil || told(sh) != 4 {

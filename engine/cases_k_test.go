@@ -86,7 +86,7 @@ func TestK22CheckpointOfNoUse(t *testing.T) {
 				s := openTest(t, o)
 				sh := s.shard(1, ShardConfig{SegmentBytes: 10_000})
 				for i := range 40 {
-					sh.SetLeaderEpoch(int32(i / 10))
+					sh.Lead(int32(i/10), Unreplicated)
 					s.append(sh, batchOf(10, 100, int64(i)))
 				}
 				if _, err := sh.DeleteRecords(105); err != nil {
@@ -152,7 +152,7 @@ func TestK24OldLeaderTruncatesToTheEpochsEnd(t *testing.T) {
 			s  *testStore
 			sh *Shard
 		}{{old, ours}, {leader, theirs}} {
-			side.sh.SetLeaderEpoch(epoch)
+			side.sh.Lead(epoch, Unreplicated)
 			if a := side.s.append(side.sh, batchOf(10, 100, tag)); a.Err != nil {
 				t.Fatal(a.Err)
 			}
@@ -164,7 +164,7 @@ func TestK24OldLeaderTruncatesToTheEpochsEnd(t *testing.T) {
 	for i := range int64(7) {
 		old.append(ours, batchOf(10, 100, 1000+i)) // not acknowledged: nobody has copied it
 	}
-	theirs.SetLeaderEpoch(2)
+	theirs.Lead(2, Unreplicated)
 	for i := range int64(3) {
 		leader.append(theirs, batchOf(10, 100, 2000+i))
 	}
@@ -175,7 +175,7 @@ func TestK24OldLeaderTruncatesToTheEpochsEnd(t *testing.T) {
 	if err := ours.Truncate(end); err != nil {
 		t.Fatal(err)
 	}
-	ours.SetLeaderEpoch(2)
+	ours.Lead(2, Unreplicated)
 	for i := range int64(3) { // copies
 		old.append(ours, batchOf(10, 100, 2000+i))
 	}

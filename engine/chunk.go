@@ -3,6 +3,7 @@ package engine
 import (
 	"sync"
 
+	"millrace/engine/model"
 	"millrace/perf"
 )
 
@@ -15,15 +16,14 @@ const (
 
 // entry is one append in a chunk. A duplicate has no bytes.
 type entry struct {
-	append       *Append // nil once holdLocked has taken it
+	append       *Append // nil on a follower, and once holdLocked has taken it
 	at           int64   // the shard's next offset before it
 	base, last   int64
 	maxTimestamp int64
 	records      int32
 	length       uint32
-	buffer       int32 // which of the chunk's buffers
+	buffer       int32 // see chunk.buffer
 	position     uint32
-	epoch        int32
 }
 
 // part is the run of a chunk's entries that goes into one segment.
@@ -47,9 +47,32 @@ type chunk struct {
 	bytes   int64
 	records int64
 
+	borrowed []borrowed
+	header   model.AppendHeader // scratch space of AppendStored; a local would escape to the heap
+
 	good    int   // entries[:good] are written; the writer's
 	err     error // why the others are not
 	syncing bool  // counted in the shard's syncing
+}
+
+// borrowed is the input of one AppendStored, which is written without a copy.
+type borrowed struct {
+	bytes []byte
+	done  Completion
+}
+
+// borrow returns the index under which buffer finds the bytes.
+func (c *chunk) borrow(bytes []byte, done Completion) int32 {
+	c.borrowed = append(c.borrowed, borrowed{bytes, done})
+	return ^int32(len(c.borrowed) - 1)
+}
+
+// buffer returns the bytes for an index from room or borrow.
+func (c *chunk) buffer(index int32) []byte {
+	if index < 0 {
+		return c.borrowed[^index].bytes
+	}
+	return c.buffers[index].B
 }
 
 // room returns a buffer with n bytes to spare and its index.
@@ -70,7 +93,7 @@ func (c *chunk) room(pool *perf.Pool, n int) (*perf.Buffer, int32) {
 
 // bytesOf returns the stored bytes of an entry.
 func (c *chunk) bytesOf(e *entry) []byte {
-	return c.buffers[e.buffer].B[e.position : e.position+e.length]
+	return c.buffer(e.buffer)[e.position : e.position+e.length]
 }
 
 // nextAfter returns the offset after the last record of a part.
@@ -118,11 +141,12 @@ func (p *chunkPool) put(c *chunk) {
 	c.releaseBuffers()
 	clear(c.entries)
 	clear(c.parts)
+	clear(c.borrowed)
 	// One burst must not hold its memory for ever.
 	if cap(c.entries) > 1<<14 {
 		return
 	}
-	*c = chunk{buffers: c.buffers, entries: c.entries[:0], parts: c.parts[:0]}
+	*c = chunk{buffers: c.buffers, entries: c.entries[:0], parts: c.parts[:0], borrowed: c.borrowed[:0]}
 	p.mu.Lock()
 	if len(p.free) < chunksKept {
 		p.free = append(p.free, c)

@@ -20,6 +20,7 @@ var errCleanStopped = errors.New("compaction stopped")
 type cleanState struct {
 	upTo    atomic.Int64 // every record below was taken into account
 	horizon atomic.Int64 // the earliest at which a tombstone below may go, milliseconds; 0: there is none
+	held    atomic.Int64 // see compact.Result
 	cuts    atomic.Int64 // truncations, which may end the log below what was looked at
 	damaged atomic.Bool  // it met damage: not again before the next start
 }
@@ -152,13 +153,16 @@ func (c *compactionScheduler) clean(p *compactionPlan) error {
 		if !p.stands(job) {
 			return errCleanStopped // files that are not there any more, for one
 		}
+		if errors.Is(err, ErrCorrupt) {
+			p.shard.noteDamage(job.Segments[len(job.Segments)-1].Meta.End, err)
+		}
 		return err
 	}
 	if result.Full {
 		metrics.CleanMapFull.Add(1)
 	}
 	p.moved = result.End > p.from || result.Horizon != p.shard.cleaned.horizon.Load()
-	if err := p.noteCleaned(ondisk.CleanedValue{UpTo: max(result.End, p.from), Horizon: result.Horizon}); err != nil {
+	if err := p.noteCleaned(ondisk.CleanedValue{UpTo: max(result.End, p.from), Horizon: result.Horizon}, result.Held); err != nil {
 		return err
 	}
 	metrics.Cleanings.Add(1)

@@ -27,8 +27,9 @@ func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 	if !config.CleanupCompact || sh.cleaned.damaged.Load() || sh.unusable() != nil {
 		return p, false
 	}
+	cuts := sh.cleaned.cuts.Load() // first, so that a truncation from here on voids the plan
 	start, below := sh.logStart.Load(), sh.highWatermark.Load()
-	p = compactionPlan{shard: sh, cuts: sh.cleaned.cuts.Load(), from: max(sh.cleaned.upTo.Load(), start), now: now}
+	p = compactionPlan{shard: sh, cuts: cuts, from: max(sh.cleaned.upTo.Load(), start), now: now}
 	list := sh.list.Load().segments
 	clean, dirty := int64(0), int64(0)
 	late := false
@@ -53,6 +54,9 @@ func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 		return p, false
 	}
 	p.ratio = float64(dirty) / float64(clean+dirty)
+	if held := sh.cleaned.held.Load(); held != 0 && held <= sh.tombstoneBound.Load() {
+		return p, true
+	}
 	horizon := sh.cleaned.horizon.Load()
 	return p, dirty > 0 && (late || p.ratio > config.MinCleanableDirtyRatio) || horizon != 0 && horizon <= now
 }
@@ -70,6 +74,14 @@ func (p *compactionPlan) job() *compact.Job {
 		job.Segments = append(job.Segments, compact.Segment{Path: s.path, Meta: s.meta()})
 	}
 	job.Last = sh.lastAppends(p.segments[len(p.segments)-1].next.Load())
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	job.TombstoneBound = sh.tombstoneBound.Load()
+	if job.TombstoneBound != Unreplicated || sh.replicatedEnd != Unreplicated {
+		for _, e := range sh.epochsLocked().epochList {
+			job.EpochStarts = append(job.EpochStarts, e.Start)
+		}
+	}
 	return job
 }
 
@@ -110,7 +122,7 @@ func (sh *Shard) lastAppends(below int64) map[int64]compact.LastAppend {
 }
 
 // noteCleaned remembers how far compaction came. It is not synced: what a power cut takes of it is done again.
-func (p *compactionPlan) noteCleaned(v ondisk.CleanedValue) error {
+func (p *compactionPlan) noteCleaned(v ondisk.CleanedValue, held int64) error {
 	sh := p.shard
 	store := sh.store
 	store.catalogue.Lock()
@@ -119,11 +131,16 @@ func (p *compactionPlan) noteCleaned(v ondisk.CleanedValue) error {
 		return errCleanStopped
 	}
 	b := store.index.NewBatch()
-	b.SetCleaned(sh.id, v)
+	saved := v
+	if held != 0 {
+		saved.Horizon = p.now // the first compaction after a start finds the held tombstones again
+	}
+	b.SetCleaned(sh.id, saved)
 	if err := store.index.Commit(b, false); err != nil {
 		return fmt.Errorf("%w: %w", ErrStorage, err)
 	}
 	sh.cleaned.upTo.Store(v.UpTo)
+	sh.cleaned.held.Store(held)
 	sh.cleaned.horizon.Store(v.Horizon)
 	return nil
 }

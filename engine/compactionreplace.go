@@ -16,7 +16,8 @@ func (c *compactionScheduler) replace(p *compactionPlan, job *compact.Job, done 
 	old := p.segments[done.First : done.First+done.Count]
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
-	if !sh.holds(old, job.Segments[done.First:]) {
+	// After a truncation, the records that superseded the removed ones may be gone.
+	if sh.cleaned.cuts.Load() != p.cuts || !sh.holds(old, job.Segments[done.First:]) {
 		return errCleanStopped
 	}
 	if err := store.fs.Rename(done.Path+job.Unfinished, done.Path); err != nil {

@@ -164,14 +164,14 @@ func TestK05IndexStoreLost(t *testing.T) {
 			o := testOptions(t, t.TempDir())
 			s := openTest(t, o)
 			sh := s.shard(1, ShardConfig{SegmentBytes: 100_000})
-			sh.SetLeaderEpoch(3)
+			sh.Lead(3, Unreplicated)
 			for i := range 200 {
 				s.append(sh, batchOf(10, 100, int64(i)))
 			}
 			if _, err := sh.DeleteRecords(1005); err != nil {
 				t.Fatal(err)
 			}
-			sh.SetLeaderEpoch(4)
+			sh.Lead(4, Unreplicated)
 			s.append(sh, batchOf(10, 100, 1))
 			want := sh.State()
 			s.Close()

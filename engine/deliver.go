@@ -3,8 +3,15 @@ package engine
 // deliverer collects completed appends and changed shards, and calls each loop's Sink once per batch. It belongs to one
 // goroutine. Collecting is allowed under Shard.mu, flush is not.
 type deliverer struct {
-	store *Store
-	loops []loopBatch
+	store     *Store
+	loops     []loopBatch
+	observers []Observer
+	stored    []storedResult
+}
+
+type storedResult struct {
+	done Completion
+	err  error
 }
 
 type loopBatch struct {
@@ -14,9 +21,7 @@ type loopBatch struct {
 
 // complete fills in an append's result and queues it for its loop.
 func (d *deliverer) complete(sh *Shard, a *Append, err error) {
-	if err != nil {
-		a.Err, a.BaseOffset, a.LastOffset, a.MaxTimestamp = err, -1, -1, -1
-	}
+	a.Err = err
 	a.LogStartOffset, a.LeaderEpoch = sh.logStart.Load(), sh.leaderEpoch.Load()
 	b := d.loop(a.Loop)
 	a.Next = nil
@@ -51,8 +56,32 @@ func (d *deliverer) advanced(sh *Shard) {
 	}
 }
 
-// flush tells the sinks.
+// logMoved notes that a shard's observer has to be told.
+func (d *deliverer) logMoved(sh *Shard) {
+	if o := sh.observer.Load(); o != nil {
+		d.observers = append(d.observers, *o)
+	}
+}
+
+// recycle ends a chunk's life, and with it the loans of AppendStored.
+func (d *deliverer) recycle(c *chunk, err error) {
+	for _, b := range c.borrowed {
+		d.stored = append(d.stored, storedResult{b.done, err})
+	}
+	d.store.chunks.put(c)
+}
+
+// flush tells the observers, completions and sinks.
 func (d *deliverer) flush() {
+	for _, o := range d.observers {
+		o.LogMoved()
+	}
+	for _, r := range d.stored {
+		r.done.Stored(r.err)
+	}
+	clear(d.observers)
+	clear(d.stored)
+	d.observers, d.stored = d.observers[:0], d.stored[:0]
 	sinks := d.store.sinkList()
 	for i := range d.loops {
 		b := &d.loops[i]
@@ -101,8 +130,9 @@ func (d *deliverer) publish(c *chunk) {
 		metrics.AppendBytes.Add(bytes)
 		metrics.GatheredBytes.Add(-bytes)
 		sh.noteChanged(bytes)
+		d.logMoved(sh)
 	}
-	d.store.chunks.put(c)
+	d.recycle(c, c.err)
 }
 
 // publishParts moves the log end over a chunk's written entries, and reports whether the high watermark moved too.
@@ -151,6 +181,7 @@ func (d *deliverer) fail(c *chunk, from int, err error) {
 	c.entries = c.entries[:from]
 	sh.next = min(sh.next, refused[0].at) // an earlier chunk may have failed already
 	sh.states.undo(sh.next)
+	sh.epochStart.Store(min(sh.epochStart.Load(), sh.next))
 	if from == 0 {
 		sh.finishLocked(c)
 	}
@@ -158,11 +189,11 @@ func (d *deliverer) fail(c *chunk, from int, err error) {
 	sh.mu.Unlock()
 	d.refuse(sh, refused, err)
 	if from == 0 {
-		d.store.chunks.put(c)
+		d.recycle(c, err)
 	}
 	if behind != nil {
 		d.refuse(sh, behind.entries, err)
-		d.store.chunks.put(behind)
+		d.recycle(behind, err)
 	}
 }
 
@@ -171,7 +202,10 @@ func (d *deliverer) refuse(sh *Shard, entries []entry, err error) {
 	for i := range entries {
 		e := &entries[i]
 		bytes += int64(e.length)
-		d.complete(sh, e.append, err)
+		if a := e.append; a != nil {
+			a.BaseOffset, a.LastOffset, a.MaxTimestamp = -1, -1, -1
+			d.complete(sh, a, err)
+		}
 	}
 	d.store.metrics.AppendErrors.Add(int64(len(entries)))
 	d.store.metrics.GatheredBytes.Add(-bytes)

@@ -81,7 +81,12 @@ func (s *Store) finishDrops(dirs map[model.ShardID]string, catalogue map[model.S
 
 // asideName returns the name of a directory that leaves the store.
 func (s *Store) asideName(dir, suffix string) string {
-	return fmt.Sprintf("%s.%d%s", dir, s.nowMillis(), suffix)
+	for millis := s.nowMillis(); ; millis++ { // a shard may leave twice in a millisecond
+		name := fmt.Sprintf("%s.%d%s", dir, millis, suffix)
+		if _, err := s.fs.Place(name); err != nil {
+			return name
+		}
+	}
 }
 
 // SetOrphansAside takes shards that were not ensured out of the store. One that has records is kept under another
@@ -169,18 +174,27 @@ func (sh *Shard) markDeleted() bool {
 	sh.deleted.Store(true)
 	sh.mu.Unlock()
 	sh.leave()
+	if sh.dirMade.Load() {
+		sh.store.setRemains(sh.id, true)
+	}
 	sh.FailWaiting(ErrShardDeleted, nil)
 	sh.notify()
-	if sh.store.offline {
-		return true
+	if !sh.store.offline {
+		sh.clearFaults()
 	}
+	return true
+}
+
+// clearFaults forgets what was wrong with files that the shard no longer has.
+func (sh *Shard) clearFaults() {
+	sh.damage.Store(nil)
+	sh.gapsEnd.Store(0)
 	if sh.quarantine.Swap(nil) != nil {
 		sh.store.metrics.QuarantinedShards.Add(-1)
 	}
 	if sh.cleaned.damaged.Swap(false) {
 		sh.store.metrics.UncleanableShards.Add(-1)
 	}
-	return true
 }
 
 func (l *leaving) rename() error {
@@ -196,7 +210,18 @@ func (l *leaving) rename() error {
 		return fmt.Errorf("drop shard %s: %w: %w", l.id, ErrStorage, err)
 	}
 	l.aside = aside
+	l.store.setRemains(l.id, false)
 	return nil
+}
+
+func (s *Store) setRemains(id model.ShardID, there bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if there {
+		s.remains[id] = true
+	} else {
+		delete(s.remains, id)
+	}
 }
 
 // remove follows a rename that is durable.
@@ -227,16 +252,22 @@ func (s *Store) forgetRecords(shards ...*Shard) error {
 		return fmt.Errorf("drop %d shards, %s the first: %w: %w", len(shards), ids[0], ErrStorage, err)
 	}
 	for _, sh := range shards {
-		list := sh.list.Load()
-		for _, seg := range append(list.segments, sh.active) {
-			if seg != nil && !seg.removed.Swap(true) {
-				sh.cursors.forget(seg)
-				s.handles.forget(seg)
-			}
-		}
 		sh.mu.Lock()
-		sh.unsynced = nil
+		sh.closeSegmentsLocked()
 		sh.mu.Unlock()
+		s.witness.unmark(sh.id)
+		s.witness.healed(sh.id)
 	}
 	return nil
+}
+
+// closeSegmentsLocked takes all segments out of use. Their files close when the last lease ends.
+func (sh *Shard) closeSegmentsLocked() {
+	for _, seg := range slices.Concat(sh.list.Load().segments, sh.unsynced, []*segment{sh.active}) {
+		if seg != nil && !seg.removed.Swap(true) {
+			sh.cursors.forget(seg)
+			sh.store.handles.forget(seg)
+		}
+	}
+	sh.unsynced = nil
 }

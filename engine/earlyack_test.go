@@ -86,7 +86,8 @@ func TestWaitingAppendIsAlwaysAnswered(t *testing.T) {
 			s.wantCompleted(want, a)
 		})
 	}
-	f("new leader", ErrFencedEpoch, func(_ *testStore, sh *Shard) error { sh.SetLeaderEpoch(1); return nil })
+	f("new leader", ErrNotLeader, func(_ *testStore, sh *Shard) error { sh.Follow(1); return nil })
+	f("new epoch", nil, func(_ *testStore, sh *Shard) error { sh.Lead(1, 0); sh.SetReplicatedEnd(2); return nil })
 	f("truncation", ErrFencedEpoch, func(_ *testStore, sh *Shard) error { return sh.Truncate(0) })
 	f("deletion", ErrShardDeleted, func(s *testStore, sh *Shard) error { return s.DropShards(sh.id) })
 	f("close", ErrClosed, func(s *testStore, _ *Shard) error { return s.Close() })
@@ -95,12 +96,14 @@ func TestWaitingAppendIsAlwaysAnswered(t *testing.T) {
 		sh.FailWaiting(context.DeadlineExceeded, func(a *Append) bool { return a.BaseOffset == 0 })
 		return nil
 	})
-	f("move", ErrShardDeleted, func(_ *testStore, sh *Shard) error {
+	f("move", nil, func(s *testStore, sh *Shard) error {
 		to := openSimulated(t, disktest.New(2))
+		to.SetSinks(s.sinkList())
 		err := sh.Move(context.Background(), to.Store, nil, new(MoveProgress))
 		if err == nil && to.Shard(sh.id).State().HighWatermark != 0 {
 			return errors.New("the move raised the high watermark")
 		}
+		sh.SetReplicatedEnd(2)
 		return err
 	})
 }

@@ -18,10 +18,15 @@ func (l epochList) assign(epoch int32, start int64) epochList {
 	if n := len(l); n > 0 && l[n-1].Epoch >= epoch {
 		return l
 	}
-	for len(l) > 0 && l[len(l)-1].Start >= start {
+	return append(l.below(start), ondisk.EpochEntry{Epoch: epoch, Start: start})
+}
+
+// below drops the epochs that begin at or above an offset.
+func (l epochList) below(offset int64) epochList {
+	for len(l) > 0 && l[len(l)-1].Start >= offset {
 		l = l[:len(l)-1]
 	}
-	return append(l, ondisk.EpochEntry{Epoch: epoch, Start: start})
+	return l
 }
 
 // latest returns the newest epoch, -1 where none is known.
@@ -56,9 +61,7 @@ func (l epochList) truncateStart(logStart int64) epochList {
 // announced, even if it wrote nothing that stayed. It also serves after appends that failed.
 func (l epochList) truncateEnd(logEnd int64) epochList {
 	newest := l.latest()
-	for len(l) > 0 && l[len(l)-1].Start >= logEnd {
-		l = l[:len(l)-1]
-	}
+	l = l.below(logEnd)
 	if newest >= 0 && l.latest() != newest {
 		l = append(l, ondisk.EpochEntry{Epoch: newest, Start: logEnd})
 	}
@@ -83,19 +86,34 @@ func (l epochList) endOffset(epoch int32, logEnd int64) (int32, int64) {
 }
 
 // epochLog is the logState of the leader epochs. They are few, so each checkpoint holds them all.
-type epochLog struct{ epochList }
+type epochLog struct {
+	epochList
+	shard *Shard
+}
 
-func openEpochs(*Shard) logState { return new(epochLog) }
+func openEpochs(sh *Shard) logState { return &epochLog{shard: sh} }
 
 func (sh *Shard) epochsLocked() *epochLog { return stateOf[*epochLog](sh) }
 
 func (l *epochLog) begin(epoch int32, start int64) { l.epochList = l.assign(epoch, start) }
 
-func (l *epochLog) note(a notedAppend)                  { l.begin(a.header.LeaderEpoch, a.header.BaseOffset) }
 func (*epochLog) place(*segment, int64, *entry, []byte) {}
 func (*epochLog) confirm(int64)                         {}
-func (l *epochLog) undo(end int64)                      { l.epochList = l.truncateEnd(end) }
 func (l *epochLog) trim(start int64)                    { l.epochList = l.truncateStart(start) }
+
+// note lets a record overrule an epoch without records, which a checkpoint from a time as leader may hold.
+func (l *epochLog) note(a notedAppend) {
+	l.epochList = l.below(a.header.BaseOffset).assign(a.header.LeaderEpoch, a.header.BaseOffset)
+}
+
+// undo keeps a leader's own epoch, even without records.
+func (l *epochLog) undo(end int64) {
+	if l.shard.following.Load() {
+		l.epochList = l.below(end)
+	} else {
+		l.epochList = l.truncateEnd(end)
+	}
+}
 
 func (l *epochLog) cut(c *logCut) func() {
 	return func() {

@@ -11,6 +11,10 @@ var (
 	// ErrStorage: the disk did not take or give the bytes: it is full, it failed, or the shard's files are
 	// damaged or missing. Nothing was appended.
 	ErrStorage = ondisk.ErrStorage
+	// ErrNotLeader: the shard follows another replica.
+	ErrNotLeader = errors.New("this replica is not the leader")
+	// ErrDiverged: the leader's appends do not continue the follower's log.
+	ErrDiverged = errors.New("log differs from the leader's")
 	// ErrFencedEpoch: the caller's leader epoch is older than the shard's.
 	ErrFencedEpoch = errors.New("leader epoch is fenced")
 	// ErrUnknownEpoch: the caller's leader epoch is newer than the shard's.

@@ -21,6 +21,9 @@ func (r *shardRecovery) adoptGaps() error {
 		}
 		if !s.gap {
 			r.shard.store.log.Error("segment is shorter than it was", "segment", s.path, "bytes", size, "recorded_bytes", recorded)
+			if s.recorded.Load() {
+				r.shard.noteDamage(s.next.Load(), fmt.Errorf("%w: segment %s is shorter than it was", ErrCorrupt, s.path))
+			}
 		}
 	}
 	return nil
@@ -45,6 +48,7 @@ func (r *shardRecovery) adoptGap(s *segment, end int64) error {
 	m.Bytes, m.End, m.Sealed = int64(len(want)), end, s.recorded.Load()
 	s.restore(&m)
 	s.gap, r.sizes[s.number] = true, m.Bytes
+	sh.gapsEnd.Store(end)
 	store.log.Warn("records are lost: consumers skip their offsets", "topic", sh.topicName, "partition", sh.id.Partition,
 		"segment", s.path, "offset", s.base, "next_good_offset", end)
 	b := store.index.NewBatch()

@@ -9,7 +9,7 @@ import (
 // Submit gathers an append. It runs on event loops: it encodes under the shard's lock and never waits for
 // the disk. When it returns nil the append belongs to the shard until its Sink gets it; a repetition of one
 // of the producer's last five batches completes that way too, with the offsets that it was given first. An
-// error means that nothing was gathered: ErrFencedEpoch, ErrUnknownEpoch, ErrStorage, ErrShardDeleted,
+// error means that nothing was gathered: ErrNotLeader, ErrFencedEpoch, ErrUnknownEpoch, ErrStorage, ErrShardDeleted,
 // ErrClosed, ErrBackpressure, ErrOutOfOrderSequence, ErrInvalidProducerEpoch, or the encoder's own.
 func (sh *Shard) Submit(a *Append, e Encoder) error {
 	if err := sh.store.refusal(); err != nil {
@@ -17,7 +17,13 @@ func (sh *Shard) Submit(a *Append, e Encoder) error {
 	}
 	sh.mu.Lock()
 	err := sh.gatherLocked(a, e)
-	wake := err == nil && !sh.queued
+	sh.unlockAndQueue(err == nil)
+	return err
+}
+
+// unlockAndQueue releases mu and, if there is new work, makes sure that the writer will look at the shard.
+func (sh *Shard) unlockAndQueue(work bool) {
+	wake := work && !sh.queued
 	if wake {
 		sh.queued = true
 	}
@@ -25,7 +31,6 @@ func (sh *Shard) Submit(a *Append, e Encoder) error {
 	if wake {
 		sh.writer.enqueue(sh)
 	}
-	return err
 }
 
 // SubmitLong is Submit for an append that takes long to encode, on a worker. Submit waits for it.
@@ -38,7 +43,8 @@ func (sh *Shard) SubmitLong(a *Append, e Encoder) error {
 // Occupied tells whether a SubmitLong is under way: nothing for an event loop to wait for.
 func (sh *Shard) Occupied() bool { return sh.occupied.Load() != 0 }
 
-func (sh *Shard) gatherLocked(a *Append, e Encoder) error {
+// refusalLocked returns why nothing can be gathered now.
+func (sh *Shard) refusalLocked() error {
 	if err := sh.unusable(); err != nil {
 		return err
 	}
@@ -47,6 +53,16 @@ func (sh *Shard) gatherLocked(a *Append, e Encoder) error {
 	}
 	if sh.store.closing.Load() {
 		return ErrClosed // after this look under the lock Close finds what was gathered
+	}
+	return nil
+}
+
+func (sh *Shard) gatherLocked(a *Append, e Encoder) error {
+	if sh.following.Load() {
+		return ErrNotLeader
+	}
+	if err := sh.refusalLocked(); err != nil {
+		return err
 	}
 	epoch := sh.leaderEpoch.Load()
 	if a.ExpectedEpoch >= 0 && a.ExpectedEpoch != epoch {
@@ -89,22 +105,27 @@ func (sh *Shard) encodeLocked(a *Append, e Encoder, epoch int32) error {
 	if h.BaseOffset != sh.next || h.LastOffset < h.BaseOffset {
 		panic(fmt.Sprintf("engine: append encoded for offsets %d to %d at %d", h.BaseOffset, h.LastOffset, sh.next))
 	}
+	now := int64(0)
+	if h.ProducerID >= 0 {
+		now = sh.store.nowMillis()
+	}
+	a.BaseOffset, a.LastOffset, a.MaxTimestamp = h.BaseOffset, h.LastOffset, h.MaxTimestamp
+	sh.addLocked(c, a, h, index, start, now)
+	return nil
+}
+
+// addLocked makes an entry of the append at a position in one of the chunk's buffers.
+func (sh *Shard) addLocked(c *chunk, a *Append, h *model.AppendHeader, buffer int32, position int, now int64) {
 	n := entry{
 		append: a, at: sh.next, base: h.BaseOffset, last: h.LastOffset, maxTimestamp: h.MaxTimestamp,
-		records: int32(h.RecordCount), length: h.Length, buffer: index, position: uint32(start), epoch: epoch,
+		records: int32(h.RecordCount), length: h.Length, buffer: buffer, position: uint32(position),
 	}
-	noted := notedAppend{header: h, stored: buffer.B[start:], pending: true}
-	if h.ProducerID >= 0 {
-		noted.now = sh.store.nowMillis()
-	}
-	sh.states.note(noted)
-	a.BaseOffset, a.LastOffset, a.MaxTimestamp = h.BaseOffset, h.LastOffset, h.MaxTimestamp
+	sh.states.note(notedAppend{header: h, stored: c.bytesOf(&n), now: now, pending: true})
 	sh.next = h.LastOffset + 1
 	c.entries = append(c.entries, n)
 	c.bytes += int64(n.length)
-	c.records += int64(n.records)
+	c.records += int64(max(n.records, 1)) // flush.messages covers empty appends too
 	sh.store.metrics.GatheredBytes.Add(int64(n.length))
-	return nil
 }
 
 // gatherDuplicateLocked puts a repeated batch behind what it repeats: it completes only when that is
@@ -113,7 +134,7 @@ func (sh *Shard) gatherDuplicateLocked(a *Append, b *producerBatch) {
 	a.Duplicate = true
 	a.BaseOffset, a.LastOffset, a.MaxTimestamp = b.baseOffset, b.lastOffset, b.maxTimestamp
 	c := sh.chunkLocked()
-	c.entries = append(c.entries, entry{append: a, at: sh.next, base: b.baseOffset, last: b.lastOffset, epoch: sh.leaderEpoch.Load()})
+	c.entries = append(c.entries, entry{append: a, at: sh.next, base: b.baseOffset, last: b.lastOffset})
 	sh.store.metrics.DuplicateAppends.Add(1)
 }
 

@@ -257,7 +257,11 @@ func syncDirs(s *Store, segments []*segment) error {
 	}
 	for _, seg := range fresh {
 		seg.anchored.Store(true)
-		seg.shard.anchored.Store(true)
+		seg.shard.mu.Lock()
+		if !seg.removed.Load() { // after a reset the shard has another directory
+			seg.shard.anchored.Store(true)
+		}
+		seg.shard.mu.Unlock()
 	}
 	return nil
 }
@@ -273,8 +277,8 @@ func syncShardDirs(s *Store, fresh []*segment) error {
 				sh := fresh[i].shard
 				dir := sh.dir
 				if err := s.syncDir(dir); err != nil {
-					if sh.deleted.Load() && errors.Is(err, fs.ErrNotExist) {
-						continue // the drop has renamed it meanwhile
+					if (sh.deleted.Load() || fresh[i].removed.Load()) && errors.Is(err, fs.ErrNotExist) {
+						continue // a drop or reset has renamed it meanwhile
 					}
 					err = fmt.Errorf("sync directory %s: %w", dir, err)
 					failed.CompareAndSwap(nil, &err)

@@ -189,6 +189,7 @@ func (h *history) shard(i int) *Shard {
 	if err != nil {
 		h.t.Fatal(err)
 	}
+	sh.Lead(h.epoch, Unreplicated)
 	return sh
 }
 

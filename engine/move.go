@@ -98,8 +98,11 @@ func (m *shardMove) catchUp() (bytes int64, err error) {
 		next, upTo := s.next.Load(), s.published.Load()
 		name := filepath.Base(s.path)
 		at, begun := m.copied[name]
-		if at > upTo {
-			return 0, fmt.Errorf("segment %s was cut while it was copied", s.path)
+		if at > upTo { // truncated meanwhile
+			if err := m.to.fs.Remove(filepath.Join(m.dir, name)); err != nil {
+				return 0, err
+			}
+			at, begun = 0, false
 		}
 		if at == upTo {
 			continue
@@ -212,6 +215,7 @@ func (m *shardMove) swap() error {
 		return errors.Join(err, m.to.index.DropShards(sh.id))
 	}
 	m.done = true
+	sh.handOver(moved)
 	m.to.mu.Lock()
 	m.to.shards[sh.id] = moved
 	m.to.mu.Unlock()
@@ -262,21 +266,12 @@ func (m *shardMove) adopt(k *indexstore.ShardRecord, made bool) (*Shard, error) 
 	}
 	moved.config = sh.config // so that no change is lost that comes while it is swapped
 	moved.topicName = sh.topicName
-	sh.mu.Lock()
-	high, replicatedEnd := sh.highWatermark.Load(), sh.replicatedEnd
-	sh.mu.Unlock()
-	moved.resumeReplication(high, replicatedEnd)
-	moved.SetLeaderEpoch(sh.leaderEpoch.Load())
 	return moved, nil
 }
 
 // leaveMoved takes the shard out of the store that it was moved from. Its directory goes first: as long as it is there
 // the log is whole in both.
 func (sh *Shard) leaveMoved() error {
-	sh.mu.Lock()
-	sh.deleted.Store(true)
-	sh.mu.Unlock()
-	sh.FailWaiting(ErrShardDeleted, nil)
 	sh.notify()
 	store := sh.store
 	aside := store.asideName(sh.dir, deletedSuffix)
@@ -352,6 +347,9 @@ func (sh *Shard) outlives(other *Shard) bool {
 	}
 	if sh.State().Quarantined || other.State().Quarantined {
 		return sh.State().Quarantined
+	}
+	if left := other.movedTo != ""; left != (sh.movedTo != "") && !sh.store.lost.Load() && !other.store.lost.Load() {
+		return left // the copy may have been truncated since
 	}
 	end, otherEnd := sh.logEnd.Load(), other.logEnd.Load()
 	return end > otherEnd || end == otherEnd && sh.logStart.Load() > other.logStart.Load()

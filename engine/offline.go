@@ -30,7 +30,7 @@ func (s *Store) Free() (int64, error) {
 func (s *Store) Holds(id model.ShardID) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.shards[id] != nil || s.orphans[id] != nil
+	return s.shards[id] != nil || s.orphans[id] != nil || s.remains[id]
 }
 
 // Store returns the store that the shard is in.

@@ -35,7 +35,9 @@ func (o *opener) divert(sh *Shard, now int64) bool {
 	}
 	var request Owner
 	if c := sh.gather; c != nil && (sh.rollDue(c.bytes, now) || sh.active.handle.Load() == nil) {
-		request = c.entries[0].append.Owner
+		if a := c.entries[0].append; a != nil {
+			request = a.Owner
+		}
 	} else if len(sh.rollAsked) == 0 {
 		return false
 	}

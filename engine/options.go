@@ -50,6 +50,8 @@ type Options struct {
 	Watch func(waiting func() error)
 	// Now is the only clock that decides about data: ages of segments and producers, times in files.
 	Now func() time.Time
+	// BootID changes whenever the page cache is lost. Without one, only a clean stop gives the Evidence Intact.
+	BootID string
 	// Sinks take finished appends, one for each event loop. SetSinks may give them later.
 	Sinks []Sink
 
@@ -199,7 +201,6 @@ type ShardSpec struct {
 	// Record puts a new shard on record, durable after SyncRecords, so that the next start finds it here although
 	// nothing was appended.
 	Record bool
-	// Replicated starts the high watermark at the last checkpoint's instead of the log end, and holds it there until
-	// SetReplicatedEnd. Only the first EnsureShard of a shard looks at it.
+	// Replicated starts the shard as after Follow, with the high watermark of its last checkpoint and a tombstone bound of 0.
 	Replicated bool
 }

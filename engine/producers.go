@@ -31,7 +31,7 @@ type producerState struct {
 
 // producerUndo restores a producer to what it was before an append.
 type producerUndo struct {
-	offset  int64 // base offset of the append
+	offset  int64 // last offset of the append
 	id      int64
 	existed bool
 	epoch   int16
@@ -111,6 +111,10 @@ func (t *producerTable) apply(h *model.AppendHeader, now int64, undo *producerUn
 	t.mark(p)
 	if h.Kind == model.KindControl || h.BaseSequence < 0 {
 		return
+	}
+	if n := len(p.batches); n > 0 && nextSequence(p.batches[n-1].lastSequence, -h.BaseSequence) < math.MaxInt32/2 {
+		// The sequence went back, so the leader had expired the producer. Its new batches must not pass for retries.
+		p.batches = p.batches[:0]
 	}
 	p.push(producerBatch{h.BaseSequence, h.LastSequence, h.BaseOffset, h.LastOffset, h.MaxTimestamp})
 }

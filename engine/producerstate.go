@@ -36,7 +36,7 @@ func (l *producerLog) note(a notedAppend) {
 	}
 	var undo *producerUndo
 	if a.pending {
-		l.journal = append(l.journal, producerUndo{offset: a.header.BaseOffset})
+		l.journal = append(l.journal, producerUndo{offset: a.header.LastOffset})
 		undo = &l.journal[len(l.journal)-1]
 	}
 	l.apply(a.header, a.now, undo)

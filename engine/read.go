@@ -21,11 +21,16 @@ func (sh *Shard) Read(sp *Span, offset, upTo int64, maxBytes int) error {
 // ReadBlocking is Read that brings into memory what is not there. After it sp.Load loads the bytes
 // themselves. It reports damage as ErrCorrupt.
 func (sh *Shard) ReadBlocking(sp *Span, offset, upTo int64, maxBytes int) error {
+	list := sh.list.Load()
 	err := sh.read(sp, offset, upTo, maxBytes, true)
-	if indexWrong(err) {
+	if indexWrong(err) && !sh.changedSince(list) {
 		err = sh.repairAndRead(sp, offset, upTo, maxBytes, err)
 	}
+	if err != nil && !errors.Is(err, ErrShardDeleted) && sh.changedSince(list) {
+		return sh.ReadBlocking(sp, offset, upTo, maxBytes)
+	}
 	if errors.Is(err, ErrCorrupt) {
+		sh.noteDamage(offset+1, err)
 		err = sh.readBehindDamage(sp, offset, upTo, maxBytes, err)
 	}
 	return err
@@ -44,6 +49,9 @@ func (sh *Shard) ReadLoaded(sp *Span, offset, upTo int64, maxBytes int) error {
 	sp.Release()
 	if maxBytes > 1 && errors.Is(err, ErrStorage) {
 		return sh.ReadLoaded(sp, offset, upTo, 1)
+	}
+	if errors.Is(err, ErrStorage) {
+		sh.verify(offset, 1)
 	}
 	return err
 }

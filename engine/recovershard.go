@@ -60,11 +60,13 @@ type shardRecovery struct {
 	metas    map[uint64]*ondisk.SegmentMeta
 	sizes    map[uint64]int64
 	scanned  int64
+	resumed  bool // the scan relied on the checkpoint
 	// fileStart is the log start in the shard's file.
 	fileStart   int64
 	fileMissing bool
 	cutAt       int64 // offset at which the log was cut before its files' end, -1: nowhere
 	cause       error
+	garbled     bool // the files hold what a power cut can leave, but a kill cannot
 }
 
 func (r *shardRecovery) run() error {
@@ -108,7 +110,8 @@ func (r *shardRecovery) run() error {
 		return err
 	}
 	r.settle()
-	if err := r.settleCleaned(); err != nil {
+	r.judge()
+	if err := errors.Join(r.settleCleaned(), r.settleHighWatermark()); err != nil {
 		return err
 	}
 	if r.scanned > 0 || r.cutAt >= 0 {
@@ -133,6 +136,7 @@ func (r *shardRecovery) run() error {
 // distrust forgets what a full scan finds again. Segments go off the record at once: the next start would miss those that this
 // one does not find.
 func (r *shardRecovery) distrust() error {
+	r.loseNow()
 	if err := r.forgetStates(); err != nil {
 		return err
 	}
@@ -295,6 +299,7 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 			return nil, store.fs.Remove(path)
 		}
 		store.log.Error("segment file is not used: its header is damaged or foreign", "segment", path, "err", err)
+		r.garbled = r.garbled || r.known.Checkpoint == nil || number > r.known.Checkpoint.Segment
 		return nil, nil
 	}
 	if c := r.known.Checkpoint; c != nil && number < c.Segment {
@@ -360,6 +365,7 @@ func (r *shardRecovery) findLogStart() {
 		}
 		start = max(start, first)
 	}
+	r.garbled = r.garbled || start > max(r.known.LogStart, r.fileStart, 0) // the first segments are missing
 	if r.fileStart < start && !r.fileMissing {
 		sh.fileStale.Store(true)
 	}
@@ -414,6 +420,7 @@ func (r *shardRecovery) setAside(s *segment, compacted bool) error {
 func (r *shardRecovery) scan() error {
 	sh := r.shard
 	first, position, next, resumed := r.begin()
+	r.resumed = resumed
 	if err := r.rewindStates(first, position, next, resumed); err != nil {
 		return err
 	}
@@ -554,6 +561,7 @@ func (r *shardRecovery) endAt(s *segment, scan *appendScan) error {
 	}
 	if junk {
 		r.cutAt, r.cause = scan.next, scan.bad
+		r.garbled = r.garbled || !errors.Is(scan.bad, model.ErrShort)
 		s.mustRoll = true
 	}
 	return nil
@@ -563,8 +571,12 @@ func (r *shardRecovery) endAt(s *segment, scan *appendScan) error {
 // is no log.
 func (r *shardRecovery) cutBehind(i int, scan *appendScan) error {
 	r.cutAt, r.cause = scan.next, scan.bad
+	r.garbled = r.garbled || scan.bad != nil && !errors.Is(scan.bad, model.ErrShort)
 	if r.cause == nil {
 		r.cause = fmt.Errorf("offsets %d to %d are missing", scan.next, r.segments[i+1].base-1)
+	}
+	if r.shard.store.witness.killed && !r.unpublishedAfter(i) {
+		r.loseNow()
 	}
 	for _, s := range r.segments[i+1:] {
 		if err := r.setAside(s, false); err != nil {
@@ -574,56 +586,4 @@ func (r *shardRecovery) cutBehind(i int, scan *appendScan) error {
 	r.segments = r.segments[:i+1]
 	r.segments[i].mustRoll = true
 	return nil
-}
-
-// settleCleaned takes over how far compaction came. Where the log ends below it now, offsets come again that it
-// never saw.
-func (r *shardRecovery) settleCleaned() error {
-	sh := r.shard
-	v := r.known.Cleaned
-	lower := v.UpTo > sh.next
-	v.UpTo = min(v.UpTo, sh.next)
-	sh.cleaned.upTo.Store(v.UpTo)
-	sh.cleaned.horizon.Store(v.Horizon)
-	if !lower {
-		return nil
-	}
-	b := sh.store.index.NewBatch()
-	b.SetCleaned(sh.id, v)
-	return sh.store.index.Commit(b, true)
-}
-
-// settle puts the shard together.
-func (r *shardRecovery) settle() {
-	sh := r.shard
-	next := sh.logStart.Load()
-	for i, s := range r.segments {
-		s.sealed.Store(i < len(r.segments)-1)
-	}
-	if n := len(r.segments); n > 0 {
-		sh.active = r.segments[n-1]
-		end := sh.active.next.Load()
-		if end < next {
-			// The tail below the log start was lost; what follows begins at the log start.
-			sh.active.mustRoll = true
-		}
-		next = max(next, end)
-	}
-	high := int64(0)
-	if c := r.known.Checkpoint; c != nil {
-		high = c.HighWatermark
-		if next < c.Next {
-			sh.store.lost.Store(true)
-		}
-	}
-	sh.list.Store(&segmentList{r.segments})
-	sh.next = next
-	sh.logEnd.Store(next)
-	sh.resumeReplication(high, 0) // until EnsureShard says whether there are followers
-	sh.states.trim(sh.logStart.Load())
-	sh.leaderEpoch.Store(sh.epochsLocked().latest())
-	sh.producers.expire(sh.store.producerCutoff())
-	if r.scanned > 0 || r.cutAt >= 0 || r.known.Checkpoint == nil {
-		sh.noteChanged(r.scanned)
-	}
 }

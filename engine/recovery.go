@@ -55,15 +55,20 @@ func (s *Store) recover(ctx context.Context) error {
 	if err := s.finishDrops(dirs, catalogue); err != nil {
 		return err
 	}
+	s.unsaved = s.syncFailed()
+	if err := s.witness.load(first || fresh || s.unsaved, dirs); err != nil {
+		return err
+	}
 	for id := range catalogue {
 		if _, ok := dirs[id]; !ok {
 			s.missingShard(id, catalogue[id])
 		}
 	}
-	s.unsaved = s.syncFailed()
 	if err := s.recoverShards(ctx, dirs, catalogue); err != nil {
 		return err
 	}
+	s.witness.save()
+	s.witness.open.Store(true)
 	s.forgetSyncFailed()
 	return nil
 }

@@ -13,6 +13,9 @@ type resumePoint struct {
 // there is none. It blocks.
 func (sh *Shard) NextGoodOffset(offset int64) (int64, error) {
 	at, err := sh.resumeFrom(offset)
+	if err == nil && at.offset > offset {
+		sh.verify(offset, 1)
+	}
 	return at.offset, err
 }
 

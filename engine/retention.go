@@ -43,7 +43,8 @@ func (c *clockWatch) trusted(wall, mono time.Time) bool {
 
 // retain deletes the shard's oldest sealed segments as far as they are too old, too many bytes, or below the
 // log start. An active segment whose newest record is too old, or that lies below the log start, is sealed
-// first, so that retention holds for idle topics too, and so is one of a shard that is to keep nothing.
+// first, so that retention holds for idle topics too, and so is one of a shard that is to keep nothing. A follower goes by
+// the log start alone.
 func (sh *Shard) retain(now int64, byAge bool) error {
 	list := sh.list.Load()
 	active := list.active()
@@ -51,17 +52,18 @@ func (sh *Shard) retain(now int64, byAge bool) error {
 		return nil
 	}
 	config := sh.config.Load()
+	deletes := config.CleanupDelete && !sh.following.Load()
 	expired := func(s *segment) bool {
-		return byAge && config.CleanupDelete && config.RetentionAge >= 0 && now-s.retentionTime() > config.RetentionAge.Milliseconds()
+		return byAge && deletes && config.RetentionAge >= 0 && now-s.retentionTime() > config.RetentionAge.Milliseconds()
 	}
-	bySize := config.CleanupDelete && config.RetentionBytes >= 0
+	bySize := deletes && config.RetentionBytes >= 0
 	start, nothing := sh.logStart.Load(), bySize && config.RetentionBytes == 0
 	if !active.empty() && (nothing || expired(active) || active.next.Load() <= start) {
 		sh.rollAndWait()
 	}
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
-	list = sh.list.Load()
+	list, start = sh.list.Load(), sh.logStart.Load() // a reset may have lowered it
 	size := sh.Size()
 	n := 0
 	for _, s := range list.segments[:max(len(list.segments)-1, 0)] {
@@ -76,7 +78,7 @@ func (sh *Shard) retain(now int64, byAge bool) error {
 	if n == 0 {
 		return nil
 	}
-	return sh.deleteSegments(n, list.segments[n].base)
+	return sh.deleteSegments(n, max(list.segments[n].base, start))
 }
 
 // rollAndWait lets the writer seal the active segment.
@@ -88,12 +90,7 @@ func (sh *Shard) rollAndWait() {
 		return
 	}
 	sh.rollAsked = append(sh.rollAsked, done)
-	wake := !sh.queued
-	sh.queued = true
-	sh.mu.Unlock()
-	if wake {
-		sh.writer.enqueue(sh)
-	}
+	sh.unlockAndQueue(true)
 	<-done
 }
 
@@ -104,12 +101,12 @@ func (sh *Shard) DeleteRecords(before int64) (logStart int64, err error) {
 	if err := sh.unusable(); err != nil {
 		return -1, err
 	}
+	sh.maintain.Lock()
+	defer sh.maintain.Unlock()
 	if before > sh.highWatermark.Load() || before < 0 {
 		return -1, fmt.Errorf("delete records below %d: %w: high watermark %d", before, ErrOffsetOutOfRange,
 			sh.highWatermark.Load())
 	}
-	sh.maintain.Lock()
-	defer sh.maintain.Unlock()
 	if start := sh.logStart.Load(); before <= start {
 		return start, nil
 	}
@@ -122,6 +119,18 @@ func (sh *Shard) DeleteRecords(before int64) (logStart int64, err error) {
 		return -1, err
 	}
 	return sh.logStart.Load(), nil
+}
+
+// FollowLogStart raises the log start to the leader's, but not above the high watermark, and deletes the segments below
+// it, including the active one. It blocks if the log start moves.
+func (sh *Shard) FollowLogStart(offset int64) error {
+	if offset = min(offset, sh.highWatermark.Load()); offset <= sh.logStart.Load() {
+		return nil
+	}
+	if _, err := sh.DeleteRecords(offset); err != nil {
+		return err
+	}
+	return sh.retain(0, false)
 }
 
 // deleteSegments moves the log start and takes the first n segments out of the log, with the log start and

@@ -68,6 +68,9 @@ func (sh *Shard) roll(base, now int64) error {
 	header := ondisk.SegmentHeader{
 		Shard: sh.id, Generation: 1, BaseOffset: base, LeaderEpoch: sh.leaderEpoch.Load(), Created: now,
 	}
+	if sh.following.Load() {
+		header.LeaderEpoch = sh.EpochAt(base - 1) // the fence may be ahead of the records to come
+	}
 	store := sh.store
 	if err := store.handles.makeRoom(); err != nil {
 		return fmt.Errorf("make segment in %s: %w", sh.dir, err)
@@ -94,6 +97,9 @@ func (sh *Shard) roll(base, now int64) error {
 			return fmt.Errorf("make segment %s: %w: %w", s.path, ErrStorage, err)
 		}
 		h := &handle{segment: s, file: file}
+		if sh.active == nil {
+			store.witness.mark(sh.id)
+		}
 		s.previous = sh.active
 		sh.nextNumber++
 		sh.active = s

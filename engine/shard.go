@@ -36,9 +36,11 @@ type Shard struct {
 	logStart      atomic.Int64
 	highWatermark atomic.Int64
 	logEnd        atomic.Int64
-	leaderEpoch   atomic.Int32
+	leaderEpoch   atomic.Int32 // the fence: the newest epoch known, which may have no records
 	deleted       atomic.Bool
 	quarantine    atomic.Pointer[quarantine]
+	damage        atomic.Pointer[damage]
+	gapsEnd       atomic.Int64  // end offset of the last gap segment
 	watchers      atomic.Uint64 // a bit for each loop
 	list          atomic.Pointer[segmentList]
 	cursors       cursorCache
@@ -47,6 +49,7 @@ type Shard struct {
 	occupied      atomic.Int32 // SubmitLong calls under way
 	cleaned       cleanState
 	movedTo       string // where a start finds the log, if a move got that far; "" where none took it away
+	role
 
 	// mu guards what follows. It is held for work in memory only.
 	mu        sync.Mutex
@@ -94,9 +97,10 @@ func (sh *Shard) Identity() uint32 { return sh.identity }
 
 // State reads the watermarks. It does not block or allocate.
 func (sh *Shard) State() State {
-	// In this order each is at most what is read after it, since all only rise.
+	// In this order each is at most what is read after it, unless a truncation or reset comes between.
 	st := State{LogStart: sh.logStart.Load()}
 	st.HighWatermark = sh.highWatermark.Load()
+	st.LogStart = min(st.LogStart, st.HighWatermark)
 	st.LastStable = st.HighWatermark
 	st.LogEnd = max(sh.logEnd.Load(), st.HighWatermark)
 	st.LeaderEpoch = sh.leaderEpoch.Load()
@@ -114,21 +118,6 @@ func (sh *Shard) SetConfig(c *ShardConfig) { sh.config.Store(cmp.Or(c, &unconfig
 // Config returns the settings.
 func (sh *Shard) Config() ShardConfig { return *sh.config.Load() }
 
-// SetLeaderEpoch begins a leader epoch at the log end; older epochs are ignored. Appends that wait for the high watermark
-// fail with ErrFencedEpoch, since the new leader may truncate them.
-func (sh *Shard) SetLeaderEpoch(epoch int32) {
-	d := deliverer{store: sh.store}
-	sh.mu.Lock()
-	if epoch > sh.leaderEpoch.Load() {
-		sh.leaderEpoch.Store(epoch)
-		sh.epochsLocked().begin(epoch, sh.next)
-		sh.failWaitingLocked(&d, ErrFencedEpoch, nil)
-		d.advanced(sh)
-	}
-	sh.mu.Unlock()
-	d.flush()
-}
-
 // Watch asks that the loop's Sink be told when the shard's high watermark, log start, epoch or existence
 // changes. Of more than 64 loops several share a mark and may be told in vain.
 func (sh *Shard) Watch(loop int) { sh.watchers.Or(1 << (uint(loop) & 63)) }
@@ -136,10 +125,11 @@ func (sh *Shard) Watch(loop int) { sh.watchers.Or(1 << (uint(loop) & 63)) }
 // Unwatch takes Watch back.
 func (sh *Shard) Unwatch(loop int) { sh.watchers.And(^uint64(1 << (uint(loop) & 63))) }
 
-// notify tells the watchers outside of an append.
+// notify tells the watchers and the observer outside of an append.
 func (sh *Shard) notify() {
 	d := deliverer{store: sh.store}
 	d.advanced(sh)
+	d.logMoved(sh)
 	d.flush()
 }
 
@@ -210,6 +200,8 @@ func (sh *Shard) setQuarantine(err error) {
 	if sh.quarantine.Swap(&quarantine{fmt.Errorf("shard %s is quarantined: %w: %v", sh.id, ErrStorage, err)}) == nil {
 		sh.store.metrics.QuarantinedShards.Add(1)
 	}
+	sh.store.witness.lose(sh.id)
+	sh.store.witness.saveIfOpen()
 	if sh.topicName == "" {
 		// EnsureShard says which topic it is.
 		sh.store.log.Error("shard quarantined", "shard", sh.id.String(), "partition", sh.id.Partition, "err", err)
@@ -229,6 +221,7 @@ func newShard(s *Store, id model.ShardID) *Shard {
 	sh.list.Store(&segmentList{})
 	sh.nextNumber = 1
 	sh.replicatedEnd = Unreplicated
+	sh.tombstoneBound.Store(Unreplicated)
 	sh.SetConfig(nil)
 	return sh
 }

@@ -34,6 +34,7 @@ type Store struct {
 	handles handleCache
 	chunks  chunkPool
 	sinks   atomic.Pointer[[]Sink]
+	witness witness
 	clean   bool
 	offline bool // see OpenOffline
 
@@ -49,6 +50,7 @@ type Store struct {
 	compaction     *compactionScheduler
 	space          *spaceMonitor
 	progress       progress
+	deliverers     sync.Pool      // for callers that own none
 	tasks          sync.WaitGroup // the writers'
 	helpers        sync.WaitGroup // all others
 
@@ -74,6 +76,7 @@ type Store struct {
 	mu      sync.RWMutex
 	shards  map[model.ShardID]*Shard
 	orphans map[model.ShardID]*Shard // found on disk, not ensured
+	remains map[model.ShardID]bool   // dropped, but the directory is still in place
 }
 
 // Open opens the data directory, which no other process may have open, and recovers every shard found in
@@ -118,6 +121,8 @@ func newStore(o Options, lock io.Closer) *Store {
 		opts: o, fs: o.FS, pool: o.Pool, log: o.Logger, metrics: new(Metrics), lock: lock,
 		shards: make(map[model.ShardID]*Shard), orphans: make(map[model.ShardID]*Shard), syncEnded: sync.NewCond(new(sync.Mutex)),
 	}
+	s.witness.store, s.remains = s, make(map[model.ShardID]bool)
+	s.deliverers.New = func() any { return &deliverer{store: s} }
 	s.upkeep.Store(&o.Upkeep)
 	s.SetSinks(o.Sinks)
 	s.handles.store, s.handles.max, s.handles.mappingsMax = s, o.OpenSegmentsMax, int64(o.MappingsMax)
@@ -204,6 +209,9 @@ func (s *Store) fail(err error) error {
 	wrapped := fmt.Errorf("%w: writes to %s have stopped until a restart, also where its disk is back before: %w", ErrStorage, s.opts.Dir, err)
 	if s.failed.CompareAndSwap(nil, &wrapped) {
 		s.log.Error("data directory takes no more writes: mend its disk, or mount it, and restart the broker", "dir", s.opts.Dir, "err", err)
+		if !diskio.Short(err) {
+			s.witness.revoke()
+		}
 	}
 	return s.Failed()
 }
@@ -264,15 +272,23 @@ func (s *Store) refusal() error {
 	if s.closing.Load() {
 		return ErrClosed
 	}
+	if err := s.shortage(); err != nil {
+		return err
+	}
+	if s.metrics.GatheredBytes.Load() > s.opts.GatherBytesMax {
+		s.metrics.Backpressured.Add(1)
+		return ErrBackpressure
+	}
+	return nil
+}
+
+// shortage returns what appends have to wait for. It clears without a write being tried.
+func (s *Store) shortage() error {
 	if s.metrics.SpaceLow.Load() != 0 {
 		return errSpaceLow
 	}
 	if err := s.index.Fence.Waiting(); err != nil {
 		return fmt.Errorf("%w: the index store waits: %w", ErrStorage, err)
-	}
-	if s.metrics.GatheredBytes.Load() > s.opts.GatherBytesMax {
-		s.metrics.Backpressured.Add(1)
-		return ErrBackpressure
 	}
 	return nil
 }
@@ -292,86 +308,6 @@ func (s *Store) markUnclean() error {
 	}
 	s.cleanMark.Store(false)
 	return nil
-}
-
-// Shard returns a shard that was ensured, nil where there is none. It does not block or allocate.
-func (s *Store) Shard(id model.ShardID) *Shard {
-	s.mu.RLock()
-	sh := s.shards[id]
-	s.mu.RUnlock()
-	return sh
-}
-
-// EnsureShard returns the shard, making it where it is not found on disk. That is cheap: the directory is
-// made with the first append. The spec's leader epoch begins at the log end.
-func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
-	if s.closing.Load() {
-		return nil, ErrClosed
-	}
-	s.mu.Lock()
-	sh, made := s.shards[id], false
-	if sh == nil {
-		if sh = s.orphans[id]; sh != nil {
-			delete(s.orphans, id)
-		} else {
-			made = true
-			sh = newShard(s, id)
-			if s.offline {
-				sh.quarantine.Store(&quarantine{fmt.Errorf("shard %s: %w", id, s.Failed())})
-			}
-		}
-		if spec.Replicated {
-			sh.resumeReplication(sh.highWatermark.Load(), 0)
-		} else {
-			sh.resumeReplication(sh.logEnd.Load(), Unreplicated)
-		}
-		s.shards[id] = sh
-	}
-	s.mu.Unlock()
-	sh.SetConfig(spec.Config)
-	sh.mu.Lock()
-	named, unsynced := sh.topicName != "", len(sh.unsynced) > 0
-	sh.topicName = spec.TopicName
-	sh.mu.Unlock()
-	if unsynced { // since before the start
-		s.flushTimer.note(sh, sh.config.Load().FlushInterval)
-	}
-	if q := sh.quarantine.Load(); q != nil && !named && !s.offline { // thousands of lines would tell nothing new
-		s.log.Error("quarantined shard is one of this topic", "shard", id.String(), "topic", spec.TopicName, "partition", id.Partition,
-			"err", q.err)
-	}
-	sh.SetLeaderEpoch(spec.LeaderEpoch)
-	if made && spec.Record && !s.offline {
-		b := s.index.NewBatch()
-		b.SetLogStart(id, 0)
-		return sh, s.index.Commit(b, false)
-	}
-	return sh, nil
-}
-
-// Orphans lists the shards found on disk that were not ensured.
-func (s *Store) Orphans() []model.ShardID {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	out := make([]model.ShardID, 0, len(s.orphans))
-	for id := range s.orphans {
-		out = append(out, id)
-	}
-	return out
-}
-
-// all lists every shard, ensured or not.
-func (s *Store) all() []*Shard {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	out := make([]*Shard, 0, len(s.shards)+len(s.orphans))
-	for _, sh := range s.shards {
-		out = append(out, sh)
-	}
-	for _, sh := range s.orphans {
-		out = append(out, sh)
-	}
-	return out
 }
 
 // GiveUp ends what waits until there is room again, at the price of a stop that is not clean, and cuts DropShards

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"fmt"
 
 	"millrace/engine/indexstore"
@@ -41,6 +42,12 @@ func (sh *Shard) Truncate(offset int64) error {
 	if err := sh.unusable(); err != nil {
 		return err
 	}
+	list := sh.list.Load()
+	defer func() {
+		if sh.list.Load() != list {
+			sh.notify()
+		}
+	}()
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
 	if err := sh.enter(); err != nil {
@@ -56,14 +63,18 @@ func (sh *Shard) Truncate(offset int64) error {
 	if err := sh.store.markUnclean(); err != nil {
 		return err
 	}
-	return sh.truncateTo(offset)
+	err := sh.truncateTo(offset)
+	if errors.Is(err, ErrCorrupt) {
+		sh.noteDamage(sh.logEnd.Load(), err)
+	}
+	return err
 }
 
 func (sh *Shard) truncateTo(offset int64) error {
 	list := sh.list.Load()
 	i := list.find(offset)
 	s := list.segments[i]
-	cut, position, err := sh.findCut(s, offset)
+	cut, position, err := sh.findAppend(new(Span), s, offset)
 	if err != nil {
 		return fmt.Errorf("truncate to %d: %w", offset, err)
 	}
@@ -122,22 +133,17 @@ func (sh *Shard) truncateTo(offset int64) error {
 		}
 	}
 	sh.noteChanged(0)
-	d.advanced(sh)
 	return err
 }
 
-// findCut returns base offset and position of the append that holds offset.
-func (sh *Shard) findCut(s *segment, offset int64) (cut, position int64, err error) {
+// findAppend returns base offset and position of the append that holds offset, or of the next. sp is scratch space.
+func (sh *Shard) findAppend(sp *Span, s *segment, offset int64) (base, position int64, err error) {
 	for range 2 {
-		var sp Span
 		sp.Offset = offset
-		err = sh.readSegment(&sp, s, 1, true)
+		err = sh.readSegment(sp, s, 1, true)
 		if err == nil {
-			defer sp.Release()
-			if sp.AtBlock {
-				return sp.Header.BaseOffset, sp.walk.headerPosition, nil
-			}
-			return sp.Header.BaseOffset, sp.start, nil
+			sp.Release()
+			return sp.Header.BaseOffset, sp.walk.headerPosition, nil
 		}
 		if !indexWrong(err) {
 			return 0, 0, err
@@ -146,7 +152,7 @@ func (sh *Shard) findCut(s *segment, offset int64) (cut, position int64, err err
 			return 0, 0, err
 		}
 	}
-	return 0, 0, err
+	return 0, 0, fmt.Errorf("%w: segment %s: %w", ErrCorrupt, s.path, err)
 }
 
 // commitCut records the cut as a checkpoint at the start of the new segment: recovery begins there.

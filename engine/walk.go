@@ -50,7 +50,7 @@ func (w *walk) RunGuarded() error {
 	if err := w.measure(); err != nil {
 		return err
 	}
-	if w.segment.generation > 1 {
+	if h := &w.header; int64(h.RecordCount) <= h.LastOffset-h.BaseOffset { // compacted, here or on the leader
 		return w.widen()
 	}
 	return nil

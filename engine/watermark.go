@@ -13,27 +13,22 @@ const Unreplicated int64 = math.MaxInt64
 // lesser of end and the log end, and the appends that it passes are acknowledged. It never falls, so an end of 0 holds it
 // where it is. SetReplicatedEnd does not block, and calls the sinks before it returns.
 func (sh *Shard) SetReplicatedEnd(end int64) {
-	d := deliverer{store: sh.store}
-	sh.mu.Lock()
+	sh.changeRole(func(sh *Shard, d *deliverer) { sh.setReplicatedEndLocked(d, end) })
+}
+
+func (sh *Shard) setReplicatedEndLocked(d *deliverer, end int64) {
 	sh.replicatedEnd = end
-	moved := sh.raiseHighWatermarkLocked(&d)
-	sh.mu.Unlock()
-	if moved {
+	if sh.raiseHighWatermarkLocked(d) {
 		d.advanced(sh)
 		sh.noteChanged(0)
 	}
-	d.flush()
 }
 
 // FailWaiting completes appends that wait for the high watermark with err: those that match, or all if match is nil. It
 // serves timeouts and a shrunken ISR. The records stay in the log, and appends that are still being written are not
 // affected. match runs under the shard's lock. FailWaiting does not block, and calls the sinks before it returns.
 func (sh *Shard) FailWaiting(err error, match func(*Append) bool) {
-	d := deliverer{store: sh.store}
-	sh.mu.Lock()
-	sh.failWaitingLocked(&d, err, match)
-	sh.mu.Unlock()
-	d.flush()
+	sh.changeRole(func(sh *Shard, d *deliverer) { sh.failWaitingLocked(d, err, match) })
 }
 
 func (sh *Shard) failWaitingLocked(d *deliverer, err error, match func(*Append) bool) {
@@ -63,17 +58,17 @@ func (sh *Shard) raiseHighWatermarkLocked(d *deliverer) (moved bool) {
 
 // holdLocked takes those appends out of a published chunk that still need replication, and queues them in offset order.
 func (sh *Shard) holdLocked(d *deliverer, c *chunk) {
-	high := sh.highWatermark.Load()
-	if high == sh.logEnd.Load() {
+	high, deposed := sh.highWatermark.Load(), sh.following.Load()
+	if high == sh.logEnd.Load() && !deposed {
 		return
 	}
 	for i := range c.entries[:c.good] {
 		e := &c.entries[i]
-		if !e.append.RequireHighWatermark || e.last < high {
+		if e.append == nil || !deposed && (e.last < high || !e.append.RequireHighWatermark && !sh.holdAcks) {
 			continue
 		}
-		if e.epoch != sh.leaderEpoch.Load() {
-			d.complete(sh, e.append, ErrFencedEpoch)
+		if deposed {
+			d.complete(sh, e.append, ErrNotLeader)
 		} else { // at the end, unless it is a duplicate
 			at := sort.Search(len(sh.waiting), func(i int) bool { return sh.waiting[i].LastOffset > e.last })
 			sh.waiting = slices.Insert(sh.waiting, at, e.append)
@@ -85,6 +80,7 @@ func (sh *Shard) holdLocked(d *deliverer, c *chunk) {
 // cutHighWatermarkLocked follows a truncation. Offsets from end on will be reused, so confirmations of them no longer count.
 func (sh *Shard) cutHighWatermarkLocked(d *deliverer, end int64) {
 	sh.highWatermark.Store(min(sh.highWatermark.Load(), end))
+	sh.epochStart.Store(min(sh.epochStart.Load(), end))
 	if sh.replicatedEnd != Unreplicated {
 		sh.replicatedEnd = min(sh.replicatedEnd, end)
 	}

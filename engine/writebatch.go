@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"millrace/diskio"
+	"millrace/engine/ondisk"
 )
 
 // tailGuard is the number of zero bytes written behind an append while a failed write may have left bytes
@@ -102,7 +103,8 @@ func (w *writeBatch) plan(c *chunk, now int64) {
 			continue
 		}
 		made := false
-		if sh.rollDue(int64(e.length), now) {
+		// An empty segment has another base if the write of an append that straddled the log start failed.
+		if sh.rollDue(int64(e.length), now) || sh.active.tail == ondisk.SegmentHeaderSize && sh.active.base != e.base {
 			if err := sh.roll(e.base, now); err != nil {
 				c.good, c.err = i, err
 				break
@@ -136,21 +138,21 @@ func (w *writeBatch) addOp(c *chunk, p *part) {
 		return
 	}
 	first := len(w.bufs)
-	buffer, start, end := int32(-1), uint32(0), uint32(0)
+	buffer, start, end := int32(math.MaxInt32), uint32(0), uint32(0)
 	for i := p.from; i < p.to; i++ {
 		e := &c.entries[i]
 		if e.length == 0 {
 			continue
 		}
 		if e.buffer != buffer {
-			if buffer >= 0 {
-				w.bufs = append(w.bufs, c.buffers[buffer].B[start:end])
+			if end > 0 {
+				w.bufs = append(w.bufs, c.buffer(buffer)[start:end])
 			}
 			buffer, start = e.buffer, e.position
 		}
 		end = e.position + e.length
 	}
-	w.bufs = append(w.bufs, c.buffers[buffer].B[start:end])
+	w.bufs = append(w.bufs, c.buffer(buffer)[start:end])
 	if guard := min(p.segment.staleEnd-p.end, tailGuard); guard > 0 {
 		w.bufs = append(w.bufs, zeros[:guard])
 	}

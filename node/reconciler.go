@@ -77,7 +77,7 @@ func (r *reconciler) hosts(t *cluster.Topic, partition int32) bool {
 func (r *reconciler) ensure(t *cluster.Topic, partition int32, settings *config.Topic) {
 	id, epoch := model.ShardID{Topic: t.ID, Partition: partition}, t.Partitions[partition].LeaderEpoch
 	if sh := r.dirs.Shard(id); sh != nil {
-		sh.SetLeaderEpoch(epoch)
+		sh.Lead(epoch, engine.Unreplicated)
 		sh.SetConfig(settings)
 		return
 	}

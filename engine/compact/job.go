@@ -27,6 +27,11 @@ type Job struct {
 	// Last has the last append of each producer that has one in the segments: it stays, without records if need be, so that
 	// its repetition is known again.
 	Last map[int64]LastAppend
+	// EpochStarts are the sorted offsets at which leader epochs begin. The append before each stays in the same way, so that
+	// a replica that copies the log learns where each epoch ended.
+	EpochStarts []int64
+	// TombstoneBound is the offset from which tombstones stay even when they have expired.
+	TombstoneBound int64
 	// Unfinished ends the names of files under way. No two compactors ever share one: what a killed one left may
 	// still await removal when the next begins.
 	Unfinished string
@@ -71,6 +76,7 @@ type Output struct {
 type Result struct {
 	End     int64 // every record below was taken into account
 	Horizon int64 // the earliest at which a tombstone below may go, milliseconds; 0: there is none
+	Held    int64 // the least TombstoneBound that would let another expired tombstone go; 0: there is none
 	Keys    int
 	Full    bool // the keys filled the memory
 }
@@ -103,6 +109,7 @@ type compactor struct {
 	job    *Job
 	keys   *keyMap
 	end    int64 // records from here on are not judged
+	held   int64 // see Result
 	reader appendReader
 	output segmentOutput
 
@@ -142,7 +149,7 @@ func (c *compactor) compact(job *Job) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.end = end
+	c.end, c.held = end, 0
 	c.keys.settle(job.From, end)
 	result := &Result{End: end, Keys: c.keys.count, Full: full}
 	for first := 0; first < len(job.Segments) && job.Segments[first].Meta.Base < end; {
@@ -156,6 +163,7 @@ func (c *compactor) compact(job *Job) (*Result, error) {
 		}
 		first += count
 	}
+	result.Held = c.held
 	return result, nil
 }
 

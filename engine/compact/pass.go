@@ -1,6 +1,9 @@
 package compact
 
 import (
+	"cmp"
+	"slices"
+
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
@@ -97,7 +100,7 @@ func (p *cleanPass) append(h *model.AppendHeader, b []byte, position int64, last
 	switch h.Kind {
 	case model.KindData:
 	case model.KindEmpty:
-		if last || p.job.isLastOfProducer(h) {
+		if last || p.job.keepsHeader(h) {
 			return p.copy(h, b)
 		}
 		return p.change(position)
@@ -117,7 +120,9 @@ func (p *cleanPass) append(h *model.AppendHeader, b []byte, position int64, last
 	} else if !v.tombstones {
 		horizon = 0
 	}
-	if horizon != 0 && (p.earliest == 0 || horizon < p.earliest) {
+	if horizon != 0 && horizon <= p.job.Now && h.LastOffset >= p.job.TombstoneBound {
+		p.held = cmp.Or(p.held, h.LastOffset+1)
+	} else if horizon != 0 && (p.earliest == 0 || horizon < p.earliest) {
 		p.earliest = horizon
 	}
 	p.removed += int64(h.RecordCount) - int64(v.kept)
@@ -138,7 +143,7 @@ func (p *cleanPass) append(h *model.AppendHeader, b []byte, position int64, last
 		return p.output.addHeader(&changed, b)
 	case v.kept > 0:
 		return p.output.addKept(&changed, b, p.kept, v.latest)
-	case last || p.job.isLastOfProducer(h):
+	case last || p.job.keepsHeader(h):
 		return p.output.addEmpty(&changed)
 	}
 	return nil
@@ -160,7 +165,7 @@ func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error
 	}
 	p.kept = p.kept[:0]
 	v.latest = ondisk.NoTimestamp
-	expired := h.Flags&model.FlagDeleteHorizon != 0 && h.DeleteHorizon <= p.job.Now
+	expired := h.Flags&model.FlagDeleteHorizon != 0 && h.DeleteHorizon <= p.job.Now && h.LastOffset < p.job.TombstoneBound
 	for left := p.records; len(left) > 0; {
 		batch := left[:min(judgeBatch, len(left))]
 		left = left[len(batch):]
@@ -189,8 +194,9 @@ func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error
 	return v, nil
 }
 
-// isLastOfProducer tells whether an append is in Last.
-func (j *Job) isLastOfProducer(h *model.AppendHeader) bool {
+// keepsHeader tells whether an append is the last of a producer or of a leader epoch.
+func (j *Job) keepsHeader(h *model.AppendHeader) bool {
 	last, ok := j.Last[h.ProducerID]
-	return ok && last == LastAppend{h.ProducerEpoch, h.LastSequence, h.LastOffset}
+	_, endsEpoch := slices.BinarySearch(j.EpochStarts, h.LastOffset+1)
+	return endsEpoch || ok && last == LastAppend{h.ProducerEpoch, h.LastSequence, h.LastOffset}
 }

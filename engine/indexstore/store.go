@@ -185,6 +185,16 @@ func (x *Store) DropShards(ids ...model.ShardID) error {
 	return x.Commit(b, true)
 }
 
+// ResetShard replaces everything of a shard by a log start offset, atomically and durably.
+func (x *Store) ResetShard(id model.ShardID, logStart int64) error {
+	b := x.NewBatch()
+	for _, kind := range x.kinds {
+		b.DeleteKind(kind, id)
+	}
+	b.SetLogStart(id, logStart)
+	return x.Commit(b, true)
+}
+
 // SegmentIndex reads a segment's index entries below the position limit.
 func (x *Store) SegmentIndex(s SegmentID, limit int64) (entries []ondisk.IndexEntry, err error) {
 	id := s.Shard

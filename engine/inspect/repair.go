@@ -15,7 +15,7 @@ import (
 )
 
 // Repair reports recorded segments whose files are missing, which quarantines their shards. With apply it writes a gap
-// segment for each, so that readers skip the lost offsets. It deletes nothing, and does nothing if the index store is
+// segment for each, so that readers skip the lost offsets. It deletes no records, and does nothing if the index store is
 // unreadable. No broker may have the directory open.
 func Repair(dir string, fsys diskio.FS, apply bool, report func(string)) error {
 	lock, err := fsys.Lock(filepath.Join(dir, ondisk.LockName))
@@ -57,6 +57,11 @@ func repairShard(dir string, fsys diskio.FS, id model.ShardID, k *indexstore.Sha
 		newest := i == len(k.Segments)-1 && m.Number > lastFile && m.End > m.Base
 		if newest {
 			end = m.End
+		}
+		if apply {
+			if err := revokeEvidence(fsys, filepath.Dir(dir)); err != nil {
+				return err
+			}
 		}
 		if newest && apply { // reusing the lost offsets would hide new records from groups that had committed them
 			next := ondisk.SegmentMeta{Number: m.Number + 1, Generation: 1, Base: end, Epoch: m.Epoch, Created: m.Created}
@@ -114,4 +119,14 @@ func writeSegment(fsys diskio.FS, path string, content []byte) error {
 		return err
 	}
 	return ondisk.ReplaceFile(fsys, path, content, true)
+}
+
+// revokeEvidence keeps the replicas of a repaired data directory from being elected as complete.
+func revokeEvidence(fsys diskio.FS, dir string) error {
+	if err := fsys.Remove(filepath.Join(dir, ondisk.EvidenceName)); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return fsys.SyncDir(dir)
 }

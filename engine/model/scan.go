@@ -22,13 +22,27 @@ func ScanAppend(b []byte, identity uint32, expectOffset int64, minEpoch int32) (
 	if uint64(h.Length) > uint64(len(b)) {
 		return h, 0, ErrShort
 	}
-	if err := scanBlocks(b[:h.Length], &h); err != nil {
+	if err := scanBlocks(b[:h.Length], &h, true); err != nil {
 		return h, 0, fmt.Errorf("append at offset %d: %w", h.BaseOffset, err)
 	}
 	return h, int(h.Length), nil
 }
 
-func scanBlocks(b []byte, h *AppendHeader) error {
+// Verify parses the append at the start of b and checks its framing and every checksum. Records are not parsed.
+func (h *AppendHeader) Verify(b []byte, identity uint32) error {
+	if err := h.Parse(b, identity); err != nil {
+		return err
+	}
+	if uint64(h.Length) > uint64(len(b)) {
+		return ErrShort
+	}
+	if err := scanBlocks(b[:h.Length], h, false); err != nil {
+		return fmt.Errorf("append at offset %d: %w", h.BaseOffset, err)
+	}
+	return nil
+}
+
+func scanBlocks(b []byte, h *AppendHeader, parseRecords bool) error {
 	next, records := h.BaseOffset, uint32(0)
 	pos := HeaderSize
 	for i := uint32(0); i < h.BlockCount; i++ {
@@ -40,7 +54,9 @@ func scanBlocks(b []byte, h *AppendHeader) error {
 			return fmt.Errorf("block %d at %d: %w: not this append's", i, pos, ErrMalformed)
 		}
 		var err error
-		next, err = scanRecords(b[pos+BlockHeaderSize:pos+block.Size()], block.Count, next, h.LastOffset)
+		if parseRecords {
+			next, err = scanRecords(b[pos+BlockHeaderSize:pos+block.Size()], block.Count, next, h.LastOffset)
+		}
 		if err != nil {
 			return fmt.Errorf("block %d at %d: %w", i, pos, err)
 		}

@@ -16,15 +16,19 @@ func GapSegment(id model.ShardID, m *SegmentMeta, end int64) []byte {
 	header := SegmentHeader{Shard: id, Number: m.Number, Generation: m.Generation, BaseOffset: m.Base, LeaderEpoch: m.Epoch, Created: m.Created}
 	header.Put(b)
 	for base := m.Base; base < end; {
-		count := min(end-base, math.MaxInt32)
-		h := model.AppendHeader{
-			Kind: model.KindEmpty, Identity: id.Identity(), Length: model.HeaderSize, LeaderEpoch: m.Epoch,
-			BaseOffset: base, LastOffset: base + count - 1, BaseTimestamp: -1, MaxTimestamp: -1,
-			ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LastSequence: -1,
-		}
+		h := GapHeader(id.Identity(), m.Epoch, base, end)
 		var frame [model.HeaderSize]byte
 		h.Put(frame[:])
-		b, base = append(b, frame[:]...), base+count
+		b, base = append(b, frame[:]...), h.LastOffset+1
 	}
 	return b
+}
+
+// GapHeader returns an empty append for the offsets from base up to end, or as many as one append can cover.
+func GapHeader(identity uint32, epoch int32, base, end int64) model.AppendHeader {
+	return model.AppendHeader{
+		Kind: model.KindEmpty, Identity: identity, Length: model.HeaderSize, LeaderEpoch: epoch,
+		BaseOffset: base, LastOffset: base + min(end-base, math.MaxInt32) - 1, BaseTimestamp: -1, MaxTimestamp: -1,
+		ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LastSequence: -1,
+	}
 }

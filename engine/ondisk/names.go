@@ -12,6 +12,7 @@ import (
 const (
 	LockName      = "LOCK"
 	ShardFileName = "shard.json"
+	EvidenceName  = "evidence.json"
 	SegmentSuffix = ".msg"
 	// UnfinishedSuffix marks the output of a running compaction. The next start deletes such files.
 	UnfinishedSuffix = ".new"

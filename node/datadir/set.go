@@ -26,7 +26,8 @@ type Set struct {
 	list []*directory
 	mu   sync.Mutex // guards what is believed of their room, and which are cordoned
 
-	moves moves
+	moves    moves
+	dropping sync.Map // model.ShardID to a channel that closes when its Drop ends
 }
 
 // directory is one data directory.
@@ -49,7 +50,7 @@ type directory struct {
 func (d *Set) Shard(id model.ShardID) *engine.Shard {
 	for _, at := range d.list {
 		if sh := at.store.Shard(id); sh != nil {
-			return sh
+			return sh.Current()
 		}
 	}
 	return nil
@@ -65,8 +66,11 @@ func (d *Set) Stores() []*engine.Store {
 }
 
 // Ensure returns the shard from where it is, or makes it. One that was there before the start and is not found lies
-// in the directory that cannot be opened, where there is one.
+// in the directory that cannot be opened, where there is one. It waits for a running Drop of the same shard.
 func (d *Set) Ensure(id model.ShardID, spec engine.ShardSpec, before bool) (*engine.Shard, error) {
+	if done, ok := d.dropping.Load(id); ok {
+		<-done.(chan struct{})
+	}
 	var at *directory
 	for _, a := range d.list {
 		if a.store.Holds(id) || at == nil && before && a.known && a.store.Offline() {
@@ -82,6 +86,16 @@ func (d *Set) Ensure(id model.ShardID, spec engine.ShardSpec, before bool) (*eng
 
 // Drop deletes a shard wherever it is.
 func (d *Set) Drop(ids []model.ShardID) error {
+	done := make(chan struct{})
+	for _, id := range ids {
+		d.dropping.Store(id, done)
+	}
+	defer func() {
+		for _, id := range ids {
+			d.dropping.CompareAndDelete(id, done)
+		}
+		close(done)
+	}()
 	var errs []error
 	for range len(d.list) { // it may come to the one before while the one after is asked
 		for _, at := range d.list {

@@ -1,0 +1,142 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"math"
+
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+)
+
+// storedOffsetsMax bounds the offsets that one AppendStored may skip, and with that the empty appends that cover them.
+const storedOffsetsMax = 1 << 44
+
+var errLeads = errors.New("the shard leads and takes no appends from another replica")
+
+// Completion receives the result of AppendStored.
+type Completion interface {
+	// Stored is called from any goroutine and must not block. After an error a prefix may have been stored.
+	Stored(error)
+}
+
+// AppendStored appends to a follower what ReadStored returned on the leader for the follower's log end. Unless it returns
+// an error, done is called once, when the appends are published. stored is not copied and must stay unchanged until then.
+//
+// Offsets that the leader's compaction removed are covered with empty appends, so the log stays contiguous. A gap cannot
+// be told from skipped input: after any error, discard what was read ahead and continue from Tail.
+//
+// Errors: ErrCorrupt for bad bytes, ErrDiverged if they do not continue the log, and Submit's errors of storage and
+// backpressure. Calls for one shard must not overlap. It blocks only if the first append straddles the log start.
+func (sh *Shard) AppendStored(stored []byte, done Completion) error {
+	if err := sh.store.refusal(); err != nil {
+		return err
+	}
+	run, err := verifyStored(stored, sh.identity)
+	if err != nil {
+		return fmt.Errorf("appends for shard %s: %w: %w", sh.id, ErrCorrupt, err)
+	}
+	if start := sh.logStart.Load(); run.straddles(start) && !sh.Leads() && sh.list.Load().active() != nil {
+		// The append needs a segment that begins below the leftovers of the empty log.
+		if end, _, settled := sh.Tail(); end == start && settled {
+			if err := sh.Reset(start); err != nil {
+				return err
+			}
+		}
+	}
+	sh.mu.Lock()
+	if err = sh.admitStoredLocked(&run); err == nil {
+		sh.gatherStoredLocked(stored, done)
+	}
+	sh.unlockAndQueue(err == nil)
+	return err
+}
+
+// storedRun summarises verified appends.
+type storedRun struct {
+	first    model.AppendHeader
+	lastBase int64
+	epoch    int32 // of the first append with records
+}
+
+// straddles tells whether the first append has records and offset lies inside it.
+func (r *storedRun) straddles(offset int64) bool {
+	return r.first.Kind != model.KindEmpty && r.first.BaseOffset < offset && offset <= r.first.LastOffset
+}
+
+// verifyStored checks the checksums and the order of one or more whole appends. Records are not parsed.
+func verifyStored(b []byte, identity uint32) (run storedRun, err error) {
+	if len(b) == 0 || len(b) > math.MaxInt32 {
+		return run, fmt.Errorf("%w: %d bytes", model.ErrMalformed, len(b))
+	}
+	run.epoch = math.MaxInt32
+	next, epoch := int64(0), int32(math.MinInt32)
+	for h := (model.AppendHeader{}); len(b) > 0; b = b[h.Length:] {
+		if err := h.Verify(b, identity); err != nil {
+			return run, err
+		}
+		if h.BaseOffset < next || h.LeaderEpoch < epoch && h.Kind != model.KindEmpty {
+			return run, fmt.Errorf("%w: offset %d in epoch %d after offset %d in epoch %d", model.ErrOrder, h.BaseOffset, h.LeaderEpoch, next-1, epoch)
+		}
+		if next == 0 {
+			run.first = h
+		}
+		if h.Kind != model.KindEmpty {
+			run.epoch = min(run.epoch, h.LeaderEpoch)
+		}
+		run.lastBase, next, epoch = h.BaseOffset, h.LastOffset+1, max(epoch, h.LeaderEpoch)
+	}
+	return run, nil
+}
+
+func (sh *Shard) admitStoredLocked(run *storedRun) error {
+	if err := sh.refusalLocked(); err != nil {
+		return err
+	}
+	if !sh.following.Load() {
+		return errLeads
+	}
+	empty := sh.next == sh.logStart.Load()
+	overlaps := run.first.LastOffset < sh.next || run.straddles(sh.next) && !(empty && sh.list.Load().active() == nil)
+	if epoch := sh.epochsLocked().latest(); overlaps || run.epoch < epoch || run.lastBase-sh.next > storedOffsetsMax {
+		return fmt.Errorf("%w: shard %s ends at offset %d in epoch %d and got offset %d in epoch %d", ErrDiverged, sh.id,
+			sh.next, epoch, run.first.BaseOffset, run.first.LeaderEpoch)
+	}
+	return nil
+}
+
+func (sh *Shard) gatherStoredLocked(stored []byte, done Completion) {
+	c, epochs, now := sh.chunkLocked(), sh.epochsLocked(), sh.store.nowMillis()
+	buffer := c.borrow(stored, done)
+	var h model.AppendHeader
+	for position := 0; position < len(stored); position += int(h.Length) {
+		_ = h.Parse(stored[position:], sh.identity) // verified before
+		epoch := max(h.LeaderEpoch, epochs.latest())
+		if h.Kind == model.KindEmpty && (h.BaseOffset < sh.next || h.LeaderEpoch < epoch) {
+			// It covers a gap of the leader's log, part of which this replica still has.
+			sh.coverLocked(c, h.LastOffset+1, epoch)
+			continue
+		}
+		// Compaction keeps the last append of each epoch, so a gap belongs to the epoch of what follows it.
+		sh.coverLocked(c, h.BaseOffset, epoch)
+		straddles := h.BaseOffset < sh.next
+		c.header = h
+		sh.addLocked(c, nil, &c.header, buffer, position, now)
+		if straddles {
+			sh.states.trim(sh.logStart.Load())
+		}
+	}
+	sh.leaderEpoch.Store(max(sh.leaderEpoch.Load(), epochs.latest()))
+}
+
+// coverLocked gathers empty appends up to end.
+func (sh *Shard) coverLocked(c *chunk, end int64, epoch int32) {
+	for sh.next < end {
+		c.header = ondisk.GapHeader(sh.identity, epoch, sh.next, end)
+		buffer, index := c.room(sh.store.pool, model.HeaderSize)
+		position := len(buffer.B)
+		buffer.B = buffer.B[:position+model.HeaderSize]
+		c.header.Put(buffer.B[position:])
+		sh.addLocked(c, nil, &c.header, index, position, 0)
+	}
+}

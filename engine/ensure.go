@@ -1,0 +1,87 @@
+package engine
+
+import (
+	"fmt"
+
+	"millrace/engine/model"
+)
+
+// Shard returns a shard that was ensured, nil where there is none. It does not block or allocate.
+func (s *Store) Shard(id model.ShardID) *Shard {
+	s.mu.RLock()
+	sh := s.shards[id]
+	s.mu.RUnlock()
+	return sh
+}
+
+// EnsureShard returns the shard, making it where it is not found on disk. That is cheap: the directory is
+// made with the first append. Only the first call sets role and epoch. It must not overlap DropShards of the same shard.
+func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
+	if s.closing.Load() {
+		return nil, ErrClosed
+	}
+	s.mu.Lock()
+	sh, made := s.shards[id], false
+	if sh == nil {
+		if sh = s.orphans[id]; sh != nil {
+			delete(s.orphans, id)
+		} else {
+			made = true
+			sh = newShard(s, id)
+			if s.offline {
+				sh.quarantine.Store(&quarantine{fmt.Errorf("shard %s: %w", id, s.Failed())})
+			} else if s.remains[id] {
+				delete(s.remains, id)
+				sh.dirMade.Store(true)
+				sh.quarantine.Store(&quarantine{fmt.Errorf("%w: %s is left from a dropped replica", ErrStorage, sh.dir)})
+				s.metrics.QuarantinedShards.Add(1)
+			}
+		}
+		sh.assumeRole(spec)
+		s.shards[id] = sh
+	}
+	s.mu.Unlock()
+	sh.SetConfig(spec.Config)
+	sh.mu.Lock()
+	named, unsynced := sh.topicName != "", len(sh.unsynced) > 0
+	sh.topicName = spec.TopicName
+	sh.mu.Unlock()
+	if unsynced { // since before the start
+		s.flushTimer.note(sh, sh.config.Load().FlushInterval)
+	}
+	if q := sh.quarantine.Load(); q != nil && !named && !s.offline { // thousands of lines would tell nothing new
+		s.log.Error("quarantined shard is one of this topic", "shard", id.String(), "topic", spec.TopicName, "partition", id.Partition,
+			"err", q.err)
+	}
+	if made && spec.Record && !s.offline {
+		b := s.index.NewBatch()
+		b.SetLogStart(id, 0)
+		return sh, s.index.Commit(b, false)
+	}
+	return sh, nil
+}
+
+// Orphans lists the shards found on disk that were not ensured.
+func (s *Store) Orphans() []model.ShardID {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	out := make([]model.ShardID, 0, len(s.orphans))
+	for id := range s.orphans {
+		out = append(out, id)
+	}
+	return out
+}
+
+// all lists every shard, ensured or not.
+func (s *Store) all() []*Shard {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	out := make([]*Shard, 0, len(s.shards)+len(s.orphans))
+	for _, sh := range s.shards {
+		out = append(out, sh)
+	}
+	for _, sh := range s.orphans {
+		out = append(out, sh)
+	}
+	return out
+}

@@ -1,0 +1,274 @@
+package engine
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"millrace/diskio"
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+)
+
+// Evidence says how much a replica still has of what it confirmed under a broker epoch. More is better.
+type Evidence uint8
+
+// The levels of Evidence. Their values are stored.
+const (
+	Lost   Evidence = iota // anything may be missing
+	Synced                 // what was fsynced is there
+	Intact                 // everything is there
+)
+
+const (
+	evidenceVersion  = 1
+	evidenceBytesMax = 256 << 20
+	// writtenName is a directory with an empty file for each shard that has files. It reveals the removal of a shard that
+	// no checkpoint has recorded yet, at no fsync.
+	writtenName = "written"
+)
+
+// evidenceFile is the content of ondisk.EvidenceName. Between two registrations its verdict only gets worse.
+type evidenceFile struct {
+	Version     int             `json:"version"`
+	BrokerEpoch int64           `json:"broker_epoch"`
+	BootID      string          `json:"boot_id"`
+	Device      uint64          `json:"device"`
+	Inode       uint64          `json:"inode"`
+	Level       Evidence        `json:"level"`
+	Lost        map[string]bool `json:"lost_shards,omitempty"`
+}
+
+// witness keeps a store's evidence. It writes nothing in a directory that was never registered.
+type witness struct {
+	store  *Store
+	active atomic.Bool // the directory has been registered, in this run or before
+	open   atomic.Bool // recovery is over
+	killed bool        // the last stop was not clean, but the page cache survived it
+
+	mu         sync.Mutex // held over I/O
+	file       evidenceFile
+	changed    bool
+	registered bool // in this run
+}
+
+// Evidence judges a shard, or the directory alone if the shard is not here. It may block.
+func (s *Store) Evidence(id model.ShardID, brokerEpoch int64) Evidence {
+	if sh := s.Shard(id); s.Failed() != nil || sh != nil && sh.damaged() != nil {
+		return Lost
+	}
+	w := &s.witness
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.file.BrokerEpoch != brokerEpoch || w.file.Lost[id.String()] {
+		return Lost
+	}
+	return w.file.Level
+}
+
+// Registered records that the cluster has acted on the evidence, which starts afresh under brokerEpoch. A failed directory
+// is skipped and stays Lost. It blocks.
+func (s *Store) Registered(brokerEpoch int64) error {
+	if s.Failed() != nil {
+		return nil
+	}
+	w := &s.witness
+	var recovered syncGroup
+	lost := make(map[string]bool)
+	for _, sh := range s.all() {
+		if sh.damaged() != nil {
+			lost[sh.id.String()] = true
+		} else if sh.config.Load().FlushMessages == 1 {
+			recovered.add(sh) // it confirms only what is fsynced, but after a kill its tail may not be
+		}
+	}
+	// With the clean-stop mark, a backup taken from now on would pass for the whole directory.
+	if err := errors.Join(s.markUnclean(), recovered.sync(s)); err != nil {
+		return err
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.file = evidenceFile{evidenceVersion, brokerEpoch, s.opts.BootID, s.place.Device, s.place.Inode, Intact, lost}
+	w.changed, w.registered = true, true
+	w.active.Store(true)
+	return w.saveLocked()
+}
+
+// HasFiles tells whether the shard has a directory.
+func (sh *Shard) HasFiles() bool { return sh.dirMade.Load() }
+
+func (w *witness) path(names ...string) string {
+	return filepath.Join(w.store.opts.Dir, filepath.Join(names...))
+}
+
+// load judges the last stop, before shards are recovered. blind says that recovery cannot tell what is missing.
+func (w *witness) load(blind bool, dirs map[model.ShardID]string) error {
+	s, f := w.store, &w.file
+	b, err := ondisk.ReadFile(s.fs, w.path(ondisk.EvidenceName), evidenceBytesMax)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if diskio.Short(err) {
+		return err
+	}
+	w.active.Store(true)
+	if err != nil || json.Unmarshal(b, f) != nil || f.Version != evidenceVersion || f.Level > Intact {
+		*f, w.changed = evidenceFile{Version: evidenceVersion}, true
+	}
+	level, sameCache := f.Level, f.BootID != "" && f.BootID == s.opts.BootID && f.Device == s.place.Device
+	switch {
+	case blind:
+		level = Lost
+	case s.cleanMark.Load():
+	case f.Inode != s.place.Inode: // a copy of a running broker's directory
+		level = Lost
+	case sameCache:
+		w.killed = true
+	default:
+		level = min(level, Synced)
+	}
+	w.changed = w.changed || level != f.Level || !sameCache || f.Inode != s.place.Inode
+	f.Level, f.BootID, f.Device, f.Inode = level, s.opts.BootID, s.place.Device, s.place.Inode
+	return w.findRemoved(dirs)
+}
+
+// findRemoved compares the marks in writtenName with the shards' directories. After a power cut they prove nothing.
+func (w *witness) findRemoved(dirs map[model.ShardID]string) error {
+	names, err := w.store.fs.List(w.path(writtenName))
+	if diskio.Short(err) {
+		return err
+	}
+	var removed []model.ShardID
+	for _, name := range names {
+		if id, ok := ondisk.ParseShardName(name); ok && dirs[id] == "" {
+			removed = append(removed, id)
+			if w.killed {
+				w.lose(id)
+			}
+		}
+	}
+	w.save()
+	for _, id := range removed {
+		w.unmark(id)
+	}
+	return nil
+}
+
+// mark notes that a shard has files. Failing to do so must not fail its append.
+func (w *witness) mark(id model.ShardID) {
+	if w.active.Load() && w.store.fs.MkdirAll(w.path(writtenName)) == nil {
+		if f, err := w.store.fs.Create(w.path(writtenName, id.String())); err == nil {
+			f.Close()
+		}
+	}
+}
+
+func (w *witness) unmark(id model.ShardID) {
+	if w.active.Load() {
+		_ = w.store.fs.Remove(w.path(writtenName, id.String())) // a mark that stays errs towards Lost
+	}
+}
+
+// lose notes that a shard may lack records. save makes that durable.
+func (w *witness) lose(id model.ShardID) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.file.Lost == nil {
+		w.file.Lost = make(map[string]bool)
+	}
+	if name := id.String(); w.active.Load() && !w.file.Lost[name] {
+		w.file.Lost[name], w.changed = true, true
+	}
+}
+
+// healed forgets the loss of a shard that was reset or dropped, unless the cluster has yet to hear of it.
+func (w *witness) healed(id model.ShardID) {
+	if !w.active.Load() {
+		return
+	}
+	w.mu.Lock()
+	if name := id.String(); w.registered && w.file.Lost[name] {
+		delete(w.file.Lost, name)
+		w.changed = true
+	}
+	w.mu.Unlock()
+	w.save()
+}
+
+// saveIfOpen is save, except during recovery, which saves once for all shards.
+func (w *witness) saveIfOpen() {
+	if w.open.Load() {
+		w.save()
+	}
+}
+
+func (w *witness) save() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if err := w.saveLocked(); err != nil {
+		w.store.log.Warn("replicas of this directory will count as incomplete after a restart", "err", err)
+	}
+}
+
+func (w *witness) saveLocked() error {
+	if !w.changed {
+		return nil
+	}
+	w.changed = false
+	b, err := json.Marshal(&w.file)
+	if err == nil {
+		err = ondisk.ReplaceFile(w.store.fs, w.path(ondisk.EvidenceName), append(b, '\n'), true)
+	}
+	if err = errors.Join(err, w.store.Failed()); err == nil {
+		return nil
+	}
+	if at := (*fs.PathError)(nil); errors.As(err, &at) && at.Op == "sync" && at.Path == w.store.opts.Dir {
+		w.store.fail(err) // the entries of new shards may be lost, and no later fsync would say so
+	}
+	w.revoke()
+	return fmt.Errorf("write %s: %w: %w", w.path(ondisk.EvidenceName), ErrStorage, err)
+}
+
+// revoke removes the file, which needs no free space and makes the whole directory Lost at the next start.
+func (w *witness) revoke() {
+	if s := w.store; w.active.Load() && s.fs.Remove(w.path(ondisk.EvidenceName)) == nil {
+		if err := s.fs.SyncDir(s.opts.Dir); err != nil && !diskio.Short(err) {
+			s.fail(err)
+		}
+	}
+}
+
+// judge tells the witness if recovery found less than had been published.
+func (r *shardRecovery) judge() {
+	sh, c := r.shard, r.known.Checkpoint
+	// A kill can only leave a short last append, which was never published.
+	lost := sh.store.witness.killed && (r.garbled || len(r.segments) == 0 && r.marked())
+	if c != nil && sh.next < c.Next {
+		truncated := sh.active != nil && sh.active.number > c.Segment && sh.active.base < c.Next
+		lost = lost || !truncated
+	}
+	if lost {
+		sh.store.witness.lose(sh.id)
+	}
+}
+
+func (r *shardRecovery) marked() bool {
+	store := r.shard.store
+	_, err := store.fs.Size(store.witness.path(writtenName, r.shard.id.String()))
+	return err == nil
+}
+
+// loseNow saves the loss before recovery removes its traces.
+func (r *shardRecovery) loseNow() {
+	r.shard.store.witness.lose(r.shard.id)
+	r.shard.store.witness.save()
+}
+
+// unpublishedAfter tells whether the segments after the i-th are empty, as after a kill between a roll and its write.
+func (r *shardRecovery) unpublishedAfter(i int) bool {
+	return !slices.ContainsFunc(r.segments[i+1:], func(s *segment) bool { return r.sizes[s.number] > ondisk.SegmentHeaderSize })
+}

@@ -1,0 +1,184 @@
+package engine
+
+import (
+	"math"
+
+	"millrace/diskio"
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+)
+
+// Stored is a lease on whole appends of one segment, as they are stored and not verified. It can be reused, and belongs to
+// one goroutine at a time.
+type Stored struct {
+	span  Span
+	tail  tailWalk
+	frame [model.HeaderSize]byte
+}
+
+// Len returns the number of leased bytes.
+func (s *Stored) Len() int { return s.span.Len() }
+
+// Next returns the offset after the last leased append.
+func (s *Stored) Next() int64 { return s.tail.next }
+
+// Bytes returns the mapped bytes, and blocks to load cold ones. Pass them to a system call or touch them under Guard.
+func (s *Stored) Bytes() []byte {
+	if !s.span.Resident() {
+		_ = s.span.Load() // only read-ahead: touching the bytes reports the failure
+	}
+	return s.span.Bytes()
+}
+
+// File returns where the bytes are, for sendfile. The descriptor is valid until Release. ok is false without a lease or
+// on a simulated disk.
+func (s *Stored) File() (fd int, position int64, ok bool) {
+	if s.span.handle != nil {
+		fd, ok = diskio.Descriptor(s.span.handle.file)
+	}
+	return fd, s.span.start, ok
+}
+
+// Release ends the lease, if there is one.
+func (s *Stored) Release() { s.span.Release() }
+
+// ReadStored leases the appends from the one that holds offset, or the next, that begin below upTo: at most maxBytes, but at
+// least one. The lease is empty if offset is the log end or not below upTo. s is released first. It blocks, reads only
+// headers and does not allocate. Errors: ErrOffsetOutOfRange, ErrCorrupt, ErrStorage, ErrShardDeleted.
+func (sh *Shard) ReadStored(s *Stored, offset, upTo int64, maxBytes int) error {
+	for {
+		s.Release()
+		s.tail.next = offset
+		if err := sh.unusable(); err != nil {
+			return err
+		}
+		list, in, err := sh.extentAt(offset)
+		if err != nil || in.segment == nil || offset >= upTo {
+			return err
+		}
+		if err = s.lease(in, offset, upTo, int64(maxBytes)); err == nil {
+			return nil
+		}
+		if !sh.changedSince(list) {
+			s.Release()
+			sh.noteDamage(in.next, err)
+			return err
+		}
+	}
+}
+
+// extent is a segment with its published end at one moment.
+type extent struct {
+	segment     *segment
+	limit, next int64 // position and offset
+}
+
+// extentAt finds the segment that holds offset. There is none at the log end.
+func (sh *Shard) extentAt(offset int64) (list *segmentList, in extent, err error) {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	if offset < sh.logStart.Load() || offset > sh.logEnd.Load() {
+		return nil, in, ErrOffsetOutOfRange
+	}
+	list = sh.list.Load()
+	if i := list.find(offset); i < len(list.segments) {
+		s := list.segments[i]
+		in = extent{s, s.published.Load(), s.next.Load()}
+	}
+	return list, in, nil
+}
+
+// changedSince tells whether a failed read may have raced with a truncation, reset, deletion or compaction. Taking the lock
+// waits for one that is half applied.
+func (sh *Shard) changedSince(list *segmentList) bool {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	return sh.list.Load() != list || sh.deleted.Load()
+}
+
+func (s *Stored) lease(in extent, offset, upTo, maxBytes int64) error {
+	sh, sp := in.segment.shard, &s.span
+	h, err := sh.store.handles.openSegment(in.segment)
+	if err != nil {
+		return err
+	}
+	start, err := s.locate(h, offset)
+	sp.handle, sp.start, sp.end = h, start, in.limit
+	if err != nil {
+		return err
+	}
+	if sp.mapping, err = h.mapTo(in.limit); err != nil {
+		return err
+	}
+	s.tail.next = in.next
+	if in.next > upTo || in.limit-start > maxBytes {
+		sp.walk = walk{segment: in.segment, mapping: sp.mapping, limit: in.limit, blocking: true, start: start, most: maxBytes, offset: upTo}
+		s.tail.walk = &sp.walk
+		err = Guard(&s.tail)
+		sp.end, sp.walk = sp.walk.end, walk{}
+	}
+	if err == nil {
+		sh.cursors.note(in.segment, ondisk.IndexEntry{Offset: s.tail.next, Position: sp.end})
+	}
+	return err
+}
+
+// locate returns the position of the append that holds offset, or of the next. A cursor is checked with pread: touching
+// the mapping would fault in the pages around the header, which sendfile does not need.
+func (s *Stored) locate(h *handle, offset int64) (int64, error) {
+	sh := h.segment.shard
+	if at, ok := sh.cursors.find(h.segment, offset); ok && !at.Block {
+		var header model.AppendHeader
+		if _, err := h.file.ReadAt(s.frame[:], at.Position); err == nil && header.Parse(s.frame[:], sh.identity) == nil && header.BaseOffset == offset {
+			return at.Position, nil
+		}
+	}
+	_, position, err := sh.findAppend(&s.span, h.segment, offset)
+	return position, err
+}
+
+// tailWalk finds the end of a lease that stops before the end of its segment: after the last append that begins below
+// walk.offset and ends within walk.most bytes.
+type tailWalk struct {
+	walk *walk
+	next int64
+}
+
+// RunGuarded implements diskio.Guarded.
+func (t *tailWalk) RunGuarded() error {
+	w := t.walk
+	h, s := &w.header, w.segment
+	if err := w.parseHeader(w.start, h); err != nil {
+		return err
+	}
+	w.end, t.next = w.start+int64(h.Length), h.LastOffset+1
+	w.ending = w.start + min(w.most, w.limit-w.start)
+	floor, _ := s.index.floorPosition(s.base, w.ending)
+	if floor.Offset >= w.offset {
+		floor, _ = s.index.floor(s.base, w.offset-1)
+	}
+	// Compacted segments are walked, since an append's base offset does not tell where the one before ends.
+	if floor.Position > w.end && s.generation == 1 {
+		if position, err := w.land(&floor, h); err == nil && position > w.end {
+			w.end, t.next = position, h.BaseOffset
+		}
+	}
+	// A damaged header ends the lease, and the next read reports it.
+	for w.end < w.ending && w.parseHeader(w.end, h) == nil && h.BaseOffset < w.offset && w.end+int64(h.Length) <= w.ending {
+		w.end, t.next = w.end+int64(h.Length), h.LastOffset+1
+	}
+	return nil
+}
+
+// Behind estimates the bytes between offset and the log end. It does not block.
+func (sh *Shard) Behind(offset int64) (bytes int64) {
+	list := sh.list.Load()
+	for _, s := range list.segments[list.find(offset):] {
+		from, _ := s.index.floor(s.base, offset)
+		next := s.next.Load()
+		if rest := s.published.Load() - from.Position; next > max(offset, from.Offset) && rest > 0 {
+			bytes += int64(math.Ceil(float64(rest) * min(float64(next-offset)/float64(next-from.Offset), 1)))
+		}
+	}
+	return bytes
+}

@@ -1,0 +1,74 @@
+package engine
+
+import "millrace/engine/ondisk"
+
+// settleCleaned takes over how far compaction came. Where the log ends below it now, offsets come again that it
+// never saw.
+func (r *shardRecovery) settleCleaned() error {
+	sh := r.shard
+	v := r.known.Cleaned
+	lower := v.UpTo > sh.next
+	v.UpTo = min(v.UpTo, sh.next)
+	sh.cleaned.upTo.Store(v.UpTo)
+	sh.cleaned.horizon.Store(v.Horizon)
+	if !lower {
+		return nil
+	}
+	b := sh.store.index.NewBatch()
+	b.SetCleaned(sh.id, v)
+	return sh.store.index.Commit(b, true)
+}
+
+// settle puts the shard together.
+func (r *shardRecovery) settle() {
+	sh := r.shard
+	next := sh.logStart.Load()
+	for i, s := range r.segments {
+		s.sealed.Store(i < len(r.segments)-1)
+	}
+	if n := len(r.segments); n > 0 {
+		sh.active = r.segments[n-1]
+		end := sh.active.next.Load()
+		if end < next {
+			// The tail below the log start was lost; what follows begins at the log start.
+			sh.active.mustRoll = true
+		}
+		next = max(next, end)
+	}
+	high := int64(0)
+	if c := r.known.Checkpoint; c != nil {
+		high = c.HighWatermark
+		if next < c.Next {
+			sh.store.lost.Store(true)
+		}
+	}
+	sh.list.Store(&segmentList{r.segments})
+	sh.next = next
+	sh.logEnd.Store(next)
+	sh.resumeReplication(high, 0) // until EnsureShard says whether there are followers
+	sh.states.trim(sh.logStart.Load())
+	sh.leaderEpoch.Store(sh.epochsLocked().latest())
+	sh.producers.expire(sh.store.producerCutoff())
+	if r.scanned > 0 || r.cutAt >= 0 || r.known.Checkpoint == nil {
+		sh.noteChanged(r.scanned)
+	}
+}
+
+// settleHighWatermark lowers a checkpointed high watermark that lies above the log end, as after a crash in a truncation.
+// After another crash it would cover the uncommitted records that get those offsets.
+func (r *shardRecovery) settleHighWatermark() error {
+	sh, c := r.shard, r.known.Checkpoint
+	if c == nil || c.HighWatermark <= sh.next {
+		return nil
+	}
+	lowered := *c
+	lowered.HighWatermark = sh.next
+	b := sh.store.index.NewBatch()
+	if r.resumed {
+		b.SetCheckpoint(sh.id, &lowered)
+	} else {
+		b.DeleteKind(ondisk.KeyCheckpoint, sh.id)
+		r.loseNow()
+	}
+	return sh.store.index.Commit(b, true)
+}

@@ -1,0 +1,106 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+)
+
+// damagedSuffix marks the directory of a damaged shard that Reset replaced. Nothing removes it.
+const damagedSuffix = ".damaged"
+
+// Reset empties the log and sets its start, high watermark and end to start, which may be lower than before. It heals a
+// quarantined or damaged shard, whose files are kept under another name. Leases keep their bytes. A crash leaves the old
+// log, an empty one or, if it was damaged, a quarantined shard. Evidence does not report a reset, so the replica must have
+// left the ISR before. It blocks.
+func (sh *Shard) Reset(start int64) error {
+	if start < 0 {
+		return fmt.Errorf("reset shard %s to %d: %w", sh.id, start, ErrOffsetOutOfRange)
+	}
+	store := sh.store
+	defer sh.notify()
+	sh.maintain.Lock()
+	defer sh.maintain.Unlock()
+	if store.closing.Load() {
+		return ErrClosed
+	}
+	if err := store.Failed(); err != nil {
+		return err
+	}
+	if err := sh.enter(); err != nil {
+		return err
+	}
+	defer sh.leave()
+	if err := store.markUnclean(); err != nil {
+		return err
+	}
+	cause := sh.damaged()
+	store.indexer.flush() // a failed recovery may have queued segments that the shard does not list
+	sh.clearLog(start)
+	sh.FailWaiting(ErrNotLeader, nil)
+	if err := sh.resetFiles(start, cause); err != nil {
+		sh.setQuarantine(fmt.Errorf("reset to offset %d: %w", start, err))
+		return sh.unusable()
+	}
+	sh.clearFaults()
+	store.witness.healed(sh.id)
+	return nil
+}
+
+// clearLog empties the log in memory, and keeps checkpoints and compactions under way from recording the old one.
+func (sh *Shard) clearLog(start int64) {
+	store := sh.store
+	store.catalogue.Lock()
+	defer store.catalogue.Unlock()
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	sh.checkpoint.version.Add(1)
+	sh.closeSegmentsLocked()
+	sh.list.Store(&segmentList{})
+	sh.active, sh.next, sh.unflushed = nil, start, 0
+	sh.anchored.Store(false)
+	sh.logEnd.Store(start)
+	sh.highWatermark.Store(start)
+	sh.logStart.Store(start)
+	sh.epochStart.Store(start)
+	if sh.replicatedEnd != Unreplicated {
+		sh.replicatedEnd = 0
+	}
+	sh.resetStates()
+	sh.cleaned.cuts.Add(1)
+	sh.cleaned.upTo.Store(0)
+	sh.cleaned.horizon.Store(0)
+	sh.cleaned.held.Store(0)
+}
+
+// resetFiles takes the directory away, and then replaces the shard's entries in the index store.
+func (sh *Shard) resetFiles(start int64, damage error) error {
+	store := sh.store
+	if sh.dirMade.Load() {
+		suffix := damagedSuffix
+		if damage == nil {
+			suffix = deletedSuffix
+			b := store.index.NewBatch()
+			b.SetDropped(sh.id) // or a start would take the missing directory for damage
+			if err := store.index.Commit(b, true); err != nil {
+				return err
+			}
+		}
+		aside := store.asideName(sh.dir, suffix)
+		if err := store.fs.Rename(sh.dir, aside); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if err := store.syncDir(store.opts.Dir); err != nil {
+			return store.fail(err)
+		}
+		sh.dirMade.Store(false)
+		store.witness.unmark(sh.id)
+		if damage == nil {
+			store.fileReaper.remove(aside, true, sh.config.Load().FileDeleteDelay)
+		} else {
+			store.log.Warn("damaged shard is set aside: remove it once the replica is in sync again", "shard", sh.id.String(),
+				"topic", sh.name(), "dir", aside, "err", damage)
+		}
+	}
+	return store.index.ResetShard(sh.id, start)
+}

@@ -1,0 +1,163 @@
+package engine
+
+import "sync/atomic"
+
+// role is a shard's part in replication. It changes under Shard.mu. A shard that was moved to another directory forwards
+// changes to its successor, so none is lost to a race with the move.
+type role struct {
+	following      atomic.Bool
+	epochStart     atomic.Int64
+	tombstoneBound atomic.Int64
+	observer       atomic.Pointer[Observer]
+	successor      atomic.Pointer[Shard]
+	holdAcks       bool
+}
+
+// Observer watches a shard's log for replication.
+type Observer interface {
+	// LogMoved is called after the log end or log start moved, or the shard was dropped or moved. It must not block, and
+	// may call the shard's non-blocking methods.
+	LogMoved()
+}
+
+// Current returns the shard that replaced this one in moves between directories, or the shard itself.
+func (sh *Shard) Current() *Shard {
+	for next := sh.successor.Load(); next != nil; next = sh.successor.Load() {
+		sh = next
+	}
+	return sh
+}
+
+// changeRole runs change under the lock of the current shard, then delivers what it completed.
+func (sh *Shard) changeRole(change func(*Shard, *deliverer)) {
+	for sh.mu.Lock(); sh.successor.Load() != nil; sh.mu.Lock() {
+		sh.mu.Unlock()
+		sh = sh.Current()
+	}
+	d := sh.store.deliverers.Get().(*deliverer)
+	change(sh, d)
+	sh.mu.Unlock()
+	d.flush()
+	sh.store.deliverers.Put(d)
+}
+
+// Lead makes the shard take appends under epoch, sets the replicated end, and returns EpochStart. A call with an epoch
+// below State().LeaderEpoch changes nothing. If the shard leads already, waiting appends keep waiting, since their records
+// stay. Lead does not block, and must not overlap AppendStored, Truncate or Reset.
+func (sh *Shard) Lead(epoch int32, replicatedEnd int64) (epochStart int64) {
+	sh.changeRole(func(sh *Shard, d *deliverer) {
+		if fence := sh.leaderEpoch.Load(); epoch >= fence {
+			if epoch > fence || sh.following.Load() {
+				sh.epochStart.Store(sh.next)
+				sh.leaderEpoch.Store(epoch)
+				sh.epochsLocked().begin(epoch, sh.next)
+				sh.following.Store(false)
+				d.advanced(sh)
+			}
+			sh.setReplicatedEndLocked(d, replicatedEnd)
+			sh.holdAcksLocked(d, false)
+		}
+		epochStart = sh.epochStart.Load()
+	})
+	return epochStart
+}
+
+// Follow ends leadership, raises the fence to epoch and holds the high watermark until SetReplicatedEnd. Appends that are
+// waiting or being written fail with ErrNotLeader, although their records stay. A follower's epoch history comes from its
+// records alone, and it applies no retention of its own. Follow does not block.
+func (sh *Shard) Follow(epoch int32) {
+	sh.changeRole(func(sh *Shard, d *deliverer) {
+		sh.following.Store(true)
+		sh.leaderEpoch.Store(max(epoch, sh.leaderEpoch.Load()))
+		sh.epochsLocked().undo(sh.next)
+		sh.replicatedEnd, sh.holdAcks = 0, false
+		sh.failWaitingLocked(d, ErrNotLeader, nil)
+		d.advanced(sh)
+	})
+}
+
+// Leads tells whether the shard takes appends from producers. It does not block.
+func (sh *Shard) Leads() bool { return !sh.Current().following.Load() }
+
+// EpochStart returns the log end at which leadership last began. That is above the epoch's first record if the shard
+// resumed an epoch after a restart: any record before may have been committed. It does not block.
+func (sh *Shard) EpochStart() int64 { return sh.Current().epochStart.Load() }
+
+// HoldAcks makes every append that is published from now on wait for the high watermark, so that a planned handover loses
+// none. It returns the log end: nothing above it was acknowledged. Switching it off acknowledges the held appends.
+func (sh *Shard) HoldAcks(on bool) (logEnd int64) {
+	sh.changeRole(func(sh *Shard, d *deliverer) {
+		sh.holdAcksLocked(d, on)
+		logEnd = sh.logEnd.Load()
+	})
+	return logEnd
+}
+
+func (sh *Shard) holdAcksLocked(d *deliverer, on bool) {
+	if sh.holdAcks && !on {
+		sh.failWaitingLocked(d, nil, func(a *Append) bool { return !a.RequireHighWatermark })
+	}
+	sh.holdAcks = on
+}
+
+// SetObserver replaces the observer; nil removes it.
+func (sh *Shard) SetObserver(o Observer) {
+	boxed := &o
+	if o == nil {
+		boxed = nil
+	}
+	sh.changeRole(func(sh *Shard, _ *deliverer) { sh.observer.Store(boxed) })
+}
+
+// Cleaned returns the offset below which compaction has removed every superseded record.
+func (sh *Shard) Cleaned() int64 { return max(sh.cleaned.upTo.Load(), sh.logStart.Load()) }
+
+// SetTombstoneBound lets compaction drop tombstones only below offset, the least Cleaned of all replicas. Otherwise a
+// replica that was away would keep the deleted values. Unreplicated lifts the bound.
+func (sh *Shard) SetTombstoneBound(offset int64) {
+	sh.changeRole(func(sh *Shard, _ *deliverer) { sh.tombstoneBound.Store(offset) })
+}
+
+// Tail returns the log end and the leader epoch of the last record, -1 if the log is empty. settled says that no write is
+// pending. It does not block.
+func (sh *Shard) Tail() (end int64, lastEpoch int32, settled bool) {
+	sh = sh.Current()
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	end, lastEpoch = sh.logEnd.Load(), -1
+	if end > sh.logStart.Load() {
+		lastEpoch = sh.epochsLocked().at(end - 1)
+	}
+	return end, lastEpoch, sh.gather == nil && len(sh.pending) == 0
+}
+
+// assumeRole gives a shard its first role, before it is shared.
+func (sh *Shard) assumeRole(spec ShardSpec) {
+	if spec.Replicated {
+		sh.tombstoneBound.Store(0)
+		sh.Follow(spec.LeaderEpoch)
+		return
+	}
+	sh.resumeReplication(sh.logEnd.Load(), Unreplicated)
+	sh.Lead(spec.LeaderEpoch, Unreplicated)
+}
+
+// handOver retires a moved shard in one step. Its copy, which is not shared yet, takes over the role and the waiting appends.
+func (sh *Shard) handOver(to *Shard) {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	to.resumeReplication(sh.highWatermark.Load(), sh.replicatedEnd)
+	to.mu.Lock()
+	defer to.mu.Unlock()
+	to.leaderEpoch.Store(sh.leaderEpoch.Load())
+	to.epochsLocked().epochList = append(epochList(nil), sh.epochsLocked().epochList...)
+	to.following.Store(sh.following.Load())
+	to.epochStart.Store(sh.epochStart.Load())
+	to.tombstoneBound.Store(sh.tombstoneBound.Load())
+	to.observer.Store(sh.observer.Load())
+	to.damage.Store(sh.damage.Load())
+	to.gapsEnd.Store(sh.gapsEnd.Load())
+	to.holdAcks, to.waiting, sh.waiting = sh.holdAcks, sh.waiting, nil
+	sh.successor.Store(to)
+	sh.deleted.Store(true)
+}
