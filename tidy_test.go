@@ -48,6 +48,7 @@ var rooms = []room{
 	{dir: "node/datadir", may: []string{"diskio/.", "engine", "meta/config"}},
 	{dir: "node/quota", may: []string{"meta/cluster"}, pure: true},
 	{dir: "node/work"},
+	{dir: "node/replication", may: []string{"engine/.", "engine/model", "meta/cluster", "meta/config", "netio/peer", "node/replica", "perf/fields"}},
 	{dir: "node/replica", may: []string{"engine/model", "meta/cluster", "meta/controller"}, pure: true},
 	{dir: "kafka", may: []string{"node", "netio", "engine", "meta", "perf"}, packages: append(codecs(), kmsg...)},
 	{dir: "kafka/errcode", may: []string{"node/.", "engine", "meta", "kafka/fetchsession", "kafka/recordbatch"}, packages: kmsg},

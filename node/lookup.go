@@ -49,6 +49,7 @@ type Partition struct {
 	Config      *config.Topic // in force
 	Leader      int32
 	LeaderEpoch int32
+	UnderMinISR bool // acks=all is refused
 }
 
 // State reads the watermarks and checks the leader epoch that the client knows; -1 is unchecked (KIP-320). The errors
@@ -81,6 +82,7 @@ type topicView struct {
 	topic    *cluster.Topic
 	settings *config.Resolver
 	config   *config.Topic
+	minISR   int             // in Lookup.image
 	shards   []*engine.Shard // by partition, filled on demand; nil without a cache
 }
 
@@ -103,14 +105,15 @@ func (l *Lookup) Partition(topic TopicRef, index int32) (Partition, error) {
 	if assigned == nil {
 		return Partition{}, ErrUnknownPartition
 	}
-	p := Partition{Topic: v.topic, Config: v.config, Leader: assigned.Leader, LeaderEpoch: assigned.LeaderEpoch}
+	p := Partition{Topic: v.topic, Config: v.config, LeaderEpoch: assigned.LeaderEpoch, UnderMinISR: assigned.UnderMinISR(v.minISR),
+		Leader: l.node.LeaderOf(model.ShardID{Topic: v.topic.ID, Partition: index}, assigned)}
 	if p.Leader == l.node.ID {
-		p.Shard = l.shard(v, index)
+		if shard := l.shard(v, index); shard != nil && shard.Leads() {
+			p.Shard = shard
+			return p, nil
+		}
 	}
-	if p.Shard == nil {
-		return p, ErrNotLeader
-	}
-	return p, nil
+	return p, ErrNotLeader
 }
 
 func (l *Lookup) view(ref TopicRef) (*topicView, error) {
@@ -132,6 +135,9 @@ func (l *Lookup) view(ref TopicRef) (*topicView, error) {
 			v.shards = make([]*engine.Shard, len(topic.Partitions))
 			l.views[topic.ID] = v
 		}
+	}
+	if l.node.Clustered() {
+		v.minISR = image.MinISR(topic)
 	}
 	l.last, l.image = v, image
 	return v, nil

@@ -9,23 +9,29 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/meta"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
+	"millrace/netio/peer"
+	"millrace/node/control"
 	"millrace/node/datadir"
 	"millrace/node/quota"
+	"millrace/node/replication"
 	"millrace/node/work"
 )
 
 // anonymous is the user of every client while there are no logins.
 const anonymous = "ANONYMOUS"
 
-// Options are the parts that a Node is made of. All are required.
+// Options are the parts that a Node is made of. All but Peers are required.
 type Options struct {
 	Config     *config.Broker     // as read at the start; Node.Settings has what can change
 	Advertised []cluster.Endpoint // one per listener
 	Dirs       *datadir.Set       // opened
 	Cluster    *cluster.Machine
 	Controller *cluster.Client // proposes changes of Cluster
+	Raft       *meta.Node
+	Peers      *peer.Network // nil for a broker alone
 	Logger     *slog.Logger
 }
 
@@ -37,6 +43,12 @@ type Node struct {
 	Quotas      *quota.Limiter
 	Clients     Clients
 	Work        *work.Scheduler
+
+	// Set by Join; nil for a broker alone.
+	Control     *control.Agent
+	Replication *replication.Replicator
+	session     cluster.Session
+	newcomer    bool // this is its first run in a cluster
 
 	settings   atomic.Pointer[config.Resolver]
 	reconciler *reconciler
@@ -54,7 +66,7 @@ func New(o Options) *Node {
 	n := &Node{Options: o, ID: o.Config.NodeID, static: o.Config, ProducerIDs: cluster.NewProducerIDs(o.Controller), Work: work.New()}
 	n.Quotas = quota.New(quota.Options{User: anonymous, Rates: quota.Windows(o.Config.QuotaWindows),
 		Mutations: quota.Windows(o.Config.MutationWindows), Now: time.Now})
-	n.reconciler = newReconciler(n.ID, o.Dirs, o.Logger)
+	n.reconciler = newReconciler(n)
 	o.Cluster.OnChange(n.onChange)
 	return n
 }
@@ -65,13 +77,31 @@ func (n *Node) onChange(d cluster.Delta) {
 		n.resolveSettings(d.Image)
 	}
 	n.reconciler.apply(d, n.Settings())
+	if n.Replication != nil {
+		n.Replication.Apply(d, n.Settings())
+	}
 	if d.Quotas {
 		n.Quotas.Set(d.Image)
 	}
 }
 
-// Close waits for queued deletions of shards. Call it before the directories are closed.
-func (n *Node) Close() { n.reconciler.close() }
+// everyTopic is a change that names all topics.
+func everyTopic(image *cluster.Image) cluster.Delta {
+	d := cluster.Delta{Image: image}
+	for t := range image.Topics {
+		d.Topics = append(d.Topics, cluster.TopicChange{Old: t, New: t})
+	}
+	return d
+}
+
+// Close ends replication and waits for queued deletions of shards. Call it before the directories are closed.
+func (n *Node) Close() {
+	if n.Replication != nil {
+		n.Control.Close()
+		n.Replication.Close()
+	}
+	n.reconciler.close()
+}
 
 // Image returns the newest cluster state. It costs one atomic load.
 func (n *Node) Image() *cluster.Image { return n.Cluster.Image() }
@@ -84,17 +114,17 @@ type Endpoint struct {
 	Rack string // empty: none
 }
 
-// Endpoints returns the brokers that have a listener of that name, ordered by id. This broker is among them even if
-// the image does not have its registration yet.
+// Endpoints returns the live brokers that have a listener of that name, ordered by id. This broker is among them unless
+// it is stopping.
 func (n *Node) Endpoints(image *cluster.Image, listener string) []Endpoint {
 	list := make([]Endpoint, 0, len(image.Brokers())+1)
 	for _, e := range n.Advertised {
-		if e.Listener == listener {
+		if self := image.Broker(n.ID); e.Listener == listener && (self == nil || !self.Stopped) {
 			list = append(list, Endpoint{n.ID, e.Host, e.Port, n.Config.Rack})
 		}
 	}
 	for _, b := range image.Brokers() {
-		if e, ok := b.Endpoint(listener); ok && b.NodeID != n.ID {
+		if e, ok := b.Endpoint(listener); ok && b.NodeID != n.ID && !b.Fenced {
 			list = append(list, Endpoint{b.NodeID, e.Host, e.Port, b.Rack})
 		}
 	}
@@ -102,11 +132,11 @@ func (n *Node) Endpoints(image *cluster.Image, listener string) []Endpoint {
 	return list
 }
 
-// OfflineReplicas returns a partition's replicas on brokers that are not registered.
+// OfflineReplicas returns a partition's replicas on brokers that are fenced or not registered.
 func OfflineReplicas(image *cluster.Image, p *cluster.Partition) []int32 {
 	var offline []int32
 	for _, id := range p.Replicas {
-		if image.Broker(id) == nil {
+		if !image.Live(id) {
 			offline = append(offline, id)
 		}
 	}

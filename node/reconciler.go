@@ -2,7 +2,7 @@ package node
 
 import (
 	"fmt"
-	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 
@@ -10,42 +10,37 @@ import (
 	"millrace/engine/model"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
-	"millrace/node/datadir"
 )
 
 // reconciler makes the engine's shards follow the cluster state: those that this node is a replica of exist, with the
 // epoch and configs of their topic; others do not.
 type reconciler struct {
-	nodeID  int32
-	dirs    *datadir.Set
-	log     *slog.Logger
+	node    *Node
 	started bool // the first delta, which holds everything from before the start, was applied
 
 	// Deleting shards and fsyncing the placement of new ones wait for the disk, which the goroutine that applies Raft
 	// entries must not do. Both are queued for run.
-	mu      sync.Mutex
-	dropped []model.ShardID
-	made    bool
-	wake    chan struct{}
-	stop    chan struct{} // closed by close
-	ended   sync.WaitGroup
+	mu       sync.Mutex
+	dropping map[model.ShardID]bool // true: it was assigned here again, and is created once it is gone
+	made     bool
+	wake     chan struct{}
+	stop     chan struct{} // closed by close
+	ended    sync.WaitGroup
 }
 
-func newReconciler(nodeID int32, dirs *datadir.Set, log *slog.Logger) *reconciler {
-	r := &reconciler{nodeID: nodeID, dirs: dirs, log: log, wake: make(chan struct{}, 1), stop: make(chan struct{})}
+func newReconciler(n *Node) *reconciler {
+	r := &reconciler{node: n, dropping: map[model.ShardID]bool{}, wake: make(chan struct{}, 1), stop: make(chan struct{})}
 	r.ended.Go(r.run)
 	return r
 }
 
 func (r *reconciler) apply(d cluster.Delta, settings *config.Resolver) {
-	for _, change := range d.Topics {
-		r.follow(change, settings)
-	}
+	changes := d.Topics
 	if d.BrokerConfigs { // they hold the defaults of every topic
-		d.Image.Topics(func(t *cluster.Topic) bool {
-			r.follow(cluster.TopicChange{Old: t, New: t}, settings)
-			return true
-		})
+		changes = slices.Concat(changes, everyTopic(d.Image).Topics)
+	}
+	for _, change := range changes {
+		r.follow(change, settings)
 	}
 	r.started = true
 }
@@ -53,7 +48,7 @@ func (r *reconciler) apply(d cluster.Delta, settings *config.Resolver) {
 func (r *reconciler) follow(change cluster.TopicChange, resolver *config.Resolver) {
 	if change.Old != nil {
 		for p := range change.Old.Partitions {
-			if change.New == nil || !r.hosts(change.New, int32(p)) {
+			if r.hosts(change.Old, int32(p)) && (change.New == nil || !r.hosts(change.New, int32(p))) {
 				r.drop(model.ShardID{Topic: change.Old.ID, Partition: int32(p)})
 			}
 		}
@@ -71,25 +66,64 @@ func (r *reconciler) follow(change cluster.TopicChange, resolver *config.Resolve
 
 func (r *reconciler) hosts(t *cluster.Topic, partition int32) bool {
 	p := t.Partition(partition)
-	return p != nil && slices.Contains(p.Replicas, r.nodeID)
+	return p != nil && slices.Contains(p.Replicas, r.node.ID)
 }
 
 func (r *reconciler) ensure(t *cluster.Topic, partition int32, settings *config.Topic) {
 	id, epoch := model.ShardID{Topic: t.ID, Partition: partition}, t.Partitions[partition].LeaderEpoch
-	if sh := r.dirs.Shard(id); sh != nil {
-		sh.Lead(epoch, engine.Unreplicated)
+	if r.afterDrop(id) {
+		return
+	}
+	if sh := r.node.Dirs.Shard(id); sh != nil {
+		if !r.node.Clustered() { // in a cluster replication gives the roles
+			sh.Lead(epoch, engine.Unreplicated)
+		}
 		sh.SetConfig(settings)
 		return
 	}
-	if _, err := r.dirs.Ensure(id, engine.ShardSpec{TopicName: t.Name, LeaderEpoch: epoch, Config: settings}, !r.started); err != nil {
+	if _, err := r.node.Dirs.Ensure(id, engine.ShardSpec{TopicName: t.Name, LeaderEpoch: epoch, Config: settings, Replicated: r.node.Clustered()}, !r.started); err != nil {
 		// Clients get an error for this partition; the others go on.
-		r.log.Error("partition cannot be served", "topic", t.Name, "partition", partition, "shard", id.String(), "err", err)
+		r.node.Logger.Error("partition cannot be served", "topic", t.Name, "partition", partition, "shard", id.String(), "err", err)
 	}
 	r.later(func() { r.made = true })
 }
 
 func (r *reconciler) drop(id model.ShardID) {
-	r.later(func() { r.dropped = append(r.dropped, id) })
+	r.later(func() { r.dropping[id] = false })
+}
+
+// afterDrop reports whether a shard's previous copy is still being deleted, and has the shard ensured after that.
+func (r *reconciler) afterDrop(id model.ShardID) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, dropping := r.dropping[id]
+	if dropping {
+		r.dropping[id] = true
+	}
+	return dropping
+}
+
+// shard returns a shard that is not about to be deleted, or nil.
+func (r *reconciler) shard(id model.ShardID) *engine.Shard {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if _, dropping := r.dropping[id]; dropping {
+		return nil
+	}
+	return r.node.Dirs.Shard(id)
+}
+
+func (r *reconciler) dropped(ids []model.ShardID) {
+	again := false
+	r.mu.Lock()
+	for _, id := range ids {
+		again = again || r.dropping[id]
+		delete(r.dropping, id)
+	}
+	r.mu.Unlock()
+	if again {
+		r.node.Cluster.Between(func(image *cluster.Image) { r.node.onChange(everyTopic(image)) })
+	}
 }
 
 // later notes what run is to do.
@@ -112,15 +146,16 @@ func (r *reconciler) run() {
 			stopped = true
 		}
 		r.mu.Lock()
-		ids, made := r.dropped, r.made
-		r.dropped, r.made = nil, false
+		ids, made := slices.Collect(maps.Keys(r.dropping)), r.made
+		r.made = false
 		r.mu.Unlock()
 		if made {
-			r.dirs.SyncRecords(r.log)
+			r.node.Dirs.SyncRecords(r.node.Logger)
 		}
-		if err := r.dirs.Drop(ids); err != nil {
-			r.log.Error("shards not deleted; the next start does it", "err", err)
+		if err := r.node.Dirs.Drop(ids); err != nil {
+			r.node.Logger.Error("shards not deleted; the next start does it", "err", err)
 		}
+		r.dropped(ids)
 	}
 }
 
@@ -130,13 +165,18 @@ func (r *reconciler) close() {
 	r.ended.Wait()
 }
 
-// RemoveOrphans deletes the shards on disk whose topics were deleted. A shard with records whose topic the cluster state
-// has never heard of is only set aside, since the state may be older than the shard.
+// RemoveOrphans deletes the shards on disk whose topics were deleted, or that were reassigned to other brokers. A shard with
+// records whose topic the cluster state has never heard of is only set aside, since the state may be older than the shard.
 func (n *Node) RemoveOrphans() error {
 	deleted := n.Image().Deleted()
 	gone := make(map[model.TopicID]bool, len(deleted))
 	for _, id := range deleted {
 		gone[id] = true
+	}
+	if n.Clustered() {
+		for topic := range n.Image().Topics {
+			gone[topic.ID] = true
+		}
 	}
 	orphans := 0
 	for _, store := range n.Dirs.Stores() {

@@ -9,10 +9,10 @@ import (
 )
 
 func TestCloseWaitsForQueuedDeletions(t *testing.T) {
-	r := newReconciler(1, &datadir.Set{}, slog.New(slog.DiscardHandler))
+	r := newReconciler(&Node{ID: 1, Options: Options{Dirs: &datadir.Set{}, Logger: slog.New(slog.DiscardHandler)}})
 	r.drop(model.ShardID{})
 	r.close()
-	if len(r.dropped) != 0 {
+	if len(r.dropping) != 0 {
 		t.Error("close did not wait for what was queued")
 	}
 }

@@ -13,7 +13,11 @@ const ReservedTopic = "__cluster_metadata"
 
 // NewTopic returns a topic to create, with a fresh id and this broker's default partitions and replication factor.
 func (n *Node) NewTopic(name string) cluster.NewTopic {
-	return cluster.NewTopic{Name: name, ID: newTopicID(), Partitions: n.Config.NumPartitions, ReplicationFactor: n.Config.DefaultReplicationFactor}
+	factor := n.Config.DefaultReplicationFactor
+	if n.Clustered() && !n.Config.ReplicationFactorSet {
+		factor = int16(min(3, len(n.Raft.Members())))
+	}
+	return cluster.NewTopic{Name: name, ID: newTopicID(), Partitions: n.Config.NumPartitions, ReplicationFactor: factor}
 }
 
 // newTopicID returns a random id. Ids whose text begins with a dash are passed over, as in Kafka, since
@@ -31,7 +35,7 @@ func newTopicID() model.TopicID {
 // CreateTopics creates topics, or with validateOnly tells whether they could be created. It blocks until their shards
 // can be used.
 func (n *Node) CreateTopics(ctx context.Context, command cluster.CreateTopics, validateOnly bool) ([]cluster.CreateTopicResult, error) {
-	_, cordoned := n.Dirs.Cordoned(nil)
+	cordoned := n.cordoned()
 	if !validateOnly && !cordoned {
 		return n.Controller.CreateTopics(ctx, command)
 	}
@@ -44,7 +48,7 @@ func (n *Node) CreateTopics(ctx context.Context, command cluster.CreateTopics, v
 
 // CreatePartitions is CreateTopics for more partitions of existing topics.
 func (n *Node) CreatePartitions(ctx context.Context, command cluster.CreatePartitions, validateOnly bool) ([]cluster.Outcome, error) {
-	_, cordoned := n.Dirs.Cordoned(nil)
+	cordoned := n.cordoned()
 	if !validateOnly && !cordoned {
 		return n.Controller.CreatePartitions(ctx, command)
 	}
@@ -53,6 +57,12 @@ func (n *Node) CreatePartitions(ctx context.Context, command cluster.CreateParti
 		refuseCordoned(&outcomes[i], cordoned)
 	}
 	return outcomes, nil
+}
+
+// cordoned reports whether a broker alone takes no partitions. In a cluster the placement avoids such brokers.
+func (n *Node) cordoned() bool {
+	_, all := n.Dirs.Cordoned(nil)
+	return all && !n.Clustered()
 }
 
 // refuseCordoned fails an otherwise valid change when no directory takes new partitions (KIP-1066).

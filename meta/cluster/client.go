@@ -24,6 +24,9 @@ func NewClient(proposer Proposer, machine uint8, state *Machine) *Client {
 	return &Client{proposer: proposer, machine: machine, state: state}
 }
 
+// Through returns a client of the same machine that proposes in another way.
+func (c *Client) Through(proposer Proposer) *Client { return NewClient(proposer, c.machine, c.state) }
+
 // Image returns the newest image of this node.
 func (c *Client) Image() *Image { return c.state.Image() }
 

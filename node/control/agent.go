@@ -1,0 +1,100 @@
+package control
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/meta"
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+	"millrace/netio/peer"
+)
+
+// Options are what an Agent works with. All are required.
+type Options struct {
+	Session  cluster.Session
+	Config   config.Cluster
+	Raft     *meta.Node
+	Peers    *peer.Network
+	Client   *cluster.Client
+	Address  func(nodeID int32) string // of a node's peer port
+	Shard    func(model.ShardID) *engine.Shard
+	Settings func() *config.Resolver
+	Traits   func() cluster.Traits
+	Logger   *slog.Logger
+}
+
+// Agent is one broker's part in the control plane. It is safe for concurrent use.
+type Agent struct {
+	o       Options
+	began   time.Time
+	ctx     context.Context
+	stop    context.CancelFunc
+	workers sync.WaitGroup
+
+	lease   atomic.Pointer[lease]
+	refused sync.Map             // node id -> time.Duration at which its port last refused
+	term    atomic.Pointer[term] // nil unless this node is the controller
+	queries sync.Map             // name -> queryHandler
+}
+
+// New returns the agent of a registered broker. It acts as the controller whenever its node leads Raft.
+func New(o Options) *Agent {
+	a := &Agent{o: o, began: time.Now()}
+	a.ctx, a.stop = context.WithCancel(context.Background())
+	a.lease.Store(&lease{grantor: cluster.NoLeader})
+	Answer(a, tailsQuery, a.localTails)
+	o.Peers.Handle(peer.Query, a.serveQuery)
+	o.Peers.Handle(peer.Control, a.serveHeartbeats)
+	a.workers.Go(a.runTerms)
+	return a
+}
+
+// Start begins the heartbeats, which unfence the broker.
+func (a *Agent) Start() {
+	a.workers.Go(a.runHeartbeats)
+	a.workers.Go(a.runProbes)
+}
+
+// Close stops the agent.
+func (a *Agent) Close() {
+	a.stop()
+	a.workers.Wait()
+}
+
+func (a *Agent) now() time.Duration { return time.Since(a.began) }
+
+// untilLeadershipChanges returns a context that ends when Raft has another leader, or none.
+func (a *Agent) untilLeadershipChanges() (context.Context, context.CancelFunc) {
+	changed := a.o.Raft.LeadershipChanged()
+	ctx, cancel := context.WithCancel(a.ctx)
+	a.workers.Go(func() {
+		select {
+		case <-changed:
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+	return ctx, cancel
+}
+
+// refuses reports whether a node's host says that its process is gone.
+func (a *Agent) refuses(ctx context.Context, nodeID int32) bool {
+	ctx, cancel := context.WithTimeout(ctx, a.o.Config.HeartbeatInterval)
+	defer cancel()
+	return a.o.Peers.Refuses(ctx, a.o.Address(nodeID))
+}
+
+// sleep reports whether ctx outlived the pause.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}

@@ -1,0 +1,139 @@
+package control
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"millrace/engine/model"
+	"millrace/meta/cluster"
+	"millrace/meta/controller"
+)
+
+const tailsQuery = "tails"
+
+// runElections makes the elections that the state machine cannot: by longest log, and back to preferred replicas.
+func (t *term) runElections() {
+	a := t.a
+	rebalancer := controller.NewRebalancer(a.o.Config.LeaderImbalanceCheck, a.now())
+	var settled *cluster.Image // has no partition to elect for
+	for sleep(t.ctx, 2*reviewEvery) {
+		image := t.client.Image()
+		if image != settled && !t.electOffline(image) {
+			settled = image
+		}
+		if !a.o.Config.AutoLeaderRebalance {
+			continue
+		}
+		if ids := rebalancer.Due(image, a.now()); len(ids) > 0 {
+			_, _ = t.client.Operate(t.ctx, cluster.PreferLeaders{IDs: ids}) // the next check retries
+		}
+	}
+}
+
+// electOffline reports whether it found a partition to elect for.
+func (t *term) electOffline(image *cluster.Image) bool {
+	var ids []model.ShardID
+	unclean := map[model.TopicID]bool{}
+	for topic := range image.Topics {
+		for i := range topic.Partitions {
+			p := &topic.Partitions[i]
+			if _, known := unclean[topic.ID]; p.Leader == cluster.NoLeader && !known {
+				unclean[topic.ID] = t.a.o.Settings().Topic(topic.Configs).UncleanLeaderElection
+			}
+			if p.Leader == cluster.NoLeader && controller.Comparable(image, p, unclean[topic.ID]) {
+				ids = append(ids, model.ShardID{Topic: topic.ID, Partition: int32(i)})
+			}
+		}
+	}
+	if ids == nil {
+		return false
+	}
+	elections := t.a.compareLogs(t.ctx, image, ids, func(id model.TopicID) bool { return unclean[id] })
+	if elections = slices.DeleteFunc(elections, func(e cluster.Election) bool { return e.Leader.NodeID == cluster.NoLeader }); len(elections) > 0 {
+		_, _ = t.a.elect(t.ctx, t.client, image, elections) // the next round retries
+	}
+	return true
+}
+
+// ElectUnclean gives each offline partition the live replica with the longest log as its leader.
+func (a *Agent) ElectUnclean(ctx context.Context, ids []model.ShardID) ([]cluster.Outcome, error) {
+	if err := a.o.Raft.Barrier(ctx); err != nil {
+		return nil, err
+	}
+	image := a.o.Client.Image()
+	return a.elect(ctx, a.o.Client, image, a.compareLogs(ctx, image, ids, func(model.TopicID) bool { return true }))
+}
+
+func (a *Agent) elect(ctx context.Context, client *cluster.Client, image *cluster.Image, elections []cluster.Election) ([]cluster.Outcome, error) {
+	outcomes, err := client.Operate(ctx, cluster.ElectLeaders{Elections: elections})
+	for i, outcome := range outcomes {
+		if e := elections[i]; !outcome.Failed() {
+			a.o.Logger.Warn("no eligible replica: the longest log leads, records may be lost",
+				"topic", image.TopicByID(e.ID.Topic).Name, "partition", e.ID.Partition, "leader", e.Leader.NodeID)
+		}
+	}
+	return outcomes, err
+}
+
+// compareLogs returns an election for each partition, with NoLeader where none can be chosen.
+func (a *Agent) compareLogs(ctx context.Context, image *cluster.Image, ids []model.ShardID, unclean func(model.TopicID) bool) []cluster.Election {
+	tails := a.collectTails(ctx, image, ids)
+	elections := make([]cluster.Election, len(ids))
+	for i, id := range ids {
+		elections[i] = cluster.Election{ID: id, Leader: cluster.Session{NodeID: cluster.NoLeader}}
+		if _, p := image.Partition(id); p != nil {
+			slices.SortFunc(tails[i], func(a, b controller.Tail) int {
+				return slices.Index(p.Replicas, a.NodeID) - slices.Index(p.Replicas, b.NodeID)
+			})
+			if leader, ok := controller.Longest(image, p, tails[i], unclean(id.Topic)); ok {
+				elections[i].Leader, elections[i].PartitionEpoch = leader, p.PartitionEpoch
+			}
+		}
+	}
+	return elections
+}
+
+// collectTails asks the live replicas of offline partitions where their logs end.
+func (a *Agent) collectTails(ctx context.Context, image *cluster.Image, ids []model.ShardID) [][]controller.Tail {
+	asked, places := map[int32][]model.ShardID{}, map[int32][]int{}
+	for i, id := range ids {
+		if _, p := image.Partition(id); p != nil && p.Leader == cluster.NoLeader {
+			for _, nodeID := range p.Replicas {
+				asked[nodeID], places[nodeID] = append(asked[nodeID], id), append(places[nodeID], i)
+			}
+		}
+	}
+	tails := make([][]controller.Tail, len(ids))
+	var mu sync.Mutex
+	var queries sync.WaitGroup
+	for nodeID, ids := range asked {
+		queries.Go(func() {
+			var got []controller.Tail
+			if !image.Live(nodeID) || a.Ask(ctx, nodeID, tailsQuery, ids, &got) != nil || len(got) != len(ids) {
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			for i, place := range places[nodeID] {
+				tails[place] = append(tails[place], got[i])
+			}
+		})
+	}
+	queries.Wait()
+	return tails
+}
+
+func (a *Agent) localTails(ctx context.Context, ids []model.ShardID) ([]controller.Tail, error) {
+	if err := a.o.Raft.Barrier(ctx); err != nil { // the logs stop moving once this broker knows that they have no leader
+		return nil, err
+	}
+	tails := make([]controller.Tail, len(ids))
+	for i, id := range ids {
+		tails[i] = controller.Tail{Session: a.o.Session, LastEpoch: -1, LogEnd: -1}
+		if shard := a.o.Shard(id); shard != nil && !shard.State().Quarantined {
+			tails[i].LogEnd, tails[i].LastEpoch, _ = shard.Tail()
+		}
+	}
+	return tails, nil
+}

@@ -1,0 +1,142 @@
+package control
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"sync"
+	"time"
+
+	"millrace/meta/cluster"
+	"millrace/netio/peer"
+)
+
+// A heartbeat is a frame with the broker epoch. The controller echoes it, or closes the link.
+
+const heartbeatRetry = 20 * time.Millisecond
+
+// lease is the time during which the controller does not fence this broker for silence.
+type lease struct {
+	until   time.Duration
+	grantor int32
+}
+
+// Leased reports whether the broker may trust its image about what it leads. It reads the clock, so a process that was
+// frozen finds out before it answers. Only acks=1 and the freshness of reads depend on it.
+func (a *Agent) Leased() bool { return a.now() < a.lease.Load().until }
+
+// Dead reports whether a node's port refused a moment ago. It is known only around the end of the lease.
+func (a *Agent) Dead(nodeID int32) bool {
+	at, ok := a.refused.Load(nodeID)
+	return ok && a.now()-at.(time.Duration) < 3*a.o.Config.HeartbeatInterval
+}
+
+func (a *Agent) runHeartbeats() {
+	for pause := heartbeatRetry; a.ctx.Err() == nil; {
+		ctx, cancel := a.untilLeadershipChanges()
+		before := a.lease.Load()
+		if leader, ok := a.o.Raft.Leader(); ok {
+			a.o.Logger.Debug("heartbeats interrupted", "controller", leader, "err", a.heartbeatTo(ctx, leader))
+		}
+		if !sleep(ctx, pause) || a.lease.Load() != before {
+			pause = heartbeatRetry
+		} else {
+			pause = min(pause+heartbeatRetry, a.o.Config.HeartbeatInterval)
+		}
+		cancel()
+	}
+}
+
+func (a *Agent) heartbeatTo(ctx context.Context, controller int32) error {
+	var conn *peer.Conn // nil: this node is the controller
+	if controller != a.o.Session.NodeID {
+		dialing, cancel := context.WithTimeout(ctx, a.o.Config.SessionTimeout/2)
+		defer cancel()
+		var err error
+		if conn, err = a.o.Peers.Dial(dialing, a.o.Address(controller), peer.Control); err != nil {
+			return err
+		}
+		context.AfterFunc(ctx, func() { conn.Close() })
+	}
+	for {
+		began := a.now()
+		if err := a.heartbeat(ctx, conn); err != nil {
+			return err
+		}
+		a.lease.Store(&lease{began + a.o.Config.SessionTimeout, controller})
+		if !sleep(ctx, began+a.o.Config.HeartbeatInterval-a.now()) {
+			return ctx.Err()
+		}
+	}
+}
+
+// heartbeat passes a barrier first: a broker that cannot apply the cluster state must not count as alive, and a deposed
+// controller must not grant a lease.
+func (a *Agent) heartbeat(ctx context.Context, conn *peer.Conn) error {
+	deadline := time.Now().Add(a.o.Config.SessionTimeout)
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	if err := a.o.Raft.Barrier(ctx); err != nil {
+		return err
+	}
+	if b, traits := a.o.Client.Image().Broker(a.o.Session.NodeID), a.o.Traits(); b != nil && b.Traits != traits {
+		_, _ = a.o.Client.Operate(ctx, cluster.UpdateBroker{Broker: a.o.Session, Traits: traits}) // the next heartbeat retries
+	}
+	if conn == nil {
+		return a.takeHeartbeat(a.o.Session)
+	}
+	if err := errors.Join(conn.SetReadDeadline(deadline), conn.Send(binary.AppendVarint(nil, a.o.Session.Epoch))); err != nil {
+		return err
+	}
+	_, err := conn.Receive(nil)
+	return err
+}
+
+func (a *Agent) serveHeartbeats(conn *peer.Conn) {
+	session := cluster.Session{NodeID: conn.Remote().NodeID}
+	for {
+		frame, err := conn.Receive(nil)
+		if err != nil {
+			break
+		}
+		session.Epoch, _ = binary.Varint(frame)
+		if a.takeHeartbeat(session) != nil {
+			return
+		}
+		if conn.Send(frame) != nil {
+			break
+		}
+	}
+	if t := a.term.Load(); t != nil {
+		t.probe(session)
+	}
+}
+
+// runProbes finds out which nodes are dead while the lease is running out, and reports its loss and return.
+func (a *Agent) runProbes() {
+	interval := a.o.Config.HeartbeatInterval
+	for leased := true; sleep(a.ctx, interval); {
+		l := a.lease.Load()
+		if was := leased; l.grantor != cluster.NoLeader {
+			if leased = a.Leased(); was && !leased {
+				a.o.Logger.Warn("no contact with a controller: partitions that another broker could lead answer NOT_LEADER_OR_FOLLOWER")
+			} else if leased && !was {
+				a.o.Logger.Info("contact with the controller is back")
+			}
+		}
+		if l.until-a.now() > 3*interval {
+			continue
+		}
+		var probes sync.WaitGroup
+		for _, b := range a.o.Client.Image().Brokers() {
+			probes.Go(func() {
+				if began := a.now(); a.refuses(a.ctx, b.NodeID) {
+					a.refused.Store(b.NodeID, began)
+				} else {
+					a.refused.Delete(b.NodeID)
+				}
+			})
+		}
+		probes.Wait()
+	}
+}

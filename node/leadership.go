@@ -1,0 +1,93 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"millrace/engine/model"
+	"millrace/meta/cluster"
+	"millrace/node/replication"
+)
+
+// LeaderOf returns the leader that clients are to be told. A broker that is cut off from the controller does not name itself
+// where another may have taken over. It does not block.
+func (n *Node) LeaderOf(id model.ShardID, p *cluster.Partition) int32 {
+	if n.Control == nil || p.Leader != n.ID || n.Control.Leased() || n.Replication.Undisputed(id, n.Control.Dead) {
+		return p.Leader
+	}
+	return cluster.NoLeader
+}
+
+// ControllerID returns the Raft leader, which also coordinates all groups, or NoLeader.
+func (n *Node) ControllerID() int32 {
+	if !n.Clustered() {
+		return n.ID
+	}
+	if id, ok := n.Raft.Leader(); ok {
+		return id
+	}
+	return cluster.NoLeader
+}
+
+// ElectPreferred hands partitions to their first replicas, and waits until those lead.
+func (n *Node) ElectPreferred(ctx context.Context, ids []model.ShardID) ([]cluster.Outcome, error) {
+	outcomes, err := n.Controller.Operate(ctx, cluster.PreferLeaders{IDs: ids})
+	for i := 0; err == nil && i < len(ids); i++ {
+		err = poll(ctx, func() bool {
+			image := n.Image()
+			topic, p := image.Partition(ids[i])
+			if outcomes[i].Failed() || p != nil && p.Leader == p.Replicas[0] {
+				return true
+			}
+			if p == nil || p.Successor(image.MinISR(topic)) == cluster.NoLeader {
+				outcomes[i] = cluster.Outcome{Code: cluster.ErrPreferredUnavailable, Message: "the preferred replica left the ISR"}
+			}
+			return outcomes[i].Failed()
+		})
+	}
+	return outcomes, err
+}
+
+// ElectUnclean gives each offline partition the live replica with the longest log as its leader.
+func (n *Node) ElectUnclean(ctx context.Context, ids []model.ShardID) ([]cluster.Outcome, error) {
+	if n.Clustered() {
+		return n.Control.ElectUnclean(ctx, ids)
+	}
+	elections := make([]cluster.Election, len(ids))
+	for i, id := range ids {
+		elections[i].ID = id
+	}
+	return n.Image().Check(cluster.ElectLeaders{Elections: elections})
+}
+
+// AwaitLogStart waits until the live followers of a partition that this broker leads have deleted what is below offset.
+func (n *Node) AwaitLogStart(ctx context.Context, id model.ShardID, offset int64) error {
+	if !n.Clustered() {
+		return nil
+	}
+	leads := true
+	err := poll(ctx, func() bool {
+		var followers []replication.Follower
+		followers, leads = n.Replication.Followers(id)
+		return !slices.ContainsFunc(followers, func(f replication.Follower) bool {
+			return f.LogStart < offset && n.Image().Live(f.NodeID) && (f.InSync || f.Connected)
+		})
+	})
+	if !leads {
+		return ErrNotLeader
+	}
+	return err
+}
+
+// poll waits for a condition of a rare operation.
+func poll(ctx context.Context, done func() bool) error {
+	for pause := time.Millisecond; !done(); pause = min(2*pause, 20*time.Millisecond) {
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,154 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"millrace/engine/model"
+	"millrace/meta"
+	"millrace/meta/cluster"
+	"millrace/node/control"
+	"millrace/node/datadir"
+	"millrace/node/replication"
+)
+
+const (
+	foundersWait = 2 * time.Second         // for the other founders to register
+	leaveWait    = 1500 * time.Millisecond // for each step of a clean stop that needs other nodes
+)
+
+// Clustered reports whether the broker is a member of a cluster rather than alone.
+func (n *Node) Clustered() bool { return n.Peers != nil }
+
+// Join registers a member whose image is up to date, and starts replication. Until then its shards lead nothing.
+func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.RegisterBroker, levelMax cluster.Level) error {
+	registration := cluster.RegisterMember{RegisterBroker: broker, Traits: n.traits(), LevelMax: levelMax}
+	n.Cluster.Between(func(image *cluster.Image) { n.addEvidence(&registration, image) })
+	registered, err := client.RegisterMember(ctx, registration)
+	if err = errors.Join(err, registered.Err()); err != nil {
+		return fmt.Errorf("register broker: %w", err)
+	}
+	if err := n.Dirs.Registered(registered.Epoch); err != nil {
+		n.Logger.Warn("registration not recorded: after the next start these replicas have to catch up before they lead", "err", err)
+	}
+	n.session = cluster.Session{NodeID: n.ID, Epoch: registered.Epoch}
+	n.Control = control.New(control.Options{Session: n.session, Config: n.Config.Cluster, Raft: n.Raft, Peers: n.Peers, Client: n.Controller,
+		Address: n.peerAddress, Shard: n.reconciler.shard, Settings: n.Settings, Traits: n.traits, Logger: n.Logger})
+	n.Cluster.Between(func(image *cluster.Image) {
+		n.Replication = replication.New(replication.Options{Session: n.session, Config: n.Config.Cluster, Peers: n.Peers,
+			Address: n.peerAddress, Shard: n.reconciler.shard, Controller: n.Controller, Logger: n.Logger})
+		n.Replication.Apply(everyTopic(image), n.Settings())
+	})
+	return nil
+}
+
+// addEvidence says which logs still have all that this broker confirmed in its last run.
+func (n *Node) addEvidence(r *cluster.RegisterMember, image *cluster.Image) {
+	previous := image.Broker(n.ID)
+	n.newcomer = previous == nil || previous.LevelMax < cluster.LevelCluster
+	if previous == nil {
+		return
+	}
+	var intact, lost []model.ShardID
+	for topic := range image.Topics {
+		for i := range topic.Partitions {
+			id := model.ShardID{Topic: topic.ID, Partition: int32(i)}
+			if !slices.Contains(topic.Partitions[i].Replicas, n.ID) {
+				continue
+			}
+			shard, evidence := n.Dirs.Shard(id), n.Dirs.Evidence(id, previous.Epoch)
+			if shard != nil && (evidence == datadir.Intact || evidence == datadir.Synced && shard.Config().FlushMessages == 1) {
+				intact = append(intact, id)
+			} else {
+				lost = append(lost, id)
+			}
+		}
+	}
+	r.PreviousEpoch, r.Intact, r.Except = previous.Epoch, true, lost
+	if len(intact) < len(lost) {
+		r.Intact, r.Except = false, intact
+	}
+	if len(lost) > 0 && !n.newcomer {
+		n.Logger.Warn("replicas may have lost records by a reboot, damage or a new disk: they catch up before they lead", "partitions", len(lost))
+	}
+}
+
+// Announce tells the controller that the listeners are open, and returns when the broker is unfenced.
+func (n *Node) Announce(ctx context.Context) error {
+	n.Control.Start()
+	if err := poll(ctx, func() bool { return n.Disconnected() == nil }); err != nil {
+		return err
+	}
+	if n.newcomer { // or the first topics would get fewer replicas than the cluster has nodes
+		ctx, cancel := context.WithTimeout(ctx, foundersWait)
+		defer cancel()
+		_ = poll(ctx, func() bool {
+			return !slices.ContainsFunc(n.Raft.Members(), func(m meta.Member) bool { return !n.Image().Live(m.NodeID) })
+		})
+	}
+	return nil
+}
+
+// Disconnected returns why a member that has joined takes no full part in its cluster, or nil.
+func (n *Node) Disconnected() error {
+	switch image := n.Image(); {
+	case !n.Clustered():
+	case !image.Current(n.session):
+		return fmt.Errorf("broker %d was unregistered, or another process registered under its id: stop this one", n.ID)
+	case !n.Control.Leased():
+		return errors.New("no contact with a controller: a majority of the voters must be running and reachable (`millrace cluster status`)")
+	case !image.Live(n.ID):
+		return fmt.Errorf("broker %d is fenced until the controller gets its heartbeat", n.ID)
+	}
+	return nil
+}
+
+// Leave begins a clean stop: other brokers take over Raft and the partitions. It reports whether they did.
+func (n *Node) Leave(ctx context.Context) bool {
+	if n.Replication == nil || !n.Config.Cluster.ControlledShutdown || n.Disconnected() != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, 3*leaveWait)
+	defer cancel()
+	transfer, cancel := context.WithTimeout(ctx, leaveWait)
+	defer cancel()
+	_ = n.Raft.TransferLeadership(transfer) // otherwise the others elect a leader once the port refuses
+	err := n.Raft.Barrier(transfer)
+	if err == nil {
+		n.Replication.Drain(ctx)
+		_, err = n.Controller.Operate(ctx, cluster.FenceBrokers{Brokers: []cluster.Session{n.session}, Stopped: true})
+	}
+	if err != nil {
+		n.Logger.Warn("stopping without a handover: no majority of the voters answers", "err", err)
+		return false
+	}
+	offline := 0
+	for topic := range n.Image().Topics {
+		for _, p := range topic.Partitions {
+			if p.Leader == cluster.NoLeader && p.Eligible(n.ID) {
+				offline++
+			}
+		}
+	}
+	if offline > 0 {
+		n.Logger.Warn("partitions without another in-sync replica are offline until this broker is back", "partitions", offline)
+	}
+	return true
+}
+
+func (n *Node) traits() cluster.Traits {
+	_, cordoned := n.Dirs.Cordoned(nil)
+	return cluster.Traits{MinISR: int32(n.Settings().Topic(nil).MinInsyncReplicas), Cordoned: cordoned}
+}
+
+func (n *Node) peerAddress(nodeID int32) (address string) {
+	for _, m := range n.Raft.Members() {
+		if m.NodeID == nodeID {
+			address = m.Address
+		}
+	}
+	return address
+}

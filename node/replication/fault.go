@@ -1,0 +1,64 @@
+package replication
+
+import (
+	"errors"
+	"log/slog"
+	"time"
+
+	"millrace/engine"
+	"millrace/meta/cluster"
+)
+
+// faultPause keeps a replica out after its fault is gone, so that a nearly full disk does not make the ISR flap.
+const faultPause = 3 * time.Second
+
+// fault is why a replica takes no part. In order: it stops pulling; it resigns from ISR and ELR; if it is damaged, it is
+// emptied and copies the leader. The last eligible replica cannot resign and goes on as well as it can.
+type fault struct {
+	err      error
+	seen     time.Duration
+	resigned bool
+}
+
+func (p *partition) checkFault() {
+	r, self := p.r, p.r.o.Session.NodeID
+	if p.busy || len(p.state.Replicas) == 1 {
+		return
+	}
+	err := p.shard().Fault()
+	if err == nil && errors.Is(p.failure, engine.ErrDiverged) {
+		err = p.failure
+	}
+	if err == nil {
+		if p.fault.err != nil && !r.resigning[p] && r.now()-p.fault.seen > faultPause {
+			p.fault = fault{}
+		}
+		return
+	}
+	if p.fault.err == nil {
+		p.report(slog.LevelWarn, "replica is faulty and leaves the ISR if another can lead", "err", err)
+		p.stopFollowing()
+	}
+	eligible := p.state.Eligible(self)
+	p.fault = fault{err, r.now(), p.fault.resigned && !eligible}
+	switch damaged := errors.Is(err, engine.ErrCorrupt) || errors.Is(err, engine.ErrDiverged); {
+	case p.fault.resigned && damaged && p.state.Leader != cluster.NoLeader:
+		p.heal()
+	case !p.fault.resigned && (damaged || eligible) && r.image.CanResign(&p.state, self):
+		r.resigning[p] = true
+		r.propose.raise()
+	}
+}
+
+func (p *partition) heal() {
+	shard := p.shard()
+	p.busy = true
+	p.r.diskJobLocked(func() error { return shard.Reset(0) }, func(err error) {
+		if err == nil {
+			p.r.Metrics.Resets.Add(1)
+			p.report(slog.LevelWarn, "damaged replica copies its leader", "leader", p.state.Leader)
+			p.fault = fault{}
+		}
+		p.finish(err)
+	})
+}

@@ -1,0 +1,178 @@
+package replication
+
+import (
+	"errors"
+	"log/slog"
+	"time"
+
+	"millrace/engine"
+	"millrace/meta/cluster"
+	"millrace/node/replica"
+)
+
+// following is the state of a partition while another broker leads it.
+type following struct {
+	follower replica.Follower
+	fetcher  *fetcher // that has or gets its pull
+	lane     lane
+	wanted   bool  // a pull is to be sent
+	cleaned  int64 // as in the last pull
+
+	// While busy, an answer is being carried out. The role does not change then, and no pull is sent.
+	busy    bool
+	frame   *frame        // holds the records being written
+	marks   replica.Marks // that came with them
+	failure error         // of the last answer
+
+	logStart int64 // the leader's
+	trimming bool
+}
+
+// pull has the log's end reported to the leader, unless there is nothing to report yet.
+func (p *partition) pull() {
+	if p.gone || p.busy || p.leader != nil || p.state.Leader == cluster.NoLeader || p.fault.err != nil {
+		return
+	}
+	if f := p.r.fetcherFor(route{p.state.Leader, p.lane}); f != p.fetcher || !p.wanted {
+		p.setFetcher(f)
+		p.wanted, f.wanted = true, append(f.wanted, p)
+		f.wake.raise()
+	}
+}
+
+func (p *partition) setFetcher(f *fetcher) {
+	if p.fetcher != nil {
+		p.fetcher.partitions--
+	}
+	if p.fetcher = f; f != nil {
+		f.partitions++
+	}
+}
+
+func (p *partition) stopFollowing() {
+	if f := p.fetcher; f != nil && f.connected {
+		f.withdrawn = (&pull{id: p.id, Pull: replica.Pull{Epoch: p.state.LeaderEpoch}, withdrawn: true}).append(f.withdrawn)
+	}
+	p.follower.Cancel()
+	p.setFetcher(nil)
+	p.lane, p.wanted, p.logStart = liveLane, false, 0
+}
+
+// appendPull encodes the wanted pull.
+func (p *partition) appendPull(dst []byte) []byte {
+	p.wanted = false
+	_, lastEpoch, settled := p.shard().Tail()
+	if !settled { // appends from its time as leader are still being written
+		p.pause(time.Millisecond)
+		return dst
+	}
+	p.r.pulls++
+	out := pull{id: p.id, Pull: p.follower.Pull(p.log, p.r.pulls, p.state.LeaderEpoch, lastEpoch), corrupt: errors.Is(p.failure, engine.ErrCorrupt)}
+	p.cleaned = out.Cleaned
+	return out.append(dst)
+}
+
+// takeAnswer reports whether the answer's records are to be appended, which ends in Stored.
+func (p *partition) takeAnswer(a answer, in *frame) bool {
+	if !p.follower.Accept(a.Answer) {
+		return false
+	}
+	if a.Kind == replica.News {
+		p.adopt(a.Marks)
+		return false
+	}
+	p.busy, p.wanted, p.lane = true, false, a.lane
+	switch {
+	case a.Kind != replica.Records:
+		p.cut(a.Answer)
+	case a.bytes == 0:
+		p.adopt(a.Marks)
+		p.finish(nil)
+	default:
+		p.frame, p.marks = in.hold(), a.Marks
+		return true
+	}
+	return false
+}
+
+// Stored implements engine.Completion.
+func (p *partition) Stored(err error) {
+	p.r.mu.Lock()
+	defer p.r.mu.Unlock()
+	p.frame.release()
+	p.frame = nil
+	if err == nil {
+		p.adopt(p.marks)
+	}
+	p.finish(err)
+}
+
+func (p *partition) adopt(m replica.Marks) {
+	p.follower.Adopt(p.log, m)
+	p.shard().SetTombstoneBound(m.TombstoneBound)
+	p.logStart = m.LogStart
+	p.trim()
+}
+
+// trim follows the leader's log start, beside the appends.
+func (p *partition) trim() {
+	start, high, _ := p.log.Offsets()
+	shard, target := p.shard(), min(p.logStart, high)
+	if p.trimming || target <= start {
+		return
+	}
+	p.trimming = true
+	p.r.diskJobLocked(func() error { return shard.FollowLogStart(target) }, func(err error) {
+		p.trimming = false
+		if err == nil {
+			p.pull() // DeleteRecords waits for it
+		} else {
+			p.cleaned = -1 // the next sweep pulls, and is told again
+		}
+	})
+}
+
+func (p *partition) cut(a replica.Answer) {
+	offset, reset := replica.Cut(p.log, a)
+	_, high, end := p.log.Offsets()
+	level, job, message, count := slog.LevelInfo, p.shard().Truncate, "replica truncates to match the leader", &p.r.Metrics.Truncations
+	if reset {
+		job, message, count = p.shard().Reset, "replica starts over at the leader's log start", &p.r.Metrics.Resets
+	}
+	if offset < high { // after an unclean election
+		level = slog.LevelWarn
+	}
+	count.Add(1)
+	p.report(level, message, "offset", offset, "high_watermark", high, "log_end", end, "leader", p.state.Leader)
+	p.r.diskJobLocked(func() error { return job(offset) }, p.finish)
+}
+
+// finish ends the work on an answer.
+func (p *partition) finish(err error) {
+	passing := errors.Is(err, engine.ErrBackpressure) || errors.Is(err, engine.ErrShardDeleted) || errors.Is(err, engine.ErrClosed)
+	if err != nil && p.failure == nil && !passing {
+		p.report(slog.LevelWarn, "replica cannot follow its leader, retrying", "leader", p.state.Leader, "err", err)
+	}
+	if p.failure = err; err == nil {
+		p.resume()
+	} else {
+		p.pause(retryPause)
+	}
+}
+
+func (p *partition) pause(d time.Duration) {
+	p.busy = true
+	p.follower.Cancel()
+	p.r.goLocked(func() {
+		if p.r.sleep(d) {
+			p.r.locked(p.resume)
+		}
+	})
+}
+
+func (p *partition) resume() {
+	if p.busy = false; !p.gone {
+		p.update()
+		p.pull()
+	}
+}

@@ -1,0 +1,136 @@
+package replication
+
+import (
+	"log/slog"
+	"slices"
+
+	"millrace/engine"
+	"millrace/meta/cluster"
+	"millrace/node/replica"
+)
+
+// leading is the state of a partition while this broker leads it.
+type leading struct {
+	leader *replica.Leader // nil while it does not
+	seats  []*seat
+}
+
+// seat holds the last pull of one follower.
+type seat struct {
+	p      *partition
+	feed   *feed // that it came by
+	pull   pull  // its marks are those that the follower was told last
+	answer replica.Answer
+
+	standing bool // not answered yet
+	due      bool // in feed.due
+	news     bool // in feed.news
+}
+
+func (p *partition) lead(previous cluster.Partition) {
+	r := p.r
+	begins := p.leader == nil
+	if begins {
+		p.leader = replica.NewLeader(p.id, p.log, p.shard().Lead(p.state.LeaderEpoch, 0), r.o.Config.ReplicaLagMax)
+	} else if grown := int64(len(p.state.ISR) - len(previous.ISR)); grown != 0 {
+		r.Metrics.ISRExpands.Add(max(grown, 0))
+		r.Metrics.ISRShrinks.Add(max(-grown, 0))
+		p.report(slog.LevelInfo, "ISR changed", "from", previous.ISR, "to", p.state.ISR)
+	}
+	if len(p.state.Replicas) > 1 && (begins || len(previous.Replicas) == 1) {
+		p.shard().SetObserver(p)
+	}
+	p.leader.Update(r.image, r.now())
+	if r.stopping {
+		p.leader.Stop(r.now())
+	}
+	p.review()
+	for f := range r.feeds {
+		if early, ok := f.early[p.id]; ok {
+			f.takePull(early)
+		}
+	}
+}
+
+func (p *partition) stopLeading() {
+	for _, s := range p.seats {
+		s.standing = false
+	}
+	p.leading = leading{}
+	p.shard().SetObserver(nil)
+	delete(p.r.proposals, p)
+}
+
+// review acts on whatever the leader has learned.
+func (p *partition) review() {
+	r := p.r
+	if change := p.leader.Review(r.image, r.now()); change == nil {
+		delete(r.proposals, p)
+	} else if r.proposals[p] != change {
+		r.proposals[p] = change
+		r.propose.raise()
+	}
+	if p.leader.UnderMinISR() {
+		p.shard().FailWaiting(ErrISRShrank, func(a *engine.Append) bool { return a.RequireHighWatermark })
+	}
+	p.shard().SetTombstoneBound(p.leader.Marks().TombstoneBound)
+	p.offer()
+}
+
+// LogMoved implements engine.Observer.
+func (p *partition) LogMoved() {
+	p.r.mu.Lock()
+	defer p.r.mu.Unlock()
+	if p.leader != nil {
+		p.offer()
+	}
+}
+
+// offer queues the standing pulls for which there are records or newer marks.
+func (p *partition) offer() {
+	limit, marks := p.leader.ReadLimit(), p.leader.Marks()
+	for _, s := range p.seats {
+		switch told := s.pull.Marks; {
+		case !s.standing:
+		case s.answer.Kind != replica.Records || s.pull.Next < limit || s.feed.lane != liveLane:
+			s.feed.queue(s)
+		case marks.HighWatermark > told.HighWatermark || marks.LogStart > told.LogStart || marks.TombstoneBound != told.TombstoneBound:
+			s.feed.queueNews(s)
+		}
+	}
+}
+
+// seatOf returns the seat of a follower, nil if it does not pull.
+func (p *partition) seatOf(nodeID int32) *seat {
+	for _, s := range p.seats {
+		if s.feed.from.NodeID == nodeID {
+			return s
+		}
+	}
+	return nil
+}
+
+func (p *partition) takeSeat(f *feed, pulled pull, a replica.Answer) {
+	s := p.seatOf(f.from.NodeID)
+	if s == nil || s.feed != f {
+		p.dropSeat(s)
+		s = &seat{p: p, feed: f}
+		p.seats = append(p.seats, s)
+	}
+	s.pull, s.answer, s.standing = pulled, a, true
+	p.review()
+}
+
+func (p *partition) dropSeat(s *seat) {
+	if at := slices.Index(p.seats, s); at >= 0 {
+		s.standing, p.seats = false, slices.Delete(p.seats, at, at+1)
+	}
+}
+
+// disconnect ends the pull that came by a feed.
+func (p *partition) disconnect(f *feed) {
+	if s := p.seatOf(f.from.NodeID); s != nil && s.feed == f {
+		p.dropSeat(s)
+		p.leader.Disconnect(f.from.NodeID)
+	}
+}

@@ -1,0 +1,65 @@
+package replication
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"millrace/meta/cluster"
+)
+
+// proposalPause lets the changes of many partitions gather into one command.
+const proposalPause = 10 * time.Millisecond
+
+// runProposals takes the partitions' changes to Raft, one command at a time.
+func (r *Replicator) runProposals() {
+	for pause := time.Duration(0); r.sleep(pause); {
+		select {
+		case <-r.propose:
+		case <-r.ctx.Done():
+			return
+		}
+		pause = proposalPause
+		if err := errors.Join(r.proposeResignations(), r.proposeISRChanges()); err != nil {
+			r.o.Logger.Debug("ISR changes are not applied yet", "err", err)
+			pause = retryPause
+			r.propose.raise()
+		}
+	}
+}
+
+// proposeISRChanges needs no outcomes: leaders see them in the image.
+func (r *Replicator) proposeISRChanges() error {
+	var command cluster.AlterISR
+	r.locked(func() {
+		for _, change := range r.proposals {
+			command.Changes = append(command.Changes, *change)
+		}
+	})
+	if command.Changes == nil {
+		return nil
+	}
+	_, err := r.o.Controller.Operate(r.ctx, command)
+	return err
+}
+
+func (r *Replicator) proposeResignations() error {
+	var partitions []*partition
+	r.locked(func() { partitions = slices.Collect(maps.Keys(r.resigning)) })
+	if partitions == nil {
+		return nil
+	}
+	command := cluster.ResignReplicas{Broker: r.o.Session}
+	for _, p := range partitions {
+		command.IDs = append(command.IDs, p.id)
+	}
+	outcomes, err := r.o.Controller.Operate(r.ctx, command)
+	r.locked(func() {
+		for i, outcome := range outcomes {
+			partitions[i].fault.resigned = !outcome.Failed()
+			delete(r.resigning, partitions[i])
+		}
+	})
+	return err
+}

@@ -1,0 +1,231 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"syscall"
+	"time"
+
+	"millrace/engine"
+	"millrace/netio/peer"
+	"millrace/node/replica"
+)
+
+const (
+	answerBytes = 1 << 20 // of records in one answer, and after which a frame is sent; one append may be larger
+	bulkBytes   = 8 << 20
+	copiedBytes = 32 << 10 // less is copied into the frame, which costs less than a sendfile of its own
+)
+
+// sender builds the frames of one feed.
+type sender struct {
+	*feed
+	batch  []*seat
+	buf    []byte
+	parts  []peer.Part
+	cut    int // buf up to here is in parts
+	size   int // of the records in the frame
+	leases []*lease
+	leased int
+}
+
+type lease struct {
+	engine.Stored
+	shard  *engine.Shard
+	offset int64
+}
+
+// read is an answer and the records that belong to it.
+type read struct {
+	answer
+	shard      *engine.Shard // nil: no records
+	epoch      int32
+	from, upTo int64
+	most       int
+	throttles  [2]*throttle
+}
+
+func (f *feed) runSender(ctx context.Context) {
+	s := &sender{feed: f}
+	keepalive := time.NewTicker(f.r.o.Config.HeartbeatInterval)
+	defer keepalive.Stop()
+	defer f.conn.Close()
+	for err := error(nil); err == nil; {
+		select {
+		case <-f.wake:
+			err = s.sendDue()
+		case <-f.newsTimer.C:
+			s.addNews()
+			err = s.sendDue()
+		case <-keepalive.C:
+			s.begin()
+			err = s.flush()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (s *sender) begin() {
+	if len(s.buf) == 0 {
+		s.buf = appendInts(s.buf, int64(s.r.now()))
+	}
+}
+
+func (s *sender) add(a answer) {
+	s.begin()
+	s.buf = a.append(s.buf)
+}
+
+func (s *sender) addNews() {
+	s.r.mu.Lock()
+	defer s.r.mu.Unlock()
+	for _, at := range s.news {
+		if at.news = false; at.standing && !at.due {
+			at.pull.Marks = at.p.leader.Marks()
+			s.add(answer{id: at.p.id, Answer: replica.Answer{Number: at.pull.Number, Kind: replica.News, Marks: at.pull.Marks}})
+		}
+	}
+	s.news = slices.Delete(s.news, 0, len(s.news))
+}
+
+// sendDue answers the queued pulls in their order, which shares the link evenly between partitions.
+func (s *sender) sendDue() error {
+	s.r.locked(func() { s.batch, s.due = s.due, slices.Delete(s.batch, 0, len(s.batch)) })
+	for _, at := range s.batch {
+		if job, ok := s.plan(at); ok && job.shard == nil {
+			s.add(job.answer)
+		} else if ok {
+			s.addRecords(at, &job)
+		}
+		if s.size >= answerBytes {
+			if err := s.flush(); err != nil {
+				return err
+			}
+		}
+	}
+	return s.flush()
+}
+
+// plan decides the answer to a seat's pull; ok is false if there is none yet.
+func (s *sender) plan(at *seat) (job read, ok bool) {
+	s.r.mu.Lock()
+	defer s.r.mu.Unlock()
+	if at.due = false; !at.standing {
+		return job, false
+	}
+	p := at.p
+	job = read{answer: answer{id: p.id, Answer: at.answer}, epoch: p.state.LeaderEpoch, from: at.pull.Next, upTo: p.leader.ReadLimit(), most: answerBytes}
+	job.Marks = p.leader.Marks()
+	if job.Kind == replica.Records && job.from < job.upTo {
+		if job.throttles = s.throttlesOf(p); job.throttles != [2]*throttle{} {
+			job.lane = throttledLane
+		} else if p.shard().Behind(job.from) > bulkBytes {
+			job.lane = bulkLane
+		}
+		if job.lane <= s.lane { // otherwise the answer only redirects
+			job.shard = p.shard()
+		}
+	}
+	for _, t := range job.throttles {
+		if t == nil || job.shard == nil {
+			continue
+		}
+		if wait := t.wait(s.r.now()); wait > 0 {
+			at.due, s.due = true, append(s.due, at)
+			s.newsTimer.Reset(min(wait, retryPause)) // the rate may be raised meanwhile
+			return job, false
+		}
+		job.most = min(job.most, t.step())
+	}
+	at.standing = false
+	return job, true
+}
+
+// throttlesOf returns the leader's and the follower's throttle, where they apply. In-sync replicas have none (KIP-73).
+func (s *sender) throttlesOf(p *partition) (throttles [2]*throttle) {
+	if p.leader.Awaits(p.leader.Follower(s.from.NodeID)) {
+		return throttles
+	}
+	config := p.shard().Config()
+	if s.r.sendLimit.rate > 0 && config.LeaderThrottled.Has(p.id.Partition, p.state.Leader) {
+		throttles[0] = &s.r.sendLimit
+	}
+	if s.limit.rate > 0 && config.FollowerThrottled.Has(p.id.Partition, s.from.NodeID) {
+		throttles[1] = &s.limit
+	}
+	return throttles
+}
+
+func (s *sender) addRecords(at *seat, job *read) {
+	if s.leased == len(s.leases) {
+		s.leases = append(s.leases, new(lease))
+	}
+	l := s.leases[s.leased]
+	l.shard, l.offset = job.shard, job.from
+	err := job.shard.ReadStored(&l.Stored, job.from, job.upTo, job.most)
+	switch {
+	case job.shard.State().LeaderEpoch != job.epoch: // the log may have been truncated and refilled since the pull was matched
+		l.Release()
+		return
+	case errors.Is(err, engine.ErrOffsetOutOfRange) || errors.Is(err, engine.ErrShardDeleted): // the follower asks again
+	case err != nil: // the next sweep retries, or finds the fault
+		s.r.locked(func() { at.standing = slices.Contains(at.p.seats, at) })
+		return
+	}
+	job.bytes = l.Len()
+	s.add(job.answer)
+	s.size += job.bytes
+	for _, t := range job.throttles {
+		if t != nil {
+			s.r.locked(func() { t.charge(job.bytes, s.r.now()) })
+		}
+	}
+	s.addLease(l)
+}
+
+func (s *sender) addLease(l *lease) {
+	fd, position, isFile := l.File()
+	size := l.Len()
+	if size == 0 || isFile && size < copiedBytes && s.copyRange(fd, position, size) {
+		l.Release()
+		return
+	}
+	records := peer.Part{FD: fd, Position: position, Length: int64(size)}
+	if !isFile {
+		records = peer.Part{Bytes: l.Bytes()}
+	}
+	s.parts = append(s.parts, peer.Part{Bytes: s.buf[s.cut:]}, records)
+	s.cut = len(s.buf)
+	s.leased++
+}
+
+func (s *sender) copyRange(fd int, position int64, size int) bool {
+	grown := slices.Grow(s.buf, size)[:len(s.buf)+size]
+	n, _ := syscall.Pread(fd, grown[len(s.buf):], position) // sendfile meets the error again
+	if n == size {
+		s.buf = grown
+	}
+	return n == size
+}
+
+func (s *sender) flush() error {
+	if len(s.buf) == 0 {
+		return nil
+	}
+	if s.cut < len(s.buf) {
+		s.parts = append(s.parts, peer.Part{Bytes: s.buf[s.cut:]})
+	}
+	err := s.conn.SendParts(s.parts)
+	for _, l := range s.leases[:s.leased] {
+		l.Release()
+		if errors.Is(err, syscall.EIO) || errors.Is(err, io.ErrUnexpectedEOF) {
+			l.shard.Verify(l.offset)
+		}
+	}
+	s.r.Metrics.SentBytes.Add(int64(s.size))
+	s.buf, s.parts, s.cut, s.size, s.leased = s.buf[:0], s.parts[:0], 0, 0, 0
+	return err
+}

@@ -1,0 +1,75 @@
+package replication
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"millrace/engine/model"
+)
+
+// Follower is a leader's view of one follower.
+type Follower struct {
+	NodeID    int32
+	InSync    bool
+	Connected bool
+	LogStart  int64
+	LogEnd    int64         // -1 until it has confirmed anything in this leader epoch
+	Lag       time.Duration // since it last had all that the leader had
+}
+
+// Followers describes the followers of a partition; leads is false if this broker does not lead it.
+func (r *Replicator) Followers(id model.ShardID) (followers []Follower, leads bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.partitions[id]
+	if p == nil || p.leader == nil {
+		return nil, false
+	}
+	_, _, end := p.log.Offsets()
+	for _, f := range p.leader.Followers() {
+		out := Follower{NodeID: f.NodeID, InSync: slices.Contains(p.state.ISR, f.NodeID), Connected: f.Connected, LogStart: f.LogStart, LogEnd: f.LogEnd}
+		if f.LogEnd < end {
+			out.Lag = r.now() - f.CaughtUp
+		}
+		followers = append(followers, out)
+	}
+	return followers, true
+}
+
+// Undisputed reports whether no other broker can have become the leader of a partition: every eligible replica still pulls
+// from this one, or is dead.
+func (r *Replicator) Undisputed(id model.ShardID, dead func(nodeID int32) bool) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.partitions[id]
+	if p == nil || p.leader == nil {
+		return false
+	}
+	for _, f := range p.leader.Followers() {
+		s := p.seatOf(f.NodeID)
+		pulls := s != nil && r.now()-s.feed.heard < r.o.Config.SessionTimeout
+		if !pulls && (p.state.Eligible(f.NodeID) || p.leader.Awaits(f)) && !dead(f.NodeID) {
+			return false
+		}
+	}
+	return true
+}
+
+// Drain prepares a clean stop: it returns when the in-sync followers have all that this broker acknowledged, or ctx ends.
+func (r *Replicator) Drain(ctx context.Context) {
+	for drained := false; ; {
+		r.locked(func() {
+			r.stopping, drained = true, true
+			for _, p := range r.partitions {
+				if p.leader != nil {
+					p.leader.Stop(r.now())
+					drained = drained && p.leader.Drained()
+				}
+			}
+		})
+		if drained || ctx.Err() != nil || !r.sleep(time.Millisecond) {
+			return
+		}
+	}
+}

@@ -1,0 +1,103 @@
+package replication
+
+import (
+	"encoding/binary"
+	"fmt"
+	"time"
+
+	"millrace/engine/model"
+	"millrace/node/replica"
+	"millrace/perf/fields"
+)
+
+// A follower's frame is a pullHeader and pulls. A leader's frame is its clock reading and answers, each followed by its
+// records. Frames without items keep a link alive.
+
+// lane is one of the links from a follower to a leader. Cold reads and throttles on one do not delay the others.
+type lane uint8
+
+const (
+	liveLane lane = iota
+	bulkLane      // more than bulkBytes behind
+	throttledLane
+	lanes
+)
+
+type pullHeader struct {
+	lane        lane
+	brokerEpoch int64
+	version     uint64        // of the follower's image
+	echo        time.Duration // the leader's last clock reading
+	rate        int64         // this link's share of follower.replication.throttled.rate; 0: unlimited
+}
+
+type pull struct {
+	id model.ShardID
+	replica.Pull
+	withdrawn bool // the follower has left the pull's epoch
+	corrupt   bool // the last records did not verify
+}
+
+type answer struct {
+	id model.ShardID
+	replica.Answer
+	lane  lane // for the next pull
+	bytes int
+}
+
+func appendInts(dst []byte, values ...int64) []byte {
+	for _, v := range values {
+		dst = binary.AppendVarint(dst, v)
+	}
+	return dst
+}
+
+func (h pullHeader) append(dst []byte) []byte {
+	return appendInts(append(dst, byte(h.lane)), h.brokerEpoch, int64(h.version), int64(h.echo), h.rate)
+}
+
+func readPullHeader(r *fields.Reader) pullHeader {
+	return pullHeader{readLane(r), r.Varint(), uint64(r.Varint()), time.Duration(r.Varint()), r.Varint()}
+}
+
+func (p *pull) append(dst []byte) []byte {
+	dst = appendInts(append(dst, p.id.Topic[:]...), int64(p.id.Partition), int64(p.Number), int64(p.Epoch), p.Next,
+		int64(p.LastEpoch), p.Cleaned, p.HighWatermark, p.LogStart, p.TombstoneBound)
+	return fields.AppendBool(fields.AppendBool(dst, p.withdrawn), p.corrupt)
+}
+
+func readPull(r *fields.Reader) pull {
+	return pull{readID(r), replica.Pull{Number: uint64(r.Varint()), Epoch: r.Int32(), Next: r.Varint(), LastEpoch: r.Int32(),
+		Cleaned: r.Varint(), Marks: readMarks(r)}, r.Bool(), r.Bool()}
+}
+
+func (a *answer) append(dst []byte) []byte {
+	dst = appendInts(append(dst, a.id.Topic[:]...), int64(a.id.Partition), int64(a.Number), a.HighWatermark, a.LogStart,
+		a.TombstoneBound, int64(a.Epoch), a.EpochEnd)
+	return binary.AppendUvarint(append(dst, byte(a.Kind), byte(a.lane)), uint64(a.bytes))
+}
+
+func readAnswer(r *fields.Reader) (a answer, records []byte) {
+	a = answer{readID(r), replica.Answer{Number: uint64(r.Varint()), Marks: readMarks(r), Epoch: r.Int32(), EpochEnd: r.Varint(),
+		Kind: replica.Kind(r.Byte())}, readLane(r), r.Count(1)}
+	if a.Kind > replica.Restart {
+		r.Fail(fmt.Errorf("answer of unknown kind %d", a.Kind))
+	}
+	return a, r.Take(a.bytes)
+}
+
+func readID(r *fields.Reader) model.ShardID {
+	return model.ShardID{Topic: r.ID(), Partition: r.Int32()}
+}
+
+func readMarks(r *fields.Reader) replica.Marks {
+	return replica.Marks{HighWatermark: r.Varint(), LogStart: r.Varint(), TombstoneBound: r.Varint()}
+}
+
+func readLane(r *fields.Reader) lane {
+	l := lane(r.Byte())
+	if l >= lanes {
+		r.Fail(fmt.Errorf("unknown lane %d", l))
+	}
+	return l
+}
