@@ -137,12 +137,16 @@ func syncDir(fsys vfs.FS, dir string) error {
 }
 
 // foreign tells whether a copy, which may be nil, is of another cluster.
-func (l *loop) foreign(c *stateCopy) bool { return c != nil && c.id.clusterID != l.node.clusterID }
+func (l *loop) foreign(c *stateCopy) bool { return c != nil && c.id.clusterID != l.node.id.clusterID }
 
 // saveCopy writes the copy as of what is applied. A failure costs the copy only.
 func (l *loop) saveCopy() {
 	o := &l.node.options
-	state, err := appendSnapshot(make([]byte, 0, l.snapshotBytes), o.Machines)
+	if l.applied == 0 {
+		return // a new member has nothing yet
+	}
+	defer l.watchDisk()()
+	state, err := l.state()
 	saved := readCopy(o)
 	if err == nil && (saved == nil || l.foreign(saved)) {
 		_, err = o.FS.Stat(o.Dir) // it may have been moved away, and another directory stand in its place
@@ -151,7 +155,7 @@ func (l *loop) saveCopy() {
 		err = errors.New("that of another cluster stands in its place")
 	}
 	if err == nil {
-		c := stateCopy{id: identity{o.NodeID, l.node.clusterID}, index: l.applied, term: l.appliedTerm, state: state}
+		c := stateCopy{id: l.node.id, index: l.applied, term: l.appliedTerm, state: state}
 		if !c.equal(saved) { // an idle node stops without the two fsyncs
 			err = c.write(o)
 		}

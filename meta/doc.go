@@ -5,5 +5,8 @@
 // node, the store and the machines; proposals from any number of goroutines are gathered by it and share
 // one write and one fsync.
 //
+// In a cluster every node is a member. It joins as a learner (Admit), and the leader keeps one, three or five members as voters.
+// Open does not wait for a leader there: the machines are current after Barrier.
+//
 // Anybody may Propose. A role that belongs to the leader uses ProposeIn, whose commands have no effect in another term.
 package meta

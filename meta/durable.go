@@ -19,7 +19,7 @@ import (
 
 const (
 	// durableName is the file that says up to which entry the log was synced: crc u32, index u64. It is written after
-	// each sync of the log and never synced itself, so that what is found of it was true at some time, whatever a power
+	// each sync of the log and synced itself only when it is lowered, so that what is found of it was true at some time, whatever a power
 	// cut left; what the log has less than that was lost to damage.
 	durableName  = "durable"
 	durableBytes = 4 + 8
@@ -73,6 +73,14 @@ func (d *durable) set(index uint64) {
 	}
 }
 
+// lower takes back the promise of entries after index, durably, before they are removed.
+func (d *durable) lower(index uint64) error {
+	if d.set(index); d == nil || d.file == nil {
+		return nil
+	}
+	return d.file.Sync()
+}
+
 func (d *durable) close() error {
 	if d == nil || d.file == nil {
 		return nil
@@ -107,8 +115,11 @@ func checkEnd(o *Options, last, promised uint64) error {
 func checkNew(o *Options) error {
 	path := o.FS.PathJoin(o.Dir, durableName)
 	if info, err := o.FS.Stat(path); err != nil || info.Size() == 0 {
-		if path = o.Dir + copySuffix; readCopy(o) == nil {
-			return nil
+		path = o.Dir + copySuffix
+		if saved := readCopy(o); saved == nil || saved.id.member != 0 && (o.Cluster != nil || o.anyNode) {
+			return nil // a member gets the state back from its cluster
+		} else if saved.id.member != 0 {
+			return saved.id.check(o)
 		}
 	}
 	return fmt.Errorf("%w: nothing is left in %s, which %s says was in use (a new cluster needs another data directory)", ErrDamaged, o.Dir, path)

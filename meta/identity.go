@@ -1,39 +1,73 @@
 package meta
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/base64"
 	"encoding/binary"
 	"fmt"
 )
 
-// identity is what a directory remembers of whose it is.
+// Identity says whose a directory is.
+type Identity struct {
+	ClusterID string // empty for a new directory
+	Recovery  uint64 // the recovery epoch; 0 until Recover
+	NodeID    int32
+	Member    uint64 // 0 if the directory holds no log
+}
+
+// identity is the stored form of an Identity.
 type identity struct {
 	nodeID    int32
 	clusterID string
+	member    uint64 // 0 for a broker alone
+	recovery  uint64
 }
 
-const identityVersion = 1
+// The versions of a stored identity.
+const (
+	identityAlone  = 1
+	identityMember = 2
+)
+
+func (id identity) raftID() uint64 { return cmp.Or(id.member, raftID(id.nodeID)) }
+
+func (id identity) public() Identity {
+	return Identity{ClusterID: id.clusterID, Recovery: id.recovery, NodeID: id.nodeID, Member: id.raftID()}
+}
 
 func (id identity) append(dst []byte) []byte {
-	dst = append(dst, identityVersion)
-	dst = binary.BigEndian.AppendUint32(dst, uint32(id.nodeID))
+	if id.member == 0 {
+		dst = binary.BigEndian.AppendUint32(append(dst, identityAlone), uint32(id.nodeID))
+	} else {
+		dst = binary.BigEndian.AppendUint32(append(dst, identityMember), uint32(id.nodeID))
+		dst = appendWords(dst, id.member, id.recovery)
+	}
 	return append(dst, id.clusterID...)
 }
 
 func parseIdentity(src []byte) (identity, error) {
 	switch {
-	case len(src) < 6:
+	case len(src) < 6 || src[0] == identityMember && len(src) < 22:
 		return identity{}, fmt.Errorf("identity of %d bytes is damaged", len(src))
-	case src[0] != identityVersion:
-		return identity{}, fmt.Errorf("identity version %d is unknown (this program knows %d): a newer program wrote this directory",
-			src[0], identityVersion)
+	case src[0] != identityAlone && src[0] != identityMember:
+		return identity{}, fmt.Errorf("identity version %d is unknown (this program knows up to %d): a newer program wrote this directory",
+			src[0], identityMember)
 	}
-	return identity{nodeID: int32(binary.BigEndian.Uint32(src[1:])), clusterID: string(src[5:])}, nil
+	id, rest := identity{nodeID: int32(binary.BigEndian.Uint32(src[1:]))}, src[5:]
+	if src[0] == identityMember {
+		rest, _ = cutWords(rest, &id.member, &id.recovery)
+	}
+	id.clusterID = string(rest)
+	return id, nil
 }
 
 // check compares what the directory holds with what the options ask for.
 func (id identity) check(o *Options) error {
+	if id.member != 0 && o.Cluster == nil && !o.anyNode {
+		return fmt.Errorf("%w: %s belongs to node %d of cluster %s, which cannot run alone; start with --cluster and the addresses of its nodes",
+			ErrIdentity, o.Dir, id.nodeID, id.clusterID)
+	}
 	if id.nodeID != o.NodeID {
 		return fmt.Errorf("%w: %s belongs to node %d of cluster %s, not to node %d; start with node.id=%d, or give node %d a directory of its own",
 			ErrIdentity, o.Dir, id.nodeID, id.clusterID, o.NodeID, id.nodeID, o.NodeID)

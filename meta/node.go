@@ -16,25 +16,35 @@ import (
 const (
 	// proposalsQueued bounds the proposals that wait for the loop; further ones block in Propose.
 	proposalsQueued = 4096
+	// eventsQueued bounds the messages and requests that wait for the loop.
+	eventsQueued = 256
 	// reserveBytes of room are kept for what was taken already: what is on its way cannot be refused any more, and waits.
 	reserveBytes = 1 << 20
 )
 
 // Node is this process's member of the group. All methods are safe for concurrent use.
 type Node struct {
-	options   Options
-	fence     *lsm.Fence // under the store; frozen exactly when the node has failed
-	clusterID string
-	proposals chan *proposal
-	stop      chan struct{}
-	stopOnce  sync.Once
-	failed    chan struct{} // closed by the first failure
-	done      chan struct{} // closed when the loop has ended
-	leader    atomic.Bool
-	term      atomic.Uint64 // of the last applied entry
-	metrics   Metrics
-	found     uint64 // last entry that the start found
-	closeErr  error  // written before done is closed
+	options    Options
+	fence      *lsm.Fence // under the store; frozen exactly when the node has failed
+	id         identity
+	events     chan func(*loop) // run by the loop
+	proposals  chan *proposal
+	stop       chan struct{}
+	stopOnce   sync.Once
+	failed     chan struct{} // closed by the first failure
+	done       chan struct{} // closed when the loop has ended
+	members    atomic.Pointer[Membership]
+	removed    chan struct{}
+	removeOnce sync.Once
+	term       atomic.Uint64 // of the last applied entry
+	metrics    Metrics
+	found      uint64 // last entry that the start found
+	foundTerm  uint64
+	closeErr   error // written before done is closed
+
+	view     atomic.Pointer[view]
+	viewMu   sync.Mutex    // orders its writers
+	resigned atomic.Uint64 // a term in which this node no longer acts as leader
 }
 
 // proposal is one command on its way; answer has room for the one answer.
@@ -44,6 +54,11 @@ type proposal struct {
 	fenced  bool // valid only in term
 	term    uint64
 	answer  chan answer
+	ctx     context.Context
+
+	id      uint64
+	sentIn  uint64 // the only term in which it can enter the log; 0: not sent
+	retryAt int64  // tick at which it is forwarded again
 }
 
 type answer struct {
@@ -51,8 +66,8 @@ type answer struct {
 	err    error
 }
 
-// Open opens or makes the directory, restores the machines from snapshot and log, and returns when this
-// node leads and everything committed is applied. ErrInUse, ErrIdentity and ErrDamaged tell apart
+// Open opens or makes the directory, restores the machines from snapshot and log, and returns. A single voter
+// then leads and has applied its whole log. ErrInUse, ErrIdentity and ErrDamaged tell apart
 // what an operator can repair.
 func Open(ctx context.Context, o Options) (*Node, error) {
 	o.EnsureDefaults()
@@ -62,10 +77,14 @@ func Open(ctx context.Context, o Options) (*Node, error) {
 	n := &Node{
 		options:   o,
 		proposals: make(chan *proposal, proposalsQueued),
+		events:    make(chan func(*loop), eventsQueued),
+		removed:   make(chan struct{}),
 		stop:      make(chan struct{}),
 		failed:    make(chan struct{}),
 		done:      make(chan struct{}),
 	}
+	n.view.Store(&view{changed: make(chan struct{})})
+	n.members.Store(&Membership{changed: make(chan struct{})})
 	n.fence = lsm.NewFence(o.FS, o.Logger, "log of the cluster state", n.onFreeze)
 	if o.Watch != nil {
 		o.Watch(n.Waiting)
@@ -86,7 +105,10 @@ func Open(ctx context.Context, o Options) (*Node, error) {
 	if pebble.IsCorruptionError(err) && !errors.Is(err, ErrDamaged) {
 		err = fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	if errors.Is(err, ErrDamaged) {
+	if errors.Is(err, ErrDamaged) && o.Member {
+		err = fmt.Errorf("%w; `millrace inspect --repair --data-dir %s` sets them aside: the node then gets the state from its cluster "+
+			"and keeps its partitions", err, o.FS.PathDir(o.Dir))
+	} else if errors.Is(err, ErrDamaged) {
 		err = fmt.Errorf("%w; `millrace inspect --repair --data-dir %s` shows what can be saved, or restore %s from a backup: "+
 			"topics and configs live there, the records in the shards are not affected", err, o.FS.PathDir(o.Dir), o.Dir)
 	}
@@ -98,7 +120,8 @@ func Open(ctx context.Context, o Options) (*Node, error) {
 }
 
 // Propose replicates a command and returns the machine's result. It blocks until the command is applied
-// here and, with Options.Sync, on disk. Errors: ErrTooLarge and ErrShort; the cause of ctx, ErrClosed and ErrFailed,
+// here and, with Options.Sync, on disk. A follower forwards it, and waits for a leader if need be; it is never applied twice.
+// Errors: ErrTooLarge and ErrShort; the cause of ctx, ErrUnknownOutcome, ErrClosed and ErrFailed,
 // after which the command may or may not have been applied. command must not be changed before Propose
 // returns, nor after an error.
 func (n *Node) Propose(ctx context.Context, machine uint8, command []byte) ([]byte, error) {
@@ -123,10 +146,10 @@ func (n *Node) propose(ctx context.Context, p *proposal) ([]byte, error) {
 	if n.options.Machines[p.machine] == nil {
 		return nil, fmt.Errorf("propose: there is no machine %d", p.machine)
 	}
-	if err := errors.Join(n.ended(), n.Waiting()); err != nil {
+	if err := errors.Join(n.ended(), n.admits()); err != nil {
 		return nil, err
 	}
-	p.answer = make(chan answer, 1)
+	p.ctx, p.answer = ctx, make(chan answer, 1)
 	n.metrics.Waiting.Add(1)
 	defer n.metrics.Waiting.Add(-1)
 	select {
@@ -138,22 +161,73 @@ func (n *Node) propose(ctx context.Context, p *proposal) ([]byte, error) {
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	select {
-	case a := <-p.answer:
-		return a.result, a.err
-	case <-n.failed:
-		return nil, n.ended()
-	case <-n.done:
-		// The answer may have come just before the end.
+	return n.await(ctx, p)
+}
+
+// await waits for a proposal's answer. It watches the leadership itself, since the loop may hang in a write.
+func (n *Node) await(ctx context.Context, p *proposal) (result []byte, err error) {
+	for err == nil {
+		var changed <-chan struct{}
+		if v := n.view.Load(); p.fenced && n.options.Cluster != nil {
+			if changed = v.changed; v.leadingIn != p.term {
+				err = cmp.Or(n.ended(), errNotLeaderIn(p.term))
+				break
+			}
+		}
 		select {
 		case a := <-p.answer:
 			return a.result, a.err
-		default:
+		case <-changed:
+		case <-n.failed:
 			return nil, n.ended()
+		case <-n.done:
+			err = n.ended()
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
 		}
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
 	}
+	select {
+	case a := <-p.answer: // it came just before the end
+		return a.result, a.err
+	default:
+		return nil, err
+	}
+}
+
+// post hands the loop something to do.
+func (n *Node) post(ctx context.Context, event func(*loop)) error {
+	select {
+	case n.events <- event:
+		return nil
+	case <-n.failed:
+		return n.ended()
+	case <-n.stop:
+		return ErrClosed
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// receive waits for a value, the end of the node or that of ctx.
+func receive[T any](ctx context.Context, n *Node, from <-chan T) (value T, err error) {
+	select {
+	case value = <-from:
+	case <-n.failed:
+		err = n.ended()
+	case <-n.stop:
+		err = ErrClosed
+	case <-ctx.Done():
+		err = context.Cause(ctx)
+	}
+	return value, err
+}
+
+// admits is Waiting, except that one of several nodes may use its reserve: it needs commands to hand its partitions over.
+func (n *Node) admits() error {
+	if len(n.Members()) > 1 && n.fence.Waiting() == nil {
+		return nil
+	}
+	return n.Waiting()
 }
 
 // Waiting returns an ErrShort that says why no proposal is taken for now, nil where they are: the log waits for something
@@ -182,21 +256,13 @@ func (n *Node) ended() error {
 }
 
 // ClusterID returns the cluster's id, a uuid in 22 characters of base64.
-func (n *Node) ClusterID() string { return n.clusterID }
+func (n *Node) ClusterID() string { return n.id.clusterID }
+
+// Identity returns whose the directory is.
+func (n *Node) Identity() Identity { return n.id.public() }
 
 // NodeID returns this node's id.
 func (n *Node) NodeID() int32 { return n.options.NodeID }
-
-// Leader returns the node id of the leader; ok is false while none is known.
-func (n *Node) Leader() (id int32, ok bool) {
-	if !n.leader.Load() {
-		return 0, false
-	}
-	return n.options.NodeID, true
-}
-
-// IsLeader tells whether this node leads.
-func (n *Node) IsLeader() bool { return n.leader.Load() }
 
 // Failed returns what made the node stop taking proposals, nil if nothing did.
 func (n *Node) Failed() error { return n.fence.Failed() }
@@ -221,7 +287,7 @@ func (n *Node) Close() error {
 
 // onFreeze announces the node's failure.
 func (n *Node) onFreeze(err error) {
-	n.leader.Store(false)
+	n.publish(leadership{})
 	close(n.failed)
 	n.options.Logger.Error("meta node failed, no more changes of cluster state", "err", err)
 }

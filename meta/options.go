@@ -1,9 +1,11 @@
 package meta
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -43,8 +45,34 @@ type Options struct {
 	SnapshotEntries int
 	SnapshotBytes   int64
 
-	anyNode bool // take the node id of the directory
-	used    bool // the directory is no new one
+	// Cluster is nil for a broker alone. With it, Enroll decides NodeID and ClusterID.
+	Cluster *ClusterOptions
+	// Member tells RepairDir that the directory is a cluster member's, even if what would show that is damaged.
+	Member bool
+
+	recovery uint64 // become the only voter, under this recovery epoch
+	anyNode  bool   // take the node id of the directory
+	used     bool   // the directory is no new one
+}
+
+// ClusterOptions make a node one of several.
+type ClusterOptions struct {
+	Transport Transport
+	// Enroll is called once by Open with what the directory holds, and returns who the node is. It may block.
+	Enroll func(stored Identity) (Enrollment, error)
+
+	Tick          time.Duration // default 100 ms; an election begins after 10 to 20
+	SilenceMax    time.Duration // after which a learner replaces a voter; default 5 minutes
+	AuditInterval time.Duration // between comparisons of the nodes' states; default 1 minute
+}
+
+// Enrollment is a node's place in its cluster. For a new directory it is what Admit returned or, to found a cluster, one without
+// ClusterID and Member.ID.
+type Enrollment struct {
+	ClusterID string
+	Recovery  uint64
+	Member    Member
+	Founding  bool // of a founder: the cluster is incomplete until it has three voters
 }
 
 // EnsureDefaults fills what is zero.
@@ -54,6 +82,11 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if c := o.Cluster; c != nil {
+		c.Tick = cmp.Or(c.Tick, 100*time.Millisecond)
+		c.SilenceMax = cmp.Or(c.SilenceMax, 5*time.Minute)
+		c.AuditInterval = cmp.Or(c.AuditInterval, time.Minute)
 	}
 	if o.SnapshotEntries == 0 {
 		o.SnapshotEntries = 10_000
@@ -74,6 +107,12 @@ func (o *Options) Validate() error {
 	}
 	if len(o.Machines) == 0 {
 		faults = append(faults, errors.New("no machine"))
+	}
+	if o.Machines[rosterMachine] != nil {
+		faults = append(faults, fmt.Errorf("machine number %d is reserved", rosterMachine))
+	}
+	if o.Cluster != nil && !o.Sync {
+		faults = append(faults, errors.New("millrace.meta.fsync=false is not allowed in a cluster, where a forgotten vote can elect two leaders: remove the setting"))
 	}
 	if o.SnapshotEntries < 0 || o.SnapshotBytes < 0 {
 		faults = append(faults, errors.New("snapshot limits are negative"))

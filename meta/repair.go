@@ -23,6 +23,8 @@ type Repair struct {
 	From   string // what the directory is made of again
 	Aside  string // where the damaged files are kept
 
+	Rejoin bool // nothing is made again: the node is a member, and gets the state from its cluster
+
 	skip uint64 // index of the entry to drop; 0: none
 }
 
@@ -49,17 +51,24 @@ func RepairDir(ctx context.Context, o Options, apply bool) (*Repair, error) {
 		return &Repair{}, damage
 	}
 	r := &Repair{Damage: damage, Aside: asideName(o.Dir)}
+	o.used = true
+	read, err := openClone(ctx, o, nil, needless)
+	if r.Rejoin = o.Member || saved != nil && saved.id.member != 0 || err == nil && read.id.member != 0; r.Rejoin {
+		// A member that forgot entries or a vote must not count as that member again. The copy stays, for Recover.
+		if !apply {
+			return r, nil
+		}
+		return r, cmp.Or(o.FS.Rename(o.Dir, r.Aside), syncDir(o.FS, o.FS.PathDir(o.Dir)))
+	}
 	var promised uint64
 	if saved != nil {
 		if promised, unfit = saved.check(&o); unfit != nil {
 			saved = nil
 		}
 	}
-	o.used = true
-	last, err := openClone(ctx, o, nil, needless)
 	switch {
-	case err == nil && (saved == nil || last >= saved.index):
-		r.From, saved = fmt.Sprintf("what can be read of it, up to change %d", last), nil
+	case err == nil && (saved == nil || read.found >= saved.index):
+		r.From, saved = fmt.Sprintf("what can be read of it, up to change %d", read.found), nil
 	case saved != nil:
 		r.From = fmt.Sprintf("%s, which has it up to change %d", o.Dir+copySuffix, saved.index)
 		if promised > saved.index {
@@ -83,28 +92,28 @@ func needless(name string) bool {
 }
 
 // openClone opens a copy of the directory without some of its files in memory, beside the saved copy, which may be nil, and
-// returns the last entry that it has.
-func openClone(ctx context.Context, o Options, saved *stateCopy, without func(name string) bool) (last uint64, err error) {
+// returns the node, closed.
+func openClone(ctx context.Context, o Options, saved *stateCopy, without func(name string) bool) (*Node, error) {
 	memory := vfs.NewMem()
 	real := o.FS
 	if err := memory.MkdirAll(o.Dir, 0o755); err != nil {
-		return 0, err
+		return nil, err
 	}
 	skip := vfs.CloneSkip(func(path string) bool { return without(real.PathBase(path)) })
 	if _, err := vfs.Clone(real, memory, o.Dir, o.Dir, skip); err != nil {
-		return 0, fmt.Errorf("read %s: %w", o.Dir, err)
+		return nil, fmt.Errorf("read %s: %w", o.Dir, err)
 	}
 	o.FS, o.Logger = memory, slog.New(slog.DiscardHandler)
 	if saved != nil {
 		if err := saved.write(&o); err != nil {
-			return 0, err
+			return nil, err
 		}
 	}
 	n, err := Open(ctx, o)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	return n.found, n.Close()
+	return n, n.Close()
 }
 
 // apply builds the new directory beside the old one and puts it into its place.
@@ -150,7 +159,7 @@ func (r *Repair) apply(o *Options, saved *stateCopy) error {
 func restoreCopy(o *Options, c *stateCopy) error {
 	return editStore(o, func(s *store) error {
 		return s.bootstrap(c.id, &raftpb.SnapshotMetadata{Index: &c.index, Term: &c.term,
-			ConfState: &raftpb.ConfState{Voters: []uint64{raftID(c.id.nodeID)}}}, c.state)
+			ConfState: &raftpb.ConfState{Voters: []uint64{c.id.raftID()}}}, c.state)
 	})
 }
 

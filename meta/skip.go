@@ -24,7 +24,7 @@ func (e *entryError) Unwrap() error { return e.err }
 
 func (e *entryError) advice(dataDir string) string {
 	if !e.soleVoter {
-		return "the entry cannot be skipped because this node is not the only voter: run the version of millrace that wrote it"
+		return "the entry cannot be skipped because this node is not the only voter or has learners: run the version of millrace that wrote it"
 	}
 	return fmt.Sprintf("if a newer version of millrace wrote the entry, run that version; otherwise "+
 		"`millrace inspect --repair --skip-entry %d --data-dir %s` with --dry-run=false drops the entry and keeps all others", e.index, dataDir)
@@ -67,7 +67,7 @@ func (s *store) blank(index uint64) error {
 	}
 	for _, e := range stored.entries {
 		if e.GetIndex() == index {
-			return s.append(nil, []*raftpb.Entry{{Index: e.Index, Term: e.Term}})
+			return s.append(nil, []*raftpb.Entry{{Index: e.Index, Term: e.Term}}, index)
 		}
 	}
 	return errors.New("the log has no such entry")

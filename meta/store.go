@@ -182,9 +182,15 @@ func (s *store) bootstrap(id identity, metadata *raftpb.SnapshotMetadata, state 
 	return s.commit(b)
 }
 
-// append stores entries and, if it is not nil, the hard state, in one write.
-func (s *store) append(hard *raftpb.HardState, entries []*raftpb.Entry) error {
+// append stores entries and, if it is not nil, the hard state, in one write. Older entries that follow them, up to last, are
+// removed: a new leader has overwritten that suffix.
+func (s *store) append(hard *raftpb.HardState, entries []*raftpb.Entry, last uint64) error {
 	b := s.db.NewBatch()
+	if n := len(entries); n > 0 {
+		if err := s.cut(b, entries[n-1].GetIndex(), last); err != nil {
+			return err
+		}
+	}
 	for _, e := range entries {
 		var err error
 		if s.scratch, err = (proto.MarshalOptions{}).MarshalAppend(s.scratch[:0], e); err != nil {
@@ -206,10 +212,25 @@ func (s *store) append(hard *raftpb.HardState, entries []*raftpb.Entry) error {
 	return err
 }
 
-// snapshot replaces the snapshot and the entries that it covers. The hard state goes with it, since its
-// commit index must not lie before the snapshot.
-func (s *store) snapshot(hard *raftpb.HardState, metadata *raftpb.SnapshotMetadata, state []byte) error {
+// cut removes the entries after end, up to last.
+func (s *store) cut(b *pebble.Batch, end, last uint64) error {
+	if last <= end {
+		return nil
+	}
+	if err := s.durable.lower(end); err != nil {
+		return err
+	}
+	return b.DeleteRange(entryKey(end+1), entryKey(last+1), nil)
+}
+
+// snapshot replaces the identity, the snapshot and the entries up to last. The hard state goes with it, since its
+// commit index must lie neither before the snapshot nor after the log.
+func (s *store) snapshot(id identity, hard *raftpb.HardState, metadata *raftpb.SnapshotMetadata, state []byte, last uint64) error {
 	b := s.db.NewBatch()
+	hard = &raftpb.HardState{Term: hard.Term, Vote: hard.Vote, Commit: metadata.Index}
+	if err := errors.Join(b.Set([]byte{keyIdentity}, id.append(nil), nil), s.cut(b, metadata.GetIndex(), last)); err != nil {
+		return err
+	}
 	if err := s.putSnapshot(b, metadata, state); err != nil {
 		return err
 	}

@@ -32,8 +32,8 @@ func logWith(t *testing.T, data []byte, voters ...uint64) Options {
 	}
 	if err := editStore(&o, func(s *store) error {
 		state, err := appendSnapshot(nil, o.Machines)
-		return errors.Join(err, s.bootstrap(identity{1, newClusterID()}, first, state),
-			s.append(&raftpb.HardState{Term: first.Term, Commit: new(uint64(4))}, entries))
+		return errors.Join(err, s.bootstrap(identity{nodeID: 1, clusterID: newClusterID()}, first, state),
+			s.append(&raftpb.HardState{Term: first.Term, Commit: new(uint64(4))}, entries, 1))
 	}); err != nil {
 		t.Fatal(err)
 	}

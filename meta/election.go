@@ -1,0 +1,76 @@
+package meta
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+)
+
+const (
+	electionTicks  = 10
+	heartbeatTicks = 2
+	// campaignStagger separates the early campaigns of voters, and the attempts of each.
+	campaignStagger = 15 * time.Millisecond
+)
+
+// election is the state of an election that began early, because the leader's process is known to be gone.
+type election struct {
+	due   <-chan time.Time     // of the next campaign; nil if there is no such election
+	term  uint64               // of the lost leader
+	until time.Time            // then the ticks take over
+	down  map[uint64]time.Time // when a member was last found gone
+}
+
+// MemberDown reports that a member's process is gone, for example because its port refuses connections. If it was the leader, an
+// election begins at once. A wrong report is harmless: voters that still hear the leader ignore the campaign.
+func (n *Node) MemberDown(ctx context.Context, id uint64) {
+	_ = n.post(ctx, func(l *loop) {
+		l.election.down[id] = time.Now()
+		l.raft.ReportUnreachable(id)
+		status := l.raft.BasicStatus()
+		if status.Lead != id {
+			return
+		}
+		_ = l.raft.ForgetLeader()
+		others := slices.DeleteFunc(slices.Clone(l.conf.Voters), func(v uint64) bool { return v == id })
+		if rank := slices.Index(others, l.self()); rank >= 0 {
+			l.election.term, l.election.until = status.GetTerm(), time.Now().Add(l.electionTimeout())
+			l.election.due = time.After(time.Duration(rank) * campaignStagger)
+		}
+	})
+}
+
+// campaignEarly repeats the pre-vote, which voters ignore until they too have noticed the loss. It ends when the term rises, so as
+// not to disturb a vote that waits for a disk.
+func (l *loop) campaignEarly() {
+	status := l.raft.BasicStatus()
+	l.election.due = nil
+	if status.Lead == raft.None && status.GetTerm() == l.election.term && time.Now().Before(l.election.until) {
+		_ = l.raft.Campaign()
+		l.election.due = time.After(time.Duration(len(l.conf.Voters)-1) * campaignStagger)
+	}
+}
+
+// outranks breaks the tie between early candidates with equal logs, who would grant each other's pre-vote and split the vote.
+func (l *loop) outranks(other uint64, preVote *raftpb.Message) bool {
+	term, _ := l.memory.Term(l.lastIndex())
+	return l.election.due != nil && l.self() < other && preVote.GetIndex() == l.lastIndex() && preVote.GetLogTerm() == term
+}
+
+func (l *loop) electionTimeout() time.Duration { return electionTicks * l.node.options.Cluster.Tick }
+
+// silence returns the time since a member's last message, which is very long if there was none.
+func (l *loop) silence(id uint64) time.Duration {
+	if id == l.self() {
+		return 0
+	}
+	return time.Since(l.heard[id])
+}
+
+// alive reports whether a member answered within the election timeout and was not found gone since.
+func (l *loop) alive(id uint64) bool {
+	return l.silence(id) < l.electionTimeout() && !l.election.down[id].After(l.heard[id])
+}

@@ -1,0 +1,184 @@
+package meta
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+)
+
+// leadership is who leads, as this node knows it.
+type leadership struct {
+	known     bool
+	leader    int32
+	leadingIn uint64 // the term, if this node leads and has applied an entry of it
+}
+
+// view is a published leadership.
+type view struct {
+	leadership
+	changed chan struct{}
+}
+
+// office is what a leader keeps for the length of its term.
+type office struct {
+	term     uint64
+	origins  map[uint64]*origin   // by session
+	since    map[uint64]time.Time // when this leader began to expect messages, by member
+	mark     uint64               // applied at the last tick; a member that has it is caught up
+	changing bool                 // a change of membership is in the log and not applied
+	ticked   bool                 // this round includes a tick
+	heir     uint64               // the member that the leadership was last offered to
+}
+
+// Leader returns the node id of the leader; ok is false while none is known.
+func (n *Node) Leader() (id int32, ok bool) {
+	v := n.view.Load()
+	return v.leader, v.known
+}
+
+// Leading reports whether this node leads and has applied the first entry of its term. Once false, it stays false for that term.
+func (n *Node) Leading() (term uint64, ok bool) {
+	term = n.view.Load().leadingIn
+	return term, term != 0
+}
+
+// IsLeader is Leading without the term.
+func (n *Node) IsLeader() bool { return n.view.Load().leadingIn != 0 }
+
+// LeadershipChanged returns a channel that is closed at the next change of Leader or Leading. Take it before looking at them.
+func (n *Node) LeadershipChanged() <-chan struct{} { return n.view.Load().changed }
+
+func (n *Node) publish(now leadership) {
+	n.viewMu.Lock()
+	defer n.viewMu.Unlock()
+	if n.Failed() != nil || now.leadingIn != 0 && now.leadingIn == n.resigned.Load() {
+		now = leadership{}
+	}
+	old := n.view.Load()
+	if old.leadership == now {
+		return
+	}
+	n.view.Store(&view{now, make(chan struct{})})
+	close(old.changed)
+	if now.known && (!old.known || old.leader != now.leader) {
+		n.metrics.LeaderChanges.Add(1)
+		if n.options.Cluster != nil {
+			n.options.Logger.Info("raft leader elected", "leader", now.leader, "term", n.metrics.Term.Load())
+		}
+	}
+}
+
+func (l *loop) publishLeader() {
+	status := l.raft.BasicStatus()
+	l.node.metrics.Term.Store(int64(status.GetTerm()))
+	l.node.metrics.Commit.Store(int64(status.GetCommit()))
+	var now leadership
+	for _, m := range l.node.Members() {
+		if m.ID == status.Lead {
+			now.known, now.leader = true, m.NodeID
+		}
+	}
+	if status.RaftState == raft.StateLeader && l.appliedTerm == status.GetTerm() {
+		now.leadingIn = l.appliedTerm
+	}
+	l.node.publish(now)
+}
+
+func (l *loop) leading() bool {
+	status := l.raft.BasicStatus()
+	return status.RaftState == raft.StateLeader && l.appliedTerm == status.GetTerm() && l.appliedTerm != l.node.resigned.Load()
+}
+
+// inOffice returns the state of the current term.
+func (l *loop) inOffice() *office {
+	if status := l.raft.BasicStatus(); l.office.term != status.GetTerm() {
+		l.office = office{term: status.GetTerm(), origins: map[uint64]*origin{}, since: map[uint64]time.Time{}, mark: l.applied}
+	}
+	return &l.office
+}
+
+// govern is the leader's work at each tick.
+func (l *loop) govern() {
+	o := l.inOffice()
+	o.ticked = true
+	self := l.roster.find(l.self())
+	switch {
+	case l.node.resigned.Load() == o.term:
+		l.stepDown()
+	case !l.leading():
+	case self != nil && self.Leaving && l.handOver():
+	case l.ticks%(2*electionTicks) == 0 && l.node.Waiting() != nil && l.handOver():
+		l.node.options.Logger.Warn("raft leader gives way", "err", l.node.Waiting())
+	case l.joint() && l.ticks%electionTicks == 0:
+		_ = l.raft.Propose(nil) // Raft retries leaving a joint configuration only when it applies an entry
+	default:
+		l.adjustMembers()
+		l.startAudit()
+	}
+	o.mark = l.applied
+}
+
+// stepDown ends this node's term. The library has no call for it, but any message of a later term has that effect.
+func (l *loop) stepDown() {
+	_ = l.raft.Step(&raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: new(l.self()), Term: new(l.office.term + 1)})
+}
+
+// watchDisk makes a leader resign if a write hangs for so long that the others have elected another. The caller ends the watch.
+func (l *loop) watchDisk() (end func() bool) {
+	n := l.node
+	term, leads := n.Leading()
+	if !leads || !l.clustered() || l.soleVoter() {
+		return func() bool { return false }
+	}
+	return time.AfterFunc(2*l.electionTimeout(), func() {
+		n.resigned.Store(term)
+		n.publish(leadership{})
+		n.options.Logger.Warn("raft leader gives way: a write hangs; check the disk", "dir", n.options.Dir)
+	}).Stop
+}
+
+// handOver starts a transfer of the leadership, and reports whether one is under way.
+func (l *loop) handOver() bool {
+	if status := l.raft.BasicStatus(); status.RaftState != raft.StateLeader || status.LeadTransferee != raft.None {
+		return status.LeadTransferee != raft.None
+	}
+	heirs := slices.DeleteFunc(l.candidates(), func(c candidate) bool { return c.leader || !c.Voter || !c.alive || c.Leaving })
+	if len(heirs) == 0 {
+		return false
+	}
+	slices.SortStableFunc(heirs, func(a, b candidate) int {
+		return cmp.Or(count(b.fit)-count(a.fit), l.heard[b.ID].Compare(l.heard[a.ID]))
+	})
+	heir := heirs[0].ID
+	if heir == l.office.heir && len(heirs) > 1 {
+		heir = heirs[1].ID
+	}
+	l.office.heir = heir
+	l.raft.TransferLeader(heir)
+	return true
+}
+
+// TransferLeadership hands the leadership to another voter and waits until one leads. It does nothing on a follower, or if no other
+// voter is alive.
+func (n *Node) TransferLeadership(ctx context.Context) error {
+	for begun := false; ; begun = true {
+		waits := make(chan bool, 1)
+		if err := n.post(ctx, func(l *loop) { waits <- l.handOver() || begun && l.awaitsHeir() }); err != nil {
+			return err
+		}
+		if wait, err := receive(ctx, n, waits); !wait {
+			return err
+		}
+		if _, err := receive(ctx, n, time.After(callPause/2)); err != nil {
+			return err
+		}
+	}
+}
+
+func (l *loop) awaitsHeir() bool {
+	return l.raft.BasicStatus().Lead == raft.None && l.alive(l.office.heir)
+}

@@ -1,0 +1,169 @@
+package meta
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+)
+
+// Transport carries messages to the Deliver of other members. It may drop, repeat and reorder them. Its methods must not block,
+// and take over the message.
+type Transport interface {
+	// Send reports whether the message was queued.
+	Send(to uint64, message []byte) bool
+	// SendSnapshot sends a large message without delaying others, and calls done once, from another goroutine.
+	SendSnapshot(to uint64, message []byte, done func(error))
+}
+
+// The first byte of a message; see docs/format.md.
+const (
+	kindRaft = 1 + iota
+	kindForward
+	kindRequest
+	kindReply
+	kindHash
+)
+
+// Deliver takes over a message from another member. It blocks while the node is busy. An error means that the message is malformed
+// or that the node or ctx has ended.
+func (n *Node) Deliver(ctx context.Context, from uint64, message []byte) error {
+	event, err := parseMessage(from, message)
+	if err != nil {
+		return fmt.Errorf("malformed message from member %x: %w", from, err)
+	}
+	return n.post(ctx, func(l *loop) {
+		l.heard[from] = time.Now()
+		event(l)
+	})
+}
+
+func parseMessage(from uint64, message []byte) (func(*loop), error) {
+	if len(message) == 0 {
+		return nil, io.ErrUnexpectedEOF
+	}
+	switch body := message[1:]; message[0] {
+	case kindRaft:
+		m := &raftpb.Message{}
+		return func(l *loop) { l.step(from, m) }, proto.Unmarshal(body, m)
+	case kindForward:
+		return parseForward(from, body)
+	case kindRequest:
+		r := &request{}
+		return func(l *loop) { l.sendJSON(from, kindReply, l.handle(r)) }, json.Unmarshal(body, r)
+	case kindReply:
+		r := &reply{}
+		return func(l *loop) { l.finishCall(*r) }, json.Unmarshal(body, r)
+	case kindHash:
+		var h stateHash
+		if _, ok := cutWords(body, &h.index, &h.sum); !ok {
+			return nil, io.ErrUnexpectedEOF
+		}
+		return func(l *loop) { l.noteHash(from, h) }, nil
+	}
+	return func(*loop) {}, nil // of a newer version
+}
+
+// step gives Raft a message, except those that must not reach it.
+func (l *loop) step(from uint64, m *raftpb.Message) {
+	drop := false
+	if m.GetTo() != l.self() {
+		return
+	}
+	switch m.GetType() {
+	case raftpb.MsgProp:
+		drop = true
+	case raftpb.MsgReadIndex:
+		drop = len(m.Entries) != 1 || l.unsureOfCommit()
+	case raftpb.MsgTimeoutNow:
+		drop = l.node.Waiting() != nil
+	case raftpb.MsgPreVote:
+		drop = l.outranks(from, m)
+	case raftpb.MsgHeartbeat:
+		// A heartbeat commits only what this member has acknowledged.
+		if drop = m.GetCommit() > l.lastIndex(); drop {
+			dir := l.node.options.Dir
+			l.node.fence.Freeze(fmt.Errorf("%s ends at entry %d, but this node has acknowledged entry %d, so it is an old copy; %s",
+				dir, l.lastIndex(), m.GetCommit(), RejoinAdvice(dir)))
+		}
+	}
+	if !drop {
+		_ = l.raft.Step(m) // refuses only what is not from a member
+	}
+}
+
+func (l *loop) sendRaft(messages []*raftpb.Message) {
+	if !l.clustered() {
+		return
+	}
+	for _, m := range messages {
+		to := m.GetTo()
+		if m.GetType() == raftpb.MsgHeartbeat && !l.office.ticked && slices.Contains(l.conf.Learners, to) {
+			continue // every barrier of every node makes a round of heartbeats, which only voters need
+		}
+		message, err := proto.MarshalOptions{}.MarshalAppend([]byte{kindRaft}, m)
+		if err != nil {
+			panic(err)
+		}
+		if m.GetType() == raftpb.MsgSnap {
+			l.sendSnapshot(to, message)
+		} else {
+			l.send(to, message)
+		}
+	}
+}
+
+func (l *loop) sendSnapshot(to uint64, message []byte) {
+	n := l.node
+	n.options.Cluster.Transport.SendSnapshot(to, message, func(err error) {
+		status := raft.SnapshotFailure
+		if err == nil {
+			status = raft.SnapshotFinish
+			n.metrics.SnapshotsSent.Add(1)
+		}
+		_ = n.post(context.Background(), func(l *loop) { l.raft.ReportSnapshot(to, status) })
+	})
+}
+
+func (l *loop) send(to uint64, message []byte) {
+	if l.node.options.Cluster.Transport.Send(to, message) {
+		l.node.metrics.MessagesSent.Add(1)
+	} else {
+		l.node.metrics.MessagesDropped.Add(1)
+	}
+}
+
+func (l *loop) sendJSON(to uint64, kind byte, body any) { l.send(to, appendJSON([]byte{kind}, body)) }
+
+func appendJSON(dst []byte, value any) []byte {
+	b, err := json.Marshal(value)
+	if err != nil {
+		panic(err) // only plain structs get here
+	}
+	return append(dst, b...)
+}
+
+func appendWords(dst []byte, words ...uint64) []byte {
+	for _, w := range words {
+		dst = binary.BigEndian.AppendUint64(dst, w)
+	}
+	return dst
+}
+
+// cutWords reads what appendWords wrote and returns what follows.
+func cutWords(src []byte, words ...*uint64) (rest []byte, ok bool) {
+	if len(src) < 8*len(words) {
+		return nil, false
+	}
+	for _, w := range words {
+		*w, src = binary.BigEndian.Uint64(src), src[8:]
+	}
+	return src, true
+}

@@ -1,0 +1,153 @@
+package meta
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+)
+
+// rosterMachine is the roster's number in a snapshot. A broker alone has none.
+const rosterMachine = 0
+
+// roster is the replicated list of members. Every change of Raft's configuration carries the whole new roster; who votes is
+// recorded by Raft alone.
+type roster struct {
+	Members  []seat           `json:"members"`
+	Former   map[uint64]int32 `json:"former,omitempty"` // node ids by member id
+	Founding bool             `json:"founding,omitempty"`
+}
+
+type seat struct {
+	Member
+	Leaving  bool `json:"leaving,omitempty"`  // to be demoted, then removed
+	Replaced bool `json:"replaced,omitempty"` // a newer member has its node id
+}
+
+// Apply implements Machine.
+func (r *roster) Apply([]byte) ([]byte, error) { return nil, errors.New("the roster has no commands") }
+
+// Snapshot implements Machine.
+func (r *roster) Snapshot(dst []byte) ([]byte, error) { return appendJSON(dst, r), nil }
+
+// Restore implements Machine.
+func (r *roster) Restore(snapshot []byte) error {
+	*r = roster{}
+	return json.Unmarshal(snapshot, r)
+}
+
+func withRoster(machines map[uint8]Machine, r *roster) map[uint8]Machine {
+	machines = maps.Clone(machines)
+	machines[rosterMachine] = r
+	return machines
+}
+
+func (r *roster) clone() roster {
+	c := roster{Members: slices.Clone(r.Members), Former: map[uint64]int32{}, Founding: r.Founding}
+	maps.Copy(c.Former, r.Former)
+	return c
+}
+
+// recovered returns the roster of a cluster that restarts from one survivor. The others stay listed, so that they get their node
+// ids back.
+func (r *roster) recovered(survivor uint64) roster {
+	c := r.clone()
+	c.Founding = false
+	if s := c.find(survivor); s != nil {
+		s.Leaving = false
+	}
+	return c
+}
+
+func (r *roster) find(id uint64) *seat { return r.first(func(s seat) bool { return s.ID == id }) }
+
+func (r *roster) findNode(nodeID int32) *seat {
+	return r.first(func(s seat) bool { return s.NodeID == nodeID && !s.Replaced })
+}
+
+func (r *roster) first(match func(seat) bool) *seat {
+	if i := slices.IndexFunc(r.Members, match); i >= 0 {
+		return &r.Members[i]
+	}
+	return nil
+}
+
+// freeNodeID returns a node id that no member has or had.
+func (r *roster) freeNodeID(prefer int32, avoid []int32) int32 {
+	avoid = slices.AppendSeq(slices.Clone(avoid), maps.Values(r.Former))
+	for id, next := max(prefer, 1), int32(1); ; id, next = next, next+1 {
+		if r.findNode(id) == nil && !slices.Contains(avoid, id) {
+			return id
+		}
+	}
+}
+
+func change(kind raftpb.ConfChangeType, id uint64) *raftpb.ConfChangeSingle {
+	return &raftpb.ConfChangeSingle{Type: kind.Enum(), NodeId: &id}
+}
+
+// changeMembers proposes a change unless another is under way, so each roster is derived from the one before.
+func (l *loop) changeMembers(next roster, changes ...*raftpb.ConfChangeSingle) {
+	if o := l.inOffice(); !o.changing && !l.joint() {
+		o.changing = l.raft.ProposeConfChange(&raftpb.ConfChangeV2{Changes: changes, Context: appendJSON(nil, next)}) == nil
+	}
+}
+
+func (l *loop) joint() bool { return len(l.conf.VotersOutgoing) > 0 }
+
+func (l *loop) applyMembers(e *raftpb.Entry) error {
+	c := &raftpb.ConfChangeV2{}
+	if e.GetType() != raftpb.EntryConfChangeV2 || len(l.roster.Members) == 0 || proto.Unmarshal(e.Data, c) != nil {
+		return errors.New("a change of membership that this program cannot read")
+	}
+	if len(c.Context) > 0 { // the end of a joint change has none
+		if err := l.roster.Restore(c.Context); err != nil {
+			return err
+		}
+	}
+	l.conf = nil // Raft may ask for a snapshot before it returns the new configuration
+	l.conf = l.raft.ApplyConfChange(c)
+	l.office.changing = false
+	if len(l.conf.Voters) > 1 && !l.joint() {
+		l.roster.Founding = false
+	}
+	l.publishMembers()
+	return nil
+}
+
+func (l *loop) publishMembers() {
+	n := l.node
+	next := &Membership{Former: slices.Collect(maps.Keys(l.roster.Former)), Founding: l.roster.Founding, changed: make(chan struct{})}
+	if n.id.member == 0 {
+		next.Members = []Member{{ID: l.self(), NodeID: n.id.nodeID, Voter: true}}
+	}
+	leaving := false
+	for _, s := range l.roster.Members {
+		s.Voter, leaving = slices.Contains(l.conf.GetVoters(), s.ID), leaving || s.Leaving
+		if s.Replaced {
+			next.Former = append(next.Former, s.ID)
+		} else {
+			next.Members = append(next.Members, s.Member)
+		}
+	}
+	slices.SortFunc(next.Members, func(a, b Member) int { return cmp.Compare(a.NodeID, b.NodeID) })
+	next.Settled = !leaving && !l.joint() && len(l.conf.Voters) == oddUpTo(min(l.roster.votersWanted(), len(next.Members)))
+	close(n.members.Swap(next).changed)
+	if slices.Contains(next.Former, l.self()) {
+		n.Dismiss()
+	}
+}
+
+func (r *roster) votersWanted() int {
+	wanted := 1
+	for _, s := range r.Members {
+		if !s.Leaving {
+			wanted = max(wanted, s.VotersWanted)
+		}
+	}
+	return wanted
+}

@@ -1,0 +1,248 @@
+package meta
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+)
+
+// replayTarget is how long a start may take before it ends with a snapshot.
+const replayTarget = 100 * time.Millisecond
+
+// open brings the machines to the last entry that is known to be committed. A single voter needs nobody's consent: it campaigns
+// at once, and so applies its whole log.
+func (l *loop) open() error {
+	n, began := l.node, time.Now()
+	var err error
+	if l.store, err = openStore(&n.options, n.fence, &n.metrics); err != nil {
+		return err
+	}
+	if err := l.identify(); err != nil {
+		return err
+	}
+	if err := l.load(); err != nil {
+		return err
+	}
+	if err := l.verify(); err != nil {
+		return err
+	}
+	if err := l.drive(); err != nil {
+		return err
+	}
+	if l.soleVoter() {
+		if err := l.leadAlone(); err != nil {
+			return err
+		}
+	}
+	if n.options.recovery != 0 || l.clustered() && n.id.member == 0 {
+		return l.found()
+	}
+	// Few entries can be much work, such as new leader epochs for every partition after each kill; what
+	// took long once need not be done again at the next start.
+	if time.Since(began) > replayTarget {
+		if err := l.snapshot(); err != nil {
+			return err
+		}
+	} else if !l.copied {
+		l.saveCopy()
+	}
+	return n.Failed()
+}
+
+func (l *loop) leadAlone() error {
+	if err := l.raft.Campaign(); err != nil {
+		return fmt.Errorf("campaign: %w", err)
+	}
+	if err := l.drive(); err != nil {
+		return err
+	}
+	if l.soleVoter() && l.applied != l.lastIndex() {
+		return fmt.Errorf("not leader of the own group: applied %d of %d", l.applied, l.lastIndex())
+	}
+	return nil
+}
+
+// identify makes a new directory this node's, and refuses that of another.
+func (l *loop) identify() error {
+	o := &l.node.options
+	id, err := l.store.identity()
+	if err != nil {
+		return fmt.Errorf("read identity of %s: %w", o.Dir, err)
+	}
+	if id == nil {
+		if o.used {
+			return fmt.Errorf("%w: nothing is left in %s", ErrDamaged, o.Dir)
+		}
+		if o.Sync {
+			if err := checkNew(o); err != nil {
+				return err
+			}
+		}
+	}
+	var member uint64
+	if l.clustered() {
+		if member, err = l.enroll(id); err != nil {
+			return err
+		}
+	}
+	if id == nil {
+		id = &identity{nodeID: o.NodeID, clusterID: cmp.Or(o.ClusterID, newClusterID()), member: member, recovery: l.enrolled.Recovery}
+		if err := l.bootstrap(*id); err != nil {
+			return fmt.Errorf("bootstrap %s: %w", o.Dir, err)
+		}
+	}
+	l.node.id = *id
+	if o.anyNode {
+		o.NodeID = id.nodeID
+	}
+	return id.check(o)
+}
+
+// enroll asks the cluster who this node is. It returns the member id, 0 for a founder.
+func (l *loop) enroll(id *identity) (member uint64, err error) {
+	o := &l.node.options
+	var stored Identity
+	if id != nil {
+		stored = id.public()
+	} else if saved := readCopy(o); saved != nil {
+		stored = Identity{ClusterID: saved.id.clusterID, NodeID: saved.id.nodeID}
+	}
+	if l.enrolled, err = o.Cluster.Enroll(stored); err != nil {
+		return 0, err
+	}
+	o.NodeID, o.ClusterID = l.enrolled.Member.NodeID, l.enrolled.ClusterID
+	return l.enrolled.Member.ID, nil
+}
+
+func (l *loop) bootstrap(id identity) error {
+	o := &l.node.options
+	state, err := appendSnapshot(nil, o.Machines)
+	if err != nil {
+		return err
+	}
+	first := firstSnapshot(o.NodeID)
+	if id.member != 0 {
+		first = &raftpb.SnapshotMetadata{ConfState: &raftpb.ConfState{}} // the leader sends everything
+	}
+	l.fresh = true
+	o.Logger.Info("new meta directory", "dir", o.Dir, "node", id.nodeID, "cluster", id.clusterID)
+	return l.store.bootstrap(id, first, state)
+}
+
+// found makes this node the only voter of a cluster that has its state: at a founding, when a broker that was alone grows, and at
+// a recovery. Nobody shares its log, so one write does it.
+func (l *loop) found() error {
+	n := l.node
+	n.id.member, n.id.recovery = n.id.raftID(), n.options.recovery
+	if len(l.roster.Members) == 0 {
+		self := l.enrolled.Member
+		self.ID = n.id.member
+		l.roster = roster{Members: []seat{{Member: self}}, Founding: l.enrolled.Founding}
+	} else {
+		l.roster = l.roster.recovered(n.id.member)
+	}
+	l.conf = &raftpb.ConfState{Voters: []uint64{n.id.member}}
+	for _, m := range l.roster.Members {
+		if m.ID != n.id.member {
+			l.conf.Learners = append(l.conf.Learners, m.ID)
+		}
+	}
+	l.publishMembers()
+	return cmp.Or(l.snapshot(), n.Failed())
+}
+
+// firstSnapshot is that of a new group of one voter, which stands for the membership.
+func firstSnapshot(nodeID int32) *raftpb.SnapshotMetadata {
+	return &raftpb.SnapshotMetadata{
+		Index: new(uint64(1)), Term: new(uint64(1)), ConfState: &raftpb.ConfState{Voters: []uint64{raftID(nodeID)}},
+	}
+}
+
+// verify refuses a directory that lost changes. Where the log is not synced a power cut takes some, and nothing is
+// promised.
+func (l *loop) verify() error {
+	o := &l.node.options
+	last, err := l.memory.LastIndex()
+	if err != nil {
+		return err
+	}
+	l.node.found = last
+	l.node.foundTerm, _ = l.memory.Term(last)
+	saved := readCopy(o)
+	if l.foreign(saved) {
+		o.Logger.Warn("copy of the cluster state is of another cluster, and replaced", "path", o.Dir+copySuffix, "cluster", saved.id.clusterID)
+		saved = nil
+	}
+	if saved != nil && saved.id.raftID() != l.node.id.raftID() {
+		saved = nil // of an earlier member, so it promises nothing about this log
+	}
+	if o.Sync {
+		var promised uint64
+		if l.store.durable, promised, err = openDurable(o, l.node.id.clusterID); err != nil {
+			return err
+		}
+		if saved != nil {
+			promised = max(promised, saved.index)
+		}
+		if err := checkEnd(o, last, promised); err != nil {
+			return err
+		}
+	}
+	l.copied = saved != nil && saved.index == last
+	if err := l.store.held.release(); err != nil {
+		o.Logger.Warn("old meta log cannot be removed", "err", err)
+	}
+	return nil
+}
+
+func (l *loop) load() error {
+	o := &l.node.options
+	stored, err := l.store.load()
+	if err != nil {
+		return fmt.Errorf("%s: %w", o.Dir, err)
+	}
+	if err := l.restore(stored.state); err != nil {
+		return fmt.Errorf("%s: %w", o.Dir, err)
+	}
+	l.memory = raft.NewMemoryStorage()
+	if err := l.memory.ApplySnapshot(&raftpb.Snapshot{Metadata: stored.metadata}); err != nil {
+		return fmt.Errorf("%s: %w", o.Dir, err)
+	}
+	if n := len(stored.entries); o.recovery != 0 && n > 0 {
+		stored.hard.Commit = stored.entries[n-1].Index // the lost majority may have acknowledged any of them
+	}
+	l.hard, l.conf = stored.hard, stored.metadata.ConfState
+	l.publishMembers()
+	if err := errors.Join(l.memory.SetHardState(stored.hard), l.memory.Append(stored.entries)); err != nil {
+		return fmt.Errorf("%s: %w", o.Dir, err)
+	}
+	l.logBytes = stored.bytes
+	l.setApplied(stored.metadata.GetIndex(), stored.metadata.GetTerm())
+	l.snapshotIndex, l.snapshotBytes = l.applied, int64(len(stored.state))
+	l.raft, err = raft.NewRawNode(&raft.Config{
+		ID:                        l.self(),
+		ElectionTick:              electionTicks,
+		HeartbeatTick:             heartbeatTicks,
+		Storage:                   storage{l.memory, l},
+		Applied:                   l.applied,
+		MaxSizePerMsg:             roundBytes,
+		MaxInflightMsgs:           64,
+		MaxInflightBytes:          2 * roundBytes,
+		PreVote:                   true,
+		CheckQuorum:               true,
+		StepDownOnRemoval:         true,
+		DisableProposalForwarding: true, // Raft's own may lose or double a command; see forward.go
+		Logger:                    raftLogger{o.Logger},
+	})
+	if err != nil {
+		return fmt.Errorf("%s: %w", o.Dir, err)
+	}
+	return nil
+}
+
+// raftID is the member id of a broker alone, and of a founder. It is never zero, which Raft keeps for "none".
+func raftID(nodeID int32) uint64 { return uint64(nodeID) + 1 }
