@@ -72,7 +72,12 @@ var formatPhrases = map[string]map[string]string{
 		"| `%c` | segment u64, generation":     "KeyIndex",
 	},
 	"meta": {
-		"| `%c` | identity: version u8 (%d)": "keyIdentity identityVersion",
+		"| `%c` | identity: version u8 (%d)": "keyIdentity identityAlone",
+		"In a cluster the version is %d":     "identityMember",
+		"| Raft | %d |":                      "kindRaft",
+		"| forwarded proposal | %d |":        "kindForward",
+		"reply | %d, %d |":                   "kindRequest kindReply",
+		"| state hash | %d |":                "kindHash",
 		"| `%c` | Raft's hard state":         "keyHardState",
 		"| `%c` | snapshot":                  "keySnapshot",
 		"| `%c` and index":                   "keyEntry",

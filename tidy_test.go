@@ -46,6 +46,7 @@ var rooms = []room{
 	{dir: "meta/config", may: []string{"engine/model", "engine/topicconfig"}, pure: true},
 	{dir: "node", may: []string{"netio", "engine", "meta", "perf"}},
 	{dir: "node/datadir", may: []string{"diskio/.", "engine", "meta/config"}},
+	{dir: "node/membership", may: []string{"netio/peer", "meta/.", "meta/config", "node/datadir"}},
 	{dir: "node/quota", may: []string{"meta/cluster"}, pure: true},
 	{dir: "node/work"},
 	{dir: "node/replication", may: []string{"engine/.", "engine/model", "meta/cluster", "meta/config", "netio/peer", "node/replica", "perf/fields"}},

@@ -25,11 +25,11 @@ type Transport interface {
 
 // The first byte of a message; see docs/format.md.
 const (
-	kindRaft = 1 + iota
-	kindForward
-	kindRequest
-	kindReply
-	kindHash
+	kindRaft    = 1
+	kindForward = 2
+	kindRequest = 3
+	kindReply   = 4
+	kindHash    = 5
 )
 
 // Deliver takes over a message from another member. It blocks while the node is busy. An error means that the message is malformed

@@ -21,8 +21,10 @@ import (
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/netio"
+	"millrace/netio/peer"
 	"millrace/node"
 	"millrace/node/datadir"
+	"millrace/node/membership"
 	"millrace/perf"
 )
 
@@ -57,6 +59,10 @@ type Broker struct {
 	kafka   *kafka.Server
 	net     *netio.Server
 
+	// Both are nil for a broker alone.
+	membership *membership.Agent
+	peers      *peer.Network
+
 	// simulate, where a test sets it, puts both stores on a simulated disk.
 	simulate func(*engine.Options, *meta.Options)
 }
@@ -66,6 +72,8 @@ type Program struct {
 	Version string
 	// Compact makes a command that runs engine.Compact, for compaction to have a process of its own.
 	Compact func() *exec.Cmd
+	// OnWait, if set, is told why Open waits for other nodes whenever that changes, and nil when the wait is over.
+	OnWait func(reason error)
 }
 
 // Open starts a broker and returns when clients can connect, or why they never will. It blocks for the
@@ -83,6 +91,9 @@ func Open(ctx context.Context, settings *config.Broker, program Program, log *sl
 }
 
 func (b *Broker) open(ctx context.Context) error {
+	if err := b.applyMembership(); err != nil {
+		return err
+	}
 	if err := checkListeners(b.config, b.log); err != nil {
 		return err
 	}
@@ -118,7 +129,7 @@ func (b *Broker) open(ctx context.Context) error {
 	return nil
 }
 
-// openStores opens engine and Raft group at once: each waits for syncs of its own.
+// openStores opens engine and Raft group.
 func (b *Broker) openStores(ctx context.Context) error {
 	metaOptions := meta.Options{
 		Dir: b.dirs.StateDir(), NodeID: b.config.NodeID, Sync: b.config.MetaFsync,
@@ -131,6 +142,27 @@ func (b *Broker) openStores(ctx context.Context) error {
 	if b.simulate != nil {
 		b.simulate(&engineOptions, &metaOptions)
 	}
+	var err error
+	if !b.config.Cluster.Enabled {
+		err = b.openAlone(ctx, engineOptions, metaOptions)
+	} else if err = b.dirs.Open(ctx, engineOptions); err == nil {
+		err = b.enterCluster(ctx, metaOptions)
+	}
+	if err != nil {
+		return err
+	}
+	defer context.AfterFunc(ctx, b.giveUp)()
+	if err := b.dirs.StartMoves(b.log); err != nil {
+		return err
+	}
+	if b.admin != nil {
+		return b.admin.Export(append(b.storeCollectors(), admin.Meta(b.meta, b.machine), admin.Pool(b.pool))...)
+	}
+	return nil
+}
+
+// openAlone opens both stores in parallel, since each waits for its own fsyncs.
+func (b *Broker) openAlone(ctx context.Context, engineOptions engine.Options, metaOptions meta.Options) error {
 	opened := make(chan error, 1)
 	go func() {
 		var err error
@@ -142,17 +174,7 @@ func (b *Broker) openStores(ctx context.Context) error {
 	if errors.Is(metaErr, meta.ErrIdentity) {
 		metaErr = fmt.Errorf("%w; or start with another --data-dir", metaErr)
 	}
-	if err := errors.Join(err, metaErr); err != nil {
-		return err
-	}
-	defer context.AfterFunc(ctx, b.giveUp)()
-	if err := b.dirs.StartMoves(b.log); err != nil {
-		return err
-	}
-	if b.admin != nil {
-		return b.admin.Export(append(b.storeCollectors(), admin.Meta(b.meta, b.machine), admin.Pool(b.pool))...)
-	}
-	return nil
+	return errors.Join(err, metaErr)
 }
 
 // checkOrphans refuses to make a new cluster over the shards of an old one: their topics would be unknown,
@@ -179,7 +201,7 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 		}
 	}
 	b.node = node.New(node.Options{Config: b.config, Advertised: endpoints, Dirs: &b.dirs, Cluster: b.machine,
-		Controller: cluster.NewClient(inTerm{b.meta}, clusterMachine, b.machine), Logger: b.log})
+		Controller: cluster.NewClient(b.meta, clusterMachine, b.machine), Logger: b.log})
 	b.node.OnSettings(b.setLogLevels)
 	if err := b.node.RemoveOrphans(); err != nil {
 		return err
@@ -314,6 +336,9 @@ func (b *Broker) Close(ctx context.Context) error {
 		b.kafka.Close()
 	}
 	b.dirs.StopMoves()
+	if b.membership != nil {
+		b.membership.Close()
+	}
 	if b.meta != nil {
 		errs = append(errs, b.meta.Close())
 	}

@@ -8,14 +8,6 @@ import (
 	"millrace/meta"
 )
 
-// inTerm ties each of the controller's commands to the Raft term in which it is proposed.
-type inTerm struct{ meta *meta.Node }
-
-// Propose implements cluster.Proposer.
-func (p inTerm) Propose(ctx context.Context, machine uint8, command []byte) ([]byte, error) {
-	return p.meta.ProposeIn(ctx, p.meta.Term(), machine, command)
-}
-
 // shortRetry is the time between two looks whether a start can go on.
 const shortRetry = 250 * time.Millisecond
 

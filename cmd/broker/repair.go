@@ -14,6 +14,7 @@ import (
 	"millrace/meta"
 	"millrace/meta/cluster"
 	"millrace/node/datadir"
+	"millrace/node/membership"
 )
 
 // Repair tells report what keeps a broker from starting on the data directory, or partitions out of service, and what is
@@ -24,11 +25,11 @@ func Repair(ctx context.Context, dir string, fsys diskio.FS, apply bool, report 
 	if err != nil {
 		return err
 	}
-	err = repairMeta(ctx, meta.Options{Dir: filepath.Join(dir, datadir.StateName)}, apply, report)
+	err = repairMeta(ctx, meta.Options{Dir: filepath.Join(dir, datadir.StateName), Member: membership.IsMember(dir)}, apply, report)
 	if err == nil {
 		err = inspect.Repair(dir, fsys, apply, report)
 	}
-	if err == nil {
+	if err == nil && !membership.IsMember(dir) {
 		err = datadir.CheckState(dir)
 	}
 	return errors.Join(err, lock.Close())
@@ -83,7 +84,11 @@ func reportMetaRepair(repaired *meta.Repair, apply bool, report func(string)) {
 		verb = "was"
 	}
 	report(fmt.Sprintf("cluster state: %v", repaired.Damage))
-	report(fmt.Sprintf("  it %s made again of %s", verb, repaired.From))
+	if repaired.Rejoin {
+		report(fmt.Sprintf("  it %s set aside: the next start gets the state from the cluster and keeps the partitions", verb))
+	} else {
+		report(fmt.Sprintf("  it %s made again of %s", verb, repaired.From))
+	}
 	if repaired.Aside != "" {
 		report(fmt.Sprintf("  the damaged state %s kept in %s", verb, repaired.Aside))
 	}

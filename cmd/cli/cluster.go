@@ -20,5 +20,6 @@ func (a *App) clusterCommand() *cobra.Command {
 		},
 	}
 	cmd.AddCommand(a.clusterSecretCommand())
+	cmd.AddCommand(a.clusterRecoverCommand())
 	return cmd
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -49,7 +50,7 @@ as log.retention.ms of retention.ms, stand in the same places; topic create --co
 			if err := refuseEmpty(cmd, "config", "data-dir", "listen", "advertise", "node-id", "peer-listen", "cluster-secret"); err != nil {
 				return err
 			}
-			loaded, err := settings.Load(flags, a.Environ)
+			loaded, err := a.loadSettings(flags)
 			if err != nil {
 				return usagef("settings:%s", listed(err))
 			}
@@ -59,7 +60,7 @@ as log.retention.ms of retention.ms, stand in the same places; topic create --co
 			if asJSON {
 				return usagef("--json belongs to --print-config")
 			}
-			again := func() (*config.Broker, error) { return settings.Load(flags, a.Environ) }
+			again := func() (*config.Broker, error) { return a.loadSettings(flags) }
 			return a.withLog(loaded, func(log *slog.Logger) error { return a.serve(cmd.Context(), log, loaded, started, again) })
 		},
 	}
@@ -76,6 +77,21 @@ as log.retention.ms of retention.ms, stand in the same places; topic create --co
 	f.BoolVar(&print, "print-config", false, "print every setting with value, source, effect and meaning, and end")
 	f.BoolVar(&asJSON, "json", false, "print JSON (with --print-config)")
 	return cmd
+}
+
+// loadSettings also accepts settings that are valid only in a cluster, if the data directory remembers one.
+func (a *App) loadSettings(flags settings.Flags) (*config.Broker, error) {
+	merged, err := settings.Merge(flags, a.Environ)
+	if err != nil {
+		return nil, err
+	}
+	loaded, err := config.ParseBroker(merged)
+	if err != nil {
+		if member, fault := config.ParseMember(merged); fault == nil && broker.IsMember(member.DataDirs) {
+			return member, nil
+		}
+	}
+	return loaded, err
 }
 
 // listed puts several faults on a line each.
@@ -99,6 +115,15 @@ func tellManager(log *slog.Logger, state string) {
 	}
 }
 
+// tellWaiting counts a node that waits for others as started: a service manager would otherwise kill it, or never start the next.
+func tellWaiting(log *slog.Logger, reason error) {
+	state := daemon.SdNotifyReady + "\nSTATUS="
+	if reason != nil {
+		state += strings.ReplaceAll(reason.Error(), "\n", " ")
+	}
+	tellManager(log, state)
+}
+
 func (a *App) serve(parent context.Context, log *slog.Logger, loaded *config.Broker, started time.Time, again func() (*config.Broker, error)) error {
 	ctx, stop := interruptible(parent)
 	defer stop()
@@ -111,8 +136,13 @@ func (a *App) serve(parent context.Context, log *slog.Logger, loaded *config.Bro
 	if err := perf.RelaxTimers(); err != nil {
 		log.Debug("the broker will use more of its processor than it has to", "err", err)
 	}
-	log.Info("broker starting", "version", a.Version, "node_id", loaded.NodeID, "data_dirs", strings.Join(loaded.DataDirs, ","), "pid", os.Getpid())
-	b, err := broker.Open(ctx, loaded, broker.Program{Version: a.Version, Compact: compactProcess}, log)
+	nodeID := slog.Any("node_id", loaded.NodeID)
+	if !loaded.NodeIDSet && (loaded.Cluster.Enabled || broker.IsMember(loaded.DataDirs)) {
+		nodeID = slog.Attr{} // the cluster gives it
+	}
+	log.Info("broker starting", "version", a.Version, nodeID, "data_dirs", strings.Join(loaded.DataDirs, ","), "pid", os.Getpid())
+	b, err := broker.Open(ctx, loaded, broker.Program{Version: a.Version, Compact: compactProcess,
+		OnWait: func(reason error) { tellWaiting(log, reason) }}, log)
 	if err != nil {
 		if ctx.Err() != nil {
 			log.Info("broker stopped before it was ready")
@@ -121,10 +151,13 @@ func (a *App) serve(parent context.Context, log *slog.Logger, loaded *config.Bro
 		return err
 	}
 	log.Info("broker ready", "listeners", strings.Join(b.Addresses(), ","), "admin", b.AdminAddress(),
-		"cluster_id", b.ClusterID(), "took_ms", time.Since(started).Milliseconds())
+		"cluster_id", b.ClusterID(), "node_id", b.NodeID(), "took_ms", time.Since(started).Milliseconds())
 	tellManager(log, daemon.SdNotifyReady)
-	for ctx.Err() == nil {
+	var expelled error
+	for ctx.Err() == nil && expelled == nil {
 		select {
+		case expelled = <-b.Expelled():
+			log.Warn("broker is no longer a member of its cluster", "reason", expelled)
 		case <-ctx.Done():
 		case <-hangups:
 			read, err := again()
@@ -145,5 +178,8 @@ func (a *App) serve(parent context.Context, log *slog.Logger, loaded *config.Bro
 		return fmt.Errorf("stop: %w", err)
 	}
 	log.Info("broker stopped", "took_ms", time.Since(stopped).Milliseconds())
-	return nil
+	if errors.Is(expelled, broker.ErrRemoved) {
+		return nil // as planned, so a service manager does not restart it
+	}
+	return expelled
 }

@@ -113,6 +113,7 @@ func (b *Broker) Reread(again *Broker) (now *Broker, waiting []string, err error
 	for _, d := range brokerDefinitions(maps.Keys(b.settings), maps.Keys(again.settings)) {
 		setting, ok := again.settings[d.Name]
 		switch {
+		case !ok && merged[d.Name].Origin == originCluster:
 		case !d.Dynamic && merged[d.Name].Value != setting.Value:
 			waiting = append(waiting, d.Name)
 		case d.Dynamic && ok:

@@ -1,7 +1,9 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"net"
 	"regexp"
@@ -52,6 +54,27 @@ func (b *Broker) AsMember() (*Broker, error) {
 	member.Cluster, member.Listeners = parsed.Cluster, parsed.Listeners
 	return &member, nil
 }
+
+// ParseMember is ParseBroker for a node whose data directory belongs to a cluster.
+func ParseMember(settings Settings) (*Broker, error) { return parseBroker(settings, true) }
+
+// AsNode returns the settings with what a node learns when it joins: its id, and the host of its peer address, which listeners on
+// a wildcard address advertise.
+func (b *Broker) AsNode(id int32, host string) *Broker {
+	node := *b
+	node.NodeID, node.Listeners = id, slices.Clone(b.Listeners)
+	for i := range node.Listeners {
+		node.Listeners[i].AdvertisedHost = cmp.Or(node.Listeners[i].AdvertisedHost, host)
+	}
+	if !b.NodeIDSet {
+		node.settings = Settings{"node.id": {Value: strconv.Itoa(int(id)), Origin: originCluster}}
+		maps.Copy(node.settings, b.settings)
+	}
+	return &node
+}
+
+// originCluster marks a setting that the cluster gave.
+const originCluster = "the cluster"
 
 func (p *brokerParser) cluster(listener *Listener) Cluster {
 	duration := func(name string, unit time.Duration) time.Duration {

@@ -154,6 +154,8 @@ func (p *brokerParser) listeners() (listeners []Listener, peer *Listener) {
 		delete(advertised, e.name)
 		switch {
 		case ok:
+		case isWildcard(e.host) && p.clustered:
+			a.port = e.port // Broker.AsNode adds the host
 		case isWildcard(e.host):
 			p.fault("listeners", fmt.Sprintf("listener %s binds every address (%s), which clients cannot be told to connect to: set advertised.listeners=%s://HOST:%d with a name or address that they reach (--advertise HOST:PORT)",
 				e.name, net.JoinHostPort(e.host, strconv.Itoa(e.port)), e.name, e.port))

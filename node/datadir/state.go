@@ -10,6 +10,9 @@ import (
 	"syscall"
 )
 
+// MemberName is the file that marks a cluster's member. It lies beside the cluster state so that it outlives it.
+const MemberName = "member.json"
+
 // stateFirst returns log.dirs with the directory that holds the cluster state in front. If none does, the order stays and
 // a new cluster begins in the first.
 func stateFirst(paths []string) ([]string, error) {
@@ -32,7 +35,7 @@ func holdsState(path string) (bool, error) {
 	if id, err := readIdentity(path); err == nil && id.ID != "" {
 		return false, nil
 	}
-	for _, name := range []string{StateName, StateName + ".copy", furtherName} {
+	for _, name := range []string{StateName, StateName + ".copy", furtherName, MemberName} {
 		if _, err := os.Lstat(filepath.Join(path, name)); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
 			return err == nil, err
 		}
@@ -80,3 +83,6 @@ func (d *Set) CheckEmpty() error {
 	}
 	return nil
 }
+
+// WriteJSON durably replaces a small file in a data directory.
+func WriteJSON(path string, content any) error { return writeJSON(path, content) }

@@ -1,0 +1,64 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+
+	"millrace/meta"
+	"millrace/node/membership"
+)
+
+// IsMember reports whether one of the data directories remembers that it belongs to a cluster.
+func IsMember(dataDirs []string) bool { return slices.ContainsFunc(dataDirs, membership.IsMember) }
+
+// applyMembership gives a member the settings of a cluster, also without --cluster.
+func (b *Broker) applyMembership() error {
+	switch c := b.config.Cluster; {
+	case IsMember(b.config.DataDirs):
+		member, err := b.config.AsMember()
+		if err != nil {
+			return err
+		}
+		b.config = member
+	case !c.Enabled && (c.Listener != nil || c.SecretFile != ""):
+		return errors.New("a peer listener or a cluster secret is set, but this broker is in no cluster: " +
+			"add --cluster HOST:PORT,... or remove the setting")
+	}
+	return nil
+}
+
+// enterCluster opens the Raft group as one member of several, and returns when the cluster state is current.
+func (b *Broker) enterCluster(ctx context.Context, o meta.Options) (err error) {
+	b.start.stage("joining the cluster")
+	b.membership, err = membership.Start(ctx, membership.Options{
+		Settings: b.config, Meta: o, CheckEmpty: b.dirs.CheckEmpty, Logger: o.Logger,
+		OnWait: func(reason error) {
+			if b.start.waitFor(reason) && b.program.OnWait != nil {
+				b.program.OnWait(reason)
+			}
+		},
+	})
+	if err != nil {
+		return err
+	}
+	b.meta, b.peers = b.membership.Meta, b.membership.Network
+	host, _, _ := net.SplitHostPort(b.membership.Address())
+	b.config = b.config.AsNode(b.meta.NodeID(), host)
+	return nil
+}
+
+// NodeID returns this broker's id, which a cluster may have given it.
+func (b *Broker) NodeID() int32 { return b.config.NodeID }
+
+// ErrRemoved is what Expelled delivers after the broker was removed from its cluster.
+var ErrRemoved = meta.ErrRemoved
+
+// Expelled delivers why this broker is no longer a member of its cluster; it must then be closed. Alone, it never does.
+func (b *Broker) Expelled() <-chan error {
+	if b.membership == nil {
+		return nil
+	}
+	return b.membership.Expelled()
+}

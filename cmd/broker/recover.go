@@ -1,0 +1,67 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"millrace/diskio"
+	"millrace/meta"
+	"millrace/node/datadir"
+	"millrace/node/membership"
+)
+
+// Recover makes the stopped node in dir the only voter of its cluster. It passes what the node has to report and, without apply,
+// changes nothing. It refuses while enough voters are running to form a majority with this node.
+func Recover(ctx context.Context, dir string, apply bool, report func(*meta.Survivor)) error {
+	if _, err := os.Stat(filepath.Join(dir, datadir.LockName)); err != nil {
+		return fmt.Errorf("%s is not a broker's data directory: %w", dir, err)
+	}
+	fsys, err := diskio.Open(dir, diskio.Options{})
+	if err != nil {
+		return err
+	}
+	defer fsys.Close()
+	lock, err := lockForRepair(dir, fsys)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	o := meta.Options{Dir: filepath.Join(dir, datadir.StateName), Machines: newMachines(), Member: membership.IsMember(dir)}
+	survivor, err := meta.ReadSurvivor(ctx, o)
+	if err != nil {
+		return err
+	}
+	report(survivor)
+	if err := checkMajorityLost(ctx, survivor); err != nil || !apply {
+		return err
+	}
+	o.Machines = newMachines()
+	_, err = meta.Recover(ctx, o, survivor)
+	return err
+}
+
+func checkMajorityLost(ctx context.Context, s *meta.Survivor) error {
+	var running []string
+	voters, own := 0, 0
+	for _, m := range s.Members {
+		if !m.Voter && !s.FromCopy { // the copy does not say who votes
+			continue
+		}
+		if voters++; m.ID == s.Member {
+			own = 1
+		} else if c, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", m.Address); err == nil {
+			c.Close()
+			running = append(running, fmt.Sprintf("node %d at %s", m.NodeID, m.Address))
+		}
+	}
+	if len(running) == 0 || len(running)+own <= voters/2 {
+		return nil
+	}
+	return fmt.Errorf("the majority does not look lost, since these are running: %s; start this node instead or, if they have lost "+
+		"their cluster state, stop them first", strings.Join(running, ", "))
+}

@@ -1,0 +1,67 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"millrace/cmd/broker"
+	"millrace/cmd/escape"
+	"millrace/meta"
+)
+
+func (a *App) clusterRecoverCommand() *cobra.Command {
+	var (
+		dirs   string
+		dryRun bool
+	)
+	cmd := &cobra.Command{
+		Use:   "recover --data-dir DIR",
+		Short: "Restart a cluster from one node after a majority of its voters is lost for good",
+		Long: `Make a stopped node the only voter of its cluster. Changes of topics, configs and group offsets that had not reached
+this node are lost. If the other nodes can be started again, do that instead.
+
+Stop all surviving nodes and run this command on each; it prints the term and index of the last entry. Then run it with
+--dry-run=false on one node only, the one with the highest term and, among those, the highest index, and start that node.
+
+Every other node is refused until its meta directory is moved away. It then joins again under its node id and keeps its
+partitions. A partition whose in-sync replicas are all lost has no leader until an unclean election.`,
+		Example: "  millrace cluster recover --data-dir /var/lib/millrace\n  millrace cluster recover --data-dir /var/lib/millrace --dry-run=false",
+		Args:    noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if dirs == "" {
+				return usagef("name the surviving node's data directory: --data-dir DIR")
+			}
+			list := strings.Split(dirs, ",")
+			dir := list[max(slices.IndexFunc(list, func(dir string) bool { return broker.IsMember([]string{dir}) }), 0)]
+			if err := broker.Recover(cmd.Context(), dir, !dryRun, a.printSurvivor); err != nil {
+				return err
+			}
+			if dryRun {
+				fmt.Fprintln(a.Out, "Nothing was changed. Add --dry-run=false on the survivor with the highest term and index.")
+			} else {
+				fmt.Fprintln(a.Out, "This node is now the only voter. Start it; on every other node, move the meta directory away before starting.")
+			}
+			return nil
+		},
+	}
+	cmd.Flags().StringVarP(&dirs, "data-dir", "d", "", "data directory of the stopped node, as given to serve")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", true, "only show what the node has")
+	return cmd
+}
+
+func (a *App) printSurvivor(s *meta.Survivor) {
+	escape.Fprintf(a.Out, "Node %d of cluster %s: last entry at term %d, index %d\n", s.NodeID, s.ClusterID, s.Term, s.Index)
+	if s.FromCopy {
+		fmt.Fprintln(a.Out, "Its log is gone; this is the state of meta.copy, from its last snapshot, start or clean stop.")
+	}
+	for _, m := range s.Members {
+		role := ""
+		if m.Voter {
+			role = " (voter)"
+		}
+		escape.Fprintf(a.Out, "  node %d at %s%s\n", m.NodeID, m.Address, role)
+	}
+}

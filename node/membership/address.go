@@ -1,0 +1,158 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"millrace/meta/config"
+	"millrace/netio/peer"
+)
+
+const listenAdvice = "--peer-listen HOST:PORT sets the peer port"
+
+// bind opens the peer port. It sets the node's address if the choice implies one; otherwise locate finds it.
+func (a *Agent) bind(ctx context.Context) (net.Listener, error) {
+	known := a.list
+	if len(known) == 0 {
+		known = a.record.Peers
+	}
+	remote := ""
+	if i := slices.IndexFunc(known, func(address string) bool { return !isLocal(ctx, address) }); i >= 0 {
+		remote = known[i]
+		if err := checkReachable(a.options.Settings, remote); err != nil {
+			return nil, err
+		}
+	}
+	listener, err := a.choosePort(ctx)
+	if err == nil && remote != "" && listener.Addr().(*net.TCPAddr).IP.IsLoopback() {
+		listener.Close()
+		if config.IsLoopback(hostOf(a.listen)) {
+			return nil, fmt.Errorf("the peer address %s is loopback, which %s on another host cannot reach: "+
+				"use this host's name or address in --cluster and --peer-listen", a.listen, remote)
+		}
+		// Some distributions resolve the host's own name to a loopback address.
+		listener, err = a.listenOn(ctx, ":"+portOf(a.listen), a.self.Address)
+	}
+	if errors.Is(err, syscall.EADDRINUSE) {
+		return nil, fmt.Errorf("peer port: %w; is this node, or a copy of it, already running? `ss -ltnp` shows the process, and %s", err, listenAdvice)
+	} else if err != nil {
+		return nil, fmt.Errorf("peer port: %w; %s", err, listenAdvice)
+	}
+	return listener, nil
+}
+
+func (a *Agent) choosePort(ctx context.Context) (net.Listener, error) {
+	if l := a.options.Settings.Cluster.Listener; l != nil {
+		return a.listenOn(ctx, net.JoinHostPort(l.Host, strconv.Itoa(l.Port)), "")
+	}
+	r := a.record
+	if len(a.list) == 0 || slices.Contains(a.list, r.Address) {
+		return a.listenOn(ctx, r.Listen, r.Address)
+	}
+	entries := a.list
+	if s := a.options.Settings; s.NodeIDSet && s.NodeID >= 1 && int(s.NodeID) <= len(entries) {
+		entries = append([]string{entries[s.NodeID-1]}, entries...)
+	}
+	for _, entry := range entries {
+		if !slices.Contains(r.Peers, entry) {
+			if listener, err := a.listenOn(ctx, entry, entry); err == nil {
+				return listener, nil
+			}
+		}
+	}
+	if r.Listen != "" {
+		if listener, err := a.listenOn(ctx, r.Listen, ""); err == nil {
+			return listener, nil
+		}
+	}
+	if host := hostOf(a.list[0]); config.IsLoopback(host) {
+		return a.listenOn(ctx, net.JoinHostPort(host, "0"), "") // one more node on the same machine
+	}
+	return a.listenOn(ctx, ":"+portOf(a.list[0]), "")
+}
+
+func (a *Agent) listenOn(ctx context.Context, listen, address string) (net.Listener, error) {
+	listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", listen)
+	if err == nil {
+		a.listen, a.self.Address = net.JoinHostPort(hostOf(listen), portOf(listener.Addr().String())), address
+	}
+	return listener, err
+}
+
+// isLocal reports whether an address belongs to this host.
+func isLocal(ctx context.Context, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	probe, err := (&net.ListenConfig{}).Listen(ctx, "tcp", net.JoinHostPort(hostOf(address), "0"))
+	return err == nil && probe.Close() == nil
+}
+
+// checkReachable refuses settings that work on one machine only, given a peer on another.
+func checkReachable(s *config.Broker, remote string) error {
+	var remedies []string
+	if s.Cluster.SecretFile == "" {
+		remedies = append(remedies, "it needs the cluster's secret: add --cluster-secret FILE (`millrace cluster secret FILE` creates one)")
+	}
+	if !slices.ContainsFunc(s.Listeners, func(l config.Listener) bool { return !config.IsLoopback(l.AdvertisedHost) }) {
+		l := s.Listeners[0]
+		remedies = append(remedies, fmt.Sprintf("it must not advertise %s to clients: use --listen 0.0.0.0:%d, or set advertised.listeners (--advertise)",
+			l.AdvertisedHost, l.Port))
+	}
+	if len(remedies) == 0 {
+		return nil
+	}
+	return fmt.Errorf("this node's peer %s is on another host, or misspelled, so %s", remote, strings.Join(remedies, "; and "))
+}
+
+// locate returns this node's address: the listed entry at which it reached itself, else what it advertises or is bound to, else the
+// IP address from which it reaches the others. While patient, it returns nothing if a silent entry may yet turn out to be its own,
+// as a name that is still being published does.
+func (a *Agent) locate(answers []answer, patient bool) (string, error) {
+	var own []string
+	source, unsure := "", false
+	for _, r := range answers {
+		listed := slices.Contains(a.list, r.asked)
+		switch {
+		case r.self && listed:
+			own = append(own, r.asked)
+		case r.err == nil && !r.self:
+			source = r.source
+		case r.err != nil && listed && !errors.Is(r.err, peer.ErrRefused):
+			unsure = true
+		}
+	}
+	l, host := a.options.Settings.Cluster.Listener, hostOf(a.listen)
+	switch {
+	case len(own) > 1:
+		return "", fmt.Errorf("%s in --cluster are the same node: list each node once", strings.Join(own, " and "))
+	case len(own) == 1:
+		return own[0], nil
+	case a.self.Address != "":
+		return a.self.Address, nil
+	case l != nil && l.AdvertisedHost != "" && l.AdvertisedPort != 0 && (l.AdvertisedHost != l.Host || l.AdvertisedPort != l.Port):
+		return net.JoinHostPort(l.AdvertisedHost, strconv.Itoa(l.AdvertisedPort)), nil
+	case slices.ContainsFunc(answers, func(r answer) bool { return r.self && r.asked == a.record.Address }):
+		return a.record.Address, nil
+	case host != "" && !net.ParseIP(host).IsUnspecified():
+		return a.listen, nil
+	case source == "" || unsure && patient:
+		return "", nil
+	}
+	return net.JoinHostPort(source, portOf(a.listen)), nil
+}
+
+func hostOf(address string) string {
+	host, _, _ := net.SplitHostPort(address)
+	return host
+}
+
+func portOf(address string) string {
+	_, port, _ := net.SplitHostPort(address)
+	return port
+}

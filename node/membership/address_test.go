@@ -1,0 +1,54 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"millrace/meta/config"
+	"millrace/netio/peer"
+)
+
+func TestLoopbackIsNotAdvertisedToOtherHosts(t *testing.T) {
+	settings := config.Settings{"log.dirs": {Value: t.TempDir()}}
+	f := func(want string) *config.Broker {
+		t.Helper()
+		s, err := config.ParseMember(settings)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprint(checkReachable(s, "b:9093")); !strings.Contains(got, want) {
+			t.Errorf("%s, want %s", got, want)
+		}
+		return s
+	}
+	f("--cluster-secret")
+	settings["millrace.cluster.secret.file"] = config.Setting{Value: "secret"}
+	f("advertised.listeners")
+	settings["listeners"] = config.Setting{Value: "PLAINTEXT://0.0.0.0:9092"}
+	loaded := f("<nil>")
+	joined := loaded.AsNode(3, "c")
+	if l := joined.Listeners[0]; l.AdvertisedHost != "c" || l.AdvertisedPort != 9092 {
+		t.Errorf("listener %+v", l)
+	}
+	if now, waiting, err := joined.Reread(loaded); err != nil || now.NodeID != 3 || len(waiting) > 0 {
+		t.Errorf("reread: waiting %v, %v", waiting, err)
+	}
+}
+
+func TestWildcardListenerFindsItsAddress(t *testing.T) {
+	a := &Agent{options: Options{Settings: &config.Broker{}}, list: []string{"a:1", "b:1"}, listen: ":1"}
+	f := func(want string, patient bool, answers ...answer) {
+		t.Helper()
+		if got, _ := a.locate(answers, patient); got != want {
+			t.Errorf("address %q, want %q", got, want)
+		}
+	}
+	other, silent := answer{asked: "a:1", source: "ip"}, answer{asked: "b:1", err: context.DeadlineExceeded}
+	f("b:1", true, other, answer{asked: "b:1", self: true})
+	f("ip:1", true, other, answer{asked: "b:1", err: peer.ErrRefused})
+	f("", true, other, silent)
+	f("ip:1", false, other, silent)
+	f("", false, answer{asked: "a:1", self: true}, answer{asked: "b:1", self: true})
+}

@@ -1,0 +1,246 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"millrace/meta"
+	"millrace/meta/config"
+	"millrace/netio/peer"
+)
+
+// Options configure an Agent.
+type Options struct {
+	Settings *config.Broker
+	Meta     meta.Options // without Cluster
+	// CheckEmpty returns an error if the data directories hold partitions. Only a node that knows its cluster may have any.
+	CheckEmpty func() error
+	// OnWait is told what the start waits for, and nil when that is over.
+	OnWait func(reason error)
+	Logger *slog.Logger
+}
+
+// Agent keeps one node in its cluster.
+type Agent struct {
+	Network *peer.Network
+	Meta    *meta.Node
+
+	options     Options
+	list        []string    // --cluster
+	record      record      // as on disk
+	listen      string      // what the peer port is bound to
+	self        meta.Member // final once serving
+	firstSurvey []answer
+	transport   *transport
+	serving     atomic.Bool // Meta is open
+	waitLogAt   time.Time
+	expelled    chan error
+
+	lifetime context.Context
+	cancel   context.CancelFunc
+	running  sync.WaitGroup
+}
+
+const (
+	pollInterval    = 50 * time.Millisecond
+	watchInterval   = time.Second
+	waitLogInterval = 10 * time.Second
+	// settleTimeout bounds how long a start waits for a change of voters that may depend on a node that is down.
+	settleTimeout = 3 * time.Second
+)
+
+// Start returns when this node is a member and has applied everything that the cluster had committed. It waits for other nodes
+// until ctx ends. The caller closes Meta after the Agent.
+func Start(ctx context.Context, o Options) (*Agent, error) {
+	a := &Agent{options: o, list: o.Settings.Cluster.Addresses, expelled: make(chan error, 1), waitLogAt: time.Now().Add(time.Second)}
+	a.self = meta.Member{NodeID: -1, Rack: o.Settings.Rack, VotersWanted: o.Settings.Cluster.Voters}
+	var err error
+	if a.record, err = readRecord(a.recordPath()); err != nil {
+		return nil, err
+	}
+	secret, err := peer.ReadSecret(o.Settings.Cluster.SecretFile)
+	if err != nil {
+		return nil, err
+	}
+	listener, err := a.bind(ctx)
+	if err != nil {
+		return nil, err
+	}
+	a.Network = peer.New(peer.Options{Listener: listener, Secret: secret, Logger: o.Logger})
+	a.lifetime, a.cancel = context.WithCancel(context.Background())
+	a.transport = newTransport(a)
+	if err := a.start(ctx); err != nil {
+		if a.Close(); a.Meta != nil {
+			err = errors.Join(err, a.Meta.Close())
+		}
+		return nil, err
+	}
+	o.OnWait(nil)
+	return a, nil
+}
+
+func (a *Agent) start(ctx context.Context) (err error) {
+	var refusal error
+	o := a.options.Meta
+	o.Member = a.record.ClusterID != ""
+	o.Cluster = &meta.ClusterOptions{Transport: a.transport, Enroll: func(stored meta.Identity) (e meta.Enrollment, _ error) {
+		e, refusal = a.enroll(ctx, stored)
+		return e, refusal
+	}}
+	if a.Meta, err = meta.Open(ctx, o); err != nil {
+		return cmp.Or(refusal, err)
+	}
+	a.self.ID = a.Meta.Identity().Member
+	if err := a.checkSoleVoter(); err != nil {
+		return err
+	}
+	if err := a.remember(); err != nil {
+		return err
+	}
+	a.Network.SetIdentity(peer.Identity(a.Meta.Identity()))
+	a.serving.Store(true)
+	a.Network.Handle(peer.Raft, a.transport.receive)
+	a.Network.Handle(peer.Snapshot, a.transport.receive)
+	a.learnFrom(a.firstSurvey)
+	peers := a.record.Peers
+	a.running.Go(a.watch)
+	return a.catchUp(ctx, peers)
+}
+
+// catchUp waits until the state is current and the cluster can survive the loss of a node, if it has enough nodes for that.
+func (a *Agent) catchUp(ctx context.Context, peers []string) error {
+	var reached time.Time
+	for {
+		attempt, cancel := context.WithTimeout(ctx, watchInterval)
+		// Taken before the barrier, whose heartbeats then tell the other voters that this membership is committed.
+		view := a.Meta.Membership()
+		err := cmp.Or(a.Meta.Barrier(attempt), a.Meta.UpdateMember(attempt, a.self))
+		if err == nil {
+			reached = cmp.Or(reached, time.Now())
+			if view == a.Meta.Membership() && !view.Founding && (view.Settled || time.Since(reached) > settleTimeout) {
+				cancel()
+				return nil
+			}
+		}
+		var changed <-chan struct{}
+		if err == nil {
+			changed = view.Changed()
+		}
+		select {
+		case err := <-a.expelled:
+			cancel()
+			return err
+		case <-changed:
+		case <-attempt.Done():
+			if ctx.Err() == nil && (err != nil || view.Founding) {
+				a.wait(a.whyNoQuorum(ctx, peers, view.Founding))
+			}
+		}
+		cancel()
+		if err := cmp.Or(context.Cause(ctx), a.Meta.Failed()); err != nil {
+			return err
+		}
+	}
+}
+
+func (a *Agent) whyNoQuorum(ctx context.Context, peers []string, founding bool) error {
+	missing := absentees(a.survey(ctx, a.list, peers, addresses(a.Meta.Members())), a.Meta.ClusterID())
+	if founding {
+		return fmt.Errorf("the new cluster waits for its third voter: %s", missing)
+	}
+	return fmt.Errorf("waiting for a majority of the voters: %s; %s", missing, recoverAdvice)
+}
+
+const recoverAdvice = "if a majority is lost for good, see `millrace cluster recover --help`"
+
+func (a *Agent) wait(reason error) {
+	a.options.OnWait(reason)
+	if time.Now().After(a.waitLogAt) {
+		a.waitLogAt = time.Now().Add(waitLogInterval)
+		a.options.Logger.Warn("start waits for other nodes", "reason", reason)
+	}
+}
+
+// watch keeps the record current. Without a leader it asks around: the others may have moved, or gone on without this node.
+func (a *Agent) watch() {
+	for view := (*meta.Membership)(nil); ; {
+		if now := a.Meta.Membership(); now != view {
+			view = now
+			a.membersChanged(view)
+		}
+		leadership := a.Meta.LeadershipChanged()
+		var ask <-chan time.Time
+		if _, ok := a.Meta.Leader(); !ok {
+			ask = time.After(watchInterval)
+		}
+		select {
+		case <-a.lifetime.Done():
+			return
+		case <-a.Meta.Removed():
+			a.expelled <- a.errRemoved()
+			return
+		case <-view.Changed():
+		case <-leadership:
+		case <-ask:
+			answers := a.survey(a.lifetime, a.list, a.record.Peers)
+			if err := a.checkStanding(a.Meta.Identity(), answers); err != nil {
+				a.Meta.Dismiss()
+				a.expelled <- err
+				return
+			}
+			a.learnFrom(answers)
+		}
+	}
+}
+
+func (a *Agent) membersChanged(view *meta.Membership) {
+	a.transport.forget(view.Former)
+	if err := a.remember(); err != nil {
+		a.options.Logger.Warn("addresses of the other nodes cannot be saved", "err", err)
+	}
+	ids := map[bool][]int32{}
+	for _, m := range view.Members {
+		ids[m.Voter] = append(ids[m.Voter], m.NodeID)
+	}
+	if len(ids) > 0 {
+		a.options.Logger.Info("raft members", "voters", ids[true], "learners", ids[false])
+	}
+}
+
+func (a *Agent) learnFrom(answers []answer) {
+	for _, r := range answers {
+		if r.Address != "" && !r.self && r.id.ClusterID == a.Meta.ClusterID() {
+			a.transport.learn(r.id.Member, r.Address)
+		}
+	}
+}
+
+// Address returns the address at which the other nodes reach this one.
+func (a *Agent) Address() string { return a.self.Address }
+
+// Expelled delivers, once, why this node is no longer a member and must stop. After a removal that is meta.ErrRemoved.
+func (a *Agent) Expelled() <-chan error { return a.expelled }
+
+// Close closes the peer port and all links, and waits for their handlers.
+func (a *Agent) Close() {
+	a.transport.mu.Lock() // no goroutine starts after this
+	a.cancel()
+	a.transport.mu.Unlock()
+	_ = a.Network.Close() // a listener has nothing to lose
+	a.running.Wait()
+}
+
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-time.After(d):
+		return nil
+	}
+}
