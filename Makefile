@@ -12,6 +12,8 @@ BENCHTIME  ?= 1s
 # Pinned so that two machines report the same findings.
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.1
 HOT        := ./perf/... ./diskio/... ./netio/... ./engine/... ./kafka/...
+CLUSTERTEST := ./cmd/broker/clustertest
+UNCLUSTERED = $$($(GO) list ./... | grep -v '/clustertest$$')
 # What bench-check compares with (HEAD where the tree has changes, else the commit before), and in which packages;
 # recovering and opening 10,000 shards take long and are S3's affair.
 BASE       ?=
@@ -28,7 +30,7 @@ CRASH_ROUNDS    ?= 1000
 CRASH_SECONDS   ?= 3600
 HOSTILE_SECONDS ?= 10
 
-.PHONY: build run test test-long bench-growth bench-floor test-e2e test-backends race lint fuzz bench bench-full bench-micro bench-check bench-crosscheck docs test-clients torture crash hostile soak large install clean
+.PHONY: build run test test-long test-cluster bench-growth bench-floor test-e2e test-backends race lint fuzz bench bench-full bench-micro bench-check bench-crosscheck docs test-clients torture crash hostile soak large install clean
 
 build:
 	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o bin/millrace ./cmd/millrace
@@ -41,9 +43,13 @@ run: build
 test:
 	CGO_ENABLED=0 $(GO) test -short -vet=off -p 4 -timeout 30m ./...
 
-# Every Go test at full length, with the costly checks that the tag turns on.
+# Every Go test but those of test-cluster at full length, with the costly checks that the tag turns on.
 test-long:
-	CGO_ENABLED=0 $(GO) test -vet=off -timeout 30m -tags invariants ./...
+	CGO_ENABLED=0 $(GO) test -vet=off -timeout 30m -tags invariants $(UNCLUSTERED)
+
+# Clusters of real processes. These tests mostly wait for timeouts, hence several at once.
+test-cluster:
+	CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 15m -parallel 4 -v $(CLUSTERTEST)
 
 test-e2e: build
 	@if [ -x bench/clients/e2e/run.sh ]; then MILLRACE=$(CURDIR)/bin/millrace bench/clients/e2e/run.sh; fi
@@ -54,8 +60,12 @@ test-backends:
 
 # These slow tests drive a broker process that is built without the detector, so it would watch only the test's own code.
 UNWATCHED := ^Test(Crashes|DevicePowerCuts|Soak|GroupsOfAThousand|ManyGroups|HostileMembers|HostileLoad|G25ChainedGroups|H08RegularExpressions|BombWideRequests|BombDecompression|LargeFrameCostsItsOwnSize)$$
+# These cluster tests run against a broker built with the detector and invariants, and fail on a report in its log.
+WATCHED := ^Test(Smoke|N19.*|Nemesis)$$
 race:
-	CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m -race -skip '$(UNWATCHED)' ./...
+	CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m -race -skip '$(UNWATCHED)' $(UNCLUSTERED)
+	CGO_ENABLED=1 $(GO) build -race -tags invariants -o bin/millrace-race ./cmd/millrace
+	MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race MILLRACE_TEST_TIME=30s CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 15m -run '$(WATCHED)' $(CLUSTERTEST)
 
 lint: export CGO_ENABLED = 0
 lint:
