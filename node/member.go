@@ -24,10 +24,13 @@ const (
 func (n *Node) Clustered() bool { return n.Peers != nil }
 
 // Join registers a member whose image is up to date, and starts replication. Until then its shards lead nothing.
-func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.RegisterBroker, levelMax cluster.Level) error {
-	registration := cluster.RegisterMember{RegisterBroker: broker, Traits: n.traits(), LevelMax: levelMax}
+func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.RegisterBroker) error {
+	registration := cluster.RegisterMember{RegisterBroker: broker, Traits: n.traits(), LevelMax: cluster.LevelMax}
 	n.Cluster.Between(func(image *cluster.Image) { n.addEvidence(&registration, image) })
 	registered, err := client.RegisterMember(ctx, registration)
+	for errors.Is(err, meta.ErrUnknownOutcome) { // the command is idempotent
+		registered, err = client.RegisterMember(ctx, registration)
+	}
 	if err = errors.Join(err, registered.Err()); err != nil {
 		return fmt.Errorf("register broker: %w", err)
 	}
@@ -137,6 +140,14 @@ func (n *Node) Leave(ctx context.Context) bool {
 		n.Logger.Warn("partitions without another in-sync replica are offline until this broker is back", "partitions", offline)
 	}
 	return true
+}
+
+// StopPeers ends what Join started.
+func (n *Node) StopPeers() {
+	if n.Replication != nil {
+		n.Control.Close()
+		n.Replication.Close()
+	}
 }
 
 func (n *Node) traits() cluster.Traits {

@@ -94,14 +94,8 @@ func everyTopic(image *cluster.Image) cluster.Delta {
 	return d
 }
 
-// Close ends replication and waits for queued deletions of shards. Call it before the directories are closed.
-func (n *Node) Close() {
-	if n.Replication != nil {
-		n.Control.Close()
-		n.Replication.Close()
-	}
-	n.reconciler.close()
-}
+// Close waits for queued deletions of shards. Call it before the directories are closed.
+func (n *Node) Close() { n.reconciler.close() }
 
 // Image returns the newest cluster state. It costs one atomic load.
 func (n *Node) Image() *cluster.Image { return n.Cluster.Image() }

@@ -125,6 +125,12 @@ func (b *Broker) open(ctx context.Context) error {
 	if err := b.serve(endpoints); err != nil {
 		return err
 	}
+	if b.node.Clustered() {
+		b.start.stage("waiting for the controller")
+		if err := b.node.Announce(ctx); err != nil {
+			return err
+		}
+	}
 	b.ready.Store(true)
 	return nil
 }
@@ -190,7 +196,7 @@ func (b *Broker) checkOrphans() error {
 func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 	defer context.AfterFunc(ctx, b.giveUp)()
 	client := cluster.NewClient(patient{b}, clusterMachine, b.machine)
-	if !b.dirs.Clean() && b.machine.Image().TopicCount() > 0 {
+	if b.peers == nil && !b.dirs.Clean() && b.machine.Image().TopicCount() > 0 {
 		// Readers may have seen records that the stop took: the new epoch makes them look where theirs ended.
 		raised, err := client.RaiseLeaderEpochs(ctx, cluster.RaiseLeaderEpochs{NodeID: b.config.NodeID})
 		if err = errors.Join(err, raised.Err()); err != nil {
@@ -201,7 +207,7 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 		}
 	}
 	b.node = node.New(node.Options{Config: b.config, Advertised: endpoints, Dirs: &b.dirs, Cluster: b.machine,
-		Controller: cluster.NewClient(b.meta, clusterMachine, b.machine), Logger: b.log})
+		Controller: cluster.NewClient(b.meta, clusterMachine, b.machine), Raft: b.meta, Peers: b.peers, Logger: b.log})
 	b.node.OnSettings(b.setLogLevels)
 	if err := b.node.RemoveOrphans(); err != nil {
 		return err
@@ -209,6 +215,9 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 	registration := cluster.RegisterBroker{ClusterID: b.meta.ClusterID(), NodeID: b.config.NodeID, Rack: b.config.Rack,
 		Endpoints: endpoints, Time: time.Now()}
 	rand.Read(registration.Incarnation[:])
+	if b.node.Clustered() {
+		return b.node.Join(ctx, client, registration)
+	}
 	registered, err := client.RegisterBroker(ctx, registration)
 	if err = errors.Join(err, registered.Err()); err != nil {
 		return fmt.Errorf("register broker: %w", err)
@@ -271,7 +280,7 @@ func (b *Broker) openAdmin() error {
 // Ready returns why clients are not served now, nil while they are.
 func (b *Broker) Ready() error {
 	if b.ready.Load() {
-		return b.Healthy()
+		return cmp.Or(b.Healthy(), b.node.Disconnected())
 	}
 	return b.start.why()
 }
@@ -314,11 +323,14 @@ func (b *Broker) AdminAddress() string {
 // ClusterID returns the cluster's id.
 func (b *Broker) ClusterID() string { return b.meta.ClusterID() }
 
-// Close stops the broker: no more connections and requests are taken, answers that are due go out, and
+// Close stops the broker. A member of a cluster first hands its partitions over. Then no
+// more connections and requests are taken, answers that are due go out, and
 // everything is synced and closed. ctx bounds how long clients are waited for, not the closing of stores.
 func (b *Broker) Close(ctx context.Context) error {
 	b.start.stage("stopping")
-	b.ready.Store(false)
+	if b.ready.Swap(false) && b.node.Leave(ctx) {
+		b.kafka.Linger(ctx)
+	}
 	b.giveUp() // first: Hide waits for admin requests, which may wait for disk space
 	if b.admin != nil {
 		b.admin.Hide()
@@ -336,6 +348,9 @@ func (b *Broker) Close(ctx context.Context) error {
 		b.kafka.Close()
 	}
 	b.dirs.StopMoves()
+	if b.node != nil {
+		b.node.StopPeers()
+	}
 	if b.membership != nil {
 		b.membership.Close()
 	}
