@@ -62,6 +62,11 @@ func (p *Partition) Target() []int32 {
 // Adding returns the replicas that a reassignment adds.
 func (p *Partition) Adding() []int32 { return without(p.pending().to, p.pending().from...) }
 
+// Incoming reports whether a replica came with the reassignment under way, even if a later target has dropped it again.
+func (p *Partition) Incoming(id int32) bool {
+	return p.Reassigning() && !slices.Contains(p.transition.from, id)
+}
+
 // Removing returns the replicas that a reassignment removes.
 func (p *Partition) Removing() []int32 {
 	if !p.Reassigning() {

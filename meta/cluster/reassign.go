@@ -62,8 +62,9 @@ func (p *Partition) targetReady(minISR int) bool {
 	if !p.Reassigning() || len(without(p.Adding(), p.ISR...)) > 0 {
 		return false
 	}
+	// An offline partition keeps its original replicas. If none is eligible it keeps all, since any log may be the longest.
 	needed := func(id int32) bool {
-		return p.Eligible(id) || p.Leader == NoLeader && slices.Contains(p.transition.from, id)
+		return p.Eligible(id) || len(p.ISR) == 0 && (len(p.ELR()) == 0 || !p.Incoming(id))
 	}
 	return !slices.ContainsFunc(p.Removing(), needed) || len(within(p.ISR, p.Target())) >= min(minISR, len(p.Target()))
 }
