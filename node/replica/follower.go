@@ -37,10 +37,10 @@ func (f *Follower) Adopt(log Log, m Marks) {
 // Cut returns where to truncate after Diverged or Restart. With reset, the log is to be emptied and begin there. The
 // next pull may find an earlier divergence.
 func Cut(log Log, a Answer) (offset int64, reset bool) {
-	start, _, _ := log.Offsets()
 	_, ownEnd := log.EndOffsetForEpoch(a.Epoch)
 	offset = min(a.EpochEnd, ownEnd)
-	if a.Kind == Restart || offset < start {
+	// After an unclean election the cut may remove records in favour of which compaction has dropped others.
+	if a.Kind == Restart || offset < log.Cleaned() {
 		return a.LogStart, true
 	}
 	return offset, false

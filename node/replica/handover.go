@@ -43,7 +43,9 @@ func (l *Leader) ReadLimit() int64 {
 // reviewHandover returns who should lead now.
 func (l *Leader) reviewHandover(now time.Duration) int32 {
 	h, successor := &l.handover, l.state.Successor(l.minISR)
-	if wanted := h.stopping || successor != cluster.NoLeader; wanted != h.holding {
+	// A higher min.insync.replicas can withdraw the successor without voiding the proposal that names it.
+	proposed := l.proposed != nil && l.proposed.Leader != l.state.Leader
+	if wanted := h.stopping || proposed || successor != cluster.NoLeader; wanted != h.holding {
 		h.holding, h.began, h.barrier = wanted, now, l.log.HoldAcks(wanted)
 	}
 	if now-h.began > HandoverWait { // records flow again, in case Raft has no quorum

@@ -138,6 +138,10 @@ func (l *Leader) match(f *Progress, p Pull) Answer {
 	if p.Next < start || p.LastEpoch < 0 && p.Next > end || disjoint && unproven && p.LogStart != start {
 		return Answer{Kind: Restart}
 	}
+	// A broker that missed its removal and was assigned again has a log for which no tombstones were kept.
+	if unproven && p.LastEpoch >= 0 && l.state.Incoming(f.NodeID) && l.log.Compacted() {
+		return Answer{Kind: Restart}
+	}
 	if epoch, epochEnd := l.log.EndOffsetForEpoch(p.LastEpoch); !disjoint && (epoch != p.LastEpoch || epochEnd < p.Next) {
 		return Answer{Kind: Diverged, Epoch: epoch, EpochEnd: epochEnd}
 	}

@@ -45,4 +45,5 @@ type Log interface {
 	SetReplicatedEnd(end int64)
 	HoldAcks(on bool) (logEnd int64)
 	Cleaned() int64
+	Compacted() bool // cleanup.policy includes compact
 }

@@ -40,6 +40,9 @@ func (l shardLog) EndOffsetForEpoch(epoch int32) (int32, int64) {
 // Cleaned implements replica.Log.
 func (l shardLog) Cleaned() int64 { return l.Current().Cleaned() }
 
+// Compacted implements replica.Log.
+func (l shardLog) Compacted() bool { return l.Current().Config().CleanupCompact }
+
 func (r *Replicator) addPartition(id model.ShardID, topic string) *partition {
 	shard := r.o.Shard(id)
 	if shard == nil {
