@@ -27,6 +27,8 @@ const (
 type MoveProgress struct {
 	Bytes atomic.Int64 // copied
 	Next  atomic.Int64 // offset after the last record copied
+	// Swapping is set before the last look at the context: a cancellation that finds it unset takes effect.
+	Swapping atomic.Bool
 }
 
 // Move copies the shard into another store, catches up, and gives it up here when it is there in full. Readers and
@@ -177,6 +179,10 @@ func (m *shardMove) pace(most int64) (bytes int64, err error) {
 func (m *shardMove) swap() error {
 	sh, store := m.from, m.from.store
 	m.rate = nil
+	m.progress.Swapping.Store(true)
+	if err := m.ctx.Err(); err != nil {
+		return err
+	}
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
 	if err := sh.enter(); err != nil {

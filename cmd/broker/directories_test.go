@@ -54,7 +54,7 @@ func logDirs(c *brokertest.Conn, topic brokertest.Topic) (of map[int32]string, c
 		codes[d.Dir] = d.ErrorCode
 		for _, t := range d.Topics {
 			for _, p := range t.Partitions {
-				if t.Topic == topic.Name {
+				if t.Topic == topic.Name && !p.IsFuture {
 					of[p.Partition] = d.Dir
 				}
 			}

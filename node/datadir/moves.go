@@ -15,13 +15,15 @@ import (
 // moves carries out moves of shards between directories, one after the other. The zero value takes none; begin starts
 // it. What is asked is kept in memory: a stop ends all moves, and the shards are where they were.
 type moves struct {
-	mu    sync.Mutex
-	due   []*move
-	of    map[model.ShardID]*move // asked and not done
-	rate  atomic.Int64            // bytes a second, 0: any number
-	wake  chan struct{}
-	stop  context.CancelFunc
-	ended sync.WaitGroup
+	mu      sync.Mutex
+	due     []*move
+	of      map[model.ShardID]*move // asked and not done
+	running *move
+	begun   atomic.Int64 // counts the moves that were carried out or are running
+	rate    atomic.Int64 // bytes a second, 0: any number
+	wake    chan struct{}
+	stop    context.CancelFunc
+	ended   sync.WaitGroup
 }
 
 type move struct {
@@ -69,11 +71,15 @@ func (d *Set) StopMoves() {
 func (m *moves) next() *move {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.running = nil
 	if len(m.due) == 0 {
 		return nil
 	}
 	next := m.due[0]
 	m.due = m.due[1:]
+	next.shard = next.shard.Current() // the move before may have taken it elsewhere
+	m.running = next
+	m.begun.Add(1)
 	return next
 }
 
@@ -81,7 +87,7 @@ func (m *moves) carryOut(ctx context.Context, next *move, log *slog.Logger) {
 	defer context.AfterFunc(ctx, next.cancel)()
 	fields := []any{"shard", next.shard.ID().String(), "from", next.shard.Store().Dir(), "to", next.to.Dir()}
 	var err error
-	if next.ctx.Err() == nil {
+	if next.ctx.Err() == nil && next.shard.Store() != next.to {
 		log.Info("shard is being moved", append(fields, "bytes", next.shard.Size())...)
 		err = next.shard.Move(next.ctx, next.to, m.rate.Load, &next.progress)
 		switch {
@@ -101,13 +107,20 @@ func (m *moves) carryOut(ctx context.Context, next *move, log *slog.Logger) {
 	}
 }
 
-// Move asks that a shard goes to another store. It does not block.
+// swappingLocked tells whether the shard is about to change stores in a move that may be past cancelling.
+func (m *moves) swappingLocked(id model.ShardID) bool {
+	r := m.running
+	return r != nil && r.shard.ID() == id && r.progress.Swapping.Load() && !r.shard.Gone()
+}
+
+// Move asks that a shard ends up in a store, whatever was asked before and wherever it has moved since it was looked up.
+// It does not block.
 func (d *Set) Move(sh *engine.Shard, to *engine.Store) {
 	m := &d.moves
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	before := m.of[sh.ID()]
-	if before != nil && before.to == to && before.shard == sh {
+	if before != nil && before.to == to && before.shard.Current() == sh.Current() {
 		return
 	}
 	if before != nil {
@@ -115,7 +128,7 @@ func (d *Set) Move(sh *engine.Shard, to *engine.Store) {
 		delete(m.of, sh.ID())
 		m.due = slices.DeleteFunc(m.due, func(o *move) bool { return o == before })
 	}
-	if sh.Store() == to {
+	if !m.swappingLocked(sh.ID()) && sh.Current().Store() == to {
 		return
 	}
 	next := &move{shard: sh, to: to}
@@ -132,7 +145,11 @@ func (d *Set) Move(sh *engine.Shard, to *engine.Store) {
 func (d *Set) Moving(id model.ShardID) (*engine.Store, *engine.MoveProgress) {
 	d.moves.mu.Lock()
 	defer d.moves.mu.Unlock()
-	if next := d.moves.of[id]; next != nil {
+	next := d.moves.of[id]
+	if d.moves.swappingLocked(id) {
+		next = d.moves.running
+	}
+	if next != nil {
 		return next.to, &next.progress
 	}
 	return nil, nil

@@ -48,12 +48,20 @@ type directory struct {
 
 // Shard returns a shard that was ensured, nil where there is none. It does not block or allocate.
 func (d *Set) Shard(id model.ShardID) *engine.Shard {
-	for _, at := range d.list {
-		if sh := at.store.Shard(id); sh != nil {
-			return sh.Current()
+	// A move to an earlier directory can slip past one pass, but not past two.
+	for {
+		begun := d.moves.begun.Load()
+		for range min(len(d.list), 2) {
+			for _, at := range d.list {
+				if sh := at.store.Shard(id); sh != nil {
+					return sh.Current()
+				}
+			}
+		}
+		if d.moves.begun.Load() == begun {
+			return nil
 		}
 	}
-	return nil
 }
 
 // Stores returns the store of each directory.
@@ -70,6 +78,10 @@ func (d *Set) Stores() []*engine.Store {
 func (d *Set) Ensure(id model.ShardID, spec engine.ShardSpec, before bool) (*engine.Shard, error) {
 	if done, ok := d.dropping.Load(id); ok {
 		<-done.(chan struct{})
+	}
+	if sh := d.Shard(id); sh != nil { // asking its store could race with a move and make a second one
+		sh.SetConfig(spec.Config)
+		return sh, nil
 	}
 	var at *directory
 	for _, a := range d.list {
