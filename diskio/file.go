@@ -3,6 +3,7 @@ package diskio
 import (
 	"io"
 	"io/fs"
+	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
@@ -32,6 +33,9 @@ type file struct {
 	host *pageHost
 	// loads counts the Load calls in flight on any mapping of this file: see mapping.Resident.
 	loads atomic.Int32
+
+	probe           sync.Once
+	uninterruptible bool // see syncOnce
 }
 
 // Descriptor returns the descriptor of a file of the host, valid until Close. ok is false for any other File.
@@ -98,7 +102,7 @@ func (f *file) ReadAt(b []byte, pos int64) (int, error) {
 
 // Sync implements File.
 func (f *file) Sync() error {
-	if err := syncOnce(func() error { return unix.Fdatasync(f.fd.get()) }); err != nil {
+	if err := f.syncOnce(func() error { return unix.Fdatasync(f.fd.get()) }); err != nil {
 		return f.fail("sync", err)
 	}
 	return nil
@@ -111,7 +115,7 @@ func (f *file) WriteBack(pos, size int64, wait bool) error {
 		flags |= unix.SYNC_FILE_RANGE_WAIT_BEFORE | unix.SYNC_FILE_RANGE_WAIT_AFTER
 	}
 	fd := f.fd.get()
-	if err := syncOnce(func() error { return unix.SyncFileRange(fd, pos, size, flags) }); err != nil {
+	if err := f.syncOnce(func() error { return unix.SyncFileRange(fd, pos, size, flags) }); err != nil {
 		return f.fail("write back", err)
 	}
 	return nil

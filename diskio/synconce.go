@@ -21,3 +21,16 @@ func syncOnce(call func() error) error {
 	}
 	return call()
 }
+
+// syncOnce leaves the signal mask alone on file systems whose fsync no handled signal interrupts. The first call finds out.
+func (f *file) syncOnce(call func() error) error {
+	f.probe.Do(func() {
+		var stat unix.Statfs_t
+		f.uninterruptible = unix.Fstatfs(f.fd.get(), &stat) == nil &&
+			(stat.Type == unix.EXT4_SUPER_MAGIC || stat.Type == unix.XFS_SUPER_MAGIC || stat.Type == unix.TMPFS_MAGIC)
+	})
+	if f.uninterruptible {
+		return call()
+	}
+	return syncOnce(call)
+}

@@ -3,6 +3,7 @@ package diskio
 import (
 	"errors"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 
@@ -59,5 +60,24 @@ func TestFailedPlainSyncIsNotRetried(t *testing.T) {
 		}
 	case <-time.After(time.Minute):
 		t.Fatal("a failed sync is being retried")
+	}
+}
+
+func TestSyncBlocksSignalsOnlyWhereTheyInterrupt(t *testing.T) {
+	f := func(path string, wantBlocked bool) {
+		opened, err := newPosixFS("test").OpenReadOnly(path)
+		if err != nil {
+			t.Skip(err)
+		}
+		defer opened.Close()
+		var mask unix.Sigset_t
+		err = opened.(*file).syncOnce(func() error { return unix.PthreadSigmask(unix.SIG_BLOCK, nil, &mask) })
+		if blocked := mask.Val[0]&(1<<(unix.SIGURG-1)) != 0; err != nil || blocked != wantBlocked {
+			t.Errorf("%s: blocked %v, error %v", path, blocked, err)
+		}
+	}
+	f("/proc/self/stat", true)
+	if dir := t.TempDir(); slices.Contains([]string{"ext4", "xfs", "tmpfs"}, findMount(dir).FileSystem) {
+		f(dir, false)
 	}
 }
