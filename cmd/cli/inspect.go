@@ -25,6 +25,7 @@ type inspectFlags struct {
 	partitions []int32
 	appends    bool
 	records    bool
+	state      bool
 	json       bool
 	repair     bool
 	dryRun     bool
@@ -43,7 +44,7 @@ nothing is found to read. "offsets A to B" names the first and the last; end_off
 With --repair say instead what would let a broker start again that refuses to, and with --dry-run=false do it. No broker
 may run on the directory; what is replaced is kept beside it. Without --repair nothing is changed.
 
-With --json each line is an object: its type is directory, note, shard, segment, append, record, damage or, last, summary.`,
+With --json each line is an object: its type is directory, note, shard, segment, append, record, state, damage or, last, summary.`,
 		Example: `  millrace inspect --data-dir ./data
   millrace inspect --data-dir ./data --topic orders --partition 0 --records
   millrace inspect --data-dir ./data --repair --dry-run=false`,
@@ -56,6 +57,7 @@ With --json each line is an object: its type is directory, note, shard, segment,
 	flags.Int32SliceVarP(&f.partitions, "partition", "p", nil, "only shards of this partition; repeatable")
 	flags.BoolVar(&f.appends, "appends", false, "list appends")
 	flags.BoolVar(&f.records, "records", false, "list appends and records")
+	flags.BoolVar(&f.state, "state", false, "show the state derived from each log, such as producers and leader epochs")
 	flags.BoolVar(&f.json, "json", false, "print JSON, an object a line")
 	flags.BoolVar(&f.repair, "repair", false, "say what would let a broker start again")
 	flags.BoolVar(&f.dryRun, "dry-run", true, "with --repair: change nothing")
@@ -146,8 +148,12 @@ type inspectSummary struct {
 }
 
 func (i *inspection) visitor() *inspect.Visitor {
-	return &inspect.Visitor{Shard: i.shard, Segment: i.segment, Append: i.append, Record: i.recordVisitor(), End: i.end,
+	v := &inspect.Visitor{Shard: i.shard, Segment: i.segment, Append: i.append, Record: i.recordVisitor(), End: i.end,
 		Damage: i.damage, Note: i.note}
+	if i.flags.state {
+		i.addState(v)
+	}
+	return v
 }
 
 func (i *inspection) recordVisitor() func(*inspect.SegmentInfo, *model.AppendHeader, *model.Record) error {

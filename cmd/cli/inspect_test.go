@@ -35,6 +35,8 @@ func TestInspect(t *testing.T) {
 		t.Fatal(err)
 	}
 	f(0, []string{"--topic", "b"}, "1 shard, 1 segment, 1 append, 1 record,")
+	f(0, []string{"--topic", "a", "--state"}, "epochs: epoch 0 from offset 0", "index: offsets 0-1: largest timestamp 6", "sequences 0-1 at offset 0")
+	f(0, []string{"--state", "--json"}, `{"type":"state","kind":"epochs","text":"epoch 0 from offset 0"}`)
 	f(1, []string{"--partition", "7"}, "0 shards")
 	f(0, []string{"--topic", "a", "--records"}, `record 0: timestamp 5, key "k", value null`, `record 1: timestamp 6, key "", value "\xff"`, "append at ")
 

@@ -72,6 +72,10 @@ type Visitor struct {
 	Segment func(*SegmentInfo) error
 	Append  func(s *SegmentInfo, position int64, h *model.AppendHeader) error
 	Record  func(s *SegmentInfo, h *model.AppendHeader, r *model.Record) error
+	// Stored gets the bytes of each verified append.
+	Stored func(h *model.AppendHeader, stored []byte)
+	// ShardEnd is called after all segments of a shard have been walked.
+	ShardEnd func(*ShardInfo) error
 	// End is called after a segment has been walked.
 	End func(*SegmentInfo) error
 	// Damage is called at the first damage of each segment; the rest of it is not read. An append that the
@@ -143,6 +147,9 @@ func (in *inspection) shard(dir string, id model.ShardID) error {
 		} else if err != nil {
 			return err
 		}
+	}
+	if in.visitor.ShardEnd != nil {
+		return in.visitor.ShardEnd(&d.info)
 	}
 	return nil
 }
@@ -423,6 +430,9 @@ func (w *segmentWalk) visit(h *model.AppendHeader, b []byte) error {
 		if err := w.visitor.Append(w.info, w.info.Bytes, h); err != nil {
 			return err
 		}
+	}
+	if w.visitor.Stored != nil {
+		w.visitor.Stored(h, b)
 	}
 	if w.visitor.Record == nil {
 		return nil
