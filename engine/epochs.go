@@ -103,7 +103,8 @@ func (l *epochLog) trim(start int64)                    { l.epochList = l.trunca
 
 // note lets a record overrule an epoch without records, which a checkpoint from a time as leader may hold.
 func (l *epochLog) note(a notedAppend) {
-	l.epochList = l.below(a.header.BaseOffset).assign(a.header.LeaderEpoch, a.header.BaseOffset)
+	start := a.header.BaseOffset - a.skipped
+	l.epochList = l.below(start).assign(a.header.LeaderEpoch, start)
 }
 
 // undo keeps a leader's own epoch, even without records.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -54,7 +53,8 @@ type witness struct {
 	mu         sync.Mutex // held over I/O
 	file       evidenceFile
 	changed    bool
-	registered bool // in this run
+	registered bool             // in this run
+	traces     []*shardRecovery // wait for clearTraces
 }
 
 // Evidence judges a shard, or the directory alone if the shard is not here. It may block.
@@ -158,6 +158,16 @@ func (w *witness) findRemoved(dirs map[model.ShardID]string) error {
 	return nil
 }
 
+// recovered saves the verdict on all shards at once.
+func (w *witness) recovered() {
+	w.save()
+	w.open.Store(true)
+	for _, r := range w.traces {
+		r.clearTraces()
+	}
+	w.traces = nil
+}
+
 // mark notes that a shard has files. Failing to do so must not fail its append.
 func (w *witness) mark(id model.ShardID) {
 	if w.active.Load() && w.store.fs.MkdirAll(w.path(writtenName)) == nil {
@@ -240,35 +250,4 @@ func (w *witness) revoke() {
 			s.fail(err)
 		}
 	}
-}
-
-// judge tells the witness if recovery found less than had been published.
-func (r *shardRecovery) judge() {
-	sh, c := r.shard, r.known.Checkpoint
-	// A kill can only leave a short last append, which was never published.
-	lost := sh.store.witness.killed && (r.garbled || len(r.segments) == 0 && r.marked())
-	if c != nil && sh.next < c.Next {
-		truncated := sh.active != nil && sh.active.number > c.Segment && sh.active.base < c.Next
-		lost = lost || !truncated
-	}
-	if lost {
-		sh.store.witness.lose(sh.id)
-	}
-}
-
-func (r *shardRecovery) marked() bool {
-	store := r.shard.store
-	_, err := store.fs.Size(store.witness.path(writtenName, r.shard.id.String()))
-	return err == nil
-}
-
-// loseNow saves the loss before recovery removes its traces.
-func (r *shardRecovery) loseNow() {
-	r.shard.store.witness.lose(r.shard.id)
-	r.shard.store.witness.save()
-}
-
-// unpublishedAfter tells whether the segments after the i-th are empty, as after a kill between a roll and its write.
-func (r *shardRecovery) unpublishedAfter(i int) bool {
-	return !slices.ContainsFunc(r.segments[i+1:], func(s *segment) bool { return r.sizes[s.number] > ondisk.SegmentHeaderSize })
 }

@@ -56,6 +56,7 @@ type notedAppend struct {
 	header  *model.AppendHeader
 	stored  []byte
 	now     int64 // milliseconds; only set for appends with a producer id
+	skipped int64 // offsets just before the append that compaction removed from its leader epoch
 	pending bool  // not written yet, so confirm or undo follows
 }
 

@@ -66,7 +66,8 @@ type shardRecovery struct {
 	fileMissing bool
 	cutAt       int64 // offset at which the log was cut before its files' end, -1: nowhere
 	cause       error
-	garbled     bool // the files hold what a power cut can leave, but a kill cannot
+	garbled     bool     // the files hold what a power cut can leave, but a kill cannot
+	headless    []string // files after the checkpoint without a valid header
 }
 
 func (r *shardRecovery) run() error {
@@ -98,6 +99,9 @@ func (r *shardRecovery) run() error {
 	}
 	if r.fileMissing && len(r.segments) > 0 {
 		sh.fileStale.Store(true) // somebody removed it
+	}
+	if err := r.cutAtLeadingHole(); err != nil {
+		return err
 	}
 	r.findLogStart()
 	if err := r.dropSuperseded(); err != nil {
@@ -299,7 +303,9 @@ func (r *shardRecovery) adopt(f segmentFile) (*segment, error) {
 			return nil, store.fs.Remove(path)
 		}
 		store.log.Error("segment file is not used: its header is damaged or foreign", "segment", path, "err", err)
-		r.garbled = r.garbled || r.known.Checkpoint == nil || number > r.known.Checkpoint.Segment
+		if c := r.known.Checkpoint; c == nil || number > c.Segment {
+			r.headless = append(r.headless, path)
+		}
 		return nil, nil
 	}
 	if c := r.known.Checkpoint; c != nil && number < c.Segment {
@@ -365,7 +371,6 @@ func (r *shardRecovery) findLogStart() {
 		}
 		start = max(start, first)
 	}
-	r.garbled = r.garbled || start > max(r.known.LogStart, r.fileStart, 0) // the first segments are missing
 	if r.fileStart < start && !r.fileMissing {
 		sh.fileStale.Store(true)
 	}

@@ -67,8 +67,7 @@ func (s *Store) recover(ctx context.Context) error {
 	if err := s.recoverShards(ctx, dirs, catalogue); err != nil {
 		return err
 	}
-	s.witness.save()
-	s.witness.open.Store(true)
+	s.witness.recovered()
 	s.forgetSyncFailed()
 	return nil
 }

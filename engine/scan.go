@@ -89,7 +89,11 @@ func isNewer(err error) bool {
 // take notes a verified append.
 func (s *appendScan) take(h model.AppendHeader, b []byte) {
 	s.header, s.entry = h, entry{base: h.BaseOffset, last: h.LastOffset, maxTimestamp: h.MaxTimestamp}
-	s.shard.states.note(notedAppend{header: &s.header, stored: b, now: s.now})
+	noted := notedAppend{header: &s.header, stored: b, now: s.now}
+	if s.shard.store.witness.active.Load() { // replicas keep the last append of each epoch
+		noted.skipped = h.BaseOffset - s.next
+	}
+	s.shard.states.note(noted)
 	s.shard.states.place(s.segment, s.position, &s.entry, b)
 	s.next, s.epoch = h.LastOffset+1, h.LeaderEpoch
 }

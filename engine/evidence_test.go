@@ -1,0 +1,73 @@
+package engine
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"millrace/diskio/disktest"
+	"millrace/engine/ondisk"
+)
+
+// overwrite durably changes bytes of the active segment.
+func (r *testReplica) overwrite(position int64) {
+	f, err := r.disk.Open(r.list.Load().active().path)
+	r.must(err)
+	_, err = f.WriteAt([]byte("junk"), position)
+	r.must(errors.Join(err, f.Sync(), f.Close()))
+}
+
+func TestEvidenceHoldsUntilRegistration(t *testing.T) {
+	const killed, powerCut = disktest.CrashKeep, disktest.CrashTear
+	f := func(name string, want Evidence, event func(*testReplica)) {
+		t.Run(name, func(t *testing.T) {
+			r := newReplica(t, 1, ShardConfig{})
+			r.must(r.s.Registered(5))
+			r.Lead(0, 0)
+			r.put("a=1")
+			event(r)
+			for i, stop := range []func(){func() { r.crash(killed) }, func() { r.must(r.s.Close()); r.boots++ }, func() {}} {
+				if r.open(); r.s.Evidence(r.id, 5) != want || r.s.Evidence(r.id, 4) != Lost {
+					t.Fatalf("start %d: evidence %d, want %d", i, r.s.Evidence(r.id, 5), want)
+				}
+				stop()
+			}
+			if r.must(r.s.Registered(6)); r.Fault() != nil {
+				r.must(r.Reset(0))
+			}
+			if r.restart(killed); r.s.Evidence(r.id, 6) != Intact {
+				t.Fatal("not intact after registration and a kill")
+			}
+		})
+	}
+	f("clean stop and reboot", Intact, func(r *testReplica) { r.must(r.s.Close()); r.crash(powerCut) })
+	f("kill", Intact, func(r *testReplica) { r.crash(killed) })
+	f("kill in a write", Intact, func(r *testReplica) { r.crash(killed); r.overwrite(r.Size()) })
+	f("power cut", Synced, func(r *testReplica) { r.crash(powerCut) })
+	f("power cut in a write", Synced, func(r *testReplica) { r.crash(killed); r.overwrite(260); r.boots++ })
+	f("wiped", Lost, func(r *testReplica) { r.crash(killed); r.disk = disktest.New(1) })
+	f("damaged tail", Lost, func(r *testReplica) { r.crash(killed); r.overwrite(260) })
+	f("damaged segment header", Lost, func(r *testReplica) { r.crash(killed); r.overwrite(8) })
+	f("damage met by a read", Lost, func(r *testReplica) { r.overwrite(260); r.Verify(0); r.must(r.s.Close()) })
+	f("shard removed", Lost, func(r *testReplica) { r.must(r.s.Close()); r.must(r.disk.RemoveAll(r.dir)) })
+	f("new shard removed", Lost, func(r *testReplica) { r.crash(killed); r.must(r.disk.RemoveAll(r.dir)) })
+	f("new segment removed", Lost, func(r *testReplica) { r.crash(killed); r.must(r.disk.Remove(r.active.path)) })
+	f("index store removed", Lost, func(r *testReplica) { r.must(r.s.Close()); r.must(r.disk.RemoveAll("/data/index")) })
+	f("failed fsync", Lost, func(r *testReplica) {
+		r.disk.Inject(disktest.Fault{Kind: disktest.KindSync, Path: ".msg"})
+		r.s.Close()
+		r.crash(killed)
+	})
+}
+
+func TestBrokerAloneWritesNoEvidence(t *testing.T) {
+	r := newReplica(t, 1, ShardConfig{})
+	r.Lead(0, Unreplicated)
+	r.put("a=1")
+	r.overwrite(260)
+	r.Verify(0)
+	r.restart(disktest.CrashKeep)
+	if names, _ := r.disk.List("/data"); slices.Contains(names, ondisk.EvidenceName) || slices.Contains(names, writtenName) {
+		t.Fatal(names)
+	}
+}

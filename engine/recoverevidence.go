@@ -1,0 +1,91 @@
+package engine
+
+import (
+	"fmt"
+	"slices"
+
+	"millrace/engine/ondisk"
+)
+
+// judge tells the witness if recovery found less than had been published.
+func (r *shardRecovery) judge() {
+	sh, c := r.shard, r.known.Checkpoint
+	w := &sh.store.witness
+	if !w.active.Load() {
+		return
+	}
+	traces := r.garbled || len(r.headless) > 0 || len(r.segments) == 0 && r.marked()
+	if traces && !w.open.Load() {
+		w.mu.Lock()
+		w.traces = append(w.traces, r)
+		w.mu.Unlock()
+	}
+	// A kill can only leave a short last append, which was never published.
+	lost := w.killed && traces
+	if c != nil && sh.next < c.Next {
+		truncated := sh.active != nil && sh.active.number > c.Segment && sh.active.base < c.Next
+		lost = lost || !truncated
+	}
+	if lost {
+		w.lose(sh.id)
+	}
+}
+
+func (r *shardRecovery) marked() bool {
+	store := r.shard.store
+	_, err := store.fs.Size(store.witness.path(writtenName, r.shard.id.String()))
+	return err == nil
+}
+
+// loseNow saves the loss before recovery removes its traces.
+func (r *shardRecovery) loseNow() {
+	r.shard.store.witness.lose(r.shard.id)
+	r.shard.store.witness.save()
+}
+
+// unpublishedAfter tells whether the segments after the i-th are empty, as after a kill between a roll and its write.
+func (r *shardRecovery) unpublishedAfter(i int) bool {
+	return !slices.ContainsFunc(r.segments[i+1:], func(s *segment) bool { return r.sizes[s.number] > ondisk.SegmentHeaderSize })
+}
+
+// clearTraces removes what judge went by, once its verdict is saved. Otherwise the torn tail of a power cut would count as
+// damage after every later kill. A failure errs towards Lost.
+func (r *shardRecovery) clearTraces() {
+	sh, store := r.shard, r.shard.store
+	for _, path := range r.headless {
+		_ = store.fs.Rename(path, path+cutSuffix)
+	}
+	if sh.active == nil {
+		store.witness.unmark(sh.id)
+	} else if sh.active.mustRoll && sh.roll(sh.next, store.nowMillis()) == nil {
+		sh.enlist(sh.active)
+		sh.noteChanged(0)
+	}
+}
+
+// cutAtLeadingHole empties a replica that lost its first segment before any checkpoint. A broker alone raises the log start
+// instead, but a follower would then never fetch those records again.
+func (r *shardRecovery) cutAtLeadingHole() error {
+	sh, start := r.shard, max(r.known.LogStart, r.fileStart, 0)
+	w := &sh.store.witness
+	if !w.active.Load() || r.known.Checkpoint != nil || len(r.segments) == 0 ||
+		slices.ContainsFunc(r.segments, func(s *segment) bool { return s.base <= start }) {
+		return nil
+	}
+	cause := fmt.Errorf("%w: offsets %d to %d of %s are missing", ErrCorrupt, start, r.segments[0].base-1, sh.dir)
+	w.mu.Lock()
+	blind := w.file.Level == Lost || w.file.Lost[sh.id.String()]
+	w.mu.Unlock()
+	if blind { // the log start itself may be what was lost, so the log stays until another replica can replace it
+		sh.noteDamage(r.segments[0].base+1, cause)
+		return nil
+	}
+	r.cutAt, r.cause = start, cause
+	for _, s := range slices.Backward(r.segments) {
+		if err := r.setAside(s, false); err != nil {
+			return err
+		}
+	}
+	r.segments = nil
+	return nil
+}
