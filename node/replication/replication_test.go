@@ -1,0 +1,197 @@
+package replication
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"millrace/diskio"
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+	"millrace/netio/peer"
+	"millrace/perf"
+)
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func eventually(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(2 * time.Minute); !done(); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("never:", what)
+		}
+	}
+}
+
+// pair is two brokers with one partition, real stores and links, and one cluster state in place of Raft.
+type pair struct {
+	id      model.ShardID
+	brokers [2]*testBroker
+	client  *cluster.Client
+
+	mu       sync.Mutex
+	machine  *cluster.Machine
+	commands atomic.Int64
+}
+
+type testBroker struct {
+	session    cluster.Session
+	address    string
+	shard      *engine.Shard
+	peers      *peer.Network
+	replicator *Replicator
+
+	append engine.Append
+	record model.Record
+	done   chan error
+}
+
+func (p *pair) Propose(_ context.Context, _ uint8, command []byte) ([]byte, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.commands.Add(1)
+	return p.machine.Apply(command)
+}
+
+func newPair(t *testing.T) *pair {
+	p := &pair{id: model.ShardID{Topic: model.TopicID{1}}, machine: cluster.NewMachine()}
+	p.client = cluster.NewClient(p, 1, p.machine)
+	for id := range int32(2) {
+		dir, listener := t.TempDir(), must(net.Listen("tcp", "127.0.0.1:0"))
+		fs := must(diskio.Open(dir, diskio.Options{}))
+		store := must(engine.Open(t.Context(), engine.Options{Dir: dir, FS: fs, Pool: perf.NewPool(16 << 20)}))
+		registered := must(p.client.RegisterMember(t.Context(), cluster.RegisterMember{
+			RegisterBroker: cluster.RegisterBroker{ClusterID: "c", NodeID: id}, LevelMax: cluster.LevelMax}))
+		b := &testBroker{session: cluster.Session{NodeID: id, Epoch: registered.Epoch}, address: listener.Addr().String(), done: make(chan error, 1),
+			shard: must(store.EnsureShard(p.id, engine.ShardSpec{TopicName: "t", Replicated: true})), peers: peer.New(peer.Options{Listener: listener})}
+		t.Cleanup(func() { b.peers.Close(); store.Close(); fs.Close() })
+		b.peers.SetIdentity(peer.Identity{ClusterID: "c", NodeID: id})
+		store.SetSinks([]engine.Sink{b})
+		must(p.client.Operate(t.Context(), cluster.UnfenceBrokers{Brokers: []cluster.Session{b.session}}))
+		p.brokers[id] = b
+	}
+	must(p.client.CreateTopics(t.Context(), cluster.CreateTopics{Topics: []cluster.NewTopic{
+		{Name: "t", ID: p.id.Topic, Partitions: -1, ReplicationFactor: -1, Assignments: [][]int32{{0, 1}}}}}))
+	return p
+}
+
+func (p *pair) start(t *testing.T, id int) *testBroker {
+	b := p.brokers[id]
+	b.replicator = New(Options{Session: b.session, Peers: b.peers, Controller: p.client, Logger: slog.New(slog.DiscardHandler),
+		Config:  config.Cluster{HeartbeatInterval: time.Second, SessionTimeout: time.Hour, ReplicaLagMax: time.Hour},
+		Address: func(id int32) string { return p.brokers[id].address }, Shard: func(model.ShardID) *engine.Shard { return b.shard }})
+	t.Cleanup(b.replicator.Close)
+	p.machine.OnChange(func(d cluster.Delta) { b.replicator.Apply(d, config.NewResolver(&config.Broker{}, nil, nil)) })
+	return b
+}
+
+func (b *testBroker) SizeBound() int { return model.SizeBound(1, len(b.record.Value)) }
+
+func (b *testBroker) EncodeAppend(into *model.Builder, offset int64) error {
+	b.record.Offset = offset
+	into.Add(&b.record)
+	return nil
+}
+
+func (b *testBroker) Complete(done *engine.Append, _ []*engine.Shard) {
+	if done != nil {
+		b.done <- done.Err
+	}
+}
+
+func (b *testBroker) produce(value []byte, all bool) error {
+	b.record.Value = value
+	b.append = engine.Append{ExpectedEpoch: -1, RequireHighWatermark: all,
+		Header: model.AppendHeader{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LastSequence: -1}}
+	if err := b.shard.Submit(&b.append, b); err != nil {
+		return err
+	}
+	return <-b.done
+}
+
+func (p *pair) awaitEqual(t *testing.T, end int64) {
+	t.Helper()
+	var logs [2][]byte
+	for i, b := range p.brokers {
+		eventually(t, "all is committed", func() bool { s := b.shard.State(); return s.HighWatermark == end && s.LogEnd == end })
+		var stored engine.Stored
+		for offset := int64(0); offset < end; offset = stored.Next() {
+			must(0, b.shard.ReadStored(&stored, offset, end, 1<<20))
+			logs[i] = append(logs[i], stored.Bytes()...)
+		}
+		stored.Release()
+	}
+	if !bytes.Equal(logs[0], logs[1]) {
+		t.Fatal("the replicas differ")
+	}
+}
+
+func TestReplicationNeitherAllocatesNorProposes(t *testing.T) {
+	p := newPair(t)
+	leader, _ := p.start(t, 0), p.start(t, 1)
+	commands := p.commands.Load()
+	for _, size := range []int{100, copiedBytes} {
+		value := make([]byte, size)
+		allocs := testing.AllocsPerRun(999, func() { must(0, leader.produce(value, true)) })
+		if allocs > 0 && !raceEnabled {
+			t.Errorf("%v allocations per append of %d bytes", allocs, size)
+		}
+	}
+	p.awaitEqual(t, 2000)
+	if n := p.commands.Load() - commands; n != 0 {
+		t.Errorf("%d Raft commands", n)
+	}
+}
+
+func TestFarBehindReplicaUsesTheBulkLaneAndReturns(t *testing.T) {
+	p := newPair(t)
+	leader := p.start(t, 0)
+	for range 5 {
+		must(0, leader.produce(make([]byte, bulkBytes/4), false))
+	}
+	r := p.start(t, 1).replicator
+	p.awaitEqual(t, 5)
+	r.locked(func() {
+		if r.fetchers[route{0, bulkLane}] == nil || r.partitions[p.id].lane != liveLane {
+			t.Errorf("links %v, lane now %d", r.fetchers, r.partitions[p.id].lane)
+		}
+	})
+}
+
+func TestDeposedLeaderDropsWhatOnlyItHad(t *testing.T) {
+	p := newPair(t)
+	old := p.start(t, 0)
+	for range 3 {
+		must(0, old.produce([]byte("old"), false))
+	}
+	must(p.client.Operate(t.Context(), cluster.FenceBrokers{Brokers: []cluster.Session{old.session}}))
+	must(0, p.start(t, 1).produce([]byte("new"), true))
+	p.awaitEqual(t, 1)
+	if err := old.produce(nil, false); !errors.Is(err, engine.ErrNotLeader) {
+		t.Errorf("the deposed leader answers %v", err)
+	}
+}
+
+func TestThrottleHoldsItsRateAfterIdling(t *testing.T) {
+	limit, now := throttle{rate: 1e6}, time.Hour
+	for range 100 {
+		limit.charge(300_000, now)
+		now += max(limit.wait(now), 0)
+	}
+	if took := (now - time.Hour).Round(time.Millisecond); took != 30*time.Second-throttleStep {
+		t.Errorf("30 MB at 1 MB/s took %v", took)
+	}
+}
