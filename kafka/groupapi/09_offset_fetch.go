@@ -24,7 +24,7 @@ func (s *Service) OffsetFetch(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.OffsetFetchRequest)
 	resp := req.ResponseKind().(*kmsg.OffsetFetchResponse)
 	code := errcode.None
-	if s.ended() {
+	if !s.confirmed() {
 		code = errcode.NotCoordinator
 	}
 	if r.Version >= 8 {

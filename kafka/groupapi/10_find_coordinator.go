@@ -19,7 +19,7 @@ const (
 	coordinatorOfTransaction = 1
 )
 
-// FindCoordinator names this broker for every group.
+// FindCoordinator names the Raft leader for every group. During an election the dispatcher has waited briefly for one.
 func (s *Service) FindCoordinator(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.FindCoordinatorRequest)
 	resp := req.ResponseKind().(*kmsg.FindCoordinatorResponse)
@@ -32,8 +32,9 @@ func (s *Service) FindCoordinator(r *call.Request) kmsg.Response {
 	switch kind {
 	case coordinatorOfGroup:
 		answer.ErrorCode = errcode.CoordinatorNotAvailable
+		coordinator := s.node.ControllerID()
 		for _, e := range s.node.Endpoints(s.node.Image(), r.Listener) {
-			if e.Node == s.node.ID {
+			if e.Node == coordinator {
 				answer.ErrorCode, answer.NodeID, answer.Host, answer.Port = errcode.None, e.Node, e.Host, e.Port
 			}
 		}

@@ -10,7 +10,7 @@ import (
 
 // ListGroups (16), versions 0 to 5: v4 filter by state (KIP-518), v5 types and a filter by them (KIP-848).
 
-// ListGroups lists the groups by id.
+// ListGroups lists the groups by id. Clients merge the lists of all brokers, so those that do not coordinate list none.
 func (s *Service) ListGroups(r *call.Request) {
 	req := r.Body.(*kmsg.ListGroupsRequest)
 	resp := req.ResponseKind().(*kmsg.ListGroupsResponse)
@@ -18,8 +18,17 @@ func (s *Service) ListGroups(r *call.Request) {
 		resp.Groups = c.List(req.StatesFilter, req.TypesFilter)
 		r.Reply(resp)
 	}
-	if !s.run(list) {
-		resp.ErrorCode = errcode.NotCoordinator
-		r.Reply(resp)
+	if s.run(list) {
+		return
 	}
+	switch coordinator := s.node.ControllerID(); {
+	case coordinator < 0:
+		resp.ErrorCode = errcode.CoordinatorNotAvailable
+	case coordinator != s.node.ID:
+	case s.running.Err() != nil:
+		resp.ErrorCode = errcode.NotCoordinator
+	default:
+		resp.ErrorCode = errcode.CoordinatorLoadInProgress
+	}
+	r.Reply(resp)
 }

@@ -62,7 +62,7 @@ func (r *regexResolver) match(job regexJob) {
 	givenUp := 0
 	for _, regex := range job.regexes {
 		began := time.Now()
-		over := func() bool { return time.Since(began) > regexTimeout || g.ended() }
+		over := func() bool { return time.Since(began) > regexTimeout || g.running.Err() != nil }
 		topics, ok := consumer.Match([]string{regex}, names, over)[regex]
 		if ok {
 			found[regex] = topics

@@ -1,9 +1,11 @@
 package groupapi
 
 import (
+	"context"
 	"log/slog"
 	"time"
 
+	"millrace/engine/model"
 	"millrace/kafka/group"
 )
 
@@ -11,6 +13,8 @@ import (
 // coordinator's goroutine.
 type replicator struct {
 	service     *Service
+	tenure      context.Context
+	currentTerm func() uint64
 	coordinator *group.Coordinator
 	result      chan groupOutcome // of the command in flight
 	stall       *time.Timer       // runs while there is one
@@ -20,6 +24,7 @@ type replicator struct {
 	upTo    uint64 // the coordinator's number of it
 	busy    bool   // a command is in flight
 	lost    bool   // and nobody waits for it any more
+	unswept bool   // deletions of topics may have been lost with a command
 }
 
 // groupOutcome is what became of a command.
@@ -28,10 +33,10 @@ type groupOutcome struct {
 	err    error
 }
 
-func newReplicator(s *Service, c *group.Coordinator, term uint64) *replicator {
+func newReplicator(tenure context.Context, s *Service, term func() uint64) *replicator {
 	stall := time.NewTimer(time.Hour)
 	stall.Stop()
-	return &replicator{service: s, coordinator: c, term: term, result: make(chan groupOutcome, 1), stall: stall}
+	return &replicator{service: s, tenure: tenure, currentTerm: term, term: term(), result: make(chan groupOutcome, 1), stall: stall}
 }
 
 // send begins to replicate what the coordinator has, unless a command is in flight.
@@ -63,14 +68,23 @@ func (w *replicator) arrived(o groupOutcome, now group.Now) {
 	w.busy = false
 	if o.err == nil && !w.lost {
 		w.coordinator.Applied(now, w.upTo, o.result)
+		if w.unswept {
+			w.sweepTopics()
+		}
 		return
 	}
-	if o.err != nil {
+	if o.err != nil && w.tenure.Err() == nil {
 		w.service.o.Logger.Warn("groups: changes were not replicated", slog.Any("err", o.err))
-		w.command = nil // it may still be read
 	}
-	w.term = w.service.o.Proposer.Term()
+	w.command = nil // it may still be read
+	w.term, w.unswept = w.currentTerm(), true
 	w.coordinator.Lost(now)
+}
+
+// sweepTopics removes the offsets of topics whose deletion no coordinator has acted on.
+func (w *replicator) sweepTopics() {
+	w.unswept = false
+	w.coordinator.SweepTopics(func(id model.TopicID) bool { return w.service.node.Image().TopicByID(id) != nil })
 }
 
 // proposePause is how long the coordinator does not load its memory anew after a command failed: where the log
@@ -79,13 +93,17 @@ const proposePause = 250 * time.Millisecond
 
 // propose replicates the command.
 func (w *replicator) propose() {
-	result, err := w.service.o.Proposer.ProposeIn(w.service.ctx, w.term, w.service.o.GroupCode, w.command)
+	ctx := w.service.ctx
+	if w.service.node.Clustered() { // a stop must not wait for a quorum
+		ctx = w.tenure
+	}
+	result, err := w.service.o.Proposer.ProposeIn(ctx, w.term, w.service.o.GroupCode, w.command)
 	if err != nil {
 		pause := time.NewTimer(proposePause)
 		defer pause.Stop()
 		select {
 		case <-pause.C:
-		case <-w.service.stopping:
+		case <-w.tenure.Done():
 		}
 	}
 	w.result <- groupOutcome{result, err}

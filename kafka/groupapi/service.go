@@ -31,21 +31,26 @@ type Service struct {
 	ctx     context.Context
 	started time.Time // origin of the monotonic clock
 
-	mu      sync.Mutex
-	queue   []func(*group.Coordinator, group.Now)
-	stopped bool
+	mu     sync.Mutex
+	queue  []func(*group.Coordinator, group.Now)
+	tenure context.Context // ends when this node ceases to coordinate; nil if it never did
 
-	wake     chan struct{} // of size 1
-	stopping chan struct{} // closed when stopped is set
-	done     chan struct{} // closed when the goroutine has ended
-	regexes  regexResolver
+	wake    chan struct{}   // of size 1
+	running context.Context // ends at Stop
+	stop    context.CancelFunc
+	done    chan struct{} // closed when the goroutine has ended
+	regexes regexResolver
 }
 
-// Start runs the coordinator until Stop. ctx bounds its proposals.
+// Start runs the coordinator, whenever this node leads Raft, until Stop. ctx bounds its proposals.
 func Start(ctx context.Context, o Options) *Service {
 	s := &Service{o: o, node: o.Node, ctx: ctx, started: time.Now(),
-		wake: make(chan struct{}, 1), stopping: make(chan struct{}), done: make(chan struct{})}
+		wake: make(chan struct{}, 1), done: make(chan struct{})}
 	s.regexes.groups = s
+	s.running, s.stop = context.WithCancel(context.Background())
+	if !o.Node.Clustered() {
+		s.tenure = s.running
+	}
 	go s.serve()
 	o.Node.Cluster.OnChange(s.onChange)
 	return s
@@ -76,12 +81,12 @@ func (s *Service) now() group.Now {
 	return group.Now{Monotonic: time.Since(s.started), Unix: s.o.Now().UnixMilli()}
 }
 
-// run lets f run on the coordinator's goroutine. It returns false, and f never runs, when that has stopped. What
-// is queued is bounded by the bytes in flight of the requests that it is for.
+// run lets f run on the coordinator's goroutine. It returns false, and f never runs, unless this node coordinates.
+// What is queued is bounded by the bytes in flight of the requests that it is for.
 func (s *Service) run(f func(*group.Coordinator, group.Now)) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.stopped {
+	if !s.coordinatesLocked() {
 		return false
 	}
 	s.queue = append(s.queue, f)
@@ -130,24 +135,12 @@ func (s *Service) nudge() {
 
 // Stop refuses what waits and whatever comes, with NOT_COORDINATOR, and ends the goroutine.
 func (s *Service) Stop() {
-	s.mu.Lock()
-	was := s.stopped
-	s.stopped = true
-	s.mu.Unlock()
-	if !was {
-		close(s.stopping)
-		s.nudge()
-	}
+	s.stop()
 	<-s.done
 	s.regexes.running.Wait()
 }
 
-// ended tells whether this broker coordinates no more.
-func (s *Service) ended() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.stopped
-}
+func (s *Service) coordinatesLocked() bool { return s.tenure != nil && s.tenure.Err() == nil }
 
 // clientOf is who sent a request.
 func clientOf(r *call.Request) group.Client {
@@ -159,58 +152,7 @@ func (s *Service) take(into []func(*group.Coordinator, group.Now)) (list []func(
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	list, s.queue = s.queue, into[:0]
-	return list, s.stopped
-}
-
-// serve is the goroutine.
-func (s *Service) serve() {
-	defer close(s.done)
-	o := s.node.Config
-	topics := &groupTopics{image: s.node.Image()}
-	term := s.o.Proposer.Term()
-	c := group.New(group.Options{
-		SessionTimeoutMin: o.GroupSessionMin, SessionTimeoutMax: o.GroupSessionMax, InitialDelay: o.GroupInitialDelay,
-		MembersMax: o.GroupMembersMax, OffsetMetadataMax: o.OffsetMetadataMax,
-		OffsetsRetention: o.OffsetsRetention, OffsetsCheck: o.OffsetsCheck, NewID: newMemberID,
-		Topics: topics, Resolve: s.regexes.resolve, ConsumerConfig: s.consumerConfig, SetAside: s.logSetAside,
-	}, s.o.Groups, s.now())
-	c.SweepTopics(func(id model.TopicID) bool { return topics.image.TopicByID(id) != nil })
-	timer := time.NewTimer(time.Hour)
-	defer timer.Stop()
-	raft := newReplicator(s, c, term)
-	defer raft.stall.Stop()
-	var spare []func(*group.Coordinator, group.Now)
-	for {
-		list, stopped := s.take(spare)
-		now := s.now()
-		for _, f := range list {
-			topics.image = s.node.Image()
-			f(c, now)
-		}
-		clear(list)
-		spare = list
-		topics.image = s.node.Image()
-		c.Tick(now)
-		if stopped {
-			break
-		}
-		raft.send()
-		if at, ok := c.Deadline(); ok {
-			timer.Reset(at - time.Since(s.started))
-		}
-		select {
-		case <-s.wake:
-		case <-timer.C:
-		case <-raft.stall.C:
-			raft.stalled(s.now())
-		case outcome := <-raft.result:
-			raft.arrived(outcome, s.now())
-		}
-	}
-	if raft.busy {
-		raft.arrived(<-raft.result, s.now())
-	}
-	c.Lost(s.now())
+	return list, !s.coordinatesLocked()
 }
 
 func (s *Service) logSetAside(id, reason string, pause time.Duration) {
