@@ -3,16 +3,20 @@ package kafka
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/kafka/errcode"
+	"millrace/kafka/purgatory"
 	"millrace/kafka/recordbatch"
 	"millrace/kafka/wire"
 	"millrace/meta/cluster"
+	"millrace/node"
 )
 
-// Produce, key 0, versions 3 to 13 (KIP-98, KIP-467 record errors from v8, KIP-516 topic ids from v13).
+// Produce, key 0, versions 3 to 13 (KIP-98, KIP-467 record errors from v8, KIP-516 topic ids from v13,
+// KIP-951 leader hints from v10).
 // The request is walked in place twice: once to see that it is whole, so that a request that is cut appends
 // nothing, and once to append. The answer leaves when every partition's append is where acks asks for.
 
@@ -41,6 +45,13 @@ type produceRequest struct {
 	recordErrors   int         // listed so far
 	throttled      int32       // milliseconds that the client has to wait
 
+	// Only in a cluster.
+	timeout   time.Duration
+	deadline  int64
+	wait      purgatory.Wait[*engine.Shard]
+	catchesUp bool // the walk stopped for a newer cluster state
+	released  bool // its records no longer count as bytes in flight
+
 	away bool           // a worker has all but e and done
 	done *engine.Append // finished meanwhile
 }
@@ -58,7 +69,9 @@ type produceSlot struct {
 	appendTime int64
 	logStart   int64
 	bad        *recordErrors
-	message    string // empty: null
+	message    string        // empty: null
+	shard      *engine.Shard // while its append is under way
+	lastOffset int64         // of that append
 }
 
 // produce starts a Produce request.
@@ -80,7 +93,7 @@ func (l *loop) produce(e *exchange) {
 	p.rest = wire.NewReader(e.body, e.flexible())
 	_, transactional := p.rest.NullableString()
 	p.acks = p.rest.Int16()
-	p.rest.Int32() // timeout: one replica has nobody to wait for
+	p.timeout = time.Duration(p.rest.Int32()) * time.Millisecond
 	switch {
 	case transactional:
 		p.refusal = errcode.TransactionalIDAuthorizationFailed
@@ -88,12 +101,20 @@ func (l *loop) produce(e *exchange) {
 		p.refusal = errcode.InvalidRequiredAcks
 	}
 	p.topicsLeft = p.rest.Array(1)
-	switch {
-	case !l.producer.walk(p):
+	l.appendRest(p)
+}
+
+// appendRest appends what is left of a request, as far as the loop may.
+func (l *loop) appendRest(p *produceRequest) {
+	if l.producer.walk(p) {
+		l.submitted(p)
+	} else {
 		l.leave(p)
-	case p.pending == 0:
-		l.produced(p)
 	}
+}
+
+func (p *produceRequest) ref(t *produceTopic) node.TopicRef {
+	return node.TopicRef{Name: p.names[t.nameFrom:t.nameTo], ID: t.id, ByID: p.e.version >= 13}
 }
 
 // producedPartitionBytes is about what a partition of a request takes: its slot, its place in the answer, and
@@ -147,13 +168,15 @@ func (p *produceRequest) Appended(a *engine.Append) {
 func (p *produceRequest) finished(a *engine.Append) {
 	s := &p.slots[a.Slot]
 	if a.Err != nil {
-		s.code, s.message, p.failed = errcode.Of(a.Err), a.Err.Error(), true
-	} else {
+		s.code, s.message, p.failed = p.e.conn.loop.server.codeOfAppend(s.shard, a.Err), a.Err.Error(), true
+	}
+	if a.Err == nil || a.Err == errNotReplicated || s.code == errcode.NotEnoughReplicasAfterAppend {
 		s.baseOffset, s.logStart = a.BaseOffset, a.LogStartOffset
 		if a.Duplicate || a.Header.Flags&model.FlagLogAppendTime != 0 {
 			s.appendTime = a.MaxTimestamp
 		}
 	}
+	s.shard = nil
 	p.pending--
 	p.e.conn.loop.freeAppend(a)
 }
@@ -162,6 +185,7 @@ func (p *produceRequest) finished(a *engine.Append) {
 // error is the end of the connection.
 func (l *loop) produced(p *produceRequest) {
 	e := p.e
+	l.polls.Remove(&p.wait)
 	l.server.answered(e)
 	l.server.metrics.ProducedBytes.Add(p.accepted)
 	e.conn.client.Produced.Add(p.accepted)
@@ -185,7 +209,7 @@ func (l *loop) replyProduce(p *produceRequest) {
 	reply := l.server.o.Pool.Reserve(size)
 	b := wire.BeginReply(reply.B, e.correlation, flexible)
 	b = wire.AppendArrayLength(b, len(p.topics), flexible)
-	slots := p.slots
+	slots, hints := p.slots, l.server.leaderHints(e, produceHintVersion)
 	for i := range p.topics {
 		t := &p.topics[i]
 		if e.version >= 13 {
@@ -195,13 +219,18 @@ func (l *loop) replyProduce(p *produceRequest) {
 		}
 		b = wire.AppendArrayLength(b, t.slots, flexible)
 		for j := range slots[:t.slots] {
-			b = slots[j].append(b, e.version, flexible)
+			s := &slots[j]
+			if b = s.append(b, e.version, flexible); hints.wanted(s.code) {
+				b = hints.appendLeader(b, produceHintTag, p.ref(t), s.partition)
+			} else {
+				b = wire.AppendNoTags(b, flexible)
+			}
 		}
 		slots = slots[t.slots:]
 		b = wire.AppendNoTags(b, flexible)
 	}
 	b = wire.AppendInt32(b, p.throttled)
-	reply.B = wire.AppendNoTags(b, flexible)
+	reply.B = hints.appendEndpoints(b, e)
 	wire.EndReply(reply.B)
 	l.reply(e, reply)
 }
@@ -222,7 +251,7 @@ func (s *produceSlot) append(b []byte, version int16, flexible bool) []byte {
 			b = wire.AppendString(b, s.message, flexible)
 		}
 	}
-	return wire.AppendNoTags(b, flexible)
+	return b
 }
 
 func (l *loop) newProduce(e *exchange) *produceRequest {

@@ -17,7 +17,8 @@ import (
 )
 
 // Fetch, key 1, versions 4 to 18 (KIP-227 incremental sessions from v7, KIP-320 epochs from v9, KIP-516
-// topic ids from v13). A request is walked in place, planned against what is published and resident, and
+// topic ids from v13, KIP-392 followers from v11, KIP-951 leader hints from v16).
+// A request is walked in place, planned against what is published and resident, and
 // encoded on the loop. It leaves the loop for a worker when bytes must first come from the disk, when a
 // codec is asked for, or when the reply is large; it becomes a long poll when there is too little to send.
 
@@ -30,6 +31,7 @@ type fetchRequest struct {
 	maxBytes      int
 	readCommitted bool
 	usesIDs       bool
+	rack          string // see knownRack
 
 	topics       wire.Reader           // what is asked for, until the session is opened
 	session      *fetchsession.Session // nil: none
@@ -49,6 +51,7 @@ type fetchRequest struct {
 	connNext *fetchRequest
 
 	reply   *perf.Buffer // made on a worker
+	hints   leaderHints
 	records int
 	bytes   int
 }
@@ -65,6 +68,9 @@ type fetchSlot struct {
 	lastFetchedEpoch int32
 
 	found         node.Partition
+	atLeader      bool  // this broker led it at some attempt
+	early         bool  // the offset is above this follower's log end: refused only once the wait is over
+	readReplica   int32 // where the client is to read instead, -1: here
 	code          int16
 	state         engine.State
 	upTo          int64 // bound of what may be served, exclusive
@@ -120,6 +126,9 @@ func (l *loop) attempt(f *fetchRequest) {
 		return
 	}
 	failed := l.reader.resolve(f)
+	if failed && l.catchesUp(f) {
+		return
+	}
 	total, outOfReach := f.plan(false)
 	switch {
 	case outOfReach:
@@ -151,17 +160,30 @@ func (d *fetchReader) resolve(f *fetchRequest) (failed bool) {
 	for i := range f.slots {
 		s := &f.slots[i]
 		s.spanBytes, s.divergesEpoch, s.recordBytes = 0, -1, 0
+		s.readReplica, s.early = -1, false
 		f.giveWayAt(i)
 		s.check(d.lookup, f)
-		failed = failed || s.code != errcode.None || s.divergesEpoch >= 0
+		if f.rack != "" {
+			s.steer(f)
+		}
+		failed = failed || !s.serves() && !s.early
 	}
 	return failed
 }
 
+// serves reports whether the partition's records may be sent.
+func (s *fetchSlot) serves() bool {
+	return s.code == errcode.None && s.divergesEpoch < 0 && s.readReplica < 0
+}
+
+func (f *fetchRequest) topicOf(s *fetchSlot) node.TopicRef {
+	return node.TopicRef{Name: f.name(s), ID: s.topic, ByID: f.usesIDs}
+}
+
 // check finds what the partition can serve.
 func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
-	var err error
-	if s.found, err = lookup.Partition(node.TopicRef{Name: f.name(s), ID: s.topic, ByID: f.usesIDs}, s.partition); err != nil {
+	err := s.locate(lookup, f)
+	if err != nil {
 		s.code = errcode.Of(err)
 		return
 	}
@@ -174,6 +196,9 @@ func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 	case s.state.Deleted && f.usesIDs:
 		s.code = errcode.UnknownTopicID
 	case err != nil:
+	case !s.atLeader && s.offset > s.state.LogEnd: // only the leader knows whether it is out of range
+		s.code, s.early = errcode.NotLeaderOrFollower, true
+	case !s.atLeader && s.offset > s.state.HighWatermark: // this part of a follower's log may yet be truncated
 	case s.offset < s.state.LogStart || s.offset > s.state.LogEnd:
 		s.code = errcode.OffsetOutOfRange
 	case s.lastFetchedEpoch >= 0:
@@ -199,7 +224,7 @@ func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 	for i := range f.slots {
 		f.giveWayAt(i)
 		s := &f.slots[i]
-		if s.code != errcode.None || s.divergesEpoch >= 0 || s.offset >= s.upTo || (left <= 0 && total > 0) {
+		if !s.serves() || s.offset >= s.upTo || (left <= 0 && total > 0) {
 			continue
 		}
 		if block && total > 0 && s.found.Shard.Store().ShortOfFiles() {

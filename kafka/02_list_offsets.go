@@ -6,6 +6,7 @@ import (
 	"millrace/engine"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
+	"millrace/node"
 )
 
 // ListOffsets (2), versions 1 to 11: v1 one offset each, v2 isolation level, v4 leader epochs (KIP-320),
@@ -21,6 +22,9 @@ const (
 	offsetLatestTiered    = -5
 	offsetEarliestPending = -6
 )
+
+// debuggingReplica is the replica id of tools that compare replicas: any replica answers, and latest is its log end.
+const debuggingReplica = -2
 
 type listedOffset struct {
 	code      int16
@@ -56,7 +60,7 @@ func (s *Server) listOffsets(r *call.Request) kmsg.Response {
 			case req.IsolationLevel < 0 || req.IsolationLevel > 1:
 				found = nothingListed(errcode.InvalidRequest)
 			default:
-				found = s.listOffset(r, req.IsolationLevel == 1, in.Topic, p)
+				found = s.listOffset(r, req, in.Topic, p)
 			}
 			answer := kmsg.NewListOffsetsResponseTopicPartition()
 			answer.Partition, answer.ErrorCode = p.Partition, found.code
@@ -83,21 +87,44 @@ func repeatedPartitions(req *kmsg.ListOffsetsRequest) map[call.PartitionName]boo
 	return twice
 }
 
-func (s *Server) listOffset(r *call.Request, committed bool, topic string, p *kmsg.ListOffsetsRequestTopicPartition) listedOffset {
-	partition, state, code := r.Locate(topic, p.Partition, p.CurrentLeaderEpoch)
-	if code != errcode.None {
-		return nothingListed(code)
+func (s *Server) listOffset(r *call.Request, req *kmsg.ListOffsetsRequest, topic string, p *kmsg.ListOffsetsRequestTopicPartition) listedOffset {
+	find, debugging := r.Lookup.Partition, req.ReplicaID == debuggingReplica
+	if debugging {
+		find = r.Lookup.AnyReplica
+	}
+	var state engine.State
+	partition, err := find(node.TopicRef{Name: []byte(topic)}, p.Partition)
+	if err == nil {
+		state, err = partition.State(p.CurrentLeaderEpoch)
+	}
+	if err != nil {
+		return nothingListed(errcode.Of(err))
 	}
 	sh := partition.Shard
 	if !offsetSpecAllowed(p.Timestamp, r.Version) {
 		return nothingListed(errcode.UnsupportedVersion)
 	}
 	bound := state.HighWatermark
-	if committed {
+	if debugging {
+		bound = state.LogEnd
+	} else if req.IsolationLevel == 1 {
 		bound = state.LastStable
+	}
+	// Until a new leader's high watermark reaches its epoch, the previous leader may have told of more (KIP-207).
+	notFound := nothingListed(errcode.None)
+	if s.node.Clustered() && !debugging && state.HighWatermark < sh.EpochStart() {
+		if notFound.code = errcode.OffsetNotAvailable; r.Version < 5 {
+			notFound.code = errcode.LeaderNotAvailable
+		}
+		if p.Timestamp == offsetLatest || p.Timestamp == offsetMaxTimestamp {
+			return notFound
+		}
 	}
 	switch p.Timestamp {
 	case offsetLatest:
+		if debugging && s.node.Clustered() { // replicas are compared by the epoch of their last record
+			bound, state.LeaderEpoch, _ = sh.Tail()
+		}
 		return listedOffset{offset: bound, timestamp: -1, epoch: state.LeaderEpoch}
 	case offsetEarliest, offsetEarliestLocal:
 		return listedOffset{offset: state.LogStart, timestamp: -1, epoch: epochOf(sh, state.LogStart, state)}
@@ -105,14 +132,14 @@ func (s *Server) listOffset(r *call.Request, committed bool, topic string, p *km
 		return nothingListed(errcode.None)
 	}
 	if state.LogStart >= bound {
-		return nothingListed(errcode.None)
+		return notFound
 	}
 	offset, timestamp, epoch, found, err := lookUpTime(sh, p.Timestamp)
 	switch {
 	case err != nil:
 		return nothingListed(s.readFailed(readPlace{topic: topic, partition: p.Partition, offset: -1}, err))
 	case !found || offset >= bound:
-		return nothingListed(errcode.None)
+		return notFound
 	}
 	return listedOffset{offset: offset, timestamp: timestamp, epoch: epoch}
 }

@@ -37,8 +37,8 @@ func (s *Server) metadata(r *call.Request) kmsg.Response {
 		return nil
 	}
 	r.ReplyBytes = metadataOnWire + topics*topicOnWire + names + partitions*widePartitionOnWire
-	resp := &metadataResponse{asked: asked, image: image, brokers: s.node.Endpoints(image, r.Listener), topics: topics, creates: creates, created: created}
-	resp.ControllerID = s.node.ID
+	resp := &metadataResponse{node: s.node, asked: asked, image: image, brokers: s.node.Endpoints(image, r.Listener), topics: topics, creates: creates, created: created}
+	resp.ControllerID = s.node.ControllerID()
 	return resp
 }
 
@@ -86,7 +86,7 @@ func (t *askedTopic) codeOf(creates bool, created map[string]int16) int16 {
 // autoCreate makes topics with the broker's defaults and returns the codes for those that were tried. Ones
 // that another request makes at the same time are found in the image afterwards.
 func (s *Server) autoCreate(r *call.Request, names []string) map[string]int16 {
-	if len(names) == 0 {
+	if len(names) == 0 || s.node.CutOff() {
 		return nil
 	}
 	codes := make(map[string]int16, len(names))

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"context"
 	"log/slog"
 
 	"millrace/kafka/call"
@@ -31,13 +32,28 @@ func (s *Server) initProducerID(r *call.Request) kmsg.Response {
 		resp.ErrorCode = errcode.TransactionalIDAuthorizationFailed
 		return resp
 	}
-	id, err := s.node.ProducerIDs.Next(r.Ctx)
+	id, err := s.nextProducerID(r.Ctx)
 	if err != nil {
 		// Clients retry this one; a timeout would end some of them.
-		s.o.Logger.Warn("no producer id", slog.Any("error", err))
+		if !s.node.CutOff() { // which is logged once
+			s.o.Logger.Warn("no producer id", slog.Any("error", err))
+		}
 		resp.ErrorCode = errcode.CoordinatorLoadInProgress
 		return resp
 	}
 	resp.ProducerID, resp.ProducerEpoch = id, 0
 	return resp
+}
+
+// nextProducerID bounds the wait for a new block of ids. Without a quorum only the rest of the current block is handed out.
+func (s *Server) nextProducerID(ctx context.Context) (int64, error) {
+	if !s.node.Clustered() {
+		return s.node.ProducerIDs.Next(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.node.Config.Cluster.SessionTimeout)
+	defer cancel()
+	if s.node.CutOff() {
+		cancel()
+	}
+	return s.node.ProducerIDs.Next(ctx)
 }

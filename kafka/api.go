@@ -9,9 +9,12 @@ import (
 
 // Keys that the core treats apart.
 const (
-	keyProduce     = 0
-	keyFetch       = 1
-	keyApiVersions = 18
+	keyProduce              = 0
+	keyFetch                = 1
+	keyListOffsets          = 2
+	keyOffsetFetch          = 9
+	keyApiVersions          = 18
+	keyOffsetForLeaderEpoch = 23
 )
 
 // class says where an API runs.

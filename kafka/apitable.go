@@ -13,7 +13,7 @@ func (s *Server) apis() []api {
 		{key: 0, name: "Produce", min: 0, max: 13, flexible: 9, class: onLoop, start: (*loop).produce,
 			note: "v0-v2 are advertised for the feature negotiation of old clients and closed, as Kafka 4.4 does"},
 		{key: 1, name: "Fetch", min: 4, max: 18, flexible: 12, class: onLoop, start: (*loop).fetch,
-			note: "always from the leader; incremental sessions of KIP-227"},
+			note: "from v11 also from in-sync followers (KIP-392); incremental sessions of KIP-227"},
 	}, s.workerAPIs()...)
 }
 

@@ -22,6 +22,7 @@ type conn struct {
 	queue      []*exchange // wait for their turn; netio bounds how many
 	pumping    bool
 	hurried    bool               // no more requests will be read: nothing waits
+	draining   bool               // the broker stops
 	halfClosed bool               // the peer sends no more
 	fetching   bool               // a worker makes a reply
 	waits      bool               // the one that is open waits for its group

@@ -70,12 +70,13 @@ func (f *fetchRequest) encode(c *fetchEncoder) {
 	f.reply = c.pool.Get(size)
 	w := replyWriter{b: f.reply.B, flexible: f.e.flexible()}
 	f.beginReply(&w)
+	f.hints = f.loop.server.leaderHints(f.e, fetchHintVersion)
 	topics := w.openCount(len(f.slots))
 	for i := 0; i < len(f.slots); {
 		i = f.encodeTopic(c, &w, &topics, i)
 	}
 	w.closeCount(topics)
-	w.b = wire.AppendNoTags(w.b, w.flexible)
+	w.b = f.hints.appendEndpoints(w.b, f.e)
 	wire.EndReply(w.b)
 	f.reply.B = w.b
 	if f.session != nil && !f.full {
@@ -128,7 +129,7 @@ func (f *fetchRequest) encodeTopic(c *fetchEncoder, w *replyWriter, topics *coun
 		s := &f.slots[i]
 		f.giveWayAt(i)
 		f.encodePartition(c, w, s)
-		if f.news(s) || f.full || s.divergesEpoch >= 0 {
+		if f.news(s) || f.full || !s.serves() {
 			partitions.n++
 		} else {
 			w.b = w.b[:at]
@@ -173,6 +174,10 @@ func (f *fetchRequest) encodePartition(c *fetchEncoder, w *replyWriter, s *fetch
 		}
 	}
 	s.recordBytes = w.closeLength(records)
+	if f.hints.wanted(s.code) {
+		w.b = f.hints.appendLeader(w.b, fetchHintTag, f.topicOf(s), s.partition)
+		return
+	}
 	if s.divergesEpoch < 0 {
 		w.b = wire.AppendNoTags(w.b, w.flexible)
 		return
@@ -203,7 +208,7 @@ func (f *fetchRequest) encodePartitionHead(w *replyWriter, s *fetchSlot) {
 		w.b = wire.AppendArrayLength(w.b, -1, w.flexible)
 	}
 	if version >= 11 {
-		w.b = wire.AppendInt32(w.b, -1) // preferred read replica
+		w.b = wire.AppendInt32(w.b, s.readReplica)
 	}
 }
 

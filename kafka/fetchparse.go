@@ -52,7 +52,7 @@ func (l *loop) parseFetch(f *fetchRequest, r *wire.Reader) fetchParsed {
 		id, epoch = r.Int32(), r.Int32()
 	}
 	topics := *r
-	partitions, whole := checkFetch(r, version, int(l.server.node.Config.QueuedRequestBytesMax/2/fetchedPartitionBytes))
+	partitions, rack, whole := checkFetch(r, version, int(l.server.node.Config.QueuedRequestBytesMax/2/fetchedPartitionBytes))
 	if !whole {
 		return fetchMalformed
 	}
@@ -61,13 +61,14 @@ func (l *loop) parseFetch(f *fetchRequest, r *wire.Reader) fetchParsed {
 		return fetchNotNow
 	}
 	f.slots = slices.Grow(f.slots, partitions) // growing by and by would leave as much behind again
+	f.rack = l.server.knownRack(rack)
 	f.wide = partitions > wideRequest
 	f.topics, f.sessionID, f.sessionEpoch = topics, id, epoch
 	return fetchReady
 }
 
 // checkFetch tells whether the request is whole from its topics on, of at most most partitions, and how many it names.
-func checkFetch(r *wire.Reader, version int16, most int) (partitions int, whole bool) {
+func checkFetch(r *wire.Reader, version int16, most int) (partitions int, rack []byte, whole bool) {
 	ok := true
 	count := func() {
 		if partitions++; partitions > most {
@@ -79,11 +80,12 @@ func checkFetch(r *wire.Reader, version int16, most int) (partitions int, whole 
 		eachForgotten(r, version, func([]byte, model.TopicID, int32) { count() }, &ok)
 	}
 	if version >= 11 {
-		_, rack := r.NullableString() // which may be empty, but not null
-		ok = ok && rack
+		var present bool
+		rack, present = r.NullableString() // which may be empty, but not null
+		ok = ok && present
 	}
 	checkFetchTags(r)
-	return partitions, ok && !r.Bad()
+	return partitions, rack, ok && !r.Bad()
 }
 
 // checkFetchTags validates the tagged fields of a Fetch request. Only followers send known ones.

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"millrace/engine/model"
-	"millrace/kafka/errcode"
 	"millrace/kafka/fetchsession"
 	"millrace/meta/config"
 	"millrace/netio"
@@ -20,6 +19,9 @@ const (
 	// A poll of more partitions than these is tried again by the clock: an event loop would take long to watch them all.
 	watchedSlotsMax = 1 << 14
 	unwatchedRetry  = 100 * time.Millisecond
+
+	// In a cluster every poll is also tried by the clock: no event tells that a lease ran out or a follower left the ISR.
+	roleRetry = time.Second
 )
 
 // mayPoll tells whether f may wait.
@@ -40,6 +42,8 @@ func (l *loop) poll(f *fetchRequest) {
 	watched, until := f.slots, f.deadline
 	if len(watched) > watchedSlotsMax {
 		watched, until = nil, min(until, l.now()+int64(unwatchedRetry))
+	} else if l.server.node.Clustered() {
+		until = min(until, l.now()+int64(roleRetry))
 	}
 	for i := range watched {
 		if sh := watched[i].found.Shard; sh != nil {
@@ -96,6 +100,34 @@ func (l *loop) abandon(f *fetchRequest) {
 	l.drop(e)
 }
 
+// catchesUp lets a new request wait for the cluster state if its errors may come from a stale one.
+func (l *loop) catchesUp(f *fetchRequest) bool {
+	stale := false
+	for i := range f.slots {
+		stale = stale || mayBeStale(f.slots[i].code)
+	}
+	if !stale || f.deadline != 0 || !l.server.partitionCatchUp.needed(f.e) {
+		return false
+	}
+	f.e.conn.alone++
+	l.server.partitionCatchUp.then(func() { l.net.Post((*caughtUpFetch)(f)) })
+	return true
+}
+
+type caughtUpFetch fetchRequest
+
+// RunOnLoop tries the request again.
+func (u *caughtUpFetch) RunOnLoop(*netio.Loop) {
+	f, c := (*fetchRequest)(u), u.e.conn
+	c.alone--
+	if c.net.Closed() {
+		c.loop.abandonStalled([]*fetchRequest{f})
+	} else {
+		c.quota.During(func() { c.loop.attempt(f) })
+	}
+	c.pump()
+}
+
 // fetchOnWorker lets one of the workers read what is not resident, compress, or encode what is large.
 func (l *loop) fetchOnWorker(f *fetchRequest, of work.Class) {
 	f.e.conn.fetching = true
@@ -110,7 +142,7 @@ func (f *fetchRequest) askedBytes() int {
 	total := 0
 	for i := range f.slots {
 		s := &f.slots[i]
-		if s.code == errcode.None && s.offset < s.upTo {
+		if s.serves() && s.offset < s.upTo {
 			total += max(s.maxBytes, 0)
 		}
 		if total >= f.maxBytes {

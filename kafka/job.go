@@ -28,13 +28,17 @@ func (l *loop) work(e *exchange) {
 	j := &job{loop: l, e: e, reason: "request is not answered"}
 	j.request = call.Request{Ctx: l.server.ctx, Version: e.version, ClientID: string(e.clientID), Listener: e.Conn.Listener(),
 		Remote: e.Conn.RemoteAddress(), Lookup: l.server.node.Lookup(), Quota: e.conn.quota, Transport: j}
-	switch {
+	class := work.Ordinary
+	if e.charged > largeRequest {
+		class = work.Large
+	}
+	switch c := l.server.catchUpOf(e.api); {
 	case e.api.key == keyApiVersions:
 		j.run() // a client begins with it, it costs microseconds, and slow requests must not hold it up
-	case e.charged > largeRequest:
-		l.server.node.Work.Run(work.Large, j.run)
+	case c != nil && c.needed(e):
+		c.then(func() { l.server.node.Work.Run(class, j.run) })
 	default:
-		l.server.node.Work.Run(work.Ordinary, j.run)
+		l.server.node.Work.Run(class, j.run)
 	}
 }
 

@@ -24,11 +24,11 @@ type loop struct {
 	producer  *producer
 	encoder   fetchEncoder
 	reader    fetchReader
-	polls     *purgatory.Set[*engine.Shard]
-	stalled   []*conn     // with fetches that wait for their peers
-	pollSlots int         // of all of them
-	waiting   []*exchange // requests that did not fit yet
-	timerAt   int64       // when the loop's timer is set to, 0: not set
+	polls     *purgatory.Set[*engine.Shard] // long polls, and Produce requests that wait for followers
+	stalled   []*conn                       // with fetches that wait for their peers
+	pollSlots int                           // of all of them
+	waiting   []*exchange                   // requests that did not fit yet
+	timerAt   int64                         // when the loop's timer is set to, 0: not set
 	woken     []*purgatory.Wait[*engine.Shard]
 	keys      []*engine.Shard
 
@@ -69,7 +69,12 @@ func (l *loop) onTimer() {
 	l.timerAt = 0
 	now := l.now()
 	for w := l.polls.Due(now); w != nil; w = l.polls.Due(now) {
-		l.retryPoll(w.Owner.(*fetchRequest))
+		switch request := w.Owner.(type) {
+		case *fetchRequest:
+			l.retryPoll(request)
+		case *produceRequest:
+			l.review(request, now)
+		}
 	}
 	l.retryAdmission()
 	l.retryStalled()

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/engine/model"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 	"millrace/kafka/wire"
@@ -15,6 +16,7 @@ import (
 // metadataResponse is encoded straight from the image, without a struct for each topic and partition.
 type metadataResponse struct {
 	kmsg.MetadataResponse // version and controller only
+	node                  *node.Node
 	asked                 *metadataAsked
 	image                 *cluster.Image
 	brokers               []node.Endpoint
@@ -34,7 +36,7 @@ func (m *metadataResponse) SetThrottle(milliseconds int32) {
 // AppendTo implements kmsg.Response.
 func (m *metadataResponse) AppendTo(dst []byte) []byte {
 	asked, image := m.asked, m.image
-	w := metadataWriter{b: dst, version: m.Version, flexible: m.IsFlexible(), ofTopics: asked.operations.topics}
+	w := metadataWriter{node: m.node, b: dst, version: m.Version, flexible: m.IsFlexible(), ofTopics: asked.operations.topics}
 	w.int32From(3, 0) // see SetThrottle
 	w.brokers(m.brokers)
 	if w.version >= 2 {
@@ -70,6 +72,7 @@ func (m *metadataResponse) AppendTo(dst []byte) []byte {
 
 // metadataWriter appends the parts of an answer to Metadata in one version.
 type metadataWriter struct {
+	node     *node.Node
 	b        []byte
 	version  int16
 	flexible bool
@@ -118,7 +121,7 @@ func (w *metadataWriter) topic(image *cluster.Image, t *cluster.Topic) {
 	w.internal()
 	w.b = wire.AppendArrayLength(w.b, len(t.Partitions), w.flexible)
 	for i := range t.Partitions {
-		w.partition(image, int32(i), &t.Partitions[i])
+		w.partition(image, model.ShardID{Topic: t.ID, Partition: int32(i)}, &t.Partitions[i])
 	}
 	w.endTopic()
 }
@@ -160,14 +163,14 @@ func (w *metadataWriter) endTopic() {
 	w.b = wire.AppendNoTags(w.b, w.flexible)
 }
 
-func (w *metadataWriter) partition(image *cluster.Image, number int32, p *cluster.Partition) {
-	code := errcode.None
-	if p.Leader < 0 {
+func (w *metadataWriter) partition(image *cluster.Image, id model.ShardID, p *cluster.Partition) {
+	code, leader := errcode.None, w.node.LeaderOf(id, p)
+	if leader < 0 {
 		code = errcode.LeaderNotAvailable
 	}
 	w.b = wire.AppendInt16(w.b, code)
-	w.b = wire.AppendInt32(w.b, number)
-	w.b = wire.AppendInt32(w.b, p.Leader)
+	w.b = wire.AppendInt32(w.b, id.Partition)
+	w.b = wire.AppendInt32(w.b, leader)
 	w.int32From(7, p.LeaderEpoch)
 	w.nodes(p.Replicas)
 	w.nodes(p.ISR)

@@ -52,7 +52,7 @@ func newProducer(s *Server, l *loop) *producer {
 	return c
 }
 
-// walk appends what is left of p. It returns false where a worker is to go on with it.
+// walk appends what is left of p. It returns false where p has to leave the loop.
 func (c *producer) walk(p *produceRequest) bool {
 	for {
 		for ; p.partitionsLeft > 0; p.partitionsLeft-- {
@@ -90,7 +90,7 @@ func (c *producer) topic(p *produceRequest) {
 }
 
 // partition appends what one partition was sent. It returns false, and has done nothing, where that is too much for a
-// loop.
+// loop or needs a newer cluster state.
 func (c *producer) partition(p *produceRequest) bool {
 	s := produceSlot{partition: p.rest.Int32(), code: p.refusal, baseOffset: -1, appendTime: -1, logStart: -1}
 	records, _ := p.rest.NullableBytes()
@@ -99,8 +99,12 @@ func (c *producer) partition(p *produceRequest) bool {
 		return false
 	}
 	if t := &p.topics[len(p.topics)-1]; s.code == errcode.None {
-		to, err := c.lookup.Partition(node.TopicRef{Name: p.names[t.nameFrom:t.nameTo], ID: t.id, ByID: p.e.version >= 13}, s.partition)
+		to, err := c.lookup.Partition(p.ref(t), s.partition)
 		if s.code = errcode.Of(err); err == nil && !c.append(p, &s, to, records) {
+			return false
+		}
+		if err != nil && c.loop != nil && c.server.partitionCatchUp.needed(p.e) {
+			p.catchesUp = true
 			return false
 		}
 	}
@@ -120,6 +124,7 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 	a.RequireHighWatermark = p.acks == -1
 	err := c.submit(p, s, to, records, a)
 	if err == nil {
+		s.shard, s.lastOffset = to.Shard, a.Header.LastOffset
 		p.pending++
 		p.accepted += int64(len(records))
 		return true
@@ -130,7 +135,7 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 	if err == errNotOnLoop {
 		return false
 	}
-	s.code = errcode.Of(err)
+	s.code = c.server.codeOfAppend(to.Shard, err)
 	s.message = err.Error()
 	return true
 }
@@ -145,6 +150,9 @@ func (c *producer) newAppend(p *produceRequest) *engine.Append {
 // submit decodes a batch into its shard. The decoder is open only within the call.
 func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, records []byte, a *engine.Append) error {
 	shard, config := to.Shard, to.Config
+	if to.UnderMinISR && p.acks == -1 {
+		return node.ErrUnderMinISR
+	}
 	if c.loop != nil && (p.work+int64(len(records)) > loopWorkMax || shard.Occupied()) {
 		return errNotOnLoop
 	}
@@ -222,7 +230,7 @@ func (c *producer) charge(bytes int64) bool {
 	return c.charging.Charge(bytes)
 }
 
-// leave lets a worker append the rest of p.
+// leave lets a worker append the rest of p, or lets p wait for the cluster state.
 func (l *loop) leave(p *produceRequest) {
 	e := p.e
 	at := len(e.body) - len(p.rest.Rest())
@@ -230,6 +238,10 @@ func (l *loop) leave(p *produceRequest) {
 	p.rest = wire.NewReader(e.body[at:], e.flexible())
 	p.away = true
 	e.conn.alone++
+	if p.catchesUp {
+		l.server.partitionCatchUp.then(func() { l.net.Post(p) })
+		return
+	}
 	l.server.metrics.ProducesLeft.Add(1)
 	l.server.node.Work.Run(work.Busy, p.runOnWorker)
 }
@@ -242,7 +254,7 @@ func (p *produceRequest) runOnWorker() {
 	l.net.Post(p)
 }
 
-// RunOnLoop takes p back from a worker.
+// RunOnLoop takes p back after leave.
 func (p *produceRequest) RunOnLoop(*netio.Loop) {
 	c := p.e.conn
 	p.away = false
@@ -254,8 +266,11 @@ func (p *produceRequest) RunOnLoop(*netio.Loop) {
 		done, a.Next = a.Next, nil
 		p.finished(a)
 	}
-	if p.pending == 0 {
-		c.loop.produced(p)
+	if p.catchesUp {
+		p.catchesUp = false
+		c.quota.During(func() { c.loop.appendRest(p) })
+	} else {
+		c.loop.submitted(p)
 	}
 	c.pump()
 }

@@ -34,6 +34,8 @@ type Server struct {
 	cancel   context.CancelFunc
 	metrics  Metrics
 
+	partitionCatchUp, metadataCatchUp *catchUp
+
 	encoders  sync.Pool // of *fetchEncoder, for workers
 	producers sync.Pool // of *producer, for workers
 	wide      wideReplies
@@ -53,6 +55,8 @@ func New(o Options) (*Server, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &Server{o: o, node: o.Node, started: time.Now(), ctx: ctx, cancel: cancel,
 		sessions: fetchsession.NewCache(o.Node.Config.FetchSessionSlots)}
+	s.partitionCatchUp = &catchUp{server: s, waitMax: partitionCatchUpMax}
+	s.metadataCatchUp = &catchUp{server: s, waitMax: metadataCatchUpMax}
 	s.wide.free.L = &s.wide.mu
 	s.producers.New = func() any { return newProducer(s, nil) }
 	s.encoders.New = func() any {
@@ -84,6 +88,8 @@ func (s *Server) Drain() { s.groups.Stop() }
 func (s *Server) Close() {
 	s.groups.Stop()
 	s.cancel()
+	s.partitionCatchUp.rounds.Wait()
+	s.metadataCatchUp.rounds.Wait()
 	s.node.Work.Wait()
 }
 
@@ -107,7 +113,11 @@ func (s *Server) OnHalfClose(c *netio.Conn) {
 }
 
 // OnDrain is called by netio when the broker stops: long polls are answered with what there is, and no new one waits.
-func (s *Server) OnDrain(c *netio.Conn) { c.State.(*conn).hurry() }
+func (s *Server) OnDrain(c *netio.Conn) {
+	st := c.State.(*conn)
+	st.draining = true
+	st.hurry()
+}
 
 // OnClose is called by netio.
 func (s *Server) OnClose(c *netio.Conn) {

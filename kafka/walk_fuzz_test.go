@@ -85,7 +85,7 @@ func FuzzWalkFetch(f *testing.F) {
 			return
 		}
 		r := wire.NewReader(body[head:], version >= 12)
-		if _, whole := checkFetch(&r, version, math.MaxInt); !whole {
+		if _, _, whole := checkFetch(&r, version, math.MaxInt); !whole {
 			return
 		}
 		q := kmsg.NewPtrFetchRequest()

@@ -8,4 +8,5 @@ var (
 	ErrUnknownTopicID   = errors.New("no topic has that id")
 	ErrUnknownPartition = errors.New("the topic has no such partition")
 	ErrNotLeader        = errors.New("this broker does not lead the partition")
+	ErrUnderMinISR      = errors.New("the partition has fewer in-sync replicas than min.insync.replicas: bring a replica back, or lower the setting")
 )

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"slices"
+
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/meta/cluster"
@@ -69,7 +71,7 @@ func (p Partition) State(knownEpoch int32) (engine.State, error) {
 	}
 }
 
-// Lookup finds the partitions that this broker leads. It never blocks, and belongs to one goroutine at a time.
+// Lookup finds the partitions that this broker serves. It never blocks, and belongs to one goroutine at a time.
 type Lookup struct {
 	node  *Node
 	views map[model.TopicID]*topicView // nil: only last is kept
@@ -115,6 +117,30 @@ func (l *Lookup) Partition(topic TopicRef, index int32) (Partition, error) {
 	}
 	return p, ErrNotLeader
 }
+
+// AnyReplica is Partition for a client that accepts any copy, however far behind.
+func (l *Lookup) AnyReplica(topic TopicRef, index int32) (Partition, error) {
+	p, err := l.Partition(topic, index)
+	if err == ErrNotLeader && l.node.Clustered() && slices.Contains(p.Topic.Partition(index).Replicas, l.node.ID) {
+		if p.Shard = l.shard(l.last, index); p.Shard != nil {
+			return p, nil
+		}
+	}
+	return p, err
+}
+
+// InSyncReplica is Partition for a reader that accepts a follower. A follower that is out of sync, or cannot know whether
+// it is, would leave its readers waiting for records that it never gets.
+func (l *Lookup) InSyncReplica(topic TopicRef, index int32) (Partition, error) {
+	p, err := l.AnyReplica(topic, index)
+	if err == nil && (l.node.CutOff() || !slices.Contains(p.Topic.Partition(index).ISR, l.node.ID)) {
+		p.Shard, err = nil, ErrNotLeader
+	}
+	return p, err
+}
+
+// CutOff reports whether this member has had no contact with a controller for a session timeout, so its image may be stale.
+func (n *Node) CutOff() bool { return n.Control != nil && !n.Control.Leased() }
 
 func (l *Lookup) view(ref TopicRef) (*topicView, error) {
 	image, settings := l.node.Image(), l.node.Settings()

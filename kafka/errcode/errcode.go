@@ -16,6 +16,7 @@ import (
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/node"
+	"millrace/node/replication"
 )
 
 // The error codes of the wire that are sent, with the names of the protocol guide.
@@ -34,6 +35,7 @@ const (
 	NotCoordinator                     int16 = 16
 	InvalidTopic                       int16 = 17
 	NotEnoughReplicas                  int16 = 19
+	NotEnoughReplicasAfterAppend       int16 = 20
 	InvalidRequiredAcks                int16 = 21
 	InconsistentGroupProtocol          int16 = 23
 	InvalidTimestamp                   int16 = 32
@@ -58,6 +60,7 @@ const (
 	FencedLeaderEpoch                  int16 = 74
 	UnknownLeaderEpoch                 int16 = 75
 	UnsupportedCompressionType         int16 = 76
+	OffsetNotAvailable                 int16 = 78
 	NoReassignmentInProgress           int16 = 85
 	InvalidRecord                      int16 = 87
 	ThrottlingQuotaExceeded            int16 = 89
@@ -109,8 +112,12 @@ func ofWrapped(err error) int16 {
 		return UnknownTopicOrPartition
 	case is(engine.ErrBackpressure, recordbatch.ErrMemory, context.DeadlineExceeded):
 		return RequestTimedOut // retriable
-	case is(engine.ErrClosed):
+	case is(engine.ErrClosed, engine.ErrNotLeader, node.ErrNotLeader):
 		return NotLeaderOrFollower
+	case is(node.ErrUnderMinISR):
+		return NotEnoughReplicas
+	case is(replication.ErrISRShrank):
+		return NotEnoughReplicasAfterAppend
 	case is(engine.ErrCorrupt, model.ErrChecksum, model.ErrNotAppend, model.ErrForeign, model.ErrMalformed, model.ErrShort):
 		return CorruptMessage
 	case is(engine.ErrStorage, meta.ErrShort, meta.ErrFailed):
@@ -135,7 +142,7 @@ func ofWrapped(err error) int16 {
 		return FetchSessionTopicIDError
 	case is(meta.ErrNotLeader):
 		return NotController
-	case is(context.Canceled):
+	case is(context.Canceled, meta.ErrClosed):
 		return NotController // the broker stops
 	default:
 		return UnknownServerError

@@ -1,0 +1,92 @@
+package kafka
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"millrace/kafka/errcode"
+)
+
+// How long a request waits for the cluster state before it is answered from what this node has.
+const (
+	partitionCatchUpMax = 100 * time.Millisecond
+	metadataCatchUpMax  = 500 * time.Millisecond
+)
+
+// catchUp delays requests until this node has applied what was committed when they arrived. A client that learned of a topic
+// or a leader from another node would otherwise get an error here, and back off. Waiting requests share one Raft barrier
+// and hold no worker.
+type catchUp struct {
+	server  *Server
+	waitMax time.Duration
+	rounds  sync.WaitGroup
+
+	mu       sync.Mutex
+	running  bool
+	waiting  []func()  // for the next round
+	deadline time.Time // of the first of them
+	covered  time.Time // start of the last finished round
+}
+
+// needed reports whether a request has yet to wait. A node that is cut off would wait in vain.
+func (c *catchUp) needed(e *exchange) bool {
+	if n := c.server.node; !n.Clustered() || n.CutOff() {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return e.Received.After(c.covered)
+}
+
+// then calls resume on another goroutine after the wait. resume must not block.
+func (c *catchUp) then(resume func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.waiting = append(c.waiting, resume); len(c.waiting) == 1 {
+		c.deadline = time.Now().Add(c.waitMax)
+	}
+	if !c.running {
+		c.running = true
+		c.rounds.Go(c.run)
+	}
+}
+
+func (c *catchUp) run() {
+	for more := true; more; {
+		c.mu.Lock()
+		waiting, deadline, began := c.waiting, c.deadline, time.Now()
+		c.waiting = nil
+		c.mu.Unlock()
+
+		ctx, cancel := context.WithDeadline(c.server.ctx, deadline)
+		_ = c.server.node.Raft.Barrier(ctx) // on failure the responses may be stale, which clients handle
+		cancel()
+
+		c.mu.Lock()
+		more = len(c.waiting) > 0
+		c.covered, c.running = began, more
+		c.mu.Unlock()
+		for _, resume := range waiting {
+			resume()
+		}
+	}
+}
+
+// catchUpOf returns what the requests of a worker API pass first, or nil.
+func (s *Server) catchUpOf(a *api) *catchUp {
+	switch {
+	case a.waits || a.key == keyOffsetFetch: // the coordinator is the Raft leader
+		return nil
+	case a.key == keyListOffsets || a.key == keyOffsetForLeaderEpoch:
+		return s.partitionCatchUp
+	}
+	return s.metadataCatchUp
+}
+
+// mayBeStale reports whether a partition's error can come from a cluster state that is older than the client's. Produce and
+// Fetch catch up only after such an error.
+func mayBeStale(code int16) bool {
+	return code == errcode.NotLeaderOrFollower || code == errcode.UnknownLeaderEpoch ||
+		code == errcode.UnknownTopicOrPartition || code == errcode.UnknownTopicID
+}

@@ -1,0 +1,66 @@
+package kafka
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"millrace/engine/model"
+	"millrace/kafka/errcode"
+	"millrace/kafka/wire"
+	"millrace/node"
+)
+
+// The first versions whose responses name the current leader, and the partition's tagged field that does it.
+const (
+	produceHintVersion, produceHintTag = 10, 0
+	fetchHintVersion, fetchHintTag     = 16, 1
+)
+
+// leaderHints writes the leaders of refused partitions into one response, and their addresses at its end (KIP-951). It reads
+// the newest cluster state, so a request that a handover failed names the successor. The zero value writes no hints.
+type leaderHints struct {
+	node  *node.Node
+	named []int32
+}
+
+func (s *Server) leaderHints(e *exchange, fromVersion int16) leaderHints {
+	if e.version < fromVersion || !s.node.Clustered() {
+		return leaderHints{}
+	}
+	return leaderHints{node: s.node}
+}
+
+// wanted reports whether a partition with this code gets a hint.
+func (h *leaderHints) wanted(code int16) bool {
+	return h.node != nil && (code == errcode.NotLeaderOrFollower || code == errcode.FencedLeaderEpoch)
+}
+
+// appendLeader writes a partition's tagged fields.
+func (h *leaderHints) appendLeader(b []byte, tag byte, ref node.TopicRef, index int32) []byte {
+	topic, err := ref.Find(h.node.Image())
+	if err != nil || topic.Partition(index) == nil {
+		return wire.AppendNoTags(b, true)
+	}
+	p := topic.Partition(index)
+	leader := h.node.LeaderOf(model.ShardID{Topic: topic.ID, Partition: index}, p)
+	if leader >= 0 && !slices.Contains(h.named, leader) {
+		h.named = append(h.named, leader)
+	}
+	b = append(b, 1, tag, 9) // one field of 9 bytes
+	b = wire.AppendInt32(b, leader)
+	b = wire.AppendInt32(b, p.LeaderEpoch)
+	return wire.AppendNoTags(b, true)
+}
+
+// appendEndpoints writes the response's tagged fields.
+func (h *leaderHints) appendEndpoints(b []byte, e *exchange) []byte {
+	if len(h.named) == 0 {
+		return wire.AppendNoTags(b, e.flexible())
+	}
+	field := metadataWriter{version: 9, flexible: true} // the same layout as Metadata's brokers
+	field.brokers(slices.DeleteFunc(h.node.Endpoints(h.node.Image(), e.Conn.Listener()), func(at node.Endpoint) bool {
+		return !slices.Contains(h.named, at.Node)
+	}))
+	b = append(b, 1, 0) // one field, of tag 0
+	return append(binary.AppendUvarint(b, uint64(len(field.b))), field.b...)
+}

@@ -1,0 +1,86 @@
+package kafka
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"millrace/engine"
+	"millrace/kafka/errcode"
+	"millrace/node"
+)
+
+// In a cluster, a Produce request that waits for followers is reviewed at intervals between these bounds.
+const (
+	produceReviewMin = 10 * time.Millisecond
+	produceReviewMax = 100 * time.Millisecond
+)
+
+var errNotReplicated = fmt.Errorf("the leader has the records, but an in-sync replica did not confirm them in time: %w", context.DeadlineExceeded)
+
+// submitted answers a request whose appends were all handed to their shards, or lets it wait for them.
+func (l *loop) submitted(p *produceRequest) {
+	switch n := l.server.node; {
+	case p.pending == 0:
+		l.produced(p)
+	case n.Clustered():
+		if p.acks != -1 { // waits only during a handover; clients do not expect their timeout to apply
+			p.timeout = max(p.timeout, n.Config.Cluster.SessionTimeout)
+		}
+		now := l.now()
+		p.deadline = now + int64(p.timeout)
+		l.scheduleReview(p, now)
+		l.armTimer()
+	}
+}
+
+func (l *loop) scheduleReview(p *produceRequest, now int64) {
+	p.wait.Owner = p
+	l.polls.Add(&p.wait, now+min(max(p.deadline-now, int64(produceReviewMin)), int64(produceReviewMax)), nil)
+}
+
+// review fails the appends that should wait no longer; they come back through Appended. Appends that are still being written
+// are left to the next review.
+func (l *loop) review(p *produceRequest, now int64) {
+	c := p.e.conn
+	over := now >= p.deadline || c.net.Closed() || c.draining
+	own := func(a *engine.Append) bool { return a.Owner == p }
+	written := true
+	for i := range p.slots {
+		s := &p.slots[i]
+		if s.shard == nil {
+			continue
+		}
+		written = written && s.lastOffset < s.shard.Current().State().LogEnd
+		if l.deposed(s.shard) { // a lease runs out without any event
+			s.shard.FailWaiting(engine.ErrNotLeader, own)
+		} else if over {
+			s.shard.FailWaiting(errNotReplicated, own)
+		}
+	}
+	if written && !p.released {
+		// The records are in the log, not in memory. Counting them on would let one silent follower stop all reading.
+		p.released = true
+		p.e.forget()
+		p.e.Charge(int64(len(p.slots)*producedPartitionBytes + len(p.names)))
+	}
+	l.scheduleReview(p, now)
+}
+
+// deposed reports whether a shard's partition exists and this broker does not lead it.
+func (l *loop) deposed(shard *engine.Shard) bool {
+	id := shard.ID()
+	_, err := l.lookup.Partition(node.TopicRef{ID: id.Topic, ByID: true}, id.Partition)
+	return err == node.ErrNotLeader
+}
+
+// codeOfAppend returns the code of a failed append. Produce carries no epoch, and a replica may be dropped while its
+// partition lives on: in both cases the producer has to look for the leader.
+func (s *Server) codeOfAppend(shard *engine.Shard, err error) int16 {
+	code := errcode.Of(err)
+	dropped := code == errcode.UnknownTopicOrPartition && s.node.Clustered() && s.node.Image().TopicByID(shard.ID().Topic) != nil
+	if dropped || code == errcode.FencedLeaderEpoch {
+		return errcode.NotLeaderOrFollower
+	}
+	return code
+}
