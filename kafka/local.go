@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"fmt"
+	"reflect"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -46,8 +47,7 @@ func (s *Server) doLocally(a *api, r *call.Request) (kmsg.Response, error) {
 		return nil, nil
 	}
 	response.SetVersion(r.Version)
-	if a.inPlace != nil {
-		decoded := asked.ResponseKind()
+	if decoded := asked.ResponseKind(); reflect.TypeOf(decoded) != reflect.TypeOf(response) { // it has an encoder of its own
 		return decoded, decoded.ReadFrom(response.AppendTo(nil))
 	}
 	return response, nil
