@@ -52,7 +52,7 @@ var rooms = []room{
 	{dir: "node/replication", may: []string{"engine/.", "engine/model", "meta/cluster", "meta/config", "netio/peer", "node/replica", "perf/fields"}},
 	{dir: "node/replica", may: []string{"engine/model", "meta/cluster", "meta/controller"}, pure: true},
 	{dir: "kafka", may: []string{"node", "netio", "engine", "meta", "perf"}, packages: append(codecs(), kmsg...)},
-	{dir: "kafka/errcode", may: []string{"node/.", "engine", "meta", "kafka/fetchsession", "kafka/recordbatch"}, packages: kmsg},
+	{dir: "kafka/errcode", may: []string{"node/.", "node/replication", "engine", "meta", "kafka/fetchsession", "kafka/recordbatch"}, packages: kmsg},
 	{dir: "kafka/call", may: []string{"node", "engine/.", "meta/cluster", "kafka/errcode"}, packages: kmsg},
 	{dir: "kafka/adminapi", may: []string{"perf", "node", "engine", "meta", "kafka/call", "kafka/errcode"}, packages: kmsg},
 	{dir: "kafka/groupapi", may: []string{"node", "engine/model", "meta", "kafka/call", "kafka/errcode", "kafka/group"}, packages: kmsg},

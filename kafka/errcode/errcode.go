@@ -110,7 +110,7 @@ func ofWrapped(err error) int16 {
 		return OffsetOutOfRange
 	case is(engine.ErrShardDeleted):
 		return UnknownTopicOrPartition
-	case is(engine.ErrBackpressure, recordbatch.ErrMemory, context.DeadlineExceeded):
+	case is(engine.ErrBackpressure, recordbatch.ErrMemory, context.DeadlineExceeded, meta.ErrUnknownOutcome):
 		return RequestTimedOut // retriable
 	case is(engine.ErrClosed, engine.ErrNotLeader, node.ErrNotLeader):
 		return NotLeaderOrFollower
@@ -140,7 +140,7 @@ func ofWrapped(err error) int16 {
 		return InvalidFetchSessionEpoch
 	case is(fetchsession.ErrTopicID):
 		return FetchSessionTopicIDError
-	case is(meta.ErrNotLeader):
+	case is(meta.ErrNotLeader, meta.ErrRemoved):
 		return NotController
 	case is(context.Canceled, meta.ErrClosed):
 		return NotController // the broker stops
