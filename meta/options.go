@@ -50,9 +50,10 @@ type Options struct {
 	// Member tells RepairDir that the directory is a cluster member's, even if what would show that is damaged.
 	Member bool
 
-	recovery uint64 // become the only voter, under this recovery epoch
-	anyNode  bool   // take the node id of the directory
-	used     bool   // the directory is no new one
+	recovery   uint64 // become the only voter, under this recovery epoch
+	onRecovery func()
+	anyNode    bool // take the node id of the directory
+	used       bool // the directory is no new one
 }
 
 // ClusterOptions make a node one of several.

@@ -42,25 +42,26 @@ func ReadSurvivor(ctx context.Context, o Options) (*Survivor, error) {
 	return nil, fmt.Errorf("%s holds no state of a cluster's member: name the data directory of a node that has run with --cluster", o.Dir)
 }
 
-// Recover makes the survivor the only voter of its cluster, with everything in its log, and returns the new recovery epoch. That is
-// taken from the clock, so that two recoveries of one cluster never accept each other's nodes.
-func Recover(ctx context.Context, o Options, s *Survivor) (epoch uint64, err error) {
+// Recover makes the survivor the only voter of its cluster, with everything in its log. amend may change the machines before they
+// are saved. The new recovery epoch is taken from the clock, so that two recoveries of one cluster never accept each other's nodes.
+func Recover(ctx context.Context, o Options, s *Survivor, amend func()) error {
+	o.onRecovery = amend
 	o.EnsureDefaults()
 	o.Sync, o.anyNode, o.ClusterID = true, true, ""
 	o.recovery = max(s.Recovery+1, uint64(time.Now().UnixMilli()))
 	if s.FromCopy {
 		saved, err := loadCopy(&o)
 		if err != nil {
-			return 0, err
+			return err
 		}
 		saved.id.recovery = o.recovery // a crash must not leave a single voter of the old epoch
 		if err := restoreCopy(&o, saved); err != nil {
-			return 0, err
+			return err
 		}
 	}
 	n, err := Open(ctx, o)
 	if err != nil {
-		return 0, err
+		return err
 	}
-	return o.recovery, n.Close()
+	return n.Close()
 }

@@ -138,12 +138,13 @@ func (l *loop) bootstrap(id identity) error {
 func (l *loop) found() error {
 	n := l.node
 	n.id.member, n.id.recovery = n.id.raftID(), n.options.recovery
-	if len(l.roster.Members) == 0 {
+	if n.id.recovery == 0 {
 		self := l.enrolled.Member
 		self.ID = n.id.member
 		l.roster = roster{Members: []seat{{Member: self}}, Founding: l.enrolled.Founding}
 	} else {
 		l.roster = l.roster.recovered(n.id.member)
+		n.options.onRecovery()
 	}
 	l.conf = &raftpb.ConfState{Voters: []uint64{n.id.member}}
 	for _, m := range l.roster.Members {

@@ -173,7 +173,7 @@ func (n *Node) RemoveOrphans() error {
 	for _, id := range deleted {
 		gone[id] = true
 	}
-	if n.Clustered() {
+	if n.Clustered() && n.Image().KnowsReplicasOf(n.ID) {
 		for topic := range n.Image().Topics {
 			gone[topic.ID] = true
 		}

@@ -11,6 +11,7 @@ import (
 
 	"millrace/diskio"
 	"millrace/meta"
+	"millrace/meta/cluster"
 	"millrace/node/datadir"
 	"millrace/node/membership"
 )
@@ -41,8 +42,7 @@ func Recover(ctx context.Context, dir string, apply bool, report func(*meta.Surv
 		return err
 	}
 	o.Machines = newMachines()
-	_, err = meta.Recover(ctx, o, survivor)
-	return err
+	return meta.Recover(ctx, o, survivor, func() { o.Machines[clusterMachine].(*cluster.Machine).Recover(survivor.NodeID) })
 }
 
 func checkMajorityLost(ctx context.Context, s *meta.Survivor) error {

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"millrace/cmd/broker/brokertest"
 )
 
@@ -119,6 +121,17 @@ func TestN64RecoverFromOneOfThree(t *testing.T) {
 	runOffline(t, survivor, "stop it first", force...)
 	survivor.Kill(t)
 	runOffline(t, survivor, "does not look lost", force...)
+	// The survivor misses a producer id, a leader epoch and a new partition with a record.
+	found.Kill(t)
+	found.Restart(t)
+	conn := brokertest.Dial(t, found.Addr)
+	producer, _ := conn.ProducerID()
+	conn.Request(&kmsg.CreatePartitionsRequest{TimeoutMillis: 60_000, Topics: []kmsg.CreatePartitionsRequestTopic{
+		{Topic: away.Name, Count: 2, Assignment: []kmsg.CreatePartitionsRequestTopicAssignment{{Replicas: []int32{2}}}}}}, 3)
+	brokertest.Eventually(t, "the new partition takes a record", func() bool {
+		return conn.Produce(away, 1, brokertest.NewBatch(brokertest.Values(time.Now().UnixMilli(), "missed")...).Encode()).ErrorCode == 0
+	})
+	epoch := found.Metadata(t, away.Name).Topics[0].Partitions[0].LeaderEpoch
 	found.Kill(t)
 	wiped.Wipe(t)
 	runOffline(t, survivor, "Nothing was changed", "cluster", "recover")
@@ -131,11 +144,22 @@ func TestN64RecoverFromOneOfThree(t *testing.T) {
 	runOffline(t, survivor, "now the only voter", force...)
 	survivor.Restart(t)
 	awaitLogEnd(t, survivor, kept, 1)
+	if next, _ := brokertest.Dial(t, survivor.Addr).ProducerID(); next <= producer {
+		t.Errorf("producer id %d after %d", next, producer)
+	}
+	if p := survivor.Metadata(t, away.Name).Topics[0].Partitions[0]; p.Leader != -1 || p.LeaderEpoch <= epoch {
+		t.Errorf("partition of a lost node, which had epoch %d: %+v", epoch, p)
+	}
 	startRefused(t, found, "was recovered without this node")
 	dropClusterState(t, found, "")
 	c.Start(t)
 	awaitVoters(t, survivor, "1 2 3")
 	awaitLogEnd(t, found, away, 1)
+	found.Stop(t)
+	if err := exec.Command("grep", "-rq", "missed", found.DataDir).Run(); err != nil {
+		t.Errorf("the partition that the recovered state does not know was deleted: %v", err)
+	}
+	found.Restart(t)
 	if got := awaitBrokerIDs(t, c.Nodes...); got != id {
 		t.Errorf("cluster %s became %s", id, got)
 	}
