@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"cmp"
 	"slices"
 
 	"millrace/meta/cluster"
@@ -30,15 +29,17 @@ func Longest(image *cluster.Image, p *cluster.Partition, tails []Tail, unclean b
 			return leader, false
 		}
 	}
-	if len(tails) == 0 {
-		return leader, false
-	}
-	best := slices.MaxFunc(tails, func(a, b Tail) int {
-		if a.LastEpoch < 0 || b.LastEpoch < 0 { // retention may have emptied the longer log
-			return cmp.Compare(a.LogEnd, b.LogEnd)
+	best := Tail{LastEpoch: -1, LogEnd: -1}
+	for _, t := range tails {
+		if t.LastEpoch > best.LastEpoch || t.LastEpoch == best.LastEpoch && t.LogEnd > best.LogEnd {
+			best = t
 		}
-		return cmp.Or(cmp.Compare(a.LastEpoch, b.LastEpoch), cmp.Compare(a.LogEnd, b.LogEnd))
-	})
+	}
+	for _, t := range tails {
+		if t.LastEpoch < 0 && t.LogEnd > best.LogEnd { // retention has emptied the longest log
+			best = t
+		}
+	}
 	// A wiped replica must not empty one that is merely down.
 	if best.LogEnd < 0 || best.LogEnd == 0 && len(tails) < len(p.Replicas) && !unclean {
 		return leader, false
