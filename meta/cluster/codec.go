@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"encoding/binary"
 	"time"
 
@@ -53,6 +54,15 @@ func (r *reader) ints() []int32 {
 		list[i] = r.Int32()
 	}
 	return list
+}
+
+// intsLike returns likely itself if the list equals it.
+func (r *reader) intsLike(likely []int32) []int32 {
+	if encoded := appendInts(make([]byte, 0, 32), likely); bytes.HasPrefix(r.Rest(), encoded) {
+		r.Take(len(encoded))
+		return likely
+	}
+	return r.ints()
 }
 
 func (r *reader) strings() map[string]string {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -29,10 +30,12 @@ func (t *transaction) placed(count, factor int, start uint32) ([]Partition, Outc
 	if o := t.checkRoom(count); o.Failed() {
 		return nil, o
 	}
+	alternateRacks(live)
 	// Each round of leaders has other followers, so that a failed broker's load goes to all the others.
 	n := uint64(len(live))
 	period := n * max(n-1, 1)
 	partitions := make([]Partition, count)
+	var chosen, others []*Broker
 	for i := range uint64(count) {
 		if i >= period {
 			partitions[i] = partitions[i-period]
@@ -40,8 +43,9 @@ func (t *transaction) placed(count, factor int, start uint32) ([]Partition, Outc
 		}
 		turn := (uint64(start) + i) % period
 		leader, round := turn%n, turn/n
-		others := slices.Concat(live[leader+1:], live[:leader])
-		chosen := spread([]*Broker{live[leader]}, slices.Concat(others[round:], others[:round]), factor)
+		others = append(append(others[:0], live[leader+1:]...), live[:leader]...)
+		others = append(others, others[:round]...)
+		chosen = spread(append(chosen[:0], live[leader]), others[round:], factor)
 		replicas := make([]int32, factor)
 		for r, b := range spread(chosen, slices.Clone(fenced), factor) {
 			replicas[r] = b.NodeID
@@ -49,6 +53,21 @@ func (t *transaction) placed(count, factor int, start uint32) ([]Partition, Outc
 		partitions[i] = t.newPartition(replicas)
 	}
 	return partitions, Outcome{}
+}
+
+// alternateRacks orders brokers so that each rack's are evenly spaced. Otherwise spread would favour the first of a rack.
+func alternateRacks(brokers []*Broker) {
+	if !slices.ContainsFunc(brokers, func(b *Broker) bool { return b.Rack != "" }) {
+		return
+	}
+	size, rank := map[string]int{}, make(map[*Broker]int, len(brokers))
+	for _, b := range brokers {
+		rank[b] = size[b.Rack]
+		size[b.Rack]++
+	}
+	slices.SortFunc(brokers, func(a, b *Broker) int {
+		return cmp.Or(rank[a]*size[b.Rack]-rank[b]*size[a.Rack], cmp.Compare(a.Rack, b.Rack))
+	})
 }
 
 // spread fills chosen up to factor, each time with the first candidate in a least used rack. It consumes candidates.

@@ -3,6 +3,7 @@ package cluster
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"millrace/engine/model"
 	"millrace/perf/fields"
@@ -19,6 +20,7 @@ func appendImage(dst []byte, i *Image) []byte {
 	if i.Level == LevelAlone {
 		return appendState(append(dst, aloneSnapshotVersion), i)
 	}
+	dst = slices.Grow(dst, 16*i.partitionCount+64*i.TopicCount()) // typical of three replicas
 	return appendReplication(appendState(append(dst, snapshotVersion), i), i)
 }
 

@@ -97,7 +97,8 @@ func (r *reader) partitions(max int) []Partition {
 	var list []Partition
 	for uint64(len(list)) < n && r.Err() == nil {
 		run := r.Uvarint()
-		p := Partition{Leader: r.Int32(), LeaderEpoch: r.Int32(), PartitionEpoch: r.Int32(), Replicas: r.ints(), ISR: r.ints()}
+		p := Partition{Leader: r.Int32(), LeaderEpoch: r.Int32(), PartitionEpoch: r.Int32(), Replicas: r.ints()}
+		p.ISR = r.intsLike(p.Replicas)
 		if len(p.Replicas) == 0 {
 			r.Fail(fmt.Errorf("partition %d of %d has no replica", len(list), n))
 			return nil
@@ -105,9 +106,6 @@ func (r *reader) partitions(max int) []Partition {
 		if run == 0 || run > n-uint64(len(list)) {
 			r.Fail(fmt.Errorf("run of %d partitions at %d of %d", run, len(list), n))
 			return nil
-		}
-		if slices.Equal(p.Replicas, p.ISR) {
-			p.ISR = p.Replicas
 		}
 		if list == nil {
 			list = make([]Partition, 0, n)

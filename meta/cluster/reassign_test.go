@@ -1,0 +1,53 @@
+package cluster
+
+import (
+	"testing"
+
+	"millrace/engine/model"
+)
+
+func reassignment(to ...int32) ReassignPartitions {
+	return ReassignPartitions{Reassignments: []Reassignment{{testShard, to}}}
+}
+
+func TestN45InvalidReassignments(t *testing.T) {
+	m := withPartition(t, 1, 1, 2)
+	m.do(reassignment(1, 9), ErrInvalidAssignment)
+	m.do(reassignment(3, 3), ErrInvalidAssignment)
+	m.do(reassignment(), ErrNoReassignment)
+	m.do(ReassignPartitions{Reassignments: []Reassignment{{model.ShardID{Topic: testShard.Topic, Partition: 1}, []int32{1}}}}, ErrUnknownTopic)
+	m.do(ReassignPartitions{reassignment(1, 2, 3).Reassignments, true}, ErrInvalidReplicationFactor)
+	m.expect("leader 1 epoch 0 of [1 2] ISR [1 2] ELR []")
+}
+
+func TestN47RemovedReplicaEndsTheEpoch(t *testing.T) {
+	m := withPartition(t, 1, 1, 2)
+	m.do(reassignment(1, 3), OK)
+	m.expect("leader 1 epoch 0 of [1 3 2] ISR [1 2] ELR []")
+	m.do(m.alterISR(1, 3), OK)
+	m.expect("leader 1 epoch 1 of [1 3] ISR [1 3] ELR []")
+
+	m.do(reassignment(3), OK) // the leader goes only by a handover
+	m.expect("leader 1 epoch 1 of [3 1] ISR [3 1] ELR []")
+	m.do(m.alterISR(m.partition().Successor(1)), OK)
+	m.expect("leader 3 epoch 2 of [3] ISR [3] ELR []")
+}
+
+func TestCancelRestoresTheReplicasOfAnOfflinePartition(t *testing.T) {
+	m := withPartition(t, 1, 1, 2)
+	m.do(reassignment(3, 2), OK)
+	m.do(reassignment(4, 2), OK)
+	m.fence(1, 2)
+	m.do(reassignment(), OK)
+	m.expect("leader -1 epoch 2 of [1 2] ISR [] ELR [2 1]")
+}
+
+func TestCancelKeepsTheLongestLog(t *testing.T) {
+	m := withPartition(t, 1, 1)
+	m.do(reassignment(2, 3), OK)
+	m.do(m.alterISR(1, 2), OK)
+	m.restart(1, false)
+	m.do(reassignment(), OK)
+	m.restart(2, false)
+	m.expect("leader -1 epoch 2 of [1 2 3] ISR [] ELR []")
+}
