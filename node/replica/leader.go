@@ -115,14 +115,12 @@ func (l *Leader) Pull(image *cluster.Image, from cluster.Session, p Pull, now ti
 	if f == nil || p.Epoch != l.state.LeaderEpoch || !image.Current(from) || f.Session == from && p.Number <= f.number {
 		return Answer{}, false
 	}
-	if f.Session != from {
+	if f.Session != from { // it may be back with another disk
 		f.Session, f.LogEnd = from, -1
 	}
 	f.number, f.Connected = p.Number, true
 	if a = l.match(f, p); a.Kind == Records {
 		l.confirm(f, p, now)
-	} else {
-		f.LogEnd, f.joining = -1, false
 	}
 	l.bound()
 	a.Number, a.Marks = p.Number, l.Marks()
@@ -134,7 +132,7 @@ func (l *Leader) match(f *Progress, p Pull) Answer {
 	start, _, end := l.log.Offsets()
 	// Logs that do not overlap cannot be compared, so a replica that nothing vouches for has to begin where the leader does.
 	disjoint := p.LastEpoch < 0 || p.Next == start
-	unproven := f.LogEnd < 0 && !l.state.Eligible(f.NodeID) && !l.Awaits(f)
+	unproven := f.LogEnd < 0 && !l.state.Eligible(f.NodeID)
 	if p.Next < start || p.LastEpoch < 0 && p.Next > end || disjoint && unproven && p.LogStart != start {
 		return Answer{Kind: Restart}
 	}

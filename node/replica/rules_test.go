@@ -1,0 +1,169 @@
+package replica
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// rule is a piece of the product's source without which the simulation must fail.
+type rule struct {
+	name string
+	seed uint64 // a history that needs it; after a change of the simulation the search goes on from here
+	file string
+	code string // occurs once in the file
+	how  string // code with a switch
+}
+
+// scripted is the seed of a rule that one of the TestScripted histories needs.
+const scripted = 1 << 63
+
+// The ways to switch code off.
+const (
+	asTrue  = "(ruleOff == %q || %s)"
+	asFalse = "(ruleOff != %q && (%s))"
+	skipped = "if ruleOff != %q { %s }"
+)
+
+const (
+	inCluster    = "../../meta/cluster/"
+	inController = "../../meta/controller/"
+)
+
+var rules = []rule{
+	{"watermark waits for the ISR", 0, "leader.go", "slices.Contains(l.state.ISR, f.NodeID)", asFalse},
+	{"watermark waits for proposed members", 1313, "leader.go", "l.proposed != nil", asFalse},
+	{"watermark stands below min.insync", 0, "leader.go", "l.UnderMinISR()", asFalse},
+	{"proposal stands until the epoch rises", 11, "leader.go", "state.PartitionEpoch != l.state.PartitionEpoch", asTrue},
+	{"leader epoch in pulls", 93, "leader.go", "p.Epoch != l.state.LeaderEpoch", asFalse},
+	{"broker epoch in pulls", 43, "leader.go", "!image.Current(from)", asFalse},
+	{"numbered pulls", 16, "leader.go", "p.Number <= f.number", asFalse},
+	{"new session is unproven", scripted, "leader.go", "f.Session, f.LogEnd = from, -1", "if f.Session = from; ruleOff != %q { %s }"},
+	{"restart below the log start", 18, "leader.go", "p.Next < start", asFalse},
+	{"restart above the log end", scripted, "leader.go", "p.LastEpoch < 0 && p.Next > end", asFalse},
+	{"restart without overlap", 1470, "leader.go", "p.LogStart != start", asFalse},
+	{"no restart of eligible replicas", 279, "leader.go", "!l.state.Eligible(f.NodeID)", asTrue},
+	{"restart after a missed removal", scripted, "leader.go", "l.log.Compacted()", asFalse},
+	{"divergence by epoch", 9, "leader.go", "epoch != p.LastEpoch", asFalse},
+	{"divergence by offset", 3, "leader.go", "epochEnd < p.Next", asFalse},
+	{"tombstone bound", 103, "leader.go", "m.TombstoneBound = min(m.TombstoneBound, f.cleaned)", skipped},
+	{"one proposal at a time", scripted, "isr.go", "l.proposed != nil", asFalse},
+	{"join at the epoch start", 46, "isr.go", "f.LogEnd >= l.epochStart", asTrue},
+	{"join at the watermark", 24, "isr.go", "f.joining && f.LogEnd >= high", "(ruleOff == %q && f.joining || %s)"},
+	{"join reads the watermark again", scripted, "isr.go", "_, high, _ = l.log.Offsets()", skipped},
+	{"join under load", 13, "isr.go", "f.near", asFalse},
+	{"handover drains", 3, "handover.go", "l.confirmed() >= h.barrier", asTrue},
+	{"handover holds acks", 3, "handover.go", "l.log.HoldAcks(wanted)", "l.log.HoldAcks(wanted && ruleOff != %q) /* %s */"},
+	{"handover holds while proposed", scripted, "handover.go", "l.proposed != nil", asFalse},
+	{"numbered answers", 2, "follower.go", "a.Number != f.number", "(f.number == 0 || ruleOff != %q && %s)"},
+	{"one answer per pull", scripted, "follower.go", "a.Kind != News", asFalse},
+	{"cut to the own end of the epoch", 9, "follower.go", "offset = min(a.EpochEnd, ownEnd)", "if offset = a.EpochEnd; ruleOff != %q { %s }"},
+	{"no cut into what was cleaned", scripted, "follower.go", "offset < log.Cleaned()", asFalse},
+
+	{"ELR", 0, inCluster + "draft.go", "d.transition.elr = without(union(d.transition.elr, d.ISR), isr...)", skipped},
+	{"ELR ends at min.insync", 13, inCluster + "draft.go", "d.transition.elr = nil", skipped},
+	{"ELR follows min.insync", 22, inCluster + "configs.go", "t.settleAll()", skipped},
+	{"last known ELR", 55, inCluster + "draft.go", "d.transition.lastKnown = union(d.transition.lastKnown, []int32{id})", skipped},
+	{"only eligible leaders", 0, inCluster + "draft.go", "len(d.Replicas) == 1", asTrue},
+	{"only live leaders", 0, inCluster + "draft.go", "d.image.Live(id)", asTrue},
+	{"evidence", 0, inCluster + "member.go", "d.disqualify(c.NodeID)", skipped},
+	{"new epoch after a restart", 2, inCluster + "member.go", "d.Leader == c.NodeID", asFalse},
+	{"late registration", 4, inCluster + "member.go", "previous.Epoch != c.PreviousEpoch", asFalse},
+	{"partition epoch in ISR changes", 43, inCluster + "isr.go", "c.PartitionEpoch != d.PartitionEpoch", asFalse},
+	{"broker epoch in ISR changes", 2916, inCluster + "isr.go", "!d.image.Current(s)", asFalse},
+	{"no fenced ISR members", 15, inCluster + "isr.go", "!d.image.Live(s.NodeID)", asFalse},
+	{"refusal raises the partition epoch", 135, inCluster + "isr.go", "d.touched = true", skipped},
+	{"last replica cannot resign", 93, inCluster + "isr.go", "!d.image.CanResign(&d.Partition, c.Broker.NodeID)", asFalse},
+	{"new epoch after a resignation", 31, inCluster + "isr.go", "d.newEpoch = true", skipped},
+	{"partition epoch in elections", 1599, inCluster + "elect.go", "e.PartitionEpoch != d.PartitionEpoch", asFalse},
+	{"unclean election ends the ELR", 9, inCluster + "elect.go", "d.transition.elr, d.transition.lastKnown = nil, nil", skipped},
+	{"reassignment waits for new replicas", 0, inCluster + "reassign.go", "len(without(p.Adding(), p.ISR...)) > 0", asFalse},
+	{"reassignment keeps eligible replicas", 20, inCluster + "reassign.go", "p.Eligible(id)", asFalse},
+	{"reassignment keeps logs to compare", 930, inCluster + "reassign.go", "len(p.ELR()) == 0", asFalse},
+	{"reassignment waits for the handover", 3, inCluster + "reassign.go", "slices.Contains(removing, d.Leader)", asFalse},
+	{"new epoch after a removal", 32, inCluster + "reassign.go", "len(removing) > 0", asFalse},
+
+	{"comparison waits for the ELR", 0, inController + "longest.go", "len(p.ELR()) == 0", asTrue},
+	{"comparison waits for the last known ELR", 55, inController + "longest.go", "!image.Live(id)", asFalse},
+	{"comparison waits for every tail", 365, inController + "longest.go", "t.Session == image.Broker(id).Session()", asTrue},
+	{"comparison by epoch", 396, inController + "longest.go", "t.LastEpoch < 0", asTrue},
+}
+
+// TestRulesAreNeeded builds the simulation once, from an overlay that puts a switch around every rule.
+func TestRulesAreNeeded(t *testing.T) {
+	sources := switchedSources(t)
+	if os.Getenv("MILLRACE_TEST_RULES") == "" {
+		t.Skip("run by make test-rules")
+	}
+	program, failure := buildWith(t, sources), regexp.MustCompile(`seed (\d+) violates .*|FAIL: TestScripted\w+`)
+	for _, r := range rules {
+		t.Run(r.name, func(t *testing.T) {
+			tests := "^TestSimulation$"
+			if r.seed == scripted {
+				tests = "^TestScripted"
+			}
+			run := func(off, seed, histories string) ([]byte, error) {
+				command := exec.CommandContext(t.Context(), program, "-test.run", tests)
+				command.Env = append(os.Environ(), "MILLRACE_TEST_RULE_OFF="+off, "MILLRACE_TEST_SEED="+seed, "MILLRACE_TEST_HISTORIES="+histories)
+				return command.CombinedOutput()
+			}
+			out, err := run(r.name, fmt.Sprint(r.seed), "20000")
+			found := failure.FindStringSubmatch(string(out))
+			if found == nil {
+				t.Fatalf("no history needs this rule (%v): %s", err, out)
+			}
+			t.Log(found[0])
+			if _, err := run("", found[1], "1"); err != nil {
+				t.Fatal("the history fails with the rule too")
+			}
+		})
+	}
+}
+
+func switchedSources(t *testing.T) map[string]string {
+	sources := map[string]string{}
+	for _, r := range rules {
+		path, err := filepath.Abs(r.file)
+		check(t, err)
+		if sources[path] == "" {
+			text, err := os.ReadFile(path)
+			check(t, err)
+			sources[path] = string(text)
+		}
+		if n := strings.Count(sources[path], r.code); n != 1 {
+			t.Errorf("rule %q: %s has %q %d times, not once", r.name, r.file, r.code, n)
+		}
+		sources[path] = strings.Replace(sources[path], r.code, fmt.Sprintf(r.how, r.name, r.code), 1)
+		dir := filepath.Dir(path)
+		sources[filepath.Join(dir, "ruleoff.go")] = "package " + filepath.Base(dir) + `; import "os"; var ruleOff = os.Getenv("MILLRACE_TEST_RULE_OFF")`
+	}
+	return sources
+}
+
+func buildWith(t *testing.T, sources map[string]string) (program string) {
+	dir, replace := t.TempDir(), map[string]string{}
+	for path, text := range sources {
+		replace[path] = filepath.Join(dir, fmt.Sprint(len(replace), ".go"))
+		check(t, os.WriteFile(replace[path], []byte(text), 0o600))
+	}
+	encoded, err := json.Marshal(map[string]any{"Replace": replace})
+	check(t, err)
+	overlay, program := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "simulation")
+	check(t, os.WriteFile(overlay, encoded, 0o600))
+	if out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-c", "-o", program).CombinedOutput(); err != nil {
+		t.Fatalf("build: %v\n%s", err, out)
+	}
+	return program
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
