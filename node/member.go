@@ -63,7 +63,7 @@ func (n *Node) addEvidence(r *cluster.RegisterMember, image *cluster.Image) {
 				continue
 			}
 			shard, evidence := n.Dirs.Shard(id), n.Dirs.Evidence(id, previous.Epoch)
-			if shard != nil && (evidence == datadir.Intact || evidence == datadir.Synced && shard.Config().FlushMessages == 1) {
+			if shard != nil && (evidence == datadir.Intact || evidence == datadir.Synced && image.AlwaysFsynced(topic, previous)) {
 				intact = append(intact, id)
 			} else {
 				lost = append(lost, id)
@@ -152,7 +152,8 @@ func (n *Node) StopPeers() {
 
 func (n *Node) traits() cluster.Traits {
 	_, cordoned := n.Dirs.Cordoned(nil)
-	return cluster.Traits{MinISR: int32(n.Settings().Topic(nil).MinInsyncReplicas), Cordoned: cordoned}
+	defaults := n.Settings().Topic(nil)
+	return cluster.Traits{MinISR: int32(defaults.MinInsyncReplicas), Cordoned: cordoned, Fsyncs: defaults.FlushMessages == 1}
 }
 
 func (n *Node) peerAddress(nodeID int32) (address string) {

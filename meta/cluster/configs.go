@@ -24,6 +24,14 @@ func (c AlterConfigs) apply(t *transaction) []byte {
 	return appendOutcomes(nil, outcomes)
 }
 
+// versionAfter returns the next version of a resource's configs. In a cluster it can be compared with broker epochs.
+func (t *transaction) versionAfter(version uint64) uint64 {
+	if t.next.Level == LevelAlone {
+		return version + 1
+	}
+	return max(version+1, t.next.Version)
+}
+
 func (t *transaction) alterTopic(r *ResourceConfigs) Outcome {
 	topic := t.topicByName(r.Name)
 	switch {
@@ -36,7 +44,7 @@ func (t *transaction) alterTopic(r *ResourceConfigs) Outcome {
 	}
 	changed := *topic
 	changed.Configs = r.Configs
-	changed.ConfigVersion++
+	changed.ConfigVersion = t.versionAfter(topic.ConfigVersion)
 	t.put(&changed)
 	return Outcome{}
 }
@@ -56,7 +64,7 @@ func (t *transaction) alterBroker(r *ResourceConfigs) Outcome {
 	if all == nil {
 		all = map[int32]*ConfigResource{}
 	}
-	all[r.Broker] = &ConfigResource{Configs: r.Configs, Version: current.Version + 1}
+	all[r.Broker] = &ConfigResource{Configs: r.Configs, Version: t.versionAfter(current.Version)}
 	t.next.brokerConfigs = all
 	t.delta.BrokerConfigs = true
 	return Outcome{}

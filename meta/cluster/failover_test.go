@@ -234,6 +234,28 @@ func TestLargestDefaultOfMinISRCounts(t *testing.T) {
 	m.expect("leader 1 epoch 0 of [1 2] ISR [1] ELR []")
 }
 
+func TestFsyncSetAfterAPowerCutIsNoEvidence(t *testing.T) {
+	m := withPartition(t, 1, 1)
+	f := func(want bool, changes ...ResourceConfigs) {
+		t.Helper()
+		for _, r := range changes {
+			m.do(AlterConfigs{[]ResourceConfigs{r}}, OK)
+		}
+		if i := m.Image(); i.AlwaysFsynced(i.TopicByID(testShard.Topic), i.Broker(1)) != want {
+			t.Errorf("want %t", want)
+		}
+	}
+	f(false)
+	c := m.registration(1)
+	c.Fsyncs = true
+	m.register(c, OK)
+	f(true)
+	f(false, ResourceConfigs{Kind: BrokerResource, Broker: AllBrokers, Configs: map[string]string{"log.flush.interval.messages": "1"}})
+	f(false, ResourceConfigs{Kind: TopicResource, Name: "t", Configs: map[string]string{"flush.messages": "1"}})
+	m.restart(1, true)
+	f(true)
+}
+
 func TestLevels(t *testing.T) {
 	m := newMembers(t)
 	mustRegister(t, m.Client, 1)

@@ -16,8 +16,8 @@ func memberCommands() []Command {
 	s, ids := Session{2, 3}, []model.ShardID{testShard, {Topic: testID(2), Partition: 300}}
 	broker := RegisterBroker{"c", 2, "rack", [16]byte{9}, []Endpoint{{"PLAINTEXT", "host", 9092}}, testTime}
 	return []Command{
-		RegisterMember{broker, Traits{4, true}, LevelCluster, 3, true, ids},
-		UpdateBroker{s, Traits{4, true}},
+		RegisterMember{broker, Traits{4, true, false}, LevelCluster, 3, true, ids},
+		UpdateBroker{s, Traits{4, false, true}},
 		UnregisterBroker{3},
 		FenceBrokers{[]Session{s}, true},
 		UnfenceBrokers{[]Session{s}},
@@ -37,7 +37,7 @@ func inTransition(t testing.TB) *members {
 	m.do(FenceBrokers{m.sessions(3), true}, OK)
 	m.do(reassignment(2, 3, 4), OK)
 	m.do(PreferLeaders{[]model.ShardID{testShard}}, OK)
-	m.do(UpdateBroker{m.sessions(1)[0], Traits{2, true}}, OK)
+	m.do(UpdateBroker{m.sessions(1)[0], Traits{2, true, true}}, OK)
 	return m
 }
 

@@ -15,13 +15,16 @@ import (
 type Traits struct {
 	MinISR   int32 // its default of min.insync.replicas
 	Cordoned bool  // it takes no new partitions
+	Fsyncs   bool  // its default of flush.messages is 1
 }
 
 func appendTraits(dst []byte, t Traits) []byte {
-	return fields.AppendBool(binary.AppendVarint(dst, int64(t.MinISR)), t.Cordoned)
+	return fields.AppendBool(fields.AppendBool(binary.AppendVarint(dst, int64(t.MinISR)), t.Cordoned), t.Fsyncs)
 }
 
-func (r *reader) traits() Traits { return Traits{MinISR: r.Int32(), Cordoned: r.Bool()} }
+func (r *reader) traits() Traits {
+	return Traits{MinISR: r.Int32(), Cordoned: r.Bool(), Fsyncs: r.Bool()}
+}
 
 // MinISR returns a topic's min.insync.replicas. Leaders and elections must agree on it, so where the brokers' own defaults
 // differ the largest counts.
@@ -37,6 +40,15 @@ func (i *Image) MinISR(t *Topic) int {
 		n = max(n, b.MinISR)
 	}
 	return int(n)
+}
+
+// AlwaysFsynced reports whether a topic is known to have had flush.messages=1 throughout a broker's session. The value of
+// today proves nothing: it may have been set after the power cut.
+func (i *Image) AlwaysFsynced(t *Topic, b *Broker) bool {
+	if text, ok := t.Configs["flush.messages"]; ok {
+		return strings.TrimSpace(text) == "1" && t.ConfigVersion < uint64(b.Epoch)
+	}
+	return b.Fsyncs && max(t.ConfigVersion, i.BrokerConfigs(AllBrokers).Version, i.BrokerConfigs(b.NodeID).Version) < uint64(b.Epoch)
 }
 
 // RegisterMember is RegisterBroker in a cluster, where a start also decides what the broker may still lead.
