@@ -69,7 +69,7 @@ func (t *term) run() {
 		}
 		// If the controller's own heartbeats are late, it or Raft has stalled, and the silence of others proves nothing.
 		renewed := max(a.lease.Load().until-config.SessionTimeout, began)
-		t.review(a.now()-renewed > (config.SessionTimeout+config.HeartbeatInterval)/2)
+		t.review(t.client.Image().Current(a.o.Session) && a.now()-renewed > (config.SessionTimeout+config.HeartbeatInterval)/2)
 	}
 }
 

@@ -52,6 +52,7 @@ func (p *partition) setFetcher(f *fetcher) {
 func (p *partition) stopFollowing() {
 	if f := p.fetcher; f != nil && f.connected {
 		f.withdrawn = (&pull{id: p.id, Pull: replica.Pull{Epoch: p.state.LeaderEpoch}, withdrawn: true}).append(f.withdrawn)
+		f.wake.raise()
 	}
 	p.follower.Cancel()
 	p.setFetcher(nil)
@@ -83,6 +84,8 @@ func (p *partition) takeAnswer(a answer, in *frame) bool {
 	}
 	p.busy, p.wanted, p.lane = true, false, a.lane
 	switch {
+	case a.Kind != replica.Records && p.trimming: // the old log start must not be applied to the new records
+		p.pause(retryPause)
 	case a.Kind != replica.Records:
 		p.cut(a.Answer)
 	case a.bytes == 0:

@@ -31,6 +31,9 @@ func (p *partition) lead(previous cluster.Partition) {
 	r := p.r
 	begins := p.leader == nil
 	if begins {
+		if r.stopping { // Lead would acknowledge the appends that Drain holds
+			p.shard().Follow(p.state.LeaderEpoch)
+		}
 		p.leader = replica.NewLeader(p.id, p.log, p.shard().Lead(p.state.LeaderEpoch, 0), r.o.Config.ReplicaLagMax)
 	} else if grown := int64(len(p.state.ISR) - len(previous.ISR)); grown != 0 {
 		r.Metrics.ISRExpands.Add(max(grown, 0))
