@@ -30,7 +30,7 @@ CRASH_ROUNDS    ?= 1000
 CRASH_SECONDS   ?= 3600
 HOSTILE_SECONDS ?= 10
 
-.PHONY: build run test test-long test-cluster bench-growth bench-floor test-e2e test-backends race lint fuzz bench bench-full bench-micro bench-check bench-crosscheck docs test-clients torture crash hostile soak large install clean
+.PHONY: build run test test-long test-cluster bench-growth bench-floor test-e2e test-backends race lint fuzz bench bench-cluster bench-full bench-micro bench-check bench-crosscheck docs test-clients torture crash hostile soak large install clean
 
 build:
 	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o bin/millrace ./cmd/millrace
@@ -123,6 +123,10 @@ bench: build
 
 bench-full: build
 	./bin/millrace bench compare --rounds 7 --placement both --out $(OUT) --resume
+
+# Three nodes beside one, and beside three of Apache Kafka. ARGS=-help lists how to select rows, systems and directories.
+bench-cluster: build
+	CGO_ENABLED=0 $(GO) run ./bench/cluster $(ARGS)
 
 bench-micro:
 	CGO_ENABLED=0 $(GO) test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) $(HOT)

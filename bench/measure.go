@@ -63,7 +63,7 @@ func (m *measurement) run(parent context.Context) (*Figures, error) {
 	peak := new(memoryPeak)
 	sideCtx, stopSide := context.WithCancel(ctx)
 	side.Go(func() { m.watch(sideCtx, cancel) })
-	side.Go(func() { peak.sample(sideCtx, m.runner.process) })
+	side.Go(func() { peak.sample(sideCtx, m.runner.process, m.runner.peers...) })
 	defer side.Wait()
 	defer stopSide()
 
@@ -161,6 +161,11 @@ func (m *measurement) mark() (mark, error) {
 	}
 	var err error
 	k.broker, err = m.runner.process.Usage()
+	for _, p := range m.runner.peers {
+		usage, failed := p.Usage()
+		k.broker.CPU += usage.CPU
+		err = errors.Join(err, failed)
+	}
 	return k, err
 }
 
@@ -263,16 +268,18 @@ func (m *measurement) watch(ctx context.Context, cancel context.CancelCauseFunc)
 type memoryPeak struct{ own, mapped atomic.Int64 }
 
 // sample looks until ctx ends. Failures are left to those who read the usage.
-func (p *memoryPeak) sample(ctx context.Context, process *proc.Process) {
+func (p *memoryPeak) sample(ctx context.Context, process *proc.Process, peers ...*proc.Process) {
 	if process == nil {
 		return
 	}
 	tick := time.NewTicker(sampleEvery)
 	defer tick.Stop()
 	for {
-		if m, err := process.Memory(); err == nil {
-			p.own.Store(max(p.own.Load(), m.Own))
-			p.mapped.Store(max(p.mapped.Load(), m.MappedFile))
+		for _, each := range append([]*proc.Process{process}, peers...) {
+			if m, err := each.Memory(); err == nil {
+				p.own.Store(max(p.own.Load(), m.Own))
+				p.mapped.Store(max(p.mapped.Load(), m.MappedFile))
+			}
 		}
 		select {
 		case <-ctx.Done():

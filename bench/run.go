@@ -24,6 +24,7 @@ type Options struct {
 	Workload  string   // an ID of Workloads
 	Broker    string   // HOST:PORT
 	BrokerPID int      // of the broker's process, when it runs on this host; 0: its usage is not measured
+	PeerPIDs  []int    // of the cluster's other brokers: their CPU time is added, and the peak memory is the largest of all
 	Given     []string // names of the settings that Settings overrides, as flags are called
 	Settings  Settings
 	Version   string // of this program, for the result
@@ -69,6 +70,7 @@ type runner struct {
 	workload *Workload
 	clock    clock
 	process  *proc.Process // nil: not given
+	peers    []*proc.Process
 	part     string
 	number   int
 	of       int
@@ -127,7 +129,7 @@ func Run(parent context.Context, o Options) (*Result, error) {
 			if o.Progress != nil { // it may take a minute
 				o.Progress(Status{Workload: w.ID, Part: r.part, Number: r.number, Of: r.of, Phase: "warming memory", Left: -1})
 			}
-			err = pages.Hold(ctx, warmBytes(s))
+			err = pages.Hold(ctx, warmBytes(s)*int64(1+len(r.peers)))
 		}
 		if err == nil {
 			figures, err = w.run(ctx, r, s)
@@ -214,6 +216,13 @@ func (r *runner) open(o Options) error {
 	var err error
 	if r.process, err = proc.Open(o.BrokerPID); err != nil {
 		return fmt.Errorf("--broker-pid: %w", err)
+	}
+	for _, pid := range o.PeerPIDs {
+		p, err := proc.Open(pid)
+		if err != nil {
+			return err
+		}
+		r.peers = append(r.peers, p)
 	}
 	_, port, _ := net.SplitHostPort(o.Broker) // isLocal has split it
 	if n, err := strconv.Atoi(port); err == nil && !r.process.Listens(n) {

@@ -122,6 +122,11 @@ func median(of []float64) float64 {
 	return (s[n/2-1] + s[n/2]) / 2
 }
 
+// Spread returns the median of at least one figure, and their range as text.
+func Spread(of []float64) (middle float64, between string) {
+	return median(of), Number(slices.Min(of)) + "-" + Number(slices.Max(of))
+}
+
 // Number writes a figure with three digits that count.
 func Number(v float64) string {
 	switch {

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"slices"
 	"text/tabwriter"
 
 	"millrace/bench/compare"
@@ -51,10 +50,5 @@ func spread(of []figures, which func(figures) float64) (median float64, between 
 	if len(all) == 0 {
 		return 0, "-"
 	}
-	slices.Sort(all)
-	median = all[len(all)/2]
-	if len(all)%2 == 0 {
-		median = (all[len(all)/2-1] + median) / 2
-	}
-	return median, compare.Number(all[0]) + "-" + compare.Number(all[len(all)-1])
+	return compare.Spread(all)
 }

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -58,6 +59,23 @@ func kafkaProperties(dir string, broker, controller string, settings []string) s
 	return strings.Join(append(lines, settings...), "\n") + "\n"
 }
 
+// kafkaQuorum returns the properties that override those of a single broker, and the options to format with.
+func kafkaQuorum(at seat) (properties, format []string) {
+	if at.peers == nil {
+		return nil, []string{"--standalone"}
+	}
+	var voters []string
+	for i, address := range at.peers {
+		voters = append(voters, fmt.Sprintf("%d@%s:%s", i+1, address, at.directoryIDs[i]))
+	}
+	replicas := strconv.Itoa(min(3, len(at.peers)))
+	return []string{
+		"node.id=" + strconv.Itoa(at.id),
+		"controller.quorum.bootstrap.servers=" + strings.Join(at.peers, ","),
+		"offsets.topic.replication.factor=" + replicas,
+	}, []string{"--initial-controllers", strings.Join(voters, ",")}
+}
+
 // Kafka returns the spec of an Apache Kafka whose jars lie in home, its libs or its lib. An empty home: the
 // jars of KafkaVersion are taken from the user's cache directory, and brought there from Maven Central first.
 // say is told what takes long.
@@ -78,9 +96,10 @@ func Kafka(ctx context.Context, home string, settings []string, say func(string)
 	jvm := strings.Join(kafkaJVM(), " ")
 	s := &Spec{Name: "kafka", Version: kafkaVersionOf(jars), Configuration: "# JVM: " + java.version + "\n# " + jvm + "\n" + kafkaProperties("DIR", "PORT", "PORT", settings),
 		Command: java.path + " " + jvm + " -cp '" + filepath.Join(jars, "*") + "' kafka.Kafka DIR/server.properties"}
-	s.prepare = func(ctx context.Context, dir string, ports []int) ([]string, error) {
+	s.prepare = func(ctx context.Context, dir string, at seat) ([]string, error) {
 		properties, logging := filepath.Join(dir, "server.properties"), filepath.Join(dir, "log4j2.properties")
-		text := kafkaProperties(dir, strconv.Itoa(ports[0]), strconv.Itoa(ports[1]), settings)
+		overrides, quorum := kafkaQuorum(at)
+		text := kafkaProperties(dir, strconv.Itoa(at.port), strconv.Itoa(at.peerPort), append(overrides, settings...))
 		if err := os.WriteFile(properties, []byte(text), 0o644); err != nil {
 			return nil, err
 		}
@@ -88,7 +107,7 @@ func Kafka(ctx context.Context, home string, settings []string, say func(string)
 			return nil, err
 		}
 		common := []string{"-Dlog4j2.configurationFile=" + logging, "-Dkafka.logs.dir=" + filepath.Join(dir, "logs"), "-cp", filepath.Join(jars, "*")}
-		format := append(append([]string{}, common...), "kafka.tools.StorageTool", "format", "--standalone", "-t", clusterID(), "-c", properties)
+		format := slices.Concat([]string{"-XX:TieredStopAtLevel=1"}, common, []string{"kafka.tools.StorageTool", "format", "-t", at.clusterID, "-c", properties}, quorum)
 		if out, err := exec.CommandContext(ctx, java.path, format...).CombinedOutput(); err != nil {
 			return nil, fmt.Errorf("format its directory: %w\n%s", err, endOf(out))
 		}

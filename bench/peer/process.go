@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -61,8 +60,8 @@ func (s *Spec) Start(ctx context.Context, dir string, cpus []int) (*Process, err
 		if err := os.Mkdir(home, 0o755); err != nil {
 			return nil, err
 		}
-		p := &Process{spec: s, dir: home, cpus: cpus, Address: net.JoinHostPort("127.0.0.1", strconv.Itoa(ports[0]))}
-		if p.argv, err = s.prepare(ctx, home, ports); err == nil {
+		p := &Process{spec: s, dir: home, cpus: cpus, Address: loopback(ports[0])}
+		if p.argv, err = s.prepare(ctx, home, seat{id: 1, port: ports[0], peerPort: ports[1], clusterID: clusterID()}); err == nil {
 			if err = p.Launch(ctx); err == nil {
 				err = p.AwaitReady(ctx)
 			}
@@ -202,6 +201,9 @@ func (p *Process) Kill() {
 	_ = p.command.Process.Kill() // as above
 	<-p.ended
 }
+
+// Signal sends a signal to a broker that was started.
+func (p *Process) Signal(signal syscall.Signal) error { return p.command.Process.Signal(signal) }
 
 // Blame adds the end of the broker's log to the text of a failure, and leaves its type behind: what befell a broker that was
 // started is no mistake of the command line, also where its end was not noticed yet.

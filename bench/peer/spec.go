@@ -22,7 +22,7 @@ type Spec struct {
 
 	fixed *fixed // a broker that runs already
 	// prepare makes a fresh directory ready and returns what to execute.
-	prepare func(ctx context.Context, dir string, ports []int) (argv []string, err error)
+	prepare func(ctx context.Context, dir string, at seat) (argv []string, err error)
 }
 
 // fixed is a broker from outside.
@@ -56,8 +56,12 @@ func Millrace(name, binary, version string, settings []string) *Spec {
 	return &Spec{
 		Name: name, Version: version, Configuration: strings.Join(append([]string{"millrace.admin.listen=127.0.0.1:0", "millrace.log.format=text"}, settings...), "\n"),
 		Command: strings.Join(arguments("DIR", "PORT"), " "),
-		prepare: func(_ context.Context, dir string, ports []int) ([]string, error) {
-			return arguments(dir, strconv.Itoa(ports[0])), nil
+		prepare: func(_ context.Context, dir string, at seat) ([]string, error) {
+			argv := arguments(dir, strconv.Itoa(at.port))
+			if at.peers != nil {
+				argv = append(argv, "--node-id", strconv.Itoa(at.id), "--peer-listen", loopback(at.peerPort), "--cluster", strings.Join(at.peers, ","))
+			}
+			return argv, nil
 		},
 	}
 }

@@ -1,0 +1,159 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"millrace/bench/peer"
+	"millrace/bench/proc"
+)
+
+const pollEvery = 20 * time.Millisecond
+
+// cluster is one system under test in one directory.
+type cluster struct {
+	*options
+	system string
+	spec   *peer.Spec
+	parent string
+	table  *table
+
+	dir                 string
+	nodes               []*peer.Process // nil while stopped
+	topics              int
+	startTime, startCPU time.Duration
+}
+
+func (c *cluster) node(id int32) *peer.Process { return c.nodes[id-1] }
+
+// next returns the node after id in a ring of three.
+func next(id int32) int32 { return id%3 + 1 }
+
+func (c *cluster) report(figure string, value float64) { c.table.add(figure, c.system, value) }
+
+// measure runs the selected rows. Each gets fresh nodes, except that Kafka's are kept: they take long to start and warm up.
+func (c *cluster) measure(ctx context.Context) (failures error) {
+	defer c.stop()
+	for _, r := range c.rowsOf(c.system, c.parent) {
+		ctx, cancel := context.WithTimeout(ctx, rowTimeout)
+		defer cancel()
+		if err := c.start(ctx); err != nil {
+			return errors.Join(failures, c.blame("starting", err))
+		}
+		err := r.run(c, ctx)
+		if err != nil {
+			failures = errors.Join(failures, c.blame(r.name, err))
+		}
+		if err != nil || c.system != kafka {
+			c.stop()
+		}
+	}
+	return failures
+}
+
+func (c *cluster) blame(step string, err error) error {
+	err = fmt.Errorf("%s in %s, %s: %w", c.system, c.parent, step, err)
+	fmt.Fprintln(c.table.progress, err)
+	for _, n := range c.nodes {
+		err = n.Blame(err)
+	}
+	return err
+}
+
+func (c *cluster) start(ctx context.Context) (err error) {
+	if c.nodes != nil {
+		return nil
+	}
+	if c.dir, err = os.MkdirTemp(c.parent, "millrace-bench-cluster-"); err != nil {
+		return err
+	}
+	count := 3
+	if c.system == single {
+		count = 1
+	}
+	if c.nodes, err = c.spec.Cluster(ctx, c.dir, count); err != nil {
+		return err
+	}
+	began := time.Now()
+	if err := c.launch(ctx); err != nil {
+		return err
+	}
+	c.startTime = time.Since(began)
+	c.startCPU, err = c.cpuTime()
+	return err
+}
+
+// launch starts the nodes that are down and waits until each node lists all brokers.
+func (c *cluster) launch(ctx context.Context) error {
+	for _, n := range c.nodes {
+		if !n.Alive() {
+			if err := n.Launch(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return c.await(ctx, func() error {
+		for i := range c.nodes {
+			m, err := c.metadata(ctx, int32(i+1))
+			if err != nil {
+				return err
+			}
+			if len(m.Brokers) != len(c.nodes) {
+				return fmt.Errorf("node %d lists %d brokers", i+1, len(m.Brokers))
+			}
+		}
+		return nil
+	})
+}
+
+func (c *cluster) stop() {
+	for _, n := range c.nodes {
+		n.Kill()
+	}
+	os.RemoveAll(c.dir)
+	c.nodes, c.dir = nil, ""
+}
+
+func (c *cluster) cpuTime() (sum time.Duration, err error) {
+	for _, n := range c.nodes {
+		used, failed := proc.CPUTime(n.PID)
+		sum, err = sum+used, errors.Join(err, failed)
+	}
+	return sum, err
+}
+
+func (c *cluster) running() (count int) {
+	for _, n := range c.nodes {
+		if n.Alive() {
+			count++
+		}
+	}
+	return count
+}
+
+// await repeats check until it succeeds, and gives up if a node exits meanwhile.
+func (c *cluster) await(ctx context.Context, check func() error) error {
+	for running := c.running(); ; {
+		err := check()
+		switch {
+		case err == nil:
+			return nil
+		case c.running() < max(running, 1):
+			return fmt.Errorf("a node has exited: %w", err)
+		case !sleep(ctx, pollEvery):
+			return fmt.Errorf("%w: %w", ctx.Err(), err)
+		}
+	}
+}
+
+// sleep reports false if ctx ended first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}

@@ -1,0 +1,116 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"millrace/bench"
+	"millrace/bench/compare"
+	"millrace/bench/wire"
+)
+
+const (
+	recordBytes  = 1024
+	batchRecords = 100
+	settleTime   = 2 * time.Second
+	idleTime     = 5 * time.Second
+
+	cpuFigure = "acks=all, 1 KB x 100: CPU of all nodes, s/GB"
+)
+
+func (c *cluster) startCost(context.Context) error {
+	c.report("start to ready, s", c.startTime.Seconds())
+	c.report("start to ready: CPU of all nodes, s", c.startCPU.Seconds())
+	return nil
+}
+
+func (c *cluster) idle(ctx context.Context) error {
+	sleep(ctx, settleTime)
+	began := time.Now()
+	before, err := c.cpuTime()
+	sleep(ctx, idleTime)
+	after, failed := c.cpuTime()
+	if err := errors.Join(err, failed, ctx.Err()); err != nil {
+		return err
+	}
+	c.report("idle: CPU of all nodes, cores", (after-before).Seconds()/time.Since(began).Seconds())
+	return nil
+}
+
+// payload returns the bytes to produce, if there is space for them on every node.
+func (c *cluster) payload() (int64, error) {
+	bytes := int64(c.megabytes) * 1e6
+	if need, free := bytes*int64(len(c.nodes)+1), compare.FreeRoom(c.dir); free < need {
+		return 0, fmt.Errorf("%d MB are free and %d are needed: lower -mb or choose other -dirs", free/1e6, need/1e6)
+	}
+	return bytes, nil
+}
+
+func (c *cluster) produceCost(ctx context.Context) error {
+	f, err := c.produce(ctx)
+	if err == nil && c.system == kafka { // the first pass was for the JIT compiler
+		f, err = c.produce(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	c.report(cpuFigure, f.Broker.CPUSecondsPerGB)
+	c.report("acks=all, 1 KB x 100: throughput, MB/s", f.Produced.PayloadMBPerSec)
+	c.report("acks=all, 1 KB x 100: memory of the largest node, MiB", float64(f.Broker.MemoryPeakBytes)/(1<<20))
+	return nil
+}
+
+func (c *cluster) produce(ctx context.Context) (*bench.Figures, error) {
+	bytes, err := c.payload()
+	if err != nil {
+		return nil, err
+	}
+	o := bench.Options{Workload: "P1", Broker: c.node(1).Address, BrokerPID: c.node(1).PID, Given: []string{"bytes", "warmup"}, Settings: bench.Settings{Bytes: bytes}}
+	for _, n := range c.nodes[1:] {
+		o.PeerPIDs = append(o.PeerPIDs, n.PID)
+	}
+	result, err := bench.Run(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	return result.Parts[0], nil
+}
+
+// catchUp adds a replica rather than restarting one, so that the time to start is not counted.
+func (c *cluster) catchUp(ctx context.Context) error {
+	bytes, err := c.payload()
+	if err != nil {
+		return err
+	}
+	topic, err := c.createTopic(ctx, []int32{1, 2})
+	if err != nil {
+		return err
+	}
+	conn, err := wire.Dial(ctx, c.node(1).Address)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	send := producer(topic, batchRecords)
+	for left := bytes; left > 0; left -= batchRecords * recordBytes {
+		if err := send(conn); err != nil {
+			return err
+		}
+	}
+	pages := bench.NewWarmPages()
+	defer pages.Close()
+	if err := pages.Hold(ctx, bytes+bytes/4); err != nil {
+		return err
+	}
+	began := time.Now()
+	if err := c.reassign(ctx, topic, ledBy(1)); err != nil {
+		return fmt.Errorf("add a replica: %w", err)
+	}
+	if err := c.awaitISR(ctx, topic, 3); err != nil {
+		return err
+	}
+	c.report("a new replica catches up, MB/s", float64(c.megabytes)/time.Since(began).Seconds())
+	return nil
+}

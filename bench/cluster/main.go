@@ -1,0 +1,150 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"millrace/bench/compare"
+	"millrace/bench/peer"
+)
+
+const (
+	single   = "single"
+	millrace = "millrace"
+	kafka    = "kafka"
+
+	rowTimeout = 5 * time.Minute
+)
+
+// row is one experiment, which yields several figures.
+type row struct {
+	name    string
+	systems []string
+	run     func(*cluster, context.Context) error
+}
+
+// rows has those that write much last, so that writeback does not disturb the others.
+func rows() []row {
+	all, clusters := []string{single, millrace, kafka}, []string{millrace, kafka}
+	return []row{
+		{"start", all, (*cluster).startCost},
+		{"idle", all, (*cluster).idle},
+		{"kill", clusters, fault{"kill -9", syscall.SIGKILL, 1}.run},
+		{"freeze", clusters, fault{"freeze", syscall.SIGSTOP, 1}.run},
+		{"stop", clusters, fault{"clean stop", syscall.SIGTERM, batchRecords}.run},
+		{"cpu", all, (*cluster).produceCost},
+		{"catchup", clusters, (*cluster).catchUp},
+		{"partitions", []string{millrace}, (*cluster).manyPartitions},
+	}
+}
+
+type options struct {
+	binary, kafkaHome             string
+	rows, systems, dirs, settings []string
+	rounds, megabytes, partitions int
+}
+
+func parse(args []string) (*options, error) {
+	o := &options{systems: []string{single, millrace, kafka}, dirs: []string{"/var/tmp", "/dev/shm"}}
+	for _, r := range rows() {
+		o.rows = append(o.rows, r.name)
+	}
+	flags := flag.NewFlagSet("bench-cluster", flag.ContinueOnError)
+	list := func(into *[]string, name, usage string, known []string) {
+		flags.Func(name, usage+" (default "+strings.Join(*into, ",")+")", func(text string) error {
+			*into = strings.Split(text, ",")
+			for _, word := range *into {
+				if known != nil && !slices.Contains(known, word) {
+					return fmt.Errorf("%q is not one of %s", word, strings.Join(known, ", "))
+				}
+			}
+			return nil
+		})
+	}
+	list(&o.rows, "rows", "what to measure", o.rows)
+	list(&o.systems, "systems", "one millrace node, three, three of Apache Kafka", o.systems)
+	list(&o.dirs, "dirs", "directories below which data is written and removed", nil)
+	flags.Func("set", "`KEY=VALUE` for the millrace nodes; may be repeated", func(text string) error {
+		o.settings = append(o.settings, text)
+		return nil
+	})
+	flags.StringVar(&o.binary, "binary", "bin/millrace", "the broker")
+	flags.StringVar(&o.kafkaHome, "against-home", "", "an installed Apache Kafka; by default Maven fetches "+peer.KafkaVersion)
+	flags.IntVar(&o.rounds, "rounds", 1, "repetitions; the table shows median and range")
+	flags.IntVar(&o.megabytes, "mb", 1000, "megabytes produced for the rows cpu and catchup")
+	flags.IntVar(&o.partitions, "partitions", 9000, "partitions for the row of that name")
+	switch err := flags.Parse(args); {
+	case err != nil:
+		return nil, err
+	case flags.NArg() > 0:
+		return nil, fmt.Errorf("unexpected argument %q; -help lists the flags", flags.Arg(0))
+	case min(o.rounds, o.megabytes, o.partitions) < 1 || max(o.megabytes, o.partitions) > 1e6:
+		return nil, errors.New("-rounds, -mb and -partitions must be between 1 and 1000000")
+	case !slices.ContainsFunc(o.systems, func(system string) bool { return o.rowsOf(system, o.dirs[0]) != nil }):
+		return nil, fmt.Errorf("none of the rows %v applies to the systems %v", o.rows, o.systems)
+	}
+	return o, nil
+}
+
+func (o *options) rowsOf(system, dir string) (selected []row) {
+	for _, r := range rows() {
+		repeatsTimeouts := system == kafka && dir != o.dirs[0] && (r.name == "kill" || r.name == "freeze")
+		if slices.Contains(o.rows, r.name) && slices.Contains(r.systems, system) && !repeatsTimeouts {
+			selected = append(selected, r)
+		}
+	}
+	return selected
+}
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if err := run(ctx, os.Args[1:], os.Stdout, os.Stderr); err != nil && !errors.Is(err, flag.ErrHelp) {
+		fmt.Fprintln(os.Stderr, "bench-cluster:", err)
+		os.Exit(1)
+	}
+}
+
+// run prints a table for each directory. A row that fails does not keep the others from running.
+func run(ctx context.Context, args []string, out, progress io.Writer) error {
+	o, err := parse(args)
+	if err != nil {
+		return err
+	}
+	common := []string{"default.replication.factor=3", "min.insync.replicas=2", "auto.leader.rebalance.enable=false"}
+	specs := map[string]*peer.Spec{
+		single:   peer.Millrace(millrace, o.binary, "", o.settings),
+		millrace: peer.Millrace(millrace, o.binary, "", slices.Concat(common, o.settings)),
+	}
+	if slices.Contains(o.systems, kafka) {
+		if specs[kafka], err = peer.Kafka(ctx, o.kafkaHome, common, func(line string) { fmt.Fprintln(progress, line) }); err != nil {
+			return fmt.Errorf("%w\n-systems single,millrace runs without Kafka", err)
+		}
+		fmt.Fprintln(out, "Apache Kafka", specs[kafka].Version)
+	}
+	for _, dir := range o.dirs {
+		t := &table{systems: o.systems, progress: progress}
+		for range o.rounds {
+			for _, system := range o.systems {
+				c := &cluster{options: o, system: system, spec: specs[system], parent: dir, table: t}
+				err = errors.Join(err, c.measure(ctx))
+			}
+		}
+		host := compare.HostOf(dir)
+		fmt.Fprintf(out, "\n%s (%s); %s, %d CPUs shared by all nodes and the load; Linux %s\n\n", dir, host.FileSystem, host.CPU, host.CPUs, host.Kernel)
+		err = errors.Join(err, t.print(out))
+		if ctx.Err() != nil {
+			return errors.New("interrupted")
+		}
+	}
+	return err
+}

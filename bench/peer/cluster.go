@@ -1,0 +1,47 @@
+package peer
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+)
+
+// seat is a node's place in its cluster.
+type seat struct {
+	id, port, peerPort int
+	clusterID          string
+	// Of all nodes in the order of their ids; nil for a single broker.
+	peers, directoryIDs []string
+}
+
+func loopback(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
+
+// Cluster prepares nodes with the ids 1 to count below an empty directory, ready for Launch. One node is an
+// ordinary single broker. The spec must be Owned.
+func (s *Spec) Cluster(ctx context.Context, dir string, count int) ([]*Process, error) {
+	ports, err := freePorts(2 * count)
+	if err != nil {
+		return nil, err
+	}
+	at := seat{clusterID: clusterID()}
+	if count > 1 {
+		for _, port := range ports[count:] {
+			at.peers, at.directoryIDs = append(at.peers, loopback(port)), append(at.directoryIDs, clusterID())
+		}
+	}
+	var nodes []*Process
+	for i := range count {
+		at.id, at.port, at.peerPort = i+1, ports[i], ports[count+i]
+		p := &Process{spec: s, dir: filepath.Join(dir, strconv.Itoa(at.id)), Address: loopback(at.port)}
+		if err := os.Mkdir(p.dir, 0o755); err != nil {
+			return nil, err
+		}
+		if p.argv, err = s.prepare(ctx, p.dir, at); err != nil {
+			return nil, fmt.Errorf("prepare node %d of %s: %w", at.id, s.Name, err)
+		}
+		nodes = append(nodes, p)
+	}
+	return nodes, nil
+}
