@@ -3,20 +3,19 @@ package kafka
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/adminapi"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 	"millrace/kafka/wire"
+	"millrace/meta/cluster"
 	"millrace/perf"
 )
 
 // ApiVersions (18), versions 0 to 5 (KIP-35, KIP-511, KIP-584, KIP-1242).
 //
-// Of features only group.version is announced, for KIP-848: clients act on transaction.version and share.version by
-// using APIs that are not here, and metadata.version describes a controller quorum that clients cannot join. From v5 on a client that came to the wrong broker or cluster is told to bootstrap
+// Of Kafka's features only group.version is announced: clients act on the others by using APIs that are not here. A member
+// of a cluster adds millrace.version. From v5 on a client that came to the wrong broker or cluster is told to bootstrap
 // again. The response header is never flexible, which the core sees to.
-
-// featureGroups is the feature of groups: level 1 has the consumer protocol.
-const featureGroups = "group.version"
 
 // apiVersions answers a request of a version in the range.
 func (s *Server) apiVersions(r *call.Request) kmsg.Response {
@@ -33,15 +32,23 @@ func (s *Server) apiVersions(r *call.Request) kmsg.Response {
 		}
 	}
 	supported := kmsg.NewApiVersionsResponseSupportedFeature()
-	supported.Name, supported.MinVersion, supported.MaxVersion = featureGroups, 0, 1
+	supported.Name, supported.MinVersion, supported.MaxVersion = adminapi.FeatureGroups, 0, 1
 	finalized := kmsg.NewApiVersionsResponseFinalizedFeature()
-	finalized.Name, finalized.MinVersionLevel, finalized.MaxVersionLevel = featureGroups, 1, 1
-	resp.FinalizedFeaturesEpoch = 0 // it never changes
+	finalized.Name, finalized.MinVersionLevel, finalized.MaxVersionLevel = adminapi.FeatureGroups, 1, 1
+	resp.FinalizedFeaturesEpoch = 0
 	if r.Version < 4 {
 		supported.MinVersion = 1 // clients of before KIP-1022 do not take a minimum of 0
 	}
 	resp.SupportedFeatures = append(resp.SupportedFeatures, supported)
 	resp.FinalizedFeatures = append(resp.FinalizedFeatures, finalized)
+	if s.node.Clustered() {
+		level := int16(s.node.Image().Level)
+		resp.FinalizedFeaturesEpoch = int64(level) // it only rises, and no other feature changes
+		resp.SupportedFeatures = append(resp.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{
+			Name: adminapi.FeatureLevel, MinVersion: int16(cluster.LevelAlone), MaxVersion: int16(cluster.LevelMax)})
+		resp.FinalizedFeatures = append(resp.FinalizedFeatures, kmsg.ApiVersionsResponseFinalizedFeature{
+			Name: adminapi.FeatureLevel, MinVersionLevel: level, MaxVersionLevel: level})
+	}
 	for _, a := range s.table {
 		if a != nil {
 			k := kmsg.NewApiVersionsResponseApiKey()

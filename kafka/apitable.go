@@ -28,6 +28,9 @@ func (s *Server) workerAPIs() []api {
 		a.waits, a.handle = true, func(r *call.Request) kmsg.Response { start(r); return call.Pending{} }
 		return a
 	}
+	admin := func(key int16, name string, min, max, flexible int16, handle call.Handler, note string) api {
+		return row(key, name, min, max, flexible, s.admin.Bounded(handle), note)
+	}
 	metadata := row(3, "Metadata", 0, 13, 9, s.metadata,
 		"creates missing topics where auto.create.topics.enable and the request allow it")
 	metadata.inPlace = func() kmsg.Request { return new(metadataRequest) }
@@ -47,29 +50,33 @@ func (s *Server) workerAPIs() []api {
 		later(16, "ListGroups", 0, 5, 3, s.groups.ListGroups, "groups of the types Classic and Consumer"),
 		row(18, "ApiVersions", 0, 5, 3, s.apiVersions,
 			"a version above the range is answered in the layout of v0; v5 checks cluster id and node id"),
-		row(19, "CreateTopics", 2, 7, 5, s.admin.CreateTopics, ""),
-		row(20, "DeleteTopics", 1, 6, 4, s.admin.DeleteTopics, ""),
-		row(21, "DeleteRecords", 0, 2, 2, s.admin.DeleteRecords, ""),
+		admin(19, "CreateTopics", 2, 7, 5, s.admin.CreateTopics, ""),
+		admin(20, "DeleteTopics", 1, 6, 4, s.admin.DeleteTopics, ""),
+		admin(21, "DeleteRecords", 0, 2, 2, s.admin.DeleteRecords, ""),
 		row(22, "InitProducerId", 0, 5, 2, s.initProducerID,
 			"without a transactional id only; with one TRANSACTIONAL_ID_AUTHORIZATION_FAILED, since there are no transactions yet"),
 		row(23, "OffsetForLeaderEpoch", 2, 4, 4, s.offsetForLeaderEpoch, ""),
-		row(32, "DescribeConfigs", 1, 4, 4, s.admin.DescribeConfigs, ""),
-		row(33, "AlterConfigs", 0, 2, 2, s.admin.AlterConfigs, ""),
-		row(34, "AlterReplicaLogDirs", 1, 2, 2, s.admin.AlterReplicaLogDirs, "a restart ends moves under way"),
-		row(35, "DescribeLogDirs", 1, 5, 2, s.admin.DescribeLogDirs, ""),
-		row(37, "CreatePartitions", 0, 3, 2, s.admin.CreatePartitions, ""),
+		admin(32, "DescribeConfigs", 1, 4, 4, s.admin.DescribeConfigs, "of another broker only the dynamic configs"),
+		admin(33, "AlterConfigs", 0, 2, 2, s.admin.AlterConfigs, ""),
+		admin(34, "AlterReplicaLogDirs", 1, 2, 2, s.admin.AlterReplicaLogDirs, "a restart ends moves under way"),
+		admin(35, "DescribeLogDirs", 1, 5, 2, s.admin.DescribeLogDirs, ""),
+		admin(37, "CreatePartitions", 0, 3, 2, s.admin.CreatePartitions, ""),
 		later(42, "DeleteGroups", 0, 3, 2, s.groups.DeleteGroups, ""),
-		row(44, "IncrementalAlterConfigs", 0, 1, 1, s.admin.IncrementalAlterConfigs, ""),
-		row(45, "AlterPartitionReassignments", 0, 1, 0, s.admin.AlterPartitionReassignments, "to the replica that a partition has; others do not exist"),
-		row(46, "ListPartitionReassignments", 0, 0, 0, s.admin.ListPartitionReassignments, "there never are any"),
+		admin(43, "ElectLeaders", 0, 2, 2, s.admin.ElectLeaders, "an unclean election takes the live replica with the longest log"),
+		admin(44, "IncrementalAlterConfigs", 0, 1, 1, s.admin.IncrementalAlterConfigs, ""),
+		admin(45, "AlterPartitionReassignments", 0, 1, 0, s.admin.AlterPartitionReassignments, ""),
+		admin(46, "ListPartitionReassignments", 0, 0, 0, s.admin.ListPartitionReassignments, ""),
 		later(47, "OffsetDelete", 0, 0, -1, s.groups.OffsetDelete, ""),
-		row(48, "DescribeClientQuotas", 0, 1, 1, s.admin.DescribeClientQuotas, ""),
-		row(49, "AlterClientQuotas", 0, 1, 1, s.admin.AlterClientQuotas, "of clients without users: all are ANONYMOUS"),
-		row(60, "DescribeCluster", 0, 2, 0, s.admin.DescribeCluster, ""),
-		row(61, "DescribeProducers", 0, 0, 0, s.admin.DescribeProducers, ""),
+		admin(48, "DescribeClientQuotas", 0, 1, 1, s.admin.DescribeClientQuotas, ""),
+		admin(49, "AlterClientQuotas", 0, 1, 1, s.admin.AlterClientQuotas, "of clients without users: all are ANONYMOUS"),
+		row(55, "DescribeQuorum", 0, 2, 0, s.admin.DescribeQuorum, "without a quorum: leader -1 and the members that this node knows"),
+		admin(57, "UpdateFeatures", 0, 2, 0, s.admin.UpdateFeatures, "raises millrace.version, the cluster's feature level"),
+		admin(60, "DescribeCluster", 0, 2, 0, s.admin.DescribeCluster, ""),
+		admin(61, "DescribeProducers", 0, 0, 0, s.admin.DescribeProducers, ""),
+		admin(64, "UnregisterBroker", 0, 0, 0, s.admin.UnregisterBroker, "also leaves Raft; refused for a running broker and for the last clean replica"),
 		later(68, "ConsumerGroupHeartbeat", 0, 1, 0, s.groups.ConsumerGroupHeartbeat, "v1 has regular expressions, of the syntax of RE2"),
 		later(69, "ConsumerGroupDescribe", 0, 1, 0, s.groups.ConsumerGroupDescribe, ""),
-		row(74, "ListConfigResources", 0, 1, 0, s.admin.ListConfigResources, ""),
-		row(75, "DescribeTopicPartitions", 0, 0, 0, s.admin.DescribeTopicPartitions, ""),
+		admin(74, "ListConfigResources", 0, 1, 0, s.admin.ListConfigResources, ""),
+		admin(75, "DescribeTopicPartitions", 0, 0, 0, s.admin.DescribeTopicPartitions, ""),
 	}
 }

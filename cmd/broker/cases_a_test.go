@@ -325,7 +325,7 @@ func TestA14ErrorsAreEncodedInTheRequestsVersion(t *testing.T) {
 	missing := brokertest.Topic{Name: brokertest.FreshName("missing"), ID: [16]byte{1, 2, 3}}
 	seen := 0
 	everyVersion(c, func(key, version int16) {
-		if key == 3 || key == 20 { // B02, B05 and I13 have them
+		if key == 3 || key == 20 || key == 55 { // B02, B05 and I13 have the first two; the quorum is not a topic
 			return
 		}
 		what := fmt.Sprintf("%s v%d", kmsg.NameForKey(key), version)

@@ -65,7 +65,7 @@ func (s *Service) CreateTopics(r *call.Request) kmsg.Response {
 		perf.GiveWayAt(i)
 		out := &resp.Topics[index]
 		if err != nil {
-			out.ErrorCode, out.ErrorMessage = errcode.Of(err), call.TextOrNull(err.Error())
+			out.ErrorCode, out.ErrorMessage = failure(err)
 			continue
 		}
 		fillCreated(out, results[i], defaults)

@@ -61,7 +61,7 @@ func (s *Service) DeleteTopics(r *call.Request) kmsg.Response {
 		out := &resp.Topics[index]
 		switch {
 		case err != nil:
-			out.ErrorCode, out.ErrorMessage = errcode.Of(err), call.TextOrNull(err.Error())
+			out.ErrorCode, out.ErrorMessage = failure(err)
 		case outcomes[i].Failed():
 			out.ErrorCode, out.ErrorMessage = errcode.OfOutcome(outcomes[i].Code), call.TextOrNull(outcomes[i].Message)
 			if r.Version < 6 && out.ErrorCode == errcode.UnknownTopicID {

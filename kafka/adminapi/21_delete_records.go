@@ -1,6 +1,8 @@
 package adminapi
 
 import (
+	"context"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/kafka/call"
@@ -10,7 +12,7 @@ import (
 // DeleteRecords (21), versions 0 to 2 (KIP-107): moves the log start of partitions up. What was asked last
 // counts for a partition that is named twice.
 
-// DeleteRecords waits until the new log starts are durable.
+// DeleteRecords waits until the new log starts are durable here and the live followers have them.
 func (s *Service) DeleteRecords(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.DeleteRecordsRequest)
 	resp := req.ResponseKind().(*kmsg.DeleteRecordsResponse)
@@ -38,7 +40,26 @@ func (s *Service) DeleteRecords(r *call.Request) kmsg.Response {
 		}
 		resp.Topics = append(resp.Topics, out)
 	}
+	if s.node.Clustered() {
+		ctx, cancel := r.Deadline(req.TimeoutMillis)
+		defer cancel()
+		s.awaitFollowers(ctx, resp)
+	}
 	return resp
+}
+
+func (s *Service) awaitFollowers(ctx context.Context, resp *kmsg.DeleteRecordsResponse) {
+	for _, t := range resp.Topics {
+		for i := range t.Partitions {
+			if p := &t.Partitions[i]; p.ErrorCode == errcode.None {
+				id, _, err := findPartition(s.node.Image(), t.Topic, p.Partition)
+				if err == nil {
+					err = s.node.AwaitLogStart(ctx, id, p.LowWatermark)
+				}
+				p.ErrorCode = errcode.Of(err)
+			}
+		}
+	}
 }
 
 func deleteRecordsOf(r *call.Request, name call.PartitionName, offset int64) (int64, int16) {

@@ -95,6 +95,9 @@ func (d *configDescriber) entries(in *kmsg.DescribeConfigsRequestResource) ([]co
 		if in.ResourceName == "" {
 			return d.resolver.DescribeBroker(false), errcode.None, ""
 		}
+		if id, ok := d.service.otherBroker(d.image, in.ResourceName); ok {
+			return d.service.describeOtherBroker(d.image, id), errcode.None, ""
+		}
 		if message := d.service.checkBrokerName(in.ResourceName); message != "" {
 			return nil, errcode.InvalidRequest, message
 		}

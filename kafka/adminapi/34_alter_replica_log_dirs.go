@@ -30,7 +30,7 @@ func (s *Service) AlterReplicaLogDirs(r *call.Request) kmsg.Response {
 			out.Topic = in.Topic
 			for _, partition := range in.Partitions {
 				p := kmsg.NewAlterReplicaLogDirsResponseTopicPartition()
-				p.Partition, p.ErrorCode = partition, s.moveTo(r, to, in.Topic, partition)
+				p.Partition, p.ErrorCode = partition, s.moveTo(to, in.Topic, partition)
 				out.Partitions = append(out.Partitions, p)
 			}
 			resp.Topics = append(resp.Topics, out)
@@ -39,19 +39,21 @@ func (s *Service) AlterReplicaLogDirs(r *call.Request) kmsg.Response {
 	return resp
 }
 
-func (s *Service) moveTo(r *call.Request, to *engine.Store, topic string, partition int32) int16 {
-	p, _, code := r.Locate(topic, partition, -1)
+func (s *Service) moveTo(to *engine.Store, topic string, partition int32) int16 {
+	shard, code := s.replica(topic, partition)
 	cordoned, _ := s.node.Dirs.Cordoned(to)
 	switch {
 	case to == nil:
 		return errcode.LogDirNotFound
 	case to.Failed() != nil:
 		return errcode.KafkaStorageError
+	case code == errcode.NotLeaderOrFollower:
+		return errcode.ReplicaNotAvailable // Kafka's tool retries on this until a reassignment has created the replica
 	case code != errcode.None:
 		return code
-	case cordoned && p.Shard.Store() != to: // where it is already, a move ends
+	case cordoned && shard.Store() != to: // where it is already, a move ends
 		return errcode.InvalidReplicaAssignment
 	}
-	s.node.Dirs.Move(p.Shard, to)
+	s.node.Dirs.Move(shard, to)
 	return errcode.None
 }

@@ -1,9 +1,6 @@
 package adminapi
 
 import (
-	"fmt"
-	"slices"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/kafka/call"
@@ -12,42 +9,43 @@ import (
 )
 
 // AlterPartitionReassignments (45), versions 0 to 1 (KIP-455; v1 whether the number of replicas may change, KIP-860).
-// A partition has one replica, on the one broker, so that the only reassignment that is possible changes nothing. Tools
-// ask for it where they move partitions between directories with AlterReplicaLogDirs.
+// Null replicas cancel a partition's reassignment.
 
-// AlterPartitionReassignments answers each partition.
+// AlterPartitionReassignments answers when the reassignments have begun.
 func (s *Service) AlterPartitionReassignments(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.AlterPartitionAssignmentsRequest)
 	resp := req.ResponseKind().(*kmsg.AlterPartitionAssignmentsResponse)
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
 	image := s.node.Image()
-	for i := range req.Topics {
-		in := &req.Topics[i]
-		out := kmsg.NewAlterPartitionAssignmentsResponseTopic()
-		out.Topic = in.Topic
-		for _, p := range in.Partitions {
-			answer := kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
-			code, message := reassign(image, in.Topic, p.Partition, p.Replicas)
-			answer.Partition, answer.ErrorCode, answer.ErrorMessage = p.Partition, code, call.TextOrNull(message)
-			out.Partitions = append(out.Partitions, answer)
+	command := cluster.ReassignPartitions{KeepFactor: r.Version >= 1 && !req.AllowReplicationFactorChange}
+	var answers []*kmsg.AlterPartitionAssignmentsResponseTopicPartition
+	for _, in := range req.Topics {
+		out := make([]kmsg.AlterPartitionAssignmentsResponseTopicPartition, len(in.Partitions))
+		for i, p := range in.Partitions {
+			answer := &out[i]
+			answer.Partition = p.Partition
+			switch id, _, err := findPartition(image, in.Topic, p.Partition); {
+			case err != nil:
+				answer.ErrorCode, answer.ErrorMessage = failure(err)
+			case p.Replicas != nil && len(p.Replicas) == 0:
+				answer.ErrorCode, answer.ErrorMessage = errcode.InvalidReplicaAssignment, call.TextOrNull("the list of replicas is empty")
+			case len(p.Replicas) > len(image.Brokers()): // kept out of the Raft log, since it may be huge
+				answer.ErrorCode, answer.ErrorMessage = errcode.InvalidReplicaAssignment, call.TextOrNull("there are more replicas than brokers")
+			default:
+				command.Reassignments = append(command.Reassignments, cluster.Reassignment{ID: id, Replicas: p.Replicas})
+				answers = append(answers, answer)
+			}
 		}
-		resp.Topics = append(resp.Topics, out)
+		resp.Topics = append(resp.Topics, kmsg.AlterPartitionAssignmentsResponseTopic{Topic: in.Topic, Partitions: out})
+	}
+	if len(answers) == 0 {
+		return resp
+	}
+	ctx, cancel := r.Deadline(req.TimeoutMillis)
+	defer cancel()
+	outcomes, err := s.node.Controller.Operate(ctx, command)
+	for i, answer := range answers {
+		answer.ErrorCode, answer.ErrorMessage = outcomeAt(outcomes, i, err)
 	}
 	return resp
-}
-
-// reassign judges the new replicas of a partition; null takes a reassignment back.
-func reassign(image *cluster.Image, topic string, partition int32, replicas []int32) (code int16, message string) {
-	t := image.TopicByName([]byte(topic))
-	if t == nil || t.Partition(partition) == nil {
-		return errcode.UnknownTopicOrPartition, fmt.Sprintf("there is no partition %d of a topic %q", partition, topic)
-	}
-	switch now := t.Partition(partition).Replicas; {
-	case replicas == nil:
-		return errcode.NoReassignmentInProgress, "there is nothing to take back"
-	case slices.Equal(replicas, now):
-		return errcode.None, ""
-	default:
-		return errcode.InvalidReplicaAssignment, fmt.Sprintf("the replicas are %v and cannot be others: a broker is a cluster of its own here so far", now)
-	}
 }

@@ -1,16 +1,19 @@
 package adminapi
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
+	"millrace/meta/cluster"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // DescribeCluster (60), versions 0 to 2 (KIP-700; v1 endpoint types, KIP-919; v2 fenced brokers, KIP-1073).
-// Brokers are the only endpoints; none is ever listed as fenced.
+// Brokers are the only endpoints.
 
 const (
 	endpointBrokers     = 1
@@ -34,14 +37,30 @@ func (s *Service) DescribeCluster(r *call.Request) kmsg.Response {
 	}
 	image := s.node.Image()
 	resp.ClusterID = image.ClusterID
-	resp.ControllerID = s.node.ID
+	resp.ControllerID = s.node.ControllerID()
 	for _, e := range s.node.Endpoints(image, r.Listener) {
 		b := kmsg.NewDescribeClusterResponseBroker()
 		b.NodeID, b.Host, b.Port, b.Rack = e.Node, e.Host, e.Port, call.TextOrNull(e.Rack)
 		resp.Brokers = append(resp.Brokers, b)
 	}
+	if req.IncludeFencedBrokers {
+		resp.Brokers = withFenced(resp.Brokers, image, r.Listener)
+	}
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = call.OperationsOfCluster
 	}
 	return resp
+}
+
+func withFenced(list []kmsg.DescribeClusterResponseBroker, image *cluster.Image, listener string) []kmsg.DescribeClusterResponseBroker {
+	for _, b := range image.Brokers() {
+		if e, ok := b.Endpoint(listener); ok && b.Fenced {
+			at, listed := slices.BinarySearchFunc(list, b.NodeID, func(l kmsg.DescribeClusterResponseBroker, id int32) int { return cmp.Compare(l.NodeID, id) })
+			if !listed { // this broker is listed even while it is fenced
+				list = slices.Insert(list, at, kmsg.DescribeClusterResponseBroker{NodeID: b.NodeID, Host: e.Host, Port: e.Port, Rack: call.TextOrNull(b.Rack)})
+			}
+			list[at].IsFenced = true
+		}
+	}
+	return list
 }

@@ -8,7 +8,7 @@ import (
 	"millrace/meta/cluster"
 )
 
-// DescribeProducers (61), version 0 (KIP-664): the producers that partitions remember.
+// DescribeProducers (61), version 0 (KIP-664): the producers that a replica remembers, leader or follower.
 
 // DescribeProducers answers each partition once, however often it is named: one may have many producers.
 func (s *Service) DescribeProducers(r *call.Request) kmsg.Response {
@@ -21,7 +21,7 @@ func (s *Service) DescribeProducers(r *call.Request) kmsg.Response {
 		out.Topic = in.Topic
 		for _, p := range in.Partitions {
 			if !done.Again(call.PartitionName{Topic: in.Topic, Partition: p}) {
-				out.Partitions = append(out.Partitions, producersOf(r, in.Topic, p))
+				out.Partitions = append(out.Partitions, s.producersOf(in.Topic, p))
 			}
 		}
 		resp.Topics = append(resp.Topics, out)
@@ -29,19 +29,19 @@ func (s *Service) DescribeProducers(r *call.Request) kmsg.Response {
 	return resp
 }
 
-func producersOf(r *call.Request, topic string, partition int32) kmsg.DescribeProducersResponseTopicPartition {
+func (s *Service) producersOf(topic string, partition int32) kmsg.DescribeProducersResponseTopicPartition {
 	answer := kmsg.NewDescribeProducersResponseTopicPartition()
 	answer.Partition = partition
 	if err := cluster.CheckTopicName(topic); err != nil {
 		answer.ErrorCode, answer.ErrorMessage = errcode.InvalidTopic, call.TextOrNull(err.Error())
 		return answer
 	}
-	found, _, code := r.Locate(topic, partition, -1)
+	shard, code := s.replica(topic, partition)
 	if code != errcode.None {
 		answer.ErrorCode = code
 		return answer
 	}
-	for _, p := range found.Shard.Producers() {
+	for _, p := range shard.Producers() {
 		a := kmsg.NewDescribeProducersResponseTopicPartitionActiveProducer()
 		a.ProducerID, a.ProducerEpoch = p.ID, int32(p.Epoch)
 		a.LastSequence, a.LastTimestamp = p.LastSequence, p.LastTimestamp

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/engine/model"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
@@ -18,7 +19,7 @@ import (
 func (s *Service) DescribeTopicPartitions(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.DescribeTopicPartitionsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeTopicPartitionsResponse)
-	d := partitionDescriber{image: s.node.Image(), resp: resp, left: max(1, min(int(req.ResponsePartitionLimit), s.node.Config.DescribedPartitionsMax))}
+	d := partitionDescriber{node: s.node, image: s.node.Image(), resp: resp, left: max(1, min(int(req.ResponsePartitionLimit), s.node.Config.DescribedPartitionsMax))}
 	if !r.Reserve(min(d.left, d.image.PartitionCount())) {
 		return nil
 	}
@@ -56,6 +57,7 @@ func refuseAll(resp *kmsg.DescribeTopicPartitionsResponse, names []string) {
 }
 
 type partitionDescriber struct {
+	node           *node.Node
 	image          *cluster.Image
 	resp           *kmsg.DescribeTopicPartitionsResponse
 	left           int    // partitions that the answer may still hold
@@ -102,10 +104,11 @@ func (d *partitionDescriber) topic(name string) bool {
 func (d *partitionDescriber) partition(t *cluster.Topic, i int) kmsg.DescribeTopicPartitionsResponseTopicPartition {
 	p := &t.Partitions[i]
 	out := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
-	out.Partition, out.LeaderID, out.LeaderEpoch, out.Replicas, out.ISR = int32(i), p.Leader, p.LeaderEpoch, p.Replicas, p.ISR
-	out.EligibleLeaderReplicas, out.LastKnownELR = []int32{}, []int32{}
+	out.Partition, out.LeaderEpoch, out.Replicas, out.ISR = int32(i), p.LeaderEpoch, p.Replicas, p.ISR
+	out.LeaderID = d.node.LeaderOf(model.ShardID{Topic: t.ID, Partition: int32(i)}, p)
+	out.EligibleLeaderReplicas, out.LastKnownELR = append([]int32{}, p.ELR()...), append([]int32{}, p.LastKnownELR()...) // never null
 	out.OfflineReplicas = node.OfflineReplicas(d.image, p)
-	if p.Leader < 0 {
+	if out.LeaderID < 0 {
 		out.ErrorCode = errcode.LeaderNotAvailable
 	}
 	return out

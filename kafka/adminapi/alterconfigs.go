@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -66,7 +65,8 @@ func (s *Service) alterConfigsOf(ctx context.Context, list []*alteration, valida
 		for i, a := range proposed {
 			switch {
 			case err != nil:
-				a.refuse(errcode.Of(err), "%v", err)
+				code, message := failure(err)
+				a.refuse(code, "%s", *message)
 			case outcomes[i].Code == cluster.ErrConflict:
 				due = append(due, a)
 			case outcomes[i].Failed():
@@ -120,13 +120,14 @@ func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.
 		out = cluster.ResourceConfigs{Kind: cluster.TopicResource, Name: a.name, Version: t.ConfigVersion}
 	case kmsg.ConfigResourceTypeBroker:
 		broker := cluster.AllBrokers
-		if a.name != "" {
+		if id, ok := s.otherBroker(image, a.name); ok {
+			broker = id
+		} else if a.name != "" {
 			if message := s.checkBrokerName(a.name); message != "" {
 				a.refuse(errcode.InvalidRequest, "%s", message)
 				return out, false
 			}
-			id, _ := strconv.ParseInt(a.name, 10, 32)
-			broker = int32(id)
+			broker = s.node.ID
 		}
 		resource := image.BrokerConfigs(broker)
 		scope, current = config.ScopeBroker, resource.Configs
@@ -151,7 +152,7 @@ func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.
 		err = s.node.Config.Consumer.Check(configs, s.node.Settings().Group(configs))
 	}
 	if err == nil && scope == config.ScopeBroker {
-		err = s.node.Config.CheckDynamic(configs)
+		err = s.checkBrokerConfigs(out.Broker, current, configs)
 	}
 	if err != nil {
 		a.refuse(errcode.OfConfig(err), "%v", err)

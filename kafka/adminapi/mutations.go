@@ -1,6 +1,9 @@
 package adminapi
 
 import (
+	"context"
+	"errors"
+
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
@@ -31,9 +34,26 @@ const overMutations = "too many partitions were changed by the client: its contr
 func outcomeAt(outcomes []cluster.Outcome, i int, err error) (code int16, message *string) {
 	switch {
 	case err != nil:
-		return errcode.Of(err), call.TextOrNull(err.Error())
+		return failure(err)
 	case outcomes[i].Failed():
 		return errcode.OfOutcome(outcomes[i].Code), call.TextOrNull(outcomes[i].Message)
 	}
 	return errcode.None, nil
+}
+
+// onlyOutcome is outcomeAt for a command with one item.
+func onlyOutcome(outcomes []cluster.Outcome, err error) (code int16, message *string) {
+	return outcomeAt(outcomes, 0, err)
+}
+
+// failure returns code and message of an error, which may be nil.
+func failure(err error) (code int16, message *string) {
+	switch {
+	case err == nil:
+		return errcode.None, nil
+	case errors.Is(err, context.DeadlineExceeded):
+		return errcode.RequestTimedOut, call.TextOrNull("not confirmed in time, but it may still take effect; " +
+			"`millrace cluster status` shows whether a majority of the voters is running")
+	}
+	return errcode.Of(err), call.TextOrNull(err.Error())
 }

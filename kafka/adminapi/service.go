@@ -1,11 +1,16 @@
-// Package adminapi answers the Kafka APIs that administer topics, configs, quotas and log directories. Each is one file,
-// named by its API key, with one call.Handler.
+// Package adminapi answers the Kafka APIs that administer topics, configs, quotas, log directories and the cluster.
+// Each is one file, named by its API key, with one call.Handler.
 package adminapi
 
 import (
+	"context"
 	"log/slog"
 	"sync/atomic"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/call"
+	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/node"
 )
@@ -15,9 +20,26 @@ type Service struct {
 	node      *node.Node
 	logLevels *atomic.Pointer[config.LogLevels]
 	log       *slog.Logger
+	running   atomic.Int32 // handlers inside Bounded
 }
 
 // New returns the handlers for a node. Clients read and replace logLevels as configs of the broker's loggers.
 func New(n *node.Node, logLevels *atomic.Pointer[config.LogLevels], log *slog.Logger) *Service {
-	return &Service{n, logLevels, log}
+	return &Service{node: n, logLevels: logLevels, log: log}
+}
+
+// waitingMax is how many workers admin requests may hold while there is no controller. Metadata needs the others.
+const waitingMax = 32
+
+// Bounded makes a handler's changes time out at once while too many others wait for a quorum.
+func (s *Service) Bounded(handle call.Handler) call.Handler {
+	return func(r *call.Request) kmsg.Response {
+		defer s.running.Add(-1)
+		if s.running.Add(1) > waitingMax && s.node.ControllerID() == cluster.NoLeader {
+			expired, cancel := context.WithTimeout(r.Ctx, 0)
+			defer cancel()
+			r.Ctx = expired
+		}
+		return handle(r)
+	}
 }

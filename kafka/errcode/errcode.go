@@ -29,6 +29,7 @@ const (
 	LeaderNotAvailable                 int16 = 5
 	NotLeaderOrFollower                int16 = 6
 	RequestTimedOut                    int16 = 7
+	ReplicaNotAvailable                int16 = 9
 	MessageTooLarge                    int16 = 10
 	CoordinatorLoadInProgress          int16 = 14
 	CoordinatorNotAvailable            int16 = 15
@@ -60,11 +61,17 @@ const (
 	FencedLeaderEpoch                  int16 = 74
 	UnknownLeaderEpoch                 int16 = 75
 	UnsupportedCompressionType         int16 = 76
+	StaleBrokerEpoch                   int16 = 77
 	OffsetNotAvailable                 int16 = 78
+	PreferredLeaderNotAvailable        int16 = 80
+	EligibleLeadersNotAvailable        int16 = 83
+	ElectionNotNeeded                  int16 = 84
 	NoReassignmentInProgress           int16 = 85
 	InvalidRecord                      int16 = 87
 	ThrottlingQuotaExceeded            int16 = 89
+	InvalidUpdateVersion               int16 = 95
 	UnknownTopicID                     int16 = 100
+	BrokerIDNotRegistered              int16 = 102
 	InconsistentTopicID                int16 = 103
 	FetchSessionTopicIDError           int16 = 106
 	MismatchedEndpointType             int16 = 114
@@ -181,6 +188,18 @@ func OfOutcome(o cluster.Code) int16 {
 		return InvalidReplicaAssignment
 	case cluster.ErrInvalidRequest, cluster.ErrUnknownBroker:
 		return InvalidRequest
+	case cluster.ErrStaleBroker:
+		return StaleBrokerEpoch
+	case cluster.ErrPreferredUnavailable:
+		return PreferredLeaderNotAvailable
+	case cluster.ErrNoEligibleLeader:
+		return EligibleLeadersNotAvailable
+	case cluster.ErrElectionNotNeeded:
+		return ElectionNotNeeded
+	case cluster.ErrNoReassignment:
+		return NoReassignmentInProgress
+	case cluster.ErrUnsupportedLevel:
+		return InvalidUpdateVersion
 	case cluster.ErrConflict:
 		return RequestTimedOut // somebody else was faster again and again: retriable
 	default:

@@ -6,7 +6,7 @@ import (
 
 // Keys returns the APIs that Minimal can fill with content.
 func Keys() []int16 {
-	return []int16{0, 1, 2, 3, 8, 9, 10, 11, 12, 13, 14, 15, 16, 18, 19, 20, 21, 22, 23, 32, 33, 34, 35, 37, 42, 44, 45, 46, 47, 48, 49, 60, 61, 68, 69, 74, 75}
+	return []int16{0, 1, 2, 3, 8, 9, 10, 11, 12, 13, 14, 15, 16, 18, 19, 20, 21, 22, 23, 32, 33, 34, 35, 37, 42, 43, 44, 45, 46, 47, 48, 49, 55, 57, 60, 61, 64, 68, 69, 74, 75}
 }
 
 // Minimal returns a small valid request of the given API and version that asks about partition 0 of topic,
@@ -25,6 +25,8 @@ func Minimal(key, version int16, topic Topic) kmsg.Request {
 		req = MetadataRequest(topic.Name)
 	case 8, 9, 10, 11, 12, 13, 14, 15, 16, 42, 47, 68, 69:
 		req = minimalGroups(key, version, topic)
+	case 43, 55, 57, 64:
+		req = minimalCluster(key, topic)
 	case 18:
 		r := kmsg.NewPtrApiVersionsRequest()
 		r.ClientSoftwareName, r.ClientSoftwareVersion = "brokertest", "1.0"
@@ -293,4 +295,16 @@ func EpochRequest(topic Topic, partition, currentEpoch, leaderEpoch int32) *kmsg
 	rt.Partitions = append(rt.Partitions, rp)
 	r.Topics = append(r.Topics, rt)
 	return r
+}
+
+func minimalCluster(key int16, topic Topic) kmsg.Request {
+	switch key {
+	case 43:
+		return &kmsg.ElectLeadersRequest{Topics: []kmsg.ElectLeadersRequestTopic{{Topic: topic.Name, Partitions: []int32{0}}}, TimeoutMillis: 60000}
+	case 55:
+		return &kmsg.DescribeQuorumRequest{Topics: []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}}}
+	case 57:
+		return &kmsg.UpdateFeaturesRequest{FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: "group.version", MaxVersionLevel: 1, UpgradeType: 1}}, TimeoutMillis: 60000}
+	}
+	return &kmsg.UnregisterBrokerRequest{BrokerID: 9999}
 }

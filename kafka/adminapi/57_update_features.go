@@ -1,0 +1,70 @@
+package adminapi
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
+	"millrace/meta/cluster"
+)
+
+// UpdateFeatures (57), versions 0 to 2 (KIP-584; v1 validation, KIP-778; v2 one error for all, KIP-1022).
+
+// The features that ApiVersions announces.
+const (
+	// FeatureGroups is always at level 1, which has the consumer protocol (KIP-848).
+	FeatureGroups = "group.version"
+	// FeatureLevel is cluster.Level. It is not metadata.version, from which clients infer a release of Kafka.
+	FeatureLevel = "millrace.version"
+)
+
+// UpdateFeatures makes all updates or none.
+func (s *Service) UpdateFeatures(r *call.Request) kmsg.Response {
+	req := r.Body.(*kmsg.UpdateFeaturesRequest)
+	resp := req.ResponseKind().(*kmsg.UpdateFeaturesResponse)
+	if resp.ErrorCode, resp.ErrorMessage = s.updateFeatures(r, req); resp.ErrorCode == errcode.None {
+		for _, u := range req.FeatureUpdates {
+			resp.Results = append(resp.Results, kmsg.UpdateFeaturesResponseResult{Feature: u.Feature})
+		}
+	}
+	return resp
+}
+
+func (s *Service) updateFeatures(r *call.Request, req *kmsg.UpdateFeaturesRequest) (int16, *string) {
+	const upgrade, unsafeDowngrade = 1, 3
+	var command cluster.RaiseLevel
+	var seen call.Seen[string]
+	for _, u := range req.FeatureUpdates {
+		refusal := ""
+		switch {
+		case seen.Again(u.Feature):
+			return errcode.InvalidRequest, call.TextOrNull(u.Feature + " is named more than once")
+		case r.Version >= 1 && (u.UpgradeType < upgrade || u.UpgradeType > unsafeDowngrade):
+			refusal = fmt.Sprintf("there is no upgrade type %d", u.UpgradeType)
+		case u.Feature == FeatureGroups && u.MaxVersionLevel == 1:
+		case u.Feature != FeatureLevel:
+			refusal = fmt.Sprintf("only %s can be updated, not %s", FeatureLevel, u.Feature)
+		case u.MaxVersionLevel < 1 || u.MaxVersionLevel > math.MaxUint8:
+			refusal = fmt.Sprintf("%s has no level %d", FeatureLevel, u.MaxVersionLevel)
+		case u.UpgradeType > upgrade && u.MaxVersionLevel > int16(s.node.Image().Level):
+			refusal = "a downgrade cannot raise the level"
+		default:
+			command.Level = cluster.Level(u.MaxVersionLevel)
+		}
+		if refusal != "" {
+			return errcode.InvalidUpdateVersion, call.TextOrNull(refusal)
+		}
+	}
+	switch {
+	case command.Level == 0:
+		return errcode.None, nil
+	case req.ValidateOnly:
+		return onlyOutcome(s.node.Image().Check(command))
+	}
+	ctx, cancel := r.Deadline(req.TimeoutMillis)
+	defer cancel()
+	return onlyOutcome(s.node.Controller.Operate(ctx, command))
+}

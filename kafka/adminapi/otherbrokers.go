@@ -1,0 +1,45 @@
+package adminapi
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+)
+
+// The dynamic configs of a broker are part of the cluster state, so any node can describe and change them, also while
+// that broker is down. Its static settings and loggers are known only to itself.
+
+// otherBroker reports whether a resource name is the id of another broker that is registered or has left configs behind.
+func (s *Service) otherBroker(image *cluster.Image, name string) (int32, bool) {
+	number, err := strconv.ParseUint(name, 10, 31)
+	id := int32(number)
+	return id, err == nil && s.node.Clustered() && id != s.node.ID && (image.Broker(id) != nil || len(image.BrokerConfigs(id).Configs) > 0)
+}
+
+func (s *Service) describeOtherBroker(image *cluster.Image, id int32) []config.Entry {
+	static := func(source config.Source) bool {
+		return source != config.SourceDynamicBroker && source != config.SourceDynamicDefaultBroker
+	}
+	resolver := config.NewResolver(s.node.Config, image.BrokerConfigs(cluster.AllBrokers).Configs, image.BrokerConfigs(id).Configs)
+	entries := slices.DeleteFunc(resolver.DescribeBroker(true), func(e config.Entry) bool { return static(e.Source) })
+	for i := range entries {
+		entries[i].Synonyms = slices.DeleteFunc(entries[i].Synonyms, func(y config.SynonymValue) bool { return static(y.Source) })
+	}
+	return entries
+}
+
+// checkBrokerConfigs refuses for another broker the changes that depend on its listeners or directories.
+func (s *Service) checkBrokerConfigs(id int32, current, next map[string]string) error {
+	if id == s.node.ID || id == cluster.AllBrokers {
+		return s.node.Config.CheckDynamic(next)
+	}
+	for name, value := range next {
+		if value != current[name] && new(config.Broker).CheckDynamic(map[string]string{name: value}) != nil {
+			return fmt.Errorf("only broker %d can check %s: send the request there", id, name)
+		}
+	}
+	return nil
+}
