@@ -30,7 +30,7 @@ CRASH_ROUNDS    ?= 1000
 CRASH_SECONDS   ?= 3600
 HOSTILE_SECONDS ?= 10
 
-.PHONY: build run test test-long test-cluster bench-growth bench-floor test-e2e test-backends race lint fuzz bench bench-cluster bench-full bench-micro bench-check bench-crosscheck docs test-clients torture crash hostile soak large install clean
+.PHONY: build run test test-long test-cluster bench-growth bench-floor test-upgrade test-e2e test-backends race lint fuzz bench bench-cluster bench-full bench-micro bench-check bench-crosscheck docs test-clients torture crash hostile soak large install clean
 
 build:
 	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o bin/millrace ./cmd/millrace
@@ -101,6 +101,10 @@ torture:
 # four ends after a quarter of CRASH_SECONDS, if not before.
 crash:
 	MILLRACE_TEST_CRASH_ROUNDS=$(CRASH_ROUNDS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 24h -run '^(TestCrashes|TestDevicePowerCuts)$$' ./cmd/broker
+
+# A rolling upgrade and back under load, to a build with one more feature level.
+test-upgrade:
+	MILLRACE_TEST_UPGRADE=1 CGO_ENABLED=0 $(GO) test -count=1 -run '^TestN62' ./cmd/broker/clustertest
 
 # Hostile clients over loopback, HOSTILE_SECONDS of each kind and as long of well-formed requests, with the broker on one
 # core and them on the other: what a producer and a consumer beside them wait, what memory it costs, and what is left.

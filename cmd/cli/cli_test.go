@@ -50,7 +50,7 @@ func TestUsage(t *testing.T) {
 	f(2, `--config "x" is not NAME=VALUE`, "topic", "create", "a", "--config", "x")
 	f(2, "--partitions 0 must be at least 1", "topic", "create", "a", "--partitions", "0")
 	f(2, "name what to do", "topic")
-	f(2, `there is no command "topic bogus"; there are alter, create, delete, delete-records, describe, list`, "topic", "bogus")
+	f(2, `there is no command "topic bogus"; there are alter, create, delete, delete-records, describe, elect, list`, "topic", "bogus")
 	f(2, `there is no command "topic creat"; did you mean "create"?`, "topic", "creat")
 	f(2, `--partitions "foo" is not a whole number up to 2147483647`+"\nTry: millrace topic create --help", "topic", "create", "a", "--partitions", "foo")
 	f(2, `--timeout "5" is not a duration like 500ms`, "topic", "list", "--timeout", "5")

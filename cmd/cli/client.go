@@ -19,6 +19,8 @@ import (
 	"millrace/cmd/escape"
 )
 
+const clientID = "millrace-cli"
+
 // clientFlags are those of every command that talks to a broker.
 type clientFlags struct {
 	brokers []string
@@ -40,7 +42,7 @@ const completionTimeout = time.Second
 // complete gives a shell the names of topics or groups, whichever the command takes; none where the broker does not answer.
 func (f *clientFlags) complete(cmd *cobra.Command, _ []string, begun string) (names []string, _ cobra.ShellCompDirective) {
 	f.timeout = completionTimeout
-	_ = f.admin(cmd.Context(), func(ctx context.Context, adm *kadm.Client) error {
+	_ = f.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
 		if strings.Contains(cmd.Use, "GROUP") {
 			groups, err := adm.ListGroups(ctx)
 			names = groups.Groups()
@@ -74,8 +76,9 @@ func (f *clientFlags) client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client,
 	if f.timeout <= 0 {
 		return nil, usagef("--timeout %v must be above zero", f.timeout)
 	}
+	prober := &prober{timeout: f.timeout}
 	opts = append([]kgo.Opt{
-		kgo.SeedBrokers(seeds...), kgo.ClientID("millrace-cli"), kgo.DialTimeout(f.timeout), kgo.RetryTimeout(f.timeout),
+		kgo.SeedBrokers(seeds...), kgo.ClientID(clientID), kgo.Dialer(prober.dial), kgo.RetryTimeout(f.timeout),
 	}, opts...)
 	client, err := kgo.NewClient(opts...)
 	if err != nil {
@@ -83,15 +86,25 @@ func (f *clientFlags) client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client,
 	}
 	ping, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()
+	prober.probe(ctx, seeds)
 	if err := client.Ping(ping); err != nil {
 		client.Close()
 		return nil, f.unreachable(err)
+	}
+	if len(client.DiscoveredBrokers()) > 1 {
+		if cluster, err := f.session(client).brokers(ctx); err == nil {
+			var addresses []string
+			for _, b := range cluster.Brokers {
+				addresses = append(addresses, hostPort(b.Host, b.Port))
+			}
+			prober.probe(ctx, addresses)
+		}
 	}
 	return client, nil
 }
 
 // admin runs do with an admin client and explains its error.
-func (f *clientFlags) admin(parent context.Context, do func(ctx context.Context, adm *kadm.Client) error) error {
+func (f *clientFlags) admin(parent context.Context, do func(ctx context.Context, adm *session) error) error {
 	ctx, stop := interruptible(parent)
 	defer stop()
 	client, err := f.client(ctx)
@@ -99,9 +112,8 @@ func (f *clientFlags) admin(parent context.Context, do func(ctx context.Context,
 		return err
 	}
 	defer client.Close()
-	adm := kadm.NewClient(client)
-	adm.SetTimeoutMillis(int32(f.timeout.Milliseconds()))
-	return do(ctx, adm)
+	s := f.session(client)
+	return s.blameQuorum(ctx, do(ctx, s))
 }
 
 func (f *clientFlags) unreachable(err error) error {
@@ -144,12 +156,16 @@ func explain(topic string, err error) error {
 		hint = fmt.Sprintf("a record's time is too far from the broker's clock; `millrace config describe topic %s message.timestamp.before.max.ms message.timestamp.after.max.ms` shows how far it may be", topic)
 	case errors.Is(err, errConnectionLost):
 		hint = "the broker may have stopped, or it takes no request as large as this (its socket.request.max.bytes); a smaller --batch-bytes makes requests smaller"
+	case errors.Is(err, kerr.LeaderNotAvailable):
+		hint = "no leader answers; `millrace cluster status` shows which nodes are down, and the other partitions can be named singly"
+	case errors.Is(err, kerr.NotEnoughReplicas), errors.Is(err, kerr.NotEnoughReplicasAfterAppend):
+		hint = "fewer replicas are in sync than min.insync.replicas; `millrace cluster status` shows which are missing"
 	case errors.Is(err, kerr.NotLeaderForPartition):
 		hint = "the leader has just changed; try again"
 	case errors.Is(err, kerr.TopicDeletionDisabled):
 		hint = "the broker runs with delete.topic.enable=false"
 	case errors.Is(err, kgo.ErrRecordTimeout), errors.Is(err, kgo.ErrRecordRetries):
-		hint = "the broker did not acknowledge in time; --timeout allows it longer"
+		hint = "the broker did not acknowledge in time; --timeout allows it longer, and `millrace cluster status` shows offline partitions"
 	}
 	if hint == "" {
 		return fmt.Errorf("topic %s: %w", topic, err)

@@ -21,5 +21,6 @@ func (a *App) clusterCommand() *cobra.Command {
 	}
 	cmd.AddCommand(a.clusterSecretCommand())
 	cmd.AddCommand(a.clusterRecoverCommand())
+	cmd.AddCommand(a.clusterStatusCommand(), a.clusterBalanceCommand(), a.clusterRemoveCommand(), a.clusterUpgradeCommand())
 	return cmd
 }

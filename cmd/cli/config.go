@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/cmd/escape"
@@ -86,7 +85,8 @@ func (a *App) configDescribeCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.withClient(cmd.Context(), &flags, func(ctx context.Context, client *kgo.Client) error {
+			return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
+				client := a.configRoute(ctx, s, owner)
 				entries, err := describeConfigs(ctx, client, owner, names, docs)
 				if err != nil {
 					return err
@@ -130,7 +130,7 @@ func writeConfigs(w *tabwriter.Writer, entries []configEntry, docs bool) {
 	}
 }
 
-func describeConfigs(ctx context.Context, client *kgo.Client, owner configOwner, names []string, docs bool) ([]configEntry, error) {
+func describeConfigs(ctx context.Context, client kmsg.Requestor, owner configOwner, names []string, docs bool) ([]configEntry, error) {
 	resource := kmsg.NewDescribeConfigsRequestResource()
 	resource.ResourceType, resource.ResourceName = owner.kind, owner.name
 	if len(names) > 0 {
@@ -172,7 +172,7 @@ func (o configOwner) explain(err error, message *string) error {
 // unasked explains why a request did not reach what it is about.
 func (o configOwner) unasked(err error) error {
 	if o.kind != kmsg.ConfigResourceTypeTopic && strings.Contains(err.Error(), "unknown broker") {
-		return fmt.Errorf("%s: the cluster has no broker of this number", o.text)
+		return fmt.Errorf("%s: the cluster has no broker of this number, or it is down", o.text)
 	}
 	return err
 }
@@ -233,7 +233,8 @@ func (a *App) configAlterCommand(cmd *cobra.Command, what string, parse func(str
 			}
 			resource.Configs = append(resource.Configs, c)
 		}
-		return a.withClient(cmd.Context(), &flags, func(ctx context.Context, client *kgo.Client) error {
+		return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
+			client := a.configRoute(ctx, s, owner)
 			req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 			req.Resources, req.ValidateOnly = append(req.Resources, resource), dryRun
 			resp, err := req.RequestWith(ctx, client)
@@ -258,14 +259,20 @@ func (a *App) configAlterCommand(cmd *cobra.Command, what string, parse func(str
 	return cmd
 }
 
-// withClient runs do with a client that an interrupt ends.
-func (a *App) withClient(parent context.Context, flags *clientFlags, do func(context.Context, *kgo.Client) error) error {
-	ctx, stop := interruptible(parent)
-	defer stop()
-	client, err := flags.client(ctx)
-	if err != nil {
-		return err
+// configRoute returns where requests about an owner go. For a broker that is down, any other has its dynamic configs.
+func (a *App) configRoute(ctx context.Context, s *session, owner configOwner) kmsg.Requestor {
+	id, err := strconv.ParseInt(owner.name, 10, 32)
+	if err != nil || owner.kind != kmsg.ConfigResourceTypeBroker {
+		return s.raw
 	}
-	defer client.Close()
-	return do(ctx, client)
+	cluster, err := (&kmsg.DescribeClusterRequest{EndpointType: 1, IncludeFencedBrokers: true}).RequestWith(ctx, s)
+	if err != nil {
+		return s.raw
+	}
+	v := &clusterView{brokers: cluster.Brokers}
+	if _, answering := s.levels(ctx, v); len(v.brokers) == 1 || !v.registered(int32(id)) || answering[int32(id)] > 0 {
+		return s.raw
+	}
+	fmt.Fprintf(a.Err, "millrace: broker %d is down: only its dynamic configs are known\n", id)
+	return s
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -164,7 +163,7 @@ func (a *App) consume(parent context.Context, topic string, f *consumeFlags) err
 		return err
 	}
 	defer client.Close()
-	starts, ends, err := f.bounds(ctx, kadm.NewClient(client), topic, from)
+	starts, ends, err := f.bounds(ctx, f.client.session(client), topic, from)
 	if err != nil {
 		return err
 	}
@@ -207,7 +206,7 @@ func (a *App) print(ctx context.Context, c *consumption, f *consumeFlags) error 
 }
 
 // bounds resolves where each partition begins and, without --follow, ends.
-func (f *consumeFlags) bounds(ctx context.Context, adm *kadm.Client, topic string, from start) (starts, ends map[int32]int64, err error) {
+func (f *consumeFlags) bounds(ctx context.Context, adm *session, topic string, from start) (starts, ends map[int32]int64, err error) {
 	details, err := adm.ListTopics(ctx, topic)
 	if err != nil {
 		return nil, nil, err
@@ -221,35 +220,29 @@ func (f *consumeFlags) bounds(ctx context.Context, adm *kadm.Client, topic strin
 			return nil, nil, fmt.Errorf("topic %s has no partition %d: it has %s, numbered from 0", topic, p, count(int64(len(d.Partitions)), "partition"))
 		}
 	}
-	first, err := adm.ListStartOffsets(ctx, topic)
+	set := kadm.TopicsSet{}
+	if set.Add(topic, f.partitions...); len(f.partitions) == 0 {
+		set.Add(topic, d.Partitions.Numbers()...)
+	}
+	first, err := adm.allOffsets(ctx, offsetQuery{at: logStart}, set)
 	if err != nil {
 		return nil, nil, err
 	}
-	listEnds := adm.ListEndOffsets
-	if f.committed {
-		listEnds = adm.ListCommittedOffsets
-	}
-	last, err := listEnds(ctx, topic)
+	last, err := adm.allOffsets(ctx, offsetQuery{at: logEnd, committed: f.committed}, set)
 	if err != nil {
 		return nil, nil, err
 	}
-	var timed kadm.ListedOffsets
+	var timed map[topicPartition]kadm.ListedOffset
 	if from.kind == fromTime {
-		if timed, err = adm.ListOffsetsAfterMilli(ctx, from.number, topic); err != nil {
+		if timed, err = adm.allOffsets(ctx, offsetQuery{at: from.number}, set); err != nil {
 			return nil, nil, err
 		}
 	}
 	starts, ends = map[int32]int64{}, map[int32]int64{}
-	for p := range d.Partitions {
-		if len(f.partitions) > 0 && !slices.Contains(f.partitions, p) {
-			continue
-		}
-		low, high := first[topic][p], last[topic][p]
-		if err := errors.Join(low.Err, high.Err); err != nil {
-			return nil, nil, explain(topic, fmt.Errorf("partition %d: %w", p, err))
-		}
+	for _, tp := range partitionsOf(set) {
+		p, low, high := tp.Partition, first[tp], last[tp]
 		ends[p] = high.Offset
-		starts[p] = from.resolve(low.Offset, high.Offset, timed[topic][p])
+		starts[p] = from.resolve(low.Offset, high.Offset, timed[tp])
 		if from.kind == fromOffset && (starts[p] < low.Offset || starts[p] > high.Offset) {
 			return nil, nil, fmt.Errorf("topic %s partition %d has offsets %d to %d, not %d; start and end stand for its bounds, --partition leaves others out", topic, p, low.Offset, high.Offset, starts[p])
 		}

@@ -147,7 +147,7 @@ func (a *App) consumeInGroup(parent context.Context, topic string, f *consumeFla
 	if err != nil {
 		return err
 	}
-	m.starts, m.ends, err = f.bounds(ctx, kadm.NewClient(lookup), topic, from)
+	m.starts, m.ends, err = f.bounds(ctx, f.client.session(lookup), topic, from)
 	lookup.Close()
 	if err != nil {
 		return err

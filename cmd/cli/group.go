@@ -102,7 +102,7 @@ type groupView struct {
 
 // viewGroup asks for a group by its own protocol: the consumer protocol where the broker knows the group
 // by that, else the classic one.
-func viewGroup(ctx context.Context, adm *kadm.Client, name string) (groupView, error) {
+func viewGroup(ctx context.Context, adm *session, name string) (groupView, error) {
 	// A broker that has no such groups refuses the request, one that knows the group as a classic one does not find it.
 	if modern, err := adm.DescribeConsumerGroups(ctx, name); err == nil {
 		g := modern[name]

@@ -62,7 +62,7 @@ func (a *App) groupDeleteCommand() *cobra.Command {
 		Short: "Delete groups without members, and their offsets",
 		Args:  someGroups,
 		RunE: func(cmd *cobra.Command, names []string) error {
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *kadm.Client) error {
+			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
 				results := []groupResult{}
 				for _, name := range names {
 					name = escape.ParseID(name)
@@ -101,7 +101,7 @@ func (a *App) groupDeleteOffsetsCommand() *cobra.Command {
 			if len(wanted) == 0 {
 				return usagef("say which: --topic TOPIC or --topic TOPIC:P,P")
 			}
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *kadm.Client) error {
+			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
 				set, err := groupPartitions(ctx, adm, group, wanted)
 				if err != nil {
 					return err
@@ -156,7 +156,7 @@ func parseGroupTopics(texts []string) (map[string][]int32, error) {
 }
 
 // groupPartitions resolves the wanted topics to partitions that are there.
-func groupPartitions(ctx context.Context, adm *kadm.Client, group string, wanted map[string][]int32) (kadm.TopicsSet, error) {
+func groupPartitions(ctx context.Context, adm *session, group string, wanted map[string][]int32) (kadm.TopicsSet, error) {
 	names := make([]string, 0, len(wanted))
 	for name := range wanted {
 		names = append(names, name)

@@ -43,7 +43,7 @@ func (a *App) groupDescribeCommand() *cobra.Command {
 			if members && state {
 				return usagef("--members and --state are two views: give one")
 			}
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *kadm.Client) error {
+			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
 				descriptions, failed := []groupDescription{}, false
 				for _, name := range names {
 					d, err := describeGroup(ctx, adm, escape.ParseID(name))
@@ -75,7 +75,7 @@ func (a *App) groupDescribeCommand() *cobra.Command {
 	return cmd
 }
 
-func describeGroup(ctx context.Context, adm *kadm.Client, name string) (groupDescription, error) {
+func describeGroup(ctx context.Context, adm *session, name string) (groupDescription, error) {
 	view, err := viewGroup(ctx, adm, name)
 	if err != nil {
 		return groupDescription{}, err
@@ -102,16 +102,14 @@ func describeGroup(ctx context.Context, adm *kadm.Client, name string) (groupDes
 		}
 	}
 	commits.Each(func(o kadm.OffsetResponse) { set.Add(o.Topic, o.Partition) })
-	ends := kadm.ListedOffsets{}
-	if len(set) > 0 {
-		if ends, err = adm.ListEndOffsets(ctx, set.Topics()...); err != nil {
-			return d, explainGroup(name, err)
-		}
+	ends, err := adm.knownOffsets(ctx, offsetQuery{at: logEnd}, set)
+	if err != nil {
+		return d, explainGroup(name, err)
 	}
 	for _, tp := range partitionsOf(set) {
 		m := owners[tp]
 		row := groupLagRow{topicPartition: tp, MemberID: m.ID, InstanceID: m.InstanceID, ClientID: m.ClientID, Host: m.Host}
-		if end, ok := ends.Lookup(tp.Topic, tp.Partition); ok && end.Err == nil {
+		if end, ok := ends[tp]; ok && end.Err == nil {
 			row.End = &end.Offset
 		}
 		if c, ok := commits.Lookup(tp.Topic, tp.Partition); ok && c.Err == nil && c.At >= 0 {

@@ -9,7 +9,6 @@ import (
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
 
 	"millrace/cmd/escape"
 )
@@ -44,9 +43,9 @@ func (a *App) groupListCommand() *cobra.Command {
 			if err := errors.Join(oneOf("state", states, groupStates), oneOf("type", types, groupTypes)); err != nil {
 				return err
 			}
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *kadm.Client) error {
+			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
 				listed, err := adm.ListGroupsByType(ctx, types, states...)
-				if err != nil {
+				if err := a.partial(err); err != nil {
 					return err
 				}
 				type row struct {

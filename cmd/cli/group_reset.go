@@ -56,7 +56,7 @@ committed is shown beside what is. An offset outside of the log moves to the log
 			if err := f.check(cmd); err != nil {
 				return err
 			}
-			return f.client.admin(cmd.Context(), func(ctx context.Context, adm *kadm.Client) error {
+			return f.client.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
 				return a.resetOffsets(ctx, adm, escape.ParseID(args[0]), &f)
 			})
 		},
@@ -143,7 +143,7 @@ func (f *resetFlags) readFile() error {
 	return nil
 }
 
-func (a *App) resetOffsets(ctx context.Context, adm *kadm.Client, group string, f *resetFlags) error {
+func (a *App) resetOffsets(ctx context.Context, adm *session, group string, f *resetFlags) error {
 	// A group that is not there yet may be given offsets: it begins with them.
 	view, err := viewGroup(ctx, adm, group)
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
@@ -183,7 +183,7 @@ func (a *App) resetOffsets(ctx context.Context, adm *kadm.Client, group string, 
 }
 
 // plan resolves what each partition is moved to.
-func (f *resetFlags) plan(ctx context.Context, adm *kadm.Client, group string) ([]resetRow, error) {
+func (f *resetFlags) plan(ctx context.Context, adm *session, group string) ([]resetRow, error) {
 	commits, err := adm.FetchOffsets(ctx, group)
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, explainGroup(group, err)
@@ -192,27 +192,23 @@ func (f *resetFlags) plan(ctx context.Context, adm *kadm.Client, group string) (
 	if err != nil || len(set) == 0 {
 		return []resetRow{}, err
 	}
-	names := set.Topics()
-	low, err := adm.ListStartOffsets(ctx, names...)
+	low, err := adm.allOffsets(ctx, offsetQuery{at: logStart}, set)
 	if err != nil {
-		return nil, explainGroup(group, err)
+		return nil, err
 	}
-	high, err := adm.ListEndOffsets(ctx, names...)
+	high, err := adm.allOffsets(ctx, offsetQuery{at: logEnd}, set)
 	if err != nil {
-		return nil, explainGroup(group, err)
+		return nil, err
 	}
-	var timed kadm.ListedOffsets
+	var timed map[topicPartition]kadm.ListedOffset
 	if f.target == "to-datetime" || f.target == "by-duration" {
-		if timed, err = adm.ListOffsetsAfterMilli(ctx, f.fromMilli, names...); err != nil {
-			return nil, explainGroup(group, err)
+		if timed, err = adm.allOffsets(ctx, offsetQuery{at: f.fromMilli}, set); err != nil {
+			return nil, err
 		}
 	}
 	rows := []resetRow{}
 	for _, tp := range partitionsOf(set) {
-		first, last := low[tp.Topic][tp.Partition], high[tp.Topic][tp.Partition]
-		if err := errors.Join(first.Err, last.Err); err != nil {
-			return nil, explain(tp.Topic, fmt.Errorf("partition %d: %w", tp.Partition, err))
-		}
+		first, last := low[tp], high[tp]
 		row := resetRow{topicPartition: tp}
 		if c, ok := commits.Lookup(tp.Topic, tp.Partition); ok && c.Err == nil && c.At >= 0 {
 			row.Before = &c.At
@@ -220,7 +216,7 @@ func (f *resetFlags) plan(ctx context.Context, adm *kadm.Client, group string) (
 		if f.target == "shift-by" && row.Before == nil {
 			return nil, fmt.Errorf("group %s has committed nothing for %s:%d that --shift-by could begin at; give --to-earliest, --to-latest or --to-offset", escape.Label(group), tp.Topic, tp.Partition)
 		}
-		wanted := f.wanted(row, first.Offset, last.Offset, timed[tp.Topic][tp.Partition])
+		wanted := f.wanted(row, first.Offset, last.Offset, timed[tp])
 		row.After = min(max(wanted, first.Offset), last.Offset)
 		if row.After != wanted {
 			row.Note = fmt.Sprintf("%d is outside of the log, %d to %d", wanted, first.Offset, last.Offset)
@@ -235,7 +231,7 @@ func (f *resetFlags) plan(ctx context.Context, adm *kadm.Client, group string) (
 }
 
 // scope is the partitions that are meant.
-func (f *resetFlags) scope(ctx context.Context, adm *kadm.Client, group string, commits kadm.OffsetResponses) (kadm.TopicsSet, error) {
+func (f *resetFlags) scope(ctx context.Context, adm *session, group string, commits kadm.OffsetResponses) (kadm.TopicsSet, error) {
 	set := kadm.TopicsSet{}
 	switch {
 	case f.target == "from-file":

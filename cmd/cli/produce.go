@@ -157,21 +157,24 @@ type partitioner struct {
 }
 
 func (p partitioner) ForTopic(topic string) kgo.TopicPartitioner {
-	return topicPartitioner{p.Partitioner.ForTopic(topic), p.beyond}
+	return &topicPartitioner{TopicPartitioner: p.Partitioner.ForTopic(topic), beyond: p.beyond}
 }
 
 type topicPartitioner struct {
 	kgo.TopicPartitioner
 	beyond *atomic.Pointer[error]
+	// named tells that the current record names its partition. The client may ask twice, with its first pick in the record.
+	named bool
 }
 
-func (p topicPartitioner) RequiresConsistency(r *kgo.Record) bool {
-	return r.Partition >= 0 || p.TopicPartitioner.RequiresConsistency(r)
+func (p *topicPartitioner) RequiresConsistency(r *kgo.Record) bool {
+	p.named = r.Partition >= 0
+	return p.named || p.TopicPartitioner.RequiresConsistency(r)
 }
 
 // Partition answers a number beyond the last partition as it is: the client then fails the record.
-func (p topicPartitioner) Partition(r *kgo.Record, n int) int {
-	if r.Partition < 0 {
+func (p *topicPartitioner) Partition(r *kgo.Record, n int) int {
+	if !p.named {
 		return p.TopicPartitioner.Partition(r, n)
 	}
 	if int(r.Partition) >= n {
@@ -182,7 +185,7 @@ func (p topicPartitioner) Partition(r *kgo.Record, n int) int {
 }
 
 // OnNewBatch passes on what a sticky partitioner needs to know.
-func (p topicPartitioner) OnNewBatch() {
+func (p *topicPartitioner) OnNewBatch() {
 	if n, ok := p.TopicPartitioner.(kgo.TopicPartitionerOnNewBatch); ok {
 		n.OnNewBatch()
 	}

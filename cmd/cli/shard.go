@@ -32,6 +32,7 @@ type shardRow struct {
 	StartOffset int64  `json:"start_offset"`
 	EndOffset   int64  `json:"end_offset"`
 	LeaderEpoch int32  `json:"leader_epoch"`
+	sole        bool   // the partition has no other replica
 }
 
 func (a *App) shardListCommand() *cobra.Command {
@@ -47,16 +48,17 @@ offset after its last, and its leader epoch. Directories that failed are named b
 		Example: `  millrace shard list
   millrace shard list orders --json`,
 		RunE: func(cmd *cobra.Command, names []string) error {
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *kadm.Client) error {
+			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
 				described, err := describeTopics(ctx, adm, names, false)
 				if err != nil {
 					return err
 				}
 				dirs, err := adm.DescribeAllLogDirs(ctx, nil)
-				if err != nil {
+				if err := a.partial(err); err != nil {
 					return err
 				}
 				rows := shardRows(described, dirs)
+				adm.addReplicaOffsets(ctx, rows)
 				if asJSON {
 					err = a.printJSON(rows)
 				} else {
@@ -83,7 +85,7 @@ func shardRows(described []topicDescription, dirs kadm.DescribedAllLogDirs) []sh
 		t := &described[i]
 		for _, p := range t.Partitions {
 			for _, broker := range p.Replicas {
-				row := shardRow{Topic: t.Topic, Partition: p.Partition, Broker: broker, Bytes: -1,
+				row := shardRow{Topic: t.Topic, Partition: p.Partition, Broker: broker, Bytes: -1, sole: len(p.Replicas) == 1,
 					StartOffset: p.StartOffset, EndOffset: p.EndOffset, LeaderEpoch: p.LeaderEpoch}
 				for _, d := range dirs[broker] {
 					if at, ok := d.Topics.Lookup(t.Topic, p.Partition); ok && !at.IsFuture {
@@ -95,6 +97,22 @@ func shardRows(described []topicDescription, dirs kadm.DescribedAllLogDirs) []sh
 		}
 	}
 	return rows
+}
+
+// addReplicaOffsets replaces the offsets of replicated partitions with those of each replica's own log.
+func (s *session) addReplicaOffsets(ctx context.Context, rows []shardRow) {
+	var replicas []replicaName
+	var asked []*shardRow
+	for i, r := range rows {
+		if !r.sole {
+			replicas, asked = append(replicas, replicaName{topicPartition{r.Topic, r.Partition}, r.Broker}), append(asked, &rows[i])
+		}
+	}
+	starts := s.replicaOffsets(ctx, offsetQuery{at: logStart, anyReplica: true}, replicas)
+	ends := s.replicaOffsets(ctx, offsetQuery{at: logEnd, anyReplica: true}, replicas)
+	for i, r := range replicas {
+		asked[i].StartOffset, asked[i].EndOffset = starts[r].Offset, ends[r].Offset
+	}
 }
 
 func (a *App) printShards(rows []shardRow) error {

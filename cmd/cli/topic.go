@@ -18,14 +18,14 @@ import (
 func (a *App) topicCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "topic",
-		Short: "Create, list, describe, alter and delete topics, and their oldest records",
+		Short: "Create, list, describe, alter and delete topics, and their oldest records; elect leaders",
 		Args:  noArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return usagef("name what to do: create, list, describe, alter, delete or delete-records")
+			return usagef("name what to do: create, list, describe, alter, elect, delete or delete-records")
 		},
 	}
 	cmd.AddCommand(a.topicCreateCommand(), a.topicListCommand(), a.topicDescribeCommand(), a.topicAlterCommand(), a.topicDeleteCommand(),
-		a.topicDeleteRecordsCommand())
+		a.topicDeleteRecordsCommand(), a.topicElectCommand())
 	return cmd
 }
 
@@ -91,7 +91,7 @@ func parseConfigs(flag string, pairs []string) (map[string]*string, error) {
 }
 
 // topics asks for the named topics, or for all, sorted by name.
-func topics(ctx context.Context, adm *kadm.Client, names ...string) ([]kadm.TopicDetail, error) {
+func topics(ctx context.Context, adm *session, names ...string) ([]kadm.TopicDetail, error) {
 	details, err := adm.ListTopicsWithInternal(ctx, names...)
 	if err != nil {
 		return nil, err

@@ -9,62 +9,91 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
+type alterFlags struct {
+	partitions       int32
+	factor           int16
+	throttle         rateFlag
+	configs, deleted []string
+	all, asJSON      bool
+}
+
 func (a *App) topicAlterCommand() *cobra.Command {
 	var (
-		flags      clientFlags
-		partitions int32
-		configs    []string
-		deleted    []string
-		asJSON     bool
+		client clientFlags
+		f      alterFlags
 	)
 	cmd := &cobra.Command{
 		Use:   "alter TOPIC",
-		Short: "Add partitions, set and reset configs",
+		Short: "Add partitions, change the replication factor, set and reset configs",
 		Example: `  millrace topic alter orders --partitions 24
-  millrace topic alter orders --config retention.ms=3600000 --delete-config segment.bytes`,
-		Args: oneTopic,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			topic := args[0]
-			values, err := parseConfigs("config", configs)
+  millrace topic alter orders --config retention.ms=3600000 --delete-config segment.bytes
+  millrace topic alter --all --replication-factor 3 --throttle 50MB`,
+		Args: oneTopicOrAll,
+		RunE: func(cmd *cobra.Command, names []string) error {
+			changes, err := f.changes(cmd)
 			if err != nil {
 				return err
 			}
-			var changes []kadm.AlterConfig
-			for name, value := range values {
-				if slices.Contains(deleted, name) {
-					return usagef("--config and --delete-config both name %s", name)
+			return client.admin(cmd.Context(), func(ctx context.Context, s *session) (err error) {
+				var results []topicResult
+				if !f.all {
+					results, err = []topicResult{{Topic: names[0], Result: "altered"}}, alterTopic(ctx, s, names[0], changes, f.partitions > 0, int(f.partitions))
 				}
-				changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: value})
-			}
-			for _, name := range deleted {
-				changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name})
-			}
-			grow := cmd.Flags().Changed("partitions")
-			if !grow && len(changes) == 0 {
-				return usagef("say what to alter: --partitions, --config or --delete-config")
-			}
-			if grow && partitions < 1 {
-				return usagef("--partitions %d must be at least 1", partitions)
-			}
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *kadm.Client) error {
-				result := topicResult{Topic: topic, Result: "altered"}
-				if err := alterTopic(ctx, adm, topic, changes, grow, int(partitions)); err != nil {
-					result.Result, result.Error = "failed", err.Error()
+				if err == nil && f.factor > 0 {
+					results, err = a.setReplicationFactor(ctx, s, names, f.factor, f.throttle)
 				}
-				return a.report(asJSON, []topicResult{result})
+				if err != nil && f.all {
+					return err
+				} else if err != nil {
+					results = []topicResult{{Topic: names[0], Result: "failed", Error: err.Error()}}
+				}
+				return a.report(f.asJSON, results)
 			})
 		},
 	}
-	flags.add(cmd)
-	f := cmd.Flags()
-	f.Int32VarP(&partitions, "partitions", "p", 0, "new number of partitions, more than now")
-	f.StringArrayVarP(&configs, "config", "c", nil, "NAME=VALUE of a topic config to set; repeatable")
-	f.StringArrayVar(&deleted, "delete-config", nil, "NAME of a topic config to reset to its default; repeatable")
-	f.BoolVar(&asJSON, "json", false, "print JSON")
+	client.add(cmd)
+	f.throttle.add(cmd)
+	flags := cmd.Flags()
+	flags.Int32VarP(&f.partitions, "partitions", "p", 0, "new number of partitions, more than now")
+	flags.Int16VarP(&f.factor, "replication-factor", "r", 0, "new number of replicas; waits until they are in sync")
+	flags.BoolVar(&f.all, "all", false, "change the replication factor of all topics")
+	flags.StringArrayVarP(&f.configs, "config", "c", nil, "NAME=VALUE of a topic config to set; repeatable")
+	flags.StringArrayVar(&f.deleted, "delete-config", nil, "NAME of a topic config to reset to its default; repeatable")
+	flags.BoolVar(&f.asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-func alterTopic(ctx context.Context, adm *kadm.Client, topic string, changes []kadm.AlterConfig, grow bool, partitions int) error {
+// changes checks the flags and returns the changes of configs.
+func (f *alterFlags) changes(cmd *cobra.Command) (changes []kadm.AlterConfig, err error) {
+	values, err := parseConfigs("config", f.configs)
+	if err != nil {
+		return nil, err
+	}
+	for name, value := range values {
+		if slices.Contains(f.deleted, name) {
+			return nil, usagef("--config and --delete-config both name %s", name)
+		}
+		changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: value})
+	}
+	for _, name := range f.deleted {
+		changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name})
+	}
+	switch grow, resize := cmd.Flags().Changed("partitions"), cmd.Flags().Changed("replication-factor"); {
+	case !grow && !resize && len(changes) == 0:
+		err = usagef("say what to alter: --partitions, --replication-factor, --config or --delete-config")
+	case grow && f.partitions < 1:
+		err = usagef("--partitions %d must be at least 1", f.partitions)
+	case resize && f.factor < 1:
+		err = usagef("--replication-factor %d must be at least 1", f.factor)
+	case f.all && (grow || len(changes) > 0):
+		err = usagef("--all goes with --replication-factor only")
+	case f.throttle > 0 && !resize:
+		err = usagef("--throttle needs --replication-factor")
+	}
+	return changes, err
+}
+
+func alterTopic(ctx context.Context, adm *session, topic string, changes []kadm.AlterConfig, grow bool, partitions int) error {
 	// Configs first: they are checked whole, so that a wrong one leaves the topic as it was.
 	if len(changes) > 0 {
 		responses, err := adm.AlterTopicConfigs(ctx, changes, topic)

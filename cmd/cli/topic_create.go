@@ -36,7 +36,7 @@ func (a *App) topicCreateCommand() *cobra.Command {
 			if cmd.Flags().Changed("replication-factor") && replication < 1 {
 				return usagef("--replication-factor %d must be at least 1", replication)
 			}
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *kadm.Client) error {
+			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
 				create := adm.CreateTopics
 				if dryRun {
 					create = adm.ValidateCreateTopics

@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
@@ -20,7 +19,7 @@ func (a *App) topicDeleteCommand() *cobra.Command {
 		Short: "Delete topics and all their records",
 		Args:  someTopics,
 		RunE: func(cmd *cobra.Command, names []string) error {
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *kadm.Client) error {
+			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
 				deleted, err := adm.DeleteTopics(ctx, names...)
 				if err != nil {
 					return err

@@ -52,7 +52,7 @@ func (a *App) topicDeleteRecordsCommand() *cobra.Command {
 			if err := checkPartitions(partitions); err != nil {
 				return err
 			}
-			return client.admin(cmd.Context(), func(ctx context.Context, adm *kadm.Client) error {
+			return client.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
 				rows, err := deleteRecords(ctx, adm, args[0], place, partitions)
 				if err != nil {
 					return err
@@ -68,7 +68,7 @@ func (a *App) topicDeleteRecordsCommand() *cobra.Command {
 	return cmd
 }
 
-func deleteRecords(ctx context.Context, adm *kadm.Client, topic string, place start, partitions []int32) ([]deletionRow, error) {
+func deleteRecords(ctx context.Context, adm *session, topic string, place start, partitions []int32) ([]deletionRow, error) {
 	places, ends, err := (&consumeFlags{partitions: partitions}).bounds(ctx, adm, topic, place)
 	if err != nil {
 		return nil, err

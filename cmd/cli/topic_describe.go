@@ -48,7 +48,7 @@ func (a *App) topicDescribeCommand() *cobra.Command {
 		Short: "Show partitions, offsets and configs of topics",
 		Args:  someTopics,
 		RunE: func(cmd *cobra.Command, names []string) error {
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *kadm.Client) error {
+			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
 				described, err := describeTopics(ctx, adm, names, all)
 				if err != nil {
 					return err
@@ -71,13 +71,15 @@ func (a *App) topicDescribeCommand() *cobra.Command {
 	return cmd
 }
 
-func describeTopics(ctx context.Context, adm *kadm.Client, names []string, allConfigs bool) ([]topicDescription, error) {
+func describeTopics(ctx context.Context, adm *session, names []string, allConfigs bool) ([]topicDescription, error) {
 	details, err := topics(ctx, adm, names...)
 	if err != nil {
 		return nil, err
 	}
 	var errs []error
+	set := kadm.TopicsSet{}
 	for _, d := range details {
+		set.Add(d.Topic, d.Partitions.Numbers()...)
 		if d.Err != nil {
 			errs = append(errs, explain(d.Topic, d.Err))
 		}
@@ -85,11 +87,11 @@ func describeTopics(ctx context.Context, adm *kadm.Client, names []string, allCo
 	if len(errs) > 0 {
 		return nil, joinErrors(errs)
 	}
-	starts, err := adm.ListStartOffsets(ctx, names...)
+	starts, err := adm.knownOffsets(ctx, offsetQuery{at: logStart}, set)
 	if err != nil {
 		return nil, err
 	}
-	ends, err := adm.ListEndOffsets(ctx, names...)
+	ends, err := adm.knownOffsets(ctx, offsetQuery{at: logEnd}, set)
 	if err != nil {
 		return nil, err
 	}
@@ -102,11 +104,11 @@ func describeTopics(ctx context.Context, adm *kadm.Client, names []string, allCo
 		t := topicDescription{Topic: d.Topic, ID: topicID(d.ID), ReplicationFactor: d.Partitions.NumReplicas(), Configs: []configDescription{}}
 		for _, p := range d.Partitions.Sorted() {
 			row := partitionDescription{Partition: p.Partition, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch,
-				Replicas: p.Replicas, ISR: p.ISR, StartOffset: -1, EndOffset: -1}
-			if o, ok := starts.Lookup(d.Topic, p.Partition); ok && o.Err == nil {
+				Replicas: p.Replicas, ISR: append([]int32{}, p.ISR...), StartOffset: -1, EndOffset: -1}
+			if o, ok := starts[topicPartition{d.Topic, p.Partition}]; ok && o.Err == nil {
 				row.StartOffset = o.Offset
 			}
-			if o, ok := ends.Lookup(d.Topic, p.Partition); ok && o.Err == nil {
+			if o, ok := ends[topicPartition{d.Topic, p.Partition}]; ok && o.Err == nil {
 				row.EndOffset = o.Offset
 			}
 			t.Partitions = append(t.Partitions, row)
@@ -150,8 +152,12 @@ func (a *App) printTopic(t *topicDescription, separate bool) error {
 	return a.table(func(w *tabwriter.Writer) {
 		fmt.Fprintln(w, "PARTITION\tLEADER\tEPOCH\tREPLICAS\tISR\tSTART\tEND\tOFFSETS")
 		for _, p := range t.Partitions {
-			escape.Fprintf(w, "%d\t%d\t%d\t%v\t%v\t%d\t%d\t%d\n", p.Partition, p.Leader, p.LeaderEpoch, p.Replicas, p.ISR,
-				p.StartOffset, p.EndOffset, p.EndOffset-p.StartOffset)
+			offsets := int64(-1)
+			if p.StartOffset >= 0 {
+				offsets = p.EndOffset - p.StartOffset
+			}
+			escape.Fprintf(w, "%d\t%s\t%d\t%v\t%v\t%s\t%s\t%s\n", p.Partition, known(int64(p.Leader)), p.LeaderEpoch, p.Replicas, p.ISR,
+				known(p.StartOffset), known(p.EndOffset), known(offsets))
 		}
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
 
 	"millrace/cmd/escape"
 )
@@ -22,7 +21,7 @@ func (a *App) topicListCommand() *cobra.Command {
 		Short: "List topics",
 		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return flags.admin(cmd.Context(), func(ctx context.Context, adm *kadm.Client) error {
+			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
 				all, err := topics(ctx, adm)
 				if err != nil {
 					return err

@@ -1,0 +1,152 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+)
+
+type balanceFlags struct {
+	throttle                rateFlag
+	execute, cancel, asJSON bool
+}
+
+type balanceResult struct {
+	Executed  bool             `json:"executed"`
+	Moves     []move           `json:"moves"`
+	Elections []topicPartition `json:"elections"`
+	Brokers   []brokerLoad     `json:"brokers"`
+}
+
+type brokerLoad struct {
+	ID            int32 `json:"id"`
+	Replicas      int   `json:"replicas"`
+	ReplicasAfter int   `json:"replicas_after"`
+	Leaders       int   `json:"leaders"`
+	LeadersAfter  int   `json:"leaders_after"`
+}
+
+func (a *App) clusterBalanceCommand() *cobra.Command {
+	var (
+		client clientFlags
+		f      balanceFlags
+	)
+	cmd := &cobra.Command{
+		Use:   "balance",
+		Short: "Even out replicas and leaders, as after adding a node",
+		Long: `Show a plan that spreads each partition over the racks, and evens out the numbers of replicas and leaders per broker with few
+copies. --execute carries it out and waits. If it is interrupted the moves go on, and the same command finishes the work.`,
+		Example: "  millrace cluster balance\n  millrace cluster balance --execute --throttle 50MB",
+		Args:    noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if f.cancel && (f.execute || f.throttle > 0) {
+				return usagef("--cancel goes with neither --execute nor --throttle")
+			}
+			return client.admin(cmd.Context(), func(ctx context.Context, s *session) error {
+				if f.cancel {
+					return a.cancelMoves(ctx, s, f.asJSON)
+				}
+				return a.balance(ctx, s, f)
+			})
+		},
+	}
+	client.add(cmd)
+	f.throttle.add(cmd)
+	cmd.Flags().BoolVar(&f.execute, "execute", false, "carry the plan out")
+	cmd.Flags().BoolVar(&f.cancel, "cancel", false, "cancel all reassignments under way and remove their throttles")
+	cmd.Flags().BoolVar(&f.asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+func (a *App) balance(ctx context.Context, s *session, f balanceFlags) error {
+	pl, err := s.planner(ctx)
+	if err != nil {
+		return err
+	}
+	r, err := planBalance(pl)
+	if err == nil && !f.asJSON {
+		err = a.table(r.write)
+	}
+	if r.Executed = f.execute; err == nil && f.execute {
+		if err = a.reassign(ctx, s, pl.clusterView, r.Moves, f.throttle); err == nil {
+			err = s.elect(ctx, r.Elections, false)
+		}
+	}
+	switch {
+	case err != nil:
+	case f.asJSON:
+		err = a.printJSON(r)
+	case f.execute || len(r.Moves)+len(r.Elections) == 0:
+		_, err = fmt.Fprintln(a.Out, "the cluster is balanced")
+	default:
+		fmt.Fprintln(a.Err, "nothing is changed yet: --execute does it")
+	}
+	return err
+}
+
+func planBalance(pl *planner) (r balanceResult, err error) {
+	r = balanceResult{Elections: []topicPartition{}, Brokers: make([]brokerLoad, len(pl.brokers))}
+	loads := map[int32]*brokerLoad{}
+	for i, b := range pl.brokers {
+		r.Brokers[i].ID, loads[b.NodeID] = b.NodeID, &r.Brokers[i]
+	}
+	pl.Balance()
+	for i, p := range pl.partitions {
+		for _, id := range p.Replicas {
+			if _, answers := pl.storage.open[id]; !answers {
+				return r, fmt.Errorf("broker %d is down: start it first, or run `millrace cluster remove %d` if it is gone for good", id, id)
+			}
+		}
+		for _, id := range p.origin() {
+			loads[id].Replicas++
+		}
+		for _, id := range pl.Replicas(i) {
+			loads[id].ReplicasAfter++
+		}
+		if leader := loads[p.Leader]; leader != nil {
+			leader.Leaders++
+		}
+		preferred := pl.Replicas(i)[0]
+		if loads[preferred].LeadersAfter++; preferred != p.Leader {
+			r.Elections = append(r.Elections, p.topicPartition)
+		}
+	}
+	r.Moves, err = pl.moves(func(partitionView) bool { return true })
+	return r, err
+}
+
+func (r balanceResult) write(w *tabwriter.Writer) {
+	writeMoves(w, r.Moves)
+	fmt.Fprintf(w, "%s to change\n\nBROKER\tREPLICAS\tLEADERS\n", count(int64(len(r.Elections)), "leader"))
+	for _, b := range r.Brokers {
+		fmt.Fprintf(w, "%d\t%d -> %d\t%d -> %d\n", b.ID, b.Replicas, b.ReplicasAfter, b.Leaders, b.LeadersAfter)
+	}
+}
+
+func (a *App) cancelMoves(ctx context.Context, s *session, asJSON bool) error {
+	v, err := s.currentView(ctx)
+	if err != nil {
+		return err
+	}
+	var moves []move
+	for _, p := range v.partitions {
+		if p.moving() {
+			moves = append(moves, move{topicPartition: p.topicPartition})
+		}
+	}
+	current, err := s.throttles(ctx, v)
+	if err == nil {
+		err = cmp.Or(s.startMoves(ctx, moves), s.resetThrottles(ctx, current.permanent()))
+	}
+	switch {
+	case err != nil:
+	case asJSON:
+		err = a.printJSON(map[string]int{"cancelled": len(moves)})
+	default:
+		_, err = fmt.Fprintf(a.Out, "cancelled %s\n", count(int64(len(moves)), "reassignment"))
+	}
+	return err
+}

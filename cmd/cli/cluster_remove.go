@@ -1,0 +1,145 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// removal is one run of cluster remove.
+type removal struct {
+	Node     int32  `json:"node"`
+	Executed bool   `json:"executed"`
+	Moves    []move `json:"moves"`
+
+	throttle              rateFlag
+	lower, dryRun, asJSON bool
+}
+
+func (a *App) clusterRemoveCommand() *cobra.Command {
+	var client clientFlags
+	r := removal{Moves: []move{}}
+	cmd := &cobra.Command{
+		Use:   "remove ID",
+		Short: "Take a node out of the cluster for good",
+		Long: `Move a node's replicas to the other brokers, wait for you to stop it, then unregister it and take it out of Raft. The node
+may already be down. If the command is interrupted, repeat it.`,
+		Example: "  millrace cluster remove 4 --throttle 50MB",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			id, err := strconv.ParseUint(strings.Join(args, " "), 10, 31)
+			if err != nil {
+				return usagef("name one node by its id: %s ID; `millrace cluster status` lists them", cmd.CommandPath())
+			}
+			r.Node = int32(id)
+			return client.admin(cmd.Context(), func(ctx context.Context, s *session) error {
+				err := a.remove(ctx, s, &r)
+				switch {
+				case err != nil:
+				case r.asJSON:
+					err = a.printJSON(r)
+				case r.dryRun:
+					_, err = fmt.Fprintf(a.Out, "would remove node %d\n", id)
+				default:
+					_, err = fmt.Fprintf(a.Out, "removed node %d\n", id)
+				}
+				return err
+			})
+		},
+	}
+	client.add(cmd)
+	r.throttle.add(cmd)
+	cmd.Flags().BoolVar(&r.lower, "lower-replication-factor", false, "drop the replicas for which no other broker is left")
+	cmd.Flags().BoolVar(&r.dryRun, "dry-run", false, "only show the moves")
+	cmd.Flags().BoolVar(&r.asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+// remove plans again after each step, because new topics may get replicas on the node for as long as it runs.
+func (a *App) remove(ctx context.Context, s *session, r *removal) error {
+	for first := true; ; first = false {
+		pl, err := s.planner(ctx)
+		if err != nil {
+			return err
+		}
+		q, err := s.quorum(ctx)
+		if err != nil {
+			return err
+		}
+		if first && !slices.ContainsFunc(nodeStatuses(pl.clusterView, q, nil), func(n nodeStatus) bool { return n.ID == r.Node }) {
+			return fmt.Errorf("the cluster has no node %d, or no longer; `millrace cluster status` lists its nodes", r.Node)
+		}
+		moves, err := r.plan(pl, q)
+		if r.Moves = append(r.Moves, moves...); len(moves) > 0 && !r.asJSON {
+			err = a.table(func(w *tabwriter.Writer) { writeMoves(w, moves) })
+		}
+		switch {
+		case err != nil || r.dryRun:
+			return err
+		case first || len(moves) > 0: // even without moves an earlier run may have left its throttle
+			err = a.reassign(ctx, s, pl.clusterView, moves, r.throttle)
+		case pl.up(r.Node):
+			err = a.await(ctx, func() (string, error) {
+				if v, err := s.view(ctx); err != nil || !v.up(r.Node) || slices.ContainsFunc(v.partitions, r.holds) {
+					return "", err
+				}
+				return fmt.Sprintf("node %d has no replicas left: stop it now; waiting", r.Node), nil
+			})
+		default:
+			r.Executed = true
+			return a.unregister(ctx, s, r.Node, q)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (r *removal) holds(p partitionView) bool { return slices.Contains(p.Replicas, r.Node) }
+
+func (r *removal) plan(pl *planner, q *quorumView) ([]move, error) {
+	voters := memberIDs(q.CurrentVoters)
+	others := except(voters, r.Node)
+	switch down := slices.DeleteFunc(slices.Clone(others), pl.up); {
+	case len(others) == 0:
+		return nil, fmt.Errorf("node %d is the only voter, so the cluster stops with it: grow the cluster to three nodes first", r.Node)
+	case pl.up(r.Node) && len(others)-len(down) <= len(voters)/2:
+		return nil, fmt.Errorf("the voters %v would have no majority once node %d stops: start or remove %v first", voters, r.Node, down)
+	}
+	pl.Evacuate(r.Node)
+	moves, err := pl.moves(r.holds)
+	if err != nil {
+		return nil, err
+	}
+	for i, p := range pl.partitions {
+		switch to := pl.Replicas(i); {
+		case !r.holds(p):
+		case !slices.ContainsFunc(to, pl.up):
+			return nil, fmt.Errorf("no running broker can take %s from node %d: start or add one first", p.label(), r.Node)
+		case len(to) < len(p.target()) && !r.lower:
+			return nil, fmt.Errorf("%s would go from %d replicas to %d, since no other broker can take one: add a node first, "+
+				"or pass --lower-replication-factor", p.label(), len(p.target()), len(to))
+		}
+	}
+	return moves, nil
+}
+
+func (a *App) unregister(ctx context.Context, s *session, id int32, before *quorumView) error {
+	resp, err := (&kmsg.UnregisterBrokerRequest{BrokerID: id}).RequestWith(ctx, s)
+	if err == nil && resp.ErrorCode != kerr.BrokerIDNotRegistered.Code {
+		err = refusal(resp.ErrorCode, resp.ErrorMessage)
+	}
+	if err != nil {
+		return fmt.Errorf("unregister node %d: %w; repeat the command to finish", id, err)
+	}
+	if q, err := s.quorum(ctx); err == nil && len(q.CurrentVoters) < len(before.CurrentVoters) {
+		fmt.Fprintf(a.Err, "the voters are now %v, so the cluster tolerates one failure fewer until a node is added\n", memberIDs(q.CurrentVoters))
+	}
+	return nil
+}

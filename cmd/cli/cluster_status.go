@@ -1,0 +1,232 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/cmd/escape"
+)
+
+type clusterStatus struct {
+	ClusterID       string            `json:"cluster_id"`
+	Controller      int32             `json:"controller"` // -1: none
+	Term            int32             `json:"term"`
+	Voters          []int32           `json:"voters"`
+	Level           int16             `json:"level"`
+	Healthy         bool              `json:"healthy"`
+	Nodes           []nodeStatus      `json:"nodes"`
+	Partitions      int               `json:"partitions"`
+	Offline         int               `json:"offline"`
+	UnderMinISR     int               `json:"under_min_isr"`
+	AtMinISR        int               `json:"at_min_isr"`
+	UnderReplicated int               `json:"under_replicated"`
+	Reassigning     int               `json:"reassigning"`
+	Affected        []partitionStatus `json:"affected_partitions"`
+	Advice          []string          `json:"advice"`
+}
+
+type nodeStatus struct {
+	ID       int32  `json:"id"`
+	Address  string `json:"address"`
+	Peer     string `json:"peer_address"`
+	Rack     string `json:"rack"`
+	State    string `json:"state"` // up, unreachable, fenced or unregistered
+	Role     string `json:"role"`  // controller, voter, learner or empty
+	RaftLag  *int64 `json:"raft_lag"`
+	LevelMax *int32 `json:"level_max"`
+	Leaders  int    `json:"leaders"`
+	Replicas int    `json:"replicas"`
+}
+
+type partitionStatus struct {
+	partitionView
+	States []string `json:"states"`
+}
+
+func (a *App) clusterStatusCommand() *cobra.Command {
+	var (
+		flags         clientFlags
+		check, asJSON bool
+	)
+	cmd := &cobra.Command{
+		Use:   "status",
+		Short: "Show nodes, voters, the controller and partitions that need attention",
+		Long: `Show nodes, voters, the controller and partitions that need attention. Without a quorum it shows what the broker knew last.
+A node is up, fenced (the controller gets no heartbeat from it), unreachable (not fenced, but it does not answer this command)
+or unregistered. "At min ISR" counts under-replicated partitions that one more failure would close to acks=all.`,
+		Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
+				status, err := s.status(ctx)
+				switch {
+				case err != nil:
+				case asJSON:
+					err = a.printJSON(status)
+				default:
+					err = a.table(status.write)
+				}
+				if err == nil && check && !status.Healthy {
+					return errQuiet
+				}
+				return err
+			})
+		},
+	}
+	flags.add(cmd)
+	cmd.Flags().BoolVar(&check, "check", false, "exit with 1 unless there is a controller, all nodes are up and all replicas in sync")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+func (s *session) status(ctx context.Context) (*clusterStatus, error) {
+	q, err := s.quorum(ctx)
+	if err != nil {
+		return nil, err
+	}
+	v, err := s.view(ctx)
+	if err != nil {
+		return nil, err
+	}
+	minISR := map[string]int{}
+	if err := s.eachConfig(ctx, kmsg.ConfigResourceTypeTopic, v.topics, []string{"min.insync.replicas"},
+		func(topic string, c kmsg.DescribeConfigsResponseResourceConfig) {
+			minISR[topic], _ = strconv.Atoi(deref(c.Value))
+		}); err != nil {
+		return nil, err
+	}
+	level, supported := s.levels(ctx, v)
+	c := &clusterStatus{ClusterID: v.id, Controller: q.LeaderID, Term: q.LeaderEpoch, Voters: memberIDs(q.CurrentVoters), Level: level,
+		Nodes: nodeStatuses(v, q, supported), Partitions: len(v.partitions), Affected: []partitionStatus{}, Advice: []string{}}
+	for _, p := range v.partitions {
+		if _, answers := supported[p.Leader]; !answers && c.Controller < 0 { // no other leader can be elected
+			p.Leader = -1
+		}
+		c.add(p, minISR[p.Topic])
+	}
+	slices.SortStableFunc(c.Affected, func(a, b partitionStatus) int {
+		return cmp.Or(cmp.Compare(min(a.Leader, 0), min(b.Leader, 0)), len(a.ISR)-len(b.ISR))
+	})
+	c.advise()
+	return c, nil
+}
+
+func nodeStatuses(v *clusterView, q *quorumView, supported map[int32]int16) (list []nodeStatus) {
+	nodes := map[int32]*nodeStatus{}
+	get := func(id int32) *nodeStatus {
+		if nodes[id] == nil {
+			nodes[id] = &nodeStatus{ID: id, State: "unregistered", Peer: q.peers[id]}
+		}
+		return nodes[id]
+	}
+	for _, b := range v.brokers {
+		n := get(b.NodeID)
+		n.Address, n.Rack, n.State = hostPort(b.Host, b.Port), deref(b.Rack), "unreachable"
+		if level := int32(supported[n.ID]); level > 0 {
+			n.State, n.LevelMax = "up", &level
+		} else if b.IsFenced {
+			n.State = "fenced"
+		}
+	}
+	for role, members := range map[string][]raftMember{"voter": q.CurrentVoters, "learner": q.Observers} {
+		for _, m := range members {
+			n, lag := get(m.ReplicaID), max(0, q.HighWatermark-m.LogEndOffset)
+			if n.Role = role; n.ID == q.LeaderID {
+				n.Role = "controller"
+			}
+			if m.LogEndOffset >= 0 && q.LeaderID >= 0 {
+				n.RaftLag = &lag
+			}
+		}
+	}
+	for _, p := range v.partitions {
+		for _, id := range p.Replicas {
+			if get(id).Replicas++; id == p.Leader {
+				get(id).Leaders++
+			}
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(nodes)) {
+		list = append(list, *nodes[id])
+	}
+	return list
+}
+
+func (c *clusterStatus) add(p partitionView, minISR int) {
+	var states []string
+	mark := func(holds bool, counter *int, state string) {
+		if holds {
+			*counter++
+			states = append(states, state)
+		}
+	}
+	short := p.Leader >= 0 && len(p.ISR) < len(p.origin())
+	mark(p.Leader < 0, &c.Offline, "offline")
+	mark(short, &c.UnderReplicated, "under-replicated")
+	mark(short && len(p.ISR) < minISR, &c.UnderMinISR, "under min ISR")
+	mark(short && len(p.ISR) == minISR, &c.AtMinISR, "at min ISR")
+	mark(p.moving(), &c.Reassigning, "reassigning")
+	if states != nil {
+		c.Affected = append(c.Affected, partitionStatus{p, states})
+	}
+}
+
+func (c *clusterStatus) advise() {
+	say := func(format string, args ...any) { c.Advice = append(c.Advice, fmt.Sprintf(format, args...)) }
+	if c.Controller < 0 {
+		say("No controller, so this may be out of date. %d of the voters %v must run and reach each other; "+
+			"if they are lost for good, see `millrace cluster recover --help`.", len(c.Voters)/2+1, c.Voters)
+		return
+	}
+	upgradable := true
+	for _, n := range c.Nodes {
+		if n.State != "up" {
+			say("Node %d is %s: start or reconnect it, or run `millrace cluster remove %d` if it is gone for good.", n.ID, n.State, n.ID)
+		}
+		upgradable = upgradable && n.LevelMax != nil && *n.LevelMax > int32(c.Level)
+	}
+	if c.Offline > 0 {
+		say("Offline partitions wait for a replica that has all records. `millrace topic elect --all --unclean` shows what the others have.")
+	}
+	c.Healthy = len(c.Advice) == 0 && c.UnderReplicated == 0
+	if upgradable {
+		say("All nodes support a higher feature level: `millrace cluster upgrade` raises it.")
+	}
+}
+
+func (c *clusterStatus) write(w *tabwriter.Writer) {
+	const shownMax = 20
+	escape.Fprintf(w, "cluster %s: controller %s, term %d, voters %v, feature level %d\n\n", c.ClusterID, known(int64(c.Controller)), c.Term, c.Voters, c.Level)
+	fmt.Fprintln(w, "NODE\tADDRESS\tPEER\tRACK\tSTATE\tROLE\tRAFT LAG\tMAX LEVEL\tLEADERS\tREPLICAS")
+	for _, n := range c.Nodes {
+		escape.Fprintf(w, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\n", n.ID, dash(n.Address), dash(n.Peer), dash(n.Rack), n.State, dash(n.Role),
+			number(n.RaftLag), number(n.LevelMax), n.Leaders, n.Replicas)
+	}
+	fmt.Fprintf(w, "\n%s: %d offline, %d under-replicated, %d under min ISR, %d at min ISR, %d reassigning\n",
+		count(int64(c.Partitions), "partition"), c.Offline, c.UnderReplicated, c.UnderMinISR, c.AtMinISR, c.Reassigning)
+	if len(c.Affected) > 0 {
+		fmt.Fprintln(w, "\nTOPIC\tPARTITION\tLEADER\tREPLICAS\tISR\tELR\tSTATE")
+	}
+	for i, p := range c.Affected {
+		if i == shownMax {
+			fmt.Fprintf(w, "and %d more, which --json lists\n", len(c.Affected)-i)
+			break
+		}
+		state := strings.Join(p.States, ", ")
+		if p.moving() {
+			state += fmt.Sprint(" to ", p.target())
+		}
+		escape.Fprintf(w, "%s\t%d\t%s\t%v\t%v\t%v\t%s\n", p.Topic, p.Partition, known(int64(p.Leader)), p.Replicas, p.ISR, p.ELR, state)
+	}
+	if len(c.Advice) > 0 {
+		fmt.Fprintf(w, "\n%s\n", strings.Join(c.Advice, "\n"))
+	}
+}

@@ -1,0 +1,107 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/adminapi"
+)
+
+type upgradeResult struct {
+	From     int16 `json:"from"`
+	To       int16 `json:"to"`
+	Executed bool  `json:"executed"`
+}
+
+func (a *App) clusterUpgradeCommand() *cobra.Command {
+	var (
+		flags          clientFlags
+		dryRun, asJSON bool
+	)
+	cmd := &cobra.Command{
+		Use:   "upgrade",
+		Short: "Finalise a rolling upgrade by raising the feature level",
+		Long: `Raise the feature level after every node was restarted with a newer release. Until then any node can go back to the
+previous release. Afterwards that release refuses to start, and the level cannot be lowered.`,
+		Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
+				r, err := s.upgrade(ctx, dryRun)
+				switch {
+				case err != nil:
+				case asJSON:
+					err = a.printJSON(r)
+				case r.From == r.To:
+					_, err = fmt.Fprintf(a.Out, "the feature level is %d, and no running node supports a higher one\n", r.From)
+				case dryRun:
+					_, err = fmt.Fprintf(a.Out, "would raise the feature level from %d to %d\n", r.From, r.To)
+				default:
+					_, err = fmt.Fprintf(a.Out, "raised the feature level from %d to %d\n", r.From, r.To)
+				}
+				return err
+			})
+		},
+	}
+	flags.add(cmd)
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only check whether the level can be raised")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+func (s *session) upgrade(ctx context.Context, dryRun bool) (upgradeResult, error) {
+	v, err := s.currentView(ctx)
+	if err != nil {
+		return upgradeResult{}, err
+	}
+	level, supported := s.levels(ctx, v)
+	if len(supported) == 0 {
+		return upgradeResult{}, errors.New("no node answers at its advertised address; see `millrace cluster status`")
+	}
+	r := upgradeResult{From: level, To: slices.Max(slices.Collect(maps.Values(supported)))}
+	if r.To == r.From {
+		return r, nil
+	}
+	req := kmsg.UpdateFeaturesRequest{ValidateOnly: dryRun,
+		FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: adminapi.FeatureLevel, MaxVersionLevel: r.To, UpgradeType: 1}}}
+	resp, err := req.RequestWith(ctx, s)
+	if err != nil {
+		return r, err
+	}
+	r.Executed = !dryRun
+	return r, refusal(resp.ErrorCode, resp.ErrorMessage)
+}
+
+// levels returns the feature level, and the highest that each answering broker supports. A broker alone is at level 1.
+func (s *session) levels(ctx context.Context, v *clusterView) (level int16, supported map[int32]int16) {
+	level, supported = 1, map[int32]int16{}
+	requests := map[int32]kmsg.Request{}
+	for _, b := range v.brokers {
+		if !b.IsFenced {
+			requests[b.NodeID] = &kmsg.ApiVersionsRequest{ClientSoftwareName: clientID, ClientSoftwareVersion: "1", NodeID: -1}
+		}
+	}
+	requestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
+		if err != nil {
+			return
+		}
+		versions := resp.(*kmsg.ApiVersionsResponse)
+		supported[id] = 1
+		for _, f := range versions.SupportedFeatures {
+			if f.Name == adminapi.FeatureLevel {
+				supported[id] = f.MaxVersion
+			}
+		}
+		for _, f := range versions.FinalizedFeatures {
+			if f.Name == adminapi.FeatureLevel {
+				level = max(level, f.MaxVersionLevel)
+			}
+		}
+	})
+	return level, supported
+}

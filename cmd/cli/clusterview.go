@@ -1,0 +1,206 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/node"
+)
+
+// clusterView is the placement of a cluster as one of its brokers knows it.
+type clusterView struct {
+	id         string
+	controller int32
+	brokers    []kmsg.DescribeClusterResponseBroker // fenced ones too
+	topics     []string
+	partitions []partitionView
+}
+
+type partitionView struct {
+	topicPartition
+	Leader   int32   `json:"leader"`
+	Replicas []int32 `json:"replicas"`
+	ISR      []int32 `json:"isr"`
+	ELR      []int32 `json:"elr,omitempty"`
+	Adding   []int32 `json:"adding,omitempty"`
+	Removing []int32 `json:"removing,omitempty"`
+}
+
+func (p partitionView) moving() bool { return len(p.Adding)+len(p.Removing) > 0 }
+
+// origin and target are the replicas before and after the reassignment under way, if there is one.
+func (p partitionView) origin() []int32 { return except(p.Replicas, p.Adding...) }
+func (p partitionView) target() []int32 { return except(p.Replicas, p.Removing...) }
+
+func (tp topicPartition) label() string { return fmt.Sprintf("%s-%d", tp.Topic, tp.Partition) }
+
+func except(list []int32, ids ...int32) []int32 {
+	return slices.DeleteFunc(append([]int32{}, list...), func(id int32) bool { return slices.Contains(ids, id) })
+}
+
+func (v *clusterView) registered(id int32) bool {
+	return slices.ContainsFunc(v.brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return b.NodeID == id })
+}
+
+func (v *clusterView) up(id int32) bool {
+	return slices.ContainsFunc(v.brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return b.NodeID == id && !b.IsFenced })
+}
+
+func (s *session) view(ctx context.Context) (*clusterView, error) {
+	cluster, err := (&kmsg.DescribeClusterRequest{EndpointType: 1, IncludeFencedBrokers: true}).RequestWith(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	// Reassignments come first: one that ended after the partitions were read would look like a higher replication factor.
+	moving, err := kmsg.NewPtrListPartitionReassignmentsRequest().RequestWith(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	moves := map[topicPartition]kmsg.ListPartitionReassignmentsResponseTopicPartition{}
+	for _, t := range moving.Topics {
+		for _, p := range t.Partitions {
+			moves[topicPartition{t.Topic, p.Partition}] = p
+		}
+	}
+	v := &clusterView{id: cluster.ClusterID, controller: cluster.ControllerID, brokers: cluster.Brokers}
+	for req := kmsg.NewPtrDescribeTopicPartitionsRequest(); ; {
+		page, err := req.RequestWith(ctx, s)
+		if err != nil {
+			return nil, err
+		}
+		for _, t := range page.Topics {
+			v.topics = append(v.topics, deref(t.Topic))
+			for _, in := range t.Partitions {
+				p := partitionView{topicPartition: topicPartition{deref(t.Topic), in.Partition}, Leader: in.LeaderID,
+					Replicas: in.Replicas, ISR: except(in.ISR), ELR: in.EligibleLeaderReplicas}
+				if m, ok := moves[p.topicPartition]; ok {
+					p.Replicas, p.Adding, p.Removing = m.Replicas, m.AddingReplicas, m.RemovingReplicas
+				}
+				v.partitions = append(v.partitions, p)
+			}
+		}
+		if page.NextCursor == nil {
+			v.topics = slices.Compact(v.topics)
+			return v, cmp.Or(refusal(cluster.ErrorCode, cluster.ErrorMessage), refusal(moving.ErrorCode, moving.ErrorMessage))
+		}
+		req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: page.NextCursor.Topic, Partition: page.NextCursor.Partition}
+	}
+}
+
+// currentView is view for a command that changes something. It waits for an election.
+func (s *session) currentView(ctx context.Context) (*clusterView, error) {
+	for began := time.Now(); ; {
+		if v, err := s.view(ctx); err != nil || v.controller >= 0 {
+			return v, err
+		}
+		if time.Since(began) > s.timeout/2 || pause(ctx, 100*time.Millisecond) != nil {
+			return nil, errNoQuorum
+		}
+	}
+}
+
+type raftMember = kmsg.DescribeQuorumResponseTopicPartitionReplicaState
+
+type quorumView struct {
+	kmsg.DescribeQuorumResponseTopicPartition
+	peers map[int32]string
+}
+
+func memberIDs(members []raftMember) []int32 {
+	ids := []int32{}
+	for _, m := range members {
+		ids = append(ids, m.ReplicaID)
+	}
+	return ids
+}
+
+func (s *session) quorum(ctx context.Context) (*quorumView, error) {
+	req := kmsg.DescribeQuorumRequest{Topics: []kmsg.DescribeQuorumRequestTopic{{Topic: node.ReservedTopic, Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}}}
+	resp, err := req.RequestWith(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
+		return nil, fmt.Errorf("the broker does not describe its quorum: %v", refusal(resp.ErrorCode, resp.ErrorMessage))
+	}
+	q := &quorumView{resp.Topics[0].Partitions[0], map[int32]string{}}
+	for _, n := range resp.Nodes {
+		for _, l := range n.Listeners {
+			q.peers[n.NodeID] = hostPort(l.Host, int32(l.Port))
+		}
+	}
+	return q, refusal(q.ErrorCode, q.ErrorMessage)
+}
+
+// storage is what the brokers that answer have on disk.
+type storage struct {
+	bytes map[replicaName]int64
+	open  map[int32]bool // it has a directory that takes new replicas
+}
+
+func (s *session) storage(ctx context.Context, v *clusterView) storage {
+	st, requests := storage{map[replicaName]int64{}, map[int32]bool{}}, map[int32]kmsg.Request{}
+	for _, b := range v.brokers {
+		if !b.IsFenced {
+			requests[b.NodeID] = kmsg.NewPtrDescribeLogDirsRequest()
+		}
+	}
+	requestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
+		if err != nil {
+			return
+		}
+		for _, dir := range resp.(*kmsg.DescribeLogDirsResponse).Dirs {
+			st.open[id] = st.open[id] || dir.ErrorCode == 0 && !dir.IsCordoned
+			for _, t := range dir.Topics {
+				for _, p := range t.Partitions {
+					if !p.IsFuture {
+						st.bytes[replicaName{topicPartition{t.Topic, p.Partition}, id}] = p.Size
+					}
+				}
+			}
+		}
+	})
+	return st
+}
+
+// toCopy estimates the bytes that a partition's future replicas still lack.
+func (st storage) toCopy(p partitionView, replicas []int32) (bytes int64) {
+	for _, id := range except(replicas, p.ISR...) {
+		bytes += max(0, st.bytes[replicaName{p.topicPartition, p.Leader}]-st.bytes[replicaName{p.topicPartition, id}])
+	}
+	return bytes
+}
+
+// resourcesMax keeps requests about configs well below a broker's limits.
+const resourcesMax = 2000
+
+// eachConfig visits the named configs of many topics or brokers. Topics deleted meanwhile are skipped.
+func (s *session) eachConfig(ctx context.Context, kind kmsg.ConfigResourceType, owners, names []string,
+	visit func(owner string, c kmsg.DescribeConfigsResponseResourceConfig)) error {
+	for chunk := range slices.Chunk(owners, resourcesMax) {
+		var req kmsg.DescribeConfigsRequest
+		for _, owner := range chunk {
+			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: owner, ConfigNames: names})
+		}
+		resp, err := req.RequestWith(ctx, s)
+		if err != nil {
+			return err
+		}
+		for _, r := range resp.Resources {
+			if err := refusal(r.ErrorCode, r.ErrorMessage); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+				return fmt.Errorf("configs of %s: %w", r.ResourceName, err)
+			}
+			for _, c := range r.Configs {
+				visit(r.ResourceName, c)
+			}
+		}
+	}
+	return nil
+}

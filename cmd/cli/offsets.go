@@ -1,0 +1,116 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Timestamps of ListOffsets that stand for a place in the log.
+const (
+	logEnd   = -1
+	logStart = -2
+)
+
+// offsetQuery asks for one offset in each of several logs.
+type offsetQuery struct {
+	at         int64 // a timestamp, logStart or logEnd
+	committed  bool
+	anyReplica bool // followers answer too, with their own log end
+}
+
+// replicaName is a partition on one broker.
+type replicaName struct {
+	topicPartition
+	broker int32
+}
+
+// replicaOffsets asks once. Every replica is in the result: with offset -1 and an error if its broker did not tell.
+func (s *session) replicaOffsets(ctx context.Context, q offsetQuery, replicas []replicaName) map[replicaName]kadm.ListedOffset {
+	listed, requests := map[replicaName]kadm.ListedOffset{}, map[int32]*kmsg.ListOffsetsRequest{}
+	for _, r := range replicas {
+		listed[r] = kadm.ListedOffset{Offset: -1, LeaderEpoch: -1, Err: kerr.LeaderNotAvailable}
+		req := requests[r.broker]
+		if req == nil {
+			req = &kmsg.ListOffsetsRequest{ReplicaID: -1, TimeoutMillis: int32(s.timeout.Milliseconds())}
+			if q.anyReplica {
+				req.ReplicaID = -2
+			}
+			if q.committed {
+				req.IsolationLevel = 1
+			}
+			requests[r.broker] = req
+		}
+		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != r.Topic {
+			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: r.Topic})
+		}
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: r.Partition, CurrentLeaderEpoch: -1, Timestamp: q.at})
+	}
+	delete(requests, -1)
+	requestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
+		if err != nil {
+			err = fmt.Errorf("%w (broker %d: %w)", kerr.LeaderNotAvailable, id, err)
+			for r, o := range listed {
+				if o.Err = err; r.broker == id {
+					listed[r] = o
+				}
+			}
+			return
+		}
+		for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
+			for _, p := range t.Partitions {
+				listed[replicaName{topicPartition{t.Topic, p.Partition}, id}] = kadm.ListedOffset{Offset: p.Offset, LeaderEpoch: p.LeaderEpoch, Err: kerr.ErrorForCode(p.ErrorCode)}
+			}
+		}
+	})
+	return listed
+}
+
+// knownOffsets asks the leaders once. Every partition is in the result, as in replicaOffsets.
+func (s *session) knownOffsets(ctx context.Context, q offsetQuery, set kadm.TopicsSet) (map[topicPartition]kadm.ListedOffset, error) {
+	if len(set) == 0 {
+		return nil, nil
+	}
+	details, err := s.ListTopicsWithInternal(kadm.WithAuthorizedOps(ctx), set.Topics()...) // which bypasses the client's cache
+	if err != nil {
+		return nil, err
+	}
+	listed := map[topicPartition]kadm.ListedOffset{}
+	var leaders []replicaName
+	for _, tp := range partitionsOf(set) {
+		if p, ok := details[tp.Topic].Partitions[tp.Partition]; ok {
+			leaders = append(leaders, replicaName{tp, p.Leader})
+		} else {
+			listed[tp] = kadm.ListedOffset{Offset: -1, Err: kerr.UnknownTopicOrPartition}
+		}
+	}
+	for r, o := range s.replicaOffsets(ctx, q, leaders) {
+		listed[r.topicPartition] = o
+	}
+	return listed, ctx.Err()
+}
+
+// allOffsets needs an offset of every partition, and waits half the timeout for a failover.
+func (s *session) allOffsets(ctx context.Context, q offsetQuery, set kadm.TopicsSet) (map[topicPartition]kadm.ListedOffset, error) {
+	partitions := partitionsOf(set)
+	for began := time.Now(); ; {
+		listed, err := s.knownOffsets(ctx, q, set)
+		at := slices.IndexFunc(partitions, func(tp topicPartition) bool { return listed[tp].Err != nil })
+		if err != nil || at < 0 {
+			return listed, err
+		}
+		tp := partitions[at]
+		err = listed[tp].Err
+		moving := errors.Is(err, kerr.LeaderNotAvailable) || errors.Is(err, kerr.NotLeaderForPartition) || errors.Is(err, kerr.OffsetNotAvailable)
+		if !moving || time.Since(began) > s.timeout/2 || pause(ctx, 100*time.Millisecond) != nil {
+			return nil, explain(tp.Topic, fmt.Errorf("partition %d: %w", tp.Partition, err))
+		}
+	}
+}

@@ -1,0 +1,73 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+var errSilent = errors.New("the broker does not answer (--timeout waits longer)")
+
+// prober finds the brokers of a cluster that are frozen or cut off, so that requests to them fail at once instead of
+// each waiting for the timeout.
+type prober struct {
+	timeout time.Duration
+	silent  sync.Map // addresses whose probe is still unanswered
+}
+
+func (p *prober) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if _, silent := p.silent.Load(address); silent {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: errSilent} // on which the client tries another broker
+	}
+	return (&net.Dialer{Timeout: p.timeout}).DialContext(ctx, network, address)
+}
+
+// probe waits a tenth of the timeout for brokers among which there is a choice. Late ones are used once they answer.
+func (p *prober) probe(ctx context.Context, addresses []string) {
+	if len(addresses) < 2 {
+		return
+	}
+	var alive atomic.Bool
+	done, pending := make(chan struct{}, len(addresses)), 0
+	for _, address := range addresses {
+		if _, known := p.silent.LoadOrStore(address, true); !known {
+			pending++
+			go func() {
+				if p.answers(ctx, address) {
+					alive.Store(true)
+				}
+				p.silent.Delete(address)
+				done <- struct{}{}
+			}()
+		}
+	}
+	for pending > 0 {
+		select {
+		case <-done:
+			pending--
+		case <-time.After(p.timeout / 10):
+			if alive.Load() {
+				return
+			}
+		}
+	}
+}
+
+func (p *prober) answers(ctx context.Context, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, p.timeout)
+	defer cancel()
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return false
+	}
+	context.AfterFunc(ctx, func() { conn.Close() })
+	if _, err = conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 0)); err == nil {
+		_, err = conn.Read(make([]byte, 4096))
+	}
+	return err == nil
+}

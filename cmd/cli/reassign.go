@@ -1,0 +1,192 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"text/tabwriter"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/cmd/cli/placement"
+	"millrace/cmd/escape"
+)
+
+// move is the reassignment of one partition.
+type move struct {
+	topicPartition
+	From  []int32 `json:"from"`
+	To    []int32 `json:"to"`
+	Bytes int64   `json:"bytes"` // to be copied
+}
+
+// planner plans on top of the reassignments under way, so that an interrupted command can be repeated.
+type planner struct {
+	*placement.Plan
+	*clusterView
+	storage storage
+}
+
+func (s *session) planner(ctx context.Context) (*planner, error) {
+	v, err := s.currentView(ctx)
+	if err != nil {
+		return nil, err
+	}
+	st := s.storage(ctx, v)
+	var brokers []placement.Broker
+	for _, b := range v.brokers {
+		brokers = append(brokers, placement.Broker{ID: b.NodeID, Rack: deref(b.Rack), Open: st.open[b.NodeID]})
+	}
+	var partitions []placement.Partition
+	for _, p := range v.partitions {
+		partitions = append(partitions, placement.Partition{Topic: p.Topic, Replicas: p.target(), ISR: slices.Concat(p.ISR, p.ELR),
+			Bytes: st.bytes[replicaName{p.topicPartition, p.Leader}]})
+	}
+	return &planner{placement.New(brokers, partitions), v, st}, nil
+}
+
+// moves returns the planned and the running moves of the chosen partitions.
+func (pl *planner) moves(chosen func(partitionView) bool) ([]move, error) {
+	moves := []move{}
+	for i, p := range pl.partitions {
+		switch to := pl.Replicas(i); {
+		case !chosen(p) || !p.moving() && slices.Equal(to, p.Replicas):
+		case p.Leader < 0:
+			return nil, fmt.Errorf("%s is offline, and its last clean replica would be lost or cannot be copied: start its brokers %v, "+
+				"accept a loss with `millrace topic elect %s --unclean`, or delete the topic", p.label(), p.Replicas, p.Topic)
+		default:
+			moves = append(moves, move{p.topicPartition, p.origin(), to, pl.storage.toCopy(p, to)})
+		}
+	}
+	return moves, nil
+}
+
+func writeMoves(w *tabwriter.Writer, moves []move) {
+	if len(moves) > 0 {
+		fmt.Fprintln(w, "TOPIC\tPARTITION\tFROM\tTO\tCOPY")
+	}
+	var bytes int64
+	for _, m := range moves {
+		escape.Fprintf(w, "%s\t%d\t%v\t%v\t%s\n", m.Topic, m.Partition, m.From, m.To, size(m.Bytes))
+		bytes += m.Bytes
+	}
+	fmt.Fprintf(w, "%s to reassign, %s to copy\n", count(int64(len(moves)), "partition"), size(bytes))
+}
+
+// reassign starts moves and waits for their end.
+func (a *App) reassign(ctx context.Context, s *session, v *clusterView, moves []move, rate rateFlag) (err error) {
+	var before throttles
+	if rate > 0 {
+		if before, err = s.throttles(ctx, v); err != nil {
+			return err
+		}
+		err = s.setThrottles(ctx, before.with(v, moves, rate))
+	}
+	if err == nil {
+		err = s.startMoves(ctx, moves)
+	}
+	if err == nil {
+		err = a.awaitMoves(ctx, s, moves)
+	}
+	if rate > 0 {
+		err = cmp.Or(err, s.resetThrottles(ctx, before.permanent()))
+	}
+	if ctx.Err() != nil {
+		err = errors.New("interrupted")
+	}
+	if err != nil {
+		return fmt.Errorf("%w; moves that have begun go on: repeat the command to finish, or run `millrace cluster balance --cancel`", err)
+	}
+	return nil
+}
+
+// startMoves cancels the moves whose To is nil.
+func (s *session) startMoves(ctx context.Context, moves []move) error {
+	for chunk := range slices.Chunk(moves, resourcesMax) {
+		req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+		for _, m := range chunk {
+			if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != m.Topic {
+				req.Topics = append(req.Topics, kmsg.AlterPartitionAssignmentsRequestTopic{Topic: m.Topic})
+			}
+			t := &req.Topics[len(req.Topics)-1]
+			t.Partitions = append(t.Partitions, kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: m.Partition, Replicas: m.To})
+		}
+		resp, err := req.RequestWith(ctx, s)
+		if err == nil {
+			err = refusal(resp.ErrorCode, resp.ErrorMessage)
+		}
+		if err != nil {
+			return err
+		}
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				err := refusal(p.ErrorCode, p.ErrorMessage)
+				if err != nil && !errors.Is(err, kerr.NoReassignmentInProgress) && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+					return fmt.Errorf("reassign %s-%d: %w", t.Topic, p.Partition, err)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func (a *App) awaitMoves(ctx context.Context, s *session, moves []move) error {
+	targets := map[topicPartition][]int32{}
+	for _, m := range moves {
+		targets[m.topicPartition] = m.To
+	}
+	return a.await(ctx, func() (string, error) {
+		v, err := s.view(ctx)
+		if err != nil {
+			return "", err
+		}
+		st := s.storage(ctx, v)
+		left, bytes, obstacle := 0, int64(0), ""
+		for _, p := range v.partitions {
+			switch to := targets[p.topicPartition]; {
+			case to == nil:
+			case v.controller < 0:
+				return "waiting: " + errNoQuorum.Error(), nil
+			case !slices.Equal(to, p.target()):
+				return "", fmt.Errorf("the move of %s was cancelled or redirected by someone else", p.label())
+			case p.moving():
+				left, bytes = left+1, bytes+st.toCopy(p, to)
+				if down := slices.DeleteFunc(p.target(), v.up); len(down) > 0 {
+					obstacle = fmt.Sprintf("; broker %d is down", down[0])
+				} else if p.Leader < 0 {
+					obstacle = fmt.Sprintf("; %s is offline", p.label())
+				}
+			}
+		}
+		if left == 0 {
+			return "", nil
+		}
+		return fmt.Sprintf("reassigned %d of %s, %s left to copy%s", len(moves)-left, count(int64(len(moves)), "partition"), size(bytes), obstacle), nil
+	})
+}
+
+// await polls until look returns no line of progress. A terminal shows each line, a log one every ten seconds.
+func (a *App) await(ctx context.Context, look func() (string, error)) error {
+	if a.Terminal {
+		defer fmt.Fprint(a.Err, "\r\033[K")
+	}
+	for began, logged := time.Now(), (time.Time{}); ; {
+		line, err := look()
+		switch {
+		case err != nil || line == "":
+			return err
+		case a.Terminal:
+			fmt.Fprint(a.Err, "\r\033[K", escape.Line(line))
+		case time.Since(logged) >= 10*time.Second:
+			logged = time.Now()
+			fmt.Fprintln(a.Err, escape.Line(line))
+		}
+		if pause(ctx, min(50*time.Millisecond+time.Since(began)/50, 2*time.Second)) != nil {
+			return errors.New("interrupted; repeat the command to finish")
+		}
+	}
+}

@@ -1,0 +1,155 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// The configs of replication throttles (KIP-73).
+const (
+	leaderRate       = "leader.replication.throttled.rate"
+	followerRate     = "follower.replication.throttled.rate"
+	leaderReplicas   = "leader.replication.throttled.replicas"
+	followerReplicas = "follower.replication.throttled.replicas"
+)
+
+// rateFlag is --throttle in bytes per second; 0 if it is not given.
+type rateFlag int64
+
+func (r *rateFlag) add(cmd *cobra.Command) {
+	cmd.Flags().Var(r, "throttle", "bytes per second, like 50MB, that each broker may send and receive for new replicas; removed afterwards")
+}
+
+func (r *rateFlag) Type() string   { return "rate" }
+func (r *rateFlag) String() string { return fmt.Sprint(int64(*r)) }
+func (r *rateFlag) Set(text string) error {
+	n, err := parseSize(strings.TrimSuffix(text, "/s"))
+	*r = rateFlag(n)
+	return err
+}
+
+// throttles are values of these configs on single topics and brokers. An empty value is not set.
+type throttles map[throttleKey]string
+
+type throttleKey struct {
+	kind        kmsg.ConfigResourceType
+	owner, name string
+}
+
+func (s *session) throttles(ctx context.Context, v *clusterView) (throttles, error) {
+	found := throttles{}
+	read := func(kind kmsg.ConfigResourceType, source kmsg.ConfigSource, owners []string, names ...string) error {
+		return s.eachConfig(ctx, kind, owners, names, func(owner string, c kmsg.DescribeConfigsResponseResourceConfig) {
+			if c.Source == source {
+				found[throttleKey{kind, owner, c.Name}] = deref(c.Value)
+			}
+		})
+	}
+	var brokers []string
+	for _, b := range v.brokers {
+		brokers = append(brokers, fmt.Sprint(b.NodeID))
+	}
+	return found, cmp.Or(read(kmsg.ConfigResourceTypeTopic, kmsg.ConfigSourceDynamicTopicConfig, v.topics, leaderReplicas, followerReplicas),
+		read(kmsg.ConfigResourceTypeBroker, kmsg.ConfigSourceDynamicBrokerConfig, brokers, leaderRate, followerRate))
+}
+
+// permanent returns the throttles that are to outlast a reassignment. A list of single replicas is the mark of an earlier
+// reassignment, to which the brokers' rates then belong too.
+func (t throttles) permanent() throttles {
+	kept := maps.Clone(t)
+	maps.DeleteFunc(kept, func(k throttleKey, value string) bool { return k.kind == kmsg.ConfigResourceTypeTopic && value != "*" })
+	if len(kept) < len(t) {
+		maps.DeleteFunc(kept, func(k throttleKey, _ string) bool { return k.kind == kmsg.ConfigResourceTypeBroker })
+	}
+	return kept
+}
+
+// with returns the changes that add moves to these throttles.
+func (t throttles) with(v *clusterView, moves []move, rate rateFlag) throttles {
+	changes, lists := throttles{}, map[throttleKey][]string{}
+	for _, m := range moves {
+		added := except(m.To, m.From...)
+		if len(added) == 0 {
+			continue
+		}
+		for name, ids := range map[string][]int32{leaderReplicas: slices.Concat(m.From, added), followerReplicas: added} {
+			key := throttleKey{kmsg.ConfigResourceTypeTopic, m.Topic, name}
+			for _, id := range ids {
+				lists[key] = append(lists[key], fmt.Sprintf("%d:%d", m.Partition, id))
+				if v.registered(id) {
+					changes[throttleKey{kmsg.ConfigResourceTypeBroker, fmt.Sprint(id), leaderRate}] = rate.String()
+					changes[throttleKey{kmsg.ConfigResourceTypeBroker, fmt.Sprint(id), followerRate}] = rate.String()
+				}
+			}
+		}
+	}
+	for key, list := range lists {
+		if t[key] != "" {
+			list = append(list, strings.Split(t[key], ",")...)
+		}
+		slices.Sort(list)
+		if changes[key] = strings.Join(slices.Compact(list), ","); t[key] == "*" || len(changes[key]) > math.MaxInt16 {
+			changes[key] = "*"
+		}
+	}
+	return changes
+}
+
+func (s *session) setThrottles(ctx context.Context, changes throttles) error {
+	resources := map[throttleKey]kmsg.IncrementalAlterConfigsRequestResource{}
+	for key, value := range changes {
+		c := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key.name, Op: kmsg.IncrementalAlterConfigOpDelete}
+		if value != "" {
+			c.Op, c.Value = kmsg.IncrementalAlterConfigOpSet, &value
+		}
+		key.name = ""
+		resources[key] = kmsg.IncrementalAlterConfigsRequestResource{ResourceType: key.kind, ResourceName: key.owner, Configs: append(resources[key].Configs, c)}
+	}
+	for chunk := range slices.Chunk(slices.Collect(maps.Values(resources)), resourcesMax) {
+		resp, err := (&kmsg.IncrementalAlterConfigsRequest{Resources: chunk}).RequestWith(ctx, s)
+		if err != nil {
+			return err
+		}
+		for _, r := range resp.Resources {
+			if err := refusal(r.ErrorCode, r.ErrorMessage); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+				return fmt.Errorf("throttle of %s: %w", r.ResourceName, err)
+			}
+		}
+	}
+	return nil
+}
+
+// resetThrottles goes back to the permanent throttles, except for those that a reassignment still needs.
+func (s *session) resetThrottles(ctx context.Context, permanent throttles) error {
+	v, err := s.view(ctx)
+	if err != nil {
+		return err
+	}
+	current, err := s.throttles(ctx, v)
+	if err != nil {
+		return err
+	}
+	needed := map[string]bool{}
+	for _, p := range v.partitions {
+		if p.moving() && current[throttleKey{kmsg.ConfigResourceTypeTopic, p.Topic, leaderReplicas}] != "" {
+			needed[p.Topic] = true
+		}
+	}
+	changes := throttles{}
+	for key, value := range current {
+		if value != permanent[key] && (len(needed) == 0 || key.kind == kmsg.ConfigResourceTypeTopic && !needed[key.owner]) {
+			changes[key] = permanent[key]
+		}
+	}
+	return s.setThrottles(ctx, changes)
+}
