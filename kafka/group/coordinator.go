@@ -252,7 +252,7 @@ func (c *Coordinator) DeleteTopic(topic model.TopicID) {
 
 // SweepTopics forgets the offsets of topics that are no more: those deleted while nobody coordinated.
 func (c *Coordinator) SweepTopics(exists func(model.TopicID) bool) {
-	for _, id := range c.store.topicsKept() {
+	for _, id := range c.store.TopicsKept() {
 		if !exists(id) {
 			c.DeleteTopic(id)
 		}

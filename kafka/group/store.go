@@ -310,8 +310,8 @@ func (s *Store) idsLocked() []string {
 	return ids
 }
 
-// topicsKept returns the topics that any group has offsets of.
-func (s *Store) topicsKept() []model.TopicID {
+// TopicsKept returns the topics that any group has offsets of.
+func (s *Store) TopicsKept() []model.TopicID {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	kept := map[model.TopicID]bool{}

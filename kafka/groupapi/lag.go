@@ -10,9 +10,10 @@ type GroupLag struct {
 	Records      int64 // from there to the high watermark, at least 0
 }
 
-// GroupLags returns the lag of every committed offset of partitions that are here, by group, topic and partition.
-// It costs a look at each.
+// GroupLags returns the lag of every committed offset by group, topic and partition. Partitions of which no replica
+// has reported are left out, here and below.
 func (s *Service) GroupLags() []GroupLag {
+	s.refreshWatermarks()
 	var list []GroupLag
 	for _, id := range s.o.Groups.IDs() {
 		list = s.appendGroupLags(list, id)
@@ -21,19 +22,21 @@ func (s *Service) GroupLags() []GroupLag {
 }
 
 // GroupLagsOf returns the lags of one group, by topic and partition.
-func (s *Service) GroupLagsOf(id string) []GroupLag { return s.appendGroupLags(nil, id) }
+func (s *Service) GroupLagsOf(id string) []GroupLag {
+	s.refreshWatermarks()
+	return s.appendGroupLags(nil, id)
+}
 
-// GroupLagSum returns how many offsets a group has committed of partitions that are here, and the sums of their lags and
-// of the offsets.
+// GroupLagSum returns how many offsets a group has committed, and the sums of their lags and of the offsets.
 func (s *Service) GroupLagSum(id string) (offsets int, lag, committed int64) {
-	image := s.node.Image()
+	s.refreshWatermarks()
 	s.o.Groups.EachOffset(id, func(topic model.TopicID, partition int32, offset int64) {
-		sh := s.node.Replica(topic, partition)
-		if sh == nil || image.TopicByID(topic) == nil {
+		high, known := s.highWatermark(model.ShardID{Topic: topic, Partition: partition})
+		if !known {
 			return
 		}
 		offsets++
-		lag += max(sh.State().HighWatermark-offset, 0)
+		lag += max(high-offset, 0)
 		committed += offset
 	})
 	return offsets, lag, committed
@@ -46,9 +49,9 @@ func (s *Service) appendGroupLags(list []GroupLag, id string) []GroupLag {
 		if topic == nil {
 			continue
 		}
-		if sh := s.node.Replica(o.Topic, o.Partition); sh != nil {
+		if high, known := s.highWatermark(model.ShardID{Topic: o.Topic, Partition: o.Partition}); known {
 			list = append(list, GroupLag{Group: id, Topic: topic.Name, Partition: o.Partition, Offset: o.Offset.Offset,
-				Records: max(sh.State().HighWatermark-o.Offset.Offset, 0)})
+				Records: max(high-o.Offset.Offset, 0)})
 		}
 	}
 	return list

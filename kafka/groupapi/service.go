@@ -20,6 +20,7 @@ import (
 	"millrace/kafka/group/consumer"
 	"millrace/meta/cluster"
 	"millrace/node"
+	"millrace/node/control"
 )
 
 // Service drives the coordinator: one goroutine owns it, takes what is asked of it in order, and has its changes
@@ -40,6 +41,8 @@ type Service struct {
 	stop    context.CancelFunc
 	done    chan struct{} // closed when the goroutine has ended
 	regexes regexResolver
+
+	watermarks watermarks
 }
 
 // Start runs the coordinator, whenever this node leads Raft, until Stop. ctx bounds its proposals.
@@ -48,7 +51,12 @@ func Start(ctx context.Context, o Options) *Service {
 		wake: make(chan struct{}, 1), done: make(chan struct{})}
 	s.regexes.groups = s
 	s.running, s.stop = context.WithCancel(context.Background())
-	if !o.Node.Clustered() {
+	if o.Node.Clustered() {
+		s.watermarks.reports = make(map[int32]*watermarkReport)
+		control.Answer(o.Node.Control, watermarksQuery, s.localWatermarks)
+		answerView(s, summariesQuery, summariesOf)
+		answerView(s, membersQuery, membersOf)
+	} else {
 		s.tenure = s.running
 	}
 	go s.serve()
@@ -138,6 +146,7 @@ func (s *Service) Stop() {
 	s.stop()
 	<-s.done
 	s.regexes.running.Wait()
+	s.watermarks.wait()
 }
 
 func (s *Service) coordinatesLocked() bool { return s.tenure != nil && s.tenure.Err() == nil }

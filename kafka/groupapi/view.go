@@ -1,12 +1,24 @@
 package groupapi
 
 import (
+	"context"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/kafka/group"
+	"millrace/node/control"
+)
+
+const (
+	summariesQuery = "group summaries"
+	membersQuery   = "group members"
+
+	// viewWait bounds the wait for another node, so that the admin page works while one is frozen.
+	viewWait = 150 * time.Millisecond
 )
 
 // GroupMember is one member of a group, for those who watch.
@@ -42,41 +54,90 @@ func (s *Service) GroupMetrics() (m group.Metrics, ok bool) {
 	return askGroups(s, (*group.Coordinator).Metrics)
 }
 
-// GroupSummaries lists the groups by id, and tells whether this broker coordinates any now. It waits for the
-// coordinator's turn.
-func (s *Service) GroupSummaries() (list []group.Summary, ok bool) {
-	return askGroups(s, (*group.Coordinator).Summaries)
+// A view reads the coordinator's memory. The group id travels as bytes, because JSON would alter invalid UTF-8.
+type view[T any] func(c *group.Coordinator, id string) T
+
+func answerView[T any](s *Service, query string, read view[T]) {
+	control.Answer(s.node.Control, query, func(_ context.Context, id []byte) (T, error) {
+		answer, ok := askGroups(s, func(c *group.Coordinator) T { return read(c, string(id)) })
+		if !ok {
+			return answer, kerr.NotCoordinator
+		}
+		return answer, nil
+	})
 }
 
-// GroupMembers lists the members of a group of either kind by id, none where there is no such group. It waits for the
-// coordinator's turn.
+// show returns a view from the coordinator, wherever it runs. If that does not answer, current is false and the view comes
+// from this node's store, which lacks only rebalances under way and what this node has missed.
+func show[T any](s *Service, query string, read view[T], id string) (answer T, current bool) {
+	answer, current = askGroups(s, func(c *group.Coordinator) T { return read(c, id) })
+	if current || !s.node.Clustered() {
+		return answer, current
+	}
+	ctx, cancel := context.WithTimeout(s.running, viewWait)
+	defer cancel()
+	if at := s.node.ControllerID(); at >= 0 && s.node.Control.Ask(ctx, at, query, []byte(id), &answer) == nil {
+		return answer, true
+	}
+	o := s.groupOptions(&groupTopics{image: s.node.Image()})
+	o.Resolve, o.SetAside = func(string, []string) {}, func(string, string, time.Duration) {}
+	return read(group.New(o, s.o.Groups, s.now()), id), false
+}
+
+// GroupSummaries lists the cluster's groups by id. If the coordinator does not answer, current is false and the list is
+// what this node has stored.
+func (s *Service) GroupSummaries() (list []group.Summary, current bool) {
+	found, current := show(s, summariesQuery, summariesOf, "")
+	for _, g := range found {
+		g.Summary.ID = string(g.ID)
+		list = append(list, g.Summary)
+	}
+	return list, current
+}
+
+// summary is a group.Summary whose id survives JSON.
+type summary struct {
+	group.Summary
+	ID []byte
+}
+
+func summariesOf(c *group.Coordinator, _ string) (list []summary) {
+	for _, g := range c.Summaries() {
+		list = append(list, summary{g, []byte(g.ID)})
+	}
+	return list
+}
+
+// GroupMembers lists the members of a group of either protocol by id, from the same source as GroupSummaries.
 func (s *Service) GroupMembers(id string) []GroupMember {
-	list, _ := askGroups(s, func(c *group.Coordinator) (list []GroupMember) {
-		for _, m := range c.ConsumerDescribe(id).Members {
-			out := GroupMember{ID: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost}
-			if m.InstanceID != nil {
-				out.InstanceID = *m.InstanceID
-			}
-			for _, t := range m.Assignment.TopicPartitions {
+	list, _ := show(s, membersQuery, membersOf, id)
+	slices.SortFunc(list, func(a, b GroupMember) int { return strings.Compare(a.ID, b.ID) })
+	return list
+}
+
+func membersOf(c *group.Coordinator, id string) (list []GroupMember) {
+	for _, m := range c.ConsumerDescribe(id).Members {
+		out := GroupMember{ID: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost}
+		if m.InstanceID != nil {
+			out.InstanceID = *m.InstanceID
+		}
+		for _, t := range m.Assignment.TopicPartitions {
+			out.Assigned = append(out.Assigned, GroupAssigned{t.Topic, t.Partitions})
+		}
+		list = append(list, out)
+	}
+	for _, m := range c.Describe(id, 6).Members {
+		out := GroupMember{ID: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost}
+		if m.InstanceID != nil {
+			out.InstanceID = *m.InstanceID
+		}
+		var assigned kmsg.ConsumerMemberAssignment
+		if assigned.ReadFrom(m.MemberAssignment) == nil { // the members' own affair: it may hold anything
+			for _, t := range assigned.Topics {
 				out.Assigned = append(out.Assigned, GroupAssigned{t.Topic, t.Partitions})
 			}
-			list = append(list, out)
 		}
-		for _, m := range c.Describe(id, 6).Members {
-			out := GroupMember{ID: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost}
-			if m.InstanceID != nil {
-				out.InstanceID = *m.InstanceID
-			}
-			var assigned kmsg.ConsumerMemberAssignment
-			if assigned.ReadFrom(m.MemberAssignment) == nil { // the members' own affair: it may hold anything
-				for _, t := range assigned.Topics {
-					out.Assigned = append(out.Assigned, GroupAssigned{t.Topic, t.Partitions})
-				}
-			}
-			list = append(list, out)
-		}
-		return list
-	})
-	slices.SortFunc(list, func(a, b GroupMember) int { return strings.Compare(a.ID, b.ID) })
+		list = append(list, out)
+	}
 	return list
 }

@@ -1,0 +1,144 @@
+package groupapi
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"millrace/engine/model"
+)
+
+const (
+	watermarksQuery = "group watermarks"
+	watermarksAge   = time.Second // after which a broker is asked again
+)
+
+// watermarks caches the high watermarks that other brokers reported, for consumer lag. The last report of a broker that is
+// down stays in use.
+type watermarks struct {
+	queries sync.WaitGroup
+
+	mu      sync.Mutex
+	reports map[int32]*watermarkReport // by broker
+}
+
+type watermarkReport struct {
+	asked    time.Time
+	answered chan struct{}           // closed when the last query has ended
+	high     map[model.ShardID]int64 // replaced, never changed
+}
+
+// topicWatermarks is one topic in the response to watermarksQuery.
+type topicWatermarks struct {
+	Topic [16]byte
+	High  map[int32]int64 // by partition
+}
+
+// localWatermarks reports this broker's replicas of the topics that have committed offsets.
+func (s *Service) localWatermarks(context.Context, struct{}) (list []topicWatermarks, _ error) {
+	for _, id := range s.o.Groups.TopicsKept() {
+		topic, high := s.node.Image().TopicByID(id), map[int32]int64{}
+		for i := int32(0); topic != nil && topic.Partition(i) != nil; i++ {
+			if shard := s.node.Replica(id, i); shard != nil {
+				high[i] = shard.State().HighWatermark
+			}
+		}
+		list = append(list, topicWatermarks{id, high})
+	}
+	return list, nil
+}
+
+// refreshWatermarks asks the live brokers whose reports are old, and waits for viewWait at most. Late responses serve the
+// next caller.
+func (s *Service) refreshWatermarks() {
+	for _, r := range s.askForWatermarks() {
+		if left := viewWait - time.Since(r.asked); left > 0 {
+			select {
+			case <-r.answered:
+			case <-time.After(left):
+			}
+		}
+	}
+}
+
+func (s *Service) askForWatermarks() (reports []watermarkReport) {
+	w := &s.watermarks
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !s.node.Clustered() || s.running.Err() != nil {
+		return nil
+	}
+	for _, b := range s.node.Image().Brokers() {
+		if b.NodeID == s.node.ID || b.Fenced {
+			continue
+		}
+		if w.reports[b.NodeID] == nil {
+			w.reports[b.NodeID] = new(watermarkReport)
+		}
+		r := w.reports[b.NodeID]
+		if time.Since(r.asked) > watermarksAge {
+			answered := make(chan struct{})
+			r.asked, r.answered = time.Now(), answered
+			w.queries.Go(func() {
+				defer close(answered)
+				s.updateReport(b.NodeID, r)
+			})
+		}
+		reports = append(reports, *r)
+	}
+	return reports
+}
+
+func (s *Service) updateReport(broker int32, r *watermarkReport) {
+	var list []topicWatermarks
+	if s.node.Control.Ask(s.running, broker, watermarksQuery, struct{}{}, &list) != nil {
+		return
+	}
+	high := map[model.ShardID]int64{}
+	for _, t := range list {
+		for partition, offset := range t.High {
+			high[model.ShardID{Topic: t.Topic, Partition: partition}] = offset
+		}
+	}
+	s.watermarks.mu.Lock()
+	defer s.watermarks.mu.Unlock()
+	r.high = high
+}
+
+// highWatermark returns the leader's high watermark or, if that is not known, the highest of the other replicas.
+func (s *Service) highWatermark(id model.ShardID) (high int64, known bool) {
+	_, p := s.node.Image().Partition(id)
+	if p == nil {
+		return 0, false
+	}
+	for _, broker := range p.Replicas {
+		if offset, ok := s.watermarkAt(broker, id); ok && broker == p.Leader {
+			return offset, true
+		} else if ok {
+			high, known = max(high, offset), true
+		}
+	}
+	return high, known
+}
+
+func (s *Service) watermarkAt(broker int32, id model.ShardID) (high int64, known bool) {
+	if broker == s.node.ID {
+		if shard := s.node.Replica(id.Topic, id.Partition); shard != nil {
+			return shard.State().HighWatermark, true
+		}
+	}
+	s.watermarks.mu.Lock()
+	defer s.watermarks.mu.Unlock()
+	if r := s.watermarks.reports[broker]; r != nil {
+		high, known = r.high[id]
+	}
+	return high, known
+}
+
+// wait returns when the queries of a stopped service have ended.
+func (w *watermarks) wait() {
+	w.mu.Lock() // no query starts after this
+	clear(w.reports)
+	w.mu.Unlock()
+	w.queries.Wait()
+}
