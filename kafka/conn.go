@@ -30,6 +30,7 @@ type conn struct {
 	polls      *fetchRequest      // long polls of this connection, a list by fetchRequest.connNext
 	client     *node.ClientCounts // nil before the first request
 	quota      *quota.Client      // nil while there are no quotas
+	first      firstBatches       // only in a cluster; a worker that appends for the connection borrows it
 }
 
 // exchange is a netio exchange with its parsed header. Exchanges are pooled per loop.

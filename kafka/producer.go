@@ -98,7 +98,11 @@ func (c *producer) partition(p *produceRequest) bool {
 	if p.work += partitionWork; c.loop != nil && p.work > loopWorkMax {
 		return false
 	}
-	if t := &p.topics[len(p.topics)-1]; s.code == errcode.None {
+	t, first := &p.topics[len(p.topics)-1], &p.e.conn.first
+	if first.refused != nil && s.code == errcode.None {
+		s.code = first.refusal(p.ref(t), s.partition, records, p.e.Received)
+	}
+	if s.code == errcode.None {
 		to, err := c.lookup.Partition(p.ref(t), s.partition)
 		if s.code = errcode.Of(err); err == nil && !c.append(p, &s, to, records) {
 			return false
@@ -106,6 +110,9 @@ func (c *producer) partition(p *produceRequest) bool {
 		if err != nil && c.loop != nil && c.server.partitionCatchUp.needed(p.e) {
 			p.catchesUp = true
 			return false
+		}
+		if s.code != errcode.None && c.server.node.Clustered() {
+			first.note(p.ref(t), &s, records)
 		}
 	}
 	if c.loop == nil {

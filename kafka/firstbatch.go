@@ -1,0 +1,76 @@
+package kafka
+
+import (
+	"encoding/binary"
+	"hash/crc32"
+	"time"
+
+	"millrace/engine/model"
+	"millrace/kafka/errcode"
+	"millrace/node"
+)
+
+const (
+	// firstBatchHold covers the requests that were in flight behind a refused one. It must end, because the retry may
+	// succeed at another leader.
+	firstBatchHold  = time.Second
+	firstBatchesMax = 1024 // per connection; further ones are not remembered
+)
+
+// firstBatches remembers, for one connection, the first batches of idempotent producers that were refused because this
+// broker could not take the partition's records yet. A shard accepts any sequence from a producer that it does not know. If
+// it took the second batch a moment later, the retry of the first would be out of order for good.
+type firstBatches struct {
+	refused map[producerPartition]refusedBatch
+	until   time.Time // the latest of theirs
+}
+
+type refusedBatch struct {
+	code  int16
+	until time.Time
+}
+
+type producerPartition struct {
+	producer  int64
+	topicID   model.TopicID
+	topicName uint32 // a hash: a collision costs one retry
+	partition int32
+}
+
+// producerOf reads a batch header that has not been validated. The sequence is negative unless the batch is idempotent.
+func producerOf(topic node.TopicRef, partition int32, batch []byte) (key producerPartition, sequence int32) {
+	const producerAt, sequenceAt, nameBytesMax = 43, 53, 249
+	if len(batch) < sequenceAt+4 || len(topic.Name) > nameBytesMax {
+		return key, -1
+	}
+	key = producerPartition{int64(binary.BigEndian.Uint64(batch[producerAt:])), topic.ID, crc32.ChecksumIEEE(topic.Name), partition}
+	if key.producer < 0 {
+		return key, -1
+	}
+	return key, int32(binary.BigEndian.Uint32(batch[sequenceAt:]))
+}
+
+// note records the refusal of a batch.
+func (f *firstBatches) note(topic node.TopicRef, s *produceSlot, batch []byte) {
+	key, sequence := producerOf(topic, s.partition, batch)
+	if sequence != 0 || len(f.refused) >= firstBatchesMax || !mayBeStale(s.code) && s.code != errcode.NotEnoughReplicas {
+		return
+	}
+	if f.refused == nil {
+		f.refused = make(map[producerPartition]refusedBatch)
+	}
+	f.until = time.Now().Add(firstBatchHold)
+	f.refused[key] = refusedBatch{s.code, f.until}
+}
+
+// refusal returns the code for a batch that would overtake a refused first one, or None.
+func (f *firstBatches) refusal(topic node.TopicRef, partition int32, batch []byte, received time.Time) int16 {
+	if received.After(f.until) {
+		f.refused = nil
+	}
+	key, sequence := producerOf(topic, partition, batch)
+	if sequence == 0 || received.After(f.refused[key].until) {
+		delete(f.refused, key)
+	}
+	return f.refused[key].code
+}
