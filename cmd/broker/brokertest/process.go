@@ -205,28 +205,30 @@ func (b *Broker) spawn(binary string, flags ...string) error {
 	return nil
 }
 
-func (b *Broker) awaitReady() error {
+// Ready reports whether /readyz says so now.
+func (b *Broker) Ready() bool {
 	client := http.Client{Timeout: time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+	resp, err := client.Get("http://" + b.AdminAddr + "/readyz")
+	if err != nil {
+		return false
+	}
+	resp.Body.Close()
+	return resp.StatusCode == http.StatusOK
+}
+
+func (b *Broker) awaitReady() error {
 	deadline := time.After(Patience)
-	poll := time.NewTicker(5 * time.Millisecond)
-	defer poll.Stop()
-	for {
-		resp, err := client.Get("http://" + b.AdminAddr + "/readyz")
-		if err == nil {
-			resp.Body.Close()
-			if resp.StatusCode == http.StatusOK {
-				return nil
-			}
-		}
+	for wait := 5 * time.Millisecond; !b.Ready(); wait = min(wait+time.Millisecond, 50*time.Millisecond) {
 		select {
 		case <-b.process.ended:
 			return fmt.Errorf("the broker ended before it was ready:\n%s", b.LogTail(4000))
 		case <-deadline:
 			b.End()
 			return fmt.Errorf("the broker was not ready within %v:\n%s", Patience, b.LogTail(4000))
-		case <-poll.C:
+		case <-time.After(wait):
 		}
 	}
+	return nil
 }
 
 // Alive says whether the process runs (a broker from outside always does).

@@ -1,0 +1,231 @@
+package clustertest
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/cmd/broker/brokertest"
+)
+
+// workload is the clients of one topic. All they see goes into the history.
+type workload struct {
+	*history
+	l        *lab
+	topic    brokertest.Topic
+	replicas [][]int32                 // by partition
+	consumed map[string][]atomic.Int64 // by group and partition: all offsets below were delivered
+
+	clients       []*kgo.Client
+	producers     []*kgo.Client
+	producing     sync.WaitGroup
+	reading       sync.WaitGroup
+	stopProducing context.CancelFunc
+	close         func()
+}
+
+// startWorkload creates a topic in which each node leads two partitions, and starts the clients.
+func (l *lab) startWorkload() *workload {
+	w := &workload{history: newHistory(), l: l, consumed: map[string][]atomic.Int64{}}
+	nodes := int32(len(l.Nodes))
+	for i := range nodes {
+		a, b, c := i+1, (i+1)%nodes+1, (i+2)%nodes+1
+		w.replicas = append(w.replicas, []int32{a, b, c}, []int32{a, c, b})
+	}
+	w.topic = l.NewTopic(l.t, map[string]string{"min.insync.replicas": "2", "segment.bytes": "1048576",
+		"file.delete.delay.ms": "0", "message.timestamp.after.max.ms": "86400000"}, w.replicas...)
+	ctx, cancel := context.WithCancel(l.t.Context())
+	producing, stopProducing := context.WithCancel(ctx)
+	w.stopProducing = stopProducing
+	w.close = func() {
+		cancel()
+		w.producing.Wait()
+		w.reading.Wait()
+		for _, client := range w.clients {
+			client.Close()
+		}
+	}
+	for i, g := range []guarantee{exactlyOnce, exactlyOnce, atLeastOnce, bestEffort} {
+		w.startProducer(producing, recordID{Producer: uint8(i), Guarantee: g})
+	}
+	w.startGroup(ctx, "classic", kgo.WithContext(ctx))
+	w.startGroup(ctx, "consumer", kgo.WithContext(ctx), kgo.ServerSideBalancer())
+	w.startCommitter(ctx)
+	for _, n := range l.Nodes {
+		w.startObserver(ctx, n)
+	}
+	return w
+}
+
+func (w *workload) client(options ...kgo.Opt) *kgo.Client {
+	client, err := kgo.NewClient(append([]kgo.Opt{
+		kgo.SeedBrokers(w.l.Addrs()...), kgo.MetadataMinAge(200 * time.Millisecond), kgo.RequestTimeoutOverhead(time.Second),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
+	}, options...)...)
+	w.l.check(err)
+	w.clients = append(w.clients, client)
+	return client
+}
+
+// direct returns a way to send requests to one node, without retries.
+func (w *workload) direct(n *brokertest.Node) *kgo.Broker {
+	return w.client(kgo.SeedBrokers(n.Addr)).SeedBrokers()[0]
+}
+
+func repeatUntilDone(ctx context.Context, owner *sync.WaitGroup, pause time.Duration, step func()) {
+	owner.Go(func() {
+		for ; ctx.Err() == nil; time.Sleep(pause) {
+			step()
+		}
+	})
+}
+
+// value repeats the id, so that a reader can verify every byte.
+func (id recordID) value() []byte {
+	return bytes.Repeat(binary.BigEndian.AppendUint32([]byte{id.Producer, byte(id.Guarantee)}, id.Number), 1+int(id.Number%100))
+}
+
+func (w *workload) readValue(by string, at logSlot, value []byte) (id recordID) {
+	if _, err := binary.Decode(value, binary.BigEndian, &id); err != nil || !bytes.Equal(value, id.value()) {
+		w.report("corrupt", "%+v is %.30x for %s", at, value, by)
+	}
+	w.read(by, at, id)
+	return id
+}
+
+func (w *workload) startProducer(ctx context.Context, next recordID) {
+	options := []kgo.Opt{
+		kgo.DefaultProduceTopic(w.topic.Name), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(time.Millisecond),
+		kgo.ProduceRequestTimeout(2 * time.Second), kgo.UnknownTopicRetries(-1), kgo.StopProducerOnDataLossDetected(),
+	}
+	if next.Guarantee != exactlyOnce {
+		options = append(options, kgo.DisableIdempotentWrite())
+	}
+	if next.Guarantee == bestEffort {
+		options = append(options, kgo.RequiredAcks(kgo.LeaderAck()))
+	}
+	client := w.client(options...)
+	w.producers = append(w.producers, client)
+	repeatUntilDone(ctx, &w.producing, 40*time.Millisecond, func() {
+		partition := rand.Int32N(int32(len(w.replicas)))
+		for range 1 + rand.IntN(10) {
+			next.Number++
+			id := next
+			client.TryProduce(context.Background(), &kgo.Record{Partition: partition, Value: id.value()}, func(r *kgo.Record, err error) {
+				if err == nil {
+					w.ack(logSlot{partition, r.Offset}, id)
+				} else if !errors.Is(err, kgo.ErrMaxBuffered) {
+					w.report("producer gave up", "%+v for partition %d: %v", id, partition, err)
+				}
+			})
+		}
+	})
+}
+
+func (w *workload) startGroup(ctx context.Context, protocol string, options ...kgo.Opt) {
+	by, next := "the "+protocol+" group", make([]atomic.Int64, len(w.replicas))
+	w.consumed[by] = next
+	client := w.client(append(options, kgo.ConsumerGroup(w.topic.Name+protocol), kgo.ConsumeTopics(w.topic.Name),
+		kgo.AutoCommitInterval(time.Second), kgo.FetchMaxWait(time.Second), kgo.SessionTimeout(10*time.Second), kgo.RebalanceTimeout(10*time.Second))...)
+	repeatUntilDone(ctx, &w.reading, 200*time.Millisecond, func() {
+		fetches := client.PollFetches(ctx)
+		fetches.EachError(func(_ string, _ int32, err error) {
+			if _, ok := errors.AsType[*kgo.ErrDataLoss](err); ok {
+				w.report("lost", "%s: %v", by, err)
+			}
+		})
+		fetches.EachRecord(func(r *kgo.Record) {
+			w.readValue(by, logSlot{r.Partition, r.Offset}, r.Value)
+			want := next[r.Partition].Load()
+			if r.Offset > want {
+				w.report("skipped", "%s got offset %d of partition %d and never %d", by, r.Offset, r.Partition, want)
+			}
+			next[r.Partition].Store(max(want, r.Offset+1))
+		})
+	})
+}
+
+// startCommitter commits rising offsets for a group that is named like the topic, at whichever node takes them.
+func (w *workload) startCommitter(ctx context.Context) {
+	var nodes []*kgo.Broker
+	for _, n := range w.l.Nodes {
+		nodes = append(nodes, w.direct(n))
+	}
+	at, offset := 0, int64(0)
+	repeatUntilDone(ctx, &w.reading, 100*time.Millisecond, func() {
+		offset++
+		req := kmsg.NewPtrOffsetCommitRequest()
+		req.Group = w.topic.Name
+		req.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: w.topic.Name, TopicID: w.topic.ID,
+			Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset, LeaderEpoch: -1}}}}
+		resp, err := req.RequestWith(ctx, nodes[at])
+		ok := err == nil && resp.Topics[0].Partitions[0].ErrorCode == 0
+		if w.commit(offset, ok); !ok {
+			at = (at + 1) % len(nodes)
+		}
+	})
+}
+
+// startObserver asks one node for records and offsets, whatever its role. It may refuse, but what it answers must be true.
+func (w *workload) startObserver(ctx context.Context, n *brokertest.Node) {
+	by, node := fmt.Sprint("node ", n.ID), w.direct(n)
+	from := make([]brokertest.FetchFrom, len(w.replicas))
+	latest := brokertest.ListOffsetsRequest(w.topic, 0, -1)
+	for p := 1; p < len(from); p++ {
+		asked := latest.Topics[0].Partitions[0]
+		from[p].Partition, asked.Partition = int32(p), int32(p)
+		latest.Topics[0].Partitions = append(latest.Topics[0].Partitions, asked)
+	}
+	commits := kmsg.NewPtrOffsetFetchRequest()
+	commits.Groups = []kmsg.OffsetFetchRequestGroup{{Group: w.topic.Name, MemberEpoch: -1,
+		Topics: []kmsg.OffsetFetchRequestGroupTopic{{Topic: w.topic.Name, TopicID: w.topic.ID, Partitions: []int32{0}}}}}
+	repeatUntilDone(ctx, &w.reading, 150*time.Millisecond, func() {
+		before := w.mark()
+		if resp, err := commits.RequestWith(ctx, node); err == nil && resp.Groups[0].ErrorCode == 0 {
+			if p := resp.Groups[0].Topics[0].Partitions[0]; p.ErrorCode == 0 {
+				w.fetchedCommit(by, before, p.Offset)
+			}
+		}
+		if resp, err := latest.RequestWith(ctx, node); err == nil {
+			for _, p := range resp.Topics[0].Partitions {
+				// A leader without a controller, which is not ready, may be out of date for up to a session timeout.
+				if p.ErrorCode == 0 && p.Offset < before.ends[p.Partition] && n.Ready() {
+					w.listedLatest(by, before, logSlot{p.Partition, p.Offset})
+				}
+			}
+		}
+		if resp, err := brokertest.FetchRequest(12, 0, w.topic, from...).RequestWith(ctx, node); err == nil && len(resp.Topics) == 1 {
+			for _, p := range resp.Topics[0].Partitions {
+				from[p.Partition].Offset += int64(len(w.readFetched(by, p, from[p.Partition].Offset)))
+			}
+		}
+	})
+}
+
+// readFetched returns the records of a fetch from an offset on.
+func (w *workload) readFetched(by string, p kmsg.FetchResponseTopicPartition, from int64) (ids []recordID) {
+	batches, err := brokertest.DecodeBatches(p.RecordBatches)
+	if err != nil {
+		w.report("corrupt", "partition %d from %d at %s: %v", p.Partition, from, by, err)
+	}
+	for _, batch := range batches {
+		for _, r := range batch.Records {
+			if want := from + int64(len(ids)); r.Offset == want {
+				ids = append(ids, w.readValue(by, logSlot{p.Partition, r.Offset}, r.Value))
+			} else if r.Offset > want {
+				w.report("skipped", "%s served offset %d of partition %d in place of %d", by, r.Offset, p.Partition, want)
+				return ids
+			}
+		}
+	}
+	return ids
+}

@@ -1,0 +1,102 @@
+package clustertest
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/cmd/broker/brokertest"
+)
+
+// failOnAnomaly ends the test if the history has one.
+func (w *workload) failOnAnomaly() {
+	w.l.t.Helper()
+	for kind, cases := range w.found() {
+		w.l.t.Errorf("%s:\n%s", kind, strings.Join(cases, "\n"))
+	}
+	if w.l.t.Failed() {
+		w.l.t.FailNow()
+	}
+}
+
+func (w *workload) await(what string, cond func() bool) {
+	w.l.t.Helper()
+	w.l.await(what, func() bool {
+		w.failOnAnomaly()
+		return cond()
+	})
+}
+
+// awaitProgress waits for a new acknowledgement in every partition, and a new commit.
+func (w *workload) awaitProgress() {
+	w.l.t.Helper()
+	before := w.mark()
+	for p := range int32(len(w.replicas)) {
+		w.await(fmt.Sprintf("partition %d takes records", p), func() bool { return w.mark().ends[p] > before.ends[p] })
+	}
+	w.await("commits are taken", func() bool { return w.mark().committed > before.committed })
+}
+
+func (w *workload) awaitInSync() {
+	w.l.t.Helper()
+	for _, n := range w.l.Nodes {
+		for p := range int32(len(w.replicas)) {
+			n.AwaitPartition(w.l.t, w.topic, p, brokertest.InSync)
+		}
+	}
+}
+
+// readReplica reads a node's copy of a partition from offset 0 until it has reached end.
+func (w *workload) readReplica(n *brokertest.Node, partition int32, end int64) (log []recordID) {
+	w.l.t.Helper()
+	by := fmt.Sprint("node ", n.ID)
+	w.await(fmt.Sprintf("%s serves partition %d up to offset %d", by, partition, end), func() bool {
+		req := brokertest.FetchRequest(12, 0, w.topic, brokertest.FetchFrom{Partition: partition, Offset: int64(len(log))})
+		p := n.Request(w.l.t, req, 12).(*kmsg.FetchResponse).Topics[0].Partitions[0]
+		log = append(log, w.readFetched(by, p, int64(len(log)))...)
+		return int64(len(log)) >= end
+	})
+	return log
+}
+
+// seal appends one last record with acks=all, which commits all before it, and returns the log end.
+func (w *workload) seal(partition int32) (end int64) {
+	id := recordID{Producer: 255, Guarantee: atLeastOnce}
+	batch := brokertest.NewBatch(brokertest.Record{Value: id.value(), Timestamp: time.Now().UnixMilli()}).Encode()
+	w.await("the last record is taken", func() bool {
+		leader := w.l.Node(w.l.Nodes[0].AwaitPartition(w.l.t, w.topic, partition, brokertest.InSync).Leader)
+		req := brokertest.ProduceRequest(9, -1, w.topic, brokertest.Part{Partition: partition, Records: batch})
+		p := leader.Request(w.l.t, req, 9).(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+		end = p.BaseOffset + 1
+		return p.ErrorCode == 0
+	})
+	return end
+}
+
+// verify stops the producers and checks the history against every replica. All nodes must be up.
+func (w *workload) verify() {
+	w.l.t.Helper()
+	w.stopProducing()
+	w.producing.Wait()
+	ctx, cancel := context.WithTimeout(w.l.t.Context(), brokertest.Patience)
+	defer cancel()
+	for _, producer := range w.producers {
+		w.l.check(producer.Flush(ctx))
+	}
+	for p, replicas := range w.replicas {
+		end := w.seal(int32(p))
+		var logs [][]recordID
+		for _, id := range replicas {
+			logs = append(logs, w.readReplica(w.l.Node(id), int32(p), end))
+		}
+		w.finish(int32(p), logs...)
+		for group, next := range w.consumed {
+			w.await(fmt.Sprintf("%s reads all of partition %d", group, p), func() bool { return next[p].Load() >= end })
+		}
+	}
+	w.failOnAnomaly()
+	w.l.t.Logf("no anomaly among %d records acknowledged with acks=all", w.acked)
+}
