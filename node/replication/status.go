@@ -46,9 +46,11 @@ func (r *Replicator) Undisputed(id model.ShardID, dead func(nodeID int32) bool) 
 	if p == nil || p.leader == nil {
 		return false
 	}
+	// The controller counts the session from the last heartbeat, which may be an interval older than the last pull.
+	recent := r.o.Config.SessionTimeout - r.o.Config.HeartbeatInterval*3/2
 	for _, f := range p.leader.Followers() {
 		s := p.seatOf(f.NodeID)
-		pulls := s != nil && r.now()-s.feed.heard < r.o.Config.SessionTimeout
+		pulls := s != nil && r.now()-s.feed.heard < recent
 		if !pulls && (p.state.Eligible(f.NodeID) || p.leader.Awaits(f)) && !dead(f.NodeID) {
 			return false
 		}
