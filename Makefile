@@ -25,12 +25,13 @@ OUT        ?= bench-results/full
 CUTS            ?= 100000
 SOAK_SECONDS    ?= 3600
 TORTURE_SECONDS ?= 3600
+HISTORIES       ?= 1000000
 SWEEP           ?= 64
 CRASH_ROUNDS    ?= 1000
 CRASH_SECONDS   ?= 3600
 HOSTILE_SECONDS ?= 10
 
-.PHONY: build run test test-long test-cluster bench-growth bench-floor test-upgrade test-e2e test-backends race lint fuzz bench bench-cluster bench-full bench-micro bench-check bench-crosscheck docs test-clients torture crash hostile soak large install clean
+.PHONY: build run test test-long test-cluster bench-growth bench-floor test-upgrade test-e2e test-backends race lint fuzz bench bench-cluster bench-full bench-micro bench-check bench-crosscheck docs test-clients torture crash hostile soak large simulate bench-state test-rules install clean
 
 build:
 	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o bin/millrace ./cmd/millrace
@@ -100,7 +101,16 @@ else
 	left=$$(($(CUTS) / 600)); while [ $$left -gt 0 ] && [ $$(date +%s) -lt $$end ]; do left=$$((left - 1)); \
 		run engine engine TestHistory; run cmd/broker broker TestPowerCuts; \
 	done; cd cmd/broker; MILLRACE_TEST_SWEEP=$(SWEEP) "$$dir/broker" -test.run '^TestOfflineDamage$$' -test.v -test.timeout 4h
+	$(MAKE) simulate
 endif
+
+# The deterministic simulation of replication and elections.
+simulate:
+	MILLRACE_TEST_HISTORIES=$(HISTORIES) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 0 -run '^TestSimulation$$' ./node/replica
+
+# The simulation must fail with any one rule switched off.
+test-rules:
+	MILLRACE_TEST_RULES=1 CGO_ENABLED=0 $(GO) test -count=1 -vet=off -run '^TestRulesAreNeeded$$' ./node/replica
 
 # A real broker of each backend under producers, groups and changes of topics, ended CRASH_ROUNDS times by SIGKILL, after
 # SIGSTOP, while it starts, and cleanly; and power cuts on ext4 and XFS on a loop device, which needs root. Each of the
@@ -145,6 +155,10 @@ bench-micro:
 # names another build to measure.
 bench-growth:
 	CGO_ENABLED=0 $(GO) test ./cmd/broker -run '^$$' -bench '^BenchmarkGrowth$$' -benchtime 1x -timeout 1h
+
+# The cluster state with 100 brokers and up to 1,000,000 partitions.
+bench-state:
+	CGO_ENABLED=0 $(GO) test -vet=off ./meta/cluster -run '^$$' -bench '^BenchmarkState$$' -benchtime 5x
 
 # What the kernel alone takes here for the input and output of P1, P5, P7, L1, F1 and F2.
 bench-floor:
