@@ -7,27 +7,39 @@ import (
 
 	"millrace/cmd/doctor"
 	"millrace/cmd/escape"
+	"millrace/cmd/settings"
 	"millrace/meta/config"
 )
 
 func (a *App) doctorCommand() *cobra.Command {
-	var dataDir string
+	var flags settings.Flags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "doctor",
-		Short: "Check this host, and say how to repair what is found",
+		Short: "Check this host and its peers, and say how to repair what is found",
 		Long: `Check this host for running a broker: kernel, io_uring, file system, limits, memory settings, free space and
-clock. Of several data directories each is checked. Nothing is changed. The exit code is 1 when something serious is found.`,
+clock. Of several data directories each is checked. Nothing is changed. The exit code is 1 when something serious is found.
+
+For a cluster, each node is checked too: reachable, same secret, same cluster, round trip, advertised host and
+min.insync.replicas. The addresses come from --cluster, the settings or the data directory of a member. With --config
+or --set, a node's settings are checked before its first start.`,
+		Example: `  millrace doctor --data-dir ./data
+  millrace doctor --cluster a:9093,b:9093,c:9093 --cluster-secret cluster.secret
+  millrace doctor --config /etc/millrace/broker.properties`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := refuseEmpty(cmd, "data-dir"); err != nil {
+			if err := refuseEmpty(cmd, "data-dir", "config", "cluster-secret"); err != nil {
 				return err
 			}
-			dirs, err := dataDirs(dataDir)
+			configured := flags.ConfigFile != "" || len(flags.Set) > 0
+			if configured && !cmd.Flags().Changed("data-dir") {
+				flags.DataDir = "" // the settings name it
+			}
+			loaded, err := a.doctorSettings(flags, configured)
 			if err != nil {
 				return err
 			}
-			findings := doctor.Check(doctor.System(dirs))
+			findings := append(doctor.Check(doctor.System(loaded.DataDirs)), doctor.Peers(cmd.Context(), loaded, configured)...)
 			if err := a.printFindings(findings, asJSON); err != nil {
 				return err
 			}
@@ -39,9 +51,26 @@ clock. Of several data directories each is checked. Nothing is changed. The exit
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&dataDir, "data-dir", ".", "directory that the broker keeps its data in, or several separated by commas")
+	cmd.Flags().StringVar(&flags.DataDir, "data-dir", ".", "directory that the broker keeps its data in, or several separated by commas")
+	cmd.Flags().StringVarP(&flags.ConfigFile, "config", "c", "", "properties file with the node's settings")
+	cmd.Flags().StringArrayVarP(&flags.Set, "set", "s", nil, "KEY=VALUE of a setting; repeatable")
+	cmd.Flags().StringArrayVar(&flags.Cluster, "cluster", nil, "peer addresses to check, as `HOST:PORT,...`")
+	cmd.Flags().StringVar(&flags.ClusterSecret, "cluster-secret", "", "`FILE` with the secret that all nodes share")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
+}
+
+// doctorSettings reads the settings as serve does. A faulty environment does not prevent a check of the host alone.
+func (a *App) doctorSettings(flags settings.Flags, configured bool) (*config.Broker, error) {
+	loaded, err := a.loadSettings(flags)
+	switch {
+	case err == nil:
+		return loaded, nil
+	case configured || flags.Cluster != nil || flags.ClusterSecret != "":
+		return nil, usagef("settings:%s", listed(err))
+	}
+	dirs, err := dataDirs(flags.DataDir)
+	return &config.Broker{DataDirs: dirs}, err
 }
 
 // dataDirs splits what --data-dir says as serve does, and refuses what serve would.

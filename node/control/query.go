@@ -42,7 +42,7 @@ func (a *Agent) Ask(ctx context.Context, nodeID int32, name string, request, res
 	if err == nil && nodeID == a.o.Session.NodeID {
 		body, err = a.handle(ctx, envelope{Name: name, Body: body})
 	} else if err == nil {
-		body, err = a.exchange(ctx, nodeID, envelope{Name: name, Body: body})
+		body, err = exchangeQuery(ctx, a.o.Peers, a.o.Address(nodeID), envelope{Name: name, Body: body})
 	}
 	if err != nil {
 		return fmt.Errorf("ask broker %d for %s: %w", nodeID, name, cmp.Or(ctx.Err(), err))
@@ -50,8 +50,20 @@ func (a *Agent) Ask(ctx context.Context, nodeID int32, name string, request, res
 	return json.Unmarshal(body, response)
 }
 
-func (a *Agent) exchange(ctx context.Context, nodeID int32, request envelope) ([]byte, error) {
-	conn, err := a.o.Peers.Dial(ctx, a.o.Address(nodeID), peer.Query)
+// AskAt is Ask for a program that is not a member. The link is closed when ctx ends.
+func AskAt(ctx context.Context, peers *peer.Network, address, name string, request, response any) error {
+	body, err := json.Marshal(request)
+	if err == nil {
+		body, err = exchangeQuery(ctx, peers, address, envelope{Name: name, Body: body})
+	}
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(body, response)
+}
+
+func exchangeQuery(ctx context.Context, peers *peer.Network, address string, request envelope) ([]byte, error) {
+	conn, err := peers.Dial(ctx, address, peer.Query)
 	if err != nil {
 		return nil, err
 	}

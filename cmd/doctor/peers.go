@@ -1,0 +1,164 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"millrace/meta/config"
+	"millrace/netio/peer"
+	"millrace/node/control"
+	"millrace/node/membership"
+)
+
+const (
+	peerTimeout   = 3 * time.Second
+	roundTripSlow = 50 * time.Millisecond
+)
+
+// visit is what one peer address showed.
+type visit struct {
+	address   string
+	hasSecret bool // doctor was given one
+	err       error
+	identity  peer.Identity
+	roundTrip time.Duration
+	setup     *setup // nil unless it is serving
+}
+
+// Peers checks the nodes that the settings list or the data directories remember, and the members that those name.
+// configured says that the settings are this node's own, so that they are checked too. It finds nothing for a single broker.
+func Peers(ctx context.Context, settings *config.Broker, configured bool) []Finding {
+	clusterID, addresses, err := membership.Remembered(settings.DataDirs)
+	if err != nil {
+		return []Finding{{Check: "cluster membership", Level: Serious, Found: "unreadable", Says: err.Error()}}
+	}
+	if addresses = append(addresses, settings.Cluster.Addresses...); len(addresses) == 0 {
+		return nil
+	}
+	secret, err := peer.ReadSecret(settings.Cluster.SecretFile)
+	if err != nil {
+		return []Finding{{Check: "cluster secret", Level: Serious, Found: "unusable", Says: err.Error()}}
+	}
+	visits := visitAll(ctx, nil, addresses, secret)
+	for _, v := range visits {
+		if v.setup != nil && (clusterID == "" || clusterID == v.identity.ClusterID) {
+			addresses = append(addresses, v.setup.Peers...)
+		}
+	}
+	visits = visitAll(ctx, visits, addresses, secret)
+	var own *setup
+	if configured {
+		s := setupOf(settings, config.NewResolver(settings, nil, nil), len(visits))
+		own = &s
+	}
+	return judgePeers(visits, clusterID, own)
+}
+
+// visitAll adds a visit to each address that has had none.
+func visitAll(ctx context.Context, visits []*visit, addresses []string, secret []byte) []*visit {
+	var visiting sync.WaitGroup
+	for _, address := range addresses {
+		if !slices.ContainsFunc(visits, func(v *visit) bool { return v.address == address }) {
+			v := &visit{address: address, hasSecret: secret != nil}
+			visits = append(visits, v)
+			visiting.Go(func() { v.err = v.run(ctx, secret) })
+		}
+	}
+	visiting.Wait()
+	return visits
+}
+
+func (v *visit) run(ctx context.Context, secret []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	defer cancel()
+	network := peer.New(peer.Options{Secret: secret})
+	defer network.Close()
+	conn, err := network.Dial(ctx, v.address, peer.Discovery)
+	if err != nil {
+		return err
+	}
+	v.identity, v.roundTrip = conn.Remote(), peerTimeout
+	for range 3 { // a TCP connect is one round trip; the fastest is the least disturbed
+		began := time.Now()
+		probe, err := new(net.Dialer).DialContext(ctx, "tcp", conn.RemoteAddr().String())
+		if err != nil {
+			return err
+		}
+		v.roundTrip = min(v.roundTrip, time.Since(began))
+		probe.Close()
+	}
+	network.SetIdentity(peer.Identity{ClusterID: v.identity.ClusterID, Recovery: v.identity.Recovery, NodeID: -1})
+	if s := new(setup); v.identity.ClusterID != "" && control.AskAt(ctx, network, v.address, querySetup, struct{}{}, s) == nil {
+		v.setup = s
+	}
+	return nil
+}
+
+// judgePeers compares the visits with the cluster of the data directory or, if clusterID is empty, of the first peer.
+func judgePeers(visits []*visit, clusterID string, own *setup) (found []Finding) {
+	expected, spread := peer.Identity{ClusterID: clusterID}, false
+	for _, v := range visits {
+		if expected.ClusterID = cmp.Or(expected.ClusterID, v.identity.ClusterID); expected.ClusterID == v.identity.ClusterID {
+			expected.Recovery = max(expected.Recovery, v.identity.Recovery)
+		}
+		host, _, _ := net.SplitHostPort(v.address)
+		spread = spread || !config.IsLoopback(host)
+	}
+	var weakest *setup
+	for _, v := range visits {
+		found = append(found, v.finding(expected))
+		if v.setup != nil && v.identity.ClusterID == expected.ClusterID {
+			found = append(found, v.setup.advertised(fmt.Sprint("node ", v.identity.NodeID), spread))
+			if weakest == nil || v.setup.MinISR < weakest.MinISR {
+				weakest = v.setup
+			}
+		}
+	}
+	if own != nil {
+		found = append(found, own.advertised("these settings", spread))
+	}
+	if s := cmp.Or(weakest, own); s != nil {
+		found = append(found, s.durability())
+	}
+	return found
+}
+
+func (v *visit) finding(expected peer.Identity) Finding {
+	f, id := Finding{Check: "peer " + v.address, Level: OK}, v.identity
+	f.Found = fmt.Sprintf("node %d of cluster %s", id.NodeID, id.ClusterID)
+	if id.ClusterID == "" {
+		f.Found = "a node without a cluster"
+	}
+	f.Found += fmt.Sprintf(", round trip %v", v.roundTrip.Round(time.Microsecond))
+	switch {
+	case errors.Is(v.err, peer.ErrSecret) && !v.hasSecret:
+		f.Level, f.Found, f.Repair = Warning, "cannot be checked without the cluster secret", "add --cluster-secret FILE"
+	case errors.Is(v.err, peer.ErrSecret):
+		f.Level, f.Found, f.Says = Serious, "secret not accepted", v.err.Error()
+		f.Repair = "give doctor and every node the same file: --cluster-secret FILE"
+	case errors.Is(v.err, peer.ErrNotPeer), errors.Is(v.err, peer.ErrVersion):
+		f.Level, f.Found, f.Says = Serious, "speaks another protocol", v.err.Error()
+	case v.err != nil:
+		f.Level, f.Found, f.Says = Warning, "unreachable", v.err.Error()
+		f.Repair = "start that node, or check the address, DNS and the firewall"
+	case id.ClusterID != "" && id.ClusterID != expected.ClusterID:
+		f.Level, f.Says = Serious, "it belongs to another cluster than "+expected.ClusterID
+		f.Repair = "correct the address in --cluster"
+	case id.ClusterID != "" && id.Recovery < expected.Recovery:
+		f.Level, f.Says = Serious, "its cluster state predates a `millrace cluster recover`, so the others refuse it"
+		f.Repair = "stop it; its log says how to rejoin"
+	case v.setup == nil:
+		f.Level, f.Says = Warning, "it is not serving yet"
+		f.Repair = "its /readyz and its log say what it waits for"
+	case v.roundTrip > roundTripSlow:
+		f.Level, f.Says = Warning, "every acks=all request and every offset commit can take that much longer"
+		f.Repair = "keep the nodes in one region"
+	}
+	return f
+}

@@ -1,0 +1,35 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"millrace/netio/peer"
+)
+
+func TestFaultyPeersAreNamed(t *testing.T) {
+	healthy := func(host string) *visit {
+		return &visit{address: host + ":9093", identity: peer.Identity{ClusterID: "X", Recovery: 1},
+			setup: &setup{Advertised: []string{host}, ReplicationFactor: 3, MinISR: 2}}
+	}
+	f := func(level Level, want string, change func(*visit)) {
+		t.Helper()
+		v := healthy("b")
+		change(v)
+		found := slices.DeleteFunc(judgePeers([]*visit{healthy("a"), v}, "", nil), func(f Finding) bool { return f.Level == OK })
+		if len(found) != 1 || found[0].Level != level || !strings.Contains(fmt.Sprint(found), want) {
+			t.Errorf("found %v, want one %s with %q", found, level, want)
+		}
+	}
+	f(Warning, "unreachable", func(v *visit) { v.err = peer.ErrRefused })
+	f(Warning, "without the cluster secret", func(v *visit) { v.err = peer.ErrSecret })
+	f(Serious, "another cluster than X", func(v *visit) { v.identity.ClusterID = "Y" })
+	f(Serious, "cluster recover", func(v *visit) { v.identity.Recovery = 0 })
+	f(Warning, "not serving", func(v *visit) { v.identity, v.setup = peer.Identity{}, nil })
+	f(Warning, "round trip 80ms", func(v *visit) { v.roundTrip = 80 * time.Millisecond })
+	f(Serious, "loopback", func(v *visit) { v.setup.Advertised = []string{"localhost"} })
+	f(Warning, "min.insync.replicas=2", func(v *visit) { v.setup.MinISR = 1 })
+}

@@ -1,0 +1,81 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"millrace/meta/config"
+	"millrace/node"
+	"millrace/node/control"
+)
+
+const querySetup = "doctor.setup"
+
+// setup holds the settings of one node that matter to a cluster.
+type setup struct {
+	Advertised                []string // hosts
+	Peers                     []string
+	ReplicationFactor, MinISR int    // defaults for new topics
+	WeakTopics                int    // with three replicas or more and min.insync.replicas 1
+	WeakTopic                 string // one of them
+}
+
+func setupOf(b *config.Broker, settings *config.Resolver, nodes int) setup {
+	s := setup{ReplicationFactor: min(3, nodes), MinISR: int(settings.Topic(nil).MinInsyncReplicas)}
+	if b.ReplicationFactorSet {
+		s.ReplicationFactor = int(b.DefaultReplicationFactor)
+	}
+	for _, l := range b.Listeners {
+		s.Advertised = append(s.Advertised, l.AdvertisedHost)
+	}
+	return s
+}
+
+// AnswerPeers lets a doctor that has the cluster's secret ask a member for the settings in force.
+func AnswerPeers(n *node.Node) {
+	control.Answer(n.Control, querySetup, func(context.Context, struct{}) (setup, error) {
+		image := n.Image()
+		s := setupOf(n.Config, n.Settings(), len(image.Brokers()))
+		for _, m := range n.Raft.Members() {
+			s.Peers = append(s.Peers, m.Address)
+		}
+		for t := range image.Topics {
+			if t.Partitions[0].ReplicationFactor() >= 3 && image.MinISR(t) < 2 {
+				s.WeakTopics, s.WeakTopic = s.WeakTopics+1, cmp.Or(s.WeakTopic, t.Name)
+			}
+		}
+		return s, nil
+	})
+}
+
+// advertised checks one node; spread says that the peer addresses are not all loopback.
+func (s *setup) advertised(who string, spread bool) Finding {
+	f := Finding{Check: "advertised host of " + who, Level: OK, Found: cmp.Or(strings.Join(s.Advertised, ", "), "that of its peer address")}
+	if slices.ContainsFunc(s.Advertised, func(host string) bool { return !config.IsLoopback(host) }) {
+		return f
+	}
+	f.Level, f.Says = Note, "loopback: clients on other hosts cannot reach the partitions that it leads"
+	f.Repair = "serve with --listen 0.0.0.0:9092, and --advertise HOST:9092 if clients use another name than peers"
+	if spread {
+		f.Level = Serious
+	}
+	return f
+}
+
+func (s *setup) durability() Finding {
+	f := Finding{Check: "min.insync.replicas", Level: OK, Found: fmt.Sprintf("%d by default, with replication factor %d", s.MinISR, s.ReplicationFactor)}
+	switch {
+	case s.ReplicationFactor >= 3 && s.MinISR < 2:
+		f.Repair = "set min.insync.replicas=2 on every node"
+	case s.WeakTopics > 0:
+		f.Found = fmt.Sprintf("1 for topics with three replicas or more: %s (%d in all)", s.WeakTopic, s.WeakTopics)
+		f.Repair = "millrace config set topic " + s.WeakTopic + " min.insync.replicas=2"
+	default:
+		return f
+	}
+	f.Level, f.Says = Warning, "when the followers fall out of sync, acks=all is acknowledged with one copy, which is lost with its disk"
+	return f
+}
