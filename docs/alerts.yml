@@ -25,10 +25,10 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "Stored bytes on {{ $labels.instance }} are damaged"}
       - alert: MillraceNotLeader
-        expr: millrace_meta_leader == 0
+        expr: millrace_meta_leader_id == -1 or millrace_cluster_lease == 0
         for: 1m
         labels: {severity: critical}
-        annotations: {summary: "{{ $labels.instance }} does not lead: topics, groups and configs cannot be changed"}
+        annotations: {summary: "{{ $labels.instance }} has no contact with a Raft leader: topics, groups and configs cannot be changed"}
       - alert: MillraceSyncSlow
         expr: rate(millrace_engine_sync_seconds_sum[5m]) / rate(millrace_engine_sync_seconds_count[5m]) > 0.1
         for: 10m
@@ -64,3 +64,48 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "Group {{ $labels.group }} falls behind on {{ $labels.topic }}"}
+  # Every node counts the partitions and brokers of the whole cluster; the counts of a node without a lease may be stale.
+  - name: millrace-cluster
+    rules:
+      - alert: MillracePartitionsOffline
+        expr: max without (instance, pod) (millrace_cluster_partitions_offline and millrace_cluster_lease == 1) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $value }} partitions have no leader"}
+      - alert: MillraceUnderMinISR
+        expr: max without (instance, pod) (millrace_cluster_partitions_under_min_isr and millrace_cluster_lease == 1) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $value }} partitions refuse acks=all"}
+      - alert: MillraceAtMinISR
+        expr: max without (instance, pod) (millrace_cluster_partitions_at_min_isr and millrace_cluster_lease == 1) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $value }} partitions cannot afford to lose another replica"}
+      - alert: MillraceUnderReplicated
+        expr: max without (instance, pod) (millrace_cluster_partitions_under_replicated and millrace_cluster_lease == 1) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $value }} partitions have replicas out of sync"}
+      - alert: MillraceBrokerFenced
+        expr: max without (instance, pod) (millrace_cluster_brokers_fenced and millrace_cluster_lease == 1) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $value }} brokers are down or cut off"}
+      - alert: MillraceReassignmentSlow
+        expr: max without (instance, pod) (millrace_cluster_partitions_reassigning and millrace_cluster_lease == 1) > 0
+        for: 6h
+        labels: {severity: warning}
+        annotations: {summary: "Partitions have been moving for six hours"}
+      - alert: MillraceISRFlapping
+        expr: changes(millrace_replication_isr_shrinks_total[30m]) > 5
+        labels: {severity: warning}
+        annotations: {summary: "Followers of {{ $labels.instance }} keep leaving the ISR"}
+      - alert: MillraceRaftUnstable
+        expr: increase(millrace_meta_leader_changes_total[15m]) > 5
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} sees frequent Raft elections"}
+      - alert: MillraceStateDiverged
+        expr: increase(millrace_meta_audit_mismatches_total[15m]) > 0
+        labels: {severity: critical}
+        annotations: {summary: "The cluster state of {{ $labels.instance }} differs from another voter's"}

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -25,6 +26,7 @@ type endpoint struct {
 func endpoints() []endpoint {
 	return []endpoint{
 		{"/api/overview", nil, (*view).overview},
+		{"/api/cluster", nil, (*view).cluster},
 		{"/api/history", []string{"after"}, (*view).chartHistory},
 		{"/api/topics", []string{"filter", "sort", "limit"}, (*view).topics},
 		{"/api/topic", []string{"name", "from", "limit"}, (*view).topic},
@@ -148,13 +150,13 @@ func (e *endpoint) parse(r *http.Request) (*parameters, error) {
 			return nil, refusef(http.StatusBadRequest, "parameter %q is not UTF-8", name)
 		}
 	}
-	return &parameters{values: values, done: r.Context().Done()}, nil
+	return &parameters{values: values, ctx: r.Context()}, nil
 }
 
 // parameters reads the query of one request. The first fault stays.
 type parameters struct {
 	values url.Values
-	done   <-chan struct{} // closed when nobody waits for the answer any more
+	ctx    context.Context // ends when nobody waits for the answer any more
 	fault  error
 }
 

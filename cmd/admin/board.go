@@ -16,6 +16,8 @@ const (
 
 // board keeps the last look at something that changes, so that the next one knows rates. The zero value is ready.
 type board[T any] struct {
+	remote bool // a look may wait for other nodes, which costs nothing
+
 	mu   sync.Mutex
 	at   time.Time
 	took time.Duration
@@ -38,6 +40,9 @@ func (b *board[T]) look(take func(before []T, since float64) []T) []T {
 		b.rows = take(b.rows, passed.Seconds())
 	}
 	b.at, b.took = now, time.Since(now)
+	if b.remote {
+		b.took = max(b.took-surveyTimeout, 0)
+	}
 	return b.rows
 }
 

@@ -3,7 +3,6 @@ package admin
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"io"
 	"mime"
 	"net/http"
@@ -69,11 +68,7 @@ func (s *Server) carryOut(c *change, w http.ResponseWriter, r *http.Request, rea
 	if err != nil {
 		return nil, err
 	}
-	response, err := v.Kafka.Do(r.Context(), request)
-	if err != nil {
-		return nil, fmt.Errorf("the broker did not answer: %w", err)
-	}
-	return []byte("{}"), refusal(response)
+	return []byte("{}"), v.do(r.Context(), request)
 }
 
 // refusal is the first error of a response.

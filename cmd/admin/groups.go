@@ -15,7 +15,7 @@ type GroupRow struct {
 	Type     string   `json:"type"`
 	State    string   `json:"state"`
 	Members  int      `json:"members"`
-	Offsets  int      `json:"offsets"` // committed, of partitions that are here
+	Offsets  int      `json:"offsets"` // committed, of partitions whose end is known
 	Lag      int64    `json:"lag"`     // records, of all of them
 	ReadRate *float64 `json:"records_committed_per_second"`
 	LagRate  *float64 `json:"lag_growth_per_second"` // below zero: it catches up

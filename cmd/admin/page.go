@@ -14,6 +14,9 @@ var pageCSS []byte
 //go:embed page.js
 var pageJS []byte
 
+//go:embed cluster.js
+var clusterJS []byte
+
 //go:embed page.svg
 var pageIcon []byte
 
@@ -26,10 +29,11 @@ type pageFile struct {
 // pageFiles returns the page's files by the pattern of their path.
 func pageFiles() map[string]pageFile {
 	return map[string]pageFile{
-		"/{$}":      {"text/html; charset=utf-8", pageHTML},
-		"/page.css": {"text/css; charset=utf-8", pageCSS},
-		"/page.js":  {"text/javascript; charset=utf-8", pageJS},
-		"/page.svg": {"image/svg+xml", pageIcon},
+		"/{$}":        {"text/html; charset=utf-8", pageHTML},
+		"/page.css":   {"text/css; charset=utf-8", pageCSS},
+		"/page.js":    {"text/javascript; charset=utf-8", pageJS},
+		"/cluster.js": {"text/javascript; charset=utf-8", clusterJS},
+		"/page.svg":   {"image/svg+xml", pageIcon},
 	}
 }
 

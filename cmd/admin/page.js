@@ -1,5 +1,7 @@
 // The admin page: views by the part of the address after #, filled from /api/. Values become text nodes only.
 
+import { atLeast, clusterFaults, clusterView, partitionColumns } from "./cluster.js";
+
 const $ = (id) => document.getElementById(id);
 const period = 2000; // ms between looks
 
@@ -252,11 +254,13 @@ function go(path, parameters) {
 }
 const here = (name, parameters) => history.replaceState(null, "", go(name, parameters));
 
+const kit = { h, table, ask, go, setText, visible, whole, bytes, seconds };
+
 const topicColumns = [
   { title: "Topic", text: (t) => visible(t.name), link: (t) => go("topic", { name: t.name }), sort: "name", ascending: true },
   { title: "Partitions", number: true, text: (t) => whole(t.partitions) },
-  { title: "Offsets", number: true, text: (t) => whole(t.offsets), sort: "offsets" },
-  { title: "Size", number: true, text: (t) => bytes(t.bytes), sort: "size" },
+  { title: "Offsets", number: true, text: (t) => atLeast(t, whole(t.offsets)), sort: "offsets" },
+  { title: "Size", number: true, text: (t) => atLeast(t, bytes(t.bytes)), sort: "size" },
   { title: "Records in", number: true, text: (t) => perSecond(count)(t.records_in_per_second), sort: "rate" },
   { title: "Growth", number: true, text: (t) => perSecond(bytes)(t.bytes_growth_per_second) },
 ];
@@ -309,11 +313,11 @@ function overviewView() {
     elements: [which, health, facts, h("h2", {}, "Now"), h("div", { class: "grid" }, ...charts.map((c) => c.element)), h("h2", {}, "Busiest topics"), busiest.element,
       h("h2", {}, "Disks"), disks.element, h("h2", {}, "Limits"), bounded.element, h("h2", {}, "Brokers"), brokers.element],
     async update() {
-      const [o, points, topics] = await Promise.all([ask("overview"), past.load(), ask("topics", { sort: "rate", limit: 5 })]);
+      const [o, points, topics, cluster] = await Promise.all([ask("overview"), past.load(), ask("topics", { sort: "rate", limit: 5 }), ask("cluster")]);
       [whole(o.topics), whole(o.partitions), whole(o.groups), whole(o.connections), ago(o.started, o.now)].forEach((v, i) => setText(tiles[i], v));
       setText(which, `Cluster ${o.cluster_id}, version ${o.version}`);
       setText($("where"), "node " + o.node_id);
-      const faults = [o.health, o.damaged_shards > 0 ? whole(o.damaged_shards) + " partitions are damaged and not served" : ""].filter(Boolean);
+      const faults = [o.health, ...clusterFaults(cluster), o.damaged_shards > 0 ? whole(o.damaged_shards) + " partitions are damaged and not served" : ""].filter(Boolean);
       health.replaceChildren(...faults.map((f) => h("p", { class: "bad" }, visible(f))));
       charts.forEach((c) => c.update(points, new Date(o.now).getTime()));
       disks.update(o.disks); bounded.update(o.bounded); brokers.update(o.brokers);
@@ -368,12 +372,7 @@ function topicView(given) {
   const name = given.get("name") ?? "", page = 200;
   let from = 0;
   const sum = table("Sums", topicColumns.slice(1), () => 1), configs = table("Configs", [{ title: "Config", text: (c) => c[0] }, { title: "Value", text: (c) => visible(c[1]) }], (c) => c[0]);
-  const rows = table("Partitions", [
-    { title: "Partition", text: (p) => String(p.partition), link: (p) => go("records", { topic: name, partition: p.partition }) },
-    { title: "State", text: (p) => p.damaged ? "damaged" : p.here ? "served" : "not here" }, { title: "Leader", text: (p) => p.leader + ", epoch " + p.leader_epoch },
-    { title: "Replicas", text: (p) => p.replicas.join(", ") }, { title: "In sync", text: (p) => p.isr.join(", ") },
-    { title: "Start", number: true, text: (p) => whole(p.log_start_offset) }, { title: "End", number: true, text: (p) => whole(p.high_watermark) }, { title: "Size", number: true, text: (p) => bytes(p.bytes) },
-  ], (p) => p.partition);
+  const rows = table("Partitions", partitionColumns(kit, name), (p) => p.partition);
   const turn = (by) => () => { from += by; refresh(); };
   const back = h("button", { type: "button", onclick: turn(-page) }, "Before"), on = h("button", { type: "button", onclick: turn(page) }, "Further"), created = h("p", { class: "soft" });
   const pages = h("form", { onsubmit: (e) => e.preventDefault() }, back, on), changes = topicChanges(name);
@@ -501,7 +500,7 @@ const views = {
   topics: listView("topics", "Topics", topicColumns, (t) => t.id, ["name", "rate", "size", "offsets"], [newTopicForm]),
   groups: listView("groups", "Groups", groupColumns, (g) => g.id, ["id", "lag", "rate"]),
   clients: listView("clients", "Clients", clientColumns, (c) => c.id, ["id", "rate", "requests"]),
-  topic: topicView, group: groupView, records: recordsView,
+  topic: topicView, group: groupView, records: recordsView, cluster: () => clusterView(kit),
 };
 let view = null, paused = false, asking = false;
 

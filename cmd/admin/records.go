@@ -84,6 +84,7 @@ type record struct {
 type recordsAnswer struct {
 	Topic         string   `json:"topic"`
 	Partition     int32    `json:"partition"`
+	Source        int32    `json:"source"` // the node whose replica was read
 	LogStart      int64    `json:"log_start_offset"`
 	HighWatermark int64    `json:"high_watermark"`
 	From          int64    `json:"from"`    // offset that was begun at
@@ -138,7 +139,24 @@ func (s *recordScan) next() ([]*kgo.Record, error) {
 	return got.Records, nil
 }
 
+// records reads from the leader or, if that does not respond, from the replica that is furthest.
 func (v *view) records(p *parameters) (any, error) {
+	t, err := v.topicNamed(p.text("topic"))
+	if err != nil {
+		return nil, err
+	}
+	number := p.number("partition", 0, 0, math.MaxInt32)
+	if assigned := t.Partition(int32(number)); !v.Clustered() || p.fault != nil || assigned == nil || assigned.Leader == v.ID {
+		return v.ownRecords(p)
+	}
+	row := v.partitionRows(t, number, number+1)[0]
+	if row.Source == noSource {
+		return nil, refusef(http.StatusServiceUnavailable, "partition %d of topic %q is on the brokers %v, and none responds", number, t.Name, row.Replicas)
+	}
+	return v.forward(p.ctx, row.Source, queryRecords, p.values)
+}
+
+func (v *view) ownRecords(p *parameters) (any, error) {
 	t, err := v.topicNamed(p.text("topic"))
 	if err != nil {
 		return nil, err
@@ -152,7 +170,10 @@ func (v *view) records(p *parameters) (any, error) {
 	lookup := v.Lookup()
 	found, err := lookup.Partition(node.TopicRef{ID: t.ID, ByID: true}, int32(number))
 	sh := found.Shard
-	if p.fault == nil && (err != nil || sh.State().Quarantined) {
+	if errors.Is(err, node.ErrNotLeader) && v.Clustered() {
+		sh = v.Replica(t.ID, int32(number)) // what is below a follower's high watermark is committed too
+	}
+	if p.fault == nil && (sh == nil || sh.State().Quarantined) {
 		return nil, refusef(http.StatusNotFound, "partition %d of topic %q is not served here", number, t.Name)
 	}
 	if p.fault != nil {
@@ -163,7 +184,7 @@ func (v *view) records(p *parameters) (any, error) {
 	if err != nil || p.fault != nil {
 		return nil, err
 	}
-	out := &recordsAnswer{Topic: t.Name, Partition: int32(number), LogStart: state.LogStart, HighWatermark: state.HighWatermark, From: from, Records: []record{}}
+	out := &recordsAnswer{Topic: t.Name, Partition: int32(number), Source: v.ID, LogStart: state.LogStart, HighWatermark: state.HighWatermark, From: from, Records: []record{}}
 	scan := &recordScan{shard: sh, topic: t.Name, offset: from, upTo: state.HighWatermark}
 	if err := out.fill(p, scan, int(limit), most); err != nil {
 		if errors.Is(err, engine.ErrOffsetOutOfRange) || errors.Is(err, engine.ErrShardDeleted) {
@@ -222,7 +243,7 @@ func (a *recordsAnswer) fill(p *parameters, scan *recordScan, limit, most int) e
 		a.Next = scan.offset
 		read += len(scan.batch)
 		select {
-		case <-p.done:
+		case <-p.ctx.Done():
 			return nil
 		default:
 		}

@@ -123,6 +123,8 @@ func isOpen(path string) bool {
 // Show fills the page. It is called once.
 func (s *Server) Show(source Source) {
 	v := &view{Source: source}
+	remote := v.Clustered()
+	v.clusterBoard.remote, v.topicBoard.remote, v.groupBoard.remote = remote, remote, remote
 	s.view.Store(v)
 	s.served.Go(func() { v.record(s.stop) })
 }

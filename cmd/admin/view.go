@@ -13,7 +13,6 @@ import (
 
 	"millrace/cmd/escape"
 	"millrace/engine"
-	"millrace/engine/model"
 	"millrace/kafka"
 	"millrace/meta/cluster"
 	"millrace/netio"
@@ -36,10 +35,11 @@ type Source struct {
 // view answers from a source.
 type view struct {
 	Source
-	history     history
-	topicBoard  board[TopicRow]
-	groupBoard  board[GroupRow]
-	clientBoard board[ClientRow]
+	history      history
+	clusterBoard board[clusterState]
+	topicBoard   board[TopicRow]
+	groupBoard   board[GroupRow]
+	clientBoard  board[ClientRow]
 }
 
 // engine adds up a figure of the stores of all directories.
@@ -134,12 +134,13 @@ type TopicRow struct {
 	Name       string   `json:"name"`
 	ID         string   `json:"id"`
 	Partitions int      `json:"partitions"`
-	Bytes      int64    `json:"bytes"`   // on disk
+	Bytes      int64    `json:"bytes"`   // on disk, of one replica of each partition
 	Offsets    int64    `json:"offsets"` // between log start and high watermark; where no record was compacted away, as many records
 	InRate     *float64 `json:"records_in_per_second"`
 	GrowthRate *float64 `json:"bytes_growth_per_second"`
+	Unknown    int      `json:"partitions_unknown"` // missing from the sums
 
-	ends int64
+	sum topicSum
 }
 
 func (v *view) topicRows() []TopicRow {
@@ -149,22 +150,20 @@ func (v *view) topicRows() []TopicRow {
 			old[before[i].ID] = &before[i]
 		}
 		var rows []TopicRow
-		v.Cluster.Image().Topics(func(t *cluster.Topic) bool {
-			row := TopicRow{Name: t.Name, ID: base64.RawURLEncoding.EncodeToString(t.ID[:]), Partitions: len(t.Partitions)}
-			for p := range t.Partitions {
-				if sh := v.Dirs.Shard(model.ShardID{Topic: t.ID, Partition: int32(p)}); sh != nil {
-					state := sh.State()
-					row.Bytes += sh.Size()
-					row.Offsets += state.HighWatermark - state.LogStart
-					row.ends += state.HighWatermark
-				}
+		leaders := survey(v, queryTopics, v.ledTopics, struct{}{})
+		for t := range v.Image().Topics {
+			sum := v.ownSum(t, func(leader int32) bool { return leaders[leader] == nil })
+			for _, led := range leaders {
+				sum.add(led[t.Name])
 			}
-			if o := old[row.ID]; o != nil {
-				row.InRate, row.GrowthRate = rate(row.ends, o.ends, since), rate(row.Bytes, o.Bytes, since)
+			row := TopicRow{Name: t.Name, ID: base64.RawURLEncoding.EncodeToString(t.ID[:]), Partitions: len(t.Partitions),
+				Bytes: sum.Bytes, Offsets: sum.Offsets, Unknown: max(len(t.Partitions)-sum.Partitions, 0), sum: sum}
+			// A partition that is counted again after a gap would look like a burst.
+			if o := old[row.ID]; o != nil && o.Partitions-o.sum.Partitions == row.Partitions-sum.Partitions {
+				row.InRate, row.GrowthRate = rate(sum.Ends, o.sum.Ends, since), rate(row.Bytes, o.Bytes, since)
 			}
 			rows = append(rows, row)
-			return true
-		})
+		}
 		return rows
 	})
 }
@@ -182,20 +181,6 @@ func (v *view) topics(p *parameters) (any, error) {
 		}
 		return strings.Compare(a.Name, b.Name)
 	}), nil
-}
-
-type partitionRow struct {
-	Partition     int32   `json:"partition"`
-	Leader        int32   `json:"leader"`
-	LeaderEpoch   int32   `json:"leader_epoch"`
-	Replicas      []int32 `json:"replicas"`
-	ISR           []int32 `json:"isr"`
-	Here          bool    `json:"here"` // what follows is known
-	LogStart      int64   `json:"log_start_offset"`
-	HighWatermark int64   `json:"high_watermark"`
-	LogEnd        int64   `json:"log_end_offset"`
-	Bytes         int64   `json:"bytes"`
-	Damaged       bool    `json:"damaged"`
 }
 
 type topicDetail struct {
@@ -218,7 +203,7 @@ func (v *view) topic(p *parameters) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := topicDetail{TopicRow: TopicRow{Name: t.Name, Partitions: len(t.Partitions)}, Created: t.Created, Configs: [][2]string{}, Rows: []partitionRow{}}
+	out := topicDetail{TopicRow: TopicRow{Name: t.Name, Partitions: len(t.Partitions)}, Created: t.Created, Configs: [][2]string{}}
 	for _, row := range v.topicRows() {
 		if row.Name == t.Name {
 			out.TopicRow = row
@@ -228,15 +213,6 @@ func (v *view) topic(p *parameters) (any, error) {
 		out.Configs = append(out.Configs, [2]string{name, t.Configs[name]})
 	}
 	from, limit := p.number("from", 0, 0, 1<<31-1), p.number("limit", 200, 1, listMax)
-	for i := from; i < min(from+limit, int64(len(t.Partitions))); i++ {
-		in := &t.Partitions[i]
-		row := partitionRow{Partition: int32(i), Leader: in.Leader, LeaderEpoch: in.LeaderEpoch, Replicas: in.Replicas, ISR: in.ISR}
-		if sh := v.Dirs.Shard(model.ShardID{Topic: t.ID, Partition: int32(i)}); sh != nil {
-			state := sh.State()
-			row.Here, row.Damaged, row.Bytes = true, state.Quarantined, sh.Size()
-			row.LogStart, row.HighWatermark, row.LogEnd = state.LogStart, state.HighWatermark, state.LogEnd
-		}
-		out.Rows = append(out.Rows, row)
-	}
+	out.Rows = v.partitionRows(t, from, from+limit)
 	return out, nil
 }

@@ -7,14 +7,25 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"millrace/cmd/admin"
+	"millrace/cmd/doctor"
 )
 
-// showAdmin fills the admin page.
-func (b *Broker) showAdmin() {
-	b.admin.Show(admin.Source{
-		Node: b.node, Kafka: b.kafka, Net: b.net.Metrics(), Pool: b.pool,
-		Healthy: func() error { return errors.Join(b.Impaired(), b.meta.Failed()) }, Version: b.program.Version, Started: time.Now(),
-	})
+// showAdmin fills the admin page and the metrics, and answers the admin pages of other nodes.
+func (b *Broker) showAdmin() error {
+	source := admin.Source{
+		Node: b.node, Kafka: b.kafka, Net: b.net.Metrics(), Pool: b.pool, Version: b.program.Version, Started: time.Now(),
+		Healthy: func() error { return errors.Join(b.Impaired(), b.meta.Failed(), b.node.Disconnected()) },
+	}
+	if b.node.Clustered() {
+		admin.AnswerPeers(source)
+		doctor.AnswerPeers(b.node)
+	}
+	if b.admin == nil {
+		return nil
+	}
+	b.admin.Show(source)
+	return b.admin.Export(admin.Kafka(b.kafka, b.node), admin.Groups(b.kafka.Groups()), admin.Net(b.net.Metrics()),
+		admin.Limits(b.config, b.dirs.Disks), admin.Cluster(b.node))
 }
 
 // storeCollectors export the metrics of each directory. Where there are several, each series names its directory.

@@ -251,11 +251,7 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 	b.net = server
 	b.node.OnSettings(b.limitConnections)
 	b.machine.OnChange(b.limitAddresses)
-	if b.admin != nil {
-		b.showAdmin()
-		return b.admin.Export(admin.Kafka(b.kafka, b.node), admin.Groups(b.kafka.Groups()), admin.Net(b.net.Metrics()), admin.Limits(b.config, b.dirs.Disks))
-	}
-	return nil
+	return b.showAdmin()
 }
 
 // orNever makes a limit that is off one that is never reached.

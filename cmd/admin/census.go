@@ -1,0 +1,118 @@
+package admin
+
+import (
+	"millrace/engine/model"
+	"millrace/meta/cluster"
+	"millrace/node"
+)
+
+// Conditions of a partition, worst first.
+const (
+	offline         = "offline"
+	underMinISR     = "under min ISR"
+	atMinISR        = "at min ISR"
+	underReplicated = "under-replicated"
+	reassigning     = "reassigning"
+)
+
+// conditionOf returns the worst condition that applies, or "". Unlike in Kafka, a full ISR never counts as at its minimum,
+// or topics with one replica would raise a permanent alert.
+func conditionOf(p *cluster.Partition, minISR int) string {
+	switch short := len(p.ISR) < p.ReplicationFactor(); {
+	case p.Leader == cluster.NoLeader:
+		return offline
+	case p.UnderMinISR(minISR):
+		return underMinISR
+	case short && len(p.ISR) == minISR:
+		return atMinISR
+	case short:
+		return underReplicated
+	case p.Reassigning():
+		return reassigning
+	}
+	return ""
+}
+
+// conditionCounts count partitions. Those at or under min ISR are also under-replicated.
+type conditionCounts struct {
+	Offline         int `json:"offline"`
+	UnderMinISR     int `json:"under_min_isr"`
+	AtMinISR        int `json:"at_min_isr"`
+	UnderReplicated int `json:"under_replicated"`
+	Reassigning     int `json:"reassigning"`
+}
+
+func (c *conditionCounts) add(p *cluster.Partition, condition string) {
+	c.Offline += oneIf(condition == offline)
+	c.UnderMinISR += oneIf(condition == underMinISR)
+	c.AtMinISR += oneIf(condition == atMinISR)
+	c.UnderReplicated += oneIf(condition == underMinISR || condition == atMinISR || condition == underReplicated)
+	c.Reassigning += oneIf(p.Reassigning())
+}
+
+func oneIf(condition bool) int {
+	if condition {
+		return 1
+	}
+	return 0
+}
+
+// census counts the partitions of the whole cluster from the image alone.
+type census struct {
+	all                       conditionCounts
+	troubled                  []troubledTopic // the first listMax by name
+	leaders, replicas, inSync map[int32]int   // by node id
+}
+
+type troubledTopic struct {
+	Name string `json:"name"`
+	conditionCounts
+}
+
+func takeCensus(image *cluster.Image) *census {
+	c := &census{troubled: []troubledTopic{}, leaders: map[int32]int{}, replicas: map[int32]int{}, inSync: map[int32]int{}}
+	for t := range image.Topics {
+		var counts conditionCounts
+		minISR := image.MinISR(t)
+		for i := range t.Partitions {
+			p := &t.Partitions[i]
+			if condition := conditionOf(p, minISR); condition != "" {
+				counts.add(p, condition)
+				c.all.add(p, condition)
+			}
+			c.leaders[p.Leader]++
+			for _, id := range p.Replicas {
+				c.replicas[id]++
+			}
+			for _, id := range p.ISR {
+				c.inSync[id]++
+			}
+		}
+		if counts != (conditionCounts{}) && len(c.troubled) < listMax {
+			c.troubled = append(c.troubled, troubledTopic{t.Name, counts})
+		}
+	}
+	return c
+}
+
+// lagTotals has, by follower, the sum of the records that it lacks and its longest delay.
+type lagTotals map[int32]followerLag
+
+func (t lagTotals) add(l followerLag) {
+	t[l.NodeID] = followerLag{l.NodeID, t[l.NodeID].Records + l.Records, max(t[l.NodeID].Seconds, l.Seconds)}
+}
+
+// ledLags covers the partitions that this node leads.
+func ledLags(n *node.Node) lagTotals {
+	totals := lagTotals{}
+	for t := range n.Image().Topics {
+		for i := range t.Partitions {
+			if p := &t.Partitions[i]; p.Leader == n.ID && len(p.Replicas) > 1 {
+				for _, l := range followerLags(n, model.ShardID{Topic: t.ID, Partition: int32(i)}) {
+					totals.add(l)
+				}
+			}
+		}
+	}
+	return totals
+}

@@ -1,0 +1,110 @@
+package admin
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"millrace/meta/cluster"
+	"millrace/node"
+)
+
+// clusterState is the response of /api/cluster.
+type clusterState struct {
+	Disconnected string          `json:"disconnected"` // why this node's view may be out of date
+	RaftLeader   int32           `json:"raft_leader"`
+	RaftTerm     int64           `json:"raft_term"`
+	Partitions   conditionCounts `json:"partitions"`
+	Topics       []troubledTopic `json:"troubled_topics"`
+	Nodes        []*nodeRow      `json:"nodes"`
+}
+
+type nodeRow struct {
+	followerLag
+	State       string      `json:"state"`
+	Voter       bool        `json:"voter"`
+	PeerAddress string      `json:"peer_address"`
+	Rack        string      `json:"rack"`
+	Leaders     int         `json:"leaders"`
+	Replicas    int         `json:"replicas"`
+	InSync      int         `json:"in_sync"`
+	Report      *nodeReport `json:"report"` // nil if it is fenced or did not respond
+}
+
+// nodeReport is what only the node itself knows.
+type nodeReport struct {
+	Version     string    `json:"version"`
+	Started     time.Time `json:"started"`
+	Health      string    `json:"health"`
+	Connections int64     `json:"connections"`
+	FreeBytes   int64     `json:"free_bytes"` // of its fullest data directory; -1: unknown
+	Followers   lagTotals `json:"followers"`
+}
+
+func (v *view) ownReport(struct{}) *nodeReport {
+	r := &nodeReport{Version: v.Version, Started: v.Started, Connections: v.Net.ConnectionsOpen.Load(), FreeBytes: -1, Followers: ledLags(v.Node)}
+	if err := v.Healthy(); err != nil {
+		r.Health = err.Error()
+	}
+	for _, d := range v.Dirs.Disks() {
+		if d.TotalBytes >= 0 && (r.FreeBytes < 0 || d.FreeBytes < r.FreeBytes) {
+			r.FreeBytes = d.FreeBytes
+		}
+	}
+	return r
+}
+
+func raftLeader(n *node.Node) int32 {
+	if id := n.ControllerID(); id != n.ID || n.Raft.IsLeader() {
+		return id
+	}
+	return cluster.NoLeader
+}
+
+func (v *view) cluster(*parameters) (any, error) {
+	return v.clusterBoard.look(func([]clusterState, float64) []clusterState {
+		reports := survey(v, queryNode, v.ownReport, struct{}{})
+		image := v.Image()
+		c := takeCensus(image)
+		out := clusterState{RaftLeader: raftLeader(v.Node), RaftTerm: v.Raft.Metrics().Term.Load(), Partitions: c.all, Topics: c.troubled,
+			Nodes: v.nodeRows(image, c, reports)}
+		if err := v.Disconnected(); err != nil {
+			out.Disconnected = err.Error()
+		}
+		return []clusterState{out}
+	})[0], nil
+}
+
+// nodeRows lists Raft members and brokers: a node that is joining or being removed is only one of the two.
+func (v *view) nodeRows(image *cluster.Image, c *census, reports map[int32]*nodeReport) (rows []*nodeRow) {
+	lags, nodes := lagTotals{}, map[int32]nodeRow{}
+	for _, r := range reports {
+		for _, l := range r.Followers {
+			lags.add(l)
+		}
+	}
+	for _, m := range v.Raft.Members() {
+		nodes[m.NodeID] = nodeRow{State: "unregistered", Voter: m.Voter, PeerAddress: m.Address}
+	}
+	for _, b := range image.Brokers() {
+		row := nodes[b.NodeID]
+		switch row.Rack = b.Rack; {
+		case b.Stopped:
+			row.State = "stopped"
+		case b.Fenced:
+			row.State = "fenced"
+		case reports[b.NodeID] == nil:
+			row.State = "unreachable"
+		default:
+			row.State = "up"
+		}
+		nodes[b.NodeID] = row
+	}
+	for _, id := range slices.Sorted(maps.Keys(nodes)) {
+		row := nodes[id]
+		row.followerLag = followerLag{id, lags[id].Records, lags[id].Seconds}
+		row.Leaders, row.Replicas, row.InSync, row.Report = c.leaders[id], c.replicas[id], c.inSync[id], reports[id]
+		rows = append(rows, &row)
+	}
+	return rows
+}

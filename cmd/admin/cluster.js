@@ -1,0 +1,130 @@
+// The admin page's views of nodes and replicas. Values become text nodes only.
+
+/**
+ * @typedef {{offline: number, under_min_isr: number, at_min_isr: number, under_replicated: number, reassigning: number}} Counts
+ * @typedef {{node_id: number, lag: number, lag_seconds: number}} Lag
+ * @typedef {{version: string, health: string, connections: number, free_bytes: number}} NodeReport
+ * @typedef {Lag & {state: string, voter: boolean, peer_address: string, rack: string, leaders: number, replicas: number,
+ *   in_sync: number, report: ?NodeReport}} ClusterNode
+ * @typedef {Counts & {name: string}} TroubledTopic
+ * @typedef {{disconnected: string, raft_leader: number, raft_term: number, partitions: Counts,
+ *   troubled_topics: TroubledTopic[], nodes: ClusterNode[]}} Cluster
+ * @typedef {{partition: number, leader: number, leader_epoch: number, replicas: number[], isr: number[], elr?: number[],
+ *   adding?: number[], removing?: number[], condition: string, source: number, damaged: boolean, followers?: Lag[],
+ *   log_start_offset: number, high_watermark: number, bytes: number}} Partition
+ */
+
+/**
+ * @template Row
+ * @typedef {{title: string, number?: boolean, text: (row: Row) => string, link?: (row: Row) => string}} Column
+ */
+
+/**
+ * The helpers of page.js.
+ * @typedef {object} Kit
+ * @property {(name: string, attributes?: object, ...children: (Node | string)[]) => HTMLElement} h
+ * @property {<Row>(label: string, columns: Column<Row>[], key: (row: Row) => unknown) =>
+ *   {element: HTMLElement, update: (rows: Row[], empty?: string) => void}} table
+ * @property {(path: "cluster") => Promise<Cluster>} ask
+ * @property {(view: string, parameters: object) => string} go
+ * @property {(element: HTMLElement, text: string) => void} setText
+ * @property {(text: string) => string} visible
+ * @property {(n: number) => string} whole
+ * @property {(n: number) => string} bytes
+ * @property {(n: number) => string} seconds
+ */
+
+const unknown = "–";
+
+/** @type {[keyof Counts, string][]} */
+const conditions = [
+  ["offline", "Offline"], ["under_min_isr", "Under min ISR"], ["at_min_isr", "At min ISR"],
+  ["under_replicated", "Under-replicated"], ["reassigning", "Reassigning"],
+];
+
+/** @type {(kit: Kit, lag: Lag) => string} */
+const lagText = (kit, l) => kit.whole(l.lag) + (l.lag_seconds >= 1 ? ` (${kit.seconds(l.lag_seconds)})` : "");
+
+/** @type {(label: string, ids?: number[]) => string} */
+const aside = (label, ids) => ids ? ` (${label} ${ids.join(", ")})` : "";
+
+/**
+ * What needs attention, one line each.
+ * @param {Cluster} cluster
+ */
+export function clusterFaults(cluster) {
+  return [
+    ...cluster.nodes.filter((n) => n.state !== "up").map((n) => `Node ${n.node_id} is ${n.state}.`),
+    ...cluster.partitions.offline ? [`Offline partitions: ${cluster.partitions.offline}`] : [],
+    ...cluster.partitions.under_min_isr ? [`Partitions that refuse acks=all: ${cluster.partitions.under_min_isr}`] : [],
+  ];
+}
+
+/**
+ * @param {Kit} kit
+ * @param {string} topic
+ * @returns {Column<Partition>[]}
+ */
+export function partitionColumns(kit, topic) {
+  /** @type {(title: string, text: (p: Partition) => string) => Column<Partition>} */
+  const figure = (title, text) => ({ title, number: true, text: (p) => p.source < 0 ? unknown : text(p) });
+  return [
+    { title: "Partition", text: (p) => String(p.partition), link: (p) => kit.go("records", { topic, partition: p.partition }) },
+    { title: "State", text: (p) => p.damaged ? "damaged" : p.leader >= 0 && p.source !== p.leader ? "leader unavailable" : p.condition || "served" },
+    { title: "Leader", text: (p) => `${p.leader < 0 ? "none" : p.leader}, epoch ${p.leader_epoch}` },
+    { title: "Replicas", text: (p) => p.replicas.join(", ") + aside("adding", p.adding) + aside("removing", p.removing) },
+    { title: "In sync", text: (p) => (p.isr.join(", ") || "none") + aside("eligible", p.elr) },
+    { title: "Lag", text: (p) => p.followers ? p.followers.filter((f) => f.lag).map((f) => `node ${f.node_id}: ${lagText(kit, f)}`).join("; ") || "0" : unknown },
+    figure("Start", (p) => kit.whole(p.log_start_offset)),
+    figure("End", (p) => kit.whole(p.high_watermark)),
+    figure("Size", (p) => kit.bytes(p.bytes)),
+  ];
+}
+
+/** @type {(kit: Kit) => Column<ClusterNode>[]} */
+const nodeColumns = (kit) => [
+  { title: "Node", text: (n) => String(n.node_id) },
+  { title: "State", text: (n) => n.state },
+  { title: "Raft", text: (n) => n.voter ? "voter" : "learner" },
+  { title: "Peer address", text: (n) => n.peer_address || unknown },
+  { title: "Rack", text: (n) => n.rack || unknown },
+  { title: "Version", text: (n) => n.report?.version ?? unknown },
+  { title: "Leaders", number: true, text: (n) => kit.whole(n.leaders) },
+  { title: "In sync", number: true, text: (n) => `${kit.whole(n.in_sync)} of ${kit.whole(n.replicas)}` },
+  { title: "Lag", number: true, text: (n) => lagText(kit, n) },
+  { title: "Connections", number: true, text: (n) => n.report ? kit.whole(n.report.connections) : unknown },
+  { title: "Free", number: true, text: (n) => n.report && n.report.free_bytes >= 0 ? kit.bytes(n.report.free_bytes) : unknown },
+];
+
+/** @param {Kit} kit */
+export function clusterView(kit) {
+  const { h } = kit;
+  /** @type {Column<TroubledTopic>[]} */
+  const topicColumns = [{ title: "Topic", text: (t) => t.name, link: (t) => kit.go("topic", { name: t.name }) }];
+  for (const [key, title] of conditions) topicColumns.push({ title, number: true, text: (t) => kit.whole(t[key]) });
+  const nodes = kit.table("Nodes", nodeColumns(kit), (n) => n.node_id);
+  const topics = kit.table("Affected topics", topicColumns, (t) => t.name);
+  const raft = h("p", { class: "soft" }), faults = h("div"), counts = conditions.map(() => h("dd"));
+  const tiles = h("dl", { class: "tiles" }, ...conditions.map(([, title], i) => h("div", {}, h("dt", {}, title), counts[i])));
+  return {
+    title: "Cluster",
+    elements: [raft, faults, h("h2", {}, "Nodes"), nodes.element, h("h2", {}, "Partitions"), tiles, h("h2", {}, "Affected topics"), topics.element],
+    async update() {
+      const c = await kit.ask("cluster");
+      kit.setText(raft, `Raft leader: ${c.raft_leader < 0 ? "none" : "node " + c.raft_leader}, term ${c.raft_term}.` +
+        (c.disconnected ? " Leaders and in-sync replicas are the last that this node knew." : ""));
+      const lines = [...clusterFaults(c), ...c.nodes.flatMap((n) => n.report?.health ? [`Node ${n.node_id}: ${n.report.health}`] : [])];
+      faults.replaceChildren(...lines.map((line) => h("p", { class: "bad" }, kit.visible(line))));
+      conditions.forEach(([key], i) => kit.setText(counts[i], kit.whole(c.partitions[key])));
+      nodes.update(c.nodes);
+      topics.update(c.troubled_topics);
+    },
+  };
+}
+
+/**
+ * A sum over a topic's partitions, marked if some of them could not be counted.
+ * @param {{partitions_unknown: number}} topic
+ * @param {string} sum
+ */
+export const atLeast = (topic, sum) => topic.partitions_unknown ? "≥ " + sum : sum;

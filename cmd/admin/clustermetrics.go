@@ -1,0 +1,93 @@
+package admin
+
+import (
+	"strconv"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"millrace/node"
+	"millrace/node/replication"
+)
+
+// Cluster exports replication and Raft without asking any other node. A single broker exports the same names, so that one
+// set of alert rules fits both.
+func Cluster(n *node.Node) prometheus.Collector {
+	c := &collector{}
+	c.partitions(n)
+	c.replication(n)
+	c.raft(n)
+	c.gauge("cluster_brokers_fenced", "Registered brokers that are stopped, down or cut off.", function(func() (fenced int64) {
+		for _, b := range n.Image().Brokers() {
+			fenced += int64(oneIf(b.Fenced))
+		}
+		return fenced
+	}))
+	c.gauge("cluster_lease", "1 while this node is in contact with a controller. Otherwise its view of the cluster may be stale.",
+		function(func() int64 { return int64(oneIf(!n.Clustered() || n.Control.Leased())) }))
+	return c
+}
+
+func (c *collector) partitions(n *node.Node) {
+	gauges := map[*prometheus.Desc]func(*census) int{}
+	gauge := func(name, help string, read func(*census) int) { gauges[c.describe(name, help)] = read }
+	gauge("cluster_partitions_offline", "Partitions without a leader.", func(s *census) int { return s.all.Offline })
+	gauge("cluster_partitions_under_replicated", "Partitions with a leader and a replica missing from the ISR.", func(s *census) int { return s.all.UnderReplicated })
+	gauge("cluster_partitions_at_min_isr", "Under-replicated partitions with exactly min.insync.replicas in sync.", func(s *census) int { return s.all.AtMinISR })
+	gauge("cluster_partitions_under_min_isr", "Under-replicated partitions that refuse acks=all.", func(s *census) int { return s.all.UnderMinISR })
+	gauge("cluster_partitions_reassigning", "Partitions that are being reassigned.", func(s *census) int { return s.all.Reassigning })
+	gauge("replication_leaders", "Partitions that this node leads.", func(s *census) int { return s.leaders[n.ID] })
+	gauge("replication_replicas", "Replicas on this node.", func(s *census) int { return s.replicas[n.ID] })
+	gauge("replication_replicas_in_sync", "Replicas on this node that are in their ISR.", func(s *census) int { return s.inSync[n.ID] })
+	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
+		s := takeCensus(n.Image())
+		for d, read := range gauges {
+			out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(read(s)))
+		}
+	})
+}
+
+func (c *collector) replication(n *node.Node) {
+	m := &replication.Metrics{}
+	if n.Clustered() {
+		m = &n.Replication.Metrics
+	}
+	c.counter("replication_sent_bytes_total", "Bytes sent to followers.", &m.SentBytes)
+	c.counter("replication_received_bytes_total", "Bytes received from leaders.", &m.ReceivedBytes)
+	c.counter("replication_isr_shrinks_total", "Times that the ISR of a partition led here shrank.", &m.ISRShrinks)
+	c.counter("replication_isr_expands_total", "Times that the ISR of a partition led here grew.", &m.ISRExpands)
+	c.counter("replication_truncations_total", "Times that a replica here was truncated to match its leader.", &m.Truncations)
+	c.counter("replication_resets_total", "Times that a replica here was emptied to be copied again.", &m.Resets)
+	records := c.describe("replication_lag_records", "Records that a broker lacks, summed over the partitions led here.", "replica")
+	seconds := c.describe("replication_lag_seconds", "Longest time since a broker was caught up in a partition led here.", "replica")
+	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
+		for id, lag := range ledLags(n) {
+			out <- prometheus.MustNewConstMetric(records, prometheus.GaugeValue, float64(lag.Records), strconv.Itoa(int(id)))
+			out <- prometheus.MustNewConstMetric(seconds, prometheus.GaugeValue, lag.Seconds, strconv.Itoa(int(id)))
+		}
+	})
+}
+
+func (c *collector) raft(n *node.Node) {
+	members := func(voter bool) function {
+		return func() (count int64) {
+			for _, m := range n.Raft.Members() {
+				count += int64(oneIf(m.Voter == voter))
+			}
+			return count
+		}
+	}
+	m := n.Raft.Metrics()
+	c.gauge("meta_term", "The Raft term.", &m.Term)
+	c.gauge("meta_leader_id", "Node id of the Raft leader; -1 if none is known.", function(func() int64 { return int64(raftLeader(n)) }))
+	c.gauge("meta_voters", "Raft members that vote.", members(true))
+	c.gauge("meta_learners", "Raft members that do not vote.", members(false))
+	c.gauge("meta_commit_index", "Index of the last entry known to be committed.", &m.Commit)
+	c.counter("meta_leader_changes_total", "Raft leaders seen.", &m.LeaderChanges)
+	c.counter("meta_proposals_forwarded_total", "Proposals sent to the Raft leader.", &m.Forwarded)
+	c.counter("meta_messages_sent_total", "Raft messages sent.", &m.MessagesSent)
+	c.counter("meta_messages_dropped_total", "Raft messages dropped because a member's queue was full.", &m.MessagesDropped)
+	c.counter("meta_snapshots_sent_total", "Snapshots sent to other members.", &m.SnapshotsSent)
+	c.counter("meta_snapshots_received_total", "Snapshots received from the leader.", &m.SnapshotsReceived)
+	c.counter("meta_audits_total", "Hashes of other voters' cluster state compared with this node's.", &m.Audits)
+	c.counter("meta_audit_mismatches_total", "Hashes of the cluster state that differed.", &m.AuditMismatches)
+}

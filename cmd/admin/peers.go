@@ -1,0 +1,99 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/url"
+	"sync"
+	"time"
+
+	"millrace/node/control"
+)
+
+// surveyTimeout is how long a frozen node that is not yet fenced can delay a response.
+const surveyTimeout = 500 * time.Millisecond
+
+// Names of the queries between nodes.
+const (
+	queryNode     = "admin.node"
+	queryTopics   = "admin.topics"
+	queryReplicas = "admin.replicas"
+	queryRecords  = "admin.records"
+	queryChange   = "admin.change"
+)
+
+// AnswerPeers lets the admin endpoints of other nodes ask this member, whether or not it has an endpoint itself.
+func AnswerPeers(source Source) {
+	v := &view{Source: source}
+	answerSurvey(v, queryNode, v.ownReport)
+	answerSurvey(v, queryTopics, v.ledTopics)
+	answerSurvey(v, queryReplicas, v.ownReplicas)
+	control.Answer(v.Control, queryRecords, func(ctx context.Context, query url.Values) (relayed, error) {
+		p := &parameters{values: query, ctx: ctx}
+		answer, err := v.ownRecords(p)
+		return relay(answer, cmp.Or(p.fault, err))
+	})
+	control.Answer(v.Control, queryChange, func(ctx context.Context, c routedChange) (relayed, error) {
+		return relay(nil, c.apply(ctx, v))
+	})
+}
+
+func answerSurvey[Q, R any](v *view, name string, answer func(Q) R) {
+	control.Answer(v.Control, name, func(_ context.Context, query Q) (R, error) { return answer(query), nil })
+}
+
+// survey returns, by node id, this node's answer and those of the unfenced brokers that respond in time.
+func survey[Q, R any](v *view, name string, own func(Q) R, query Q) map[int32]R {
+	answers := map[int32]R{v.ID: own(query)}
+	ctx, cancel := context.WithTimeout(context.Background(), surveyTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	for _, b := range v.Image().Brokers() {
+		if !v.Clustered() || b.NodeID == v.ID || b.Fenced {
+			continue
+		}
+		asking.Go(func() {
+			var answer R
+			if v.Control.Ask(ctx, b.NodeID, name, query, &answer) == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				answers[b.NodeID] = answer
+			}
+		})
+	}
+	asking.Wait()
+	return answers
+}
+
+// relayed is another node's API response: a body, or a refusal with its HTTP status.
+type relayed struct {
+	Body    json.RawMessage
+	Status  int
+	Refusal string
+}
+
+func relay(answer any, err error) (r relayed, _ error) {
+	var refused *statusError
+	if errors.As(err, &refused) {
+		return relayed{Status: refused.status, Refusal: refused.text}, nil
+	}
+	if err == nil {
+		r.Body, err = json.Marshal(answer)
+	}
+	return r, err
+}
+
+func (v *view) forward(ctx context.Context, nodeID int32, name string, query any) (json.RawMessage, error) {
+	var r relayed
+	if err := v.Control.Ask(ctx, nodeID, name, query, &r); err != nil {
+		return nil, refusef(http.StatusServiceUnavailable, "%v", err)
+	}
+	if r.Status != 0 {
+		return nil, &statusError{r.Status, r.Refusal}
+	}
+	return r.Body, nil
+}

@@ -1,0 +1,141 @@
+package admin
+
+import (
+	"slices"
+
+	"millrace/engine/model"
+	"millrace/meta/cluster"
+	"millrace/node"
+)
+
+// noSource stands for the node id where no replica responded.
+const noSource = -1
+
+// replicaFigures describe one node's copy of a partition.
+type replicaFigures struct {
+	LogStart      int64         `json:"log_start_offset"`
+	HighWatermark int64         `json:"high_watermark"`
+	LogEnd        int64         `json:"log_end_offset"`
+	Bytes         int64         `json:"bytes"`
+	Damaged       bool          `json:"damaged"`
+	Followers     []followerLag `json:"followers,omitempty"` // known to the leader only
+}
+
+type followerLag struct {
+	NodeID  int32   `json:"node_id"`
+	Records int64   `json:"lag"`
+	Seconds float64 `json:"lag_seconds"`
+}
+
+// followerLags is empty unless this node leads the partition. A follower that has not reported to this leader counts as
+// being at the high watermark if it is in sync, and otherwise as having nothing.
+func followerLags(n *node.Node, id model.ShardID) (lags []followerLag) {
+	if !n.Clustered() {
+		return nil
+	}
+	followers, _ := n.Replication.Followers(id)
+	shard := n.Dirs.Shard(id)
+	if shard == nil {
+		return nil
+	}
+	state := shard.State()
+	for _, f := range followers {
+		end := max(f.LogEnd, state.LogStart)
+		if f.InSync {
+			end = max(end, state.HighWatermark)
+		}
+		lag := followerLag{NodeID: f.NodeID}
+		if end < state.LogEnd {
+			lag.Records, lag.Seconds = state.LogEnd-end, f.Lag.Seconds()
+		}
+		lags = append(lags, lag)
+	}
+	return lags
+}
+
+type partitionRange struct {
+	Topic    model.TopicID
+	From, To int32
+}
+
+func (v *view) ownReplicas(r partitionRange) map[int32]replicaFigures {
+	own := map[int32]replicaFigures{}
+	for i := range min(r.To-r.From, listMax) {
+		id := model.ShardID{Topic: r.Topic, Partition: r.From + i}
+		if shard := v.Dirs.Shard(id); shard != nil {
+			s := shard.State()
+			own[id.Partition] = replicaFigures{s.LogStart, s.HighWatermark, s.LogEnd, shard.Size(), s.Quarantined, followerLags(v.Node, id)}
+		}
+	}
+	return own
+}
+
+type partitionRow struct {
+	Partition   int32   `json:"partition"`
+	Leader      int32   `json:"leader"`
+	LeaderEpoch int32   `json:"leader_epoch"`
+	Replicas    []int32 `json:"replicas"`
+	ISR         []int32 `json:"isr"`
+	ELR         []int32 `json:"elr,omitempty"`
+	Adding      []int32 `json:"adding,omitempty"`
+	Removing    []int32 `json:"removing,omitempty"`
+	Condition   string  `json:"condition"` // empty: healthy
+	Here        bool    `json:"here"`      // this node has a replica
+	Source      int32   `json:"source"`    // the node that the figures come from
+	replicaFigures
+}
+
+// partitionRows describes the partitions from from to below to, each by its leader or else by the replica that is furthest.
+func (v *view) partitionRows(t *cluster.Topic, from, to int64) []partitionRow {
+	r := partitionRange{t.ID, int32(from), int32(min(to, int64(len(t.Partitions))))}
+	answers, minISR := survey(v, queryReplicas, v.ownReplicas, r), v.Image().MinISR(t)
+	rows := []partitionRow{}
+	for i := r.From; i < r.To; i++ {
+		p := &t.Partitions[i]
+		row := partitionRow{Partition: i, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: append([]int32{}, p.ISR...),
+			ELR: p.ELR(), Adding: p.Adding(), Removing: p.Removing(), Condition: conditionOf(p, minISR), Source: noSource}
+		_, row.Here = answers[v.ID][i]
+		for _, id := range slices.Concat(p.Replicas, []int32{p.Leader}) {
+			if figures, ok := answers[id][i]; ok && (id == p.Leader || figures.HighWatermark >= row.HighWatermark) {
+				row.Source, row.replicaFigures = id, figures
+			}
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// topicSum adds up partitions of one topic.
+type topicSum struct {
+	Partitions           int
+	Bytes, Offsets, Ends int64
+}
+
+func (s *topicSum) add(o topicSum) {
+	*s = topicSum{s.Partitions + o.Partitions, s.Bytes + o.Bytes, s.Offsets + o.Offsets, s.Ends + o.Ends}
+}
+
+// ownSum adds up this node's replicas of the partitions whose leader is selected.
+func (v *view) ownSum(t *cluster.Topic, selected func(leader int32) bool) (sum topicSum) {
+	for i := range t.Partitions {
+		if !selected(t.Partitions[i].Leader) {
+			continue
+		}
+		if shard := v.Replica(t.ID, int32(i)); shard != nil {
+			s := shard.State()
+			sum.add(topicSum{1, shard.Size(), s.HighWatermark - s.LogStart, s.HighWatermark})
+		}
+	}
+	return sum
+}
+
+// ledTopics adds up the partitions that this node leads, by topic name.
+func (v *view) ledTopics(struct{}) map[string]topicSum {
+	sums := map[string]topicSum{}
+	for t := range v.Image().Topics {
+		if sum := v.ownSum(t, func(leader int32) bool { return leader == v.ID }); sum.Partitions > 0 {
+			sums[t.Name] = sum
+		}
+	}
+	return sums
+}
