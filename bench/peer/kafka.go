@@ -107,7 +107,7 @@ func Kafka(ctx context.Context, home string, settings []string, say func(string)
 			return nil, err
 		}
 		common := []string{"-Dlog4j2.configurationFile=" + logging, "-Dkafka.logs.dir=" + filepath.Join(dir, "logs"), "-cp", filepath.Join(jars, "*")}
-		format := slices.Concat([]string{"-XX:TieredStopAtLevel=1"}, common, []string{"kafka.tools.StorageTool", "format", "-t", at.clusterID, "-c", properties}, quorum)
+		format := slices.Concat([]string{"-XX:TieredStopAtLevel=1"}, common, []string{"kafka.tools.StorageTool", "format"}, quorum, []string{"-t", at.clusterID, "-c", properties})
 		if out, err := exec.CommandContext(ctx, java.path, format...).CombinedOutput(); err != nil {
 			return nil, fmt.Errorf("format its directory: %w\n%s", err, endOf(out))
 		}
