@@ -75,7 +75,7 @@ func (n *Node) addEvidence(r *cluster.RegisterMember, image *cluster.Image) {
 		r.Intact, r.Except = false, intact
 	}
 	if len(lost) > 0 && !n.newcomer {
-		n.Logger.Warn("replicas may have lost records by a reboot, damage or a new disk: they catch up before they lead", "partitions", len(lost))
+		n.Logger.Warn("replicas may have lost records by a reboot, a remount, damage or a new disk: they catch up before they lead", "partitions", len(lost))
 	}
 }
 

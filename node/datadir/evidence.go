@@ -2,8 +2,6 @@ package datadir
 
 import (
 	"errors"
-	"os"
-	"strings"
 
 	"millrace/engine"
 	"millrace/engine/model"
@@ -40,10 +38,4 @@ func (d *Set) Registered(brokerEpoch int64) error {
 		errs = append(errs, at.store.Registered(brokerEpoch))
 	}
 	return errors.Join(errs...)
-}
-
-// bootID returns the kernel's boot id, or "" if it is not known.
-func bootID() string {
-	b, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	return strings.TrimSpace(string(b))
 }

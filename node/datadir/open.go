@@ -88,7 +88,6 @@ func (d *Set) Add(path string, fs diskio.FS) {
 // EngineOptions returns each directory's share of the limits that hold for the whole broker.
 func (d *Set) EngineOptions(settings *config.Broker) engine.Options {
 	o := engine.Options{CheckClock: settings.ClockCheck, RetentionCheckInterval: settings.RetentionCheckInterval, Upkeep: d.upkeep(settings.Upkeep)}
-	o.BootID = bootID()
 	if n := len(d.list); n > 1 {
 		o.EnsureDefaults()
 		o.OpenSegmentsMax = max(o.OpenSegmentsMax/n, 16)
@@ -105,7 +104,7 @@ func (d *Set) Open(ctx context.Context, o engine.Options) error {
 	for i, at := range d.list {
 		opening.Go(func() {
 			mine := o
-			mine.Dir, mine.FS = at.path, at.fs
+			mine.Dir, mine.FS, mine.BootID = at.path, at.fs, diskio.PageCacheID(at.path)
 			if o.CompactCommand != nil {
 				mine.CompactCommand = func() *exec.Cmd {
 					cmd := o.CompactCommand()

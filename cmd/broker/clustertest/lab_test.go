@@ -37,6 +37,9 @@ func inLab(t *testing.T, nodes int, body func(*lab)) {
 	if os.Getenv(isolatedVariable) != "" {
 		l := &lab{Cluster: brokertest.NewClusterIn(t, labSubnet, nodes), t: t, isolated: true}
 		l.buildNetwork()
+		for _, n := range l.Nodes {
+			defer n.End() // before the cleanups take its disk away
+		}
 		body(l)
 		return
 	}

@@ -1,0 +1,45 @@
+package diskio
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// PageCacheID returns a value that changes whenever unsynced writes below dir may have been dropped: by a reboot, or because
+// the file system was mounted anew, as it is after a failure of its device. It is "" if the host cannot tell.
+func PageCacheID(dir string) string {
+	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	if mount := mountInstance(dir); err == nil && mount != "" {
+		return strings.TrimSpace(string(boot)) + "/" + mount
+	}
+	return ""
+}
+
+// mountInstance prefers the file system's directory in sysfs, which gets a new inode number when the device is mounted anew.
+// The mount id is safe too, but also changes with the mount namespace: at each start of a container or a sandboxed service.
+func mountInstance(dir string) string {
+	var fs unix.Statfs_t
+	var stat unix.Statx_t
+	if unix.Statfs(dir, &fs) != nil || unix.Statx(unix.AT_FDCWD, dir, 0, unix.STATX_MNT_ID_UNIQUE, &stat) != nil {
+		return ""
+	}
+	if fs.Type == unix.TMPFS_MAGIC {
+		return "tmpfs" // has no files without its cache
+	}
+	if device, err := os.Readlink(fmt.Sprintf("/sys/dev/block/%d:%d", stat.Dev_major, stat.Dev_minor)); err == nil {
+		for _, kind := range []string{"ext4", "xfs"} {
+			var entry unix.Stat_t
+			if unix.Stat(filepath.Join("/sys/fs", kind, filepath.Base(device)), &entry) == nil {
+				return fmt.Sprintf("%s-%d", kind, entry.Ino)
+			}
+		}
+	}
+	if stat.Mask&unix.STATX_MNT_ID_UNIQUE != 0 { // Linux 6.8
+		return fmt.Sprintf("mount-%d", stat.Mnt_id)
+	}
+	return ""
+}
