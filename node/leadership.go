@@ -10,10 +10,13 @@ import (
 	"millrace/node/replication"
 )
 
-// LeaderOf returns the leader that clients are to be told. A broker that is cut off from the controller does not name itself
-// where another may have taken over. It does not block.
+// LeaderOf returns the leader that clients are to be told. A broker that is cut off from the controller, or is resigning,
+// does not name itself where another may have taken over. It does not block.
 func (n *Node) LeaderOf(id model.ShardID, p *cluster.Partition) int32 {
-	if n.Control == nil || p.Leader != n.ID || n.Control.Leased() || n.Replication.Undisputed(id, n.Control.Dead) {
+	if n.Control == nil || p.Leader != n.ID {
+		return p.Leader
+	}
+	if !n.Replication.Resigning(id) && (n.Control.Leased() || n.Replication.Undisputed(id, n.Control.Dead)) {
 		return p.Leader
 	}
 	return cluster.NoLeader

@@ -5,5 +5,6 @@
 // one leader over one link; the leader's feed answers each as soon as there are records, with the bytes as they are stored.
 // The next pull confirms them. Raft is involved only when an ISR or a leader changes.
 //
-// One mutex guards all state. It is never held over I/O, and event loops take it only while the broker has no lease.
+// One mutex guards all state. It is never held over I/O, and event loops take it only while the broker has no lease
+// or is resigning a replica.
 package replication

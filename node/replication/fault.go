@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/engine/model"
 	"millrace/meta/cluster"
 )
 
@@ -46,8 +47,20 @@ func (p *partition) checkFault() {
 		p.heal()
 	case !p.fault.resigned && (damaged || eligible) && r.image.CanResign(&p.state, self):
 		r.resigning[p] = true
+		r.anyResigning.Store(true)
 		r.propose.raise()
 	}
+}
+
+// Resigning reports whether this broker has asked to give up a replica and has no answer yet. Another broker may lead
+// already: the disk fault behind the request can also keep this one from applying the outcome.
+func (r *Replicator) Resigning(id model.ShardID) bool {
+	if !r.anyResigning.Load() {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.resigning[r.partitions[id]]
 }
 
 func (p *partition) heal() {

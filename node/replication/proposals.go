@@ -60,6 +60,7 @@ func (r *Replicator) proposeResignations() error {
 			partitions[i].fault.resigned = !outcome.Failed()
 			delete(r.resigning, partitions[i])
 		}
+		r.anyResigning.Store(len(r.resigning) > 0)
 	})
 	return err
 }

@@ -58,6 +58,8 @@ type Replicator struct {
 	propose  signal
 	frames   sync.Pool // of *frame
 
+	anyResigning atomic.Bool // resigning is not empty; written under mu
+
 	mu         sync.Mutex
 	image      *cluster.Image
 	partitions map[model.ShardID]*partition

@@ -57,6 +57,24 @@ func TestN60FollowerWithAFullDiskLeavesTheISR(t *testing.T) {
 	})
 }
 
+// The full disk also stops the node's Raft log, so it does not learn that its resignation took effect.
+func TestN60LeaderWithAFullDiskReportsNoStaleOffset(t *testing.T) {
+	inLab(t, 3, func(l *lab) {
+		disk, old := l.newDisk(), l.Nodes[2]
+		l.need(disk != nil)
+		old.Settings["log.dirs"] = disk.dataDir
+		l.start()
+		p := l.newPartition(old)
+		l.NewTopic(t, nil, slices.Repeat([][]int32{{3, 1, 2}}, 300)...) // so that the resignation needs a new block of the log
+		free := disk.fill()
+		l.await("the disk refuses a write", func() bool { return p.produce(old, -1, strings.Repeat("v", 200_000)) != nil })
+		p.write(p.awaitSuccessor(old), "second")
+		p.askAsLeader(p.connect(old))()
+		free()
+		old.AwaitPartition(t, p.topic, 0, brokertest.InSync)
+	})
+}
+
 func TestN60LeaderWithAFailedDiskHandsOver(t *testing.T) {
 	inLab(t, 3, func(l *lab) {
 		good, bad, old := l.newDisk(), l.newDisk(), l.Nodes[2]
