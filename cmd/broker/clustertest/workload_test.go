@@ -70,6 +70,7 @@ func (w *workload) client(options ...kgo.Opt) *kgo.Client {
 	client, err := kgo.NewClient(append([]kgo.Opt{
 		kgo.SeedBrokers(w.l.Addrs()...), kgo.MetadataMinAge(200 * time.Millisecond), kgo.RequestTimeoutOverhead(time.Second),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
+		kgo.AlwaysRetryEOF(), // or a node that is killed before its first response is taken for one that wants SASL
 	}, options...)...)
 	w.l.check(err)
 	w.clients = append(w.clients, client)
