@@ -2,6 +2,7 @@ package clustertest
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -72,6 +73,8 @@ func TestN10N15N30N31N32N33N34N36N37N49ReplicasLeaveAndReturn(t *testing.T) {
 	a.Restart(t)
 	at(a, strict).awaitLeader(1)
 	sees(t, "N37", "2", at(a, strict).logEnd())
+	a.AwaitPartition(t, lax, 0, func(p bt.Partition) bool { return !slices.Contains(p.ISR, 2) })
+	sees(t, "N37 min 1", "1", at(a, lax).state()[0])
 	sees(t, "N10", "-1", at(a, sole).state()[0])
 	back := a.AwaitPartition(t, everywhere, 0, func(p bt.Partition) bool { return len(p.ISR) == 2 })
 	c.Node(3).AwaitReady(t)
