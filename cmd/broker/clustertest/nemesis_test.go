@@ -137,17 +137,18 @@ func (m *nemesis) awaitRecovery(dataLost bool) {
 		}
 	}
 	m.start()
+	m.load.awaitInSync()
+	inSync := time.Since(began)
 	if dataLost { // damage is found only by reading, and must be repaired before the next node loses data
 		for p, end := range m.load.mark().ends {
 			for _, id := range m.load.replicas[p] {
 				m.load.readReplica(m.Node(id), p, end)
 			}
 		}
+		m.load.awaitInSync()
 	}
-	m.load.awaitInSync()
 	// Without this, the node that was spared longest would lead everything. It also adds planned handovers to the mix.
-	elect := kmsg.NewPtrElectLeadersRequest()
-	m.Nodes[0].Request(m.t, elect, 2)
+	m.Nodes[0].Request(m.t, kmsg.NewPtrElectLeadersRequest(), 2)
 	m.load.awaitProgress()
-	m.t.Logf("  recovered in %v", time.Since(began).Round(time.Millisecond))
+	m.t.Logf("  in sync after %v, checked after %v", inSync.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
 }

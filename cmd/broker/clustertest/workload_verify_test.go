@@ -52,13 +52,16 @@ func (w *workload) awaitInSync() {
 // readReplica reads a node's copy of a partition from offset 0 until it has reached end.
 func (w *workload) readReplica(n *brokertest.Node, partition int32, end int64) (log []recordID) {
 	w.l.t.Helper()
-	by := fmt.Sprint("node ", n.ID)
-	w.await(fmt.Sprintf("%s serves partition %d up to offset %d", by, partition, end), func() bool {
-		req := brokertest.FetchRequest(12, 0, w.topic, brokertest.FetchFrom{Partition: partition, Offset: int64(len(log))})
-		p := n.Request(w.l.t, req, 12).(*kmsg.FetchResponse).Topics[0].Partitions[0]
-		log = append(log, w.readFetched(by, p, int64(len(log)))...)
-		return int64(len(log)) >= end
-	})
+	by, c := fmt.Sprint("node ", n.ID), brokertest.Dial(w.l.t, n.Addr)
+	defer c.NetConn.Close()
+	for int64(len(log)) < end {
+		from := int64(len(log))
+		w.await(fmt.Sprintf("%s serves offset %d of partition %d", by, from, partition), func() bool {
+			req := brokertest.FetchRequest(12, 0, w.topic, brokertest.FetchFrom{Partition: partition, Offset: from})
+			log = append(log, w.readFetched(by, c.Request(req, 12).(*kmsg.FetchResponse).Topics[0].Partitions[0], from)...)
+			return int64(len(log)) > from
+		})
+	}
 	return log
 }
 
