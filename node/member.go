@@ -55,6 +55,7 @@ func (n *Node) addEvidence(r *cluster.RegisterMember, image *cluster.Image) {
 	if previous == nil {
 		return
 	}
+	r.Blank = !n.newcomer
 	var intact, lost []model.ShardID
 	for topic := range image.Topics {
 		for i := range topic.Partitions {
@@ -63,6 +64,7 @@ func (n *Node) addEvidence(r *cluster.RegisterMember, image *cluster.Image) {
 				continue
 			}
 			shard, evidence := n.Dirs.Shard(id), n.Dirs.Evidence(id, previous.Epoch)
+			r.Blank = r.Blank && evidence == datadir.Lost && (shard == nil || !shard.HasFiles())
 			if shard != nil && (evidence == datadir.Intact || evidence == datadir.Synced && image.AlwaysFsynced(topic, previous)) {
 				intact = append(intact, id)
 			} else {
@@ -74,7 +76,10 @@ func (n *Node) addEvidence(r *cluster.RegisterMember, image *cluster.Image) {
 	if len(intact) < len(lost) {
 		r.Intact, r.Except = false, intact
 	}
-	if len(lost) > 0 && !n.newcomer {
+	if len(lost) > 0 && r.Blank {
+		n.Logger.Warn("the data directory has none of this broker's partitions: they are copied from their leaders, and those without "+
+			"another eligible replica stay offline; start on the right --data-dir, or give them up with `millrace topic elect --unclean`", "partitions", len(lost))
+	} else if len(lost) > 0 && !n.newcomer {
 		n.Logger.Warn("replicas may have lost records by a reboot, a remount, damage or a new disk: they catch up before they lead", "partitions", len(lost))
 	}
 }

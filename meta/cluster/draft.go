@@ -38,7 +38,8 @@ func (d *draft) disqualify(id int32) {
 func (d *draft) elect() {
 	candidates := within(d.Replicas, d.ISR)
 	if len(candidates) == 0 {
-		candidates = filter(d.Replicas, func(id int32) bool { return d.image.Live(id) && (d.Eligible(id) || len(d.Replicas) == 1) })
+		only := len(d.Replicas) == 1 && len(d.transition.lastKnown) == 1
+		candidates = filter(d.Replicas, func(id int32) bool { return d.image.Live(id) && (d.Eligible(id) || only) })
 	}
 	d.Leader = NoLeader
 	if len(candidates) > 0 {

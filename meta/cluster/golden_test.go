@@ -16,7 +16,7 @@ func memberCommands() []Command {
 	s, ids := Session{2, 3}, []model.ShardID{testShard, {Topic: testID(2), Partition: 300}}
 	broker := RegisterBroker{"c", 2, "rack", [16]byte{9}, []Endpoint{{"PLAINTEXT", "host", 9092}}, testTime}
 	return []Command{
-		RegisterMember{broker, Traits{4, true, false}, LevelCluster, 3, true, ids},
+		RegisterMember{broker, Traits{4, true, false}, LevelCluster, 3, true, ids, true},
 		UpdateBroker{s, Traits{4, false, true}},
 		UnregisterBroker{3},
 		FenceBrokers{[]Session{s}, true},

@@ -61,18 +61,21 @@ type RegisterMember struct {
 	// Intact says whether the broker's logs have all that it confirmed under PreviousEpoch. For Except the opposite holds.
 	Intact bool
 	Except []model.ShardID
+	// Blank says that the broker has none of its logs. They may be on a disk that is not mounted, so where they were the last
+	// eligible ones, only an unclean election gives them up.
+	Blank bool
 }
 
 // AppendCommand implements Command.
 func (c RegisterMember) AppendCommand(dst []byte) []byte {
 	dst = appendTraits(c.appendFields(append(dst, kindRegisterMember, commandVersion)), c.Traits)
 	dst = binary.AppendVarint(append(dst, byte(c.LevelMax)), c.PreviousEpoch)
-	return appendList(fields.AppendBool(dst, c.Intact), c.Except, appendShard)
+	return fields.AppendBool(appendList(fields.AppendBool(dst, c.Intact), c.Except, appendShard), c.Blank)
 }
 
 func parseRegisterMember(r *reader) RegisterMember {
 	return RegisterMember{RegisterBroker: parseRegisterBroker(r), Traits: r.traits(), LevelMax: Level(r.Byte()),
-		PreviousEpoch: r.Varint(), Intact: r.Bool(), Except: readList(r, shardBytesMin, r.shard)}
+		PreviousEpoch: r.Varint(), Intact: r.Bool(), Except: readList(r, shardBytesMin, r.shard), Blank: r.Bool()}
 }
 
 func (c RegisterMember) apply(t *transaction) []byte { return c.run(t).append(nil) }
@@ -103,10 +106,13 @@ func (c RegisterMember) run(t *transaction) RegisterBrokerResult {
 	for _, id := range c.Except {
 		except[id] = true
 	}
-	t.editAll(func(p *Partition) bool { return p.Eligible(c.NodeID) }, func(d *draft) {
+	t.editAll(func(p *Partition) bool { return p.Eligible(c.NodeID) || slices.Contains(p.LastKnownELR(), c.NodeID) }, func(d *draft) {
 		d.newEpoch = d.Leader == c.NodeID
 		if c.Intact == except[d.id] {
 			d.disqualify(c.NodeID)
+		}
+		if c.Blank {
+			d.transition.lastKnown = without(d.transition.lastKnown, c.NodeID)
 		}
 	})
 	t.settleAll()

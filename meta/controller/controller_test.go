@@ -99,6 +99,11 @@ func TestN36LogsAreComparedWhenAllAreBack(t *testing.T) {
 	f("false true")
 	s.reboot(1)
 	f("true true")
+	for _, b := range s.Image().Brokers() { // back, but on new disks
+		s.apply(cluster.RegisterMember{RegisterBroker: cluster.RegisterBroker{ClusterID: "c", NodeID: b.NodeID},
+			LevelMax: cluster.LevelMax, PreviousEpoch: b.Epoch, Blank: true})
+	}
+	f("false true")
 }
 
 func TestLongest(t *testing.T) {

@@ -14,12 +14,13 @@ type Tail struct {
 }
 
 // Comparable reports whether an offline partition's logs should be compared now. Unless the election is unclean, that is
-// when no replica is eligible and all that last were are back, as after a power failure of the whole cluster.
+// when no replica is eligible and all that last were are back with their disks, as after a power failure of the whole cluster.
 func Comparable(image *cluster.Image, p *cluster.Partition, unclean bool) bool {
 	if p.Leader != cluster.NoLeader || !slices.ContainsFunc(p.Replicas, image.Live) {
 		return false
 	}
-	return unclean || len(p.ELR()) == 0 && !slices.ContainsFunc(p.LastKnownELR(), func(id int32) bool { return !image.Live(id) })
+	return unclean || len(p.ELR()) == 0 && len(p.LastKnownELR()) > 0 &&
+		!slices.ContainsFunc(p.LastKnownELR(), func(id int32) bool { return !image.Live(id) })
 }
 
 // Longest picks the leader of a Comparable partition from the tails of all its live replicas.

@@ -56,7 +56,8 @@ func (a *Agent) checkStanding(id meta.Identity, answers []answer) error {
 }
 
 func (a *Agent) errRemoved() error {
-	return fmt.Errorf("%w, or another took its place as node %d; to add it again, start it with an empty --data-dir instead of %s",
+	return fmt.Errorf("%w, or another took its place as node %d; to add it again with the partitions that it has, "+
+		"stop that other node, move %s/meta away and start this one; `millrace topic elect --unclean` then brings back what is offline",
 		meta.ErrRemoved, a.self.NodeID, a.dataDir())
 }
 

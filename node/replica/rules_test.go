@@ -69,7 +69,7 @@ var rules = []rule{
 	{"ELR ends at min.insync", 13, inCluster + "draft.go", "d.transition.elr = nil", skipped},
 	{"ELR follows min.insync", 22, inCluster + "configs.go", "t.settleAll()", skipped},
 	{"last known ELR", 55, inCluster + "draft.go", "d.transition.lastKnown = union(d.transition.lastKnown, []int32{id})", skipped},
-	{"only eligible leaders", 0, inCluster + "draft.go", "len(d.Replicas) == 1", asTrue},
+	{"only eligible leaders", 0, inCluster + "draft.go", "len(d.Replicas) == 1 && len(d.transition.lastKnown) == 1", asTrue},
 	{"only live leaders", 0, inCluster + "draft.go", "d.image.Live(id)", asTrue},
 	{"evidence", 0, inCluster + "member.go", "d.disqualify(c.NodeID)", skipped},
 	{"new epoch after a restart", 2, inCluster + "member.go", "d.Leader == c.NodeID", asFalse},
