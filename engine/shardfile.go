@@ -34,6 +34,9 @@ func (sh *Shard) makeShardFile() error {
 		if closeErr := f.Close(); err == nil {
 			err = closeErr
 		}
+		if err != nil { // the retry finds a torn file, which the next checkpoint replaces
+			sh.fileStale.Store(true)
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("write %s: %w: %w", path, ErrStorage, err)

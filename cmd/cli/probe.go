@@ -17,12 +17,21 @@ var errSilent = errors.New("the broker does not answer (--timeout waits longer)"
 // each waiting for the timeout.
 type prober struct {
 	timeout time.Duration
-	silent  sync.Map // addresses whose probe is still unanswered
+	probes  sync.Map // address -> *probe, while it is unanswered
+}
+
+type probe struct {
+	overdue time.Time
+	ended   chan struct{}
 }
 
 func (p *prober) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	if _, silent := p.silent.Load(address); silent {
-		return nil, &net.OpError{Op: "dial", Net: network, Err: errSilent} // on which the client tries another broker
+	if pending, ok := p.probes.Load(address); ok {
+		select {
+		case <-pending.(*probe).ended:
+		case <-time.After(time.Until(pending.(*probe).overdue)):
+			return nil, &net.OpError{Op: "dial", Net: network, Err: errSilent} // on which the client tries another broker
+		}
 	}
 	return (&net.Dialer{Timeout: p.timeout}).DialContext(ctx, network, address)
 }
@@ -35,13 +44,15 @@ func (p *prober) probe(ctx context.Context, addresses []string) {
 	var alive atomic.Bool
 	done, pending := make(chan struct{}, len(addresses)), 0
 	for _, address := range addresses {
-		if _, known := p.silent.LoadOrStore(address, true); !known {
+		started := &probe{time.Now().Add(p.timeout / 10), make(chan struct{})}
+		if _, known := p.probes.LoadOrStore(address, started); !known {
 			pending++
 			go func() {
 				if p.answers(ctx, address) {
 					alive.Store(true)
 				}
-				p.silent.Delete(address)
+				p.probes.Delete(address)
+				close(started.ended)
 				done <- struct{}{}
 			}()
 		}

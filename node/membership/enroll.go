@@ -67,7 +67,10 @@ func (a *Agent) claim(id meta.Identity) (meta.Identity, error) {
 		if id.NodeID = -1; s.NodeIDSet {
 			id.NodeID = s.NodeID
 		}
-		return id, a.options.CheckEmpty()
+		if err := a.options.CheckEmpty(); err != nil {
+			return id, fmt.Errorf("%w. If that disk is lost for good, move this node's other data directories away and start it "+
+				"empty: it copies its replicas from their leaders", err)
+		}
 	case r.ClusterID != "" && (r.ClusterID != id.ClusterID || r.NodeID != id.NodeID):
 		return id, fmt.Errorf("%s is of node %d of cluster %s, but the cluster state beside it is of node %d of cluster %s; put back the files that belong together",
 			a.recordPath(), r.NodeID, r.ClusterID, id.NodeID, id.ClusterID)
