@@ -31,7 +31,7 @@ CRASH_ROUNDS    ?= 1000
 CRASH_SECONDS   ?= 3600
 HOSTILE_SECONDS ?= 10
 
-.PHONY: build run test test-long test-cluster bench-growth bench-floor test-upgrade test-e2e test-backends race lint fuzz bench bench-cluster bench-full bench-micro bench-check bench-crosscheck docs test-clients torture crash hostile soak large simulate bench-state test-rules install clean
+.PHONY: build run test test-long test-cluster bench-growth bench-floor test-upgrade test-e2e test-backends race lint fuzz bench bench-cluster bench-full bench-micro bench-check bench-crosscheck docs test-clients test-clients-cluster torture crash hostile soak large simulate bench-state test-rules install clean
 
 build:
 	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o bin/millrace ./cmd/millrace
@@ -183,6 +183,10 @@ docs: build
 # The longer matrix of clients; its result table is docs/clients.md.
 test-clients: build
 	MILLRACE=$(CURDIR)/bin/millrace bench/clients/run.sh
+
+# The clients' own suites on three and five nodes; the results are the last section of docs/clients.md.
+test-clients-cluster: build
+	MILLRACE=$(CURDIR)/bin/millrace bench/clients/cluster.sh
 
 # The program with its man pages, shell completion and systemd unit, below DESTDIR and PREFIX; settings that are there
 # already stay. `systemctl enable --now millrace` starts it.

@@ -62,6 +62,7 @@ if [ $# -eq 0 ]; then # a part of the tests does not make the table
   "$bin/matrix" join "$bin/four.json" "$bin/one.json" >results/millrace.json
   rc=0
   "$bin/matrix" table results/millrace.json results/apache-kafka.json >"$bin/clients.md" || rc=$?
+  { echo; sed -n '/^## On a cluster$/,$p' "$root/docs/clients.md"; } >>"$bin/clients.md" # cluster.sh writes that section
   cp "$bin/clients.md" "$root/docs/clients.md"
   exit $rc # 1 when a test fails without a reason
 fi

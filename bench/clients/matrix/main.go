@@ -3,6 +3,7 @@
 //	matrix run   -broker NAME -addr HOST:PORT [-suites kgo,kafka-go,librdkafka,idempotent,scripts] -out FILE.json
 //	matrix join  FILE.json... > FILE.json          reports of one broker as one; of two results of a test the later stands
 //	matrix table FILE.json... > docs/clients.md    exits 1 when a test of the first report fails without a reason
+//	matrix cluster-table FILE.json...              the same for the last section of that page, from "run -cluster"
 //
 // run wants the broker up, with num.partitions=4 and an advertised address that is ADDR, and runs what the APIs that the
 // broker advertises allow. reasons.txt explains what does not pass, one line each: "SUITE TEST: reason".
@@ -40,7 +41,7 @@ type Report struct {
 
 func main() {
 	if len(os.Args) < 2 {
-		fmt.Fprintln(os.Stderr, "matrix run|join|table, see the command's comment")
+		fmt.Fprintln(os.Stderr, "matrix run|join|table|cluster-table, see the command's comment")
 		os.Exit(2)
 	}
 	var err error
@@ -51,6 +52,8 @@ func main() {
 		err = join(os.Args[2:])
 	case "table":
 		err = table(os.Stdout, os.Args[2:])
+	case "cluster-table":
+		err = clusterTable(os.Stdout, os.Args[2:])
 	default:
 		err = fmt.Errorf("no command %q", os.Args[1])
 	}
@@ -69,6 +72,7 @@ func run(args []string) error {
 	match := flags.String("match", "", "only tests whose name matches this regular expression")
 	out := flags.String("out", "", "file for the results")
 	dir := flags.String("dir", ".", "this module's directory")
+	cluster := flags.Bool("cluster", false, "run the suites for a cluster that cluster.sh started")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -82,7 +86,11 @@ func run(args []string) error {
 	}
 	have = append(have, strings.Split(*with, ",")...)
 	report := Report{Broker: *name}
-	for _, suite := range suites(*dir, *addr) {
+	all := suites(*dir, *addr)
+	if *cluster {
+		all = clusterSuites(*addr)
+	}
+	for _, suite := range all {
 		if *only != "" && !slices.Contains(strings.Split(*only, ","), suite.name) {
 			continue
 		}

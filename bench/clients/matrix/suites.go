@@ -36,16 +36,16 @@ func suites(dir, addr string) []suite {
 	}
 	numeric := "127.0.0.1:" + port
 	return []suite{
-		{"kgo", func() []test { return kgoTests(numeric) }},
+		{"kgo", func() []test { return kgoTests(numeric, 1) }},
 		{"kafka-go", func() []test { return kafkaGoTests(addr) }},
-		{"librdkafka", func() []test { return librdkafkaTests(numeric, "classic", false) }},
-		{"idempotent", func() []test { return librdkafkaTests(numeric, "classic", true) }},
-		{"consumer", func() []test { return librdkafkaTests(numeric, "consumer", false) }},
+		{"librdkafka", librdkafka{numeric, "classic", "default", false}.tests},
+		{"idempotent", librdkafka{numeric, "classic", "default", true}.tests},
+		{"consumer", librdkafka{numeric, "consumer", "default", false}.tests},
 		{"scripts", func() []test { return scriptTests(dir, numeric) }},
 	}
 }
 
-// process runs a command with a limit; its output comes back joined.
+// process runs a command with a limit; its output comes back joined. With VERBOSE set, a failure prints it.
 func process(limit time.Duration, dir string, env []string, name string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
@@ -57,6 +57,9 @@ func process(limit time.Duration, dir string, env []string, name string, args ..
 	err := cmd.Run()
 	if ctx.Err() != nil {
 		err = fmt.Errorf("no end within %v", limit)
+	}
+	if err != nil && os.Getenv("VERBOSE") != "" {
+		os.Stderr.Write(out.Bytes())
 	}
 	return out.String(), err
 }
@@ -108,7 +111,7 @@ func goTests(binary, dir string, env []string, limit time.Duration, names []stri
 	return tests
 }
 
-func kgoTests(addr string) []test {
+func kgoTests(addr string, replicas int) []test {
 	plain := strings.Fields(`Ping Issue325 Issue337 Issue434 Issue648 Issue769 Issue810 Issue831 Issue865
 		ConsumeTopicRetrieval ConsumeTopicRetrieval_Many AddRemovePartitions DirectPartitionPurge Pooling
 		PauseIssue489 PauseIssueOct2023 Client_Produce Client_ProduceLargeMessages IssueFetchLargerThanBrokerMaxReadBytes
@@ -136,7 +139,7 @@ func kgoTests(addr string) []test {
 	if err != nil {
 		dir = "."
 	}
-	env := []string{"KGO_SEEDS=" + addr, "KGO_TEST_RF=1", "KGO_LOG_LEVEL=none", "KGO_TEST_RECORDS=50000"}
+	env := []string{"KGO_SEEDS=" + addr, fmt.Sprint("KGO_TEST_RF=", replicas), "KGO_LOG_LEVEL=none", "KGO_TEST_RECORDS=50000"}
 	return goTests(binary, dir, env, 400*time.Second, names, func(name string) string { return needs[name] })
 }
 
@@ -179,53 +182,6 @@ func kafkaGoTests(addr string) []test {
 	}
 	names := append(strings.Fields(string(listed)), saslPart)
 	return goTests(binary, dir, []string{"KAFKA_SKIP_NETTEST=1", "KAFKA_VERSION=4.0.0"}, 120*time.Second, names, needs)
-}
-
-// librdkafkaTests runs the numbers that make sense against one broker, with a group protocol; idempotent makes every
-// producer so.
-func librdkafkaTests(addr, protocol string, idempotent bool) []test {
-	plain := strings.Fields("0001 0003 0005 0008 0012 0013 0015 0017 0031 0034 0036 0041 0044 0048 0054 0070 0073 0094")
-	groups := strings.Fields("0018 0019 0022 0029 0030 0040 0090 0102")
-	dir := filepath.Join(e2e.Cache(), "librdkafka", "tests")
-	conf := "bootstrap.servers=" + addr + "\nbroker.address.family=v4\ntest.topic.prefix=rdk\ntest.topic.random=true\n"
-	var tests []test
-	add := func(number, needs string) {
-		tests = append(tests, test{number, needs, func() (string, string) {
-			if _, err := os.Stat(filepath.Join(dir, "test-runner")); err != nil {
-				return "not run", "setup.sh librdkafka did not build it"
-			}
-			if err := os.WriteFile(filepath.Join(dir, "test.conf"), []byte(conf), 0o644); err != nil {
-				return "fail", err.Error()
-			}
-			args := []string{"-L", "-p1"}
-			if idempotent {
-				args = append(args, "-P")
-			}
-			env := []string{"TESTS=" + number, "TEST_KAFKA_VERSION=4.3.0", "TEST_LEVEL=2", "TEST_CONSUMER_GROUP_PROTOCOL=" + protocol, "LD_LIBRARY_PATH=../src:../src-cpp"}
-			out, err := process(600*time.Second, dir, env, "./test-runner", args...)
-			switch {
-			case err != nil:
-				return "fail", lastWords(out, err)
-			case !regexp.MustCompile(number + `_\w+\s*\|\s*PASSED`).MatchString(out): // the run as a whole says PASSED all the same
-				return "skip", lastWords(out, errors.New("the test skips itself"))
-			}
-			return "pass", ""
-		}})
-	}
-	for _, number := range plain {
-		add(number, "")
-	}
-	need := "groups"
-	if protocol == "consumer" {
-		need = "consumer groups"
-	}
-	for _, number := range groups {
-		add(number, need)
-	}
-	for _, number := range strings.Fields("0061 0103 0129") {
-		add(number, "transactions")
-	}
-	return tests
 }
 
 // scriptTests are this project's own checks with real clients: scripts/NAME prints "ok WHAT", "FAIL WHAT: why" or

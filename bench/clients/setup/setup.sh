@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds what the client runs need, once, outside the repository.
 #   setup.sh PART...    parts: python node java librdkafka gotests kcat (all without an argument), and
-#                       rdkafka_performance, which the benchmarks' cross-check uses
+#                       rdkafka_performance, which the benchmarks' cross-check uses, and sarama, for the runs on a cluster
 # Everything lands under $MILLRACE_CLIENTS_CACHE (~/.cache/millrace-clients); a finished part carries a
 # stamp of its pinned versions, so a second run returns at once. What comes from a registry is asked for twice before it
 # counts as not to be had. A part that is missing prints "missing PART: why" and does not fail the others; the exit status
@@ -62,14 +62,16 @@ java_() {
 
 librdkafka_() {
   have npm && have make && have gcc && have g++ || { missing librdkafka "needs npm, make, gcc and g++"; return 3; }
-  local version=1.10.1
-  done_ librdkafka "$version" && return
+  local version=1.10.1 with=
+  # Test 0101 skips itself if it was built without RapidJSON, so installing that must cause a rebuild.
+  g++ -E -x c++ - <<<'#include <rapidjson/schema.h>' >/dev/null 2>&1 && with=+rapidjson
+  done_ librdkafka "$version$with" && return
   rm -rf "$cache/librdkafka" "$cache/package"
   (cd "$cache" && twice npm pack --silent "@confluentinc/kafka-javascript@$version" && tar xzf confluentinc-kafka-javascript-*.tgz package/deps/librdkafka &&
     mv package/deps/librdkafka librdkafka && rm -rf package confluentinc-kafka-javascript-*.tgz && cd librdkafka &&
-    chmod +x configure && ./configure && make -j2 libs && make -C tests -j2 build) >"$cache/librdkafka.log" 2>&1 ||
+    chmod +x configure && ./configure --disable-optimization && make -j2 libs && make -C tests -j2 build) >"$cache/librdkafka.log" 2>&1 ||
     { missing librdkafka "build fails" "$cache/librdkafka.log"; return 3; }
-  echo "$version" >"$cache/librdkafka.stamp"
+  echo "$version$with" >"$cache/librdkafka.stamp"
 }
 
 # librdkafka's own load client is an example, which the npm package leaves out and the Rust crate with its source does not.
@@ -99,6 +101,19 @@ gotests_() {
   echo "$want" >"$cache/gotests.stamp"
 }
 
+# sarama's functional tests, built in sarama's own module, and the proxy through which they reach the brokers.
+sarama_() {
+  have go || { missing sarama "no go"; return 3; }
+  local sarama=github.com/IBM/sarama@v1.62.0 toxiproxy=github.com/Shopify/toxiproxy/v2/cmd/server@v2.12.0
+  done_ sarama "$sarama $toxiproxy" && return
+  mkdir -p "$cache/sarama"
+  (cd "$cache/sarama" && GOBIN=$PWD twice go install "$toxiproxy" && mv server toxiproxy && twice go mod download "$sarama" &&
+    ln -sfn "$(go list -m -f '{{.Dir}}' "$sarama")" source && cd -P source &&
+    twice go test -c -vet=off -tags functional -o "$cache/sarama/sarama.test") >"$cache/sarama.log" 2>&1 ||
+    { missing sarama "build fails" "$cache/sarama.log"; return 3; }
+  echo "$sarama $toxiproxy" >"$cache/sarama.stamp"
+}
+
 kcat_() {
   have kcat && return
   have apt-get && [ "$(id -u)" = 0 ] || { missing kcat "no kcat (apt-get install kcat)"; return 3; }
@@ -109,7 +124,7 @@ kcat_() {
 for part in "$@"; do
   case $part in
   rdkafka_performance) locked rdkafka_performance performance_; rc=$?; [ $rc -eq 0 ] || status=3 ;;
-  python | node | java | librdkafka | gotests | kcat) locked "$part" "${part}_" ; rc=$?; [ $rc -eq 0 ] || status=3 ;;
+  python | node | java | librdkafka | gotests | sarama | kcat) locked "$part" "${part}_" ; rc=$?; [ $rc -eq 0 ] || status=3 ;;
   *) echo "setup.sh: no part $part" >&2; exit 2 ;;
   esac
 done

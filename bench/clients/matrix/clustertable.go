@@ -1,0 +1,80 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"strings"
+)
+
+const clusterIntro = `## On a cluster
+
+    make test-clients-cluster    # about 10 minutes on two cores; needs curl; writes this section
+    MILLRACE=$PWD/bin/millrace MATCH=0101 VERBOSE=1 bench/clients/cluster.sh librdkafka
+
+| suite | nodes | contents |
+|---|--:|---|
+| kgo | 3 | franz-go's tests with replication factor 3 and 50,000 records |
+| librdkafka | 3 | the tests above with default.replication.factor=3, those that need three replicas, and parts of the admin test (0081). Fetching from a follower (0101) needs RapidJSON's headers; the assertions that it only logs count as failures |
+| consumer | 3 | the same with the consumer group protocol and idempotent producers |
+| noautocreate | 3 | librdkafka's tests that need auto.create.topics.enable=false: topics created late, deleted and recreated |
+| sarama | 5 | sarama 1.62.0's functional tests (Go), through toxiproxy on ports 29091 to 29095 |
+
+Apache Kafka was not run for comparison. librdkafka's tests of TLS and SASL logins are neither run nor counted.
+On a busy host, the runner of 0018 can crash in its own rebalance callback while the consumer closes; run it again.
+
+`
+
+// clusterTable writes the cluster section of the page: the counts, and the tests that do not pass, grouped by reason.
+// It is an error when a test fails and reasons.txt does not explain it.
+func clusterTable(w io.Writer, paths []string) error {
+	if len(paths) == 0 {
+		return errors.New("cluster-table wants result files")
+	}
+	reasons, err := readReasons(filepath.Join(filepath.Dir(paths[0]), "..", "reasons.txt"))
+	if err != nil {
+		return err
+	}
+	const broker = "millrace"
+	type group struct{ suite, outcome, reason string }
+	var rows []row
+	var groups []group
+	var unexplained []string
+	tests := map[group][]string{}
+	for _, path := range paths {
+		report, err := readReport(path)
+		if err != nil {
+			return err
+		}
+		for _, r := range report.Results {
+			rows = append(rows, row{r.Suite, r.Test, map[string]Result{broker: r}})
+			if r.Outcome == "pass" {
+				continue
+			}
+			name := r.Suite + " " + r.Test
+			if r.Outcome == "fail" && reasons[name] == "" {
+				unexplained = append(unexplained, name)
+			}
+			g := group{r.Suite, r.Outcome, firstLine(r.Reason)}
+			if r.Outcome != "not run" {
+				g.reason = cmp.Or(reasons[name], g.reason)
+			}
+			if tests[g] == nil {
+				groups = append(groups, g)
+			}
+			tests[g] = append(tests[g], r.Test)
+		}
+	}
+	fmt.Fprint(w, clusterIntro)
+	summary(w, []string{broker}, rows)
+	fmt.Fprint(w, "\n| suite | tests | result | reason |\n|---|---|---|---|\n")
+	for _, g := range groups {
+		fmt.Fprintf(w, "| %s | %s | %s | %s |\n", g.suite, strings.Join(tests[g], ", "), g.outcome, strings.ReplaceAll(g.reason, "|", "\\|"))
+	}
+	if len(unexplained) > 0 {
+		return fmt.Errorf("%d tests fail without a reason in reasons.txt: %s", len(unexplained), strings.Join(unexplained, ", "))
+	}
+	return nil
+}
