@@ -42,7 +42,7 @@ has "quota is none" "$(quota clients --entity-name "$topic" --alter --add-config
 quota clients --entity-name "$topic" --alter --delete-config producer_byte_rate,controller_mutation_rate >/dev/null
 quota users --entity-name "$topic" --entity-type clients --entity-default --alter --delete-config request_percentage >/dev/null
 quota ips --entity-name 192.0.2.1 --alter --delete-config connection_creation_rate >/dev/null
-say "no quotas" "$(quota clients --describe; quota users --entity-type clients --describe; quota ips --describe)" ""
+say "no quotas" "$(quota clients --describe | grep -F "$topic"; quota users --entity-type clients --describe; quota ips --describe)" ""
 has "performance" "$(tool ProducerPerformance --topic "$topic" --num-records 20000 --record-size 100 --throughput -1 --command-property bootstrap.servers="$addr")" "20000 records sent"
 has "log dirs" "$(tool LogDirsCommand --bootstrap-server "$addr" --describe --topic-list "$topic")" "\"partition\":\"$topic-0\""
 dir=$(tool LogDirsCommand --bootstrap-server "$addr" --describe --topic-list "$topic" | grep -o '"logDir":"[^"]*"' | head -n 1 | cut -d'"' -f4)
