@@ -96,6 +96,9 @@ func (a *App) elect(ctx context.Context, s *session, names []string, f electFlag
 		err = a.printJSON(map[string]any{"executed": f.execute, "partitions": rows})
 	case len(rows) == 0:
 		_, err = fmt.Fprintln(a.Out, "no partition needs this election")
+	case f.execute && !f.unclean && len(rows) > 20:
+		moved := slices.DeleteFunc(slices.Clone(rows), func(r election) bool { return r.Leader == r.Before })
+		_, err = fmt.Fprintf(a.Out, "%d of %d partitions changed their leader; --json lists them\n", len(moved), len(rows))
 	default:
 		if err = a.table(func(w *tabwriter.Writer) { writeElections(w, rows) }); !f.execute {
 			fmt.Fprintln(a.Err, "nothing is changed yet: --execute elects; records that the new leader lacks are then lost")
@@ -141,7 +144,7 @@ func (s *session) dueElections(ctx context.Context, names []string, f electFlags
 }
 
 func writeElections(w *tabwriter.Writer, rows []election) {
-	fmt.Fprintln(w, "TOPIC\tPARTITION\tBROKER\tUP\tCLEAN\tLAST EPOCH\tEND\tLEADS")
+	fmt.Fprintln(w, "TOPIC\tPARTITION\tBROKER\tUP\tELIGIBLE\tLAST EPOCH\tEND\tLEADS")
 	word := map[bool]string{true: "yes", false: "no"}
 	for _, r := range rows {
 		for _, c := range r.Replicas {

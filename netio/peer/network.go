@@ -96,6 +96,8 @@ func (n *Network) Dial(ctx context.Context, address string, service Service) (*C
 		err = net.ErrClosed
 	case errors.Is(err, syscall.ECONNREFUSED):
 		err = fmt.Errorf("%w: start that node, or correct the address", ErrRefused)
+	case errors.As(err, new(*net.DNSError)):
+		err = fmt.Errorf("%w: correct the name, or add it to DNS", err)
 	case errors.Is(err, context.DeadlineExceeded):
 		err = fmt.Errorf("no answer (%w): check the node, the address and the firewall", context.DeadlineExceeded)
 	}
