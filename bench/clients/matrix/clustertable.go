@@ -23,7 +23,7 @@ const clusterIntro = `## On a cluster
 | sarama | 5 | sarama 1.62.0's functional tests (Go), through toxiproxy on ports 29091 to 29095 |
 
 Apache Kafka was not run for comparison. librdkafka's tests of TLS and SASL logins are neither run nor counted.
-On a busy host, the runner of 0018 can crash in its own rebalance callback while the consumer closes; run it again.
+On a busy host, the runner of 0018 can crash in its own rebalance callback while the consumer closes; 0001 with idempotent producers is flaky as on one node.
 
 `
 
