@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/record"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -60,23 +61,27 @@ func parseDurable(b []byte, clusterID string) (promised uint64, ok bool) {
 	return binary.BigEndian.Uint64(b[4:]), true
 }
 
-// set promises the entries up to index. Where it fails an older promise stays, which is as true.
-func (d *durable) set(index uint64) {
+// set promises the entries up to index. Where it fails an older promise stays, which is as true. Only EIO is returned:
+// an fsync that races with the shutdown of ext4 can succeed and lose its data, and this write is the first to tell.
+func (d *durable) set(index uint64) error {
 	if d == nil || d.file == nil {
-		return
+		return nil
 	}
 	var b [durableBytes]byte
 	binary.BigEndian.PutUint64(b[4:], index)
 	binary.BigEndian.PutUint32(b[:], perf.UpdateCRC32C(d.seed, b[4:]))
-	if _, err := d.file.WriteAt(b[:], 0); err != nil {
+	if _, err := d.file.WriteAt(b[:], 0); errors.Is(err, syscall.EIO) {
+		return err
+	} else if err != nil {
 		d.log.Warn("what the meta log has cannot be noted", "err", errors.Join(err, d.close()))
 	}
+	return nil
 }
 
 // lower takes back the promise of entries after index, durably, before they are removed.
 func (d *durable) lower(index uint64) error {
-	if d.set(index); d == nil || d.file == nil {
-		return nil
+	if err := d.set(index); err != nil || d == nil || d.file == nil {
+		return err
 	}
 	return d.file.Sync()
 }

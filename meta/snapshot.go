@@ -72,7 +72,9 @@ func (l *loop) install(snapshot *raftpb.Snapshot) error {
 	if err := l.store.snapshot(l.node.id, l.hard, metadata, snapshot.Data, max(index, l.lastIndex())); err != nil {
 		return fmt.Errorf("write the leader's snapshot at %d: %w", index, err)
 	}
-	l.store.durable.set(index)
+	if err := l.store.durable.set(index); err != nil {
+		return err
+	}
 	if err := l.memory.ApplySnapshot(&raftpb.Snapshot{Metadata: metadata}); err != nil {
 		return err
 	}

@@ -207,7 +207,7 @@ func (s *store) append(hard *raftpb.HardState, entries []*raftpb.Entry, last uin
 	}
 	err := s.commit(b)
 	if n := len(entries); err == nil && n > 0 {
-		s.durable.set(entries[n-1].GetIndex())
+		err = s.durable.set(entries[n-1].GetIndex())
 	}
 	return err
 }
