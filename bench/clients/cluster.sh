@@ -1,4 +1,5 @@
 #!/usr/bin/env bash
+# shellcheck disable=SC2317 # the start functions are called by name
 # Runs the clients' own test suites, each against a fresh cluster on loopback addresses of its own.
 #   MILLRACE=BINARY cluster.sh            all suites; writes the last section of docs/clients.md
 #   MILLRACE=BINARY cluster.sh SUITE...   some of: kgo librdkafka consumer noautocreate sarama
@@ -28,7 +29,7 @@ await() { # await URL
 start_cluster() {
   local nodes=$1 id port
   shift
-  for id in $(seq "$nodes"); do for port in 9092 9093 9644; do require_free "$net.$id" $port; done; done
+  for id in $(seq "$nodes"); do for port in 9092 9093 9644; do require_free "$net.$id" "$port"; done; done
   for id in $(seq "$nodes"); do
     # The broker would take this run's MILLRACE_ variables for settings.
     # shellcheck disable=SC2046
@@ -47,8 +48,8 @@ start_sarama() {
   local id proxies=
   require_free "$net.1" 8474
   for id in 1 2 3 4 5; do
-    require_free 127.0.0.1 2909$id
-    proxies+=$(printf ',{"name":"kafka%d","listen":"127.0.0.1:2909%d","upstream":"%s:9092","enabled":true}' $id $id "$net.$id")
+    require_free 127.0.0.1 "2909$id"
+    proxies+=$(printf ',{"name":"kafka%d","listen":"127.0.0.1:2909%d","upstream":"%s:9092","enabled":true}' "$id" "$id" "$net.$id")
   done
   echo "[${proxies#,}]" >"$dir/proxies.json"
   LOG_LEVEL=fatal "$cache/sarama/toxiproxy" -host "$net.1" -port 8474 -config "$dir/proxies.json" >"$dir/toxiproxy.log" 2>&1 &
