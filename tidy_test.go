@@ -40,7 +40,7 @@ var rooms = []room{
 	{dir: "engine/inspect", may: []string{"diskio/.", "engine/indexstore", "engine/model", "engine/ondisk"}},
 	{dir: "engine/model", may: []string{"perf"}, pure: true},
 	{dir: "engine/topicconfig", pure: true},
-	{dir: "meta", may: []string{"diskio/.", "diskio/lsm", "engine/model", "perf"}, packages: []string{pebble, "go.etcd.io/raft/v3", "google.golang.org/grpc", "google.golang.org/protobuf"}},
+	{dir: "meta", may: []string{"diskio/.", "diskio/lsm", "engine/model", "perf"}, packages: []string{pebble, "go.etcd.io/raft/v3", "google.golang.org/protobuf"}},
 	{dir: "meta/cluster", may: []string{"engine/model", "meta/config", "perf/fields"}, packages: []string{"github.com/hashicorp/go-immutable-radix/v2"}, pure: true},
 	{dir: "meta/controller", may: []string{"engine/model", "meta/cluster"}, pure: true},
 	{dir: "meta/config", may: []string{"engine/model", "engine/topicconfig"}, pure: true},

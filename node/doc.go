@@ -4,4 +4,6 @@
 //
 // A protocol needs two things on each event loop: a Lookup, the only way from a client's topic and partition to a
 // shard, and an Inbox, through which finished appends and moved watermarks come back.
+//
+// A member of a cluster goes through New, Join, Announce (once its listeners are open), Leave, StopPeers and Close.
 package node

@@ -2,6 +2,8 @@
 // and blocks of producer ids. It is pure: commands come in, results and deltas go out; time and random
 // ids are fields of commands, so that applying the same commands gives the same image everywhere.
 //
+// Applying a command also elects leaders and maintains ISR and ELR (see draft.go), so every node computes the same.
+//
 // The hot path reads an Image, which is immutable and published through an atomic pointer. Topics live in
 // persistent maps, hash tries for look-ups and a radix tree for their order, so that a change costs the
 // depth of the trees, not the number of topics.
