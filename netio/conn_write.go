@@ -20,7 +20,7 @@ func (c *Conn) flush(t *turn) {
 			l.markReady(c)
 			break
 		}
-		n, err := c.socket.write(c.gather())
+		n, err := c.writeNext()
 		if err != nil {
 			l.close(c, CauseIO)
 			return
@@ -47,6 +47,17 @@ func (c *Conn) flush(t *turn) {
 // lagging tells whether the last flush left replies unsent.
 func (c *Conn) lagging() bool { return c.slow.conn != nil }
 
+// writeNext writes once from the front of sending.
+func (c *Conn) writeNext() (int, error) {
+	reply, v := c.sending.first.reply, &c.loop.vector
+	if len(reply.Splices) == 0 {
+		return c.socket.write(c.gather())
+	}
+	v.Fill(reply, c.sentBytes, writeBytesMax)
+	defer v.Reset()
+	return c.socket.writeVector(v)
+}
+
 // gather returns the next bytes to send: of a long reply itself, or several short ones copied together.
 func (c *Conn) gather() []byte {
 	x := c.sending.first
@@ -55,7 +66,7 @@ func (c *Conn) gather() []byte {
 		return head[:min(len(head), writeBytesMax)]
 	}
 	out := append(c.loop.outChunk[:0], head...)
-	for x = x.next; x != nil && len(x.reply.B) < gatherBytesMax && len(out)+len(x.reply.B) <= cap(out); x = x.next {
+	for x = x.next; x != nil && len(x.reply.Splices) == 0 && len(x.reply.B) < gatherBytesMax && len(out)+len(x.reply.B) <= cap(out); x = x.next {
 		out = append(out, x.reply.B...)
 	}
 	return out
@@ -67,8 +78,8 @@ func (c *Conn) sent(n int) {
 	c.takenBytes += int64(n)
 	c.loop.server.metrics.OutboundBytes.Add(-int64(n))
 	c.sentBytes += n
-	for x := c.sending.first; x != nil && c.sentBytes >= len(x.reply.B); x = c.sending.first {
-		c.sentBytes -= len(x.reply.B)
+	for x := c.sending.first; x != nil && c.sentBytes >= x.reply.Len(); x = c.sending.first {
+		c.sentBytes -= x.reply.Len()
 		c.sending.pop()
 		c.exchanges--
 		x.Tell = x.Tell || c.lagging()

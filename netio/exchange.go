@@ -106,8 +106,8 @@ func (x *Exchange) Reply(b *perf.Buffer) {
 		return
 	}
 	x.reply = b
-	x.Conn.outboundBytes += int64(len(b.B))
-	x.Conn.loop.server.metrics.OutboundBytes.Add(int64(len(b.B)))
+	x.Conn.outboundBytes += int64(b.Len())
+	x.Conn.loop.server.metrics.OutboundBytes.Add(int64(b.Len()))
 	x.finish(exchangeReplied)
 }
 

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/perf"
+
 	gneterrors "github.com/panjf2000/gnet/v2/pkg/errors"
 	"github.com/panjf2000/gnet/v2/pkg/netpoll"
 	"golang.org/x/sys/unix"
@@ -31,6 +33,7 @@ type Loop struct {
 	count     int
 	load      atomic.Int64 // connections given to this loop, also those on their way
 	chunk     []byte       // what was read last; frames handed out in place lie here
+	vector    perf.Vector  // of a spliced reply
 	outChunk  []byte
 	checkSize func(size int) Cause // method value, made once
 	time      time.Time            // when chunk was read

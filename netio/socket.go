@@ -3,6 +3,8 @@ package netio
 import (
 	"github.com/panjf2000/gnet/v2/pkg/netpoll"
 	"golang.org/x/sys/unix"
+
+	"millrace/perf"
 )
 
 // socket is the byte stream of a connection. Every byte enters by read and leaves by write, and nothing above them
@@ -106,6 +108,16 @@ func (s *socket) write(p []byte) (int, error) {
 			return 0, err
 		}
 	}
+}
+
+// writeVector is write for several slices.
+func (s *socket) writeVector(v *perf.Vector) (int, error) {
+	n, err := v.Write(s.fd)
+	if err == unix.EAGAIN || err == unix.EINTR {
+		s.writable = err == unix.EINTR
+		return 0, nil
+	}
+	return n, err
 }
 
 // delivered tells whether the peer has acknowledged all that was written.

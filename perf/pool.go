@@ -29,15 +29,26 @@ type Buffer struct {
 	pool  *Pool
 	class int8 // -1: too large for a class, never kept
 
+	// Splices, ordered by position, make a reply of several buffers. Each holds a share, which Release gives back.
+	Splices []Splice
+	shares  atomic.Int32 // holders besides the first
+
 	mapped    bool // see Reserve
 	discarded int  // leading bytes of a mapping whose pages were freed
 }
 
-// Release gives the buffer back. A nil buffer is allowed.
+// Release gives the buffer back, once all who share it have done so. A nil buffer is allowed.
 func (b *Buffer) Release() {
-	if b != nil && b.pool != nil {
-		b.pool.put(b)
+	if b == nil || b.pool == nil || b.shares.Add(-1) >= 0 {
+		return
 	}
+	b.shares.Store(0)
+	for _, s := range b.Splices {
+		s.Buffer.Release()
+	}
+	clear(b.Splices)
+	b.Splices = b.Splices[:0]
+	b.pool.put(b)
 }
 
 // Pool hands out buffers in power-of-two size classes and keeps at most RetainBytes of idle ones, so that

@@ -1,0 +1,91 @@
+package perf
+
+import (
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// Share adds a holder, who must call Release too. The bytes of a shared buffer must not change.
+func (b *Buffer) Share() { b.shares.Add(1) }
+
+// Piece is a range of a buffer's bytes.
+type Piece struct {
+	Buffer   *Buffer
+	From, To int
+}
+
+// Bytes returns the range, which is valid while the buffer is held.
+func (p Piece) Bytes() []byte { return p.Buffer.B[p.From:p.To] }
+
+// Len returns the size of the range.
+func (p Piece) Len() int { return p.To - p.From }
+
+// Splice is a piece of another buffer that logically stands before B[At].
+type Splice struct {
+	At int
+	Piece
+}
+
+// Len returns the size of B and the splices together.
+func (b *Buffer) Len() int {
+	n := len(b.B)
+	for i := range b.Splices {
+		n += b.Splices[i].Len()
+	}
+	return n
+}
+
+// vectorMax is the most slices in one writev.
+const vectorMax = 256
+
+// Vector is a reusable list of slices for writev.
+type Vector struct {
+	Slices [][]byte
+	iovecs []unix.Iovec
+}
+
+// Fill sets Slices to the content of b, splices included, from position skip on: at most limit bytes.
+func (v *Vector) Fill(b *Buffer, skip, limit int) {
+	v.Slices = v.Slices[:0]
+	add := func(p []byte) {
+		n := min(skip, len(p))
+		skip -= n
+		if p = p[n:min(len(p), n+limit)]; len(p) > 0 && len(v.Slices) < vectorMax {
+			v.Slices = append(v.Slices, p)
+			limit -= len(p)
+		}
+	}
+	at := 0
+	for _, s := range b.Splices {
+		if limit == 0 {
+			return
+		}
+		add(b.B[at:s.At])
+		add(s.Bytes())
+		at = s.At
+	}
+	add(b.B[at:])
+}
+
+// Reset drops the references to the bytes.
+func (v *Vector) Reset() {
+	clear(v.Slices)
+	v.Slices = v.Slices[:0]
+}
+
+// Write calls writev once. Unlike unix.Writev it does not allocate. The iovecs hold typed pointers, so the bytes stay alive.
+func (v *Vector) Write(fd int) (int, error) {
+	v.iovecs = v.iovecs[:0]
+	for _, p := range v.Slices {
+		iovec := unix.Iovec{Base: unsafe.SliceData(p)}
+		iovec.SetLen(len(p))
+		v.iovecs = append(v.iovecs, iovec)
+	}
+	n, _, errno := unix.Syscall(unix.SYS_WRITEV, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(v.iovecs))), uintptr(len(v.iovecs)))
+	clear(v.iovecs)
+	if errno != 0 {
+		return 0, errno
+	}
+	return int(n), nil
+}
