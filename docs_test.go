@@ -89,7 +89,8 @@ var formatPhrases = map[string]map[string]string{
 	"meta/cluster": {
 		"its kind u8, its version u8 (%d)": "commandVersion",
 		"machine 1: version u8 (%d)":       "aloneSnapshotVersion",
-		"A cluster writes version %d":      "snapshotVersion",
+		"level 2 writes version %d":        "clusterSnapshotVersion",
+		"Higher levels write version %d":   "snapshotVersion",
 		"| %d | register member |":         "kindRegisterMember",
 		"| %d | update broker |":           "kindUpdateBroker",
 		"| %d | unregister broker |":       "kindUnregisterBroker",

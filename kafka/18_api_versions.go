@@ -35,20 +35,17 @@ func (s *Server) apiVersions(r *call.Request) kmsg.Response {
 	supported.Name, supported.MinVersion, supported.MaxVersion = adminapi.FeatureGroups, 0, 1
 	finalized := kmsg.NewApiVersionsResponseFinalizedFeature()
 	finalized.Name, finalized.MinVersionLevel, finalized.MaxVersionLevel = adminapi.FeatureGroups, 1, 1
-	resp.FinalizedFeaturesEpoch = 0
 	if r.Version < 4 {
 		supported.MinVersion = 1 // clients of before KIP-1022 do not take a minimum of 0
 	}
 	resp.SupportedFeatures = append(resp.SupportedFeatures, supported)
 	resp.FinalizedFeatures = append(resp.FinalizedFeatures, finalized)
-	if s.node.Clustered() {
-		level := int16(s.node.Image().Level)
-		resp.FinalizedFeaturesEpoch = int64(level) // it only rises, and no other feature changes
-		resp.SupportedFeatures = append(resp.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{
-			Name: adminapi.FeatureLevel, MinVersion: int16(cluster.LevelAlone), MaxVersion: int16(cluster.LevelMax)})
-		resp.FinalizedFeatures = append(resp.FinalizedFeatures, kmsg.ApiVersionsResponseFinalizedFeature{
-			Name: adminapi.FeatureLevel, MinVersionLevel: level, MaxVersionLevel: level})
-	}
+	level := int16(s.node.Image().Level)
+	resp.FinalizedFeaturesEpoch = int64(level) // it only rises, and no other feature changes
+	resp.SupportedFeatures = append(resp.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{
+		Name: adminapi.FeatureLevel, MinVersion: int16(cluster.LevelAlone), MaxVersion: int16(cluster.LevelMax)})
+	resp.FinalizedFeatures = append(resp.FinalizedFeatures, kmsg.ApiVersionsResponseFinalizedFeature{
+		Name: adminapi.FeatureLevel, MinVersionLevel: level, MaxVersionLevel: level})
 	for _, a := range s.table {
 		if a != nil {
 			k := kmsg.NewApiVersionsResponseApiKey()

@@ -25,7 +25,7 @@ func TestApiVersionsListsTheTable(t *testing.T) {
 			equal(h, "features", len(resp.SupportedFeatures), 0)
 			continue
 		}
-		equal(h, "features", len(resp.SupportedFeatures), 1)
+		equal(h, "features", len(resp.SupportedFeatures), 2)
 		equal(h, "feature", resp.SupportedFeatures[0].Name, "group.version")
 		least := int16(0)
 		if v < 4 {

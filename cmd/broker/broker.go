@@ -196,6 +196,11 @@ func (b *Broker) checkOrphans() error {
 func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 	defer context.AfterFunc(ctx, b.giveUp)()
 	client := cluster.NewClient(patient{b}, clusterMachine, b.machine)
+	if b.peers == nil {
+		if err := settleLevel(ctx, client); err != nil {
+			return err
+		}
+	}
 	if b.peers == nil && !b.dirs.Clean() && b.machine.Image().TopicCount() > 0 {
 		// Readers may have seen records that the stop took: the new epoch makes them look where theirs ended.
 		raised, err := client.RaiseLeaderEpochs(ctx, cluster.RaiseLeaderEpochs{NodeID: b.config.NodeID})

@@ -77,7 +77,7 @@ func (s *session) upgrade(ctx context.Context, dryRun bool) (upgradeResult, erro
 	return r, refusal(resp.ErrorCode, resp.ErrorMessage)
 }
 
-// levels returns the feature level, and the highest that each answering broker supports. A broker alone is at level 1.
+// levels returns the feature level, and the highest that each answering broker supports. One that names none is at level 1.
 func (s *session) levels(ctx context.Context, v *clusterView) (level int16, supported map[int32]int16) {
 	level, supported = 1, map[int32]int16{}
 	requests := map[int32]kmsg.Request{}

@@ -47,7 +47,8 @@ func (s *Service) updateFeatures(r *call.Request, req *kmsg.UpdateFeaturesReques
 		case u.Feature == FeatureGroups && u.MaxVersionLevel == 1:
 		case u.Feature != FeatureLevel:
 			refusal = fmt.Sprintf("only %s can be updated, not %s", FeatureLevel, u.Feature)
-		case u.MaxVersionLevel < 1 || u.MaxVersionLevel > math.MaxUint8:
+		case u.MaxVersionLevel < 1 || u.MaxVersionLevel > math.MaxUint8,
+			!s.node.Clustered() && u.MaxVersionLevel > int16(cluster.LevelMax):
 			refusal = fmt.Sprintf("%s has no level %d", FeatureLevel, u.MaxVersionLevel)
 		case u.UpgradeType > upgrade && u.MaxVersionLevel > int16(s.node.Image().Level):
 			refusal = "a downgrade cannot raise the level"
@@ -66,5 +67,5 @@ func (s *Service) updateFeatures(r *call.Request, req *kmsg.UpdateFeaturesReques
 	}
 	ctx, cancel := r.Deadline(req.TimeoutMillis)
 	defer cancel()
-	return onlyOutcome(s.node.Controller.Operate(ctx, command))
+	return onlyOutcome(s.node.Controller.RaiseLevel(ctx, command))
 }

@@ -92,10 +92,19 @@ func (c *Client) RegisterMember(ctx context.Context, command RegisterMember) (Re
 	return RegisterBrokerResult{Outcome: o, Epoch: epoch}, err
 }
 
+// RaiseLevel raises the feature level. A command that would change nothing stays out of the log, which the previous release
+// may have to read.
+func (c *Client) RaiseLevel(ctx context.Context, command RaiseLevel) ([]Outcome, error) {
+	if image := c.Image(); command.Level <= image.Level {
+		return image.Check(command)
+	}
+	return c.outcomes(ctx, command)
+}
+
 // Operate applies any other command of LevelCluster and returns an outcome per item, or one if it has no list. A single
 // broker has nothing that they could change, and keeps them out of its log.
 func (c *Client) Operate(ctx context.Context, command Command) ([]Outcome, error) {
-	if image := c.Image(); image.Level < LevelCluster {
+	if image := c.Image(); !image.clustered {
 		return image.Check(command)
 	}
 	return c.outcomes(ctx, command)

@@ -26,7 +26,7 @@ func (c AlterConfigs) apply(t *transaction) []byte {
 
 // versionAfter returns the next version of a resource's configs. In a cluster it can be compared with broker epochs.
 func (t *transaction) versionAfter(version uint64) uint64 {
-	if t.next.Level == LevelAlone {
+	if !t.next.clustered {
 		return version + 1
 	}
 	return max(version+1, t.next.Version)

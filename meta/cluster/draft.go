@@ -111,7 +111,7 @@ func (t *transaction) editAll(match func(*Partition) bool, change func(*draft)) 
 
 // settleAll follows a change that settle depends on: a broker that became live, or another min.insync.replicas.
 func (t *transaction) settleAll() {
-	if t.next.Level >= LevelCluster {
+	if t.next.clustered {
 		t.editAll(func(p *Partition) bool { return p.transition != nil || p.Leader == NoLeader }, func(*draft) {})
 	}
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"testing"
@@ -259,7 +260,9 @@ func TestFsyncSetAfterAPowerCutIsNoEvidence(t *testing.T) {
 func TestLevels(t *testing.T) {
 	m := newMembers(t)
 	mustRegister(t, m.Client, 1)
-	m.do(RaiseLevel{LevelCluster}, ErrUnsupportedLevel)
+	if _, err := m.RaiseLevel(t.Context(), RaiseLevel{LevelAlone}); err != nil {
+		t.Fatal(err)
+	}
 	if i := m.Image(); i.Version != 1 || appendImage(nil, i)[0] != aloneSnapshotVersion {
 		t.Error("a single broker wrote what its previous release cannot read")
 	}
@@ -277,4 +280,19 @@ func TestLevels(t *testing.T) {
 	m.do(RaiseLevel{LevelCluster + 1}, OK)
 	m.do(RaiseLevel{LevelCluster}, ErrUnsupportedLevel)
 	install(2, LevelCluster, ErrUnsupportedLevel)
+}
+
+func TestSingleBrokerRaisesItsLevel(t *testing.T) {
+	m := newMembers(t)
+	mustRegister(t, m.Client, 1)
+	for level := LevelCluster; level <= LevelMax; level++ {
+		if err := m.Image().Require(level, "x"); !errors.Is(err, ErrLevel) {
+			t.Errorf("below level %d: %v", level, err)
+		}
+		_, err := m.RaiseLevel(t.Context(), RaiseLevel{level})
+		err = errors.Join(err, m.machine.Restore(appendImage(nil, m.Image())), m.Image().Require(level, "x"))
+		if err != nil || m.Image().clustered {
+			t.Errorf("level %d: clustered %v, %v", level, m.Image().clustered, err)
+		}
+	}
 }

@@ -79,6 +79,7 @@ type Image struct {
 	Version uint64
 	Level   Level
 
+	clustered      bool      // a member has registered
 	brokers        []*Broker // by node id
 	brokerConfigs  map[int32]*ConfigResource
 	groupConfigs   map[string]*ConfigResource

@@ -1,17 +1,34 @@
 package cluster
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+)
 
-// Level is the cluster's feature level. Nodes write only what every program of that level can read, so a node can go back
-// to its previous release until the level is raised.
+// Level is the feature level of a cluster or a single broker. Nodes write only what every program of that level can read, so
+// a node can go back to its previous release until the level is raised.
 type Level uint8
 
 // The levels.
 const (
-	LevelAlone   Level = 1 // a single broker
-	LevelCluster Level = 2 // several brokers
-	LevelMax           = LevelCluster
+	LevelAlone    Level = 1 // a single broker
+	LevelCluster  Level = 2 // several brokers
+	LevelPacked   Level = 3 // packed appends
+	LevelMQTT     Level = 4
+	LevelSecurity Level = 5 // users, ACLs, TLS between brokers
+	LevelMax            = LevelSecurity
 )
+
+// ErrLevel is wrapped by the errors of Image.Require.
+var ErrLevel = errors.New("run `millrace cluster upgrade` once every node runs this release")
+
+// Require returns an error that names the feature and the way out, unless the level is reached.
+func (i *Image) Require(level Level, feature string) error {
+	if i.Level >= level {
+		return nil
+	}
+	return fmt.Errorf("%s needs feature level %d, and the current level is %d: %w", feature, level, i.Level, ErrLevel)
+}
 
 // RaiseLevel finalises an upgrade.
 type RaiseLevel struct {
@@ -33,11 +50,9 @@ func (c RaiseLevel) run(t *transaction) Outcome {
 		return Outcome{}
 	case c.Level < t.next.Level:
 		return Outcome{ErrUnsupportedLevel, fmt.Sprintf("the feature level is %d and cannot be lowered to %d", t.next.Level, c.Level)}
-	case t.next.Level == LevelAlone:
-		return Outcome{ErrUnsupportedLevel, "a single broker stays at feature level 1 until it is started with --cluster"}
 	}
 	for _, b := range t.next.brokers {
-		if b.LevelMax < c.Level {
+		if t.next.clustered && b.LevelMax < c.Level {
 			return Outcome{ErrUnsupportedLevel, fmt.Sprintf("broker %d supports feature levels up to %d, not %d: upgrade or remove it first", b.NodeID, b.LevelMax, c.Level)}
 		}
 	}

@@ -95,7 +95,7 @@ func (c RegisterMember) run(t *transaction) RegisterBrokerResult {
 	if outcome.Failed() {
 		return RegisterBrokerResult{Outcome: outcome}
 	}
-	t.next.Level = max(t.next.Level, LevelCluster)
+	t.next.Level, t.next.clustered = max(t.next.Level, LevelCluster), true
 	if t.before.ClusterID == "" {
 		t.next.Level = c.LevelMax
 	}

@@ -10,10 +10,11 @@ import (
 )
 
 // snapshotVersion is the format of appendImage. Version 1 had no configs of groups, version 2 no deleted topics, version 3 no
-// quotas. Version 4, which LevelAlone writes, ends before appendReplication.
+// quotas. Version 4, which LevelAlone writes, ends before appendReplication; version 5, of a cluster at LevelCluster, after it.
 const (
-	snapshotVersion      = 5
-	aloneSnapshotVersion = 4
+	snapshotVersion        = 6
+	clusterSnapshotVersion = 5
+	aloneSnapshotVersion   = 4
 )
 
 func appendImage(dst []byte, i *Image) []byte {
@@ -21,7 +22,10 @@ func appendImage(dst []byte, i *Image) []byte {
 		return appendState(append(dst, aloneSnapshotVersion), i)
 	}
 	dst = slices.Grow(dst, 16*i.partitionCount+64*i.TopicCount()) // typical of three replicas
-	return appendReplication(appendState(append(dst, snapshotVersion), i), i)
+	if i.Level == LevelCluster && i.clustered {
+		return appendReplication(appendState(append(dst, clusterSnapshotVersion), i), i)
+	}
+	return fields.AppendBool(appendReplication(appendState(append(dst, snapshotVersion), i), i), i.clustered)
 }
 
 func appendState(dst []byte, i *Image) []byte {
@@ -102,6 +106,7 @@ func parseImage(src []byte) (*Image, error) {
 	}
 	if version >= 5 {
 		r.replication(&t.next)
+		t.next.clustered = version == clusterSnapshotVersion || r.Bool()
 	}
 	if err := r.End(); err != nil {
 		return nil, fmt.Errorf("snapshot is damaged: %w", err)
@@ -121,7 +126,7 @@ func (r *reader) groupConfigs(i *Image) {
 	}
 }
 
-// appendReplication writes what only a cluster has: its level, the state of its brokers, and the partitions in transition.
+// appendReplication writes the level, the state of the brokers, and the partitions in transition.
 func appendReplication(dst []byte, i *Image) []byte {
 	dst = append(dst, byte(i.Level))
 	for _, b := range i.brokers {

@@ -133,13 +133,13 @@ func buildBinary() (string, error) {
 	return path, os.Rename(fresh, path)
 }
 
-// Root returns the top of the source tree, found from this file's own place.
+// Root returns the top of the source tree.
 func Root() (string, error) {
-	_, file, _, ok := runtime.Caller(0)
-	if !ok {
-		return "", fmt.Errorf("no source path in the test binary")
+	if _, file, _, _ := runtime.Caller(0); filepath.IsAbs(file) {
+		return filepath.Join(filepath.Dir(file), "..", "..", ".."), nil
 	}
-	return filepath.Abs(filepath.Join(filepath.Dir(file), "..", "..", ".."))
+	mod, err := exec.Command("go", "env", "GOMOD").Output() // built with -trimpath
+	return filepath.Dir(string(mod)), err
 }
 
 // FreeAddrs returns n loopback addresses whose ports were free a moment ago.
