@@ -34,6 +34,7 @@ var rooms = []room{
 	{dir: "diskio/disktest", may: []string{"diskio", "perf"}, packages: []string{pebble + "/vfs", "golang.org/x/sys"}},
 	{dir: "diskio/lsm", may: []string{"diskio/."}, packages: []string{pebble}},
 	{dir: "netio", may: []string{"perf"}, packages: []string{"github.com/panjf2000/gnet/v2", "golang.org/x/sys"}},
+	{dir: "access/certs", may: []string{"meta/config"}, packages: []string{"software.sslmate.com/src/go-pkcs12", "github.com/youmark/pkcs8"}},
 	{dir: "engine", may: []string{"diskio/.", "diskio/lsm", "perf"}, packages: []string{pebble + "/vfs"}},
 	{dir: "engine/ondisk", may: []string{"diskio/.", "engine/model", "perf"}},
 	{dir: "engine/indexstore", may: []string{"diskio/.", "diskio/lsm", "engine/model", "engine/ondisk"}, packages: []string{pebble}},
@@ -67,7 +68,7 @@ var rooms = []room{
 	{dir: "kafka/group/assignor", may: []string{"engine/model"}, pure: true},
 	{dir: "kafka/group/consumer", may: []string{"engine/model", "kafka/group/assignor", "perf/fields"}, packages: kmsg, pure: true},
 	{dir: "bench", may: []string{"perf"}, packages: append([]string{"github.com/HdrHistogram/hdrhistogram-go", "golang.org/x/perf", "github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"}, clients...)},
-	{dir: "cmd", may: []string{"perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "bench"}, packages: append([]string{
+	{dir: "cmd", may: []string{"access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "bench"}, packages: append([]string{
 		"github.com/spf13/cobra", "github.com/spf13/pflag", "github.com/coreos/go-systemd", "github.com/prometheus", "golang.org/x/sys", "golang.org/x/term"}, clients...)},
 	{dir: "cmd/cli/placement", pure: true},
 	{dir: "cmd/broker/brokertest", may: []string{"perf", "diskio", "netio", "engine", "meta", "node", "kafka", "cmd"}, packages: append(codecs(), clients...)},
@@ -82,7 +83,7 @@ var (
 	// testPackages are for tests everywhere; testMay are rooms that hold test doubles.
 	testPackages = []string{"go.uber.org/goleak", "github.com/cockroachdb/datadriven", "github.com/anishathalye/porcupine", "go.yaml.in/yaml/v3",
 		"github.com/twmb/franz-go", pebble, "github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"}
-	testMay = []string{"diskio", "perf"}
+	testMay = []string{"access/certs/certstest", "diskio", "perf"}
 	// impure is what a package that only decides must do without.
 	impure = []string{"os", "net/http", "net/rpc", "syscall", "io/fs", "database", "golang.org/x/sys"}
 )

@@ -38,6 +38,9 @@ type acceptor struct {
 
 // listen opens one listening socket. Accepted connections inherit its options.
 func (s *Server) listen(n Listener) (*acceptor, error) {
+	if n.Unix {
+		return s.listenUnix(n)
+	}
 	lc := net.ListenConfig{KeepAlive: -1, Control: func(_, _ string, rc syscall.RawConn) error {
 		var err error
 		return errors.Join(rc.Control(func(fd uintptr) { err = setSocketOptions(int(fd)) }), err)
@@ -158,6 +161,9 @@ func (a *acceptor) close() {
 	if a.fd >= 0 {
 		_ = unix.Close(a.fd)
 		a.fd = -1
+		if a.listener.Unix {
+			_ = unix.Unlink(a.address)
+		}
 	}
 }
 

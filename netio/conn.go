@@ -1,6 +1,7 @@
 package netio
 
 import (
+	"crypto/x509"
 	"net/netip"
 	"time"
 
@@ -23,6 +24,10 @@ type Conn struct {
 	listener   *Listener
 	remote     string // address as text, made when first asked for
 	closeCause Cause
+
+	handshake     *handshake // set until TLS is established; the handler does not know the connection before
+	certificate   *x509.Certificate
+	frameBytesMax int // 0: the server's limit alone
 
 	// Inbound. Bytes wait in three places: the kernel, stash (read, not looked at) and asm (part of a frame).
 	asm         assembler
@@ -101,13 +106,22 @@ func (c *Conn) ID() uint64 { return c.id }
 // Listener returns the name of the listener that accepted the connection.
 func (c *Conn) Listener() string { return c.listener.Name }
 
-// RemoteAddress returns the peer's address as host:port.
+// RemoteAddress returns the peer's address as host:port, or "local" on a Unix socket.
 func (c *Conn) RemoteAddress() string {
+	if c.listener.Unix {
+		return "local"
+	}
 	if c.remote == "" {
 		c.remote = c.address.String()
 	}
 	return c.remote
 }
+
+// RemoteIP returns the peer's IP address, which is not valid on a Unix socket.
+func (c *Conn) RemoteIP() netip.Addr { return c.address.Addr() }
+
+// SetFrameBytesMax lowers Options.FrameBytesMax for the frames whose head is not read yet; 0 restores it.
+func (c *Conn) SetFrameBytesMax(n int) { c.frameBytesMax = n }
 
 // Closed tells whether the connection is closed or about to be: replies given from now on are not sent.
 func (c *Conn) Closed() bool { return c.phase >= phaseFlushing }

@@ -67,6 +67,10 @@ func (l *Loop) close(c *Conn, cause Cause) {
 	}
 	l.server.left(c, cause)
 	c.socket.close()
+	if c.handshake != nil {
+		c.handshake.release()
+		return
+	}
 	c.listener.Handler.OnClose(c)
 }
 

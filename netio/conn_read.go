@@ -43,6 +43,10 @@ func (l *Loop) pump(c *Conn) {
 		l.discard(c)
 		return
 	}
+	if c.handshake != nil {
+		c.handshake.pump()
+		return
+	}
 	t := turn{bytes: turnBytesMax, frames: turnFramesMax, send: turnSendMax}
 	c.pumping = true
 	for more := true; more && c.phase != phaseClosed; {
@@ -193,7 +197,9 @@ func (c *Conn) charge(n int64) {
 // read fills p from the socket and tells whether there were any bytes. An error closes the connection.
 func (c *Conn) read(p []byte) (int, bool) {
 	n, err := c.socket.read(p)
-	if err != nil {
+	if err == errTLSClient {
+		c.failTLS(err)
+	} else if err != nil {
 		c.loop.close(c, CauseIO)
 	}
 	c.loop.server.metrics.BytesIn.Add(int64(n))
@@ -224,7 +230,7 @@ func (c *Conn) dropStash() {
 func (c *Conn) feed(chunk []byte, t *turn) []byte {
 	l := c.loop
 	for len(chunk) > 0 && t.frames > 0 {
-		frame, owned, rest, fault := c.asm.next(l.server.options.Pool, chunk, l.checkSize)
+		frame, owned, rest, fault := c.asm.next(l.server.options.Pool, chunk, c.checkSize)
 		if fault != 0 {
 			c.fault(fault)
 			return nil
@@ -290,9 +296,10 @@ func (c *Conn) deliver(frame []byte, owned *perf.Buffer, t *turn) {
 }
 
 // checkSize judges an announced length.
-func (s *Server) checkSize(size int) Cause {
+func (c *Conn) checkSize(size int) Cause {
+	s := c.loop.server
 	switch {
-	case size > s.options.FrameBytesMax:
+	case size > s.options.FrameBytesMax, c.frameBytesMax > 0 && size > c.frameBytesMax:
 		return CauseFrameTooLarge
 	case !s.budget.canFit(int64(size)):
 		return CauseFrameNeverFit

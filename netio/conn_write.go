@@ -55,7 +55,22 @@ func (c *Conn) writeNext() (int, error) {
 	}
 	v.Fill(reply, c.sentBytes, writeBytesMax)
 	defer v.Reset()
+	if c.socket.layer != nil {
+		return c.socket.write(c.loop.join(v.Slices))
+	}
 	return c.socket.writeVector(v)
+}
+
+// join returns the start of slices in one piece, so that a layer makes full records and one system call of it.
+func (l *Loop) join(slices [][]byte) []byte {
+	if len(slices[0]) >= cipherChunkBytes {
+		return slices[0]
+	}
+	l.joined = l.joined[:0]
+	for _, s := range slices {
+		l.joined = append(l.joined, s[:min(len(s), cipherChunkBytes-len(l.joined))]...)
+	}
+	return l.joined
 }
 
 // gather returns the next bytes to send: of a long reply itself, or several short ones copied together.

@@ -1,6 +1,7 @@
 package netio
 
 import (
+	"crypto/tls"
 	"log/slog"
 	"time"
 
@@ -14,6 +15,11 @@ type Listener struct {
 	Address string  // host:port; port 0 picks one, see Server.Addresses
 	Framing Framing // default: LengthPrefixed
 	Handler Handler // default: Options.Handler
+
+	// TLS, if set, encrypts the connections. The handler learns of one only after its handshake.
+	TLS *tls.Config
+	// Unix makes Address the path of a Unix socket with mode 0600. The caller must hold a lock on its directory.
+	Unix bool
 }
 
 // Options configure a Server. EnsureDefaults fills what is zero, Validate reports every fault at once.
@@ -33,6 +39,9 @@ type Options struct {
 	SlowTimeout       time.Duration // unsent bytes and no progress for this long: cut off; default 60 s
 	DrainTimeout      time.Duration // Stop waits this long for answers that are due; default 5 s
 	DrainStallTimeout time.Duration // Stop gives up on a peer that has taken nothing for this long; default 250 ms
+
+	HandshakeTimeout time.Duration // from accept to the end of the TLS handshake; default 10 s
+	HandshakesMax    int           // TLS handshakes in progress; more wait unread; default 1,000
 
 	Pool    *perf.Pool
 	Logger  *slog.Logger

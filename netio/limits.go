@@ -60,7 +60,8 @@ func (n *limits) set(most, perAddress int, overrides map[string]int) error {
 	return nil
 }
 
-// enter counts one more connection of a, or returns which limit forbids it.
+// enter counts one more connection of a, or returns which limit forbids it. Unix sockets have no address and no
+// limit, so that the operator can reach a full broker.
 func (n *limits) enter(a netip.Addr) (full, addressFull bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -68,10 +69,10 @@ func (n *limits) enter(a netip.Addr) (full, addressFull bool) {
 	if !ok {
 		limit = n.perAddress
 	}
-	if n.open >= n.max {
+	if n.open >= n.max && a.IsValid() {
 		return true, false
 	}
-	if n.by[a] >= limit {
+	if n.by[a] >= limit && a.IsValid() {
 		return false, true
 	}
 	n.open++

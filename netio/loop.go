@@ -29,14 +29,13 @@ type Loop struct {
 	timer  timer
 	wake   [8]byte
 
-	conns     []*Conn // by descriptor
-	count     int
-	load      atomic.Int64 // connections given to this loop, also those on their way
-	chunk     []byte       // what was read last; frames handed out in place lie here
-	vector    perf.Vector  // of a spliced reply
-	outChunk  []byte
-	checkSize func(size int) Cause // method value, made once
-	time      time.Time            // when chunk was read
+	conns    []*Conn // by descriptor
+	count    int
+	load     atomic.Int64 // connections given to this loop, also those on their way
+	chunk    []byte       // what was read last; frames handed out in place lie here
+	vector   perf.Vector  // of a spliced reply
+	outChunk []byte
+	time     time.Time // when chunk was read
 
 	dirty []*Conn // something was finished since their last pump
 	ready []*Conn // have more to do, after others had their turn
@@ -47,6 +46,10 @@ type Loop struct {
 	slow      ageList // with replies that the socket did not take, by last progress
 	lingering ageList // closing, by when that began; a place of Conn.slow
 	receiving ageList // with a frame half received, by last bytes or by the budget's grant
+
+	handshakes          handshakes
+	cipherIn, cipherOut []byte // shared by the TLS connections; made for the first
+	joined              []byte // see join
 
 	freeExchanges *Exchange
 	freeCount     int
@@ -76,7 +79,6 @@ func newLoop(s *Server, index int) (*Loop, error) {
 	l.timer.fd = -1
 	binary.NativeEndian.PutUint64(l.wake[:], 1)
 	l.chunk, l.outChunk = make([]byte, chunkBytes), make([]byte, 0, chunkBytes)
-	l.checkSize = s.checkSize
 	if l.wakeFD, err = unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC); err == nil {
 		err = p.AddRead(&netpoll.PollAttachment{FD: l.wakeFD}, true)
 	}
@@ -268,8 +270,17 @@ func (l *Loop) openConn(c *Conn) {
 	l.count++
 	l.idle.touch(&c.idle, c, l.now())
 	l.timer.sweepBy(l.timer.period)
-	c.listener.Handler.OnOpen(c)
 	c.Mute(c.hold)
+	if c.listener.TLS != nil {
+		l.beginHandshake(c)
+	} else {
+		l.serve(c)
+	}
+}
+
+// serve introduces a connection to its handler.
+func (l *Loop) serve(c *Conn) {
+	c.listener.Handler.OnOpen(c)
 	l.markDirty(c)
 }
 

@@ -17,6 +17,7 @@ const (
 	CauseStalled                        // held bytes of an unfinished frame while others waited for memory
 	CauseHandler                        // Conn.Close or Exchange.Close
 	CauseStop                           // Server.Stop
+	CauseTLS                            // a failed or late handshake, or TLS on one side only
 	causes
 )
 
@@ -41,6 +42,8 @@ func (c Cause) String() string {
 		return "stalled"
 	case CauseHandler:
 		return "handler"
+	case CauseTLS:
+		return "tls"
 	case CauseStop:
 		return "stop"
 	}
@@ -70,6 +73,8 @@ type Metrics struct {
 	AcceptHolds        atomic.Int64 // times accepting waited for what Limits.Rate allows
 	ConnectionRateMax  atomic.Int64 // gauge: Limits.Rate
 	closed             [causes]atomic.Int64
+	Handshakes         atomic.Int64 // of TLS, completed
+	HandshakesOpen     atomic.Int64 // gauge: connections whose TLS handshake is not finished
 	BytesIn            atomic.Int64
 	BytesOut           atomic.Int64
 	FramesIn           atomic.Int64

@@ -31,6 +31,8 @@ func (o *Options) EnsureDefaults() {
 	setDefault(&o.SlowTimeout, 60*time.Second)
 	setDefault(&o.DrainTimeout, 5*time.Second)
 	setDefault(&o.DrainStallTimeout, 250*time.Millisecond)
+	setDefault(&o.HandshakeTimeout, 10*time.Second)
+	setDefault(&o.HandshakesMax, 1000)
 	o.Listeners = slices.Clone(o.Listeners)
 	for i := range o.Listeners {
 		n := &o.Listeners[i]
@@ -69,7 +71,7 @@ func (o *Options) Validate() error {
 		names[n.Name] = true
 		check(n.Handler != nil, "listener %s: no handler", n.Name)
 		_, _, err := net.SplitHostPort(n.Address)
-		check(err == nil, "listener %s: address %q is not host:port", n.Name, n.Address)
+		check(err == nil || n.Unix && n.Address != "", "listener %s: address %q is not host:port", n.Name, n.Address)
 	}
 	check(o.Loops > 0 && o.Loops <= loopsMax, "loops is %d, not in 1..%d", o.Loops, loopsMax)
 	check(o.FrameBytesMax > 0 && o.FrameBytesMax <= math.MaxInt32, "frame bytes max is %d, not in 1..2^31-1", o.FrameBytesMax)
@@ -82,6 +84,7 @@ func (o *Options) Validate() error {
 	}
 	check(o.IdleTimeout > 0, "idle timeout is %v", o.IdleTimeout)
 	check(o.SlowTimeout > 0, "slow timeout is %v", o.SlowTimeout)
+	check(o.HandshakeTimeout > 0, "handshake timeout is %v", o.HandshakeTimeout)
 	check(o.DrainTimeout > 0, "drain timeout is %v", o.DrainTimeout)
 	check(o.DrainStallTimeout > 0, "drain stall timeout is %v", o.DrainStallTimeout)
 	return errors.Join(faults...)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,7 +23,10 @@ type Server struct {
 	byAddress addressRates
 	refusal   time.Time // when one was logged last; on loop 0
 
-	running  sync.WaitGroup // goroutines of the loops
+	handshakeCPU chan struct{} // a token for each handshake that computes: half of the CPUs at most
+	tlsFailures  failureLog
+
+	running  sync.WaitGroup // goroutines of the loops and of handshakes
 	stopOnce sync.Once
 	stopErr  error
 	draining atomic.Bool
@@ -38,6 +42,7 @@ func Start(o Options) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{options: o, drained: make(chan struct{}, 1)}
+	s.handshakeCPU = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
 	s.budget = newBudget(o.InflightBytesMax, o.FrameBytesMax, o.Loops, &s.metrics)
 	var err error
 	if s.limits, err = newLimits(&s.options); err != nil {
@@ -55,7 +60,7 @@ func Start(o Options) (*Server, error) {
 }
 
 func (s *Server) open() error {
-	period := min(max(min(s.options.IdleTimeout, s.options.SlowTimeout)/8, 5*time.Millisecond), time.Second)
+	period := min(max(min(s.options.IdleTimeout, s.options.SlowTimeout, s.options.HandshakeTimeout)/8, 5*time.Millisecond), time.Second)
 	for i := range s.options.Loops {
 		l, err := newLoop(s, i)
 		if err != nil {
@@ -100,8 +105,11 @@ func (s *Server) Metrics() *Metrics { return &s.metrics }
 
 // entered counts an accepted connection in, or returns false when a limit forbids it. On loop 0.
 func (s *Server) entered(c *Conn) bool {
-	var ok bool
-	if c.hold, ok = s.byAddress.take(c.address.Addr()); !ok {
+	ok := c.listener.Unix
+	if !ok {
+		c.hold, ok = s.byAddress.take(c.address.Addr())
+	}
+	if !ok {
 		return s.refuse(c, &s.metrics.RefusedRate, "connection_creation_rate")
 	}
 	switch full, addressFull := s.limits.enter(c.address.Addr()); {
@@ -213,7 +221,9 @@ func (f taskFunc) RunOnLoop(l *Loop) { f(l) }
 func (l *Loop) drain() {
 	l.draining = true
 	for _, c := range l.conns {
-		if c != nil {
+		if c != nil && c.handshake != nil {
+			l.close(c, CauseStop)
+		} else if c != nil {
 			c.enter(phaseFinishing)
 			c.dropInbound() // requests that were read may be waiting for this memory
 			c.listener.Handler.OnDrain(c)

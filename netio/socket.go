@@ -8,12 +8,14 @@ import (
 )
 
 // socket is the byte stream of a connection. Every byte enters by read and leaves by write, and nothing above them
-// knows how bytes travel, so this is the place for a layer such as TLS.
+// knows how bytes travel; see layer.
 type socket struct {
 	fd       int
 	peer     peerState
 	readable bool // an edge was seen, EAGAIN not yet
 	writable bool
+	heard    bool  // the first bytes were read
+	layer    layer // the highest; nil: none
 }
 
 // peerState is what is known of the other end. The poller's reports move it right, reading to the end moves it down:
@@ -70,12 +72,17 @@ func (s *socket) note(event netpoll.IOEvent) {
 	}
 }
 
-// read fills p without blocking. It returns 0 and no error if nothing has arrived or the stream has ended.
-func (s *socket) read(p []byte) (int, error) {
+// readKernel is read below all layers.
+func (s *socket) readKernel(p []byte) (int, error) {
 	for {
 		n, err := unix.Read(s.fd, p)
 		switch {
 		case n > 0:
+			if !s.heard {
+				if s.heard = true; isClientHello(p[:n]) {
+					return 0, errTLSClient
+				}
+			}
 			// A short read has drained the socket, and later bytes bring another edge. A FIN that was already
 			// reported brings none, so it still has to be read.
 			if n < len(p) && s.peer == peerSending {
@@ -94,8 +101,23 @@ func (s *socket) read(p []byte) (int, error) {
 	}
 }
 
-// write sends a prefix of p without blocking. It returns 0 and no error if the kernel has no room.
-func (s *socket) write(p []byte) (int, error) {
+// peek returns the start of the unread input, in p, and leaves it in the kernel.
+func (s *socket) peek(p []byte) ([]byte, error) {
+	n, _, err := unix.Recvfrom(s.fd, p, unix.MSG_PEEK)
+	if err == unix.EAGAIN {
+		err = nil
+	}
+	return p[:max(n, 0)], err
+}
+
+// shut asks the kernel whether the peer has stopped sending.
+func (s *socket) shut() bool {
+	n, _ := unix.Poll([]unix.PollFd{{Fd: int32(s.fd), Events: unix.POLLRDHUP}}, 0)
+	return n == 1
+}
+
+// writeKernel is write below all layers.
+func (s *socket) writeKernel(p []byte) (int, error) {
 	for {
 		n, err := unix.Write(s.fd, p)
 		switch {
@@ -126,7 +148,10 @@ func (s *socket) delivered() bool {
 	return err != nil || n == 0
 }
 
-func (s *socket) closeWrite() { _ = unix.Shutdown(s.fd, unix.SHUT_WR) }
+func (s *socket) closeWrite() {
+	s.endLayers()
+	_ = unix.Shutdown(s.fd, unix.SHUT_WR)
+}
 
 // resetOnClose makes close send a reset and drop the unsent bytes.
 func (s *socket) resetOnClose() {
@@ -134,4 +159,7 @@ func (s *socket) resetOnClose() {
 }
 
 // close also takes the descriptor off the poller, since no duplicate of it exists.
-func (s *socket) close() { _ = unix.Close(s.fd) }
+func (s *socket) close() {
+	s.endLayers()
+	_ = unix.Close(s.fd)
+}

@@ -82,6 +82,8 @@ func (l *Loop) onTimer() {
 		l.sweep(now)
 		if l.lingering.first != nil {
 			t.sweep = now.Add(min(t.period, lingerPoll))
+		} else if l.handshakes.queued.first != nil {
+			t.sweep = now.Add(min(t.period, handshakePoll))
 		} else if l.count > 0 {
 			t.sweep = now.Add(t.period)
 		}
@@ -132,6 +134,7 @@ func (l *Loop) sweep(now time.Time) {
 		l.reset(c, CauseSlow)
 	}
 	l.sweepLingering(now)
+	l.sweepHandshakes(now)
 	if l.draining {
 		l.closeStalled(now)
 	}

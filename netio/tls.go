@@ -1,0 +1,217 @@
+package netio
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"io"
+	"net"
+	"time"
+
+	"millrace/perf"
+)
+
+const (
+	recordHeadBytes = 5
+	recordBytesMax  = recordHeadBytes + 16<<10 + 2048 // RFC 5246, 6.2.3
+
+	// cipherChunkBytes is how much is encrypted for one write, or read for decryption, and so about the most that a
+	// connection keeps when the kernel has no room.
+	cipherChunkBytes = 128 << 10
+	// controlBytesMax bounds input that yields no data, and unsent answers to key updates.
+	controlBytesMax = 2 * recordBytesMax
+)
+
+var errControlFlood = errors.New("too many TLS control messages")
+
+// PeerCertificate returns the client's verified certificate, or nil if it showed none.
+func (c *Conn) PeerCertificate() *x509.Certificate { return c.certificate }
+
+// tlsLayer runs an established TLS session on the event loop.
+type tlsLayer struct {
+	socket *socket
+	loop   *Loop
+	conn   *tls.Conn
+	memory memoryConn
+
+	decrypted bool // conn may hold plaintext
+	unusable  int  // bytes read since the last plaintext
+
+	unsent    *perf.Buffer // ciphertext that the kernel had no room for
+	uncounted int          // plaintext that is encrypted, and that write has not reported yet
+}
+
+func (t *tlsLayer) read(p []byte) (int, error) {
+	t.memory.out = t.loop.cipherOut[:0]
+	n, err := t.decrypt(p)
+	if len(t.memory.out) > 0 { // an alert, or the answer to a key update
+		_ = t.send() // the poller reports a broken socket
+		if t.unsentBytes() > t.uncounted+controlBytesMax {
+			err = errControlFlood
+		}
+	}
+	switch {
+	case err == io.EOF:
+		t.socket.readable, t.socket.peer = false, t.socket.peer.afterEOF()
+	case err != nil:
+		return 0, err
+	case t.decrypted:
+		t.socket.readable = true
+	}
+	return n, nil
+}
+
+func (t *tlsLayer) decrypt(p []byte) (total int, _ error) {
+	m := &t.memory
+	for total < len(p) {
+		if len(m.in) == 0 && !t.decrypted {
+			if t.unusable > controlBytesMax {
+				return 0, errControlFlood
+			}
+			if !t.socket.readable {
+				break
+			}
+			// The buffer is shared, so read only what crypto/tls will consume before p is full: the rest of the
+			// current record, and as much as p holds besides that record.
+			want := m.missing + max(0, len(p)-total-m.size)
+			n, err := t.socket.readKernel(t.loop.cipherIn[:min(want, cipherChunkBytes)])
+			if n == 0 {
+				if total > 0 { // deliver it; the poller reports a broken socket
+					break
+				}
+				return 0, err
+			}
+			m.in = t.loop.cipherIn[:n]
+		}
+		before := len(m.in)
+		n, err := t.conn.Read(p[total:])
+		total += n
+		t.decrypted = total == len(p)
+		if t.unusable += before - len(m.in); n > 0 {
+			t.unusable = 0
+		}
+		if err != nil && err != (wouldBlock{}) {
+			return total, err
+		}
+	}
+	return total, nil
+}
+
+func (t *tlsLayer) write(p []byte) (int, error) {
+	t.memory.out = t.loop.cipherOut[:0]
+	var err error
+	if t.uncounted == 0 {
+		if t.uncounted, err = t.conn.Write(p[:min(len(p), cipherChunkBytes)]); err != nil {
+			return 0, err
+		}
+	}
+	if err = t.send(); err != nil || !t.socket.writable {
+		return 0, err
+	}
+	n := min(max(0, t.uncounted-t.unsentBytes()), len(p))
+	t.uncounted -= n
+	return n, nil
+}
+
+// send offers the kernel the ciphertext that is left over and then memory.out, and keeps the rest.
+func (t *tlsLayer) send() error {
+	out := t.memory.out
+	t.memory.out = nil
+	if t.unsent != nil {
+		if len(out) > 0 {
+			t.keep(t.unsent.B, out)
+		}
+		out = t.unsent.B
+	}
+	if len(out) == 0 {
+		return nil
+	}
+	n, err := t.socket.writeKernel(out)
+	if n > 0 || t.unsent == nil {
+		t.keep(out[n:], nil)
+	}
+	return err
+}
+
+// keep replaces unsent with a copy of a and b.
+func (t *tlsLayer) keep(a, b []byte) {
+	old := t.unsent
+	t.unsent = nil
+	if n := len(a) + len(b); n > 0 {
+		t.unsent = t.loop.server.options.Pool.Get(n)
+		t.unsent.B = append(append(t.unsent.B, a...), b...)
+	}
+	old.Release()
+}
+
+func (t *tlsLayer) unsentBytes() int {
+	if t.unsent == nil {
+		return 0
+	}
+	return len(t.unsent.B)
+}
+
+func (t *tlsLayer) end() {
+	t.memory.out = t.loop.cipherOut[:0]
+	if t.unsent == nil && !t.socket.peer.broken() && t.conn.CloseWrite() == nil {
+		_ = t.send() // the connection ends either way
+	}
+	t.keep(nil, nil)
+}
+
+// memoryConn is the net.Conn below crypto/tls. It hands out one record at a time, which keeps the input buffer of
+// crypto/tls at the size of one record, half of what it grows to otherwise.
+type memoryConn struct {
+	in, out []byte
+	wait    func() bool // during the handshake: blocks until in has bytes, or returns false
+
+	head          [recordHeadBytes]byte
+	headLength    int
+	size, missing int // of the current record's body; 0 until its head is complete
+}
+
+// Read implements net.Conn.
+func (m *memoryConn) Read(p []byte) (n int, _ error) {
+	if len(m.in) == 0 && (m.wait == nil || !m.wait()) {
+		return 0, wouldBlock{}
+	}
+	available := m.in[:min(len(m.in), len(p))]
+	if m.missing == 0 {
+		n = copy(m.head[m.headLength:], available)
+		if m.headLength += n; m.headLength == recordHeadBytes {
+			m.headLength, m.size = 0, recordSize(m.head[:])
+			m.missing = m.size
+		}
+	}
+	body := min(m.missing, len(available)-n)
+	if m.missing -= body; m.missing == 0 {
+		m.size = 0
+	}
+	n = copy(p, available[:n+body])
+	if m.in = m.in[n:]; len(m.in) == 0 {
+		m.in = nil
+	}
+	return n, nil
+}
+
+func recordSize(head []byte) int { return int(head[3])<<8 | int(head[4]) }
+
+// Write implements net.Conn.
+func (m *memoryConn) Write(p []byte) (int, error) {
+	m.out = append(m.out, p...)
+	return len(p), nil
+}
+
+func (*memoryConn) Close() error                     { return nil }
+func (*memoryConn) LocalAddr() net.Addr              { return nil }
+func (*memoryConn) RemoteAddr() net.Addr             { return nil }
+func (*memoryConn) SetDeadline(time.Time) error      { return nil }
+func (*memoryConn) SetReadDeadline(time.Time) error  { return nil }
+func (*memoryConn) SetWriteDeadline(time.Time) error { return nil }
+
+// wouldBlock is a temporary error, after which crypto/tls resumes where it stopped, even within a record.
+type wouldBlock struct{}
+
+func (wouldBlock) Error() string   { return "no input yet" }
+func (wouldBlock) Timeout() bool   { return true }
+func (wouldBlock) Temporary() bool { return true }
