@@ -35,43 +35,44 @@ var rooms = []room{
 	{dir: "diskio/lsm", may: []string{"diskio/."}, packages: []string{pebble}},
 	{dir: "netio", may: []string{"perf"}, packages: []string{"github.com/panjf2000/gnet/v2", "golang.org/x/sys"}},
 	{dir: "access/certs", may: []string{"meta/config"}, packages: []string{"software.sslmate.com/src/go-pkcs12", "github.com/youmark/pkcs8"}},
-	{dir: "engine", may: []string{"diskio/.", "diskio/lsm", "perf"}, packages: []string{pebble + "/vfs"}},
+	{dir: "packed", may: []string{"engine/model", "engine/topicconfig", "perf"}, packages: append(codecs(), "github.com/golang/snappy")},
+	{dir: "engine", may: []string{"packed", "diskio/.", "diskio/lsm", "perf"}, packages: []string{pebble + "/vfs"}},
 	{dir: "engine/ondisk", may: []string{"diskio/.", "engine/model", "perf"}},
 	{dir: "engine/indexstore", may: []string{"diskio/.", "diskio/lsm", "engine/model", "engine/ondisk"}, packages: []string{pebble}},
-	{dir: "engine/compact", may: []string{"diskio/.", "engine/model", "engine/ondisk"}},
-	{dir: "engine/inspect", may: []string{"diskio/.", "engine/indexstore", "engine/model", "engine/ondisk"}},
+	{dir: "engine/compact", may: []string{"packed", "diskio/.", "engine/model", "engine/ondisk"}},
+	{dir: "engine/inspect", may: []string{"packed", "diskio/.", "engine/indexstore", "engine/model", "engine/ondisk"}},
 	{dir: "engine/model", may: []string{"perf"}, pure: true},
 	{dir: "engine/topicconfig", pure: true},
 	{dir: "meta", may: []string{"diskio/.", "diskio/lsm", "engine/model", "perf"}, packages: []string{pebble, "go.etcd.io/raft/v3", "google.golang.org/protobuf"}},
 	{dir: "meta/cluster", may: []string{"engine/model", "meta/config", "perf/fields"}, packages: []string{"github.com/hashicorp/go-immutable-radix/v2"}, pure: true},
 	{dir: "meta/controller", may: []string{"engine/model", "meta/cluster"}, pure: true},
 	{dir: "meta/config", may: []string{"engine/model", "engine/topicconfig"}, pure: true},
-	{dir: "node", may: []string{"netio", "engine", "meta", "perf"}},
+	{dir: "node", may: []string{"packed", "netio", "engine", "meta", "perf"}},
 	{dir: "node/datadir", may: []string{"diskio/.", "engine", "meta/config"}},
 	{dir: "node/membership", may: []string{"netio/peer", "meta/.", "meta/config", "node/datadir"}},
 	{dir: "node/quota", may: []string{"meta/cluster"}, pure: true},
 	{dir: "node/work"},
 	{dir: "node/replication", may: []string{"engine/.", "engine/model", "meta/cluster", "meta/config", "netio/peer", "node/replica", "perf/fields"}},
 	{dir: "node/replica", may: []string{"engine/model", "meta/cluster", "meta/controller"}, pure: true},
-	{dir: "kafka", may: []string{"node", "netio", "engine", "meta", "perf"}, packages: append(codecs(), kmsg...)},
+	{dir: "kafka", may: []string{"packed", "node", "netio", "engine", "meta", "perf"}, packages: kmsg},
 	{dir: "kafka/errcode", may: []string{"node/.", "node/replication", "engine", "meta", "kafka/fetchsession", "kafka/recordbatch"}, packages: kmsg},
 	{dir: "kafka/call", may: []string{"node", "engine/.", "meta/cluster", "kafka/errcode"}, packages: kmsg},
-	{dir: "kafka/adminapi", may: []string{"perf", "node", "engine", "meta", "kafka/call", "kafka/errcode"}, packages: kmsg},
+	{dir: "kafka/adminapi", may: []string{"packed", "perf", "node", "engine", "meta", "kafka/call", "kafka/errcode"}, packages: kmsg},
 	{dir: "kafka/groupapi", may: []string{"node", "engine/model", "meta", "kafka/call", "kafka/errcode", "kafka/group"}, packages: kmsg},
 	{dir: "kafka/wire", pure: true},
 	{dir: "kafka/layout", may: []string{"kafka/wire"}, packages: kmsg, pure: true},
 	{dir: "kafka/layout/gen", packages: kmsg},
-	{dir: "kafka/recordbatch", may: []string{"engine/model", "perf"}, packages: codecs()},
+	{dir: "kafka/recordbatch", may: []string{"packed", "engine/model", "perf"}},
 	{dir: "kafka/group", may: []string{"engine/model", "perf"}, packages: kmsg, pure: true},
 	{dir: "kafka/purgatory", may: []string{"engine/model", "perf"}, pure: true},
 	{dir: "kafka/fetchsession", may: []string{"engine/model", "perf"}, pure: true},
 	{dir: "kafka/group/assignor", may: []string{"engine/model"}, pure: true},
 	{dir: "kafka/group/consumer", may: []string{"engine/model", "kafka/group/assignor", "perf/fields"}, packages: kmsg, pure: true},
 	{dir: "bench", may: []string{"perf"}, packages: append([]string{"github.com/HdrHistogram/hdrhistogram-go", "golang.org/x/perf", "github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"}, clients...)},
-	{dir: "cmd", may: []string{"access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "bench"}, packages: append([]string{
+	{dir: "cmd", may: []string{"packed", "access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "bench"}, packages: append([]string{
 		"github.com/spf13/cobra", "github.com/spf13/pflag", "github.com/coreos/go-systemd", "github.com/prometheus", "golang.org/x/sys", "golang.org/x/term"}, clients...)},
 	{dir: "cmd/cli/placement", pure: true},
-	{dir: "cmd/broker/brokertest", may: []string{"perf", "diskio", "netio", "engine", "meta", "node", "kafka", "cmd"}, packages: append(codecs(), clients...)},
+	{dir: "cmd/broker/brokertest", may: []string{"packed", "perf", "diskio", "netio", "engine", "meta", "node", "kafka", "cmd"}, packages: append(codecs(), clients...)},
 	{dir: "", packages: nil},
 }
 
@@ -88,7 +89,7 @@ var (
 	impure = []string{"os", "net/http", "net/rpc", "syscall", "io/fs", "database", "golang.org/x/sys"}
 )
 
-// codecs are the compression libraries, which only the wire side knows.
+// codecs are the compression libraries.
 func codecs() []string {
 	return []string{"github.com/klauspost/compress", "github.com/pierrec/lz4/v4"}
 }

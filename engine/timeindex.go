@@ -7,6 +7,7 @@ import (
 	"millrace/diskio"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/packed"
 )
 
 // OffsetForTimestamp finds the first record, in order of offsets, that is not older than ts, in
@@ -88,6 +89,7 @@ type timeSearch struct {
 	limit    int64
 	position int64
 	loaded   int64
+	records  packed.Reader
 
 	found             bool
 	offset, timestamp int64
@@ -190,33 +192,22 @@ func (t *timeSearch) scanAppend(h *model.AppendHeader, least int64) error {
 	if err := t.load(t.position, end); err != nil {
 		return err
 	}
-	b := t.mapping.Slice(t.position+model.HeaderSize, end)
-	for len(b) > 0 {
-		var block model.BlockHeader
-		if err := block.Verify(b, t.segment.shard.identity); err != nil {
-			return fmt.Errorf("%w: %s at %d: %w", ErrCorrupt, t.segment.path, end-int64(len(b)), err)
+	r := &t.records
+	r.Pool = t.segment.shard.store.pool
+	defer r.Close()
+	r.Reset(packed.Source{Bytes: t.mapping.Slice(t.position, end), Identity: h.Identity, From: t.from, UpTo: t.below})
+	for r.Next() {
+		if r.Timestamp() < least {
+			continue
 		}
-		for rest := b[model.BlockHeaderSize:block.Size()]; len(rest) > 0; {
-			var r model.Record
-			n, err := model.ParseRecord(rest, &r)
-			if err != nil {
-				return fmt.Errorf("%w: %s at %d: %w", ErrCorrupt, t.segment.path, end-int64(len(b)), err)
-			}
-			rest = rest[n:]
-			ts := h.BaseTimestamp + r.TimestampDelta
-			if h.Flags&model.FlagLogAppendTime != 0 {
-				ts = h.MaxTimestamp
-			}
-			if r.Offset < t.from || r.Offset >= t.below || ts < least {
-				continue
-			}
-			t.found, t.offset, t.timestamp, t.epoch = true, r.Offset, ts, h.LeaderEpoch
-			if !t.largest {
-				return nil
-			}
-			least = ts + 1
+		t.found, t.offset, t.timestamp, t.epoch = true, r.Record.Offset, r.Timestamp(), h.LeaderEpoch
+		if !t.largest {
+			return nil
 		}
-		b = b[block.Size():]
+		least = t.timestamp + 1
+	}
+	if err := r.Err(); err != nil {
+		return fmt.Errorf("%w: %s at %d: %w", ErrCorrupt, t.segment.path, t.position, err)
 	}
 	return nil
 }

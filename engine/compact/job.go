@@ -106,12 +106,13 @@ type compactor struct {
 	out    *gob.Encoder
 	report Report // what is to be told next
 
-	job    *Job
-	keys   *keyMap
-	end    int64 // records from here on are not judged
-	held   int64 // see Result
-	reader appendReader
-	output segmentOutput
+	job      *Job
+	keys     *keyMap
+	end      int64 // records from here on are not judged
+	held     int64 // see Result
+	reader   appendReader
+	output   segmentOutput
+	repacker repacker
 
 	records []judgedRecord // of an append
 	kept    []bool         // of them, which stay
@@ -145,6 +146,7 @@ func Serve(fs diskio.FS, in io.Reader, out io.Writer) error {
 func (c *compactor) compact(job *Job) (*Result, error) {
 	c.job, c.keys = job, newKeyMap(job.MemoryBytes)
 	defer c.reader.close()
+	defer func() { c.repacker = repacker{} }()
 	end, full, err := c.fill()
 	if err != nil {
 		return nil, err

@@ -69,16 +69,8 @@ func (r *appendReader) read(h *model.AppendHeader) ([]byte, error) {
 		return nil, err
 	}
 	b := r.window[:h.Length]
-	rest := b[model.HeaderSize:]
-	for range h.BlockCount {
-		var block model.BlockHeader
-		if err := block.Verify(rest, identity); err != nil {
-			return nil, r.damage(err)
-		}
-		rest = rest[block.Size():]
-	}
-	if len(rest) != 0 {
-		return nil, r.damage(model.ErrMalformed)
+	if err := h.Verify(b, identity); err != nil {
+		return nil, r.damage(err)
 	}
 	r.window = r.window[h.Length:]
 	r.position += int64(h.Length)
@@ -173,6 +165,9 @@ const judgeBatch = 128
 // parse decodes an append into c.records and hashes the keys at offsets [from, to). Superseded records are not decoded.
 func (c *compactor) parse(h *model.AppendHeader, b []byte, from, to int64) error {
 	c.records = c.records[:0]
+	if h.Packed() {
+		return c.parsePacked(h, b, from, to)
+	}
 	rest := b[model.HeaderSize:]
 	for range h.BlockCount {
 		var block model.BlockHeader
@@ -194,11 +189,7 @@ func (c *compactor) parse(h *model.AppendHeader, b []byte, from, to int64) error
 			if err != nil {
 				return c.reader.damage(err)
 			}
-			j := judgedRecord{offset: r.Offset, timestampDelta: r.TimestampDelta, keyed: r.Key != nil, tombstone: r.Value == nil}
-			if j.keyed && r.Offset >= from && r.Offset < to {
-				j.hash = c.keys.hash(r.Key)
-			}
-			c.records = append(c.records, j)
+			c.records = append(c.records, c.judged(&r, from, to))
 			records = records[n:]
 		}
 		rest = rest[block.Size():]
@@ -207,6 +198,14 @@ func (c *compactor) parse(h *model.AppendHeader, b []byte, from, to int64) error
 		return c.reader.damage(model.ErrMalformed)
 	}
 	return nil
+}
+
+func (c *compactor) judged(r *model.Record, from, to int64) judgedRecord {
+	j := judgedRecord{offset: r.Offset, timestampDelta: r.TimestampDelta, keyed: r.Key != nil, tombstone: r.Value == nil}
+	if j.keyed && r.Offset >= from && r.Offset < to {
+		j.hash = c.keys.hash(r.Key)
+	}
+	return j
 }
 
 // noteKeys notes the keys of an append's records from an offset on. It returns the offset of the record whose

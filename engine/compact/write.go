@@ -84,11 +84,10 @@ func (o *segmentOutput) addHeader(h *model.AppendHeader, b []byte) error {
 
 // addEmpty writes an append without records for the offsets and the producer's facts of h.
 func (o *segmentOutput) addEmpty(h *model.AppendHeader) error {
-	h.Kind, h.RecordCount, h.BlockCount, h.Length = model.KindEmpty, 0, 0, model.HeaderSize
-	h.BaseTimestamp, h.MaxTimestamp = -1, -1
+	h.Kind, h.BaseTimestamp, h.MaxTimestamp = model.KindEmpty, -1, -1
 	start := len(o.buffer)
-	o.buffer = append(o.buffer, make([]byte, model.HeaderSize)...)
-	h.Put(o.buffer[start:])
+	o.builder.Begin(o.buffer, h.Identity, h, h.BaseOffset)
+	o.buffer = o.builder.Finish(h)
 	return o.added(h, start)
 }
 
@@ -100,6 +99,21 @@ func (o *segmentOutput) addKept(h *model.AppendHeader, b []byte, kept []bool, la
 	}
 	last := h.LastOffset
 	o.builder.Begin(o.buffer, h.Identity, h, h.BaseOffset)
+	if err := o.addRecords(h, b, kept); err != nil {
+		return err
+	}
+	o.buffer = o.builder.Finish(h)
+	if h.LastOffset != last {
+		return fmt.Errorf("%w: append at offset %d has a record at %d behind its last", ondisk.ErrCorrupt, h.BaseOffset, h.LastOffset)
+	}
+	return o.added(h, start)
+}
+
+// addRecords gives the retained records of an append to the builder.
+func (o *segmentOutput) addRecords(h *model.AppendHeader, b []byte, kept []bool) error {
+	if h.Packed() {
+		return o.compactor.repacker.addKept(&o.builder, h.BodyCodec, kept)
+	}
 	at := 0
 	for rest := b[model.HeaderSize:]; len(rest) > 0; {
 		var block model.BlockHeader
@@ -115,11 +129,7 @@ func (o *segmentOutput) addKept(h *model.AppendHeader, b []byte, kept []bool, la
 		}
 		rest = rest[block.Size():]
 	}
-	o.buffer = o.builder.Finish(h)
-	if h.LastOffset != last {
-		return fmt.Errorf("%w: append at offset %d has a record at %d behind its last", ondisk.ErrCorrupt, h.BaseOffset, h.LastOffset)
-	}
-	return o.added(h, start)
+	return nil
 }
 
 // added indexes the append at buffer[start:] and flushes a full buffer.

@@ -13,6 +13,7 @@ import (
 	"millrace/engine/indexstore"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/packed"
 )
 
 // ShardInfo describes a shard's directory.
@@ -305,6 +306,7 @@ func (d *shardInspection) walk(s *SegmentInfo, last bool) error {
 
 // segmentWalk reads one append after the other.
 type segmentWalk struct {
+	reader  packed.Reader
 	info    *SegmentInfo
 	file    diskio.File
 	last    bool
@@ -437,25 +439,12 @@ func (w *segmentWalk) visit(h *model.AppendHeader, b []byte) error {
 	if w.visitor.Record == nil {
 		return nil
 	}
-	for b = b[model.HeaderSize:]; len(b) > 0; {
-		var block model.BlockHeader
-		if err := block.Parse(b); err != nil {
+	for w.reader.Reset(packed.Whole(h, b)); w.reader.Next(); {
+		if err := w.visitor.Record(w.info, h, &w.reader.Record); err != nil {
 			return err
 		}
-		for rest := b[model.BlockHeaderSize:block.Size()]; len(rest) > 0; {
-			var r model.Record
-			n, err := model.ParseRecord(rest, &r)
-			if err != nil {
-				return err
-			}
-			if err := w.visitor.Record(w.info, h, &r); err != nil {
-				return err
-			}
-			rest = rest[n:]
-		}
-		b = b[block.Size():]
 	}
-	return nil
+	return w.reader.Err()
 }
 
 // read returns up to n bytes at a position, fewer at the end of the file.

@@ -22,6 +22,8 @@ type AppendHeader struct {
 	Kind  Kind
 	Flags Flags
 	Codec Codec // of the producer's batch
+	// BodyCodec is the compression of a packed append's body, and CodecNone for an append of blocks.
+	BodyCodec Codec
 	// Identity is the shard's; it also seeds every checksum of the append.
 	Identity uint32
 	// Length is the bytes of the whole append, this header and all blocks included.
@@ -41,6 +43,9 @@ type AppendHeader struct {
 	BaseSequence  int32 // -1: none
 	LastSequence  int32
 	DeleteHorizon int64 // 0 unless FlagDeleteHorizon
+	// BodyCRC is the unseeded checksum of a packed body and ContentLength its decompressed size. Both are 0 otherwise.
+	BodyCRC       uint32
+	ContentLength uint32
 }
 
 // Put writes the frame with its checksum into dst[:HeaderSize].
@@ -52,7 +57,7 @@ func (h *AppendHeader) Put(dst []byte) {
 	d[7] = byte(h.Kind)
 	be.PutUint16(d[8:], uint16(h.Flags))
 	d[10] = byte(h.Codec)
-	d[11] = 0 // body codec: none
+	d[11] = byte(h.BodyCodec)
 	be.PutUint32(d[12:], h.Identity)
 	be.PutUint32(d[16:], h.Length)
 	be.PutUint32(d[20:], h.RecordCount)
@@ -68,7 +73,9 @@ func (h *AppendHeader) Put(dst []byte) {
 	be.PutUint32(d[76:], uint32(h.BaseSequence))
 	be.PutUint32(d[80:], uint32(h.LastSequence))
 	be.PutUint64(d[84:], uint64(h.DeleteHorizon))
-	clear(d[92:])
+	be.PutUint32(d[92:], h.BodyCRC)
+	be.PutUint32(d[96:], h.ContentLength)
+	clear(d[100:])
 	be.PutUint32(d, perf.UpdateCRC32C(h.Identity, d[4:]))
 }
 
@@ -108,10 +115,14 @@ func (h *AppendHeader) Parse(b []byte, identity uint32) error {
 	h.BaseSequence = int32(be.Uint32(d[76:]))
 	h.LastSequence = int32(be.Uint32(d[80:]))
 	h.DeleteHorizon = int64(be.Uint64(d[84:]))
-	if d[11] != 0 {
+	h.BodyCodec, h.BodyCRC, h.ContentLength = Codec(d[11]), be.Uint32(d[92:]), be.Uint32(d[96:])
+	if h.BodyCodec > CodecMax {
 		return fmt.Errorf("append header: %w %d", ErrBodyCodec, d[11])
 	}
-	reserved := uint64(be.Uint16(d[74:])) | be.Uint64(d[92:]) | uint64(be.Uint32(d[100:]))
+	reserved := uint64(be.Uint16(d[74:])) | uint64(be.Uint32(d[100:]))
+	if !h.Packed() {
+		reserved |= be.Uint64(d[92:])
+	}
 	if h.Flags&^flagsKnown != 0 || reserved != 0 {
 		return fmt.Errorf("append header: %w %s, reserved bytes %x", ErrFlags, h.Flags, reserved)
 	}
@@ -122,7 +133,7 @@ func (h *AppendHeader) Parse(b []byte, identity uint32) error {
 func (h *AppendHeader) check() error {
 	switch h.Kind {
 	case KindData, KindControl:
-		if h.RecordCount == 0 || h.BlockCount == 0 || h.BlockCount > h.RecordCount {
+		if h.RecordCount == 0 || h.BlockCount == 0 && !h.Packed() || h.BlockCount > h.RecordCount {
 			return fmt.Errorf("append header: %w: %d records in %d blocks", ErrMalformed, h.RecordCount, h.BlockCount)
 		}
 	case KindEmpty:
@@ -141,6 +152,9 @@ func (h *AppendHeader) check() error {
 		span > math.MaxInt32 || int64(h.RecordCount) > span+1 {
 		return fmt.Errorf("append header: %w: %d records in offsets %d to %d", ErrMalformed,
 			h.RecordCount, h.BaseOffset, h.LastOffset)
+	}
+	if h.Packed() {
+		return h.checkPacked()
 	}
 	least := HeaderSize + int64(h.BlockCount)*BlockHeaderSize + int64(h.RecordCount)*RecordOverhead
 	if int64(h.Length) < least || h.Length > math.MaxInt32 {

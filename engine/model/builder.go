@@ -37,6 +37,7 @@ func (b *Builder) Begin(dst []byte, identity uint32, h *AppendHeader, baseOffset
 	b.Header.LastOffset = baseOffset + (h.LastOffset - h.BaseOffset)
 	b.Header.BaseOffset = baseOffset
 	b.Header.RecordCount, b.Header.BlockCount = 0, 0
+	b.Header.BodyCodec, b.Header.BodyCRC, b.Header.ContentLength = CodecNone, 0, 0
 	b.buf = dst[:cap(dst)]
 	b.start = len(dst)
 	b.pos = b.start

@@ -9,6 +9,8 @@
 //	record  = offset u64 | total_len u32 | metadata_len u32 | metadata | protocol_data_len u32 |
 //	          protocol_data | data_len u32 | data
 //
+// A packed append has a compressed body in place of the blocks.
+//
 // Integers of fixed width are big-endian. Checksums are CRC-32C seeded with the shard's identity, so that
 // bytes of another shard never verify.
 //

@@ -20,7 +20,7 @@ var (
 	ErrKind = errors.New("unknown kind of append")
 	// ErrFlags: flags or reserved bytes are set that this version does not know.
 	ErrFlags = errors.New("unknown flags")
-	// ErrBodyCodec: the blocks are stored compressed, which this version does not know.
+	// ErrBodyCodec: the body is packed with a codec that this version does not know.
 	ErrBodyCodec = errors.New("unknown body codec")
 	// ErrMalformed: the checksum is right, but lengths, counts or offsets contradict each other.
 	ErrMalformed = errors.New("malformed")

@@ -159,7 +159,7 @@ func TestHeaderRefusals(t *testing.T) {
 		"kind 4":            {patched(good, set(7, 4)), ErrKind},
 		"flag 4":            {patched(good, set(9, 0x10)), ErrFlags},
 		"flag 15":           {patched(good, set(8, 0x80)), ErrFlags},
-		"body codec":        {patched(good, set(11, 4)), ErrBodyCodec},
+		"body codec":        {patched(good, set(11, 5)), ErrBodyCodec},
 		"foreign":           {patched(good, set(12, 1)), ErrForeign},
 		"reserved 74":       {patched(good, set(75, 1)), ErrFlags},
 		"reserved 103":      {patched(good, set(103, 1)), ErrFlags},

@@ -68,7 +68,7 @@ func join(s, name string) string {
 	return s + "+" + name
 }
 
-// Codec is how a producer had compressed what it sent, kept as a fact: stored records are never compressed.
+// Codec is a kind of compression. Package packed implements them.
 type Codec uint8
 
 // The codecs of the first version.
@@ -78,6 +78,7 @@ const (
 	CodecSnappy Codec = 2
 	CodecLZ4    Codec = 3
 	CodecZstd   Codec = 4
+	CodecMax          = CodecZstd
 )
 
 // String names the codec as settings do.

@@ -5,7 +5,8 @@ import "fmt"
 // ScanAppend checks the append at the start of b whole: header, every block's checksum, every record's
 // structure and headers, counts, and offsets that rise within the append's range. It is what recovery and
 // inspection trust. The base offset must be expectOffset (any where that is negative; where compaction
-// leaves gaps, pass -1 and compare) and the leader epoch at least minEpoch. n is the append's length.
+// leaves gaps, pass -1 and compare) and the leader epoch at least minEpoch. n is the append's length. A packed
+// body is verified by its checksum alone.
 //
 // Errors: those of AppendHeader.Parse, BlockHeader.Verify and ParseRecord; ErrShort where b ends inside
 // the append; ErrOrder. Where the header itself was good, h is filled although err is set.
@@ -43,6 +44,10 @@ func (h *AppendHeader) Verify(b []byte, identity uint32) error {
 }
 
 func scanBlocks(b []byte, h *AppendHeader, parseRecords bool) error {
+	if h.Packed() {
+		_, err := h.Body(b)
+		return err
+	}
 	next, records := h.BaseOffset, uint32(0)
 	pos := HeaderSize
 	for i := uint32(0); i < h.BlockCount; i++ {

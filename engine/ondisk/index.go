@@ -26,7 +26,7 @@ type IndexEntry struct {
 // the later blocks of a large append. The caller keeps those that are a stride apart.
 func IndexCandidates(first IndexEntry, stored []byte, maxTimestamp int64, visit func(IndexEntry)) {
 	visit(first)
-	if len(stored) <= IndexStride {
+	if len(stored) <= IndexStride || model.IsPacked(stored) {
 		return
 	}
 	before := max(first.MaxBefore, maxTimestamp)

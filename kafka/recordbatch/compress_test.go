@@ -57,14 +57,6 @@ func TestCompressorEachCodec(t *testing.T) {
 	}
 }
 
-// TestC13XerialHeader: the framing's version words are big-endian 1.
-func TestC13XerialHeader(t *testing.T) {
-	got := appendXerial(nil, make([]byte, 70000))
-	if !bytes.HasPrefix(got, []byte("\x82SNAPPY\x00\x00\x00\x00\x01\x00\x00\x00\x01\x00")) {
-		t.Errorf("%x", got[:20])
-	}
-}
-
 func TestCompressorSkipsControl(t *testing.T) {
 	h := model.AppendHeader{Kind: model.KindControl, Flags: model.FlagControl, ProducerID: 8, BaseSequence: -1, LastSequence: -1}
 	var b model.Builder
@@ -117,7 +109,7 @@ func TestHigherLZ4LevelIsNotLarger(t *testing.T) {
 		}
 		last = now
 	}
-	if first := size(LZ4LevelDefault); last >= first {
+	if first := size(9); last >= first {
 		t.Errorf("level 17 takes %d bytes, the default %d", last, first)
 	}
 }

@@ -1,9 +1,12 @@
 package recordbatch
 
 import (
+	"cmp"
+	"errors"
 	"math"
 
 	"millrace/engine/model"
+	"millrace/packed"
 	"millrace/perf"
 )
 
@@ -14,6 +17,11 @@ type Limits struct {
 	// uncompressed.
 	DecodedBytesMax int64
 	RecordBytesMax  int64
+	// UnpackBytesMax, if not 0, ends decompression earlier than DecodedBytesMax, for an event loop.
+	UnpackBytesMax int64
+	// Pack is how the batch is stored; the zero value stores it decoded. BatchBytesMax bounds it after a change of codec.
+	Pack          packed.Method
+	BatchBytesMax int
 	// LogAppendTime gives every record the time Now; otherwise a record's own time must lie in
 	// [Now-TimestampBeforeMax, Now+TimestampAfterMax], -1 excepted. All in milliseconds.
 	LogAppendTime      bool
@@ -32,14 +40,16 @@ type Limits struct {
 // decompressors, and holds pooled memory only between Open and Close. It is an engine encoder: SizeBound
 // and EncodeAppend are what the engine calls.
 type Decoder struct {
-	pool    *perf.Pool
-	charge  func(bytes int64) bool
-	limits  Limits
-	batch   Batch  // its Records share the caller's bytes
-	records []byte // uncompressed
-	scratch scratch
-	codecs  decompressors
-	record  model.Record
+	pool     *perf.Pool
+	charge   func(bytes int64) bool
+	limits   Limits
+	batch    Batch  // its Records share the caller's bytes
+	records  []byte // uncompressed
+	form     packed.Form
+	unpacker packed.Unpacker
+	packer   packed.Packer
+	kept     keptBody
+	record   model.Record
 }
 
 // NewDecoder returns a decoder that decompresses into buffers of pool. charge is asked before memory is
@@ -47,7 +57,7 @@ type Decoder struct {
 // them. A nil charge allows everything.
 func NewDecoder(pool *perf.Pool, charge func(bytes int64) bool) *Decoder {
 	d := &Decoder{pool: pool, charge: charge}
-	d.scratch = scratch{pool: pool, charge: charge}
+	d.unpacker.Memory = packed.Memory{Pool: pool, Charge: charge}
 	return d
 }
 
@@ -56,7 +66,7 @@ func NewDecoder(pool *perf.Pool, charge func(bytes int64) bool) *Decoder {
 // bytes that do not decompress, ErrInvalidRecord (which, unlike ErrCorrupt, no client sends again).
 func (d *Decoder) Open(b *Batch, limits *Limits) error {
 	d.Close()
-	if b.Codec() > model.CodecZstd {
+	if b.Codec() > model.CodecMax {
 		return refuse(ErrUnsupportedCodec, "codec %d", b.Codec())
 	}
 	if b.Transactional() && !limits.AllowTransactional {
@@ -79,7 +89,7 @@ func (d *Decoder) Open(b *Batch, limits *Limits) error {
 		return err
 	}
 	// Small records are larger when they are stored, so that the limit holds for that form, too.
-	if int64(d.SizeBound()) > limits.DecodedBytesMax+model.HeaderSize+model.BlockHeaderSize {
+	if int64(d.decodedSizeBound()) > limits.DecodedBytesMax+model.HeaderSize+model.BlockHeaderSize {
 		d.Close()
 		return refuse(ErrTooLarge, "%d records take more than %d bytes", b.Count, limits.DecodedBytesMax)
 	}
@@ -91,9 +101,30 @@ func (d *Decoder) Open(b *Batch, limits *Limits) error {
 	return nil
 }
 
+// decompress fills d.records from the compressed records of d.batch.
+func (d *Decoder) decompress() (err error) {
+	codec, most := d.batch.Codec(), cmp.Or(d.limits.UnpackBytesMax, d.limits.DecodedBytesMax)
+	d.unpacker.Yields = d.limits.Yields
+	d.records, d.form, err = d.unpacker.Unpack(codec, d.batch.Records, most)
+	switch {
+	case errors.Is(err, packed.ErrTooLarge):
+		return refuse(ErrTooLarge, "more than %d decompressed bytes", most)
+	case errors.Is(err, packed.ErrMemory):
+		return refuse(ErrMemory, "%d bytes of %s", len(d.batch.Records), codec)
+	case err != nil:
+		return refuse(ErrInvalidRecord, "%s: %v", codec, err)
+	case d.form == packed.Legacy && !d.packs():
+		return refuse(ErrInvalidRecord, "%s: the checksum of the frame header does not match", codec)
+	}
+	return nil
+}
+
 // Close gives pooled memory back and forgets the batch. A closed decoder may be closed again.
 func (d *Decoder) Close() {
-	d.scratch.release()
+	d.unpacker.Release()
+	if d.packs() {
+		d.releaseKept()
+	}
 	d.batch.Records, d.records = nil, nil
 	d.record = model.Record{}
 }
@@ -125,6 +156,13 @@ func (d *Decoder) Header(h *model.AppendHeader) {
 
 // SizeBound returns the bytes that the stored append takes at most.
 func (d *Decoder) SizeBound() int {
+	if d.packs() {
+		return model.HeaderSize + len(d.kept.framing) + len(d.kept.stream)
+	}
+	return d.decodedSizeBound()
+}
+
+func (d *Decoder) decodedSizeBound() int {
 	// Of a record's own length, attributes, offset delta and value length nothing is stored as it is: four
 	// bytes at least.
 	n := int(d.batch.Count)

@@ -26,6 +26,8 @@ type Input struct {
 	AtLeastOne bool
 	// Yields lets others have their turn every yieldBytes: who waits for a reply of megabytes can wait longer.
 	Yields bool
+	// NoZstd says that the consumer cannot read zstd, PackedOnly that decoded records must be compressed. See NeedsCompressor.
+	NoZstd, PackedOnly bool
 }
 
 const yieldBytes = 128 << 10
@@ -48,7 +50,7 @@ type Result struct {
 // A batch holds records of one append only, begins at its first record's offset and is cut between records.
 // Where the end of an append is served, the last offset delta reaches the append's last offset, so that
 // readers pass offsets whose records compaction removed; where no record is left for that, by an empty
-// batch.
+// batch. A packed append is the exception: it is one whole batch, which may begin below From.
 func AppendBatches(dst []byte, in *Input, res *Result) ([]byte, error) {
 	e := encoding{in: in, start: len(dst)}
 	return e.run(dst, res)
@@ -59,6 +61,7 @@ type encoding struct {
 	in         *Input
 	start      int // of what is appended to dst
 	compressor *Compressor
+	compresses bool // decoded appends
 	// batch is where the open batch begins, records what is in it.
 	batch     int
 	records   int
@@ -115,6 +118,12 @@ func (e *encoding) header(dst, rest []byte, res *Result) (out []byte, more bool,
 			return dst, false, model.ErrShort
 		}
 		res.Consumed += int(h.Length)
+	case e.compressor == nil && e.in.NeedsCompressor(h):
+		return dst, false, errNeedsCompressor
+	case h.Packed() && e.in.NeedsCompressor(h):
+		return e.unpacked(dst, rest, res)
+	case h.Packed():
+		return e.verbatim(dst, rest, res)
 	case h.BlockCount == 0:
 		dst, ok := e.emptyBatch(dst, max(h.BaseOffset, res.NextOffset))
 		if !ok {
@@ -140,7 +149,7 @@ func (e *encoding) block(dst, rest []byte, appendStart int64, res *Result) (out 
 		return dst, false, fmt.Errorf("block at %d: %w: not this append's", res.Consumed, model.ErrMalformed)
 	}
 	records := rest[model.BlockHeaderSize:b.Size()]
-	if e.compressor != nil {
+	if e.compresses {
 		dst, err = e.compressor.block(e, dst, records, b.Last, res.NextOffset)
 	} else {
 		used := len(dst) - e.start
@@ -351,8 +360,7 @@ func (e *encoding) seal(dst []byte, codec model.Codec) {
 // emptyBatch appends a batch without records from offset from to the append's last, and tells whether it
 // fitted.
 func (e *encoding) emptyBatch(dst []byte, from int64) ([]byte, bool) {
-	used := len(dst) - e.start
-	if used+HeaderSize > e.in.MaxBytes && (used > 0 || !e.in.AtLeastOne) {
+	if !e.fits(dst, HeaderSize) {
 		return dst, false
 	}
 	h := &e.in.Header
@@ -388,5 +396,9 @@ func putHeader(b []byte, h *model.AppendHeader, codec model.Codec, base, lastDel
 	be.PutUint16(d[51:], uint16(h.ProducerEpoch))
 	be.PutUint32(d[53:], uint32(addSequence(h.BaseSequence, base-h.BaseOffset)))
 	be.PutUint32(d[57:], uint32(count))
+	if h.Packed() && codec == h.BodyCodec { // the stored body, whose checksum is known
+		be.PutUint32(d[17:], perf.JoinCRC32C(perf.CRC32C(d[crcStart:]), h.BodyCRC, uint32(len(b)-HeaderSize)))
+		return
+	}
 	be.PutUint32(d[17:], perf.CRC32C(b[crcStart:]))
 }

@@ -2,13 +2,13 @@ package recordbatch
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"math"
 	"math/rand/v2"
 	"testing"
 
 	"millrace/engine/model"
+	"millrace/packed"
 )
 
 // serve is one call of AppendBatches.
@@ -226,13 +226,12 @@ func TestE23Gaps(t *testing.T) {
 			}
 			raw, left := b.Records, offsets[len(offsets)-want:]
 			for _, offset := range left {
-				length, n := binary.Varint(raw)
 				var r model.Record
-				delta := parseRecord(raw[n:n+int(length)], &r)
+				delta, n := packed.ParseRecord(raw, &r)
 				if b.BaseOffset+delta != offset || r.Value[0] != byte(offset) {
 					t.Errorf("%v from %d: offset %d", offsets, from, b.BaseOffset+delta)
 				}
-				raw = raw[n+int(length):]
+				raw = raw[n:]
 			}
 		}
 		for upTo := int64(11); upTo < 20; upTo++ {

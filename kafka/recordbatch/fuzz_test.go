@@ -1,12 +1,9 @@
 package recordbatch
 
 import (
-	"bytes"
 	"encoding/binary"
 	"math"
 	"testing"
-
-	"github.com/klauspost/compress/snappy"
 
 	"millrace/engine/model"
 	"millrace/perf"
@@ -43,7 +40,7 @@ func FuzzDecodeBatch(f *testing.F) {
 		limits.AllowTransactional = true
 		stored, err := storeWith(d, &limits, wire, 77)
 		d.Close()
-		if held != 0 || most > 2*fuzzDecodedMax+scratchStepMin {
+		if held != 0 || most > 2*fuzzDecodedMax+64<<10 {
 			t.Fatalf("%d bytes held, %d at most", held, most)
 		}
 		if err != nil {
@@ -151,43 +148,5 @@ func FuzzRoundTrip(f *testing.F) {
 			in.From, in.Span, in.AtBlock = res.NextOffset, in.Span[res.Consumed:], res.AtBlock
 		}
 		sameRecords(t, records, got)
-	})
-}
-
-// FuzzSnappyFraming: chunks of any bytes neither panic nor grow beyond the limit.
-func FuzzSnappyFraming(f *testing.F) {
-	f.Add(xerial(1, bytes.Repeat([]byte("abc"), 100), 64, true))
-	f.Add(snappy.Encode(nil, bytes.Repeat([]byte("abc"), 100)))
-	f.Add([]byte(xerialMagic + "\x00\x00\x00\x01\x00\x00\x00\x01\xff\xff\xff\xff"))
-	f.Fuzz(func(t *testing.T, src []byte) {
-		for _, b := range [][]byte{src, append([]byte(xerialMagic+"\x00\x00\x00\x01\x00\x00\x00\x01"), src...)} {
-			s := scratch{pool: perf.NewPool(0), max: 1 << 20}
-			_ = decodeSnappy(b, &s)
-			if len(s.data()) > 1<<20 {
-				t.Fatal(len(s.data()))
-			}
-			s.release()
-		}
-	})
-}
-
-// FuzzDecompress: no bytes make a codec panic or pass the limit.
-func FuzzDecompress(f *testing.F) {
-	raw := bytes.Repeat([]byte("some text that compresses well "), 300)
-	for codec := model.CodecGzip; codec <= model.CodecZstd; codec++ {
-		f.Add(uint8(codec), compressBody(f, codec, raw))
-	}
-	d := NewDecoder(perf.NewPool(1<<24), nil)
-	f.Fuzz(func(t *testing.T, codec uint8, src []byte) {
-		d.batch = Batch{Attributes: int16(1 + codec%4), Records: src}
-		d.limits.DecodedBytesMax = 1 << 20
-		err := d.decompress()
-		if len(d.scratch.data()) > 1<<20 || err == nil && len(d.records) != len(d.scratch.data()) {
-			t.Fatal(len(d.scratch.data()), err)
-		}
-		if err == nil && model.Codec(1+codec%4) == model.CodecLZ4 && len(d.records) > 300*len(src) {
-			t.Fatal(len(d.records))
-		}
-		d.Close()
 	})
 }

@@ -4,15 +4,32 @@ import (
 	"math"
 
 	"millrace/engine/model"
+	"millrace/packed"
 )
 
 // EncodeAppend walks the records once, checks each, and adds them to the append that b has begun at
 // baseOffset. It sets the base and max timestamp of b.Header. On an error the append is to be given up.
-// Errors wrap ErrInvalidRecord or ErrTimestamp and name the first bad record; BadRecords finds all.
+// Errors wrap ErrInvalidRecord or ErrTimestamp and name the first bad record; BadRecords finds all. For a packed
+// append it only copies the body that Prepare made.
 //
 // Offset deltas must count up from 0: a compressed batch of an old client may say otherwise, and wrong
 // deltas are refused rather than stored.
-func (d *Decoder) EncodeAppend(b *model.Builder, baseOffset int64) error {
+func (d *Decoder) EncodeAppend(b *model.Builder, baseOffset int64) (err error) {
+	maxTimestamp := d.kept.maxTimestamp
+	if d.packs() {
+		b.AddPacked(d.limits.Pack.Codec, int(d.batch.Count), len(d.records), d.kept.framing, d.kept.stream)
+	} else if maxTimestamp, err = d.walkRecords(b, baseOffset); err != nil {
+		return err
+	}
+	b.Header.BaseTimestamp, b.Header.MaxTimestamp = d.batch.BaseTimestamp, maxTimestamp
+	if d.limits.LogAppendTime {
+		b.Header.BaseTimestamp, b.Header.MaxTimestamp = d.limits.Now, d.limits.Now
+	}
+	return nil
+}
+
+// walkRecords validates every record and adds it to b, unless b is nil.
+func (d *Decoder) walkRecords(b *model.Builder, baseOffset int64) (maxTimestamp int64, err error) {
 	w := d.newWalk(baseOffset)
 	for count := int(d.batch.Count); ; {
 		if !d.limits.KeyRequired {
@@ -22,17 +39,13 @@ func (d *Decoder) EncodeAppend(b *model.Builder, baseOffset int64) error {
 			break
 		}
 		if fault := d.next(&w, b); fault != faultNone {
-			return BadRecord{fault, w}.Refusal()
+			return 0, BadRecord{fault, w}.Refusal()
 		}
 	}
 	if len(w.src) != 0 {
-		return refuse(ErrInvalidRecord, "%d bytes after the last record", len(w.src))
+		return 0, refuse(ErrInvalidRecord, "%d bytes after the last record", len(w.src))
 	}
-	b.Header.BaseTimestamp, b.Header.MaxTimestamp = w.base, w.maxTimestamp
-	if d.limits.LogAppendTime {
-		b.Header.BaseTimestamp, b.Header.MaxTimestamp = d.limits.Now, d.limits.Now
-	}
-	return nil
+	return w.maxTimestamp, nil
 }
 
 // walk is the state of one walk over a batch's records.
@@ -90,7 +103,9 @@ func (w *walk) values(b *model.Builder, count int) {
 			break
 		}
 		maxTimestamp = max(maxTimestamp, timestamp)
-		b.AddValue(w.baseOffset+int64(i), delta&w.keepTime, src[at:end-1])
+		if b != nil {
+			b.AddValue(w.baseOffset+int64(i), delta&w.keepTime, src[at:end-1])
+		}
 		src = src[end:]
 	}
 	w.src, w.index, w.maxTimestamp = src, i, maxTimestamp
@@ -99,15 +114,12 @@ func (w *walk) values(b *model.Builder, count int) {
 // next checks any one record and adds it to b, unless b is nil. On a fault w stays at the record.
 func (d *Decoder) next(w *walk, b *model.Builder) recordFault {
 	i, r := w.index, &d.record
-	size, at := varint(w.src, 0)
-	if at < 0 || size < 0 || size > int64(len(w.src)-at) {
-		return faultLength
-	}
-	end := at + int(size)
-	offsetDelta := parseRecord(w.src[at:end:end], r)
+	offsetDelta, end := packed.ParseRecord(w.src, r)
 	timestamp := w.base + r.TimestampDelta
 	switch {
-	case offsetDelta == badRecord:
+	case end == 0:
+		return faultLength
+	case offsetDelta == packed.BadRecord:
 		return w.refuse(faultFields, end, 0)
 	case offsetDelta != int64(i):
 		return w.refuse(faultOffsetDelta, end, offsetDelta)
@@ -134,76 +146,4 @@ func (d *Decoder) next(w *walk, b *model.Builder) recordFault {
 func (w *walk) refuse(fault recordFault, bytes int, value int64) recordFault {
 	w.badBytes, w.badValue = bytes, value
 	return fault
-}
-
-// badRecord is no offset delta, which has 32 bits.
-const badRecord = math.MinInt64
-
-// parseRecord reads the record that b is, without its length, into r, all but its offset, and returns the
-// offset delta or badRecord. Slices of r share b.
-func parseRecord(b []byte, r *model.Record) (offsetDelta int64) {
-	// Attributes are unused and ignored (b[0]).
-	delta, i := varlong(b, 1)
-	offsetDelta, i = varint(b, i)
-	keyLength, i := varint(b, i)
-	if i < 0 || keyLength < -1 || keyLength > int64(len(b)-i) {
-		return badRecord
-	}
-	r.TimestampDelta = delta
-	r.Key = nil
-	if keyLength >= 0 {
-		end := i + int(keyLength)
-		r.Key = b[i:end:end]
-		i = end
-	}
-	valueLength, i := varint(b, i)
-	if i < 0 || valueLength < -1 || valueLength > int64(len(b)-i) {
-		return badRecord
-	}
-	r.Value = nil
-	if valueLength >= 0 {
-		end := i + int(valueLength)
-		r.Value = b[i:end:end]
-		i = end
-	}
-	r.Headers = nil
-	if i == len(b)-1 && b[i] == 0 {
-		return offsetDelta
-	}
-	if !headersFit(b, i) {
-		return badRecord
-	}
-	if zeroHeaders(b, i) {
-		return offsetDelta
-	}
-	r.Headers = b[i:len(b):len(b)]
-	return offsetDelta
-}
-
-// headersFit tells whether b[i:] is exactly a count and that many headers.
-func headersFit(b []byte, i int) bool {
-	count, i := varint(b, i)
-	// A header takes two bytes or more.
-	if i < 0 || count < 0 || count > int64(len(b)-i)/2 {
-		return false
-	}
-	var length int64
-	for ; count > 0; count-- {
-		length, i = varint(b, i)
-		if i < 0 || length < 0 || length > int64(len(b)-i) {
-			return false
-		}
-		length, i = varint(b, i+int(length))
-		if i < 0 || length < -1 || length > int64(len(b)-i) {
-			return false
-		}
-		i += max(int(length), 0)
-	}
-	return i == len(b)
-}
-
-// zeroHeaders tells whether b[i:] announces no headers, be it in more bytes than needed.
-func zeroHeaders(b []byte, i int) bool {
-	count, _ := varint(b, i)
-	return count == 0
 }

@@ -137,6 +137,9 @@ func storeWith(d *Decoder, limits *Limits, wire []byte, offset int64) ([]byte, e
 		return nil, err
 	}
 	defer d.Close()
+	if err := d.Prepare(); err != nil {
+		return nil, err
+	}
 	var h model.AppendHeader
 	d.Header(&h)
 	h.LeaderEpoch = 7

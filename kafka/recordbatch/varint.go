@@ -2,40 +2,6 @@ package recordbatch
 
 import "math/bits"
 
-// Numbers of a record are zigzag varints. Readers take the position and return the next one; a position of
-// -1 means that the bytes ended or the number was too long, and stays -1, so that one check at the end of
-// a record's head is enough.
-
-// varint reads a number of at most 32 bits (five bytes).
-func varint(b []byte, i int) (v int64, next int) {
-	if uint(i) < uint(len(b)) && b[i] < 0x80 {
-		return int64(b[i]>>1) ^ -int64(b[i]&1), i + 1
-	}
-	return varintSlow(b, i)
-}
-
-func varintSlow(b []byte, i int) (int64, int) {
-	if uint(i) >= uint(len(b)) {
-		return 0, -1
-	}
-	if i+1 < len(b) && b[i+1] < 0x80 {
-		u := uint64(b[i]&0x7f) | uint64(b[i+1])<<7
-		return int64(u>>1) ^ -int64(u&1), i + 2
-	}
-	var u uint64
-	for n := 0; n < 5 && i+n < len(b); n++ {
-		c := b[i+n]
-		u |= uint64(c&0x7f) << (7 * n)
-		if c < 0x80 {
-			if u > 1<<32-1 {
-				return 0, -1
-			}
-			return int64(u>>1) ^ -int64(u&1), i + n + 1
-		}
-	}
-	return 0, -1
-}
-
 // headSize is the bytes that head may look at.
 const headSize = 32
 
@@ -66,32 +32,6 @@ func short(u uint64) (w uint64, bits uint) {
 }
 
 func unzigzag(u uint64) int64 { return int64(u>>1) ^ -int64(u&1) }
-
-// varlong reads a number of at most 64 bits (ten bytes).
-func varlong(b []byte, i int) (v int64, next int) {
-	if uint(i) < uint(len(b)) && b[i] < 0x80 {
-		return int64(b[i]>>1) ^ -int64(b[i]&1), i + 1
-	}
-	return varlongSlow(b, i)
-}
-
-func varlongSlow(b []byte, i int) (int64, int) {
-	if i < 0 {
-		return 0, -1
-	}
-	var u uint64
-	for n := 0; n < 10 && i+n < len(b); n++ {
-		c := b[i+n]
-		if n == 9 && c > 1 {
-			return 0, -1
-		}
-		u |= uint64(c&0x7f) << (7 * n)
-		if c < 0x80 {
-			return int64(u>>1) ^ -int64(u&1), i + n + 1
-		}
-	}
-	return 0, -1
-}
 
 // zigzag maps small magnitudes of either sign to small numbers.
 func zigzag(v int64) uint64 { return uint64(v<<1) ^ uint64(v>>63) }

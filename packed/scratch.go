@@ -1,4 +1,4 @@
-package recordbatch
+package packed
 
 import (
 	"io"
@@ -14,15 +14,30 @@ const (
 	copyBytes       = 256 << 10
 )
 
-// scratch is the pooled memory that a batch is decompressed into. It grows in steps as bytes come out, each
-// step asked of charge first, and holds at most max bytes of data.
+// Memory says where an Unpacker gets its buffer. All fields are optional.
+type Memory struct {
+	Pool *perf.Pool
+	// Charge is asked before memory is taken and may refuse it. It gets a negative number when memory is returned.
+	Charge func(bytes int64) bool
+	// Yields lets other threads run during decompression.
+	Yields bool
+}
+
+// scratch is the buffer that a stream is decompressed into. It grows in steps and holds at most max bytes of data.
 type scratch struct {
-	pool    *perf.Pool
-	charge  func(bytes int64) bool
+	Memory
 	buffer  *perf.Buffer
 	charged int64
 	max     int64
-	yields  bool // others have their turn whenever some of the data is there
+}
+
+// begin empties the buffer for a stream that is expected to hold guess bytes.
+func (s *scratch) begin(guess int, bytesMax int64) error {
+	if s.buffer != nil {
+		s.buffer.B = s.buffer.B[:0]
+	}
+	s.max = bytesMax
+	return s.grow(int(min(int64(max(min(guess, scratchGuessMax), scratchStepMin)), bytesMax)))
 }
 
 // data returns what was decompressed so far.
@@ -36,7 +51,7 @@ func (s *scratch) data() []byte {
 // extend makes the data n bytes longer by bytes that the caller has written into room.
 func (s *scratch) extend(n int) {
 	s.buffer.B = s.buffer.B[:len(s.buffer.B)+n]
-	if s.yields {
+	if s.Yields {
 		perf.GiveWay()
 	}
 }
@@ -85,29 +100,34 @@ func (s *scratch) grow(size int) error {
 	for taken < int64(size) {
 		taken *= 2
 	}
-	if s.charge != nil && !s.charge(taken) {
-		return refuse(ErrMemory, "%d bytes", taken)
+	if s.Charge != nil && !s.Charge(taken) {
+		return ErrMemory
 	}
-	bigger := s.pool.Get(size)
+	var bigger *perf.Buffer
+	if s.Pool != nil {
+		bigger = s.Pool.Get(size)
+	} else {
+		bigger = &perf.Buffer{B: make([]byte, 0, taken)}
+	}
 	for rest := s.data(); len(rest) > 0; { // by parts: nothing stops a copy, and when the world is to stop, all wait for it
 		n := min(len(rest), copyBytes)
 		bigger.B = append(bigger.B, rest[:n]...)
 		rest = rest[n:]
 	}
-	s.release()
+	s.Release()
 	s.buffer, s.charged = bigger, taken
 	return nil
 }
 
-// release gives the memory back.
-func (s *scratch) release() {
+// Release gives the memory back.
+func (s *scratch) Release() {
 	if s.buffer == nil {
 		return
 	}
 	s.buffer.Release()
 	s.buffer = nil
-	if s.charge != nil {
-		s.charge(-s.charged)
+	if s.Charge != nil {
+		s.Charge(-s.charged)
 	}
 	s.charged = 0
 }
@@ -126,7 +146,7 @@ func (s *scratch) readAll(r io.Reader) error {
 		}
 		n, err := r.Read(room)
 		if full && n > 0 {
-			return s.tooLarge()
+			return ErrTooLarge
 		}
 		s.extend(n)
 		if err == io.EOF {
@@ -136,8 +156,4 @@ func (s *scratch) readAll(r io.Reader) error {
 			return err
 		}
 	}
-}
-
-func (s *scratch) tooLarge() error {
-	return refuse(ErrTooLarge, "more than %d decompressed bytes", s.max)
 }

@@ -1,6 +1,7 @@
-package recordbatch
+package packed
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"math/bits"
@@ -15,6 +16,7 @@ const (
 	lz4Magic          = 0x184D2204
 	lz4SkippableMagic = 0x184D2A50 // the last four bits are free
 	lz4Window         = 64 << 10
+	lz4LastLiterals   = 5
 	lz4FactorMax      = 255 // a block cannot grow by more
 
 	lz4FlagDictionary      = 1 << 0
@@ -33,8 +35,8 @@ var (
 	errLZ4Size     = errors.New("a size of the frame is wrong")
 )
 
-// decodeLZ4 decompresses one or more frames.
-func decodeLZ4(src []byte, s *scratch) error {
+// unpackLZ4 decompresses one or more frames.
+func unpackLZ4(u *Unpacker, src []byte) error {
 	for {
 		if len(src) < 4 {
 			return errLZ4Short
@@ -43,11 +45,12 @@ func decodeLZ4(src []byte, s *scratch) error {
 		if binary.LittleEndian.Uint32(src)&^0xf == lz4SkippableMagic {
 			src, err = skipLZ4(src)
 		} else {
-			src, err = decodeLZ4Frame(src, s)
+			src, err = decodeLZ4Frame(src, u)
 		}
 		if err != nil || len(src) == 0 {
 			return err
 		}
+		u.markIf(true, Unusual) // Java reads only the first frame
 	}
 }
 
@@ -66,6 +69,7 @@ func skipLZ4(src []byte) (rest []byte, err error) {
 type lz4Frame struct {
 	flags       byte
 	blockMax    int
+	legacy      bool   // the header checksum includes the magic
 	contentSize uint64 // 0 where it is not announced
 	start       int    // of the frame's content in the scratch
 }
@@ -91,21 +95,25 @@ func parseLZ4Frame(src []byte) (f lz4Frame, rest []byte, err error) {
 		}
 		f.contentSize = le.Uint64(src[6:])
 	}
-	if byte(xxh32(src[4:end])>>8) != src[end] {
+	f.legacy = byte(xxh32(src[4:end])>>8) != src[end]
+	if f.legacy && byte(xxh32(src[:end])>>8) != src[end] {
 		return f, nil, errLZ4Checksum
 	}
 	return f, src[end+1:], nil
 }
 
-func decodeLZ4Frame(src []byte, s *scratch) (rest []byte, err error) {
+func decodeLZ4Frame(src []byte, u *Unpacker) (rest []byte, err error) {
 	le := binary.LittleEndian
 	f, src, err := parseLZ4Frame(src)
 	if err != nil {
 		return nil, err
 	}
-	f.start = len(s.data())
-	if f.contentSize > uint64(s.max-int64(f.start)) {
-		return nil, s.tooLarge()
+	u.markIf(f.legacy, Legacy)
+	// Java refuses linked blocks, and no common client writes block checksums.
+	u.markIf(f.flags&(lz4FlagIndependent|lz4FlagBlockChecksum) != lz4FlagIndependent, Unusual)
+	f.start = len(u.data())
+	if f.contentSize > uint64(u.max-int64(f.start)) {
+		return nil, ErrTooLarge
 	}
 	for {
 		if len(src) < 4 {
@@ -130,15 +138,15 @@ func decodeLZ4Frame(src []byte, s *scratch) (rest []byte, err error) {
 		if trailer > 0 && xxh32(src[:length]) != le.Uint32(src[length:]) {
 			return nil, errLZ4Checksum
 		}
-		if err := f.block(src[:length], size&lz4Stored != 0, s); err != nil {
+		if err := f.block(src[:length], size&lz4Stored != 0, u); err != nil {
 			return nil, err
 		}
-		if f.flags&lz4FlagContentSize != 0 && uint64(len(s.data())-f.start) > f.contentSize {
+		if f.flags&lz4FlagContentSize != 0 && uint64(len(u.data())-f.start) > f.contentSize {
 			return nil, errLZ4Size
 		}
 		src = src[length+trailer:]
 	}
-	content := s.data()[f.start:]
+	content := u.data()[f.start:]
 	if uint64(len(content)) < f.contentSize {
 		return nil, errLZ4Size
 	}
@@ -155,21 +163,21 @@ func decodeLZ4Frame(src []byte, s *scratch) (rest []byte, err error) {
 }
 
 // block decompresses one block behind the data.
-func (f *lz4Frame) block(src []byte, stored bool, s *scratch) error {
+func (f *lz4Frame) block(src []byte, stored bool, u *Unpacker) error {
 	size := len(src)
 	if !stored {
 		size = min(f.blockMax, lz4FactorMax*len(src))
 	}
-	room, err := s.room(size)
+	room, err := u.room(size)
 	if err != nil {
 		return err
 	}
 	var n int
-	switch data := s.data(); {
+	switch data := u.data(); {
 	case stored:
 		n = copy(room, src)
 		if n < len(src) {
-			return s.tooLarge()
+			return ErrTooLarge
 		}
 	case f.flags&lz4FlagIndependent != 0 || len(data) == f.start:
 		n, err = lz4.UncompressBlock(src, room)
@@ -178,12 +186,43 @@ func (f *lz4Frame) block(src []byte, stored bool, s *scratch) error {
 	}
 	if err != nil {
 		if len(room) < size {
-			return s.tooLarge()
+			return ErrTooLarge
 		}
 		return err
 	}
-	s.extend(n)
+	// The reference decoder, unlike this one, insists that a block ends with literals.
+	u.markIf(n == 0 || !bytes.HasSuffix(src, room[max(n-lz4LastLiterals, 0):n]), Unusual)
+	u.extend(n)
 	return nil
+}
+
+// Levels of compression.lz4.level.
+const (
+	lz4LevelDefault = 9
+	lz4LevelMax     = 17
+)
+
+type lz4Writer struct{ *lz4.Writer }
+
+func newLZ4Writer(level int) (writer, error) {
+	w := lz4.NewWriter(nil)
+	return lz4Writer{w}, w.Apply(lz4.BlockSizeOption(lz4.Block64Kb), lz4.ConcurrencyOption(1), lz4.ChecksumOption(false),
+		lz4.CompressionLevelOption(lz4Level(level)))
+}
+
+func (w lz4Writer) begin(out *appender, _ int) { w.Reset(out) }
+
+// lz4Level maps Kafka's levels so that a higher one never compresses worse: up to the default the fast
+// compressor, above it ever longer searches. Every default compresses fast, also one that was set by hand,
+// since the two cannot be told apart.
+func lz4Level(level int) lz4.CompressionLevel {
+	switch {
+	case level <= lz4LevelDefault:
+		return lz4.Fast
+	case level < lz4LevelMax:
+		return lz4.Level1 << (level - lz4LevelDefault - 1)
+	}
+	return lz4.Level9
 }
 
 // Primes of XXH32.

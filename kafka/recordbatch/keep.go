@@ -1,0 +1,70 @@
+package recordbatch
+
+import (
+	"millrace/engine/model"
+	"millrace/packed"
+	"millrace/perf"
+)
+
+// keptBody is the body of the packed append that the open batch becomes.
+type keptBody struct {
+	framing, stream []byte
+	maxTimestamp    int64
+	buffer          *perf.Buffer // holds stream if it was compressed here
+	charged         int64
+}
+
+func (d *Decoder) packs() bool { return d.limits.Pack.Codec != model.CodecNone }
+
+// Compresses reports whether Prepare has to compress the open batch, which is too slow for an event loop.
+func (d *Decoder) Compresses() bool {
+	return d.packs() && (d.limits.Pack.Codec != d.batch.Codec() || d.form >= packed.Unusual)
+}
+
+// Prepare comes between Open and EncodeAppend. It validates the records of a batch that is stored packed and makes its
+// body, so that only a copy remains to be done under the shard's lock. Errors: those of EncodeAppend, ErrMemory, ErrTooLarge.
+func (d *Decoder) Prepare() (err error) {
+	if !d.packs() {
+		return nil
+	}
+	k := &d.kept
+	if k.maxTimestamp, err = d.walkRecords(nil, 0); err != nil {
+		return err
+	}
+	if d.Compresses() {
+		return d.compress()
+	}
+	if k.stream = d.batch.Records; d.form == packed.Bare {
+		k.framing = packed.AppendFraming(k.framing, k.stream)
+	}
+	return nil
+}
+
+func (d *Decoder) compress() (err error) {
+	k, method, size := &d.kept, d.limits.Pack, len(d.records)
+	if d.charge != nil {
+		if !d.charge(int64(size)) {
+			return refuse(ErrMemory, "%d bytes to compress into", size)
+		}
+		k.charged = int64(size)
+	}
+	k.buffer = d.pool.Get(size)
+	if k.stream, err = d.packer.Pack(k.buffer.B, method, d.records); err != nil {
+		return err
+	}
+	// As in Kafka, max.message.bytes applies again after a change of codec.
+	if n := HeaderSize + len(k.stream); method.Codec != d.batch.Codec() && n > d.limits.BatchBytesMax {
+		return refuse(ErrTooLarge, "the batch has %d bytes with the topic's compression.type %s, max.message.bytes is %d",
+			n, method.Codec, d.limits.BatchBytesMax)
+	}
+	return nil
+}
+
+func (d *Decoder) releaseKept() {
+	k := &d.kept
+	k.buffer.Release()
+	if k.charged != 0 {
+		d.charge(-k.charged)
+	}
+	*k = keptBody{framing: k.framing[:0]}
+}

@@ -1,0 +1,77 @@
+package recordbatch
+
+import (
+	"errors"
+
+	"millrace/engine/model"
+	"millrace/packed"
+)
+
+var errNeedsCompressor = errors.New("the append must be encoded by a Compressor")
+
+// NeedsCompressor reports whether serving an append takes compression or decompression. The function AppendBatches stops
+// before such an append; Compressor.AppendBatches serves it.
+func (in *Input) NeedsCompressor(h *model.AppendHeader) bool {
+	if !h.Packed() {
+		return in.PackedOnly && h.Kind == model.KindData
+	}
+	return in.NoZstd && h.BodyCodec == model.CodecZstd || h.BaseOffset < in.UpTo && h.LastOffset >= in.UpTo
+}
+
+// verbatim serves the packed append at the start of rest as one batch, or not at all.
+func (e *encoding) verbatim(dst, rest []byte, res *Result) (out []byte, more bool, err error) {
+	h := &e.in.Header
+	at, size := len(dst), HeaderSize+int(h.Length)-model.HeaderSize
+	if !e.fits(dst, size) {
+		return dst, false, nil
+	}
+	body, err := h.Body(rest)
+	if err != nil {
+		return dst, false, err
+	}
+	dst = append(reserve(dst, size)[:at+HeaderSize], body...)
+	putHeader(dst[at:], h, h.BodyCodec, h.BaseOffset, h.LastOffset-h.BaseOffset, h.MaxTimestamp, int(h.RecordCount))
+	res.Consumed += int(h.Length)
+	res.Records += int(min(int64(h.RecordCount), h.LastOffset+1-res.NextOffset))
+	res.NextOffset = h.LastOffset + 1
+	return dst, true, nil
+}
+
+// unpacked serves the wanted records of the packed append at the start of rest as an uncompressed batch. The batch keeps
+// the append's base offset, so the records need no encoding.
+func (e *encoding) unpacked(dst, rest []byte, res *Result) (out []byte, more bool, err error) {
+	in, h, r := e.in, &e.in.Header, &e.compressor.reader
+	if !e.fits(dst, HeaderSize) {
+		return dst, false, nil
+	}
+	next := min(h.LastOffset+1, in.UpTo)
+	r.Reset(packed.Source{Bytes: rest, Identity: in.Identity, From: res.NextOffset, UpTo: next})
+	out = append(dst, make([]byte, HeaderSize)...)
+	count, maxTimestamp := 0, int64(-1)
+	for ; r.Next(); count++ {
+		if count == 0 && !e.fits(dst, HeaderSize+len(r.Raw())) {
+			return dst, false, nil
+		}
+		if count > 0 && !e.fits(out, len(r.Raw())) {
+			next = r.Record.Offset
+			break
+		}
+		out, maxTimestamp = append(out, r.Raw()...), max(maxTimestamp, r.Timestamp())
+	}
+	if r.Err() != nil {
+		return dst, false, r.Err()
+	}
+	putHeader(out[len(dst):], h, model.CodecNone, h.BaseOffset, next-1-h.BaseOffset, maxTimestamp, count)
+	res.Records += count
+	if res.NextOffset = next; next <= h.LastOffset {
+		return out, false, nil
+	}
+	res.Consumed += int(h.Length)
+	return out, true, nil
+}
+
+// fits reports whether size more bytes may be appended to dst.
+func (e *encoding) fits(dst []byte, size int) bool {
+	used := len(dst) - e.start
+	return used+size <= e.in.MaxBytes || used == 0 && e.in.AtLeastOne
+}

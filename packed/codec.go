@@ -1,0 +1,56 @@
+package packed
+
+import (
+	"millrace/engine/model"
+	"millrace/engine/topicconfig"
+)
+
+// codec is one row of the table of codecs.
+type codec struct {
+	setting      topicconfig.Compression
+	unpack       func(u *Unpacker, src []byte) error
+	newWriter    func(level int) (writer, error)
+	defaultLevel int
+	level        func(*topicconfig.Topic) int
+}
+
+var codecs = [model.CodecMax + 1]codec{
+	model.CodecGzip:   {topicconfig.CompressionGzip, unpackGzip, newGzipWriter, -1, func(t *topicconfig.Topic) int { return t.CompressionGzipLevel }},
+	model.CodecSnappy: {topicconfig.CompressionSnappy, unpackSnappy, newSnappyWriter, 0, func(*topicconfig.Topic) int { return 0 }},
+	model.CodecLZ4:    {topicconfig.CompressionLZ4, unpackLZ4, newLZ4Writer, lz4LevelDefault, func(t *topicconfig.Topic) int { return t.CompressionLZ4Level }},
+	model.CodecZstd:   {topicconfig.CompressionZstd, unpackZstd, newZstdWriter, 3, func(t *topicconfig.Topic) int { return t.CompressionZstdLevel }},
+}
+
+func known(c model.Codec) bool { return c != model.CodecNone && c <= model.CodecMax }
+
+// Method is a codec with a level as in compression.CODEC.level. The zero value means no compression.
+type Method struct {
+	Codec model.Codec
+	Level int
+}
+
+// Default returns a codec at its default level.
+func Default(c model.Codec) Method {
+	if !known(c) {
+		return Method{Codec: c}
+	}
+	return Method{c, codecs[c].defaultLevel}
+}
+
+// Configured returns what a topic's compression.type names: no compression for "producer" and "uncompressed".
+func Configured(t *topicconfig.Topic) Method {
+	for c := model.CodecNone + 1; c <= model.CodecMax; c++ {
+		if codecs[c].setting == t.Compression {
+			return Method{c, codecs[c].level(t)}
+		}
+	}
+	return Method{}
+}
+
+// Kept returns how a topic with millrace.keep.compressed stores a batch that its producer sent with the given codec.
+func Kept(t *topicconfig.Topic, sent model.Codec) Method {
+	if t.Compression == topicconfig.CompressionProducer {
+		return Default(sent)
+	}
+	return Configured(t)
+}

@@ -1,0 +1,119 @@
+package packed
+
+import (
+	"encoding/binary"
+	"errors"
+	"slices"
+	"strings"
+
+	strict "github.com/golang/snappy"
+	"github.com/klauspost/compress/snappy"
+)
+
+// The framing of snappy-java, which the Java client writes: a header of 16 bytes, then chunks of a
+// big-endian length and a snappy block. Others write one bare block.
+const (
+	xerialMagic      = "\x82SNAPPY\x00"
+	xerialHeader     = xerialMagic + "\x00\x00\x00\x01\x00\x00\x00\x01" // version and least compatible version
+	xerialHeaderSize = len(xerialHeader)
+	xerialChunkSize  = 32 << 10 // before compression, as in the Java client
+)
+
+// snappyFactorMax is more than a snappy block can grow by: its longest copy makes 64 bytes of 3.
+const snappyFactorMax = 64
+
+var errSnappyLength = errors.New("a length is wrong")
+
+// unpackSnappy decompresses a bare block or framed chunks. The versions of the framing are not looked at:
+// clients exist that write 0 or the wrong byte order.
+func unpackSnappy(u *Unpacker, src []byte) error {
+	if !isXerial(src) {
+		u.form = Bare
+		return decodeSnappyBlock(src, u)
+	}
+	u.markIf(string(src[:xerialHeaderSize]) != xerialHeader, Unusual)
+	for src = src[xerialHeaderSize:]; len(src) > 0; {
+		if isXerial(src) { // streams may follow one another
+			src, u.form = src[xerialHeaderSize:], Unusual
+			continue
+		}
+		if len(src) < 4 {
+			return errSnappyLength
+		}
+		size := binary.BigEndian.Uint32(src)
+		src = src[4:]
+		if uint64(size) > uint64(len(src)) {
+			return errSnappyLength
+		}
+		u.markIf(size == 0, Unusual)
+		if size > 0 {
+			if err := decodeSnappyBlock(src[:size], u); err != nil {
+				return err
+			}
+		}
+		src = src[size:]
+	}
+	return nil
+}
+
+func isXerial(src []byte) bool {
+	return len(src) >= xerialHeaderSize && strings.HasPrefix(string(src[:len(xerialMagic)]), xerialMagic)
+}
+
+// decodeSnappyBlock decompresses one block. It announces its length, which is believed only as far as the
+// bytes that are there can grow.
+func decodeSnappyBlock(src []byte, u *Unpacker) error {
+	size, err := snappy.DecodedLen(src)
+	if err != nil {
+		return err
+	}
+	if size > snappyFactorMax*len(src) {
+		return errSnappyLength
+	}
+	room, err := u.room(size)
+	if err != nil {
+		return err
+	}
+	if len(room) < size {
+		return ErrTooLarge
+	}
+	out, err := strict.Decode(room, src)
+	if err != nil || size == 0 {
+		// The second decoder also accepts the extensions of S2, which only some Go clients read.
+		u.form = Unusual
+		out, err = snappy.Decode(room, src)
+	}
+	if err != nil {
+		return err
+	}
+	if len(out) != size {
+		return errSnappyLength
+	}
+	u.extend(size)
+	return nil
+}
+
+// AppendFraming appends the bytes that must precede a Bare stream to make it a usual one.
+func AppendFraming(dst, bare []byte) []byte {
+	return binary.BigEndian.AppendUint32(append(dst, xerialHeader...), uint32(len(bare)))
+}
+
+type snappyWriter struct{ out *appender }
+
+func newSnappyWriter(int) (writer, error) { return new(snappyWriter), nil }
+
+func (w *snappyWriter) begin(out *appender, _ int) {
+	w.out, out.b = out, append(out.b, xerialHeader...)
+}
+
+func (w *snappyWriter) Write(content []byte) (int, error) {
+	for chunk := range slices.Chunk(content, xerialChunkSize) {
+		dst := slices.Grow(w.out.b, 4+snappy.MaxEncodedLen(len(chunk)))
+		at := len(dst) + 4
+		block := snappy.Encode(dst[at:cap(dst)], chunk)
+		w.out.b = binary.BigEndian.AppendUint32(dst, uint32(len(block)))[:at+len(block)]
+	}
+	return len(content), nil
+}
+
+func (*snappyWriter) Close() error { return nil }

@@ -1,0 +1,91 @@
+package packed
+
+import (
+	"bytes"
+	"fmt"
+
+	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/zstd"
+
+	"millrace/engine/model"
+)
+
+// Form says whether a valid stream can be passed on to consumers as it is.
+type Form uint8
+
+// The forms, from best to worst.
+const (
+	// Usual streams are readable by every client.
+	Usual Form = iota
+	// Bare is a snappy block that becomes usual behind AppendFraming.
+	Bare
+	// Unusual streams must be compressed again.
+	Unusual
+	// Legacy is an lz4 frame with the wrong header checksum of Kafka before 0.10 (KIP-57). It must be compressed again.
+	Legacy
+)
+
+// storedSlack lets the decoders use their wide copies up to the end of content whose size is known.
+const storedSlack = 64
+
+// Unpacker decompresses untrusted bytes. The zero value is ready. It keeps its decompressors, and holds a buffer from
+// Unpack until Release.
+type Unpacker struct {
+	scratch
+	form   Form
+	source bytes.Reader
+	gzip   *gzip.Reader
+	zstd   *zstd.Decoder
+	// factor is the last compression ratio of each codec, rounded up. It sizes the first buffer.
+	factor [model.CodecMax + 1]int
+}
+
+// Unpack returns the content of src, at most bytesMax bytes, valid until the next call or Release.
+func (u *Unpacker) Unpack(c model.Codec, src []byte, bytesMax int64) ([]byte, Form, error) {
+	if !known(c) {
+		return nil, Usual, fmt.Errorf("%w: %s", ErrCodec, c)
+	}
+	// The margin saves zstd, which starts over when the buffer ends, from batches that compress a little better.
+	if err := u.unpack(c, src, len(src)*(u.factor[c]+2), bytesMax); err != nil {
+		return nil, Usual, err
+	}
+	if len(src) > 0 {
+		u.factor[c] = (len(u.data()) + len(src) - 1) / len(src)
+	}
+	return u.data(), u.form, nil
+}
+
+// Content returns the record list of a packed append whose body was verified, valid until the next call or Release.
+func (u *Unpacker) Content(h *model.AppendHeader, body []byte) ([]byte, error) {
+	size := int(h.ContentLength)
+	err := u.unpack(h.BodyCodec, body, size+storedSlack, int64(size)+storedSlack)
+	if err == nil && len(u.data()) != size {
+		err = fmt.Errorf("%d bytes instead of %d", len(u.data()), size)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("append at offset %d: %w: %s body: %v", h.BaseOffset, model.ErrMalformed, h.BodyCodec, err)
+	}
+	return u.data(), nil
+}
+
+func (u *Unpacker) unpack(c model.Codec, src []byte, guess int, bytesMax int64) (err error) {
+	defer func() {
+		// The codecs are third-party code on hostile bytes: a panic there costs the batch, not the broker.
+		if p := recover(); p != nil {
+			u.gzip, u.zstd, err = nil, nil, fmt.Errorf("%v", p)
+		}
+		u.source.Reset(nil)
+	}()
+	u.form = Usual
+	if err := u.begin(guess, bytesMax); err != nil {
+		return err
+	}
+	return codecs[c].unpack(u, src)
+}
+
+// markIf makes the stream's form at least as bad as f if the condition holds.
+func (u *Unpacker) markIf(condition bool, f Form) {
+	if condition {
+		u.form = max(u.form, f)
+	}
+}
