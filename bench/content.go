@@ -23,13 +23,25 @@ type content struct {
 
 // newContent makes batches of records of text, which compresses about as logs do.
 func newContent(records, size int, codec string) (*content, error) {
-	c := &content{values: make([][]byte, records)}
+	values := make([][]byte, records)
 	sea := text(64<<10 + size)
-	for i := range c.values {
+	for i := range values {
 		// The number first: a value in another's place shows in its first bytes.
 		value := append(fmt.Appendf(nil, "%07x ", i), sea[(i*97)%(64<<10):]...)
-		c.values[i] = value[:size]
+		values[i] = value[:size]
 	}
+	return contentOf(values, codec)
+}
+
+func (s *Settings) content() (*content, error) {
+	if s.LogLines {
+		return contentOf(logLines(s.Batch), s.Codec)
+	}
+	return newContent(s.Batch, s.Size, s.Codec)
+}
+
+func contentOf(values [][]byte, codec string) (*content, error) {
+	c := &content{values: values}
 	compress, err := compressor(codec)
 	if err != nil {
 		return nil, err

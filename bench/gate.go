@@ -83,6 +83,16 @@ func (t *tally) counts() counts {
 	return counts{t.requests.Load(), t.batches.Load(), t.records.Load(), t.payloadBytes.Load(), t.sentBytes.Load(), t.recvBytes.Load()}
 }
 
+func (t *tally) add(c counts, now int64) {
+	t.requests.Add(c.requests)
+	t.batches.Add(c.batches)
+	t.records.Add(c.records)
+	t.payloadBytes.Add(c.payloadBytes)
+	t.sentBytes.Add(c.sentBytes)
+	t.recvBytes.Add(c.recvBytes)
+	t.last.Store(now)
+}
+
 func (c counts) plus(o counts) counts {
 	return counts{c.requests + o.requests, c.batches + o.batches, c.records + o.records, c.payloadBytes + o.payloadBytes, c.sentBytes + o.sentBytes, c.recvBytes + o.recvBytes}
 }

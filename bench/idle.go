@@ -28,13 +28,13 @@ func runIdle(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	extras, err := r.idleCost(ctx, l, s.Idle)
+	extras, err := r.idleCost(ctx, s.Idle, l.greet)
 	if err != nil {
 		return nil, err
 	}
 	idleCtx, hangUp := context.WithCancel(ctx)
 	defer hangUp()
-	if _, err := r.openIdle(idleCtx, l, s.Connections-s.producers()); err != nil {
+	if err := r.openIdle(idleCtx, s.Connections-s.producers(), l.greet); err != nil {
 		return nil, err
 	}
 	f, err := r.produce(ctx, l)
@@ -58,7 +58,7 @@ func enoughFiles(need int) error {
 }
 
 // idleCost opens idle connections, looks at the broker's memory, and closes them.
-func (r *runner) idleCost(ctx context.Context, l *loadOf, n int) ([]Extra, error) {
+func (r *runner) idleCost(ctx context.Context, n int, open func(context.Context, int) error) ([]Extra, error) {
 	if n == 0 {
 		return nil, nil
 	}
@@ -69,7 +69,7 @@ func (r *runner) idleCost(ctx context.Context, l *loadOf, n int) ([]Extra, error
 	began := time.Now()
 	idleCtx, hangUp := context.WithCancel(ctx)
 	defer hangUp()
-	if _, err := r.openIdle(idleCtx, l, n); err != nil {
+	if err := r.openIdle(idleCtx, n, open); err != nil {
 		return nil, err
 	}
 	took := time.Since(began)
@@ -108,44 +108,41 @@ func (r *runner) restingMemory(ctx context.Context) (int64, error) {
 	return before, nil
 }
 
-// openIdle opens connections to the topic's leaders that say who they are and then nothing, until ctx ends.
-func (r *runner) openIdle(ctx context.Context, l *loadOf, n int) ([]*wire.Conn, error) {
+// openIdle opens connections that say who they are and then nothing, until ctx ends.
+func (r *runner) openIdle(ctx context.Context, n int, open func(context.Context, int) error) error {
 	r.phase = "opening connections"
-	all := make([]*wire.Conn, n)
 	errs := make(chan error, dialers)
 	var group sync.WaitGroup
 	for d := range dialers {
 		group.Go(func() {
 			for i := d; i < n; i += dialers {
-				c, err := greet(ctx, l.topic.leaders[i%len(l.topic.leaders)])
-				if err != nil {
+				if err := open(ctx, i); err != nil {
 					errs <- fmt.Errorf("connection %d of %d: %w", i+1, n, err)
 					return
 				}
-				all[i] = c
 			}
 		})
 	}
 	group.Wait()
 	select {
 	case err := <-errs:
-		return nil, err
+		return err
 	default:
-		return all, nil
+		return nil
 	}
 }
 
 // greet connects and asks for the broker's versions, as every client does first.
-func greet(ctx context.Context, address string) (*wire.Conn, error) {
-	c, err := wire.Dial(ctx, address)
+func (l *loadOf) greet(ctx context.Context, i int) error {
+	c, err := wire.Dial(ctx, l.topic.leaders[i%len(l.topic.leaders)])
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if err := c.Write(wire.AppendApiVersions(nil)); err != nil {
-		return nil, err
+		return err
 	}
 	if _, err = c.Read(); errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
 		err = fmt.Errorf("%w: the broker may have reached its limit of connections or open files: raise it, or lower --idle or --connections", err)
 	}
-	return c, err
+	return err
 }

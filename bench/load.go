@@ -16,7 +16,7 @@ const (
 	fillBytesMax     = 1 * gb   // of a topic that is read again and again
 	fillRequestBytes = 8 << 20  // of a request that fills a topic
 	verifyBytes      = 32 << 20 // are read back after producing
-	cpuSecondsMin    = 0.5      // of the broker, below which figures per GB are coarse
+	cpuSecondsMin    = 0.1      // of the broker, below which background work distorts the figures
 	scheduleLead     = 5 * int64(time.Millisecond)
 )
 
@@ -27,6 +27,7 @@ type loadOf struct {
 	settings  Settings
 	schedule  *schedule
 	producers []*producer
+	readBack  *Flow // by verify
 }
 
 // prepare makes a topic and encodes what goes there.
@@ -34,12 +35,17 @@ func (r *runner) prepare(ctx context.Context, s Settings) (*loadOf, error) {
 	r.phase = "preparing"
 	l := &loadOf{settings: s}
 	var err error
-	if l.content, err = newContent(s.Batch, s.Size, s.Codec); err != nil {
+	if l.content, err = s.content(); err != nil {
 		return nil, err
 	}
 	configs := map[string]string{}
 	if s.Flush {
 		configs["flush.messages"] = "1"
+	}
+	if s.Packed {
+		if err := r.keepCompressed(ctx, configs); err != nil {
+			return nil, err
+		}
 	}
 	if l.topic, err = r.make(ctx, s.Partitions, configs); err != nil {
 		return nil, err
@@ -71,7 +77,7 @@ func (r *runner) connect(ctx context.Context, l *loadOf, g *gate) error {
 				return err
 			}
 		}
-		if p.conn, err = wire.Dial(ctx, lane.address); err != nil {
+		if p.conn, err = wire.DialTLS(ctx, lane.address, r.tls); err != nil {
 			return err
 		}
 		l.producers = append(l.producers, p)
@@ -100,7 +106,7 @@ func (r *runner) readers(ctx context.Context, l *loadOf, from []int64, ends *ato
 		reader := newReader(l.topic, lane.partitions, offsets)
 		reader.clock, reader.ends, reader.limits = r.clock, ends, follow()
 		reader.check = checker{content: l.content, unpack: kgo.DefaultDecompressor()}
-		if reader.conn, err = wire.Dial(ctx, lane.address); err != nil {
+		if reader.conn, err = wire.DialTLS(ctx, lane.address, r.tls); err != nil {
 			return nil, err
 		}
 		all = append(all, reader)
@@ -210,6 +216,7 @@ func (r *runner) verify(ctx context.Context, l *loadOf) (int64, error) {
 	if err != nil {
 		return 0, fmt.Errorf("reading back: %w", err)
 	}
+	l.readBack = f.Fetched
 	return f.Fetched.Records, nil
 }
 
@@ -267,7 +274,7 @@ func (f *Figures) describe(part string, s Settings) {
 	f.Part, f.Settings = part, s
 	if u := f.Broker; u != nil {
 		if u.CPUSeconds < cpuSecondsMin {
-			f.Notes = append(f.Notes, fmt.Sprintf("processor time is counted in steps of 10 ms: %.2f s of the broker's say little of it", u.CPUSeconds))
+			f.Notes = append(f.Notes, fmt.Sprintf("the part is too short: %.2f s of broker CPU time say little", u.CPUSeconds))
 		} else if s.Rate == 0 && f.LoadCPU > u.CPUSeconds {
 			f.Notes = append(f.Notes, "the load used more processor time than the broker: what was reached a second may be the load's limit")
 		}
@@ -288,6 +295,9 @@ func (f *Figures) describe(part string, s Settings) {
 
 // runFetch reads a filled topic again and again.
 func runFetch(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
+	if s.Role == roleAtEnd {
+		return runAtEnd(ctx, r, s)
+	}
 	l, err := r.prepare(ctx, s)
 	if err != nil {
 		return nil, err

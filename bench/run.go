@@ -3,6 +3,8 @@ package bench
 import (
 	"context"
 	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -13,7 +15,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"millrace/bench/proc"
+	"millrace/bench/wire"
 )
 
 // mournEvery is how often it is looked whether the broker still lives.
@@ -27,7 +32,8 @@ type Options struct {
 	PeerPIDs  []int    // of the cluster's other brokers: their CPU time is added, and the peak memory is the largest of all
 	Given     []string // names of the settings that Settings overrides, as flags are called
 	Settings  Settings
-	Version   string // of this program, for the result
+	Version   string         // of this program, for the result
+	Roots     *x509.CertPool // that TLS workloads trust; nil: the system's
 	// Progress is called about twice a second from one goroutine; nil: never.
 	Progress func(Status)
 	// DropCaches empties the page cache of the broker's host; nil: this host's, which needs root.
@@ -68,6 +74,7 @@ type runner struct {
 	*admin
 	options  Options
 	workload *Workload
+	tls      *tls.Config // nil: plaintext
 	clock    clock
 	process  *proc.Process // nil: not given
 	peers    []*proc.Process
@@ -110,9 +117,7 @@ func Run(parent context.Context, o Options) (*Result, error) {
 	ctx, cancel := context.WithCancelCause(parent)
 	defer cancel(nil)
 	go r.mourn(ctx, cancel)
-	random := make([]byte, 4)
-	rand.Read(random)
-	if r.admin, err = connect(ctx, o.Broker, fmt.Sprintf("millrace-bench-%s-%s-", strings.ToLower(w.ID), hex.EncodeToString(random))); err != nil {
+	if err := r.reach(ctx); err != nil {
 		if parent.Err() != nil {
 			err = errInterrupted
 		}
@@ -143,12 +148,28 @@ func Run(parent context.Context, o Options) (*Result, error) {
 	return result, nil
 }
 
+// reach connects the client that makes topics. MQTT needs none.
+func (r *runner) reach(ctx context.Context) (err error) {
+	random := make([]byte, 4)
+	rand.Read(random)
+	prefix := fmt.Sprintf("millrace-bench-%s-%s-", strings.ToLower(r.workload.ID), hex.EncodeToString(random))
+	switch r.workload.Protocol {
+	case wire.MQTT:
+		r.admin = &admin{prefix: prefix}
+		return nil
+	case wire.KafkaTLS:
+		r.tls = &tls.Config{RootCAs: r.options.Roots}
+	}
+	r.admin, err = connect(ctx, r.options.Broker, prefix, kgo.DialTLSConfig(r.tls))
+	return err
+}
+
 // Feasible says why this host cannot run a workload against a broker of its own, whatever the broker, or nil.
 func Feasible(w *Workload) error {
 	switch w.ID {
 	case "F2":
 		return canDropCaches("127.0.0.1:0")
-	case "S1":
+	case "S1", "MQ4":
 		s := w.parts[0]
 		return enoughFiles(s.Connections + s.Idle + spareFiles)
 	}

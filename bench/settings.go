@@ -25,6 +25,9 @@ type Settings struct {
 	Readers     int           `json:"readers,omitempty"`           // each reads all partitions
 	Idle        int           `json:"idle_connections,omitempty"`  // S1
 	Flush       bool          `json:"fsync_before_acks,omitempty"` // flush.messages=1
+	LogLines    bool          `json:"log_lines,omitempty"`         // values are JSON log lines
+	Packed      bool          `json:"keep_compressed,omitempty"`   // millrace.keep.compressed=true, where the broker has it
+	QoS         int           `json:"qos,omitempty"`               // of MQTT
 	Many        int           `json:"partitions_beside,omitempty"` // S2
 	Role        string        `json:"role,omitempty"`              // of a part within its workload
 }
@@ -233,6 +236,8 @@ func plainBytes(records, size int) int { return 61 + records*(size+14) }
 // durability names what an acknowledgement promises.
 func (s *Settings) durability() string {
 	switch {
+	case s.Role == RoleMQTT:
+		return fmt.Sprintf("what the broker promises for QoS %d", s.QoS)
 	case s.Flush:
 		return "fsync before each acknowledgement (flush.messages=1)"
 	case s.Acks == 0:

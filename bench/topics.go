@@ -186,7 +186,11 @@ func (a *admin) clean(ctx context.Context) error {
 }
 
 // close ends the client.
-func (a *admin) close() { a.client.Close() }
+func (a *admin) close() {
+	if a.client != nil {
+		a.client.Close()
+	}
+}
 
 // lane is what one connection has to do with a topic: partitions of one leader.
 type lane struct {

@@ -1,10 +1,13 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
+
+	"millrace/bench/wire"
 )
 
 // Roles of parts that run in a way of their own.
@@ -17,18 +20,20 @@ const (
 	roleBeside   = "beside"   // F2: both
 	roleFew      = "few"      // S3: a broker with much data
 	roleMany     = "many"     // S3: a broker with many partitions
+	roleAtEnd    = "at end"   // F4, F5: readers keep up
 	roleGroup    = "group"    // G1: connections are members
 )
 
 // Workload is one kind of load.
 type Workload struct {
-	ID      string
-	Summary string
-	parts   []Settings
-	name    func(s Settings) string // names a part; nil: there is one without a name
-	accepts []string                // flags that mean something here
-	run     func(ctx context.Context, r *runner, s Settings) ([]*Figures, error)
-	reads   bool // what is measured writes nothing, and needs no new memory
+	ID       string
+	Summary  string
+	Protocol wire.Protocol
+	parts    []Settings
+	name     func(s Settings) string // names a part; nil: there is one without a name
+	accepts  []string                // flags that mean something here
+	run      func(ctx context.Context, r *runner, s Settings) ([]*Figures, error)
+	reads    bool // what is measured writes nothing, and needs no new memory
 }
 
 // Find returns the workload, or nil.
@@ -114,14 +119,26 @@ func many() Settings {
 	return with(saturated(), func(s *Settings) { s.Partitions, s.Connections, s.PerRequest, s.Batch = 100, 2, 50, 16 })
 }
 
+// logs is the load of P8.
+func logs(codec string, packed bool) Settings {
+	return with(saturated(), func(s *Settings) {
+		s.LogLines, s.Size, s.Batch, s.Bytes, s.Codec, s.Packed = true, logLineBytes, 500, 2*gb, codec, packed
+	})
+}
+
 // Workloads returns all workloads in the order of the documentation.
 func Workloads() []Workload {
-	return slices.Concat(produceWorkloads(), latencyWorkloads(), fetchWorkloads(), scaleWorkloads(), groupWorkloads())
+	return slices.Concat(produceWorkloads(), latencyWorkloads(), fetchWorkloads(), scaleWorkloads(), groupWorkloads(), tlsWorkloads(), mqttWorkloads())
 }
 
 // producing are the flags of workloads that only produce.
 func producing() []string {
 	return []string{"partitions", "connections", "per-request", "window", "batch", "size", "rate", "bytes", "duration", "warmup", "acks", "codec", "idempotent"}
+}
+
+// fetching are the flags of workloads that only fetch.
+func fetching() []string {
+	return []string{"partitions", "batch", "size", "bytes", "duration", "warmup", "codec", "readers"}
 }
 
 func without(flags []string, names ...string) []string {
@@ -136,6 +153,9 @@ func produceWorkloads() []Workload {
 		return "saturated"
 	}
 	codec := func(s Settings) string { return s.Codec }
+	storage := func(s Settings) string {
+		return s.Codec + map[bool]string{true: ", kept compressed", false: ", default"}[s.Packed]
+	}
 	partitions := func(s Settings) string { return plural(s.Partitions, "partition") }
 	durable := with(saturated(), func(s *Settings) {
 		s.Batch, s.Bytes, s.Duration, s.Flush = 10, 100*mb, time.Minute, true
@@ -158,6 +178,8 @@ func produceWorkloads() []Workload {
 		{ID: "P7", Summary: "durable: fsync before each acknowledgement, 1 KB x 10, 1 and 100 partitions", name: partitions, accepts: producing(), run: runProduce, parts: []Settings{
 			durable,
 			with(durable, func(s *Settings) { s.Partitions, s.Connections, s.Bytes = 100, 10, 200*mb })}},
+		{ID: "P8", Summary: "produce JSON log lines with lz4 and zstd, kept compressed and by default: bytes on disk and to a consumer", name: storage,
+			accepts: without(producing(), "size", "partitions"), run: runSizes, parts: []Settings{logs("lz4", true), logs("zstd", true), logs("lz4", false), logs("zstd", false)}},
 	}
 }
 
@@ -175,16 +197,26 @@ func endToEnd(readers int) Settings {
 }
 
 func fetchWorkloads() []Workload {
-	fetching := []string{"partitions", "batch", "size", "bytes", "duration", "warmup", "codec", "readers"}
 	reads := func(size, batch, readers int) Settings {
 		return with(saturated(), func(s *Settings) { s.Size, s.Batch, s.Readers = size, batch, readers })
 	}
 	f1 := func(s Settings) string { return fmt.Sprintf("%s, %s", byteCount(s.Size), plural(s.Readers, "reader")) }
+	f4 := func(s Settings) string { return cmp.Or(s.Role, "from beginning") + ", " + plural(s.Readers, "reader") }
+	f5 := func(s Settings) string { return f1(s) + ", " + plural(s.Partitions, "partition") }
+	packed := func(role string, readers int) Settings {
+		return with(logs("lz4", true), func(s *Settings) { s.Role, s.Readers, s.Bytes = role, readers, 4*gb })
+	}
+	atEnd := func(size, batch, partitions int) []Settings {
+		one := with(reads(size, batch, 1), func(s *Settings) {
+			s.Role, s.Partitions, s.PerRequest, s.Bytes = roleAtEnd, partitions, partitions, 2*gb
+		})
+		return []Settings{one, with(one, func(s *Settings) { s.Readers = 5 })}
+	}
 	cold := func(s Settings) string {
 		return map[string]string{roleCold: "cold reader alone", roleAlone: "producer alone", roleBeside: "producer beside cold reader"}[s.Role]
 	}
 	return []Workload{
-		{ID: "F1", Summary: "catch-up fetch from page cache, 1 MiB a fetch, 1 and 8 readers, 100 B and 1 KB", name: f1, accepts: fetching, run: runFetch, reads: true, parts: []Settings{
+		{ID: "F1", Summary: "catch-up fetch from page cache, 1 MiB a fetch, 1 and 8 readers, 100 B and 1 KB", name: f1, accepts: fetching(), run: runFetch, reads: true, parts: []Settings{
 			reads(100, 1000, 1), reads(100, 1000, 8), reads(kilobyte, 100, 1), reads(kilobyte, 100, 8)}},
 		{ID: "F2", Summary: "cold fetch, page cache dropped (root, on the broker's host), alone and beside L1", name: cold, accepts: []string{"bytes", "duration", "warmup", "rate", "connections"}, run: runCold, parts: []Settings{
 			with(paced(), func(s *Settings) { s.Role, s.Readers, s.Bytes, s.Duration = roleCold, 1, 4*gb, 0 }),
@@ -192,6 +224,10 @@ func fetchWorkloads() []Workload {
 			with(paced(), func(s *Settings) { s.Role, s.Readers, s.Bytes, s.Duration = roleBeside, 1, 4*gb, 0 })}},
 		{ID: "F3", Summary: "tail fan-out: 4 readers behind one saturated producer of 1 KB x 100", accepts: append(producing(), "readers"), run: runTail, parts: []Settings{
 			with(saturated(), func(s *Settings) { s.Readers, s.Bytes = 4, 2*gb })}},
+		{ID: "F4", Summary: "fetch lz4 log lines that were kept compressed, from the beginning and at the end, 1 and 5 readers", name: f4,
+			accepts: without(fetching(), "size"), run: runFetch, reads: true, parts: []Settings{packed("", 1), packed("", 5), packed(roleAtEnd, 1), packed(roleAtEnd, 5)}},
+		{ID: "F5", Summary: "fetch at the end, 1 and 5 readers, 100 B and 1 KB, replies of 1 MiB from 1 partition and 16 MiB from 16", name: f5, accepts: fetching(), run: runFetch, reads: true,
+			parts: slices.Concat(atEnd(100, 1000, 1), atEnd(100, 1000, 16), atEnd(kilobyte, 100, 1), atEnd(kilobyte, 100, 16))},
 		{ID: "M1", Summary: "half produce, half fetch, together at 70 % of the bytes/s that P1 reaches first", accepts: append(producing(), "readers"), run: runMixed, parts: []Settings{
 			with(saturated(), func(s *Settings) { s.Window, s.Readers, s.Bytes, s.Duration = 4, 1, 4*gb, 30*time.Second })}},
 	}
@@ -221,6 +257,14 @@ func groupWorkloads() []Workload {
 			with(small(), func(s *Settings) {
 				s.Role, s.Connections, s.Partitions, s.Bytes, s.Duration = roleGroup, 100, 100, 0, 15*time.Second
 			})}},
+	}
+}
+
+func tlsWorkloads() []Workload {
+	return []Workload{
+		{ID: "T1", Summary: "P1 over TLS", Protocol: wire.KafkaTLS, parts: []Settings{saturated()}, accepts: producing(), run: runProduce},
+		{ID: "T2", Summary: "F1 over TLS, 1 KB, 1 reader", Protocol: wire.KafkaTLS, accepts: fetching(), run: runFetch, reads: true,
+			parts: []Settings{with(saturated(), func(s *Settings) { s.Readers = 1 })}},
 	}
 }
 

@@ -30,8 +30,7 @@ func main() {
 	}
 }
 
-// checkScale is the share of each workload that is run: processor time comes in steps of 10 ms, which are some 6 % of
-// what the least of them uses then.
+// checkScale is the share of each workload that is run.
 const checkScale = 0.1
 
 // options are those of the command line.

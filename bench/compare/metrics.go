@@ -35,7 +35,9 @@ func MetricsOf(f *bench.Figures) []Metric {
 	paced := f.Settings.Rate > 0
 	if flow := sumOf(f); !paced && (f.Produced != nil || f.Fetched != nil) {
 		unit, value := "MB/s", flow.PayloadMBPerSec
-		if f.Produced != nil && (f.Settings.Batch == 1 || f.Settings.Flush) {
+		if f.Settings.Role == bench.RoleMQTT {
+			unit, value = "deliveries/s", f.Fetched.RecordsPerSecond
+		} else if f.Produced != nil && (f.Settings.Batch == 1 || f.Settings.Flush) {
 			unit, value = "requests/s", flow.RequestsPerSecond
 		}
 		all = append(all, Metric{MetricThroughput, unit, "higher", noiseOther, value})
@@ -43,6 +45,8 @@ func MetricsOf(f *bench.Figures) []Metric {
 	if u := f.Broker; u != nil {
 		unit, value := "s/GB", u.CPUSecondsPerGB
 		switch {
+		case f.Settings.Role == bench.RoleMQTT:
+			unit, value = "us/delivery", u.CPUMicrosPerReq
 		case f.Produced != nil && f.Settings.Batch == 1, f.Produced == nil && f.Fetched == nil:
 			unit, value = "us/request", u.CPUMicrosPerReq
 		case f.Produced != nil && f.Settings.Size <= 100:

@@ -12,6 +12,7 @@ import (
 
 	"millrace/bench"
 	"millrace/bench/peer"
+	"millrace/bench/wire"
 	"millrace/perf"
 )
 
@@ -122,6 +123,7 @@ func (c *comparison) validate() error {
 		w := bench.Find(id)
 		refuse(w == nil, "there is no workload %q; millrace bench list tells them", id)
 		if w != nil {
+			refuse(!c.B.Speaks(w.Protocol), "workload %s needs %v, which %s does not speak", id, w.Protocol, c.B.Name)
 			if err := bench.Feasible(w); err != nil {
 				errs = append(errs, fmt.Errorf("workload %s: %w", id, err))
 			}
@@ -227,7 +229,11 @@ func (c *comparison) start(ctx context.Context, s step) (*Start, error) {
 	}
 	began := time.Now()
 	c.say("round %d of %d, %s: starting %s%s", s.round, c.Plan.Rounds, s.placement, c.spec(s).Name, c.leftText())
-	p, err := c.spec(s).Start(ctx, dir, broker)
+	var protocols []wire.Protocol
+	for _, id := range c.Plan.Workloads {
+		protocols = append(protocols, bench.Find(id).Protocol)
+	}
+	p, err := c.spec(s).Start(ctx, dir, broker, protocols...)
 	if err != nil {
 		return nil, err
 	}
@@ -249,7 +255,7 @@ func (c *comparison) start(ctx context.Context, s step) (*Start, error) {
 }
 
 func (c *comparison) workloads(ctx context.Context, p *peer.Process, s step, start *Start) error {
-	if s.side == 1 && c.Plan.Warm > 0 {
+	if s.side == 1 && c.Plan.Warm > 0 && slices.ContainsFunc(c.Plan.Workloads, overKafka) {
 		if err := c.warmUp(ctx, p); err != nil {
 			return fmt.Errorf("warming up: %w", err)
 		}
@@ -265,10 +271,12 @@ func (c *comparison) workloads(ctx context.Context, p *peer.Process, s step, sta
 	return nil
 }
 
+func overKafka(id string) bool { return bench.Find(id).Protocol != wire.MQTT }
+
 // options are those of one run of a workload.
 func (c *comparison) options(id string, p *peer.Process) bench.Options {
 	return bench.Options{
-		Workload: id, Broker: p.Address, BrokerPID: p.PID, Version: c.Version, Scale: c.Plan.Scale, Histograms: true, Progress: c.progress,
+		Workload: id, Broker: p.AddressOf(bench.Find(id).Protocol), Roots: p.Roots, BrokerPID: p.PID, Version: c.Version, Scale: c.Plan.Scale, Histograms: true, Progress: c.progress,
 		Restart: func(ctx context.Context) (time.Time, error) {
 			p.Kill()
 			err := p.Launch(ctx)
@@ -283,8 +291,12 @@ const warmFillRate = 50e6
 // warmUp loads a broker in the ways that compile its code and size its buffers, before it is measured.
 func (c *comparison) warmUp(ctx context.Context, p *peer.Process) error {
 	c.say("warming up %s for %v", c.spec(c.current).Name, c.Plan.Warm)
-	each := max(c.Plan.Warm/3, bench.DurationMin)
-	for _, id := range []string{"P1", "P3", "F1"} {
+	ids := []string{"P1", "P3", "F1"}
+	if p.Roots != nil {
+		ids = append(ids, "T1", "T2")
+	}
+	each := max(c.Plan.Warm/time.Duration(len(ids)), bench.DurationMin)
+	for _, id := range ids {
 		o := c.options(id, p)
 		o.Scale, o.Histograms = 0, false
 		o.BrokerPID = 0 // nothing is measured, so no memory need be held for it
@@ -293,7 +305,7 @@ func (c *comparison) warmUp(ctx context.Context, p *peer.Process) error {
 		switch id {
 		case "P3": // one part of two
 			o.Given, o.Settings.Rate = append(o.Given, "rate"), 0
-		case "F1": // one part of four
+		case "F1", "T2": // one part
 			o.Given = append(o.Given, "size", "batch", "readers")
 			o.Settings.Size, o.Settings.Batch, o.Settings.Readers = 1024, 100, 1
 			o.FillBytes = int64(each.Seconds() * warmFillRate)

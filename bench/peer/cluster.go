@@ -12,6 +12,7 @@ import (
 type seat struct {
 	id, port, peerPort int
 	clusterID          string
+	tlsPort, mqttPort  int // 0: no such listener
 	// Of all nodes in the order of their ids; nil for a single broker.
 	peers, directoryIDs []string
 }

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"millrace/bench/wire"
 )
 
 const (
@@ -94,12 +96,12 @@ func Kafka(ctx context.Context, home string, settings []string, say func(string)
 		return nil, err
 	}
 	jvm := strings.Join(kafkaJVM(), " ")
-	s := &Spec{Name: "kafka", Version: kafkaVersionOf(jars), Configuration: "# JVM: " + java.version + "\n# " + jvm + "\n" + kafkaProperties("DIR", "PORT", "PORT", settings),
+	s := &Spec{Name: "kafka", lacks: []wire.Protocol{wire.MQTT}, Version: kafkaVersionOf(jars), Configuration: "# JVM: " + java.version + "\n# " + jvm + "\n" + kafkaProperties("DIR", "PORT", "PORT", settings),
 		Command: java.path + " " + jvm + " -cp '" + filepath.Join(jars, "*") + "' kafka.Kafka DIR/server.properties"}
 	s.prepare = func(ctx context.Context, dir string, at seat) ([]string, error) {
 		properties, logging := filepath.Join(dir, "server.properties"), filepath.Join(dir, "log4j2.properties")
 		overrides, quorum := kafkaQuorum(at)
-		text := kafkaProperties(dir, strconv.Itoa(at.port), strconv.Itoa(at.peerPort), append(overrides, settings...))
+		text := kafkaProperties(dir, strconv.Itoa(at.port), strconv.Itoa(at.peerPort), slices.Concat(overrides, at.tlsSettings(dir, ",CONTROLLER://"+loopback(at.peerPort)), settings))
 		if err := os.WriteFile(properties, []byte(text), 0o644); err != nil {
 			return nil, err
 		}

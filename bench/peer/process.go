@@ -3,6 +3,7 @@ package peer
 import (
 	"bytes"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -35,8 +37,10 @@ type Process struct {
 	Began   time.Time
 	// Ready is how long it took from the start of the process to the first answer; 0 for one from outside.
 	Ready time.Duration
+	Roots *x509.CertPool // trusts its TLS listener; nil without one
 
 	spec    *Spec
+	seat    seat
 	dir     string
 	argv    []string
 	cpus    []int
@@ -45,14 +49,14 @@ type Process struct {
 }
 
 // Start runs the broker on an empty directory that the caller made and removes, on the given processors (nil:
-// all), and returns when it answers.
-func (s *Spec) Start(ctx context.Context, dir string, cpus []int) (*Process, error) {
+// all), with listeners for the protocols, and returns when it answers.
+func (s *Spec) Start(ctx context.Context, dir string, cpus []int, protocols ...wire.Protocol) (*Process, error) {
 	if s.fixed != nil {
 		p := &Process{spec: s, Address: s.fixed.address, PID: s.fixed.pid}
-		return p, s.reach(ctx)
+		return p, s.reach(ctx, protocols)
 	}
 	for try := 1; ; try++ {
-		ports, err := freePorts(2)
+		ports, err := freePorts(4)
 		if err != nil {
 			return nil, err
 		}
@@ -61,7 +65,17 @@ func (s *Spec) Start(ctx context.Context, dir string, cpus []int) (*Process, err
 			return nil, err
 		}
 		p := &Process{spec: s, dir: home, cpus: cpus, Address: loopback(ports[0])}
-		if p.argv, err = s.prepare(ctx, home, seat{id: 1, port: ports[0], peerPort: ports[1], clusterID: clusterID()}); err == nil {
+		p.seat = seat{id: 1, port: ports[0], peerPort: ports[1], clusterID: clusterID()}
+		if slices.Contains(protocols, wire.MQTT) {
+			p.seat.mqttPort = ports[2]
+		}
+		if slices.Contains(protocols, wire.KafkaTLS) {
+			p.seat.tlsPort = ports[3]
+			if p.Roots, err = writeKeystore(home); err != nil {
+				return nil, err
+			}
+		}
+		if p.argv, err = s.prepare(ctx, home, p.seat); err == nil {
 			if err = p.Launch(ctx); err == nil {
 				err = p.AwaitReady(ctx)
 			}
@@ -77,7 +91,10 @@ func (s *Spec) Start(ctx context.Context, dir string, cpus []int) (*Process, err
 	}
 }
 
-func (s *Spec) reach(ctx context.Context) error {
+func (s *Spec) reach(ctx context.Context, protocols []wire.Protocol) error {
+	if len(protocols) > 0 && protocols[0] != wire.Kafka {
+		return nil // the workload reports it
+	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	if err := ask(ctx, s.fixed.address); err != nil {
@@ -137,7 +154,7 @@ func (p *Process) AwaitReady(ctx context.Context) error {
 	tick := time.NewTicker(pollEvery)
 	defer tick.Stop()
 	for {
-		if err := ask(ctx, p.Address); err == nil {
+		if err := p.ask(ctx); err == nil {
 			p.Ready = time.Since(p.Began)
 			return nil
 		}
@@ -149,6 +166,24 @@ func (p *Process) AwaitReady(ctx context.Context) error {
 		case <-tick.C:
 		}
 	}
+}
+
+// AddressOf returns the listener for a protocol that Start was given.
+func (p *Process) AddressOf(protocol wire.Protocol) string {
+	if port := map[wire.Protocol]int{wire.KafkaTLS: p.seat.tlsPort, wire.MQTT: p.seat.mqttPort}[protocol]; port != 0 {
+		return loopback(port)
+	}
+	return p.Address
+}
+
+func (p *Process) ask(ctx context.Context) error {
+	if p.seat.mqttPort == 0 {
+		return ask(ctx, p.Address)
+	}
+	ctx, hangUp := context.WithCancel(ctx)
+	defer hangUp()
+	_, err := wire.DialMQTT(ctx, p.AddressOf(wire.MQTT), "ready")
+	return err
 }
 
 // ask holds that a broker answers a request for its versions.

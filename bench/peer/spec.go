@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"millrace/bench/wire"
 )
 
 // Spec is a broker that can be started as often as needed.
@@ -20,6 +22,7 @@ type Spec struct {
 	// Command is what starts it, with DIR and PORT for what differs from start to start.
 	Command string
 
+	lacks []wire.Protocol
 	fixed *fixed // a broker that runs already
 	// prepare makes a fresh directory ready and returns what to execute.
 	prepare func(ctx context.Context, dir string, at seat) (argv []string, err error)
@@ -33,6 +36,9 @@ type fixed struct {
 
 // Owned tells that the broker is started by this package, so that it can be placed, ended and started again.
 func (s *Spec) Owned() bool { return s.fixed == nil }
+
+// Speaks reports whether the broker may have a listener for the protocol.
+func (s *Spec) Speaks(p wire.Protocol) bool { return !slices.Contains(s.lacks, p) }
 
 // Running returns the spec of a broker that runs already. A process number of 0 means that its use of the
 // host is not measured.
@@ -58,6 +64,15 @@ func Millrace(name, binary, version string, settings []string) *Spec {
 		Command: strings.Join(arguments("DIR", "PORT"), " "),
 		prepare: func(_ context.Context, dir string, at seat) ([]string, error) {
 			argv := arguments(dir, strconv.Itoa(at.port))
+			if at.tlsPort != 0 {
+				argv = slices.Delete(argv, 2, 4) // --listen
+			}
+			for _, s := range at.tlsSettings(dir, "") {
+				argv = append(argv, "--set", s)
+			}
+			if at.mqttPort != 0 {
+				argv = append(argv, "--mqtt", loopback(at.mqttPort))
+			}
 			if at.peers != nil {
 				argv = append(argv, "--node-id", strconv.Itoa(at.id), "--peer-listen", loopback(at.peerPort), "--cluster", strings.Join(at.peers, ","))
 			}

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// CPUTime reads a process's CPU clock. Unlike Usage, it is fine enough for a nearly idle process.
+// CPUTime reads a process's CPU clock.
 func CPUTime(pid int) (time.Duration, error) {
 	var t unix.Timespec
 	clock := int32(^pid<<3 | 2) // what clock_getcpuclockid(3) returns

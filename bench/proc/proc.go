@@ -1,6 +1,7 @@
 package proc
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,9 +11,6 @@ import (
 	"strings"
 	"time"
 )
-
-// ticksPerSecond is USER_HZ, which is 100 on every architecture that Go runs on.
-const ticksPerSecond = 100
 
 // ErrGone tells that the process has ended.
 var ErrGone = errors.New("the process has ended")
@@ -26,7 +24,7 @@ type Process struct {
 
 // Usage is what a process has used since its start.
 type Usage struct {
-	CPU time.Duration // user and system time of all threads, those of io_uring included, in steps of 10 ms
+	CPU time.Duration // user and system time of all threads, those of io_uring included
 	// ReadBytes and WrittenBytes went through to the storage; HasIO tells that the kernel shows them.
 	ReadBytes, WrittenBytes int64
 	HasIO                   bool
@@ -57,16 +55,11 @@ func (p *Process) Alive() error {
 
 // Usage reads what the process has used. It fails with ErrGone when the process has ended.
 func (p *Process) Usage() (Usage, error) {
-	fields, err := p.checked()
-	if err != nil {
+	cpu, err := CPUTime(p.PID)
+	if err := cmp.Or(p.Alive(), err); err != nil {
 		return Usage{}, err
 	}
-	user, err1 := strconv.ParseInt(fields[11], 10, 64)
-	system, err2 := strconv.ParseInt(fields[12], 10, 64)
-	if err := errors.Join(err1, err2); err != nil {
-		return Usage{}, fmt.Errorf("process %d: stat: %w", p.PID, err)
-	}
-	u := Usage{CPU: time.Duration(user+system) * time.Second / ticksPerSecond}
+	u := Usage{CPU: cpu}
 	if io, err := p.values("io"); err == nil {
 		u.ReadBytes, u.WrittenBytes, u.HasIO = io["read_bytes"], io["write_bytes"], true
 	}

@@ -3,6 +3,7 @@ package wire
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -17,6 +18,19 @@ const (
 	dialTimeout   = 10 * time.Second
 )
 
+// Protocol is what a listener speaks.
+type Protocol int
+
+// The protocols.
+const (
+	Kafka Protocol = iota
+	KafkaTLS
+	MQTT
+)
+
+// String implements fmt.Stringer.
+func (p Protocol) String() string { return [...]string{"Kafka", "Kafka over TLS", "MQTT"}[p] }
+
 // Conn is a connection to a broker. One goroutine may write while another reads.
 type Conn struct {
 	raw     net.Conn
@@ -26,9 +40,16 @@ type Conn struct {
 }
 
 // Dial connects to HOST:PORT. The connection is closed when ctx ends, which ends calls that block on it.
-func Dial(ctx context.Context, address string) (*Conn, error) {
-	d := net.Dialer{Timeout: dialTimeout}
-	raw, err := d.DialContext(ctx, "tcp", address)
+func Dial(ctx context.Context, address string) (*Conn, error) { return DialTLS(ctx, address, nil) }
+
+// DialTLS is Dial with TLS, unless config is nil.
+func DialTLS(ctx context.Context, address string, config *tls.Config) (*Conn, error) {
+	d := &net.Dialer{Timeout: dialTimeout}
+	dial := d.DialContext
+	if config != nil {
+		dial = (&tls.Dialer{NetDialer: d, Config: config}).DialContext
+	}
+	raw, err := dial(ctx, "tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", address, err)
 	}

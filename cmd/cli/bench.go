@@ -1,9 +1,12 @@
 package cli
 
 import (
+	"bytes"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"millrace/bench"
+	"millrace/bench/wire"
 )
 
 func (a *App) benchCommand() *cobra.Command {
@@ -59,6 +63,7 @@ func (a *App) benchListCommand() *cobra.Command {
 // benchFlags are the options of bench run.
 type benchFlags struct {
 	broker   string
+	ca       string
 	pid      int
 	settings bench.Settings
 	bytes    string
@@ -84,6 +89,7 @@ Everything that is read back is verified; wrong or missing records make the run 
 	flags := cmd.Flags()
 	flags.StringVarP(&f.broker, "broker", "b", "127.0.0.1:9092", "HOST:PORT of a broker")
 	flags.IntVar(&f.pid, "broker-pid", 0, "number of the broker's process, when it runs on this host: its use of processor, memory and disk is measured")
+	flags.StringVar(&f.ca, "ca", "", "PEM file of the certificate authority that T1 and T2 trust; the system's if not given")
 	flags.BoolVar(&f.asJSON, "json", false, "print JSON")
 	f.addSettings(flags)
 	return cmd
@@ -105,7 +111,7 @@ func (f *benchFlags) addSettings(flags *pflag.FlagSet) {
 	flags.StringVar(&s.Codec, "codec", "", strings.Join(bench.Codecs(), ", "))
 	flags.BoolVar(&s.Idempotent, "idempotent", false, "number the batches")
 	flags.IntVar(&s.Readers, "readers", 0, "readers, each of which reads everything")
-	flags.IntVar(&s.Idle, "idle", 0, "idle connections of S1")
+	flags.IntVar(&s.Idle, "idle", 0, "idle connections of S1 and MQ4")
 }
 
 // oneWorkload is the argument rule of bench run.
@@ -125,6 +131,17 @@ func (a *App) benchRun(cmd *cobra.Command, workload string, f *benchFlags) error
 		return err
 	}
 	o.Workload, o.Version = strings.ToUpper(workload), a.Version
+	if f.ca != "" {
+		text, err := os.ReadFile(f.ca)
+		switch o.Roots = x509.NewCertPool(); {
+		case bench.Find(o.Workload).Protocol != wire.KafkaTLS:
+			return usagef("--ca means nothing for %s, which does not use TLS", o.Workload)
+		case err != nil:
+			return usagef("--ca: %w", err)
+		case !o.Roots.AppendCertsFromPEM(bytes.TrimPrefix(text, []byte("\ufeff"))):
+			return usagef("--ca: %s holds no PEM certificate", f.ca)
+		}
+	}
 	if a.Terminal {
 		o.Progress = func(s bench.Status) { fmt.Fprintf(a.Err, "\r\033[K%s", statusLine(s)) }
 	}
@@ -176,7 +193,7 @@ func (f *benchFlags) options(flags *pflag.FlagSet) (bench.Options, error) {
 		}
 		f.settings.Acks = acks
 	}
-	own := []string{"broker", "broker-pid", "json", "help"}
+	own := []string{"broker", "broker-pid", "ca", "json", "help"}
 	flags.Visit(func(flag *pflag.Flag) {
 		if !slices.Contains(own, flag.Name) {
 			o.Given = append(o.Given, flag.Name)

@@ -62,7 +62,7 @@ func TestParseSize(t *testing.T) {
 
 func TestBenchList(t *testing.T) {
 	code, out, _ := run(t, "", "bench", "list")
-	if code != 0 || strings.Count(out, "\n") != len(bench.Workloads()) || !strings.HasPrefix(out, "P1  produce, saturated") {
+	if code != 0 || strings.Count(out, "\n") != len(bench.Workloads()) || !strings.HasPrefix(out, "P1   produce, saturated") {
 		t.Errorf("code %d, %s", code, out)
 	}
 	var rows []map[string]string
@@ -129,6 +129,10 @@ func TestBenchRun(t *testing.T) {
 	}
 	f("F1", 2, append(saturated, "--size", "100", "--batch", "100", "--partitions", "3", "--codec", "lz4")...)
 	f("F3", 1, saturated...)
+	f("F4", 2, append(saturated, "--readers", "2")...)
+	if p := f("F5", 1, append(saturated, "--readers", "2", "--size", "100", "--partitions", "3")...)[0]; p.Fetched.PayloadBytes < 32e6 || p.Extras[0].Value <= 0 {
+		t.Errorf("F5: %+v %+v", p.Fetched, p.Extras)
+	}
 	if p := f("M1", 2, saturated...); p[1].Fetched == nil || p[0].Fetched != nil {
 		t.Errorf("M1: %+v", p)
 	}

@@ -17,6 +17,7 @@ import (
 	"millrace/bench"
 	"millrace/bench/compare"
 	"millrace/bench/peer"
+	"millrace/bench/wire"
 	"millrace/cmd/escape"
 )
 
@@ -53,6 +54,7 @@ from its published jars (needs Java 17 and Maven; they are kept in the user's ca
 
 --against is one of
   kafka       Apache Kafka ` + peer.KafkaVersion + `, or the one installed in --against-home
+  mosquitto   the one on the PATH, for the MQTT workloads
   HOST:PORT   any broker that runs already; --against-pid says which process it is
   millrace    this program once more: what differs then is noise
   ./BINARY    another millrace
@@ -67,7 +69,7 @@ that was interrupted goes on with the same command and --resume.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.benchCompare(cmd, &f) },
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.against, "against", "kafka", "the other broker: kafka, HOST:PORT, millrace, or the path of another millrace")
+	flags.StringVar(&f.against, "against", "kafka", "the other broker: kafka, mosquitto, HOST:PORT, millrace, or the path of another millrace")
 	flags.StringVar(&f.home, "against-home", "", "directory of an installed Apache Kafka, in place of the published jars")
 	flags.IntVar(&f.pid, "against-pid", 0, "number of the other broker's process, when it runs already on this host")
 	flags.StringArrayVarP(&f.settings, "set", "s", nil, "KEY=VALUE of a setting of millrace; repeatable")
@@ -161,6 +163,9 @@ func (a *App) plan(f *compareFlags, p *compare.Plan) error {
 	}
 	if len(f.workloads) == 0 {
 		for _, w := range bench.Workloads() {
+			if !f.knownToSpeak(w.Protocol) {
+				continue
+			}
 			if w.ID == "S3" && strings.Contains(f.against, ":") {
 				continue // it kills the broker, which runs already
 			}
@@ -197,6 +202,19 @@ func (a *App) plan(f *compareFlags, p *compare.Plan) error {
 	return nil
 }
 
+// knownToSpeak selects the default workloads.
+func (f *compareFlags) knownToSpeak(p wire.Protocol) bool {
+	switch f.against {
+	case "millrace":
+		return true
+	case "kafka":
+		return p != wire.MQTT
+	case "mosquitto":
+		return p == wire.MQTT
+	}
+	return p == wire.Kafka
+}
+
 // sides finds the two brokers.
 func (a *App) sides(ctx context.Context, cmd *cobra.Command, f *compareFlags, o *compare.Options) error {
 	if err := errors.Join(peer.ParseSettings(f.settings), peer.ParseSettings(f.others)); err != nil {
@@ -221,6 +239,8 @@ func (a *App) sides(ctx context.Context, cmd *cobra.Command, f *compareFlags, o 
 		return usagef("--against-set %s: the broker at %s runs already", f.others[0], f.against)
 	case f.against == "kafka":
 		o.B, err = peer.Kafka(ctx, f.home, f.others, a.say)
+	case f.against == "mosquitto":
+		o.B, err = peer.Mosquitto(ctx, f.others)
 	case f.against == "millrace":
 		o.B = peer.Millrace("millrace again", binary, version, f.others)
 	case strings.Contains(f.against, "/"):
@@ -235,7 +255,7 @@ func (a *App) sides(ctx context.Context, cmd *cobra.Command, f *compareFlags, o 
 		}
 		o.B = peer.Running(f.against, f.pid)
 	default:
-		return usagef("--against %q is none of kafka, HOST:PORT, millrace and the path of another millrace", f.against)
+		return usagef("--against %q is none of kafka, HOST:PORT, mosquitto, millrace and the path of another millrace", f.against)
 	}
 	return err
 }

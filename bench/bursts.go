@@ -1,0 +1,99 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+)
+
+// burstBytes is the payload that is produced before the readers have their turn.
+const burstBytes = 16 * mb
+
+// bursts lets producers and readers take turns, so that the broker's CPU time can be attributed to either.
+type bursts struct {
+	tally
+	measurement          *measurement
+	load                 *loadOf
+	readers              []*reader
+	ends                 atomic.Pointer[[]int64]
+	produced             int64 // payload
+	produceCPU, fetchCPU time.Duration
+}
+
+// runAtEnd measures the fetches of readers that keep up.
+func runAtEnd(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
+	l, err := r.prepare(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	m := r.measurement(s)
+	m.warmup = 0 // the first turn is the warm-up
+	b := &bursts{measurement: m, load: l}
+	l.settings.Connections = l.topic.leaderCount()
+	if err := r.connect(ctx, l, nil); err != nil {
+		return nil, err
+	}
+	for range s.Readers {
+		readers, err := r.readers(ctx, l, nil, &b.ends)
+		if err != nil {
+			return nil, err
+		}
+		b.readers = append(b.readers, readers...)
+	}
+	if err := b.turn(ctx); err != nil {
+		return nil, err
+	}
+	m.readers = []worker{b}
+	f, err := m.run(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if u := f.Broker; u != nil {
+		u.CPUSeconds = b.fetchCPU.Seconds()
+		u.per(b.counts())
+		f.Extras = append(f.Extras, Extra{"broker CPU to produce it", ratio(b.produceCPU.Seconds(), float64(b.produced)/gb), "s/GB"})
+	}
+	f.describe(r.part, s)
+	return []*Figures{f}, nil
+}
+
+func (b *bursts) run(ctx context.Context) error {
+	for gate := b.measurement.gate; ; {
+		if err := b.turn(ctx); err != nil {
+			return err
+		}
+		if gate.stopped.Load() || gate.limit > 0 && b.payloadBytes.Load() >= gate.limit {
+			return nil
+		}
+	}
+}
+
+func (b *bursts) turn(ctx context.Context) error {
+	m, producers, readers := b.measurement, workers(b.load.producers), workers(b.readers)
+	produced, fetched := sum(producers), sum(readers)
+	begin, err := m.mark()
+	for _, p := range b.load.producers {
+		p.gate = &gate{limit: burstBytes / int64(len(producers))}
+		p.gate.marked.Store(1)
+		err = errors.Join(err, p.runSaturated())
+	}
+	middle, failed := m.mark()
+	if err = errors.Join(err, failed); err != nil {
+		return err
+	}
+	b.ends.Store(new(b.load.acknowledged()))
+	for _, reader := range b.readers {
+		if err := reader.read(ctx); err != nil {
+			return err
+		}
+	}
+	end, err := m.mark()
+	if m.gate.measures(begin.at) {
+		b.produced += sum(producers).minus(produced).payloadBytes
+		b.produceCPU += middle.broker.CPU - begin.broker.CPU
+		b.fetchCPU += end.broker.CPU - middle.broker.CPU
+		b.add(sum(readers).minus(fetched), end.at)
+	}
+	return err
+}

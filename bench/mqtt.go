@@ -1,0 +1,219 @@
+package bench
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"millrace/bench/wire"
+)
+
+// RoleMQTT marks the parts whose figures are per delivery.
+const RoleMQTT = "mqtt"
+
+func mqttWorkloads() []Workload {
+	flags := []string{"size", "window", "rate", "duration", "warmup", "readers"}
+	qos := func(s Settings) string { return fmt.Sprintf("QoS %d", s.QoS) }
+	part := func(qos, subscribers, window int, rate float64) Settings {
+		return with(small(), func(s *Settings) {
+			s.Role, s.Partitions, s.Connections, s.Size, s.Bytes, s.Duration = RoleMQTT, 1, 1, 64, 0, 12*time.Second
+			s.QoS, s.Readers, s.Window, s.Rate = qos, subscribers, window, rate
+		})
+	}
+	return []Workload{
+		{ID: "MQ1", Summary: "MQTT: 64 B messages to one subscriber, saturated, QoS 0 and 1", Protocol: wire.MQTT, name: qos, accepts: flags, run: runMQTT,
+			parts: []Settings{part(0, 1, 500, 0), part(1, 1, 500, 0)}},
+		{ID: "MQ2", Summary: "MQTT: as MQ1, to 100 subscribers", Protocol: wire.MQTT, name: qos, accepts: flags, run: runMQTT,
+			parts: []Settings{part(0, 100, 50, 0), part(1, 100, 20, 0)}},
+		{ID: "MQ3", Summary: "MQTT: 5,000 single QoS 1 messages/s to one subscriber", Protocol: wire.MQTT, accepts: flags, run: runMQTT,
+			parts: []Settings{part(1, 1, 500, 5000)}},
+		{ID: "MQ4", Summary: "MQTT: 5,000 idle connections with a subscription: bytes each", Protocol: wire.MQTT, accepts: []string{"idle"}, run: runMQTTIdle, reads: true,
+			parts: []Settings{with(part(1, 1, 1, 0), func(s *Settings) { s.Idle = 5000 })}},
+	}
+}
+
+// publisher keeps at most a window of messages under way to its slowest subscriber, so that no broker has a reason to drop any.
+type publisher struct {
+	tally
+	clock       clock
+	gate        *gate
+	settings    Settings
+	name        string
+	conn        *wire.Conn
+	schedule    *schedule // nil: saturated
+	subscribers []*subscriber
+	progress    chan struct{} // a subscriber has received something
+	done        atomic.Bool   // all have received everything
+}
+
+// subscriber requires every message once, in order.
+type subscriber struct {
+	tally
+	from *publisher
+	conn *wire.Conn
+}
+
+func (r *runner) subscribe(ctx context.Context, id, filter string, qos int) (*wire.Conn, error) {
+	c, err := wire.DialMQTT(ctx, r.options.Broker, r.prefix+id)
+	if err != nil {
+		return nil, err
+	}
+	return c, c.Subscribe(filter, byte(qos))
+}
+
+func runMQTT(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
+	ctx, hangUp := context.WithCancel(ctx)
+	defer hangUp()
+	m := r.measurement(s)
+	p := &publisher{clock: r.clock, gate: m.gate, settings: s, name: r.prefix + strconv.Itoa(r.number), progress: make(chan struct{}, 1)}
+	var err error
+	if p.conn, err = wire.DialMQTT(ctx, r.options.Broker, p.name); err != nil {
+		return nil, err
+	}
+	for i := range s.Readers {
+		sub := &subscriber{from: p}
+		if sub.conn, err = r.subscribe(ctx, fmt.Sprint(r.number, "-", i), p.name, s.QoS); err != nil {
+			return nil, err
+		}
+		p.subscribers = append(p.subscribers, sub)
+	}
+	if s.Rate > 0 {
+		p.schedule, m.fetchName = &schedule{start: r.clock.now() + scheduleLead, rate: s.Rate, connections: 1}, "due to received"
+	}
+	m.producers, m.readers = []worker{p}, workers(p.subscribers)
+	f, err := m.run(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if f.Broker != nil {
+		f.Broker.per(counts{requests: f.Fetched.Records, records: f.Fetched.Records, payloadBytes: f.Fetched.PayloadBytes})
+	}
+	f.describe(r.part, s)
+	return []*Figures{f}, nil
+}
+
+// stamp makes the payload that of message n.
+func stamp(payload []byte, n int64) []byte {
+	var number [8]byte
+	binary.LittleEndian.PutUint64(number[:], uint64(n))
+	copy(payload, number[:])
+	return payload
+}
+
+func (p *publisher) run(ctx context.Context) error {
+	defer context.AfterFunc(ctx, p.conn.Close)()
+	pacer, err := newPacer(p.clock)
+	if err != nil {
+		return err
+	}
+	defer pacer.release()
+	window, payload := int64(p.settings.Window), make([]byte, p.settings.Size)
+	var out []byte
+	var sent, acked int64
+	for ctx.Err() == nil && !p.gate.stopped.Load() {
+		delivered := p.await(ctx, sent-window/2)
+		for ; p.settings.QoS > 0 && acked < delivered; acked++ {
+			if kind, _, err := p.conn.ReadPacket(); err != nil || kind != wire.MQTTPuback {
+				return cmp.Or(err, fmt.Errorf("packet %02x instead of PUBACK", kind))
+			}
+		}
+		count := delivered + window - sent
+		if p.schedule != nil {
+			count = 1
+			if _, err := pacer.until(ctx, p.gate, p.schedule.at(0, sent)); err != nil {
+				return err
+			}
+		}
+		out = out[:0]
+		for range count {
+			out = wire.AppendPublish(out, p.name, byte(p.settings.QoS), uint16(sent%0xffff+1), stamp(payload, sent))
+			sent++
+		}
+		if err := p.conn.Write(out); err != nil {
+			return err
+		}
+		p.add(counts{requests: count, records: count, payloadBytes: count * int64(len(payload)), sentBytes: int64(len(out))}, p.clock.now())
+	}
+	p.await(ctx, sent)
+	p.done.Store(true)
+	for _, s := range p.subscribers {
+		s.conn.Interrupt()
+	}
+	return nil
+}
+
+// await returns how many messages all subscribers have, once those are at least want or ctx has ended.
+func (p *publisher) await(ctx context.Context, want int64) int64 {
+	for {
+		least := p.records.Load()
+		for _, s := range p.subscribers {
+			least = min(least, s.records.Load())
+		}
+		if least >= want {
+			return least
+		}
+		select {
+		case <-p.progress:
+		case <-ctx.Done():
+			return least
+		}
+	}
+}
+
+func (s *subscriber) run(ctx context.Context) error {
+	defer context.AfterFunc(ctx, s.conn.Close)()
+	p := s.from
+	if p.schedule != nil {
+		s.latency = newHistogram()
+	}
+	want, qos := make([]byte, p.settings.Size), byte(p.settings.QoS)
+	var acks []byte
+	var got counts
+	for n := int64(0); ; n++ {
+		kind, body, err := s.conn.ReadPacket()
+		switch {
+		case p.done.Load():
+			return nil
+		case err != nil:
+			return err
+		case kind != wire.MQTTPublish|qos<<1 || len(body) != 2+len(p.name)+2*int(qos)+len(want) || !bytes.HasSuffix(body, stamp(want, n)):
+			return fmt.Errorf("packet %02x %.60q came where message %d is due", kind, body, n)
+		case qos > 0:
+			acks = append(append(acks, wire.MQTTPuback, 2), body[2+len(p.name):][:2]...)
+		}
+		if p.schedule != nil && p.gate.measures(p.schedule.at(0, n)) {
+			record(s.latency, p.clock.now()-p.schedule.at(0, n), 1)
+		}
+		if got = got.plus(counts{requests: 1, records: 1, payloadBytes: int64(len(want)), recvBytes: int64(2 + len(body))}); !s.conn.Drained() {
+			continue
+		}
+		if len(acks) > 0 {
+			if err := s.conn.Write(acks); err != nil {
+				return err
+			}
+		}
+		s.add(got, p.clock.now())
+		acks, got = acks[:0], counts{}
+		select {
+		case p.progress <- struct{}{}:
+		default:
+		}
+	}
+}
+
+func runMQTTIdle(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
+	if err := enoughFiles(s.Idle + spareFiles); err != nil {
+		return nil, &UsageError{err}
+	}
+	began := time.Now()
+	extras, err := r.idleCost(ctx, s.Idle, func(ctx context.Context, i int) error {
+		_, err := r.subscribe(ctx, strconv.Itoa(i), r.prefix+"/"+strconv.Itoa(i), s.QoS)
+		return err
+	})
+	return []*Figures{{Settings: s, Seconds: time.Since(began).Seconds(), Extras: extras}}, err
+}
