@@ -70,7 +70,7 @@ var rooms = []room{
 	{dir: "kafka/group/consumer", may: []string{"engine/model", "kafka/group/assignor", "perf/fields"}, packages: kmsg, pure: true},
 	{dir: "bench", may: []string{"perf"}, packages: append([]string{"github.com/HdrHistogram/hdrhistogram-go", "golang.org/x/perf", "github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"}, clients...)},
 	{dir: "cmd", may: []string{"packed", "access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "bench"}, packages: append([]string{
-		"github.com/spf13/cobra", "github.com/spf13/pflag", "github.com/coreos/go-systemd", "github.com/prometheus", "golang.org/x/sys", "golang.org/x/term"}, clients...)},
+		"github.com/spf13/cobra", "github.com/spf13/pflag", "github.com/coreos/go-systemd", "github.com/prometheus", "golang.org/x/sys", "golang.org/x/term", "golang.org/x/text"}, clients...)},
 	{dir: "cmd/cli/placement", pure: true},
 	{dir: "cmd/broker/brokertest", may: []string{"packed", "perf", "diskio", "netio", "engine", "meta", "node", "kafka", "cmd"}, packages: append(codecs(), clients...)},
 	{dir: "", packages: nil},

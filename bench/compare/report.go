@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"millrace/bench"
+	"millrace/perf/textfile"
 )
 
 // Format is the version of a report's JSON.
@@ -93,9 +94,11 @@ type Curve struct {
 	Sides     []bench.Latency `json:"sides"`
 }
 
+const reportBytesMax = 1 << 30
+
 // Read reads a report from a file.
 func Read(file string) (*Report, error) {
-	raw, err := os.ReadFile(file)
+	raw, err := textfile.Read(file, reportBytesMax)
 	if err != nil {
 		return nil, err
 	}

@@ -49,7 +49,7 @@ func Main(version string) int {
 // Run runs one command line and returns its exit code.
 func (a *App) Run() int {
 	root := a.root()
-	root.SetArgs(a.Args)
+	root.SetArgs(resolveCommandFlag(root, a.Args))
 	root.SetIn(a.In)
 	root.SetOut(a.Out)
 	root.SetErr(a.Err)
@@ -93,6 +93,7 @@ func (a *App) root() *cobra.Command {
 	root.SetFlagErrorFunc(flagError)
 	root.AddCommand(a.serveCommand(), a.clusterCommand(), a.topicCommand(), a.shardCommand(), a.groupCommand(), a.configCommand(), a.produceCommand(), a.consumeCommand(),
 		a.topCommand(), a.inspectCommand(), a.benchCommand(), a.tuneCommand(), a.doctorCommand(), a.versionCommand(), a.docsCommand(), a.compactCommand())
+	addAliases(root)
 	markStarts(root)
 	return root
 }

@@ -26,6 +26,7 @@ type consumeFlags struct {
 	count        int64
 	partitions   []int32
 	follow       bool
+	beginning    bool
 	committed    bool
 	keySeparator string
 	quiet        bool
@@ -46,17 +47,20 @@ With --group the records are those of the partitions that the group gives this m
 committed, or else where --from says, and commits what it has printed. Without --follow it ends when what it owns is read.
 
 --from says where to begin in each partition:
-  start             the oldest record (the default)
-  end               what comes after now
+  start             the oldest record (the default); also earliest, beginning
+  end               what comes after now; also latest
   N                 offset N
   -N                N records before the end
-  time:T            the first record at or after T: milliseconds since 1970 or RFC 3339`,
+  time:T            the first record at or after T: milliseconds since 1970 or ISO 8601, UTC if it has no zone`,
 		Example: `  millrace consume greetings
   millrace consume orders --from time:2026-01-31T12:00:00Z --format json --count 10
   millrace consume orders --follow --from end
   millrace consume orders --group billing --follow`,
 		Args: oneTopic,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if f.beginning && cmd.Flags().Changed("from") {
+				return usagef("--from-beginning and --from both say where to begin: give one")
+			}
 			return a.consume(cmd.Context(), args[0], &f)
 		},
 	}
@@ -65,11 +69,12 @@ committed, or else where --from says, and commits what it has printed. Without -
 	flags := cmd.Flags()
 	flags.StringVarP(&f.format, "format", "f", "lines", "lines or json")
 	flags.StringVarP(&f.from, "from", "o", "start", "start, end, an offset, -N before the end, or time:T")
+	flags.BoolVar(&f.beginning, "from-beginning", false, "the same as --from start")
 	flags.Int64VarP(&f.count, "count", "n", 0, "stop after so many records; 0: no limit")
 	flags.Int32SliceVarP(&f.partitions, "partition", "p", nil, "partition to read; all if not given; repeatable")
 	flags.BoolVar(&f.follow, "follow", false, "wait for more at the end")
 	flags.BoolVar(&f.committed, "read-committed", false, "leave out records of transactions that are open or aborted")
-	flags.StringVarP(&f.keySeparator, "key-separator", "K", "", "print key and separator before each value")
+	flags.StringVarP(&f.keySeparator, "key-separator", "K", "", `print key and separator before each value; \t is a tab`)
 	flags.BoolVarP(&f.quiet, "quiet", "q", false, "print no progress")
 	return cmd
 }
@@ -92,20 +97,22 @@ const (
 
 // parseStart reads what a flag says of where to begin, or up to where.
 func parseStart(flag, text string) (start, error) {
-	switch {
-	case text == "start":
+	switch strings.ToLower(text) {
+	case "start", "earliest", "beginning", "oldest":
 		return start{kind: fromStart}, nil
-	case text == "end":
+	case "end", "latest", "newest":
 		return start{kind: fromEnd}, nil
-	case strings.HasPrefix(text, "time:"):
-		t, err := parseTime(strings.TrimPrefix(text, "time:"))
-		if err != nil {
-			return start{}, usagef("--%s: %w", flag, err)
-		}
-		return start{kind: fromTime, number: t.UnixMilli()}, nil
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil {
+		when, marked := strings.CutPrefix(text, "time:")
+		t, err := parseTime(when)
+		if err == nil {
+			return start{kind: fromTime, number: max(t.UnixMilli(), 0)}, nil // negative times mean logStart and logEnd
+		}
+		if marked {
+			return start{}, usagef("--%s: %w", flag, err)
+		}
 		return start{}, usagef("--%s %q is none of start, end, an offset, -N, time:T", flag, text)
 	}
 	if n < 0 || strings.HasPrefix(text, "-") {

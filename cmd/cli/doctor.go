@@ -15,7 +15,7 @@ func (a *App) doctorCommand() *cobra.Command {
 	var flags settings.Flags
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use:   "doctor",
+		Use:   "doctor [FILE]",
 		Short: "Check this host and its peers, and say how to repair what is found",
 		Long: `Check this host for running a broker: kernel, io_uring, file system, limits, memory settings, free space and
 clock. Of several data directories each is checked. Nothing is changed. The exit code is 1 when something serious is found.
@@ -26,7 +26,7 @@ or --set, a node's settings are checked before its first start.`,
 		Example: `  millrace doctor --data-dir ./data
   millrace doctor --cluster a:9093,b:9093,c:9093 --cluster-secret cluster.secret
   millrace doctor --config /etc/millrace/broker.properties`,
-		Args: noArgs,
+		Args: configArgument,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := refuseEmpty(cmd, "data-dir", "config", "cluster-secret"); err != nil {
 				return err

@@ -43,13 +43,7 @@ func noArgs(cmd *cobra.Command, args []string) error {
 		if names := cmd.SuggestionsFor(args[0]); len(names) > 0 {
 			return usagef("there is no command %q; did you mean %q?", name, names[0])
 		}
-		var names []string
-		for _, sub := range cmd.Commands() {
-			if sub.IsAvailableCommand() {
-				names = append(names, sub.Name())
-			}
-		}
-		return usagef("there is no command %q; there are %s", name, strings.Join(names, ", "))
+		return usagef("there is no command %q; there are %s", name, commandNames(cmd))
 	}
 	return usagef("%s takes no argument %q", cmd.CommandPath(), args[0])
 }
@@ -83,8 +77,36 @@ func refuseEmpty(cmd *cobra.Command, flags ...string) error {
 	return nil
 }
 
+// unknownFlag blames the command if that is wrong or missing: the flag is then probably right.
+func unknownFlag(cmd *cobra.Command, err *pflag.NotExistError) error {
+	if cmd.HasSubCommands() && cmd.Flags().NArg() > 0 {
+		return noArgs(cmd, cmd.Flags().Args())
+	}
+	if hint := flagHints[err.GetSpecifiedName()]; hint != "" {
+		return fmt.Errorf("%w; %s", err, hint)
+	}
+	if cmd.HasSubCommands() {
+		return usagef("%s needs one of its commands before any flag: %s", cmd.CommandPath(), commandNames(cmd))
+	}
+	return err
+}
+
+func commandNames(cmd *cobra.Command) string {
+	var names []string
+	for _, sub := range cmd.Commands() {
+		if sub.IsAvailableCommand() {
+			names = append(names, sub.Name())
+		}
+	}
+	return strings.Join(names, ", ")
+}
+
 // flagError says what a flag expects, in place of what the parser of its type met.
-func flagError(_ *cobra.Command, err error) error {
+func flagError(cmd *cobra.Command, err error) error {
+	var unknown *pflag.NotExistError
+	if errors.As(err, &unknown) {
+		return unknownFlag(cmd, unknown)
+	}
 	var invalid *pflag.InvalidValueError
 	if !errors.As(err, &invalid) {
 		return err
@@ -100,7 +122,7 @@ func flagError(_ *cobra.Command, err error) error {
 	case "int32Slice":
 		expected = "a whole number, or several with commas between"
 	case "duration":
-		expected = "a duration like 500ms, 10s or 5m"
+		expected = "a duration like 500ms, 10s, 5m, 7d or PT1H30M"
 	case "float64":
 		expected = "a number"
 	case "bool":

@@ -4,9 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"strconv"
-	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -23,12 +20,13 @@ type resetFlags struct {
 	topics                     []string
 	allTopics, execute, asJSON bool
 	earliest, latest, current  bool
+	dryRun, export             bool
 	datetime, fromFile         string
 	ago                        time.Duration
 	shift, offset              int64
-	fromMilli                  int64                    // of --to-datetime and --by-duration
-	fileOffsets                map[topicPartition]int64 // of --from-file
-	target                     string                   // the flag that says where to
+	fromMilli                  int64       // of --to-datetime and --by-duration
+	file                       *offsetFile // of --from-file
+	target                     string      // the flag that says where to
 }
 
 // resetRow is one partition of a reset. Before is null where nothing was committed.
@@ -53,7 +51,7 @@ committed is shown beside what is. An offset outside of the log moves to the log
   millrace group reset-offsets billing --topic orders:0,1 --shift-by -100 --execute`,
 		Args: oneGroup,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := f.check(cmd); err != nil {
+			if err := f.check(cmd, escape.ParseID(args[0])); err != nil {
 				return err
 			}
 			return f.client.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
@@ -69,16 +67,18 @@ committed is shown beside what is. An offset outside of the log moves to the log
 	flags.BoolVar(&f.latest, "to-latest", false, "to the end")
 	flags.BoolVar(&f.current, "to-current", false, "to what is committed; to the end where nothing is")
 	flags.Int64Var(&f.offset, "to-offset", 0, "to this offset")
-	flags.StringVar(&f.datetime, "to-datetime", "", "to the first record at or after this time: milliseconds since 1970 or RFC 3339")
+	flags.StringVar(&f.datetime, "to-datetime", "", "to the first record at or after this time: milliseconds since 1970 or ISO 8601, UTC if it has no zone")
 	flags.DurationVar(&f.ago, "by-duration", 0, "to the first record that is at most this old")
 	flags.Int64Var(&f.shift, "shift-by", 0, "forward by so many records from what is committed; backward if negative")
-	flags.StringVar(&f.fromFile, "from-file", "", "to the offsets in this file: lines of TOPIC,PARTITION,OFFSET")
+	flags.StringVar(&f.fromFile, "from-file", "", "to the offsets in this CSV file: rows of [GROUP,]TOPIC,PARTITION,OFFSET, or the columns that a header names")
 	flags.BoolVar(&f.execute, "execute", false, "do it")
+	flags.BoolVar(&f.dryRun, "dry-run", false, "only show it, which is the default")
+	flags.BoolVar(&f.export, "export", false, "print the new offsets as CSV for --from-file")
 	flags.BoolVar(&f.asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-func (f *resetFlags) check(cmd *cobra.Command) error {
+func (f *resetFlags) check(cmd *cobra.Command, group string) error {
 	for _, name := range []string{"to-earliest", "to-latest", "to-current", "to-offset", "to-datetime", "by-duration", "shift-by", "from-file"} {
 		if !cmd.Flags().Changed(name) {
 			continue
@@ -93,6 +93,10 @@ func (f *resetFlags) check(cmd *cobra.Command) error {
 	}
 	scoped := len(f.topics) > 0 || f.allTopics
 	switch {
+	case f.dryRun && f.execute:
+		return usagef("give either --dry-run or --execute")
+	case f.export && f.asJSON:
+		return usagef("give either --export or --json")
 	case f.target == "":
 		return usagef("%s", noTarget)
 	case f.target == "from-file" && scoped:
@@ -110,35 +114,9 @@ func (f *resetFlags) check(cmd *cobra.Command) error {
 		}
 		f.fromMilli = t.UnixMilli()
 	case f.target == "from-file":
-		return f.readFile()
-	}
-	return nil
-}
-
-func (f *resetFlags) readFile() error {
-	text, err := os.ReadFile(f.fromFile)
-	if err != nil {
+		var err error
+		f.file, err = readOffsetFile(f.fromFile, group)
 		return err
-	}
-	f.fileOffsets = map[topicPartition]int64{}
-	for i, line := range strings.Split(string(text), "\n") {
-		if line = strings.TrimSpace(line); line == "" {
-			continue
-		}
-		fields := strings.Split(line, ",")
-		if len(fields) != 3 {
-			return fmt.Errorf("%s line %d: %q is not TOPIC,PARTITION,OFFSET", f.fromFile, i+1, line)
-		}
-		p, err1 := strconv.ParseInt(fields[1], 10, 32)
-		offset, err2 := strconv.ParseInt(fields[2], 10, 64)
-		if err1 != nil || err2 != nil || p < 0 || offset < 0 {
-			return fmt.Errorf("%s line %d: %q is not TOPIC,PARTITION,OFFSET", f.fromFile, i+1, line)
-		}
-		at := topicPartition{fields[0], int32(p)}
-		if before, twice := f.fileOffsets[at]; twice && before != offset {
-			return fmt.Errorf("%s line %d: %s partition %d has offset %d in an earlier line", f.fromFile, i+1, at.Topic, at.Partition, before)
-		}
-		f.fileOffsets[at] = offset
 	}
 	return nil
 }
@@ -156,6 +134,9 @@ func (a *App) resetOffsets(ctx context.Context, adm *session, group string, f *r
 	if err != nil {
 		return err
 	}
+	if f.file != nil && f.file.others > 0 {
+		fmt.Fprintf(a.Err, "skipped %s of other groups\n", count(int64(f.file.others), "row"))
+	}
 	if f.execute && len(rows) > 0 {
 		offsets := kadm.Offsets{}
 		for _, r := range rows {
@@ -164,6 +145,9 @@ func (a *App) resetOffsets(ctx context.Context, adm *session, group string, f *r
 		if err := adm.CommitAllOffsets(ctx, group, offsets); err != nil {
 			return explainGroup(group, err)
 		}
+	}
+	if f.export {
+		return writeOffsetFile(a.Out, rows)
 	}
 	if f.asJSON {
 		return a.printJSON(map[string]any{"group": escape.ID(group), "executed": f.execute, "partitions": rows})
@@ -202,7 +186,7 @@ func (f *resetFlags) plan(ctx context.Context, adm *session, group string) ([]re
 	}
 	var timed map[topicPartition]kadm.ListedOffset
 	if f.target == "to-datetime" || f.target == "by-duration" {
-		if timed, err = adm.allOffsets(ctx, offsetQuery{at: f.fromMilli}, set); err != nil {
+		if timed, err = adm.allOffsets(ctx, offsetQuery{at: max(f.fromMilli, 0)}, set); err != nil {
 			return nil, err
 		}
 	}
@@ -235,9 +219,7 @@ func (f *resetFlags) scope(ctx context.Context, adm *session, group string, comm
 	set := kadm.TopicsSet{}
 	switch {
 	case f.target == "from-file":
-		for tp := range f.fileOffsets {
-			set.Add(tp.Topic, tp.Partition)
-		}
+		return f.file.partitions(ctx, adm)
 	case f.allTopics:
 		commits.Each(func(o kadm.OffsetResponse) { set.Add(o.Topic, o.Partition) })
 	default:
@@ -259,7 +241,7 @@ func (f *resetFlags) wanted(row resetRow, low, high int64, timed kadm.ListedOffs
 	case "shift-by":
 		return *row.Before + f.shift
 	case "from-file":
-		return f.fileOffsets[row.topicPartition]
+		return f.file.offsets[row.topicPartition].offset
 	case "to-current":
 		if row.Before != nil {
 			return *row.Before

@@ -10,17 +10,20 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/transform"
 )
 
-// jsonReader reads one JSON object after the other.
+// jsonReader reads one JSON object after the other, or arrays of them.
 type jsonReader struct {
 	decoder *json.Decoder
 	lines   *lineCounter
 	n       int
+	inArray bool
 }
 
 func newJSONReader(in io.Reader) *jsonReader {
-	lines := &lineCounter{in: in}
+	lines := &lineCounter{in: transform.NewReader(in, encoding.UTF8Validator)} // the decoder would silently replace bad bytes
 	d := json.NewDecoder(lines)
 	d.DisallowUnknownFields()
 	return &jsonReader{decoder: d, lines: lines}
@@ -29,7 +32,7 @@ func newJSONReader(in io.Reader) *jsonReader {
 func (r *jsonReader) read() (*kgo.Record, error) {
 	r.lines.forget(r.decoder.InputOffset())
 	var j jsonRecord
-	err := r.decoder.Decode(&j)
+	err := r.decode(&j)
 	if err == io.EOF {
 		return nil, io.EOF
 	}
@@ -38,9 +41,11 @@ func (r *jsonReader) read() (*kgo.Record, error) {
 	if err != nil {
 		var syntax *json.SyntaxError
 		if errors.As(err, &syntax) {
-			at = syntax.Offset
+			at += r.syntaxErrorOffset()
 		} else if errors.Is(err, io.ErrUnexpectedEOF) {
 			at = r.lines.read
+		} else if errors.Is(err, encoding.ErrInvalidUTF8) {
+			at = r.lines.read + 1
 		}
 		err = explainJSON(err)
 	}
@@ -54,6 +59,40 @@ func (r *jsonReader) read() (*kgo.Record, error) {
 	return record, nil
 }
 
+// decode steps over the brackets of arrays to the next record.
+func (r *jsonReader) decode(j *jsonRecord) error {
+	for {
+		r.decoder.More() // skips white space
+		var next [1]byte
+		r.decoder.Buffered().Read(next[:])
+		if r.inArray && next[0] != ']' || !r.inArray && next[0] != '[' {
+			break
+		}
+		if _, err := r.decoder.Token(); err != nil {
+			return err
+		}
+		r.inArray = !r.inArray
+	}
+	err := r.decoder.Decode(j)
+	if err == io.EOF && r.inArray {
+		return io.ErrUnexpectedEOF
+	}
+	return err
+}
+
+// syntaxErrorOffset scans the failed record again, because the decoder's own offset omits brackets and white space.
+func (r *jsonReader) syntaxErrorOffset() int64 {
+	var syntax *json.SyntaxError
+	if errors.As(json.NewDecoder(r.decoder.Buffered()).Decode(new(json.RawMessage)), &syntax) {
+		return syntax.Offset
+	}
+	return 1
+}
+
+func (r *jsonReader) place() string {
+	return fmt.Sprintf("input record %d, line %d", r.n, r.lines.line(r.decoder.InputOffset()))
+}
+
 const jsonExample = `a record is an object like {"key":"k","value":"v"}`
 
 // explainJSON says what was expected in place of the decoder's view of it.
@@ -63,6 +102,8 @@ func explainJSON(err error) error {
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return errors.New("the input ends within the record")
+	case errors.Is(err, encoding.ErrInvalidUTF8):
+		return errors.New("not UTF-8: save the file as UTF-8, or put binary data in key_base64 and value_base64")
 	case errors.As(err, &syntax):
 		return fmt.Errorf("not JSON (%w); %s", syntax, jsonExample)
 	case errors.As(err, &mismatch) && mismatch.Field == "":

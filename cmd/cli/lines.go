@@ -15,11 +15,15 @@ import (
 const lineBytesMax = 64 << 20
 
 // lineReader makes a record of each line: the value, or key, separator and value. The line end, LF or CR LF,
-// does not belong to it; the last line needs none.
+// does not belong to it; the last line needs none. Empty lines are records only without a separator and before
+// another record, or if raw is set.
 type lineReader struct {
 	in        *bufio.Reader
 	separator []byte // nil: no keys
-	n         int
+	raw       bool
+	n         int    // lines read
+	blanks    int    // empty lines read ahead
+	ahead     []byte // the line after them
 }
 
 func newLineReader(in io.Reader, separator string) *lineReader {
@@ -31,19 +35,50 @@ func newLineReader(in io.Reader, separator string) *lineReader {
 }
 
 func (r *lineReader) read() (*kgo.Record, error) {
-	line, err := r.line()
-	if err != nil {
-		return nil, err
-	}
-	record := &kgo.Record{Value: line, Partition: -1}
 	if r.separator != nil {
-		key, value, ok := bytes.Cut(line, r.separator)
-		if !ok {
-			return nil, fmt.Errorf("input line %d has no key separator %q", r.n, r.separator)
+		return r.readKeyed()
+	}
+	for r.ahead == nil {
+		line, err := r.line()
+		if err != nil {
+			return nil, err
 		}
-		record.Key, record.Value = key, value
+		if len(line) > 0 || r.raw {
+			r.ahead = line
+		} else {
+			r.blanks++
+		}
+	}
+	record := &kgo.Record{Value: []byte{}, Partition: -1}
+	if r.blanks > 0 {
+		r.blanks--
+	} else {
+		record.Value, r.ahead = r.ahead, nil
 	}
 	return record, nil
+}
+
+func (r *lineReader) readKeyed() (*kgo.Record, error) {
+	for {
+		line, err := r.line()
+		if err != nil {
+			return nil, err
+		}
+		if key, value, ok := bytes.Cut(line, r.separator); ok {
+			return &kgo.Record{Key: key, Value: value, Partition: -1}, nil
+		}
+		if len(bytes.TrimSpace(line)) > 0 {
+			return nil, fmt.Errorf("%s has no key separator %q", r.place(), r.separator)
+		}
+	}
+}
+
+func (r *lineReader) place() string {
+	n := r.n
+	if r.ahead != nil {
+		n -= r.blanks + 1
+	}
+	return fmt.Sprintf("input line %d", n)
 }
 
 // line returns the next line in memory of its own.

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,8 +12,14 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
+
+// batchBytesMin is the smallest limit of a batch that the client accepts.
+const batchBytesMin = 512
+
+var errInputInterrupted = errors.New("interrupted")
 
 // produceFlags are the options of produce.
 type produceFlags struct {
@@ -33,6 +37,8 @@ type produceFlags struct {
 	linger        time.Duration
 	batchBytes    int32
 	quiet         bool
+	raw           bool
+	skip          uint64
 }
 
 func (a *App) produceCommand() *cobra.Command {
@@ -45,7 +51,10 @@ func (a *App) produceCommand() *cobra.Command {
 With --format lines each line is the value of a record; with --key-separator what stands before it is the key.
 With --format json each JSON object is a record, as consume --format json writes it:
   {"key":"k","value":"v","headers":[{"key":"h","value":"x"}],"partition":0,"timestamp":1700000000000}
-Bytes that are not UTF-8 are given in base64 as key_base64, value_base64. null is a null key or value.`,
+Bytes that are not UTF-8 are given in base64 as key_base64, value_base64. null is a null key or value.
+
+A file is checked completely before anything is written; of a pipe, the beginning is. Empty lines at the end are not
+records. After a failure, the error says how many records were written and which --skip continues from there.`,
 		Example: `  echo hello | millrace produce greetings
   millrace produce orders --key-separator : --codec zstd --file orders.txt`,
 		Args: oneTopic,
@@ -58,15 +67,17 @@ Bytes that are not UTF-8 are given in base64 as key_base64, value_base64. null i
 	flags.StringVarP(&f.format, "format", "f", "lines", "lines or json")
 	flags.StringVar(&f.file, "file", "-", "file to read; - is standard input")
 	flags.StringVarP(&f.key, "key", "k", "", "the key of every record that has none of its own")
-	flags.StringVarP(&f.keySeparator, "key-separator", "K", "", "what stands between key and value of a line")
+	flags.StringVarP(&f.keySeparator, "key-separator", "K", "", `what stands between key and value of a line; \t is a tab`)
 	flags.StringArrayVarP(&f.headers, "header", "H", nil, "NAME=VALUE added to every record; repeatable")
 	flags.Int32VarP(&f.partition, "partition", "p", -1, "partition to produce to; chosen by key if not given")
-	flags.StringVar(&f.timestamp, "timestamp", "", "time of records that have none of their own: milliseconds since 1970 or RFC 3339; now if not given")
+	flags.StringVar(&f.timestamp, "timestamp", "", "time of records that have none of their own: milliseconds since 1970 or ISO 8601, UTC if it has no zone; now if not given")
 	flags.StringVar(&f.acks, "acks", "all", "who must have a record before it counts: all, 1 (the leader) or 0 (nobody)")
 	flags.StringVarP(&f.codec, "codec", "z", "none", "none, gzip, snappy, lz4 or zstd")
 	flags.BoolVar(&f.notIdempotent, "no-idempotence", false, "do not number batches; a retry may then write a record twice")
 	flags.DurationVar(&f.linger, "linger", 5*time.Millisecond, "how long a batch waits for more records")
 	flags.Int32Var(&f.batchBytes, "batch-bytes", 1_000_000, "largest batch in bytes")
+	flags.Uint64Var(&f.skip, "skip", 0, "skip this many records of the input, to continue after a failure")
+	flags.BoolVar(&f.raw, "raw", false, "keep a byte order mark and empty lines at the end, and do not convert UTF-16")
 	flags.BoolVarP(&f.quiet, "quiet", "q", false, "print neither progress nor totals")
 	return cmd
 }
@@ -126,7 +137,7 @@ func (f *produceFlags) options() ([]kgo.Opt, error) {
 		return nil, usagef("--codec %q is none of none, gzip, snappy, lz4, zstd", f.codec)
 	}
 	opts := []kgo.Opt{
-		kgo.ProducerBatchCompression(codec), kgo.ProducerLinger(f.linger), kgo.ProducerBatchMaxBytes(f.batchBytes),
+		kgo.ProducerBatchCompression(codec), kgo.ProducerLinger(f.linger),
 		kgo.UnknownTopicRetries(1), kgo.AllowAutoTopicCreation(),
 		// A retry waits for new metadata, and records are given up only between two tries.
 		kgo.MetadataMinAge(250 * time.Millisecond),
@@ -191,22 +202,14 @@ func (p *topicPartitioner) OnNewBatch() {
 	}
 }
 
-type recordReader interface {
-	// read returns io.EOF at the end.
-	read() (*kgo.Record, error)
-}
-
-func (f *produceFlags) reader(in io.Reader) (recordReader, error) {
-	switch f.format {
-	case "lines":
-		return newLineReader(in, f.keySeparator), nil
-	case "json":
-		if f.keySeparator != "" {
-			return nil, usagef("--key-separator is for --format lines")
-		}
-		return newJSONReader(in), nil
+func (f *produceFlags) checkFormat() error {
+	switch {
+	case f.format != "lines" && f.format != "json":
+		return usagef("--format %q is neither lines nor json", f.format)
+	case f.format == "json" && f.keySeparator != "":
+		return usagef("--key-separator is for --format lines")
 	}
-	return nil, usagef("--format %q is neither lines nor json", f.format)
+	return nil
 }
 
 func (a *App) produce(parent context.Context, topic string, f *produceFlags) error {
@@ -227,14 +230,14 @@ func (a *App) produce(parent context.Context, topic string, f *produceFlags) err
 		defer file.Close()
 		in = file
 	}
-	reader, err := f.reader(in)
-	if err != nil {
+	if err := f.checkFormat(); err != nil {
 		return err
 	}
 	ctx, stop := interruptible(parent)
 	defer stop()
 	complaint, beyond := &complaint{}, &atomic.Pointer[error]{}
-	opts = append(opts, kgo.WithHooks(complaint), kgo.WithLogger(complaint),
+	batchBytes := f.batchBytes // final before the first record, which is when the client asks for the topic's
+	opts = append(opts, kgo.ProducerBatchMaxBytesFn(func(string) int32 { return batchBytes }), kgo.WithHooks(complaint), kgo.WithLogger(complaint),
 		kgo.RecordPartitioner(partitioner{kgo.StickyKeyPartitioner(nil), beyond}))
 	client, err := f.client.client(ctx, opts...)
 	if err != nil {
@@ -246,15 +249,21 @@ func (a *App) produce(parent context.Context, topic string, f *produceFlags) err
 			return err
 		}
 	}
+	limits := &topicLimits{session: f.client.session(client), topic: topic, batchBytes: int(f.batchBytes), compressed: f.codec != "none"}
+	limits.loadConfigs(ctx)
+	if !limits.compressed && limits.messageBytes > 0 {
+		// Small records must not add up to a batch that the topic refuses. The client counts a length prefix too.
+		batchBytes = int32(min(limits.batchBytes, max(limits.messageBytes+4, batchBytesMin)))
+	}
 	typed := a.InTerminal && f.file == "-"
 	if typed && !f.quiet {
 		fmt.Fprintln(a.Err, "Type one record a line; Ctrl-D ends.")
 	}
-	p := &production{client: client, topic: topic, template: t, reader: reader, timeout: f.client.timeout,
+	p := &production{client: client, topic: topic, skipped: f.skip, timeout: f.client.timeout,
 		complaint: complaint, beyond: beyond,
 		progress: startProgress(a.Err, "produced", a.Terminal && !f.quiet && !typed)}
-	err = p.run(ctx)
-	p.progress.finish(!f.quiet)
+	err = p.run(ctx, &input{in: in, flags: f, template: t, limits: limits})
+	p.progress.finish(!f.quiet && (err == nil || p.sent > 0))
 	return err
 }
 
@@ -282,50 +291,41 @@ func noPartition(topic string, partition int32, n int) error {
 type production struct {
 	client    *kgo.Client
 	topic     string
-	template  *template
-	reader    recordReader
+	skipped   uint64
+	sent      uint64
 	progress  *progress
 	timeout   time.Duration
 	complaint *complaint
 	beyond    *atomic.Pointer[error]
 	settled   atomic.Int64 // records that were acknowledged or given up
 
-	mu     sync.Mutex
-	failed error // the first error of a record
-	lost   int64 // records that were not acknowledged
-}
-
-type readResult struct {
-	record *kgo.Record
-	err    error
+	mu        sync.Mutex
+	failed    error  // the first error of a record
+	lost      int64  // records that were not acknowledged
+	firstLost uint64 // how many were sent before the first of them
 }
 
 // run reads until the end, an error or an interrupt, and waits for what was read to be acknowledged.
-func (p *production) run(ctx context.Context) error {
-	// The input may block for ever, so a goroutine of its own reads it; it ends with the input, or with the
-	// process where the run was interrupted.
-	records := make(chan readResult, 1024)
-	give := make(chan struct{})
-	defer close(give)
-	go func() {
-		defer close(records)
-		for {
-			r, err := p.reader.read()
-			select {
-			case records <- readResult{r, err}:
-			case <-give:
-				return
-			}
-			if err != nil {
-				return
-			}
-		}
-	}()
+func (p *production) run(ctx context.Context, in *input) error {
+	reading, stopReading := context.WithCancel(ctx)
+	defer stopReading()
 	// What was read is delivered also after an interrupt, as long as the broker goes on taking it.
 	sending, giveUp := context.WithCancelCause(context.WithoutCancel(ctx))
 	var watching sync.WaitGroup
 	watching.Go(func() { p.watch(sending, giveUp) })
-	readErr := p.feed(ctx, sending, records)
+	readErr := in.feed(reading, func(r *kgo.Record) {
+		index := p.sent
+		p.sent++
+		p.client.Produce(sending, r, func(r *kgo.Record, err error) {
+			if errors.Is(err, context.Canceled) {
+				err = context.Cause(sending)
+			}
+			if err != nil {
+				stopReading()
+			}
+			p.settle(index, r, err)
+		})
+	})
 	// Records that are given up count as flushed.
 	flushErr := p.client.Flush(context.WithoutCancel(ctx))
 	giveUp(nil)
@@ -333,19 +333,37 @@ func (p *production) run(ctx context.Context) error {
 	if flushErr != nil {
 		return flushErr
 	}
+	return p.outcome(readErr)
+}
+
+// outcome adds to a failure how much was written and how to continue.
+func (p *production) outcome(readErr error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.failed != nil {
+	written := p.progress.records.Load()
+	switch {
+	case p.failed != nil:
 		cause := explain(p.topic, p.failed)
 		if beyond := p.beyond.Load(); beyond != nil {
 			cause = *beyond
 		}
-		return fmt.Errorf("%w; %s not acknowledged, %d acknowledged", cause, count(p.lost, "record"), p.progress.records.Load())
+		advice := fmt.Sprintf("to continue, repeat the command with --skip %d", p.skipped+p.firstLost)
+		if again := written - int64(p.firstLost); again > 0 {
+			advice += fmt.Sprintf(", which writes %s a second time", count(again, "acknowledged record"))
+		}
+		if refused := new(kerr.Error); p.beyond.Load() == nil && (!errors.As(p.failed, &refused) || refused.Retriable) {
+			advice += " (the broker may have stored records that it did not acknowledge)"
+		}
+		if written == 0 {
+			return fmt.Errorf("%w; %s not acknowledged, 0 acknowledged", cause, count(p.lost, "record"))
+		}
+		return fmt.Errorf("%w; %s not acknowledged, %d acknowledged; %s", cause, count(p.lost, "record"), written, advice)
+	case readErr == nil:
+		return nil
+	case written == 0:
+		return fmt.Errorf("%w; nothing was written", readErr)
 	}
-	if readErr == nil && ctx.Err() != nil {
-		return fmt.Errorf("interrupted; all that was read is acknowledged: %s", count(p.progress.records.Load(), "record"))
-	}
-	return readErr
+	return fmt.Errorf("%w; %s written; to continue, repeat the command with --skip %d", readErr, count(written, "record"), p.skipped+p.sent)
 }
 
 // watch gives up when records wait and none of them is acknowledged for the timeout.
@@ -368,34 +386,7 @@ func (p *production) watch(sending context.Context, giveUp context.CancelCauseFu
 	}
 }
 
-// feed hands records to the client. It returns what ended the input, nil at its end or after an interrupt.
-func (p *production) feed(ctx, sending context.Context, records <-chan readResult) error {
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case next := <-records:
-			if errors.Is(next.err, io.EOF) {
-				return nil
-			}
-			if next.err != nil {
-				return next.err
-			}
-			p.template.apply(p.topic, next.record)
-			p.client.Produce(sending, next.record, func(r *kgo.Record, err error) {
-				if errors.Is(err, context.Canceled) {
-					err = context.Cause(sending)
-				}
-				p.acknowledged(r, err)
-			})
-			if p.hasFailed() {
-				return nil
-			}
-		}
-	}
-}
-
-func (p *production) acknowledged(r *kgo.Record, err error) {
+func (p *production) settle(index uint64, r *kgo.Record, err error) {
 	p.settled.Add(1)
 	if err == nil {
 		p.progress.add(len(r.Key) + len(r.Value))
@@ -405,24 +396,7 @@ func (p *production) acknowledged(r *kgo.Record, err error) {
 	defer p.mu.Unlock()
 	p.lost++
 	if p.failed == nil {
-		p.failed = err
+		p.failed, p.firstLost = err, index
 	}
-}
-
-func (p *production) hasFailed() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.failed != nil
-}
-
-// parseTime reads milliseconds since 1970 or RFC 3339.
-func parseTime(text string) (time.Time, error) {
-	if ms, err := strconv.ParseInt(text, 10, 64); err == nil {
-		return time.UnixMilli(ms), nil
-	}
-	t, err := time.Parse(time.RFC3339Nano, text)
-	if err != nil {
-		return time.Time{}, fmt.Errorf("%q is neither milliseconds since 1970 nor a time like 2026-01-31T12:00:00Z", text)
-	}
-	return t, nil
+	p.firstLost = min(p.firstLost, index)
 }

@@ -26,13 +26,14 @@ const stopTimeout = 30 * time.Second
 
 func (a *App) serveCommand() *cobra.Command {
 	var (
-		flags  settings.Flags
-		print  bool
-		asJSON bool
+		flags     settings.Flags
+		print     bool
+		asJSON    bool
+		ephemeral bool
 	)
 	started := time.Now()
 	cmd := &cobra.Command{
-		Use:   "serve",
+		Use:   "serve [FILE]",
 		Short: "Run a broker",
 		Long: `Run a broker until SIGTERM or SIGINT: then clients are answered and everything is synced; another signal a
 second or more after the first ends the process at once. SIGHUP reads the settings again: the dynamic ones take effect,
@@ -40,15 +41,18 @@ and which others changed is logged. SIGQUIT logs the stacks of all goroutines, a
 
 Settings carry Kafka's names; those of millrace alone begin with millrace. They come from the command line
 (--set and the short forms), the environment (MILLRACE_LOG_RETENTION_MS is log.retention.ms) and a properties
-file (--config), in this order of precedence. --print-config lists them all; docs/configuration.md explains them. Those that are defaults of topics' configs,
+file (FILE or --config), in this order of precedence. --print-config lists them all; docs/configuration.md explains them. Those that are defaults of topics' configs,
 as log.retention.ms of retention.ms, stand in the same places; topic create --config sets them for one topic.`,
 		Example: `  millrace serve --data-dir ./data
   millrace serve --data-dir /var/lib/millrace --listen 0.0.0.0:9092 --advertise broker1.example.org:9092
   millrace serve --config broker.properties --set log.retention.ms=86400000`,
-		Args: noArgs,
+		Args: configArgument,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := refuseEmpty(cmd, "config", "data-dir", "listen", "advertise", "node-id", "peer-listen", "cluster-secret"); err != nil {
 				return err
+			}
+			if ephemeral {
+				return a.serveEphemeral(cmd.Context(), flags, started)
 			}
 			loaded, err := a.loadSettings(flags)
 			if err != nil {
@@ -61,7 +65,7 @@ as log.retention.ms of retention.ms, stand in the same places; topic create --co
 				return usagef("--json belongs to --print-config")
 			}
 			again := func() (*config.Broker, error) { return a.loadSettings(flags) }
-			return a.withLog(loaded, func(log *slog.Logger) error { return a.serve(cmd.Context(), log, loaded, started, again) })
+			return a.withLog(loaded, func(log *slog.Logger) error { return a.serve(cmd.Context(), log, loaded, started, again, nil) })
 		},
 	}
 	f := cmd.Flags()
@@ -76,6 +80,10 @@ as log.retention.ms of retention.ms, stand in the same places; topic create --co
 	f.StringVar(&flags.ClusterSecret, "cluster-secret", "", "`FILE` with the secret that all nodes share (millrace.cluster.secret.file)")
 	f.BoolVar(&print, "print-config", false, "print every setting with value, source, effect and meaning, and end")
 	f.BoolVar(&asJSON, "json", false, "print JSON (with --print-config)")
+	f.BoolVar(&ephemeral, "ephemeral", false, "for tests: use a free port and a temporary directory, print the address when ready, and stop with the parent process")
+	for _, other := range []string{"data-dir", "print-config", "json"} {
+		cmd.MarkFlagsMutuallyExclusive("ephemeral", other)
+	}
 	return cmd
 }
 
@@ -124,7 +132,7 @@ func tellWaiting(log *slog.Logger, reason error) {
 	tellManager(log, state)
 }
 
-func (a *App) serve(parent context.Context, log *slog.Logger, loaded *config.Broker, started time.Time, again func() (*config.Broker, error)) error {
+func (a *App) serve(parent context.Context, log *slog.Logger, loaded *config.Broker, started time.Time, again func() (*config.Broker, error), onReady func(addresses []string)) error {
 	ctx, stop := interruptible(parent)
 	defer stop()
 	hangups := make(chan os.Signal, 1)
@@ -153,6 +161,9 @@ func (a *App) serve(parent context.Context, log *slog.Logger, loaded *config.Bro
 	log.Info("broker ready", "listeners", strings.Join(b.Addresses(), ","), "admin", b.AdminAddress(),
 		"cluster_id", b.ClusterID(), "node_id", b.NodeID(), "took_ms", time.Since(started).Milliseconds())
 	tellManager(log, daemon.SdNotifyReady)
+	if onReady != nil {
+		onReady(b.Addresses())
+	}
 	var expelled error
 	for ctx.Err() == nil && expelled == nil {
 		select {

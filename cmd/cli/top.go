@@ -65,12 +65,22 @@ output is no terminal they are shown once, after one interval. They come from th
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&flags.admin, "admin", "127.0.0.1:9644", "HOST:PORT of the broker's admin endpoint")
+	f.StringVar(&flags.admin, "admin", "127.0.0.1:9644", "HOST:PORT or URL of the broker's admin endpoint")
 	f.DurationVar(&flags.interval, "interval", 2*time.Second, "how long between two looks; rates are over that time")
 	f.DurationVar(&flags.timeout, "timeout", 10*time.Second, "how long the broker may take to answer")
 	f.IntVar(&flags.rows, "rows", 10, "how many of each to show")
 	f.BoolVar(&flags.asJSON, "json", false, "print JSON, once")
 	return cmd
+}
+
+// adminURL accepts HOST:PORT or the admin page's URL as a browser shows it.
+func adminURL(address string) string {
+	address, _, _ = strings.Cut(address, "#")
+	address = strings.TrimRight(address, "/")
+	if strings.Contains(address, "://") {
+		return address
+	}
+	return "http://" + address
 }
 
 // busiest is one look at a broker.
@@ -177,9 +187,9 @@ func (f *topFlags) look(ctx context.Context) (*busiest, error) {
 func (f *topFlags) ask(ctx context.Context, path string, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+f.admin+"/api/"+path, nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, adminURL(f.admin)+"/api/"+path, nil)
 	if err != nil {
-		return usagef("--admin %q is not HOST:PORT", f.admin)
+		return usagef("--admin %q is not HOST:PORT or http://HOST:PORT", f.admin)
 	}
 	if f.token != "" {
 		req.Header.Set("Authorization", "Bearer "+f.token)

@@ -37,15 +37,15 @@ func (a *App) topicDeleteRecordsCommand() *cobra.Command {
   end               the end of now: all records that are there
   N                 offset N
   -N                N records before the end
-  time:T            the first record at or after T: milliseconds since 1970 or RFC 3339`,
+  time:T            the first record at or after T: milliseconds since 1970 or ISO 8601, UTC if it has no zone`,
 		Example: `  millrace topic delete-records orders --before end
   millrace topic delete-records orders --before time:2026-01-31T12:00:00Z --partition 0,1`,
 		Args: oneTopic,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if before == "" || before == "start" {
+			place, err := parseStart("before", before)
+			if before == "" || err == nil && place.kind == fromStart {
 				return usagef("say up to where: --before end, an offset, -N before the end, or time:T")
 			}
-			place, err := parseStart("before", before)
 			if err != nil {
 				return err
 			}

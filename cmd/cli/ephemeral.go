@@ -1,0 +1,71 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"millrace/cmd/settings"
+	"millrace/meta/config"
+)
+
+// ephemeralDefaults let many test brokers run side by side, quietly and without waits.
+var ephemeralDefaults = map[string]string{
+	"listeners": "PLAINTEXT://127.0.0.1:0", "millrace.admin.listen": "", "millrace.log.level": "warn",
+	"group.initial.rebalance.delay.ms": "0", "millrace.meta.fsync": "false",
+}
+
+// serveEphemeral runs a broker for another program's tests, on a temporary directory that it removes afterwards.
+func (a *App) serveEphemeral(parent context.Context, flags settings.Flags, started time.Time) error {
+	ctx, stop := untilOrphaned(parent)
+	defer stop()
+	given, err := settings.Merge(flags, a.Environ)
+	if err != nil {
+		return usagef("settings:%s", listed(err))
+	}
+	dir, err := os.MkdirTemp("", "millrace-")
+	if err != nil {
+		return fmt.Errorf("temporary directory: %w; set TMPDIR to a writable directory", err)
+	}
+	defer os.RemoveAll(dir)
+	flags.DataDir, flags.Set = dir, slices.Clone(flags.Set)
+	for name, value := range ephemeralDefaults {
+		if _, ok := given[name]; !ok {
+			flags.Set = append(flags.Set, name+"="+value)
+		}
+	}
+	load := func() (*config.Broker, error) { return a.loadSettings(flags) }
+	loaded, err := load()
+	if err != nil {
+		return usagef("settings:%s", listed(err))
+	}
+	announce := func(addresses []string) {
+		if _, err := fmt.Fprintln(a.Out, addresses[0]); err != nil {
+			stop() // the parent ended before it could be watched
+		}
+	}
+	return a.withLog(loaded, func(log *slog.Logger) error { return a.serve(ctx, log, loaded, started, load, announce) })
+}
+
+// untilOrphaned returns a context that ends with the parent process. It polls, because PR_SET_PDEATHSIG already fires
+// when the parent's spawning thread ends, which test runners' threads do.
+func untilOrphaned(outer context.Context) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancel(outer)
+	parent := os.Getppid()
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		for pause(ctx, 100*time.Millisecond) == nil {
+			if os.Getppid() != parent {
+				cancel()
+			}
+		}
+	})
+	return ctx, func() {
+		cancel()
+		watcher.Wait()
+	}
+}

@@ -1,0 +1,235 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/perf/textfile"
+)
+
+// A pipe may never end, so only its beginning is held back until it has been checked.
+const (
+	holdTimeMax    = 250 * time.Millisecond
+	holdBytesMax   = 16 << 20
+	holdRecordsMax = 100_000
+)
+
+// batchOverheadMin is the least that a batch of one record needs beside key, value and headers.
+const batchOverheadMin = 68
+
+type recordReader interface {
+	// read returns io.EOF at the end.
+	read() (*kgo.Record, error)
+	// place names the record last read, for errors.
+	place() string
+}
+
+// input turns the bytes given to produce into complete, checked records.
+type input struct {
+	in       io.Reader
+	flags    *produceFlags
+	template *template
+	limits   *topicLimits
+}
+
+// each passes the records after --skip to yield, until the end of the input, a fault or the end of ctx.
+func (in *input) each(ctx context.Context, yield func(*kgo.Record)) error {
+	reader := in.reader()
+	for n := uint64(0); ctx.Err() == nil; n++ {
+		r, err := reader.read()
+		switch {
+		case err == io.EOF && n < in.flags.skip:
+			return fmt.Errorf("--skip %d is more than the input's %s", in.flags.skip, count(int64(n), "record"))
+		case err == io.EOF:
+			return nil
+		case err != nil:
+			return err
+		case n < in.flags.skip:
+			continue
+		}
+		in.template.apply(in.limits.topic, r)
+		if err := in.limits.check(ctx, r); err != nil {
+			return fmt.Errorf("%s: %w", reader.place(), err)
+		}
+		yield(r)
+	}
+	return errInputInterrupted
+}
+
+func (in *input) reader() recordReader {
+	text := in.in
+	if !in.flags.raw {
+		text = textfile.NewReader(text)
+	}
+	if in.flags.format == "json" {
+		return newJSONReader(text)
+	}
+	lines := newLineReader(text, in.flags.keySeparator)
+	lines.raw = in.flags.raw
+	return lines
+}
+
+// checkFile checks all of an input that can be read twice, and rewinds it. It reports whether it could.
+func (in *input) checkFile(ctx context.Context) (bool, error) {
+	if file, ok := in.in.(*os.File); ok {
+		if info, err := file.Stat(); err != nil || !info.Mode().IsRegular() {
+			return false, nil
+		}
+	}
+	seeker, ok := in.in.(io.Seeker)
+	if !ok {
+		return false, nil
+	}
+	start, err := seeker.Seek(0, io.SeekCurrent)
+	if err != nil {
+		return false, nil
+	}
+	if err = in.each(ctx, func(*kgo.Record) {}); err == nil {
+		_, err = seeker.Seek(start, io.SeekStart)
+	}
+	return true, err
+}
+
+// feed passes the records to send, after checking as many as possible. It returns nil at the end of the input.
+func (in *input) feed(ctx context.Context, send func(*kgo.Record)) error {
+	checked, err := in.checkFile(ctx)
+	if err != nil {
+		return err
+	}
+	// A read may block forever, so this goroutine is not waited for once ctx has ended.
+	records := make(chan *kgo.Record, 1024)
+	var readErr error // valid once records is closed
+	go func() {
+		defer close(records)
+		readErr = in.each(ctx, func(r *kgo.Record) {
+			select {
+			case records <- r:
+			case <-ctx.Done():
+			}
+		})
+	}()
+	if !checked {
+		held, ended := hold(ctx, records)
+		if ended && readErr != nil {
+			return readErr
+		}
+		for _, r := range held {
+			if ctx.Err() == nil {
+				send(r)
+			}
+		}
+	}
+	for ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+		case r, ok := <-records:
+			if !ok {
+				return readErr
+			}
+			send(r)
+		}
+	}
+	return errInputInterrupted
+}
+
+// hold collects the first records of a stream, and reports whether they were all.
+func hold(ctx context.Context, records <-chan *kgo.Record) (held []*kgo.Record, ended bool) {
+	var due <-chan time.Time
+	for bytes := 0; bytes < holdBytesMax && len(held) < holdRecordsMax; {
+		select {
+		case r, ok := <-records:
+			if !ok {
+				return held, true
+			}
+			if due == nil {
+				due = time.After(holdTimeMax)
+			}
+			held, bytes = append(held, r), bytes+payloadBytes(r)
+		case <-due:
+			return held, false
+		case <-ctx.Done():
+			return held, false
+		}
+	}
+	return held, false
+}
+
+func payloadBytes(r *kgo.Record) int {
+	n := len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		n += len(h.Key) + len(h.Value)
+	}
+	return n
+}
+
+// topicLimits recognises records that are certain to be refused. What the broker does not reveal is not checked.
+type topicLimits struct {
+	session    *session
+	topic      string
+	batchBytes int
+	compressed bool
+
+	partitions   int // 0: not asked yet; -1: unknown
+	messageBytes int // 0: unknown
+	compacted    bool
+}
+
+// check asks the broker again before it refuses a record, since the topic may have been altered during a long run.
+func (l *topicLimits) check(ctx context.Context, r *kgo.Record) error {
+	if l.fault(r) == nil {
+		return nil
+	}
+	if r.Partition >= 0 {
+		l.loadPartitions(ctx)
+	}
+	l.loadConfigs(ctx)
+	return l.fault(r)
+}
+
+func (l *topicLimits) fault(r *kgo.Record) error {
+	switch bytes := payloadBytes(r); {
+	case l.partitions >= 0 && int(r.Partition) >= l.partitions:
+		return noPartition(l.topic, r.Partition, l.partitions)
+	case l.compacted && r.Key == nil:
+		return fmt.Errorf("topic %s is compacted, so each record needs a key (--key, --key-separator)", l.topic)
+	case bytes+batchOverheadMin > l.batchBytes:
+		return fmt.Errorf("a record of %d bytes does not fit in --batch-bytes %d", bytes, l.batchBytes)
+	case !l.compressed && l.messageBytes > 0 && bytes+batchOverheadMin > l.messageBytes:
+		return fmt.Errorf("a record of %d bytes does not fit in the topic's limit of %d: raise it with `millrace topic alter %s --config max.message.bytes=N`", bytes, l.messageBytes, l.topic)
+	}
+	return nil
+}
+
+func (l *topicLimits) loadPartitions(ctx context.Context) {
+	l.partitions = -1
+	req := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &l.topic}}, AllowAutoTopicCreation: true}
+	if resp, err := req.RequestWith(ctx, l.session); err == nil && len(resp.Topics) == 1 && resp.Topics[0].ErrorCode == 0 {
+		l.partitions = len(resp.Topics[0].Partitions)
+	}
+}
+
+func (l *topicLimits) loadConfigs(ctx context.Context) {
+	req := kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: l.topic, ConfigNames: []string{"cleanup.policy", "max.message.bytes"},
+	}}}
+	resp, err := req.RequestWith(ctx, l.session)
+	if err != nil || len(resp.Resources) != 1 {
+		return
+	}
+	for _, c := range resp.Resources[0].Configs {
+		switch c.Name {
+		case "cleanup.policy":
+			l.compacted = strings.Contains(deref(c.Value), "compact")
+		case "max.message.bytes":
+			l.messageBytes, _ = strconv.Atoi(deref(c.Value))
+		}
+	}
+}

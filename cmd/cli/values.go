@@ -1,0 +1,52 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// parseTime reads milliseconds since 1970 or ISO 8601. A time without a zone is UTC, as in Kafka's tools.
+func parseTime(text string) (time.Time, error) {
+	if ms, err := strconv.ParseInt(text, 10, 64); err == nil {
+		return time.UnixMilli(ms), nil
+	}
+	iso := strings.Replace(strings.ToUpper(strings.TrimSpace(text)), " ", "T", 1)
+	for _, clock := range []string{"T15:04:05", "T15:04"} {
+		for _, zone := range []string{"", "Z07:00", "Z0700", "Z07", " Z07:00", " Z0700", " UTC"} {
+			if t, err := time.Parse(time.DateOnly+clock+zone, iso); err == nil {
+				return t, nil
+			}
+		}
+	}
+	if t, err := time.Parse(time.DateOnly, iso); err == nil {
+		return t, nil
+	}
+	return time.Time{}, fmt.Errorf("%q is neither milliseconds since 1970 nor a time like 2026-01-31T12:00:00Z", text)
+}
+
+// goDuration rewrites ISO 8601 (P1DT2H30M) and days (7d, 1d12h) for time.ParseDuration. Other text is unchanged.
+func goDuration(text string) string {
+	for _, form := range []string{`^p(?:(\d{1,9})d)?(?:t((?:\d+h)?(?:\d+m)?(?:[\d.]+s)?))?$`, `^(\d{1,9})d(\d.*)?$`} {
+		if found := regexp.MustCompile(form).FindStringSubmatch(strings.ToLower(text)); found != nil && found[1]+found[2] != "" {
+			days, _ := strconv.Atoi(cmp.Or(found[1], "0"))
+			return fmt.Sprintf("%dh%s", 24*days, found[2])
+		}
+	}
+	return text
+}
+
+// unescapeSeparator resolves escapes such as \t, \0, \x1f and \\. A backslash that begins none stands for itself.
+func unescapeSeparator(text string) string {
+	escapes := regexp.MustCompile(`\\([tnr\\]|x[[:xdigit:]]{2}|u[[:xdigit:]]{4}|[0-3][0-7]{2}|0)`)
+	return escapes.ReplaceAllStringFunc(text, func(escape string) string {
+		if escape == `\0` {
+			return "\x00"
+		}
+		resolved, _ := strconv.Unquote(`"` + escape + `"`)
+		return cmp.Or(resolved, escape)
+	})
+}
