@@ -82,7 +82,7 @@ var (
 	kmsg    = []string{"github.com/twmb/franz-go/pkg/kmsg", "github.com/twmb/franz-go/pkg/kerr", "github.com/twmb/franz-go/pkg/kversion"}
 	clients = []string{"github.com/twmb/franz-go"}
 	// testPackages are for tests everywhere; testMay are rooms that hold test doubles.
-	testPackages = []string{"go.uber.org/goleak", "github.com/cockroachdb/datadriven", "github.com/anishathalye/porcupine", "go.yaml.in/yaml/v3",
+	testPackages = []string{"go.uber.org/goleak", "github.com/gorilla/websocket", "github.com/cockroachdb/datadriven", "github.com/anishathalye/porcupine", "go.yaml.in/yaml/v3",
 		"github.com/twmb/franz-go", pebble, "github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"}
 	testMay = []string{"access/certs/certstest", "diskio", "perf"}
 	// impure is what a package that only decides must do without.

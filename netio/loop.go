@@ -280,6 +280,9 @@ func (l *Loop) openConn(c *Conn) {
 
 // serve introduces a connection to its handler.
 func (l *Loop) serve(c *Conn) {
+	if c.listener.WebSocket != "" {
+		c.socket.layer = &webSocket{conn: c, below: c.socket.top()}
+	}
 	c.listener.Handler.OnOpen(c)
 	l.markDirty(c)
 }

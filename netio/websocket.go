@@ -1,0 +1,200 @@
+package netio
+
+import (
+	"encoding/binary"
+	"math"
+
+	"millrace/perf"
+)
+
+// Opcodes and close codes of RFC 6455.
+const (
+	opContinuation = 0
+	opText         = 1
+	opBinary       = 2
+	opClose        = 8
+	opPing         = 9
+	opPong         = 10
+	finalFrame     = 0x80
+
+	closeNormal        = 1000
+	closeProtocolError = 1002
+	closeNotBinary     = 1003
+
+	shortPayloadMax = 125 // also the limit of control frames
+)
+
+// webSocket carries a byte stream in binary messages, whose boundaries mean nothing. It unmasks in the reader's buffer
+// and keeps no data, whatever length a frame announces.
+type webSocket struct {
+	conn    *Conn
+	below   layer
+	open    bool   // the upgrade is done
+	status  uint16 // of the closing frame; 0 while input is taken
+	pending []byte // the HTTP request or a control frame's payload, as far as received
+
+	head        [14]byte
+	headLength  int
+	size, taken uint64 // of the current frame's payload
+	fragmented  bool   // a message is unfinished
+
+	unsent    *perf.Buffer
+	sent      int // of unsent
+	uncounted int // payload that is framed, and that write has not reported yet
+}
+
+func (w *webSocket) read(p []byte) (int, error) {
+	n, err := w.below.read(p)
+	if err != nil {
+		return 0, err
+	}
+	in, s := p[:n], &w.conn.socket
+	if !w.open {
+		in = w.upgrade(in)
+	}
+	n = len(w.unframe(p[:0], in))
+	_ = w.send() // the poller reports a broken socket
+	if w.status != 0 {
+		s.readable, s.peer = false, s.peer.afterEOF()
+	} else if n == 0 && s.readable {
+		w.conn.loop.markReady(w.conn)
+	}
+	return n, nil
+}
+
+// unframe appends the data of in to out, which may overlap its start.
+func (w *webSocket) unframe(out, in []byte) []byte {
+	for len(in) > 0 && w.status == 0 {
+		if w.headLength < w.headBytes() {
+			w.head[w.headLength], in = in[0], in[1:]
+			if w.headLength++; w.headLength == 2 {
+				w.status = w.checkHead()
+			}
+			if w.headLength < w.headBytes() {
+				continue
+			}
+			w.size, w.taken = w.payloadBytes(), 0
+		}
+		payload, mask := in[:min(uint64(len(in)), w.size-w.taken)], w.head[w.headLength-4:]
+		for i := range payload {
+			payload[i] ^= mask[(w.taken+uint64(i))%4]
+		}
+		w.taken, in = w.taken+uint64(len(payload)), in[len(payload):]
+		if w.opcode() < opClose {
+			out = append(out, payload...)
+		} else {
+			w.pending = append(w.pending, payload...)
+		}
+		if w.taken == w.size {
+			w.endFrame()
+		}
+	}
+	return out
+}
+
+func (w *webSocket) opcode() byte { return w.head[0] &^ finalFrame } // with the reserved bits, which must be 0
+
+func (w *webSocket) headBytes() int {
+	switch w.head[1] & 0x7f {
+	case shortPayloadMax + 1:
+		return 8
+	case shortPayloadMax + 2:
+		return 14
+	}
+	return 6
+}
+
+func (w *webSocket) payloadBytes() uint64 {
+	switch w.headLength {
+	case 8:
+		return uint64(binary.BigEndian.Uint16(w.head[2:]))
+	case 14:
+		return binary.BigEndian.Uint64(w.head[2:])
+	}
+	return uint64(w.head[1] & 0x7f)
+}
+
+// checkHead returns the close code for a frame's first two bytes, 0 if they are valid.
+func (w *webSocket) checkHead() uint16 {
+	final, masked := w.head[0]&finalFrame != 0, w.head[1]&0x80 != 0
+	switch op := w.opcode(); {
+	case !masked:
+	case op == opText:
+		return closeNotBinary
+	case op == opBinary && !w.fragmented, op == opContinuation && w.fragmented:
+		w.fragmented = !final
+		return 0
+	case op >= opClose && op <= opPong && final && w.head[1]&0x7f <= shortPayloadMax:
+		return 0
+	}
+	return closeProtocolError
+}
+
+func (w *webSocket) endFrame() {
+	switch {
+	case w.opcode() == opClose:
+		w.status = closeNormal
+	case w.opcode() == opPing && (w.unsent == nil || len(w.unsent.B) < w.uncounted+1<<10): // a peer that does not read gets no more
+		w.frame(opPong, w.pending)
+	}
+	w.headLength, w.pending = 0, nil
+}
+
+func (w *webSocket) write(p []byte) (int, error) {
+	if !w.open {
+		return len(p), nil // a handler's farewell to a client that never spoke its protocol
+	}
+	if w.uncounted == 0 {
+		w.uncounted = min(len(p), math.MaxUint16-3) // with its head, a frame fills 64 KiB
+		w.frame(opBinary, p[:w.uncounted])
+	}
+	if err := w.send(); err != nil || w.unsent != nil {
+		return 0, err
+	}
+	n := min(w.uncounted, len(p))
+	w.uncounted -= n
+	return n, nil
+}
+
+func (w *webSocket) frame(opcode byte, payload []byte) {
+	if n := len(payload); n <= shortPayloadMax {
+		w.queue([]byte{finalFrame | opcode, byte(n)}, payload)
+	} else {
+		w.queue([]byte{finalFrame | opcode, shortPayloadMax + 1, byte(n >> 8), byte(n)}, payload)
+	}
+}
+
+func (w *webSocket) queue(head, body []byte) {
+	var rest []byte
+	if w.unsent != nil {
+		rest = w.unsent.B[w.sent:]
+	}
+	b := w.conn.loop.server.options.Pool.Get(len(rest) + len(head) + len(body))
+	b.B = append(append(append(b.B, rest...), head...), body...)
+	w.unsent.Release()
+	w.unsent, w.sent = b, 0
+}
+
+// send writes until all is sent or the kernel has no room.
+func (w *webSocket) send() error {
+	for w.unsent != nil && w.conn.socket.writable {
+		n, err := w.below.write(w.unsent.B[w.sent:])
+		if err != nil {
+			return err
+		}
+		if w.sent += n; w.sent == len(w.unsent.B) {
+			w.unsent.Release()
+			w.unsent = nil
+		}
+	}
+	return nil
+}
+
+func (w *webSocket) end() {
+	if w.open && w.unsent == nil && !w.conn.socket.peer.broken() {
+		w.frame(opClose, binary.BigEndian.AppendUint16(nil, max(w.status, closeNormal)))
+		_ = w.send() // the connection ends either way
+	}
+	w.unsent.Release()
+	w.below.end()
+}

@@ -1,0 +1,54 @@
+package netio
+
+import (
+	"bufio"
+	"bytes"
+	"crypto/sha1"
+	"encoding/base64"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+)
+
+const (
+	upgradeBytesMax = 16 << 10
+	acceptSuffix    = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11" // RFC 6455, 1.3
+)
+
+// upgrade collects the HTTP request and answers it. It returns the bytes that follow the request.
+func (w *webSocket) upgrade(in []byte) []byte {
+	searched := max(len(w.pending)-3, 0)
+	w.pending = append(w.pending, in...)
+	_, rest, complete := bytes.Cut(w.pending[searched:], []byte("\r\n\r\n"))
+	if !complete && len(w.pending) <= upgradeBytesMax && strings.HasPrefix("GET ", string(w.pending[:min(len(w.pending), 4)])) {
+		return nil
+	}
+	var response string
+	if response, w.open = answerUpgrade(w.pending, w.conn.listener.WebSocket); !w.open {
+		w.status = closeProtocolError
+		w.conn.loop.logClose(w.conn, "not a WebSocket upgrade")
+	}
+	w.queue([]byte(response), nil)
+	w.pending = nil
+	return rest
+}
+
+// answerUpgrade accepts any path and origin: no cookie or other ambient credential counts here, apart from a client certificate.
+func answerUpgrade(request []byte, subprotocol string) (response string, accepted bool) {
+	r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(request)))
+	has := func(header, token string) bool {
+		return slices.ContainsFunc(strings.Split(strings.Join(r.Header.Values(header), ","), ","), func(v string) bool {
+			return strings.EqualFold(strings.TrimSpace(v), token)
+		})
+	}
+	if err != nil || r.Method != http.MethodGet || !has("Connection", "upgrade") || !has("Upgrade", "websocket") ||
+		!has("Sec-WebSocket-Version", "13") || !has("Sec-WebSocket-Protocol", subprotocol) || r.Header.Get("Sec-WebSocket-Key") == "" {
+		body := fmt.Sprintf("This port takes WebSocket connections (version 13) with the subprotocol %q.\n", subprotocol)
+		return fmt.Sprintf("HTTP/1.1 426 Upgrade Required\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nConnection: close\r\n"+
+			"Content-Type: text/plain\r\nContent-Length: %d\r\n\r\n%s", len(body), body), false
+	}
+	accept := sha1.Sum([]byte(r.Header.Get("Sec-WebSocket-Key") + acceptSuffix))
+	return fmt.Sprintf("HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: %s\r\n"+
+		"Sec-WebSocket-Protocol: %s\r\n\r\n", base64.StdEncoding.EncodeToString(accept[:]), subprotocol), true
+}
