@@ -10,6 +10,9 @@ import (
 
 // printConfig lists every setting of the broker.
 func (a *App) printConfig(loaded *config.Broker, asJSON bool) error {
+	for _, n := range loaded.Notices {
+		escape.Fprintf(a.Err, "warning: %s\n", n.String())
+	}
 	rows := loaded.Rows()
 	if !asJSON {
 		return a.table(func(w *tabwriter.Writer) {

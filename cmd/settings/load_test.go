@@ -37,10 +37,10 @@ func TestLoadFaults(t *testing.T) {
 		}
 	}
 	f(Flags{Set: []string{"log.retentoin.ms=1"}}, nil, "log.retentoin.ms", "--set", "log.retention.ms")
-	f(Flags{}, []string{"MILLRACE_NUM_PARTITION=1"}, "num.partition", "environment MILLRACE_NUM_PARTITION", "num.partitions")
+	f(Flags{}, []string{"MILLRACE_NUM_PARTITIONS=x"}, "environment MILLRACE_NUM_PARTITIONS", "num.partitions")
 	f(Flags{Set: []string{"num.partitions=many"}}, nil, "num.partitions", "--set")
 	f(Flags{NodeID: "-3"}, nil, "node.id", "--node-id")
 	f(Flags{Listen: "0.0.0.0:9092"}, nil, "advertise")
 	f(Flags{Listen: "nonsense"}, nil, "nonsense", "--listen")
-	f(Flags{ConfigFile: write(t, "\nnum.partitions=x\nfoo=1\n")}, nil, "line 2", "line 3", "foo")
+	f(Flags{ConfigFile: write(t, "\nnum.partitions=x\nmillrace.foo=1\n")}, nil, "line 2", "line 3", "foo")
 }

@@ -54,6 +54,7 @@ func Merge(flags Flags, environ []string) (config.Settings, error) {
 	fromFlags, err := flags.parse()
 	faults = append(faults, err)
 	maps.Copy(merged, fromFlags)
+	faults = append(faults, resolveProviders(merged, environ), resolveOverrides(merged))
 	if err := errors.Join(faults...); err != nil {
 		return nil, err
 	}
@@ -112,42 +113,4 @@ func plaintext(addresses string) string {
 		parts[i] = part
 	}
 	return strings.Join(parts, ",")
-}
-
-const environPrefix = "MILLRACE_"
-
-// parseEnviron reads MILLRACE_LOG_RETENTION_MS as log.retention.ms. The prefix of millrace's own settings
-// may be left out: MILLRACE_ADMIN_LISTEN is millrace.admin.listen.
-func parseEnviron(environ []string) (config.Settings, error) {
-	var faults []error
-	found := config.Settings{}
-	for _, pair := range slices.Sorted(slices.Values(environ)) {
-		variable, value, _ := strings.Cut(pair, "=")
-		rest, ok := strings.CutPrefix(variable, environPrefix)
-		if !ok || rest == "" || foreign(rest) {
-			continue
-		}
-		name := strings.ReplaceAll(strings.ToLower(rest), "_", ".")
-		if own := "millrace." + name; config.BrokerDefinition(name) == nil && config.BrokerDefinition(own) != nil {
-			name = own
-		}
-		if before, ok := found[name]; ok {
-			faults = append(faults, fmt.Errorf("%s is given twice, by %s and by environment %s", name, before.Origin, variable))
-			continue
-		}
-		found[name] = config.Setting{Value: strings.TrimSpace(value), Origin: "environment " + variable}
-	}
-	return found, errors.Join(faults...)
-}
-
-// foreign names what carries the prefix without being a setting: what Kubernetes sets in every container
-// beside a service called millrace (MILLRACE_PORT, MILLRACE_SERVICE_HOST, MILLRACE_PORT_9092_TCP_ADDR), and
-// what the project's own test runs set.
-func foreign(rest string) bool {
-	for _, prefix := range []string{"SERVICE_", "PORT_", "TEST_", "CLIENTS_"} {
-		if strings.HasPrefix(rest, prefix) {
-			return true
-		}
-	}
-	return rest == "PORT"
 }

@@ -11,13 +11,20 @@ import (
 )
 
 // parseFile reads a file in the syntax of Java properties: key=value, key:value or key value, comments with
-// # or !, a backslash at the end of a line joins the next, and the escapes \t \n \r \f \uXXXX. Unlike Java's
-// reader it refuses a key that is set twice, of which one would be lost without a word.
+// # or !, a backslash at the end of a line joins the next, and the escapes \t \n \r \f \uXXXX. As in Java, the last
+// value of a key counts. Text that is not UTF-8 is ISO 8859-1.
 func parseFile(file, text string) (config.Settings, error) {
 	var faults []error
 	found := config.Settings{}
+	if strings.Contains(text, "\x00") {
+		return found, fmt.Errorf("%s: not UTF-8 text; if it is UTF-16, save it as UTF-8", file)
+	}
 	if !utf8.ValidString(text) {
-		return found, fmt.Errorf("%s: not UTF-8 text", file)
+		runes := make([]rune, len(text))
+		for i := range runes {
+			runes[i] = rune(text[i])
+		}
+		text = string(runes)
 	}
 	for _, line := range logicalLines(strings.TrimPrefix(text, "\ufeff")) {
 		origin := fmt.Sprintf("%s line %d", file, line.number)
@@ -26,15 +33,14 @@ func parseFile(file, text string) (config.Settings, error) {
 		case err != nil:
 			faults = append(faults, fmt.Errorf("%s: %w", origin, err))
 			continue
-		case key == "":
-			faults = append(faults, fmt.Errorf("%s: there is no key", origin))
+		case key == "": // such as a ruler of equals signs
 			continue
 		}
-		if before, ok := found[key]; ok {
-			faults = append(faults, fmt.Errorf("%s: %s is set before, at %s", origin, key, before.Origin))
-			continue
+		s := config.Setting{Value: strings.TrimSpace(value), Origin: origin, Lenient: !strings.HasPrefix(key, "millrace.")}
+		if before, ok := found[key]; ok && before.Value != s.Value {
+			s.Replaces = before.Origin
 		}
-		found[key] = config.Setting{Value: strings.TrimSpace(value), Origin: origin}
+		found[key] = s
 	}
 	return found, errors.Join(faults...)
 }

@@ -52,8 +52,10 @@ func CheckBrokerConfigs(configs map[string]string) error {
 		case !d.Dynamic:
 			faults = append(faults, &Error{Kind: KindNotDynamic, Name: name})
 		default:
-			if _, err := d.parse(configs[name]); err != nil {
+			if v, err := d.parse(configs[name]); err != nil {
 				faults = append(faults, err)
+			} else if name == "max.connections" && v.Number == 0 {
+				faults = append(faults, d.invalid(v.Text, "value must be at least 1, or no client could connect to undo it"))
 			}
 		}
 	}

@@ -31,6 +31,10 @@ type Broker struct {
 
 	// NodeIDSet and ReplicationFactorSet tell a value that the user gave from the default, which a cluster replaces.
 	NodeIDSet, ReplicationFactorSet bool
+	// KRaft says that the settings were written for a node of Kafka: process.roles is set.
+	KRaft bool
+	// Notices are the settings that are ignored or adjusted.
+	Notices []Notice
 
 	NumPartitions            int32
 	DefaultReplicationFactor int16
@@ -68,6 +72,7 @@ type Broker struct {
 	IOBackend              string // auto, ring, posix
 	NetLoops               int    // 0: chosen from the CPUs
 	AdminListen            string // host:port; empty: no admin endpoint
+	AdminListenSet         bool
 	AdminToken             string // empty: the admin endpoint asks for none
 	AdminWrite             bool
 	ProduceDecodedBytesMax int64 // millrace.produce.decoded.bytes.max
@@ -81,7 +86,8 @@ type Broker struct {
 	// Topic holds the defaults of topics that these settings make.
 	Topic *Topic
 
-	settings Settings
+	given    Settings // as written
+	settings Settings // in force
 }
 
 // Windows are the times over which clients are measured.
@@ -104,6 +110,10 @@ type Upkeep struct {
 type Setting struct {
 	Value  string
 	Origin string
+	// Lenient makes an unknown name a Notice rather than a fault, for sources that other programs also write to.
+	Lenient bool
+	// Replaces is the origin of a different value earlier in the same file.
+	Replaces string
 }
 
 // Reread returns these settings with the dynamic ones as they are in again, and the names, in order, of the others that

@@ -46,12 +46,13 @@ func (b *Broker) AsMember() (*Broker, error) {
 	if b.Cluster.Enabled {
 		return b, nil
 	}
-	parsed, err := parseBroker(b.settings, true)
+	parsed, err := parseBroker(b.given, true)
 	if err != nil {
 		return nil, err
 	}
 	member := *b
 	member.Cluster, member.Listeners = parsed.Cluster, parsed.Listeners
+	member.settings, member.Notices = parsed.settings, parsed.Notices
 	return &member, nil
 }
 
@@ -89,9 +90,8 @@ func (p *brokerParser) cluster(listener *Listener) Cluster {
 	}
 	c := Cluster{
 		Enabled:              p.clustered,
-		Addresses:            p.peerAddresses(),
 		Listener:             listener,
-		SecretFile:           p.value("millrace.cluster.secret.file").Text,
+		SecretFile:           p.value(secretFile).Text,
 		Voters:               int(p.value("millrace.meta.voters").Number),
 		HeartbeatInterval:    duration(heartbeatInterval, time.Millisecond),
 		SessionTimeout:       duration(sessionTimeout, time.Millisecond),
@@ -100,6 +100,9 @@ func (p *brokerParser) cluster(listener *Listener) Cluster {
 		AutoLeaderRebalance:  p.value("auto.leader.rebalance.enable").Bool,
 		RackAwareSelector:    p.isSet("replica.selector.class"),
 		ControlledShutdown:   p.value("controlled.shutdown.enable").Bool,
+	}
+	if c.Enabled {
+		c.Addresses = p.peerAddresses()
 	}
 	if c.Enabled && c.SessionTimeout < 2*c.HeartbeatInterval {
 		p.fault(sessionTimeout, fmt.Sprintf("is %d and must be at least twice %s (%d), or one late heartbeat fences a healthy node",
@@ -158,7 +161,7 @@ func parsePeerAddress(element string) (string, error) {
 // takePeerListener removes the peer listener from the bound and the advertised endpoints. A broker alone serves clients on
 // a listener of such a name, provided that it is set up for clients.
 func (p *brokerParser) takePeerListener(bound []endpoint, advertised map[string]endpoint, protocols map[string]string) ([]endpoint, *Listener) {
-	names := append(slices.Collect(splitList(strings.ToUpper(p.value("controller.listener.names").Text))), peerListenerName)
+	names := append(p.controllerListenerNames(), peerListenerName)
 	var clients, peers []endpoint
 	for _, e := range bound {
 		_, isAdvertised := advertised[e.name]
@@ -180,7 +183,7 @@ func (p *brokerParser) takePeerListener(bound []endpoint, advertised map[string]
 	case len(peers) > 1:
 		p.fault("listeners", "there is more than one peer listener: keep one of --peer-listen, the entry PEER and those in controller.listener.names")
 	case len(clients) == 0 && len(bound) > 0:
-		p.fault("listeners", "has only the peer listener "+e.name+", but every node is also a broker: add PLAINTEXT://HOST:PORT")
+		p.fault("listeners", "has only the peer listener "+e.name+", but every node is also a broker: add PLAINTEXT://HOST:PORT, or retire this controller and list the brokers as the quorum")
 	case slices.ContainsFunc(clients, e.conflicts):
 		p.fault("listeners", fmt.Sprintf("port %d cannot serve both clients and peers: give --listen and --peer-listen different ports", e.port))
 	case protocol != "" && protocol != plaintext:

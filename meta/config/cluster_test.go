@@ -61,7 +61,7 @@ func TestPeerListenerServesNoClients(t *testing.T) {
 	f("1 &{PEER PLAINTEXT  2 b 3}", list, peerListen+"=:2", "advertised.listeners=PEER://b:3")
 	f("1 &{PEER PLAINTEXT  2  0}", "listeners=PLAINTEXT://a:1,peer://:2")
 	f("1 &{C PLAINTEXT a 2 a 2}", list, mapped, "listeners=PLAINTEXT://a:1,C://a:2", "controller.listener.names=c")
-	f("2 <nil>", mapped, "listeners=PLAINTEXT://a:1,C://a:2", "controller.listener.names=c")
+	f("1 <nil>", mapped, "listeners=PLAINTEXT://a:1,C://a:2", "controller.listener.names=c")
 	f("different ports", list, peerListen+"=:9092")
 	f("also a broker", list, "listeners=PEER://a:2")
 	f("more than one", list, "listeners=PLAINTEXT://a:1,PEER://a:2", peerListen+"=a:3")

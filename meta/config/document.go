@@ -56,8 +56,9 @@ func WriteDocumentation(w io.Writer) error {
 
 Settings carry the names, defaults and types of Apache Kafka 4.4 where it has them; millrace's own begin
 with ` + "`millrace.`" + `. They come from a properties file (` + "`--config FILE`" + `), from the environment (` + "`MILLRACE_NODE_ID`" + `
-is ` + "`node.id`, `MILLRACE_IO_BACKEND` is `millrace.io.backend`" + `) and from ` + "`--set KEY=VALUE`" + `. An unknown or ill-typed
-setting stops the start. ` + "`millrace serve --print-config`" + ` shows every setting with its value and where it is from.
+is ` + "`node.id`, `MILLRACE_IO_BACKEND` is `millrace.io.backend`" + `) and from ` + "`--set KEY=VALUE`" + `. An invalid value stops the
+start. An unknown name does so on the command line; in the file or the environment it costs a warning
+([details](migration.md#settings)). ` + "`millrace serve --print-config`" + ` shows every setting with its value and where it is from.
 
 A topic's value is the first one found in: the topic's configs, the broker's dynamic configs, the cluster-wide dynamic
 configs, the broker's static settings, the default below. *Dynamic* settings can be altered while the broker runs.

@@ -48,7 +48,7 @@ func TestDynamicSettings(t *testing.T) {
 			t.Errorf("%s=%s is taken while the broker runs", name, value)
 		}
 	}
-	refused(general, "0", "at least 1")
+	refused(general, "-1", "at least 1")
 	refused(own, "x", "not a number")
 	refused("listener.name.inside."+general, "5", "no listener inside")
 	refused("listener.name.plaintext.num.partitions", "5", "unknown setting")

@@ -135,7 +135,7 @@ func (p *brokerParser) listeners() (listeners []Listener, peer *Listener) {
 	for _, e := range p.advertised() {
 		advertised[e.name] = e
 	}
-	bound, peer = p.takePeerListener(bound, advertised, protocols)
+	bound, peer = p.takePeerListener(p.fitControllerListeners(bound, advertised), advertised, protocols)
 	for i, e := range bound {
 		for _, other := range bound[:i] {
 			if e.conflicts(other) {
@@ -154,8 +154,8 @@ func (p *brokerParser) listeners() (listeners []Listener, peer *Listener) {
 		delete(advertised, e.name)
 		switch {
 		case ok:
-		case isWildcard(e.host) && p.clustered:
-			a.port = e.port // Broker.AsNode adds the host
+		case e.host == "", isWildcard(e.host) && p.clustered:
+			a.port = e.port // Broker.OnHost or AsNode adds the host
 		case isWildcard(e.host):
 			p.fault("listeners", fmt.Sprintf("listener %s binds every address (%s), which clients cannot be told to connect to: set advertised.listeners=%s://HOST:%d with a name or address that they reach (--advertise HOST:PORT)",
 				e.name, net.JoinHostPort(e.host, strconv.Itoa(e.port)), e.name, e.port))
@@ -180,7 +180,7 @@ func (p *brokerParser) advertised() []endpoint {
 	}
 	endpoints := p.endpoints("advertised.listeners")
 	for _, e := range endpoints {
-		if isWildcard(e.host) {
+		if e.host != "" && isWildcard(e.host) {
 			p.fault("advertised.listeners", fmt.Sprintf("%s://%s advertises every address, which clients cannot connect to: name one that they reach",
 				e.name, net.JoinHostPort(e.host, strconv.Itoa(e.port))))
 		}

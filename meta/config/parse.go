@@ -15,13 +15,20 @@ import (
 func ParseBroker(settings Settings) (*Broker, error) { return parseBroker(settings, false) }
 
 func parseBroker(settings Settings, member bool) (*Broker, error) {
-	p := &brokerParser{settings: settings, values: map[string]Parsed{}, bad: map[string]bool{}}
+	p := &brokerParser{settings: Settings{}, values: map[string]Parsed{}, bad: map[string]bool{}}
+	maps.Copy(p.settings, settings)
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
-		p.check(name, settings[name])
+		p.adapt(name)
+		if s, kept := p.settings[name]; kept {
+			p.check(name, s)
+		}
 	}
-	p.clustered = member || len(p.peerAddresses()) > 0
+	p.fitRequestQueue()
+	if p.clustered = member || len(p.peerAddresses()) > 0 && !p.standsAlone(); p.clustered {
+		p.fitQuorum()
+	}
 	b := p.broker()
-	b.settings = maps.Clone(settings)
+	b.given, b.settings, b.Notices = maps.Clone(settings), p.settings, p.notices
 	resolver := NewResolver(b, nil, nil)
 	b.Topic, b.Upkeep = resolver.Topic(nil), resolver.Upkeep()
 	if err := join(p.faults); err != nil {
@@ -35,6 +42,7 @@ type brokerParser struct {
 	values    map[string]Parsed
 	bad       map[string]bool
 	faults    []error
+	notices   []Notice
 	clustered bool
 }
 
@@ -93,6 +101,8 @@ func (p *brokerParser) broker() *Broker {
 		Cluster:   p.cluster(peerListener),
 
 		NodeIDSet:            p.isSet("node.id") || p.isSet("broker.id"),
+		KRaft:                p.isSet(processRoles),
+		AdminListenSet:       p.isSet("millrace.admin.listen"),
 		ReplicationFactorSet: p.isSet("default.replication.factor"),
 
 		NumPartitions:            int32(number("num.partitions")),
@@ -146,9 +156,20 @@ func (p *brokerParser) broker() *Broker {
 // compare reports what contradicts itself.
 func (p *brokerParser) compare(b *Broker) {
 	for _, name := range slices.Sorted(maps.Keys(p.values)) {
-		if reason := b.unfit(name, p.values[name].Text); reason != "" {
+		listener, _ := ofListener(name)
+		switch reason := b.unfit(name, p.values[name].Text); {
+		case reason == "":
+		case listener != "" && p.settings[name].Lenient && !protects(name):
+			p.notice(name, "ignored: "+reason)
+		default:
 			p.fault(name, reason)
 		}
+	}
+	if b.ConnectionsMax == 0 {
+		p.notice("max.connections", "0 lets no client connect; leave it out for no limit")
+	}
+	if !p.isSet("listeners") && len(b.Listeners) > 0 && !IsLoopback(b.Listeners[0].AdvertisedHost) {
+		p.notice("advertised.listeners", "only this host can connect, since listeners defaults to loopback; Kafka's default is listeners=PLAINTEXT://:9092")
 	}
 	if b.GroupSessionMin > b.GroupSessionMax {
 		p.fault("group.min.session.timeout.ms", "is above group.max.session.timeout.ms: no member could join")
@@ -192,7 +213,9 @@ func (p *brokerParser) dataDirs() []string {
 	dirs := p.value(name).List
 	if !p.isSet(name) {
 		name = "log.dir"
-		dirs = nonEmpty(p.value(name).Text)
+		if dirs = nonEmpty(p.value(name).Text); p.isSet(processRoles) { // Kafka reads it as a list
+			dirs = slices.Collect(splitList(p.value(name).Text))
+		}
 	}
 	if len(dirs) == 0 {
 		p.fault(name, "names no directory (a variable that is not set?); give it one or leave it out")

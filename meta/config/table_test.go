@@ -115,7 +115,7 @@ func TestClassesOfSettings(t *testing.T) {
 	f("ssl.keystore.location", "/k", "TLS does not exist")
 	f("ssl.client.auth", "none", "")
 	f("authorizer.class.name", "a.b.C", "leave it out")
-	f("controller.quorum.auto.join.enable", "true", "chooses its voters")
+	f("controller.quorum.auto.join.enable", "true", "")
 	if b := mustBroker(t, map[string]string{"log.cleaner.enable": "false"}); b.CleanInterval < 1<<60 {
 		t.Errorf("compaction every %v although it is off", b.CleanInterval)
 	}

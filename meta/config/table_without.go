@@ -25,16 +25,11 @@ func brokerWithoutEffect() []*Definition {
 	accept("Of authentication, which does not exist here yet.", rowsOfTokens)
 	refuse("A class of Java to be loaded.",
 		"classes of Java cannot be loaded here: leave it out", rowsOfClasses)
-	refuse("The directory of the cluster state.",
-		"the cluster state is in one of log.dirs: leave it out, and name that directory first at the first start", rowsOfMetaDirectory)
-	refuse("Whether a controller adds itself to the voters.",
-		"the cluster chooses its voters by itself: leave it out", rowsOfVoters)
-	refuse("The protocols of groups.",
-		"classic and consumer groups are always possible here: leave it out; group.consumer.migration.policy says whether a group may change", rowsOfProtocols)
-	refuse("Of transactions, which do not exist here yet.",
-		"transactions do not exist here yet: leave it out", rowsOfTwoPhase)
-	refuse("Whether there is tiered storage.",
-		"there is no tiered storage here: leave it out", rowsOfTierEnable)
+	refuse("The providers that resolve ${PROVIDER:PATH:KEY}. In the static settings, Kafka's file, directory and environment providers work.",
+		"dynamic configs cannot use providers", rowsOfProviders)
+	accept("A Java class that reports on the broker. Metrics are at millrace.admin.listen here.", rowsOfReporters)
+	accept("The directory of the cluster state, which is kept in one of log.dirs here.", rowsOfMetaDirectory)
+	accept("The protocols of groups. Classic and consumer groups are always available here.", rowsOfProtocols)
 	accept("Of tiered storage, which does not exist here.", rowsOfTiers)
 	accept("Of transactions, which do not exist here yet.", rowsOfTransactions)
 	accept("Of share groups, which do not exist here yet.", rowsOfShares)
@@ -171,8 +166,12 @@ delegation.token.max.lifetime.ms long "604800000"
 	rowsOfClasses = `
 alter.config.policy.class.name class none
 client.quota.callback.class class none
-config.providers list "" dynamic
 create.topic.policy.class.name class none
+`
+	rowsOfProviders = `
+config.providers list "" dynamic
+`
+	rowsOfReporters = `
 group.streams.topology.description.plugin.class class none
 kafka.metrics.reporters list ""
 metric.reporters list "org.apache.kafka.common.metrics.JmxReporter" dynamic
@@ -180,17 +179,8 @@ metric.reporters list "org.apache.kafka.common.metrics.JmxReporter" dynamic
 	rowsOfMetaDirectory = `
 metadata.log.dir string none
 `
-	rowsOfVoters = `
-controller.quorum.auto.join.enable boolean "false"
-`
 	rowsOfProtocols = `
 group.coordinator.rebalance.protocols list "classic,consumer,streams"
-`
-	rowsOfTwoPhase = `
-transaction.two.phase.commit.enable boolean "false"
-`
-	rowsOfTierEnable = `
-remote.log.storage.system.enable boolean "false"
 `
 	rowsOfTiers = `
 follower.fetch.last.tiered.offset.enable boolean "false" dynamic
@@ -218,6 +208,7 @@ remote.log.reader.threads int "10" dynamic
 remote.log.storage.manager.class.name string none
 remote.log.storage.manager.class.path string none
 remote.log.storage.manager.impl.prefix string "rsm.config."
+remote.log.storage.system.enable boolean "false"
 `
 	rowsOfTransactions = `
 add.partitions.to.txn.retry.backoff.max.ms int "100"
@@ -231,6 +222,7 @@ transaction.state.log.min.isr int "2"
 transaction.state.log.num.partitions int "50"
 transaction.state.log.replication.factor short "3"
 transaction.state.log.segment.bytes int "104857600"
+transaction.two.phase.commit.enable boolean "false"
 transactional.id.expiration.ms int "604800000"
 `
 	rowsOfShares = `
@@ -301,6 +293,7 @@ offsets.topic.segment.bytes int "104857600"
 `
 	rowsOfQuorum = `
 controller.quorum.append.linger.ms int "25"
+controller.quorum.auto.join.enable boolean "false"
 controller.quorum.election.backoff.max.ms int "1000"
 controller.quorum.election.timeout.ms int "1000"
 controller.quorum.fetch.max.bytes int "1048576"
@@ -320,7 +313,6 @@ metadata.log.segment.ms long "604800000"
 metadata.max.idle.interval.ms int "500"
 metadata.max.retention.bytes long "104857600"
 metadata.max.retention.ms long "604800000"
-process.roles list none
 `
 	rowsOfReplication = `
 alter.log.dirs.replication.quota.window.num int "11"

@@ -1,0 +1,47 @@
+package settings
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"millrace/meta/config"
+)
+
+const environPrefix = "MILLRACE_"
+
+// parseEnviron reads MILLRACE_LOG_RETENTION_MS as log.retention.ms. The prefix of millrace's own settings
+// may be left out: MILLRACE_ADMIN_LISTEN is millrace.admin.listen.
+func parseEnviron(environ []string) (config.Settings, error) {
+	var faults []error
+	found := config.Settings{}
+	for _, pair := range slices.Sorted(slices.Values(environ)) {
+		variable, value, _ := strings.Cut(pair, "=")
+		rest, ok := strings.CutPrefix(variable, environPrefix)
+		if !ok || rest == "" {
+			continue
+		}
+		name := strings.ReplaceAll(strings.ToLower(rest), "_", ".")
+		if own := "millrace." + name; config.BrokerDefinition(name) == nil && config.BrokerDefinition(own) != nil {
+			name = own
+		}
+		if config.BrokerDefinition(name) == nil && foreign(pair) {
+			continue
+		}
+		if before, ok := found[name]; ok {
+			faults = append(faults, fmt.Errorf("%s is given twice, by %s and by environment %s", name, before.Origin, variable))
+			continue
+		}
+		found[name] = config.Setting{Value: strings.TrimSpace(value), Origin: "environment " + variable, Lenient: true}
+	}
+	return found, errors.Join(faults...)
+}
+
+// foreign reports whether NAME=VALUE is one of the variables that Kubernetes sets for every Service, whose name may begin
+// with millrace, or an option of the project's tests.
+func foreign(pair string) bool {
+	return regexp.MustCompile(`^MILLRACE_(TEST|CLIENTS)_|^\w+_(` +
+		`SERVICE_(HOST|PORT(_\w+)?)=|PORT=(tcp|udp|sctp)://|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?=)`).MatchString(pair)
+}

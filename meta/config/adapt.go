@@ -1,0 +1,102 @@
+package config
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+)
+
+// adapt rewrites a static setting that Kafka starts with into the form that the table accepts, or removes it.
+func (p *brokerParser) adapt(name string) {
+	s, d := p.settings[name], BrokerDefinition(name)
+	text, ignored := strings.TrimSpace(s.Value), ""
+	if s.Replaces != "" {
+		p.notice(name, "replaces the different value at "+s.Replaces)
+	}
+	switch {
+	case d == nil:
+		ignored = whyIgnored(name, s)
+	case name == "broker.id" && text == "-1": // Kafka's default, which means "not set"
+		delete(p.settings, name)
+		return
+	case name == "replica.selector.class" && text != rackAwareSelector && s.Lenient:
+		ignored = "ignored: Java classes cannot be loaded, so consumers read from leaders; " + rackAwareSelector + " is built in"
+	case name == "group.consumer.migration.policy":
+		s.Value = strings.ToLower(text)
+	case name == "group.consumer.assignors":
+		const builtIn = "org.apache.kafka.coordinator.group.assignor."
+		s.Value = strings.NewReplacer(builtIn+"UniformAssignor", "uniform", builtIn+"RangeAssignor", "range").Replace(text)
+	default:
+		if bound, ok := nearestSupported(d, text); ok {
+			s.Value = strconv.FormatInt(bound, 10)
+			p.notice(name, fmt.Sprintf("%s counts as %d, the nearest supported value", clip(text), bound))
+		}
+	}
+	p.settings[name] = s
+	if ignored != "" {
+		p.notice(name, ignored)
+		delete(p.settings, name)
+	}
+}
+
+// nearestSupported returns the bound to use for a number that is within Kafka's range and outside of the table's.
+func nearestSupported(d *Definition, text string) (bound int64, ok bool) {
+	kafkaLow, low, high := math.Inf(-1), math.Inf(-1), math.Inf(1)
+	switch d.Name {
+	case "connections.max.idle.ms", "log.retention.ms", "log.retention.minutes", "log.retention.hours":
+		low = -1
+	case "group.initial.rebalance.delay.ms", "group.min.session.timeout.ms", "group.max.session.timeout.ms",
+		"offset.metadata.max.bytes", "log.flush.interval.ms", "log.roll.jitter.ms":
+		low = 0
+	case "log.roll.ms":
+		low = 1
+	case "log.cleaner.backoff.ms", connectionRate:
+		kafkaLow, low = 0, 1
+	case "log.cleaner.dedupe.buffer.size":
+		low = 1 << 20
+	case "log.cleaner.io.max.bytes.per.second", "socket.request.max.bytes":
+		kafkaLow, low = 1, 1024
+	case "quota.window.num", "controller.quota.window.num":
+		high = 100
+	case "quota.window.size.seconds", "controller.quota.window.size.seconds":
+		high = 3600
+	case "max.incremental.fetch.session.cache.slots":
+		high = 1_000_000
+	default:
+		return 0, false
+	}
+	v, err := (&Definition{Type: d.Type}).parse(text)
+	n := v.Double + float64(v.Number) // the type fills one of the two
+	return int64(min(max(n, low), high)), err == nil && n >= kafkaLow && (n < low || n > high)
+}
+
+// derive gives a setting the value that another one implies, so that it is also described with that value.
+func (p *brokerParser) derive(name string, value int64, from string) {
+	p.settings[name] = Setting{Value: strconv.FormatInt(value, 10), Origin: "derived from " + from}
+	p.check(name, p.settings[name])
+}
+
+// fitRequestQueue makes room for the largest request and batch. Kafka's queue is unbounded by default, and its files do
+// not know the limit of decoded batches.
+func (p *brokerParser) fitRequestQueue() {
+	const name, request, decoded = "queued.max.request.bytes", "socket.request.max.bytes", "millrace.produce.decoded.bytes.max"
+	given, largest := p.value(name).Number, request
+	if p.value(decoded).Number > p.value(request).Number {
+		largest = decoded
+	}
+	needed := p.value(largest).Number
+	switch {
+	case given >= needed:
+		return
+	case !p.isSet(name):
+	case given <= 0:
+		needed = max(needed, BrokerDefinition(name).defaultValue().Number)
+		p.notice(name, fmt.Sprintf("counts as %d: the queue is always bounded, and backpressure holds further requests", needed))
+	case given >= p.value(request).Number && !p.isSet(decoded):
+		p.notice(name, fmt.Sprintf("counts as %d, the value of %s", needed, decoded))
+	default:
+		return // a contradiction, which compare reports
+	}
+	p.derive(name, needed, largest)
+}

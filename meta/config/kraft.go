@@ -1,0 +1,105 @@
+package config
+
+import (
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+const (
+	processRoles        = "process.roles"
+	controllerListeners = "controller.listener.names"
+	secretFile          = "millrace.cluster.secret.file"
+)
+
+func (p *brokerParser) controllerListenerNames() []string {
+	return slices.Collect(splitList(strings.ToUpper(p.value(controllerListeners).Text)))
+}
+
+// standsAlone reports whether a KRaft node is its own whole quorum at an address where, without a secret, no node could join it.
+func (p *brokerParser) standsAlone() bool {
+	addresses := p.peerAddresses()
+	if len(addresses) != 1 || p.isSet(secretFile) || !slices.Contains(p.value(processRoles).List, "controller") {
+		return false
+	}
+	host, port, _ := splitHostPort(addresses[0])
+	bound, _ := parseEndpoints(p.value("listeners").List) // faults are reported with the listeners
+	advertised, _ := parseEndpoints(p.value("advertised.listeners").List)
+	own := slices.ContainsFunc(bound, func(e endpoint) bool { return e.port == port }) &&
+		slices.ContainsFunc(slices.Concat(bound, advertised), func(e endpoint) bool { return strings.EqualFold(e.host, host) })
+	if voters := p.value(quorumVoters).Text; voters != "" {
+		id := p.value("node.id")
+		if p.isSet("broker.id") {
+			id = p.value("broker.id")
+		}
+		own = strings.HasPrefix(voters, id.Text+"@")
+	}
+	return own && !IsLoopback(host)
+}
+
+// fitQuorum derives what the settings of a KRaft cluster imply.
+func (p *brokerParser) fitQuorum() {
+	if len(p.value(quorumVoters).List) >= 5 && !p.isSet("millrace.meta.voters") {
+		p.derive("millrace.meta.voters", 5, quorumVoters)
+	}
+	if !p.isSet(processRoles) {
+		return
+	}
+	if p.isSet(heartbeatInterval) && !p.isSet(sessionTimeout) { // it was chosen for Kafka's longer default
+		p.derive(sessionTimeout, p.value(sessionTimeout).Number, heartbeatInterval)
+	}
+	if !slices.Contains(p.value(processRoles).List, "controller") {
+		p.notice(processRoles, "every node is both broker and controller: the quorum's addresses must be those of millrace nodes")
+	}
+}
+
+// fitControllerListeners keeps at most one of Kafka's controller listeners, to become the peer listener of a cluster's node.
+func (p *brokerParser) fitControllerListeners(bound []endpoint, advertised map[string]endpoint) []endpoint {
+	wanted := p.clustered
+	for _, name := range p.controllerListenerNames() {
+		i := slices.IndexFunc(bound, func(e endpoint) bool { return e.name == name })
+		switch {
+		case i < 0:
+		case wanted || len(bound) == 1:
+			bound[i].host, wanted = p.controllerHost(bound[i]), false
+			continue
+		case p.clustered:
+			p.notice(controllerListeners, "listener "+name+" is not opened: a node has one peer listener")
+		default:
+			p.notice(controllerListeners, "listener "+name+" is not opened: this is a single broker; "+
+				"others can join it once it has "+bootstrapServers+" and "+secretFile)
+		}
+		bound = slices.DeleteFunc(bound, func(e endpoint) bool { return e.name == name })
+		delete(advertised, name)
+	}
+	return bound
+}
+
+// controllerHost narrows a wildcard to the node's loopback address in the quorum, if only loopback peers would be accepted.
+func (p *brokerParser) controllerHost(e endpoint) string {
+	if isWildcard(e.host) && !p.isSet(secretFile) {
+		for _, address := range p.peerAddresses() {
+			if host, port, _ := net.SplitHostPort(address); IsLoopback(host) && port == strconv.Itoa(e.port) {
+				return host
+			}
+		}
+	}
+	return e.host
+}
+
+// OnHost returns the settings with the machine's name advertised by the listeners that name no host, as in Kafka. A
+// cluster that is not set up by KRaft settings advertises peer hosts instead; see AsNode.
+func (b *Broker) OnHost(hostName func() string) *Broker {
+	if b.Cluster.Enabled && !b.KRaft {
+		return b
+	}
+	named := *b
+	named.Listeners = slices.Clone(b.Listeners)
+	for i, l := range named.Listeners {
+		if l.AdvertisedHost == "" {
+			named.Listeners[i].AdvertisedHost = hostName()
+		}
+	}
+	return &named
+}

@@ -1,0 +1,87 @@
+package config
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Notice says that a setting is not used as it was written. It never contains a sensitive value.
+type Notice struct {
+	Name, Origin string
+	Text         string
+}
+
+// String returns the notice as one line.
+func (n Notice) String() string { return fmt.Sprintf("%s (%s): %s", n.Name, n.Origin, n.Text) }
+
+func (p *brokerParser) notice(name, text string) {
+	p.notices = append(p.notices, Notice{Name: clip(name), Origin: p.settings[name].Origin, Text: text})
+}
+
+// Inactive returns, in order, the names of the settings that are set and have no meaning here.
+func (b *Broker) Inactive() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(b.settings)), func(name string) bool {
+		d := BrokerDefinition(name)
+		return d == nil || d.Standing != NoMeaning
+	})
+}
+
+// ReplicaShortage explains why so many brokers cannot create topics with the default replication factor; empty if they can.
+func (b *Broker) ReplicaShortage(brokers int) string {
+	if int(b.DefaultReplicationFactor) <= brokers {
+		return ""
+	}
+	return fmt.Sprintf("default.replication.factor is %d, but the number of brokers is %d: add brokers, "+
+		"restart with default.replication.factor=%[2]d, or create each topic with replication factor %[2]d", b.DefaultReplicationFactor, brokers)
+}
+
+// whyIgnored returns the notice for a name that is not in the table, or nothing if the name must stop the start.
+func whyIgnored(name string, s Setting) string {
+	switch {
+	case name == "zookeeper.connect":
+		return "ignored: no ZooKeeper is needed; brokers that shared one form a cluster through " + bootstrapServers + " (--cluster)"
+	case strings.HasPrefix(name, "zookeeper."):
+		return "ignored: no ZooKeeper is needed"
+	case !s.Lenient || protects(name):
+		return ""
+	}
+	switch name {
+	case "port", "host.name", "listen":
+		return "ignored: the setting for this is listeners"
+	case "advertised.port", "advertised.host.name", "advertise":
+		return "ignored: the setting for this is advertised.listeners"
+	case "data.dir":
+		return "ignored: the setting for this is log.dirs"
+	}
+	if d := misspelled(name); d != nil {
+		return "ignored: unknown setting; did you mean " + d.Name + "?"
+	}
+	return "ignored: unknown setting"
+}
+
+// protects reports whether a name is a listener's security setting or a misspelled security setting. Ignoring it could
+// leave the broker more open than its operator believes.
+func protects(name string) bool {
+	if listener, setting := ofListener(name); listener != "" {
+		name = setting
+	} else if d := misspelled(name); d != nil {
+		name = d.Name
+	} else {
+		return false
+	}
+	words := []string{"ssl", "tls", "sasl", "security", "authorizer", "acl", "principal", "reauth", "secret", "token"}
+	return slices.ContainsFunc(strings.Split(name, "."), func(word string) bool { return slices.Contains(words, word) })
+}
+
+// misspelled returns the nearest setting within two edits, with or without the prefix that the environment may omit.
+func misspelled(name string) (nearest *Definition) {
+	name, least := strings.ToLower(name), 3
+	for _, d := range BrokerDefinitions() {
+		if n := min(editDistance(name, d.Name, least), editDistance(name, strings.TrimPrefix(d.Name, "millrace."), least)); n < least {
+			nearest, least = d, n
+		}
+	}
+	return nearest
+}
