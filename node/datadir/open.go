@@ -19,6 +19,11 @@ import (
 // Find makes the data directories where they are missing, locks them, probes their file systems and finds out whose
 // they are. There is no start without the one that holds the cluster state; another that cannot be read is left out.
 func (d *Set) Find(settings *config.Broker, log *slog.Logger) error {
+	for _, dir := range settings.DataDirs {
+		if err := CheckNotKafka(dir); err != nil {
+			return err
+		}
+	}
 	paths, err := stateFirst(settings.DataDirs)
 	if err != nil {
 		return err
