@@ -30,6 +30,8 @@ func (s *Server) metadata(r *call.Request) kmsg.Response {
 	creates := !asked.all && asked.mayCreate && s.node.Config.AutoCreateTopics
 	if creates {
 		created = s.autoCreate(r, asked.missing(s.node.Image(), autoCreateMax))
+	} else if asked.offsets && s.node.Image().TopicByName([]byte(node.OffsetsTopic)) == nil {
+		s.autoCreate(r, []string{node.OffsetsTopic})
 	}
 	image := s.node.Image()
 	partitions, topics, names := asked.extent(image)
@@ -109,10 +111,19 @@ func (s *Server) autoCreate(r *call.Request, names []string) map[string]int16 {
 		codes[names[i]] = codeOfAutoCreation(result.Code)
 		if !result.Failed() {
 			made += len(result.Topic.Partitions)
+		} else if result.Code == cluster.ErrInvalidReplicationFactor {
+			s.logRefusedTopic(names[i], result.Message)
 		}
 	}
 	r.Mutates(made, math.MaxInt16) // the client waits, and no topic does
 	return codes
+}
+
+// logRefusedTopic logs the reason that a Metadata response has no field for. Clients retry, so it logs once a minute.
+func (s *Server) logRefusedTopic(name, reason string) {
+	if minute := s.o.Now().Unix() / 60; s.refusalMinute.Swap(minute) != minute {
+		s.o.Logger.Warn("automatic creation of a topic was refused", "topic", name, "reason", reason)
+	}
 }
 
 func codeOfAutoCreation(o cluster.Code) int16 {

@@ -74,6 +74,7 @@ func (s *Server) workerAPIs() []api {
 		admin(60, "DescribeCluster", 0, 2, 0, s.admin.DescribeCluster, ""),
 		admin(61, "DescribeProducers", 0, 0, 0, s.admin.DescribeProducers, ""),
 		admin(64, "UnregisterBroker", 0, 0, 0, s.admin.UnregisterBroker, "also leaves Raft; refused for a running broker and for the last clean replica"),
+		row(66, "ListTransactions", 0, 2, 0, s.admin.ListTransactions, "always empty, since there are no transactions yet"),
 		later(68, "ConsumerGroupHeartbeat", 0, 1, 0, s.groups.ConsumerGroupHeartbeat, "v1 has regular expressions, of the syntax of RE2"),
 		later(69, "ConsumerGroupDescribe", 0, 1, 0, s.groups.ConsumerGroupDescribe, ""),
 		admin(74, "ListConfigResources", 0, 1, 0, s.admin.ListConfigResources, ""),

@@ -118,7 +118,7 @@ func (w *metadataWriter) topic(image *cluster.Image, t *cluster.Topic) {
 	if w.version >= 10 {
 		w.b = append(w.b, t.ID[:]...)
 	}
-	w.internal()
+	w.internal(t.Name == node.OffsetsTopic)
 	w.b = wire.AppendArrayLength(w.b, len(t.Partitions), w.flexible)
 	for i := range t.Partitions {
 		w.partition(image, model.ShardID{Topic: t.ID, Partition: int32(i)}, &t.Partitions[i])
@@ -142,14 +142,17 @@ func (w *metadataWriter) failedTopic(t *askedTopic, code int16) {
 		}
 		w.b = append(w.b, id[:]...)
 	}
-	w.internal()
+	w.internal(false)
 	w.b = wire.AppendArrayLength(w.b, 0, w.flexible)
 	w.endTopic()
 }
 
-// internal says that a topic is not one of the broker's own: there are none.
-func (w *metadataWriter) internal() {
-	if w.version >= 1 {
+func (w *metadataWriter) internal(is bool) {
+	switch {
+	case w.version < 1:
+	case is:
+		w.b = append(w.b, 1)
+	default:
 		w.b = append(w.b, 0)
 	}
 }

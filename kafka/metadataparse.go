@@ -39,6 +39,7 @@ type metadataAsked struct {
 	all        bool // every topic
 	byID       bool // one is asked for by its id: those with a name alone are passed over, as in Kafka
 	mayCreate  bool
+	offsets    bool                           // node.OffsetsTopic is named
 	operations struct{ cluster, topics bool } // that the client asks for
 }
 
@@ -62,6 +63,7 @@ func parseMetadata(version int16, body []byte) (metadataAsked, bool) {
 	for i := range a.count {
 		perf.GiveWayAt(i)
 		t := readAskedTopic(&r, version)
+		a.offsets = a.offsets || string(t.name) == node.OffsetsTopic
 		a.byID = a.byID || version >= 12 && !t.id.IsZero()
 	}
 	if version >= 4 {

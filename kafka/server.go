@@ -44,6 +44,8 @@ type Server struct {
 	refusedLogged atomic.Int64 // second in which a refusal was logged last
 	damage        damageLog
 	slow          slowLog
+
+	refusalMinute atomic.Int64 // of the last logRefusedTopic
 }
 
 // New returns a server for o.Loops event loops.

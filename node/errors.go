@@ -8,5 +8,6 @@ var (
 	ErrUnknownTopicID   = errors.New("no topic has that id")
 	ErrUnknownPartition = errors.New("the topic has no such partition")
 	ErrNotLeader        = errors.New("this broker does not lead the partition")
+	ErrInternalTopic    = errors.New(OffsetsTopic + " is read-only: offsets are committed through a consumer group")
 	ErrUnderMinISR      = errors.New("the partition has fewer in-sync replicas than min.insync.replicas: bring a replica back, or lower the setting")
 )

@@ -11,13 +11,31 @@ import (
 // ReservedTopic is a name that nobody can have: Kafka's tools take it for the log of the cluster state.
 const ReservedTopic = "__cluster_metadata"
 
+// OffsetsTopic is where Kafka keeps committed offsets. Here they are part of the cluster state, and the topic is an empty,
+// read-only stand-in that is created when a client first asks for it.
+const OffsetsTopic = "__consumer_offsets"
+
 // NewTopic returns a topic to create, with a fresh id and this broker's default partitions and replication factor.
 func (n *Node) NewTopic(name string) cluster.NewTopic {
+	if name == OffsetsTopic {
+		return cluster.NewTopic{Name: name, ID: newTopicID(), Partitions: 1, ReplicationFactor: int16(min(3, n.placeable())),
+			Configs: map[string]string{"cleanup.policy": "compact"}}
+	}
 	factor := n.Config.DefaultReplicationFactor
 	if n.Clustered() && !n.Config.ReplicationFactorSet {
 		factor = int16(min(3, len(n.Raft.Members())))
 	}
 	return cluster.NewTopic{Name: name, ID: newTopicID(), Partitions: n.Config.NumPartitions, ReplicationFactor: factor}
+}
+
+// placeable counts the brokers that take new partitions.
+func (n *Node) placeable() (count int) {
+	for _, b := range n.Image().Brokers() {
+		if !b.Cordoned {
+			count++
+		}
+	}
+	return count
 }
 
 // newTopicID returns a random id. Ids whose text begins with a dash are passed over, as in Kafka, since
@@ -37,13 +55,25 @@ func newTopicID() model.TopicID {
 func (n *Node) CreateTopics(ctx context.Context, command cluster.CreateTopics, validateOnly bool) ([]cluster.CreateTopicResult, error) {
 	cordoned := n.cordoned()
 	if !validateOnly && !cordoned {
-		return n.Controller.CreateTopics(ctx, command)
+		results, err := n.Controller.CreateTopics(ctx, command)
+		return n.explainShortage(command, results), err
 	}
 	results := n.Image().CheckCreateTopics(command)
 	for i := range results {
 		refuseCordoned(&results[i].Outcome, cordoned)
 	}
-	return results, nil
+	return n.explainShortage(command, results), nil
+}
+
+// explainShortage names default.replication.factor in the refusals that it causes.
+func (n *Node) explainShortage(command cluster.CreateTopics, results []cluster.CreateTopicResult) []cluster.CreateTopicResult {
+	reason := n.Config.ReplicaShortage(len(n.Image().Brokers()))
+	for i, result := range results {
+		if reason != "" && result.Code == cluster.ErrInvalidReplicationFactor && command.Topics[i].ReplicationFactor == n.Config.DefaultReplicationFactor {
+			results[i].Message = reason
+		}
+	}
+	return results
 }
 
 // CreatePartitions is CreateTopics for more partitions of existing topics.

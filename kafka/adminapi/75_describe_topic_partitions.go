@@ -83,7 +83,7 @@ func (d *partitionDescriber) topic(name string) bool {
 		d.resp.Topics = append(d.resp.Topics, out)
 		return true
 	}
-	out.TopicID = t.ID
+	out.TopicID, out.IsInternal = t.ID, name == node.OffsetsTopic
 	from := 0
 	if name == d.first {
 		from = min(d.firstPartition, len(t.Partitions))

@@ -89,6 +89,8 @@ func Of(err error) int16 {
 		return UnknownTopicOrPartition
 	case node.ErrUnknownTopicID:
 		return UnknownTopicID
+	case node.ErrInternalTopic:
+		return InvalidTopic
 	case node.ErrNotLeader:
 		return NotLeaderOrFollower
 	}
