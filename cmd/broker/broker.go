@@ -10,6 +10,7 @@ import (
 	"math"
 	"os/exec"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"millrace/cmd/admin"
@@ -94,6 +95,8 @@ func (b *Broker) open(ctx context.Context) error {
 	if err := b.applyMembership(); err != nil {
 		return err
 	}
+	b.config = b.config.OnHost(hostName)
+	b.logNotices(b.config)
 	if err := checkListeners(b.config, b.log); err != nil {
 		return err
 	}
@@ -131,6 +134,7 @@ func (b *Broker) open(ctx context.Context) error {
 			return err
 		}
 	}
+	b.warnOfReplicaShortage()
 	b.ready.Store(true)
 	return nil
 }
@@ -272,9 +276,16 @@ func (b *Broker) openAdmin() error {
 	if b.config.AdminListen == "" {
 		return nil
 	}
+	o := admin.Options{Listen: b.config.AdminListen, Token: b.config.AdminToken, Write: b.config.AdminWrite, Healthy: b.Healthy, Ready: b.Ready, Impaired: b.Impaired,
+		Version: b.program.Version, Logger: logs.For(b.log, "admin")}
 	var err error
-	b.admin, err = admin.Start(admin.Options{Listen: b.config.AdminListen, Token: b.config.AdminToken, Write: b.config.AdminWrite, Healthy: b.Healthy, Ready: b.Ready, Impaired: b.Impaired,
-		Version: b.program.Version, Logger: logs.For(b.log, "admin")})
+	b.admin, err = admin.Start(o)
+	if errors.Is(err, syscall.EADDRINUSE) && b.config.KRaft && !b.config.AdminListenSet {
+		// Kafka's files for several nodes on one host cannot know of this port.
+		b.log.Warn("the default admin port is in use, so a free one is taken; millrace.admin.listen sets it", "address", o.Listen)
+		o.Listen = "127.0.0.1:0"
+		b.admin, err = admin.Start(o)
+	}
 	return err
 }
 

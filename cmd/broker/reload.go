@@ -19,6 +19,7 @@ func (b *Broker) Reread(again *config.Broker) error {
 		return err
 	}
 	b.node.Reread(now)
+	b.logNotices(again)
 	b.log.Info("settings read again")
 	if len(waiting) > 0 {
 		b.log.Warn("settings that changed wait for the next start", "settings", strings.Join(waiting, ","))

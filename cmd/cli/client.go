@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"millrace/cmd/escape"
+	"millrace/node"
 )
 
 const clientID = "millrace-cli"
@@ -138,10 +139,12 @@ func explain(topic string, err error) error {
 		hint = fmt.Sprintf("there is no such topic or partition; see `millrace topic list`, or make it with `millrace topic create %s`", topic)
 	case errors.Is(err, kerr.TopicAlreadyExists):
 		hint = fmt.Sprintf("it is there already; `millrace topic describe %s` shows it, and --if-not-exists makes this no error", topic)
+	case errors.Is(err, kerr.InvalidTopicException) && topic == node.OffsetsTopic:
+		hint = "it is read-only; `millrace group reset-offsets` changes offsets"
 	case errors.Is(err, kerr.InvalidTopicException):
 		hint = "a name has 1 to 249 of the characters a-z A-Z 0-9 . _ - and is neither . nor .."
 	case errors.Is(err, kerr.InvalidReplicationFactor):
-		hint = "there must be as many brokers that take new partitions; leave --replication-factor out to take the broker's default"
+		hint = "each replica needs a broker that takes new partitions; a topic gets the broker's default.replication.factor unless it is created with `millrace topic create --replication-factor N`"
 	case errors.Is(err, kerr.InvalidPartitions):
 		hint = "the number of partitions must be at least 1, and can only grow"
 	case errors.Is(err, kerr.InvalidConfig):

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -39,7 +40,7 @@ or --set, a node's settings are checked before its first start.`,
 			if err != nil {
 				return err
 			}
-			findings := append(doctor.Check(doctor.System(loaded.DataDirs)), doctor.Peers(cmd.Context(), loaded, configured)...)
+			findings := slices.Concat(doctor.Check(doctor.System(loaded.DataDirs)), doctor.Settings(loaded), doctor.Peers(cmd.Context(), loaded, configured))
 			if err := a.printFindings(findings, asJSON); err != nil {
 				return err
 			}

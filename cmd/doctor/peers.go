@@ -32,14 +32,15 @@ type visit struct {
 }
 
 // Peers checks the nodes that the settings list or the data directories remember, and the members that those name.
-// configured says that the settings are this node's own, so that they are checked too. It finds nothing for a single broker.
+// configured says that the settings are this node's own, so that they are checked too. For a single broker it checks only
+// the default replication factor.
 func Peers(ctx context.Context, settings *config.Broker, configured bool) []Finding {
 	clusterID, addresses, err := membership.Remembered(settings.DataDirs)
 	if err != nil {
 		return []Finding{{Check: "cluster membership", Level: Serious, Found: "unreadable", Says: err.Error()}}
 	}
 	if addresses = append(addresses, settings.Cluster.Addresses...); len(addresses) == 0 {
-		return nil
+		return replicaShortage(settings, 1)
 	}
 	secret, err := peer.ReadSecret(settings.Cluster.SecretFile)
 	if err != nil {
@@ -57,7 +58,7 @@ func Peers(ctx context.Context, settings *config.Broker, configured bool) []Find
 		s := setupOf(settings, config.NewResolver(settings, nil, nil), len(visits))
 		own = &s
 	}
-	return judgePeers(visits, clusterID, own)
+	return append(judgePeers(visits, clusterID, own), replicaShortage(settings, len(visits))...)
 }
 
 // visitAll adds a visit to each address that has had none.

@@ -1,0 +1,24 @@
+package broker
+
+import (
+	"strings"
+
+	"millrace/meta/config"
+)
+
+// logNotices reports the settings that are not used as they were written.
+func (b *Broker) logNotices(settings *config.Broker) {
+	for _, n := range settings.Notices {
+		b.log.Warn("setting is not used as written", "setting", n.Name, "origin", n.Origin, "reason", n.Text)
+	}
+	if names := settings.Inactive(); len(names) > 0 {
+		b.log.Info("settings have no meaning here; docs/inactive-settings.md says why", "settings", strings.Join(names, ","))
+	}
+}
+
+// warnOfReplicaShortage counts members rather than brokers, because the founders of a cluster register one by one.
+func (b *Broker) warnOfReplicaShortage() {
+	if reason := b.config.ReplicaShortage(max(1, len(b.meta.Members()), len(b.config.Cluster.Addresses))); reason != "" {
+		b.log.Warn("topics cannot be created with the default replication factor", "reason", reason)
+	}
+}

@@ -1,0 +1,31 @@
+package doctor
+
+import (
+	"fmt"
+
+	"millrace/meta/config"
+	"millrace/node/datadir"
+)
+
+// Settings reports data directories that belong to Kafka, and settings that are not used as they were written.
+func Settings(settings *config.Broker) (findings []Finding) {
+	for _, dir := range settings.DataDirs {
+		if err := datadir.CheckNotKafka(dir); err != nil {
+			findings = append(findings, Finding{Check: "log.dirs", Level: Serious, Found: "Kafka's data", Says: err.Error()})
+		}
+	}
+	for _, n := range settings.Notices {
+		findings = append(findings, Finding{Check: "setting " + n.Name, Level: Warning, Found: n.Origin, Says: n.Text})
+	}
+	return findings
+}
+
+// replicaShortage reports a default replication factor that so many brokers cannot meet.
+func replicaShortage(settings *config.Broker, brokers int) []Finding {
+	remedy := settings.ReplicaShortage(brokers)
+	if remedy == "" {
+		return nil
+	}
+	return []Finding{{Check: "default.replication.factor", Level: Warning, Found: fmt.Sprint(settings.DefaultReplicationFactor),
+		Says: "topics cannot be created automatically or with the default replication factor", Repair: remedy}}
+}
