@@ -4,12 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
 	"millrace/meta/config"
+	"millrace/perf/textfile"
 )
+
+const fileBytesMax = 16 << 20
 
 // Flags are what the command line says. Empty fields were not given.
 type Flags struct {
@@ -40,7 +42,7 @@ func Merge(flags Flags, environ []string) (config.Settings, error) {
 	var faults []error
 	merged := config.Settings{}
 	if flags.ConfigFile != "" {
-		text, err := os.ReadFile(flags.ConfigFile)
+		text, err := textfile.Read(flags.ConfigFile, fileBytesMax)
 		if err != nil {
 			return nil, fmt.Errorf("settings file: %w", err)
 		}

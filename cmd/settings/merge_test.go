@@ -77,7 +77,7 @@ func TestMergeFaults(t *testing.T) {
 	f(Flags{Listen: "h:1", Set: []string{"listeners=x"}}, nil, "listeners is given twice, by --listen and by --set")
 	f(Flags{ConfigFile: "/does/not/exist"}, nil, "settings file", "/does/not/exist")
 	f(Flags{ConfigFile: write(t, "a=1\n\na=2\n=3\nb=\\u12\n")}, nil, "line 5")
-	f(Flags{ConfigFile: write(t, "\xff\xfea\x00")}, nil, "not UTF-8")
+	f(Flags{ConfigFile: write(t, "a\x00")}, nil, "not UTF-8")
 }
 
 func TestProperties(t *testing.T) {

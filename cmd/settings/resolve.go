@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"millrace/meta/config"
+	"millrace/perf/textfile"
 )
 
 const providers = "config.providers"
@@ -65,10 +65,10 @@ func provide(class, path, key string, environ []string) (string, error) {
 		}
 		return "", errors.New("the variable is not set")
 	case "DirectoryConfigProvider":
-		text, err := os.ReadFile(filepath.Join(path, key))
+		text, err := textfile.Read(filepath.Join(path, key), fileBytesMax)
 		return string(text), err
 	case "FileConfigProvider":
-		text, err := os.ReadFile(path)
+		text, err := textfile.Read(path, fileBytesMax)
 		if err != nil {
 			return "", err
 		}
