@@ -80,6 +80,7 @@ func (sh *Shard) commitReplaced(old []*segment, s *segment) error {
 	}
 	sh.mu.Lock()
 	sh.list.Store(sh.list.Load().replace(old, s))
+	sh.invalidateCaches()
 	sh.mu.Unlock()
 	for _, o := range old {
 		o.removed.Store(true) // no flush brings its index entries back

@@ -116,6 +116,7 @@ func (d *deliverer) publish(c *chunk) {
 			}
 		}
 	}
+	sh.cacheForFollowers(c)
 	if sh.publishParts(d, c) {
 		d.advanced(sh)
 	}
@@ -181,6 +182,7 @@ func (d *deliverer) fail(c *chunk, from int, err error) {
 	c.entries = c.entries[:from]
 	sh.next = min(sh.next, refused[0].at) // an earlier chunk may have failed already
 	sh.states.undo(sh.next)
+	sh.invalidateCaches()
 	sh.epochStart.Store(min(sh.epochStart.Load(), sh.next))
 	if from == 0 {
 		sh.finishLocked(c)

@@ -172,6 +172,7 @@ func (sh *Shard) markDeleted() bool {
 	}
 	sh.mu.Lock()
 	sh.deleted.Store(true)
+	sh.invalidateCaches()
 	sh.mu.Unlock()
 	sh.leave()
 	if sh.dirMade.Load() {

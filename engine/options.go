@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"millrace/diskio"
+	"millrace/engine/tailcache"
 	"millrace/engine/topicconfig"
 	"millrace/perf"
 )
@@ -45,6 +46,7 @@ type Options struct {
 	// IndexFS is the file system of the index store; nil means the operating system's.
 	IndexFS vfs.FS
 	Pool    *perf.Pool
+	Cache   *tailcache.Cache // shared by all stores; nil: nothing is cached
 	Logger  *slog.Logger
 	// Watch, if set, gets a function that tells what the index store waits for, since Open itself may wait for space.
 	Watch func(waiting func() error)
@@ -118,6 +120,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.IndexFS == nil {
 		o.IndexFS = vfs.Default
+	}
+	if o.Cache == nil {
+		o.Cache = tailcache.New(0)
 	}
 	if o.Pool == nil {
 		o.Pool = perf.NewPool(64 << 20)

@@ -62,6 +62,7 @@ func (sh *Shard) clearLog(start int64) {
 	sh.logEnd.Store(start)
 	sh.highWatermark.Store(start)
 	sh.logStart.Store(start)
+	sh.invalidateCaches()
 	sh.epochStart.Store(start)
 	if sh.replicatedEnd != Unreplicated {
 		sh.replicatedEnd = 0

@@ -156,6 +156,8 @@ func (sh *Shard) deleteSegments(n int, start int64) error {
 	}
 	sh.mu.Lock()
 	sh.logStart.Store(max(start, sh.logStart.Load()))
+	sh.consumerCache.DropBelow(start)
+	sh.followerCache.DropBelow(start)
 	sh.states.trim(start)
 	// The writer may have added a segment since.
 	sh.list.Store(&segmentList{append([]*segment(nil), sh.list.Load().segments[n:]...)})

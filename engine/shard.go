@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"millrace/engine/model"
+	"millrace/engine/tailcache"
 )
 
 // State is what a shard says of its log at one moment: LogStart <= LastStable <= HighWatermark <= LogEnd.
@@ -44,6 +45,8 @@ type Shard struct {
 	watchers      atomic.Uint64 // a bit for each loop
 	list          atomic.Pointer[segmentList]
 	cursors       cursorCache
+	consumerCache tailcache.Log
+	followerCache tailcache.Log
 	flushWaits    atomic.Bool  // its flush.ms runs
 	fileStale     atomic.Bool  // shard.json is to be written again
 	occupied      atomic.Int32 // SubmitLong calls under way
@@ -200,6 +203,7 @@ func (sh *Shard) setQuarantine(err error) {
 	if sh.quarantine.Swap(&quarantine{fmt.Errorf("shard %s is quarantined: %w: %v", sh.id, ErrStorage, err)}) == nil {
 		sh.store.metrics.QuarantinedShards.Add(1)
 	}
+	sh.invalidateCaches()
 	sh.store.witness.lose(sh.id)
 	sh.store.witness.saveIfOpen()
 	if sh.topicName == "" {
@@ -215,6 +219,8 @@ func newShard(s *Store, id model.ShardID) *Shard {
 	sh := &Shard{id: id, identity: id.Identity(), store: s, dir: filepath.Join(s.opts.Dir, id.String()),
 		config: new(atomic.Pointer[ShardConfig])}
 	sh.writer = s.writers[sh.identity%uint32(len(s.writers))]
+	sh.consumerCache.Init(s.opts.Cache)
+	sh.followerCache.Init(s.opts.Cache)
 	sh.idle = sync.NewCond(&sh.mu)
 	sh.resetStates()
 	sh.leaderEpoch.Store(-1)

@@ -123,6 +123,7 @@ func (sh *Shard) truncateTo(offset int64) error {
 	sh.logEnd.Store(cut)
 	sh.active.previous = nil
 	sh.list.Store(&segmentList{append(append([]*segment(nil), kept...), sh.active)})
+	sh.invalidateCaches()
 	sh.mu.Unlock()
 	sh.cursors.forget(s)
 	err = sh.commitCut(c.batch, cut, gone)

@@ -6,6 +6,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/engine/tailcache"
 	"millrace/kafka/errcode"
 	"millrace/kafka/fetchsession"
 	"millrace/kafka/purgatory"
@@ -18,7 +19,7 @@ import (
 
 // Fetch, key 1, versions 4 to 18 (KIP-227 incremental sessions from v7, KIP-320 epochs from v9, KIP-516
 // topic ids from v13, KIP-392 followers from v11, KIP-951 leader hints from v16).
-// A request is walked in place, planned against what is published and resident, and
+// A request is walked in place, planned against what is cached or resident, and
 // encoded on the loop. It leaves the loop for a worker when bytes must first come from the disk, when a
 // codec is asked for, or when the reply is large; it becomes a long poll when there is too little to send.
 
@@ -45,7 +46,9 @@ type fetchRequest struct {
 
 	slots    []fetchSlot
 	names    []byte
-	deadline int64 // of the long poll, 0: not set yet
+	cached   []tailcache.Batch // leased for the slots
+	uncached bool              // the cache is bypassed
+	deadline int64             // of the long poll, 0: not set yet
 	wait     purgatory.Wait[*engine.Shard]
 	connPrev *fetchRequest
 	connNext *fetchRequest
@@ -67,18 +70,21 @@ type fetchSlot struct {
 	leaderEpoch      int32
 	lastFetchedEpoch int32
 
-	found         node.Partition
-	atLeader      bool  // this broker led it at some attempt
-	early         bool  // the offset is above this follower's log end: refused only once the wait is over
-	readReplica   int32 // where the client is to read instead, -1: here
-	code          int16
-	state         engine.State
-	upTo          int64 // bound of what may be served, exclusive
-	span          engine.Span
-	spanBytes     int
-	divergesEpoch int32 // with divergesAt: where the client's log differs, -1: it does not
-	divergesAt    int64
-	recordBytes   int // sent
+	found                node.Partition
+	atLeader             bool  // this broker led it at some attempt
+	early                bool  // the offset is above this follower's log end: refused only once the wait is over
+	readReplica          int32 // where the client is to read instead, -1: here
+	code                 int16
+	state                engine.State
+	upTo                 int64 // bound of what may be served, exclusive
+	cache                tailcache.View
+	cachedFrom, cachedTo int   // in fetchRequest.cached
+	spanOffset           int64 // where the cached batches end and the span takes over
+	span                 engine.Span
+	spanBytes            int
+	divergesEpoch        int32 // with divergesAt: where the client's log differs, -1: it does not
+	divergesAt           int64
+	recordBytes          int // sent
 }
 
 // fetch starts a Fetch request.
@@ -142,6 +148,7 @@ func (l *loop) attempt(f *fetchRequest) {
 		f.encode(&l.encoder)
 		l.sendFetch(f, f.reply)
 	default:
+		f.uncached = f.uncached || len(f.cached) > pollBatchesMax
 		f.releaseSpans()
 		l.poll(f)
 	}
@@ -187,7 +194,11 @@ func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 		s.code = errcode.Of(err)
 		return
 	}
+	if s.cache = (tailcache.View{}); !f.uncached && f.e.version >= cachedFetchVersion {
+		s.cache = s.found.Shard.ConsumerCache().View()
+	}
 	s.state, err = s.found.State(max(s.leaderEpoch, -1))
+	s.cache.Form = cacheForm(s.found.Config, s.state.LeaderEpoch)
 	s.upTo = s.state.HighWatermark
 	if f.readCommitted {
 		s.upTo = s.state.LastStable
@@ -231,27 +242,37 @@ func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 			continue // as if the reply were full: the next fetch gets it
 		}
 		limit := max(min(s.maxBytes, left), 1)
+		cached, full := f.planCached(s, limit, left == f.maxBytes)
+		total, left, limit = total+cached, left-cached, limit-cached
+		if full {
+			total += limit // or a min_bytes close to the limit would never be reached
+		}
+		if full || s.spanOffset >= s.upTo {
+			continue
+		}
 		err := f.read(s, limit, block)
 		if errors.Is(err, engine.ErrNeedsLoad) {
 			f.releaseSpans()
 			return 0, true
 		}
 		if err != nil {
-			s.code = f.loop.server.readFailed(f.place(s), err)
+			if cached == 0 {
+				s.code = f.loop.server.readFailed(f.place(s), err)
+			}
 			continue
 		}
 		s.spanBytes = len(s.span.Bytes())
 		total += min(s.spanBytes, limit)
 		left -= s.spanBytes
 	}
-	return total, false
+	return min(total, max(f.maxBytes, 1)), false
 }
 
 func (f *fetchRequest) read(s *fetchSlot, limit int, block bool) error {
 	if block {
-		return s.found.Shard.ReadLoaded(&s.span, s.offset, s.upTo, limit)
+		return s.found.Shard.ReadLoaded(&s.span, s.spanOffset, s.upTo, limit)
 	}
-	if err := s.found.Shard.Read(&s.span, s.offset, s.upTo, limit); err != nil {
+	if err := s.found.Shard.Read(&s.span, s.spanOffset, s.upTo, limit); err != nil {
 		return err
 	}
 	if !s.span.Resident() {
@@ -273,9 +294,12 @@ func (f *fetchRequest) compresses() bool {
 	return false
 }
 
+// releaseSpans ends the leases of plan.
 func (f *fetchRequest) releaseSpans() {
+	f.cached = tailcache.Release(f.cached)
 	for i := range f.slots {
-		if s := &f.slots[i]; s.spanBytes > 0 {
+		s := &f.slots[i]
+		if s.cachedFrom, s.cachedTo = 0, 0; s.spanBytes > 0 {
 			s.span.Release()
 			s.spanBytes = 0
 		}
@@ -346,16 +370,21 @@ func (l *loop) freeFetch(f *fetchRequest) {
 	f.releaseSpans()
 	for i := range f.slots {
 		s := &f.slots[i]
-		s.known, s.found = nil, node.Partition{}
+		s.known, s.found, s.cache = nil, node.Partition{}, tailcache.View{}
 	}
-	*f = fetchRequest{loop: l, slots: f.slots[:0], names: f.names[:0], wait: f.wait}
+	*f = fetchRequest{loop: l, slots: f.slots[:0], names: f.names[:0], cached: f.cached, wait: f.wait}
 	if l.keeps(len(l.freeFetches), f.holds()) {
 		l.freeFetches = append(l.freeFetches, f)
 	}
 }
 
-// fetchSlotBytes is about what a slot takes.
-const fetchSlotBytes = 512
+// fetchSlotBytes is about what a slot takes, cachedBatchBytes a lease on a cached batch.
+const (
+	fetchSlotBytes   = 576
+	cachedBatchBytes = 48
+)
 
 // holds returns about the bytes that a free request keeps.
-func (f *fetchRequest) holds() int { return cap(f.slots)*fetchSlotBytes + cap(f.names) }
+func (f *fetchRequest) holds() int {
+	return cap(f.slots)*fetchSlotBytes + cap(f.cached)*cachedBatchBytes + cap(f.names)
+}

@@ -4,50 +4,10 @@ import (
 	"encoding/binary"
 
 	"millrace/engine"
-	"millrace/engine/model"
 	"millrace/kafka/errcode"
-	"millrace/kafka/recordbatch"
 	"millrace/kafka/wire"
-	"millrace/meta/config"
 	"millrace/perf"
 )
-
-// fetchEncoder writes the records of one partition at a time. A loop has one, and each worker that encodes
-// takes one.
-type fetchEncoder struct {
-	pool   *perf.Pool
-	in     recordbatch.Input
-	result recordbatch.Result
-	dst    []byte
-
-	compressor *recordbatch.Compressor // of the codec and level last used, on workers only
-	codec      model.Codec             // of the partition at hand
-	level      int                     // that compressor was made with
-}
-
-func (c *fetchEncoder) init(pool *perf.Pool) { c.pool = pool }
-
-// RunGuarded encodes; it reads mapped bytes.
-func (c *fetchEncoder) RunGuarded() (err error) {
-	if c.codec != model.CodecNone {
-		c.dst, err = c.compressor.AppendBatches(c.dst, &c.in, &c.result)
-		return err
-	}
-	c.dst, err = recordbatch.AppendBatches(c.dst, &c.in, &c.result)
-	return err
-}
-
-// useCodec prepares for a topic's codec.
-func (c *fetchEncoder) useCodec(topic *config.Topic) (err error) {
-	codec, level := codecOf(topic)
-	c.codec = codec
-	if codec == model.CodecNone || (c.compressor != nil && c.compressor.Codec() == codec && c.level == level) {
-		return nil
-	}
-	c.level = level
-	c.compressor, err = recordbatch.NewCompressor(codec, level)
-	return err
-}
 
 // replyOverhead is what a reply takes beside its partitions, partitionOverhead what each takes beside its
 // records and the topic's name.
@@ -59,16 +19,9 @@ const (
 // encode makes f.reply and releases the spans.
 func (f *fetchRequest) encode(c *fetchEncoder) {
 	size := replyOverhead + len(f.names) + len(f.slots)*partitionOverhead
-	left := f.maxBytes
-	for i := range f.slots {
-		s := &f.slots[i]
-		if s.spanBytes > 0 {
-			size += min(s.spanBytes, max(s.maxBytes, 0), left)
-			left = max(left-s.spanBytes, 0)
-		}
-	}
-	f.reply = c.pool.Get(size)
-	w := replyWriter{b: f.reply.B, flexible: f.e.flexible()}
+	spare := f.smallBytes()
+	f.reply = c.pool.Get(size + spare)
+	w := replyWriter{b: f.reply.B, flexible: f.e.flexible(), splices: f.reply.Splices, spare: spare}
 	f.beginReply(&w)
 	f.hints = f.loop.server.leaderHints(f.e, fetchHintVersion)
 	topics := w.openCount(len(f.slots))
@@ -77,14 +30,29 @@ func (f *fetchRequest) encode(c *fetchEncoder) {
 	}
 	w.closeCount(topics)
 	w.b = f.hints.appendEndpoints(w.b, f.e)
-	wire.EndReply(w.b)
-	f.reply.B = w.b
+	f.reply.B, f.reply.Splices = w.b, w.splices
+	binary.BigEndian.PutUint32(w.b, uint32(f.reply.Len()-4))
 	if f.session != nil && !f.full {
 		f.session.Lock()
 		f.session.Rotate()
 		f.session.Unlock()
 	}
 	f.releaseSpans()
+}
+
+// smallBytes returns the room to reserve in the reply's own buffer for records that are not worth a splice.
+func (f *fetchRequest) smallBytes() (bytes int) {
+	for i := range f.slots {
+		if size := f.slots[i].spanBytes; size < spliceBytesMin {
+			bytes += size
+		}
+	}
+	for i := range f.cached {
+		if size := f.cached[i].Len(); size < spliceBytesMin {
+			bytes += size
+		}
+	}
+	return min(bytes, f.maxBytes, copyBytesMax)
 }
 
 func (f *fetchRequest) beginReply(w *replyWriter) {
@@ -158,22 +126,10 @@ func (f *fetchRequest) news(s *fetchSlot) bool {
 
 // encodePartition writes one partition with what records the limits leave.
 func (f *fetchRequest) encodePartition(c *fetchEncoder, w *replyWriter, s *fetchSlot) {
-	start := len(w.b)
+	f.collectRecords(c, s)
 	f.encodePartitionHead(w, s)
-	records := w.openLength(s.spanBytes)
-	if s.spanBytes > 0 {
-		if err := f.encodeRecords(c, w, s); err != nil {
-			place := f.place(s)
-			place.segment, place.position = s.span.PlaceOf(c.result.Consumed)
-			s.code = f.loop.server.readFailed(place, err)
-			s.spanBytes = 0
-			s.span.Release()
-			w.b = w.b[:start]
-			f.encodePartitionHead(w, s)
-			records = w.openLength(0)
-		}
-	}
-	s.recordBytes = w.closeLength(records)
+	w.appendRecords(c.pool, c.pieces, s.recordBytes)
+	c.pieces = c.pieces[:0]
 	if f.hints.wanted(s.code) {
 		w.b = f.hints.appendLeader(w.b, fetchHintTag, f.topicOf(s), s.partition)
 		return
@@ -210,89 +166,6 @@ func (f *fetchRequest) encodePartitionHead(w *replyWriter, s *fetchSlot) {
 	if version >= 11 {
 		w.b = wire.AppendInt32(w.b, s.readReplica)
 	}
-}
-
-// encodeRecords writes the records of a partition. Only the first records of the whole reply may exceed the
-// limits (KIP-74).
-func (f *fetchRequest) encodeRecords(c *fetchEncoder, w *replyWriter, s *fetchSlot) error {
-	in := &c.in
-	in.Span, in.AtBlock, in.Header = s.span.Bytes(), s.span.AtBlock, s.span.Header
-	in.Identity, in.From, in.UpTo = s.found.Shard.Identity(), s.offset, s.upTo
-	in.MaxBytes = max(min(s.maxBytes, f.maxBytes-f.bytes), 0)
-	in.AtLeastOne = f.bytes == 0
-	before := len(w.b)
-	if err := c.useCodec(s.found.Config); err != nil {
-		return err
-	}
-	c.dst = w.b
-	err := engine.Guard(c)
-	in.Span = nil
-	if err != nil {
-		c.dst = nil
-		return err
-	}
-	w.b, c.dst = c.dst, nil
-	f.bytes += len(w.b) - before
-	f.records += c.result.Records
-	return nil
-}
-
-// replyWriter appends to a reply whose counts and lengths are known only afterwards.
-type replyWriter struct {
-	b        []byte
-	flexible bool
-}
-
-// count is the place of a number that is filled in later.
-type count struct{ at, reserved, n int }
-
-// openCount reserves the place of an array length that will hardly be longer than one for expected elements.
-func (w *replyWriter) openCount(expected int) count {
-	return w.open(expected)
-}
-
-// openLength reserves the place of the length of nullable bytes.
-func (w *replyWriter) openLength(expected int) count { return w.open(expected) }
-
-func (w *replyWriter) open(expected int) count {
-	c := count{at: len(w.b), reserved: 4}
-	if w.flexible {
-		c.reserved = uvarintSize(uint64(expected) + 1)
-	}
-	w.b = append(w.b, "\x00\x00\x00\x00\x00"[:c.reserved]...)
-	return c
-}
-
-// closeCount fills in c.n; where it takes another number of bytes than was reserved, what follows moves.
-func (w *replyWriter) closeCount(c count) {
-	if !w.flexible {
-		binary.BigEndian.PutUint32(w.b[c.at:], uint32(c.n))
-		return
-	}
-	if need := uvarintSize(uint64(c.n) + 1); need != c.reserved {
-		body := w.b[c.at+c.reserved:]
-		if need > c.reserved {
-			w.b = append(w.b, "\x00\x00\x00\x00"[:need-c.reserved]...)
-		}
-		copy(w.b[c.at+need:], body)
-		w.b = w.b[:c.at+need+len(body)]
-	}
-	binary.PutUvarint(w.b[c.at:], uint64(c.n)+1)
-}
-
-// closeLength fills in the number of bytes since openLength and returns it.
-func (w *replyWriter) closeLength(c count) int {
-	c.n = len(w.b) - c.at - c.reserved
-	w.closeCount(c)
-	return c.n
-}
-
-func uvarintSize(v uint64) int {
-	n := 1
-	for ; v >= 0x80; v >>= 7 {
-		n++
-	}
-	return n
 }
 
 // putThrottle puts the time to wait into a reply to Fetch, behind length, correlation and the tags of the header.

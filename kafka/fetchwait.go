@@ -167,7 +167,7 @@ func (f *fetchRequest) encoders(total int) work.Class {
 	switch {
 	case f.compresses():
 		return work.Busy
-	case total > loopReplyMax:
+	case total-f.splicedBytes() > loopReplyMax:
 		return work.Replies
 	}
 	return work.Ordinary

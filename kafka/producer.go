@@ -188,6 +188,7 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 	err := c.open(p)
 	if err == nil {
 		c.decoder.Header(&a.Header)
+		view := shard.ConsumerCache().View()
 		if c.loop != nil {
 			err = shard.Submit(a, c.decoder)
 			c.loop.net.Yield()
@@ -196,6 +197,8 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 		}
 		if err != nil {
 			err = c.listBadRecords(p, s, err)
+		} else {
+			c.cacheProduced(view, to, records, a)
 		}
 	}
 	stored := int64(0)

@@ -16,6 +16,7 @@ import (
 	"millrace/cmd/admin"
 	"millrace/cmd/logs"
 	"millrace/engine"
+	"millrace/engine/tailcache"
 	"millrace/kafka"
 	"millrace/kafka/group"
 	"millrace/meta"
@@ -51,6 +52,7 @@ type Broker struct {
 
 	admin   *admin.Server
 	pool    *perf.Pool
+	cache   *tailcache.Cache
 	memory  *memoryTrimmer
 	dirs    datadir.Set
 	machine *cluster.Machine
@@ -82,7 +84,7 @@ type Program struct {
 // it runs in.
 func Open(ctx context.Context, settings *config.Broker, program Program, log *slog.Logger) (*Broker, error) {
 	b := &Broker{config: settings, program: program, log: log, pool: perf.NewPool(poolRetainBytes), machine: cluster.NewMachine(),
-		groups: group.NewStore()}
+		cache: tailcache.New(settings.CacheBytes), groups: group.NewStore()}
 	if err := b.open(ctx); err != nil {
 		stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 		defer cancel()
@@ -104,7 +106,7 @@ func (b *Broker) open(ctx context.Context) error {
 	if err := b.openAdmin(); err != nil {
 		return err
 	}
-	b.memory = newMemoryTrimmer(b.pool)
+	b.memory = newMemoryTrimmer(b.pool, b.cache)
 	go b.memory.run() // until Close
 	if err := b.dirs.Find(b.config, b.log); err != nil {
 		return err
@@ -147,6 +149,7 @@ func (b *Broker) openStores(ctx context.Context) error {
 		Watch: b.start.watch,
 	}
 	engineOptions := b.dirs.EngineOptions(b.config)
+	engineOptions.Cache = b.cache
 	engineOptions.Pool, engineOptions.Logger, engineOptions.Watch = b.pool, logs.For(b.log, "engine"), b.start.watch
 	engineOptions.CompactCommand = b.program.Compact
 	if b.simulate != nil {
@@ -166,7 +169,7 @@ func (b *Broker) openStores(ctx context.Context) error {
 		return err
 	}
 	if b.admin != nil {
-		return b.admin.Export(append(b.storeCollectors(), admin.Meta(b.meta, b.machine), admin.Pool(b.pool))...)
+		return b.admin.Export(append(b.storeCollectors(), admin.Meta(b.meta, b.machine), admin.Pool(b.pool), admin.Cache(b.cache))...)
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"runtime/metrics"
 	"time"
 
+	"millrace/engine/tailcache"
 	"millrace/perf"
 )
 
@@ -12,6 +13,7 @@ import (
 // the pool keeps its buffers, and the collector, which runs when enough was allocated, does not run.
 type memoryTrimmer struct {
 	pool      *perf.Pool
+	cache     *tailcache.Cache
 	samples   []metrics.Sample
 	cycles    uint64 // of the collector, when it was looked at last
 	collected bool   // once since it came to rest
@@ -27,8 +29,8 @@ const (
 	memorySlack = 32 << 20
 )
 
-func newMemoryTrimmer(pool *perf.Pool) *memoryTrimmer {
-	return &memoryTrimmer{pool: pool, end: make(chan struct{}), ended: make(chan struct{}), samples: []metrics.Sample{
+func newMemoryTrimmer(pool *perf.Pool, cache *tailcache.Cache) *memoryTrimmer {
+	return &memoryTrimmer{pool: pool, cache: cache, end: make(chan struct{}), ended: make(chan struct{}), samples: []metrics.Sample{
 		{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/objects:bytes"},
 		{Name: "/memory/classes/heap/unused:bytes"}, {Name: "/memory/classes/heap/free:bytes"}, {Name: "/gc/cycles/total:gc-cycles"}}}
 }
@@ -53,10 +55,11 @@ func (k *memoryTrimmer) close() {
 	<-k.ended
 }
 
-// look trims the pool and, where much of the heap is needless for the second time, has it collected: the runtime gives back
+// look trims cache and pool and, where much of the heap is needless for the second time, has it collected: the runtime gives back
 // what it has too much of after that, in pieces. debug.FreeOSMemory does it at once, and what runs beside it waits: 115 ms
 // for a gigabyte. What is live is known from the last collection: where that may have been amid the burst, there is one more.
 func (k *memoryTrimmer) look() {
+	k.cache.Sweep()
 	k.pool.Trim()
 	metrics.Read(k.samples)
 	value := func(i int) uint64 { return k.samples[i].Value.Uint64() }

@@ -5,13 +5,14 @@ import (
 	"testing"
 
 	"millrace/cmd/broker/brokertest"
+	"millrace/engine/tailcache"
 	"millrace/perf"
 )
 
 // TestMemoryOfABurstIsGivenBack: of what a burst leaves in the pool and as garbage nothing stays after three looks.
 func TestMemoryOfABurstIsGivenBack(t *testing.T) {
 	brokertest.Long(t)
-	k := newMemoryTrimmer(perf.NewPool(poolRetainBytes))
+	k := newMemoryTrimmer(perf.NewPool(poolRetainBytes), tailcache.New(0))
 	held := func() int64 {
 		var m runtime.MemStats
 		runtime.ReadMemStats(&m)

@@ -76,6 +76,7 @@ type Broker struct {
 	AdminToken             string // empty: the admin endpoint asks for none
 	AdminWrite             bool
 	ProduceDecodedBytesMax int64 // millrace.produce.decoded.bytes.max
+	CacheBytes             int64 // millrace.cache.bytes
 	OutboundBytesMax       int64 // millrace.net.outbound.bytes.max
 	SlowReader             time.Duration
 	MetaFsync              bool

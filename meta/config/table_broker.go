@@ -184,6 +184,8 @@ func brokerOwn() []*Definition {
 			Doc: "Whether the admin endpoint may change topics, their configs and records, and configs of brokers, and delete groups. Without it the admin endpoint only reads."},
 		limited("millrace.produce.decoded.bytes.max", Long, "67108864", 1<<20, math.MaxInt32,
 			"How large one produced batch may get when it is decompressed; a larger one is answered with MESSAGE_TOO_LARGE. It counts against queued.max.request.bytes while it is decoded."),
+		limited("millrace.cache.bytes", Long, "67108864", 0, 1<<36,
+			"Memory for the newest batches, from which consumers and followers that keep up are served. Only partitions with such readers use it, and a batch stays for 20 seconds at most. 0 turns the cache off."),
 		limited("millrace.net.outbound.bytes.max", Long, "4194304", 64<<10, math.MaxInt32,
 			"How many bytes of answers may wait in one connection before no more requests are read from it. One answer may pass it."),
 		limited("millrace.net.slow.reader.ms", Long, "60000", 100, math.MaxInt32,

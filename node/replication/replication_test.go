@@ -14,6 +14,7 @@ import (
 	"millrace/diskio"
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/engine/tailcache"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/netio/peer"
@@ -72,7 +73,7 @@ func newPair(t *testing.T) *pair {
 	for id := range int32(2) {
 		dir, listener := t.TempDir(), must(net.Listen("tcp", "127.0.0.1:0"))
 		fs := must(diskio.Open(dir, diskio.Options{}))
-		store := must(engine.Open(t.Context(), engine.Options{Dir: dir, FS: fs, Pool: perf.NewPool(16 << 20)}))
+		store := must(engine.Open(t.Context(), engine.Options{Dir: dir, FS: fs, Pool: perf.NewPool(16 << 20), Cache: tailcache.New(4 << 20)}))
 		registered := must(p.client.RegisterMember(t.Context(), cluster.RegisterMember{
 			RegisterBroker: cluster.RegisterBroker{ClusterID: "c", NodeID: id}, LevelMax: cluster.LevelMax}))
 		b := &testBroker{session: cluster.Session{NodeID: id, Epoch: registered.Epoch}, address: listener.Addr().String(), done: make(chan error, 1),

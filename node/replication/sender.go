@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/engine/tailcache"
 	"millrace/netio/peer"
 	"millrace/node/replica"
 )
@@ -17,6 +18,7 @@ const (
 	answerBytes = 1 << 20 // of records in one answer, and after which a frame is sent; one append may be larger
 	bulkBytes   = 8 << 20
 	copiedBytes = 32 << 10 // less is copied into the frame, which costs less than a sendfile of its own
+	vectorBytes = 4 << 10  // the same for a cached append and an element of writev
 )
 
 // sender builds the frames of one feed.
@@ -29,6 +31,7 @@ type sender struct {
 	size   int // of the records in the frame
 	leases []*lease
 	leased int
+	cached []tailcache.Batch // leased until the frame is sent
 }
 
 type lease struct {
@@ -97,7 +100,7 @@ func (s *sender) sendDue() error {
 	for _, at := range s.batch {
 		if job, ok := s.plan(at); ok && job.shard == nil {
 			s.add(job.answer)
-		} else if ok {
+		} else if ok && !s.addCached(&job) {
 			s.addRecords(at, &job)
 		}
 		if s.size >= answerBytes {
@@ -159,6 +162,29 @@ func (s *sender) throttlesOf(p *partition) (throttles [2]*throttle) {
 	return throttles
 }
 
+// addCached answers from memory, and reports whether it could.
+func (s *sender) addCached(job *read) bool {
+	cache, first := job.shard.FollowerCache(), len(s.cached)
+	view := cache.View()
+	if job.shard.State().LeaderEpoch != job.epoch { // a later truncation voids the view
+		return false
+	}
+	var run tailcache.Run
+	if s.cached, run = view.Read(s.cached, job.from, job.upTo, job.most); run.Bytes == 0 {
+		return false
+	}
+	cache.Cache().Followers.HitBytes.Add(int64(run.Bytes))
+	s.announce(job, run.Bytes)
+	for _, b := range s.cached[first:] {
+		if b.Len() < vectorBytes {
+			s.buf = append(s.buf, b.Bytes()...)
+		} else {
+			s.addPart(peer.Part{Bytes: b.Bytes()})
+		}
+	}
+	return true
+}
+
 func (s *sender) addRecords(at *seat, job *read) {
 	if s.leased == len(s.leases) {
 		s.leases = append(s.leases, new(lease))
@@ -175,7 +201,18 @@ func (s *sender) addRecords(at *seat, job *read) {
 		s.r.locked(func() { at.standing = slices.Contains(at.p.seats, at) })
 		return
 	}
-	job.bytes = l.Len()
+	cache := job.shard.FollowerCache()
+	cache.Cache().Followers.MissBytes.Add(int64(l.Len()))
+	if job.lane == liveLane {
+		cache.Want(l.Next())
+	}
+	s.announce(job, l.Len())
+	s.addLease(l)
+}
+
+// announce adds the answer that precedes so many bytes of records.
+func (s *sender) announce(job *read, bytes int) {
+	job.bytes = bytes
 	s.add(job.answer)
 	s.size += job.bytes
 	for _, t := range job.throttles {
@@ -183,7 +220,6 @@ func (s *sender) addRecords(at *seat, job *read) {
 			s.r.locked(func() { t.charge(job.bytes, s.r.now()) })
 		}
 	}
-	s.addLease(l)
 }
 
 func (s *sender) addLease(l *lease) {
@@ -197,9 +233,15 @@ func (s *sender) addLease(l *lease) {
 	if !isFile {
 		records = peer.Part{Bytes: l.Bytes()}
 	}
-	s.parts = append(s.parts, peer.Part{Bytes: s.buf[s.cut:]}, records)
-	s.cut = len(s.buf)
+	s.addPart(records)
 	s.leased++
+}
+
+func (s *sender) addPart(records peer.Part) {
+	if s.cut < len(s.buf) {
+		s.parts = append(s.parts, peer.Part{Bytes: s.buf[s.cut:]})
+	}
+	s.parts, s.cut = append(s.parts, records), len(s.buf)
 }
 
 func (s *sender) copyRange(fd int, position int64, size int) bool {
@@ -219,6 +261,8 @@ func (s *sender) flush() error {
 		s.parts = append(s.parts, peer.Part{Bytes: s.buf[s.cut:]})
 	}
 	err := s.conn.SendParts(s.parts)
+	clear(s.parts)
+	s.cached = tailcache.Release(s.cached)
 	for _, l := range s.leases[:s.leased] {
 		l.Release()
 		if errors.Is(err, syscall.EIO) || errors.Is(err, io.ErrUnexpectedEOF) {

@@ -1,0 +1,26 @@
+package admin
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"millrace/engine/tailcache"
+)
+
+// Cache exports the size and the hit rate of the cache of the newest batches.
+func Cache(cache *tailcache.Cache) prometheus.Collector {
+	c := &collector{}
+	c.gauge("cache_bytes", "Memory that holds the newest batches.", &cache.Bytes)
+	c.gauge("cache_limit_bytes", "The value of millrace.cache.bytes.", function(cache.Limit))
+	hits := c.describe("cache_hit_bytes_total", "Bytes of records sent from the cache.", "reader")
+	misses := c.describe("cache_miss_bytes_total", "Bytes of records sent from segment files.", "reader")
+	ratio := c.describe("cache_hit_ratio", "Share of the bytes sent since the start that came from the cache.", "reader")
+	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
+		for reader, t := range map[string]*tailcache.Traffic{"consumer": &cache.Consumers, "follower": &cache.Followers} {
+			hit, miss := float64(t.HitBytes.Load()), float64(t.MissBytes.Load())
+			out <- prometheus.MustNewConstMetric(hits, prometheus.CounterValue, hit, reader)
+			out <- prometheus.MustNewConstMetric(misses, prometheus.CounterValue, miss, reader)
+			out <- prometheus.MustNewConstMetric(ratio, prometheus.GaugeValue, hit/max(hit+miss, 1), reader)
+		}
+	})
+	return c
+}

@@ -1,0 +1,33 @@
+package engine
+
+import (
+	"millrace/engine/tailcache"
+	"millrace/perf"
+)
+
+// ConsumerCache holds the newest batches as consumers get them. The protocol fills it, and the shard invalidates it.
+func (sh *Shard) ConsumerCache() *tailcache.Log { return &sh.consumerCache }
+
+// FollowerCache holds the newest appends as they are stored, in the zero Form. The shard fills it while it is wanted.
+func (sh *Shard) FollowerCache() *tailcache.Log { return &sh.followerCache }
+
+// invalidateCaches must follow every change of the log other than an append or a higher log start.
+func (sh *Shard) invalidateCaches() {
+	sh.consumerCache.Invalidate()
+	sh.followerCache.Invalidate()
+}
+
+// cacheForFollowers shares the buffers of a written chunk with the cache, without a copy.
+func (sh *Shard) cacheForFollowers(c *chunk) {
+	if !sh.followerCache.Wanted() {
+		return
+	}
+	sh.followerCache.DropBelow(sh.highWatermark.Load()) // every in-sync replica has these
+	view := sh.followerCache.View()
+	for i := range c.entries[:c.good] {
+		if e := &c.entries[i]; e.length != 0 && e.buffer >= 0 {
+			piece := perf.Piece{Buffer: c.buffers[e.buffer], From: int(e.position), To: int(e.position + e.length)}
+			view.Put(tailcache.Batch{Piece: piece, Offset: e.base, Next: e.last + 1})
+		}
+	}
+}

@@ -1,0 +1,82 @@
+package tailcache
+
+import (
+	"math"
+	"math/rand/v2"
+	"sync"
+	"testing"
+
+	"millrace/perf"
+)
+
+// put offers count batches of one byte, the low byte of their offset, from one buffer.
+func put(pool *perf.Pool, v View, offset int64, count int) {
+	b := pool.Get(count)
+	for i := range count {
+		b.B = append(b.B, byte(offset)+byte(i))
+	}
+	for i := range count {
+		v.Put(Batch{Piece: perf.Piece{Buffer: b, From: i, To: i + 1}, Offset: offset + int64(i), Next: offset + int64(i) + 1})
+	}
+	b.Release()
+}
+
+func TestLeasesSurviveEvictionAndNothingLeaks(t *testing.T) {
+	pool, c := perf.NewPool(1<<20), New(16<<10)
+	var logs [3]Log
+	for i := range logs {
+		logs[i].Init(c)
+	}
+	var all sync.WaitGroup
+	for seed := range uint64(4) {
+		all.Go(func() {
+			r := rand.New(rand.NewPCG(seed, 0))
+			for range 5000 {
+				l, offset := &logs[r.IntN(len(logs))], r.Int64N(64)
+				v := l.View()
+				leased, run := v.Read(nil, offset, offset+r.Int64N(8), 5)
+				switch r.IntN(100) {
+				case 0:
+					l.Invalidate()
+				case 1:
+					c.Sweep()
+				case 2:
+					l.DropBelow(offset + 2)
+				}
+				put(pool, v, r.Int64N(64), r.IntN(6))
+				for i, b := range leased {
+					if b.Bytes()[0] != byte(offset)+byte(i) || run.Bytes > 5 || c.Bytes.Load() > c.Limit() {
+						t.Errorf("batch %d from %d is %v; run %+v, %d bytes held", i, offset, b.Bytes(), run, c.Bytes.Load())
+					}
+				}
+				Release(leased)
+			}
+		})
+	}
+	all.Wait()
+	if pool.Leased() > c.Bytes.Load() {
+		t.Errorf("%d bytes leased but %d counted", pool.Leased(), c.Bytes.Load())
+	}
+	c.Sweep()
+	if c.Sweep(); pool.Leased() != 0 || c.Bytes.Load() != 0 {
+		t.Errorf("idle: %d bytes leased, %d counted", pool.Leased(), c.Bytes.Load())
+	}
+}
+
+func TestFullCacheDoesNotAllocate(t *testing.T) {
+	pool, offset := perf.NewPool(1<<20), int64(0)
+	var l Log
+	var leased []Batch
+	l.Init(New(64 << 10))
+	allocations := testing.AllocsPerRun(5, func() {
+		for range 1000 {
+			v := l.View()
+			put(pool, v, offset, 2)
+			leased, _ = v.Read(Release(leased), offset, math.MaxInt64, 2)
+			offset = leased[1].Next
+		}
+	})
+	if allocations > 0 {
+		t.Errorf("%v allocations", allocations)
+	}
+}

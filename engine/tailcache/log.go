@@ -1,0 +1,207 @@
+package tailcache
+
+import (
+	"slices"
+	"sort"
+	"sync/atomic"
+
+	"millrace/perf"
+)
+
+const (
+	// bufferBytesMax keeps one huge batch from evicting everything else.
+	bufferBytesMax = 3 << 20
+	// reorderMax is how many batches from the end a late one is still inserted.
+	reorderMax = 256
+	// readBatchesMax bounds the list that Read appends to, and with it the time under the lock.
+	readBatchesMax = 8192
+	// indexKept is the capacity up to which the index of an empty log is kept for reuse.
+	indexKept = 64
+)
+
+// Batch is the answer to a read at Offset; the next read is at Next.
+type Batch struct {
+	perf.Piece
+	Offset, Next int64
+	Records      int
+}
+
+// Release gives back the batches from Read and returns the emptied slice.
+func Release(batches []Batch) []Batch {
+	for i := range batches {
+		batches[i].Buffer.Release()
+	}
+	clear(batches)
+	return batches[:0]
+}
+
+// Form is what cached bytes depend on besides the records. A log holds one form at a time.
+type Form struct{ LeaderEpoch, Codec, Level int32 }
+
+// Log is the cached part of one log. Call Init first.
+type Log struct {
+	cache      *Cache
+	generation atomic.Uint64
+	wanted     atomic.Bool
+
+	// Guarded by the cache's mu.
+	form    Form
+	entries []*entry // entries[head:] are ordered by offset, with gaps but without overlaps
+	head    int
+	readTo  int64 // the furthest offset that a reader has reached
+}
+
+// Init ties l to its cache.
+func (l *Log) Init(c *Cache) { l.cache = c }
+
+// Cache returns the cache that l belongs to.
+func (l *Log) Cache() *Cache { return l.cache }
+
+// Wanted reports whether a reader keeps up, so that writers should put their batches. That begins with Want or a hit, and ends
+// when a batch is evicted that no reader has reached.
+func (l *Log) Wanted() bool { return l.wanted.Load() }
+
+// Want notes that a reader has reached offset, which is near the end, without the cache.
+func (l *Log) Want(offset int64) {
+	l.cache.mu.Lock()
+	defer l.cache.mu.Unlock()
+	l.wantLocked(offset)
+}
+
+func (l *Log) wantLocked(offset int64) {
+	l.readTo = max(l.readTo, offset)
+	l.wanted.Store(l.cache.limit > 0)
+}
+
+// Invalidate drops all batches and voids all views. Call it after the records have changed, and before an offset is reused.
+func (l *Log) Invalidate() {
+	l.cache.mu.Lock()
+	defer l.cache.mu.Unlock()
+	l.generation.Add(1)
+	l.clearLocked()
+}
+
+func (l *Log) clearLocked() {
+	for len(l.entries) > 0 {
+		l.evictLocked()
+	}
+	l.readTo = 0
+}
+
+// DropBelow evicts the batches that begin below offset.
+func (l *Log) DropBelow(offset int64) {
+	l.cache.mu.Lock()
+	defer l.cache.mu.Unlock()
+	for len(l.entries) > 0 && l.entries[l.head].Offset < offset {
+		l.evictLocked()
+	}
+}
+
+// evictLocked drops the batch with the lowest offset.
+func (l *Log) evictLocked() {
+	e := l.entries[l.head]
+	if e.Offset >= l.readTo {
+		l.wanted.Store(false)
+	}
+	l.cache.removeLocked(e)
+	if l.head++; 2*l.head >= len(l.entries) {
+		l.entries, l.head = slices.Delete(l.entries, 0, l.head), 0
+	}
+	if len(l.entries) == 0 && cap(l.entries) > indexKept {
+		l.entries = nil
+	}
+}
+
+// searchLocked returns the index of the first batch that ends above offset.
+func (l *Log) searchLocked(offset int64) int {
+	live := l.entries[l.head:]
+	if len(live) == 0 || live[len(live)-1].Next <= offset {
+		return len(l.entries)
+	}
+	return l.head + sort.Search(len(live), func(i int) bool { return live[i].Next > offset })
+}
+
+// View is access to a log until its next Invalidate. Take it before looking at the log's watermarks or records, or appending:
+// whatever raced with a change is then neither stored nor served. The zero View is void.
+type View struct {
+	Form       Form
+	log        *Log
+	generation uint64
+}
+
+// View returns a view with the zero Form.
+func (l *Log) View() View { return View{log: l, generation: l.generation.Load()} }
+
+// Admits reports whether Put could take batches from a buffer of this size.
+func (v *View) Admits(size int) bool {
+	return v.log != nil && size <= bufferBytesMax && int64(size)+entryBytes <= v.log.cache.limit
+}
+
+// Put offers a batch. The cache takes its own share of the buffer.
+func (v *View) Put(b Batch) {
+	if !v.Admits(cap(b.Buffer.B)) {
+		return
+	}
+	l, c := v.log, v.log.cache
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if v.generation != l.generation.Load() {
+		return
+	}
+	if l.form != v.Form {
+		l.clearLocked()
+		l.form = v.Form
+	}
+	i := l.searchLocked(b.Offset)
+	if i < len(l.entries) && (l.entries[i].Offset < b.Next || len(l.entries)-i > reorderMax) {
+		return
+	}
+	e := c.addLocked(l, b)
+	added := e.cost
+	if i > l.head && l.entries[i-1].Buffer == b.Buffer { // the last batch to leave pays for a common buffer
+		added -= l.entries[i-1].cost - entryBytes
+		l.entries[i-1].cost = entryBytes
+	}
+	l.entries = slices.Insert(l.entries, i, e)
+	for c.Bytes.Load()+added > c.limit {
+		c.ring.newer.log.evictLocked()
+	}
+	c.Bytes.Add(added)
+}
+
+// Run describes the result of Read.
+type Run struct {
+	Next    int64 // offset after the batches
+	Bytes   int
+	Refused int // size of the batch at Next if only maxBytes kept it out, else 0
+}
+
+// Read appends to dst the consecutive whole batches in [offset, upTo) that fit in maxBytes. There are none unless one begins
+// exactly at offset. The caller must Release them.
+func (v *View) Read(dst []Batch, offset, upTo int64, maxBytes int) ([]Batch, Run) {
+	l, run := v.log, Run{Next: offset}
+	if l == nil || l.cache.Bytes.Load() == 0 {
+		return dst, run
+	}
+	l.cache.mu.Lock()
+	defer l.cache.mu.Unlock()
+	if v.generation != l.generation.Load() || v.Form != l.form {
+		return dst, run
+	}
+	for _, e := range l.entries[l.searchLocked(offset):] {
+		if e.Offset != run.Next || e.Next > upTo || len(dst) >= readBatchesMax {
+			break
+		}
+		if run.Bytes+e.Len() > maxBytes {
+			run.Refused = e.Len()
+			break
+		}
+		e.Buffer.Share()
+		dst = append(dst, e.Batch)
+		run.Next, run.Bytes = e.Next, run.Bytes+e.Len()
+	}
+	if run.Bytes > 0 {
+		l.wantLocked(run.Next)
+	}
+	return dst, run
+}

@@ -1,0 +1,97 @@
+package kafka
+
+import (
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/engine/tailcache"
+	"millrace/kafka/recordbatch"
+	"millrace/meta/config"
+	"millrace/node"
+	"millrace/perf"
+)
+
+// A shard's consumer cache is filled from two sides. A fetch near the end of the log leaves there what it encoded, and marks
+// the cache as wanted. From then on Produce copies in the batches that can leave as they came.
+
+const (
+	// cachedFetchVersion is the first version of Fetch that can carry every codec, and so whatever is cached.
+	cachedFetchVersion = 10
+	// nearEndBytes is how far behind a consumer may be and still fill the cache.
+	nearEndBytes = 4 << 20
+	// pollBatchesMax is how many cached batches a long poll collects at each wake-up. With more it reads the segment, where
+	// finding that there are still too few bytes takes constant time.
+	pollBatchesMax = 256
+)
+
+func cacheForm(topic *config.Topic, leaderEpoch int32) tailcache.Form {
+	codec, level := codecOf(topic)
+	return tailcache.Form{LeaderEpoch: leaderEpoch, Codec: int32(codec), Level: int32(level)}
+}
+
+// cacheProduced copies a submitted batch into the cache. Fetch does not see it before the high watermark has passed it, and a
+// failed write invalidates it. view must be older than the submission.
+func (c *producer) cacheProduced(view tailcache.View, to node.Partition, records []byte, a *engine.Append) {
+	h, size := &a.Header, c.batch.Size()
+	if !to.Shard.ConsumerCache().Wanted() || a.Duplicate || !view.Admits(size) || !c.batch.Relayable(h) {
+		return
+	}
+	if view.Form = cacheForm(to.Config, h.LeaderEpoch); view.Form.Codec != int32(model.CodecNone) {
+		return
+	}
+	b := c.server.o.Pool.Get(size)
+	b.B = recordbatch.AppendRelayed(b.B, records[:size], h)
+	view.Put(tailcache.Batch{Piece: perf.Piece{Buffer: b, To: size}, Offset: h.BaseOffset, Next: h.LastOffset + 1, Records: int(h.RecordCount)})
+	b.Release()
+}
+
+// cacheEncoded offers the batches in b, which a fetch encoded for the offsets [from, to). With cut, the last one may have been
+// shortened to this consumer's limit and is left out.
+func (s *fetchSlot) cacheEncoded(b *perf.Buffer, from, to int64, cut bool) {
+	if !s.cache.Admits(cap(b.B)) || float64(s.upTo-to)*float64(len(b.B)) > nearEndBytes*float64(to-from) {
+		return
+	}
+	for at := 0; at < len(b.B); {
+		size, next, records := recordbatch.Extent(b.B[at:])
+		if cut && at+size == len(b.B) {
+			break
+		}
+		s.cache.Put(tailcache.Batch{Piece: perf.Piece{Buffer: b, From: at, To: at + size}, Offset: from, Next: next, Records: records})
+		at, from = at+size, next
+	}
+	s.found.Shard.ConsumerCache().Want(to)
+}
+
+// planCached leases what the cache has for s within limit. full means that the next batch is left for the next fetch: cutting
+// it would put the consumer inside a batch, where it misses. first says that the reply has no records yet.
+func (f *fetchRequest) planCached(s *fetchSlot, limit int, first bool) (bytes int, full bool) {
+	var run tailcache.Run
+	s.cachedFrom = len(f.cached)
+	f.cached, run = s.cache.Read(f.cached, s.offset, s.upTo, limit)
+	s.cachedTo, s.spanOffset = len(f.cached), run.Next
+	return run.Bytes, run.Bytes == limit || run.Refused > 0 && (run.Bytes > 0 || !first && run.Refused <= s.maxBytes)
+}
+
+// takeCached adds the leased batches of s to c.pieces and returns their size. all is false if the reply has shrunk since it was
+// planned and some did not fit.
+func (f *fetchRequest) takeCached(c *fetchEncoder, s *fetchSlot) (bytes int, all bool) {
+	for _, b := range f.cached[s.cachedFrom:s.cachedTo] {
+		if f.bytes > 0 && f.bytes+b.Len() > f.maxBytes {
+			return bytes, false
+		}
+		c.add(b.Piece)
+		bytes += b.Len()
+		f.bytes += b.Len()
+		f.records += b.Records
+	}
+	return bytes, true
+}
+
+// splicedBytes returns how much of the planned reply needs neither encoding nor copying.
+func (f *fetchRequest) splicedBytes() (bytes int) {
+	for i := range f.cached {
+		if size := f.cached[i].Len(); size >= spliceBytesMin {
+			bytes += size
+		}
+	}
+	return bytes
+}

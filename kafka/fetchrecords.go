@@ -1,0 +1,126 @@
+package kafka
+
+import (
+	"errors"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/kafka/recordbatch"
+	"millrace/meta/config"
+	"millrace/perf"
+)
+
+// pieceBytes is how much of a span is encoded into one buffer, so that replies of any size reuse the same pooled buffers.
+const pieceBytes = 1 << 20
+
+// fetchEncoder writes the records of one partition at a time. A loop has one, and each worker that encodes
+// takes one.
+type fetchEncoder struct {
+	pool   *perf.Pool
+	in     recordbatch.Input
+	result recordbatch.Result
+	dst    []byte
+	pieces []perf.Piece // of the partition at hand; each holds a share
+
+	compressor *recordbatch.Compressor // of the codec and level last used, on workers only
+	codec      model.Codec             // of the partition at hand
+	level      int                     // that compressor was made with
+}
+
+func (c *fetchEncoder) init(pool *perf.Pool) { c.pool = pool }
+
+// RunGuarded encodes; it reads mapped bytes.
+func (c *fetchEncoder) RunGuarded() (err error) {
+	if c.codec != model.CodecNone {
+		c.dst, err = c.compressor.AppendBatches(c.dst, &c.in, &c.result)
+		return err
+	}
+	c.dst, err = recordbatch.AppendBatches(c.dst, &c.in, &c.result)
+	return err
+}
+
+// useCodec prepares for a topic's codec.
+func (c *fetchEncoder) useCodec(topic *config.Topic) (err error) {
+	codec, level := codecOf(topic)
+	c.codec = codec
+	if codec == model.CodecNone || (c.compressor != nil && c.compressor.Codec() == codec && c.level == level) {
+		return nil
+	}
+	c.level = level
+	c.compressor, err = recordbatch.NewCompressor(codec, level)
+	return err
+}
+
+// add appends p to c.pieces, joining neighbours.
+func (c *fetchEncoder) add(p perf.Piece) {
+	if n := len(c.pieces) - 1; n >= 0 && c.pieces[n].Buffer == p.Buffer && c.pieces[n].To == p.From {
+		c.pieces[n].To = p.To
+		return
+	}
+	p.Buffer.Share()
+	c.pieces = append(c.pieces, p)
+}
+
+// collectRecords puts the records of a partition into c.pieces: first the cached ones, then those of the span. Only the first
+// records of the whole reply may exceed the limits (KIP-74). Damage is reported only if nothing stands before it.
+func (f *fetchRequest) collectRecords(c *fetchEncoder, s *fetchSlot) {
+	hit, all := f.takeCached(c, s)
+	s.recordBytes = hit
+	if all && s.spanBytes > 0 {
+		if at, err := f.encodeSpan(c, s); err != nil && s.recordBytes == 0 {
+			place := f.place(s)
+			place.segment, place.position = s.span.PlaceOf(at)
+			s.code = f.loop.server.readFailed(place, err)
+		}
+	}
+	if s.recordBytes > 0 {
+		traffic := &s.found.Shard.ConsumerCache().Cache().Consumers
+		traffic.HitBytes.Add(int64(hit))
+		traffic.MissBytes.Add(int64(s.recordBytes - hit))
+	}
+}
+
+// encodeSpan encodes the span of s piece by piece, and returns the position in it at which it stopped.
+func (f *fetchRequest) encodeSpan(c *fetchEncoder, s *fetchSlot) (at int, err error) {
+	if err := c.useCodec(s.found.Config); err != nil {
+		return 0, err
+	}
+	in, span := &c.in, s.span.Bytes()
+	in.AtBlock, in.Header = s.span.AtBlock, s.span.Header
+	in.Identity, in.From, in.UpTo = s.found.Shard.Identity(), s.spanOffset, s.upTo
+	for window := pieceBytes; ; {
+		end := min(at+window, len(span))
+		err = f.encodePiece(c, s, span[at:end])
+		at += c.result.Consumed
+		switch {
+		case end == len(span):
+			return at, err
+		case errors.Is(err, model.ErrShort): // a block that is larger than the window
+			window *= 2
+		case err != nil || c.result.Consumed == 0:
+			return at, err
+		}
+		in.AtBlock, in.From = c.result.AtBlock, c.result.NextOffset
+	}
+}
+
+func (f *fetchRequest) encodePiece(c *fetchEncoder, s *fetchSlot, stored []byte) error {
+	in, result := &c.in, &c.result
+	in.MaxBytes = max(min(s.maxBytes-s.recordBytes, f.maxBytes-f.bytes), 0)
+	in.AtLeastOne = f.bytes == 0
+	b := c.pool.Get(min(len(stored), in.MaxBytes))
+	defer b.Release()
+	in.Span, c.dst = stored, b.B
+	err := engine.Guard(c)
+	b.B, in.Span, c.dst = c.dst, nil, nil
+	if err != nil || len(b.B) == 0 {
+		return err
+	}
+	c.add(perf.Piece{Buffer: b, To: len(b.B)})
+	s.recordBytes += len(b.B)
+	f.bytes += len(b.B)
+	f.records += result.Records
+	cut := in.MaxBytes < len(stored) && result.Consumed < len(stored) && result.NextOffset < in.UpTo
+	s.cacheEncoded(b, in.From, result.NextOffset, cut)
+	return nil
+}

@@ -1,0 +1,103 @@
+package kafka
+
+import (
+	"encoding/binary"
+
+	"millrace/kafka/wire"
+	"millrace/perf"
+)
+
+const (
+	// spliceBytesMin is the size from which records are sent from their own buffer. Copying less is cheaper.
+	spliceBytesMin = 4 << 10
+	// pinnedRatioMax bounds the memory that an unread reply keeps alive, as a multiple of its size.
+	pinnedRatioMax = 4
+	// copyBytesMax bounds a buffer in which small pieces are collected.
+	copyBytesMax = 256 << 10
+)
+
+// replyWriter appends to a reply whose counts are known only afterwards.
+type replyWriter struct {
+	b        []byte
+	flexible bool
+	splices  []perf.Splice
+	spare    int          // room in b for records
+	copies   *perf.Buffer // takes small pieces after that; held by splices
+	copied   int
+}
+
+// count is the place of a number that is filled in later.
+type count struct{ at, reserved, n int }
+
+// openCount reserves the place of an array length that will hardly be longer than one for expected elements.
+func (w *replyWriter) openCount(expected int) count {
+	c := count{at: len(w.b), reserved: 4}
+	if w.flexible {
+		c.reserved = uvarintSize(uint64(expected) + 1)
+	}
+	w.b = append(w.b, "\x00\x00\x00\x00\x00"[:c.reserved]...)
+	return c
+}
+
+// closeCount fills in c.n; where it takes another number of bytes than was reserved, what follows moves.
+func (w *replyWriter) closeCount(c count) {
+	if !w.flexible {
+		binary.BigEndian.PutUint32(w.b[c.at:], uint32(c.n))
+		return
+	}
+	if need := uvarintSize(uint64(c.n) + 1); need != c.reserved {
+		body := w.b[c.at+c.reserved:]
+		if need > c.reserved {
+			w.b = append(w.b, "\x00\x00\x00\x00"[:need-c.reserved]...)
+		}
+		copy(w.b[c.at+need:], body)
+		w.b = w.b[:c.at+need+len(body)]
+		for i := len(w.splices) - 1; i >= 0 && w.splices[i].At > c.at; i-- {
+			w.splices[i].At += need - c.reserved
+		}
+	}
+	binary.PutUvarint(w.b[c.at:], uint64(c.n)+1)
+}
+
+func uvarintSize(v uint64) int {
+	n := 1
+	for ; v >= 0x80; v >>= 7 {
+		n++
+	}
+	return n
+}
+
+// appendRecords writes the records field, of so many bytes, and takes over the pieces.
+func (w *replyWriter) appendRecords(pool *perf.Pool, pieces []perf.Piece, bytes int) {
+	w.b = wire.AppendArrayLength(w.b, bytes, w.flexible)
+	for _, p := range pieces {
+		switch size := p.Len(); {
+		case size >= spliceBytesMin && size*pinnedRatioMax >= cap(p.Buffer.B):
+			w.splices = append(w.splices, perf.Splice{At: len(w.b), Piece: p})
+			continue
+		case size <= w.spare:
+			w.b = append(w.b, p.Bytes()...)
+			w.spare -= size
+		default:
+			w.spliceCopy(pool, p.Bytes())
+		}
+		p.Buffer.Release()
+	}
+	clear(pieces)
+}
+
+// spliceCopy copies records for which the reply's own buffer has no room.
+func (w *replyWriter) spliceCopy(pool *perf.Pool, records []byte) {
+	last := len(w.splices) - 1
+	switch b := w.copies; {
+	case b == nil || cap(b.B)-len(b.B) < len(records):
+		w.copies = pool.Get(max(len(records), min(w.copied, copyBytesMax)))
+		w.splices = append(w.splices, perf.Splice{At: len(w.b), Piece: perf.Piece{Buffer: w.copies}})
+	case w.splices[last].Buffer != b || w.splices[last].At != len(w.b):
+		b.Share()
+		w.splices = append(w.splices, perf.Splice{At: len(w.b), Piece: perf.Piece{Buffer: b, From: len(b.B)}})
+	}
+	w.copies.B = append(w.copies.B, records...)
+	w.splices[len(w.splices)-1].To = len(w.copies.B)
+	w.copied += len(records)
+}

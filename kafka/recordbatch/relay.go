@@ -1,0 +1,27 @@
+package recordbatch
+
+import (
+	"encoding/binary"
+
+	"millrace/engine/model"
+)
+
+// Relayable reports whether a produced batch that was stored with header h can go to consumers as it came, checksum included.
+func (b *Batch) Relayable(h *model.AppendHeader) bool {
+	return b.Attributes == 0 && h.Flags == 0 && b.MaxTimestamp == h.MaxTimestamp
+}
+
+// AppendRelayed appends a relayable batch with the base offset and leader epoch of h, which the checksum does not cover.
+func AppendRelayed(dst, batch []byte, h *model.AppendHeader) []byte {
+	at := len(dst)
+	dst = append(dst, batch...)
+	binary.BigEndian.PutUint64(dst[at:], uint64(h.BaseOffset))
+	binary.BigEndian.PutUint32(dst[at+logOverhead:], uint32(h.LeaderEpoch))
+	return dst
+}
+
+// Extent returns the size, the next offset and the record count of the first batch that AppendBatches wrote to b.
+func Extent(b []byte) (size int, next int64, records int) {
+	be := binary.BigEndian
+	return logOverhead + int(be.Uint32(b[8:])), int64(be.Uint64(b)) + int64(be.Uint32(b[23:])) + 1, int(be.Uint32(b[57:]))
+}
