@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"millrace/meta"
+	"millrace/meta/cluster"
 	"millrace/node/membership"
 )
 
@@ -34,6 +35,7 @@ func (b *Broker) enterCluster(ctx context.Context, o meta.Options) (err error) {
 	b.start.stage("joining the cluster")
 	b.membership, err = membership.Start(ctx, membership.Options{
 		Settings: b.config, Meta: o, CheckEmpty: b.dirs.CheckEmpty, Logger: o.Logger,
+		RequireTLS: func() bool { return b.machine.Image().Level >= cluster.LevelSecurity },
 		OnWait: func(reason error) {
 			if b.start.waitFor(reason) && b.program.OnWait != nil {
 				b.program.OnWait(reason)

@@ -39,6 +39,8 @@ type Conn struct {
 	queued  [][]byte
 	vector  net.Buffers // a field because WriteTo would move a local variable to the heap
 	files   *fileSender // made on first use
+
+	encrypter *encrypter // nil on a plain link
 }
 
 // Part is a piece of a frame: a range of an open file if Length is above 0, and Bytes otherwise.
@@ -103,8 +105,8 @@ func (c *Conn) Send(parts ...[]byte) error {
 	return c.closeOn(c.flushLocked())
 }
 
-// SendParts is Send for frames with file ranges, which go by sendfile. The files may be closed when it returns, but the
-// kernel reads their pages later: if a range is overwritten or truncated meanwhile, the receiver may get other bytes.
+// SendParts is Send for frames with file ranges, which go by sendfile on a plain link. The files may be closed when it returns,
+// but the kernel reads their pages later: if a range is overwritten or truncated meanwhile, the receiver may get other bytes.
 func (c *Conn) SendParts(parts []Part) error {
 	var inMemory, inFiles int64
 	for _, part := range parts {
@@ -119,6 +121,13 @@ func (c *Conn) SendParts(parts []Part) error {
 	err := c.beginLocked(inMemory + inFiles)
 	if err != nil {
 		return err
+	}
+	if c.encrypter != nil {
+		c.encrypter.add(Part{Bytes: c.prefix[:]})
+		for _, part := range parts {
+			c.encrypter.add(part)
+		}
+		return c.closeOn(c.encrypter.flush())
 	}
 	if inFiles > 0 {
 		if c.files == nil {
@@ -147,9 +156,16 @@ func (c *Conn) beginLocked(size int64) error {
 	return c.checkSize(size)
 }
 
-func (c *Conn) flushLocked() error {
-	c.vector = c.queued
-	_, err := c.vector.WriteTo(c.socket)
+func (c *Conn) flushLocked() (err error) {
+	if c.encrypter != nil {
+		for _, b := range c.queued {
+			c.encrypter.add(Part{Bytes: b})
+		}
+		err = c.encrypter.flush()
+	} else {
+		c.vector = c.queued
+		_, err = c.vector.WriteTo(c.socket)
+	}
 	clear(c.queued)
 	c.queued = c.queued[:0]
 	return err

@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
+	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -19,13 +20,15 @@ import (
 //	introduction  a frame: service 1, instance 16, recovery 8, node id 4, member 8, cluster id, MAC 32
 //
 // The MAC is HMAC-SHA256 of everything before it in the handshake, beginning with the dialer's greeting. The acceptor
-// repeats the service if it serves the link, and sends notServed otherwise.
+// repeats the service if it serves the link, and sends notServed otherwise. If both have a secret and speak versionTLS,
+// a TLS handshake follows. The MACs cover the versions, so nobody on the path can prevent it.
 const (
 	// magic is a negative length to a Kafka port and a malformed request line to an HTTP port, so both react at once.
 	magic = "\x89MRPEER\n"
 
 	versionOldest = 1
-	versionNewest = 1
+	versionTLS    = 2
+	versionNewest = versionTLS
 
 	challengeBytes       = 32
 	introductionBytesMin = 1 + 16 + 8 + 4 + 8 + sha256.Size
@@ -42,6 +45,8 @@ type handshake struct {
 	network    *Network
 	conn       *Conn
 	transcript []byte
+	oldest     byte // version that this side accepts
+	encrypt    bool
 }
 
 // dial runs the dialer's side.
@@ -62,8 +67,11 @@ func (h *handshake) dial(service Service, own Identity) error {
 		return err
 	}
 	served, err := h.readIntroduction()
-	if err != nil || served == service {
+	if err != nil {
 		return err
+	}
+	if served == service {
+		return h.startTLS(tls.Client, own)
 	}
 	if err := own.mismatch(h.conn.remote); err != nil && service != Discovery && h.conn.remote.ClusterID != "" {
 		return err
@@ -95,13 +103,20 @@ func (h *handshake) accept() (func(*Conn), error) {
 	if err := h.introduce(service, own); err != nil {
 		return nil, err
 	}
+	if err := h.startTLS(tls.Server, own); err != nil {
+		return nil, err
+	}
 	return handler, h.conn.establish(service)
 }
 
 func (h *handshake) greet() ([]byte, error) {
 	var challenge [challengeBytes]byte
 	rand.Read(challenge[:])
-	greeting := append([]byte(magic), versionOldest, versionNewest, byte(min(len(h.network.secret), 1)))
+	h.oldest = versionOldest
+	if n := h.network; len(n.secret) > 0 && n.requireTLS != nil && n.requireTLS() {
+		h.oldest = versionTLS
+	}
+	greeting := append([]byte(magic), h.oldest, h.network.versionNewest, byte(min(len(h.network.secret), 1)))
 	greeting = append(greeting, challenge[:]...)
 	_, err := h.conn.socket.Write(greeting)
 	return greeting, err
@@ -120,9 +135,9 @@ func (h *handshake) readGreeting() ([]byte, error) {
 	oldest, newest := greeting[len(magic)], greeting[len(magic)+1]
 	remoteSecret, ownSecret := greeting[len(magic)+2] != 0, len(h.network.secret) > 0
 	switch {
-	case oldest > versionNewest || newest < versionOldest:
+	case oldest > h.network.versionNewest || newest < h.oldest:
 		return nil, fmt.Errorf("%w: it speaks versions %d to %d and this node %d to %d; upgrade the older program",
-			ErrVersion, oldest, newest, versionOldest, versionNewest)
+			ErrVersion, oldest, newest, h.oldest, h.network.versionNewest)
 	case remoteSecret && !ownSecret:
 		return nil, fmt.Errorf("%w: it has a secret and this node has none; copy its file here and add --cluster-secret FILE", ErrSecret)
 	case ownSecret && !remoteSecret:
@@ -130,6 +145,7 @@ func (h *handshake) readGreeting() ([]byte, error) {
 	case !ownSecret && !isLoopback(h.conn.RemoteAddr()):
 		return nil, fmt.Errorf("%w: links beyond loopback need a secret; %s", ErrSecret, secretRemedy)
 	}
+	h.encrypt = ownSecret && min(newest, h.network.versionNewest) >= versionTLS
 	return greeting, nil
 }
 

@@ -33,6 +33,8 @@ type Options struct {
 	Listener net.Listener // closed by Network.Close; nil for a Network that only dials
 	Secret   []byte       // empty: loopback links only
 	Logger   *slog.Logger // nil: no log
+	// RequireTLS tells whether a node with a secret refuses older programs, which cannot encrypt; nil: never.
+	RequireTLS func() bool
 }
 
 // Network is one node's end of all its links. It is safe for concurrent use.
@@ -44,6 +46,10 @@ type Network struct {
 	lifetime context.Context
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
+
+	versionNewest byte
+	requireTLS    func() bool
+	authority     func() (*authority, error)
 
 	mu         sync.Mutex
 	identity   Identity
@@ -59,7 +65,9 @@ func New(o Options) *Network {
 	}
 	n := &Network{
 		listener: o.Listener, secret: o.Secret, warnings: warnings{log: o.Logger},
-		handlers: map[Service]func(*Conn){}, conns: map[*Conn]struct{}{},
+		versionNewest: versionNewest, requireTLS: o.RequireTLS,
+		authority: sync.OnceValues(func() (*authority, error) { return newAuthority(o.Secret) }),
+		handlers:  map[Service]func(*Conn){}, conns: map[*Conn]struct{}{},
 	}
 	rand.Read(n.instance[:])
 	n.lifetime, n.cancel = context.WithCancel(context.Background())

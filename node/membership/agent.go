@@ -24,6 +24,8 @@ type Options struct {
 	// OnWait is told what the start waits for, and nil when that is over.
 	OnWait func(reason error)
 	Logger *slog.Logger
+	// RequireTLS is that of peer.Options.
+	RequireTLS func() bool
 }
 
 // Agent keeps one node in its cluster.
@@ -72,7 +74,7 @@ func Start(ctx context.Context, o Options) (*Agent, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.Network = peer.New(peer.Options{Listener: listener, Secret: secret, Logger: o.Logger})
+	a.Network = peer.New(peer.Options{Listener: listener, Secret: secret, RequireTLS: o.RequireTLS, Logger: o.Logger})
 	a.lifetime, a.cancel = context.WithCancel(context.Background())
 	a.transport = newTransport(a)
 	if err := a.start(ctx); err != nil {

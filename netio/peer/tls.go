@@ -1,0 +1,196 @@
+package peer
+
+import (
+	"bufio"
+	"crypto/ed25519"
+	"crypto/hkdf"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// authority is the cluster's certificate authority. Its key is derived from the cluster secret, so every node has it
+// before it joins, and there is nothing to store, hand over or renew. Certificates need no dates, and nodes no correct
+// clock, because each certificate is made for one link.
+type authority struct {
+	key         ed25519.PrivateKey
+	certificate *x509.Certificate
+	pool        *x509.CertPool
+}
+
+func newAuthority(secret []byte) (*authority, error) {
+	seed, err := hkdf.Key(sha256.New, secret, nil, "millrace cluster authority", ed25519.SeedSize)
+	if err != nil {
+		return nil, err
+	}
+	a := &authority{key: ed25519.NewKeyFromSeed(seed), pool: x509.NewCertPool()}
+	template := undated("millrace cluster authority")
+	template.IsCA, template.KeyUsage = true, x509.KeyUsageCertSign
+	der, err := x509.CreateCertificate(rand.Reader, template, template, a.key.Public(), a.key)
+	if err != nil {
+		return nil, err
+	}
+	if a.certificate, err = x509.ParseCertificate(der); err != nil {
+		return nil, err
+	}
+	a.pool.AddCert(a.certificate)
+	return a, nil
+}
+
+func undated(name string) *x509.Certificate {
+	return &x509.Certificate{Subject: pkix.Name{CommonName: name}, BasicConstraintsValid: true,
+		NotBefore: time.Unix(0, 0), NotAfter: time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)}
+}
+
+// config returns one side's TLS settings for a link. Both certificates name their node and the transcript, so the
+// session cannot be spliced onto the introductions of another link.
+func (a *authority) config(own, remote Identity, transcript []byte) (*tls.Config, error) {
+	name := func(of Identity) string {
+		return fmt.Sprintf("node%d.%.24x.invalid", of.NodeID, sha256.Sum256(transcript))
+	}
+	public, private, err := ed25519.GenerateKey(rand.Reader)
+	if err != nil {
+		return nil, err
+	}
+	template := undated(fmt.Sprint("node ", own.NodeID))
+	template.DNSNames = []string{name(own)}
+	der, err := x509.CreateCertificate(rand.Reader, template, a.certificate, public, a.key)
+	return &tls.Config{
+		Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}},
+		RootCAs:      a.pool, ServerName: name(remote),
+		ClientCAs: a.pool, ClientAuth: tls.RequireAndVerifyClientCert,
+		VerifyConnection: func(s tls.ConnectionState) error { return s.PeerCertificates[0].VerifyHostname(name(remote)) },
+		MinVersion:       tls.VersionTLS13, SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true,
+	}, err
+}
+
+// startTLS encrypts the link, if the greetings agreed on that. side is tls.Client or tls.Server.
+func (h *handshake) startTLS(side func(net.Conn, *tls.Config) *tls.Conn, own Identity) error {
+	if !h.encrypt {
+		return nil
+	}
+	authority, err := h.network.authority()
+	if err != nil {
+		return err
+	}
+	c := h.conn
+	config, err := authority.config(own, c.remote, h.transcript)
+	if err != nil {
+		return err
+	}
+	below := &batchingConn{Conn: c.socket, reader: c.reader}
+	session := side(below, config)
+	if err := session.Handshake(); err != nil {
+		return fmt.Errorf("TLS handshake: %w", err)
+	}
+	below.batching = true
+	c.reader, c.encrypter = bufio.NewReaderSize(session, readAheadBytes), &encrypter{session: session, below: below}
+	return nil
+}
+
+const (
+	recordBytes = 16 << 10
+	batchBytes  = 8 * recordBytes // for one write, and one read of a file
+)
+
+// encrypter sends the parts of frames in full TLS records. Conn.sending guards it.
+type encrypter struct {
+	session *tls.Conn
+	below   *batchingConn
+	pending []byte
+	err     error // sticky
+}
+
+func (e *encrypter) add(part Part) {
+	if part.Length > 0 {
+		e.addFile(part)
+		return
+	}
+	for b := part.Bytes; len(b) > 0 && e.err == nil; {
+		n := min(len(b), batchBytes-len(e.pending))
+		if n == batchBytes {
+			e.send(b[:n])
+		} else if e.pending = append(e.pending, b[:n]...); len(e.pending) == batchBytes {
+			e.send(e.pending)
+		}
+		b = b[n:]
+	}
+}
+
+func (e *encrypter) addFile(part Part) {
+	for part.Length > 0 && e.err == nil {
+		have := len(e.pending)
+		want := int(min(part.Length, int64(batchBytes-have)))
+		e.pending = slices.Grow(e.pending, want)
+		n, err := unix.Pread(part.FD, e.pending[have:have+want], part.Position)
+		if err == unix.EINTR {
+			continue
+		} else if n == 0 {
+			err = io.ErrUnexpectedEOF
+		}
+		if err != nil {
+			e.err = fmt.Errorf("read at position %d: %w", part.Position, err)
+			return
+		}
+		part.Position, part.Length = part.Position+int64(n), part.Length-int64(n)
+		if e.pending = e.pending[:have+n]; len(e.pending) == batchBytes {
+			e.send(e.pending)
+		}
+	}
+}
+
+// flush ends a frame and returns the first error so far.
+func (e *encrypter) flush() error {
+	if len(e.pending) > 0 && e.err == nil {
+		e.send(e.pending)
+	}
+	return e.err
+}
+
+func (e *encrypter) send(b []byte) {
+	if _, e.err = e.session.Write(b); e.err == nil {
+		e.err = e.below.flush()
+	}
+	e.pending = e.pending[:0]
+}
+
+// batchingConn is the socket below crypto/tls, which would otherwise make a system call for each record.
+type batchingConn struct {
+	net.Conn
+	reader   io.Reader // may have read ahead of the introductions
+	batching bool      // set after the handshake
+	spare    []byte
+
+	mu      sync.Mutex // receiving can write too: alerts
+	records []byte
+}
+
+func (b *batchingConn) Read(p []byte) (int, error) { return b.reader.Read(p) }
+
+func (b *batchingConn) Write(p []byte) (int, error) {
+	if !b.batching {
+		return b.Conn.Write(p)
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.records = append(b.records, p...)
+	return len(p), nil
+}
+
+func (b *batchingConn) flush() error {
+	b.mu.Lock()
+	b.records, b.spare = b.spare[:0], b.records
+	b.mu.Unlock()
+	_, err := b.Conn.Write(b.spare)
+	return err
+}

@@ -1,0 +1,112 @@
+package peer
+
+import (
+	"bytes"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// tappedListener shows tap all that its connections read.
+type tappedListener struct {
+	net.Listener
+	tap func([]byte)
+}
+
+type tappedConn struct {
+	net.Conn
+	tap func([]byte)
+}
+
+func (l tappedListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	return tappedConn{c, l.tap}, err
+}
+
+func (c tappedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.tap(p[:n])
+	return n, err
+}
+
+func TestLinkWithSecretIsEncrypted(t *testing.T) {
+	fd, content := randomFile(t, 5*batchBytes+7)
+	n := startOn(t, tappedListener{listen(t), func(b []byte) {
+		if bytes.Contains(b, content[:16]) {
+			t.Error("a frame is readable on the wire")
+		}
+	}}, "a", Identity{NodeID: -1})
+	c := must(n.Dial(t.Context(), n.address, Raft))
+	c.SetReadDeadline(time.Now())
+	if _, err := c.Receive(nil); !os.IsTimeout(err) {
+		t.Fatal(err)
+	}
+	c.SetReadDeadline(time.Time{})
+	for _, size := range []int{0, 100, batchBytes - prefixBytes, len(content)} {
+		a, b := size/9, size-size/9
+		c.Send(content[:a], nil, content[a:size])
+		first := must(c.Receive(nil))
+		c.SendParts([]Part{{Bytes: content[:a]}, {FD: fd, Position: int64(a), Length: int64(b - a)}, {Bytes: content[b:size]}})
+		if !bytes.Equal(first, content[:size]) || !bytes.Equal(must(c.Receive(nil)), first) {
+			t.Errorf("a frame of %d bytes changed", size)
+		}
+	}
+	if err := c.SendParts([]Part{{FD: fd, Position: int64(len(content)), Length: 1}}); !errors.Is(err, io.ErrUnexpectedEOF) || c.Send() == nil {
+		t.Errorf("a range beyond the file must end the link: %v", err)
+	}
+}
+
+func TestAlteredGreetingCannotTurnTLSOff(t *testing.T) {
+	n := startOn(t, tappedListener{listen(t), func(b []byte) {
+		if bytes.HasPrefix(b, []byte(magic)) {
+			b[len(magic)+1] = versionOldest
+		}
+	}}, "a", Identity{})
+	if _, err := n.Dial(t.Context(), n.address, Raft); !errors.Is(err, ErrSecret) {
+		t.Fatal(err)
+	}
+}
+
+func TestPlainLinksEndWithTheUpgrade(t *testing.T) {
+	var upgraded atomic.Bool
+	l := listen(t)
+	current, older := New(Options{Listener: l, Secret: []byte("a"), RequireTLS: upgraded.Load}), New(Options{Secret: []byte("a")})
+	defer current.Close()
+	defer older.Close()
+	current.Handle(Raft, func(c *Conn) { c.Send() })
+	older.versionNewest = versionOldest
+	must(must(older.Dial(t.Context(), l.Addr().String(), Raft)).Receive(nil))
+	upgraded.Store(true)
+	if _, err := older.Dial(t.Context(), l.Addr().String(), Raft); !errors.Is(err, ErrVersion) {
+		t.Fatal(err)
+	}
+}
+
+func TestCertificateMustFitClusterNodeAndLink(t *testing.T) {
+	config := func(secret string, own, remote int32, transcript string) *tls.Config {
+		return must(must(newAuthority([]byte(secret))).config(Identity{NodeID: own}, Identity{NodeID: remote}, []byte(transcript)))
+	}
+	f := func(client *tls.Config, want bool) {
+		t.Helper()
+		l := listen(t)
+		client.InsecureSkipVerify, client.VerifyConnection = true, nil // leaves the decision to the acceptor
+		dialed := must(net.Dial("tcp", l.Addr().String()))
+		defer dialed.Close()
+		go tls.Client(dialed, client).Handshake()
+		accepted := must(l.Accept())
+		defer accepted.Close()
+		if err := tls.Server(accepted, config("a", 1, 2, "link")).Handshake(); (err == nil) != want {
+			t.Errorf("got %v", err)
+		}
+	}
+	f(config("a", 2, 1, "link"), true)
+	f(config("b", 2, 1, "link"), false)
+	f(config("a", 3, 1, "link"), false)
+	f(config("a", 2, 1, "other"), false)
+	f(&tls.Config{}, false)
+}
