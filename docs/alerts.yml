@@ -51,6 +51,15 @@ groups:
         expr: increase(millrace_engine_clean_errors_total[1h]) > 0 or increase(millrace_engine_clean_keys_full_total[1h]) > 10
         labels: {severity: warning}
         annotations: {summary: "Compaction on {{ $labels.instance }} does not keep up"}
+      - alert: MillraceCertificateExpiring
+        expr: millrace_tls_certificate_expires_seconds < 14 * 86400
+        labels: {severity: warning}
+        annotations: {summary: "The certificate of listener {{ $labels.listener }} on {{ $labels.instance }} has less than 14 days left"}
+      - alert: MillraceCertificateUnusable
+        expr: millrace_tls_reload_failing > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations: {summary: "The keystore or truststore of listener {{ $labels.listener }} on {{ $labels.instance }} is expired or unreadable"}
       - alert: MillraceLogDropped
         expr: increase(millrace_log_lines_dropped_total[10m]) > 0
         labels: {severity: warning}

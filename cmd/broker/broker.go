@@ -62,6 +62,8 @@ type Broker struct {
 	kafka   *kafka.Server
 	net     *netio.Server
 
+	certificates certificates
+
 	// Both are nil for a broker alone.
 	membership *membership.Agent
 	peers      *peer.Network
@@ -256,6 +258,9 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 		return err
 	}
 	network.Handler = b.kafka
+	if err := b.openTLS(&network, b.config.Listeners); err != nil {
+		return err
+	}
 	server, err := netio.Start(network)
 	if err != nil {
 		return listenHint(err)
@@ -362,6 +367,7 @@ func (b *Broker) Close(ctx context.Context) error {
 	if b.kafka != nil {
 		b.kafka.Close()
 	}
+	b.certificates.close()
 	b.dirs.StopMoves()
 	if b.node != nil {
 		b.node.StopPeers()

@@ -15,7 +15,7 @@ import (
 
 // exportedNames are the metrics of a broker that has done a little of everything.
 func exportedNames(t *testing.T) (is func(name string) bool, exported string) {
-	b := brokertest.Start(t, nil)
+	b := startTLS(t).Broker
 	topic := b.NewTopic(t, 1, nil)
 	m := b.NewMember(t, "alerts")
 	m.Generation = -1

@@ -20,11 +20,11 @@ func parseEnviron(environ []string) (config.Settings, error) {
 	for _, pair := range slices.Sorted(slices.Values(environ)) {
 		variable, value, _ := strings.Cut(pair, "=")
 		rest, ok := strings.CutPrefix(variable, environPrefix)
-		if !ok || rest == "" {
+		if !ok || rest == "" || rest == "CLIENT_CONFIG" {
 			continue
 		}
 		name := strings.ReplaceAll(strings.ToLower(rest), "_", ".")
-		if own := "millrace." + name; config.BrokerDefinition(name) == nil && config.BrokerDefinition(own) != nil {
+		if own := "millrace." + name; !known(name) && known(own) {
 			name = own
 		}
 		if config.BrokerDefinition(name) == nil && foreign(pair) {
@@ -37,6 +37,11 @@ func parseEnviron(environ []string) (config.Settings, error) {
 		found[name] = config.Setting{Value: strings.TrimSpace(value), Origin: "environment " + variable, Lenient: true}
 	}
 	return found, errors.Join(faults...)
+}
+
+// known reports whether a name is that of a setting, or of a setting's file.
+func known(name string) bool {
+	return config.BrokerDefinition(name) != nil || config.BrokerDefinition(strings.TrimSuffix(name, ".file")) != nil
 }
 
 // foreign reports whether NAME=VALUE is one of the variables that Kubernetes sets for every Service, whose name may begin

@@ -47,14 +47,15 @@ func Merge(flags Flags, environ []string) (config.Settings, error) {
 			return nil, fmt.Errorf("settings file: %w", err)
 		}
 		fromFile, err := parseFile(flags.ConfigFile, string(text))
-		faults = append(faults, err)
+		findBeside(flags.ConfigFile, fromFile)
+		faults = append(faults, err, resolveFiles(fromFile))
 		maps.Copy(merged, fromFile)
 	}
 	fromEnviron, err := parseEnviron(environ)
-	faults = append(faults, err)
+	faults = append(faults, err, resolveFiles(fromEnviron))
 	maps.Copy(merged, fromEnviron)
 	fromFlags, err := flags.parse()
-	faults = append(faults, err)
+	faults = append(faults, err, resolveFiles(fromFlags))
 	maps.Copy(merged, fromFlags)
 	faults = append(faults, resolveProviders(merged, environ), resolveOverrides(merged))
 	if err := errors.Join(faults...); err != nil {

@@ -1,10 +1,13 @@
 package adminapi
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
+	"millrace/access/certs"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 )
@@ -31,13 +34,14 @@ func (s *Service) describeOtherBroker(image *cluster.Image, id int32) []config.E
 	return entries
 }
 
-// checkBrokerConfigs refuses for another broker the changes that depend on its listeners or directories.
+// checkBrokerConfigs refuses for another broker the changes that depend on its listeners or files.
 func (s *Service) checkBrokerConfigs(id int32, current, next map[string]string) error {
 	if id == s.node.ID || id == cluster.AllBrokers {
-		return s.node.Config.CheckDynamic(next)
+		now := s.node.Settings()
+		return cmp.Or(s.node.Config.CheckDynamic(next), certs.CheckChange(s.node.Config.Listeners, now, now.With(id == cluster.AllBrokers, next)))
 	}
 	for name, value := range next {
-		if value != current[name] && new(config.Broker).CheckDynamic(map[string]string{name: value}) != nil {
+		if value != current[name] && (strings.HasPrefix(name, "ssl.") || new(config.Broker).CheckDynamic(map[string]string{name: value}) != nil) {
 			return fmt.Errorf("only broker %d can check %s: send the request there", id, name)
 		}
 	}

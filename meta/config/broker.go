@@ -73,7 +73,7 @@ type Broker struct {
 	NetLoops               int    // 0: chosen from the CPUs
 	AdminListen            string // host:port; empty: no admin endpoint
 	AdminListenSet         bool
-	AdminToken             string // empty: the admin endpoint asks for none
+	AdminToken             string `json:"-"` // empty: the admin endpoint asks for none
 	AdminWrite             bool
 	ProduceDecodedBytesMax int64 // millrace.produce.decoded.bytes.max
 	CacheBytes             int64 // millrace.cache.bytes

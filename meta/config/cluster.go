@@ -187,7 +187,7 @@ func (p *brokerParser) takePeerListener(bound []endpoint, advertised map[string]
 	case slices.ContainsFunc(clients, e.conflicts):
 		p.fault("listeners", fmt.Sprintf("port %d cannot serve both clients and peers: give --listen and --peer-listen different ports", e.port))
 	case protocol != "" && protocol != plaintext:
-		p.fault("listeners", fmt.Sprintf("peer listener %s cannot speak %s: map it to PLAINTEXT and use --cluster-secret", e.name, protocol))
+		p.fault("listeners", fmt.Sprintf("peer listener %s cannot speak %s: map it to PLAINTEXT and use --cluster-secret, which turns on mutual TLS between the nodes", e.name, protocol))
 	}
 	a, ok := advertised[e.name]
 	delete(advertised, e.name)

@@ -71,7 +71,6 @@ func TestBrokerFaults(t *testing.T) {
 	f(map[string]string{"listeners": "PLAINTEXT://[::]:9092"}, "set advertised.listeners=")
 	f(map[string]string{"listeners": "PLAINTEXT://h:1", "advertised.listeners": "PLAINTEXT://0.0.0.0:1"}, "advertises every address")
 	f(map[string]string{"listeners": "INSIDE://127.0.0.1:9092"}, "add INSIDE:PLAINTEXT to listener.security.protocol.map")
-	f(map[string]string{"listeners": "SSL://127.0.0.1:9092"}, "speaks SSL, which does not exist here yet")
 	f(map[string]string{"listeners": "PLAINTEXT://127.0.0.1"}, "is not HOST:PORT")
 	f(map[string]string{"listeners": "PLAINTEXT://127.0.0.1:99999"}, "is not 0 to 65535")
 	f(map[string]string{"listeners": ""}, "no listener")

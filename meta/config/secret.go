@@ -3,6 +3,8 @@ package config
 import (
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 )
 
 const hidden = "[hidden]"
@@ -19,3 +21,21 @@ func (Secret) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, hidden) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (Secret) MarshalText() ([]byte, error) { return []byte(hidden), nil }
+
+// Format implements fmt.Formatter, so that printing the settings shows no secret.
+func (b Broker) Format(f fmt.State, _ rune) {
+	for _, row := range b.Rows() {
+		if _, set := b.settings[row.Name]; set {
+			fmt.Fprintf(f, "%s=%q ", row.Name, row.Value)
+		}
+	}
+}
+
+// noticeExposed warns of secrets on the command line.
+func (p *brokerParser) noticeExposed() {
+	for _, name := range slices.Sorted(maps.Keys(p.values)) {
+		if s := p.settings[name]; s.Origin == "--set" && s.Value != "" && BrokerDefinition(name).Sensitive {
+			p.notice(name, "every user of this host can read the command line; put the value in a file and set "+name+".file")
+		}
+	}
+}

@@ -13,6 +13,7 @@ func brokerTable() []*Definition {
 	list = append(list, brokerCluster()...)
 	list = append(list, brokerTopics()...)
 	list = append(list, brokerNetwork()...)
+	list = append(list, brokerTLS()...)
 	list = append(list, brokerQuotas()...)
 	list = append(list, brokerGroups()...)
 	list = append(list, brokerConsumerGroups()...)
@@ -65,7 +66,7 @@ func brokerIdentity() []*Definition {
 			Doc: "The addresses that clients are told to connect to, as NAME://HOST:PORT, by the name of the listener that they came through. Where one is not set it is that of listeners; the default listener is advertised as localhost."}),
 		ranked(Low, &Definition{Name: "listener.security.protocol.map", Type: String,
 			Default: "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT",
-			Doc:     "The protocol of each listener, as NAME:PROTOCOL. PLAINTEXT is the only protocol so far."}),
+			Doc:     "The protocol of each listener, as NAME:PROTOCOL."}),
 	}
 }
 

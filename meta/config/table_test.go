@@ -112,7 +112,7 @@ func TestClassesOfSettings(t *testing.T) {
 	f("num.io.threads", "16", "")
 	f("num.io.threads", "many", "not a number")
 	f("process.roles", "broker,controller", "")
-	f("ssl.keystore.location", "/k", "TLS does not exist")
+	f("ssl.provider", "BC", "cannot be loaded")
 	f("ssl.client.auth", "none", "")
 	f("authorizer.class.name", "a.b.C", "leave it out")
 	f("controller.quorum.auto.join.enable", "true", "")

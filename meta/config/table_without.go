@@ -16,8 +16,6 @@ func brokerWithoutEffect() []*Definition {
 	refuse := func(doc, reason, rows string) {
 		list = append(list, definitionsOf(Refused, doc+" Only the default is taken: "+reason+".", reason, rows)...)
 	}
-	refuse("Of TLS, which does not exist here yet.",
-		"TLS does not exist here yet: leave it out, and put the broker behind a proxy or on a network of its own", rowsOfTLS)
 	refuse("Of SASL, which does not exist here yet.",
 		"authentication does not exist here yet: leave it out", rowsOfSASL)
 	refuse("Of who may do what, which is not told apart here yet.",
@@ -71,31 +69,6 @@ func definitionsOf(standing Standing, doc, reason, rows string) []*Definition {
 
 // The rows: name, type, default, and whether the setting may be altered at run time or hides its value.
 const (
-	rowsOfTLS = `
-ssl.allow.dn.changes boolean "false"
-ssl.allow.san.changes boolean "false"
-ssl.cipher.suites list "" dynamic
-ssl.client.auth string "none" dynamic
-ssl.enabled.protocols list "TLSv1.2,TLSv1.3" dynamic
-ssl.endpoint.identification.algorithm string "https" dynamic
-ssl.engine.factory.class class none dynamic
-ssl.key.password password none dynamic hidden
-ssl.keymanager.algorithm string "SunX509" dynamic
-ssl.keystore.certificate.chain password none dynamic hidden
-ssl.keystore.key password none dynamic hidden
-ssl.keystore.location string none dynamic
-ssl.keystore.password password none dynamic hidden
-ssl.keystore.type string "JKS" dynamic
-ssl.principal.mapping.rules string "DEFAULT"
-ssl.protocol string "TLSv1.3" dynamic
-ssl.provider string none dynamic
-ssl.secure.random.implementation string none dynamic
-ssl.trustmanager.algorithm string "PKIX" dynamic
-ssl.truststore.certificates password none dynamic hidden
-ssl.truststore.location string none dynamic
-ssl.truststore.password password none dynamic hidden
-ssl.truststore.type string "JKS" dynamic
-`
 	rowsOfSASL = `
 connections.max.reauth.ms long "0"
 sasl.client.callback.handler.class class none
@@ -167,6 +140,9 @@ delegation.token.max.lifetime.ms long "604800000"
 alter.config.policy.class.name class none
 client.quota.callback.class class none
 create.topic.policy.class.name class none
+ssl.engine.factory.class class none dynamic
+ssl.principal.mapping.rules string "DEFAULT"
+ssl.provider string none dynamic
 `
 	rowsOfProviders = `
 config.providers list "" dynamic

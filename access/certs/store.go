@@ -1,0 +1,223 @@
+package certs
+
+import (
+	"bytes"
+	"cmp"
+	"crypto"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/youmark/pkcs8"
+	"software.sslmate.com/src/go-pkcs12"
+
+	"millrace/meta/config"
+	"millrace/perf/textfile"
+)
+
+const storeBytesMax = 4 << 20
+
+// store is the content of a keystore or truststore. The zero value is one that is not configured.
+type store struct {
+	Name    string // for errors
+	Content config.Secret
+}
+
+// material is all that a TLS configuration is made from. It is comparable, so unchanged files are not parsed again.
+type material struct {
+	Settings    config.TLS
+	Keys, Trust store
+}
+
+func readMaterial(s config.TLS) (m material, err error) {
+	m.Settings = s
+	if m.Keys, err = readStore("ssl.keystore.location", s.KeystoreLocation, "ssl.keystore.key and ssl.keystore.certificate.chain", s.Key+s.Chain); err == nil {
+		m.Trust, err = readStore("ssl.truststore.location", s.TruststoreLocation, "ssl.truststore.certificates", s.Trusted)
+	}
+	return m, err
+}
+
+func readStore(pathSetting, path, textSetting string, text config.Secret) (store, error) {
+	switch {
+	case path != "" && text != "":
+		return store{}, fmt.Errorf("set either %s or %s, not both", pathSetting, textSetting)
+	case text != "":
+		return store{textSetting, text}, nil
+	case path == "":
+		return store{}, nil
+	}
+	if info, err := os.Stat(path); err == nil && (!info.Mode().IsRegular() || info.Size() > storeBytesMax) {
+		return store{}, fmt.Errorf("%s: %s is not a regular file of at most 4 MiB", pathSetting, path)
+	}
+	content, err := os.ReadFile(path)
+	if err == nil {
+		content, err = io.ReadAll(textfile.NewReader(bytes.NewReader(content)))
+	}
+	if err != nil {
+		return store{}, fmt.Errorf("%s: %w", pathSetting, err)
+	}
+	if bytes.HasPrefix(content, []byte("\xfe\xed\xfe\xed")) || bytes.HasPrefix(content, []byte("\xce\xce\xce\xce")) {
+		return store{}, fmt.Errorf("%s: %s is a JKS store; convert it with `keytool -importkeystore -srckeystore %[2]s -destkeystore %[2]s.p12 -deststoretype PKCS12`",
+			pathSetting, path)
+	}
+	return store{pathSetting + " " + path, config.Secret(content)}, nil
+}
+
+// blocks is more lenient than pem.Decode, because a properties file joins the lines of a value. It returns none for PKCS12.
+func (s store) blocks() (blocks []*pem.Block, _ error) {
+	text := s.Content.Reveal()
+	if strings.Contains(text, "Proc-Type: 4,ENCRYPTED") {
+		return nil, errors.New("the key has OpenSSL's legacy encryption; " + convertKey)
+	}
+	for _, match := range regexp.MustCompile(`-----BEGIN ([A-Z0-9 ]+)-----([^-]*)-----END`).FindAllStringSubmatch(text, -1) {
+		if der, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(strings.ReplaceAll(match[2], `\n`, "")), "")); err == nil {
+			blocks = append(blocks, &pem.Block{Type: match[1], Bytes: der})
+		}
+	}
+	if len(blocks) != strings.Count(text, "-----BEGIN") {
+		return nil, errors.New("a PEM block is damaged or incomplete")
+	}
+	if len(blocks) == 0 && !strings.HasPrefix(text, "\x30") {
+		return nil, errors.New("the content is neither PEM nor PKCS12")
+	}
+	return blocks, nil
+}
+
+const convertKey = "convert it with `openssl pkcs8 -topk8 -v2 aes-256-cbc -in FILE`"
+
+// explain, when deferred, names the store in *err. The decoders can panic on damaged ciphertext.
+func (s store) explain(err *error, passwordSetting string) {
+	if recover() != nil {
+		*err = errors.New("the content is damaged")
+	} else if errors.Is(*err, pkcs12.ErrIncorrectPassword) {
+		*err = fmt.Errorf("%s is wrong or missing", passwordSetting)
+	}
+	if *err != nil {
+		*err = fmt.Errorf("%s: %w", s.Name, *err)
+	}
+}
+
+func (m material) keyPair() (pair tls.Certificate, err error) {
+	defer m.Keys.explain(&err, "ssl.keystore.password")
+	blocks, err := m.Keys.blocks()
+	if err == nil && blocks == nil {
+		blocks, err = decodeKeystore(m.Keys, cmp.Or(m.Settings.KeystorePassword, m.Settings.KeyPassword))
+	}
+	if err != nil {
+		return pair, err
+	}
+	var chain, key []byte
+	for _, block := range blocks {
+		if block.Type == "ENCRYPTED PRIVATE KEY" {
+			if block, err = decryptKey(block, m.Settings.KeyPassword); err != nil {
+				return pair, err
+			}
+		}
+		if block.Type == "CERTIFICATE" {
+			chain = append(chain, pem.EncodeToMemory(block)...)
+		} else if strings.HasSuffix(block.Type, "PRIVATE KEY") {
+			key = pem.EncodeToMemory(block)
+		}
+	}
+	if chain == nil || key == nil {
+		return pair, errors.New("both a private key and its certificate are needed; `cat key.pem chain.pem` makes one file of them")
+	}
+	return tls.X509KeyPair(chain, key)
+}
+
+func decryptKey(block *pem.Block, password config.Secret) (*pem.Block, error) {
+	key, err := pkcs8.ParsePKCS8PrivateKey(block.Bytes, []byte(password))
+	if err != nil {
+		return nil, errors.New("ssl.key.password does not decrypt the key; if the password is right, " + convertKey)
+	}
+	return keyBlock(key)
+}
+
+func keyBlock(key any) (*pem.Block, error) {
+	der, err := x509.MarshalPKCS8PrivateKey(key)
+	return &pem.Block{Type: "PRIVATE KEY", Bytes: der}, err
+}
+
+func decodeKeystore(s store, password config.Secret) ([]*pem.Block, error) {
+	key, first, others, err := pkcs12.DecodeChain([]byte(s.Content), password.Reveal())
+	if err != nil {
+		return nil, err
+	}
+	block, err := keyBlock(key)
+	blocks := []*pem.Block{block}
+	// keytool mixes imported authorities with the chain, so follow the chain from the key's certificate.
+	all := append([]*x509.Certificate{first}, others...)
+	public := key.(crypto.Signer).Public().(interface{ Equal(crypto.PublicKey) bool })
+	for i := slices.IndexFunc(all, func(c *x509.Certificate) bool { return public.Equal(c.PublicKey) }); i >= 0; {
+		c := all[i]
+		blocks = append(blocks, &pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})
+		all = slices.DeleteFunc(all, c.Equal)
+		i = slices.IndexFunc(all, func(issuer *x509.Certificate) bool { return bytes.Equal(issuer.RawSubject, c.RawIssuer) })
+	}
+	return blocks, err
+}
+
+func (m material) authorities() (trusted []*x509.Certificate, err error) {
+	defer m.Trust.explain(&err, "ssl.truststore.password")
+	blocks, err := m.Trust.blocks()
+	if err == nil && blocks == nil {
+		trusted, err = pkcs12.DecodeTrustStore([]byte(m.Trust.Content), m.Settings.TruststorePassword.Reveal())
+		if err != nil {
+			err = fmt.Errorf("%w; `openssl pkcs12 -nokeys -in FILE` prints the certificates as PEM, which works too", err)
+		}
+	}
+	for _, block := range blocks {
+		if block.Type == "CERTIFICATE" {
+			c, err := x509.ParseCertificate(block.Bytes)
+			if err != nil {
+				return nil, err
+			}
+			trusted = append(trusted, c)
+		}
+	}
+	if err == nil && len(trusted) == 0 {
+		err = errors.New("there is no certificate in it")
+	}
+	return trusted, err
+}
+
+// config builds what servers and clients have in common.
+func (m material) config() (*tls.Config, error) {
+	// A session ticket would outlive the removal of a client's authority.
+	c := &tls.Config{SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true}
+	if m.Keys != (store{}) {
+		pair, err := m.keyPair()
+		if err != nil {
+			return nil, err
+		}
+		c.Certificates = []tls.Certificate{pair}
+	}
+	if m.Trust != (store{}) {
+		trusted, err := m.authorities()
+		if err != nil {
+			return nil, err
+		}
+		c.RootCAs = x509.NewCertPool()
+		for _, authority := range trusted {
+			c.RootCAs.AddCert(authority)
+		}
+	}
+	return c, m.Settings.Restrict(c)
+}
+
+// ClientConfig loads a client's settings. Without a truststore it trusts the system's authorities.
+func ClientConfig(settings config.TLS) (*tls.Config, error) {
+	m, err := readMaterial(settings)
+	if err != nil {
+		return nil, err
+	}
+	return m.config()
+}
