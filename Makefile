@@ -3,10 +3,13 @@
 
 GO         ?= go
 VERSION    ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
-LDFLAGS    := -s -w -X main.version=$(VERSION)
+LDFLAGS     = -s -w -X main.version=$(VERSION)
 DATA       ?= ./data
 PREFIX     ?= /usr/local
 DESTDIR    ?=
+ARCHS      ?= amd64 arm64
+MAINTAINER ?= millrace maintainers
+NFPM       := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.46.3
 FUZZTIME   ?= 10s
 BENCHTIME  ?= 1s
 # Pinned so that two machines report the same findings.
@@ -188,20 +191,28 @@ test-clients: build
 test-clients-cluster: build
 	MILLRACE=$(CURDIR)/bin/millrace bench/clients/cluster.sh
 
-# The program with its man pages, shell completion and systemd unit, below DESTDIR and PREFIX; settings that are there
-# already stay. `systemctl enable --now millrace` starts it.
-install: build
-	install -D -m 755 bin/millrace $(DESTDIR)$(PREFIX)/bin/millrace
-	./bin/millrace docs man bin/man
-	install -d $(DESTDIR)$(PREFIX)/share/man/man1
-	install -m 644 bin/man/*.1 $(DESTDIR)$(PREFIX)/share/man/man1/
-	install -d $(DESTDIR)$(PREFIX)/share/bash-completion/completions $(DESTDIR)$(PREFIX)/share/zsh/site-functions $(DESTDIR)$(PREFIX)/share/fish/vendor_completions.d
-	./bin/millrace completion bash > $(DESTDIR)$(PREFIX)/share/bash-completion/completions/millrace
-	./bin/millrace completion zsh > $(DESTDIR)$(PREFIX)/share/zsh/site-functions/_millrace
-	./bin/millrace completion fish > $(DESTDIR)$(PREFIX)/share/fish/vendor_completions.d/millrace.fish
-	install -d $(DESTDIR)/etc/systemd/system $(DESTDIR)/etc/millrace
-	sed 's|/usr/local/bin|$(PREFIX)/bin|' cmd/millrace/millrace.service > $(DESTDIR)/etc/systemd/system/millrace.service
-	[ -e $(DESTDIR)/etc/millrace/broker.properties ] || install -m 644 cmd/millrace/broker.properties $(DESTDIR)/etc/millrace/broker.properties
+.PHONY: uninstall dist test-dist
+
+# Installs what `make` built, since root may have no Go. See docs/install.md.
+install: $(filter build,$(MAKECMDGOALS)) bin/millrace
+	@[ -z "$$(find . -name '*.go' -newer bin/millrace -print -quit)" ] || echo 'warning: bin/millrace is older than its sources; `make` rebuilds it' >&2
+	@set -e; dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; packaging/stage.sh bin/millrace "$$dir"; \
+	PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' sh "$$dir/install.sh"
+
+bin/millrace:
+	@command -v $(GO) >/dev/null || { echo 'bin/millrace is not built and Go is not in PATH: run `make` first, without sudo' >&2; exit 1; }
+	$(MAKE) build
+
+uninstall:
+	@PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' packaging/install.sh --uninstall
+
+# Archives, .deb and .rpm packages and their checksums, in dist/.
+dist:
+	GO='$(GO)' VERSION='$(VERSION)' ARCHS='$(ARCHS)' MAINTAINER='$(MAINTAINER)' NFPM=$(NFPM) packaging/dist.sh
+
+# Builds HEAD from a clone, then installs, uses and removes each form in a throwaway root. Needs root, systemd, dpkg and rpm.
+test-dist:
+	packaging/test/run.sh
 
 clean:
-	rm -rf bin
+	rm -rf bin dist

@@ -1,0 +1,101 @@
+#!/bin/bash
+# Installs, uses and removes each form of the release. Only for the throwaway root of run.sh, which has the clone in /src.
+set -euxo pipefail
+[[ $0 = /checks.sh ]]
+set +h # the program's path changes
+export HOME=/root
+arch=$(dpkg --print-architecture)
+
+as_user() { setpriv --reuid 1000 --regid 1000 --clear-groups env -C /home/user HOME=/home/user "$@"; }
+
+# first_commands PROGRAM TOPIC: those of the README.
+first_commands() {
+  as_user "$1" topic create "$2" --partitions 3 --timeout 1m
+  echo hello | as_user "$1" produce "$2" --timeout 1m
+  [[ $(as_user "$1" consume "$2" --timeout 1m) = hello ]]
+}
+
+# installed PREFIX
+installed() {
+  ls "$1"/share/{man/man1/millrace-serve.1*,bash-completion/completions/millrace,zsh/*/_millrace,fish/*/millrace.fish}
+}
+
+# use_service PREFIX TOPIC also reads what earlier installations wrote.
+topics=()
+use_service() {
+  installed "$1"
+  systemctl enable --now millrace
+  pid=$(systemctl show -P MainPID millrace)
+  [[ $(readlink "/proc/$pid/exe") = "$1/bin/millrace" && $(stat -c %u "/proc/$pid") != 0 ]]
+  first_commands "$1/bin/millrace" "$2"
+  topics+=("$2")
+  for topic in "${topics[@]}"; do
+    [[ $(as_user "$1/bin/millrace" consume "$topic" --timeout 1m) = hello ]]
+  done
+}
+
+# upgrade COMMAND...: the service restarts, stays enabled and keeps its settings.
+upgrade() {
+  echo "# edited for $1" >>/etc/millrace/broker.properties
+  "$@"
+  [[ ! -e /proc/$pid ]]
+  systemctl is-active millrace
+  systemctl is-enabled millrace
+  grep "edited for $1" /etc/millrace/broker.properties
+  pid=$(systemctl show -P MainPID millrace)
+}
+
+# removed DIR...: /.upper holds all that was written to /usr.
+removed() {
+  [[ ! -e /proc/$pid && -z $(find /.upper /usr/local /etc/systemd "$@" -name '*millrace*' ! -type c) ]]
+}
+
+(cd /src/dist && sha256sum --check SHA256SUMS)
+
+archive='/home/user/my downloads'
+as_user mkdir "$archive"
+as_user tar -xzf /src/dist/*-"$arch".tar.gz -C "$archive" --strip-components 1
+as_user PREFIX=/home/user/.local "$archive/install.sh"
+installed /home/user/.local
+systemd-run --unit by-hand -p Type=notify -p User=user -p WorkingDirectory=/home/user /home/user/.local/bin/millrace serve --data-dir data
+pid=$(systemctl show -P MainPID by-hand)
+first_commands "$archive/bin/millrace" greetings
+systemctl stop by-hand
+as_user PREFIX=/home/user/.local "$archive/install.sh" --uninstall
+removed /home/user/.local
+echo 'ok: archive, without root'
+
+dpkg --install /src/dist/*_"$arch".deb
+use_service /usr deb
+upgrade dpkg --install /src/dist/*_"$arch".deb
+dpkg --remove millrace
+removed
+grep edited /etc/millrace/broker.properties
+dpkg --purge millrace
+removed /etc
+echo 'ok: deb'
+
+rpm --install /src/dist/*."$(uname -m)".rpm
+rpm --verify millrace
+use_service /usr rpm
+upgrade rpm --reinstall /src/dist/*."$(uname -m)".rpm
+rpm --erase millrace
+removed
+grep edited /etc/millrace/broker.properties.rpmsave
+echo 'ok: rpm'
+
+PREFIX='/opt/a broker' "$archive/install.sh"
+use_service '/opt/a broker' archive
+PREFIX='/opt/a broker' "$archive/install.sh" --uninstall
+removed /opt
+echo 'ok: archive, as a service'
+
+echo '# edited' >>/etc/millrace/broker.properties
+make -C /src install GO=false
+use_service /usr/local clone
+make -C /src uninstall GO=false
+removed
+grep edited /etc/millrace/broker.properties
+echo 'ok: make install, without Go'
+
+echo 'ok: all'
