@@ -102,6 +102,8 @@ var formatPhrases = map[string]map[string]string{
 		"| %d | elect leaders |":           "kindElectLeaders",
 		"| %d | reassign partitions |":     "kindReassignPartitions",
 		"| %d | raise feature level |":     "kindRaiseLevel",
+		"| %d | alter users |":             "kindAlterUsers",
+		"| %d | alter ACLs |":              "kindAlterACLs",
 		"list of the %d topics":            "deletedTopicsMax",
 		"| %d | register broker |":         "kindRegisterBroker",
 		"| %d | create topics |":           "kindCreateTopics",

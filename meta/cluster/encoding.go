@@ -39,6 +39,10 @@ const (
 	kindElectLeaders
 	kindReassignPartitions
 	kindRaiseLevel
+
+	// From LevelSecurity on.
+	kindAlterUsers
+	kindAlterACLs
 )
 
 // commandVersion is the version of every command so far.
@@ -73,6 +77,8 @@ var commandKinds = map[byte]commandKind{
 	kindElectLeaders:        parsedBy(parseElectLeaders),
 	kindReassignPartitions:  parsedBy(parseReassignPartitions),
 	kindRaiseLevel:          parsedBy(parseRaiseLevel),
+	kindAlterUsers:          parsedBy(parseAlterUsers),
+	kindAlterACLs:           parsedBy(parseAlterACLs),
 }
 
 // AppendCommand implements Command.

@@ -28,6 +28,8 @@ const (
 	ErrPreferredUnavailable
 	ErrNoEligibleLeader
 	ErrNoReassignment
+	ErrInvalidCredential
+	ErrUnknownCredential
 )
 
 // Outcome is a code with what there is to say about it. OK has no message.

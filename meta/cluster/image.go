@@ -8,6 +8,7 @@ import (
 
 	iradix "github.com/hashicorp/go-immutable-radix/v2"
 
+	"millrace/access/acl"
 	"millrace/engine/model"
 )
 
@@ -84,6 +85,9 @@ type Image struct {
 	brokerConfigs  map[int32]*ConfigResource
 	groupConfigs   map[string]*ConfigResource
 	quotas         map[QuotaEntity]Quotas
+	users          []*User // by name
+	decoySecret    string
+	acls           []acl.Rule
 	seed           maphash.Seed // of the hashes of the three tries
 	byName         trie[*Topic]
 	byID           trie[*Topic]

@@ -23,6 +23,8 @@ type Delta struct {
 	BrokerConfigs bool
 	GroupConfigs  bool
 	Quotas        bool
+	Users         bool
+	ACLs          bool
 }
 
 // Machine is the replicated state machine. Image may be called from anywhere; Apply, Snapshot and Restore
@@ -110,6 +112,8 @@ func difference(from, to *Image) Delta {
 		BrokerConfigs: len(from.brokerConfigs)+len(to.brokerConfigs) > 0,
 		GroupConfigs:  len(from.groupConfigs)+len(to.groupConfigs) > 0,
 		Quotas:        len(from.quotas)+len(to.quotas) > 0,
+		Users:         len(from.users)+len(to.users) > 0,
+		ACLs:          len(from.acls)+len(to.acls) > 0,
 	}
 	from.Topics(func(old *Topic) bool {
 		if now := to.TopicByID(old.ID); now != old {

@@ -25,7 +25,11 @@ func appendImage(dst []byte, i *Image) []byte {
 	if i.Level == LevelCluster && i.clustered {
 		return appendReplication(appendState(append(dst, clusterSnapshotVersion), i), i)
 	}
-	return fields.AppendBool(appendReplication(appendState(append(dst, snapshotVersion), i), i), i.clustered)
+	dst = fields.AppendBool(appendReplication(appendState(append(dst, snapshotVersion), i), i), i.clustered)
+	if i.Level >= LevelSecurity {
+		dst = appendList(appendUsers(dst, i), i.acls, appendRule)
+	}
+	return dst
 }
 
 func appendState(dst []byte, i *Image) []byte {
@@ -107,6 +111,10 @@ func parseImage(src []byte) (*Image, error) {
 	if version >= 5 {
 		r.replication(&t.next)
 		t.next.clustered = version == clusterSnapshotVersion || r.Bool()
+	}
+	if t.next.Level >= LevelSecurity {
+		r.users(t)
+		r.acls(&t.next)
 	}
 	if err := r.End(); err != nil {
 		return nil, fmt.Errorf("snapshot is damaged: %w", err)

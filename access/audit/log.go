@@ -1,0 +1,97 @@
+// Package audit records logins, refusals and changes, and bounds what a flood of them can write.
+package audit
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	window        = time.Minute
+	distinctMax   = 10_000 // events of one kind in a window, so that failed logins cannot crowd out the other kinds
+	fieldBytesMax = 300
+)
+
+// Event is one line. It never holds records or secrets. Empty fields are left out.
+type Event struct {
+	Kind                         string // a fixed phrase
+	Principal, Address, Listener string
+	Operation, Resource, Name    string
+	Detail                       string
+}
+
+// Log writes events. It is safe for concurrent use, and blocks only if its logger does.
+type Log struct {
+	out *slog.Logger
+
+	mu      sync.Mutex
+	repeats map[string]map[Event]*int // by kind, in this window
+	timer   *time.Timer
+}
+
+// New returns a log that writes to out.
+func New(out *slog.Logger) *Log { return &Log{out: out} }
+
+// Write records an event, however often it occurs.
+func (l *Log) Write(e Event) { l.write(e, 0) }
+
+// Count records the first of equal events at once, and the number of the others within a minute.
+func (l *Log) Count(e Event) {
+	e.Principal, e.Name = e.Principal[:min(len(e.Principal), fieldBytesMax)], e.Name[:min(len(e.Name), fieldBytesMax)]
+	l.mu.Lock()
+	if l.repeats == nil {
+		l.repeats, l.timer = map[string]map[Event]*int{}, time.AfterFunc(window, l.Flush)
+	}
+	if l.repeats[e.Kind] == nil {
+		l.repeats[e.Kind] = map[Event]*int{}
+	}
+	seen := l.repeats[e.Kind]
+	if len(seen) >= distinctMax && seen[e] == nil {
+		e = Event{Kind: e.Kind, Detail: "too many different events in one minute; the rest are only counted"}
+	}
+	count := seen[e]
+	if count == nil {
+		e.Principal, e.Name = strings.Clone(e.Principal), strings.Clone(e.Name) // not the whole of what was cut
+		seen[e] = new(int)
+	} else {
+		*count++
+	}
+	l.mu.Unlock()
+	if count == nil {
+		l.write(e, 0)
+	}
+}
+
+// Flush ends the window and writes its counts.
+func (l *Log) Flush() {
+	l.mu.Lock()
+	repeats := l.repeats
+	if l.repeats = nil; repeats != nil {
+		l.timer.Stop()
+	}
+	l.mu.Unlock()
+	for _, seen := range repeats {
+		for e, count := range seen {
+			if *count > 0 {
+				l.write(e, *count)
+			}
+		}
+	}
+}
+
+func (l *Log) write(e Event, repeats int) {
+	attrs := make([]slog.Attr, 0, 8)
+	for _, field := range [...][2]string{{"principal", e.Principal}, {"address", e.Address}, {"listener", e.Listener},
+		{"operation", e.Operation}, {"resource", e.Resource}, {"name", e.Name[:min(len(e.Name), fieldBytesMax)]}, {"detail", e.Detail}} {
+		if field[1] != "" {
+			attrs = append(attrs, slog.String(field[0], field[1]))
+		}
+	}
+	if repeats > 0 {
+		attrs = append(attrs, slog.Int("repeats", repeats))
+	}
+	l.out.LogAttrs(context.Background(), slog.LevelInfo, e.Kind, attrs...)
+}

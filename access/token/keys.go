@@ -1,0 +1,115 @@
+package token
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+)
+
+const (
+	keySetBytesMax = 1 << 20
+	loadTimeout    = 5 * time.Second
+	loadInterval   = 10 * time.Second // anybody can send an unknown key id
+)
+
+// ErrNoKeys says that no key set could be loaded yet, so nothing is known about the token.
+var ErrNoKeys = errors.New("the key set at sasl.oauthbearer.jwks.endpoint.url has not been loaded")
+
+// keySource keeps the last good key set.
+type keySource struct {
+	url     string
+	refresh time.Duration
+	log     *slog.Logger
+	set     atomic.Pointer[keySet]
+
+	loading sync.Mutex // held over the load; only logins with an unknown key wait for it
+	tried   time.Time
+}
+
+type keySet struct {
+	jose.JSONWebKeySet
+	loaded time.Time
+}
+
+func (s *keySet) matching(id string) []jose.JSONWebKey {
+	if id == "" && len(s.Keys) == 1 {
+		return s.Keys
+	}
+	return s.Key(id)
+}
+
+func (k *keySource) find(ctx context.Context, id string, now time.Time) ([]jose.JSONWebKey, error) {
+	if set := k.set.Load(); set == nil || len(set.matching(id)) == 0 {
+		k.loading.Lock()
+	} else if now.Sub(set.loaded) < k.refresh || !k.loading.TryLock() {
+		return set.matching(id), nil
+	}
+	defer k.loading.Unlock()
+	if now.Sub(k.tried) >= loadInterval {
+		k.tried = now
+		if keys, err := k.load(ctx); err != nil {
+			k.log.Warn("cannot load sasl.oauthbearer.jwks.endpoint.url; the previous keys, if any, stay in use", "err", err)
+		} else {
+			k.set.Store(&keySet{keys, now})
+		}
+	}
+	if set := k.set.Load(); set != nil {
+		return set.matching(id), nil
+	}
+	return nil, ErrNoKeys
+}
+
+func (k *keySource) load(ctx context.Context) (set jose.JSONWebKeySet, err error) {
+	body, err := k.open(ctx)
+	if err != nil {
+		return set, err
+	}
+	defer body.Close()
+	var document struct{ Keys []json.RawMessage }
+	if err := json.NewDecoder(io.LimitReader(body, keySetBytesMax)).Decode(&document); err != nil {
+		return set, fmt.Errorf("not a JSON key set of at most 1 MiB: %w", err)
+	}
+	for _, raw := range document.Keys { // providers also list keys of other types and uses
+		var key jose.JSONWebKey
+		if key.UnmarshalJSON(raw) == nil && key.IsPublic() && (key.Use == "" || key.Use == "sig") {
+			set.Keys = append(set.Keys, key)
+		}
+	}
+	if len(set.Keys) == 0 {
+		return set, errors.New("the key set has no public signing key")
+	}
+	return set, nil
+}
+
+func (k *keySource) open(ctx context.Context) (io.ReadCloser, error) {
+	if u, err := url.Parse(k.url); err == nil && u.Scheme == "file" {
+		return os.Open(cmp.Or(u.Opaque, u.Path))
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, k.url, nil)
+	if err != nil {
+		return nil, err
+	}
+	request.Close = true
+	client := http.Client{Timeout: loadTimeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	response, err := client.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	if response.StatusCode != http.StatusOK {
+		response.Body.Close()
+		return nil, fmt.Errorf("the provider answered with status %d (redirects are not followed)", response.StatusCode)
+	}
+	return response.Body, nil
+}

@@ -1,0 +1,87 @@
+// Package token validates signed JSON Web Tokens against the key set of an identity provider.
+package token
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/jwt"
+)
+
+const subjectBytesMax = 1000
+
+// algorithms leaves out "none", and HMAC, for which a public key would pass as the secret.
+var algorithms = []jose.SignatureAlgorithm{jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512,
+	jose.ES256, jose.ES384, jose.ES512, jose.EdDSA}
+
+// Options configure a Validator.
+type Options struct {
+	KeysURL      string // file:, https: or http:
+	KeysRefresh  time.Duration
+	Issuer       string   // empty: not checked
+	Audiences    []string // a token needs one of them; empty: not checked
+	SubjectClaim string
+	ClockSkew    time.Duration
+}
+
+// Validator checks tokens. It is safe for concurrent use.
+type Validator struct {
+	o    Options
+	keys keySource
+}
+
+// New returns a validator, which loads its keys when it first needs them.
+func New(o Options, log *slog.Logger) *Validator {
+	return &Validator{o: o, keys: keySource{url: o.KeysURL, refresh: o.KeysRefresh, log: log}}
+}
+
+// CheckFile returns an error if the keys are in a file that cannot be used. A provider that is down must not stop a start.
+func (v *Validator) CheckFile(ctx context.Context) (err error) {
+	if strings.HasPrefix(v.o.KeysURL, "file:") {
+		_, err = v.keys.load(ctx)
+	}
+	return err
+}
+
+// Validate returns a token's subject and the end of its validity. It may wait for the provider. Errors are for the operator,
+// and repeat nothing of the token.
+func (v *Validator) Validate(ctx context.Context, text string, now time.Time) (subject string, expires time.Time, err error) {
+	parsed, err := jwt.ParseSigned(text, algorithms)
+	if err != nil {
+		return "", expires, errors.New("the token is not a JWT signed with RSA, ECDSA or EdDSA")
+	}
+	header := parsed.Headers[0]
+	keys, err := v.keys.find(ctx, header.KeyID, now)
+	if err != nil {
+		return "", expires, err
+	}
+	for _, key := range keys {
+		var claims jwt.Claims
+		var all map[string]any
+		if (key.Algorithm == "" || key.Algorithm == header.Algorithm) && parsed.Claims(key.Key, &claims, &all) == nil {
+			subject, _ = all[v.o.SubjectClaim].(string)
+			if strings.TrimSpace(subject) == "" || len(subject) > subjectBytesMax {
+				return "", expires, fmt.Errorf("the token's claim %s must be a string of 1 to %d bytes", v.o.SubjectClaim, subjectBytesMax)
+			}
+			expires, err = v.checkClaims(claims, now)
+			return subject, expires, err
+		}
+	}
+	return "", expires, errors.New("no key of the key set verifies the token, or its claims are malformed")
+}
+
+func (v *Validator) checkClaims(claims jwt.Claims, now time.Time) (time.Time, error) {
+	if claims.Expiry == nil {
+		return time.Time{}, errors.New("the token has no exp claim")
+	}
+	expires := claims.Expiry.Time()
+	if !expires.After(now) {
+		expires = expires.Add(v.o.ClockSkew)
+	}
+	return expires, claims.ValidateWithLeeway(jwt.Expected{Issuer: v.o.Issuer, AnyAudience: v.o.Audiences, Time: now}, v.o.ClockSkew)
+}

@@ -1,0 +1,60 @@
+package token
+
+import (
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"millrace/access/token/tokentest"
+)
+
+func validator(url string) *Validator {
+	return New(Options{KeysURL: url, KeysRefresh: time.Minute, SubjectClaim: "sub"}, slog.New(slog.DiscardHandler))
+}
+
+func TestKeysRotateAndSurviveAnOutage(t *testing.T) {
+	var current atomic.Pointer[tokentest.Issuer]
+	var loads atomic.Int32
+	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if loads.Add(1); current.Load() == nil {
+			http.Redirect(w, r, "/elsewhere", http.StatusFound)
+			return
+		}
+		w.Write(current.Load().KeySet())
+	}))
+	defer provider.Close()
+	v, start, a, b := validator(provider.URL), time.Now(), tokentest.New("a"), tokentest.New("b")
+	f := func(second time.Duration, served, signer *tokentest.Issuer, valid bool, wantLoads int32) {
+		t.Helper()
+		current.Store(served)
+		if _, _, err := v.Validate(t.Context(), signer.Token(nil), start.Add(second*time.Second)); (err == nil) != valid || loads.Load() != wantLoads {
+			t.Fatalf("%v after %d loads", err, loads.Load())
+		}
+	}
+	f(0, nil, a, false, 1)
+	f(10, a, a, true, 2)
+	f(11, b, b, false, 2)
+	f(20, b, b, true, 3)
+	f(21, b, a, false, 3)
+	f(100, nil, b, true, 4)
+	f(110, a, b, false, 5)
+}
+
+func FuzzValidate(f *testing.F) {
+	path := filepath.Join(f.TempDir(), "keys")
+	if err := os.WriteFile(path, tokentest.New("a").KeySet(), 0o600); err != nil {
+		f.Fatal(err)
+	}
+	v := validator("file:" + path)
+	f.Add(tokentest.New("a").Token(nil))
+	f.Fuzz(func(t *testing.T, text string) {
+		if _, _, err := v.Validate(t.Context(), text, time.Now()); err == nil {
+			t.Fatal("accepted without the key")
+		}
+	})
+}

@@ -1,0 +1,161 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+
+	"millrace/access/scram"
+	"millrace/perf/fields"
+)
+
+// UsersMax bounds the users of a cluster.
+const UsersMax = 10_000
+
+// User is somebody who logs in with a password. It is immutable.
+type User struct {
+	Name        string
+	Created     uint64             // version of the image; tells a user from a deleted one of the same name
+	Credentials []scram.Credential // at least one, ordered by mechanism
+}
+
+// UserChange changes the credentials of one user, all or none. A user without credentials is deleted.
+type UserChange struct {
+	Name   string
+	Delete []scram.Mechanism
+	Set    []scram.Credential
+}
+
+// AlterUsers changes users; each change has an outcome of its own, in the same order.
+type AlterUsers struct {
+	Secret    string // random, from the caller; the first one becomes Image.DecoySecret
+	Bootstrap bool   // nothing changes if there is any user
+	Changes   []UserChange
+}
+
+// Users returns all users, ordered by name. The slice must not be changed.
+func (i *Image) Users() []*User { return i.users }
+
+// User returns a user, nil if there is none of that name.
+func (i *Image) User(name string) *User {
+	if at, found := i.findUser(name); found {
+		return i.users[at]
+	}
+	return nil
+}
+
+func (i *Image) findUser(name string) (int, bool) {
+	return slices.BinarySearchFunc(i.users, name, func(u *User, name string) int { return strings.Compare(u.Name, name) })
+}
+
+// DecoySecret returns the secret from which all nodes derive the same salt for an unknown user.
+func (i *Image) DecoySecret() string { return i.decoySecret }
+
+// AlterUsers changes users. Below LevelSecurity it returns an error and proposes nothing.
+func (c *Client) AlterUsers(ctx context.Context, command AlterUsers) ([]Outcome, error) {
+	if err := c.Image().Require(LevelSecurity, "managing users"); err != nil {
+		return nil, err
+	}
+	return c.outcomes(ctx, command)
+}
+
+func (c AlterUsers) apply(t *transaction) []byte {
+	t.next.users = slices.Clone(t.next.users)
+	return each(c.Changes, func(change UserChange) Outcome {
+		if err := t.next.Require(LevelSecurity, "managing users"); err != nil {
+			return Outcome{ErrUnsupportedLevel, err.Error()}
+		}
+		if c.Bootstrap && len(t.before.users) > 0 {
+			return Outcome{}
+		}
+		t.next.decoySecret, t.delta.Users = cmp.Or(t.next.decoySecret, c.Secret), true
+		return t.alterUser(change, t.next.Version)
+	})
+}
+
+// alterUser edits t.next.users in place.
+func (t *transaction) alterUser(c UserChange, created uint64) Outcome {
+	if err := scram.CheckName(c.Name); err != nil {
+		return Outcome{ErrInvalidCredential, err.Error()}
+	}
+	user, credentials := &User{Name: c.Name, Created: created}, map[scram.Mechanism]scram.Credential{}
+	at, found := t.next.findUser(c.Name)
+	if found {
+		user.Created = t.next.users[at].Created
+		for _, credential := range t.next.users[at].Credentials {
+			credentials[credential.Mechanism] = credential
+		}
+	}
+	for _, m := range c.Delete {
+		if _, ok := credentials[m]; !ok {
+			return Outcome{ErrUnknownCredential, fmt.Sprintf("user %q has no %s credential", c.Name, m)}
+		}
+		delete(credentials, m)
+	}
+	for _, credential := range c.Set {
+		if err := credential.Check(); err != nil {
+			return Outcome{ErrInvalidCredential, err.Error()}
+		}
+		credentials[credential.Mechanism] = credential
+	}
+	for _, m := range sortedKeys(credentials) {
+		user.Credentials = append(user.Credentials, credentials[m])
+	}
+	switch {
+	case found && len(credentials) == 0:
+		t.next.users = slices.Delete(t.next.users, at, at+1)
+	case found:
+		t.next.users[at] = user
+	case len(t.next.users) >= UsersMax:
+		return Outcome{ErrInvalidRequest, fmt.Sprintf("there are %d users, which is the limit: delete some, or use certificates or tokens", UsersMax)}
+	case len(credentials) > 0:
+		t.next.users = slices.Insert(t.next.users, at, user)
+	}
+	return Outcome{}
+}
+
+// AppendCommand implements Command.
+func (c AlterUsers) AppendCommand(dst []byte) []byte {
+	dst = fields.AppendBool(fields.AppendText(append(dst, kindAlterUsers, commandVersion), c.Secret), c.Bootstrap)
+	return appendList(dst, c.Changes, func(dst []byte, change UserChange) []byte {
+		dst = appendList(fields.AppendText(dst, change.Name), change.Delete, func(dst []byte, m scram.Mechanism) []byte { return append(dst, byte(m)) })
+		return appendList(dst, change.Set, appendCredential)
+	})
+}
+
+func parseAlterUsers(r *reader) AlterUsers {
+	return AlterUsers{r.Text(), r.Bool(), readList(r, 3, func() UserChange {
+		return UserChange{r.Text(), readList(r, 1, func() scram.Mechanism { return scram.Mechanism(r.Byte()) }), r.credentials()}
+	})}
+}
+
+func appendCredential(dst []byte, c scram.Credential) []byte {
+	dst = binary.AppendVarint(append(dst, byte(c.Mechanism)), int64(c.Iterations))
+	return fields.AppendText(fields.AppendText(fields.AppendText(dst, c.Salt), c.StoredKey), c.ServerKey)
+}
+
+func (r *reader) credentials() []scram.Credential {
+	return readList(r, 5, func() scram.Credential {
+		return scram.Credential{Mechanism: scram.Mechanism(r.Byte()), Iterations: int(r.Int32()), Salt: r.Text(), StoredKey: r.Text(), ServerKey: r.Text()}
+	})
+}
+
+func appendUsers(dst []byte, i *Image) []byte {
+	return appendList(fields.AppendText(dst, i.decoySecret), i.users, func(dst []byte, u *User) []byte {
+		return appendList(binary.AppendUvarint(fields.AppendText(dst, u.Name), u.Created), u.Credentials, appendCredential)
+	})
+}
+
+func (r *reader) users(t *transaction) {
+	t.next.decoySecret = r.Text()
+	for range r.Count(3) {
+		name, created := r.Text(), r.Uvarint()
+		if err := t.alterUser(UserChange{Name: name, Set: r.credentials()}, created).Err(); err != nil {
+			r.Fail(fmt.Errorf("users: %w", err))
+			return
+		}
+	}
+}
