@@ -80,3 +80,32 @@ func TestFullCacheDoesNotAllocate(t *testing.T) {
 		t.Errorf("%v allocations", allocations)
 	}
 }
+
+func TestCacheGrowsOnlyWithTheDistanceBetweenReaders(t *testing.T) {
+	const size = 128 << 10
+	pool, c := perf.NewPool(1<<20), New(64<<20)
+	var l Log
+	l.Init(c)
+	v, end := l.View(), int64(0)
+	run := func(lags ...int64) (misses int) {
+		for range 200 {
+			b := pool.Get(size)
+			v.Put(Batch{Piece: perf.Piece{Buffer: b, To: size}, Offset: end, Next: end + 1})
+			b.Release()
+			for _, lag := range lags {
+				leased, _ := v.Read(nil, end-lag, end+1, size)
+				misses += 1 - len(leased)
+				Release(leased)
+			}
+			end++
+		}
+		return misses
+	}
+	if misses := run(0); misses > 0 || c.Bytes.Load() > passedBytesKept+2*size {
+		t.Errorf("one reader: %d misses, %d bytes", misses, c.Bytes.Load())
+	}
+	run(0, 60)
+	if misses := run(0, 60); misses > 0 || c.Bytes.Load() > 130*size {
+		t.Errorf("two readers: %d misses, %d bytes", misses, c.Bytes.Load())
+	}
+}

@@ -11,6 +11,8 @@ import (
 const (
 	// bufferBytesMax keeps one huge batch from evicting everything else.
 	bufferBytesMax = 3 << 20
+	// passedBytesKept is the size up to which the cache also keeps batches that no known reader needs.
+	passedBytesKept = 4 << 20
 	// reorderMax is how many batches from the end a late one is still inserted.
 	reorderMax = 256
 	// readBatchesMax bounds the list that Read appends to, and with it the time under the lock.
@@ -49,6 +51,8 @@ type Log struct {
 	entries []*entry // entries[head:] are ordered by offset, with gaps but without overlaps
 	head    int
 	readTo  int64 // the furthest offset that a reader has reached
+	spread  int64 // how many offsets behind readTo readers were seen; halved at each sweep
+	sweeps  int64 // of the cache, when spread was updated
 }
 
 // Init ties l to its cache.
@@ -93,6 +97,14 @@ func (l *Log) DropBelow(offset int64) {
 	l.cache.mu.Lock()
 	defer l.cache.mu.Unlock()
 	for len(l.entries) > 0 && l.entries[l.head].Offset < offset {
+		l.evictLocked()
+	}
+}
+
+// dropPassedLocked evicts what all readers have probably passed. The buffers are then reused while they are in the CPU's cache,
+// and the budget is left to the logs that need it.
+func (l *Log) dropPassedLocked() {
+	for len(l.entries) > 0 && l.cache.Bytes.Load() > passedBytesKept && (l.readTo-l.entries[l.head].Next)>>1 >= l.spread {
 		l.evictLocked()
 	}
 }
@@ -152,6 +164,7 @@ func (v *View) Put(b Batch) {
 		l.clearLocked()
 		l.form = v.Form
 	}
+	l.dropPassedLocked()
 	i := l.searchLocked(b.Offset)
 	if i < len(l.entries) && (l.entries[i].Offset < b.Next || len(l.entries)-i > reorderMax) {
 		return
@@ -188,6 +201,7 @@ func (v *View) Read(dst []Batch, offset, upTo int64, maxBytes int) ([]Batch, Run
 	if v.generation != l.generation.Load() || v.Form != l.form {
 		return dst, run
 	}
+	l.spread, l.sweeps = max(l.spread>>(l.cache.sweeps-l.sweeps), l.readTo-offset), l.cache.sweeps
 	for _, e := range l.entries[l.searchLocked(offset):] {
 		if e.Offset != run.Next || e.Next > upTo || len(dst) >= readBatchesMax {
 			break
