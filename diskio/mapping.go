@@ -5,6 +5,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"sync/atomic"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -19,6 +20,8 @@ type mapping struct {
 	b    []byte
 	f    *file
 	host *pageHost // that of f
+
+	prefetches atomic.Int32 // under way
 }
 
 // pageHost holds what the kernel offers for asking about pages. The files of a backend share one.
@@ -80,6 +83,7 @@ func (m *mapping) Unmap() error {
 // it counts pages that are still being read. Those come from Load alone (see mapping), so while one runs on
 // the file, mincore is asked, which knows them apart. The file may be closed by another goroutine between
 // the look at the descriptor and the call: the answer may then be about another file and costs one stall.
+// So may a read that jumps to just behind a finished Prefetch, where the kernel is still reading ahead.
 func (m *mapping) Resident(pos, end int64) bool {
 	pos, end = m.pages(pos, end)
 	if pos >= end {
@@ -148,8 +152,10 @@ func (m *mapping) loadPages(pos, end int64) error {
 	m.f.loads.Add(1)
 	defer m.f.loads.Add(-1)
 	span := m.b[pos:min(end, int64(len(m.b)))]
-	// Failure to start early costs speed only.
-	_ = unix.Madvise(span, unix.MADV_WILLNEED)
+	// A reader that overtakes a prefetch streams too, or its single pages would break up the kernel's read-ahead.
+	if m.prefetches.Load() == 0 || !m.stream(pos, end) {
+		_ = unix.Madvise(span, unix.MADV_WILLNEED) // failure costs speed only
+	}
 	if !m.host.populate {
 		return m.readThrough(pos, end)
 	}

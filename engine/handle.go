@@ -17,6 +17,7 @@ type handle struct {
 	refs    atomic.Int64
 	slot    int         // index in handleCache.open while it is there; guarded by the cache's mu
 	used    atomic.Bool // since the cache last looked
+	ahead   aheadState
 
 	view    atomic.Pointer[view]
 	mu      sync.Mutex

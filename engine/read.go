@@ -87,6 +87,9 @@ func (sh *Shard) read(sp *Span, offset, upTo int64, maxBytes int, blocking bool)
 		}
 		err = sh.readSegment(sp, list.segments[i], max(maxBytes, 1), true)
 	}
+	if err == nil {
+		sh.store.readAhead.follow(sp)
+	}
 	if err != nil && !blocking {
 		if !errors.Is(err, ErrCorrupt) {
 			sh.store.metrics.ReadsNotResident.Add(1)

@@ -28,15 +28,16 @@ type Store struct {
 	metrics *Metrics
 	upkeep  atomic.Pointer[Upkeep]
 
-	lock    io.Closer
-	place   diskio.Place // of the directory
-	index   *indexstore.Store
-	handles handleCache
-	chunks  chunkPool
-	sinks   atomic.Pointer[[]Sink]
-	witness witness
-	clean   bool
-	offline bool // see OpenOffline
+	lock      io.Closer
+	place     diskio.Place // of the directory
+	index     *indexstore.Store
+	handles   handleCache
+	readAhead readAhead
+	chunks    chunkPool
+	sinks     atomic.Pointer[[]Sink]
+	witness   witness
+	clean     bool
+	offline   bool // see OpenOffline
 
 	writers        []*writer
 	groupCommitter *groupCommitter
@@ -338,6 +339,7 @@ func (s *Store) Close() error {
 		close(task.stop)
 	}
 	s.helpers.Wait()
+	s.readAhead.stop()
 	for _, sh := range s.all() {
 		sh.FailWaiting(ErrClosed, nil)
 	}

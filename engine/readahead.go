@@ -1,0 +1,91 @@
+package engine
+
+import (
+	"sync"
+	"time"
+
+	"millrace/diskio"
+)
+
+const (
+	// A read that crosses a multiple of readAheadStep has the next readAheadBytes loaded in the background.
+	readAheadStep  = 2 << 20
+	readAheadBytes = 8 << 20
+	// readAheadPause is the longest time between two such reads of a segment. Slower readers do not wait for the disk much, and
+	// thousands of them would push each other's pages out of the page cache.
+	readAheadPause = 500 * time.Millisecond
+	readAheadsMax  = 8 // segments of a store at once
+)
+
+// readAhead keeps the disk busy while sequential readers encode and send. The zero value is ready.
+type readAhead struct {
+	workers sync.WaitGroup
+
+	mu      sync.Mutex
+	running int
+	stopped bool
+}
+
+// aheadState is a handle's share of readAhead, guarded by its mu.
+type aheadState struct {
+	step     int64 // crossed last
+	crossed  time.Time
+	from, to int64 // positions still to load
+	running  bool
+}
+
+// follow starts or extends the read-ahead behind a leased span. It does not block.
+func (r *readAhead) follow(sp *Span) {
+	step, to := sp.end/readAheadStep, min(sp.end+readAheadBytes, sp.walk.limit)
+	if step == sp.start/readAheadStep || to <= sp.end {
+		return
+	}
+	if _, can := sp.mapping.(diskio.Prefetcher); !can || sp.mapping.Resident(max(sp.end, to-readAheadStep), to) {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	h, now := sp.handle, time.Now()
+	a := &h.ahead
+	fast := step != a.step && now.Sub(a.crossed) < readAheadPause
+	if a.step, a.crossed = step, now; !fast {
+		return
+	}
+	if a.to = to; a.from < sp.end || a.from > to {
+		a.from = sp.end
+	}
+	if !a.running && !r.stopped && r.running < readAheadsMax {
+		a.running = true
+		r.running++
+		h.refs.Add(1)
+		r.workers.Go(func() { r.run(h) })
+	}
+}
+
+func (r *readAhead) run(h *handle) {
+	defer h.release()
+	for from, to := r.next(&h.ahead); from < to; from, to = r.next(&h.ahead) {
+		h.mapped(to).(diskio.Prefetcher).Prefetch(from, to)
+	}
+}
+
+// next returns the range to load. An empty one ends the worker.
+func (r *readAhead) next(a *aheadState) (from, to int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if a.from >= a.to || r.stopped {
+		a.running = false
+		r.running--
+		return 0, 0
+	}
+	from, a.from = a.from, min(a.from+readAheadStep, a.to)
+	return from, a.from
+}
+
+// stop waits for the reads under way.
+func (r *readAhead) stop() {
+	r.mu.Lock()
+	r.stopped = true
+	r.mu.Unlock()
+	r.workers.Wait()
+}
