@@ -40,6 +40,7 @@ var rooms = []room{
 	{dir: "engine/ondisk", may: []string{"diskio/.", "engine/model", "perf"}},
 	{dir: "engine/indexstore", may: []string{"diskio/.", "diskio/lsm", "engine/model", "engine/ondisk"}, packages: []string{pebble}},
 	{dir: "engine/compact", may: []string{"packed", "diskio/.", "engine/model", "engine/ondisk"}},
+	{dir: "engine/footprint", may: []string{"packed", "engine/model", "engine/ondisk", "engine/topicconfig", "perf"}},
 	{dir: "engine/inspect", may: []string{"packed", "diskio/.", "engine/indexstore", "engine/model", "engine/ondisk"}},
 	{dir: "engine/model", may: []string{"perf"}, pure: true},
 	{dir: "engine/tailcache", may: []string{"perf"}},

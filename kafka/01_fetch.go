@@ -10,6 +10,7 @@ import (
 	"millrace/kafka/errcode"
 	"millrace/kafka/fetchsession"
 	"millrace/kafka/purgatory"
+	"millrace/kafka/recordbatch"
 	"millrace/kafka/wire"
 	"millrace/meta/cluster"
 	"millrace/node"
@@ -282,13 +283,12 @@ func (f *fetchRequest) read(s *fetchSlot, limit int, block bool) error {
 	return nil
 }
 
-// compresses tells whether any partition's records have to be compressed.
+// compresses tells whether any partition's records have to be compressed or unpacked.
 func (f *fetchRequest) compresses() bool {
+	var in recordbatch.Input
 	for i := range f.slots {
-		if s := &f.slots[i]; s.spanBytes > 0 {
-			if codec, _ := codecOf(s.found.Config); codec != model.CodecNone {
-				return true
-			}
+		if s := &f.slots[i]; s.spanBytes > 0 && f.needsCompressor(&in, s) {
+			return true
 		}
 	}
 	return false

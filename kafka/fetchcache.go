@@ -7,6 +7,7 @@ import (
 	"millrace/kafka/recordbatch"
 	"millrace/meta/config"
 	"millrace/node"
+	"millrace/packed"
 	"millrace/perf"
 )
 
@@ -15,7 +16,7 @@ import (
 
 const (
 	// cachedFetchVersion is the first version of Fetch that can carry every codec, and so whatever is cached.
-	cachedFetchVersion = 10
+	cachedFetchVersion = zstdFetchVersion
 	// nearEndBytes is how far behind a consumer may be and still fill the cache.
 	nearEndBytes = 4 << 20
 	// pollBatchesMax is how many cached batches a long poll collects at each wake-up. With more it reads the segment, where
@@ -24,8 +25,8 @@ const (
 )
 
 func cacheForm(topic *config.Topic, leaderEpoch int32) tailcache.Form {
-	codec, level := codecOf(topic)
-	return tailcache.Form{LeaderEpoch: leaderEpoch, Codec: int32(codec), Level: int32(level)}
+	m := packed.Configured(topic)
+	return tailcache.Form{LeaderEpoch: leaderEpoch, Codec: int32(m.Codec), Level: int32(m.Level)}
 }
 
 // cacheProduced copies a submitted batch into the cache. Fetch does not see it before the high watermark has passed it, and a

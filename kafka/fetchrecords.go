@@ -6,12 +6,15 @@ import (
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/kafka/recordbatch"
-	"millrace/meta/config"
+	"millrace/packed"
 	"millrace/perf"
 )
 
 // pieceBytes is how much of a span is encoded into one buffer, so that replies of any size reuse the same pooled buffers.
 const pieceBytes = 1 << 20
+
+// zstdFetchVersion is the first version of Fetch that may carry zstd (KIP-110).
+const zstdFetchVersion = 10
 
 // fetchEncoder writes the records of one partition at a time. A loop has one, and each worker that encodes
 // takes one.
@@ -22,16 +25,15 @@ type fetchEncoder struct {
 	dst    []byte
 	pieces []perf.Piece // of the partition at hand; each holds a share
 
-	compressor *recordbatch.Compressor // of the codec and level last used, on workers only
-	codec      model.Codec             // of the partition at hand
-	level      int                     // that compressor was made with
+	compressor recordbatch.Compressor // used on workers only
+	compresses bool                   // the partition at hand needs it
 }
 
-func (c *fetchEncoder) init(pool *perf.Pool) { c.pool = pool }
+func (c *fetchEncoder) init(pool *perf.Pool) { c.pool, c.compressor.Pool = pool, pool }
 
 // RunGuarded encodes; it reads mapped bytes.
 func (c *fetchEncoder) RunGuarded() (err error) {
-	if c.codec != model.CodecNone {
+	if c.compresses {
 		c.dst, err = c.compressor.AppendBatches(c.dst, &c.in, &c.result)
 		return err
 	}
@@ -39,16 +41,12 @@ func (c *fetchEncoder) RunGuarded() (err error) {
 	return err
 }
 
-// useCodec prepares for a topic's codec.
-func (c *fetchEncoder) useCodec(topic *config.Topic) (err error) {
-	codec, level := codecOf(topic)
-	c.codec = codec
-	if codec == model.CodecNone || (c.compressor != nil && c.compressor.Codec() == codec && c.level == level) {
-		return nil
-	}
-	c.level = level
-	c.compressor, err = recordbatch.NewCompressor(codec, level)
-	return err
+// needsCompressor sets what in may serve of s, and reports whether the span begins with work for a compressor. If it does
+// not, the partition's records end before the first append that does.
+func (f *fetchRequest) needsCompressor(in *recordbatch.Input, s *fetchSlot) bool {
+	in.UpTo, in.NoZstd = s.upTo, f.e.version < zstdFetchVersion
+	in.PackedOnly = packed.Configured(s.found.Config).Codec != model.CodecNone
+	return in.NeedsCompressor(&s.span.Header)
 }
 
 // add appends p to c.pieces, joining neighbours.
@@ -82,12 +80,12 @@ func (f *fetchRequest) collectRecords(c *fetchEncoder, s *fetchSlot) {
 
 // encodeSpan encodes the span of s piece by piece, and returns the position in it at which it stopped.
 func (f *fetchRequest) encodeSpan(c *fetchEncoder, s *fetchSlot) (at int, err error) {
-	if err := c.useCodec(s.found.Config); err != nil {
-		return 0, err
+	if c.compresses = f.needsCompressor(&c.in, s); c.compresses {
+		c.compressor.Method = packed.Configured(s.found.Config)
 	}
 	in, span := &c.in, s.span.Bytes()
 	in.AtBlock, in.Header = s.span.AtBlock, s.span.Header
-	in.Identity, in.From, in.UpTo = s.found.Shard.Identity(), s.spanOffset, s.upTo
+	in.Identity, in.From = s.found.Shard.Identity(), s.spanOffset
 	for window := pieceBytes; ; {
 		end := min(at+window, len(span))
 		err = f.encodePiece(c, s, span[at:end])

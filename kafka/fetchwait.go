@@ -3,9 +3,7 @@ package kafka
 import (
 	"time"
 
-	"millrace/engine/model"
 	"millrace/kafka/fetchsession"
-	"millrace/meta/config"
 	"millrace/netio"
 	"millrace/node/work"
 	"millrace/perf"
@@ -236,21 +234,6 @@ func (f *fetchRequest) RunOnLoop(*netio.Loop) {
 		l.retryStalled()
 		l.armTimer()
 	}
-}
-
-// codecOf is the codec, and its level, that a topic's records are fetched with.
-func codecOf(c *config.Topic) (codec model.Codec, level int) {
-	switch c.Compression {
-	case config.CompressionGzip:
-		return model.CodecGzip, c.CompressionGzipLevel
-	case config.CompressionSnappy:
-		return model.CodecSnappy, 0
-	case config.CompressionLZ4:
-		return model.CodecLZ4, c.CompressionLZ4Level
-	case config.CompressionZstd:
-		return model.CodecZstd, c.CompressionZstdLevel
-	}
-	return model.CodecNone, 0
 }
 
 // giveWayAt is called for each partition. Only a wide request, which is on a worker, gives way.

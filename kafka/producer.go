@@ -8,9 +8,11 @@ import (
 	"millrace/kafka/errcode"
 	"millrace/kafka/recordbatch"
 	"millrace/kafka/wire"
+	"millrace/meta/cluster"
 	"millrace/netio"
 	"millrace/node"
 	"millrace/node/work"
+	"millrace/packed"
 	"millrace/perf"
 )
 
@@ -184,8 +186,11 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 		TimestampAfterMax:  config.TimestampAfterMaxMS,
 		Yields:             c.loop == nil,
 	}
+	if config.KeepCompressed && c.server.node.Image().Level >= cluster.LevelPacked {
+		c.limits.Pack, c.limits.BatchBytesMax = packed.Kept(config, batch.Codec()), config.MessageBytesMax
+	}
 	c.charging = p.e
-	err := c.open(p)
+	err := c.open(p, s)
 	if err == nil {
 		c.decoder.Header(&a.Header)
 		view := shard.ConsumerCache().View()
@@ -203,7 +208,7 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 	}
 	stored := int64(0)
 	if err == nil && batch.Codec() != model.CodecNone {
-		stored = int64(c.decoder.DecodedBytes())
+		stored = min(int64(c.decoder.DecodedBytes()), int64(a.Header.Length))
 	}
 	c.decoder.Close()
 	c.charging = nil
@@ -212,26 +217,35 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 	return err
 }
 
-// open opens the decoder on c.batch and counts the work. On a loop it may return errNotOnLoop.
-func (c *producer) open(p *produceRequest) error {
-	batch := &c.batch
+// open opens and prepares the decoder on c.batch and counts the work. On a loop it may return errNotOnLoop.
+func (c *producer) open(p *produceRequest, s *produceSlot) error {
+	batch, limits := &c.batch, &c.limits
 	records := int64(batch.Count) * recordWork
-	most := c.limits.DecodedBytesMax
 	if c.loop != nil {
-		packed := batch.Codec() != model.CodecNone
-		if p.work+records > loopWorkMax || packed && len(batch.Records) > loopPackedMax {
+		compressed, packs := batch.Codec() != model.CodecNone, limits.Pack.Codec != model.CodecNone
+		if p.work+records >= loopWorkMax || compressed && len(batch.Records) > loopPackedMax || packs && limits.Pack.Codec != batch.Codec() {
 			return errNotOnLoop
 		}
-		if packed {
-			c.limits.DecodedBytesMax = min(most, loopDecodedMax, loopWorkMax-p.work-records)
+		most := int64(loopDecodedMax)
+		if packs {
+			most *= 2 // the records are only validated
+		}
+		if most = min(most, loopWorkMax-p.work-records); most < limits.DecodedBytesMax {
+			limits.UnpackBytesMax = most
 		}
 	}
-	err := c.decoder.Open(batch, &c.limits)
-	if c.limits.DecodedBytesMax < most && errors.Is(err, recordbatch.ErrTooLarge) {
+	err := c.decoder.Open(batch, limits)
+	if limits.UnpackBytesMax > 0 && errors.Is(err, recordbatch.ErrTooLarge) || err == nil && c.loop != nil && c.decoder.Compresses() {
 		return errNotOnLoop
 	}
 	p.work += records + int64(c.decoder.DecodedBytes())
-	return err
+	if err != nil {
+		return err
+	}
+	if err := c.decoder.Prepare(); err != nil {
+		return c.listBadRecords(p, s, err)
+	}
+	return nil
 }
 
 // charge counts what the decoder takes against the bytes in flight while it has it.

@@ -57,6 +57,8 @@ type Node struct {
 	static     *config.Broker // as read last
 	onSettings []func(*config.Resolver)
 
+	estimating sync.Mutex // keeps Footprints to one CPU
+
 	mu      sync.Mutex
 	inboxes []engine.Sink
 }

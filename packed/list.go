@@ -1,7 +1,9 @@
 package packed
 
 import (
+	"encoding/binary"
 	"math"
+	"slices"
 
 	"millrace/engine/model"
 )
@@ -82,4 +84,23 @@ func headersFit(b []byte, i int) bool {
 func zeroHeaders(b []byte, i int) bool {
 	count, _ := varint(b, i)
 	return count == 0
+}
+
+// AppendRecord appends r to a list. Expiry and protocol data have no place there.
+func AppendRecord(list []byte, r *model.Record, offsetDelta int64) []byte {
+	start := len(list)
+	list = binary.AppendVarint(binary.AppendVarint(append(list, 0), r.TimestampDelta), offsetDelta)
+	list = append(appendNullable(appendNullable(list, r.Key), r.Value), r.Headers...)
+	if len(r.Headers) == 0 {
+		list = append(list, 0)
+	}
+	var length [binary.MaxVarintLen64]byte
+	return slices.Insert(list, start, binary.AppendVarint(length[:0], int64(len(list)-start))...)
+}
+
+func appendNullable(dst, b []byte) []byte {
+	if b == nil {
+		return binary.AppendVarint(dst, -1)
+	}
+	return append(binary.AppendVarint(dst, int64(len(b))), b...)
 }

@@ -30,6 +30,7 @@ func endpoints() []endpoint {
 		{"/api/history", []string{"after"}, (*view).chartHistory},
 		{"/api/topics", []string{"filter", "sort", "limit"}, (*view).topics},
 		{"/api/topic", []string{"name", "from", "limit"}, (*view).topic},
+		{"/api/packing", []string{"filter", "limit"}, (*view).packing},
 		{"/api/groups", []string{"filter", "sort", "limit"}, (*view).groups},
 		{"/api/group", []string{"id"}, (*view).group},
 		{"/api/clients", []string{"filter", "sort", "limit"}, (*view).clients},

@@ -347,6 +347,28 @@ function listView(name, title, columns, key, orders, forms = []) {
   };
 }
 
+// withPacking adds to a view of topics which of them would shrink by half or more, and for one topic its size against its content.
+function withPacking(makeView) {
+  const everyMs = 30000, percent = (part, all) => Math.round(100 * part / all) + "%";
+  return (given) => {
+    const inner = makeView(given), name = given.get("name"), notes = h("div", { id: "packing" });
+    let asked = 0;
+    const show = (l) => notes.replaceChildren(...l.rows.filter((t) => t.content_bytes > 0 && (name ? t.name === name : t.advice)).map((t) =>
+      h("p", { class: "soft" }, `${visible(t.name)} takes about ${percent(t.bytes, t.content_bytes)} of its content on disk. `,
+        ...(t.advice ? [`Kept compressed, new records would take about ${percent(t.packed_bytes, t.bytes)} of that: `, h("code", {}, visible(t.advice))] : []))));
+    return {
+      ...inner,
+      elements: [...inner.elements.slice(0, 3), notes, ...inner.elements.slice(3)],
+      async update() {
+        await inner.update();
+        if (Date.now() - asked < everyMs) return;
+        show(await ask("packing", { filter: name ?? "", limit: 200 }));
+        asked = Date.now();
+      },
+    };
+  };
+}
+
 function newTopicForm() {
   const name = h("input", { required: true, id: "new-topic", maxlength: "249" }), partitions = h("input", { type: "number", min: "1", placeholder: "default" });
   return changeForm("Create topic", [field("Name", name), field("Partitions", partitions)],
@@ -497,10 +519,10 @@ function recordsView(given) {
 
 const views = {
   "": overviewView,
-  topics: listView("topics", "Topics", topicColumns, (t) => t.id, ["name", "rate", "size", "offsets"], [newTopicForm]),
+  topics: withPacking(listView("topics", "Topics", topicColumns, (t) => t.id, ["name", "rate", "size", "offsets"], [newTopicForm])),
   groups: listView("groups", "Groups", groupColumns, (g) => g.id, ["id", "lag", "rate"]),
   clients: listView("clients", "Clients", clientColumns, (c) => c.id, ["id", "rate", "requests"]),
-  topic: topicView, group: groupView, records: recordsView, cluster: () => clusterView(kit),
+  topic: withPacking(topicView), group: groupView, records: recordsView, cluster: () => clusterView(kit),
 };
 let view = null, paused = false, asking = false;
 

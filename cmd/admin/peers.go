@@ -30,6 +30,7 @@ func AnswerPeers(source Source) {
 	v := &view{Source: source}
 	answerSurvey(v, queryNode, v.ownReport)
 	answerSurvey(v, queryTopics, v.ledTopics)
+	answerSurvey(v, queryPacking, v.ledFootprints)
 	answerSurvey(v, queryReplicas, v.ownReplicas)
 	control.Answer(v.Control, queryRecords, func(ctx context.Context, query url.Values) (relayed, error) {
 		p := &parameters{values: query, ctx: ctx}

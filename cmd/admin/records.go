@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"context"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -10,12 +11,10 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"millrace/engine"
-	"millrace/kafka/recordbatch"
+	"millrace/engine/model"
 	"millrace/node"
+	"millrace/packed"
 )
 
 // Bounds of one look at records. A look that reaches one says where it ended, and the next goes on there.
@@ -96,47 +95,50 @@ type recordsAnswer struct {
 
 // recordScan is one look at a partition.
 type recordScan struct {
-	shard  *engine.Shard
-	topic  string
-	offset int64
-	upTo   int64
-
-	span   engine.Span
-	in     recordbatch.Input
-	result recordbatch.Result
-	batch  []byte
+	answer      *recordsAnswer
+	search      []byte
+	limit, most int // records, and bytes of a field
+	read, shown int // bytes so far
+	reader      packed.Reader
 }
 
-// RunGuarded encodes what the span holds; it reads mapped bytes.
-func (s *recordScan) RunGuarded() (err error) {
-	s.batch, err = recordbatch.AppendBatches(s.batch[:0], &s.in, &s.result)
-	return err
+func (s *recordScan) full() bool {
+	return len(s.answer.Records) == s.limit || s.shown > answerBytesMax || s.read >= searchBytesMax
 }
 
-// next returns the records that follow, as a consumer would get them, and goes on behind them. There may be none of them
-// although the log goes on, where compaction removed them.
-func (s *recordScan) next() ([]*kgo.Record, error) {
-	defer s.span.Release()
-	if err := s.shard.ReadLoaded(&s.span, s.offset, s.upTo, readBytes); err != nil {
-		return nil, err
+// RunGuarded takes records from the reader; it reads mapped bytes.
+func (s *recordScan) RunGuarded() error {
+	a, r := s.answer, &s.reader.Record
+	for !s.full() && s.reader.Next() {
+		a.Scanned++
+		s.read += len(s.reader.Raw())
+		if len(s.search) == 0 || holds(r, s.search) {
+			out := recordOf(&s.reader, s.most)
+			a.Records = append(a.Records, out)
+			s.shown += min(len(r.Key), s.most) + min(len(r.Value), s.most) + 512*len(out.Headers)
+		}
 	}
-	s.in = recordbatch.Input{Span: s.span.Bytes(), AtBlock: s.span.AtBlock, Header: s.span.Header, Identity: s.shard.Identity(),
-		From: s.offset, UpTo: s.upTo, MaxBytes: readBytes, AtLeastOne: true}
+	a.Next = s.reader.NextOffset()
+	return s.reader.Err()
+}
+
+// next scans one span.
+func (s *recordScan) next(sh *engine.Shard) error {
+	var span engine.Span
+	defer span.Release()
+	from, upTo := s.answer.Next, s.answer.HighWatermark
+	if err := sh.ReadLoaded(&span, from, upTo, readBytes); err != nil {
+		return err
+	}
+	s.reader.Reset(packed.Source{Bytes: span.Bytes(), AtBlock: span.AtBlock, Header: span.Header, Identity: sh.Identity(), From: from, UpTo: upTo})
+	defer s.reader.Close()
 	if err := engine.Guard(s); err != nil {
-		return nil, fmt.Errorf("%s: %w", s.span.Place(), err)
+		return fmt.Errorf("%s: %w", span.Place(), err)
 	}
-	partition := kmsg.NewFetchResponseTopicPartition()
-	partition.RecordBatches = s.batch
-	got, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{KeepControlRecords: true, Offset: s.offset, Topic: s.topic},
-		&partition, kgo.DefaultDecompressor(), nil)
-	if got.Err != nil {
-		return nil, got.Err
+	if s.answer.Next <= from {
+		return errors.New("the read made no progress")
 	}
-	if s.result.NextOffset <= s.offset {
-		return nil, errors.New("the read did not go on")
-	}
-	s.offset = s.result.NextOffset
-	return got.Records, nil
+	return nil
 }
 
 // records reads from the leader or, if that does not respond, from the replica that is furthest.
@@ -185,8 +187,8 @@ func (v *view) ownRecords(p *parameters) (any, error) {
 		return nil, err
 	}
 	out := &recordsAnswer{Topic: t.Name, Partition: int32(number), Source: v.ID, LogStart: state.LogStart, HighWatermark: state.HighWatermark, From: from, Records: []record{}}
-	scan := &recordScan{shard: sh, topic: t.Name, offset: from, upTo: state.HighWatermark}
-	if err := out.fill(p, scan, int(limit), most); err != nil {
+	scan := &recordScan{answer: out, search: []byte(p.text("search")), limit: int(limit), most: most, reader: packed.Reader{Pool: v.Pool}}
+	if err := scan.fill(p.ctx, sh); err != nil {
 		if errors.Is(err, engine.ErrOffsetOutOfRange) || errors.Is(err, engine.ErrShardDeleted) {
 			return nil, refusef(http.StatusGone, "the records were deleted meanwhile")
 		}
@@ -216,66 +218,40 @@ func (v *view) startOf(p *parameters, sh *engine.Shard, state engine.State) (int
 }
 
 // fill takes records until one of the bounds is reached.
-func (a *recordsAnswer) fill(p *parameters, scan *recordScan, limit, most int) error {
-	search := []byte(p.text("search"))
-	deadline := time.Now().Add(searchTimeMax)
-	read, shown := 0, 0
-	for {
-		if scan.offset >= scan.upTo {
-			a.Next, a.End = scan.upTo, true
-			return nil
-		}
-		records, err := scan.next()
-		if err != nil {
-			return fmt.Errorf("topic %s partition %d offset %d: %w", a.Topic, a.Partition, scan.offset, err)
-		}
-		for _, r := range records {
-			a.Next = r.Offset
-			if len(a.Records) == limit || shown > answerBytesMax {
-				return nil
-			}
-			a.Scanned++
-			if len(search) == 0 || holds(r, search) {
-				a.Records = append(a.Records, recordOf(r, most))
-				shown += min(len(r.Key), most) + min(len(r.Value), most) + 512*min(len(r.Headers), headersShownMax)
-			}
-		}
-		a.Next = scan.offset
-		read += len(scan.batch)
-		select {
-		case <-p.ctx.Done():
-			return nil
-		default:
-		}
-		if len(a.Records) == limit || read >= searchBytesMax || time.Now().After(deadline) {
-			a.End = scan.offset >= scan.upTo
-			return nil
+func (s *recordScan) fill(ctx context.Context, sh *engine.Shard) error {
+	a, deadline := s.answer, time.Now().Add(searchTimeMax)
+	for a.Next = a.From; a.Next < a.HighWatermark && !s.full() && ctx.Err() == nil && time.Now().Before(deadline); {
+		if err := s.next(sh); err != nil {
+			return fmt.Errorf("topic %s partition %d offset %d: %w", a.Topic, a.Partition, a.Next, err)
 		}
 	}
+	a.End = a.Next >= a.HighWatermark
+	return nil
 }
 
 // holds tells whether a record has some bytes in its key, value or headers.
-func holds(r *kgo.Record, search []byte) bool {
+func holds(r *model.Record, search []byte) bool {
 	if bytes.Contains(r.Key, search) || bytes.Contains(r.Value, search) {
 		return true
 	}
-	for _, h := range r.Headers {
-		if bytes.Contains([]byte(h.Key), search) || bytes.Contains(h.Value, search) {
+	var h model.Header
+	for headers := model.ReadHeaders(r.Headers); headers.Next(&h); {
+		if bytes.Contains(h.Name, search) || bytes.Contains(h.Value, search) {
 			return true
 		}
 	}
 	return false
 }
 
-func recordOf(r *kgo.Record, most int) record {
-	out := record{Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli(), Key: contentOf(r.Key, most), Value: contentOf(r.Value, most),
-		Headers: []recordHeader{}, LeaderEpoch: r.LeaderEpoch, ProducerID: r.ProducerID, Control: r.Attrs.IsControl()}
-	for i, h := range r.Headers {
-		if i == headersShownMax {
-			out.HeadersLeft = len(r.Headers) - i
-			break
-		}
-		out.Headers = append(out.Headers, recordHeader{contentOf([]byte(h.Key), 256), contentOf(h.Value, 256)})
+func recordOf(at *packed.Reader, most int) record {
+	r := &at.Record
+	out := record{Offset: r.Offset, Timestamp: at.Timestamp(), Key: contentOf(r.Key, most), Value: contentOf(r.Value, most),
+		Headers: []recordHeader{}, LeaderEpoch: at.Header.LeaderEpoch, ProducerID: at.Header.ProducerID, Control: at.Header.Kind == model.KindControl}
+	var h model.Header
+	headers := model.ReadHeaders(r.Headers)
+	for len(out.Headers) < headersShownMax && headers.Next(&h) {
+		out.Headers = append(out.Headers, recordHeader{contentOf(h.Name, 256), contentOf(h.Value, 256)})
 	}
+	out.HeadersLeft = headers.Count()
 	return out
 }

@@ -38,6 +38,7 @@ type view struct {
 	history      history
 	clusterBoard board[clusterState]
 	topicBoard   board[TopicRow]
+	packingBoard board[packingRow]
 	groupBoard   board[GroupRow]
 	clientBoard  board[ClientRow]
 }

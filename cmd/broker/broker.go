@@ -220,6 +220,9 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 			b.log.Info("leader epochs raised after an unclean stop", "partitions", raised.Partitions)
 		}
 	}
+	if err := node.CheckStaticPacking(b.machine.Image(), b.config); err != nil {
+		return err
+	}
 	b.node = node.New(node.Options{Config: b.config, Advertised: endpoints, Dirs: &b.dirs, Cluster: b.machine,
 		Controller: cluster.NewClient(b.meta, clusterMachine, b.machine), Raft: b.meta, Peers: b.peers, Logger: b.log})
 	b.node.OnSettings(b.setLogLevels)

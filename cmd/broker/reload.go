@@ -9,12 +9,16 @@ import (
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/netio"
+	"millrace/node"
 )
 
 // Reread applies the dynamic settings of a reloaded configuration and logs the changes that need a restart. The cluster's
 // dynamic configs still take precedence.
 func (b *Broker) Reread(again *config.Broker) error {
 	now, waiting, err := b.config.Reread(again)
+	if err == nil {
+		err = node.CheckStaticPacking(b.node.Image(), now)
+	}
 	if err != nil {
 		return err
 	}

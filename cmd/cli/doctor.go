@@ -41,6 +41,7 @@ or --set, a node's settings are checked before its first start.`,
 				return err
 			}
 			findings := slices.Concat(doctor.Check(doctor.System(loaded.DataDirs)), doctor.Settings(loaded), doctor.Peers(cmd.Context(), loaded, configured))
+			findings = append(findings, doctor.Packing(loaded.DataDirs)...)
 			if err := a.printFindings(findings, asJSON); err != nil {
 				return err
 			}

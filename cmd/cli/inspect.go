@@ -271,10 +271,20 @@ func (i *inspection) append(s *inspect.SegmentInfo, position int64, h *model.App
 		ProducerEpoch int16  `json:"producer_epoch"`
 		BaseSequence  int32  `json:"base_sequence"`
 		LastSequence  int32  `json:"last_sequence"`
+		BodyCodec     string `json:"body_codec"`
+		ContentBytes  uint32 `json:"content_bytes,omitempty"`
 	}{"append", position, h.Length, h.Kind.String(), h.Flags.String(), h.Codec.String(), h.BaseOffset, h.LastOffset, h.RecordCount, h.BlockCount,
-		h.LeaderEpoch, h.BaseTimestamp, h.MaxTimestamp, h.ProducerID, h.ProducerEpoch, h.BaseSequence, h.LastSequence},
-		"    append at %d: %v, offsets %d to %d, %s, %d bytes, epoch %d, producer %d epoch %d sequences %d to %d", position, h.Kind, h.BaseOffset,
+		h.LeaderEpoch, h.BaseTimestamp, h.MaxTimestamp, h.ProducerID, h.ProducerEpoch, h.BaseSequence, h.LastSequence,
+		h.BodyCodec.String(), h.ContentLength},
+		"    append at %d: %v, offsets %d to %d, %s, %d bytes, epoch %d, producer %d epoch %d sequences %d to %d", position, kindOf(h), h.BaseOffset,
 		h.LastOffset, count(int64(h.RecordCount), "record"), h.Length, h.LeaderEpoch, h.ProducerID, h.ProducerEpoch, h.BaseSequence, h.LastSequence)
+}
+
+func kindOf(h *model.AppendHeader) string {
+	if h.Packed() {
+		return fmt.Sprintf("%s packed with %s from %d bytes", h.Kind, h.BodyCodec, h.ContentLength)
+	}
+	return h.Kind.String()
 }
 
 // inspectedRecord has the fields of the JSON form of consume.

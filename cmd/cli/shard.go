@@ -24,15 +24,16 @@ func (a *App) shardCommand() *cobra.Command {
 
 // shardRow is one log on one broker. Offsets are -1 where the broker does not tell them.
 type shardRow struct {
-	Topic       string `json:"topic"`
-	Partition   int32  `json:"partition"`
-	Broker      int32  `json:"broker"`
-	Directory   string `json:"directory"` // empty where the broker does not tell it: it may have failed
-	Bytes       int64  `json:"bytes"`
-	StartOffset int64  `json:"start_offset"`
-	EndOffset   int64  `json:"end_offset"`
-	LeaderEpoch int32  `json:"leader_epoch"`
-	sole        bool   // the partition has no other replica
+	Topic        string `json:"topic"`
+	Partition    int32  `json:"partition"`
+	Broker       int32  `json:"broker"`
+	Directory    string `json:"directory"` // empty where the broker does not tell it: it may have failed
+	Bytes        int64  `json:"bytes"`
+	StartOffset  int64  `json:"start_offset"`
+	EndOffset    int64  `json:"end_offset"`
+	LeaderEpoch  int32  `json:"leader_epoch"`
+	ContentBytes int64  `json:"content_bytes"` // estimated size of the uncompressed records; -1: unknown
+	sole         bool   // the partition has no other replica
 }
 
 func (a *App) shardListCommand() *cobra.Command {
@@ -44,7 +45,8 @@ func (a *App) shardListCommand() *cobra.Command {
 		Use:   "list [TOPIC...]",
 		Short: "List logs with directory, size, offsets and leader epoch",
 		Long: `List the log of each partition with the data directory that it is in, the bytes it takes there, its first offset, the
-offset after its last, and its leader epoch. Directories that failed are named besides.`,
+offset after its last, its leader epoch, and an estimate of its uncompressed content in bytes.
+Directories that failed are named besides.`,
 		Example: `  millrace shard list
   millrace shard list orders --json`,
 		RunE: func(cmd *cobra.Command, names []string) error {
@@ -59,6 +61,7 @@ offset after its last, and its leader epoch. Directories that failed are named b
 				}
 				rows := shardRows(described, dirs)
 				adm.addReplicaOffsets(ctx, rows)
+				adm.addContentBytes(ctx, described, rows)
 				if asJSON {
 					err = a.printJSON(rows)
 				} else {
@@ -117,10 +120,10 @@ func (s *session) addReplicaOffsets(ctx context.Context, rows []shardRow) {
 
 func (a *App) printShards(rows []shardRow) error {
 	return a.table(func(w *tabwriter.Writer) {
-		fmt.Fprintln(w, "TOPIC\tPARTITION\tBROKER\tDIRECTORY\tBYTES\tSTART\tEND\tEPOCH")
+		fmt.Fprintln(w, "TOPIC\tPARTITION\tBROKER\tDIRECTORY\tBYTES\tSTART\tEND\tEPOCH\tCONTENT")
 		for _, r := range rows {
-			escape.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\t%s\t%d\n", r.Topic, r.Partition, r.Broker, shown(r.Directory),
-				known(r.Bytes), known(r.StartOffset), known(r.EndOffset), r.LeaderEpoch)
+			escape.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\t%s\t%d\t%s\n", r.Topic, r.Partition, r.Broker, shown(r.Directory),
+				known(r.Bytes), known(r.StartOffset), known(r.EndOffset), r.LeaderEpoch, known(r.ContentBytes))
 		}
 	})
 }

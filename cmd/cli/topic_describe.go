@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/cmd/escape"
+	"millrace/engine/footprint"
 )
 
 // topicDescription is what --json prints of a topic.
@@ -19,6 +20,8 @@ type topicDescription struct {
 	ReplicationFactor int                    `json:"replication_factor"`
 	Configs           []configDescription    `json:"configs"`
 	Partitions        []partitionDescription `json:"partitions"`
+	Size              footprint.Size         `json:"size,omitzero"`
+	Advice            string                 `json:"advice,omitempty"`
 }
 
 type configDescription struct {
@@ -53,6 +56,7 @@ func (a *App) topicDescribeCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
+				adm.addTopicSizes(ctx, described)
 				if asJSON {
 					return a.printJSON(described)
 				}
@@ -148,6 +152,9 @@ func (a *App) printTopic(t *topicDescription, separate bool) error {
 		if _, err := escape.Fprintf(a.Out, "  %s=%s\n", c.Name, value); err != nil {
 			return err
 		}
+	}
+	if err := a.printTopicSize(t); err != nil {
+		return err
 	}
 	return a.table(func(w *tabwriter.Writer) {
 		fmt.Fprintln(w, "PARTITION\tLEADER\tEPOCH\tREPLICAS\tISR\tSTART\tEND\tOFFSETS")

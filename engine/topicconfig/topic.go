@@ -9,7 +9,8 @@ import "time"
 // Topic holds the settings in force for a topic. It is immutable and shared by the topic's partitions. Every value is
 // literal: zero does not select a default.
 type Topic struct {
-	Compression          Compression // of fetched batches
+	KeepCompressed       bool        // compressed batches are stored as packed appends
+	Compression          Compression // of fetched batches, and with KeepCompressed of stored ones
 	CompressionGzipLevel int
 	CompressionLZ4Level  int
 	CompressionZstdLevel int
@@ -48,7 +49,7 @@ type Topic struct {
 // Compression is what compression.type names.
 type Compression uint8
 
-// The codecs. CompressionProducer leaves the choice to the broker, which then fetches uncompressed.
+// The codecs. CompressionProducer keeps the producer's codec with KeepCompressed, and otherwise fetches uncompressed.
 const (
 	CompressionProducer Compression = iota
 	CompressionUncompressed

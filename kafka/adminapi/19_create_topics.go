@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -179,7 +180,7 @@ func (s *Service) newTopic(image *cluster.Image, in *kmsg.CreateTopicsRequestTop
 	}
 	err := config.CheckTopicConfigs(topic.Configs)
 	if err == nil {
-		err = s.node.Settings().CheckTopic(topic.Configs)
+		err = cmp.Or(s.node.CheckPacking(topic.Configs), s.node.Settings().CheckTopic(topic.Configs))
 	}
 	if err != nil {
 		return refuse(errcode.InvalidConfig, "%v", err)

@@ -55,6 +55,7 @@ func (s *Service) DescribeLogDirs(r *call.Request) kmsg.Response {
 			}
 		}
 	}
+	s.addFootprints(image, req, d.list)
 	resp.Dirs = d.list
 	return resp
 }

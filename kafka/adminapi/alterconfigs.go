@@ -145,6 +145,9 @@ func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.
 		return out, false
 	}
 	configs, err := a.compute(scope, current)
+	if err == nil {
+		err = s.node.CheckPacking(configs)
+	}
 	if err == nil && scope == config.ScopeTopic {
 		err = s.node.Settings().CheckTopic(configs)
 	}

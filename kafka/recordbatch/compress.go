@@ -3,6 +3,7 @@ package recordbatch
 import (
 	"millrace/engine/model"
 	"millrace/packed"
+	"millrace/perf"
 )
 
 // compressorKeepMax is the largest buffer that a Compressor keeps for its next call.
@@ -11,32 +12,21 @@ const compressorKeepMax = 1 << 20
 // Compressor encodes like AppendBatches, but compresses decoded appends, and unpacks the packed ones that cannot leave as
 // they are. It belongs to one goroutine at a time and is not for event loops.
 type Compressor struct {
-	method packed.Method
+	Method packed.Method // for decoded appends; the zero value leaves them uncompressed
+	Pool   *perf.Pool    // optional
+
 	plain  []byte // the batch before compression
 	packer packed.Packer
 	reader packed.Reader
 }
-
-// NewCompressor returns a compressor; with CodecNone it only unpacks. level is that of compression.CODEC.level.
-func NewCompressor(codec model.Codec, level int) (*Compressor, error) {
-	c := &Compressor{method: packed.Method{Codec: codec, Level: level}}
-	if codec != model.CodecNone {
-		if err := c.packer.Prepare(c.method); err != nil {
-			return nil, err
-		}
-	}
-	return c, nil
-}
-
-// Codec returns what the compressor compresses with.
-func (c *Compressor) Codec() model.Codec { return c.method.Codec }
 
 // AppendBatches is the function of that name with compressed batches. A batch whose compressed form would
 // not fit MaxBytes, and control and empty batches, are appended uncompressed. MaxBytes bounds each batch
 // before compression, too.
 func (c *Compressor) AppendBatches(dst []byte, in *Input, res *Result) ([]byte, error) {
 	e := encoding{in: in, start: len(dst), compressor: c}
-	e.compresses = c.Codec() != model.CodecNone && !(in.NoZstd && c.Codec() == model.CodecZstd)
+	e.compresses = c.Method.Codec != model.CodecNone && !(in.NoZstd && c.Method.Codec == model.CodecZstd)
+	c.reader.Pool = c.Pool
 	dst, err := e.run(dst, res)
 	c.reader.Close()
 	if cap(c.plain) > compressorKeepMax {
@@ -56,12 +46,12 @@ func (c *Compressor) block(e *encoding, dst, records []byte, last bool, from int
 	}
 	e.batch = len(dst)
 	if e.in.Header.Flags&model.FlagControl == 0 {
-		out, err := c.packer.Pack(append(dst, c.plain[:HeaderSize]...), c.method, c.plain[HeaderSize:])
+		out, err := c.packer.Pack(append(dst, c.plain[:HeaderSize]...), c.Method, c.plain[HeaderSize:])
 		if err != nil {
 			return dst, err
 		}
 		if size := len(out) - e.batch; size <= limit || size <= len(c.plain) {
-			e.seal(out, c.method.Codec)
+			e.seal(out, c.Method.Codec)
 			return out, nil
 		}
 	}

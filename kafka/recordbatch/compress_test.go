@@ -19,7 +19,7 @@ func TestCompressorEachCodec(t *testing.T) {
 	for codec, levels := range map[model.Codec][]int{model.CodecNone: {0}, model.CodecGzip: {-1, 1, 9}, model.CodecSnappy: {0},
 		model.CodecLZ4: {1, 9, 17}, model.CodecZstd: {-5, 3}} {
 		for _, level := range levels {
-			c, err := NewCompressor(codec, level)
+			c, err := newCompressor(codec, level)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -46,13 +46,13 @@ func TestCompressorEachCodec(t *testing.T) {
 			}
 		}
 	}
-	if _, err := NewCompressor(model.CodecZstd, 22); err != nil {
+	if _, err := newCompressor(model.CodecZstd, 22); err != nil {
 		t.Error(err)
 	}
-	if _, err := NewCompressor(model.CodecGzip, 99); err == nil {
+	if _, err := newCompressor(model.CodecGzip, 99); err == nil {
 		t.Error("gzip level 99")
 	}
-	if _, err := NewCompressor(7, 0); err == nil {
+	if _, err := newCompressor(7, 0); err == nil {
 		t.Error("codec 7")
 	}
 }
@@ -62,7 +62,7 @@ func TestCompressorSkipsControl(t *testing.T) {
 	var b model.Builder
 	b.Begin(nil, testIdentity, &h, 5)
 	b.Add(&model.Record{Offset: 5, Key: []byte{0, 0, 0, 1}, Value: make([]byte, 6)})
-	c, err := NewCompressor(model.CodecZstd, 3)
+	c, err := newCompressor(model.CodecZstd, 3)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +90,7 @@ func TestHigherLZ4LevelIsNotLarger(t *testing.T) {
 	b := newTestBatch([]testRecord{{timestamp: 1, value: value}})
 	span := storeBatch(t, b.encode(), 0)
 	size := func(level int) int {
-		c, err := NewCompressor(model.CodecLZ4, level)
+		c, err := newCompressor(model.CodecLZ4, level)
 		if err != nil {
 			t.Fatal(err)
 		}

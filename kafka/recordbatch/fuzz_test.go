@@ -104,7 +104,7 @@ func FuzzRoundTrip(f *testing.F) {
 	var compressors [model.CodecZstd + 1]*Compressor
 	for codec := range compressors {
 		var err error
-		if compressors[codec], err = NewCompressor(model.Codec(codec), 1); err != nil {
+		if compressors[codec], err = newCompressor(model.Codec(codec), 1); err != nil {
 			f.Fatal(err)
 		}
 	}

@@ -45,7 +45,7 @@ func TestClientReadsWhatIsEncoded(t *testing.T) {
 		}
 		b := newTestBatch(records)
 		span := storeBatch(t, b.encode(), 1000)
-		c, err := NewCompressor(codec, 1)
+		c, err := newCompressor(codec, 1)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"millrace/engine/model"
+	"millrace/packed"
 	"millrace/perf"
 )
 
@@ -154,4 +155,12 @@ func storeWith(d *Decoder, limits *Limits, wire []byte, offset int64) ([]byte, e
 		panic("size bound")
 	}
 	return out, nil
+}
+
+func newCompressor(codec model.Codec, level int) (*Compressor, error) {
+	c := &Compressor{Method: packed.Method{Codec: codec, Level: level}}
+	if codec == model.CodecNone {
+		return c, nil
+	}
+	return c, c.packer.Prepare(c.Method)
 }

@@ -13,7 +13,7 @@ var errNeedsCompressor = errors.New("the append must be encoded by a Compressor"
 // before such an append; Compressor.AppendBatches serves it.
 func (in *Input) NeedsCompressor(h *model.AppendHeader) bool {
 	if !h.Packed() {
-		return in.PackedOnly && h.Kind == model.KindData
+		return in.PackedOnly
 	}
 	return in.NoZstd && h.BodyCodec == model.CodecZstd || h.BaseOffset < in.UpTo && h.LastOffset >= in.UpTo
 }

@@ -38,6 +38,9 @@ func TestTopicsHaveTheConfigsOfKafka(t *testing.T) {
 	rows := kafkaRows(t, "kafka-4.4-topic.txt")
 	r := NewResolver(mustBroker(t, nil), nil, nil)
 	for _, e := range r.DescribeTopic(nil) {
+		if e.Name == KeepCompressed {
+			continue
+		}
 		row := rows[e.Name]
 		if row == nil {
 			t.Errorf("Kafka has no %s", e.Name)

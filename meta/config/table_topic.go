@@ -15,7 +15,7 @@ const (
 	noTiers = "There is no tiered storage here: accepted, and changes nothing."
 )
 
-// topicTable lists the configs of topics: those of Apache Kafka 4.4.
+// topicTable lists the configs of topics: those of Apache Kafka 4.4, and KeepCompressed.
 func topicTable() []*Definition {
 	var list []*Definition
 	list = append(list, topicCompression()...)
@@ -41,6 +41,7 @@ func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
 	number := func(name string) int64 { return value(name).Number }
 	duration := func(name string) time.Duration { return milliseconds(number(name)) }
 	t := &Topic{
+		KeepCompressed:              value(KeepCompressed).Bool,
 		Compression:                 compressionOf(value("compression.type").Text),
 		CompressionGzipLevel:        int(number("compression.gzip.level")),
 		CompressionLZ4Level:         int(number("compression.lz4.level")),
@@ -110,8 +111,10 @@ func topicCompression() []*Definition {
 	lz4, lz4Valid := between(1, 17)
 	zstd, zstdValid := between(-131072, 22)
 	return []*Definition{
+		{Name: KeepCompressed, Type: Bool, Default: "false", Synonyms: same(KeepCompressed),
+			Doc: "Whether compressed batches are stored and fetched as they came, which takes as little disk and network as in Kafka. Otherwise records are stored decoded. It applies to new records and needs feature level 3."},
 		checked(&Definition{Name: "compression.type", Type: String, Default: "producer", Synonyms: same("compression.type"),
-			Doc: "What batches are encoded with when they are fetched. Records are stored decoded: 'producer' and 'uncompressed' fetch as uncompressed batches, a codec's name as batches compressed with it."},
+			Doc: "What batches are encoded with when they are fetched. Records are stored decoded: 'producer' and 'uncompressed' fetch as uncompressed batches, a codec's name as batches compressed with it. With millrace.keep.compressed it says how batches are stored, as in Kafka."},
 			types, typesValid),
 		checked(&Definition{Name: "compression.gzip.level", Type: Int, Default: "-1", Synonyms: same("compression.gzip.level"),
 			Doc: "The level of compression where compression.type is gzip."}, gzip, "[1,...,9] or -1"),

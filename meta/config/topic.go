@@ -2,6 +2,9 @@ package config
 
 import "millrace/engine/topicconfig"
 
+// KeepCompressed is the topic config, and its broker-wide default, that enables packed appends.
+const KeepCompressed = "millrace.keep.compressed"
+
 // Topic holds the settings in force for a topic.
 type Topic = topicconfig.Topic
 

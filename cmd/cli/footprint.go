@@ -1,0 +1,82 @@
+package cli
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/cmd/escape"
+	"millrace/engine/footprint"
+	"millrace/kafka/adminapi"
+)
+
+// footprints asks the leaders for estimates of their partitions. Brokers that fail, refuse or are not millrace add none.
+func (s *session) footprints(ctx context.Context, topics []topicDescription) map[topicPartition]footprint.Size {
+	requests := map[int32]*kmsg.DescribeLogDirsRequest{}
+	for _, t := range topics {
+		led := map[int32][]int32{}
+		for _, p := range t.Partitions {
+			if p.Leader >= 0 && p.EndOffset > p.StartOffset {
+				led[p.Leader] = append(led[p.Leader], p.Partition)
+			}
+		}
+		for leader, partitions := range led {
+			if requests[leader] == nil {
+				requests[leader] = kmsg.NewPtrDescribeLogDirsRequest()
+				requests[leader].UnknownTags.Set(adminapi.FootprintTag, nil)
+			}
+			requests[leader].Topics = append(requests[leader].Topics, kmsg.DescribeLogDirsRequestTopic{Topic: t.Topic, Partitions: partitions})
+		}
+	}
+	sizes := map[topicPartition]footprint.Size{}
+	requestEach(ctx, s, requests, func(_ int32, resp kmsg.Response, err error) {
+		if err != nil {
+			return
+		}
+		for _, dir := range resp.(*kmsg.DescribeLogDirsResponse).Dirs {
+			for _, t := range dir.Topics {
+				for _, p := range t.Partitions {
+					if size := adminapi.Footprint(&p); size.Bytes > 0 {
+						sizes[topicPartition{t.Topic, p.Partition}] = size
+					}
+				}
+			}
+		}
+	})
+	return sizes
+}
+
+func (s *session) addTopicSizes(ctx context.Context, topics []topicDescription) {
+	sizes := s.footprints(ctx, topics)
+	for i := range topics {
+		t := &topics[i]
+		for _, p := range t.Partitions {
+			t.Size = t.Size.Plus(sizes[topicPartition{t.Topic, p.Partition}])
+		}
+		t.Advice = t.Size.Advice(t.Topic)
+	}
+}
+
+// addContentBytes applies the leader's ratio to each replica, which holds the same appends.
+func (s *session) addContentBytes(ctx context.Context, topics []topicDescription, rows []shardRow) {
+	sizes := s.footprints(ctx, topics)
+	for i, r := range rows {
+		rows[i].ContentBytes = -1
+		if size, ok := sizes[topicPartition{r.Topic, r.Partition}]; ok && r.Bytes >= 0 {
+			rows[i].ContentBytes = int64(float64(r.Bytes) * float64(size.Content) / float64(size.Bytes))
+		}
+	}
+}
+
+// printTopicSize prints nothing for a topic that is not compressed and would not gain from it.
+func (a *App) printTopicSize(t *topicDescription) error {
+	s := t.Size
+	if s.Content <= 0 || s.Content <= s.Bytes && t.Advice == "" {
+		return nil
+	}
+	_, err := escape.Fprintf(a.Out, "  %d bytes on disk, about %d%% of the content\n", s.Bytes, 100*s.Bytes/s.Content)
+	if err == nil && t.Advice != "" {
+		_, err = escape.Fprintf(a.Out, "  kept compressed, new records would take about %d%% of the space: %s\n", 100*s.Packed/s.Bytes, t.Advice)
+	}
+	return err
+}

@@ -1,0 +1,46 @@
+package doctor
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"millrace/engine/footprint"
+	"millrace/engine/ondisk"
+	"millrace/meta/cluster"
+)
+
+const packingTimeMax = 5 * time.Second
+
+// Packing names the topics in the data directories that millrace.keep.compressed would shrink by half or more.
+func Packing(dataDirs []string) (found []Finding) {
+	var logs []footprint.Log
+	for _, dir := range dataDirs {
+		entries, _ := os.ReadDir(dir) // Check reports an unusable directory
+		for _, e := range entries {
+			id, ok := ondisk.ParseShardName(e.Name())
+			if !ok {
+				continue
+			}
+			var shard struct{ Topic string }
+			text, err := os.ReadFile(filepath.Join(dir, e.Name(), ondisk.ShardFileName))
+			if err == nil && json.Unmarshal(text, &shard) == nil && cluster.CheckTopicName(shard.Topic) == nil {
+				logs = append(logs, footprint.Log{DataDir: dir, ID: id, Topic: shard.Topic})
+			}
+		}
+	}
+	footprint.Estimate(logs, time.Now().Add(packingTimeMax))
+	sizes := footprint.ByTopic(logs)
+	for _, topic := range slices.Sorted(maps.Keys(sizes)) {
+		if s := sizes[topic]; s.Advice(topic) != "" {
+			found = append(found, Finding{Check: "size of topic " + topic, Level: Note, Repair: s.Advice(topic),
+				Found: fmt.Sprintf("%d bytes, stored decoded although its producers compress", s.Bytes),
+				Says:  fmt.Sprintf("kept compressed, new records would take about %d%% of the disk and network", 100*s.Packed/s.Bytes)})
+		}
+	}
+	return found
+}

@@ -1,0 +1,120 @@
+// Package footprint estimates how large logs are against their content, and how small packing would make them. It samples
+// segment files, so it costs the data path nothing and works whether or not a broker is running.
+package footprint
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+	"millrace/engine/topicconfig"
+)
+
+// Each log is sampled at 2 to 16 places, fewer the more logs there are.
+const (
+	probesMin = 2
+	probesMax = 16
+	probesAll = 256
+)
+
+// Size describes one log or the sum of several. The zero value means empty or unknown.
+type Size struct {
+	Bytes   int64 `json:"bytes"`         // on disk
+	Content int64 `json:"content_bytes"` // of the uncompressed records
+	Packed  int64 `json:"packed_bytes"`  // on disk with millrace.keep.compressed; Bytes if that is set already
+}
+
+// Plus returns the sum of two sizes.
+func (s Size) Plus(t Size) Size {
+	return Size{s.Bytes + t.Bytes, s.Content + t.Content, s.Packed + t.Packed}
+}
+
+// Advice returns the command that would shrink the topic by half or more, or "".
+func (s Size) Advice(topic string) string {
+	if s.Bytes == 0 || 2*s.Packed > s.Bytes {
+		return ""
+	}
+	return "millrace config set topic " + topic + " millrace.keep.compressed=true"
+}
+
+// Log is one shard to estimate.
+type Log struct {
+	DataDir string
+	ID      model.ShardID
+	Topic   string
+	// Config is nil if unknown. The topic then counts as packed if its newest samples are.
+	Config *topicconfig.Topic
+	Size   Size // the result
+
+	segments []segment
+	bytes    int64
+}
+
+type segment struct {
+	path  string
+	bytes int64
+}
+
+// Estimate sorts logs by size, largest first, and sets their Size until the deadline. Unreadable logs are skipped.
+func Estimate(logs []Log, deadline time.Time) {
+	listUntil := time.Now().Add(time.Until(deadline) / 2)
+	for i := 0; i < len(logs) && (i == 0 || time.Now().Before(listUntil)); i++ {
+		logs[i].list()
+	}
+	slices.SortStableFunc(logs, func(a, b Log) int { return cmp.Compare(b.bytes, a.bytes) })
+	var s sampler
+	for i := 0; i < len(logs) && logs[i].bytes > 0 && (i == 0 || time.Now().Before(deadline)); i++ {
+		logs[i].estimate(&s, int64(min(max(probesAll/len(logs), probesMin), probesMax)))
+	}
+}
+
+func (l *Log) list() {
+	dir := filepath.Join(l.DataDir, l.ID.String())
+	entries, _ := os.ReadDir(dir) // a shard without records has no directory
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && filepath.Ext(e.Name()) == ".msg" && info.Size() > ondisk.SegmentHeaderSize {
+			l.segments = append(l.segments, segment{filepath.Join(dir, e.Name()), info.Size()})
+			l.bytes += info.Size()
+		}
+	}
+}
+
+// estimate averages the ratios found at evenly spaced positions.
+func (l *Log) estimate(s *sampler, probes int64) {
+	var content, packed, found float64
+	s.identity, s.config, s.lastPacked = l.ID.Identity(), cmp.Or(l.Config, new(topicconfig.Topic)), false
+	last := l.bytes - min(l.bytes/probes, probeBytes)
+	for i := range probes {
+		position, in := last*i/(probes-1), l.segments
+		for len(in) > 1 && position >= in[0].bytes {
+			position, in = position-in[0].bytes, in[1:]
+		}
+		if got := s.probe(in[0].path, position); got.Bytes > 0 {
+			content += float64(got.Content) / float64(got.Bytes)
+			packed += float64(got.Packed) / float64(got.Bytes)
+			found++
+		}
+	}
+	if found == 0 {
+		return
+	}
+	l.Size = Size{l.bytes, int64(content / found * float64(l.bytes)), int64(packed / found * float64(l.bytes))}
+	if l.Config == nil && s.lastPacked {
+		l.Size.Packed = l.bytes
+	}
+}
+
+// ByTopic adds up the known sizes.
+func ByTopic(logs []Log) map[string]Size {
+	sums := map[string]Size{}
+	for _, l := range logs {
+		if l.Size.Bytes > 0 {
+			sums[l.Topic] = sums[l.Topic].Plus(l.Size)
+		}
+	}
+	return sums
+}

@@ -1,0 +1,98 @@
+package footprint
+
+import (
+	"os"
+	"slices"
+
+	"millrace/engine/model"
+	"millrace/engine/topicconfig"
+	"millrace/packed"
+	"millrace/perf"
+)
+
+// Bounds of one probe.
+const (
+	probeBytes   = 64 << 10 // sampled
+	probeAppends = 32
+	reachBytes   = 2 << 20 // searched for a header, and read of one append
+)
+
+// sampler measures the appends at one place after another.
+type sampler struct {
+	identity   uint32
+	config     *topicconfig.Topic
+	lastPacked bool // of the last compressed batch seen
+
+	file                  *os.File
+	buffer, content, body []byte
+	reader                packed.Reader
+	packer                packed.Packer
+}
+
+// probe measures the first appends at or behind a position. Errors only shorten the sample.
+func (s *sampler) probe(path string, position int64) (sum Size) {
+	perf.GiveWay()
+	var err error
+	if s.file, err = os.Open(path); err != nil {
+		return sum
+	}
+	defer s.file.Close()
+	position = s.findHeader(position)
+	var h model.AppendHeader
+	for n := 0; n < probeAppends && sum.Bytes < probeBytes && h.Parse(s.read(position, model.HeaderSize), s.identity) == nil; n++ {
+		sum = sum.Plus(s.measure(&h, position))
+		position += int64(h.Length)
+	}
+	return sum
+}
+
+func (s *sampler) findHeader(position int64) int64 {
+	var h model.AppendHeader
+	for end := position + reachBytes; position < end; {
+		b := s.read(position, probeBytes)
+		if len(b) < model.HeaderSize {
+			break
+		}
+		for ; len(b) >= model.HeaderSize; b, position = b[1:], position+1 {
+			if model.IsHeader(b) && h.Parse(b, s.identity) == nil {
+				return position
+			}
+		}
+	}
+	return position
+}
+
+// measure extrapolates a decoded append from its first records.
+func (s *sampler) measure(h *model.AppendHeader, position int64) Size {
+	size := Size{int64(h.Length), int64(h.ContentLength), int64(h.Length)}
+	if h.Packed() || h.Codec != model.CodecNone {
+		s.lastPacked = h.Packed()
+	}
+	if h.BlockCount == 0 {
+		return size
+	}
+	s.content = s.content[:0]
+	seen, all := int64(0), size.Bytes-model.HeaderSize-int64(h.BlockCount)*model.BlockHeaderSize
+	r := &s.reader
+	for r.Reset(packed.Whole(h, s.read(position, int(min(h.Length, reachBytes))))); seen < probeBytes && r.Next(); {
+		s.content = packed.AppendRecord(s.content, &r.Record, r.Record.Offset-h.BaseOffset)
+		seen += int64(len(r.Raw()))
+	}
+	if seen == 0 {
+		return Size{}
+	}
+	size.Content = int64(len(s.content)) * all / seen
+	if codec := packed.Kept(s.config, h.Codec).Codec; codec != model.CodecNone && !s.config.KeepCompressed {
+		var err error
+		if s.body, err = s.packer.Pack(s.body[:0], packed.Default(codec), s.content); err == nil {
+			size.Packed = model.HeaderSize + int64(len(s.body))*all/seen
+		}
+	}
+	return size
+}
+
+func (s *sampler) read(position int64, n int) []byte {
+	s.buffer = slices.Grow(s.buffer[:0], n)[:n]
+	n, _ = s.file.ReadAt(s.buffer, position) // what is missing does not verify
+	return s.buffer[:n]
+}

@@ -1,0 +1,50 @@
+package node
+
+import (
+	"fmt"
+	"time"
+
+	"millrace/engine/footprint"
+	"millrace/engine/model"
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+)
+
+// CheckPacking refuses topic or broker configs that name millrace.keep.compressed before every node can read packed
+// appends. Even false is refused, since an older node would reject later changes to configs with a name unknown to it.
+func (n *Node) CheckPacking(configs map[string]string) error {
+	if _, set := configs[config.KeepCompressed]; !set {
+		return nil
+	}
+	return n.Image().Require(cluster.LevelPacked, config.KeepCompressed)
+}
+
+// CheckStaticPacking is CheckPacking for a broker's own settings. A cluster that is being founded gets the highest level.
+func CheckStaticPacking(image *cluster.Image, static *config.Broker) error {
+	err := image.Require(cluster.LevelPacked, config.KeepCompressed)
+	if err == nil || image.ClusterID == "" || !config.NewResolver(static, nil, nil).Topic(nil).KeepCompressed {
+		return nil
+	}
+	return fmt.Errorf("%w; until then, start without the setting", err)
+}
+
+// Footprints estimates those of the shards that are on this broker. It blocks for about the time limit at most.
+func (n *Node) Footprints(shards []model.ShardID, limit time.Duration) []footprint.Log {
+	deadline, image, settings := time.Now().Add(limit), n.Image(), n.Settings()
+	configs := map[model.TopicID]*config.Topic{}
+	var logs []footprint.Log
+	for _, id := range shards {
+		t, sh := image.TopicByID(id.Topic), n.Replica(id.Topic, id.Partition)
+		if t == nil || sh == nil || sh.Size() == 0 {
+			continue
+		}
+		if configs[t.ID] == nil {
+			configs[t.ID] = settings.Topic(t.Configs)
+		}
+		logs = append(logs, footprint.Log{DataDir: sh.Store().Dir(), ID: id, Topic: t.Name, Config: configs[t.ID]})
+	}
+	n.estimating.Lock()
+	defer n.estimating.Unlock()
+	footprint.Estimate(logs, deadline)
+	return logs
+}
