@@ -122,6 +122,7 @@ crash:
 	MILLRACE_TEST_CRASH_ROUNDS=$(CRASH_ROUNDS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 24h -run '^(TestCrashes|TestDevicePowerCuts)$$' ./cmd/broker
 
 # A rolling upgrade and back under load, to a build with one more feature level.
+# With MILLRACE_TEST_PREVIOUS=PROGRAM, a build of feature level 2, also the upgrade to packed appends.
 test-upgrade:
 	MILLRACE_TEST_UPGRADE=1 CGO_ENABLED=0 $(GO) test -count=1 -run '^TestN62' ./cmd/broker/clustertest
 

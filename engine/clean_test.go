@@ -13,12 +13,14 @@ import (
 	"millrace/diskio/disktest"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/packed/packedtest"
 )
 
 // keyed encodes records with keys; a nil value is a tombstone.
 type keyed struct {
 	timestamp int64
 	records   []keyedRecord
+	codec     model.Codec // packs the append
 }
 
 type keyedRecord struct {
@@ -36,16 +38,22 @@ func (b *keyed) SizeBound() int {
 func (b *keyed) EncodeAppend(builder *model.Builder, base int64) error {
 	builder.Header.BaseTimestamp = b.timestamp
 	builder.Header.MaxTimestamp = b.timestamp + int64(len(b.records)) - 1
+	records := make([]model.Record, 0, len(b.records))
 	for i, r := range b.records {
-		builder.Add(&model.Record{Offset: base + int64(i), TimestampDelta: int64(i), Key: r.key, Value: r.value})
+		records = append(records, model.Record{Offset: base + int64(i), TimestampDelta: int64(i), Key: r.key, Value: r.value})
 	}
-	return nil
+	return packedtest.Add(builder, b.codec, records)
 }
 
 // put appends records given as "key=value", or "key" for a tombstone; a producer id of -1 means none.
 func put(t testing.TB, s *testStore, sh *Shard, producer int64, sequence int32, records ...string) *Append {
 	t.Helper()
-	b := &keyed{timestamp: s.nowMillis()}
+	return putPacked(t, s, sh, model.CodecNone, producer, sequence, records...)
+}
+
+func putPacked(t testing.TB, s *testStore, sh *Shard, codec model.Codec, producer int64, sequence int32, records ...string) *Append {
+	t.Helper()
+	b := &keyed{timestamp: s.nowMillis(), codec: codec}
 	for _, text := range records {
 		key, value, ok := strings.Cut(text, "=")
 		r := keyedRecord{key: []byte(key)}
@@ -120,38 +128,18 @@ func eachRecord(sh *Shard, visit func(*model.Record)) error {
 		if err := sp.Load(); err != nil {
 			return err
 		}
-		b := bytes.Clone(sp.Bytes())
-		h, after := sp.Header, int64(0)
-		for inside := sp.AtBlock; len(b) > 0; {
-			if !inside {
-				if err := h.Parse(b, sh.identity); err != nil {
-					return err
-				}
-				b, inside, after = b[model.HeaderSize:], h.BlockCount > 0, h.LastOffset+1
-				continue
+		rising := true
+		after, err := walkSpan(sh, &sp, func(r *model.Record) {
+			if r.Offset >= next {
+				rising, last = rising && r.Offset > last, r.Offset
+				visit(&model.Record{Offset: r.Offset, TimestampDelta: r.TimestampDelta, Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value)})
 			}
-			var block model.BlockHeader
-			if err := block.Verify(b, sh.identity); err != nil {
-				return err
-			}
-			for rest := b[model.BlockHeaderSize:block.Size()]; len(rest) > 0; {
-				var r model.Record
-				n, err := model.ParseRecord(rest, &r)
-				if err != nil {
-					return err
-				}
-				if after = r.Offset + 1; r.Offset >= next {
-					if r.Offset <= last {
-						return fmt.Errorf("offset %d after %d", r.Offset, last)
-					}
-					last = r.Offset
-					visit(&r)
-				}
-				rest = rest[n:]
-			}
-			if b, inside = b[block.Size():], !block.Last; !inside {
-				after = h.LastOffset + 1
-			}
+		})
+		if err != nil {
+			return err
+		}
+		if !rising {
+			return fmt.Errorf("offsets do not rise before %d", last)
 		}
 		if after <= next {
 			return fmt.Errorf("no progress at offset %d", next)

@@ -16,6 +16,7 @@ import (
 	"millrace/engine/compact"
 	"millrace/engine/inspect"
 	"millrace/engine/model"
+	"millrace/packed/packedtest"
 )
 
 var (
@@ -195,7 +196,7 @@ func (h *cleanHistory) put() {
 // send appends and notes what may be in the log from then on.
 func (h *cleanHistory) send(producer int, sequence int32, texts []string) (*Append, error) {
 	timestamp := h.store.nowMillis()
-	b := &keyed{timestamp: timestamp}
+	b := &keyed{timestamp: timestamp, codec: packedtest.Mixed(int64(len(strings.Join(texts, ""))))}
 	for _, text := range texts {
 		key, value, ok := strings.Cut(text, "=")
 		r := keyedRecord{key: []byte(key)}

@@ -13,6 +13,8 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine/model"
+	"millrace/packed"
+	"millrace/packed/packedtest"
 )
 
 // testSink collects finished appends.
@@ -71,7 +73,8 @@ type testBatch struct {
 	values    [][]byte
 	timestamp int64
 	deltas    []int64
-	keyed     bool // each record has the key that keyOf makes of its value
+	keyed     bool        // each record has the key that keyOf makes of its value
+	codec     model.Codec // packs the append
 	err       error
 }
 
@@ -94,6 +97,7 @@ func (b *testBatch) EncodeAppend(builder *model.Builder, base int64) error {
 	}
 	builder.Header.BaseTimestamp = b.timestamp
 	most := b.timestamp
+	var toPack []model.Record
 	for i, v := range b.values {
 		r := model.Record{Offset: base + int64(i), Value: v}
 		if b.keyed {
@@ -103,10 +107,14 @@ func (b *testBatch) EncodeAppend(builder *model.Builder, base int64) error {
 			r.TimestampDelta = b.deltas[i]
 		}
 		most = max(most, b.timestamp+r.TimestampDelta)
-		builder.Add(&r)
+		if b.codec == model.CodecNone {
+			builder.Add(&r)
+		} else {
+			toPack = append(toPack, r)
+		}
 	}
 	builder.Header.MaxTimestamp = most
-	return nil
+	return packedtest.Add(builder, b.codec, toPack)
 }
 
 func batchOf(n, size int, tag int64) *testBatch {
@@ -256,45 +264,7 @@ func parseSpan(t testing.TB, sh *Shard, sp *Span, visit func(*model.Record)) (ne
 
 // walkSpan verifies and walks a span and returns the offset after its last record.
 func walkSpan(sh *Shard, sp *Span, visit func(*model.Record)) (next int64, err error) {
-	b := sp.Bytes()
-	h := sp.Header
-	inside := sp.AtBlock
-	left := 0
-	for len(b) > 0 {
-		if !inside {
-			if err := h.Parse(b, sh.Identity()); err != nil {
-				return next, err
-			}
-			b = b[model.HeaderSize:]
-			inside = true
-			left = int(h.BlockCount)
-			if left == 0 {
-				inside = false
-				next = h.LastOffset + 1
-				continue
-			}
-		}
-		var block model.BlockHeader
-		if err := block.Verify(b, sh.Identity()); err != nil {
-			return next, fmt.Errorf("block: %w", err)
-		}
-		for rest := b[model.BlockHeaderSize:block.Size()]; len(rest) > 0; {
-			var r model.Record
-			n, err := model.ParseRecord(rest, &r)
-			if err != nil {
-				return next, err
-			}
-			visit(&r)
-			next = r.Offset + 1
-			rest = rest[n:]
-		}
-		b = b[block.Size():]
-		if block.Last {
-			inside = false
-			next = h.LastOffset + 1
-		}
-	}
-	return next, nil
+	return packedtest.Walk(packed.Source{Bytes: sp.Bytes(), AtBlock: sp.AtBlock, Header: sp.Header, Identity: sh.Identity()}, visit)
 }
 
 func parseSpanUntil(t testing.TB, sh *Shard, sp *Span, visit func(offset int64)) {

@@ -21,6 +21,7 @@ import (
 	"millrace/diskio/disktest"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/packed/packedtest"
 )
 
 var (
@@ -251,6 +252,7 @@ func (h *history) appendSome(i int) {
 		if h.random.IntN(20) == 0 {
 			b = batchOf(3, 90_000, h.tag)
 		}
+		b.codec = packedtest.Mixed(h.tag)
 		b.timestamp, b.keyed = h.clock.UnixMilli()+int64(h.random.IntN(1000)), m.config.CleanupCompact
 		a := appendOf(b)
 		a.Owner = b

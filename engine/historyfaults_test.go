@@ -126,34 +126,7 @@ func (h *history) readPast(i int, sh *Shard, m *modelShard) {
 
 // verifiedValues verifies a span as whoever serves it does, and collects the values of the blocks that are good.
 func verifiedValues(sh *Shard, sp *Span, values map[int64][]byte) (next int64, err error) {
-	b, h, inside := sp.Bytes(), sp.Header, sp.AtBlock
-	for len(b) > 0 {
-		if !inside {
-			if err := h.Parse(b, sh.Identity()); err != nil {
-				return next, err
-			}
-			b, inside, next = b[model.HeaderSize:], h.BlockCount > 0, h.LastOffset+1
-			continue
-		}
-		var block model.BlockHeader
-		if err := block.Verify(b, sh.Identity()); err != nil {
-			return next, err
-		}
-		for rest := b[model.BlockHeaderSize:block.Size()]; len(rest) > 0; {
-			var r model.Record
-			n, err := model.ParseRecord(rest, &r)
-			if err != nil {
-				return next, err
-			}
-			values[r.Offset] = bytes.Clone(r.Value)
-			next, rest = r.Offset+1, rest[n:]
-		}
-		b = b[block.Size():]
-		if block.Last {
-			inside, next = false, h.LastOffset+1
-		}
-	}
-	return next, nil
+	return walkSpan(sh, sp, func(r *model.Record) { values[r.Offset] = bytes.Clone(r.Value) })
 }
 
 // stillKnown repeats the last batch that each producer has in a recovered log: it is known.

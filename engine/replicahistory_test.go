@@ -14,6 +14,7 @@ import (
 
 	"millrace/diskio/disktest"
 	"millrace/engine/model"
+	"millrace/packed/packedtest"
 )
 
 var replicaSeeds = flag.Uint64("replica.seeds", 12, "number of histories of TestReplicaHistory")
@@ -211,7 +212,8 @@ func (h *replicaHistory) produce() {
 		records, h.epochs = append(records, record), append(h.epochs, h.epoch)
 	}
 	// The offset serves as the sequence, so a new leader with wrong producer state refuses the batch or calls it a retry.
-	if a := put(h.t, h.leader.s, h.leader.Shard, 7, int32(len(h.log)), records...); a.Duplicate || a.BaseOffset != int64(len(h.log)) {
+	a := putPacked(h.t, h.leader.s, h.leader.Shard, packedtest.Mixed(int64(len(h.log))), 7, int32(len(h.log)), records...)
+	if a.Duplicate || a.BaseOffset != int64(len(h.log)) {
 		h.t.Fatalf("appended %+v, want offset %d", a, len(h.log))
 	}
 	h.log = append(h.log, records...)

@@ -198,7 +198,7 @@ func decompressionBombs() map[string][]byte {
 func TestBombDecompression(t *testing.T) {
 	b := brokertest.Start(t, nil)
 	bystander := brokertest.Dial(t, b.Addr)
-	topic := b.NewTopic(t, 3, nil)
+	topic, kept := b.NewTopic(t, 2, nil), packedTopic(t, b)
 	bystander.Alive()
 	bombs := decompressionBombs()
 	w := watchMemory(t, b)
@@ -207,8 +207,8 @@ func TestBombDecompression(t *testing.T) {
 		t.Logf("%s: %d bytes", what, len(raw))
 		all.Go(func() {
 			c := brokertest.Dial(t, b.Addr)
-			for _, rp := range c.ProduceParts(9, -1, topic, brokertest.Part{Partition: 0, Records: raw},
-				brokertest.Part{Partition: 1, Records: raw}, brokertest.Part{Partition: 2, Records: raw}) {
+			for _, rp := range append(c.ProduceParts(9, -1, topic, brokertest.Part{Partition: 0, Records: raw},
+				brokertest.Part{Partition: 1, Records: raw}), c.Produce(kept, 0, raw)) {
 				wantOneOf(t, what, rp.ErrorCode, errMessageTooLarge, errInvalidRecord)
 			}
 			c.Alive()

@@ -56,6 +56,9 @@ func (n *numbered) produce(t *testing.T, ctx context.Context, addr, topic string
 	if !n.idempotent {
 		opts = append(opts, kgo.DisableIdempotentWrite())
 	}
+	if n.partition%3 == 1 { // the other partitions mix packed appends with those too small to compress
+		opts = append(opts, kgo.ProducerBatchCompression(kgo.NoCompression()))
+	}
 	c, err := kgo.NewClient(opts...)
 	if err != nil {
 		t.Error(err)

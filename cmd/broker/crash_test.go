@@ -48,7 +48,7 @@ type dues struct {
 // protocol with three members and one that comes and goes, commits by themselves, and topics that come and go.
 func newCrashMachine(t *testing.T, b *brokertest.Broker) *crashMachine {
 	const partitions, members = 9, 3
-	m := &crashMachine{t: t, b: b, topic: b.NewTopic(t, partitions, map[string]string{"segment.bytes": "1048576"}), topics: comings{gone: map[string]bool{}}}
+	m := &crashMachine{t: t, b: b, topic: b.NewTopic(t, partitions, map[string]string{"segment.bytes": "1048576", keepCompressed: "true"}), topics: comings{gone: map[string]bool{}}}
 	m.ctx, m.stop = context.WithCancel(t.Context())
 	for p := range int32(partitions) {
 		n := &numbered{partition: p, idempotent: p%3 != 0}

@@ -10,6 +10,8 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/packed"
+	"millrace/packed/packedtest"
 )
 
 func sortedNames[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
@@ -74,10 +76,11 @@ func (b *powerBatch) SizeBound() int {
 // EncodeAppend implements engine.Encoder.
 func (b *powerBatch) EncodeAppend(builder *model.Builder, base int64) error {
 	builder.Header.BaseTimestamp, builder.Header.MaxTimestamp = 1000, 1000
+	var records []model.Record
 	for i, v := range b.values {
-		builder.Add(&model.Record{Offset: base + int64(i), Value: v})
+		records = append(records, model.Record{Offset: base + int64(i), Value: v})
 	}
-	return nil
+	return packedtest.Add(builder, packedtest.Mixed(base), records)
 }
 
 // append submits a few appends at once and looks at what became of them.
@@ -226,37 +229,8 @@ func (h *powerHistory) readAll(sh *engine.Shard, name string, p int, from int64)
 
 // spanValues verifies a span, adds its values and returns the offset after it.
 func spanValues(sh *engine.Shard, sp *engine.Span, values map[int64][]byte) (next int64, err error) {
-	b, h, inside := sp.Bytes(), sp.Header, sp.AtBlock
-	for len(b) > 0 {
-		if !inside {
-			if err := h.Parse(b, sh.Identity()); err != nil {
-				return next, err
-			}
-			b, inside = b[model.HeaderSize:], h.BlockCount > 0
-			next = h.LastOffset + 1
-			continue
-		}
-		var block model.BlockHeader
-		if err := block.Verify(b, sh.Identity()); err != nil {
-			return next, err
-		}
-		for rest := b[model.BlockHeaderSize:block.Size()]; len(rest) > 0; {
-			var r model.Record
-			n, err := model.ParseRecord(rest, &r)
-			if err != nil {
-				return next, err
-			}
-			if r.Offset >= sp.Offset {
-				values[r.Offset] = bytes.Clone(r.Value)
-			}
-			next, rest = r.Offset+1, rest[n:]
-		}
-		b = b[block.Size():]
-		if block.Last {
-			inside, next = false, h.LastOffset+1
-		}
-	}
-	return next, nil
+	return packedtest.Walk(packed.Source{Bytes: sp.Bytes(), AtBlock: sp.AtBlock, Header: sp.Header, Identity: sh.Identity(), From: sp.Offset},
+		func(r *model.Record) { values[r.Offset] = bytes.Clone(r.Value) })
 }
 
 func (*powerBatch) Appended(*engine.Append) {}

@@ -59,6 +59,7 @@ func TestEndToEnd(t *testing.T) {
 			})
 		}
 	}
+	t.Run("packed", r.packed)
 	t.Run("kill", func(t *testing.T) { r.kill(t) })
 	for name, why := range r.missing {
 		if os.Getenv("MILLRACE_TEST_E2E_ALL") != "" {
@@ -181,7 +182,7 @@ func (r *run) buildInputs(t *testing.T, dir string) {
 	if whole.linesMax >= 0 {
 		part.linesMax = min(part.linesMax, whole.linesMax)
 	}
-	for name, b := range map[string]bounds{"whole": whole, "files": part, "small": {20, 5_000}} {
+	for name, b := range map[string]bounds{"whole": whole, "files": part, "small": {20, 5_000}, "tiny": {200, 1_000}} {
 		input, err := BuildInput(filepath.Join(dir, name), root, b)
 		if err != nil {
 			t.Fatal(err)

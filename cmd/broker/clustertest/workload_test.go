@@ -41,7 +41,7 @@ func (l *lab) startWorkload() *workload {
 		a, b, c := i+1, (i+1)%nodes+1, (i+2)%nodes+1
 		w.replicas = append(w.replicas, []int32{a, b, c}, []int32{a, c, b})
 	}
-	w.topic = l.NewTopic(l.t, map[string]string{"min.insync.replicas": "2", "segment.bytes": "1048576",
+	w.topic = l.NewTopic(l.t, map[string]string{"min.insync.replicas": "2", "segment.bytes": "1048576", "millrace.keep.compressed": "true",
 		"file.delete.delay.ms": "0", "message.timestamp.after.max.ms": "86400000"}, w.replicas...)
 	ctx, cancel := context.WithCancel(l.t.Context())
 	producing, stopProducing := context.WithCancel(ctx)
@@ -107,6 +107,9 @@ func (w *workload) startProducer(ctx context.Context, next recordID) {
 	options := []kgo.Opt{
 		kgo.DefaultProduceTopic(w.topic.Name), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(time.Millisecond),
 		kgo.ProduceRequestTimeout(2 * time.Second), kgo.UnknownTopicRetries(-1), kgo.StopProducerOnDataLossDetected(),
+	}
+	if next.Producer%2 == 0 { // the others write packed appends
+		options = append(options, kgo.ProducerBatchCompression(kgo.NoCompression()))
 	}
 	if next.Guarantee != exactlyOnce {
 		options = append(options, kgo.DisableIdempotentWrite())
