@@ -5,9 +5,10 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
+
+	"millrace/perf/textfile"
 )
 
 const (
@@ -15,7 +16,7 @@ const (
 	secretFileBytesMax = 4096
 )
 
-// ReadSecret returns the secret in a file, or nil for an empty path. A byte order mark and white space are ignored, so the
+// ReadSecret returns the secret in a file, or nil for an empty path. The text encoding and white space are ignored, so the
 // secret survives editors and copy and paste.
 func ReadSecret(path string) ([]byte, error) {
 	if path == "" {
@@ -32,19 +33,11 @@ func ReadSecret(path string) ([]byte, error) {
 }
 
 func readSecret(path string) ([]byte, error) {
-	file, err := os.Open(path)
+	text, err := textfile.Read(path, secretFileBytesMax)
 	if err != nil {
 		return nil, err
 	}
-	defer file.Close()
-	text, err := io.ReadAll(io.LimitReader(file, secretFileBytesMax+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(text) > secretFileBytesMax {
-		return nil, fmt.Errorf("%s is larger than %d bytes", path, secretFileBytesMax)
-	}
-	secret := bytes.Join(bytes.Fields(bytes.TrimPrefix(text, []byte("\ufeff"))), nil)
+	secret := bytes.Join(bytes.Fields(text), nil)
 	if len(secret) < secretBytesMin {
 		return nil, fmt.Errorf("%s is too short: it has %d characters and needs at least %d", path, len(secret), secretBytesMin)
 	}
