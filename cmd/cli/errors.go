@@ -86,7 +86,7 @@ func unknownFlag(cmd *cobra.Command, err *pflag.NotExistError) error {
 		return fmt.Errorf("%w; %s", err, hint)
 	}
 	if cmd.HasSubCommands() {
-		return usagef("%s needs one of its commands before any flag: %s", cmd.CommandPath(), commandNames(cmd))
+		return usagef("%w; %s needs one of its commands: %s", err, cmd.CommandPath(), commandNames(cmd))
 	}
 	return err
 }

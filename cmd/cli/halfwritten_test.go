@@ -32,6 +32,7 @@ func TestProduceWritesAllOfAFileOrNothing(t *testing.T) {
 	f("\ufeffa\n\n", "--raw", "", "=\ufeffa\n=\n")
 	f("a:1\nb\n", "-K :", `line 2 has no key separator ":"; nothing was written`, "")
 	f("a\n", "--skip 2", "more than the input's 1 record", "")
+	f("a:1\rb:2", "-K :", "CR alone", "")
 	large := "a\n\n" + strings.Repeat("x", 2000)
 	f(large, "--batch-bytes 1000", "line 3: a record of 2000 bytes", "")
 	f(large, "", "line 3: a record of 2000 bytes", "", "-c", "max.message.bytes=1000")

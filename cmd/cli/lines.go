@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -81,6 +82,12 @@ func (r *lineReader) place() string {
 	return fmt.Sprintf("input line %d", n)
 }
 
+// hasCRLines recognises the "Macintosh" text of spreadsheets in an input without any LF.
+func (r *lineReader) hasCRLines(input []byte) bool {
+	_, rest, _ := bytes.Cut(input, []byte("\r"))
+	return utf8.Valid(input) && (bytes.HasSuffix(rest, []byte("\r")) || r.separator != nil && bytes.Contains(rest, r.separator))
+}
+
 // line returns the next line in memory of its own.
 func (r *lineReader) line() ([]byte, error) {
 	var line []byte
@@ -97,6 +104,8 @@ func (r *lineReader) line() ([]byte, error) {
 			return nil, err
 		case err == io.EOF && len(line) == 0:
 			return nil, io.EOF
+		case err == io.EOF && r.n == 0 && !r.raw && r.hasCRLines(line):
+			return nil, errors.New(`the input's lines end in CR alone: convert them with tr '\r' '\n', or give --raw to write them as one record`)
 		}
 		r.n++
 		line = bytes.TrimSuffix(line, []byte("\n"))
