@@ -60,7 +60,9 @@ func (k *memoryTrimmer) close() {
 // for a gigabyte. What is live is known from the last collection: where that may have been amid the burst, there is one more.
 func (k *memoryTrimmer) look() {
 	k.cache.Sweep()
-	k.pool.Trim()
+	if k.pool.Trim() > memorySlack/8 { // the last collection counted these buffers as live
+		k.collected = false
+	}
 	metrics.Read(k.samples)
 	value := func(i int) uint64 { return k.samples[i].Value.Uint64() }
 	if value(4) != k.cycles {
