@@ -33,10 +33,10 @@ func cacheForm(topic *config.Topic, leaderEpoch int32) tailcache.Form {
 // failed write invalidates it. view must be older than the submission.
 func (c *producer) cacheProduced(view tailcache.View, to node.Partition, records []byte, a *engine.Append) {
 	h, size := &a.Header, c.batch.Size()
-	if !to.Shard.ConsumerCache().Wanted() || a.Duplicate || !view.Admits(size) || !c.batch.Relayable(h) {
+	if !to.Shard.ConsumerCache().Wanted() || a.Duplicate || !view.Admits(size) {
 		return
 	}
-	if view.Form = cacheForm(to.Config, h.LeaderEpoch); view.Form.Codec != int32(model.CodecNone) {
+	if view.Form = cacheForm(to.Config, h.LeaderEpoch); !c.decoder.Relayable(h, model.Codec(view.Form.Codec)) {
 		return
 	}
 	b := c.server.o.Pool.Get(size)

@@ -76,7 +76,7 @@ func (c *cacheTest) produce() {
 	copies := 1
 	switch c.random.IntN(8) {
 	case 0, 1:
-		b.Compressed(2)
+		b.Compressed(int16(2 + c.random.IntN(2)))
 	case 2:
 		b.MaxTimestamp = -1
 	case 3:
@@ -101,6 +101,9 @@ func (c *cacheTest) read(version int16, offset int64, limit int32) (records []st
 		}
 		for _, b := range batches {
 			for _, r := range b.Records {
+				if r.Offset < offset { // a packed batch is never cut
+					continue
+				}
 				records = append(records, fmt.Sprintln(r.Offset, r.Timestamp, r.Key, crc32.ChecksumIEEE(r.Value), r.Headers,
 					b.LeaderEpoch, b.Attributes, b.ProducerID))
 			}
@@ -173,6 +176,7 @@ func (c *cacheTest) history() {
 		{"a new codec", func() { c.set("compression.type", "snappy", "lz4") }},
 		{"no codec", func() { c.set("compression.type", "producer", "uncompressed") }},
 		{"a timestamp type", func() { c.set("message.timestamp.type", "LogAppendTime", "CreateTime") }},
+		{"packing", func() { c.set("millrace.keep.compressed", "true") }},
 		{"a sweep", func() { c.cache.Sweep(); c.produce(); c.cache.Sweep() }},
 		{"compaction", c.compact},
 		{"a move", c.move},
@@ -237,6 +241,21 @@ func TestCacheIsFilledOnlyWhileAConsumerKeepsUp(t *testing.T) {
 	c.set("compression.type", "snappy")
 	if codec := c.conn.Batches(c.topic, 0, c.shard().State().LogEnd-10)[0].Codec; codec != 2 {
 		t.Errorf("codec %d after a change of compression.type", codec)
+	}
+}
+
+func TestPackedBatchIsCachedAsItIsStored(t *testing.T) {
+	c := newCacheTest(t, 1, 1<<20)
+	c.set("millrace.keep.compressed", "true")
+	c.produce()
+	c.read(cachedFetch, 0, 1<<20)
+	offset := c.conn.MustProduce(c.topic, 0, c.batch(10, 1000).Compressed(3))
+	fetch := func(version int16) []byte {
+		return c.conn.FetchParts(brokertest.FetchRequest(version, 0, c.topic, brokertest.FetchFrom{Offset: offset, BytesMax: 1 << 20}))[0].RecordBatches
+	}
+	got, want := fetch(cachedFetch), fetch(diskFetch)
+	if hits := c.cache.Consumers.HitBytes.Load(); hits != int64(len(want)) || !slices.Equal(got, want) {
+		t.Errorf("%d bytes from the cache:\n%x\nstored:\n%x", hits, got, want)
 	}
 }
 

@@ -6,9 +6,17 @@ import (
 	"millrace/engine/model"
 )
 
-// Relayable reports whether a produced batch that was stored with header h can go to consumers as it came, checksum included.
-func (b *Batch) Relayable(h *model.AppendHeader) bool {
-	return b.Attributes == 0 && h.Flags == 0 && b.MaxTimestamp == h.MaxTimestamp
+// Relayable reports whether the open batch, stored with header h, can go to consumers as it came, checksum included. codec is
+// what decoded appends are fetched with.
+func (d *Decoder) Relayable(h *model.AppendHeader, codec model.Codec) bool {
+	b := &d.batch
+	if b.Attributes&^attributeCodec != 0 || h.Flags != 0 || b.MaxTimestamp != h.MaxTimestamp {
+		return false
+	}
+	if d.packs() {
+		return !d.Compresses() && len(d.kept.framing) == 0
+	}
+	return b.Codec() == model.CodecNone && codec == model.CodecNone
 }
 
 // AppendRelayed appends a relayable batch with the base offset and leader epoch of h, which the checksum does not cover.
