@@ -77,11 +77,14 @@ var rooms = []room{
 	{dir: "kafka/fetchsession", may: []string{"engine/model", "perf"}, pure: true},
 	{dir: "kafka/group/assignor", may: []string{"engine/model"}, pure: true},
 	{dir: "kafka/group/consumer", may: []string{"engine/model", "kafka/group/assignor", "perf/fields"}, packages: kmsg, pure: true},
+	{dir: "mqtt", may: []string{"node", "netio", "engine", "meta", "packed", "perf"}, packages: []string{"github.com/hashicorp/go-immutable-radix/v2"}},
+	{dir: "mqtt/packet", pure: true},
+	{dir: "mqtt/filter", pure: true},
 	{dir: "bench", may: []string{"perf"}, packages: append([]string{"github.com/HdrHistogram/hdrhistogram-go", "golang.org/x/perf", "github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"}, clients...)},
-	{dir: "cmd", may: []string{"packed", "access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "bench"}, packages: append([]string{
+	{dir: "cmd", may: []string{"packed", "access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "mqtt", "bench"}, packages: append([]string{
 		"github.com/spf13/cobra", "github.com/spf13/pflag", "github.com/coreos/go-systemd", "github.com/prometheus", "golang.org/x/sys", "golang.org/x/term", "golang.org/x/text"}, clients...)},
 	{dir: "cmd/cli/placement", pure: true},
-	{dir: "cmd/broker/brokertest", may: []string{"access", "packed", "perf", "diskio", "netio", "engine", "meta", "node", "kafka", "cmd"}, packages: append(codecs(), clients...)},
+	{dir: "cmd/broker/brokertest", may: []string{"access", "packed", "perf", "diskio", "netio", "engine", "meta", "node", "kafka", "mqtt", "cmd"}, packages: append(codecs(), clients...)},
 	{dir: "", packages: nil},
 }
 
@@ -92,6 +95,7 @@ var (
 	clients = []string{"github.com/twmb/franz-go"}
 	// testPackages are for tests everywhere; testMay are rooms that hold test doubles.
 	testPackages = []string{"go.uber.org/goleak", "github.com/gorilla/websocket", "github.com/cockroachdb/datadriven", "github.com/anishathalye/porcupine", "go.yaml.in/yaml/v3",
+		"github.com/eclipse/paho.golang", "github.com/eclipse/paho.mqtt.golang",
 		"github.com/twmb/franz-go", pebble, "github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"}
 	testMay = []string{"access/certs/certstest", "diskio", "perf"}
 	// impure is what a package that only decides must do without.
