@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"millrace/access/acl"
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/kafka/errcode"
@@ -114,7 +115,7 @@ func (l *loop) appendRest(p *produceRequest) {
 }
 
 func (p *produceRequest) ref(t *produceTopic) node.TopicRef {
-	return node.TopicRef{Name: p.names[t.nameFrom:t.nameTo], ID: t.id, ByID: p.e.version >= 13}
+	return node.TopicRef{Name: p.names[t.nameFrom:t.nameTo], ID: t.id, ByID: p.e.version >= 13, Session: p.e.conn.session, Operation: acl.Write}
 }
 
 // producedPartitionBytes is about what a partition of a request takes: its slot, its place in the answer, and

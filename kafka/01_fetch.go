@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"millrace/access/acl"
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/engine/tailcache"
@@ -185,7 +186,7 @@ func (s *fetchSlot) serves() bool {
 }
 
 func (f *fetchRequest) topicOf(s *fetchSlot) node.TopicRef {
-	return node.TopicRef{Name: f.name(s), ID: s.topic, ByID: f.usesIDs}
+	return node.TopicRef{Name: f.name(s), ID: s.topic, ByID: f.usesIDs, Session: f.e.conn.session, Operation: acl.Read}
 }
 
 // check finds what the partition can serve.

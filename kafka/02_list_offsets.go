@@ -6,7 +6,6 @@ import (
 	"millrace/engine"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
-	"millrace/node"
 )
 
 // ListOffsets (2), versions 1 to 11: v1 one offset each, v2 isolation level, v4 leader epochs (KIP-320),
@@ -93,7 +92,7 @@ func (s *Server) listOffset(r *call.Request, req *kmsg.ListOffsetsRequest, topic
 		find = r.Lookup.AnyReplica
 	}
 	var state engine.State
-	partition, err := find(node.TopicRef{Name: []byte(topic)}, p.Partition)
+	partition, err := find(r.Topic(topic), p.Partition)
 	if err == nil {
 		state, err = partition.State(p.CurrentLeaderEpoch)
 	}

@@ -6,10 +6,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/access/acl"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
 	"millrace/node"
+	"millrace/node/auth"
 )
 
 // Metadata (3), versions 0 to 13: v1 null lists, v4 says whether topics may be created, v7 leader epochs,
@@ -26,15 +28,16 @@ const autoCreateMax = 1000
 // are there when the answer leaves, which Kafka needs a second request for.
 func (s *Server) metadata(r *call.Request) kmsg.Response {
 	asked := &r.Body.(*metadataRequest).asked
+	asked.rights = r.Session.Rights()
 	var created map[string]int16
 	creates := !asked.all && asked.mayCreate && s.node.Config.AutoCreateTopics
 	if creates {
-		created = s.autoCreate(r, asked.missing(s.node.Image(), autoCreateMax))
-	} else if asked.offsets && s.node.Image().TopicByName([]byte(node.OffsetsTopic)) == nil {
+		created = s.autoCreate(r, asked.missing(r, s.node.Image(), autoCreateMax))
+	} else if asked.offsets && asked.sees(node.OffsetsTopic) && s.node.Image().TopicByName([]byte(node.OffsetsTopic)) == nil {
 		s.autoCreate(r, []string{node.OffsetsTopic})
 	}
 	image := s.node.Image()
-	partitions, topics, names := asked.extent(image)
+	partitions, topics, names := asked.extent(image, r.Session)
 	if !r.Reserve(partitions) {
 		return nil
 	}
@@ -44,19 +47,29 @@ func (s *Server) metadata(r *call.Request) kmsg.Response {
 	return resp
 }
 
-// extent counts what the answer describes: partitions, topics, and the bytes of their names.
-func (a *metadataAsked) extent(image *cluster.Image) (partitions, topics, names int) {
+// extent counts what the answer describes: partitions, topics, and the bytes of their names. It audits the refusals.
+func (a *metadataAsked) extent(image *cluster.Image, session *auth.Session) (partitions, topics, names int) {
 	count := func(t *cluster.Topic) {
 		partitions += len(t.Partitions)
 		names += len(t.Name)
 	}
 	if a.all {
-		image.Topics(func(t *cluster.Topic) bool { count(t); topics++; return true })
+		for t := range image.Topics {
+			if a.sees(t.Name) {
+				count(t)
+				topics++
+			}
+		}
 		return partitions, topics, names
 	}
 	for t := range a.each {
 		topics++
-		if found := t.find(image); found != nil {
+		found := t.find(image)
+		if name, hidden := a.hides(t, found); hidden {
+			session.AuditDenial(acl.Describe, acl.Topic, name)
+			found = nil
+		}
+		if found != nil {
 			count(found)
 		} else {
 			names += len(t.name)
@@ -67,7 +80,7 @@ func (a *metadataAsked) extent(image *cluster.Image) (partitions, topics, names 
 
 // codeOf says why a topic is not described. Where missing topics are created, created has the codes of those that were
 // tried; a client asks again for the others.
-func (t *askedTopic) codeOf(creates bool, created map[string]int16) int16 {
+func (t *askedTopic) codeOf(rights acl.Rights, creates bool, created map[string]int16) int16 {
 	switch {
 	case t.invalid:
 		return errcode.InvalidRequest
@@ -76,6 +89,9 @@ func (t *askedTopic) codeOf(creates bool, created map[string]int16) int16 {
 	case !cluster.LegalTopicName(t.name):
 		return errcode.InvalidTopic
 	case creates && string(t.name) != node.ReservedTopic:
+		if !rights.Unrestricted() && !rights.Allows(acl.Create, acl.Topic, string(t.name)) {
+			return errcode.TopicAuthorizationFailed
+		}
 		if code, tried := created[string(t.name)]; !tried {
 			return errcode.LeaderNotAvailable
 		} else if code != errcode.None {
@@ -110,6 +126,7 @@ func (s *Server) autoCreate(r *call.Request, names []string) map[string]int16 {
 	for i, result := range results {
 		codes[names[i]] = codeOfAutoCreation(result.Code)
 		if !result.Failed() {
+			r.Audit(errcode.None, acl.Topic, names[i], "created automatically")
 			made += len(result.Topic.Partitions)
 		} else if result.Code == cluster.ErrInvalidReplicationFactor {
 			s.logRefusedTopic(names[i], result.Message)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 
+	"millrace/access/acl"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 
@@ -21,7 +22,10 @@ func (s *Server) initProducerID(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.InitProducerIDRequest)
 	resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
 	resp.ProducerID, resp.ProducerEpoch = -1, -1
-	switch {
+	switch rights := r.Session.Rights(); {
+	case req.TransactionalID == nil && !rights.AllowsAny(r.Operation, acl.Topic) && !r.Session.Authorize(acl.IdempotentWrite, acl.Cluster, acl.ClusterName):
+		resp.ErrorCode = errcode.ClusterAuthorizationFailed
+		return resp
 	case (req.ProducerID == -1) != (req.ProducerEpoch == -1):
 		resp.ErrorCode = errcode.InvalidRequest
 		return resp

@@ -13,8 +13,10 @@ const (
 	keyFetch                = 1
 	keyListOffsets          = 2
 	keyOffsetFetch          = 9
+	keySaslHandshake        = 17
 	keyApiVersions          = 18
 	keyOffsetForLeaderEpoch = 23
+	keySaslAuthenticate     = 36
 )
 
 // class says where an API runs.
@@ -32,6 +34,7 @@ type api struct {
 	min, max int16
 	flexible int16 // first version with compact types and tagged fields
 	class    class
+	needs    right
 	start    func(l *loop, x *exchange) // onLoop only
 	handle   call.Handler               // onWorker only
 	inPlace  func() kmsg.Request        // makes a body that reads the frame in place; nil: kmsg decodes it

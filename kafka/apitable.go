@@ -3,6 +3,7 @@ package kafka
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/access/acl"
 	"millrace/kafka/call"
 	"millrace/kafka/layout"
 )
@@ -10,74 +11,87 @@ import (
 // apis lists every API that is answered. An API is listed only when it is complete for its range.
 func (s *Server) apis() []api {
 	return append([]api{
-		{key: 0, name: "Produce", min: 0, max: 13, flexible: 9, class: onLoop, start: (*loop).produce,
+		{key: 0, name: "Produce", min: 0, max: 13, flexible: 9, class: onLoop, start: (*loop).produce, needs: onTopics(acl.Write),
 			note: "v0-v2 are advertised for the feature negotiation of old clients and closed, as Kafka 4.4 does"},
-		{key: 1, name: "Fetch", min: 4, max: 18, flexible: 12, class: onLoop, start: (*loop).fetch,
+		{key: 1, name: "Fetch", min: 4, max: 18, flexible: 12, class: onLoop, start: (*loop).fetch, needs: onTopics(acl.Read),
 			note: "from v11 also from in-sync followers (KIP-392); incremental sessions of KIP-227"},
 	}, s.workerAPIs()...)
 }
 
 // workerAPIs lists the APIs whose requests are answered on a worker, by key.
 func (s *Server) workerAPIs() []api {
-	row := func(key int16, name string, min, max, flexible int16, handle call.Handler, note string) api {
-		return api{key: key, name: name, min: min, max: max, flexible: flexible, class: onWorker,
-			handle: handle, request: layout.Of(key), note: note}
+	const configOwners = "each topic or group; for brokers, on the cluster"
+	row, later := workerRow, waitingRow
+	admin := func(key int16, name string, min, max, flexible int16, needs right, handle call.Handler, note string) api {
+		return row(key, name, min, max, flexible, needs, s.admin.Bounded(handle), note)
 	}
-	later := func(key int16, name string, min, max, flexible int16, start func(*call.Request), note string) api {
-		a := row(key, name, min, max, flexible, nil, note)
-		a.waits, a.handle = true, func(r *call.Request) kmsg.Response { start(r); return call.Pending{} }
-		return a
-	}
-	admin := func(key int16, name string, min, max, flexible int16, handle call.Handler, note string) api {
-		return row(key, name, min, max, flexible, s.admin.Bounded(handle), note)
-	}
-	metadata := row(3, "Metadata", 0, 13, 9, s.metadata,
+	metadata := row(3, "Metadata", 0, 13, 9, onTopics(acl.Describe).and(onEach(acl.Create, "those to create")), s.metadata,
 		"creates missing topics where auto.create.topics.enable and the request allow it")
 	metadata.inPlace = func() kmsg.Request { return new(metadataRequest) }
 	return []api{
-		row(2, "ListOffsets", 1, 11, 6, s.listOffsets,
+		row(2, "ListOffsets", 1, 11, 6, onTopics(acl.Describe), s.listOffsets,
 			"-4 from v8, -5 from v9, -6 from v11; without tiering -4 is the log start, -5 and -6 answer offset -1"),
 		metadata,
-		later(8, "OffsetCommit", 2, 10, 8, s.groups.OffsetCommit, "v10 names topics by id"),
-		row(9, "OffsetFetch", 1, 10, 6, s.groups.OffsetFetch, "several groups from v8, topics by id in v10"),
-		row(10, "FindCoordinator", 0, 6, 3, s.groups.FindCoordinator,
+		later(8, "OffsetCommit", 2, 10, 8, onGroup(acl.Read).and(onTopics(acl.Read)), s.groups.OffsetCommit, "v10 names topics by id"),
+		row(9, "OffsetFetch", 1, 10, 6, onEach(acl.Describe, "each group and its topics"), s.groups.OffsetFetch, "several groups from v8, topics by id in v10"),
+		row(10, "FindCoordinator", 0, 6, 3, onEach(acl.Describe, "each group"), s.groups.FindCoordinator,
 			"of groups; for a transactional id TRANSACTIONAL_ID_AUTHORIZATION_FAILED, since there are no transactions yet"),
-		later(11, "JoinGroup", 0, 9, 6, s.groups.JoinGroup, ""),
-		later(12, "Heartbeat", 0, 4, 4, s.groups.Heartbeat, ""),
-		later(13, "LeaveGroup", 0, 5, 4, s.groups.LeaveGroup, ""),
-		later(14, "SyncGroup", 0, 5, 4, s.groups.SyncGroup, ""),
-		later(15, "DescribeGroups", 0, 6, 5, s.groups.DescribeGroups, ""),
-		later(16, "ListGroups", 0, 5, 3, s.groups.ListGroups, "groups of the types Classic and Consumer"),
-		row(18, "ApiVersions", 0, 5, 3, s.apiVersions,
+		later(11, "JoinGroup", 0, 9, 6, onGroup(acl.Read), s.groups.JoinGroup, ""),
+		later(12, "Heartbeat", 0, 4, 4, onGroup(acl.Read), s.groups.Heartbeat, ""),
+		later(13, "LeaveGroup", 0, 5, 4, onGroup(acl.Read), s.groups.LeaveGroup, ""),
+		later(14, "SyncGroup", 0, 5, 4, onGroup(acl.Read), s.groups.SyncGroup, ""),
+		later(15, "DescribeGroups", 0, 6, 5, onEach(acl.Describe, "each group"), s.groups.DescribeGroups, ""),
+		later(16, "ListGroups", 0, 5, 3, onEach(acl.Describe, "each group, or the cluster"), s.groups.ListGroups, "groups of the types Classic and Consumer"),
+		row(17, "SaslHandshake", 0, 1, -1, noRight, saslOutOfTurn, "also begins a re-authentication (KIP-368)"),
+		row(18, "ApiVersions", 0, 5, 3, noRight, s.apiVersions,
 			"a version above the range is answered in the layout of v0; v5 checks cluster id and node id"),
-		admin(19, "CreateTopics", 2, 7, 5, s.admin.CreateTopics, ""),
-		admin(20, "DeleteTopics", 1, 6, 4, s.admin.DeleteTopics, ""),
-		admin(21, "DeleteRecords", 0, 2, 2, s.admin.DeleteRecords, ""),
-		row(22, "InitProducerId", 0, 5, 2, s.initProducerID,
+		admin(19, "CreateTopics", 2, 7, 5, onEach(acl.Create, "each topic, or the cluster"), s.admin.CreateTopics, ""),
+		admin(20, "DeleteTopics", 1, 6, 4, onEach(acl.Delete, "each topic, or the cluster"), s.admin.DeleteTopics, ""),
+		admin(21, "DeleteRecords", 0, 2, 2, onTopics(acl.Delete), s.admin.DeleteRecords, ""),
+		row(22, "InitProducerId", 0, 5, 2, onEach(acl.Write, "any topic, or IDEMPOTENT_WRITE on the cluster"), s.initProducerID,
 			"without a transactional id only; with one TRANSACTIONAL_ID_AUTHORIZATION_FAILED, since there are no transactions yet"),
-		row(23, "OffsetForLeaderEpoch", 2, 4, 4, s.offsetForLeaderEpoch, ""),
-		admin(32, "DescribeConfigs", 1, 4, 4, s.admin.DescribeConfigs, "of another broker only the dynamic configs"),
-		admin(33, "AlterConfigs", 0, 2, 2, s.admin.AlterConfigs, ""),
-		admin(34, "AlterReplicaLogDirs", 1, 2, 2, s.admin.AlterReplicaLogDirs, "a restart ends moves under way"),
-		admin(35, "DescribeLogDirs", 1, 5, 2, s.admin.DescribeLogDirs, ""),
-		admin(37, "CreatePartitions", 0, 3, 2, s.admin.CreatePartitions, ""),
-		later(42, "DeleteGroups", 0, 3, 2, s.groups.DeleteGroups, ""),
-		admin(43, "ElectLeaders", 0, 2, 2, s.admin.ElectLeaders, "an unclean election takes the live replica with the longest log"),
-		admin(44, "IncrementalAlterConfigs", 0, 1, 1, s.admin.IncrementalAlterConfigs, ""),
-		admin(45, "AlterPartitionReassignments", 0, 1, 0, s.admin.AlterPartitionReassignments, ""),
-		admin(46, "ListPartitionReassignments", 0, 0, 0, s.admin.ListPartitionReassignments, ""),
-		later(47, "OffsetDelete", 0, 0, -1, s.groups.OffsetDelete, ""),
-		admin(48, "DescribeClientQuotas", 0, 1, 1, s.admin.DescribeClientQuotas, ""),
-		admin(49, "AlterClientQuotas", 0, 1, 1, s.admin.AlterClientQuotas, "of clients without users: all are ANONYMOUS"),
-		row(55, "DescribeQuorum", 0, 2, 0, s.admin.DescribeQuorum, "without a quorum: leader -1 and the members that this node knows"),
-		admin(57, "UpdateFeatures", 0, 2, 0, s.admin.UpdateFeatures, "raises millrace.version, the cluster's feature level"),
-		admin(60, "DescribeCluster", 0, 2, 0, s.admin.DescribeCluster, ""),
-		admin(61, "DescribeProducers", 0, 0, 0, s.admin.DescribeProducers, ""),
-		admin(64, "UnregisterBroker", 0, 0, 0, s.admin.UnregisterBroker, "also leaves Raft; refused for a running broker and for the last clean replica"),
-		row(66, "ListTransactions", 0, 2, 0, s.admin.ListTransactions, "always empty, since there are no transactions yet"),
-		later(68, "ConsumerGroupHeartbeat", 0, 1, 0, s.groups.ConsumerGroupHeartbeat, "v1 has regular expressions, of the syntax of RE2"),
-		later(69, "ConsumerGroupDescribe", 0, 1, 0, s.groups.ConsumerGroupDescribe, ""),
-		admin(74, "ListConfigResources", 0, 1, 0, s.admin.ListConfigResources, ""),
-		admin(75, "DescribeTopicPartitions", 0, 0, 0, s.admin.DescribeTopicPartitions, ""),
+		row(23, "OffsetForLeaderEpoch", 2, 4, 4, onTopics(acl.Describe), s.offsetForLeaderEpoch, ""),
+		admin(29, "DescribeAcls", 0, 3, 2, onCluster(acl.Describe), s.admin.DescribeACLs, "empty without an authorizer"),
+		admin(30, "CreateAcls", 0, 3, 2, onCluster(acl.Alter), s.admin.CreateACLs, ""),
+		admin(31, "DeleteAcls", 0, 3, 2, onCluster(acl.Alter), s.admin.DeleteACLs, ""),
+		admin(32, "DescribeConfigs", 1, 4, 4, onEach(acl.DescribeConfigs, configOwners), s.admin.DescribeConfigs, "of another broker only the dynamic configs"),
+		admin(33, "AlterConfigs", 0, 2, 2, onEach(acl.AlterConfigs, configOwners), s.admin.AlterConfigs, ""),
+		admin(34, "AlterReplicaLogDirs", 1, 2, 2, onCluster(acl.Alter), s.admin.AlterReplicaLogDirs, "a restart ends moves under way"),
+		admin(35, "DescribeLogDirs", 1, 5, 2, onCluster(acl.Describe), s.admin.DescribeLogDirs, ""),
+		row(36, "SaslAuthenticate", 0, 2, 2, noRight, saslOutOfTurn, "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER"),
+		admin(37, "CreatePartitions", 0, 3, 2, onTopics(acl.Alter), s.admin.CreatePartitions, ""),
+		later(42, "DeleteGroups", 0, 3, 2, onEach(acl.Delete, "each group"), s.groups.DeleteGroups, ""),
+		admin(43, "ElectLeaders", 0, 2, 2, onCluster(acl.Alter), s.admin.ElectLeaders, "an unclean election takes the live replica with the longest log"),
+		admin(44, "IncrementalAlterConfigs", 0, 1, 1, onEach(acl.AlterConfigs, configOwners), s.admin.IncrementalAlterConfigs, ""),
+		admin(45, "AlterPartitionReassignments", 0, 1, 0, onCluster(acl.Alter), s.admin.AlterPartitionReassignments, ""),
+		admin(46, "ListPartitionReassignments", 0, 0, 0, onCluster(acl.Describe), s.admin.ListPartitionReassignments, ""),
+		later(47, "OffsetDelete", 0, 0, -1, onGroup(acl.Delete).and(onTopics(acl.Read)), s.groups.OffsetDelete, ""),
+		admin(48, "DescribeClientQuotas", 0, 1, 1, onCluster(acl.DescribeConfigs), s.admin.DescribeClientQuotas, ""),
+		admin(49, "AlterClientQuotas", 0, 1, 1, onCluster(acl.AlterConfigs), s.admin.AlterClientQuotas, ""),
+		admin(50, "DescribeUserScramCredentials", 0, 0, 0, onCluster(acl.Describe), s.admin.DescribeUserSCRAMCredentials, ""),
+		admin(51, "AlterUserScramCredentials", 0, 0, 0, onCluster(acl.Alter), s.admin.AlterUserSCRAMCredentials, "only a super user changes a super user"),
+		row(55, "DescribeQuorum", 0, 2, 0, onCluster(acl.Describe), s.admin.DescribeQuorum, "without a quorum: leader -1 and the members that this node knows"),
+		admin(57, "UpdateFeatures", 0, 2, 0, onCluster(acl.Alter), s.admin.UpdateFeatures, "raises millrace.version, the cluster's feature level"),
+		admin(60, "DescribeCluster", 0, 2, 0, noRight, s.admin.DescribeCluster, ""),
+		admin(61, "DescribeProducers", 0, 0, 0, onTopics(acl.Read), s.admin.DescribeProducers, ""),
+		admin(64, "UnregisterBroker", 0, 0, 0, onCluster(acl.Alter), s.admin.UnregisterBroker, "also leaves Raft; refused for a running broker and for the last clean replica"),
+		row(66, "ListTransactions", 0, 2, 0, onEach(acl.Describe, "each transactional id"), s.admin.ListTransactions, "always empty, since there are no transactions yet"),
+		later(68, "ConsumerGroupHeartbeat", 0, 1, 0, onGroup(acl.Read).and(onTopics(acl.Describe)), s.groups.ConsumerGroupHeartbeat, "v1 has regular expressions, of the syntax of RE2"),
+		later(69, "ConsumerGroupDescribe", 0, 1, 0, onEach(acl.Describe, "each group and its topics"), s.groups.ConsumerGroupDescribe, ""),
+		admin(74, "ListConfigResources", 0, 1, 0, onCluster(acl.DescribeConfigs), s.admin.ListConfigResources, ""),
+		admin(75, "DescribeTopicPartitions", 0, 0, 0, onTopics(acl.Describe), s.admin.DescribeTopicPartitions, ""),
 	}
+}
+
+// workerRow is an API whose handler returns the response.
+func workerRow(key int16, name string, min, max, flexible int16, needs right, handle call.Handler, note string) api {
+	return api{key: key, name: name, min: min, max: max, flexible: flexible, class: onWorker, needs: needs,
+		handle: handle, request: layout.Of(key), note: note}
+}
+
+// waitingRow is an API that the group coordinator answers later.
+func waitingRow(key int16, name string, min, max, flexible int16, needs right, start func(*call.Request), note string) api {
+	a := workerRow(key, name, min, max, flexible, needs, nil, note)
+	a.waits, a.handle = true, func(r *call.Request) kmsg.Response { start(r); return call.Pending{} }
+	return a
 }

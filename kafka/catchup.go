@@ -88,5 +88,5 @@ func (s *Server) catchUpOf(a *api) *catchUp {
 // Fetch catch up only after such an error.
 func mayBeStale(code int16) bool {
 	return code == errcode.NotLeaderOrFollower || code == errcode.UnknownLeaderEpoch ||
-		code == errcode.UnknownTopicOrPartition || code == errcode.UnknownTopicID
+		code == errcode.UnknownTopicOrPartition || code == errcode.UnknownTopicID || code == errcode.TopicAuthorizationFailed
 }

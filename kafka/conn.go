@@ -6,6 +6,7 @@ import (
 	"millrace/kafka/wire"
 	"millrace/netio"
 	"millrace/node"
+	"millrace/node/auth"
 	"millrace/node/quota"
 	"millrace/perf"
 )
@@ -28,6 +29,8 @@ type conn struct {
 	waits      bool               // the one that is open waits for its group
 	stalled    []*fetchRequest    // wait until the peer has read more
 	polls      *fetchRequest      // long polls of this connection, a list by fetchRequest.connNext
+	session    *auth.Session      // nil on a broker without security, and before a login
+	login      *login             // nil without SASL
 	client     *node.ClientCounts // nil before the first request
 	quota      *quota.Client      // nil while there are no quotas
 	first      firstBatches       // only in a cluster; a worker that appends for the connection borrows it
@@ -81,6 +84,9 @@ func (e *exchange) flexible() bool { return e.api.flexibleIn(e.version) }
 func (s *Server) OnFrame(x *netio.Exchange) {
 	c := x.Conn.State.(*conn)
 	e := c.loop.newExchange(x, c)
+	if c.login != nil && c.login.takesFrame(e) {
+		return
+	}
 	r := wire.NewReader(x.Frame, false)
 	var h wire.Header
 	h.ParseStart(&r)
@@ -105,7 +111,9 @@ func (c *conn) count(clientID []byte) {
 		c.client = c.loop.server.node.Clients.Join(c.client, clientID, c.net.RemoteAddress())
 	}
 	c.client.Requests.Add(1)
-	c.quota = c.loop.server.node.Quotas.Client(c.quota, clientID)
+	if c.login == nil {
+		c.quota = c.loop.server.node.Quotas.Client(c.quota, c.session.User(), clientID)
+	}
 }
 
 // enqueue starts e or lets it wait for its turn.
@@ -125,6 +133,10 @@ func (c *conn) free(e *exchange) bool {
 func (c *conn) start(e *exchange) {
 	e.started = c.loop.server.o.Now()
 	c.open++
+	if c.login != nil && !c.login.passes(e) {
+		c.login.answer(e)
+		return
+	}
 	if e.api.class == onLoop {
 		c.quota.During(func() { e.api.start(c.loop, e) })
 		return
@@ -187,6 +199,9 @@ func (c *conn) giveUp() {
 
 // closed gives up what waits for a connection that is gone.
 func (c *conn) closed() {
+	if c.login != nil {
+		c.login.closed()
+	}
 	if c.client != nil {
 		c.loop.server.node.Clients.Leave(c.client)
 	}

@@ -51,6 +51,9 @@ func (l *loop) parseFetch(f *fetchRequest, r *wire.Reader) fetchParsed {
 	if version >= 7 {
 		id, epoch = r.Int32(), r.Int32()
 	}
+	if f.e.conn.session != nil {
+		id = f.confine(id)
+	}
 	topics := *r
 	partitions, rack, whole := checkFetch(r, version, int(l.server.node.Config.QueuedRequestBytesMax/2/fetchedPartitionBytes))
 	if !whole {
@@ -243,6 +246,7 @@ func (d *fetchReader) createSession(f *fetchRequest, now int64) {
 	if s == nil {
 		return
 	}
+	d.server.sessions.SetOwner(s, f.e.conn.session.User())
 	s.Lock()
 	defer s.Unlock()
 	for i := range f.slots {
@@ -281,7 +285,7 @@ func (d *fetchReader) fillSlots(f *fetchRequest, topics *wire.Reader) {
 			f.names = append(f.names, n...)
 		}
 		key := fetchsession.Key{Index: p.index}
-		if t := d.server.node.Image().TopicByName(n); t != nil {
+		if t := d.server.node.Image().TopicByName(n); t != nil && f.mayKnow(t.Name) {
 			key.Topic = t.ID
 			if d.replaceSlot(f, key, p) {
 				return

@@ -26,8 +26,8 @@ type job struct {
 
 func (l *loop) work(e *exchange) {
 	j := &job{loop: l, e: e, reason: "request is not answered"}
-	j.request = call.Request{Ctx: l.server.ctx, Version: e.version, ClientID: string(e.clientID), Listener: e.Conn.Listener(),
-		Remote: e.Conn.RemoteAddress(), Lookup: l.server.node.Lookup(), Quota: e.conn.quota, Transport: j}
+	j.request = call.Request{Ctx: l.server.ctx, Version: e.version, ClientID: string(e.clientID), Listener: e.conn.advertisedListener(),
+		Remote: e.Conn.RemoteAddress(), Session: e.conn.session, Lookup: l.server.node.Lookup(), Quota: e.conn.quota, Transport: j}
 	class := work.Ordinary
 	if e.charged > largeRequest {
 		class = work.Large
@@ -49,7 +49,7 @@ func (j *job) run() {
 		return
 	}
 	var response kmsg.Response
-	j.request.Quota.During(func() { response = j.e.api.handle(&j.request) })
+	j.request.Quota.During(func() { response = j.e.api.answer(&j.request) })
 	if _, pending := response.(call.Pending); !pending {
 		j.Reply(response)
 	}
@@ -58,6 +58,7 @@ func (j *job) run() {
 // Reply implements call.Transport.
 func (j *job) Reply(response kmsg.Response) {
 	r := &j.request
+	j.e.api.audit(r, response)
 	switch {
 	case response == nil:
 	case j.e.api.inPlace != nil: // encoding is most of its work, so the throttle is set in the encoded bytes

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"testing"
 
-	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -112,7 +111,7 @@ func TestDescribeClusterEndpointTypes(t *testing.T) {
 		if want == 0 {
 			equal(h, "cluster", resp.ClusterID, h.s.node.Image().ClusterID)
 			equal(h, "controller", resp.ControllerID, testNode)
-			equal(h, "operations", resp.ClusterAuthorizedOperations, call.OperationsOfCluster)
+			equal(h, "operations", resp.ClusterAuthorizedOperations, 1<<5|1<<7|1<<8|1<<9|1<<10|1<<11|1<<12)
 		}
 	}
 	f(0, 2, errcode.None) // v0 does not carry the type

@@ -2,17 +2,27 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/kafka/call"
+	"millrace/node/auth"
 )
 
 // Do answers a request of this process as it answers those of clients, in the newest version. The API must be one that
 // workers answer. It blocks; ctx ends the wait, and what was asked may happen all the same.
 func (s *Server) Do(ctx context.Context, body kmsg.Request) (kmsg.Response, error) {
+	return s.DoAs(ctx, s.node.Access.Internal(), body)
+}
+
+// DoAs is Do with the rights of a session.
+func (s *Server) DoAs(ctx context.Context, session *auth.Session, body kmsg.Request) (kmsg.Response, error) {
+	if session == nil && s.node.Config.Access.Authorizer {
+		return nil, errors.New("kafka: a request needs a session while ACLs are enforced")
+	}
 	a := s.apiOf(body.Key())
 	if a == nil || a.class != onWorker {
 		panic(fmt.Sprintf("kafka: requests with key %d are not answered by workers", body.Key()))
@@ -21,7 +31,7 @@ func (s *Server) Do(ctx context.Context, body kmsg.Request) (kmsg.Response, erro
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.ctx, cancel)()
-	return s.doLocally(a, &call.Request{Ctx: ctx, Version: a.max, Body: body})
+	return s.doLocally(a, &call.Request{Ctx: ctx, Version: a.max, Body: body, Session: session})
 }
 
 // doLocally runs a handler on the caller's goroutine. The response is nil where a connection would be closed.
@@ -35,7 +45,7 @@ func (s *Server) doLocally(a *api, r *call.Request) (kmsg.Response, error) {
 			return nil, err
 		}
 	}
-	response := a.handle(r)
+	response := a.answer(r)
 	if _, pending := response.(call.Pending); pending {
 		select {
 		case response = <-t.replied:
@@ -46,6 +56,7 @@ func (s *Server) doLocally(a *api, r *call.Request) (kmsg.Response, error) {
 	if response == nil {
 		return nil, nil
 	}
+	a.audit(r, response)
 	response.SetVersion(r.Version)
 	if decoded := asked.ResponseKind(); reflect.TypeOf(decoded) != reflect.TypeOf(response) { // it has an encoder of its own
 		return decoded, decoded.ReadFrom(response.AppendTo(nil))

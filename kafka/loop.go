@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"sync/atomic"
 	"time"
 
 	"millrace/engine"
@@ -32,6 +33,9 @@ type loop struct {
 	woken     []*purgatory.Wait[*engine.Shard]
 	keys      []*engine.Shard
 
+	logins    map[*login]struct{}
+	hasLogins atomic.Bool // net is set, and other goroutines may post to it
+
 	freeExchanges []*exchange
 	freeProduces  []*produceRequest
 	freeFetches   []*fetchRequest
@@ -40,7 +44,7 @@ type loop struct {
 }
 
 func newLoop(s *Server) *loop {
-	l := &loop{server: s, lookup: s.node.CachedLookup()}
+	l := &loop{server: s, lookup: s.node.CachedLookup(), logins: map[*login]struct{}{}}
 	l.inbox = s.node.NewInbox(l.wake)
 	l.reader = fetchReader{server: s, lookup: &l.lookup, seen: make(map[fetchsession.Key]int)}
 	l.producer = newProducer(s, l)

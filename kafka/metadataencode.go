@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/access/acl"
 	"millrace/engine/model"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
@@ -36,7 +37,7 @@ func (m *metadataResponse) SetThrottle(milliseconds int32) {
 // AppendTo implements kmsg.Response.
 func (m *metadataResponse) AppendTo(dst []byte) []byte {
 	asked, image := m.asked, m.image
-	w := metadataWriter{node: m.node, b: dst, version: m.Version, flexible: m.IsFlexible(), ofTopics: asked.operations.topics}
+	w := metadataWriter{node: m.node, b: dst, version: m.Version, flexible: m.IsFlexible(), ofTopics: asked.operations.topics, rights: asked.rights}
 	w.int32From(3, 0) // see SetThrottle
 	w.brokers(m.brokers)
 	if w.version >= 2 {
@@ -45,20 +46,27 @@ func (m *metadataResponse) AppendTo(dst []byte) []byte {
 	w.int32From(1, m.ControllerID)
 	w.b = wire.AppendArrayLength(w.b, m.topics, w.flexible)
 	if asked.all {
-		image.Topics(func(t *cluster.Topic) bool { w.topic(image, t); return true })
+		for t := range image.Topics {
+			if asked.sees(t.Name) {
+				w.topic(image, t)
+			}
+		}
 	} else {
 		for t := range asked.each {
-			if found := t.find(image); found != nil {
+			found := t.find(image)
+			if _, hidden := asked.hides(t, found); hidden {
+				w.failedTopic(t, errcode.TopicAuthorizationFailed)
+			} else if found != nil {
 				w.topic(image, found)
 			} else {
-				w.failedTopic(t, t.codeOf(m.creates, m.created))
+				w.failedTopic(t, t.codeOf(asked.rights, m.creates, m.created))
 			}
 		}
 	}
 	if w.version >= 8 && w.version <= 10 {
 		operations := int32(notAsked)
 		if asked.operations.cluster {
-			operations = call.OperationsOfCluster
+			operations = call.Operations(asked.rights, acl.Cluster, acl.ClusterName)
 		}
 		w.b = wire.AppendInt32(w.b, operations)
 	}
@@ -76,6 +84,7 @@ type metadataWriter struct {
 	b        []byte
 	version  int16
 	flexible bool
+	rights   acl.Rights
 	ofTopics bool // authorized operations of topics were asked for
 }
 
@@ -123,7 +132,7 @@ func (w *metadataWriter) topic(image *cluster.Image, t *cluster.Topic) {
 	for i := range t.Partitions {
 		w.partition(image, model.ShardID{Topic: t.ID, Partition: int32(i)}, &t.Partitions[i])
 	}
-	w.endTopic()
+	w.endTopic(t.Name, w.ofTopics)
 }
 
 // failedTopic answers for a topic that cannot be described. A name that is missing is null only where the topic was asked
@@ -144,7 +153,11 @@ func (w *metadataWriter) failedTopic(t *askedTopic, code int16) {
 	}
 	w.internal(false)
 	w.b = wire.AppendArrayLength(w.b, 0, w.flexible)
-	w.endTopic()
+	if w.ofTopics && code != errcode.TopicAuthorizationFailed {
+		w.endTopic(string(t.name), true)
+	} else {
+		w.endTopic("", false)
+	}
 }
 
 func (w *metadataWriter) internal(is bool) {
@@ -157,10 +170,10 @@ func (w *metadataWriter) internal(is bool) {
 	}
 }
 
-func (w *metadataWriter) endTopic() {
+func (w *metadataWriter) endTopic(name string, withOperations bool) {
 	operations := int32(notAsked)
-	if w.ofTopics {
-		operations = call.OperationsOfTopic
+	if withOperations {
+		operations = call.Operations(w.rights, acl.Topic, name)
 	}
 	w.int32From(8, operations)
 	w.b = wire.AppendNoTags(w.b, w.flexible)

@@ -8,7 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/access/acl"
 	"millrace/engine/model"
+	"millrace/kafka/call"
 	"millrace/kafka/wire"
 	"millrace/meta/cluster"
 	"millrace/node"
@@ -36,8 +38,9 @@ type metadataAsked struct {
 	version    int16
 	topics     []byte // the elements of the array, and what follows
 	count      int
-	all        bool // every topic
-	byID       bool // one is asked for by its id: those with a name alone are passed over, as in Kafka
+	rights     acl.Rights // one snapshot, since the response is counted before it is written
+	all        bool       // every topic
+	byID       bool       // one is asked for by its id: those with a name alone are passed over, as in Kafka
 	mayCreate  bool
 	offsets    bool                           // node.OffsetsTopic is named
 	operations struct{ cluster, topics bool } // that the client asks for
@@ -126,11 +129,29 @@ func (t *askedTopic) find(image *cluster.Image) *cluster.Topic {
 	return image.TopicByName(t.name)
 }
 
-// missing returns the legal names that are asked for and do not exist, at most limit.
-func (a *metadataAsked) missing(image *cluster.Image, limit int) []string {
+func (a *metadataAsked) sees(topic string) bool {
+	return a.rights.Allows(acl.Describe, acl.Topic, topic)
+}
+
+// hides reports whether the client may not describe a topic, which is nil if it does not exist, and returns its name if so.
+func (a *metadataAsked) hides(t *askedTopic, found *cluster.Topic) (name string, hidden bool) {
+	switch {
+	case a.rights.Unrestricted() || t.invalid || found == nil && !t.id.IsZero():
+		return "", false
+	case found != nil:
+		name = found.Name
+	default:
+		name = string(t.name)
+	}
+	return name, !a.sees(name)
+}
+
+// missing returns the legal names that are asked for, do not exist and may be created, at most limit.
+func (a *metadataAsked) missing(r *call.Request, image *cluster.Image, limit int) []string {
 	var missing []string
 	for t := range a.each {
-		if t.id.IsZero() && creatable(t.name) && t.find(image) == nil {
+		if t.id.IsZero() && creatable(t.name) && t.find(image) == nil && a.sees(string(t.name)) &&
+			r.Session.Authorize(acl.Create, acl.Topic, string(t.name)) {
 			missing = append(missing, string(t.name))
 		}
 		if len(missing) == limit {

@@ -13,6 +13,7 @@ import (
 	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
 	"millrace/netio"
+	"millrace/node/auth"
 	"millrace/node/work"
 	"millrace/perf"
 )
@@ -189,7 +190,7 @@ func TestFetchOverQuota(t *testing.T) {
 		req.SessionID = n.fetch(req).SessionID
 		equal(n.handlerTest, "sessions", n.s.SessionCount(), 1)
 		n.limitQuotas(false, "user=ANONYMOUS", "consumer_byte_rate=1000")
-		n.s.node.Quotas.Client(nil, nil).Record(cluster.ConsumerByteRate, 11_000) // a second too much, 11 windows being looked at
+		n.s.node.Quotas.Client(nil, auth.Anonymous, nil).Record(cluster.ConsumerByteRate, 11_000) // a second too much, 11 windows being looked at
 		f := func(epoch int32, code int16) {
 			t.Helper()
 			req.SessionEpoch = epoch
@@ -197,7 +198,7 @@ func TestFetchOverQuota(t *testing.T) {
 			equal(n.handlerTest, fmt.Sprint("topics for epoch ", epoch), len(resp.Topics), 0)
 			equal(n.handlerTest, fmt.Sprint("code for epoch ", epoch), resp.ErrorCode, code)
 			equal(n.handlerTest, fmt.Sprint("has to wait at epoch ", epoch), resp.ThrottleMillis > 0, true)
-			n.s.node.Quotas.Client(nil, nil).Record(cluster.ConsumerByteRate, 10_100)
+			n.s.node.Quotas.Client(nil, auth.Anonymous, nil).Record(cluster.ConsumerByteRate, 10_100)
 		}
 		f(1, errcode.None)
 		f(-1, errcode.None)

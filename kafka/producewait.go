@@ -70,7 +70,7 @@ func (l *loop) review(p *produceRequest, now int64) {
 // deposed reports whether a shard's partition exists and this broker does not lead it.
 func (l *loop) deposed(shard *engine.Shard) bool {
 	id := shard.ID()
-	_, err := l.lookup.Partition(node.TopicRef{ID: id.Topic, ByID: true}, id.Partition)
+	_, err := l.lookup.Partition(node.TopicRef{ID: id.Topic, ByID: true, Session: l.server.node.Access.Internal()}, id.Partition)
 	return err == node.ErrNotLeader
 }
 

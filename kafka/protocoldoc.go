@@ -16,8 +16,8 @@ Kafka 4.4 answers it. Everything else is refused by closing the connection. Prod
 loops; the others run on workers, after an estimate of the memory that they will take has been counted against
 the bytes in flight. "Flexible" is the first version with compact types and tagged fields.
 
-| key | API | versions | flexible | runs on | notes |
-|--:|---|---|---|---|---|
+| key | API | versions | flexible | runs on | [right](access.md#acls) | notes |
+|--:|---|---|---|---|---|---|
 `
 
 const protocolTail = `
@@ -79,8 +79,8 @@ func WriteProtocol(w io.Writer) error {
 		if a.class == onLoop {
 			runs = "event loop"
 		}
-		out = fmt.Appendf(out, "| %d | %s | %s | %s | %s | %s |\n",
-			a.key, a.name, versionRange(a.min, a.max), fromVersion(a.flexible), runs, a.note)
+		out = fmt.Appendf(out, "| %d | %s | %s | %s | %s | %s | %s |\n",
+			a.key, a.name, versionRange(a.min, a.max), fromVersion(a.flexible), runs, a.needs.text, a.note)
 	}
 	out = append(out, protocolTail...)
 	if _, err := w.Write(out); err != nil {

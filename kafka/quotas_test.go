@@ -12,6 +12,7 @@ import (
 	"millrace/kafka/errcode"
 	"millrace/meta"
 	"millrace/meta/cluster"
+	"millrace/node/auth"
 )
 
 // limitQuotas changes quotas of an entity, "user=u client-id=*" where * is the default; "KEY=" removes one. It returns the code.
@@ -179,7 +180,7 @@ func TestControllerMutationRate(t *testing.T) {
 	h.limitQuotas(false, "user=ANONYMOUS", "controller_mutation_rate=0.01") // of which there is less than one at first
 	h.create("a", 3)
 	client := func() *call.Request {
-		return &call.Request{Ctx: t.Context(), Listener: "OUT", Quota: h.s.node.Quotas.Client(nil, []byte("c"))}
+		return &call.Request{Ctx: t.Context(), Listener: "OUT", Quota: h.s.node.Quotas.Client(nil, auth.Anonymous, []byte("c"))}
 	}
 	f := func(req kmsg.Request, version, want int16, throttled bool, code func(kmsg.Response) int16) {
 		t.Helper()
@@ -225,7 +226,7 @@ func TestMutationsThatAreRefusedCountForNothing(t *testing.T) {
 	f := func(want int16, version int16, req kmsg.Request, code func(kmsg.Response) int16) {
 		t.Helper()
 		req.SetVersion(version)
-		r := &call.Request{Ctx: t.Context(), Listener: "OUT", Quota: h.s.node.Quotas.Client(nil, nil), Version: version, Body: req}
+		r := &call.Request{Ctx: t.Context(), Listener: "OUT", Quota: h.s.node.Quotas.Client(nil, auth.Anonymous, nil), Version: version, Body: req}
 		equal(h, fmt.Sprintf("%T v%d", req, version), code(h.answer(h.s.table[req.Key()], r)), want)
 		equal(h, fmt.Sprintf("wait after %T v%d", req, version), r.Throttle.Wait, 0)
 	}

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -34,6 +35,10 @@ type Server struct {
 	cancel   context.CancelFunc
 	metrics  Metrics
 
+	loginSteps sync.WaitGroup
+	loginCtx   context.Context // ends at Drain
+	stopLogins context.CancelFunc
+
 	partitionCatchUp, metadataCatchUp *catchUp
 
 	encoders  sync.Pool // of *fetchEncoder, for workers
@@ -57,6 +62,7 @@ func New(o Options) (*Server, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &Server{o: o, node: o.Node, started: time.Now(), ctx: ctx, cancel: cancel,
 		sessions: fetchsession.NewCache(o.Node.Config.FetchSessionSlots)}
+	s.loginCtx, s.stopLogins = context.WithCancel(ctx)
 	s.partitionCatchUp = &catchUp{server: s, waitMax: partitionCatchUpMax}
 	s.metadataCatchUp = &catchUp{server: s, waitMax: metadataCatchUpMax}
 	s.wide.free.L = &s.wide.mu
@@ -71,11 +77,16 @@ func New(o Options) (*Server, error) {
 	s.admin = adminapi.New(o.Node, o.LogLevels, o.Logger)
 	s.groups = groupapi.Start(ctx, groupapi.Options{Node: o.Node, Proposer: o.Proposer, Groups: o.Groups, GroupCode: o.GroupCode, Logger: o.Logger, Now: o.Now})
 	for _, a := range s.apis() {
+		if a.needs == (right{}) {
+			s.Close()
+			return nil, fmt.Errorf("kafka: API %s does not say what right it needs", a.name)
+		}
 		s.table[a.key] = &a
 	}
 	for range o.Loops {
 		s.loops = append(s.loops, newLoop(s))
 	}
+	o.Node.Access.OnChange(s.accessChanged)
 	return s, nil
 }
 
@@ -84,12 +95,16 @@ func (s *Server) Groups() *groupapi.Service { return s.groups }
 
 // Drain answers who waits for a group, and whoever comes after, with NOT_COORDINATOR. Call it before the netio server
 // is stopped, which waits for answers.
-func (s *Server) Drain() { s.groups.Stop() }
+func (s *Server) Drain() {
+	s.stopLogins()
+	s.groups.Stop()
+}
 
 // Close ends what workers still do and waits for them.
 func (s *Server) Close() {
 	s.groups.Stop()
 	s.cancel()
+	s.loginSteps.Wait()
 	s.partitionCatchUp.rounds.Wait()
 	s.metadataCatchUp.rounds.Wait()
 	s.node.Work.Wait()
@@ -101,7 +116,10 @@ func (s *Server) OnOpen(c *netio.Conn) {
 	if l.net == nil { // once: workers read it
 		l.net, l.inbox.Loop = c.Loop(), c.Loop()
 	}
-	c.State = &conn{net: c, loop: l}
+	st := &conn{net: c, loop: l}
+	if c.State = st; s.node.Config.Access.Enabled {
+		st.identify()
+	}
 }
 
 // OnHalfClose is called by netio: long polls of a peer that may be gone are answered with what there is, and it is not

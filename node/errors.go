@@ -5,6 +5,7 @@ import "errors"
 // Why a partition cannot be used here. They are returned unwrapped, so the hot path can compare them.
 var (
 	ErrUnknownTopic     = errors.New("no topic has that name")
+	ErrDenied           = errors.New("the ACLs do not allow this operation on the topic")
 	ErrUnknownTopicID   = errors.New("no topic has that id")
 	ErrUnknownPartition = errors.New("the topic has no such partition")
 	ErrNotLeader        = errors.New("this broker does not lead the partition")

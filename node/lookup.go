@@ -3,10 +3,12 @@ package node
 import (
 	"slices"
 
+	"millrace/access/acl"
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
+	"millrace/node/auth"
 )
 
 const (
@@ -19,10 +21,22 @@ type TopicRef struct {
 	Name []byte
 	ID   model.TopicID
 	ByID bool // ID counts rather than Name
+
+	// Who wants to do what with it. Under an authorizer a Lookup refuses a reference without a session.
+	Operation acl.Operation
+	Session   *auth.Session
 }
 
-// Find returns the topic, or ErrUnknownTopic or ErrUnknownTopicID.
+// Find returns the topic, or ErrDenied, ErrUnknownTopic or ErrUnknownTopicID.
 func (r TopicRef) Find(image *cluster.Image) (*cluster.Topic, error) {
+	topic, err := r.find(image)
+	if r.Session.Restricted() && !r.authorized(topic) {
+		return nil, ErrDenied
+	}
+	return topic, err
+}
+
+func (r TopicRef) find(image *cluster.Image) (*cluster.Topic, error) {
 	if r.ByID {
 		if t := image.TopicByID(r.ID); t != nil {
 			return t, nil
@@ -84,6 +98,7 @@ type topicView struct {
 	topic    *cluster.Topic
 	settings *config.Resolver
 	config   *config.Topic
+	granted  [2]auth.Stamp   // who was last allowed to read, and to write
 	minISR   int             // in Lookup.image
 	shards   []*engine.Shard // by partition, filled on demand; nil without a cache
 }
@@ -100,6 +115,9 @@ func (n *Node) CachedLookup() Lookup {
 // the shard is set.
 func (l *Lookup) Partition(topic TopicRef, index int32) (Partition, error) {
 	v, err := l.view(topic)
+	if l.node.Config.Access.Authorizer && !v.admits(topic) {
+		return Partition{}, ErrDenied
+	}
 	if err != nil {
 		return Partition{}, err
 	}
@@ -147,7 +165,7 @@ func (l *Lookup) view(ref TopicRef) (*topicView, error) {
 	if v := l.last; l.image == image && v.settings == settings && ref.names(v.topic) {
 		return v, nil
 	}
-	topic, err := ref.Find(image)
+	topic, err := ref.find(image)
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/netio/peer"
+	"millrace/node/auth"
 	"millrace/node/control"
 	"millrace/node/datadir"
 	"millrace/node/quota"
@@ -20,10 +21,7 @@ import (
 	"millrace/node/work"
 )
 
-// anonymous is the user of every client while there are no logins.
-const anonymous = "ANONYMOUS"
-
-// Options are the parts that a Node is made of. All but Peers are required.
+// Options are the parts that a Node is made of. All but Peers and Audit are required.
 type Options struct {
 	Config     *config.Broker     // as read at the start; Node.Settings has what can change
 	Advertised []cluster.Endpoint // one per listener
@@ -33,6 +31,7 @@ type Options struct {
 	Raft       *meta.Node
 	Peers      *peer.Network // nil for a broker alone
 	Logger     *slog.Logger
+	Audit      *slog.Logger // default: Logger
 }
 
 // Node is one broker's share of the cluster. It is safe for concurrent use.
@@ -41,6 +40,7 @@ type Node struct {
 	ID          int32
 	ProducerIDs *cluster.ProducerIDs
 	Quotas      *quota.Limiter
+	Access      *auth.Service
 	Clients     Clients
 	Work        *work.Scheduler
 
@@ -66,8 +66,10 @@ type Node struct {
 // New returns a node whose shards match the cluster state and follow it until Close.
 func New(o Options) *Node {
 	n := &Node{Options: o, ID: o.Config.NodeID, static: o.Config, ProducerIDs: cluster.NewProducerIDs(o.Controller), Work: work.New()}
-	n.Quotas = quota.New(quota.Options{User: anonymous, Rates: quota.Windows(o.Config.QuotaWindows),
+	n.Quotas = quota.New(quota.Options{Rates: quota.Windows(o.Config.QuotaWindows),
 		Mutations: quota.Windows(o.Config.MutationWindows), Now: time.Now})
+	n.Access = auth.New(auth.Options{Config: o.Config.Access, Image: n.Image, CatchUp: (&loginBarrier{node: n}).pass,
+		Logger: o.Logger, Audit: cmp.Or(o.Audit, o.Logger)})
 	n.reconciler = newReconciler(n)
 	o.Cluster.OnChange(n.onChange)
 	return n
@@ -75,6 +77,7 @@ func New(o Options) *Node {
 
 // onChange runs before the change's proposer is answered, so a topic can be written as soon as it is created.
 func (n *Node) onChange(d cluster.Delta) {
+	n.Access.Apply(d)
 	if d.BrokerConfigs || n.Settings() == nil {
 		n.resolveSettings(d.Image)
 	}
@@ -97,7 +100,10 @@ func everyTopic(image *cluster.Image) cluster.Delta {
 }
 
 // Close waits for queued deletions of shards. Call it before the directories are closed.
-func (n *Node) Close() { n.reconciler.close() }
+func (n *Node) Close() {
+	n.reconciler.close()
+	n.Access.Close()
+}
 
 // Image returns the newest cluster state. It costs one atomic load.
 func (n *Node) Image() *cluster.Image { return n.Cluster.Image() }

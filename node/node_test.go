@@ -26,20 +26,22 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func newTestNode(t *testing.T) *Node {
+func newTestNode(t testing.TB) *Node { return newTestNodeWith(t, nil) }
+
+func newTestNodeWith(t testing.TB, settings config.Settings) *Node {
 	disk, dirs, machine := disktest.New(1), new(datadir.Set), cluster.NewMachine()
 	dirs.Add("/data", disk)
 	if err := dirs.Open(t.Context(), engine.Options{IndexFS: disk.PebbleFS()}); err != nil {
 		t.Fatal(err)
 	}
-	n := New(Options{Config: must(config.ParseBroker(nil)), Dirs: dirs, Cluster: machine,
+	n := New(Options{Config: must(config.ParseBroker(settings)), Dirs: dirs, Cluster: machine,
 		Controller: cluster.NewClient(directProposer{machine}, 1, machine), Logger: slog.New(slog.DiscardHandler)})
 	t.Cleanup(func() { n.Close(); dirs.Close() })
 	must(n.Controller.RegisterBroker(t.Context(), cluster.RegisterBroker{ClusterID: "abcdefghijklmnopqrstuv", NodeID: n.ID}))
 	return n
 }
 
-func createTopic(t *testing.T, n *Node, name string) *cluster.Topic {
+func createTopic(t testing.TB, n *Node, name string) *cluster.Topic {
 	return must(n.CreateTopics(t.Context(), cluster.CreateTopics{Topics: []cluster.NewTopic{n.NewTopic(name)}}, false))[0].Topic
 }
 

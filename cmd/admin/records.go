@@ -170,7 +170,7 @@ func (v *view) ownRecords(p *parameters) (any, error) {
 		most, limit = wholeBytesMax, 1
 	}
 	lookup := v.Lookup()
-	found, err := lookup.Partition(node.TopicRef{ID: t.ID, ByID: true}, int32(number))
+	found, err := lookup.Partition(node.TopicRef{Session: v.Access.Internal(), ID: t.ID, ByID: true}, int32(number))
 	sh := found.Shard
 	if errors.Is(err, node.ErrNotLeader) && v.Clustered() {
 		sh = v.Replica(t.ID, int32(number)) // what is below a follower's high watermark is committed too

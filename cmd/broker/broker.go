@@ -49,6 +49,7 @@ type Broker struct {
 	levels  config.LogLevels // of the settings
 	ready   atomic.Bool
 	start   starting
+	access  accessParts
 
 	admin   *admin.Server
 	pool    *perf.Pool
@@ -113,6 +114,9 @@ func (b *Broker) open(ctx context.Context) error {
 	if err := b.dirs.Find(b.config, b.log); err != nil {
 		return err
 	}
+	if err := b.openAudit(); err != nil {
+		return err
+	}
 	b.start.stage("recovering")
 	if err := b.openStores(ctx); err != nil {
 		return err
@@ -126,6 +130,9 @@ func (b *Broker) open(ctx context.Context) error {
 	}
 	b.start.stage("registering")
 	if err := b.join(ctx, endpoints); err != nil {
+		return err
+	}
+	if err := b.prepareAccess(ctx); err != nil {
 		return err
 	}
 	b.start.stage("opening listeners")
@@ -224,7 +231,7 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 		return err
 	}
 	b.node = node.New(node.Options{Config: b.config, Advertised: endpoints, Dirs: &b.dirs, Cluster: b.machine,
-		Controller: cluster.NewClient(b.meta, clusterMachine, b.machine), Raft: b.meta, Peers: b.peers, Logger: b.log})
+		Controller: cluster.NewClient(b.meta, clusterMachine, b.machine), Raft: b.meta, Peers: b.peers, Logger: b.log, Audit: b.access.audit})
 	b.node.OnSettings(b.setLogLevels)
 	if err := b.node.RemoveOrphans(); err != nil {
 		return err
@@ -264,6 +271,7 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 	if err := b.openTLS(&network, b.config.Listeners); err != nil {
 		return err
 	}
+	network.Listeners = append(network.Listeners, b.localListener()...)
 	server, err := netio.Start(network)
 	if err != nil {
 		return listenHint(err)
@@ -333,7 +341,10 @@ func (b *Broker) Impaired() error {
 }
 
 // Addresses returns the address of each listener, with the real port.
-func (b *Broker) Addresses() []string { return b.net.Addresses() }
+func (b *Broker) Addresses() []string {
+	all := b.net.Addresses()
+	return all[:len(all)-len(b.localListener())]
+}
 
 // AdminAddress returns that of the admin endpoint, empty where there is none.
 func (b *Broker) AdminAddress() string {
@@ -384,7 +395,7 @@ func (b *Broker) Close(ctx context.Context) error {
 	if b.node != nil {
 		b.node.Close()
 	}
-	errs = append(errs, b.dirs.Close())
+	errs = append(errs, b.access.close(), b.dirs.Close())
 	if b.admin != nil {
 		errs = append(errs, b.admin.Close(ctx))
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/access/acl"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
@@ -42,6 +43,11 @@ func (s *Service) CreateTopics(r *call.Request) kmsg.Response {
 			continue // answered already
 		}
 		counts[in.Topic] = 0
+		if !r.May(acl.Topic, in.Topic) {
+			code, message := r.Denial(acl.Topic)
+			resp.Topics = append(resp.Topics, createdTopic(in.Topic, code, message))
+			continue
+		}
 		topic, code, message := s.newTopic(image, in)
 		if n > 1 {
 			code, message = errcode.InvalidRequest, "topic stands in the request more than once"
@@ -67,9 +73,12 @@ func (s *Service) CreateTopics(r *call.Request) kmsg.Response {
 		out := &resp.Topics[index]
 		if err != nil {
 			out.ErrorCode, out.ErrorMessage = failure(err)
-			continue
+		} else {
+			fillCreated(out, results[i], defaults, r.Session.Rights())
 		}
-		fillCreated(out, results[i], defaults)
+		if !req.ValidateOnly {
+			r.Audit(out.ErrorCode, acl.Topic, out.Topic, "")
+		}
 		r.ReplyBytes += len(out.Configs) * configOnWire
 	}
 	return createdTopics{resp}
@@ -113,12 +122,19 @@ func createdTopic(name string, code int16, message string) kmsg.CreateTopicsResp
 	return out
 }
 
-func fillCreated(out *kmsg.CreateTopicsResponseTopic, result cluster.CreateTopicResult, defaults []kmsg.CreateTopicsResponseTopicConfig) {
+func fillCreated(out *kmsg.CreateTopicsResponseTopic, result cluster.CreateTopicResult, defaults []kmsg.CreateTopicsResponseTopicConfig, rights acl.Rights) {
+	if result.Code == cluster.ErrNameCollision && !rights.Unrestricted() {
+		result.Message = "the name collides with another that differs only in dots and underscores"
+	}
 	if result.Failed() {
 		out.ErrorCode, out.ErrorMessage = errcode.OfOutcome(result.Code), call.TextOrNull(result.Message)
 		return
 	}
 	out.TopicID = result.Topic.ID
+	if !rights.Allows(acl.DescribeConfigs, acl.Topic, out.Topic) {
+		out.ConfigErrorCode = errcode.TopicAuthorizationFailed
+		return
+	}
 	out.NumPartitions = int32(len(result.Topic.Partitions))
 	out.ReplicationFactor = int16(len(result.Topic.Partitions[0].Replicas))
 	out.Configs = withOwn(defaults, result.Topic.Configs)

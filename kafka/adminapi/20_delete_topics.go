@@ -3,6 +3,7 @@ package adminapi
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/access/acl"
 	"millrace/engine/model"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
@@ -35,7 +36,7 @@ func (s *Service) DeleteTopics(r *call.Request) kmsg.Response {
 	resp.Topics = make([]kmsg.DeleteTopicsResponseTopic, 0, len(asked))
 	var command cluster.DeleteTopics
 	var at []int
-	for _, topic := range judgeDeletions(image, asked) {
+	for _, topic := range judgeDeletions(r, image, asked) {
 		if topic.code == errcode.None && !s.node.Config.DeleteTopics {
 			topic.refuse(errcode.TopicDeletionDisabled, "topic deletion is disabled")
 			if r.Version < 3 {
@@ -82,6 +83,18 @@ type deletion struct {
 
 func (d *deletion) refuse(code int16, message string) { d.code, d.message = code, message }
 
+// authorize makes a forbidden topic look the same whether it exists or not.
+func (d *deletion) authorize(r *call.Request) {
+	name := d.asked.name
+	if d.found != nil {
+		name = &d.found.Name
+	}
+	if name != nil && !r.May(acl.Topic, *name) {
+		d.found = nil
+		d.refuse(r.Denial(acl.Topic))
+	}
+}
+
 func (d *deletion) answer() kmsg.DeleteTopicsResponseTopic {
 	out := kmsg.NewDeleteTopicsResponseTopic()
 	out.Topic, out.TopicID = d.asked.name, d.asked.id
@@ -97,7 +110,7 @@ func (d *deletion) answer() kmsg.DeleteTopicsResponseTopic {
 
 // judgeDeletions looks the topics up and finds what the request itself got wrong. A topic that is named
 // twice, whichever way, is answered once and not deleted.
-func judgeDeletions(image *cluster.Image, asked []namedTopic) []deletion {
+func judgeDeletions(r *call.Request, image *cluster.Image, asked []namedTopic) []deletion {
 	list := make([]deletion, 0, len(asked))
 	byName, byID := map[string]int{}, map[model.TopicID]int{}
 	for _, a := range asked {
@@ -126,6 +139,7 @@ func judgeDeletions(image *cluster.Image, asked []namedTopic) []deletion {
 				d.refuse(errcode.UnknownTopicID, "there is no topic with that id")
 			}
 		}
+		d.authorize(r)
 		list = append(list, d)
 	}
 	refuseNamedBothWays(list)

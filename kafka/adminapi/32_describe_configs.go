@@ -37,7 +37,10 @@ func (s *Service) DescribeConfigs(r *call.Request) kmsg.Response {
 		in := &req.Resources[i]
 		out := kmsg.NewDescribeConfigsResponseResource()
 		out.ResourceType, out.ResourceName = in.ResourceType, in.ResourceName
-		if seen.Again(resourceName{in.ResourceType, in.ResourceName}) {
+		if resource, name := configOwner(in.ResourceType, in.ResourceName); !r.May(resource, name) {
+			code, message := r.Denial(resource)
+			out.ErrorCode, out.ErrorMessage = code, &message
+		} else if seen.Again(resourceName{in.ResourceType, in.ResourceName}) {
 			out.ErrorCode, out.ErrorMessage = errcode.InvalidRequest, call.TextOrNull("resource stands in the request more than once")
 		} else {
 			d.describe(&out, in)

@@ -18,7 +18,7 @@ func (s *Service) AlterConfigs(r *call.Request) kmsg.Response {
 	for i := range req.Resources {
 		list[i] = replacement(&req.Resources[i])
 	}
-	s.alterConfigsOf(r.Ctx, list, req.ValidateOnly)
+	s.alterConfigsOf(r, list, req.ValidateOnly)
 	for _, a := range list {
 		out := kmsg.NewAlterConfigsResponseResource()
 		out.ResourceType, out.ResourceName = a.kind, a.name

@@ -3,6 +3,7 @@ package adminapi
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/access/acl"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
@@ -30,7 +31,10 @@ func (s *Service) CreatePartitions(r *call.Request) kmsg.Response {
 		counts[in.Topic] = 0
 		out := kmsg.NewCreatePartitionsResponseTopic()
 		out.Topic = in.Topic
-		if n > 1 {
+		if !r.May(acl.Topic, in.Topic) {
+			code, message := r.Denial(acl.Topic)
+			out.ErrorCode, out.ErrorMessage = code, &message
+		} else if n > 1 {
 			out.ErrorCode, out.ErrorMessage = errcode.InvalidRequest, call.TextOrNull("topic stands in the request more than once")
 		} else {
 			command.Topics = append(command.Topics, newPartitions(in))

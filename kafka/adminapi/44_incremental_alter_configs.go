@@ -21,7 +21,7 @@ func (s *Service) IncrementalAlterConfigs(r *call.Request) kmsg.Response {
 	for i := range req.Resources {
 		list[i] = increment(&req.Resources[i])
 	}
-	s.alterConfigsOf(r.Ctx, list, req.ValidateOnly)
+	s.alterConfigsOf(r, list, req.ValidateOnly)
 	for _, a := range list {
 		out := kmsg.NewIncrementalAlterConfigsResponseResource()
 		out.ResourceType, out.ResourceName = a.kind, a.name

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"millrace/access/acl"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
@@ -47,7 +48,7 @@ func (s *Service) DescribeCluster(r *call.Request) kmsg.Response {
 		resp.Brokers = withFenced(resp.Brokers, image, r.Listener)
 	}
 	if req.IncludeClusterAuthorizedOperations {
-		resp.ClusterAuthorizedOperations = call.OperationsOfCluster
+		resp.ClusterAuthorizedOperations = call.Operations(r.Session.Rights(), acl.Cluster, acl.ClusterName)
 	}
 	return resp
 }

@@ -3,6 +3,7 @@ package adminapi
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/access/acl"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
@@ -21,7 +22,7 @@ func (s *Service) DescribeProducers(r *call.Request) kmsg.Response {
 		out.Topic = in.Topic
 		for _, p := range in.Partitions {
 			if !done.Again(call.PartitionName{Topic: in.Topic, Partition: p}) {
-				out.Partitions = append(out.Partitions, s.producersOf(in.Topic, p))
+				out.Partitions = append(out.Partitions, s.producersOf(r, in.Topic, p))
 			}
 		}
 		resp.Topics = append(resp.Topics, out)
@@ -29,9 +30,13 @@ func (s *Service) DescribeProducers(r *call.Request) kmsg.Response {
 	return resp
 }
 
-func (s *Service) producersOf(topic string, partition int32) kmsg.DescribeProducersResponseTopicPartition {
+func (s *Service) producersOf(r *call.Request, topic string, partition int32) kmsg.DescribeProducersResponseTopicPartition {
 	answer := kmsg.NewDescribeProducersResponseTopicPartition()
 	answer.Partition = partition
+	if !r.May(acl.Topic, topic[:min(len(topic), acl.NameBytesMax+1)]) {
+		answer.ErrorCode = errcode.TopicAuthorizationFailed
+		return answer
+	}
 	if err := cluster.CheckTopicName(topic); err != nil {
 		answer.ErrorCode, answer.ErrorMessage = errcode.InvalidTopic, call.TextOrNull(err.Error())
 		return answer

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/access/acl"
 	"millrace/engine/model"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
@@ -19,7 +20,8 @@ import (
 func (s *Service) DescribeTopicPartitions(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.DescribeTopicPartitionsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeTopicPartitionsResponse)
-	d := partitionDescriber{node: s.node, image: s.node.Image(), resp: resp, left: max(1, min(int(req.ResponsePartitionLimit), s.node.Config.DescribedPartitionsMax))}
+	d := partitionDescriber{node: s.node, rights: r.Session.Rights(), image: s.node.Image(), resp: resp,
+		left: max(1, min(int(req.ResponsePartitionLimit), s.node.Config.DescribedPartitionsMax))}
 	if !r.Reserve(min(d.left, d.image.PartitionCount())) {
 		return nil
 	}
@@ -37,11 +39,20 @@ func (s *Service) DescribeTopicPartitions(r *call.Request) kmsg.Response {
 		d.first, d.firstPartition = c.Topic, int(c.Partition)
 	}
 	if len(names) == 0 {
-		d.image.TopicsFrom(d.first, func(t *cluster.Topic) bool { return d.topic(t.Name) })
+		d.image.TopicsFrom(d.first, func(t *cluster.Topic) bool {
+			return !d.rights.Allows(r.Operation, acl.Topic, t.Name) || d.topic(t.Name)
+		})
 		return resp
 	}
 	for _, name := range names {
-		if name >= d.first && !d.topic(name) {
+		if name < d.first {
+			continue
+		}
+		if !r.May(acl.Topic, name) {
+			out := kmsg.NewDescribeTopicPartitionsResponseTopic()
+			out.Topic, out.ErrorCode = &name, errcode.TopicAuthorizationFailed
+			resp.Topics = append(resp.Topics, out)
+		} else if !d.topic(name) {
 			break
 		}
 	}
@@ -58,6 +69,7 @@ func refuseAll(resp *kmsg.DescribeTopicPartitionsResponse, names []string) {
 
 type partitionDescriber struct {
 	node           *node.Node
+	rights         acl.Rights
 	image          *cluster.Image
 	resp           *kmsg.DescribeTopicPartitionsResponse
 	left           int    // partitions that the answer may still hold
@@ -73,7 +85,7 @@ func (d *partitionDescriber) topic(name string) bool {
 	}
 	out := kmsg.NewDescribeTopicPartitionsResponseTopic()
 	out.Topic = &name
-	out.AuthorizedOperations = call.OperationsOfTopic
+	out.AuthorizedOperations = call.Operations(d.rights, acl.Topic, name)
 	t := d.image.TopicByName([]byte(name))
 	if t == nil {
 		out.ErrorCode = errcode.UnknownTopicOrPartition

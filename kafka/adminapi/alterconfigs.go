@@ -4,10 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/access/acl"
+	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
@@ -38,8 +41,42 @@ func (a *alteration) refuse(code int16, format string, args ...any) {
 	a.code, a.message = code, fmt.Sprintf(format, args...)
 }
 
-// alterConfigsOf carries the alterations out and notes in each what became of it.
-func (s *Service) alterConfigsOf(ctx context.Context, list []*alteration, validateOnly bool) {
+// configOwner returns the resource whose rights guard a set of configs.
+func configOwner(kind kmsg.ConfigResourceType, name string) (acl.Resource, string) {
+	switch kind {
+	case kmsg.ConfigResourceTypeTopic:
+		return acl.Topic, name
+	case kmsg.ConfigResourceTypeGroupConfig:
+		return acl.Group, name
+	}
+	return acl.Cluster, acl.ClusterName
+}
+
+// alterConfigsOf carries out the alterations that the client may make, and notes in each what became of it.
+func (s *Service) alterConfigsOf(r *call.Request, list []*alteration, validateOnly bool) {
+	var allowed []*alteration
+	for _, a := range list {
+		if resource, name := configOwner(a.kind, a.name); r.May(resource, name) {
+			allowed = append(allowed, a)
+		} else {
+			a.code, a.message = r.Denial(resource)
+		}
+	}
+	s.applyAlterations(r.Ctx, allowed, validateOnly)
+	if validateOnly || r.Session == nil {
+		return
+	}
+	for _, a := range allowed {
+		var names []string // without the values, which may be secret
+		for _, op := range a.ops {
+			names = append(names, op.Name)
+		}
+		resource, _ := configOwner(a.kind, a.name)
+		r.Audit(a.code, resource, a.name, fmt.Sprintf("%.1000s", strings.Join(names, ",")))
+	}
+}
+
+func (s *Service) applyAlterations(ctx context.Context, list []*alteration, validateOnly bool) {
 	refuseRepeatedResources(list)
 	ctx, cancel := context.WithTimeout(ctx, alterTimeout)
 	defer cancel()

@@ -37,9 +37,3 @@ type PartitionName struct {
 	Topic     string
 	Partition int32
 }
-
-// What may be done without an authorizer, as bits by operation (KIP-430).
-const (
-	OperationsOfCluster = 1<<5 | 1<<7 | 1<<8 | 1<<9 | 1<<10 | 1<<11 | 1<<12
-	OperationsOfTopic   = 1<<3 | 1<<4 | 1<<5 | 1<<6 | 1<<7 | 1<<8 | 1<<10 | 1<<11
-)

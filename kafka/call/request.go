@@ -8,10 +8,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/access/acl"
 	"millrace/engine"
 	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
 	"millrace/node"
+	"millrace/node/auth"
 	"millrace/node/quota"
 )
 
@@ -24,14 +26,16 @@ type Pending struct{ kmsg.Response }
 
 // Request is one decoded request. Its handler owns it.
 type Request struct {
-	Ctx      context.Context // ends when the server stops
-	Version  int16
-	Body     kmsg.Request
-	ClientID string
-	Listener string // that the connection came in by
-	Remote   string // host:port
-	Lookup   node.Lookup
-	Quota    *quota.Client
+	Ctx       context.Context // ends when the server stops
+	Version   int16
+	Body      kmsg.Request
+	ClientID  string
+	Listener  string        // that the connection came in by
+	Remote    string        // host:port
+	Session   *auth.Session // nil on a broker without security
+	Operation acl.Operation // that the API needs
+	Lookup    node.Lookup
+	Quota     *quota.Client
 	Transport
 
 	Throttle   quota.Throttle // how long the client has to wait
@@ -68,7 +72,7 @@ func (r *Request) Deadline(milliseconds int32) (context.Context, context.CancelF
 // Locate returns a partition that this broker leads with its state, or the code that says why it cannot be used.
 // knownEpoch is the client's leader epoch, -1 for none.
 func (r *Request) Locate(topic string, index, knownEpoch int32) (p node.Partition, state engine.State, code int16) {
-	p, err := r.Lookup.Partition(node.TopicRef{Name: []byte(topic)}, index)
+	p, err := r.Lookup.Partition(r.Topic(topic), index)
 	if err == nil {
 		state, err = p.State(knownEpoch)
 	}

@@ -39,7 +39,12 @@ const (
 	NotEnoughReplicasAfterAppend       int16 = 20
 	InvalidRequiredAcks                int16 = 21
 	InconsistentGroupProtocol          int16 = 23
+	TopicAuthorizationFailed           int16 = 29
+	GroupAuthorizationFailed           int16 = 30
+	ClusterAuthorizationFailed         int16 = 31
 	InvalidTimestamp                   int16 = 32
+	UnsupportedSASLMechanism           int16 = 33
+	IllegalSASLState                   int16 = 34
 	UnsupportedVersion                 int16 = 35
 	TopicAlreadyExists                 int16 = 36
 	InvalidPartitions                  int16 = 37
@@ -52,8 +57,10 @@ const (
 	OutOfOrderSequence                 int16 = 45
 	InvalidProducerEpoch               int16 = 47
 	TransactionalIDAuthorizationFailed int16 = 53
+	SecurityDisabled                   int16 = 54
 	KafkaStorageError                  int16 = 56
 	LogDirNotFound                     int16 = 57
+	SASLAuthenticationFailed           int16 = 58
 	UnknownProducerID                  int16 = 59
 	FetchSessionIDNotFound             int16 = 70
 	InvalidFetchSessionEpoch           int16 = 71
@@ -69,6 +76,9 @@ const (
 	NoReassignmentInProgress           int16 = 85
 	InvalidRecord                      int16 = 87
 	ThrottlingQuotaExceeded            int16 = 89
+	ResourceNotFound                   int16 = 91
+	DuplicateResource                  int16 = 92
+	UnacceptableCredential             int16 = 93
 	InvalidUpdateVersion               int16 = 95
 	UnknownTopicID                     int16 = 100
 	BrokerIDNotRegistered              int16 = 102
@@ -91,6 +101,8 @@ func Of(err error) int16 {
 		return UnknownTopicID
 	case node.ErrInternalTopic:
 		return InvalidTopic
+	case node.ErrDenied:
+		return TopicAuthorizationFailed
 	case node.ErrNotLeader:
 		return NotLeaderOrFollower
 	}
@@ -149,6 +161,8 @@ func ofWrapped(err error) int16 {
 		return InvalidFetchSessionEpoch
 	case is(fetchsession.ErrTopicID):
 		return FetchSessionTopicIDError
+	case is(cluster.ErrLevel):
+		return UnsupportedVersion
 	case is(meta.ErrNotLeader, meta.ErrRemoved):
 		return NotController
 	case is(context.Canceled, meta.ErrClosed):
@@ -202,6 +216,10 @@ func OfOutcome(o cluster.Code) int16 {
 		return NoReassignmentInProgress
 	case cluster.ErrUnsupportedLevel:
 		return InvalidUpdateVersion
+	case cluster.ErrInvalidCredential:
+		return UnacceptableCredential
+	case cluster.ErrUnknownCredential:
+		return ResourceNotFound
 	case cluster.ErrConflict:
 		return RequestTimedOut // somebody else was faster again and again: retriable
 	default:

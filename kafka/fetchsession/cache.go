@@ -141,3 +141,18 @@ func (c *Cache) Follows(id int32) int {
 	}
 	return 0
 }
+
+// SetOwner notes the user who created a session.
+func (c *Cache) SetOwner(s *Session, user string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s.owner = user
+}
+
+// OwnedBy reports whether a session exists and a user created it.
+func (c *Cache) OwnedBy(id int32, user string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.sessions[id]
+	return s != nil && s.owner == user
+}

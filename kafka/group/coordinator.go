@@ -23,7 +23,8 @@ type Now struct {
 // Client is who sends a request.
 type Client struct {
 	ID   string
-	Host string // as it is shown, "/10.0.0.1"
+	Host string                  // as it is shown, "/10.0.0.1"
+	Sees func(topic string) bool // limits what its regular expression matches; nil: every topic
 }
 
 // Reply gives a request its answer, once.

@@ -7,7 +7,6 @@ import (
 	"millrace/kafka/errcode"
 	"millrace/kafka/group"
 	"millrace/meta/cluster"
-	"millrace/node"
 )
 
 // OffsetCommit (8), versions 2 to 10: retention in v2 to v4 only (KIP-211), v6 leader epochs (KIP-320), v7 static
@@ -29,7 +28,7 @@ func (s *Service) OffsetCommit(r *call.Request) {
 	for i := range req.Topics {
 		in, out := &req.Topics[i], &resp.Topics[i]
 		out.Topic, out.TopicID = in.Topic, in.TopicID
-		topic, missing := namedOrIdentified(image, r.Version >= 10, in.Topic, in.TopicID)
+		topic, missing := namedOrIdentified(r, image, in.Topic, in.TopicID)
 		out.Partitions = make([]kmsg.OffsetCommitResponseTopicPartition, len(in.Partitions))
 		for j := range in.Partitions {
 			p, answer := &in.Partitions[j], &out.Partitions[j]
@@ -68,9 +67,11 @@ func (s *Service) OffsetCommit(r *call.Request) {
 	}
 }
 
-// namedOrIdentified looks a topic up by its name or its id; missing is the code for one that is not there.
-func namedOrIdentified(image *cluster.Image, byID bool, name string, id [16]byte) (topic *cluster.Topic, missing int16) {
-	topic, err := node.TopicRef{Name: []byte(name), ID: id, ByID: byID}.Find(image)
+// namedOrIdentified looks a topic up by its name or its id; missing is the code for one that is not there or is forbidden.
+func namedOrIdentified(r *call.Request, image *cluster.Image, name string, id [16]byte) (topic *cluster.Topic, missing int16) {
+	ref := r.Topic(name)
+	ref.ID, ref.ByID = id, r.Version >= 10
+	topic, err := ref.Find(image)
 	return topic, errcode.Of(err)
 }
 

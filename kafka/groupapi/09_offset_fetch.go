@@ -1,8 +1,11 @@
 package groupapi
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/access/acl"
 	"millrace/engine/model"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
@@ -32,7 +35,9 @@ func (s *Service) OffsetFetch(r *call.Request) kmsg.Response {
 			in := &req.Groups[i]
 			out := kmsg.NewOffsetFetchResponseGroup()
 			out.Group, out.ErrorCode = in.Group, code
-			if code == errcode.None {
+			if !r.May(acl.Group, in.Group) {
+				out.ErrorCode = errcode.GroupAuthorizationFailed
+			} else if code == errcode.None {
 				var memberID *string
 				if r.Version >= 9 {
 					memberID = in.MemberID
@@ -46,7 +51,10 @@ func (s *Service) OffsetFetch(r *call.Request) kmsg.Response {
 		}
 		return resp
 	}
-	if resp.ErrorCode = code; code != errcode.None && r.Version >= 2 {
+	if !r.May(acl.Group, req.Group) {
+		code = errcode.GroupAuthorizationFailed
+	}
+	if resp.ErrorCode = code; code != errcode.None && (r.Version >= 2 || req.Topics == nil) {
 		return resp
 	}
 	asked := kmsg.NewOffsetFetchRequestGroup()
@@ -64,7 +72,7 @@ func (s *Service) OffsetFetch(r *call.Request) kmsg.Response {
 			answer := kmsg.NewOffsetFetchResponseTopicPartition()
 			answer.Partition, answer.Offset, answer.LeaderEpoch, answer.Metadata, answer.ErrorCode = p.Partition, p.Offset, p.LeaderEpoch, p.Metadata, p.ErrorCode
 			if code != errcode.None {
-				answer.ErrorCode, answer.Offset = code, -1
+				answer.ErrorCode, answer.Offset, answer.Metadata = code, -1, new("")
 			}
 			out.Partitions = append(out.Partitions, answer)
 		}
@@ -77,7 +85,9 @@ func (s *Service) OffsetFetch(r *call.Request) kmsg.Response {
 func (s *Service) offsetsOf(r *call.Request, asked *kmsg.OffsetFetchRequestGroup) []kmsg.OffsetFetchResponseGroupTopic {
 	image := s.node.Image()
 	if asked.Topics == nil {
-		list := s.allOffsetsOf(image, asked.Group)
+		list := slices.DeleteFunc(s.allOffsetsOf(image, asked.Group), func(t kmsg.OffsetFetchResponseGroupTopic) bool {
+			return !r.Session.Rights().Allows(acl.Describe, acl.Topic, t.Topic)
+		})
 		for i := range list {
 			for _, p := range list[i].Partitions {
 				r.ReplyBytes += offsetOnWire + len(*p.Metadata)
@@ -91,14 +101,14 @@ func (s *Service) offsetsOf(r *call.Request, asked *kmsg.OffsetFetchRequestGroup
 		out := kmsg.NewOffsetFetchResponseGroupTopic()
 		out.Topic, out.TopicID = in.Topic, in.TopicID
 		out.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition, len(in.Partitions))
-		topic, missing := namedOrIdentified(image, r.Version >= 10, in.Topic, in.TopicID)
+		topic, missing := namedOrIdentified(r, image, in.Topic, in.TopicID)
 		for j, p := range in.Partitions {
 			o, found := group.Offset{}, false
 			if topic != nil {
 				o, found = s.o.Groups.Offset(asked.Group, topic.ID, p)
 			}
 			out.Partitions[j] = fetchedOffset(p, o, found)
-			if topic == nil && r.Version >= 10 {
+			if r.Version >= 10 || missing == errcode.TopicAuthorizationFailed {
 				out.Partitions[j].ErrorCode = missing
 			}
 		}

@@ -3,6 +3,7 @@ package groupapi
 import (
 	"fmt"
 
+	"millrace/access/acl"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 
@@ -45,14 +46,21 @@ func (s *Service) FindCoordinator(r *call.Request) kmsg.Response {
 		answer.ErrorCode = errcode.InvalidRequest
 		answer.ErrorMessage = call.TextOrNull(fmt.Sprintf("coordinator type %d is not known", kind))
 	}
+	answerFor := func(key string) kmsg.FindCoordinatorResponseCoordinator {
+		if kind == coordinatorOfGroup && !r.May(acl.Group, key) {
+			return kmsg.FindCoordinatorResponseCoordinator{ErrorCode: errcode.GroupAuthorizationFailed, NodeID: -1, Port: -1}
+		}
+		return answer
+	}
 	if r.Version < 4 {
+		answer = answerFor(req.CoordinatorKey)
 		resp.ErrorCode, resp.ErrorMessage = answer.ErrorCode, answer.ErrorMessage
 		resp.NodeID, resp.Host, resp.Port = answer.NodeID, answer.Host, answer.Port
 		return resp
 	}
 	resp.Coordinators = make([]kmsg.FindCoordinatorResponseCoordinator, len(req.CoordinatorKeys))
 	for i, key := range req.CoordinatorKeys {
-		resp.Coordinators[i] = answer
+		resp.Coordinators[i] = answerFor(key)
 		resp.Coordinators[i].Key = key
 	}
 	return resp

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/access/acl"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 	"millrace/kafka/group"
@@ -12,9 +13,6 @@ import (
 
 // DescribeGroups (15), versions 0 to 6: v3 authorized operations (KIP-430), v4 instance ids (KIP-345), v6
 // GROUP_ID_NOT_FOUND where older ones show a dead group (KIP-1043).
-
-// operationsOfGroup are what may be done with a group without an authorizer, as bits by operation.
-const operationsOfGroup = 1<<3 | 1<<6 | 1<<8 | 1<<10 | 1<<11
 
 // DescribeGroups shows groups with their members.
 func (s *Service) DescribeGroups(r *call.Request) {
@@ -24,11 +22,13 @@ func (s *Service) DescribeGroups(r *call.Request) {
 	s.each(req.Groups, func(c *group.Coordinator, id string) {
 		out := kmsg.NewDescribeGroupsResponseGroup()
 		out.Group, out.ErrorCode = id, errcode.NotCoordinator
-		if c != nil {
+		if !r.May(acl.Group, id) {
+			out.ErrorCode = errcode.GroupAuthorizationFailed
+		} else if c != nil {
 			out = c.Describe(id, r.Version)
 		}
 		if req.IncludeAuthorizedOperations && out.ErrorCode == errcode.None {
-			out.AuthorizedOperations = operationsOfGroup
+			out.AuthorizedOperations = call.Operations(r.Session.Rights(), acl.Group, id)
 		}
 		resp.Groups = append(resp.Groups, out)
 	}, func() { r.Reply(resp) })

@@ -1,8 +1,11 @@
 package groupapi
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/access/acl"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 	"millrace/kafka/group"
@@ -16,6 +19,9 @@ func (s *Service) ListGroups(r *call.Request) {
 	resp := req.ResponseKind().(*kmsg.ListGroupsResponse)
 	list := func(c *group.Coordinator, _ group.Now) {
 		resp.Groups = c.List(req.StatesFilter, req.TypesFilter)
+		if rights := r.Session.Rights(); !rights.Allows(r.Operation, acl.Cluster, acl.ClusterName) {
+			resp.Groups = slices.DeleteFunc(resp.Groups, func(g kmsg.ListGroupsResponseGroup) bool { return !rights.Allows(r.Operation, acl.Group, g.Group) })
+		}
 		r.Reply(resp)
 	}
 	if s.run(list) {

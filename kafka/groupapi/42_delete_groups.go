@@ -3,6 +3,7 @@ package groupapi
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/access/acl"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 	"millrace/kafka/group"
@@ -16,21 +17,27 @@ func (s *Service) DeleteGroups(r *call.Request) {
 	req := r.Body.(*kmsg.DeleteGroupsRequest)
 	resp := req.ResponseKind().(*kmsg.DeleteGroupsResponse)
 	var seen call.Seen[string]
+	var allowed []int
 	for _, id := range req.Groups {
 		if seen.Again(id) {
 			continue
 		}
 		out := kmsg.NewDeleteGroupsResponseGroup()
 		out.Group, out.ErrorCode = id, errcode.NotCoordinator
+		if r.May(acl.Group, id) {
+			allowed = append(allowed, len(resp.Groups))
+		} else {
+			out.ErrorCode = errcode.GroupAuthorizationFailed
+		}
 		resp.Groups = append(resp.Groups, out)
 	}
-	if len(resp.Groups) == 0 {
+	if len(allowed) == 0 {
 		r.Reply(resp)
 		return
 	}
-	left := len(resp.Groups)
+	left := len(allowed)
 	remove := func(c *group.Coordinator, now group.Now) {
-		for i := range resp.Groups {
+		for _, i := range allowed {
 			out := &resp.Groups[i]
 			c.DeleteGroup(now, out.Group, func(err error) {
 				out.ErrorCode, out.ErrorMessage = codeOfGroup(err)

@@ -1,11 +1,15 @@
 package groupapi
 
 import (
+	"cmp"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/access/acl"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 	"millrace/kafka/group"
+	"millrace/node"
 )
 
 // OffsetDelete (47), version 0 (KIP-496).
@@ -22,12 +26,12 @@ func (s *Service) OffsetDelete(r *call.Request) {
 		in, out := &req.Topics[i], &resp.Topics[i]
 		out.Topic = in.Topic
 		out.Partitions = make([]kmsg.OffsetDeleteResponseTopicPartition, len(in.Partitions))
-		topic := image.TopicByName([]byte(in.Topic))
+		topic, err := node.TopicRef{Name: []byte(in.Topic), Session: r.Session, Operation: acl.Read}.Find(image)
 		for j := range in.Partitions {
 			answer := &out.Partitions[j]
 			answer.Partition = in.Partitions[j].Partition
 			if topic == nil || topic.Partition(answer.Partition) == nil {
-				answer.ErrorCode = errcode.UnknownTopicOrPartition
+				answer.ErrorCode = errcode.Of(cmp.Or(err, node.ErrUnknownPartition))
 				continue
 			}
 			places = append(places, group.Place{Topic: topic.ID, Name: topic.Name, Partition: answer.Partition})

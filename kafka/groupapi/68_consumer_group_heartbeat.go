@@ -1,8 +1,11 @@
 package groupapi
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/access/acl"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 	"millrace/kafka/group"
@@ -13,10 +16,21 @@ import (
 // ConsumerGroupHeartbeat answers when what the member is told is kept.
 func (s *Service) ConsumerGroupHeartbeat(r *call.Request) {
 	req := r.Body.(*kmsg.ConsumerGroupHeartbeatRequest)
-	client := clientOf(r)
-	if !s.run(func(c *group.Coordinator, now group.Now) { c.ConsumerHeartbeat(now, req, client, r.Reply) }) {
+	refuse := func(code int16) {
 		resp := req.ResponseKind().(*kmsg.ConsumerGroupHeartbeatResponse)
-		resp.ErrorCode = errcode.NotCoordinator
+		resp.ErrorCode = code
 		r.Reply(resp)
+	}
+	client := clientOf(r)
+	if session := r.Session; session.Restricted() {
+		if slices.ContainsFunc(req.SubscribedTopicNames, func(topic string) bool { return !session.Authorize(acl.Describe, acl.Topic, topic) }) {
+			refuse(errcode.TopicAuthorizationFailed)
+			return
+		}
+		rights := session.Rights()
+		client.Sees = func(topic string) bool { return rights.Allows(acl.Describe, acl.Topic, topic) }
+	}
+	if !s.run(func(c *group.Coordinator, now group.Now) { c.ConsumerHeartbeat(now, req, client, r.Reply) }) {
+		refuse(errcode.NotCoordinator)
 	}
 }

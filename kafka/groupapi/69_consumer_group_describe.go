@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/access/acl"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 	"millrace/kafka/group"
@@ -21,12 +22,34 @@ func (s *Service) ConsumerGroupDescribe(r *call.Request) {
 	s.each(req.Groups, func(c *group.Coordinator, id string) {
 		out := kmsg.NewConsumerGroupDescribeResponseGroup()
 		out.Group, out.ErrorCode = id, errcode.NotCoordinator
-		if c != nil {
+		if !r.May(acl.Group, id) {
+			out.ErrorCode = errcode.GroupAuthorizationFailed
+		} else if c != nil {
 			out = c.ConsumerDescribe(id)
 		}
+		if r.Session.Restricted() && namesHiddenTopic(r, out.Members) {
+			out = kmsg.NewConsumerGroupDescribeResponseGroup()
+			out.Group, out.ErrorCode = id, errcode.TopicAuthorizationFailed
+			out.ErrorMessage = call.TextOrNull("describing a group needs DESCRIBE on all of its topics")
+		}
 		if req.IncludeAuthorizedOperations && out.ErrorCode == errcode.None {
-			out.AuthorizedOperations = operationsOfGroup
+			out.AuthorizedOperations = call.Operations(r.Session.Rights(), acl.Group, id)
 		}
 		resp.Groups = append(resp.Groups, out)
 	}, func() { r.Reply(resp) })
+}
+
+func namesHiddenTopic(r *call.Request, members []kmsg.ConsumerGroupDescribeResponseGroupMember) bool {
+	hidden := func(topic string) bool { return !r.May(acl.Topic, topic) }
+	for _, m := range members {
+		if slices.ContainsFunc(m.SubscribedTopics, hidden) {
+			return true
+		}
+		for _, t := range slices.Concat(m.Assignment.TopicPartitions, m.TargetAssignment.TopicPartitions) {
+			if hidden(t.Topic) {
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -476,7 +476,7 @@ var layouts = [...]func() *Layout{
 				text(),           // Host
 				fixed(1),         // Operation
 				fixed(1),         // PermissionType
-			)), // Creations
+			)).answers(1, kmsg.CreateACLsResponseResult{}), // Creations
 		).answers(1, kmsg.CreateACLsResponse{}))
 	},
 	31: func() *Layout {
@@ -489,7 +489,7 @@ var layouts = [...]func() *Layout{
 				text().nullable(0), // Host
 				fixed(1),           // Operation
 				fixed(1),           // PermissionType
-			)), // Filters
+			)).answers(1, kmsg.DeleteACLsResponseResult{}), // Filters
 		).answers(1, kmsg.DeleteACLsResponse{}))
 	},
 	32: func() *Layout {
@@ -676,7 +676,7 @@ var layouts = [...]func() *Layout{
 		return request(0, object(kmsg.DescribeUserSCRAMCredentialsRequest{},
 			array(object(kmsg.DescribeUserSCRAMCredentialsRequestUser{},
 				text(), // Name
-			)).nullable(0), // Users
+			)).nullable(0).answers(1, kmsg.DescribeUserSCRAMCredentialsResponseResult{}), // Users
 		).answers(1, kmsg.DescribeUserSCRAMCredentialsResponse{}))
 	},
 	51: func() *Layout {
@@ -684,14 +684,14 @@ var layouts = [...]func() *Layout{
 			array(object(kmsg.AlterUserSCRAMCredentialsRequestDeletion{},
 				text(),   // Name
 				fixed(1), // Mechanism
-			)), // Deletions
+			)).answers(1, kmsg.AlterUserSCRAMCredentialsResponseResult{}), // Deletions
 			array(object(kmsg.AlterUserSCRAMCredentialsRequestUpsertion{},
 				text(),   // Name
 				fixed(1), // Mechanism
 				fixed(4), // Iterations
 				blob(),   // Salt
 				blob(),   // SaltedPassword
-			)), // Upsertions
+			)).answers(1, kmsg.AlterUserSCRAMCredentialsResponseResult{}), // Upsertions
 		).answers(1, kmsg.AlterUserSCRAMCredentialsResponse{}))
 	},
 	52: func() *Layout {

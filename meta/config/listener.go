@@ -143,12 +143,8 @@ func (p *brokerParser) listeners() (listeners []Listener, peer *Listener) {
 			}
 		}
 		l := Listener{Name: e.name, Protocol: protocols[e.name], Host: e.host, Port: e.port}
-		switch l.Protocol {
-		case plaintext, "SSL":
-		case "":
+		if l.Protocol == "" {
 			p.fault("listeners", fmt.Sprintf("listener %s has no protocol: add %s:PLAINTEXT to listener.security.protocol.map", e.name, e.name))
-		default:
-			p.fault("listeners", fmt.Sprintf("listener %s speaks %s, which does not exist here yet: use PLAINTEXT or SSL", e.name, l.Protocol))
 		}
 		a, ok := advertised[e.name]
 		delete(advertised, e.name)

@@ -151,6 +151,7 @@ func (p *brokerParser) broker() *Broker {
 		LogLevels:              logLevels(p.value("millrace.log.level").Text),
 		LogFormat:              p.value("millrace.log.format").Text,
 	}
+	b.Access = p.access(b.Listeners)
 	p.compare(b)
 	return b
 }

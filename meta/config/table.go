@@ -138,7 +138,7 @@ func BrokerDefinition(name string) *Definition {
 		return d
 	}
 	listener, base := ofListener(name)
-	d := theTable().brokerByName[base]
+	d := theTable().brokerByName[withoutMechanism(base)]
 	if listener == "" || d == nil || !d.PerListener {
 		return nil
 	}

@@ -14,6 +14,7 @@ func brokerTable() []*Definition {
 	list = append(list, brokerTopics()...)
 	list = append(list, brokerNetwork()...)
 	list = append(list, brokerTLS()...)
+	list = append(list, brokerAccess()...)
 	list = append(list, brokerQuotas()...)
 	list = append(list, brokerGroups()...)
 	list = append(list, brokerConsumerGroups()...)

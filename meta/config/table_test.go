@@ -76,7 +76,12 @@ func TestBrokerSettingsAreThoseOfKafka(t *testing.T) {
 		"leader.replication.throttled.rate":              `not listed`,
 		"follower.replication.throttled.rate":            `not listed`,
 		"replica.alter.log.dirs.io.max.bytes.per.second": `not listed`,
+		// Kafka's authorizer reads them, not its broker.
+		"super.users":                    `not listed`,
+		"allow.everyone.if.no.acl.found": `not listed`,
 		// Their values are fixed at the start here.
+		"sasl.enabled.mechanisms":             `at start, and SCRAM by default`,
+		"sasl.jaas.config":                    `at start`,
 		"listener.security.protocol.map":      `at start`,
 		"offsets.retention.check.interval.ms": `at start`,
 	}

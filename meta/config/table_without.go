@@ -16,11 +16,12 @@ func brokerWithoutEffect() []*Definition {
 	refuse := func(doc, reason, rows string) {
 		list = append(list, definitionsOf(Refused, doc+" Only the default is taken: "+reason+".", reason, rows)...)
 	}
-	refuse("Of SASL, which does not exist here yet.",
-		"authentication does not exist here yet: leave it out", rowsOfSASL)
-	refuse("Of who may do what, which is not told apart here yet.",
-		"users are not told apart here yet: leave it out", rowsOfUsers)
-	accept("Of authentication, which does not exist here yet.", rowsOfTokens)
+	refuse("For Kerberos, for the broker as a SASL client, or for Java's token handling.",
+		"Kerberos is not supported, brokers do not log in by SASL, and token validation is built in: leave it out", rowsOfSASL)
+	refuse("For a part of security that is built in or not supported.",
+		"there are no delegation tokens or security plugins, and nodes identify each other by the cluster secret: leave it out", rowsOfUsers)
+	accept("For logins between brokers. Nodes identify each other by the cluster secret.", rowsOfPeerLogins)
+	accept("For delegation tokens, which are not supported.", rowsOfTokens)
 	refuse("A class of Java to be loaded.",
 		"classes of Java cannot be loaded here: leave it out", rowsOfClasses)
 	refuse("The providers that resolve ${PROVIDER:PATH:KEY}. In the static settings, Kafka's file, directory and environment providers work.",
@@ -70,10 +71,7 @@ func definitionsOf(standing Standing, doc, reason, rows string) []*Definition {
 // The rows: name, type, default, and whether the setting may be altered at run time or hides its value.
 const (
 	rowsOfSASL = `
-connections.max.reauth.ms long "0"
 sasl.client.callback.handler.class class none
-sasl.enabled.mechanisms list "GSSAPI" dynamic
-sasl.jaas.config password none dynamic hidden
 sasl.kerberos.kinit.cmd string "/usr/bin/kinit" dynamic
 sasl.kerberos.min.time.before.relogin long "60000" dynamic
 sasl.kerberos.principal.to.local.rules list "DEFAULT" dynamic
@@ -90,10 +88,6 @@ sasl.login.refresh.window.factor double "0.8" dynamic
 sasl.login.refresh.window.jitter double "0.05" dynamic
 sasl.login.retry.backoff.max.ms long "10000"
 sasl.login.retry.backoff.ms long "100"
-sasl.mechanism.controller.protocol string "GSSAPI"
-sasl.mechanism.inter.broker.protocol string "GSSAPI" dynamic
-sasl.oauthbearer.allow.unverified.audience boolean "false"
-sasl.oauthbearer.allow.unverified.issuer boolean "false"
 sasl.oauthbearer.assertion.algorithm string "RS256"
 sasl.oauthbearer.assertion.claim.aud string none
 sasl.oauthbearer.assertion.claim.exp.seconds int "300"
@@ -107,31 +101,25 @@ sasl.oauthbearer.assertion.private.key.passphrase password none hidden
 sasl.oauthbearer.assertion.template.file string none
 sasl.oauthbearer.client.credentials.client.id string none
 sasl.oauthbearer.client.credentials.client.secret password none hidden
-sasl.oauthbearer.clock.skew.seconds int "30"
-sasl.oauthbearer.expected.audience list ""
-sasl.oauthbearer.expected.issuer string none
-sasl.oauthbearer.jwks.endpoint.refresh.ms long "3600000"
 sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms long "10000"
 sasl.oauthbearer.jwks.endpoint.retry.backoff.ms long "100"
-sasl.oauthbearer.jwks.endpoint.url string none
 sasl.oauthbearer.jwt.retriever.class class "org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever"
 sasl.oauthbearer.jwt.validator.class class "org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator"
 sasl.oauthbearer.scope string none
 sasl.oauthbearer.scope.claim.name string "scope"
-sasl.oauthbearer.sub.claim.name string "sub"
 sasl.oauthbearer.token.endpoint.url string none
-sasl.server.callback.handler.class class none
-sasl.server.max.receive.size int "524288"
 `
 	rowsOfUsers = `
-authorizer.class.name string ""
 delegation.token.secret.key password none hidden
 principal.builder.class class "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder" dynamic
 security.inter.broker.protocol string "PLAINTEXT"
 security.providers string none
 `
+	rowsOfPeerLogins = `
+sasl.mechanism.controller.protocol string "GSSAPI"
+sasl.mechanism.inter.broker.protocol string "GSSAPI" dynamic
+`
 	rowsOfTokens = `
-connection.failed.authentication.delay.ms int "100"
 delegation.token.expiry.check.interval.ms long "3600000"
 delegation.token.expiry.time.ms long "86400000"
 delegation.token.max.lifetime.ms long "604800000"
@@ -141,7 +129,6 @@ alter.config.policy.class.name class none
 client.quota.callback.class class none
 create.topic.policy.class.name class none
 ssl.engine.factory.class class none dynamic
-ssl.principal.mapping.rules string "DEFAULT"
 ssl.provider string none dynamic
 `
 	rowsOfProviders = `

@@ -31,7 +31,6 @@ type Windows struct {
 
 // Options configure a Limiter.
 type Options struct {
-	User      string // that all clients are
 	Rates     Windows
 	Mutations Windows
 	Now       func() time.Time
@@ -57,6 +56,7 @@ type rules struct {
 type meterKey struct {
 	quota  cluster.QuotaKey
 	rule   cluster.QuotaEntity
+	user   string // empty where a quota is shared by all users
 	client string
 }
 
@@ -85,37 +85,37 @@ func (k *Limiter) Set(image *cluster.Image) {
 	k.rules.Store(&rules{of})
 }
 
-// Client is a client id with what is measured of it. It is safe for concurrent use; nil is a client without quotas.
+// Client is a user's client id with what is measured of it. It is safe for concurrent use; nil is a client without quotas.
 type Client struct {
-	id     string
-	rules  *rules
-	meters [cluster.ConnectionCreationRate]*meter // by quota; nil: there is none
+	user, id string
+	rules    *rules
+	meters   [cluster.ConnectionCreationRate]*meter // by quota; nil: there is none
 }
 
-// Client returns the client of an id. was is what it returned before, perhaps for another id: as long as nothing changed it
+// Client returns the client of a user and an id. was is what it returned before, perhaps for another id: as long as nothing changed it
 // is returned again, at the cost of an atomic load. It returns nil while there are no quotas at all.
-func (k *Limiter) Client(was *Client, id []byte) *Client {
+func (k *Limiter) Client(was *Client, user string, id []byte) *Client {
 	r := k.rules.Load()
 	if r == nil {
 		return nil
 	}
 	id = id[:min(len(id), cluster.QuotaNameBytesMax)]
-	if was != nil && was.rules == r && was.id == string(id) {
+	if was != nil && was.rules == r && was.user == user && was.id == string(id) {
 		return was
 	}
-	return k.client(string(id))
+	return k.client(user, string(id))
 }
 
-func (k *Limiter) client(id string) *Client {
+func (k *Limiter) client(user, id string) *Client {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.sweep()
-	c := &Client{id: id, rules: k.rules.Load()}
+	c := &Client{user: user, id: id, rules: k.rules.Load()}
 	if c.rules == nil {
 		return nil
 	}
 	for key := range c.meters {
-		c.meters[key] = k.meter(c.rules, cluster.QuotaKey(key), id)
+		c.meters[key] = k.meter(c.rules, cluster.QuotaKey(key), user, id)
 	}
 	return c
 }
@@ -141,17 +141,20 @@ func (k *Limiter) sweep() {
 	}
 }
 
-func (k *Limiter) meter(r *rules, quota cluster.QuotaKey, id string) *meter {
-	rule, limit := r.find(quota, k.o.User, id)
+func (k *Limiter) meter(r *rules, quota cluster.QuotaKey, user, id string) *meter {
+	rule, limit := r.find(quota, user, id)
 	if limit == 0 {
 		return nil
 	}
 	key := meterKey{quota: quota, rule: rule}
+	if rule[cluster.QuotaUser].Match != cluster.QuotaAny {
+		key.user = user
+	}
 	if rule[cluster.QuotaClientID].Match != cluster.QuotaAny {
 		key.client = id
 	}
 	if k.meters[key] == nil && len(k.meters) >= metersMax {
-		key.client = ""
+		key.user, key.client = "", ""
 	}
 	m := k.meters[key]
 	if m == nil {

@@ -33,7 +33,7 @@ func (q *quotaTest) Propose(_ context.Context, _ uint8, command []byte) ([]byte,
 
 func newQuotaTest(t *testing.T) *quotaTest {
 	q := &quotaTest{T: t, machine: cluster.NewMachine(), clock: time.Unix(1_000_000, 0)}
-	q.Limiter = New(Options{User: "me", Rates: Windows{11, time.Second}, Mutations: Windows{11, time.Second}, Now: func() time.Time { return q.clock }})
+	q.Limiter = New(Options{Rates: Windows{11, time.Second}, Mutations: Windows{11, time.Second}, Now: func() time.Time { return q.clock }})
 	return q
 }
 
@@ -58,7 +58,7 @@ func (q *quotaTest) limit(user, client string, key cluster.QuotaKey, value float
 	q.Set(q.machine.Image())
 }
 
-func (q *quotaTest) of(id string) *Client { return q.Client(nil, []byte(id)) }
+func (q *quotaTest) of(id string) *Client { return q.Client(nil, "me", []byte(id)) }
 
 func (q *quotaTest) equal(what string, got, want any) {
 	q.Helper()
@@ -182,18 +182,18 @@ func TestClientsAreKept(t *testing.T) {
 	q.limit("other", "", produced, 1)
 	c := q.of("a")
 	q.equal("a client without a quota", c.Record(produced, 1e9), time.Duration(0))
-	q.equal("is kept", q.Client(c, []byte("a")) == c, true)
-	q.equal("costs nothing to ask for", testing.AllocsPerRun(100, func() { c = q.Client(c, []byte("a")) }), 0.0)
-	q.equal("is another for another id", q.Client(c, []byte("b")) == c, false)
+	q.equal("is kept", q.Client(c, "me", []byte("a")) == c, true)
+	q.equal("costs nothing to ask for", testing.AllocsPerRun(100, func() { c = q.Client(c, "me", []byte("a")) }), 0.0)
+	q.equal("is another for another id", q.Client(c, "me", []byte("b")) == c, false)
 	q.limit("", "*", produced, 100)
-	again := q.Client(c, []byte("a"))
+	again := q.Client(c, "me", []byte("a"))
 	q.equal("is another after a change", again == c, false)
 	again.Record(produced, 2000)
 	q.limit("", "*", produced, 1000)
 	q.equal("what was used counts after a change", q.of("a").Record(produced, 10_000), 2*time.Second)
 	long := strings.Repeat("x", 300)
 	c = q.of(long)
-	q.equal("a long id is cut", q.Client(c, []byte(long)) == c && len(c.id) == 256, true)
+	q.equal("a long id is cut", q.Client(c, "me", []byte(long)) == c && len(c.id) == 256, true)
 }
 
 func TestClientsAreBounded(t *testing.T) {
@@ -222,7 +222,7 @@ func TestClientsAreBounded(t *testing.T) {
 	x := q.of("x")
 	n, _ = q.Measured()
 	q.equal("measured after an hour", n, 2)
-	q.equal("whoever was forgotten is looked up again", q.Client(y, []byte("y")) == y, false)
+	q.equal("whoever was forgotten is looked up again", q.Client(y, "me", []byte("y")) == y, false)
 	x.Record(produced, 100)
 	q.equal("what was one is apart", q.of("y").Record(produced, 0), time.Duration(0))
 	q.limit("", "*", produced, 0)

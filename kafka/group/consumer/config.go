@@ -107,6 +107,7 @@ type Options struct {
 
 // Client says who sent a request.
 type Client struct {
-	ID   string // client id
-	Host string // address, as DescribeGroups shows it
+	ID   string                  // client id
+	Host string                  // address, as DescribeGroups shows it
+	Sees func(topic string) bool // limits what its regular expression matches; nil: every topic
 }

@@ -15,6 +15,7 @@ type Group struct {
 	opts   Options
 	state  *State
 	timers map[string]*timers // by member
+	views  map[string]view    // by member; only of those with a regular expression and limited rights
 	next   time.Time          // no timer ends before it; zero: no timer runs
 
 	refreshAt   time.Time // when the topics of the subscriptions are looked at again; zero: at the next heartbeat

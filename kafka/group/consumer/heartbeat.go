@@ -90,6 +90,10 @@ func (g *Group) Heartbeat(now time.Time, client Client, req *kmsg.ConsumerGroupH
 	}
 	before := g.admit(m, replaced)
 	changed := g.subscribe(now, m.MemberID, updated(m, client, req))
+	if g.updateView(m.MemberID, g.state.members[m.MemberID].Regex, client.Sees) && !changed {
+		changed = true
+		g.refreshEpoch(true, now)
+	}
 	g.updateTarget(now)
 	g.reconcile(g.state.members[m.MemberID], req.MemberEpoch, owned, changed, now)
 	m = g.state.members[m.MemberID]

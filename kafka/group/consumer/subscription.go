@@ -36,16 +36,16 @@ func keep(old, now string) string {
 // topicsOf are the existing topics that a member is subscribed to.
 func (g *Group) topicsOf(m *Member) map[model.TopicID]struct{} {
 	ids := make(map[model.TopicID]struct{}, len(m.Topics))
-	add := func(names []string) {
+	add := func(names []string, named bool) {
 		for _, name := range names {
-			if t, ok := g.opts.Topics.Topic(name); ok {
+			if t, ok := g.opts.Topics.Topic(name); ok && (named || g.sees(m, name)) {
 				ids[t.ID] = struct{}{}
 			}
 		}
 	}
-	add(m.Topics)
+	add(m.Topics, true)
 	if m.Regex != "" {
-		add(g.state.regexes[m.Regex])
+		add(g.state.regexes[m.Regex], false)
 	}
 	return ids
 }

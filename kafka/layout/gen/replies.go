@@ -9,12 +9,17 @@ import (
 // An element of a request's array is normally answered by an element of the response's array of the same name.
 // otherReplies lists the exceptions, by struct and field; nil means that nothing answers an element.
 var otherReplies = map[string]any{
-	"FindCoordinatorRequest.CoordinatorKeys":   kmsg.FindCoordinatorResponseCoordinator{},
-	"CreateTopicsRequestTopic.Configs":         nil, // see configReplies
-	"DeleteTopicsRequest.TopicNames":           kmsg.DeleteTopicsResponseTopic{},
-	"AlterReplicaLogDirsRequestDir.Topics":     kmsg.AlterReplicaLogDirsResponseTopic{},
-	"DescribeLogDirsRequest.Topics":            kmsg.DescribeLogDirsResponseDirTopic{},
-	"ListPartitionReassignmentsRequest.Topics": nil, // only reassignments in progress are listed
+	"FindCoordinatorRequest.CoordinatorKeys":      kmsg.FindCoordinatorResponseCoordinator{},
+	"CreateTopicsRequestTopic.Configs":            nil, // see configReplies
+	"CreateACLsRequest.Creations":                 kmsg.CreateACLsResponseResult{},
+	"DeleteACLsRequest.Filters":                   kmsg.DeleteACLsResponseResult{},
+	"DescribeUserSCRAMCredentialsRequest.Users":   kmsg.DescribeUserSCRAMCredentialsResponseResult{},
+	"AlterUserSCRAMCredentialsRequest.Deletions":  kmsg.AlterUserSCRAMCredentialsResponseResult{},
+	"AlterUserSCRAMCredentialsRequest.Upsertions": kmsg.AlterUserSCRAMCredentialsResponseResult{},
+	"DeleteTopicsRequest.TopicNames":              kmsg.DeleteTopicsResponseTopic{},
+	"AlterReplicaLogDirsRequestDir.Topics":        kmsg.AlterReplicaLogDirsResponseTopic{},
+	"DescribeLogDirsRequest.Topics":               kmsg.DescribeLogDirsResponseDirTopic{},
+	"ListPartitionReassignmentsRequest.Topics":    nil, // only reassignments in progress are listed
 }
 
 // configReplies lists the arrays whose elements are also answered with all their configs, about configsShown each.

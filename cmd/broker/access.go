@@ -1,0 +1,134 @@
+package broker
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"millrace/access/acl"
+	"millrace/access/sasl"
+	"millrace/cmd/logs"
+	"millrace/kafka"
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+	"millrace/netio"
+)
+
+const bootstrapTimeout = 10 * time.Second
+
+// accessParts are what logins and ACLs need beside the node.
+type accessParts struct {
+	audit       *slog.Logger
+	auditFile   *os.File
+	auditOutput *logs.Output
+
+	bootstrap     sync.WaitGroup
+	stopBootstrap context.CancelFunc
+}
+
+func (b *Broker) openAudit() error {
+	a := &b.access
+	if a.audit = logs.For(b.log, "audit"); b.config.Access.AuditFile == "" {
+		return nil
+	}
+	var err error
+	if a.auditFile, err = os.OpenFile(b.config.Access.AuditFile, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600); err != nil {
+		return fmt.Errorf("millrace.audit.log: %w; name a file in a directory that the broker can write", err)
+	}
+	a.auditOutput = logs.NewOutput(a.auditFile, false)
+	a.audit = logs.New(a.auditOutput, config.LogLevels{}, "audit") // with levels of its own, which no client can change
+	return nil
+}
+
+func (a *accessParts) auditDropped() int64 { return logs.Dropped(a.audit) }
+
+func (a *accessParts) close() error {
+	if a.stopBootstrap != nil {
+		a.stopBootstrap()
+	}
+	a.bootstrap.Wait()
+	output := a.auditOutput
+	if a.auditOutput = nil; output == nil {
+		return nil
+	}
+	output.Flush()
+	return a.auditFile.Close()
+}
+
+// localListener returns the admin socket of a secured broker.
+func (b *Broker) localListener() []netio.Listener {
+	if !b.config.Access.Enabled {
+		return nil
+	}
+	return []netio.Listener{{Name: kafka.LocalListener, Unix: true, Address: b.config.AdminSocket()}}
+}
+
+// prepareAccess runs before the listeners open.
+func (b *Broker) prepareAccess(ctx context.Context) error {
+	if err := b.node.Access.CheckKeys(ctx); err != nil {
+		return err
+	}
+	if err := b.createBootstrapUsers(ctx); err != nil {
+		b.log.Warn("millrace.bootstrap.users will be created as soon as possible", "err", err)
+		retries, stop := context.WithCancel(context.Background())
+		b.access.stopBootstrap = stop
+		b.access.bootstrap.Go(func() {
+			for b.createBootstrapUsers(retries) != nil {
+				select {
+				case <-retries.Done():
+					return
+				case <-time.After(shortRetry):
+				}
+			}
+		})
+	}
+	b.warnOfAccess()
+	return nil
+}
+
+func (b *Broker) createBootstrapUsers(ctx context.Context) error {
+	command := cluster.AlterUsers{Bootstrap: true}
+	for name, credential := range b.config.BootstrapUsers() {
+		change := cluster.UserChange{Name: name}
+		change.Set = append(change.Set, credential)
+		command.Changes = append(command.Changes, change)
+	}
+	if len(command.Changes) == 0 || len(b.node.Image().Users()) > 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, bootstrapTimeout)
+	defer cancel()
+	command.Secret = rand.Text()
+	outcomes, err := b.node.Controller.AlterUsers(ctx, command)
+	for i, outcome := range outcomes {
+		if err = errors.Join(err, outcome.Err()); err == nil {
+			b.node.Access.Internal().AuditChange("millrace.bootstrap.users", acl.User, command.Changes[i].Name, "")
+		}
+	}
+	return err
+}
+
+// warnOfAccess logs the settings that protect less than they seem to.
+func (b *Broker) warnOfAccess() {
+	access, image := b.config.Access, b.node.Image()
+	if !access.Authorizer && len(access.SuperUsers)+len(image.ACLs()) > 0 {
+		b.log.Warn("super.users and ACLs are not enforced, so every client may do everything: set authorizer.class.name=" + config.StandardAuthorizer)
+	}
+	for _, l := range b.config.Listeners {
+		mechanisms := access.Logins[l.Name].Mechanisms
+		if len(image.Users()) == 0 && slices.ContainsFunc(mechanisms, func(m string) bool { return m != sasl.OAuthBearer }) {
+			b.log.Warn("there is no user yet: run `millrace user create NAME --data-dir DIR` on this host", "listener", l.Name, "dir", b.config.DataDir)
+		}
+		readable := slices.ContainsFunc(mechanisms, func(m string) bool { return !strings.HasPrefix(m, "SCRAM") })
+		if readable && l.Protocol == "SASL_PLAINTEXT" && !config.IsLoopback(l.Host) {
+			b.log.Warn("PLAIN and OAUTHBEARER send passwords and tokens unencrypted: use SASL_SSL", "listener", l.Name)
+		}
+	}
+}

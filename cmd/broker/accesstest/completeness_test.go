@@ -1,0 +1,127 @@
+package accesstest
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/cmd/broker/brokertest"
+)
+
+// needed is what brokertest.Minimal needs of each API, written down independently of the broker's table.
+var needed = map[string][]int16{
+	"":                         {17, 18, 36, 60, 16, 66}, // the last two filter their lists
+	"read topic":               {1, 8, 47, 61},
+	"write topic":              {0},
+	"create topic":             {19},
+	"delete topic":             {20, 21},
+	"alter topic":              {37},
+	"describe topic":           {2, 3, 9, 23, 75},
+	"describe_configs topic":   {32},
+	"alter_configs topic":      {33, 44},
+	"read group":               {8, 11, 12, 13, 14, 68},
+	"describe group":           {9, 10, 15, 69},
+	"delete group":             {42, 47},
+	"idempotent_write cluster": {22},
+	"describe cluster":         {29, 35, 46, 50, 55},
+	"alter cluster":            {30, 31, 34, 43, 45, 51, 57, 64},
+	"describe_configs cluster": {48, 74},
+	"alter_configs cluster":    {49},
+}
+
+// refusedFor returns the resource type that a response says a right is missing on.
+func refusedFor(response kmsg.Response) string {
+	if dirs, ok := response.(*kmsg.DescribeLogDirsResponse); ok && dirs.Version < 3 && len(dirs.Dirs) == 0 {
+		return "cluster"
+	}
+	for _, code := range codesIn(reflect.ValueOf(response)) {
+		if code >= 29 && code <= 31 {
+			return []string{"topic", "group", "cluster"}[code-29]
+		}
+	}
+	return ""
+}
+
+// Every version of every advertised API is sent without rights, with exactly its rights, and with all rights but each of them.
+func TestS32S48S59EveryAPINeedsItsRight(t *testing.T) {
+	f := start(t, "group.initial.rebalance.delay.ms=0")
+	topic, alice := f.topic("t"), f.as("alice")
+	for key, span := range alice.Versions() {
+		var rights []string
+		for right, keys := range needed {
+			if slices.Contains(keys, key) {
+				rights = append(rights, right)
+			}
+		}
+		if len(rights) == 0 {
+			t.Fatalf("%s is advertised, and this test does not know its right", kmsg.NameForKey(key))
+		}
+		if key == 0 {
+			span[0] = 3
+		}
+		try := func(missing string, rules ...string) {
+			f.only(rules...)
+			_, want, _ := strings.Cut(missing, " ")
+			for version := span[0]; version <= span[1]; version++ {
+				req := brokertest.Minimal(key, version, topic)
+				if deletion, ok := req.(*kmsg.OffsetDeleteRequest); ok { // topics are answered only for a group that exists
+					minimal(f.root, 8, 8, topic)
+					deletion.Group = topic.Name
+					deletion.Topics = []kmsg.OffsetDeleteRequestTopic{{Topic: topic.Name, Partitions: make([]kmsg.OffsetDeleteRequestTopicPartition, 1)}}
+				}
+				if got := refusedFor(alice.Request(req, version)); got != want {
+					t.Errorf("%s v%d under %q: refused for %q, want %q", kmsg.NameForKey(key), version, rules, got, want)
+				}
+			}
+		}
+		slices.Sort(rights) // the group's comes first, and is checked first
+		if try(rights[0]); rights[0] == "" {
+			continue
+		}
+		try("", rights...)
+		for _, right := range rights {
+			others := []string{"all group", "all cluster", "all topic", "!" + right}
+			if key == 22 {
+				others = append(others, "!write topic")
+			}
+			try(right, others...)
+		}
+	}
+}
+
+// A client without rights must get the same bytes whether the topic and the group exist or not.
+func TestResponsesDoNotTellWhatExists(t *testing.T) {
+	f := start(t)
+	alice, named := f.as("alice"), brokertest.Topic{Name: "t", ID: [16]byte{1}}
+	ask := func() map[[2]int16]string {
+		responses := map[[2]int16]string{}
+		for key, span := range alice.Versions() {
+			for version := span[1]; version >= span[0] && (key != 0 || version >= 3); version-- {
+				req := brokertest.Minimal(key, version, named)
+				if key == 1 {
+					req = brokertest.FetchRequest(version, 0, named, brokertest.FetchFrom{}, brokertest.FetchFrom{}, brokertest.FetchFrom{Partition: 9})
+				}
+				responses[[2]int16{key, version}] = string(alice.Request(req, version).AppendTo(nil))
+			}
+		}
+		return responses
+	}
+	before := ask()
+	f.topic("t-new")
+	f.topic("t-missing")
+	commit := brokertest.Minimal(8, 8, f.topic("t")).(*kmsg.OffsetCommitRequest)
+	commit.Topics[0].Partitions[0].Metadata = new("private")
+	f.codes(f.root.Request(commit, 8), 0)
+	for api, after := range ask() {
+		if after != before[api] {
+			t.Errorf("%s v%d: %q became %q", kmsg.NameForKey(api[0]), api[1], before[api], after)
+		}
+	}
+	f.only("read topic")
+	for version := int16(1); version <= 9; version++ {
+		f.equal(strings.Contains(string(minimal(alice, 9, version, named).AppendTo(nil)), "private"), false)
+	}
+}

@@ -1,0 +1,118 @@
+package accesstest
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/access/scram"
+	"millrace/cmd/broker/brokertest"
+	"millrace/meta/config"
+)
+
+func TestAuditLogHasLoginsRefusalsAndChangesButNoSecret(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "audit")
+	f := start(t, "millrace.audit.log="+path, "millrace.log.level=debug")
+	topic, c := f.topic("t"), f.as("alice")
+	f.only("delete topic t")
+	logIn(f.dial(), "bob", password+"x")
+	logIn(f.dial(), password, "bob")
+	for range 3 {
+		c.Fetch(topic, 0, 0)
+	}
+	minimal(f.root, 37, 3, topic) // only validates
+	c.Request(brokertest.DeleteTopicsRequest("t"), 6)
+	f.broker.Stop(t)
+	text, _ := os.ReadFile(path)
+	for _, line := range []string{`"login".*User:alice.*127.0.0.1.*PLAIN`, `"login failed".*User:bob`, `"denied".*User:alice.*READ.*"t","repeats":2`,
+		`"changed".*Local:\d+.*CreateTopics.*"t"`, `allow User:alice from \* to DELETE literal topic t`, `"changed".*User:alice.*DeleteTopics.*"t"`} {
+		if !regexp.MustCompile(line).Match(text) {
+			t.Errorf("no line matches %s:\n%s", line, text)
+		}
+	}
+	for _, absent := range []string{password, bootstrap()[len(bootstrap())-30:], "CreatePartitions"} {
+		f.equal(strings.Contains(string(text)+f.broker.Log(), absent), false)
+	}
+}
+
+func TestBrokerWithoutSecurityIsUnchanged(t *testing.T) {
+	t.Parallel()
+	f := &fixture{T: t, broker: brokertest.Start(t, nil)}
+	f.root = f.dial()
+	topic := f.topic("t")
+	f.codes(minimal(f.root, 29, 3, topic), 0)
+	f.codes(minimal(f.root, 30, 3, topic), 54)
+	f.codes(f.root.Request(brokertest.SetPasswordRequest("ahead", "p", scram.SHA256), 0), 0)
+	_, err := os.Stat(filepath.Join(f.broker.DataDir, config.AdminSocketName))
+	f.equal(os.IsNotExist(err), true)
+	f.equal(regexp.MustCompile(`component\W+audit`).MatchString(f.broker.Log()), false)
+}
+
+func TestUnsafeSettingsRefuseTheStart(t *testing.T) {
+	f := func(want string, list ...string) {
+		t.Helper()
+		settings := config.Settings{}
+		for key, value := range settingsOf(append(list, useSASL)...) {
+			settings[key] = config.Setting{Value: value}
+		}
+		if _, err := config.ParseBroker(settings); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), password) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+	for _, missing := range []string{"jwks.endpoint.url", "expected.issuer", "expected.audience"} {
+		f(missing, "sasl.enabled.mechanisms=OAUTHBEARER")
+	}
+	f("loopback", "sasl.oauthbearer.jwks.endpoint.url=http://example.invalid/keys")
+	f("GSSAPI", "sasl.enabled.mechanisms=GSSAPI")
+	f("no mechanism", "sasl.enabled.mechanisms=")
+	f("semicolons", "super.users=User:a,User:b")
+	f("millrace secure", "millrace.bootstrap.users=admin:"+password)
+	f("millrace user create anna", `listener.name.plaintext.plain.sasl.jaas.config=M required user_anna="`+password+`";`)
+}
+
+// MILLRACE_TEST_STORM_SECONDS sets the duration.
+func TestStormOfWrongPasswordsIsBounded(t *testing.T) {
+	brokertest.Long(t)
+	f := start(t)
+	topic, began := f.topic("t"), time.Now()
+	f.as("admin")
+	usage := func() string {
+		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", f.broker.Pid))
+		fields := strings.Fields(string(stat))
+		return fmt.Sprintf("CPU %s+%s ticks, %s resident pages", fields[13], fields[14], fields[23])
+	}
+	before := usage()
+	var storm sync.WaitGroup
+	attempts := 1000 * brokertest.Number(t, "MILLRACE_TEST_STORM_SECONDS", 1)
+	var checked atomic.Int64
+	for i := range attempts {
+		c := f.dial()
+		handshake(c, "PLAIN")
+		c.Send(&kmsg.SASLAuthenticateRequest{SASLAuthBytes: fmt.Append(nil, "\x00bob\x00guess", i)}, 1)
+		storm.Go(func() {
+			if _, err := c.ReadFrame(brokertest.Patience); err == nil {
+				checked.Add(1)
+			}
+			c.NetConn.Close()
+		})
+		if i%100 == 99 { // a well-behaved client at the same address
+			f.codes(f.as("admin").Produce(topic, 0, batch(1)), 0)
+			time.Sleep(time.Until(began.Add(time.Duration(i) * time.Millisecond)))
+		}
+	}
+	after := usage()
+	f.broker.Stop(t)
+	storm.Wait()
+	t.Logf("%d of %d passwords checked in %v; before: %s; after: %s", checked.Load(), attempts, time.Since(began), before, after)
+	f.equal(float64(checked.Load()) <= 10*time.Since(began).Seconds()+12+float64(runtime.NumCPU()), true)
+	f.equal(strings.Count(f.broker.Log(), "login failed") < 20, true)
+}

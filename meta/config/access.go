@@ -1,0 +1,135 @@
+package config
+
+import (
+	"fmt"
+	"iter"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"millrace/access/principal"
+	"millrace/access/sasl"
+	"millrace/access/scram"
+)
+
+// AdminSocketName is the local admin socket in the first data directory.
+const AdminSocketName = "admin.sock"
+
+// AdminSocket returns the path of the local admin socket, which is open if Access.Enabled.
+func (b *Broker) AdminSocket() string { return filepath.Join(b.DataDir, AdminSocketName) }
+
+// Access holds the settings of logins and rights.
+type Access struct {
+	// Enabled says that connections have principals: there is an authorizer, a TLS or SASL listener, a bootstrap user or an audit file.
+	Enabled       bool
+	Authorizer    bool
+	OpenByDefault bool // allow.everyone.if.no.acl.found
+	SuperUsers    []string
+	FailureDelay  time.Duration
+	AuditFile     string
+	Logins        map[string]Login // by listener; "" has the mapping rules for other endpoints
+}
+
+// Login says how the clients of one listener are identified.
+type Login struct {
+	Open          bool                     // a client without credentials may do everything, or all that no ACL covers
+	Mechanisms    []string                 // empty: no SASL
+	Lifetimes     map[string]time.Duration // by mechanism; 0: unlimited
+	FrameBytesMax int                      // before the login
+	MappingRules  principal.Rules
+	OAuth         *OAuth // nil without OAUTHBEARER
+}
+
+// OAuth says which tokens are valid.
+type OAuth struct {
+	KeysURL      string
+	KeysRefresh  time.Duration
+	Issuer       string
+	Audiences    []string
+	SubjectClaim string
+	ClockSkew    time.Duration
+}
+
+// BootstrapUsers yields the names and credentials of millrace.bootstrap.users.
+func (b *Broker) BootstrapUsers() iter.Seq2[string, scram.Credential] {
+	return func(yield func(string, scram.Credential) bool) {
+		for element := range splitList(b.settings[bootstrapUsers].Value) {
+			if name, credential, err := scram.ParseUser(element); err == nil && !yield(name, credential) {
+				return
+			}
+		}
+	}
+}
+
+func (p *brokerParser) access(listeners []Listener) Access {
+	a := Access{
+		Authorizer:    p.value("authorizer.class.name").Text != "",
+		OpenByDefault: p.value("allow.everyone.if.no.acl.found").Bool,
+		SuperUsers:    splitSuperUsers(p.value("super.users").Text),
+		FailureDelay:  milliseconds(max(p.value("connection.failed.authentication.delay.ms").Number, 0)),
+		AuditFile:     p.value("millrace.audit.log").Text,
+		Logins:        map[string]Login{"": p.login(Listener{})},
+	}
+	a.Enabled = a.Authorizer || a.AuditFile != "" || p.value(bootstrapUsers).Text != ""
+	for _, l := range listeners {
+		login := p.login(l)
+		identifies := len(login.Mechanisms) > 0 || l.Protocol == "SSL" && strings.EqualFold(p.value(p.loginSetting(l, "", "ssl.client.auth")).Text, "required")
+		login.Open = !identifies && (!a.Authorizer || a.OpenByDefault || slices.Contains(a.SuperUsers, "User:ANONYMOUS"))
+		a.Logins[l.Name] = login
+		a.Enabled = a.Enabled || l.Protocol == "SSL" || identifies
+	}
+	return a
+}
+
+// loginSetting returns the most specific name under which a setting is set: for the mechanism, the listener or the broker.
+func (p *brokerParser) loginSetting(l Listener, mechanism, name string) string {
+	for _, scope := range []string{l.Name + "." + mechanism, l.Name} {
+		if specific := "listener.name." + strings.ToLower(scope) + "." + name; p.isSet(specific) || p.bad[specific] {
+			return specific
+		}
+	}
+	return name
+}
+
+func (p *brokerParser) login(l Listener) (login Login) {
+	login.MappingRules, _ = principal.ParseRules(p.value(p.loginSetting(l, "", mappingRules)).Text) // checked by its definition
+	if !strings.HasPrefix(l.Protocol, "SASL_") {
+		return login
+	}
+	name := p.loginSetting(l, "", saslMechanisms)
+	login.Mechanisms, login.Lifetimes = p.value(name).List, map[string]time.Duration{}
+	login.FrameBytesMax = int(p.value(p.loginSetting(l, "", "sasl.server.max.receive.size")).Number)
+	const choices = "use PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER"
+	if len(login.Mechanisms) == 0 {
+		p.fault(name, fmt.Sprintf("listener %s has no mechanism: %s", l.Name, choices))
+	}
+	for _, m := range login.Mechanisms {
+		if !knownMechanism(m) {
+			p.fault(name, fmt.Sprintf("mechanism %s of listener %s is not supported: %s", m, l.Name, choices))
+		}
+		login.Lifetimes[m] = milliseconds(p.value(p.loginSetting(l, m, "connections.max.reauth.ms")).Number)
+	}
+	if slices.Contains(login.Mechanisms, sasl.OAuthBearer) {
+		login.OAuth = p.oauth(l)
+	}
+	return login
+}
+
+func (p *brokerParser) oauth(l Listener) *OAuth {
+	value := func(name string) Parsed { return p.value(p.loginSetting(l, sasl.OAuthBearer, oauth+name)) }
+	o := &OAuth{KeysURL: value("jwks.endpoint.url").Text, KeysRefresh: milliseconds(value("jwks.endpoint.refresh.ms").Number),
+		Issuer: value("expected.issuer").Text, Audiences: value("expected.audience").List, SubjectClaim: value("sub.claim.name").Text,
+		ClockSkew: time.Duration(value("clock.skew.seconds").Number) * time.Second}
+	required := "must be set for OAUTHBEARER on listener " + l.Name
+	if o.KeysURL == "" {
+		p.fault(oauth+"jwks.endpoint.url", required+": unsigned tokens are never accepted")
+	}
+	if o.Issuer == "" && !value("allow.unverified.issuer").Bool {
+		p.fault(oauth+"expected.issuer", required+", unless "+oauth+"allow.unverified.issuer=true")
+	}
+	if len(o.Audiences) == 0 && !value("allow.unverified.audience").Bool {
+		p.fault(oauth+"expected.audience", required+", unless "+oauth+"allow.unverified.audience=true")
+	}
+	return o
+}

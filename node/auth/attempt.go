@@ -1,0 +1,95 @@
+package auth
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"millrace/access/acl"
+)
+
+// pendingMax bounds the logins that wait or run.
+const pendingMax = 4096
+
+// Why a login fails.
+var (
+	// ErrCredentials is the same for a wrong password and an unknown user.
+	ErrCredentials = errors.New("invalid user name or password")
+	// ErrBusy says that the credentials were not checked, and the client should try again.
+	ErrBusy = errors.New("the login cannot be checked now: try again later")
+)
+
+// attempt is one check of credentials.
+type attempt struct {
+	from      Origin
+	mechanism string
+	user      string // as claimed; empty if only check can tell
+	derives   bool   // check takes milliseconds of CPU
+	check     func() (*Session, error)
+}
+
+// try runs an attempt at the pace that its address has earned, audits it, and delays a failure.
+func (s *Service) try(ctx context.Context, a attempt) (*Session, error) {
+	defer s.Metrics.LoginsPending.Add(-1)
+	if s.Metrics.LoginsPending.Add(1) > pendingMax {
+		s.record(a.from, a.mechanism, "", ErrBusy)
+		return nil, ErrBusy
+	}
+	began := time.Now()
+	session, err := s.paced(ctx, a)
+	if err == nil {
+		a.user = session.user
+	} else if s.o.Image().User(a.user) == nil {
+		a.user = "" // it may be a password in the wrong field, and random names would flood the log
+	}
+	if s.record(a.from, a.mechanism, a.user, err); err != nil {
+		sleep(ctx, s.o.Config.FailureDelay-time.Since(began))
+	}
+	return session, err
+}
+
+// paced asks the pacer only once it has a place to derive in, so that a burst sees the failures of its first attempts.
+func (s *Service) paced(ctx context.Context, a attempt) (*Session, error) {
+	enter, leave := func() {}, func() {}
+	if a.derives {
+		enter, leave = func() { s.derivations <- struct{}{} }, func() { <-s.derivations }
+	}
+	enter()
+	defer leave()
+	turn, ok := s.pacer.admit(a.from.Host, a.user, time.Now())
+	if turn.wait > 0 {
+		leave()
+		sleep(ctx, turn.wait)
+		enter()
+	}
+	if !ok || ctx.Err() != nil {
+		return nil, ErrBusy
+	}
+	session, err := a.check()
+	s.pacer.settle(turn, a.user, err == nil, time.Now())
+	return session, err
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}
+
+func (s *Service) record(from Origin, mechanism, user string, err error) {
+	e := from.event("")
+	if user != "" {
+		e.Principal = acl.UserPrefix + user
+	}
+	e.Kind, e.Operation = "login", mechanism
+	counter := &s.Metrics.Logins
+	if err != nil {
+		e.Kind, e.Detail, counter = "login failed", err.Error(), &s.Metrics.LoginsFailed
+	}
+	if errors.Is(err, ErrBusy) {
+		counter = &s.Metrics.LoginsShed
+	}
+	counter.Add(1)
+	s.audit.Count(e)
+}

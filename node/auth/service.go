@@ -1,0 +1,114 @@
+// Package auth identifies clients and decides what they may do, for every protocol. A login yields a Session, whose rights
+// follow the cluster state. Logins and refusals go to the audit log from here.
+package auth
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"log/slog"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"millrace/access/acl"
+	"millrace/access/audit"
+	"millrace/access/token"
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+)
+
+// Options wire a Service. All are required.
+type Options struct {
+	Config        config.Access
+	Image         func() *cluster.Image
+	CatchUp       func(context.Context) // waits briefly for the changes that other nodes have acknowledged
+	Logger, Audit *slog.Logger
+}
+
+// Metrics counts decisions.
+type Metrics struct {
+	Logins, LoginsFailed atomic.Int64
+	LoginsShed           atomic.Int64 // ended with ErrBusy
+	LoginsPending        atomic.Int64
+	Denials              atomic.Int64
+}
+
+// Service is a broker's logins and rights. It is safe for concurrent use.
+type Service struct {
+	Metrics Metrics
+
+	o           Options
+	audit       *audit.Log
+	internal    *Session
+	validators  map[string]*token.Validator // by listener
+	policy      atomic.Pointer[acl.Policy]
+	version     atomic.Uint64 // rises after policy has changed
+	secret      string        // keys the hashes in verified
+	verified    sync.Map      // user name -> verifiedPassword
+	derivations chan struct{} // a place for each key derivation that runs
+	pacer       pacer
+
+	mu       sync.Mutex
+	watchers []func()
+}
+
+// New returns a service without rules; Apply brings them.
+func New(o Options) *Service {
+	s := &Service{o: o, audit: audit.New(o.Audit), validators: map[string]*token.Validator{}, secret: rand.Text(),
+		derivations: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/4))}
+	s.policy.Store(acl.Compile(nil, o.Config.OpenByDefault, nil))
+	s.internal = s.Trusted("Broker:self", Origin{})
+	for listener, login := range o.Config.Logins {
+		if login.OAuth != nil {
+			s.validators[listener] = token.New(token.Options(*login.OAuth), o.Logger)
+		}
+	}
+	return s
+}
+
+// CheckKeys returns an error if a listener's key file for tokens cannot be used.
+func (s *Service) CheckKeys(ctx context.Context) error {
+	for listener, v := range s.validators {
+		if err := v.CheckFile(ctx); err != nil {
+			return fmt.Errorf("sasl.oauthbearer.jwks.endpoint.url of listener %s: %w", listener, err)
+		}
+	}
+	return nil
+}
+
+// Close writes the audit log's pending counts.
+func (s *Service) Close() { s.audit.Flush() }
+
+// Apply puts a change of the cluster state in force.
+func (s *Service) Apply(d cluster.Delta) {
+	if !d.ACLs && !d.Users {
+		return
+	}
+	if d.ACLs && s.o.Config.Authorizer {
+		s.policy.Store(acl.Compile(d.Image.ACLs(), s.o.Config.OpenByDefault, s.policy.Load()))
+		s.version.Add(1)
+	}
+	if d.Users {
+		s.forgetPasswords(d.Image)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, f := range s.watchers {
+		f()
+	}
+}
+
+// OnChange calls f after each change of users or ACLs, before the change is acknowledged. f must not block. A protocol then
+// closes the connections whose Session is Revoked, and drops what it derived from Session.Rights.
+func (s *Service) OnChange(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.watchers = append(s.watchers, f)
+}
+
+// IsSuperUser reports whether super.users names a user.
+func (s *Service) IsSuperUser(user string) bool {
+	return slices.Contains(s.o.Config.SuperUsers, acl.UserPrefix+user)
+}
