@@ -44,6 +44,8 @@ type FS interface {
 	Write(ops []WriteOp)
 	// Sync makes the data of every file durable (fdatasync) as one batch and sets each Err.
 	Sync(ops []SyncOp)
+	// LargeFolios tells whether the page cache takes an aligned write of many pages as one unit. It does not block.
+	LargeFolios() bool
 	// Backend names the chosen backend, "ring", "posix" or "simulated", and why it was chosen.
 	Backend() (name, reason string)
 	// Close releases the backend. Files must be closed before.

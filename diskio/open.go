@@ -15,10 +15,11 @@ func Open(dir string, o Options) (FS, error) {
 	if err != nil {
 		return nil, err
 	}
+	chosen.setMount(report.Mount)
 	name, reason := chosen.Backend()
 	o.Logger.Info("disk backend chosen", "backend", name, "reason", reason, "dir", dir,
 		"file_system", report.FileSystem, "mount_options", report.Options,
-		"io_uring", report.Uring, "nowait_writes", report.NowaitWrites)
+		"io_uring", report.Uring, "nowait_writes", report.NowaitWrites, "large_folios", chosen.LargeFolios())
 	if calls, effect := report.ResidencyFault(); calls != "" {
 		log := o.Logger.Info
 		if report.MincoreRefused {
@@ -32,8 +33,14 @@ func Open(dir string, o Options) (FS, error) {
 // Plain returns an FS of plain system calls, which probes nothing and so writes nothing by itself.
 func Plain() FS { return newPosixFS("for tools") }
 
+// backend is an FS of the host.
+type backend interface {
+	FS
+	setMount(Mount)
+}
+
 // choose picks the backend. It takes over the ring, or closes it.
-func choose(report *Report, first *ring, o *Options) (FS, error) {
+func choose(report *Report, first *ring, o *Options) (backend, error) {
 	if first != nil && (report.Err != nil || o.Backend == BackendPosix) {
 		first.close()
 	}

@@ -16,6 +16,8 @@ type posixFS struct {
 	vectors vectorPool
 	call    pwritevFunc
 	helpers chan struct{} // a token for each sync helper that runs
+
+	largeFolios bool
 }
 
 func newPosixFS(reason string) *posixFS {
@@ -27,6 +29,11 @@ func newPosixFS(reason string) *posixFS {
 		helpers: make(chan struct{}, syncHelpersMax),
 	}
 }
+
+// LargeFolios implements FS.
+func (p *posixFS) LargeFolios() bool { return p.largeFolios }
+
+func (p *posixFS) setMount(m Mount) { p.largeFolios = probeLargeFolios(m) }
 
 // Backend implements FS.
 func (p *posixFS) Backend() (name, reason string) { return BackendPosix, p.reason }

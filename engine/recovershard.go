@@ -503,9 +503,17 @@ func (r *shardRecovery) fits(i int, c *ondisk.CheckpointValue) bool {
 		(i+1 == len(r.segments) || c.Next <= r.segments[i+1].base)
 }
 
-// trusted tells whether a clean stop left the file just as the checkpoint says.
+// trusted tells whether a clean stop left the file just as the checkpoint says, apart from padding.
 func (r *shardRecovery) trusted(first int, position int64) bool {
-	return r.known.Checkpoint != nil && first == len(r.segments)-1 && r.sizes[r.segments[first].number] == position
+	if r.known.Checkpoint == nil || first != len(r.segments)-1 {
+		return false
+	}
+	s := r.segments[first]
+	if size := r.sizes[s.number]; !ondisk.MayBePadding(position, size) {
+		return size == position
+	}
+	junk, err := r.shard.junkBehind(s, position)
+	return err == nil && !junk
 }
 
 // activate takes a segment as the checkpoint left it.

@@ -16,6 +16,7 @@ import (
 type appendScan struct {
 	shard    *Shard
 	segment  *segment
+	file     diskio.File
 	mapping  diskio.Mapping
 	size     int64 // of the file
 	limit    int64 // offsets at and above do not exist, since a later segment begins there
@@ -63,17 +64,22 @@ func (s *appendScan) step() {
 		return
 	}
 	s.unreadable = isNewer(err)
+	end := s.position + model.HeaderSize
 	if err == nil {
-		err = s.load(min(s.position+int64(h.Length), s.size))
+		end = s.position + int64(h.Length)
+		err = s.load(min(end, s.size))
 	}
 	n := 0
 	if err == nil {
-		b := s.mapping.Slice(s.position, min(s.position+int64(h.Length), s.size))
+		b := s.mapping.Slice(s.position, min(end, s.size))
 		if h, n, err = ondisk.ScanAppend(b, s.segment.generation, s.shard.identity, s.next, s.epoch); err == nil {
 			s.take(h, b)
 		}
 	}
 	if err != nil {
+		if !s.unreadable && ondisk.EndsInPadding(s.file, s.position, end, s.size) {
+			err = model.ErrShort
+		}
 		s.bad, s.done = err, true
 		return
 	}
@@ -124,7 +130,7 @@ func (sh *Shard) scanSegment(ctx context.Context, s *segment, from, next, limit 
 		return nil, fmt.Errorf("size of segment %s: %w: %w", s.path, ErrStorage, err)
 	}
 	scan := &appendScan{
-		shard: sh, segment: s, size: size, limit: limit, now: sh.store.nowMillis(),
+		shard: sh, segment: s, file: h.file, size: size, limit: limit, now: sh.store.nowMillis(),
 		position: from, next: next, epoch: epoch,
 	}
 	if from < size {
@@ -166,18 +172,9 @@ func (sh *Shard) junkBehind(s *segment, position int64) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("size of segment %s: %w: %w", s.path, ErrStorage, err)
 	}
-	buffer := make([]byte, min(max(size-position, 0), 1<<20))
-	for position < size {
-		b := buffer[:min(int64(len(buffer)), size-position)]
-		if n, err := h.file.ReadAt(b, position); n < len(b) {
-			return false, fmt.Errorf("read segment %s at %d: %w: %w", s.path, position, ErrStorage, err)
-		}
-		for _, c := range b {
-			if c != 0 {
-				return true, nil
-			}
-		}
-		position += int64(len(b))
+	zero, err := ondisk.AllZero(h.file, position, size)
+	if err != nil {
+		return false, fmt.Errorf("read segment %s from %d: %w: %w", s.path, position, ErrStorage, err)
 	}
-	return false, nil
+	return !zero, nil
 }

@@ -9,12 +9,6 @@ import (
 	"millrace/engine/ondisk"
 )
 
-// tailGuard is the number of zero bytes written behind an append while a failed write may have left bytes
-// there, so that what was refused can never be taken for an append after a crash.
-const tailGuard = 128
-
-var zeros [tailGuard]byte
-
 // writeBatch writes the gathered chunks of several shards in one submission. One goroutine owns and reuses it. The
 // stages, in order: plan assigns each append a segment and position, rolling where due; write submits all at once;
 // settle undoes and fails everything from a shard's first failed write on; finish publishes the rest, or hands it to
@@ -153,8 +147,8 @@ func (w *writeBatch) addOp(c *chunk, p *part) {
 		end = e.position + e.length
 	}
 	w.bufs = append(w.bufs, c.buffer(buffer)[start:end])
-	if guard := min(p.segment.staleEnd-p.end, tailGuard); guard > 0 {
-		w.bufs = append(w.bufs, zeros[:guard])
+	if n := w.zerosBehind(p); n > 0 {
+		w.bufs = append(w.bufs, zeros[:n])
 	}
 	p.op = len(w.ops)
 	w.ops = append(w.ops, diskio.WriteOp{

@@ -399,6 +399,9 @@ func (l *lock) Close() error {
 	return nil
 }
 
+// LargeFolios implements diskio.FS.
+func (d *Disk) LargeFolios() bool { return true }
+
 // Backend implements diskio.FS.
 func (d *Disk) Backend() (name, reason string) { return "simulated", "a disk of a test" }
 

@@ -321,6 +321,7 @@ type segmentWalk struct {
 	behind       int64 // offset after the segment, 0 if it is not known
 	checkpointed bool  // a checkpoint lies in a later segment, so recovery does not scan this one
 	records      bool  // the segment has some
+	rereads      int   // of the current append
 }
 
 // compare reports a segment that is shorter than recorded.
@@ -369,12 +370,13 @@ func (w *segmentWalk) step() error {
 	}
 	expect := s.EndOffset
 	if h, _, err = ondisk.ScanAppend(b, s.Generation, s.Shard.Identity(), expect, w.epoch); err != nil {
-		return w.broken(err)
+		return w.unverified(int64(len(b)), err)
 	}
 	if err := w.visit(&h, b); err != nil {
 		return err
 	}
 	w.epoch, w.records = h.LeaderEpoch, w.records || h.RecordCount > 0
+	w.rereads = 0
 	s.Bytes += int64(h.Length)
 	s.EndOffset = h.LastOffset + 1
 	return nil
@@ -385,17 +387,10 @@ func (w *segmentWalk) end(cause error) error {
 	if !w.last {
 		return w.broken(cause)
 	}
-	for position := w.info.Bytes; position < w.info.FileBytes; {
-		b, err := w.read(position, int(min(1<<20, w.info.FileBytes-position)))
-		if err != nil {
-			return w.broken(err)
-		}
-		for _, c := range b {
-			if c != 0 {
-				return w.broken(cause)
-			}
-		}
-		position += int64(len(b))
+	if zero, err := ondisk.AllZero(w.file, w.info.Bytes, w.info.FileBytes); err != nil {
+		return w.broken(err)
+	} else if !zero {
+		return w.unverified(model.HeaderSize, cause)
 	}
 	w.done = true
 	return nil

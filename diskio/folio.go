@@ -1,0 +1,33 @@
+package diskio
+
+import (
+	"fmt"
+	"os"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// probeLargeFolios answers FS.LargeFolios for a mount. An unprivileged process cannot see the size of a folio, so it goes
+// by the kernel's version. A wrong answer only costs CPU.
+func probeLargeFolios(m Mount) bool {
+	// Large folios need a kernel built with transparent huge pages, whether or not those are enabled.
+	_, err := os.Stat("/sys/kernel/mm/transparent_hugepage")
+	var host unix.Utsname
+	return err == nil && unix.Uname(&host) == nil && hasLargeFolios(m, unix.ByteSliceToString(host.Release[:]))
+}
+
+func hasLargeFolios(m Mount, release string) bool {
+	var major, minor int
+	if _, err := fmt.Sscanf(release, "%d.%d", &major, &minor); err != nil {
+		return false
+	}
+	version := major*1000 + minor
+	switch m.FileSystem {
+	case "ext4":
+		return version >= 6_016 && !strings.Contains(m.Options, "data=journal")
+	case "xfs":
+		return version >= 6_006
+	}
+	return false
+}

@@ -1,0 +1,27 @@
+package inspect
+
+import (
+	"time"
+
+	"millrace/engine/ondisk"
+)
+
+// A running broker overwrites padding while it is read, so bytes there are damaged only if they stay wrong.
+const (
+	rereadsMax  = 3
+	rereadPause = 10 * time.Millisecond
+)
+
+// unverified decides whether the next length bytes, which do not verify, are an unfinished write or damage.
+func (w *segmentWalk) unverified(length int64, cause error) error {
+	s := w.info
+	end := s.Bytes + length
+	if !w.last || s.Bytes < w.recorded || !ondisk.MayBePadding(min(end, s.FileBytes)-1, s.FileBytes) || w.rereads == rereadsMax {
+		return w.broken(cause)
+	}
+	if w.done = end > s.FileBytes || ondisk.EndsInPadding(w.file, s.Bytes, end, s.FileBytes); !w.done {
+		w.rereads++
+		time.Sleep(rereadPause)
+	}
+	return nil
+}

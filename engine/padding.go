@@ -1,0 +1,39 @@
+package engine
+
+import (
+	"math"
+
+	"millrace/engine/ondisk"
+)
+
+// tailGuard is the number of zero bytes written behind an append while a failed write may have left bytes
+// there, so that what was refused can never be taken for an append after a crash.
+const tailGuard = 128
+
+// paddedWriteMin spares partitions with small writes the page cache and the writeback of padding.
+const paddedWriteMin = 4 << 10
+
+var zeros [ondisk.PaddingBytes]byte
+
+// zerosBehind returns how many zeros to write behind a part.
+func (w *writeBatch) zerosBehind(p *part) int64 {
+	return max(min(p.segment.staleEnd-p.end, tailGuard), w.padding(p))
+}
+
+// padding returns the zeros that align the end of a write. The kernel covers a write with the largest aligned folios that
+// fit, so a ragged end makes several small ones, and as many again in the next write. Copying zeros is cheaper.
+func (w *writeBatch) padding(p *part) int64 {
+	aligned := (p.end + ondisk.PaddingBytes - 1) &^ (ondisk.PaddingBytes - 1)
+	config := p.segment.shard.config.Load()
+	switch {
+	case p.end-p.position < paddedWriteMin, p.end <= ondisk.PaddingFrom, !w.store.fs.LargeFolios():
+		return 0
+	case config.FlushMessages != math.MaxInt64, config.FlushInterval != math.MaxInt64: // each fsync would write the zeros
+		return 0
+	case aligned-p.position < ondisk.PaddingBytes: // an earlier write began this folio
+		return 0
+	case aligned > p.segment.allocated.Load(): // padding must not fail an append on a full disk, or pass segment.bytes
+		return 0
+	}
+	return aligned - p.end
+}

@@ -1,0 +1,108 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+
+	"millrace/diskio"
+	"millrace/diskio/disktest"
+	"millrace/engine/inspect"
+	"millrace/engine/ondisk"
+)
+
+func valueOfSize(n int) string { return "k=" + strings.Repeat("v", n) }
+
+// paddedReplica leads a log of two records, which about 60 KiB of padding follow.
+func paddedReplica(t *testing.T, seed uint64) *testReplica {
+	r := newReplica(t, seed, ShardConfig{})
+	r.must(r.s.Registered(5))
+	r.Lead(0, Unreplicated)
+	r.put(valueOfSize(ondisk.PaddingFrom - 5000))
+	r.s.preallocator.allocate(r.active)
+	r.put(valueOfSize(8000))
+	if size, _ := r.disk.Size(r.active.path); size != ondisk.PaddingFrom+ondisk.PaddingBytes {
+		t.Fatalf("the segment has %d bytes", size)
+	}
+	return r
+}
+
+func inspectDamage(fsys diskio.FS) error {
+	return inspect.Walk("/data", fsys, &inspect.Visitor{Damage: func(d *inspect.Damage) error { return d }})
+}
+
+func TestPaddingIsNotTakenForDamage(t *testing.T) {
+	f := func(name string, want Evidence, records int, event func(*testReplica)) {
+		t.Run(name, func(t *testing.T) {
+			r := paddedReplica(t, 1)
+			event(r)
+			r.crash(disktest.CrashKeep)
+			if r.open(); r.s.Evidence(r.id, 5) != want {
+				t.Errorf("evidence %d, want %d", r.s.Evidence(r.id, 5), want)
+			}
+			r.Lead(1, Unreplicated)
+			r.put("a=1")
+			if r.restart(disktest.CrashKeep); r.State().LogEnd != int64(records)+1 {
+				t.Errorf("%+v, want %d records and one more", r.State(), records)
+			}
+		})
+	}
+	f("kill", Intact, 2, func(*testReplica) {})
+	f("sealed", Intact, 2, func(r *testReplica) { roll(r.Shard); r.must(inspectDamage(r.disk)) })
+	f("kill between a roll and its write", Intact, 2, func(r *testReplica) { r.must(r.Shard.roll(3, 0)) })
+	f("kill in a write", Intact, 2, func(r *testReplica) {
+		r.put(valueOfSize(20_000))
+		file, err := r.disk.Open(r.active.path)
+		r.must(err)
+		_, err = file.WriteAt(make([]byte, 20_000), ondisk.PaddingFrom+8192)
+		r.must(errors.Join(err, file.Close(), inspectDamage(r.disk)))
+	})
+	f("full disk", Intact, 3, func(r *testReplica) {
+		r.disk.Inject(disktest.Fault{Kind: disktest.KindWrite, Path: ".msg", Err: syscall.ENOSPC, WrittenBytes: 100})
+		b := batchOf(1, 70_000, 0)
+		if r.s.append(r.Shard, b).Err == nil {
+			r.t.Fatal("the write did not fail")
+		}
+		r.must(errors.Join(r.s.append(r.Shard, b).Err, inspectDamage(r.disk)))
+	})
+	f("damage before the padding", Lost, 1, func(r *testReplica) {
+		if r.overwrite(r.Size() - 10); inspectDamage(r.disk) == nil {
+			r.t.Error("inspect finds nothing")
+		}
+	})
+}
+
+func TestCleanStartTrustsPaddingButNotJunk(t *testing.T) {
+	for _, junk := range []bool{false, true} {
+		r := paddedReplica(t, 1)
+		if r.must(r.s.Close()); junk {
+			r.overwrite(r.Size() + 9000)
+		}
+		r.open()
+		if scanned := r.list.Load().segments[0].inherited.Load(); scanned != junk {
+			t.Errorf("junk %v: scanned %v", junk, scanned)
+		}
+	}
+}
+
+func TestPowerCutOverPaddingKeepsSyncedRecords(t *testing.T) {
+	for seed, mode := range disktest.CrashModes() {
+		t.Run(fmt.Sprint(mode), func(t *testing.T) {
+			r := paddedReplica(t, uint64(seed))
+			r.must(r.s.checkpointer.checkpointAll([]*Shard{r.Shard}))
+			for range 5 {
+				r.put(valueOfSize(20_000))
+			}
+			r.restart(mode)
+			r.Lead(1, Unreplicated)
+			end := r.put("a=1").LastOffset + 1
+			r.restart(disktest.CrashKeep)
+			r.Lead(2, Unreplicated)
+			if got := len(readAll(t, r.Shard, 0, 1<<20)); end < 3 || int64(got) != end {
+				t.Errorf("%d records of %d", got, end)
+			}
+		})
+	}
+}
