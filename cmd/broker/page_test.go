@@ -134,6 +134,7 @@ func TestPageInBrowser(t *testing.T) {
 	if b.AdminAddr == "" {
 		t.Skip("the broker from outside has no page")
 	}
+	brokertest.Dial(t, b.Addr).MustProduce(b.CreateTopic(t, "logs", 1, map[string]string{"retention.ms": "-1"}), 0, logBatch(brokertest.Zstd, 0))
 	shots := os.Getenv("MILLRACE_TEST_SHOTS")
 	looks := []struct {
 		width  int
@@ -146,6 +147,7 @@ func TestPageInBrowser(t *testing.T) {
 	views := []struct{ name, hash, holds string }{
 		{"overview", "#/", "Produce latency"},
 		{"topics", "#/topics", topic.Name},
+		{"advice", "#/topics", "millrace config set topic logs " + keepCompressed},
 		{"topic", "#/topic?name=" + topic.Name, "retention.ms"},
 		{"records", "#/records?topic=" + topic.Name + "&partition=0", "order-59"},
 		{"groups", "#/groups", "Empty"},

@@ -87,13 +87,13 @@ func (l *Log) list() {
 func (l *Log) estimate(s *sampler, probes int64) {
 	var content, packed, found float64
 	s.identity, s.config, s.lastPacked = l.ID.Identity(), cmp.Or(l.Config, new(topicconfig.Topic)), false
-	last := l.bytes - min(l.bytes/probes, probeBytes)
+	width := min(l.bytes/probes, probeBytes)
 	for i := range probes {
-		position, in := last*i/(probes-1), l.segments
+		position, in := (l.bytes-width)*i/(probes-1), l.segments
 		for len(in) > 1 && position >= in[0].bytes {
 			position, in = position-in[0].bytes, in[1:]
 		}
-		if got := s.probe(in[0].path, position); got.Bytes > 0 {
+		if got := s.probe(in[0].path, position, position+width); got.Bytes > 0 {
 			content += float64(got.Content) / float64(got.Bytes)
 			packed += float64(got.Packed) / float64(got.Bytes)
 			found++

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"millrace/engine/model"
+	"millrace/engine/ondisk"
 	"millrace/engine/topicconfig"
 	"millrace/packed"
 	"millrace/perf"
@@ -14,7 +15,8 @@ import (
 const (
 	probeBytes   = 64 << 10 // sampled
 	probeAppends = 32
-	reachBytes   = 2 << 20 // searched for a header, and read of one append
+	reachBytes   = 8 << 20 // searched for a header
+	readBytes    = 2 << 20 // of one append
 )
 
 // sampler measures the appends at one place after another.
@@ -29,37 +31,39 @@ type sampler struct {
 	packer                packed.Packer
 }
 
-// probe measures the first appends at or behind a position. Errors only shorten the sample.
-func (s *sampler) probe(path string, position int64) (sum Size) {
+// probe measures the bytes [from, to) of a file. Each append counts by its share of them, or small appends behind a large
+// one would stand for it. Errors only shorten the sample.
+func (s *sampler) probe(path string, from, to int64) (sum Size) {
 	perf.GiveWay()
 	var err error
 	if s.file, err = os.Open(path); err != nil {
 		return sum
 	}
 	defer s.file.Close()
-	position = s.findHeader(position)
+	position := s.findHeader(from)
 	var h model.AppendHeader
-	for n := 0; n < probeAppends && sum.Bytes < probeBytes && h.Parse(s.read(position, model.HeaderSize), s.identity) == nil; n++ {
-		sum = sum.Plus(s.measure(&h, position))
-		position += int64(h.Length)
+	for n := 0; n < probeAppends && position < to && h.Parse(s.read(position, model.HeaderSize), s.identity) == nil; n++ {
+		length := int64(h.Length)
+		size, share := s.measure(&h, position), max(min(position+length, to)-max(position, from), 0)
+		sum = sum.Plus(Size{size.Bytes * share / length, size.Content * share / length, size.Packed * share / length})
+		position += length
 	}
 	return sum
 }
 
+// findHeader returns the position of the append that holds a byte, if that is within reach.
 func (s *sampler) findHeader(position int64) int64 {
 	var h model.AppendHeader
-	for end := position + reachBytes; position < end; {
-		b := s.read(position, probeBytes)
-		if len(b) < model.HeaderSize {
-			break
-		}
-		for ; len(b) >= model.HeaderSize; b, position = b[1:], position+1 {
-			if model.IsHeader(b) && h.Parse(b, s.identity) == nil {
-				return position
+	for last := position; last > max(position-reachBytes, 0); last -= probeBytes {
+		first := max(last-probeBytes, 0)
+		b := s.read(first, int(last-first)+model.HeaderSize)
+		for i := len(b) - model.HeaderSize; i >= 0; i-- {
+			if model.IsHeader(b[i:]) && h.Parse(b[i:], s.identity) == nil {
+				return first + int64(i)
 			}
 		}
 	}
-	return position
+	return max(position, ondisk.SegmentHeaderSize)
 }
 
 // measure extrapolates a decoded append from its first records.
@@ -74,7 +78,7 @@ func (s *sampler) measure(h *model.AppendHeader, position int64) Size {
 	s.content = s.content[:0]
 	seen, all := int64(0), size.Bytes-model.HeaderSize-int64(h.BlockCount)*model.BlockHeaderSize
 	r := &s.reader
-	for r.Reset(packed.Whole(h, s.read(position, int(min(h.Length, reachBytes))))); seen < probeBytes && r.Next(); {
+	for r.Reset(packed.Whole(h, s.read(position, int(min(h.Length, readBytes))))); seen < probeBytes && r.Next(); {
 		s.content = packed.AppendRecord(s.content, &r.Record, r.Record.Offset-h.BaseOffset)
 		seen += int64(len(r.Raw()))
 	}
