@@ -12,6 +12,7 @@ import (
 var commandAliases = map[string][]string{
 	"serve": {"start", "run", "server"}, "topic": {"topics"}, "group": {"groups", "consumer-groups"}, "config": {"configs"},
 	"shard": {"shards"}, "produce": {"producer", "console-producer"}, "consume": {"consumer", "console-consumer"},
+	"user": {"users"}, "acl": {"acls"}, "quota": {"quotas"},
 	"list": {"ls"}, "delete": {"rm"}, "describe": {"show"},
 }
 
@@ -20,6 +21,7 @@ var flagAliases = map[string]string{
 	"bootstrap-server": "broker", "bootstrap-servers": "broker", "broker-list": "broker", "brokers": "broker",
 	"offset": "from", "max-messages": "count", "compression-codec": "codec", "compression": "codec",
 	"request-required-acks": "acks", "override": "set", "replicas": "replication-factor", "dry-run": "validate-only",
+	"command-config": "client-config", "producer.config": "client-config", "consumer.config": "client-config",
 }
 
 // flagHints say what replaces those flags of Kafka's tools that have no direct equivalent.
@@ -46,7 +48,7 @@ func addAliases(cmd *cobra.Command) {
 		case flag.Name == "key-separator":
 			flag.Value = rewrittenValue{flag.Value, unescapeSeparator}
 		case flag.Name == "broker":
-			flag.Value = rewrittenValue{flag.Value, strings.NewReplacer("PLAINTEXT://", "", "plaintext://", "", " ", "").Replace}
+			flag.Value = rewrittenValue{flag.Value, strings.NewReplacer("SASL_SSL://", "", "SASL_PLAINTEXT://", "", "SSL://", "", "PLAINTEXT://", "", "plaintext://", "", " ", "").Replace}
 		}
 		if flag.DefValue == "0s" {
 			flag.DefValue = "0" // the zero that help omits for a wrapped value

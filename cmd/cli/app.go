@@ -56,7 +56,7 @@ func (a *App) Run() int {
 	if a.Context == nil {
 		a.Context = context.Background()
 	}
-	ran, err := root.ExecuteContextC(a.Context)
+	ran, err := root.ExecuteContextC(context.WithValue(a.Context, environKey{}, a.Environ))
 	switch {
 	case err == nil, isBrokenPipe(err):
 		return exitDone
@@ -85,7 +85,7 @@ func (a *App) root() *cobra.Command {
 		SilenceUsage:  true,
 		Args:          noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return usagef("name a command: serve, cluster, topic, shard, group, config, produce, consume, top, inspect, bench, tune, doctor or version")
+			return usagef("name a command: serve, secure, cluster, topic, shard, group, config, user, acl, quota, produce, consume, top, inspect, bench, tune, doctor or version")
 		},
 	}
 	root.CompletionOptions.HiddenDefaultCmd = true
@@ -93,6 +93,7 @@ func (a *App) root() *cobra.Command {
 	root.SetFlagErrorFunc(flagError)
 	root.AddCommand(a.serveCommand(), a.clusterCommand(), a.topicCommand(), a.shardCommand(), a.groupCommand(), a.configCommand(), a.produceCommand(), a.consumeCommand(),
 		a.topCommand(), a.inspectCommand(), a.benchCommand(), a.tuneCommand(), a.doctorCommand(), a.versionCommand(), a.docsCommand(), a.compactCommand())
+	root.AddCommand(a.secureCommand(), a.userCommand(), a.aclCommand(), a.quotaCommand())
 	addAliases(root)
 	markStarts(root)
 	return root

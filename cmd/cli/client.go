@@ -24,12 +24,17 @@ const clientID = "millrace-cli"
 
 // clientFlags are those of every command that talks to a broker.
 type clientFlags struct {
-	brokers []string
-	timeout time.Duration
+	brokers    []string
+	timeout    time.Duration
+	configFile string
+	dataDir    string // only after addLocal
+	cmd        *cobra.Command
 }
 
 func (f *clientFlags) add(cmd *cobra.Command) {
+	f.cmd = cmd
 	flags := cmd.Flags()
+	flags.StringVar(&f.configFile, "client-config", "", "`FILE` of Kafka client properties with TLS, login and bootstrap.servers (default $MILLRACE_CLIENT_CONFIG)")
 	flags.StringSliceVarP(&f.brokers, "broker", "b", []string{"127.0.0.1:9092"}, "HOST:PORT of a broker of any make that speaks the Kafka protocol; repeatable")
 	flags.DurationVar(&f.timeout, "timeout", 10*time.Second, "how long a broker may take to be reached and to answer")
 	if strings.Contains(cmd.Use, "TOPIC") || strings.Contains(cmd.Use, "GROUP") {
@@ -63,6 +68,13 @@ func (f *clientFlags) complete(cmd *cobra.Command, _ []string, begun string) (na
 // client makes a client and asks for the versions once, so that a broker that is not there is said at once
 // and not after minutes of retries.
 func (f *clientFlags) client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
+	access, err := f.access(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if access.SASL != nil {
+		opts = append(slices.Clip(opts), kgo.SASL(access.SASL))
+	}
 	seeds := make([]string, len(f.brokers))
 	for i, b := range f.brokers {
 		host, port, err := net.SplitHostPort(b)
@@ -77,7 +89,7 @@ func (f *clientFlags) client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client,
 	if f.timeout <= 0 {
 		return nil, usagef("--timeout %v must be above zero", f.timeout)
 	}
-	prober := &prober{timeout: f.timeout}
+	prober := &prober{timeout: f.timeout, access: access}
 	opts = append([]kgo.Opt{
 		kgo.SeedBrokers(seeds...), kgo.ClientID(clientID), kgo.Dialer(prober.dial), kgo.RetryTimeout(f.timeout),
 	}, opts...)
@@ -122,9 +134,12 @@ func (f *clientFlags) unreachable(err error) error {
 	if errors.Is(err, context.Canceled) {
 		return errors.New("interrupted")
 	}
+	if hint := securityHint(err); hint != "" {
+		return &hinted{text: fmt.Sprintf("cannot connect to %s: %s; %s", brokers, brief(err), hint), err: err}
+	}
 	hint := "is the broker running there (`millrace serve`), and is the address right (--broker HOST:PORT)?"
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		hint = "what listens there closed the connection: it may ask for TLS or SASL, speak another protocol, or have no room for more connections (max.connections, max.connections.per.ip)"
+		hint = "what listens there closed the connection: it may ask for TLS or SASL (--client-config FILE), speak another protocol, or have no room for more connections (max.connections, max.connections.per.ip)"
 	}
 	return fmt.Errorf("no broker answers at %s: %w; %s", brokers, err, hint)
 }
@@ -137,6 +152,8 @@ func explain(topic string, err error) error {
 		return nil
 	case errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.UnknownTopicID):
 		hint = fmt.Sprintf("there is no such topic or partition; see `millrace topic list`, or make it with `millrace topic create %s`", topic)
+	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.GroupAuthorizationFailed), errors.Is(err, kerr.ClusterAuthorizationFailed):
+		hint = "this user lacks a right; the broker's audit log names it, and `millrace acl allow` grants it"
 	case errors.Is(err, kerr.TopicAlreadyExists):
 		hint = fmt.Sprintf("it is there already; `millrace topic describe %s` shows it, and --if-not-exists makes this no error", topic)
 	case errors.Is(err, kerr.InvalidTopicException) && topic == node.OffsetsTopic:

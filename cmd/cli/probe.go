@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/cmd/clientconfig"
 )
 
 var errSilent = errors.New("the broker does not answer (--timeout waits longer)")
@@ -17,6 +19,7 @@ var errSilent = errors.New("the broker does not answer (--timeout waits longer)"
 // each waiting for the timeout.
 type prober struct {
 	timeout time.Duration
+	access  clientconfig.Config
 	probes  sync.Map // address -> *probe, while it is unanswered
 }
 
@@ -33,7 +36,9 @@ func (p *prober) dial(ctx context.Context, network, address string) (net.Conn, e
 			return nil, &net.OpError{Op: "dial", Net: network, Err: errSilent} // on which the client tries another broker
 		}
 	}
-	return (&net.Dialer{Timeout: p.timeout}).DialContext(ctx, network, address)
+	ctx, cancel := context.WithTimeout(ctx, p.timeout)
+	defer cancel()
+	return p.access.Dial(ctx, address)
 }
 
 // probe waits a tenth of the timeout for brokers among which there is a choice. Late ones are used once they answer.
@@ -72,7 +77,7 @@ func (p *prober) probe(ctx context.Context, addresses []string) {
 func (p *prober) answers(ctx context.Context, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	conn, err := p.access.Dial(ctx, address)
 	if err != nil {
 		return false
 	}

@@ -115,14 +115,14 @@ func (p *brokerParser) cluster(listener *Listener) Cluster {
 }
 
 func (p *brokerParser) peerAddresses() []string {
-	addresses, _ := parsePeerAddresses(p.value(bootstrapServers).Text) // both passed their Check
-	voters, _ := parsePeerAddresses(p.value(quorumVoters).Text)
+	addresses, _ := ParsePeerAddresses(p.value(bootstrapServers).Text) // both passed their Check
+	voters, _ := ParsePeerAddresses(p.value(quorumVoters).Text)
 	return append(addresses, slices.DeleteFunc(voters, func(a string) bool { return slices.Contains(addresses, a) })...)
 }
 
-// parsePeerAddresses reads a list separated by commas, semicolons or white space. Quotes, which environment files tend to
+// ParsePeerAddresses reads a list separated by commas, semicolons or white space. Quotes, which environment files tend to
 // leave in, are ignored.
-func parsePeerAddresses(text string) ([]string, error) {
+func ParsePeerAddresses(text string) ([]string, error) {
 	var addresses []string
 	for element := range strings.FieldsFuncSeq(text, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`,;"'`, r) }) {
 		address, err := parsePeerAddress(element)

@@ -20,7 +20,7 @@ const rackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelec
 // number for them; brokerParser.cluster checks them.
 func brokerCluster() []*Definition {
 	addresses := func(v Parsed) error {
-		_, err := parsePeerAddresses(v.Text)
+		_, err := ParsePeerAddresses(v.Text)
 		return err
 	}
 	listen := func(v Parsed) error {

@@ -1,0 +1,132 @@
+package cli
+
+import (
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// aclRule is a rule or, with empty and Any fields, a filter.
+type aclRule struct {
+	Principal  string                      `json:"principal"`
+	Permission kmsg.ACLPermissionType      `json:"permission"`
+	Operation  kmsg.ACLOperation           `json:"operation"`
+	Resource   kmsg.ACLResourceType        `json:"resource"`
+	Pattern    kmsg.ACLResourcePatternType `json:"pattern"`
+	Name       string                      `json:"name"`
+	Host       string                      `json:"host"`
+}
+
+// aclFlags select rules: each combination of user, resource and operation.
+type aclFlags struct {
+	client clientFlags
+	asJSON bool
+
+	users, operations                      []string
+	topics, groups, transactionalIDs, mqtt []string
+	cluster, producer, consumer            bool
+	host                                   string
+}
+
+func (f *aclFlags) add(cmd *cobra.Command) {
+	f.client.addLocal(cmd)
+	flags := cmd.Flags()
+	flags.StringArrayVarP(&f.users, "user", "u", nil, "`NAME` of a user, or * for all; repeatable")
+	flags.StringSliceVar(&f.topics, "topic", nil, "`NAME` of a topic, PREFIX* or *; repeatable")
+	flags.StringArrayVar(&f.groups, "group", nil, "`NAME` of a group, PREFIX* or *; repeatable")
+	flags.StringArrayVar(&f.transactionalIDs, "transactional-id", nil, "transactional `ID`, PREFIX* or *; repeatable")
+	flags.StringArrayVar(&f.mqtt, "mqtt", nil, "MQTT topic `FILTER`, in which a level %u is the user's name; repeatable")
+	flags.BoolVar(&f.cluster, "cluster", false, "the cluster itself")
+	flags.StringSliceVar(&f.operations, "operation", nil, "read, write, create, delete, alter, describe, describe-configs, alter-configs, idempotent-write or all; repeatable")
+	flags.BoolVar(&f.producer, "producer", false, "what a producer needs: write and create on the topics, write on the transactional ids")
+	flags.BoolVar(&f.consumer, "consumer", false, "what a consumer needs: read on the topics and groups")
+	flags.StringVar(&f.host, "host", "", "IP `ADDRESS` of the client (default: any)")
+	flags.BoolVar(&f.asJSON, "json", false, "print JSON")
+}
+
+const mqttRulePrefix = "mqtt:"
+
+func (f *aclFlags) resources() (rules []aclRule) {
+	for kind, names := range [][]string{kmsg.ACLResourceTypeTopic: f.topics, kmsg.ACLResourceTypeGroup: f.groups, kmsg.ACLResourceTypeTransactionalId: f.transactionalIDs} {
+		for _, name := range names {
+			r := aclRule{Resource: kmsg.ACLResourceType(kind), Pattern: kmsg.ACLResourcePatternTypeLiteral, Name: name}
+			if prefix, ok := strings.CutSuffix(name, "*"); ok && prefix != "" {
+				r.Pattern, r.Name = kmsg.ACLResourcePatternTypePrefixed, prefix
+			}
+			rules = append(rules, r)
+		}
+	}
+	for _, filter := range f.mqtt {
+		rules = append(rules, aclRule{Resource: kmsg.ACLResourceTypeTopic, Pattern: kmsg.ACLResourcePatternTypeLiteral, Name: mqttRulePrefix + filter})
+	}
+	if f.cluster {
+		rules = append(rules, aclRule{Resource: kmsg.ACLResourceTypeCluster, Pattern: kmsg.ACLResourcePatternTypeLiteral, Name: "kafka-cluster"})
+	}
+	return rules
+}
+
+func (f *aclFlags) hasOperations() bool { return len(f.operations) > 0 || f.producer || f.consumer }
+
+func (f *aclFlags) operationsOn(r aclRule) (operations []kmsg.ACLOperation, _ error) {
+	if !f.hasOperations() {
+		return []kmsg.ACLOperation{kmsg.ACLOperationAny}, nil
+	}
+	for _, name := range f.operations {
+		operation, err := kmsg.ParseACLOperation(name)
+		if err != nil || operation == kmsg.ACLOperationAny {
+			return nil, usagef("--operation %q is unknown", name)
+		}
+		operations = append(operations, operation)
+	}
+	topic := r.Resource == kmsg.ACLResourceTypeTopic
+	if f.consumer && (topic || r.Resource == kmsg.ACLResourceTypeGroup) {
+		operations = append(operations, kmsg.ACLOperationRead)
+	}
+	if f.producer && (topic || r.Resource == kmsg.ACLResourceTypeTransactionalId) {
+		operations = append(operations, kmsg.ACLOperationWrite)
+	}
+	if f.producer && topic && !strings.HasPrefix(r.Name, mqttRulePrefix) {
+		operations = append(operations, kmsg.ACLOperationCreate)
+	}
+	if len(operations) == 0 {
+		return nil, usagef("--producer applies to topics and transactional ids, --consumer to topics and groups; for others use --operation")
+	}
+	return operations, nil
+}
+
+// rules expands the flags. What they leave out matches anything.
+func (f *aclFlags) rules(permission kmsg.ACLPermissionType) (rules []aclRule, _ error) {
+	if slices.Contains(slices.Concat(f.users, f.topics, f.groups, f.transactionalIDs, f.mqtt), "") || f.client.given("topic") && len(f.topics) == 0 ||
+		f.client.given("operation") && len(f.operations) == 0 || f.client.given("host") && f.host == "" {
+		return nil, usagef("a flag is empty: give it a value or leave it out (a variable that is not set?)")
+	}
+	if f.host != "" && f.host != "*" && net.ParseIP(f.host) == nil {
+		return nil, usagef("--host %q is not an IP address", f.host)
+	}
+	resources, users := f.resources(), f.users
+	if len(resources) == 0 {
+		resources = []aclRule{{Resource: kmsg.ACLResourceTypeAny, Pattern: kmsg.ACLResourcePatternTypeAny}}
+	}
+	if len(users) == 0 {
+		users = []string{""}
+	}
+	for _, r := range resources {
+		operations, err := f.operationsOn(r)
+		if err != nil {
+			return nil, err
+		}
+		r.Permission, r.Host = permission, f.host
+		for _, user := range users {
+			if user != "" {
+				r.Principal = "User:" + strings.TrimPrefix(user, "User:")
+			}
+			for _, r.Operation = range operations {
+				rules = append(rules, r)
+			}
+		}
+	}
+	return rules, nil
+}

@@ -1,0 +1,88 @@
+package cli
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"millrace/cmd/clientconfig"
+	"millrace/meta/config"
+)
+
+// environKey finds App.Environ in a command's context.
+type environKey struct{}
+
+// addLocal is add for the commands that can also use a broker's local socket.
+func (f *clientFlags) addLocal(cmd *cobra.Command) {
+	f.add(cmd)
+	cmd.Flags().StringVarP(&f.dataDir, "data-dir", "d", "", "data directory of a broker that runs on this host: act as a super user, without a password")
+	cmd.MarkFlagsMutuallyExclusive("data-dir", "broker")
+	cmd.MarkFlagsMutuallyExclusive("data-dir", "client-config")
+}
+
+// access returns how to connect, and takes the brokers from the client config unless --broker names them.
+func (f *clientFlags) access(ctx context.Context) (c clientconfig.Config, err error) {
+	if f.dataDir != "" {
+		first, _, _ := strings.Cut(f.dataDir, ",")
+		c.Socket = filepath.Join(first, config.AdminSocketName)
+		conn, err := c.Dial(ctx, "")
+		if err != nil {
+			return c, fmt.Errorf("%w; --data-dir needs a broker that runs on this directory with logins or ACLs, and its user or root", err)
+		}
+		return c, conn.Close()
+	}
+	for _, name := range []string{"client-config", "data-dir"} {
+		if f.given(name) && f.configFile == "" {
+			return c, refuseEmpty(f.cmd, name)
+		}
+	}
+	environ, _ := ctx.Value(environKey{}).([]string)
+	for _, pair := range environ {
+		if path, ok := strings.CutPrefix(pair, "MILLRACE_CLIENT_CONFIG="); ok && f.configFile == "" {
+			f.configFile = path
+		}
+	}
+	if f.configFile == "" {
+		return c, nil
+	}
+	if c, err = clientconfig.Load(f.configFile, environ); err != nil {
+		return c, usagef("client config: %w", err)
+	}
+	if len(c.Brokers) > 0 && !f.given("broker") {
+		f.brokers = c.Brokers
+	}
+	return c, nil
+}
+
+func (f *clientFlags) given(flag string) bool { return f.cmd != nil && f.cmd.Flags().Changed(flag) }
+
+// securityHint returns the way out of a failed handshake or login, and nothing for other errors.
+func securityHint(err error) string {
+	switch text := err.Error(); {
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return "name the authority of the broker's certificate as ssl.truststore.location in the client config"
+	case errors.As(err, new(x509.HostnameError)):
+		return "use one of the certificate's names, or issue a certificate for this one"
+	case errors.As(err, new(x509.CertificateInvalidError)):
+		return "renew the broker's certificate, or correct the clock"
+	case errors.Is(err, kerr.SaslAuthenticationFailed):
+		return "check the credentials in the client config; `millrace user passwd NAME --data-dir DIR` on a broker's host sets a new password"
+	case errors.Is(err, kerr.UnsupportedSaslMechanism):
+		return "set sasl.mechanism to one of the broker's sasl.enabled.mechanisms"
+	case errors.Is(err, kerr.IllegalSaslState):
+		return "this listener takes no login: check security.protocol and the port"
+	case strings.Contains(text, "tls: protocol version"):
+		return "this listener is plaintext or has other TLS versions: check security.protocol and the port"
+	case strings.Contains(text, "remote error: tls") && strings.Contains(text, "certificate"):
+		return "set ssl.keystore.location in the client config to a certificate that the broker trusts"
+	case strings.Contains(text, "tls alert"):
+		return "this listener uses TLS: add --client-config FILE with security.protocol=SSL or SASL_SSL"
+	}
+	return ""
+}

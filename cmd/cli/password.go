@@ -1,0 +1,59 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"golang.org/x/term"
+
+	"millrace/perf/textfile"
+)
+
+const passwordBytesMax = 1024
+
+// readPassword takes a password from a file, the terminal or standard input. Arguments are readable by other users.
+func (a *App) readPassword(file string) (string, error) {
+	var text []byte
+	var err error
+	if terminal, ok := a.In.(*os.File); file != "" {
+		text, err = textfile.Read(file, passwordBytesMax)
+	} else if ok && a.InTerminal {
+		text, err = a.askPassword(terminal)
+	} else {
+		text, err = io.ReadAll(io.LimitReader(textfile.NewReader(a.In), passwordBytesMax+1))
+	}
+	if err != nil {
+		return "", fmt.Errorf("password: %w", err)
+	}
+	password := strings.TrimRight(string(text), "\r\n")
+	if password == "" || len(text) > passwordBytesMax || strings.ContainsAny(password, "\r\n\x00") {
+		return "", usagef("the password must be one line of 1 to %d bytes: type it, pipe it in, or use --password-file", passwordBytesMax)
+	}
+	return password, nil
+}
+
+// askPassword uses raw mode, in which Ctrl-C is input and so cannot leave the terminal without echo.
+func (a *App) askPassword(in *os.File) ([]byte, error) {
+	state, err := term.MakeRaw(int(in.Fd()))
+	if err != nil {
+		return nil, err
+	}
+	defer term.Restore(int(in.Fd()), state)
+	terminal := term.NewTerminal(struct {
+		io.Reader
+		io.Writer
+	}{in, a.Err}, "")
+	var typed [2]string
+	for i, prompt := range []string{"Password: ", "Again: "} {
+		if typed[i], err = terminal.ReadPassword(prompt); err != nil {
+			return nil, errors.New("interrupted")
+		}
+	}
+	if typed[0] != typed[1] {
+		return nil, errors.New("the two entries differ; nothing was changed")
+	}
+	return []byte(typed[0]), nil
+}

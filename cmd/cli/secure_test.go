@@ -1,0 +1,182 @@
+package cli
+
+import (
+	"crypto/tls"
+	"encoding/base64"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"millrace/cmd/broker/brokertest"
+	"millrace/meta/config"
+)
+
+// secured is a directory that `millrace secure` wrote. It collects what commands print.
+type secured struct {
+	*testing.T
+	dir, host, printed string
+}
+
+func newSecured(t *testing.T) *secured {
+	t.Parallel()
+	s := &secured{T: t, dir: t.TempDir(), host: ownHost(t)}
+	s.want(0, "millrace serve --config", "", "secure --dir DIR --port 21092 --host "+s.host)
+	return s
+}
+
+func (s *secured) serve(args ...string) *child {
+	return serve(s.T, s.dir+"/data", append([]string{"--config", s.dir + "/broker.properties", "--listen", "SASL_SSL://" + s.host + ":21092"}, args...)...)
+}
+
+// want runs a command line in which @NAME stands for that user's client config.
+func (s *secured) want(code int, pattern, in, line string) {
+	s.Helper()
+	line = regexp.MustCompile(`@(\w+)`).ReplaceAllString(line, "--timeout 1m --client-config DIR/$1.properties")
+	got, out, errOut := run(s.T, in, strings.Fields(strings.ReplaceAll(line, "DIR", s.dir))...)
+	if s.printed += out + errOut; got != code || !regexp.MustCompile(pattern).MatchString(out+errOut) {
+		s.Errorf("%s: code %d, want %d and %q:\n%s%s", line, got, code, pattern, out, errOut)
+	}
+}
+
+func (s *secured) read(name string) string {
+	text, err := os.ReadFile(filepath.Join(s.dir, name))
+	if err != nil {
+		s.Fatal(err)
+	}
+	return string(text)
+}
+
+func (s *secured) write(name string, lines ...string) {
+	if err := os.WriteFile(filepath.Join(s.dir, name), []byte(strings.Join(lines, "\n")), 0o600); err != nil {
+		s.Fatal(err)
+	}
+}
+
+func TestSecureReplacesOnlyWhatItRenews(t *testing.T) {
+	s := newSecured(t)
+	kept, keystore := s.read("admin.properties")+s.read("ca.key"), s.dir+"/broker.pem"
+	os.Chmod(keystore, 0o640)
+	s.want(1, "already exists", "", "secure --dir DIR --host a")
+	s.want(1, "already exists", "", "secure --dir DIR --cluster a,b,c")
+	s.want(0, "broker.pem", "", "secure --dir DIR --renew --host b.invalid")
+	pair, err := tls.LoadX509KeyPair(keystore, keystore)
+	if err != nil || pair.Leaf.VerifyHostname(s.host) != nil || pair.Leaf.VerifyHostname("b.invalid") != nil || kept != s.read("admin.properties")+s.read("ca.key") {
+		t.Errorf("a renewal must add the name and change nothing else: %v", err)
+	}
+	for name, mode := range map[string]os.FileMode{"broker.pem": 0o640, "ca.key": 0o600, "admin.properties": 0o600, "broker.properties": 0o600, "ca.pem": 0o644} {
+		if info, err := os.Stat(filepath.Join(s.dir, name)); err != nil || info.Mode() != mode {
+			t.Errorf("%s must have mode %v: %v", name, mode, err)
+		}
+	}
+	s.want(2, "--host NAME", "", "secure --dir DIR/new")
+	s.want(2, "--port", "", "secure --dir DIR/new --host a:9092")
+	s.want(2, "not a name", "", "secure --dir DIR/new --host 0.0.0.0")
+	s.want(1, "authority's key", "", "secure --dir DIR/new --renew")
+	s.want(1, "client name", "", "secure --dir DIR --client ../a")
+	s.want(0, "node3", "", "secure --dir DIR/new --cluster a,b,c")
+	s.want(1, "at the end", "", "secure --dir DIR/new --cluster d,a,b,c")
+}
+
+func TestUsersRulesAndQuotasByCommand(t *testing.T) {
+	s := newSecured(t)
+	s.want(1, "needs a broker that runs", "", "user list --data-dir DIR/data")
+	s.serve()
+	s.write("anna.properties", s.read("client.properties"), "sasl.username=anna", "sasl.password=second")
+	s.write("untrusting.properties", s.read("admin.properties"), "ssl.truststore.certificates=")
+	s.want(1, "ssl.truststore.location", "", "topic list @untrusting")
+	s.want(1, "uses TLS: add --client-config", "", "topic list --broker "+s.host+":21092")
+
+	s.want(2, "one line", "", "user create anna @admin")
+	s.want(0, "created user anna", "first\n", "user create anna @admin")
+	s.want(1, "exists already", "x", "user create anna @admin")
+	s.want(1, "check the credentials", "", "topic list @anna")
+	s.want(0, "changed", "second\r\n", "user passwd anna --data-dir DIR/data")
+	s.want(0, `anna +SCRAM-SHA-256,SCRAM-SHA-512`, "", "user list @admin")
+	s.want(1, "CLUSTER_AUTHORIZATION_FAILED", "", "user list @anna")
+
+	s.want(0, "orders", "", "topic create orders @admin")
+	s.want(1, "acl allow", "a\n", "produce orders @anna")
+	s.want(2, "a rule needs", "", "acl allow --user anna --topic orders @admin")
+	s.want(0, `User:anna +ALLOW +WRITE +TOPIC +ord\*`, "", "acl allow --user anna --producer --consumer --topic ord* --group g --mqtt d/%u/# @admin")
+	s.want(0, "", "hello\n", "produce orders @anna")
+	s.want(0, "hello", "", "consume orders @anna")
+	s.want(0, "DENY", "", "acl deny --user * --operation read --topic orders --data-dir DIR/data")
+	s.want(1, "AUTHORIZATION_FAILED", "", "consume orders @anna")
+	s.want(0, `(?s)"DENY".*"PREFIXED"`, "", "acl list --topic orders --json @admin")
+	s.want(2, "empty", "", "acl delete --user anna --topic= @admin")
+	s.want(1, "no rule matches", "", "acl delete --topic orders @admin")
+	s.want(0, "DENY", "", "acl delete --topic orders --deny @admin")
+	s.want(0, "mqtt:d/%u/#", "", "acl delete --user anna @admin")
+	s.want(0, `^\[\]`, "", "acl list --json @admin")
+
+	s.want(0, "set", "", "quota set --user anna --client-id * producer_byte_rate=10MB @admin")
+	s.want(1, "INVALID_REQUEST", "", "quota set --user anna speed=1 @admin")
+	s.want(0, `user=anna,client-id=\* +producer_byte_rate +10000000`, "", "quota list --user anna --data-dir DIR/data")
+	s.want(1, "no such quota", "", "quota delete --user anna @admin")
+	s.want(0, "deleted", "", "quota delete --user anna --client-id * @admin")
+
+	s.want(0, "deleted", "", "user delete anna @admin")
+	s.want(1, "no such user", "", "user delete anna @admin")
+	s.want(1, "check the credentials", "", "topic list @anna")
+}
+
+func TestNoSecretShowsAnywhere(t *testing.T) {
+	const token = "canary-of-the-admin-token"
+	s := newSecured(t)
+	for _, d := range config.BrokerDefinitions() {
+		if d.Sensitive || d.Type == config.Password { // accepted or refused
+			_, out, errOut := run(t, "", "serve", "--print-config", "--set", d.Name+"=canary-of-"+d.Name)
+			s.printed += out + errOut
+		}
+	}
+	c := s.serve("--set", "millrace.log.level=debug", "--set", "millrace.admin.token="+token, "--set", "ssl.keystore.location=",
+		"--set", "ssl.keystore.key.file="+s.dir+"/broker.pem", "--set", "listener.name.sasl_ssl.ssl.key.password=canary-of-the-key")
+	s.want(0, "hidden", "", "serve --print-config --config DIR/broker.properties")
+	s.want(0, "", "canary-of-anna", "user create anna @admin")
+	for password, code := range map[string]int{"canary-of-anna": 0, "canary-that-is-wrong": 1} {
+		s.write("anna.properties", s.read("client.properties"), "sasl.mechanism=PLAIN", "sasl.username=anna", "sasl.password="+password)
+		s.want(code, "", "", "topic list @anna")
+	}
+	s.want(0, "", "", "config set broker 1 ssl.keystore.password=canary-dynamic @admin")
+	s.want(1, "", "", "config set broker 1 ssl.keystore.key=canary-refused @admin")
+	s.want(0, "ssl.keystore.password", "", "config describe broker 1 --all --json @admin")
+	password := regexp.MustCompile(`password="(\w+)"`).FindStringSubmatch(s.read("admin.properties"))[1]
+	admin := regexp.MustCompile(`"admin":"([^"]+)"`).FindStringSubmatch(c.text())[1]
+	for _, path := range []string{"/metrics", "/readyz", "/api/overview", "/api/cluster", "/api/clients",
+		"/debug/pprof/cmdline", "/debug/pprof/goroutine?debug=2", "/debug/pprof/heap?debug=1"} {
+		s.get("http://"+admin+path, "Bearer "+token, "Basic "+base64.StdEncoding.EncodeToString([]byte("admin:"+password)))
+	}
+	brokertest.Eventually(t, "the warning", func() bool { return strings.Contains(c.text(), "set millrace.admin.token.file") })
+	c.end(syscall.SIGABRT) // prints all stacks, as a panic does
+	verifiers := strings.TrimSpace(s.read("broker.properties"))
+	for _, secret := range []string{"canary-", password, strings.Split(s.read("broker.pem"), "\n")[2], verifiers[len(verifiers)-30:]} {
+		for line := range strings.Lines(s.printed + c.text()) {
+			if strings.Contains(line, secret) {
+				t.Errorf("%s shows in %.300s", secret, line)
+			}
+		}
+	}
+}
+
+// get collects a page with the first authorization that opens it.
+func (s *secured) get(url string, authorizations ...string) {
+	for _, authorization := range authorizations {
+		req, _ := http.NewRequest(http.MethodGet, url, nil)
+		req.Header.Set("Authorization", authorization)
+		resp, err := http.DefaultClient.Do(req)
+		if err != nil {
+			s.Fatal(err)
+		}
+		body, _ := io.ReadAll(resp.Body)
+		resp.Body.Close()
+		if s.printed += string(body); resp.StatusCode == http.StatusOK {
+			return
+		}
+	}
+	s.Errorf("%s cannot be read", url)
+}

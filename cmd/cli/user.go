@@ -1,0 +1,196 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/access/scram"
+	"millrace/cmd/escape"
+)
+
+const scramIterations = 4096
+
+// parentCommand only groups other commands.
+func parentCommand(name, short string, children ...*cobra.Command) *cobra.Command {
+	var names []string
+	for _, child := range children {
+		names = append(names, child.Name())
+	}
+	cmd := &cobra.Command{Use: name, Short: short, Args: noArgs,
+		RunE: func(*cobra.Command, []string) error { return usagef("name what to do: %s", strings.Join(names, ", ")) }}
+	cmd.AddCommand(children...)
+	return cmd
+}
+
+func (a *App) userCommand() *cobra.Command {
+	return parentCommand("user", "Create, list and delete users, and change their passwords",
+		a.userSetCommand("create", "Create a user", false), a.userSetCommand("passwd", "Change a user's password", true),
+		a.userListCommand(), a.userDeleteCommand())
+}
+
+func oneUser(cmd *cobra.Command, args []string) error {
+	if len(args) != 1 || args[0] == "" {
+		return usagef("name one user, and no password: %s NAME", cmd.CommandPath())
+	}
+	return nil
+}
+
+func (a *App) userSetCommand(verb, short string, exists bool) *cobra.Command {
+	var flags clientFlags
+	var passwordFile string
+	cmd := &cobra.Command{
+		Use: verb + " NAME", Short: short, Args: oneUser,
+		Long: short + `. The password is asked for at the terminal, or read from standard input or --password-file.
+It works with SCRAM-SHA-256, SCRAM-SHA-512 and PLAIN.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			password, err := a.readPassword(passwordFile)
+			if err != nil {
+				return err
+			}
+			return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
+				if err := s.setPassword(ctx, args[0], password, exists); err != nil {
+					return fmt.Errorf("user %s: %w", args[0], err)
+				}
+				if exists {
+					escape.Fprintf(a.Out, "changed the password of user %s\n", args[0])
+				} else {
+					escape.Fprintf(a.Out, "created user %s\n", args[0])
+				}
+				return nil
+			})
+		},
+	}
+	flags.addLocal(cmd)
+	cmd.Flags().StringVar(&passwordFile, "password-file", "", "`FILE` whose only line is the password")
+	return cmd
+}
+
+var errNoUser = errors.New("there is no such user; see `millrace user list`")
+
+func (s *session) setPassword(ctx context.Context, name, password string, exists bool) error {
+	switch found, err := s.users(ctx, name); {
+	case err != nil:
+		return err
+	case exists && len(found) == 0:
+		return errNoUser
+	case !exists && len(found) > 0:
+		return errors.New("it exists already; `millrace user passwd` changes its password")
+	}
+	// A request may change only one credential of a user.
+	for i, m := range []scram.Mechanism{scram.SHA256, scram.SHA512} {
+		salt := []byte(rand.Text())
+		err := s.alterUser(ctx, &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{
+			Name: name, Mechanism: int8(m), Iterations: scramIterations, Salt: salt, SaltedPassword: m.Salted(password, salt, scramIterations)}}})
+		if err != nil && i > 0 {
+			return fmt.Errorf("%w; the password is not set for %s, so run `millrace user passwd`", err, m)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *session) alterUser(ctx context.Context, req *kmsg.AlterUserSCRAMCredentialsRequest) error {
+	resp, err := req.RequestWith(ctx, s)
+	if err != nil {
+		return err
+	}
+	for _, r := range resp.Results {
+		err = cmp.Or(err, refusal(r.ErrorCode, r.ErrorMessage))
+	}
+	return err
+}
+
+type userRow struct {
+	User       string   `json:"user"`
+	Mechanisms []string `json:"mechanisms"`
+}
+
+// users returns those of the named users that exist, or all.
+func (s *session) users(ctx context.Context, names ...string) ([]userRow, error) {
+	req := &kmsg.DescribeUserSCRAMCredentialsRequest{Users: []kmsg.DescribeUserSCRAMCredentialsRequestUser{}}
+	for _, name := range names {
+		req.Users = append(req.Users, kmsg.DescribeUserSCRAMCredentialsRequestUser{Name: name})
+	}
+	resp, err := req.RequestWith(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	rows, err := []userRow{}, refusal(resp.ErrorCode, resp.ErrorMessage)
+	for _, r := range resp.Results {
+		if r.ErrorCode == kerr.ResourceNotFound.Code {
+			continue
+		}
+		row := userRow{User: r.User}
+		for _, info := range r.CredentialInfos {
+			row.Mechanisms = append(row.Mechanisms, scram.Mechanism(info.Mechanism).String())
+		}
+		rows, err = append(rows, row), cmp.Or(err, refusal(r.ErrorCode, r.ErrorMessage))
+	}
+	slices.SortFunc(rows, func(a, b userRow) int { return strings.Compare(a.User, b.User) })
+	return rows, err
+}
+
+func (a *App) userListCommand() *cobra.Command {
+	var flags clientFlags
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use: "list", Short: "List users", Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
+				rows, err := s.users(ctx)
+				if err != nil {
+					return err
+				}
+				if asJSON {
+					return a.printJSON(rows)
+				}
+				return a.table(func(w *tabwriter.Writer) {
+					fmt.Fprintln(w, "USER\tMECHANISMS")
+					for _, r := range rows {
+						escape.Fprintf(w, "%s\t%s\n", r.User, strings.Join(r.Mechanisms, ","))
+					}
+				})
+			})
+		},
+	}
+	flags.addLocal(cmd)
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+func (a *App) userDeleteCommand() *cobra.Command {
+	var flags clientFlags
+	cmd := &cobra.Command{
+		Use: "delete NAME", Short: "Delete a user and end its connections; its ACLs and quotas stay", Args: oneUser,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
+				found, err := s.users(ctx, args[0])
+				if err == nil && len(found) == 0 {
+					err = errNoUser
+				}
+				for i := 0; err == nil && i < len(found[0].Mechanisms); i++ {
+					err = s.alterUser(ctx, &kmsg.AlterUserSCRAMCredentialsRequest{Deletions: []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{
+						Name: args[0], Mechanism: int8(scram.Named(found[0].Mechanisms[i]))}}})
+				}
+				if err != nil {
+					return fmt.Errorf("user %s: %w", args[0], err)
+				}
+				escape.Fprintf(a.Out, "deleted user %s\n", args[0])
+				return nil
+			})
+		},
+	}
+	flags.addLocal(cmd)
+	return cmd
+}

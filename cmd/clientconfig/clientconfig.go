@@ -1,0 +1,100 @@
+// Package clientconfig reads how a client reaches a secured broker from the properties file that Kafka's tools take.
+// It also knows librdkafka's names, and ignores settings that are not about security.
+package clientconfig
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/sasl"
+
+	"millrace/access/certs"
+	"millrace/cmd/settings"
+	"millrace/meta/config"
+	"millrace/netio"
+	"millrace/perf/textfile"
+)
+
+const fileBytesMax = 1 << 20
+
+// Config says how to connect. The zero value is plaintext TCP without a login.
+type Config struct {
+	Brokers []string       // bootstrap.servers
+	TLS     *tls.Config    // nil: plaintext
+	SASL    sasl.Mechanism // nil: no login
+	Socket  string         // a Unix socket that stands for every address
+}
+
+// Load reads a file. Its errors contain no secret.
+func Load(path string, environ []string) (c Config, err error) {
+	file, err := settings.ReadProperties(path, environ)
+	if err != nil {
+		return c, err
+	}
+	c.Brokers = strings.Fields(strings.ReplaceAll(file["bootstrap.servers"].Value, ",", " "))
+	switch protocol := strings.ToUpper(file["security.protocol"].Value); protocol {
+	case "":
+		for name := range file {
+			if strings.HasPrefix(name, "ssl.") || strings.HasPrefix(name, "sasl.") {
+				err = errors.New("TLS or SASL settings need security.protocol=SSL, SASL_SSL or SASL_PLAINTEXT")
+			}
+		}
+	case "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL":
+		if strings.HasSuffix(protocol, "SSL") {
+			c.TLS, err = loadTLS(file)
+		}
+		if strings.HasPrefix(protocol, "SASL") && err == nil {
+			c.SASL, err = loadSASL(file)
+		}
+	default:
+		err = fmt.Errorf("security.protocol %q is not PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", protocol)
+	}
+	if err != nil {
+		return c, fmt.Errorf("%s: %w", path, err)
+	}
+	return c, nil
+}
+
+func loadTLS(file config.Settings) (*tls.Config, error) {
+	s := config.ReadTLS(func(name string) string { return file[name].Value })
+	s.TruststoreLocation = cmp.Or(s.TruststoreLocation, file["ssl.ca.location"].Value)
+	for name, into := range map[string]*config.Secret{"ssl.key.location": &s.Key, "ssl.certificate.location": &s.Chain} {
+		if path := file[name].Value; path != "" {
+			text, err := textfile.Read(path, fileBytesMax)
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", name, err)
+			}
+			*into = config.Secret(text)
+		}
+	}
+	c, err := certs.ClientConfig(s)
+	if algorithm, set := file["ssl.endpoint.identification.algorithm"]; err == nil && set && cmp.Or(algorithm.Value, "none") == "none" {
+		c.InsecureSkipVerify = true // only the name goes unchecked
+		c.VerifyConnection = func(state tls.ConnectionState) error {
+			options := x509.VerifyOptions{Roots: c.RootCAs, Intermediates: x509.NewCertPool()}
+			for _, issuer := range state.PeerCertificates[1:] {
+				options.Intermediates.AddCert(issuer)
+			}
+			_, err := state.PeerCertificates[0].Verify(options)
+			return err
+		}
+	}
+	return c, err
+}
+
+// Dial connects to a broker, including the TLS handshake.
+func (c Config) Dial(ctx context.Context, address string) (net.Conn, error) {
+	switch {
+	case c.Socket != "":
+		return netio.DialUnix(ctx, c.Socket)
+	case c.TLS != nil:
+		return (&tls.Dialer{Config: c.TLS}).DialContext(ctx, "tcp", address)
+	}
+	return new(net.Dialer).DialContext(ctx, "tcp", address)
+}

@@ -1,0 +1,245 @@
+package secure
+
+import (
+	"cmp"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509/pkix"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"millrace/access/certs"
+	"millrace/cmd/settings"
+)
+
+// The files that commands are started with.
+const (
+	BrokerProperties = "broker.properties"
+	AdminProperties  = "admin.properties"
+)
+
+const (
+	authorityFile  = "ca.pem"
+	authorityKey   = "ca.key"
+	clientTemplate = "client.properties"
+	brokerKeystore = "broker.pem"
+	clusterSecret  = "cluster.secret"
+
+	authorityYears = 20
+)
+
+// Directory holds an authority and what it has issued. Each value is for one operation.
+type Directory struct {
+	Path  string
+	Wrote func(path, what string) // told of each file
+
+	authority tls.Certificate
+	files     []file // to be written
+}
+
+type file struct {
+	name, what string
+	content    []byte
+}
+
+func (d *Directory) path(name ...string) string { return filepath.Join(d.Path, filepath.Join(name...)) }
+
+func (d *Directory) has(name ...string) bool {
+	_, err := os.Lstat(d.path(name...))
+	return err == nil
+}
+
+// Create writes a new directory, or adds the missing nodes to that of a cluster. It returns the nodes that it wrote.
+func (d *Directory) Create(nodes []Node) (added []Node, err error) {
+	var users string
+	var secret []byte
+	if nodes[0].Dir != "" && d.has(nodes[0].Dir, BrokerProperties) {
+		users, secret, err = d.extend(nodes)
+	} else {
+		users, secret, err = d.found(nodes)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range nodes {
+		if d.has(n.Dir, BrokerProperties) {
+			continue
+		}
+		added = append(added, n)
+		if err := d.issue(filepath.Join(n.Dir, brokerKeystore), n.Names[0], slices.Concat(n.Names, []string{"localhost", "127.0.0.1", "::1"})); err != nil {
+			return nil, err
+		}
+		if n.Peer != "" {
+			d.files = append(d.files, file{filepath.Join(n.Dir, clusterSecret), "the secret that the nodes share", secret})
+		}
+		d.files = append(d.files, file{filepath.Join(n.Dir, BrokerProperties), "settings of " + n.address(), brokerProperties(n, nodes, users)})
+	}
+	if len(added) == 0 {
+		return nil, d.errExists(filepath.Join(nodes[0].Dir, BrokerProperties))
+	}
+	return added, d.writeNew()
+}
+
+func (d *Directory) found(nodes []Node) (users string, secret []byte, err error) {
+	if d.authority, err = certs.NewAuthority("millrace authority "+rand.Text()[:8], time.Now().AddDate(authorityYears, 0, 0)); err != nil {
+		return "", nil, err
+	}
+	key, err := certs.KeystorePEM(d.authority)
+	public, password := certs.ChainPEM(d.authority), rand.Text()
+	d.files = []file{
+		{authorityKey, "the authority's key: keep it safe, brokers do not need it", key},
+		{authorityFile, "the authority that clients trust", public},
+		{clientTemplate, "client settings without a login", clientProperties(nodes, public)},
+		{AdminProperties, "client settings with the password of the super user " + adminUser, adminProperties(nodes, public, password)},
+	}
+	return bootstrapUsers(password), []byte(rand.Text() + rand.Text() + "\n"), err
+}
+
+// extend reads what new nodes share with the first.
+func (d *Directory) extend(nodes []Node) (users string, secret []byte, err error) {
+	first, err := settings.ReadProperties(d.path(nodes[0].Dir, BrokerProperties), nil)
+	if err != nil {
+		return "", nil, err
+	}
+	founders := first["controller.quorum.bootstrap.servers"].Value
+	for i, peer := range strings.Split(founders, ",") {
+		if i >= len(nodes) || nodes[i].Peer != peer {
+			return "", nil, fmt.Errorf("%s is for the cluster %s: add new nodes at the end of that list, or name another --dir", d.Path, founders)
+		}
+	}
+	secret, err = os.ReadFile(d.path(nodes[0].Dir, clusterSecret))
+	return first["millrace.bootstrap.users"].Value, secret, cmp.Or(err, d.loadAuthority())
+}
+
+// AddClient issues a certificate for the principal User:CN=name.
+func (d *Directory) AddClient(name string) error {
+	if !regexp.MustCompile(`^[\w.@-]{1,64}$`).MatchString(name) {
+		return fmt.Errorf("client name %q must be 1 to 64 of the characters a-z A-Z 0-9 . _ - @", name)
+	}
+	if err := d.loadAuthority(); err != nil {
+		return err
+	}
+	if err := d.issue("client-"+name+".pem", name, nil); err != nil {
+		return err
+	}
+	return d.writeNew()
+}
+
+// Renew replaces each keystore by one with a new key and the same names. Those of brokers also get moreNames.
+func (d *Directory) Renew(moreNames []string) error {
+	if err := d.loadAuthority(); err != nil {
+		return err
+	}
+	for _, pattern := range []string{brokerKeystore, "node*/" + brokerKeystore, "client-*.pem"} {
+		matches, _ := fs.Glob(os.DirFS(d.Path), pattern) // the patterns are valid
+		for _, name := range matches {
+			old, err := tls.LoadX509KeyPair(d.path(name), d.path(name))
+			if err == nil {
+				err = old.Leaf.CheckSignatureFrom(d.authority.Leaf)
+			}
+			if err != nil {
+				return fmt.Errorf("%s is not a keystore of this authority (%w): move it away to renew the others", d.path(name), err)
+			}
+			hosts := old.Leaf.DNSNames
+			for _, ip := range old.Leaf.IPAddresses {
+				hosts = append(hosts, ip.String())
+			}
+			if len(hosts) > 0 {
+				hosts = append(hosts, moreNames...)
+			}
+			if err := d.issue(name, old.Leaf.Subject.CommonName, hosts); err != nil {
+				return err
+			}
+		}
+	}
+	if len(d.files) == 0 {
+		return fmt.Errorf("%s has no %s to renew: copy it back from the broker", d.Path, brokerKeystore)
+	}
+	for _, f := range d.files {
+		if err := d.write(f); err != nil {
+			return err
+		}
+		d.Wrote(d.path(f.name), f.what)
+	}
+	return nil
+}
+
+func (d *Directory) loadAuthority() (err error) {
+	if d.authority, err = tls.LoadX509KeyPair(d.path(authorityKey), d.path(authorityKey)); err != nil {
+		return fmt.Errorf("the authority's key: %w; --dir names the directory that `millrace secure` wrote", err)
+	}
+	if expires := d.authority.Leaf.NotAfter; expires.Before(time.Now().AddDate(1, 0, 0)) {
+		return fmt.Errorf("the authority expires on %s: create a new one in another --dir", expires.Format(time.DateOnly))
+	}
+	return nil
+}
+
+func (d *Directory) issue(name, subject string, hosts []string) error {
+	expires := time.Now().AddDate(1, 0, 0)
+	slices.Sort(hosts)
+	pair, err := certs.Issue(d.authority, pkix.Name{CommonName: subject[:min(len(subject), 64)]}, expires, slices.Compact(hosts)...)
+	if err != nil {
+		return err
+	}
+	content, err := certs.KeystorePEM(pair)
+	d.files = append(d.files, file{name, "key and certificate of " + subject + ", valid until " + expires.Format(time.DateOnly), content})
+	return err
+}
+
+func (d *Directory) errExists(name string) error {
+	return fmt.Errorf("%s already exists, and nothing was changed: --renew makes new certificates, --dir names another directory", d.path(name))
+}
+
+// writeNew writes all files or none, and replaces nothing.
+func (d *Directory) writeNew() error {
+	for _, f := range d.files {
+		if d.has(f.name) {
+			return d.errExists(f.name)
+		}
+	}
+	for i, f := range d.files {
+		if err := d.write(f); err != nil {
+			for _, written := range d.files[:i] {
+				os.Remove(d.path(written.name))
+			}
+			return fmt.Errorf("%w; name a writable --dir", err)
+		}
+	}
+	for _, f := range d.files {
+		d.Wrote(d.path(f.name), f.what)
+	}
+	return nil
+}
+
+// write renames a file into place, so that a broker never reads half of it. A replaced file keeps its owner and mode,
+// or a renewal by root would lock the broker out.
+func (d *Directory) write(f file) error {
+	path := d.path(f.name)
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	temp, err := os.CreateTemp(filepath.Dir(path), ".new-*") // mode 0600
+	if err != nil {
+		return err
+	}
+	defer os.Remove(temp.Name())
+	_, err = temp.Write(f.content)
+	if old, missing := os.Stat(path); missing == nil {
+		owner := old.Sys().(*syscall.Stat_t)
+		err = errors.Join(err, temp.Chown(int(owner.Uid), int(owner.Gid)), temp.Chmod(old.Mode()))
+	} else if f.name == authorityFile || f.name == clientTemplate {
+		err = errors.Join(err, temp.Chmod(0o644))
+	}
+	if err = errors.Join(err, temp.Sync(), temp.Close()); err != nil {
+		return err
+	}
+	return os.Rename(temp.Name(), path)
+}

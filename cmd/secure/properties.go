@@ -1,0 +1,68 @@
+package secure
+
+import (
+	"fmt"
+	"net"
+	"strings"
+
+	"millrace/access/scram"
+	"millrace/meta/config"
+)
+
+const adminUser = "admin"
+
+func bootstrapUsers(password string) string {
+	return scram.FormatUser(adminUser, scram.New(scram.SHA256, password)) + "," + scram.FormatUser(adminUser, scram.New(scram.SHA512, password))
+}
+
+// bound returns what to listen on for an advertised address. A public name need not be one of the machine's own.
+func bound(address string) string {
+	if host, port, _ := net.SplitHostPort(address); !config.IsLoopback(host) {
+		return ":" + port
+	}
+	return address
+}
+
+func brokerProperties(n Node, all []Node, users string) []byte {
+	text := fmt.Appendf(nil, `listeners=SASL_SSL://%s
+advertised.listeners=SASL_SSL://%s
+ssl.keystore.type=PEM
+ssl.keystore.location=%s
+sasl.enabled.mechanisms=SCRAM-SHA-512,SCRAM-SHA-256,PLAIN
+authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+super.users=User:%s
+# Verifiers of the first password. They count only while there is no user.
+millrace.bootstrap.users=%s
+`, bound(n.address()), n.address(), brokerKeystore, adminUser, users)
+	if n.Peer != "" {
+		var peers []string
+		for _, other := range all {
+			peers = append(peers, other.Peer)
+		}
+		text = fmt.Appendf(text, "\ncontroller.quorum.bootstrap.servers=%s\nmillrace.cluster.listen=%s\nmillrace.cluster.secret.file=%s\n",
+			strings.Join(peers, ","), bound(n.Peer), clusterSecret)
+	}
+	if n.Neighbours > 0 {
+		text = fmt.Appendf(text, "log.dirs=millrace-data-%d\nmillrace.admin.listen=127.0.0.1:%d\n", n.Neighbours+1, firstAdminPort+n.Neighbours)
+	}
+	return text
+}
+
+// clientProperties embeds the authority, so that the file works wherever it is copied.
+func clientProperties(nodes []Node, authority []byte) []byte {
+	var addresses []string
+	for _, n := range nodes {
+		addresses = append(addresses, n.address())
+	}
+	return fmt.Appendf(nil, `bootstrap.servers=%s
+security.protocol=SASL_SSL
+ssl.truststore.type=PEM
+ssl.truststore.certificates=%s
+sasl.mechanism=SCRAM-SHA-512
+`, strings.Join(addresses, ","), strings.ReplaceAll(strings.TrimSpace(string(authority)), "\n", " \\\n  "))
+}
+
+func adminProperties(nodes []Node, authority []byte, password string) []byte {
+	return fmt.Appendf(clientProperties(nodes, authority),
+		"sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;\n", adminUser, password)
+}
