@@ -6,10 +6,13 @@ import (
 	"millrace/meta/config"
 )
 
-// logNotices reports the settings that are not used as they were written.
+// logNotices reports the settings that are not used as they were written, or that are exposed.
 func (b *Broker) logNotices(settings *config.Broker) {
 	for _, n := range settings.Notices {
 		b.log.Warn("setting is not used as written", "setting", n.Name, "origin", n.Origin, "reason", n.Text)
+	}
+	for _, name := range settings.Exposed() {
+		b.log.Warn("other users can read a secret on the command line", "remedy", "put it in a file and set "+name+".file")
 	}
 	if names := settings.Inactive(); len(names) > 0 {
 		b.log.Info("settings have no meaning here; docs/inactive-settings.md says why", "settings", strings.Join(names, ","))

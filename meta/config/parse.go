@@ -24,7 +24,6 @@ func parseBroker(settings Settings, member bool) (*Broker, error) {
 		}
 	}
 	p.fitRequestQueue()
-	p.noticeExposed()
 	if p.clustered = member || len(p.peerAddresses()) > 0 && !p.standsAlone(); p.clustered {
 		p.fitQuorum()
 	}

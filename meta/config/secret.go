@@ -31,11 +31,10 @@ func (b Broker) Format(f fmt.State, _ rune) {
 	}
 }
 
-// noticeExposed warns of secrets on the command line.
-func (p *brokerParser) noticeExposed() {
-	for _, name := range slices.Sorted(maps.Keys(p.values)) {
-		if s := p.settings[name]; s.Origin == "--set" && s.Value != "" && BrokerDefinition(name).Sensitive {
-			p.notice(name, "every user of this host can read the command line; put the value in a file and set "+name+".file")
-		}
-	}
+// Exposed returns, in order, the names of the secrets that were given on the command line.
+func (b *Broker) Exposed() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(b.settings)), func(name string) bool {
+		s, d := b.settings[name], BrokerDefinition(name)
+		return s.Origin != "--set" || s.Value == "" || d == nil || !d.Sensitive
+	})
 }
