@@ -43,6 +43,7 @@ type tlsLayer struct {
 
 func (t *tlsLayer) read(p []byte) (int, error) {
 	t.memory.out = t.loop.cipherOut[:0]
+	peer := t.socket.peer
 	n, err := t.decrypt(p)
 	if len(t.memory.out) > 0 { // an alert, or the answer to a key update
 		_ = t.send() // the poller reports a broken socket
@@ -51,6 +52,9 @@ func (t *tlsLayer) read(p []byte) (int, error) {
 		}
 	}
 	switch {
+	case n > 0 && (err == io.EOF || t.socket.peer.eof()):
+		// As with the kernel, the end comes in a read of its own: a layer above may still hold these bytes.
+		t.socket.peer, t.socket.readable, t.decrypted = peer, true, true
 	case err == io.EOF:
 		t.socket.readable, t.socket.peer = false, t.socket.peer.afterEOF()
 	case err != nil:
