@@ -17,6 +17,12 @@ import (
 const (
 	loginTimeout  = 30 * time.Second
 	loginQueueMax = 16 // pipelined requests
+
+	// Beyond a crowd of such clients, further ones get room for a real login only. Otherwise a few hundred unfinished frames
+	// would use up queued.max.request.bytes.
+	loginCrowd             = 32
+	crowdedFrameBytes      = 4 << 10
+	crowdedTokenFrameBytes = 16 << 10
 )
 
 type loginState uint8
@@ -31,21 +37,28 @@ const (
 // login is the SASL state of a connection, and belongs to its loop. Requests pass it when their turn comes, and those of SASL
 // have the connection to themselves, so the session never changes under a request.
 type login struct {
-	conn         *conn
-	from         auth.Origin
-	mechanisms   []string
-	state        loginState
-	timeout      *time.Timer
-	versionsSeen bool
-	mechanism    string
-	bare         bool // after SaslHandshake v0, messages come without a request header
-	conversation *auth.Conversation
+	conn          *conn
+	from          auth.Origin
+	mechanisms    []string
+	state         loginState
+	timeout       *time.Timer // nil unless it counts among Server.strangers
+	frameBytesMax int
+	versionsSeen  bool
+	mechanism     string
+	bare          bool // after SaslHandshake v0, messages come without a request header
+	conversation  *auth.Conversation
 }
 
 func newLogin(c *conn, from auth.Origin, settings config.Login) *login {
 	g := &login{conn: c, from: from, mechanisms: settings.Mechanisms}
 	g.timeout = time.AfterFunc(loginTimeout, func() { c.loop.net.Post(g) })
-	c.net.SetFrameBytesMax(min(settings.FrameBytesMax, c.loop.server.node.Config.RequestBytesMax))
+	g.frameBytesMax = min(settings.FrameBytesMax, c.loop.server.node.Config.RequestBytesMax)
+	if crowded := c.loop.server.strangers.Add(1) > loginCrowd; crowded && settings.OAuth != nil {
+		g.frameBytesMax = min(g.frameBytesMax, crowdedTokenFrameBytes)
+	} else if crowded {
+		g.frameBytesMax = min(g.frameBytesMax, crowdedFrameBytes)
+	}
+	c.net.SetFrameBytesMax(g.frameBytesMax)
 	c.loop.logins[g] = struct{}{}
 	c.loop.hasLogins.Store(true)
 	return g
@@ -60,20 +73,39 @@ func (g *login) RunOnLoop(*netio.Loop) {
 
 func (g *login) end(reason string) {
 	g.state = loginFailed
-	g.conn.net.Close(reason)
+	if c := g.conn; !c.net.Closed() {
+		c.loop.server.logRefused(c.net, &wire.Header{Key: keySaslAuthenticate}, reason)
+		c.net.Close(reason)
+	}
+}
+
+// settled ends the wait for the first login.
+func (g *login) settled() {
+	if g.timeout != nil {
+		g.timeout.Stop()
+		g.timeout = nil
+		g.conn.loop.server.strangers.Add(-1)
+	}
 }
 
 func (g *login) closed() {
-	if g.timeout != nil {
-		g.timeout.Stop()
-	}
+	g.settled()
 	delete(g.conn.loop.logins, g)
+}
+
+// overfills reports whether a frame is more than may queue up behind the first login.
+func (g *login) overfills(e *exchange) bool {
+	bytes := len(e.Frame)
+	for _, queued := range g.conn.queue {
+		bytes += len(queued.Frame)
+	}
+	return len(g.conn.queue) >= loginQueueMax || bytes > g.frameBytesMax
 }
 
 // takesFrame handles the frames that are not to be parsed as requests.
 func (g *login) takesFrame(e *exchange) bool {
 	switch c := g.conn; {
-	case c.session == nil && len(c.queue) >= loginQueueMax:
+	case c.session == nil && g.overfills(e):
 		c.loop.refuse(e, &wire.Header{}, "too many requests before the SASL login")
 	case g.state == awaitsMessage && g.bare && c.open == 0:
 		e.Retain()

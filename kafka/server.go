@@ -35,6 +35,7 @@ type Server struct {
 	cancel   context.CancelFunc
 	metrics  Metrics
 
+	strangers  atomic.Int32 // connections that have yet to log in
 	loginSteps sync.WaitGroup
 	loginCtx   context.Context // ends at Drain
 	stopLogins context.CancelFunc

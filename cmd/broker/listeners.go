@@ -16,7 +16,7 @@ import (
 // checkListeners logs one warning where everybody on the network could write.
 func checkListeners(settings *config.Broker, log *slog.Logger) error {
 	for _, l := range settings.Listeners {
-		if !config.IsLoopback(l.Host) && settings.Access.Logins[l.Name].Open {
+		if !config.IsLoopback(l.Host) && (!settings.Access.Enabled || settings.Access.Logins[l.Name].Open) {
 			log.Warn("listening beyond this host without authentication: whoever reaches the port can read, write and delete everything",
 				"listener", l.Name, "address", net.JoinHostPort(l.Host, strconv.Itoa(l.Port)))
 			return nil

@@ -116,3 +116,15 @@ func TestStormOfWrongPasswordsIsBounded(t *testing.T) {
 	f.equal(float64(checked.Load()) <= 10*time.Since(began).Seconds()+12+float64(runtime.NumCPU()), true)
 	f.equal(strings.Count(f.broker.Log(), "login failed") < 20, true)
 }
+
+func TestUnfinishedFramesOfStrangersBlockNobody(t *testing.T) {
+	f := start(t, "queued.max.request.bytes=67108864", "socket.request.max.bytes=1048576", "millrace.produce.decoded.bytes.max=1048576")
+	topic, frame := f.topic("t"), brokertest.Sized(make([]byte, 512<<10))
+	for range 160 {
+		c := f.dial()
+		c.Alive()
+		c.TrySendFrame(frame[:len(frame)-1])
+	}
+	f.codes(f.as("admin").Produce(topic, 0, batch(100_000)), 0)
+	f.equal(strings.Contains(f.broker.Log(), "no SASL login within"), false)
+}
