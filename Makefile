@@ -121,10 +121,11 @@ test-rules:
 crash:
 	MILLRACE_TEST_CRASH_ROUNDS=$(CRASH_ROUNDS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 24h -run '^(TestCrashes|TestDevicePowerCuts)$$' ./cmd/broker
 
-# A rolling upgrade and back under load, to a build with one more feature level.
-# With MILLRACE_TEST_PREVIOUS=PROGRAM, a build of feature level 2, also the upgrade to packed appends.
+# Rolling upgrades under load: from PREVIOUS, a commit at feature level 2, and to a build with one more level and back.
+PREVIOUS ?= 75b1d9e
 test-upgrade:
-	MILLRACE_TEST_UPGRADE=1 CGO_ENABLED=0 $(GO) test -count=1 -run '^TestN62' ./cmd/broker/clustertest
+	rm -rf bin/previous && mkdir -p bin/previous && git archive $(PREVIOUS) | tar -x -C bin/previous && $(MAKE) -C bin/previous build
+	MILLRACE_TEST_PREVIOUS=$(CURDIR)/bin/previous/bin/millrace MILLRACE_TEST_UPGRADE=1 CGO_ENABLED=0 $(GO) test -count=1 -run '^TestN62' ./cmd/broker/clustertest
 
 # Hostile clients over loopback, HOSTILE_SECONDS of each kind and as long of well-formed requests, with the broker on one
 # core and them on the other: what a producer and a consumer beside them wait, what memory it costs, and what is left.

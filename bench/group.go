@@ -13,8 +13,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"millrace/bench/wire"
 )
 
 const (
@@ -80,7 +78,7 @@ func (r *runner) coordinator(ctx context.Context, group string) (string, error) 
 	for try := 1; ; try++ {
 		address, err := r.findCoordinator(ctx, group)
 		if err == nil {
-			err = coordinates(ctx, address, group)
+			err = r.coordinates(ctx, address, group)
 		}
 		if err == nil {
 			return address, nil
@@ -112,10 +110,10 @@ func (r *runner) findCoordinator(ctx context.Context, group string) (string, err
 
 // coordinates returns an error that can be retried where a broker does not coordinate the group yet. One that does says
 // that it does not know the member that asks.
-func coordinates(ctx context.Context, address, group string) error {
+func (r *runner) coordinates(ctx context.Context, address, group string) error {
 	ctx, hangUp := context.WithCancel(ctx)
 	defer hangUp()
-	conn, err := wire.Dial(ctx, address)
+	conn, err := r.options.Dialer.Dial(ctx, address)
 	if err != nil {
 		return err
 	}
@@ -137,7 +135,7 @@ func coordinates(ctx context.Context, address, group string) error {
 func (r *runner) members(ctx context.Context, t *topic, address string, s Settings) ([]*member, error) {
 	var all []*member
 	for range s.Connections {
-		conn, err := wire.Dial(ctx, address)
+		conn, err := r.options.Dialer.Dial(ctx, address)
 		if err != nil {
 			return all, err
 		}

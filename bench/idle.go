@@ -28,13 +28,14 @@ func runIdle(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	extras, err := r.idleCost(ctx, s.Idle, l.greet)
+	greet := func(ctx context.Context, i int) error { return r.greet(ctx, l.topic.leaders[i%len(l.topic.leaders)]) }
+	extras, err := r.idleCost(ctx, s.Idle, greet)
 	if err != nil {
 		return nil, err
 	}
 	idleCtx, hangUp := context.WithCancel(ctx)
 	defer hangUp()
-	if err := r.openIdle(idleCtx, s.Connections-s.producers(), l.greet); err != nil {
+	if err := r.openIdle(idleCtx, s.Connections-s.producers(), greet); err != nil {
 		return nil, err
 	}
 	f, err := r.produce(ctx, l)
@@ -133,8 +134,8 @@ func (r *runner) openIdle(ctx context.Context, n int, open func(context.Context,
 }
 
 // greet connects and asks for the broker's versions, as every client does first.
-func (l *loadOf) greet(ctx context.Context, i int) error {
-	c, err := wire.Dial(ctx, l.topic.leaders[i%len(l.topic.leaders)])
+func (r *runner) greet(ctx context.Context, address string) error {
+	c, err := r.options.Dialer.Dial(ctx, address)
 	if err != nil {
 		return err
 	}

@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"millrace/bench/wire"
 )
 
 const (
@@ -77,7 +75,7 @@ func (r *runner) connect(ctx context.Context, l *loadOf, g *gate) error {
 				return err
 			}
 		}
-		if p.conn, err = wire.DialTLS(ctx, lane.address, r.tls); err != nil {
+		if p.conn, err = r.options.Dialer.Dial(ctx, lane.address); err != nil {
 			return err
 		}
 		l.producers = append(l.producers, p)
@@ -106,7 +104,7 @@ func (r *runner) readers(ctx context.Context, l *loadOf, from []int64, ends *ato
 		reader := newReader(l.topic, lane.partitions, offsets)
 		reader.clock, reader.ends, reader.limits = r.clock, ends, follow()
 		reader.check = checker{content: l.content, unpack: kgo.DefaultDecompressor()}
-		if reader.conn, err = wire.DialTLS(ctx, lane.address, r.tls); err != nil {
+		if reader.conn, err = r.options.Dialer.Dial(ctx, lane.address); err != nil {
 			return nil, err
 		}
 		all = append(all, reader)

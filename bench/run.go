@@ -3,8 +3,6 @@ package bench
 import (
 	"context"
 	"crypto/rand"
-	"crypto/tls"
-	"crypto/x509"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -32,8 +30,8 @@ type Options struct {
 	PeerPIDs  []int    // of the cluster's other brokers: their CPU time is added, and the peak memory is the largest of all
 	Given     []string // names of the settings that Settings overrides, as flags are called
 	Settings  Settings
-	Version   string         // of this program, for the result
-	Roots     *x509.CertPool // that TLS workloads trust; nil: the system's
+	Version   string      // of this program, for the result
+	Dialer    wire.Dialer // for the Kafka protocol
 	// Progress is called about twice a second from one goroutine; nil: never.
 	Progress func(Status)
 	// DropCaches empties the page cache of the broker's host; nil: this host's, which needs root.
@@ -74,7 +72,6 @@ type runner struct {
 	*admin
 	options  Options
 	workload *Workload
-	tls      *tls.Config // nil: plaintext
 	clock    clock
 	process  *proc.Process // nil: not given
 	peers    []*proc.Process
@@ -153,14 +150,18 @@ func (r *runner) reach(ctx context.Context) (err error) {
 	random := make([]byte, 4)
 	rand.Read(random)
 	prefix := fmt.Sprintf("millrace-bench-%s-%s-", strings.ToLower(r.workload.ID), hex.EncodeToString(random))
-	switch r.workload.Protocol {
-	case wire.MQTT:
+	d := r.options.Dialer
+	options := []kgo.Opt{kgo.DialTLSConfig(d.TLS)}
+	switch {
+	case r.workload.Protocol == wire.MQTT:
 		r.admin = &admin{prefix: prefix}
 		return nil
-	case wire.KafkaTLS:
-		r.tls = &tls.Config{RootCAs: r.options.Roots}
+	case r.workload.Protocol == wire.KafkaTLS && d.TLS == nil:
+		return &UsageError{fmt.Errorf("%s needs --client-config with security.protocol=SSL or SASL_SSL", r.workload.ID)}
+	case d.SASL != nil:
+		options = append(options, kgo.SASL(d.SASL))
 	}
-	r.admin, err = connect(ctx, r.options.Broker, prefix, kgo.DialTLSConfig(r.tls))
+	r.admin, err = connect(ctx, r.options.Broker, prefix, options...)
 	return err
 }
 

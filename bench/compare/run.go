@@ -2,6 +2,7 @@ package compare
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"os"
@@ -275,8 +276,13 @@ func overKafka(id string) bool { return bench.Find(id).Protocol != wire.MQTT }
 
 // options are those of one run of a workload.
 func (c *comparison) options(id string, p *peer.Process) bench.Options {
+	var dialer wire.Dialer
+	protocol := bench.Find(id).Protocol
+	if protocol == wire.KafkaTLS {
+		dialer.TLS = &tls.Config{RootCAs: p.Roots}
+	}
 	return bench.Options{
-		Workload: id, Broker: p.AddressOf(bench.Find(id).Protocol), Roots: p.Roots, BrokerPID: p.PID, Version: c.Version, Scale: c.Plan.Scale, Histograms: true, Progress: c.progress,
+		Workload: id, Broker: p.AddressOf(protocol), Dialer: dialer, BrokerPID: p.PID, Version: c.Version, Scale: c.Plan.Scale, Histograms: true, Progress: c.progress,
 		Restart: func(ctx context.Context) (time.Time, error) {
 			p.Kill()
 			err := p.Launch(ctx)

@@ -9,6 +9,8 @@ import (
 	"io"
 	"net"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/sasl"
 )
 
 const (
@@ -40,21 +42,34 @@ type Conn struct {
 }
 
 // Dial connects to HOST:PORT. The connection is closed when ctx ends, which ends calls that block on it.
-func Dial(ctx context.Context, address string) (*Conn, error) { return DialTLS(ctx, address, nil) }
+func Dial(ctx context.Context, address string) (*Conn, error) { return Dialer{}.Dial(ctx, address) }
 
-// DialTLS is Dial with TLS, unless config is nil.
-func DialTLS(ctx context.Context, address string, config *tls.Config) (*Conn, error) {
-	d := &net.Dialer{Timeout: dialTimeout}
-	dial := d.DialContext
-	if config != nil {
-		dial = (&tls.Dialer{NetDialer: d, Config: config}).DialContext
+// Dialer connects to secured brokers. The zero value is plaintext without a login.
+type Dialer struct {
+	TLS  *tls.Config
+	SASL sasl.Mechanism
+}
+
+// Dial is the package's Dial with the handshake and the login.
+func (d Dialer) Dial(ctx context.Context, address string) (*Conn, error) {
+	plain := &net.Dialer{Timeout: dialTimeout}
+	dial := plain.DialContext
+	if d.TLS != nil {
+		dial = (&tls.Dialer{NetDialer: plain, Config: d.TLS}).DialContext
 	}
 	raw, err := dial(ctx, "tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", address, err)
 	}
 	context.AfterFunc(ctx, func() { raw.Close() })
-	return &Conn{raw: raw, in: bufio.NewReaderSize(raw, readBuffer), address: address}, nil
+	c := &Conn{raw: raw, in: bufio.NewReaderSize(raw, readBuffer), address: address}
+	if d.SASL != nil {
+		if err := c.login(ctx, d.SASL); err != nil {
+			c.Close()
+			return nil, fmt.Errorf("log in at %s: %w", address, err)
+		}
+	}
+	return c, nil
 }
 
 // Write sends bytes and returns when the kernel has them.

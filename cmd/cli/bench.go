@@ -1,12 +1,9 @@
 package cli
 
 import (
-	"bytes"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -62,13 +59,13 @@ func (a *App) benchListCommand() *cobra.Command {
 
 // benchFlags are the options of bench run.
 type benchFlags struct {
-	broker   string
-	ca       string
-	pid      int
-	settings bench.Settings
-	bytes    string
-	acks     string
-	asJSON   bool
+	broker     string
+	configFile string
+	pid        int
+	settings   bench.Settings
+	bytes      string
+	acks       string
+	asJSON     bool
 }
 
 func (a *App) benchRunCommand() *cobra.Command {
@@ -89,7 +86,7 @@ Everything that is read back is verified; wrong or missing records make the run 
 	flags := cmd.Flags()
 	flags.StringVarP(&f.broker, "broker", "b", "127.0.0.1:9092", "HOST:PORT of a broker")
 	flags.IntVar(&f.pid, "broker-pid", 0, "number of the broker's process, when it runs on this host: its use of processor, memory and disk is measured")
-	flags.StringVar(&f.ca, "ca", "", "PEM file of the certificate authority that T1 and T2 trust; the system's if not given")
+	flags.StringVar(&f.configFile, "client-config", "", clientConfigUsage)
 	flags.BoolVar(&f.asJSON, "json", false, "print JSON")
 	f.addSettings(flags)
 	return cmd
@@ -131,16 +128,15 @@ func (a *App) benchRun(cmd *cobra.Command, workload string, f *benchFlags) error
 		return err
 	}
 	o.Workload, o.Version = strings.ToUpper(workload), a.Version
-	if f.ca != "" {
-		text, err := os.ReadFile(f.ca)
-		switch o.Roots = x509.NewCertPool(); {
-		case bench.Find(o.Workload).Protocol != wire.KafkaTLS:
-			return usagef("--ca means nothing for %s, which does not use TLS", o.Workload)
-		case err != nil:
-			return usagef("--ca: %w", err)
-		case !o.Roots.AppendCertsFromPEM(bytes.TrimPrefix(text, []byte("\ufeff"))):
-			return usagef("--ca: %s holds no PEM certificate", f.ca)
+	if bench.Find(o.Workload).Protocol != wire.MQTT {
+		client := clientFlags{cmd: cmd, configFile: f.configFile, brokers: []string{o.Broker}}
+		c, err := client.access(cmd.Context())
+		if err != nil {
+			return err
 		}
+		o.Broker, o.Dialer = client.brokers[0], wire.Dialer{TLS: c.TLS, SASL: c.SASL}
+	} else if f.configFile != "" {
+		return usagef("%s needs an open MQTT listener and takes no --client-config", o.Workload)
 	}
 	if a.Terminal {
 		o.Progress = func(s bench.Status) { fmt.Fprintf(a.Err, "\r\033[K%s", statusLine(s)) }
@@ -193,7 +189,7 @@ func (f *benchFlags) options(flags *pflag.FlagSet) (bench.Options, error) {
 		}
 		f.settings.Acks = acks
 	}
-	own := []string{"broker", "broker-pid", "ca", "json", "help"}
+	own := []string{"broker", "broker-pid", "client-config", "json", "help"}
 	flags.Visit(func(flag *pflag.Flag) {
 		if !slices.Contains(own, flag.Name) {
 			o.Given = append(o.Given, flag.Name)

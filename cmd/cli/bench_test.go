@@ -300,3 +300,11 @@ func TestBenchBrokerDies(t *testing.T) {
 		t.Errorf("code %d, %s", code, errOut)
 	}
 }
+
+func TestBenchLogsIn(t *testing.T) {
+	s := newSecured(t)
+	s.serve()
+	s.want(0, "fetched payload", "", "bench run T2 --bytes 1MB --warmup 0s --client-config DIR/admin.properties")
+	s.want(0, `on disk +\d\d\b.* 2\d\d\b`, "", "bench run P8 --codec lz4 --bytes 1MB --warmup 0s --client-config DIR/admin.properties")
+	s.want(2, "needs --client-config", "", "bench run T1")
+}

@@ -34,13 +34,15 @@ type clientFlags struct {
 func (f *clientFlags) add(cmd *cobra.Command) {
 	f.cmd = cmd
 	flags := cmd.Flags()
-	flags.StringVar(&f.configFile, "client-config", "", "`FILE` of Kafka client properties with TLS, login and bootstrap.servers (default $MILLRACE_CLIENT_CONFIG)")
+	flags.StringVar(&f.configFile, "client-config", "", clientConfigUsage)
 	flags.StringSliceVarP(&f.brokers, "broker", "b", []string{"127.0.0.1:9092"}, "HOST:PORT of a broker of any make that speaks the Kafka protocol; repeatable")
 	flags.DurationVar(&f.timeout, "timeout", 10*time.Second, "how long a broker may take to be reached and to answer")
 	if strings.Contains(cmd.Use, "TOPIC") || strings.Contains(cmd.Use, "GROUP") {
 		cmd.ValidArgsFunction = f.complete
 	}
 }
+
+const clientConfigUsage = "`FILE` of Kafka client properties with TLS, login and bootstrap.servers (default $MILLRACE_CLIENT_CONFIG)"
 
 // completionTimeout is how long who presses Tab waits for a broker that is not there.
 const completionTimeout = time.Second

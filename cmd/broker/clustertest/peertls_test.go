@@ -45,10 +45,10 @@ func TestNewClusterReplicatesOnlyOverTLS(t *testing.T) {
 	}
 }
 
-func TestRollingUpgradeFromPlainLinks(t *testing.T) {
-	older := os.Getenv("MILLRACE_TEST_PLAIN_BINARY")
+func TestN62RollingUpgradeFromPlainLinks(t *testing.T) {
+	older := os.Getenv("MILLRACE_TEST_PREVIOUS")
 	if older == "" {
-		t.Skip("MILLRACE_TEST_PLAIN_BINARY must name a program of feature level 2")
+		t.Skip("MILLRACE_TEST_PREVIOUS must name a program of feature level 2")
 	}
 	o := clusterWithSecret(t, older)
 	o.cli(0, "topic create orders -p 6 -r 3 -c min.insync.replicas=2")
