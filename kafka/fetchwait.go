@@ -151,6 +151,10 @@ func (f *fetchRequest) askedBytes() int {
 }
 
 func (f *fetchRequest) runOnWorker(of work.Class) {
+	if of == work.Replies { // the loop has planned it and found all bytes resident
+		f.encodeOnWorker()
+		return
+	}
 	f.releaseSpans()
 	total, _ := f.plan(true)
 	if next := f.encoders(total); next != work.Ordinary && next != of {
