@@ -11,7 +11,7 @@ import (
 
 // authorized decides on the topic that the reference names, which is nil if it does not exist. A name is refused whether it
 // exists or not; an unknown id has no name to decide on.
-func (r TopicRef) authorized(topic *cluster.Topic) bool {
+func (r *TopicRef) authorized(topic *cluster.Topic) bool {
 	if topic != nil {
 		return r.Session.Authorize(r.Operation, acl.Topic, topic.Name)
 	}
@@ -19,7 +19,7 @@ func (r TopicRef) authorized(topic *cluster.Topic) bool {
 }
 
 // admits is TopicRef.authorized through the cache of a view, which is nil for an unknown topic.
-func (v *topicView) admits(ref TopicRef) bool {
+func (v *topicView) admits(ref *TopicRef) bool {
 	if ref.Session == nil {
 		return false
 	}

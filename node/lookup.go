@@ -36,7 +36,7 @@ func (r TopicRef) Find(image *cluster.Image) (*cluster.Topic, error) {
 	return topic, err
 }
 
-func (r TopicRef) find(image *cluster.Image) (*cluster.Topic, error) {
+func (r *TopicRef) find(image *cluster.Image) (*cluster.Topic, error) {
 	if r.ByID {
 		if t := image.TopicByID(r.ID); t != nil {
 			return t, nil
@@ -51,7 +51,7 @@ func (r TopicRef) find(image *cluster.Image) (*cluster.Topic, error) {
 	return nil, ErrUnknownTopic
 }
 
-func (r TopicRef) names(t *cluster.Topic) bool {
+func (r *TopicRef) names(t *cluster.Topic) bool {
 	if r.ByID {
 		return r.ID == t.ID
 	}
@@ -114,8 +114,8 @@ func (n *Node) CachedLookup() Lookup {
 // Partition returns a partition that clients may use here, or one of this package's errors. With ErrNotLeader all but
 // the shard is set.
 func (l *Lookup) Partition(topic TopicRef, index int32) (Partition, error) {
-	v, err := l.view(topic)
-	if l.node.Config.Access.Authorizer && !v.admits(topic) {
+	v, err := l.view(&topic)
+	if l.node.Config.Access.Authorizer && !v.admits(&topic) {
 		return Partition{}, ErrDenied
 	}
 	if err != nil {
@@ -160,7 +160,7 @@ func (l *Lookup) InSyncReplica(topic TopicRef, index int32) (Partition, error) {
 // CutOff reports whether this member has had no contact with a controller for a session timeout, so its image may be stale.
 func (n *Node) CutOff() bool { return n.Control != nil && !n.Control.Leased() }
 
-func (l *Lookup) view(ref TopicRef) (*topicView, error) {
+func (l *Lookup) view(ref *TopicRef) (*topicView, error) {
 	image, settings := l.node.Image(), l.node.Settings()
 	if v := l.last; l.image == image && v.settings == settings && ref.names(v.topic) {
 		return v, nil
