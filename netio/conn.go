@@ -53,6 +53,7 @@ type Conn struct {
 
 	admission     admission
 	paused        pause
+	held          bool // by Pause
 	halfCloseTold bool // OnHalfClose was called
 
 	dirty   bool // in loop.dirty
@@ -203,5 +204,5 @@ func (c *Conn) stopped() bool {
 			c.loop.server.metrics.PausesExchanges.Add(1)
 		}
 	}
-	return now != pauseNone
+	return now != pauseNone || c.held
 }

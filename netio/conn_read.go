@@ -69,7 +69,7 @@ func (c *Conn) settle() {
 	case c.ready: // has another turn first
 	case c.phase == phaseFinishing && c.exchanges == 0:
 		c.loop.part(c, CauseStop)
-	case c.socket.peer.eof() && c.exchanges == 0 && c.stash == nil:
+	case c.socket.peer.eof() && c.exchanges == 0 && c.stash == nil && !c.held:
 		c.loop.close(c, CausePeer)
 	case c.socket.peer.broken():
 		c.loop.close(c, CauseIO)
@@ -262,6 +262,9 @@ func (c *Conn) feed(chunk []byte, t *turn) []byte {
 // fault closes c for what its peer sent. Answers to earlier requests that are finished go out first.
 func (c *Conn) fault(cause Cause) {
 	c.advance()
+	if h, ok := c.listener.Handler.(FaultHandler); ok {
+		h.OnFault(c, cause)
+	}
 	c.end(cause, cause.String())
 }
 

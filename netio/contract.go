@@ -38,6 +38,10 @@ type Options struct {
 	ConnectionsMaxPerAddress int            // default 2^31-1; -1: none but those of ConnectionsMaxOverrides
 	ConnectionsMaxOverrides  map[string]int // address -> limit
 
+	// Beside, if set, replaces the limits above: both servers share its limits, of which the last tenth is reserved for it.
+	// A server beside another may have no listeners, and then only runs tasks.
+	Beside *Server
+
 	IdleTimeout       time.Duration // no complete request and nothing owed for this long: closed; default 10 min
 	SlowTimeout       time.Duration // unsent bytes and no progress for this long: cut off; default 60 s
 	DrainTimeout      time.Duration // Stop waits this long for answers that are due; default 5 s

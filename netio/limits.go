@@ -80,15 +80,14 @@ func (n *limits) enter(a netip.Addr) (full, addressFull bool) {
 	return false, false
 }
 
-// leave counts one less and returns how many there are.
-func (n *limits) leave(a netip.Addr) int {
+// leave counts one less.
+func (n *limits) leave(a netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.open--
 	if n.by[a]--; n.by[a] == 0 {
 		delete(n.by, a)
 	}
-	return n.open
 }
 
 func (n *limits) most() int {

@@ -42,6 +42,8 @@ type Loop struct {
 	turn  []*Conn // the ready ones being served
 	muted []*Conn // in no order
 
+	deferred []Task
+
 	idle      ageList // all connections, by last complete request or answer
 	slow      ageList // with replies that the socket did not take, by last progress
 	lingering ageList // closing, by when that began; a place of Conn.slow
@@ -187,6 +189,7 @@ func (l *Loop) onEvent(fd int, event netpoll.IOEvent, _ netpoll.IOFlags) error {
 		}
 	}
 	l.settle()
+	l.runDeferred()
 	if l.stopping {
 		return gneterrors.ErrEngineShutdown
 	}

@@ -64,7 +64,7 @@ func (o *Options) Validate() error {
 			faults = append(faults, fmt.Errorf(format, args...))
 		}
 	}
-	check(len(o.Listeners) > 0, "no listener")
+	check(len(o.Listeners) > 0 || o.Beside != nil, "no listener")
 	names := make(map[string]bool)
 	for _, n := range o.Listeners {
 		check(n.Name != "" && !names[n.Name], "listener name %q is empty or used twice", n.Name)

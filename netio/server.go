@@ -45,7 +45,9 @@ func Start(o Options) (*Server, error) {
 	s.handshakeCPU = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
 	s.budget = newBudget(o.InflightBytesMax, o.FrameBytesMax, o.Loops, &s.metrics)
 	var err error
-	if s.limits, err = newLimits(&s.options); err != nil {
+	if o.Beside != nil {
+		s.limits = o.Beside.limits
+	} else if s.limits, err = newLimits(&s.options); err != nil {
 		return nil, err
 	}
 	s.metrics.ConnectionsMax.Store(int64(s.limits.most()))
@@ -112,6 +114,9 @@ func (s *Server) entered(c *Conn) bool {
 	if !ok {
 		return s.refuse(c, &s.metrics.RefusedRate, "connection_creation_rate")
 	}
+	if most := s.limits.most(); s.options.Beside != nil && s.limits.count() >= most-most/10 {
+		return s.refuse(c, &s.metrics.RefusedTotal, "nine tenths of max.connections, or of the limit of open files")
+	}
 	switch full, addressFull := s.limits.enter(c.address.Addr()); {
 	case full:
 		return s.refuse(c, &s.metrics.RefusedTotal, "max.connections, or the limit of open files")
@@ -142,9 +147,9 @@ func (s *Server) refuse(c *Conn, count *atomic.Int64, limit string) bool {
 // left counts a connection out.
 func (s *Server) left(c *Conn, cause Cause) {
 	s.metrics.closed[cause].Add(1)
-	s.metrics.ConnectionsOpen.Add(-1)
+	s.limits.leave(c.address.Addr())
 	c.loop.load.Add(-1)
-	if s.limits.leave(c.address.Addr()) == 0 && s.draining.Load() {
+	if s.metrics.ConnectionsOpen.Add(-1) == 0 && s.draining.Load() {
 		s.signalDrained()
 	}
 }
@@ -192,7 +197,7 @@ func (s *Server) stop(ctx context.Context) error {
 		l.Post(taskFunc((*Loop).drain))
 	}
 	var err error
-	if s.limits.count() > 0 {
+	if s.metrics.ConnectionsOpen.Load() > 0 {
 		timeout := time.NewTimer(s.options.DrainTimeout)
 		defer timeout.Stop()
 		select {
@@ -201,7 +206,7 @@ func (s *Server) stop(ctx context.Context) error {
 		case <-ctx.Done():
 		}
 	}
-	if n := int64(s.limits.count()) + s.cutOff.Load(); n > 0 {
+	if n := s.metrics.ConnectionsOpen.Load() + s.cutOff.Load(); n > 0 {
 		err = fmt.Errorf("stop: %d connections cut off while answers were due", n)
 	}
 	for _, l := range s.loops {

@@ -16,14 +16,15 @@ const (
 	Control
 	Replication
 	Query
+	MQTT
 )
 
 // String returns the lower-case name.
 func (s Service) String() string {
-	if s < Discovery || s > Query {
+	if s < Discovery || s > MQTT {
 		return "service " + strconv.Itoa(int(s))
 	}
-	return [...]string{"discovery", "raft", "snapshot", "control", "replication", "query"}[s-1]
+	return [...]string{"discovery", "raft", "snapshot", "control", "replication", "query", "mqtt"}[s-1]
 }
 
 // Identity is what a node says about itself in the handshake.
