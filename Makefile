@@ -4,6 +4,7 @@
 GO         ?= go
 VERSION    ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 LDFLAGS     = -s -w -X main.version=$(VERSION)
+MQTT ?= 127.0.0.1:1883
 DATA       ?= ./data
 PREFIX     ?= /usr/local
 DESTDIR    ?=
@@ -40,7 +41,7 @@ build:
 	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o bin/millrace ./cmd/millrace
 
 run: build
-	./bin/millrace serve --data-dir $(DATA)
+	./bin/millrace serve --data-dir $(DATA) --mqtt $(MQTT)
 
 # For each change: everything but the tests marked brokertest.Long, and a tenth of the random histories. Most tests wait
 # rather than compute, hence more packages at once than a small machine has cores. vet is part of lint.

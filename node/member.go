@@ -10,6 +10,7 @@ import (
 	"millrace/engine/model"
 	"millrace/meta"
 	"millrace/meta/cluster"
+	"millrace/netio/peer"
 	"millrace/node/control"
 	"millrace/node/datadir"
 	"millrace/node/replication"
@@ -159,6 +160,11 @@ func (n *Node) traits() cluster.Traits {
 	_, cordoned := n.Dirs.Cordoned(nil)
 	defaults := n.Settings().Topic(nil)
 	return cluster.Traits{MinISR: int32(defaults.MinInsyncReplicas), Cordoned: cordoned, Fsyncs: defaults.FlushMessages == 1}
+}
+
+// DialPeer opens a link to a service of another member.
+func (n *Node) DialPeer(ctx context.Context, nodeID int32, service peer.Service) (*peer.Conn, error) {
+	return n.Peers.Dial(ctx, n.peerAddress(nodeID), service)
 }
 
 func (n *Node) peerAddress(nodeID int32) (address string) {

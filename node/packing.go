@@ -10,16 +10,19 @@ import (
 	"millrace/meta/config"
 )
 
-// CheckPacking refuses topic or broker configs that name millrace.keep.compressed before every node can read packed
-// appends. Even false is refused, since an older node would reject later changes to configs with a name unknown to it.
-func (n *Node) CheckPacking(configs map[string]string) error {
+// CheckLevel refuses topic or broker configs that name a feature above the feature level.
+// Even a default value is refused, since an older node would reject later changes to configs with a name unknown to it.
+func (n *Node) CheckLevel(configs map[string]string) error {
+	if _, set := configs[config.MQTTTopics]; set && n.Image().Level < cluster.LevelMQTT {
+		return n.Image().Require(cluster.LevelMQTT, config.MQTTTopics)
+	}
 	if _, set := configs[config.KeepCompressed]; !set {
 		return nil
 	}
 	return n.Image().Require(cluster.LevelPacked, config.KeepCompressed)
 }
 
-// CheckStaticPacking is CheckPacking for a broker's own settings. A cluster that is being founded gets the highest level.
+// CheckStaticPacking is CheckLevel for a broker's own settings. A cluster that is being founded gets the highest level.
 func CheckStaticPacking(image *cluster.Image, static *config.Broker) error {
 	err := image.Require(cluster.LevelPacked, config.KeepCompressed)
 	if err == nil || image.ClusterID == "" || !config.NewResolver(static, nil, nil).Topic(nil).KeepCompressed {

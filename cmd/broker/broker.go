@@ -22,6 +22,7 @@ import (
 	"millrace/meta"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
+	"millrace/mqtt"
 	"millrace/netio"
 	"millrace/netio/peer"
 	"millrace/node"
@@ -61,6 +62,7 @@ type Broker struct {
 	meta    *meta.Node
 	node    *node.Node
 	kafka   *kafka.Server
+	mqtt    *mqtt.Server
 	net     *netio.Server
 
 	certificates certificates
@@ -279,6 +281,9 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 	b.net = server
 	b.node.OnSettings(b.limitConnections)
 	b.machine.OnChange(b.limitAddresses)
+	if err := b.serveMQTT(); err != nil {
+		return err
+	}
 	return b.showAdmin()
 }
 
@@ -362,7 +367,11 @@ func (b *Broker) ClusterID() string { return b.meta.ClusterID() }
 // everything is synced and closed. ctx bounds how long clients are waited for, not the closing of stores.
 func (b *Broker) Close(ctx context.Context) error {
 	b.start.stage("stopping")
-	if b.ready.Swap(false) && b.node.Leave(ctx) {
+	wasReady := b.ready.Swap(false)
+	if b.mqtt != nil {
+		b.mqtt.Drain(ctx)
+	}
+	if wasReady && b.node.Leave(ctx) {
 		b.kafka.Linger(ctx)
 	}
 	b.giveUp() // first: Hide waits for admin requests, which may wait for disk space
@@ -370,6 +379,9 @@ func (b *Broker) Close(ctx context.Context) error {
 		b.admin.Hide()
 	}
 	var errs []error
+	if b.mqtt != nil {
+		b.mqtt.Close(ctx)
+	}
 	if b.kafka != nil {
 		b.kafka.Drain()
 	}

@@ -21,6 +21,7 @@ type Flags struct {
 	Listen     string   // HOST:PORT, short for listeners
 	Advertise  string   // HOST:PORT, short for advertised.listeners
 	NodeID     string   // short for node.id
+	MQTT       []string // short for millrace.mqtt.listeners
 
 	Cluster       []string // lists of HOST:PORT, short for controller.quorum.bootstrap.servers
 	PeerListen    string   // HOST:PORT, short for millrace.cluster.listen
@@ -82,8 +83,12 @@ func (f *Flags) parse() (config.Settings, error) {
 	short("log.dirs", f.DataDir, "--data-dir")
 	short("node.id", f.NodeID, "--node-id")
 	short("controller.quorum.bootstrap.servers", strings.Join(f.Cluster, ","), "--cluster")
+	short("millrace.mqtt.listeners", strings.Join(f.MQTT, ","), "--mqtt")
 	short("millrace.cluster.listen", f.PeerListen, "--peer-listen")
 	short("millrace.cluster.secret.file", f.ClusterSecret, "--cluster-secret")
+	if slices.Contains(f.MQTT, "") {
+		faults = append(faults, errors.New("--mqtt names no address; give it HOST:PORT or leave it out"))
+	}
 	if slices.ContainsFunc(f.Cluster, func(list string) bool { return strings.Trim(list, ",;\"' \t\r\n") == "" }) {
 		faults = append(faults, errors.New("--cluster names no address (a variable that is not set?); give it HOST:PORT,... or leave it out"))
 	}

@@ -196,7 +196,7 @@ func (s *Service) newTopic(image *cluster.Image, in *kmsg.CreateTopicsRequestTop
 	}
 	err := config.CheckTopicConfigs(topic.Configs)
 	if err == nil {
-		err = cmp.Or(s.node.CheckPacking(topic.Configs), s.node.Settings().CheckTopic(topic.Configs))
+		err = cmp.Or(s.node.CheckLevel(topic.Configs), s.node.Settings().CheckTopic(topic.Configs))
 	}
 	if err != nil {
 		return refuse(errcode.InvalidConfig, "%v", err)

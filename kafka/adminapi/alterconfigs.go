@@ -183,7 +183,7 @@ func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.
 	}
 	configs, err := a.compute(scope, current)
 	if err == nil {
-		err = s.node.CheckPacking(configs)
+		err = s.node.CheckLevel(configs)
 	}
 	if err == nil && scope == config.ScopeTopic {
 		err = s.node.Settings().CheckTopic(configs)

@@ -204,6 +204,8 @@ func OfOutcome(o cluster.Code) int16 {
 		return InvalidReplicaAssignment
 	case cluster.ErrInvalidRequest, cluster.ErrUnknownBroker:
 		return InvalidRequest
+	case cluster.ErrInvalidConfig:
+		return InvalidConfig
 	case cluster.ErrStaleBroker:
 		return StaleBrokerEpoch
 	case cluster.ErrPreferredUnavailable:

@@ -42,6 +42,9 @@ func (t *transaction) alterTopic(r *ResourceConfigs) Outcome {
 	case maps.Equal(topic.Configs, r.Configs):
 		return Outcome{}
 	}
+	if o := t.checkClaims(r.Name, r.Configs); o.Failed() {
+		return o
+	}
 	changed := *topic
 	changed.Configs = r.Configs
 	changed.ConfigVersion = t.versionAfter(topic.ConfigVersion)

@@ -47,6 +47,9 @@ func (t *transaction) createTopic(n *NewTopic, c CreateTopics) CreateTopicResult
 		return CreateTopicResult{Outcome: o}
 	}
 	partitions, o := t.newPartitions(n)
+	if !o.Failed() {
+		o = t.checkClaims(n.Name, n.Configs)
+	}
 	if o.Failed() {
 		return CreateTopicResult{Outcome: o}
 	}

@@ -30,6 +30,7 @@ const (
 	ErrNoReassignment
 	ErrInvalidCredential
 	ErrUnknownCredential
+	ErrInvalidConfig
 )
 
 // Outcome is a code with what there is to say about it. OK has no message.

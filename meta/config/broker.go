@@ -28,6 +28,7 @@ type Broker struct {
 
 	Listeners []Listener // for clients
 	Cluster   Cluster
+	MQTT      MQTT
 	Access    Access
 
 	// NodeIDSet and ReplicationFactorSet tell a value that the user gave from the default, which a cluster replaces.

@@ -45,7 +45,7 @@ func ParseLogLevelName(name string) (slog.Level, error) {
 }
 
 const (
-	logComponents = "broker engine meta netio kafka admin audit"
+	logComponents = "broker engine meta netio kafka mqtt admin audit"
 	logLevelValid = "debug, info, warn or error, and COMPONENT=LEVEL with commas between"
 )
 

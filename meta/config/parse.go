@@ -99,6 +99,7 @@ func (p *brokerParser) broker() *Broker {
 		DataDirs:  dirs,
 		Listeners: listeners,
 		Cluster:   p.cluster(peerListener),
+		MQTT:      p.mqtt(),
 
 		NodeIDSet:            p.isSet("node.id") || p.isSet("broker.id"),
 		KRaft:                p.isSet(processRoles),

@@ -11,6 +11,7 @@ func brokerTable() []*Definition {
 	var list []*Definition
 	list = append(list, brokerIdentity()...)
 	list = append(list, brokerCluster()...)
+	list = append(list, brokerMQTT()...)
 	list = append(list, brokerTopics()...)
 	list = append(list, brokerNetwork()...)
 	list = append(list, brokerTLS()...)

@@ -38,7 +38,7 @@ func TestTopicsHaveTheConfigsOfKafka(t *testing.T) {
 	rows := kafkaRows(t, "kafka-4.4-topic.txt")
 	r := NewResolver(mustBroker(t, nil), nil, nil)
 	for _, e := range r.DescribeTopic(nil) {
-		if e.Name == KeepCompressed {
+		if e.Name == KeepCompressed || e.Name == MQTTTopics {
 			continue
 		}
 		row := rows[e.Name]

@@ -15,7 +15,7 @@ const (
 	noTiers = "There is no tiered storage here: accepted, and changes nothing."
 )
 
-// topicTable lists the configs of topics: those of Apache Kafka 4.4, and KeepCompressed.
+// topicTable lists the configs of topics: those of Apache Kafka 4.4, KeepCompressed and MQTTTopics.
 func topicTable() []*Definition {
 	var list []*Definition
 	list = append(list, topicCompression()...)
@@ -24,6 +24,7 @@ func topicTable() []*Definition {
 	list = append(list, topicFlush()...)
 	list = append(list, topicCompaction()...)
 	list = append(list, topicReplication()...)
+	list = append(list, topicMQTT())
 	list = append(list, topicWithoutMeaning()...)
 	for _, d := range list {
 		d.Scope = ScopeTopic

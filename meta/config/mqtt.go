@@ -1,0 +1,106 @@
+package config
+
+import (
+	"fmt"
+	"iter"
+	"math"
+	"strings"
+)
+
+// MQTTTopics is the topic config by which a topic claims MQTT topic names.
+const MQTTTopics = "mqtt.topics"
+
+// MQTT holds the settings millrace.mqtt.*.
+type MQTT struct {
+	Listeners        []MQTTListener
+	PacketBytesMax   int
+	ReceiveMax       uint16
+	AliasMax         uint16
+	KeepAliveMax     uint16 // seconds
+	SessionExpiryMax uint32 // seconds
+	FiltersMax       int
+	SessionsMax      int
+	RetainedBytesMax int64
+}
+
+// MQTTListener is one element of millrace.mqtt.listeners.
+type MQTTListener struct {
+	Scheme string // mqtt or ws
+	Host   string
+	Port   int
+}
+
+// MQTTClaims yields the filters that a topic with these configs claims.
+func MQTTClaims(configs map[string]string) iter.Seq[string] { return splitList(configs[MQTTTopics]) }
+
+func parseMQTTListeners(list []string) (listeners []MQTTListener, err error) {
+	for _, text := range list {
+		l, address := MQTTListener{Scheme: "mqtt"}, text
+		if scheme, rest, ok := strings.Cut(text, "://"); ok {
+			l.Scheme, address = strings.ToLower(scheme), rest
+		}
+		if l.Scheme == "ws" {
+			address, _, _ = strings.Cut(address, "/") // every path is served
+		} else if l.Scheme != "mqtt" {
+			return nil, fmt.Errorf("%q has an unsupported scheme; use HOST:PORT, mqtt://HOST:PORT or ws://HOST:PORT", text)
+		}
+		if l.Host, l.Port, err = splitHostPort(address); err != nil {
+			return nil, err
+		}
+		listeners = append(listeners, l)
+	}
+	return listeners, nil
+}
+
+func (p *brokerParser) mqtt() MQTT {
+	number := func(name string) int64 { return p.value("millrace.mqtt." + name).Number }
+	listeners, _ := parseMQTTListeners(p.value("millrace.mqtt.listeners").List) // checked by its definition
+	return MQTT{
+		Listeners: listeners, PacketBytesMax: int(number("packet.bytes.max")), ReceiveMax: uint16(number("receive.max")),
+		AliasMax: uint16(number("alias.max")), KeepAliveMax: uint16(number("keep.alive.max")), SessionExpiryMax: uint32(number("session.expiry.max")),
+		FiltersMax: int(number("filters.max")), SessionsMax: int(number("sessions.max")), RetainedBytesMax: number("retained.index.bytes.max"),
+	}
+}
+
+func brokerMQTT() []*Definition {
+	listeners := func(v Parsed) error {
+		_, err := parseMQTTListeners(v.List)
+		return err
+	}
+	return []*Definition{
+		{Name: "millrace.mqtt.listeners", Type: List, Check: listeners, Valid: "[mqtt:// or ws://]HOST:PORT,...",
+			Doc: "The addresses on which to serve MQTT (--mqtt), over TCP or, with ws://, over WebSocket. Empty for none."},
+		limited("millrace.mqtt.packet.bytes.max", Int, "1048576", 16, 64<<20,
+			"The largest packet that an MQTT client may send. A message must also fit max.message.bytes of its Kafka topic."),
+		limited("millrace.mqtt.receive.max", Int, "1000", 1, math.MaxUint16,
+			"The Receive Maximum announced to MQTT 5 clients. One with more unreleased QoS 2 messages is disconnected."),
+		limited("millrace.mqtt.alias.max", Int, "10", 0, 1024, "The topic aliases of an MQTT 5 connection, in each direction."),
+		limited("millrace.mqtt.keep.alive.max", Int, "65535", 1, math.MaxUint16,
+			"The longest keep-alive of an MQTT 5 client, in seconds. Below the default it also applies to clients that ask for none."),
+		limited("millrace.mqtt.session.expiry.max", Long, "4294967295", 0, math.MaxUint32,
+			"How many seconds an offline MQTT session is kept at most, from its next connection on. The default means forever."),
+		limited("millrace.mqtt.filters.max", Int, "1000", 1, 10_000, "The subscriptions of one MQTT session."),
+		limited("millrace.mqtt.sessions.max", Int, "1000000", 1, 10_000_000, "The MQTT sessions of the cluster, connected or offline. Further clients are refused."),
+		limited("millrace.mqtt.retained.index.bytes.max", Long, "1073741824", 0, math.MaxInt64,
+			"The memory for the names of retained MQTT messages, at 512 bytes and its length for each. Further names are stored but not served as retained."),
+	}
+}
+
+func topicMQTT() *Definition {
+	check := func(v Parsed) error {
+		for _, filter := range v.List {
+			levels := strings.Split(filter, "/")
+			if filter == "" || filter[0] == '$' || len(levels) > 200 {
+				return fmt.Errorf("%q cannot be claimed: a filter has 1 to 200 levels and does not begin with $", filter)
+			}
+			for i, level := range levels {
+				if strings.ContainsAny(level, "+#") && level != "+" && (level != "#" || i < len(levels)-1) {
+					return fmt.Errorf("%q is not a topic filter: + and # must be whole levels, and # the last", filter)
+				}
+			}
+		}
+		return nil
+	}
+	return &Definition{Name: MQTTTopics, Type: List, Check: check, Valid: "FILTER,...",
+		Doc: "The MQTT topic filters whose messages are stored in this topic instead of in mqtt; the most specific filter of all topics wins. MQTT subscribers also get every record of this topic, under its key."}
+}

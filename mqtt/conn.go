@@ -1,0 +1,300 @@
+package mqtt
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"millrace/mqtt/packet"
+	"millrace/netio"
+	"millrace/perf"
+)
+
+const (
+	connectTimeout = 10 * time.Second // from the TCP connection to CONNECT, and again to CONNACK
+	releaseTimeout = 10 * time.Second // how long a closed connection keeps its session for publishes in flight
+	saveInterval   = time.Second      // of a session that has had deliveries
+	idleInterval   = 5 * time.Minute  // of one whose positions only have moved
+
+	// outputBytesMax is the unsent output of a connection at which deliveries wait. At four times as much, its
+	// requests wait too.
+	outputBytesMax = 256 << 10
+	// allOutputBytesMax is the unsent output of all connections at which only small deliveries to idle sockets go on.
+	allOutputBytesMax = 256 << 20
+	smallBytes        = 1 << 10
+)
+
+type phase uint8
+
+const (
+	phaseNew       phase = iota // before CONNECT
+	phaseAcquiring              // before CONNACK
+	phaseServing
+	phaseReleasing
+)
+
+// conn is a client's connection, and its session while it holds it. It outlives the socket until the session is released.
+type conn struct {
+	reader
+	net      *netio.Conn
+	token    uint64 // identifies the connection to the coordinator
+	clientID string
+	phase    phase
+	closed   bool
+	heard    time.Time // of the last packet, or of the close
+	evictors []func(*response)
+
+	// From CONNECT.
+	version        packet.Version
+	keepAlive      uint16
+	window         uint16
+	aliasesOutMax  uint16
+	packetBytesMax uint32
+	expiry         uint32 // seconds; 0: the session ends with the connection
+	willDelay      uint32
+	hasWill        bool
+
+	// Inbound.
+	busy      bool   // a packet is being served, and the next must wait
+	throttled bool   // too many publishes are in flight
+	settled   func() // runs once all earlier packets are answered
+	answers   fifo[answer]
+	ticket    uint32 // of the first answer
+	swept     uint32 // the next ticket at the last sweep
+	aliasesIn map[uint16][]byte
+	inbound
+
+	// Outbound.
+	out        *perf.Buffer
+	inflight   fifo[delivery]
+	aliasesOut map[string]uint16
+	lastID     uint16
+	idsWrapped bool // the next packet identifier may be in use
+	loading    bool // the first delivery of the queue
+	strict     int  // queued deliveries that QoS 0 messages may not overtake
+	features
+
+	// Saving. Output that rests on a change of the session waits until that is committed.
+	calling       bool // an acquire or save is in flight
+	gated         bool // out waits for the next save
+	saveDue       bool
+	changed       bool
+	withheld      *perf.Buffer // waits for the save in flight
+	savedAt       time.Time
+	savedProgress int64
+}
+
+func newConn(l *loop, n *netio.Conn) *conn {
+	c := &conn{net: n, token: rand.Uint64() | 1, heard: time.Now()}
+	c.loop, c.sink, l.conns[c.token] = l, c, c
+	return c
+}
+
+func (c *conn) onPacket(first byte, body []byte, now time.Time) {
+	if c.closed {
+		return
+	}
+	c.heard, c.loop.now = now, now
+	if fault := c.dispatch(first, body); fault != packet.Success {
+		c.end(fault)
+	}
+	c.pace()
+	c.wake()
+}
+
+func (c *conn) dispatch(first byte, body []byte) packet.Reason {
+	switch {
+	case packet.Size(len(body)) > c.loop.server.config.PacketBytesMax:
+		return packet.TooLarge
+	case (first == packet.TypeConnect) != (c.phase == phaseNew):
+		return packet.ProtocolError
+	case first&0xF0 == packet.TypePublish:
+		return c.onPublish(first, body)
+	}
+	switch first {
+	case packet.TypeConnect:
+		return c.onConnect(body)
+	case packet.TypePuback, packet.TypePubrec, packet.TypePubrel, packet.TypePubcomp:
+		return c.onAck(first, body)
+	case packet.TypeSubscribe, packet.TypeUnsubscribe:
+		return c.onSubscribe(first, body)
+	case packet.TypeDisconnect:
+		return c.onDisconnect(body)
+	case packet.TypePingreq:
+		if len(body) == 0 {
+			c.expect(answer{kind: packet.TypePingresp, ready: true})
+			return packet.Success
+		}
+	case 0, packet.TypeConnack, packet.TypeSuback, packet.TypeUnsuback, packet.TypePingresp, packet.TypeAuth:
+		return packet.ProtocolError
+	}
+	return packet.Malformed
+}
+
+// whenSettled stops reading, and runs f once all earlier packets are answered. f must lead to proceed or end.
+func (c *conn) whenSettled(f func()) { c.busy, c.settled = true, f }
+
+func (c *conn) proceed() {
+	c.busy = false
+	c.wake()
+}
+
+// waitsForServer reports whether the client's packets are unread through no fault of its own.
+func (c *conn) waitsForServer() bool { return c.busy || c.throttled || c.fetching }
+
+func (c *conn) pace() { c.net.Pause(c.waitsForServer() || size(c.out) > 4*outputBytesMax) }
+
+func (c *conn) run() {
+	c.answer(false)
+	if c.phase == phaseServing && !c.closed {
+		c.drain()
+		c.fetchRetained()
+		c.catchUp()
+	}
+	c.settleShares()
+	if c.phase == phaseServing && !c.calling && (c.gated || c.saveDue) {
+		c.save()
+	}
+	if c.closed {
+		c.release()
+		return
+	}
+	// One buffer at a time: otherwise a stalled socket would collect many that are nearly empty.
+	if c.out != nil && !c.withholds() && c.net.OutboundBytes() == 0 {
+		c.push(&c.out)
+	}
+	if f := c.settled; f != nil && c.answers.len() == 0 && !c.withholds() {
+		c.settled = nil
+		c.loop.later(func() {
+			if !c.closed {
+				f()
+			}
+		})
+	}
+	c.pace()
+}
+
+func size(b *perf.Buffer) int {
+	if b == nil {
+		return 0
+	}
+	return len(b.B)
+}
+
+// reserve returns the output with room for n more bytes. The caller appends to it and stores the result in c.out.B.
+func (c *conn) reserve(n int) []byte {
+	if old := c.out; old == nil || cap(old.B)-len(old.B) < n {
+		c.out = c.loop.server.options.Pool.Get(max(size(old)+n, 2*size(old), min(8*size(old), 32<<10)))
+		c.loop.bufferedBytes += cap(c.out.B)
+		if old != nil {
+			c.out.B = append(c.out.B, old.B...)
+			c.detach(&old).Release()
+		}
+		c.wake()
+	}
+	return c.out.B
+}
+
+func (c *conn) write(b []byte) {
+	if !c.closed && len(b) > 0 {
+		out := c.reserve(len(b))
+		c.out.B = append(out, b...)
+	}
+}
+
+func (c *conn) writeAck(kind byte, id uint16, reason packet.Reason) {
+	c.write(packet.AppendAck(make([]byte, 0, 5), c.version, kind, id, reason))
+}
+
+func (c *conn) detach(field **perf.Buffer) (b *perf.Buffer) {
+	if b, *field = *field, nil; b != nil {
+		c.loop.bufferedBytes -= cap(b.B)
+	}
+	return b
+}
+
+func (c *conn) push(field **perf.Buffer) {
+	if b := c.detach(field); b != nil {
+		c.net.Push(b)
+	}
+}
+
+// hasRoom reports whether a delivery of about n bytes may be written.
+func (c *conn) hasRoom(n int) bool {
+	unsent := size(c.out) + size(c.withheld) + int(c.net.OutboundBytes())
+	all := int64(c.loop.bufferedBytes*len(c.loop.server.loops)) + c.net.ServerOutboundBytes()
+	return unsent < outputBytesMax && (all < allOutputBytesMax || unsent+n <= smallBytes)
+}
+
+// gate holds the output back until the session, as it is now, is stored.
+func (c *conn) gate() {
+	c.gated = c.gated || c.expiry > 0
+	c.wake()
+}
+
+func (c *conn) withholds() bool { return c.gated || c.withheld != nil }
+
+// end closes the connection, telling the client the reason unless that is Success.
+func (c *conn) end(reason packet.Reason) {
+	if c.closed {
+		return
+	}
+	if c.withholds() {
+		c.detach(&c.withheld).Release()
+		c.detach(&c.out).Release()
+	}
+	metrics := &c.loop.server.metrics
+	if c.phase == phaseServing {
+		metrics.clients.Add(-1)
+	}
+	if reason != packet.Success {
+		metrics.disconnects[reason].Add(1)
+		c.loop.server.options.Logger.Debug("MQTT client disconnected", "client_id", c.clientID, "remote", c.net.RemoteAddress(), "reason", reasonName(reason))
+		if c.phase == phaseServing {
+			c.write(packet.AppendDisconnect(nil, c.version, reason))
+		} else if reason == packet.ShuttingDown || reason == packet.TakenOver {
+			c.refuse(packet.Unavailable)
+		} else {
+			c.refuse(reason)
+		}
+	}
+	c.push(&c.out)
+	c.closed, c.heard = true, c.loop.now
+	c.loop.releasing++
+	c.net.Close("")
+	c.wake()
+}
+
+func (c *conn) refuse(reason packet.Reason) {
+	if c.version != 0 {
+		c.write(packet.AppendConnack(nil, c.version, false, reason, nil))
+	}
+}
+
+func (c *conn) sweep() {
+	now := c.loop.now
+	switch silent := now.Sub(c.heard); {
+	case c.closed:
+		c.wake()
+		return
+	case c.phase < phaseServing:
+		if silent > connectTimeout {
+			c.end(packet.Unavailable)
+		}
+		return
+	case c.waitsForServer():
+		c.heard = now
+	case c.keepAlive > 0 && silent > time.Duration(c.keepAlive)*1500*time.Millisecond:
+		c.end(packet.KeepAliveTimeout)
+	case silent > time.Second:
+		c.answers.trim(16)
+		c.inflight.trim(2)
+		c.queue.trim(0)
+	}
+	c.answerPings()
+	if age := now.Sub(c.savedAt); c.expiry > 0 && (c.changed && age >= saveInterval || age >= idleInterval && c.progress() != c.savedProgress) {
+		c.saveDue = true
+	}
+	if c.saveDue || c.queue.len() > 0 { // the queue may be waiting for other connections' output
+		c.wake()
+	}
+}

@@ -1,0 +1,279 @@
+package mqtt
+
+import (
+	"crypto/rand"
+	"math"
+
+	"millrace/engine/model"
+	"millrace/mqtt/packet"
+)
+
+const (
+	// windowMax bounds the unacknowledged deliveries of a client, whatever its Receive Maximum.
+	windowMax = 1024
+	// takeoverDelay, in seconds, keeps the will of an evicted connection until its successor has acquired the session.
+	takeoverDelay = 10
+	// releasingMax bounds the closed connections of a loop that wait for the coordinator. Beyond it CONNECT is refused.
+	releasingMax = 100_000
+)
+
+func (c *conn) onConnect(body []byte) packet.Reason {
+	l := c.loop
+	var p packet.Connect
+	fault := p.Parse(body)
+	c.version, c.clientID = p.Version, string(p.ClientID)
+	switch _, extendedAuth := p.Properties.Number(packet.AuthMethod); {
+	case fault != packet.Success:
+		return fault
+	case extendedAuth:
+		return packet.BadAuthMethod
+	case c.clientID == "" && (p.Version == packet.V31 || p.Version == packet.V311 && !p.CleanStart):
+		return packet.InvalidClientID
+	case l.draining || l.releasing > releasingMax || !l.server.enabled():
+		return packet.Unavailable
+	}
+	connack := c.negotiate(&p)
+	q := c.request(opAcquire)
+	q.Clean, q.Session.Holder, q.Session.KeepAlive = p.CleanStart, l.self, c.keepAlive
+	if p.Will != nil {
+		q.Session.Will = encodeWill(p.Will)
+	}
+	c.whenReady(func() {
+		if c.hasWill {
+			if _, reason := l.place(decodeWill(q.Session.Will), 0, new(model.Record)); reason != packet.Success {
+				c.end(reason)
+				return
+			}
+		}
+		l.server.held.Add(1)
+		c.phase, c.calling = phaseAcquiring, true
+		c.acquire(q, connack)
+	})
+	return packet.Success
+}
+
+// whenReady stops reading, and runs f, possibly at once, when the server's topics exist.
+func (c *conn) whenReady(f func()) {
+	switch c.busy = true; {
+	case c.closed:
+	case c.loop.ready():
+		f()
+	default:
+		c.loop.after(10*retryPauseMin, func() { c.whenReady(f) })
+	}
+}
+
+// negotiate takes over the client's limits and returns the properties of CONNACK.
+func (c *conn) negotiate(p *packet.Connect) (connack packet.Properties) {
+	limits := &c.loop.server.config
+	number := func(id byte, otherwise uint32) uint32 {
+		if n, ok := p.Properties.Number(id); ok {
+			return n
+		}
+		return otherwise
+	}
+	c.window = uint16(min(number(packet.ReceiveMaximum, windowMax), windowMax))
+	c.packetBytesMax = min(number(packet.MaximumPacketSize, packet.BodyBytesMax), packet.BodyBytesMax)
+	c.aliasesOutMax = min(uint16(number(packet.TopicAliasMaximum, 0)), limits.AliasMax)
+	if c.hasWill = p.Will != nil; c.hasWill {
+		c.willDelay, _ = p.Will.Properties.Number(packet.WillDelay)
+	}
+	if limits.AliasMax > 0 {
+		connack = connack.WithNumber(packet.TopicAliasMaximum, uint32(limits.AliasMax))
+	}
+	if c.clientID == "" {
+		c.clientID = "auto-" + rand.Text()
+		connack = connack.WithValue(packet.AssignedClientID, []byte(c.clientID))
+	}
+	most := limits.KeepAliveMax
+	if c.keepAlive = p.KeepAlive; p.Version == packet.V5 && (p.KeepAlive > most || p.KeepAlive == 0 && most < math.MaxUint16) {
+		c.keepAlive, connack = most, connack.WithNumber(packet.ServerKeepAlive, uint32(most))
+	}
+	if c.expiry = number(packet.SessionExpiry, 0); p.Version < packet.V5 && !p.CleanStart {
+		c.expiry = neverExpires
+	}
+	if c.expiry > limits.SessionExpiryMax {
+		c.expiry, connack = limits.SessionExpiryMax, connack.WithNumber(packet.SessionExpiry, limits.SessionExpiryMax)
+	}
+	return connack.WithNumber(packet.MaximumPacketSize, uint32(limits.PacketBytesMax)).WithNumber(packet.ReceiveMaximum, uint32(limits.ReceiveMax))
+}
+
+func (c *conn) request(op operation) request {
+	return request{Op: op, ClientID: c.clientID, Session: session{Token: c.token, Expiry: c.expiry, WillDelay: c.willDelay}}
+}
+
+// acquire gets the session from the coordinator, evicting the connection that holds it.
+func (c *conn) acquire(q request, connack packet.Properties) {
+	l := c.loop
+	l.ask(q, &c.closed, func(r *response) {
+		if r.Status == statusHeld && !c.closed {
+			l.call(request{Op: opEvict, Session: r.Session}, func(evicted *response) {
+				if evicted.Status == statusOK {
+					q.Evicted = r.Session.Token
+					c.acquire(q, connack)
+				} else { // the holder's node answers again or is fenced
+					l.after(tickInterval, func() { c.acquire(q, connack) })
+				}
+			})
+			return
+		}
+		c.calling = false
+		if c.wake(); r.Status != statusOK || c.closed {
+			c.end(packet.QuotaExceeded)
+			return
+		}
+		c.resume(&r.Session, connack)
+	})
+}
+
+func (c *conn) resume(s *session, connack packet.Properties) {
+	l := c.loop
+	state, err := l.parseState(s.Body)
+	if err != nil {
+		l.server.warn("MQTT session is unreadable and starts empty", "client_id", c.clientID, "err", err)
+	}
+	l.findEnds(l.feedsOf(state.subscriptions, false), func(ends []position) {
+		if c.closed {
+			return
+		}
+		c.phase, c.number, c.heard, c.savedAt = phaseServing, s.Number, l.now, l.now
+		l.server.metrics.clients.Add(1)
+		c.write(packet.AppendConnack(nil, c.version, s.Number != c.token && err == nil, packet.Success, connack))
+		c.push(&c.out)
+		c.restore(state)
+		c.lastID, c.idsWrapped, c.serial, c.received = state.lastID, true, state.serial, state.received
+		for _, d := range c.queue.all() {
+			c.strict += d.strictness()
+		}
+		for _, cursor := range c.cursors {
+			end, _ := findPosition(ends, cursor.feed.id)
+			cursor.present = end.Offset
+		}
+		for _, s := range c.subscriptions {
+			if s.share != nil {
+				c.pollShare(s)
+			}
+		}
+		c.noteFeatures()
+		c.proceed()
+	})
+}
+
+func (c *conn) encodeState() []byte {
+	s := c.snapshot(c.inflight.all())
+	s.lastID, s.serial, s.received = c.lastID, c.serial, c.received
+	return s.encode()
+}
+
+func (c *conn) save() {
+	q, deferred := c.request(opSave), c.deferred
+	if c.expiry > 0 {
+		q.Session.Body = c.encodeState()
+	}
+	if c.gated {
+		c.withheld, c.out = c.out, nil
+	}
+	c.calling, c.gated, c.saveDue, c.changed = true, false, false, false
+	c.savedAt, c.savedProgress = c.loop.now, c.progress()
+	c.loop.ask(q, nil, func(r *response) {
+		if r.Status == statusFull {
+			c.end(packet.QuotaExceeded)
+		} else if r.Status != statusOK {
+			c.end(packet.TakenOver)
+		}
+		c.calling = false
+		c.push(&c.withheld)
+		c.appendDeferred(len(deferred), r.Status == statusOK)
+		c.wake()
+	})
+}
+
+func (c *conn) onDisconnect(body []byte) packet.Reason {
+	reason, properties, fault := packet.ParseDisconnect(c.version, body)
+	if fault != packet.Success {
+		return fault
+	}
+	if expiry, ok := properties.Number(packet.SessionExpiry); ok {
+		if expiry = min(expiry, c.loop.server.config.SessionExpiryMax); c.expiry == 0 && expiry > 0 {
+			return packet.ProtocolError
+		}
+		c.expiry = expiry
+	}
+	c.hasWill = c.hasWill && reason != packet.Success
+	c.whenSettled(func() { c.end(packet.Success) })
+	return packet.Success
+}
+
+// evict closes a connection for its successor, and replies when its session is released.
+func (l *loop) evict(token uint64, reply func(*response)) {
+	c := l.conns[token]
+	if c == nil {
+		reply(&response{})
+		return
+	}
+	c.evictors = append(c.evictors, reply)
+	// A client that reconnects at once may have left acknowledgements and DISCONNECT in the old socket.
+	l.post(func() {
+		if !c.closed {
+			c.willDelay = max(c.willDelay, takeoverDelay)
+			c.end(packet.TakenOver)
+		}
+	})
+}
+
+// release hands the session of a closed connection back. It waits for publishes in flight, which must precede the will
+// and whatever the client sends next.
+func (c *conn) release() {
+	l := c.loop
+	if c.phase == phaseReleasing || c.calling || c.answers.len() > 0 && l.now.Sub(c.heard) < releaseTimeout {
+		return
+	}
+	q, was := c.request(opRelease), c.phase
+	if q.Clean = !c.hasWill || was != phaseServing; was == phaseServing && c.expiry > 0 {
+		q.Session.Body = c.encodeState()
+	}
+	c.phase = phaseReleasing
+	for _, s := range c.shares {
+		s.share.left = true
+	}
+	c.close()
+	forget := func() {
+		l.releasing--
+		delete(l.conns, c.token)
+		for _, reply := range c.evictors {
+			reply(&response{})
+		}
+	}
+	if was == phaseNew {
+		forget()
+		return
+	}
+	l.ask(q, nil, func(*response) {
+		l.server.held.Add(-1)
+		forget()
+	})
+}
+
+// encodeWill stores a will as the first byte and the body of an MQTT 5 PUBLISH.
+func encodeWill(will *packet.Publish) []byte {
+	p := *will
+	p.ID, p.Properties = 1, nil
+	var e packet.Property
+	for list, before := will.Properties, will.Properties; list.Next(&e); before = list {
+		if e.ID != packet.WillDelay {
+			p.Properties = append(p.Properties, before[:len(before)-len(list)]...)
+		}
+	}
+	b := p.Append(nil, packet.V5)
+	head, _ := packet.Framing(b)
+	return append(b[:1], b[head:]...)
+}
+
+// decodeWill returns nil if b is no will.
+func decodeWill(b []byte) *packet.Publish {
+	p := new(packet.Publish)
+	if len(b) == 0 || p.Parse(packet.V5, b[0], b[1:]) != packet.Success || len(p.Name) == 0 {
+		return nil
+	}
+	return p
+}

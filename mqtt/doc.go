@@ -1,0 +1,15 @@
+// Package mqtt serves MQTT 3.1, 3.1.1 and 5 on the logs that Kafka clients use. docs/mqtt.md describes the behaviour.
+//
+// The log is the queue. A publish is appended to the partition of its name (publish.go, appender.go). Each event loop
+// tails the partitions that its clients subscribe to and matches every record once (feed.go, match.go). A subscriber
+// is a position in each partition and a short queue of offsets; one that has no room leaves the tail and later scans
+// the log (reader.go, summary.go).
+//
+// What clients share belongs to the coordinator, which runs on the first loop of the leader of mqtt.sessions: who holds
+// each session, offline sessions and wills (coordinator.go), retained messages (retained.go) and shared subscriptions
+// (group.go). It hands out offsets rather than messages, and a new leader rebuilds it from the logs.
+//
+// Loops share no state. They reach partition leaders, the coordinator and each other by calls (call.go), which work
+// the same within a process and between nodes (link.go). Unless a comment says otherwise, everything runs on its loop,
+// and a callback never runs before the function that took it has returned.
+package mqtt

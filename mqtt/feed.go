@@ -1,0 +1,167 @@
+package mqtt
+
+import (
+	"math"
+	"time"
+
+	"millrace/engine/model"
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+)
+
+// locateTimeout is how long a new subscription waits for a partition without a leader.
+const locateTimeout = 2 * time.Second
+
+// feed is one partition as a loop sees it, on whichever node its leader is.
+type feed struct {
+	loop   *loop
+	id     model.ShardID
+	topic  *cluster.Topic // nil: deleted
+	config *config.Topic
+	open   bool // its keys are topic names
+
+	end   int64 // the highest high watermark seen
+	epoch int32
+
+	// The tail runs while it has live cursors.
+	live    int
+	next    int64
+	waiting bool // for a call or the next turn
+
+	appender  *appender
+	polls     []func() // reads that wait for records
+	summaries map[int64][]uint32
+	drafts    map[int64]*summaryDraft
+}
+
+func (l *loop) feed(id model.ShardID) *feed {
+	f := l.feeds[id]
+	if f == nil {
+		f = &feed{loop: l, id: id, epoch: -1}
+		f.appender = newAppender(f, -1, true)
+		if f.describe(); f.topic != nil {
+			l.feeds[id] = f
+		}
+	}
+	return f
+}
+
+func (f *feed) describe() {
+	topic, p := f.loop.image.Partition(f.id)
+	if f.topic, f.open = nil, false; p != nil {
+		f.topic, f.config, f.open = topic, f.loop.settings.Topic(topic.Configs), isOpen(topic)
+	}
+}
+
+// isTable reports whether the last record of each key counts as a retained message.
+func (f *feed) isTable() bool { return f.open && f.config.CleanupCompact }
+
+func (f *feed) at(offset int64) position { return position{f.id, offset, -1} }
+
+func (f *feed) note(end int64, epoch int32) { f.end, f.epoch = max(f.end, end), max(f.epoch, epoch) }
+
+// since returns where to start in a feed that a reader did not have at the given time.
+func (f *feed) since(ms int64) position {
+	if ms -= claimSlack.Milliseconds(); f.topic.Created.UnixMilli() >= ms {
+		return f.at(0)
+	}
+	return f.at(-ms)
+}
+
+// tail delivers new records to the live cursors.
+func (f *feed) tail() {
+	l := f.loop
+	for pages := 0; f.live > 0 && !f.waiting; pages++ {
+		if pages == turnPagesMax {
+			f.waiting = true
+			l.post(f.resume)
+			return
+		}
+		shard := f.readable()
+		if shard != nil {
+			shard.Watch(l.inbox.Index)
+		}
+		if shard == nil || l.pageReader.read(&l.tailPage, shard, f.next, false) != nil {
+			f.poll()
+		} else if f.dispatch(&l.tailPage); f.next >= l.tailPage.end {
+			return
+		}
+	}
+}
+
+func (f *feed) resume() {
+	f.waiting = false
+	f.tail()
+}
+
+func (f *feed) poll() {
+	from := f.next
+	f.waiting = true
+	f.loop.ask(request{Op: opRead, Position: f.at(from), Wait: true}, nil, func(r *response) {
+		if r.Status == statusOK && f.next == from && f.live > 0 {
+			var p page
+			p.set(from, r)
+			f.dispatch(&p)
+		}
+		f.resume()
+	})
+}
+
+func (f *feed) dispatch(p *page) {
+	if f.note(p.end, p.epoch); p.end < p.from {
+		f.truncate(p.end)
+		return
+	}
+	record := &f.loop.matcher.record
+	for rest := p.bytes; nextRecord(&rest, record); {
+		f.loop.route(f, record, nil)
+	}
+	f.next = p.next
+}
+
+// truncate forgets the offsets from end on, which the log has lost to an unclean election or a power failure.
+func (f *feed) truncate(end int64) {
+	f.end, f.next = end, min(f.next, end)
+	f.forgetSummaries()
+	clear(f.loop.pages.slots[:])
+	for r := range f.loop.readers {
+		r.truncate(f, end)
+	}
+}
+
+func (f *feed) sweep() {
+	f.answerPolls()
+	f.tail()
+	f.appender.trim()
+}
+
+// findEnds asks the leaders for the high watermarks, which cover every message acknowledged so far. For a partition that
+// does not answer in time, the position is the current time.
+func (l *loop) findEnds(feeds []*feed, done func([]position)) {
+	ends, over := make([]position, len(feeds)), false
+	all := &countdown{left: 1, then: func() {
+		if !over {
+			over = true
+			done(ends)
+		}
+	}}
+	for i, f := range feeds {
+		found := func(r *response) {
+			if r.Status == statusOK && !over {
+				f.note(r.End, r.Epoch)
+				ends[i].Offset = r.End
+			}
+			all.done()
+		}
+		ends[i] = f.at(-l.now.UnixMilli())
+		if all.left++; f.readable() != nil {
+			f.serve(&request{Op: opLocate, Position: f.at(math.MaxInt64)}, found)
+		} else {
+			l.ask(request{Op: opLocate, Position: f.at(math.MaxInt64)}, &over, found)
+		}
+	}
+	if all.left > 1 {
+		l.after(locateTimeout, all.then)
+	}
+	l.later(all.done)
+}

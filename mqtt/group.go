@@ -1,0 +1,251 @@
+package mqtt
+
+import (
+	"encoding/binary"
+	"slices"
+	"time"
+
+	"millrace/mqtt/packet"
+	"millrace/perf/fields"
+)
+
+const (
+	groupsMax    = 10_000
+	pollDuration = callTimeout / 2
+)
+
+// group is a shared subscription. It leases each message to one connected member with room, and takes it back if the
+// member goes away. It lasts as long as one member's session.
+type group struct {
+	reader
+	coordinator *coordinator
+	filter      string
+	members     []*member
+	last        int      // the member that got the last message
+	starting    []func() // requests that wait for the first positions; nil once started
+
+	changed       bool
+	savedAt       time.Time
+	savedProgress int64
+}
+
+type member struct {
+	group    *group
+	clientID string
+	number   uint64 // of the session
+	token    uint64 // of the connection; 0: offline
+	window   int
+	leased   fifo[delivery]
+	told     int // how many of leased the member has been sent
+	poll     func(*response)
+	polledAt time.Time
+}
+
+func (co *coordinator) newGroup(filter string) *group {
+	g := &group{coordinator: co, filter: filter, savedAt: co.loop.now}
+	g.loop, g.sink, co.groups[filter] = co.loop, g, g
+	co.report()
+	return g
+}
+
+func (co *coordinator) loadGroup(filter string, value []byte) {
+	g, r := co.newGroup(filter), fields.New(value)
+	for range r.Count(9) {
+		id, number := r.Text(), r.Uint64()
+		if s, ok := co.table.get(id); ok && s.Number == number {
+			g.join(id, number)
+		}
+	}
+	if s, _ := co.loop.parseState(r.Rest()); len(s.subscriptions) == 1 && len(g.members) > 0 {
+		g.restore(s)
+	} else {
+		g.dissolve()
+	}
+}
+
+func (co *coordinator) serveGroup(q *request, s *session, reply func(*response)) {
+	var m *member
+	for _, joined := range co.joined[q.ClientID] {
+		if joined.group.filter == q.Filter {
+			m = joined
+		}
+	}
+	g, done := co.groups[q.Filter], func(s status) { reply(&response{Status: s}) }
+	switch {
+	case q.Op != opTake:
+		if m != nil {
+			if m.settle(q.Positions); q.Op == opLeave {
+				m.follow(&session{})
+			}
+		}
+		done(statusOK)
+	case g == nil && len(co.groups) >= groupsMax:
+		done(statusFull)
+	case g == nil || g.starting != nil:
+		if g == nil {
+			g = co.newGroup(q.Filter)
+			co.loop.findEnds(co.loop.feedsOf([]*subscription{g.subscription()}, false), g.start)
+		}
+		g.starting = append(g.starting, func() { co.loop.serve(q, reply) })
+	default:
+		if m == nil {
+			m = g.join(q.ClientID, s.Number)
+		}
+		m.token, m.window = s.Token, q.Window
+		if g.wake(); !q.Wait {
+			g.save(done)
+			return
+		}
+		m.endPoll(statusOK)
+		if m.poll, m.polledAt = reply, co.loop.now; q.Repeated {
+			m.told = 0 // the last response may be lost
+		}
+	}
+}
+
+func (g *group) subscription() *subscription {
+	return &subscription{filter: unshared(g.filter), options: 1 | packet.RetainAsPublished}
+}
+
+func (g *group) start(ends []position) {
+	requests := g.starting
+	if g.starting = nil; !g.coordinator.closed {
+		g.add(g.subscription())
+		g.attachAt(ends, nil)
+	}
+	for _, serve := range requests {
+		serve()
+	}
+	if len(g.members) == 0 && !g.coordinator.closed {
+		g.dissolve()
+	}
+}
+
+func (g *group) join(clientID string, number uint64) *member {
+	m := &member{group: g, clientID: clientID, number: number}
+	g.members, g.changed = append(g.members, m), true
+	g.coordinator.joined[clientID] = append(g.coordinator.joined[clientID], m)
+	return m
+}
+
+func (g *group) stop() {
+	for _, m := range g.members {
+		m.endPoll(statusRetry)
+		m.unlist()
+	}
+	g.members = nil
+	g.close()
+}
+
+func (g *group) dissolve() {
+	g.stop()
+	delete(g.coordinator.groups, g.filter)
+	g.coordinator.write(internalKey+g.filter, nil, nil)
+	g.coordinator.report()
+}
+
+func (g *group) full() bool { return g.queue.len() >= queueMax }
+
+func (g *group) accept(d delivery, m *message) {
+	if d.qos > 0 || g.attended() && !g.loop.skipsStale(d, m) {
+		g.queue.push(d)
+		g.wake()
+	}
+}
+
+func (g *group) attended() bool {
+	return slices.ContainsFunc(g.members, func(m *member) bool { return m.token != 0 })
+}
+
+func (g *group) run() {
+	for refused := 0; g.queue.len() > 0 && refused < len(g.members); refused++ {
+		g.last = (g.last + 1) % len(g.members)
+		if m := g.members[g.last]; m.token != 0 && m.leased.len() < m.window {
+			m.leased.push(g.queue.take(0))
+			refused = -1
+		}
+	}
+	for _, m := range g.members {
+		if m.poll == nil || m.told == m.leased.len() {
+			continue
+		}
+		r := &response{Messages: make([]reference, 0, m.leased.len()-m.told)}
+		for _, d := range m.leased.all()[m.told:] {
+			r.Messages = append(r.Messages, reference{d.feed.at(d.offset), d.qos, d.flags&flagRetain != 0})
+		}
+		m.poll(r)
+		m.poll, m.told = nil, m.leased.len()
+	}
+	g.catchUp()
+}
+
+func (g *group) sweep() {
+	now := g.loop.now
+	for _, m := range g.members {
+		if now.Sub(m.polledAt) > pollDuration {
+			m.endPoll(statusOK)
+		}
+	}
+	age := now.Sub(g.savedAt)
+	if (g.changed && age >= saveInterval || age >= idleInterval && g.progress() != g.savedProgress) && !g.coordinator.backlogged() {
+		g.save(nil)
+	}
+}
+
+func (g *group) save(done func(status)) {
+	var leased []delivery
+	b := appendCount(nil, len(g.members))
+	for _, m := range g.members {
+		b = binary.BigEndian.AppendUint64(fields.AppendText(b, m.clientID), m.number)
+		leased = append(leased, m.leased.all()...)
+	}
+	g.changed, g.savedAt, g.savedProgress = false, g.loop.now, g.progress()
+	g.coordinator.write(internalKey+g.filter, append(b, g.snapshot(leased).encode()...), done)
+}
+
+func (m *member) endPoll(s status) {
+	if m.poll != nil {
+		m.poll(&response{Status: s})
+		m.poll = nil
+	}
+}
+
+func (m *member) settle(positions []position) {
+	for _, p := range positions {
+		if i := slices.IndexFunc(m.leased.all(), func(d delivery) bool { return d.offset == p.Offset && d.feed.id == p.Shard }); i >= 0 {
+			if m.leased.take(i); i < m.told {
+				m.told--
+			}
+		}
+	}
+	m.group.changed = true
+	m.group.wake()
+}
+
+// follow takes the leases back if the member's connection has ended, and removes the member if its session has.
+func (m *member) follow(s *session) {
+	g := m.group
+	if m.token != 0 && m.token != s.Token {
+		m.endPoll(statusFenced)
+		// A QoS 0 message that the member was sent may have arrived, and must not arrive twice.
+		sent := slices.DeleteFunc(m.leased.all()[:m.told], func(d delivery) bool { return d.qos == 0 })
+		g.queue = fifo[delivery]{items: slices.Concat(sent, m.leased.all()[m.told:], g.queue.all())}
+		m.token, m.leased, m.told = 0, fifo[delivery]{}, 0
+		g.wake()
+	}
+	if m.number != s.Number {
+		m.unlist()
+		if g.members, g.changed = slices.DeleteFunc(g.members, m.is), true; len(g.members) == 0 {
+			g.dissolve()
+		}
+	}
+}
+
+func (m *member) is(other *member) bool { return m == other }
+
+func (m *member) unlist() {
+	joined := m.group.coordinator.joined
+	if joined[m.clientID] = slices.DeleteFunc(joined[m.clientID], m.is); len(joined[m.clientID]) == 0 {
+		delete(joined, m.clientID)
+	}
+}

@@ -1,0 +1,216 @@
+package mqtt
+
+import (
+	"time"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/mqtt/filter"
+	"millrace/mqtt/packet"
+	"millrace/netio"
+	"millrace/node"
+)
+
+const (
+	tickInterval  = 100 * time.Millisecond
+	ticksPerSweep = 5
+	// cutOffTimeout is how long a node without a controller keeps its clients, who may have better luck on another.
+	cutOffTimeout = 5 * time.Second
+	// turnPagesMax bounds the pages that readers scan before the sockets are served again.
+	turnPagesMax = 16
+)
+
+// loop is the MQTT state of one event loop.
+type loop struct {
+	server *Server
+	node   *node.Node
+	net    *netio.Loop
+	inbox  *node.Inbox
+	lookup node.Lookup
+	self   address
+	catalog
+
+	conns         map[uint64]*conn // by token, until their sessions are released
+	readers       map[*reader]struct{}
+	subscriptions filter.Tree[*subscription]
+	subscribed    int64 // entries of subscriptions
+	kafkaFilters  int   // those that begin with $kafka/
+	feeds         map[model.ShardID]*feed
+	links         map[int32]*link
+	coordinator   *coordinator // nil unless it runs here
+	pages         pageCache
+	summaryBytes  int
+	stagedBytes   int // of records that wait to be appended
+	bufferedBytes int // of output that netio has not got yet
+	releasing     int // closed connections in conns
+
+	// Work for the end of the turn.
+	tasks     fifo[func()]
+	woken     fifo[*reader]
+	scheduled bool
+	postponed fifo[*reader] // for the next turn
+	turnPages int
+	delivered int64 // not yet added to the metrics
+
+	now       time.Time // of the event being served
+	ticked    time.Time
+	connected time.Time // when the node last had a controller
+	ticks     int
+	draining  bool
+
+	// Scratch space.
+	message    message
+	mapper     mapper
+	matcher    matcher
+	tailPage   page
+	pageReader pageReader
+	properties packet.Properties
+	origin     []byte
+}
+
+func newLoop(s *Server, n *netio.Loop) *loop {
+	l := &loop{server: s, node: s.node, net: n, lookup: s.node.CachedLookup(), now: time.Now(),
+		self:  address{Node: s.node.ID, Epoch: s.node.Image().Broker(s.node.ID).Epoch, Loop: n.Index()},
+		conns: map[uint64]*conn{}, readers: map[*reader]struct{}{}, feeds: map[model.ShardID]*feed{}, links: map[int32]*link{}}
+	l.ticked, l.connected, l.producerID = l.now, l.now, -1
+	l.inbox = s.node.NewInbox(l.onAdvance)
+	l.inbox.Loop = n
+	l.pageReader.records.Pool = s.options.Pool
+	return l
+}
+
+func (l *loop) onAdvance(shard *engine.Shard) {
+	l.now = time.Now()
+	if f := l.feeds[shard.ID()]; f != nil && (f.live > 0 || len(f.polls) > 0) {
+		f.answerPolls()
+		f.tail()
+	} else if l.inbox.Index < 64 { // beyond that, the mark is shared with another protocol's loop
+		shard.Unwatch(l.inbox.Index)
+	}
+}
+
+type postedTask struct {
+	loop *loop
+	run  func()
+}
+
+func (t postedTask) RunOnLoop(*netio.Loop) {
+	t.loop.now = time.Now()
+	t.run()
+}
+
+// post runs f on the loop in a later turn. Any goroutine may call it.
+func (l *loop) post(f func()) { l.net.Post(postedTask{l, f}) }
+
+// after runs f on the loop after a delay.
+func (l *loop) after(d time.Duration, f func()) { time.AfterFunc(d, func() { l.post(f) }) }
+
+// later runs f at the end of this turn.
+func (l *loop) later(f func()) {
+	l.tasks.push(f)
+	l.schedule()
+}
+
+// work runs a blocking read on another goroutine, and then reply on the loop.
+func (l *loop) work(read func() *response, reply func(*response)) {
+	l.server.running.Go(func() {
+		l.server.workers <- struct{}{}
+		defer func() { <-l.server.workers }()
+		if l.server.ctx.Err() == nil {
+			r := read()
+			l.post(func() { reply(r) })
+		}
+	})
+}
+
+func (l *loop) schedule() {
+	if !l.scheduled {
+		l.scheduled = true
+		l.net.Defer(l)
+	}
+}
+
+// RunOnLoop ends a turn: what has gathered becomes one append per partition and one write per connection.
+func (l *loop) RunOnLoop(*netio.Loop) {
+	for l.tasks.len()+l.woken.len() > 0 {
+		if l.tasks.len() > 0 {
+			l.tasks.take(0)()
+			continue
+		}
+		r := l.woken.take(0)
+		r.woken = false
+		r.sink.run()
+	}
+	l.server.metrics.delivered.Add(l.delivered)
+	l.scheduled, l.delivered = false, 0
+}
+
+// mayScan reports whether r may scan another page in this turn. If not, it runs again in a later one.
+func (l *loop) mayScan(r *reader) bool {
+	if l.turnPages++; l.turnPages <= turnPagesMax {
+		return true
+	}
+	if l.turnPages == turnPagesMax+1 {
+		l.post(l.resumeScans)
+	}
+	if !r.postponed {
+		r.postponed = true
+		l.postponed.push(r)
+	}
+	return false
+}
+
+func (l *loop) resumeScans() {
+	for l.turnPages = 0; l.turnPages <= turnPagesMax && l.postponed.len() > 0; {
+		r := l.postponed.take(0)
+		r.postponed = false
+		r.sink.run()
+	}
+}
+
+func (l *loop) tick() {
+	l.now = time.Now()
+	l.net.SetTimer(handler{l.server}, l.now.Add(tickInterval))
+	l.sync()
+	if l.node.Clustered() {
+		l.checkStanding()
+	}
+	l.ticked = l.now
+	if l.coordinator != nil {
+		l.coordinator.tick()
+	}
+	if l.ticks++; l.ticks%ticksPerSweep != 0 {
+		return
+	}
+	for _, c := range l.conns {
+		c.sweep()
+	}
+	for _, f := range l.feeds {
+		f.sweep()
+	}
+	l.sweepLinks()
+	l.reportBacklog()
+}
+
+// checkStanding handles a node that is or was out of touch, so that its sessions may have been given to others.
+func (l *loop) checkStanding() {
+	away := l.now.Sub(l.connected)
+	if !l.node.CutOff() && l.alive(l.self) {
+		if l.connected != l.ticked || away > l.node.Config.Cluster.SessionTimeout/2 {
+			l.verifySessions()
+		}
+		l.connected = l.now
+	} else if away > cutOffTimeout {
+		for _, c := range l.conns {
+			c.end(packet.Unavailable)
+		}
+	}
+}
+
+// verifySessions saves every session, which closes the connections that no longer hold theirs.
+func (l *loop) verifySessions() {
+	for _, c := range l.conns {
+		c.saveDue = true
+		c.wake()
+	}
+}

@@ -1,0 +1,117 @@
+package mqtt
+
+import (
+	"slices"
+
+	"millrace/engine/model"
+	"millrace/mqtt/filter"
+	"millrace/mqtt/packet"
+)
+
+// A subscriber skips QoS 0 messages that are both this many records behind the end and this old.
+const (
+	staleRecords = 100_000
+	staleMillis  = 10_000
+)
+
+// matcher is the scratch space of routing. Readers note its counters, which tell them a record or name from the last.
+type matcher struct {
+	records, names uint64
+	record         model.Record
+	matches        []*subscription
+	readers        []*reader
+}
+
+// route offers a record to the live readers, or to one that is scanning.
+func (l *loop) route(f *feed, record *model.Record, only *reader) {
+	m := &l.message
+	m.load(f, record)
+	l.matcher.records++
+	if f.open {
+		if co := l.coordinator; co != nil && (only == nil || only == &co.view.reader) && (m.name == nil || m.retain || f.isTable()) {
+			co.view.offer(m, only != nil)
+		}
+		if m.name != nil {
+			l.match(m, only)
+		}
+	}
+	if l.kafkaFilters > 0 {
+		m.nameViaKafka()
+		l.match(m, only)
+	}
+}
+
+// match offers a message once to each reader, however many of its subscriptions match.
+func (l *loop) match(m *message, only *reader) {
+	x := &l.matcher
+	x.names++
+	x.readers = x.readers[:0]
+	for _, s := range l.matching(m.name, only) {
+		if !s.wants(m) {
+			continue
+		}
+		r := s.reader
+		if r.matched != x.names {
+			r.matched, r.granted, r.keepsRetain = x.names, 0, false
+			x.readers = append(x.readers, r)
+		}
+		r.granted = max(r.granted, s.options.QoS())
+		r.keepsRetain = r.keepsRetain || s.options&packet.RetainAsPublished != 0
+	}
+	for _, r := range x.readers {
+		r.offer(m, only != nil)
+	}
+}
+
+// matching returns the subscriptions, of one reader or all, that match a name. They are valid until the next call.
+func (l *loop) matching(name []byte, only *reader) []*subscription {
+	matches := l.matcher.matches[:0]
+	if only != nil && len(only.subscriptions) <= 32 {
+		for _, s := range only.subscriptions {
+			if s.share == nil && filter.Match(s.filter, name) {
+				matches = append(matches, s)
+			}
+		}
+	} else if matches = l.subscriptions.AppendMatches(matches, name); only != nil {
+		matches = slices.DeleteFunc(matches, func(s *subscription) bool { return s.reader != only })
+	}
+	l.matcher.matches = matches
+	return matches
+}
+
+func (s *subscription) wants(m *message) bool {
+	since, _ := findPosition(s.since, m.feed.id)
+	return m.Offset >= since.Offset && (s.options&packet.NoLocal == 0 || m.publisher != s.reader.number)
+}
+
+func (r *reader) offer(m *message, scanning bool) {
+	l, c := r.loop, r.cursor(m.feed)
+	if c == nil || !scanning && (!c.live || m.Offset < c.next) {
+		return
+	}
+	// A record has two names. Taking one and leaving the tail at the other would repeat the first.
+	if !scanning && r.admitted != l.matcher.records && r.sink.full() {
+		r.leaveTail(c, m.Offset)
+		return
+	}
+	r.admitted = l.matcher.records
+	d := delivery{feed: m.feed, offset: m.Offset, qos: min(m.qos, r.granted)}
+	if m.retain && r.keepsRetain {
+		d.flags |= flagRetain
+	}
+	if m.viaKafka {
+		d.flags |= flagViaKafka
+	}
+	if d.qos > 0 || m.Offset >= c.present {
+		r.sink.accept(d, m)
+	}
+}
+
+// skipsStale reports, and counts, that a QoS 0 delivery is dropped so that a slow subscriber can catch up.
+func (l *loop) skipsStale(d delivery, m *message) bool {
+	stale := d.qos == 0 && d.feed.end-d.offset > staleRecords && l.now.UnixMilli()-m.TimestampDelta > staleMillis
+	if stale {
+		l.server.metrics.skippedStale.Add(1)
+	}
+	return stale
+}

@@ -1,0 +1,128 @@
+package mqtt
+
+import (
+	"fmt"
+	"sync/atomic"
+
+	"millrace/mqtt/packet"
+	"millrace/netio"
+)
+
+// Metrics is a snapshot of one node's figures.
+type Metrics struct {
+	Clients       int64 // connected
+	Subscriptions int64 // of connected clients, and one for each shared group
+	Queued        int64 // messages that wait for connected clients and shared groups or for their acknowledgement
+	Lag           int64 // records that those have yet to examine; both are up to half a second old
+
+	// These are 0 except on the coordinator, where they cover the cluster.
+	Sessions        int64
+	OfflineSessions int64
+	SharedGroups    int64
+	Retained        int64
+
+	// Totals since the start.
+	Published        int64            // messages committed
+	Refused          int64            // messages not stored
+	Delivered        int64            // PUBLISH packets sent
+	SkippedStale     int64            // QoS 0 deliveries dropped for subscribers far behind
+	SkippedExpired   int64            // deliveries past their message expiry
+	SkippedTooLarge  int64            // deliveries above the client's Maximum Packet Size
+	Unnamed          int64            // records whose key is no topic name; counted by the coordinator
+	RetainedOverflow int64            // retained messages that the index had no room for
+	Disconnects      map[string]int64 // connections that the server refused or closed, by reason
+
+	Net *netio.Metrics // live counters; nil on a node that has not started its loops
+}
+
+type counters struct {
+	clients, subscriptions                        atomic.Int64
+	queued, lag                                   [loopsMax]atomic.Int64
+	sessions, offline, groups, retained           atomic.Int64
+	published, refused, delivered                 atomic.Int64
+	skippedStale, skippedExpired, skippedTooLarge atomic.Int64
+	unnamed, retainedOverflow                     atomic.Int64
+	disconnects                                   [256]atomic.Int64
+}
+
+// Metrics returns the current figures. It does not block.
+func (s *Server) Metrics() Metrics {
+	c := &s.metrics
+	m := Metrics{
+		Clients: c.clients.Load(), Subscriptions: c.subscriptions.Load(),
+		Sessions: c.sessions.Load(), OfflineSessions: c.offline.Load(), SharedGroups: c.groups.Load(), Retained: c.retained.Load(),
+		Published: c.published.Load(), Refused: c.refused.Load(), Delivered: c.delivered.Load(),
+		SkippedStale: c.skippedStale.Load(), SkippedExpired: c.skippedExpired.Load(), SkippedTooLarge: c.skippedTooLarge.Load(),
+		Unnamed: c.unnamed.Load(), RetainedOverflow: c.retainedOverflow.Load(), Disconnects: map[string]int64{},
+	}
+	for i := range loopsMax {
+		m.Queued += c.queued[i].Load()
+		m.Lag += c.lag[i].Load()
+	}
+	for reason := range c.disconnects {
+		if n := c.disconnects[reason].Load(); n > 0 {
+			m.Disconnects[reasonName(packet.Reason(reason))] = n
+		}
+	}
+	if s.isStarted() {
+		m.Net = s.net.Metrics()
+	}
+	return m
+}
+
+func (l *loop) reportBacklog() {
+	var queued, lag int64
+	for r := range l.readers {
+		if len(r.subscriptions) > 0 {
+			queued += int64(r.queue.len() + r.unacknowledged())
+			lag += r.lag()
+		}
+	}
+	l.server.metrics.queued[l.self.Loop].Store(queued)
+	l.server.metrics.lag[l.self.Loop].Store(lag)
+}
+
+func (r *reader) unacknowledged() int {
+	if c, ok := r.sink.(*conn); ok {
+		return c.inflight.len()
+	}
+	return 0
+}
+
+func (r *reader) lag() (records int64) {
+	for i := 0; r.behind > 0 && i < len(r.cursors); i++ {
+		if c := r.cursors[i]; !c.live {
+			records += c.feed.lag(c.next)
+		}
+	}
+	return records
+}
+
+// lag returns the records from an offset to the end, as far as this node knows it.
+func (f *feed) lag(offset int64) int64 {
+	if offset < 0 || f.topic == nil {
+		return 0
+	}
+	end := f.end
+	if shard := f.loop.node.Replica(f.id.Topic, f.id.Partition); shard != nil {
+		state := shard.State()
+		offset, end = max(offset, state.LogStart), max(end, state.HighWatermark)
+	}
+	return max(end-offset, 0)
+}
+
+var reasonNames = map[packet.Reason]string{
+	packet.Malformed: "malformed_packet", packet.ProtocolError: "protocol_error", packet.UnsupportedVersion: "unsupported_version",
+	packet.InvalidClientID: "invalid_client_id", packet.BadCredentials: "bad_credentials", packet.NotAuthorized: "not_authorized",
+	packet.Unavailable: "unavailable", packet.ShuttingDown: "shutting_down", packet.BadAuthMethod: "bad_authentication_method",
+	packet.KeepAliveTimeout: "keep_alive_timeout", packet.TakenOver: "session_taken_over", packet.InvalidName: "invalid_topic_name",
+	packet.ReceiveMaxExceeded: "receive_maximum_exceeded", packet.InvalidAlias: "invalid_topic_alias",
+	packet.TooLarge: "packet_too_large", packet.QuotaExceeded: "quota_exceeded",
+}
+
+func reasonName(r packet.Reason) string {
+	if name, ok := reasonNames[r]; ok {
+		return name
+	}
+	return fmt.Sprintf("%#x", byte(r))
+}

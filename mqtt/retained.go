@@ -1,0 +1,240 @@
+package mqtt
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	iradix "github.com/hashicorp/go-immutable-radix/v2"
+
+	"millrace/engine/model"
+	"millrace/mqtt/filter"
+)
+
+const (
+	retainedEntryBytes = 512    // what the index takes for a name, beside the name
+	retainedPartMax    = 1024   // messages in one response
+	retainedVisitsMax  = 16_384 // names examined for one response
+	checkpointTicks    = 50
+)
+
+// retainedView derives the retained messages from the logs, so both always agree on which was last. It copies them to
+// mqtt.retained, where they outlive retention, and keeps only names and offsets in memory. A compacted topic needs no
+// copies, and is read from its start instead.
+type retainedView struct {
+	reader
+	coordinator *coordinator
+	copies      *appender
+	names       *iradix.Tree[*retained]
+	bytes       int
+	tables      map[*feed]bool // the compacted feeds that are indexed
+	loaded      bool
+
+	pruned []byte // the name at which prune goes on
+
+	// A checkpoint is written once the copies that precede it are committed.
+	checkpoint    []byte
+	uncommitted   int
+	savedProgress int64
+}
+
+type retained struct {
+	source    position
+	copy      int64 // the offset in mqtt.retained; -1 until it is committed
+	timestamp int64
+	expires   int64
+	qos       byte
+	inTable   bool
+}
+
+func (v *retainedView) init(co *coordinator) {
+	v.loop, v.sink, v.coordinator = co.loop, v, co
+	v.copies, v.names, v.tables = newAppender(co.loop.retained, -1, false), iradix.New[*retained](), map[*feed]bool{}
+}
+
+func (v *retainedView) load(checkpoint []byte) {
+	m := &v.loop.message
+	v.copies.feed.replay(0, &v.coordinator.closed, func(r *model.Record) bool {
+		if m.load(v.copies.feed, r); m.name != nil {
+			v.index(m, retained{source: m.source, copy: r.Offset})
+		}
+		return true
+	}, func() {
+		s, _ := v.loop.parseState(checkpoint) // without one, the logs are read from their start
+		v.loaded = true
+		v.restore(s)
+	})
+}
+
+func (v *retainedView) stop() {
+	v.copies.closed = true
+	v.close()
+}
+
+func (v *retainedView) full() bool { return v.copies.backlogged() }
+
+func (v *retainedView) run() {
+	for f := range v.tables {
+		if !f.isTable() {
+			delete(v.tables, f)
+		}
+	}
+	for _, c := range v.cursors {
+		if c.feed.isTable() && !v.tables[c.feed] && !c.loading {
+			v.tables[c.feed], c.located = true, false
+			v.leaveTail(c, 0)
+		}
+	}
+	v.catchUp()
+}
+
+func (v *retainedView) accept(_ delivery, m *message) {
+	if m.name == nil {
+		v.loop.server.metrics.unnamed.Add(1)
+		return
+	}
+	source, inTable := m.feed.at(m.Offset), m.feed.isTable()
+	old, exists := v.names.Get(m.name)
+	if exists && old.supersedes(m) {
+		return
+	}
+	if exists && inTable && !old.inTable || !inTable && len(m.Value) == 0 {
+		v.copy(&model.Record{Key: m.name, TimestampDelta: m.TimestampDelta}, nil)
+	}
+	if e := v.index(m, retained{source: source, copy: -1, inTable: inTable}); !inTable && len(m.Value) > 0 {
+		record := *m.Record
+		v.loop.origin = (&origin{qos: m.qos, source: source}).append(v.loop.origin[:0])
+		record.Key, record.ProtocolData = m.name, v.loop.origin
+		v.copy(&record, e)
+	}
+}
+
+// supersedes recognizes a record that is read again after a restart, or an older one of another partition. Offsets
+// alone cannot tell, since a truncation reuses them.
+func (e *retained) supersedes(m *message) bool {
+	if e.source.Shard == m.feed.id {
+		return e.source.Offset >= m.Offset && e.timestamp >= m.TimestampDelta
+	}
+	return e.timestamp > m.TimestampDelta
+}
+
+// index makes a message the retained one of its name, or with an empty payload removes that.
+func (v *retainedView) index(m *message, value retained) *retained {
+	s := v.loop.server
+	e, exists := v.names.Get(m.name)
+	switch {
+	case len(m.Value) == 0:
+		v.forget(m.name)
+		return nil
+	case !exists && int64(v.bytes) >= s.config.RetainedBytesMax:
+		s.metrics.retainedOverflow.Add(1)
+		s.warn("retained MQTT messages are stored but not served: raise millrace.mqtt.retained.index.bytes.max", "names", v.names.Len())
+		return nil
+	case !exists:
+		e = new(retained)
+		v.names, _, _ = v.names.Insert(bytes.Clone(m.name), e)
+		v.bytes += retainedEntryBytes + len(m.name)
+		s.metrics.retained.Add(1)
+	}
+	value.timestamp, value.expires, value.qos = m.TimestampDelta, m.expires, m.qos
+	*e = value
+	return e
+}
+
+func (v *retainedView) forget(name []byte) {
+	var existed bool
+	if v.names, _, existed = v.names.Delete(name); existed {
+		v.bytes -= retainedEntryBytes + len(name)
+		v.loop.server.metrics.retained.Add(-1)
+	}
+}
+
+// copy appends to mqtt.retained, and points e, if it has not changed by then, at the copy.
+func (v *retainedView) copy(r *model.Record, e *retained) {
+	var source position
+	if e != nil {
+		source = e.source
+	}
+	v.copies.add(r, waiter{done: func(s status, offset int64) {
+		if s == statusOK && e != nil && e.source == source {
+			e.copy = offset
+		}
+		v.uncommitted--
+		v.wake()
+	}})
+}
+
+func (v *retainedView) serve(q *request, reply func(*response)) {
+	if v.run(); !v.loaded || !v.reached(q.Positions) {
+		reply(&response{Status: statusRetry})
+		return
+	}
+	r, prefix, wild := &response{}, filter.Prefix(q.Filter), filter.Wild(q.Filter)
+	names := v.names.Root().Iterator()
+	names.SeekLowerBound([]byte(max(prefix, q.From)))
+	for visits := 0; wild || visits == 0; visits++ {
+		name, e, ok := names.Next()
+		if !ok || !hasPrefix(name, prefix) {
+			break
+		}
+		if visits == retainedVisitsMax || len(r.Messages) == retainedPartMax {
+			r.From = string(name)
+			break
+		}
+		if !filter.Match(q.Filter, name) || v.obsolete(e) {
+			continue
+		}
+		if start, ok := findPosition(q.Positions, e.source.Shard); ok && start.Offset >= 0 && e.source.Offset >= start.Offset {
+			continue
+		}
+		at := e.source
+		if e.copy >= 0 {
+			at = v.copies.feed.at(e.copy)
+		}
+		r.Messages = append(r.Messages, reference{Position: at, QoS: e.qos})
+	}
+	slices.SortFunc(r.Messages, func(a, b reference) int { return cmp.Compare(a.Position.Offset, b.Position.Offset) })
+	if r.From == "" {
+		reply(r)
+	} else { // lets the sockets be served between the parts of a long search
+		v.loop.post(func() { reply(r) })
+	}
+}
+
+func (v *retainedView) obsolete(e *retained) bool {
+	return e.expires != 0 && e.expires < v.loop.now.UnixMilli() || e.inTable && !v.tables[v.loop.feeds[e.source.Shard]]
+}
+
+func (v *retainedView) tick() {
+	if !v.loaded || v.coordinator.backlogged() {
+		return
+	}
+	if v.checkpoint == nil && v.loop.ticks%checkpointTicks == 0 && v.progress() != v.savedProgress {
+		v.checkpoint, v.uncommitted, v.savedProgress = v.snapshot(nil).encode(), v.copies.waiters.len(), v.progress()
+	}
+	if v.checkpoint != nil && v.uncommitted <= 0 {
+		v.coordinator.write(internalKey, v.checkpoint, nil)
+		v.checkpoint = nil
+		v.copies.trim()
+	}
+	v.prune()
+}
+
+// prune examines the next few names, and removes those that have expired or whose topic is gone.
+func (v *retainedView) prune() {
+	names := v.names.Root().Iterator()
+	if v.pruned != nil {
+		names.SeekLowerBound(v.pruned)
+	}
+	for i := 0; i < retainedPartMax && !v.full(); i++ {
+		name, e, ok := names.Next()
+		if v.pruned = name; !ok {
+			return
+		}
+		if v.obsolete(e) {
+			if v.forget(name); !e.inTable {
+				v.copy(&model.Record{Key: name, TimestampDelta: v.loop.now.UnixMilli()}, nil)
+			}
+		}
+	}
+}

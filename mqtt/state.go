@@ -1,0 +1,119 @@
+package mqtt
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"millrace/engine/model"
+	"millrace/mqtt/packet"
+	"millrace/perf/fields"
+)
+
+// state is the stored form of a reader, and of the packet identifiers of its session. docs/format.md has the encoding.
+type state struct {
+	savedAt       int64 // Unix milliseconds
+	positions     []position
+	subscriptions []*subscription
+	deliveries    []delivery // first those that were sent
+	lastID        uint16
+	serial        uint64
+	received      map[uint16]receipt
+}
+
+// snapshot returns the reader's state, with the given deliveries ahead of its queue.
+func (r *reader) snapshot(sent []delivery) *state {
+	s := &state{savedAt: r.loop.now.UnixMilli(), subscriptions: r.subscriptions}
+	s.deliveries = slices.DeleteFunc(slices.Concat(sent, r.queue.all()), func(d delivery) bool { return d.qos == 0 || d.shared() })
+	for _, c := range r.cursors {
+		s.positions = append(s.positions, c.position())
+	}
+	for _, sub := range r.subscriptions {
+		if r.reached(sub.since) {
+			sub.since = nil
+		}
+	}
+	return s
+}
+
+func (r *reader) restore(s *state) {
+	for _, sub := range s.subscriptions {
+		if r.add(sub); sub.owed != nil {
+			sub.owed.before = slices.Concat(sub.since, s.positions)
+		}
+	}
+	r.queue.push(s.deliveries...)
+	r.attach(func(f *feed) position {
+		if p, ok := findPosition(s.positions, f.id); ok {
+			return p
+		}
+		if _, grown := findPosition(s.positions, model.ShardID{Topic: f.id.Topic}); grown {
+			return f.at(0)
+		}
+		return f.since(s.savedAt)
+	})
+}
+
+func (s *state) encode() []byte {
+	var topic model.TopicID
+	b := appendVarints(make([]byte, 0, 128), s.savedAt, int64(s.lastID), int64(s.serial))
+	positions := func(list []position) {
+		b = appendCount(b, len(list))
+		for _, p := range list {
+			b = p.append(b, &topic)
+		}
+	}
+	positions(s.positions)
+	b = appendCount(b, len(s.subscriptions))
+	for _, sub := range s.subscriptions {
+		b = append(fields.AppendText(b, sub.filter), byte(sub.options))
+		b = fields.AppendBool(appendVarints(b, int64(sub.id)), sub.owed != nil)
+		positions(sub.since)
+	}
+	b = appendCount(b, len(s.deliveries))
+	for _, d := range s.deliveries {
+		b = append(appendVarints(d.feed.at(d.offset).append(b, &topic), int64(d.id)), d.qos, d.flags)
+	}
+	b = appendCount(b, len(s.received))
+	for id, r := range s.received {
+		b = binary.BigEndian.AppendUint64(appendVarints(b, int64(id), int64(r.serial), r.since), r.hash)
+	}
+	return b
+}
+
+// parseState returns an empty state for no bytes and with an error.
+func (l *loop) parseState(b []byte) (*state, error) {
+	if len(b) == 0 {
+		return &state{}, nil
+	}
+	var topic model.TopicID
+	r := fields.New(b)
+	positions := func() (list []position) {
+		for range r.Count(4) {
+			list = append(list, parsePosition(&r, &topic))
+		}
+		return list
+	}
+	s := &state{savedAt: r.Varint(), lastID: uint16(r.Varint()), serial: uint64(r.Varint()), positions: positions()}
+	for range r.Count(6) {
+		sub := newSubscription(r.Text(), packet.Options(r.Byte()), uint32(r.Varint()))
+		if r.Bool() {
+			sub.owed = new(owedRetained)
+		}
+		sub.since, s.subscriptions = positions(), append(s.subscriptions, sub)
+	}
+	for range r.Count(7) {
+		p := parsePosition(&r, &topic)
+		s.deliveries = append(s.deliveries, delivery{feed: l.feed(p.Shard), offset: p.Offset, id: uint16(r.Varint()), qos: r.Byte(), flags: r.Byte()})
+	}
+	for range r.Count(11) {
+		if s.received == nil {
+			s.received = map[uint16]receipt{}
+		}
+		id := uint16(r.Varint())
+		s.received[id] = receipt{serial: uint64(r.Varint()), since: r.Varint(), hash: r.Uint64()}
+	}
+	if err := r.End(); err != nil {
+		return &state{}, err
+	}
+	return s, nil
+}

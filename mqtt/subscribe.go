@@ -1,0 +1,226 @@
+package mqtt
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+
+	"millrace/mqtt/filter"
+	"millrace/mqtt/packet"
+)
+
+const (
+	filterBytesMax  = 256 << 10 // all filters of a session together
+	filterLevelsMax = 201       // of a filter with a wildcard, where each level is a node of the tree
+	levelBytes      = 16        // what such a level counts towards filterBytesMax
+)
+
+// features sums up a connection's subscriptions for the hot paths.
+type features struct {
+	shares       []*subscription
+	noLocal      bool
+	hasIDs       bool
+	owesRetained bool
+	fetching     bool // retained messages
+}
+
+// owedRetained is the part of a new subscription's retained messages that is not yet queued.
+type owedRetained struct {
+	from   string
+	before []position // later records arrive as live messages
+}
+
+func (c *conn) noteFeatures() {
+	c.features = features{fetching: c.fetching}
+	for _, s := range c.subscriptions {
+		c.noLocal = c.noLocal || s.options&packet.NoLocal != 0
+		c.hasIDs = c.hasIDs || s.id != 0
+		c.owesRetained = c.owesRetained || s.owed != nil
+		if s.share != nil {
+			c.shares = append(c.shares, s)
+		}
+	}
+}
+
+func newSubscription(filter string, options packet.Options, id uint32) *subscription {
+	s := &subscription{filter: filter, options: options, id: id}
+	if strings.HasPrefix(filter, packet.SharePrefix) {
+		// A message goes to another member if its receiver disappears, which QoS 2 forbids.
+		s.share, s.options = new(membership), options&^3|packet.Options(min(options.QoS(), 1))
+	}
+	return s
+}
+
+func indexOfFilter[T string | []byte](list []*subscription, filter T) int {
+	return slices.IndexFunc(list, func(s *subscription) bool { return s.filter == string(filter) })
+}
+
+func (c *conn) onSubscribe(kind byte, body []byte) packet.Reason {
+	p := new(packet.Subscribe)
+	if fault := p.Parse(c.version, kind, bytes.Clone(body)); fault != packet.Success {
+		return fault
+	}
+	count := 0
+	for range p.Filters {
+		count++
+	}
+	if count > max(2*c.loop.server.config.FiltersMax, 1000) {
+		return packet.QuotaExceeded
+	}
+	if kind == packet.TypeSubscribe {
+		c.whenSettled(func() { c.subscribe(p) })
+	} else {
+		c.whenSettled(func() { c.unsubscribe(p) })
+	}
+	return packet.Success
+}
+
+// checkFilter returns why a client may not subscribe to a valid filter, or Success.
+func checkFilter(text string) packet.Reason {
+	text = unshared(text)
+	switch topic, viaKafka := kafkaTopic(text); {
+	case viaKafka && filter.Wild(topic):
+		return packet.WildcardsUnsupported
+	case viaKafka && topic == SessionsTopic:
+		return packet.NotAuthorized
+	case filter.Wild(text) && strings.Count(text, "/") >= filterLevelsMax, strings.HasPrefix(text, packet.SharePrefix):
+		return packet.InvalidFilter
+	}
+	return packet.Success
+}
+
+func filterCost(text string) int {
+	if filter.Wild(text) {
+		return len(text) + levelBytes*strings.Count(text, "/")
+	}
+	return len(text)
+}
+
+// admit returns the requested subscriptions, and for each the granted QoS or the reason to refuse it.
+func (c *conn) admit(p *packet.Subscribe) (requested []*subscription, reasons []packet.Reason) {
+	id, _ := p.Properties.Number(packet.SubscriptionID)
+	count, cost := len(c.subscriptions), 0
+	for _, s := range c.subscriptions {
+		cost += filterCost(s.filter)
+	}
+	for text, options := range p.Filters {
+		s := newSubscription(string(text), options, id)
+		reason := checkFilter(s.filter)
+		if reason == packet.Success && indexOfFilter(c.subscriptions, text) < 0 {
+			if count, cost = count+1, cost+filterCost(s.filter); count > c.loop.server.config.FiltersMax || cost > filterBytesMax {
+				reason = packet.QuotaExceeded
+			}
+		}
+		requested, reasons = append(requested, s), append(reasons, max(reason, packet.Reason(s.options.QoS())))
+	}
+	return requested, reasons
+}
+
+func (c *conn) subscribe(p *packet.Subscribe) {
+	l := c.loop
+	l.sync()
+	requested, reasons := c.admit(p)
+	var ends []position
+	all := &countdown{left: 1, then: func() {
+		if c.closed {
+			return
+		}
+		var added []*subscription
+		for i, s := range requested {
+			if reasons[i] < packet.Unspecified && c.install(s, ends) {
+				added = append(added, s)
+			}
+		}
+		c.attachAt(ends, added)
+		c.acknowledge(packet.TypeSuback, p.ID, reasons)
+	}}
+	for i, s := range requested {
+		if s.share != nil && reasons[i] < packet.Unspecified {
+			all.left++
+			l.ask(c.shareRequest(opTake, s), &c.closed, func(r *response) {
+				if r.Status != statusOK {
+					reasons[i] = packet.QuotaExceeded
+				}
+				all.done()
+			})
+		}
+	}
+	l.findEnds(l.feedsOf(requested, false), func(found []position) {
+		ends = found
+		all.done()
+	})
+}
+
+// install adds a subscription or replaces the one with the same filter, and reports whether it is new.
+func (c *conn) install(s *subscription, ends []position) bool {
+	i := indexOfFilter(c.subscriptions, s.filter)
+	if i >= 0 {
+		old := c.subscriptions[i]
+		old.options, old.id = s.options, s.id
+		s = old
+	} else if c.add(s); s.share != nil {
+		c.pollShare(s)
+	}
+	_, viaKafka := kafkaTopic(s.filter)
+	if s.share == nil && !viaKafka && s.options&packet.RetainedNever == 0 && (i < 0 || s.options&packet.RetainedIfNew == 0) {
+		s.owed = &owedRetained{before: ends}
+	}
+	return i < 0
+}
+
+func (c *conn) unsubscribe(p *packet.Subscribe) {
+	var reasons []packet.Reason
+	all := &countdown{left: 1, then: func() { c.acknowledge(packet.TypeUnsuback, p.ID, reasons) }}
+	for text := range p.Filters {
+		i := indexOfFilter(c.subscriptions, text)
+		if i < 0 {
+			reasons = append(reasons, packet.NoSubscription)
+			continue
+		}
+		reasons = append(reasons, packet.Success)
+		if s := c.subscriptions[i]; s.share != nil {
+			s.share.left = true
+			all.left++
+			c.loop.ask(c.shareRequest(opLeave, s), nil, func(*response) { all.done() })
+		}
+		c.remove(i)
+	}
+	c.attachAt(nil, nil)
+	c.noteFeatures()
+	all.done()
+}
+
+func (c *conn) acknowledge(kind byte, id uint16, reasons []packet.Reason) {
+	c.noteFeatures()
+	c.gate()
+	c.write(packet.AppendSuback(nil, c.version, kind, id, reasons))
+	c.proceed()
+}
+
+// fetchRetained queues the next part of the retained messages that are owed.
+func (c *conn) fetchRetained() {
+	if !c.owesRetained || c.fetching || c.queue.len() >= queueMax {
+		return
+	}
+	s := c.subscriptions[slices.IndexFunc(c.subscriptions, func(s *subscription) bool { return s.owed != nil })]
+	q, owed := c.request(opRetained), s.owed
+	q.Filter, q.From, q.Positions, c.fetching = s.filter, owed.from, owed.before, true
+	c.loop.ask(q, &c.closed, func(r *response) {
+		if c.fetching = false; r.Status != statusOK {
+			c.end(packet.TakenOver)
+			return
+		}
+		for _, m := range r.Messages {
+			c.enqueue(c.deliveryOf(m, s, flagRetain))
+		}
+		if owed.from = r.From; r.From == "" && s.owed == owed {
+			s.owed, c.changed = nil, true
+			c.noteFeatures()
+		}
+		c.wake()
+	})
+}
+
+func (c *conn) deliveryOf(m reference, via *subscription, flags byte) delivery {
+	return delivery{feed: c.loop.feed(m.Position.Shard), offset: m.Position.Offset, via: via, qos: min(m.QoS, via.options.QoS()), flags: flags}
+}
