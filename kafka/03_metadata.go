@@ -110,7 +110,7 @@ func (s *Server) autoCreate(r *call.Request, names []string) map[string]int16 {
 	codes := make(map[string]int16, len(names))
 	command := cluster.CreateTopics{Time: s.o.Now()}
 	for _, name := range names {
-		command.Topics = append(command.Topics, s.node.NewTopic(name))
+		command.Topics = append(command.Topics, s.node.AutoTopic(name))
 	}
 	ctx, cancel := r.Deadline(5000)
 	defer cancel()

@@ -11,31 +11,13 @@ import (
 // ReservedTopic is a name that nobody can have: Kafka's tools take it for the log of the cluster state.
 const ReservedTopic = "__cluster_metadata"
 
-// OffsetsTopic is where Kafka keeps committed offsets. Here they are part of the cluster state, and the topic is an empty,
-// read-only stand-in that is created when a client first asks for it.
-const OffsetsTopic = "__consumer_offsets"
-
 // NewTopic returns a topic to create, with a fresh id and this broker's default partitions and replication factor.
 func (n *Node) NewTopic(name string) cluster.NewTopic {
-	if name == OffsetsTopic {
-		return cluster.NewTopic{Name: name, ID: newTopicID(), Partitions: 1, ReplicationFactor: int16(min(3, n.placeable())),
-			Configs: map[string]string{"cleanup.policy": "compact"}}
-	}
 	factor := n.Config.DefaultReplicationFactor
 	if n.Clustered() && !n.Config.ReplicationFactorSet {
 		factor = int16(min(3, len(n.Raft.Members())))
 	}
 	return cluster.NewTopic{Name: name, ID: newTopicID(), Partitions: n.Config.NumPartitions, ReplicationFactor: factor}
-}
-
-// placeable counts the brokers that take new partitions.
-func (n *Node) placeable() (count int) {
-	for _, b := range n.Image().Brokers() {
-		if !b.Cordoned {
-			count++
-		}
-	}
-	return count
 }
 
 // newTopicID returns a random id. Ids whose text begins with a dash are passed over, as in Kafka, since

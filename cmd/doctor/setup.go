@@ -43,7 +43,7 @@ func AnswerPeers(n *node.Node) {
 			s.Peers = append(s.Peers, m.Address)
 		}
 		for t := range image.Topics {
-			if t.Name != node.OffsetsTopic && t.Partitions[0].ReplicationFactor() >= 3 && image.MinISR(t) < 2 {
+			if !node.IsInternal(t) && t.Partitions[0].ReplicationFactor() >= 3 && image.MinISR(t) < 2 {
 				s.WeakTopics, s.WeakTopic = s.WeakTopics+1, cmp.Or(s.WeakTopic, t.Name)
 			}
 		}
