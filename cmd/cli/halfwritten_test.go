@@ -81,3 +81,11 @@ func TestProduceNamesDuplicatesAfterAGap(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestProduceWarnsOfDuplicatesAfterATimeout(t *testing.T) {
+	p := &production{progress: &progress{}, beyond: new(atomic.Pointer[error])}
+	p.settle(0, &kgo.Record{}, kerr.RequestTimedOut)
+	if err := p.outcome(nil); !strings.Contains(err.Error(), "may have stored") {
+		t.Error(err)
+	}
+}

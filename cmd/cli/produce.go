@@ -347,17 +347,17 @@ func (p *production) outcome(readErr error) error {
 		if beyond := p.beyond.Load(); beyond != nil {
 			cause = *beyond
 		}
-		advice := fmt.Sprintf("to continue, repeat the command with --skip %d", p.skipped+p.firstLost)
+		advice := ""
+		if written > 0 {
+			advice = fmt.Sprintf("; to continue, repeat the command with --skip %d", p.skipped+p.firstLost)
+		}
 		if again := written - int64(p.firstLost); again > 0 {
 			advice += fmt.Sprintf(", which writes %s a second time", count(again, "acknowledged record"))
 		}
-		if refused := new(kerr.Error); p.beyond.Load() == nil && (!errors.As(p.failed, &refused) || refused.Retriable) {
+		if refused := new(kerr.Error); p.beyond.Load() == nil && (!errors.As(p.failed, &refused) || refused.Retriable && refused != kerr.UnknownTopicOrPartition) {
 			advice += " (the broker may have stored records that it did not acknowledge)"
 		}
-		if written == 0 {
-			return fmt.Errorf("%w; %s not acknowledged, 0 acknowledged", cause, count(p.lost, "record"))
-		}
-		return fmt.Errorf("%w; %s not acknowledged, %d acknowledged; %s", cause, count(p.lost, "record"), written, advice)
+		return fmt.Errorf("%w; %s not acknowledged, %d acknowledged%s", cause, count(p.lost, "record"), written, advice)
 	case readErr == nil:
 		return nil
 	case written == 0:

@@ -2,24 +2,17 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/perf/textfile"
-)
-
-// A pipe may never end, so only its beginning is held back until it has been checked.
-const (
-	holdTimeMax    = 250 * time.Millisecond
-	holdBytesMax   = 16 << 20
-	holdRecordsMax = 100_000
 )
 
 // batchOverheadMin is the least that a batch of one record needs beside key, value and headers.
@@ -41,8 +34,8 @@ type input struct {
 }
 
 // each passes the records after --skip to yield, until the end of the input, a fault or the end of ctx.
-func (in *input) each(ctx context.Context, yield func(*kgo.Record)) error {
-	reader := in.reader()
+func (in *input) each(ctx context.Context, text io.Reader, yield func(*kgo.Record)) error {
+	reader := in.reader(text)
 	for n := uint64(0); ctx.Err() == nil; n++ {
 		r, err := reader.read()
 		switch {
@@ -64,8 +57,7 @@ func (in *input) each(ctx context.Context, yield func(*kgo.Record)) error {
 	return errInputInterrupted
 }
 
-func (in *input) reader() recordReader {
-	text := in.in
+func (in *input) reader(text io.Reader) recordReader {
 	if !in.flags.raw {
 		text = textfile.NewReader(text)
 	}
@@ -92,7 +84,7 @@ func (in *input) checkFile(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, nil
 	}
-	if err = in.each(ctx, func(*kgo.Record) {}); err == nil {
+	if err = in.each(ctx, in.in, func(*kgo.Record) {}); err == nil {
 		_, err = seeker.Seek(start, io.SeekStart)
 	}
 	return true, err
@@ -104,29 +96,26 @@ func (in *input) feed(ctx context.Context, send func(*kgo.Record)) error {
 	if err != nil {
 		return err
 	}
+	text := in.in
+	if !checked {
+		pipe := newPipeReader(ctx, text)
+		if err := in.each(ctx, pipe.peek(ctx), func(*kgo.Record) {}); err != nil && !errors.Is(err, errPipeOpen) {
+			return err
+		}
+		text = pipe
+	}
 	// A read may block forever, so this goroutine is not waited for once ctx has ended.
 	records := make(chan *kgo.Record, 1024)
 	var readErr error // valid once records is closed
 	go func() {
 		defer close(records)
-		readErr = in.each(ctx, func(r *kgo.Record) {
+		readErr = in.each(ctx, text, func(r *kgo.Record) {
 			select {
 			case records <- r:
 			case <-ctx.Done():
 			}
 		})
 	}()
-	if !checked {
-		held, ended := hold(ctx, records)
-		if ended && readErr != nil {
-			return readErr
-		}
-		for _, r := range held {
-			if ctx.Err() == nil {
-				send(r)
-			}
-		}
-	}
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
@@ -138,28 +127,6 @@ func (in *input) feed(ctx context.Context, send func(*kgo.Record)) error {
 		}
 	}
 	return errInputInterrupted
-}
-
-// hold collects the first records of a stream, and reports whether they were all.
-func hold(ctx context.Context, records <-chan *kgo.Record) (held []*kgo.Record, ended bool) {
-	var due <-chan time.Time
-	for bytes := 0; bytes < holdBytesMax && len(held) < holdRecordsMax; {
-		select {
-		case r, ok := <-records:
-			if !ok {
-				return held, true
-			}
-			if due == nil {
-				due = time.After(holdTimeMax)
-			}
-			held, bytes = append(held, r), bytes+payloadBytes(r)
-		case <-due:
-			return held, false
-		case <-ctx.Done():
-			return held, false
-		}
-	}
-	return held, false
 }
 
 func payloadBytes(r *kgo.Record) int {
