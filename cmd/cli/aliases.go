@@ -24,15 +24,22 @@ var flagAliases = map[string]string{
 	"command-config": "client-config", "producer.config": "client-config", "consumer.config": "client-config",
 }
 
+const propertyHint = "use --key-separator for keys, and --format json for headers, partitions and timestamps"
+
 // flagHints say what replaces those flags of Kafka's tools that have no direct equivalent.
 var flagHints = map[string]string{
-	"zookeeper":       "there is no ZooKeeper: use --broker HOST:PORT",
-	"property":        "use --key-separator for keys, and --format json for headers, partitions and timestamps",
-	"entity-type":     "type and name are arguments, as in `millrace config describe topic orders`",
-	"entity-name":     "type and name are arguments, as in `millrace config describe topic orders`",
-	"add-config":      "use `millrace config set topic orders NAME=VALUE`",
-	"isolation-level": "use --read-committed",
-	"timeout-ms":      "consume stops at the end of the topic unless --follow is given",
+	"zookeeper":          "there is no ZooKeeper: use --broker HOST:PORT",
+	"property":           propertyHint,
+	"reader-property":    propertyHint,
+	"formatter-property": propertyHint,
+	"exclude-internal":   "`millrace topic list` omits internal topics unless --internal is given",
+	"all-groups":         "name the groups, which `millrace group list` shows",
+	"delete-config":      "use `millrace config delete topic orders NAME`",
+	"entity-type":        "type and name are arguments, as in `millrace config describe topic orders`",
+	"entity-name":        "type and name are arguments, as in `millrace config describe topic orders`",
+	"add-config":         "use `millrace config set topic orders NAME=VALUE`",
+	"isolation-level":    "use --read-committed",
+	"timeout-ms":         "consume stops at the end of the topic unless --follow is given",
 }
 
 // addAliases makes cmd and all commands below it accept the spellings of Kafka's tools.

@@ -44,7 +44,10 @@ func TestKafkaHabits(t *testing.T) {
 	f(2, "toppic list", `did you mean "topic"?`)
 	f(2, "topic", "needs one of its commands")
 	f(2, "topics --list --zookeeper z", "there is no ZooKeeper")
+	f(0, "topics --describe --json", "[]")
 	f(0, "topics --create --topic orders --partitions 1", "orders")
+	f(0, "topics --describe", "orders")
+	f(2, "consume orders --formatter-property print.key=true", "use --key-separator")
 	f(0, "topic ls", "orders")
 	f(0, `produce --topic orders -K \t --timestamp 2020-01-31T12:00:00.000 --file `+inputFile(t, "k\tv\n"), "produced 1 record")
 	for _, from := range []string{"--from-beginning", "-o earliest", "--offset beginning", "-o 2020-01-31", "-o time:-1"} {

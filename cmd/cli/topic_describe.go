@@ -47,9 +47,9 @@ func (a *App) topicDescribeCommand() *cobra.Command {
 		asJSON bool
 	)
 	cmd := &cobra.Command{
-		Use:   "describe TOPIC...",
-		Short: "Show partitions, offsets and configs of topics",
-		Args:  someTopics,
+		Use:   "describe [TOPIC...]",
+		Short: "Show partitions, offsets and configs of the named topics, or of all",
+		Args:  cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
 				described, err := describeTopics(ctx, adm, names, all)
