@@ -151,7 +151,7 @@ func TestMetadataByIDInOldVersions(t *testing.T) {
 func TestManyPartitionsDescribedToThisProcess(t *testing.T) {
 	h := newHandlerTest(t)
 	h.create("a", widePartitionsMin)
-	if resp, err := h.s.Do(t.Context(), kmsg.NewPtrMetadataRequest()); err != nil || resp == nil {
+	if resp, err := h.s.DoAs(t.Context(), nil, kmsg.NewPtrMetadataRequest()); err != nil || resp == nil {
 		t.Fatal(resp, err)
 	}
 	equal(h, "partitions that are being described", h.s.wide.used, 0)

@@ -12,13 +12,8 @@ import (
 	"millrace/node/auth"
 )
 
-// Do answers a request of this process as it answers those of clients, in the newest version. The API must be one that
+// DoAs answers a request of this process with the rights of a session, in the newest version. The API must be one that
 // workers answer. It blocks; ctx ends the wait, and what was asked may happen all the same.
-func (s *Server) Do(ctx context.Context, body kmsg.Request) (kmsg.Response, error) {
-	return s.DoAs(ctx, s.node.Access.Internal(), body)
-}
-
-// DoAs is Do with the rights of a session.
 func (s *Server) DoAs(ctx context.Context, session *auth.Session, body kmsg.Request) (kmsg.Response, error) {
 	if session == nil && s.node.Config.Access.Authorizer {
 		return nil, errors.New("kafka: a request needs a session while ACLs are enforced")

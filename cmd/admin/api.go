@@ -15,27 +15,10 @@ import (
 	"millrace/cmd/escape"
 )
 
-// endpoint is one path below /api/.
+// endpoint is a GET below /api/.
 type endpoint struct {
-	path       string
 	parameters []string
 	answer     func(v *view, p *parameters) (any, error)
-}
-
-// endpoints lists all of them; docs/admin-api.md describes them.
-func endpoints() []endpoint {
-	return []endpoint{
-		{"/api/overview", nil, (*view).overview},
-		{"/api/cluster", nil, (*view).cluster},
-		{"/api/history", []string{"after"}, (*view).chartHistory},
-		{"/api/topics", []string{"filter", "sort", "limit"}, (*view).topics},
-		{"/api/topic", []string{"name", "from", "limit"}, (*view).topic},
-		{"/api/packing", []string{"filter", "limit"}, (*view).packing},
-		{"/api/groups", []string{"filter", "sort", "limit"}, (*view).groups},
-		{"/api/group", []string{"id"}, (*view).group},
-		{"/api/clients", []string{"filter", "sort", "limit"}, (*view).clients},
-		{"/api/records", []string{"topic", "partition", "offset", "time", "limit", "search", "whole"}, (*view).records},
-	}
 }
 
 // asksMax is how many requests below /api/ are answered at a time: each may hold some MiB.
@@ -61,27 +44,12 @@ func fail(w http.ResponseWriter, status int, text string) {
 	_ = json.NewEncoder(escape.JSON(w)).Encode(map[string]string{"error": text}) // to one who is gone
 }
 
-// serveAPI answers below /api/.
-func (s *Server) serveAPI(o *Options) http.Handler {
-	mux := http.NewServeMux()
-	for _, e := range endpoints() {
-		mux.HandleFunc("GET "+e.path, func(w http.ResponseWriter, r *http.Request) {
-			body, err := s.answerAPI(&e, r, o.Ready)
-			reply(w, body, err)
-		})
+// read returns the handler of an endpoint with the named query parameters.
+func (s *Server) read(answer func(*view, *parameters) (any, error), names ...string) handler {
+	return func(w http.ResponseWriter, r *request) {
+		body, err := s.answerAPI(&endpoint{names, answer}, r)
+		reply(w, body, err)
 	}
-	if o.Write {
-		for _, c := range changes() {
-			mux.HandleFunc("POST "+c.path, func(w http.ResponseWriter, r *http.Request) {
-				body, err := s.carryOut(&c, w, r, o.Ready)
-				reply(w, body, err)
-			})
-		}
-	}
-	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
-		fail(w, http.StatusNotFound, "there is no such path; docs/admin-api.md lists them")
-	})
-	return mux
 }
 
 // reply sends an answer, or what is wrong.
@@ -102,23 +70,30 @@ func reply(w http.ResponseWriter, body []byte, err error) {
 }
 
 // place takes one of the places for those who are answered at a time, until free is called.
-func (s *Server) place(ready func() error) (v *view, free func(), err error) {
+func (s *Server) place() (v *view, free func(), err error) {
 	select {
 	case s.asks <- struct{}{}:
 		free = func() { <-s.asks }
 	default:
 		return nil, nil, refusef(http.StatusTooManyRequests, "%d requests are being answered: ask again", asksMax)
 	}
-	if v = s.view.Load(); v == nil {
+	if v, err = s.shown(); err != nil {
 		free()
-		return nil, nil, refusef(http.StatusServiceUnavailable, "the broker is not ready: %v", ready())
+		return nil, nil, err
 	}
 	return v, free, nil
 }
 
+func (s *Server) shown() (*view, error) {
+	if v := s.view.Load(); v != nil {
+		return v, nil
+	}
+	return nil, refusef(http.StatusServiceUnavailable, "the broker is not ready: %v", s.options.Ready())
+}
+
 // answerAPI makes a whole answer. It holds a place only for that and not while a slow reader takes it.
-func (s *Server) answerAPI(e *endpoint, r *http.Request, ready func() error) ([]byte, error) {
-	v, free, err := s.place(ready)
+func (s *Server) answerAPI(e *endpoint, r *request) ([]byte, error) {
+	v, free, err := s.place()
 	if err != nil {
 		return nil, err
 	}
@@ -138,7 +113,7 @@ func (s *Server) answerAPI(e *endpoint, r *http.Request, ready func() error) ([]
 }
 
 // parse reads the query, in which each parameter may stand once.
-func (e *endpoint) parse(r *http.Request) (*parameters, error) {
+func (e *endpoint) parse(r *request) (*parameters, error) {
 	values, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
 		return nil, refusef(http.StatusBadRequest, "the query cannot be read: %v", err)
@@ -151,11 +126,12 @@ func (e *endpoint) parse(r *http.Request) (*parameters, error) {
 			return nil, refusef(http.StatusBadRequest, "parameter %q is not UTF-8", name)
 		}
 	}
-	return &parameters{values: values, ctx: r.Context()}, nil
+	return &parameters{caller: r.caller, values: values, ctx: r.Context()}, nil
 }
 
 // parameters reads the query of one request. The first fault stays.
 type parameters struct {
+	caller
 	values url.Values
 	ctx    context.Context // ends when nobody waits for the answer any more
 	fault  error

@@ -36,7 +36,7 @@ func TestFaultOfAHandlerIsTold(t *testing.T) {
 	var log strings.Builder
 	o := &Options{Listen: "127.0.0.1:1", Logger: slog.New(slog.NewTextHandler(&log, nil))}
 	w := httptest.NewRecorder()
-	gate(o, isOpen, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("out of range") })).
+	gate(o, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("out of range") })).
 		ServeHTTP(w, httptest.NewRequest("GET", "http://127.0.0.1/api/x?limit=-1", nil))
 	if w.Code != 500 || !strings.Contains(log.String(), "out of range") || !strings.Contains(log.String(), "limit=-1") {
 		t.Errorf("%d, log %q", w.Code, log.String())

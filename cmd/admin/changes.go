@@ -16,23 +16,7 @@ import (
 
 // change is what a POST to a path below /api/ asks for, where millrace.admin.write allows it: a request of the Kafka
 // protocol, made of a JSON object and answered by the broker as if a client had sent it.
-type change struct {
-	path    string
-	request func(v *view, body []byte) (kmsg.Request, error)
-}
-
-// changes lists all of them; docs/admin-api.md describes them.
-func changes() []change {
-	return []change{
-		{"/api/topic/create", createTopic},
-		{"/api/topic/partitions", addPartitions},
-		{"/api/topic/configs", alterConfigs(kmsg.ConfigResourceTypeTopic)},
-		{"/api/broker/configs", alterConfigs(kmsg.ConfigResourceTypeBroker)},
-		{"/api/topic/delete", deleteTopic},
-		{"/api/records/delete", deleteRecords},
-		{"/api/group/delete", deleteGroup},
-	}
-}
+type change func(v *view, body []byte) (kmsg.Request, error)
 
 const (
 	changeBytesMax = 64 << 10
@@ -49,26 +33,38 @@ func wanted[T any](body []byte) (wish T, err error) {
 	return wish, nil
 }
 
-// carryOut does what a request asks for. It must be JSON: a form of another site's page can send none unasked.
-func (s *Server) carryOut(c *change, w http.ResponseWriter, r *http.Request, ready func() error) ([]byte, error) {
+// readJSON reads a body. It must be declared as JSON, which a form on another site cannot do.
+func readJSON(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	if kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || kind != "application/json" {
 		return nil, refusef(http.StatusUnsupportedMediaType, "send a JSON object as application/json")
 	}
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout)) // the login may have used up the first one
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, changeBytesMax))
 	if err != nil {
 		return nil, refusef(http.StatusBadRequest, "the object cannot be read: %v", err)
 	}
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // or who waits for the answer is taken for gone; tests' writers have none
-	v, free, err := s.place(ready)
+	return body, nil
+}
+
+func (s *Server) change(c change) handler {
+	return func(w http.ResponseWriter, r *request) {
+		body, err := s.carryOut(c, r)
+		reply(w, body, err)
+	}
+}
+
+func (s *Server) carryOut(c change, r *request) ([]byte, error) {
+	v, free, err := s.place()
 	if err != nil {
 		return nil, err
 	}
 	defer free()
-	request, err := c.request(v, body)
+	request, err := c(v, r.body)
 	if err != nil {
 		return nil, err
 	}
-	return []byte("{}"), v.do(r.Context(), request)
+	return []byte("{}"), v.do(r.Context(), authorOf(r), request)
 }
 
 // refusal is the first error of a response.
@@ -134,7 +130,7 @@ func addPartitions(_ *view, body []byte) (kmsg.Request, error) {
 	return req, err
 }
 
-func alterConfigs(kind kmsg.ConfigResourceType) func(*view, []byte) (kmsg.Request, error) {
+func alterConfigs(kind kmsg.ConfigResourceType) change {
 	return func(_ *view, body []byte) (kmsg.Request, error) {
 		wish, err := wanted[struct {
 			Name   string            `json:"name"`

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"millrace/access/acl"
 	"millrace/meta/cluster"
 	"millrace/node"
 )
@@ -61,8 +62,8 @@ func raftLeader(n *node.Node) int32 {
 	return cluster.NoLeader
 }
 
-func (v *view) cluster(*parameters) (any, error) {
-	return v.clusterBoard.look(func([]clusterState, float64) []clusterState {
+func (v *view) cluster(p *parameters) (any, error) {
+	state := v.clusterBoard.look(func([]clusterState, float64) []clusterState {
 		reports := survey(v, queryNode, v.ownReport, struct{}{})
 		image := v.Image()
 		c := takeCensus(image)
@@ -72,7 +73,9 @@ func (v *view) cluster(*parameters) (any, error) {
 			out.Disconnected = err.Error()
 		}
 		return []clusterState{out}
-	})[0], nil
+	})[0]
+	state.Topics = visible(p.caller, acl.Topic, state.Topics, func(t *troubledTopic) string { return t.Name })
+	return state, nil
 }
 
 // nodeRows lists Raft members and brokers: a node that is joining or being removed is only one of the two.

@@ -1,4 +1,4 @@
-// Package admin serves what operators ask a broker by HTTP: a page to look at the broker and its records with, the JSON
-// behind it under /api/, /metrics in Prometheus' text format, /healthz, /readyz and /debug/pprof. It only reads. The
-// counters themselves are plain numbers of the packages that own them; only this package knows Prometheus.
+// Package admin serves HTTP or HTTPS for operators: the admin page, its JSON API under /api/, Prometheus metrics, health
+// checks and profiles. Every route is a row of routes.go that names who may use it. Counters are plain numbers of the packages
+// that own them; only this package knows Prometheus.
 package admin

@@ -23,7 +23,7 @@ func TestFailingCollectorCostsOnlyItsSeries(t *testing.T) {
 			t.Fatal(err)
 		}
 		var log bytes.Buffer
-		handler := s.handler(&Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		handler := serveMetrics(s.registry, slog.New(slog.NewTextHandler(&log, nil)))
 		scrape := func(want string) {
 			t.Helper()
 			w := httptest.NewRecorder()

@@ -34,8 +34,8 @@ func setHeaders(h http.Header) {
 	h.Set("Cache-Control", "no-store")
 }
 
-// gate stands before everything that is served and turns away what is not meant for it. open paths need no token.
-func gate(o *Options, open func(path string) bool, next http.Handler) http.Handler {
+// gate stands before everything that is served and turns away what is not meant for it.
+func gate(o *Options, next http.Handler) http.Handler {
 	own, _, _ := net.SplitHostPort(o.Listen)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		setHeaders(w.Header())
@@ -44,7 +44,7 @@ func gate(o *Options, open func(path string) bool, next http.Handler) http.Handl
 			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout))
 		}
 		switch {
-		case r.Method != http.MethodGet && r.Method != http.MethodHead && !(o.Write && r.Method == http.MethodPost && strings.HasPrefix(r.URL.Path, "/api/")):
+		case r.Method != http.MethodGet && r.Method != http.MethodHead && !(r.Method == http.MethodPost && o.takesPost(r.URL.Path)):
 			w.Header().Set("Allow", "GET, HEAD")
 			fail(w, http.StatusMethodNotAllowed, "this endpoint only reads, unless millrace.admin.write is set: GET and HEAD")
 			return
@@ -54,16 +54,12 @@ func gate(o *Options, open func(path string) bool, next http.Handler) http.Handl
 		case path.Clean(r.URL.Path) != strings.TrimSuffix(r.URL.Path, "/") && r.URL.Path != "/":
 			fail(w, http.StatusBadRequest, "the path is not in its shortest form")
 			return
-		case o.Token == "" && !hostAllowed(r.Host, own):
+		case o.Token == "" && !o.Login && !hostAllowed(r.Host, own):
 			// A name that another site's owner points here would let that site's pages read what is here.
 			fail(w, http.StatusForbidden, "ask by address or as localhost: without millrace.admin.token other names are refused, since pages of other sites could use them")
 			return
 		case r.URL.Path != "/" && foreign(r.Header.Get("Sec-Fetch-Site")):
 			fail(w, http.StatusForbidden, "asked by a page of another site")
-			return
-		case o.Token != "" && !open(r.URL.Path) && !authorized(r, o.Token):
-			w.Header().Set("WWW-Authenticate", "Bearer")
-			fail(w, http.StatusUnauthorized, "send millrace.admin.token as 'Authorization: Bearer TOKEN'")
 			return
 		}
 		if !strings.HasPrefix(r.URL.Path, "/debug/pprof/") {
@@ -71,6 +67,13 @@ func gate(o *Options, open func(path string) bool, next http.Handler) http.Handl
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+func (o *Options) takesPost(path string) bool {
+	if path == loginPath || path == logoutPath {
+		return o.Login
+	}
+	return o.Write && strings.HasPrefix(path, "/api/")
 }
 
 // tellPanic logs a fault of this program, which costs only the request that met it.
@@ -99,9 +102,9 @@ func hostAllowed(host, own string) bool {
 // foreign tells whether a browser says that another site's page asks.
 func foreign(site string) bool { return site == "cross-site" || site == "same-site" }
 
-func authorized(r *http.Request, token string) bool {
+func hasToken(r *http.Request, token string) bool {
 	scheme, given, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-	return strings.EqualFold(scheme, "Bearer") && subtle.ConstantTimeCompare([]byte(given), []byte(token)) == 1
+	return token != "" && strings.EqualFold(scheme, "Bearer") && subtle.ConstantTimeCompare([]byte(given), []byte(token)) == 1
 }
 
 // bounded is a listener that accepts no more connections than it has places.

@@ -5,7 +5,9 @@ import (
 	"net/http"
 	"strings"
 
+	"millrace/access/acl"
 	"millrace/cmd/escape"
+	"millrace/engine/model"
 	"millrace/kafka/groupapi"
 )
 
@@ -45,9 +47,39 @@ func (v *view) groupRows() []GroupRow {
 	})
 }
 
+func groupID(g *GroupRow) string { return escape.ParseID(g.ID) }
+
+// withoutHiddenTopics recounts the groups that have offsets in topics which the caller may not describe. Their rates are unknown.
+func (v *view) withoutHiddenTopics(c caller, rows []GroupRow) []GroupRow {
+	if !c.session.Restricted() {
+		return rows
+	}
+	hidden := map[model.TopicID]bool{}
+	for t := range v.Image().Topics {
+		hidden[t.ID] = !c.sees(acl.Topic, t.Name)
+	}
+	for i := range rows {
+		g, affected := &rows[i], false
+		v.Kafka.Groups().GroupStore().EachOffset(groupID(g), func(topic model.TopicID, _ int32, _ int64) { affected = affected || hidden[topic] })
+		if affected {
+			lags := v.visibleLags(c, groupID(g))
+			g.Offsets, g.Lag, g.ReadRate, g.LagRate = len(lags), 0, nil, nil
+			for _, l := range lags {
+				g.Lag += l.Records
+			}
+		}
+	}
+	return rows
+}
+
+func (v *view) visibleLags(c caller, id string) []groupapi.GroupLag {
+	return visible(c, acl.Topic, v.Kafka.Groups().GroupLagsOf(id), func(l *groupapi.GroupLag) string { return l.Topic })
+}
+
 func (v *view) groups(p *parameters) (any, error) {
 	order := p.choice("sort", "id", "lag", "rate")
-	return listed(p, v.groupRows(), func(g *GroupRow) string { return g.ID }, func(a, b *GroupRow) int {
+	rows := v.withoutHiddenTopics(p.caller, visible(p.caller, acl.Group, v.groupRows(), groupID))
+	return listed(p, rows, func(g *GroupRow) string { return g.ID }, func(a, b *GroupRow) int {
 		switch order {
 		case "lag":
 			return cmp.Compare(b.Lag, a.Lag)
@@ -80,6 +112,7 @@ type groupOffset struct {
 
 type groupDetail struct {
 	GroupRow
+	Denied      []string      `json:"denied,omitempty"`
 	MemberList  []groupMember `json:"member_list"`
 	MembersLeft int           `json:"members_left"` // not in the list, since there are too many
 	OffsetList  []groupOffset `json:"offset_list"`
@@ -92,22 +125,25 @@ func (v *view) group(p *parameters) (any, error) {
 	escaped := escape.ID(id)
 	for _, row := range v.groupRows() {
 		if row.ID == escaped {
-			out.GroupRow, found = row, true
+			out.GroupRow, found = v.withoutHiddenTopics(p.caller, []GroupRow{row})[0], true
 		}
 	}
 	if !found {
 		return nil, refusef(http.StatusNotFound, "there is no group %q", id)
 	}
+	out.Denied = p.denied(acl.Group, id, acl.Delete)
 	room := listBytesMax
 	for _, m := range v.Kafka.Groups().GroupMembers(id) {
+		member := memberOf(&m)
+		member.Assigned = visible(p.caller, acl.Topic, member.Assigned, func(a *groupAssigned) string { return a.Topic })
 		room -= sizeOf(&m)
 		if len(out.MemberList) == listMax || room < 0 {
 			out.MembersLeft++
 			continue
 		}
-		out.MemberList = append(out.MemberList, memberOf(&m))
+		out.MemberList = append(out.MemberList, member)
 	}
-	for _, l := range v.Kafka.Groups().GroupLagsOf(id) {
+	for _, l := range v.visibleLags(p.caller, id) {
 		if len(out.OffsetList) == listMax {
 			out.OffsetsLeft++
 			continue

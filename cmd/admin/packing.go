@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 
+	"millrace/access/acl"
 	"millrace/engine/footprint"
 	"millrace/engine/model"
 )
@@ -44,7 +45,8 @@ func (v *view) packing(p *parameters) (any, error) {
 		}
 		return rows
 	})
-	return listed(p, rows, func(r *packingRow) string { return r.Name }, func(a, b *packingRow) int {
+	name := func(r *packingRow) string { return r.Name }
+	return listed(p, visible(p.caller, acl.Topic, rows, name), name, func(a, b *packingRow) int {
 		return cmp.Compare(b.Bytes-b.Packed, a.Bytes-a.Packed)
 	}), nil
 }

@@ -17,6 +17,9 @@ var pageJS []byte
 //go:embed cluster.js
 var clusterJS []byte
 
+//go:embed session.js
+var sessionJS []byte
+
 //go:embed page.svg
 var pageIcon []byte
 
@@ -33,6 +36,7 @@ func pageFiles() map[string]pageFile {
 		"/page.css":   {"text/css; charset=utf-8", pageCSS},
 		"/page.js":    {"text/javascript; charset=utf-8", pageJS},
 		"/cluster.js": {"text/javascript; charset=utf-8", clusterJS},
+		"/session.js": {"text/javascript; charset=utf-8", sessionJS},
 		"/page.svg":   {"image/svg+xml", pageIcon},
 	}
 }

@@ -1,6 +1,7 @@
 // The admin page: views by the part of the address after #, filled from /api/. Values become text nodes only.
 
 import { atLeast, clusterFaults, clusterView, partitionColumns } from "./cluster.js";
+import { showLogin, showSession } from "./session.js";
 
 const $ = (id) => document.getElementById(id);
 const period = 2000; // ms between looks
@@ -74,6 +75,7 @@ function indent(text) {
 // -- Asking the broker
 
 class Refused extends Error {}
+class Forbidden extends Refused {}
 
 // ask answers a look, or with a body asks for a change.
 async function ask(path, parameters = {}, body = undefined) {
@@ -81,17 +83,18 @@ async function ask(path, parameters = {}, body = undefined) {
   const token = sessionStorage.getItem("token");
   const answer = await fetch("api/" + path + (query.size ? "?" + query : ""), {
     method: body ? "POST" : "GET", body: body && JSON.stringify(body), signal: AbortSignal.timeout(40000),
-    headers: { ...(token ? { Authorization: "Bearer " + token } : {}), ...(body ? { "Content-Type": "application/json" } : {}) },
+    headers: { "X-Requested-With": "fetch", ...(token ? { Authorization: "Bearer " + token } : {}), ...(body ? { "Content-Type": "application/json" } : {}) },
   });
+  if (answer.status === 401) $("main").classList.remove("forbidden");
+  if (answer.headers.get("WWW-Authenticate") === "Cookie") { view = null; showLogin(kit); throw new Refused(""); }
   if (answer.status === 401) { askToken(token !== null); throw new Refused("a token is needed"); }
   const got = await answer.json();
-  if (!answer.ok) throw new Refused(got.error);
+  if (!answer.ok) throw new (answer.status === 403 ? Forbidden : Refused)(got.error);
   return got;
 }
 
-// mayWrite tells whether the broker takes changes from here.
-let writes;
-const mayWrite = async () => writes ??= (await ask("overview")).write;
+// session is the last response of /api/session; it is set before any view updates.
+let session;
 
 function askToken(wrong) {
   if ($("token")) return;
@@ -162,10 +165,13 @@ function changeForm(button, fields, make, done = refresh) {
   } }, ...fields, h("button", {}, button));
 }
 
-// changesOf is a part of a view that is there only where changes are taken; show is for its update.
-function changesOf(...forms) {
-  const element = h("section", { hidden: true }, h("h2", {}, "Change"), ...forms);
-  return { element, async show() { element.hidden = !await mayWrite(); } };
+// changesOf takes pairs of an ACL operation and its form. show offers those that are not denied, if the broker takes changes.
+function changesOf(...pairs) {
+  const element = h("section", { hidden: true }, h("h2", {}, "Change"), ...pairs.map(([, form]) => form));
+  return { element, show(denied = []) {
+    for (const [operation, form] of pairs) form.hidden = denied.includes(operation);
+    element.hidden = !session.write || pairs.every(([, form]) => form.hidden);
+  } };
 }
 
 // named is an input for the name of what is to be deleted, and what looks at it.
@@ -308,20 +314,23 @@ function overviewView() {
   ], (b) => b.node_id);
   const tile = (name) => { const dd = h("dd"); facts.append(h("div", {}, h("dt", {}, name), dd)); return dd; };
   const tiles = ["Topics", "Partitions", "Groups", "Connections", "Runs for"].map(tile), which = h("p", { class: "soft" });
+  const now = h("section", {}, h("h2", {}, "Now"), h("div", { class: "grid" }, ...charts.map((c) => c.element)));
+  const broker = h("section", {}, h("h2", {}, "Disks"), disks.element, h("h2", {}, "Limits"), bounded.element, h("h2", {}, "Brokers"), brokers.element);
   return {
     title: "Overview",
-    elements: [which, health, facts, h("h2", {}, "Now"), h("div", { class: "grid" }, ...charts.map((c) => c.element)), h("h2", {}, "Busiest topics"), busiest.element,
-      h("h2", {}, "Disks"), disks.element, h("h2", {}, "Limits"), bounded.element, h("h2", {}, "Brokers"), brokers.element],
+    elements: [which, health, facts, now, h("h2", {}, "Busiest topics"), busiest.element, broker],
     async update() {
-      const [o, points, topics, cluster] = await Promise.all([ask("overview"), past.load(), ask("topics", { sort: "rate", limit: 5 }), ask("cluster")]);
+      const all = session.describe_cluster;
+      now.hidden = broker.hidden = tiles[3].parentElement.hidden = !all;
+      const [o, points, topics, cluster] = await Promise.all([ask("overview"), all ? past.load() : [], ask("topics", { sort: "rate", limit: 5 }), all && ask("cluster")]);
       [whole(o.topics), whole(o.partitions), whole(o.groups), whole(o.connections), ago(o.started, o.now)].forEach((v, i) => setText(tiles[i], v));
       setText(which, `Cluster ${o.cluster_id}, version ${o.version}`);
       setText($("where"), "node " + o.node_id);
-      const faults = [o.health, ...clusterFaults(cluster), o.damaged_shards > 0 ? whole(o.damaged_shards) + " partitions are damaged and not served" : ""].filter(Boolean);
+      const faults = [o.health, ...(all ? clusterFaults(cluster) : []), o.damaged_shards > 0 ? whole(o.damaged_shards) + " partitions are damaged and not served" : ""].filter(Boolean);
       health.replaceChildren(...faults.map((f) => h("p", { class: "bad" }, visible(f))));
       charts.forEach((c) => c.update(points, new Date(o.now).getTime()));
       disks.update(o.disks); bounded.update(o.bounded); brokers.update(o.brokers);
-      busiest.update(topics.rows, "There are no topics yet.");
+      busiest.update(topics.rows, session.user ? "There are no topics that you may see." : "There are no topics yet.");
     },
   };
 }
@@ -333,13 +342,13 @@ function listView(name, title, columns, key, orders, forms = []) {
     const filter = h("input", { type: "search", value: given.get("filter") ?? "", oninput: () => { clearTimeout(wait); wait = setTimeout(change, 250); } });
     const change = () => { here(name, { sort: sort === orders[0] ? "" : sort, filter: filter.value }); refresh(); };
     const rows = table(title, columns, key, { by: (s) => { sort = s; change(); }, now: () => sort });
-    const left = h("p", { class: "soft" }), changes = changesOf(...forms.map((make) => make()));
+    const left = h("p", { class: "soft" }), changes = changesOf(...forms.map((make) => ["CREATE", make()]));
     return {
       title,
       elements: [h("form", { onsubmit: (e) => e.preventDefault() }, h("label", {}, "Filter", filter)), left, rows.element, changes.element],
       async update() {
         const l = await ask(name, { sort, filter: filter.value, limit: 200 });
-        if (forms.length) await changes.show();
+        changes.show(session.create_topics ? [] : ["CREATE"]);
         setText(left, `${whole(l.rows.length)} of ${whole(l.matches)}` + (l.matches < l.total ? ` that match, ${whole(l.total)} in all` : ""));
         rows.update(l.rows);
       },
@@ -380,14 +389,14 @@ function topicChanges(name) {
   const count = h("input", { type: "number", min: "2", required: true }), partition = h("input", { type: "number", min: "0", placeholder: "all" }), before = h("input", { type: "number", min: "0", placeholder: "the end" });
   const [again, check] = named("topic", name);
   return changesOf(
-    changeForm("Set config", [field("Config", config), field("Value", value)], () => ["topic/configs", value.value ? { name, set: { [config.value]: value.value } } : { name, delete: [config.value] }]),
-    changeForm("Add partitions", [field("Partitions in all", count)], () => ["topic/partitions", { name, count: Number(count.value) }]),
-    changeForm("Delete records", [field("Partition", partition), field("Before offset", before)], () => {
+    ["ALTER_CONFIGS", changeForm("Set config", [field("Config", config), field("Value", value)], () => ["topic/configs", value.value ? { name, set: { [config.value]: value.value } } : { name, delete: [config.value] }])],
+    ["ALTER", changeForm("Add partitions", [field("Partitions in all", count)], () => ["topic/partitions", { name, count: Number(count.value) }])],
+    ["DELETE", changeForm("Delete records", [field("Partition", partition), field("Before offset", before)], () => {
       const [text, offset] = [partition.value, before.value];
       if (!confirm(`Delete the records of ${text ? "partition " + text : "all partitions"} before ${offset ? "offset " + offset : "the end"}?`)) throw new Refused("Nothing was deleted.");
       return ["records/delete", { name, ...(text ? { partition: Number(text) } : {}), before: offset ? Number(offset) : -1 }];
-    }),
-    changeForm("Delete topic", [again], () => { check(); return ["topic/delete", { name }]; }, () => { location.hash = "#/topics"; }));
+    })],
+    ["DELETE", changeForm("Delete topic", [again], () => { check(); return ["topic/delete", { name }]; }, () => { location.hash = "#/topics"; })]);
 }
 
 function topicView(given) {
@@ -398,14 +407,16 @@ function topicView(given) {
   const turn = (by) => () => { from += by; refresh(); };
   const back = h("button", { type: "button", onclick: turn(-page) }, "Before"), on = h("button", { type: "button", onclick: turn(page) }, "Further"), created = h("p", { class: "soft" });
   const pages = h("form", { onsubmit: (e) => e.preventDefault() }, back, on), changes = topicChanges(name);
+  const records = h("p", {}, h("a", { href: go("records", { topic: name }) }, "Records"));
   return {
     title: "Topic " + visible(name),
-    elements: [created, h("p", {}, h("a", { href: go("records", { topic: name }) }, "Records")), sum.element, h("h2", {}, "Partitions"), pages, rows.element, h("h2", {}, "Its own configs"), configs.element, changes.element],
+    elements: [created, records, sum.element, h("h2", {}, "Partitions"), pages, rows.element, h("h2", {}, "Its own configs"), configs.element, changes.element],
     async update() {
-      await changes.show();
-      const t = await ask("topic", { name, from, limit: page });
+      const t = await ask("topic", { name, from, limit: page }), denied = t.denied ?? [];
+      changes.show(denied);
+      records.hidden = denied.includes("READ");
       setText(created, `Created ${time(t.created)}, id ${t.id}`);
-      sum.update([t]); rows.update(t.rows); configs.update(t.configs, "None: the broker's defaults hold.");
+      sum.update([t]); rows.update(t.rows); configs.update(t.configs, denied.includes("DESCRIBE_CONFIGS") ? "You lack DESCRIBE_CONFIGS on this topic." : "None: the broker's defaults hold.");
       pages.hidden = t.partitions <= page; back.disabled = from === 0; on.disabled = from + page >= t.partitions;
     },
   };
@@ -422,13 +433,13 @@ function groupView(given) {
     { title: "Committed", number: true, text: (o) => whole(o.offset) }, { title: "Lag", number: true, text: (o) => whole(o.lag) },
   ], (o) => o.topic + " " + o.partition);
   const left = h("p", { class: "soft" }), away = h("p", { class: "soft" }), [again, check] = named("group", id);
-  const changes = changesOf(changeForm("Delete group", [again], () => { check(); return ["group/delete", { id }]; }, () => { location.hash = "#/groups"; }));
+  const changes = changesOf(["DELETE", changeForm("Delete group", [again], () => { check(); return ["group/delete", { id }]; }, () => { location.hash = "#/groups"; })]);
   return {
     title: "Group " + visible(id),
     elements: [sum.element, h("h2", {}, "Members"), members.element, away, h("h2", {}, "Committed offsets"), offsets.element, left, changes.element],
     async update() {
-      await changes.show();
       const g = await ask("group", { id });
+      changes.show(g.denied);
       sum.update([g]); members.update(g.member_list); offsets.update(g.offset_list);
       setText(away, g.members_left ? whole(g.members_left) + " more are not shown." : "");
       setText(left, g.offsets_left ? whole(g.offsets_left) + " more are not shown." : "");
@@ -538,6 +549,7 @@ function open() {
   for (const a of document.querySelectorAll("nav a")) {
     if (a.getAttribute("href") === "#/" + path || path && a.getAttribute("href") === "#/" + path + "s" || path === "records" && a.getAttribute("href") === "#/topics") a.setAttribute("aria-current", "page"); else a.removeAttribute("aria-current");
   }
+  $("main").classList.remove("forbidden");
   $("main").replaceChildren(h("h1", {}, shown.title), ...shown.elements);
   say("");
   shown.start?.();
@@ -549,9 +561,12 @@ async function refresh() {
   if (!shown || asking) return;
   asking = true;
   try {
+    if (!session || session.user || shown.failed) showSession(session = await ask("session")); // rights can change at any time
     await shown.update();
+    $("main").classList.remove("forbidden");
     if (view === shown && view.failed) { view.failed = false; say(""); }
   } catch (e) {
+    if (view === shown && e instanceof Forbidden) $("main").classList.add("forbidden");
     if (view === shown) { shown.failed = true; say(e instanceof Refused ? e.message : "The broker cannot be reached: " + e.message); }
   } finally {
     asking = false;
@@ -569,5 +584,11 @@ document.addEventListener("keydown", (e) => {
   if (e.key === "p" && !e.ctrlKey && !e.metaKey && !e.altKey && !e.target.closest("input, select, textarea")) pause();
 });
 window.addEventListener("hashchange", open);
+window.addEventListener("userchange", () => {
+  session = undefined;
+  past.points = [];
+  if (location.hash === "#main") here("");
+  open();
+});
 setInterval(() => { if (!paused && !document.hidden) refresh(); }, period);
 open();

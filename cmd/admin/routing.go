@@ -11,10 +11,32 @@ import (
 
 	"millrace/cmd/escape"
 	"millrace/meta/cluster"
+	"millrace/node/auth"
 )
+
+// author is who asked for a change, in a form that another node can authorize and audit.
+type author struct {
+	User string // escaped; empty where there are no logins
+	From auth.Origin
+}
+
+func authorOf(r *request) author {
+	if r.session == nil {
+		return author{From: originOf(r.Request)}
+	}
+	return author{escape.ID(r.session.User()), originOf(r.Request)}
+}
+
+func (a author) session(access *auth.Service) *auth.Session {
+	if a.User == "" {
+		return access.Trusted("Admin:endpoint", a.From)
+	}
+	return access.Assume(escape.ParseID(a.User), a.From)
+}
 
 // routedChange is a deletion that only one node can do: the leader of the partitions, or the coordinator of the group.
 type routedChange struct {
+	By      author
 	Records *kmsg.DeleteRecordsRequestTopic
 	Group   *string // escaped, because JSON cannot carry arbitrary bytes
 }
@@ -22,15 +44,15 @@ type routedChange struct {
 func (c routedChange) apply(ctx context.Context, v *view) error {
 	switch {
 	case c.Records != nil:
-		return v.doHere(ctx, &kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{*c.Records}, TimeoutMillis: changeTimeout})
+		return v.doHere(ctx, c.By, &kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{*c.Records}, TimeoutMillis: changeTimeout})
 	case c.Group != nil:
-		return v.doHere(ctx, &kmsg.DeleteGroupsRequest{Groups: []string{escape.ParseID(*c.Group)}})
+		return v.doHere(ctx, c.By, &kmsg.DeleteGroupsRequest{Groups: []string{escape.ParseID(*c.Group)}})
 	}
 	return errors.New("this release does not know the change")
 }
 
-func (v *view) doHere(ctx context.Context, request kmsg.Request) error {
-	response, err := v.Kafka.Do(ctx, request)
+func (v *view) doHere(ctx context.Context, by author, request kmsg.Request) error {
+	response, err := v.Kafka.DoAs(ctx, by.session(v.Access), request)
 	if err != nil {
 		return fmt.Errorf("the broker did not answer: %w", err)
 	}
@@ -38,27 +60,27 @@ func (v *view) doHere(ctx context.Context, request kmsg.Request) error {
 }
 
 // do carries out a change at the nodes that a client would send it to.
-func (v *view) do(ctx context.Context, request kmsg.Request) error {
+func (v *view) do(ctx context.Context, by author, request kmsg.Request) error {
 	if !v.Clustered() {
-		return v.doHere(ctx, request)
+		return v.doHere(ctx, by, request)
 	}
 	if err := v.Disconnected(); err != nil {
 		return refusef(http.StatusServiceUnavailable, "%v", err)
 	}
 	switch r := request.(type) {
 	case *kmsg.DeleteRecordsRequest:
-		return v.deleteAtLeaders(ctx, r)
+		return v.deleteAtLeaders(ctx, by, r)
 	case *kmsg.DeleteGroupsRequest:
 		if coordinator := v.ControllerID(); coordinator != cluster.NoLeader {
 			id := escape.ID(r.Groups[0])
-			_, err := v.forward(ctx, coordinator, queryChange, routedChange{Group: &id})
+			_, err := v.forward(ctx, coordinator, queryChange, routedChange{By: by, Group: &id})
 			return err
 		}
 	}
-	return v.doHere(ctx, request)
+	return v.doHere(ctx, by, request)
 }
 
-func (v *view) deleteAtLeaders(ctx context.Context, r *kmsg.DeleteRecordsRequest) error {
+func (v *view) deleteAtLeaders(ctx context.Context, by author, r *kmsg.DeleteRecordsRequest) error {
 	t, err := v.topicNamed(r.Topics[0].Topic)
 	if err != nil {
 		return err
@@ -75,7 +97,7 @@ func (v *view) deleteAtLeaders(ctx context.Context, r *kmsg.DeleteRecordsRequest
 		}
 	}
 	for leader, partitions := range led {
-		_, failed := v.forward(ctx, leader, queryChange, routedChange{Records: &kmsg.DeleteRecordsRequestTopic{Topic: t.Name, Partitions: partitions}})
+		_, failed := v.forward(ctx, leader, queryChange, routedChange{By: by, Records: &kmsg.DeleteRecordsRequestTopic{Topic: t.Name, Partitions: partitions}})
 		err = cmp.Or(err, failed)
 	}
 	return err

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/http/pprof"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -16,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"millrace/access/certs"
 	"millrace/cmd/escape"
 )
 
@@ -25,6 +25,10 @@ type Options struct {
 	Listen string
 	// Token is what is asked for; empty: nothing is.
 	Token string
+	// Login requires a user of the cluster, and limits Token to /metrics.
+	Login bool
+	// TLS has the certificate until Show; nil serves plain HTTP.
+	TLS *certs.Server
 	// Write allows changes below /api/.
 	Write bool
 	// Healthy returns why the broker cannot go on, nil while it can. It must not block.
@@ -40,13 +44,17 @@ type Options struct {
 
 // Server answers until Close.
 type Server struct {
-	http     *http.Server
-	view     atomic.Pointer[view] // nil before Show
-	asks     chan struct{}        // a place for each request below /api/ that is being answered
-	stop     chan struct{}
-	registry *prometheus.Registry
-	address  string
-	served   sync.WaitGroup
+	options     Options
+	http        *http.Server
+	metrics     http.Handler
+	cookies     cookies
+	certificate atomic.Pointer[certs.Server]
+	view        atomic.Pointer[view] // nil before Show
+	asks        chan struct{}        // a place for each request below /api/ that is being answered
+	stop        chan struct{}
+	registry    *prometheus.Registry
+	address     string
+	served      sync.WaitGroup
 }
 
 // Start listens and returns. An address in use is named together with the remedy.
@@ -58,13 +66,14 @@ func Start(o Options) (*Server, error) {
 		}
 		return nil, fmt.Errorf("admin endpoint: %w", err)
 	}
-	s := &Server{address: listener.Addr().String(), registry: prometheus.NewRegistry(), asks: make(chan struct{}, asksMax), stop: make(chan struct{})}
+	s := &Server{options: o, address: listener.Addr().String(), registry: prometheus.NewRegistry(), asks: make(chan struct{}, asksMax), stop: make(chan struct{})}
 	err = s.Export(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector(), build(o.Version), logDrops(o.Logger))
 	if err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
+	s.metrics = serveMetrics(s.registry, o.Logger)
 	s.http = &http.Server{
-		Handler:           gate(&o, isOpen, s.handler(&o)),
+		Handler:           gate(&o, s.mux()),
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    16 << 10,
@@ -76,8 +85,12 @@ func Start(o Options) (*Server, error) {
 		s.http.SetKeepAlivesEnabled(false) // which closes them
 		s.http.SetKeepAlivesEnabled(true)
 	}
+	listener = &bounded{listener, make(chan struct{}, connectionsMax), closeIdle, stopping}
+	if o.TLS != nil {
+		listener = s.secure(listener)
+	}
 	s.served.Go(func() {
-		if err := s.http.Serve(&bounded{listener, make(chan struct{}, connectionsMax), closeIdle, stopping}); !errors.Is(err, http.ErrServerClosed) {
+		if err := s.http.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 			o.Logger.Error("admin endpoint ended", "err", err)
 		}
 	})
@@ -94,37 +107,12 @@ func (s *Server) Export(all ...prometheus.Collector) error {
 	return nil
 }
 
-func (s *Server) handler(o *Options) http.Handler {
-	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", serveMetrics(s.registry, o.Logger))
-	mux.HandleFunc("GET /healthz", o.answer(o.Healthy))
-	mux.HandleFunc("GET /readyz", o.answer(o.Ready))
-	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
-	mux.HandleFunc("GET /debug/pprof/cmdline", o.serveCmdline)
-	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
-	mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
-	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
-	mux.Handle("/api/", s.serveAPI(o))
-	for path, f := range pageFiles() {
-		mux.HandleFunc("GET "+path, f.serve)
-	}
-	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
-		fail(w, http.StatusNotFound, "there is no such path: /, /metrics, /healthz, /readyz, /debug/pprof/ and /api/ are here")
-	})
-	return mux
-}
-
-// isOpen tells which paths need no token: what says whether the broker lives, and the page without what it shows.
-func isOpen(path string) bool {
-	_, page := pageFiles()[path]
-	return page || path == "/" || path == "/healthz" || path == "/readyz"
-}
-
 // Show fills the page. It is called once.
 func (s *Server) Show(source Source) {
 	v := &view{Source: source}
 	remote := v.Clustered()
 	v.clusterBoard.remote, v.topicBoard.remote, v.groupBoard.remote = remote, remote, remote
+	s.certificate.Store(source.TLS)
 	s.view.Store(v)
 	s.served.Go(func() { v.record(s.stop) })
 }

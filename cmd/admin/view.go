@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"millrace/access/acl"
+	"millrace/access/certs"
 	"millrace/cmd/escape"
 	"millrace/engine"
 	"millrace/kafka"
@@ -26,6 +28,7 @@ type Source struct {
 	*node.Node
 	Kafka   *kafka.Server
 	Net     *netio.Metrics
+	TLS     *certs.Server // of the endpoint, with dynamic configs applied; nil for plain HTTP
 	Pool    *perf.Pool
 	Healthy func() error // what is wrong, nil: nothing
 	Version string
@@ -83,7 +86,8 @@ type Overview struct {
 	DamagedShards int64          `json:"damaged_shards"`
 	Brokers       []Registered   `json:"brokers"`
 	Disks         []datadir.Disk `json:"disks"`
-	Bounded       []Gauge        `json:"bounded"` // what has a limit, and how near it is
+	Bounded       []Gauge        `json:"bounded"`           // what has a limit, and how near it is
+	Limited       bool           `json:"limited,omitempty"` // the user may not describe the cluster: Health and the fields from Connections on are empty
 }
 
 // Registered is a broker of the cluster.
@@ -94,22 +98,40 @@ type Registered struct {
 	Registered time.Time `json:"registered"`
 }
 
-func (v *view) overview(*parameters) (any, error) {
+func (v *view) overview(p *parameters) (any, error) {
 	image := v.Cluster.Image()
 	groups, _ := v.Kafka.Groups().GroupStore().Sizes()
 	out := Overview{
 		ClusterID: image.ClusterID, NodeID: v.Config.NodeID, Version: v.Version, Started: v.Started, Now: time.Now(), Write: v.Config.AdminWrite,
 		Topics: image.TopicCount(), Partitions: image.PartitionCount(), Groups: groups,
-		Connections: v.Net.ConnectionsOpen.Load(), DamagedShards: v.engine(func(m *engine.Metrics) int64 { return m.QuarantinedShards.Load() }), Disks: v.Dirs.Disks(),
-		Bounded: []Gauge{
-			{"connections", v.Net.ConnectionsOpen.Load(), v.Net.ConnectionsMax.Load(), false},
-			{"bytes of requests in flight", v.Net.InflightBytes.Load(), v.Config.QueuedRequestBytesMax, true},
-			{"fetch sessions", int64(v.Kafka.SessionCount()), int64(v.Config.FetchSessionSlots), false},
-			{"bytes of replies that wait", v.Net.OutboundBytes.Load(), 0, true},
-			{"bytes that wait for the disk", v.engine(func(m *engine.Metrics) int64 { return m.GatheredBytes.Load() }), v.limit(func(l engine.Limits) int64 { return l.GatheredBytes }), true},
-			{"segment files open", v.engine(func(m *engine.Metrics) int64 { return m.SegmentsOpen.Load() }), v.limit(func(l engine.Limits) int64 { return l.SegmentsOpen }), false},
-			{"pooled buffers in use", v.Pool.Leased(), 0, true},
-		},
+		Brokers: []Registered{}, Disks: []datadir.Disk{}, Bounded: []Gauge{}, Limited: !p.sees(acl.Cluster, acl.ClusterName),
+	}
+	if p.session.Restricted() {
+		out.Topics, out.Partitions, out.Groups = 0, 0, len(visible(p.caller, acl.Group, v.groupRows(), groupID))
+		for t := range image.Topics {
+			if p.sees(acl.Topic, t.Name) {
+				out.Topics++
+				out.Partitions += len(t.Partitions)
+			}
+		}
+	}
+	if !out.Limited {
+		v.describeBroker(&out)
+	}
+	return out, nil
+}
+
+func (v *view) describeBroker(out *Overview) {
+	out.Connections, out.Disks = v.Net.ConnectionsOpen.Load(), v.Dirs.Disks()
+	out.DamagedShards = v.engine(func(m *engine.Metrics) int64 { return m.QuarantinedShards.Load() })
+	out.Bounded = []Gauge{
+		{"connections", v.Net.ConnectionsOpen.Load(), v.Net.ConnectionsMax.Load(), false},
+		{"bytes of requests in flight", v.Net.InflightBytes.Load(), v.Config.QueuedRequestBytesMax, true},
+		{"fetch sessions", int64(v.Kafka.SessionCount()), int64(v.Config.FetchSessionSlots), false},
+		{"bytes of replies that wait", v.Net.OutboundBytes.Load(), 0, true},
+		{"bytes that wait for the disk", v.engine(func(m *engine.Metrics) int64 { return m.GatheredBytes.Load() }), v.limit(func(l engine.Limits) int64 { return l.GatheredBytes }), true},
+		{"segment files open", v.engine(func(m *engine.Metrics) int64 { return m.SegmentsOpen.Load() }), v.limit(func(l engine.Limits) int64 { return l.SegmentsOpen }), false},
+		{"pooled buffers in use", v.Pool.Leased(), 0, true},
 	}
 	for i := range out.Disks {
 		out.Disks[i].Directory = escape.ID(out.Disks[i].Directory)
@@ -120,14 +142,13 @@ func (v *view) overview(*parameters) (any, error) {
 	if err := v.Healthy(); err != nil {
 		out.Health = err.Error()
 	}
-	for _, b := range image.Brokers() {
+	for _, b := range v.Image().Brokers() {
 		row := Registered{NodeID: b.NodeID, Rack: b.Rack, Registered: b.Registered, Endpoints: []string{}}
 		for _, e := range b.Endpoints {
 			row.Endpoints = append(row.Endpoints, e.Listener+"://"+net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))))
 		}
 		out.Brokers = append(out.Brokers, row)
 	}
-	return out, nil
 }
 
 // TopicRow is a topic in /api/topics. Rates are nil where they are not known yet.
@@ -171,7 +192,8 @@ func (v *view) topicRows() []TopicRow {
 
 func (v *view) topics(p *parameters) (any, error) {
 	order := p.choice("sort", "name", "rate", "size", "offsets")
-	return listed(p, v.topicRows(), func(t *TopicRow) string { return t.Name }, func(a, b *TopicRow) int {
+	name := func(t *TopicRow) string { return t.Name }
+	return listed(p, visible(p.caller, acl.Topic, v.topicRows(), name), name, func(a, b *TopicRow) int {
 		switch order {
 		case "rate":
 			return byRate(a.InRate, b.InRate)
@@ -189,6 +211,7 @@ type topicDetail struct {
 	Created time.Time      `json:"created"`
 	Configs [][2]string    `json:"configs"` // set on the topic itself
 	Rows    []partitionRow `json:"rows"`
+	Denied  []string       `json:"denied,omitempty"`
 }
 
 func (v *view) topicNamed(name string) (*cluster.Topic, error) {
@@ -210,8 +233,11 @@ func (v *view) topic(p *parameters) (any, error) {
 			out.TopicRow = row
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(t.Configs)) {
-		out.Configs = append(out.Configs, [2]string{name, t.Configs[name]})
+	out.Denied = p.denied(acl.Topic, t.Name, acl.Read, acl.Alter, acl.Delete, acl.DescribeConfigs, acl.AlterConfigs)
+	if p.session.Rights().Allows(acl.DescribeConfigs, acl.Topic, t.Name) {
+		for _, name := range slices.Sorted(maps.Keys(t.Configs)) {
+			out.Configs = append(out.Configs, [2]string{name, t.Configs[name]})
+		}
 	}
 	from, limit := p.number("from", 0, 0, 1<<31-1), p.number("limit", 200, 1, listMax)
 	out.Rows = v.partitionRows(t, from, from+limit)

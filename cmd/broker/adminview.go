@@ -2,18 +2,52 @@ package broker
 
 import (
 	"errors"
+	"fmt"
+	"net"
+	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"millrace/access/certs"
 	"millrace/cmd/admin"
 	"millrace/cmd/doctor"
+	"millrace/cmd/logs"
+	"millrace/meta/config"
 )
+
+// openAdmin starts the admin endpoint first, so that /readyz tells what a long start is doing.
+func (b *Broker) openAdmin() error {
+	if b.config.AdminListen == "" {
+		return nil
+	}
+	o := admin.Options{Listen: b.config.AdminListen, Token: b.config.AdminToken, Write: b.config.AdminWrite, Healthy: b.Healthy, Ready: b.Ready, Impaired: b.Impaired,
+		Login: b.config.AdminLogin, Version: b.program.Version, Logger: logs.For(b.log, "admin")}
+	for _, l := range b.config.AdminListeners() {
+		o.TLS = new(certs.Server) // dynamic configs are not known yet
+		if _, err := o.TLS.Load(config.NewResolver(b.config, nil, nil).TLS(l)); !o.TLS.Loaded() {
+			return fmt.Errorf("millrace.admin.listen with https://: %w", err)
+		}
+	}
+	if host, _, _ := net.SplitHostPort(o.Listen); o.TLS == nil && !config.IsLoopback(host) {
+		b.log.Warn("the admin endpoint carries credentials and records unencrypted: use https:// in millrace.admin.listen, or a TLS proxy", "address", o.Listen)
+	}
+	var err error
+	b.admin, err = admin.Start(o)
+	if errors.Is(err, syscall.EADDRINUSE) && b.config.KRaft && !b.config.AdminListenSet {
+		// Kafka's files for several nodes on one host cannot know of this port.
+		b.log.Warn("the default admin port is in use, so a free one is taken; millrace.admin.listen sets it", "address", o.Listen)
+		o.Listen = "127.0.0.1:0"
+		b.admin, err = admin.Start(o)
+	}
+	return err
+}
 
 // showAdmin fills the admin page and the metrics, and answers the admin pages of other nodes.
 func (b *Broker) showAdmin() error {
 	source := admin.Source{
 		Node: b.node, Kafka: b.kafka, Net: b.net.Metrics(), Pool: b.pool, Version: b.program.Version, Started: time.Now(),
+		TLS:     b.certificates.servers[config.AdminListener],
 		Healthy: func() error { return errors.Join(b.Impaired(), b.meta.Failed(), b.node.Disconnected()) },
 	}
 	if b.node.Clustered() {

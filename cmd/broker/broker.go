@@ -9,8 +9,8 @@ import (
 	"log/slog"
 	"math"
 	"os/exec"
+	"slices"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"millrace/cmd/admin"
@@ -270,7 +270,7 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 		return err
 	}
 	network.Handler = b.kafka
-	if err := b.openTLS(&network, b.config.Listeners); err != nil {
+	if err := b.openTLS(&network, slices.Concat(b.config.Listeners, b.config.AdminListeners())); err != nil {
 		return err
 	}
 	network.Listeners = append(network.Listeners, b.localListener()...)
@@ -293,24 +293,6 @@ func orNever(d time.Duration) time.Duration {
 		return math.MaxInt64
 	}
 	return d
-}
-
-// openAdmin starts the admin endpoint first, so that /readyz tells what a long start is doing.
-func (b *Broker) openAdmin() error {
-	if b.config.AdminListen == "" {
-		return nil
-	}
-	o := admin.Options{Listen: b.config.AdminListen, Token: b.config.AdminToken, Write: b.config.AdminWrite, Healthy: b.Healthy, Ready: b.Ready, Impaired: b.Impaired,
-		Version: b.program.Version, Logger: logs.For(b.log, "admin")}
-	var err error
-	b.admin, err = admin.Start(o)
-	if errors.Is(err, syscall.EADDRINUSE) && b.config.KRaft && !b.config.AdminListenSet {
-		// Kafka's files for several nodes on one host cannot know of this port.
-		b.log.Warn("the default admin port is in use, so a free one is taken; millrace.admin.listen sets it", "address", o.Listen)
-		o.Listen = "127.0.0.1:0"
-		b.admin, err = admin.Start(o)
-	}
-	return err
 }
 
 // Ready returns why clients are not served now, nil while they are.

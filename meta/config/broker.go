@@ -74,6 +74,8 @@ type Broker struct {
 	IOBackend              string // auto, ring, posix
 	NetLoops               int    // 0: chosen from the CPUs
 	AdminListen            string // host:port; empty: no admin endpoint
+	AdminTLS               bool
+	AdminLogin             bool // the admin endpoint requires a user
 	AdminListenSet         bool
 	AdminToken             string `json:"-"` // empty: the admin endpoint asks for none
 	AdminWrite             bool
@@ -160,6 +162,9 @@ func (b *Broker) CheckDynamic(configs map[string]string) error {
 
 // unfit says why this broker cannot have a value that is legal alone, empty where it can.
 func (b *Broker) unfit(name, value string) string {
+	if b.AdminTLS && strings.HasPrefix(name, "listener.name.https.ssl.") {
+		return ""
+	}
 	if listener, _ := ofListener(name); listener != "" &&
 		!slices.ContainsFunc(b.Listeners, func(l Listener) bool { return strings.ToLower(l.Name) == listener }) {
 		return "there is no listener " + listener + " (names are in lower case here)"

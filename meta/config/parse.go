@@ -139,7 +139,6 @@ func (p *brokerParser) broker() *Broker {
 
 		IOBackend:              p.value("millrace.io.backend").Text,
 		NetLoops:               int(number("millrace.net.loops")),
-		AdminListen:            p.value("millrace.admin.listen").Text,
 		AdminToken:             p.value("millrace.admin.token").Text,
 		AdminWrite:             p.value("millrace.admin.write").Bool,
 		ProduceDecodedBytesMax: number("millrace.produce.decoded.bytes.max"),
@@ -152,6 +151,7 @@ func (p *brokerParser) broker() *Broker {
 		LogFormat:              p.value("millrace.log.format").Text,
 	}
 	b.Access = p.access(b.Listeners)
+	p.admin(b)
 	p.compare(b)
 	return b
 }
@@ -185,9 +185,6 @@ func (p *brokerParser) compare(b *Broker) {
 	}
 	if b.QueuedRequestBytesMax < b.ProduceDecodedBytesMax {
 		p.fault("queued.max.request.bytes", "must be at least millrace.produce.decoded.bytes.max, or the largest batch would never be decoded")
-	}
-	if host, _, err := splitHostPort(b.AdminListen); err == nil && !IsLoopback(host) && b.AdminToken == "" && !p.bad["millrace.admin.token"] {
-		p.fault("millrace.admin.listen", "is reached from other hosts, and shows records: set millrace.admin.token to a secret, or listen on 127.0.0.1")
 	}
 }
 

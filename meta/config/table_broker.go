@@ -159,13 +159,6 @@ func brokerOwn() []*Definition {
 	backend, backendValid := oneOf("auto", "ring", "posix")
 	format, formatValid := oneOf("auto", "text", "json")
 	slow, slowValid := between(0, math.MaxInt32)
-	admin := func(v Parsed) error {
-		if v.Text == "" {
-			return nil
-		}
-		_, _, err := splitHostPort(v.Text)
-		return err
-	}
 	token := func(v Parsed) error {
 		if v.Text != "" && len(v.Text) < 16 {
 			return errors.New("fewer than 16 characters can be guessed")
@@ -179,9 +172,9 @@ func brokerOwn() []*Definition {
 		limited("millrace.net.loops", Int, "0", 0, 1024,
 			"How many event loops serve connections; 0 takes half of the CPUs. The program cannot know how many CPUs clients on the same machine need."),
 		checked(&Definition{Name: "millrace.admin.listen", Type: String, Default: "127.0.0.1:9644",
-			Doc: "The address of the admin page, /metrics, /healthz, /readyz and profiles, as HOST:PORT; empty for none. Beyond this host it needs millrace.admin.token."}, admin, "HOST:PORT"),
+			Doc: "The address of the admin page, /metrics, /healthz, /readyz and profiles, as HOST:PORT; empty for none. With https:// it uses the ssl.* settings, as the listener HTTPS. Beyond this host it needs millrace.admin.token, or https:// on a broker with logins."}, checkAdminAddress, "[https://]HOST:PORT"),
 		checked(&Definition{Name: "millrace.admin.token", Type: Password, Default: "", Sensitive: true,
-			Doc: "What the admin endpoint asks for in 'Authorization: Bearer TOKEN', and the page of who opens it; empty for nothing. /healthz and /readyz need none. It goes over the network as it is: put what ends TLS before it."},
+			Doc: "What the admin endpoint asks for in 'Authorization: Bearer TOKEN', and the page of who opens it; empty for nothing. /healthz and /readyz need none. On a broker with logins it opens only /metrics. Without https:// it travels unencrypted."},
 			token, "16 characters or more"),
 		{Name: "millrace.admin.write", Type: Bool, Default: "false",
 			Doc: "Whether the admin endpoint may change topics, their configs and records, and configs of brokers, and delete groups. Without it the admin endpoint only reads."},

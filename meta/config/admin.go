@@ -1,0 +1,63 @@
+package config
+
+import (
+	"slices"
+	"strings"
+)
+
+// AdminListener is the listener name of an admin endpoint that serves HTTPS.
+const AdminListener = "HTTPS"
+
+const adminListen = "millrace.admin.listen"
+
+// AdminListeners returns the admin endpoint as a listener if it serves HTTPS. Like a SASL_SSL listener, it asks for client
+// certificates only by its own ssl.client.auth.
+func (b *Broker) AdminListeners() []Listener {
+	if !b.AdminTLS {
+		return nil
+	}
+	return []Listener{{Name: AdminListener, Protocol: "SASL_SSL"}}
+}
+
+func splitAdminAddress(text string) (address string, https bool) {
+	if address, https = strings.CutPrefix(text, "https://"); !https {
+		address = strings.TrimPrefix(text, "http://")
+	}
+	return strings.TrimSuffix(address, "/"), https
+}
+
+func checkAdminAddress(v Parsed) error {
+	if v.Text == "" {
+		return nil
+	}
+	address, _ := splitAdminAddress(v.Text)
+	_, _, err := splitHostPort(address)
+	return err
+}
+
+// admin runs after access. The endpoint shows records, so it needs a login as soon as any listener does.
+func (p *brokerParser) admin(b *Broker) {
+	b.AdminListen, b.AdminTLS = splitAdminAddress(p.value(adminListen).Text)
+	b.AdminLogin = b.Access.Authorizer || p.value(bootstrapUsers).Text != ""
+	for name, login := range b.Access.Logins {
+		b.AdminLogin = b.AdminLogin || name != "" && !login.Open
+	}
+	if b.AdminTLS {
+		if slices.ContainsFunc(b.Listeners, func(l Listener) bool { return l.Name == AdminListener }) {
+			p.fault("listeners", "the name "+AdminListener+" belongs to "+adminListen+"=https://...: rename the listener")
+		}
+		const clientAuth = "listener.name.https.ssl.client.auth"
+		b.AdminLogin = b.AdminLogin || p.isSet(clientAuth) && !strings.EqualFold(p.value(clientAuth).Text, "none")
+		b.Access.Logins[AdminListener] = p.login(Listener{Name: AdminListener})
+	}
+	b.Access.Enabled = b.Access.Enabled || b.AdminLogin
+
+	host, _, err := splitHostPort(b.AdminListen)
+	switch hasToken := b.AdminToken != "" || p.bad["millrace.admin.token"]; {
+	case err != nil, IsLoopback(host), b.AdminLogin && b.AdminTLS:
+	case !hasToken && b.AdminLogin:
+		p.fault(adminListen, "would take passwords from other hosts unencrypted: use https://"+b.AdminListen+", listen on 127.0.0.1, or set millrace.admin.token if a TLS proxy is in front")
+	case !hasToken:
+		p.fault(adminListen, "is reached from other hosts, and shows records: set millrace.admin.token to a secret, or listen on 127.0.0.1")
+	}
+}
