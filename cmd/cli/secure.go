@@ -84,4 +84,5 @@ func (a *App) printNextSteps(dir string, nodes []secure.Node) {
 		escape.Fprintf(a.Out, "  millrace serve --config %s\n", path(n.Dir, secure.BrokerProperties))
 	}
 	escape.Fprintf(a.Out, "Then try:\n  millrace topic list --client-config %s\n", path(secure.AdminProperties))
+	escape.Fprintf(a.Out, "The admin page at https://%s takes the user and password of that file.\n", nodes[0].AdminAddress())
 }

@@ -44,7 +44,10 @@ type child struct {
 func serve(t *testing.T, dir string, args ...string) *child {
 	t.Helper()
 	c := &child{t: t, ready: make(chan struct{}), done: make(chan struct{})}
-	args = append([]string{"serve", "--data-dir", dir, "--listen", "127.0.0.1:0", "--set", "millrace.admin.listen=127.0.0.1:0"}, args...)
+	if !strings.Contains(strings.Join(args, " "), "millrace.admin.listen=") {
+		args = append([]string{"--set", "millrace.admin.listen=127.0.0.1:0"}, args...)
+	}
+	args = append([]string{"serve", "--data-dir", dir, "--listen", "127.0.0.1:0"}, args...)
 	c.cmd = exec.Command(os.Args[0], args...)
 	c.cmd.Env = append(os.Environ(), childVariable+"=1")
 	c.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}

@@ -3,12 +3,9 @@ package cli
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/url"
 	"os"
 	"strconv"
 	"strings"
@@ -22,17 +19,12 @@ import (
 	"millrace/cmd/escape"
 )
 
-// tokenName is the environment's name of the setting that the broker takes its token from.
-const tokenName = "MILLRACE_ADMIN_TOKEN"
-
 // topFlags are those of top.
 type topFlags struct {
-	admin    string
+	adminClient
 	interval time.Duration
-	timeout  time.Duration
 	rows     int
 	asJSON   bool
-	token    string
 }
 
 func (a *App) topCommand() *cobra.Command {
@@ -42,7 +34,9 @@ func (a *App) topCommand() *cobra.Command {
 		Short: "Watch the busiest topics, clients and groups of a broker",
 		Long: `Show the busiest topics, clients and groups of one broker of this make, anew every --interval until Ctrl-C. Where the
 output is no terminal they are shown once, after one interval. They come from the broker's admin endpoint
-(millrace.admin.listen); the environment's ` + tokenName + ` is sent as its token.`,
+(millrace.admin.listen); the environment's ` + tokenName + ` is sent as its token.
+On a secured broker, --client-config gives the login. If that file uses TLS, so does top, and the default host is that of
+its bootstrap.servers.`,
 		Example: "  millrace top\n  millrace top --json --rows 3 | jq .topics",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -54,33 +48,21 @@ output is no terminal they are shown once, after one interval. They come from th
 			case flags.rows < 1 || flags.rows > 1000:
 				return usagef("--rows %d must be 1 to 1000", flags.rows)
 			}
-			for _, e := range a.Environ {
-				if token, ok := strings.CutPrefix(e, tokenName+"="); ok {
-					flags.token = token
-				}
+			if err := flags.prepare(cmd, a.Environ); err != nil {
+				return err
 			}
+			defer flags.http.CloseIdleConnections()
 			ctx, stop := interruptible(cmd.Context())
 			defer stop()
 			return a.top(ctx, &flags)
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&flags.admin, "admin", "127.0.0.1:9644", "HOST:PORT or URL of the broker's admin endpoint")
+	flags.addFlags(cmd)
 	f.DurationVar(&flags.interval, "interval", 2*time.Second, "how long between two looks; rates are over that time")
-	f.DurationVar(&flags.timeout, "timeout", 10*time.Second, "how long the broker may take to answer")
 	f.IntVar(&flags.rows, "rows", 10, "how many of each to show")
 	f.BoolVar(&flags.asJSON, "json", false, "print JSON, once")
 	return cmd
-}
-
-// adminURL accepts HOST:PORT or the admin page's URL as a browser shows it.
-func adminURL(address string) string {
-	address, _, _ = strings.Cut(address, "#")
-	address = strings.TrimRight(address, "/")
-	if strings.Contains(address, "://") {
-		return address
-	}
-	return "http://" + address
 }
 
 // busiest is one look at a broker.
@@ -164,14 +146,16 @@ func (f *topFlags) look(ctx context.Context) (*busiest, error) {
 	var clients admin.List[admin.ClientRow]
 	var groups admin.List[admin.GroupRow]
 	rows := "limit=" + strconv.Itoa(f.rows)
-	for _, ask := range []struct {
-		path string
-		into any
-	}{
-		{"overview", &out.Overview}, {"history?after=" + strconv.FormatInt(time.Now().Add(-10*time.Second).UnixMilli(), 10), &history},
-		{"topics?sort=rate&" + rows, &topics}, {"clients?sort=rate&" + rows, &clients}, {"groups?sort=rate&" + rows, &groups},
-	} {
-		if err := f.ask(ctx, ask.path, ask.into); err != nil {
+	if err := f.ask(ctx, "overview", &out.Overview); err != nil {
+		return nil, err
+	}
+	asks := map[string]any{"topics?sort=rate&" + rows: &topics, "groups?sort=rate&" + rows: &groups}
+	if !out.Overview.Limited {
+		asks["history?after="+strconv.FormatInt(time.Now().Add(-10*time.Second).UnixMilli(), 10)] = &history
+		asks["clients?sort=rate&"+rows] = &clients
+	}
+	for path, into := range asks {
+		if err := f.ask(ctx, path, into); err != nil {
 			return nil, err
 		}
 	}
@@ -184,56 +168,20 @@ func (f *topFlags) look(ctx context.Context) (*busiest, error) {
 	return &out, nil
 }
 
-func (f *topFlags) ask(ctx context.Context, path string, into any) error {
-	ctx, cancel := context.WithTimeout(ctx, f.timeout)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, adminURL(f.admin)+"/api/"+path, nil)
-	if err != nil {
-		return usagef("--admin %q is not HOST:PORT or http://HOST:PORT", f.admin)
-	}
-	if f.token != "" {
-		req.Header.Set("Authorization", "Bearer "+f.token)
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		var failed *url.Error
-		if errors.As(err, &failed) {
-			err = failed.Err
-		}
-		return fmt.Errorf("no admin endpoint answers at %s: %w; is the broker running there, and is --admin its millrace.admin.listen?", f.admin, err)
-	}
-	defer resp.Body.Close()
-	raw, err := io.ReadAll(io.LimitReader(resp.Body, 64<<20))
-	if err != nil {
-		return fmt.Errorf("admin endpoint %s: %w", f.admin, err)
-	}
-	switch resp.StatusCode {
-	case http.StatusOK:
-	case http.StatusUnauthorized:
-		return fmt.Errorf("admin endpoint %s asks for a token: put the broker's millrace.admin.token into the environment as %s", f.admin, tokenName)
-	default:
-		var told struct{ Error string }
-		if json.Unmarshal(raw, &told) != nil || told.Error == "" {
-			told.Error = "is it that of a broker of this make?"
-		}
-		return fmt.Errorf("admin endpoint %s: %s: %s", f.admin, resp.Status, told.Error)
-	}
-	if err := json.Unmarshal(raw, into); err != nil {
-		return fmt.Errorf("admin endpoint %s: what it answers is not understood: %w", f.admin, err)
-	}
-	return nil
-}
-
-// write prints a look as text.
-func (b *busiest) write(out io.Writer) error {
+func (b *busiest) writeSummary(out io.Writer) {
 	o, figure := &b.Overview, func(name string) *float64 {
 		if v, ok := b.Figures[name]; ok && v >= 0 {
 			return &v
 		}
 		return nil
 	}
-	escape.Fprintf(out, "node %d, up %v, %s, %s, %s, %s\n", o.NodeID, o.Now.Sub(o.Started).Round(time.Second), count(int64(o.Topics), "topic"),
-		count(int64(o.Partitions), "partition"), count(int64(o.Groups), "group"), count(o.Connections, "connection"))
+	escape.Fprintf(out, "node %d, up %v, %s, %s, %s", o.NodeID, o.Now.Sub(o.Started).Round(time.Second), count(int64(o.Topics), "topic"),
+		count(int64(o.Partitions), "partition"), count(int64(o.Groups), "group"))
+	if o.Limited {
+		fmt.Fprint(out, "\nload and clients are left out: they need DESCRIBE on the cluster\n\n")
+		return
+	}
+	escape.Fprintf(out, ", %s\n", count(o.Connections, "connection"))
 	if o.Health != "" {
 		escape.Fprintf(out, "NOT WELL: %s\n", o.Health)
 	}
@@ -242,12 +190,19 @@ func (b *busiest) write(out io.Writer) error {
 	escape.Fprintf(out, "in %s/s, out %s/s, %s requests/s, produce p99 %s, %s CPUs, %s memory\n\n",
 		sizeOf(figure("produced_bytes_per_second")), sizeOf(figure("fetched_bytes_per_second")), rateOf(figure("requests_per_second")),
 		knownAs(figure("produce_p99_seconds"), milliseconds), knownAs(figure("cpus"), fixed), sizeOf(figure("memory_bytes")))
+}
+
+// write prints a look as text.
+func (b *busiest) write(out io.Writer) error {
+	b.writeSummary(out)
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "TOPIC\tPARTITIONS\tOFFSETS\tSIZE\tRECORDS IN/S\tGROWTH/S")
 	for _, t := range b.Topics {
 		escape.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\n", t.Name, t.Partitions, t.Offsets, size(t.Bytes), rateOf(t.InRate), sizeOf(t.GrowthRate))
 	}
-	fmt.Fprintln(w, "\nCLIENT\tADDRESS\tCONNECTIONS\tREQUESTS/S\tPRODUCED/S\tFETCHED/S")
+	if !b.Overview.Limited {
+		fmt.Fprintln(w, "\nCLIENT\tADDRESS\tCONNECTIONS\tREQUESTS/S\tPRODUCED/S\tFETCHED/S")
+	}
 	for _, c := range b.Clients {
 		escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\n", dash(c.ID), c.Address, c.Connections, rateOf(c.RequestRate), sizeOf(c.ProducedRate), sizeOf(c.FetchedRate))
 	}

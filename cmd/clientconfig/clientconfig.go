@@ -29,6 +29,10 @@ type Config struct {
 	TLS     *tls.Config    // nil: plaintext
 	SASL    sasl.Mechanism // nil: no login
 	Socket  string         // a Unix socket that stands for every address
+
+	// The credentials of a PLAIN or SCRAM login, which the admin endpoint takes too.
+	User     string
+	Password config.Secret
 }
 
 // Load reads a file. Its errors contain no secret.
@@ -50,7 +54,7 @@ func Load(path string, environ []string) (c Config, err error) {
 			c.TLS, err = loadTLS(file)
 		}
 		if strings.HasPrefix(protocol, "SASL") && err == nil {
-			c.SASL, err = loadSASL(file)
+			c.SASL, err = c.loadSASL(file)
 		}
 	default:
 		err = fmt.Errorf("security.protocol %q is not PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", protocol)

@@ -22,7 +22,7 @@ import (
 	"millrace/perf/textfile"
 )
 
-func loadSASL(file config.Settings) (m sasl.Mechanism, _ error) {
+func (c *Config) loadSASL(file config.Settings) (m sasl.Mechanism, _ error) {
 	jaas := jaasOptions(file["sasl.jaas.config"].Value)
 	user, password := cmp.Or(jaas["username"], file["sasl.username"].Value), cmp.Or(jaas["password"], file["sasl.password"].Value)
 	switch name := strings.ToUpper(cmp.Or(file["sasl.mechanism"].Value, file["sasl.mechanisms"].Value)); name {
@@ -40,6 +40,7 @@ func loadSASL(file config.Settings) (m sasl.Mechanism, _ error) {
 	if user == "" || password == "" {
 		return nil, errors.New(`the login needs username="..." and password="..." in sasl.jaas.config, or sasl.username and sasl.password`)
 	}
+	c.User, c.Password = user, config.Secret(password)
 	return m, nil
 }
 

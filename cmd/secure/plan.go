@@ -26,6 +26,11 @@ type Node struct {
 
 func (n Node) address() string { return net.JoinHostPort(n.Names[0], strconv.Itoa(n.Port)) }
 
+// AdminAddress returns the HOST:PORT of the admin page.
+func (n Node) AdminAddress() string {
+	return net.JoinHostPort(n.Names[0], strconv.Itoa(firstAdminPort+n.Neighbours))
+}
+
 // ParseHosts checks names and addresses, and returns their canonical forms.
 func ParseHosts(hosts []string) (names []string, _ error) {
 	for _, host := range hosts {

@@ -26,6 +26,7 @@ func bound(address string) string {
 func brokerProperties(n Node, all []Node, users string) []byte {
 	text := fmt.Appendf(nil, `listeners=SASL_SSL://%s
 advertised.listeners=SASL_SSL://%s
+millrace.admin.listen=https://%s
 ssl.keystore.type=PEM
 ssl.keystore.location=%s
 sasl.enabled.mechanisms=SCRAM-SHA-512,SCRAM-SHA-256,PLAIN
@@ -33,7 +34,7 @@ authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users=User:%s
 # Verifiers of the first password. They count only while there is no user.
 millrace.bootstrap.users=%s
-`, bound(n.address()), n.address(), brokerKeystore, adminUser, users)
+`, bound(n.address()), n.address(), bound(n.AdminAddress()), brokerKeystore, adminUser, users)
 	if n.Peer != "" {
 		var peers []string
 		for _, other := range all {
@@ -43,7 +44,7 @@ millrace.bootstrap.users=%s
 			strings.Join(peers, ","), bound(n.Peer), clusterSecret)
 	}
 	if n.Neighbours > 0 {
-		text = fmt.Appendf(text, "log.dirs=millrace-data-%d\nmillrace.admin.listen=127.0.0.1:%d\n", n.Neighbours+1, firstAdminPort+n.Neighbours)
+		text = fmt.Appendf(text, "log.dirs=millrace-data-%d\n", n.Neighbours+1)
 	}
 	return text
 }

@@ -1,0 +1,140 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"millrace/cmd/clientconfig"
+	"millrace/meta/config"
+)
+
+const (
+	tokenName        = "MILLRACE_ADMIN_TOKEN" // also where the broker takes its token from
+	defaultAdminPort = "9644"
+)
+
+// adminClient reads a broker's admin API.
+type adminClient struct {
+	address, configFile string // flags
+	timeout             time.Duration
+
+	token  string
+	config clientconfig.Config
+	http   http.Client
+}
+
+func (c *adminClient) addFlags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringVar(&c.address, "admin", "127.0.0.1:"+defaultAdminPort, "HOST:PORT or URL of the broker's admin endpoint")
+	f.StringVar(&c.configFile, "client-config", "", "`FILE` of Kafka client properties with TLS and login (default $MILLRACE_CLIENT_CONFIG)")
+	f.DurationVar(&c.timeout, "timeout", 10*time.Second, "how long the broker may take to answer")
+}
+
+// prepare loads the credentials. With TLS the default host is the first broker's, which its certificate names.
+func (c *adminClient) prepare(cmd *cobra.Command, environ []string) (err error) {
+	for _, e := range environ {
+		if token, ok := strings.CutPrefix(e, tokenName+"="); ok {
+			c.token = token
+		}
+	}
+	if c.config, err = (&clientFlags{cmd: cmd, configFile: c.configFile}).access(cmd.Context()); err != nil {
+		return err
+	}
+	if c.config.User != "" { // a redirect could carry the password to plain HTTP
+		c.http.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	}
+	if c.config.TLS == nil {
+		return nil
+	}
+	c.http.Transport = &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: c.config.TLS}
+	if len(c.config.Brokers) > 0 && !cmd.Flags().Changed("admin") {
+		c.address = net.JoinHostPort(hostIn(c.config.Brokers[0]), defaultAdminPort)
+	}
+	return nil
+}
+
+func hostIn(address string) string {
+	if _, rest, ok := strings.Cut(address, "://"); ok {
+		address = rest
+	}
+	return (&url.URL{Host: address}).Hostname()
+}
+
+// base accepts HOST:PORT or the page's URL as a browser shows it. A password leaves this host unencrypted only after an
+// explicit http://.
+func (c *adminClient) base() string {
+	address, _, _ := strings.Cut(c.address, "#")
+	switch address = strings.TrimRight(address, "/"); {
+	case strings.Contains(address, "://"):
+		return address
+	case c.config.TLS != nil, c.config.User != "" && !config.IsLoopback(hostIn(address)):
+		return "https://" + address
+	}
+	return "http://" + address
+}
+
+func (c *adminClient) ask(ctx context.Context, path string, into any) error {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.base()+"/api/"+path, nil)
+	if err != nil {
+		return usagef("--admin %q is not HOST:PORT or http://HOST:PORT", c.address)
+	}
+	if c.config.User != "" {
+		req.SetBasicAuth(c.config.User, string(c.config.Password))
+	} else if c.token != "" {
+		req.Header.Set("Authorization", "Bearer "+c.token)
+	}
+	resp, err := c.http.Do(req)
+	if err != nil {
+		return c.unreachable(cmp.Or(errors.Unwrap(err), err))
+	}
+	defer resp.Body.Close()
+	raw, err := io.ReadAll(io.LimitReader(resp.Body, 64<<20))
+	if err != nil {
+		return fmt.Errorf("admin endpoint %s: %w", c.address, err)
+	}
+	if resp.StatusCode != http.StatusOK {
+		return c.refusal(resp, raw)
+	}
+	if err := json.Unmarshal(raw, into); err != nil {
+		return fmt.Errorf("admin endpoint %s: what it answers is not understood: %w", c.address, err)
+	}
+	return nil
+}
+
+func (c *adminClient) unreachable(err error) error {
+	if errors.Is(err, http.ErrSchemeMismatch) {
+		return fmt.Errorf("admin endpoint %s does not use TLS: set https:// in millrace.admin.listen, or accept an unencrypted login with --admin %s",
+			c.address, strings.Replace(c.base(), "https", "http", 1))
+	}
+	hint := cmp.Or(securityHint(err), "is the broker running there, and is --admin its millrace.admin.listen?")
+	return fmt.Errorf("no admin endpoint answers at %s: %w; %s", c.address, err, hint)
+}
+
+func (c *adminClient) refusal(resp *http.Response, body []byte) error {
+	var told struct{ Error string }
+	_ = json.Unmarshal(body, &told) // other servers send no JSON
+	switch login := strings.HasPrefix(resp.Header.Get("WWW-Authenticate"), "Basic"); {
+	case login && c.config.User == "":
+		return fmt.Errorf("admin endpoint %s needs a login: pass --client-config FILE with a user and password, or with a certificate that the listener HTTPS accepts", c.address)
+	case login:
+		return fmt.Errorf("admin endpoint %s: %s: check the credentials in the client config", c.address, told.Error)
+	case resp.StatusCode == http.StatusUnauthorized:
+		return fmt.Errorf("admin endpoint %s asks for a token: put the broker's millrace.admin.token into the environment as %s, and use no login", c.address, tokenName)
+	case strings.Contains(string(body), "HTTP request to an HTTPS server"):
+		return fmt.Errorf("admin endpoint %s uses TLS: pass --client-config FILE, or --admin https://HOST:PORT", c.address)
+	}
+	return fmt.Errorf("admin endpoint %s: %s: %s", c.address, resp.Status, cmp.Or(told.Error, "is it that of a broker of this make?"))
+}
