@@ -33,6 +33,8 @@ func TestProduceWritesAllOfAFileOrNothing(t *testing.T) {
 	f("a:1\nb\n", "-K :", `line 2 has no key separator ":"; nothing was written`, "")
 	f("a\n", "--skip 2", "more than the input's 1 record", "")
 	f("a:1\rb:2", "-K :", "CR alone", "")
+	f("MSH|a\rPID|b\r", "", "", "=MSH|a\rPID|b\n")
+	check(0, "produce t1 --file "+inputFile(t, "a\rb"), "become one record")
 	large := "a\n\n" + strings.Repeat("x", 2000)
 	f(large, "--batch-bytes 1000", "line 3: a record of 2000 bytes", "")
 	f(large, "", "line 3: a record of 2000 bytes", "", "-c", "max.message.bytes=1000")

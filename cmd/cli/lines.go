@@ -22,9 +22,10 @@ type lineReader struct {
 	in        *bufio.Reader
 	separator []byte // nil: no keys
 	raw       bool
-	n         int    // lines read
-	blanks    int    // empty lines read ahead
-	ahead     []byte // the line after them
+	warn      func(string) // may be nil
+	n         int          // lines read
+	blanks    int          // empty lines read ahead
+	ahead     []byte       // the line after them
 }
 
 func newLineReader(in io.Reader, separator string) *lineReader {
@@ -82,10 +83,18 @@ func (r *lineReader) place() string {
 	return fmt.Sprintf("input line %d", n)
 }
 
-// hasCRLines recognises the "Macintosh" text of spreadsheets in an input without any LF.
-func (r *lineReader) hasCRLines(input []byte) bool {
-	_, rest, _ := bytes.Cut(input, []byte("\r"))
-	return utf8.Valid(input) && (bytes.HasSuffix(rest, []byte("\r")) || r.separator != nil && bytes.Contains(rest, r.separator))
+// checkCRLines looks for the "Macintosh" text of spreadsheets in an input without any LF. Only a second key is an error,
+// since single messages such as those of HL7 have these line ends too.
+func (r *lineReader) checkCRLines(input []byte) error {
+	const remedy = `convert them with tr '\r' '\n', or give --raw if one record is intended`
+	switch _, rest, _ := bytes.Cut(input, []byte("\r")); {
+	case !utf8.Valid(input):
+	case r.separator != nil && bytes.Contains(rest, r.separator):
+		return errors.New("the input's lines end in CR alone: " + remedy)
+	case r.warn != nil && len(rest) > 0:
+		r.warn("the input's lines end in CR alone and become one record: " + remedy)
+	}
+	return nil
 }
 
 // line returns the next line in memory of its own.
@@ -104,8 +113,10 @@ func (r *lineReader) line() ([]byte, error) {
 			return nil, err
 		case err == io.EOF && len(line) == 0:
 			return nil, io.EOF
-		case err == io.EOF && r.n == 0 && !r.raw && r.hasCRLines(line):
-			return nil, errors.New(`the input's lines end in CR alone: convert them with tr '\r' '\n', or give --raw to write them as one record`)
+		case err == io.EOF && r.n == 0 && !r.raw:
+			if err := r.checkCRLines(line); err != nil {
+				return nil, err
+			}
 		}
 		r.n++
 		line = bytes.TrimSuffix(line, []byte("\n"))

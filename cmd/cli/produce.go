@@ -262,7 +262,9 @@ func (a *App) produce(parent context.Context, topic string, f *produceFlags) err
 	p := &production{client: client, topic: topic, skipped: f.skip, timeout: f.client.timeout,
 		complaint: complaint, beyond: beyond,
 		progress: startProgress(a.Err, "produced", a.Terminal && !f.quiet && !typed)}
-	err = p.run(ctx, &input{in: in, flags: f, template: t, limits: limits})
+	var once sync.Once // the input is parsed twice
+	warn := func(text string) { once.Do(func() { fmt.Fprintln(a.Err, "warning:", text) }) }
+	err = p.run(ctx, &input{in: in, flags: f, template: t, limits: limits, warn: warn})
 	p.progress.finish(!f.quiet && (err == nil || p.sent > 0))
 	return err
 }

@@ -31,6 +31,7 @@ type input struct {
 	flags    *produceFlags
 	template *template
 	limits   *topicLimits
+	warn     func(string)
 }
 
 // each passes the records after --skip to yield, until the end of the input, a fault or the end of ctx.
@@ -65,7 +66,7 @@ func (in *input) reader(text io.Reader) recordReader {
 		return newJSONReader(text)
 	}
 	lines := newLineReader(text, in.flags.keySeparator)
-	lines.raw = in.flags.raw
+	lines.raw, lines.warn = in.flags.raw, in.warn
 	return lines
 }
 
