@@ -121,7 +121,7 @@ func TestReloadCompaction(t *testing.T) {
 	}
 	compacted := func() { c.logged("shard compacted", `"records_removed":`, `"topic":"a"`) }
 	fill()
-	read("log.cleaner.backoff.ms=3600000\nlog.cleaner.io.max.bytes.per.second=10\n")
+	read("log.cleaner.backoff.ms=3600000\nlog.cleaner.io.max.bytes.per.second=0\n")
 	c.logged("settings stay as they were", "log.cleaner.io.max.bytes.per.second", "1024")
 	if strings.Contains(c.text(), "shard compacted") {
 		t.Fatal("compacted within the hour")
