@@ -163,7 +163,7 @@ func explain(topic string, err error) error {
 	case errors.Is(err, kerr.InvalidTopicException):
 		hint = "a name has 1 to 249 of the characters a-z A-Z 0-9 . _ - and is neither . nor .."
 	case errors.Is(err, kerr.InvalidReplicationFactor):
-		hint = "each replica needs a broker that takes new partitions; a topic gets the broker's default.replication.factor unless it is created with `millrace topic create --replication-factor N`"
+		hint = "there must be a broker that takes new partitions for each replica; a topic gets the broker's default.replication.factor unless it is created with `millrace topic create --replication-factor N`"
 	case errors.Is(err, kerr.InvalidPartitions):
 		hint = "the number of partitions must be at least 1, and can only grow"
 	case errors.Is(err, kerr.InvalidConfig):
