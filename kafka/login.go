@@ -25,6 +25,10 @@ const (
 	crowdedTokenFrameBytes = 16 << 10
 )
 
+// refusalLinger is how long a connection stays open after a refusal. kafka-python discards a response that it reads together
+// with the end of the stream, and would report a wrong password as a disconnect.
+const refusalLinger = time.Second
+
 type loginState uint8
 
 const (
@@ -42,6 +46,7 @@ type login struct {
 	mechanisms    []string
 	state         loginState
 	timeout       *time.Timer // nil unless it counts among Server.strangers
+	linger        *time.Timer // nil until a refusal
 	frameBytesMax int
 	versionsSeen  bool
 	mechanism     string
@@ -64,9 +69,11 @@ func newLogin(c *conn, from auth.Origin, settings config.Login) *login {
 	return g
 }
 
-// RunOnLoop runs after loginTimeout.
+// RunOnLoop runs after loginTimeout or refusalLinger.
 func (g *login) RunOnLoop(*netio.Loop) {
-	if g.conn.session == nil {
+	if g.linger != nil {
+		g.conn.net.Close("the login has failed")
+	} else if g.conn.session == nil {
 		g.end("no SASL login within " + loginTimeout.String())
 	}
 }
@@ -90,6 +97,9 @@ func (g *login) settled() {
 
 func (g *login) closed() {
 	g.settled()
+	if g.linger != nil {
+		g.linger.Stop()
+	}
 	delete(g.conn.loop.logins, g)
 }
 
@@ -170,8 +180,8 @@ func (g *login) reply(e *exchange, response kmsg.Response) {
 // refuse sends a last response.
 func (g *login) refuse(e *exchange, response kmsg.Response) {
 	g.state = loginFailed
+	g.linger = time.AfterFunc(refusalLinger, func() { g.conn.loop.net.Post(g) })
 	g.reply(e, response)
-	g.conn.net.Close("the login has failed")
 }
 
 // saslOutOfTurn answers SaslHandshake and SaslAuthenticate where no login is due.

@@ -39,7 +39,7 @@ func TestS01S02S03S04OnlyTheLoginComesBeforeTheLogin(t *testing.T) {
 	c = f.dial()
 	handshake(c, "PLAIN")
 	f.codes(c.Request(new(kmsg.ListGroupsRequest), 4), 34)
-	c.MustClose()
+	closes(c, 17, 1)
 	c = f.dial()
 	handshake(c, "PLAIN")
 	closes(c, 0, 9)
@@ -66,12 +66,12 @@ func TestS05S06S07Plain(t *testing.T) {
 		f.codes(resp, 58)
 		f.equal(*resp.ErrorMessage, "Authentication failed: invalid user name or password")
 		f.equal(time.Since(began) >= 100*time.Millisecond, true)
-		c.MustClose()
+		closes(c, 17, 1)
 	}
 	c := f.dial()
 	handshake(c, "PLAIN")
 	f.codes(authenticate(c, "admin\x00alice\x00"+password), 58)
-	c.MustClose()
+	closes(c, 17, 1)
 }
 
 func TestS08BareMessagesAfterHandshakeV0(t *testing.T) {
@@ -260,7 +260,7 @@ func TestS18S19Tokens(t *testing.T) {
 		f.codes(resp, 0)
 		f.equal(string(resp.SASLAuthBytes), `{"status":"invalid_token"}`)
 		f.codes(authenticate(c, "\x01"), 58)
-		c.MustClose()
+		closes(c, 17, 1)
 	}
 }
 
