@@ -10,6 +10,9 @@ func TestEveryEffectiveTopicConfigReachesTheStruct(t *testing.T) {
 	r := NewResolver(&Broker{}, nil, nil)
 	values := []string{"2", "2000000", "0.25", "true", "false", "gzip", "compact", "LogAppendTime", "*"}
 	for _, d := range TopicDefinitions() {
+		if d.Name == MQTTTopics { // read from the cluster state, since claims are compared across topics
+			continue
+		}
 		changes := slices.ContainsFunc(values, func(value string) bool {
 			return *r.Topic(map[string]string{d.Name: value}) != *r.Topic(nil)
 		})
