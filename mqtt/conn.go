@@ -258,6 +258,7 @@ func (c *conn) end(reason packet.Reason) {
 		}
 	}
 	c.push(&c.out)
+	c.loop.now = time.Now()
 	c.closed, c.heard = true, c.loop.now
 	c.loop.releasing++
 	c.net.Close("")

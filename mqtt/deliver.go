@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"millrace/mqtt/filter"
 	"millrace/mqtt/packet"
 )
 
@@ -54,6 +55,9 @@ func (c *conn) drain() {
 		if d.qos > 0 && c.windowFull() {
 			return
 		}
+		if cursor := c.cursor(d.feed); cursor != nil && !c.locate(cursor) {
+			return // after a truncation, the offset may be another record's
+		}
 		if d.flags&flagReleased == 0 && d.offset >= 0 && d.feed.topic != nil && !(d.shared() && d.via.share.left) {
 			p := c.page(d.feed, d.offset, &c.loading)
 			if p == nil {
@@ -63,7 +67,7 @@ func (c *conn) drain() {
 				if m.load(d.feed, record); d.flags&flagViaKafka != 0 {
 					m.nameViaKafka()
 				}
-				found = m.name != nil
+				found = m.name != nil && (d.via == nil || filter.Match(unshared(d.via.filter), m.name))
 			}
 		}
 		switch {

@@ -4,13 +4,16 @@ import (
 	"errors"
 	"math"
 
+	"millrace/access/acl"
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/node"
 )
 
 func (f *feed) partition() (node.Partition, error) {
-	return f.loop.lookup.Partition(node.TopicRef{ID: f.id.Topic, ByID: true}, f.id.Partition)
+	// The loop reads and appends for all its clients at once.
+	topic := node.TopicRef{ID: f.id.Topic, ByID: true, Session: f.loop.node.Access.Internal(), Operation: acl.Read}
+	return f.loop.lookup.Partition(topic, f.id.Partition)
 }
 
 // readable returns the shard if this node leads it and its high watermark covers all that earlier leaders committed.

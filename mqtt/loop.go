@@ -70,7 +70,7 @@ type loop struct {
 
 func newLoop(s *Server, n *netio.Loop) *loop {
 	l := &loop{server: s, node: s.node, net: n, lookup: s.node.CachedLookup(), now: time.Now(),
-		self:  address{Node: s.node.ID, Epoch: s.node.Image().Broker(s.node.ID).Epoch, Loop: n.Index()},
+		self:  address{Node: s.node.ID, Epoch: s.epoch, Loop: n.Index()},
 		conns: map[uint64]*conn{}, readers: map[*reader]struct{}{}, feeds: map[model.ShardID]*feed{}, links: map[int32]*link{}}
 	l.ticked, l.connected, l.producerID = l.now, l.now, -1
 	l.inbox = s.node.NewInbox(l.onAdvance)

@@ -251,26 +251,28 @@ func (r *reader) joinTail(c *cursor) bool {
 func (r *reader) catchUp() {
 	for i := 0; i < len(r.cursors) && r.behind > 0 && !r.sink.full(); i++ {
 		r.turn = (r.turn + 1) % len(r.cursors)
-		if c := r.cursors[r.turn]; !c.located && !c.loading {
-			r.locate(c)
-		} else if !c.live && !c.loading {
+		if c := r.cursors[r.turn]; r.locate(c) && !c.live && !c.loading {
 			r.scan(c)
 		}
 	}
 }
 
-func (r *reader) locate(c *cursor) {
+// locate reports whether the leader has confirmed a cursor's position. If not, it asks, and wakes the reader later.
+func (r *reader) locate(c *cursor) bool {
+	if c.located || c.loading {
+		return c.located
+	}
 	c.loading = true
 	r.loop.ask(request{Op: opLocate, Position: c.position()}, &c.dropped, func(found *response) {
-		if found.Status != statusOK || c.dropped {
+		if r.wake(); found.Status != statusOK || c.dropped {
 			return
 		}
 		if c.feed.note(found.End, found.Epoch); found.Offset < c.next {
 			r.truncate(c.feed, found.Offset)
 		}
 		c.next, c.located, c.loading = found.Offset, true, false
-		r.wake()
 	})
+	return false
 }
 
 func (r *reader) scan(c *cursor) {

@@ -45,6 +45,7 @@ type retained struct {
 	expires   int64
 	qos       byte
 	inTable   bool
+	reloaded  bool // from its copy; a truncation may have taken the original
 }
 
 func (v *retainedView) init(co *coordinator) {
@@ -56,7 +57,7 @@ func (v *retainedView) load(checkpoint []byte) {
 	m := &v.loop.message
 	v.copies.feed.replay(0, &v.coordinator.closed, func(r *model.Record) bool {
 		if m.load(v.copies.feed, r); m.name != nil {
-			v.index(m, retained{source: m.source, copy: r.Offset})
+			v.index(m, retained{source: m.source, copy: r.Offset, reloaded: true})
 		}
 		return true
 	}, func() {
@@ -184,7 +185,7 @@ func (v *retainedView) serve(q *request, reply func(*response)) {
 		if !filter.Match(q.Filter, name) || v.obsolete(e) {
 			continue
 		}
-		if start, ok := findPosition(q.Positions, e.source.Shard); ok && start.Offset >= 0 && e.source.Offset >= start.Offset {
+		if start, ok := findPosition(q.Positions, e.source.Shard); ok && !e.reloaded && start.Offset >= 0 && e.source.Offset >= start.Offset {
 			continue
 		}
 		at := e.source

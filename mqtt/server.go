@@ -41,6 +41,7 @@ type Server struct {
 	options Options
 	config  config.MQTT
 	node    *node.Node
+	epoch   int64 // of the node's registration
 	metrics counters
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -59,6 +60,9 @@ type Server struct {
 // Start opens the listeners. The node must be registered.
 func Start(o Options) (*Server, error) {
 	s := &Server{options: o, config: o.Node.Config.MQTT, node: o.Node, started: make(chan struct{}), workers: make(chan struct{}, workersMax)}
+	if b := s.node.Image().Broker(s.node.ID); b != nil {
+		s.epoch = b.Epoch
+	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	if len(o.Listeners) > 0 {
 		if err := s.start(); err != nil {

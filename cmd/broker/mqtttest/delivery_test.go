@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"fmt"
 	"net"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -75,6 +77,32 @@ func TestQoS2IsExactlyOnceAcrossKills(t *testing.T) {
 	f.nothingMore(f.connect(out, oldSession, "62 0001"), "a")
 	f.connect(in, oldSession).Publish(m)
 	f.equal(f.stored("mqtt", "a"), "x; end; x")
+}
+
+// A power failure can take records that a session has passed, and later messages get their offsets.
+func TestSessionAheadOfATruncatedLogMissesNothingNew(t *testing.T) {
+	f := own(t)
+	s, c := f.connect(persistent(v3, "s"), newSession).Subscribe("a", 1), f.client(v3)
+	c.Publish(message("b", "last to survive", 1), message("a", "lost", 1), message("a", "lost", 1))
+	s.Expect("a lost q1", "a lost q1")
+	s.Disconnect()
+	f.connect(persistent(v3, "s"), oldSession)
+	_, topic := f.kafka("mqtt")
+	f.restart(func(testing.TB) {
+		f.broker.Kill(t)
+		files, _ := filepath.Glob(fmt.Sprintf("%s/%x-0/*", f.broker.DataDir, topic.ID))
+		for _, file := range files {
+			content, _ := os.ReadFile(file)
+			if i := bytes.Index(content, []byte("survive")); i > 0 {
+				f.equal(os.Truncate(file, int64(i+len("survive"))), nil)
+			}
+		}
+	})
+	if k, _ := f.kafka("mqtt"); k.ListOffset(topic, 0, -1).Offset != 1 {
+		t.Skip("a checkpoint came before the kill, so the cut counts as damage")
+	}
+	f.publishRange(f.client(v3).Publish(message("b", "not subscribed", 1)), "a", 0, 5)
+	f.expectRange(f.connect(persistent(v3, "s"), oldSession), "a", 0, 5)
 }
 
 func TestQ44ReceiveMaximum(t *testing.T) {
