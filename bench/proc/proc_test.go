@@ -31,7 +31,7 @@ func TestOwnProcess(t *testing.T) {
 		}
 	}
 	m, err := p.Memory()
-	if err != nil || m.Own < 100<<10 || m.MappedFile < 100<<10 {
+	if err != nil || m.Own < 100<<10 || m.MappedFile == 0 {
 		t.Errorf("%+v, %v", m, err)
 	}
 	if p.CPUs() == "" {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/engine/tailcache"
 	"millrace/kafka/group"
 	"millrace/meta"
 	"millrace/meta/cluster"
@@ -27,7 +28,7 @@ func TestStartRefusesAClockFarOff(t *testing.T) {
 	f := func(moved time.Duration, check string) error {
 		t.Helper()
 		b := &Broker{config: parse(t, dirs, "millrace.clock.check", check), log: slog.New(slog.DiscardHandler),
-			pool: perf.NewPool(1 << 20), machine: cluster.NewMachine(), groups: group.NewStore()}
+			cache: tailcache.New(1 << 20), pool: perf.NewPool(1 << 20), machine: cluster.NewMachine(), groups: group.NewStore()}
 		b.simulate = func(e *engine.Options, _ *meta.Options) {
 			e.Now = func() time.Time { return time.Now().Add(moved) }
 		}

@@ -17,6 +17,7 @@ import (
 	"millrace/diskio/disktest"
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/engine/tailcache"
 	"millrace/kafka/group"
 	"millrace/meta"
 	"millrace/meta/cluster"
@@ -182,7 +183,7 @@ func (h *powerHistory) open(cuts bool) {
 
 // simulated returns a broker whose stores will be on a simulated disk.
 func simulated(settings *config.Broker, disk *disktest.Disk, sink engine.Sink, log *slog.Logger) *Broker {
-	b := &Broker{config: settings, log: log, pool: perf.NewPool(1 << 20), machine: cluster.NewMachine(),
+	b := &Broker{config: settings, log: log, cache: tailcache.New(1 << 20), pool: perf.NewPool(1 << 20), machine: cluster.NewMachine(),
 		groups: group.NewStore()}
 	for _, path := range settings.DataDirs {
 		b.dirs.Add(path, disk)

@@ -55,7 +55,7 @@ func TestGoldenBytes(t *testing.T) {
 }
 
 func TestMemberCommandsRoundTrip(t *testing.T) {
-	if len(memberCommands()) != len(commandKinds)-int(kindAlterQuotas) {
+	if len(memberCommands()) != int(kindRaiseLevel-kindAlterQuotas) {
 		t.Error("memberCommands lacks a command")
 	}
 	for _, c := range memberCommands() {
