@@ -20,6 +20,9 @@ var clusterJS []byte
 //go:embed session.js
 var sessionJS []byte
 
+//go:embed mqtt.js
+var mqttJS []byte
+
 //go:embed page.svg
 var pageIcon []byte
 
@@ -37,6 +40,7 @@ func pageFiles() map[string]pageFile {
 		"/page.js":    {"text/javascript; charset=utf-8", pageJS},
 		"/cluster.js": {"text/javascript; charset=utf-8", clusterJS},
 		"/session.js": {"text/javascript; charset=utf-8", sessionJS},
+		"/mqtt.js":    {"text/javascript; charset=utf-8", mqttJS},
 		"/page.svg":   {"image/svg+xml", pageIcon},
 	}
 }

@@ -1,6 +1,7 @@
 // The admin page: views by the part of the address after #, filled from /api/. Values become text nodes only.
 
 import { atLeast, clusterFaults, clusterView, partitionColumns } from "./cluster.js";
+import { mqttView } from "./mqtt.js";
 import { showLogin, showSession } from "./session.js";
 
 const $ = (id) => document.getElementById(id);
@@ -260,7 +261,7 @@ function go(path, parameters) {
 }
 const here = (name, parameters) => history.replaceState(null, "", go(name, parameters));
 
-const kit = { h, table, ask, go, setText, visible, whole, bytes, seconds };
+const kit = { h, table, ask, go, setText, visible, whole, bytes, seconds, time, refresh };
 
 const topicColumns = [
   { title: "Topic", text: (t) => visible(t.name), link: (t) => go("topic", { name: t.name }), sort: "name", ascending: true },
@@ -533,7 +534,7 @@ const views = {
   topics: withPacking(listView("topics", "Topics", topicColumns, (t) => t.id, ["name", "rate", "size", "offsets"], [newTopicForm])),
   groups: listView("groups", "Groups", groupColumns, (g) => g.id, ["id", "lag", "rate"]),
   clients: listView("clients", "Clients", clientColumns, (c) => c.id, ["id", "rate", "requests"]),
-  topic: withPacking(topicView), group: groupView, records: recordsView, cluster: () => clusterView(kit),
+  topic: withPacking(topicView), group: groupView, records: recordsView, cluster: () => clusterView(kit), mqtt: () => mqttView(kit),
 };
 let view = null, paused = false, asking = false;
 

@@ -32,6 +32,8 @@ func AnswerPeers(source Source) {
 	answerSurvey(v, queryTopics, v.ledTopics)
 	answerSurvey(v, queryPacking, v.ledFootprints)
 	answerSurvey(v, queryReplicas, v.ownReplicas)
+	answerSurvey(v, queryMQTTTotals, v.ownMQTTTotals)
+	answerSurvey(v, queryMQTTSessions, v.ownMQTTSessions)
 	control.Answer(v.Control, queryRecords, func(ctx context.Context, query url.Values) (relayed, error) {
 		p := &parameters{values: query, ctx: ctx}
 		answer, err := v.ownRecords(p)
@@ -48,8 +50,12 @@ func answerSurvey[Q, R any](v *view, name string, answer func(Q) R) {
 
 // survey returns, by node id, this node's answer and those of the unfenced brokers that respond in time.
 func survey[Q, R any](v *view, name string, own func(Q) R, query Q) map[int32]R {
+	return surveyWithin(surveyTimeout, v, name, own, query)
+}
+
+func surveyWithin[Q, R any](timeout time.Duration, v *view, name string, own func(Q) R, query Q) map[int32]R {
 	answers := map[int32]R{v.ID: own(query)}
-	ctx, cancel := context.WithTimeout(context.Background(), surveyTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	var mu sync.Mutex
 	var asking sync.WaitGroup

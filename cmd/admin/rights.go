@@ -129,11 +129,12 @@ type sessionInfo struct {
 	DescribeCluster bool   `json:"describe_cluster"`
 	CreateTopics    bool   `json:"create_topics"`
 	Write           bool   `json:"write"` // millrace.admin.write
+	MQTT            bool   `json:"mqtt"`
 }
 
 func (v *view) session(p *parameters) (any, error) {
 	out := sessionInfo{Method: p.method, DescribeCluster: p.sees(acl.Cluster, acl.ClusterName),
-		CreateTopics: p.session.Rights().AllowsAny(acl.Create, acl.Topic), Write: v.Config.AdminWrite}
+		CreateTopics: p.session.Rights().AllowsAny(acl.Create, acl.Topic), Write: v.Config.AdminWrite, MQTT: v.usesMQTT()}
 	if p.session != nil {
 		out.User = p.session.User()
 	}

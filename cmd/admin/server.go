@@ -111,7 +111,7 @@ func (s *Server) Export(all ...prometheus.Collector) error {
 func (s *Server) Show(source Source) {
 	v := &view{Source: source}
 	remote := v.Clustered()
-	v.clusterBoard.remote, v.topicBoard.remote, v.groupBoard.remote = remote, remote, remote
+	v.clusterBoard.remote, v.topicBoard.remote, v.groupBoard.remote, v.mqttBoard.remote = remote, remote, remote, remote
 	s.certificate.Store(source.TLS)
 	s.view.Store(v)
 	s.served.Go(func() { v.record(s.stop) })

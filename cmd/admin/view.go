@@ -17,6 +17,7 @@ import (
 	"millrace/engine"
 	"millrace/kafka"
 	"millrace/meta/cluster"
+	"millrace/mqtt"
 	"millrace/netio"
 	"millrace/node"
 	"millrace/node/datadir"
@@ -27,6 +28,7 @@ import (
 type Source struct {
 	*node.Node
 	Kafka   *kafka.Server
+	MQTT    *mqtt.Server
 	Net     *netio.Metrics
 	TLS     *certs.Server // of the endpoint, with dynamic configs applied; nil for plain HTTP
 	Pool    *perf.Pool
@@ -44,6 +46,7 @@ type view struct {
 	packingBoard board[packingRow]
 	groupBoard   board[GroupRow]
 	clientBoard  board[ClientRow]
+	mqttBoard    board[MQTTState]
 }
 
 // engine adds up a figure of the stores of all directories.
@@ -77,8 +80,9 @@ type Overview struct {
 	Version       string         `json:"version"`
 	Started       time.Time      `json:"started"`
 	Now           time.Time      `json:"now"`
-	Health        string         `json:"health"` // empty: well
-	Write         bool           `json:"write"`  // millrace.admin.write
+	Health        string         `json:"health"`         // empty: well
+	Write         bool           `json:"write"`          // millrace.admin.write
+	MQTT          bool           `json:"mqtt,omitempty"` // the cluster serves MQTT
 	Topics        int            `json:"topics"`
 	Partitions    int            `json:"partitions"`
 	Groups        int            `json:"groups"`
@@ -103,7 +107,7 @@ func (v *view) overview(p *parameters) (any, error) {
 	groups, _ := v.Kafka.Groups().GroupStore().Sizes()
 	out := Overview{
 		ClusterID: image.ClusterID, NodeID: v.Config.NodeID, Version: v.Version, Started: v.Started, Now: time.Now(), Write: v.Config.AdminWrite,
-		Topics: image.TopicCount(), Partitions: image.PartitionCount(), Groups: groups,
+		Topics: image.TopicCount(), Partitions: image.PartitionCount(), Groups: groups, MQTT: v.usesMQTT(),
 		Brokers: []Registered{}, Disks: []datadir.Disk{}, Bounded: []Gauge{}, Limited: !p.sees(acl.Cluster, acl.ClusterName),
 	}
 	if p.session.Restricted() {

@@ -46,7 +46,7 @@ func (b *Broker) openAdmin() error {
 // showAdmin fills the admin page and the metrics, and answers the admin pages of other nodes.
 func (b *Broker) showAdmin() error {
 	source := admin.Source{
-		Node: b.node, Kafka: b.kafka, Net: b.net.Metrics(), Pool: b.pool, Version: b.program.Version, Started: time.Now(),
+		Node: b.node, Kafka: b.kafka, MQTT: b.mqtt, Net: b.net.Metrics(), Pool: b.pool, Version: b.program.Version, Started: time.Now(),
 		TLS:     b.certificates.servers[config.AdminListener],
 		Healthy: func() error { return errors.Join(b.Impaired(), b.meta.Failed(), b.node.Disconnected()) },
 	}
@@ -58,7 +58,7 @@ func (b *Broker) showAdmin() error {
 		return nil
 	}
 	b.admin.Show(source)
-	return b.admin.Export(admin.Kafka(b.kafka, b.node), admin.Groups(b.kafka.Groups()), admin.Net(b.net.Metrics()),
+	return b.admin.Export(admin.Kafka(b.kafka, b.node), admin.Groups(b.kafka.Groups()), admin.Net(b.net.Metrics()), admin.MQTT(b.mqtt, b.config.MQTT.SessionsMax),
 		admin.Limits(b.config, b.dirs.Disks), admin.Cluster(b.node), admin.Access(&b.node.Access.Metrics, b.access.auditDropped), admin.TLS(b.net.Metrics(), b.certificates.servers))
 }
 

@@ -72,6 +72,7 @@ type busiest struct {
 	Topics   []admin.TopicRow   `json:"topics"`
 	Clients  []admin.ClientRow  `json:"clients"`
 	Groups   []admin.GroupRow   `json:"groups"`
+	MQTT     *admin.MQTTState   `json:"mqtt,omitempty"`
 }
 
 func (a *App) top(ctx context.Context, flags *topFlags) error {
@@ -153,6 +154,9 @@ func (f *topFlags) look(ctx context.Context) (*busiest, error) {
 	if !out.Overview.Limited {
 		asks["history?after="+strconv.FormatInt(time.Now().Add(-10*time.Second).UnixMilli(), 10)] = &history
 		asks["clients?sort=rate&"+rows] = &clients
+		if out.Overview.MQTT {
+			asks["mqtt?"+rows] = &out.MQTT
+		}
 	}
 	for path, into := range asks {
 		if err := f.ask(ctx, path, into); err != nil {
@@ -187,9 +191,17 @@ func (b *busiest) writeSummary(out io.Writer) {
 	}
 	fixed := func(v float64) string { return strconv.FormatFloat(v, 'f', 2, 64) }
 	milliseconds := func(v float64) string { return strconv.FormatFloat(v*1000, 'f', 1, 64) + " ms" }
-	escape.Fprintf(out, "in %s/s, out %s/s, %s requests/s, produce p99 %s, %s CPUs, %s memory\n\n",
+	escape.Fprintf(out, "in %s/s, out %s/s, %s requests/s, produce p99 %s, %s CPUs, %s memory\n",
 		sizeOf(figure("produced_bytes_per_second")), sizeOf(figure("fetched_bytes_per_second")), rateOf(figure("requests_per_second")),
 		knownAs(figure("produce_p99_seconds"), milliseconds), knownAs(figure("cpus"), fixed), sizeOf(figure("memory_bytes")))
+	if m := b.MQTT; m != nil {
+		escape.Fprintf(out, "MQTT: %s, %s (%d offline), %s, %d queued, lag %d, in %s/s, out %s/s\n", count(m.Clients, "client"), count(m.Sessions, "session"),
+			m.OfflineSessions, count(m.Subscriptions, "subscription"), m.Queued, m.Lag, rateOf(m.PublishedRate), rateOf(m.DeliveredRate))
+		if len(m.NodesMissing) > 0 {
+			fmt.Fprintln(out, "MQTT: no response from the nodes", m.NodesMissing)
+		}
+	}
+	fmt.Fprintln(out)
 }
 
 // write prints a look as text.
@@ -209,6 +221,12 @@ func (b *busiest) write(out io.Writer) error {
 	fmt.Fprintln(w, "\nGROUP\tSTATE\tMEMBERS\tLAG\tLAG GROWS/S\tCOMMITTED/S")
 	for _, g := range b.Groups {
 		escape.Fprintf(w, "%s\t%s\t%d\t%d\t%s\t%s\n", dash(g.ID), g.State, g.Members, g.Lag, rateOf(g.LagRate), rateOf(g.ReadRate))
+	}
+	if b.MQTT != nil {
+		fmt.Fprintln(w, "\nMQTT SESSION\tSTATE\tADDRESS\tSUBSCRIPTIONS\tIN FLIGHT\tQUEUED\tLAG")
+		for _, s := range b.MQTT.Rows {
+			escape.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%d\t%d\n", s.ID, s.State, dash(s.Address), s.Subscriptions, s.Inflight, s.Queued, s.Lag)
+		}
 	}
 	return w.Flush()
 }

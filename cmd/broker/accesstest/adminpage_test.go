@@ -80,7 +80,7 @@ func (f *fixture) awaitAudit(words ...string) {
 var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /{$}": {"nothing", ""}, "GET /page.css": {"nothing", ""}, "GET /page.svg": {"nothing", ""},
 	"GET /page.js": {"nothing", ""}, "GET /cluster.js": {"nothing", ""}, "GET /session.js": {"nothing", ""},
-	"GET /healthz": {"nothing", ""}, "GET /readyz": {"nothing", ""},
+	"GET /mqtt.js": {"nothing", ""}, "GET /healthz": {"nothing", ""}, "GET /readyz": {"nothing", ""},
 
 	"POST /api/login":            {"nothing", ` {"user":"bob","password":"` + password + `"}`},
 	"POST /api/logout":           {"nothing", " {}"},
@@ -99,6 +99,7 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /api/groups":            {"login", ""},
 	"GET /api/cluster":           {"describe cluster", ""},
 	"GET /api/history":           {"describe cluster", ""},
+	"GET /api/mqtt":              {"describe cluster", ""},
 	"GET /api/clients":           {"describe cluster", ""},
 	"GET /api/topic":             {"describe topic t", "?name=t"},
 	"GET /api/group":             {"describe group g", "?id=g"},
@@ -147,7 +148,7 @@ func TestS59EveryAdminRouteNeedsItsRight(t *testing.T) {
 			f.only(route.needs)
 			got = f.wantWeb(alice, line, "200")
 		}
-		if strings.Contains(got, "hidden") || strings.Contains(got, f.broker.DataDir) {
+		if strings.Contains(got, `"hidden"`) || strings.Contains(got, f.broker.DataDir) {
 			t.Errorf("%s shows too much: %s", line, got)
 		}
 		f.wantWeb("", line, "401")
@@ -178,6 +179,10 @@ func TestAdminSumsLeaveOutHiddenTopics(t *testing.T) {
 	f.wantWeb(alice, `POST /api/records/delete {"name":"t","NAME":"hidden","before":-1}`, "403")
 	f.only("describe topic t", "describe_configs topic t")
 	f.wantWeb(alice, "GET /api/topic?name=t", "200.*retention.ms")
+	f.only("describe cluster")
+	f.wantWeb(alice, "GET /api/mqtt", `200.*"filters_hidden":true`)
+	f.only("describe cluster", "read topic mqtt.sessions")
+	f.wantWeb(alice, "GET /api/mqtt", `200.*"filters_hidden":false`)
 }
 
 func TestAdminLoginEndsAtOnce(t *testing.T) {

@@ -1,0 +1,49 @@
+package admin
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"millrace/mqtt"
+)
+
+// MQTT exports this node's MQTT clients and, on the coordinator, the cluster's sessions.
+func MQTT(s *mqtt.Server, sessionsMax int) prometheus.Collector {
+	c := &collector{}
+	gauge := func(name, help string, read function) { c.gauge("mqtt_"+name, help, read) }
+	counter := func(name, help string, read function) { c.counter("mqtt_"+name+"_total", help, read) }
+	const coordinator = " Only the coordinator counts them."
+	gauge("clients", "Connected MQTT clients.", func() int64 { return s.Metrics().Clients })
+	gauge("subscriptions", "Subscriptions of connected clients, and one for each shared group.", func() int64 { return s.Metrics().Subscriptions })
+	gauge("queued_messages", "Messages for connected clients and shared groups that are unsent or unacknowledged.", func() int64 { return s.Metrics().Queued })
+	gauge("lag_records", "Records that connected clients and shared groups have yet to match against their filters.", func() int64 { return s.Metrics().Lag })
+	gauge("sessions", "Sessions of the cluster, connected or offline."+coordinator, func() int64 { return s.Metrics().Sessions })
+	gauge("sessions_limit", "Limit of sessions.", func() int64 { return int64(sessionsMax) })
+	gauge("sessions_offline", "Sessions without a connection."+coordinator, func() int64 { return s.Metrics().OfflineSessions })
+	gauge("shared_groups", "Shared subscriptions."+coordinator, func() int64 { return s.Metrics().SharedGroups })
+	gauge("retained_messages", "Retained messages."+coordinator, func() int64 { return s.Metrics().Retained })
+	counter("published_messages", "Messages from MQTT clients that were committed.", func() int64 { return s.Metrics().Published })
+	counter("refused_messages", "Messages from MQTT clients that were not stored.", func() int64 { return s.Metrics().Refused })
+	counter("delivered_messages", "PUBLISH packets sent.", func() int64 { return s.Metrics().Delivered })
+	counter("unnamed_records", "Records whose key is no MQTT topic name."+coordinator, func() int64 { return s.Metrics().Unnamed })
+	counter("retained_overflows", "Retained messages beyond millrace.mqtt.retained.index.bytes.max.", func() int64 { return s.Metrics().RetainedOverflow })
+	skipped := c.describe("mqtt_skipped_messages_total", "Deliveries left out: QoS 0 far behind (stale), expired, or too large for the client.", "reason")
+	disconnects := c.describe("mqtt_disconnects_total", "Connections that the broker refused or closed.", "reason")
+	received, sent := c.describe("mqtt_received_bytes_total", "Bytes from MQTT clients."), c.describe("mqtt_sent_bytes_total", "Bytes to MQTT clients.")
+	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
+		emit := func(d *prometheus.Desc, n int64, labels ...string) {
+			out <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(n), labels...)
+		}
+		m := s.Metrics()
+		emit(skipped, m.SkippedStale, "stale")
+		emit(skipped, m.SkippedExpired, "expired")
+		emit(skipped, m.SkippedTooLarge, "too_large")
+		for reason, n := range m.Disconnects {
+			emit(disconnects, n, reason)
+		}
+		if m.Net != nil {
+			emit(received, m.Net.BytesIn.Load())
+			emit(sent, m.Net.BytesOut.Load())
+		}
+	})
+	return c
+}
