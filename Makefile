@@ -35,7 +35,7 @@ CRASH_ROUNDS    ?= 1000
 CRASH_SECONDS   ?= 3600
 HOSTILE_SECONDS ?= 10
 
-.PHONY: build run test test-long test-cluster bench-growth bench-floor test-upgrade test-e2e test-backends race lint fuzz bench bench-cluster bench-full bench-micro bench-check bench-crosscheck docs test-clients test-clients-cluster torture crash hostile soak large simulate bench-state test-rules install clean
+.PHONY: build run test test-long test-cluster bench-growth bench-floor test-upgrade test-e2e test-backends race lint fuzz bench bench-cluster bench-full bench-micro bench-check bench-crosscheck docs test-clients test-clients-cluster test-clients-secure torture crash hostile soak large simulate bench-state test-rules install clean
 
 build:
 	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o bin/millrace ./cmd/millrace
@@ -193,6 +193,10 @@ test-clients: build
 # The clients' own suites on three and five nodes; the results are the last section of docs/clients.md.
 test-clients-cluster: build
 	MILLRACE=$(CURDIR)/bin/millrace bench/clients/cluster.sh
+
+# Six clients by TLS, mutual TLS and each SASL mechanism, on one node and on three, and Apache Kafka's tools for users and ACLs.
+test-clients-secure: build
+	cd bench/clients && MILLRACE=$(CURDIR)/bin/millrace $(GO) test -count=1 -vet=off -timeout 30m -parallel 5 -v ./secure
 
 .PHONY: uninstall dist test-dist
 

@@ -2,6 +2,7 @@
 package broker
 
 import (
+	"bufio"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -10,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -62,7 +64,10 @@ func freePort() (net.Listener, error) {
 
 // Start runs the broker and returns when it is ready.
 func (p *Process) Start() error {
-	args := []string{"serve", "--data-dir", filepath.Join(p.dir, "data"), "--listen", p.Addr, "--set", "millrace.admin.listen=" + p.admin}
+	args := []string{"serve", "--data-dir", filepath.Join(p.dir, "data"), "--set", "millrace.admin.listen=" + p.admin}
+	if !slices.ContainsFunc(p.settings, func(s string) bool { return strings.HasPrefix(s, "listeners=") }) {
+		args = append(args, "--listen", p.Addr)
+	}
 	for _, setting := range p.settings {
 		args = append(args, "--set", setting)
 	}
@@ -108,6 +113,27 @@ func (p *Process) awaitReady() error {
 	}
 	p.Kill()
 	return fmt.Errorf("the broker was not ready within %v, see %s", readyWithin, p.LogFile())
+}
+
+// Metric returns the value of a metric without labels; token is millrace.admin.token.
+func (p *Process) Metric(name, token string) (float64, error) {
+	client := http.Client{Timeout: readyWithin, Transport: &http.Transport{DisableKeepAlives: true}}
+	req, err := http.NewRequest(http.MethodGet, "http://"+p.admin+"/metrics", nil)
+	if err != nil {
+		return 0, err
+	}
+	req.Header.Set("Authorization", "Bearer "+token)
+	resp, err := client.Do(req)
+	if err != nil {
+		return 0, err
+	}
+	defer resp.Body.Close()
+	for lines := bufio.NewScanner(resp.Body); lines.Scan(); {
+		if value, ok := strings.CutPrefix(lines.Text(), name+" "); ok {
+			return strconv.ParseFloat(value, 64)
+		}
+	}
+	return 0, fmt.Errorf("the broker reports no metric %s (%s)", name, resp.Status)
 }
 
 // LogFile is where the broker's log goes.
