@@ -2,7 +2,7 @@
 # shellcheck disable=SC2317 # the start functions are called by name
 # Runs the clients' own test suites, each against a fresh cluster on loopback addresses of its own.
 #   MILLRACE=BINARY cluster.sh            all suites; writes the last section of docs/clients.md
-#   MILLRACE=BINARY cluster.sh SUITE...   some of: kgo librdkafka consumer noautocreate sarama
+#   MILLRACE=BINARY cluster.sh SUITE...   some of: kgo librdkafka consumer noautocreate acls sarama
 # MATCH=REGEXP selects tests. VERBOSE=1 prints the output of failed tests and the brokers' warnings.
 # The exit status is 1 if a broker crashes, or a test fails that reasons.txt does not explain.
 set -euo pipefail
@@ -43,6 +43,11 @@ start_cluster() {
 
 start_three() { start_cluster 3 --set broker.rack=RACK@ --set num.partitions=4 --set default.replication.factor=3 "$@"; }
 
+start_acls() {
+  setup/setup.sh java
+  start_three --set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer --set allow.everyone.if.no.acl.found=true
+}
+
 # The settings, proxy names and ports are those of sarama's docker-compose.yml.
 start_sarama() {
   local id proxies=
@@ -74,8 +79,8 @@ stop_cluster() {
 
 go build -o "$work/matrix" ./matrix
 if [ $# -eq 0 ]; then
-  suites=(librdkafka consumer noautocreate kgo sarama)
-  setup/setup.sh librdkafka gotests sarama
+  suites=(librdkafka consumer noautocreate acls kgo sarama)
+  setup/setup.sh librdkafka gotests java sarama
   rm -f results/cluster-*.json
   printf '%s\n' "${suites[@]}" | xargs -n 1 -P 3 ./cluster.sh || status=1 # the tests mostly wait
   [ -z "${MATCH:-}" ] || exit $status
@@ -87,12 +92,13 @@ if [ $# -eq 0 ]; then
 fi
 for suite; do
   case $suite in
-  kgo) net=127.0.83 part=gotests start=start_three ;;
+  kgo) net=127.0.83 part=gotests start="start_three --set millrace.keep.compressed=true" ;;
   librdkafka) net=127.0.84 part=librdkafka start=start_three ;;
   consumer) net=127.0.85 part=librdkafka start=start_three ;;
   noautocreate) net=127.0.86 part=librdkafka start="start_three --set auto.create.topics.enable=false" ;;
+  acls) net=127.0.88 part=librdkafka start=start_acls ;;
   sarama) net=127.0.87 part=sarama start=start_sarama ;;
-  *) die "no suite $suite; choose from kgo, librdkafka, consumer, noautocreate and sarama" ;;
+  *) die "no suite $suite; choose from kgo, librdkafka, consumer, noautocreate, acls and sarama" ;;
   esac
   setup/setup.sh $part
   dir=$work/$suite

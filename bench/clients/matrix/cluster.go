@@ -19,6 +19,7 @@ func clusterSuites(addr string) []suite {
 			l := librdkafka{addr, "classic", "noautocreate", false}
 			return append(l.list("", "0107 0111"), l.list("Apache Kafka's kafka-topics.sh", "0045")...)
 		}},
+		{"acls", librdkafka{addr, "classic", "default", false}.aclTests},
 		{"sarama", saramaTests},
 	}
 }

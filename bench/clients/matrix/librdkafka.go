@@ -42,8 +42,15 @@ func (l librdkafka) clusterTests() []test {
 			0081/ListConsumerGroupOffsets`),
 		l.tests(),
 		l.list("transactions", "0098"),
-		l.list("sasl", "0081/AlterConfigs 0081/IncrementalAlterConfigs"), // they set a Kerberos option of the broker
-		l.list("acls", "0109 0115 0119"))
+		l.list("the broker's Kerberos settings", "0081/AlterConfigs 0081/IncrementalAlterConfigs"))
+}
+
+// aclCommandTests call kafka-acls.sh.
+const aclCommandTests = "0109 0115 0119"
+
+// aclTests lists the tests for a cluster with an authorizer.
+func (l librdkafka) aclTests() []test {
+	return l.list("", aclCommandTests+" 0081/CreateAcls 0081/DescribeAcls 0081/DeleteAcls 0081/UserScramCredentials")
 }
 
 func (l librdkafka) list(needs, names string) []test {
@@ -62,6 +69,9 @@ func (l librdkafka) run(name string) (outcome, reason string) {
 	}
 	conf := filepath.Join(dir, l.addr+".conf") // runs against different brokers may overlap
 	settings := "bootstrap.servers=" + l.addr + "\nbroker.address.family=v4\ntest.topic.prefix=rdk\ntest.topic.random=true\n"
+	if slices.Contains(strings.Fields(aclCommandTests), name) {
+		settings += "test.timeout.multiplier=10\n" // each call starts a JVM
+	}
 	if err := os.WriteFile(conf, []byte(settings), 0o644); err != nil {
 		return "fail", err.Error()
 	}
@@ -69,10 +79,15 @@ func (l librdkafka) run(name string) (outcome, reason string) {
 	if l.idempotent {
 		args = append(args, "-P")
 	}
+	tools, err := filepath.Abs("java")
+	if err != nil {
+		return "fail", err.Error()
+	}
 	number, subtest, _ := strings.Cut(name, "/")
 	env := []string{
 		"TESTS=" + number, "RDKAFKA_TEST_CONF=" + conf, "TEST_KAFKA_VERSION=4.3.0", "TEST_LEVEL=2",
 		"TEST_CONSUMER_GROUP_PROTOCOL=" + l.protocol, "TEST_SCENARIO=" + l.scenario, "LD_LIBRARY_PATH=../src:../src-cpp",
+		"KAFKA_PATH=" + tools, "KAFKA_CLASSPATH=" + filepath.Join(e2e.Cache(), "java", "lib", "*"),
 	}
 	if subtest != "" {
 		env = append(env, "SUBTESTS=do_test_"+subtest+":")

@@ -85,6 +85,11 @@ func run(args []string) error {
 		return err
 	}
 	have = append(have, strings.Split(*with, ",")...)
+	if slices.Contains(have, "sasl") {
+		if err := createUsers(*addr); err != nil {
+			return err
+		}
+	}
 	report := Report{Broker: *name}
 	all := suites(*dir, *addr)
 	if *cluster {

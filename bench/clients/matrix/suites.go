@@ -38,6 +38,7 @@ func suites(dir, addr string) []suite {
 	return []suite{
 		{"kgo", func() []test { return kgoTests(numeric, 1) }},
 		{"kafka-go", func() []test { return kafkaGoTests(addr) }},
+		{"confluent-go", confluentGoTests},
 		{"librdkafka", librdkafka{numeric, "classic", "default", false}.tests},
 		{"idempotent", librdkafka{numeric, "classic", "default", true}.tests},
 		{"consumer", librdkafka{numeric, "consumer", "default", false}.tests},
@@ -84,7 +85,7 @@ func moduleDir(pkg string) (string, error) {
 }
 
 // goTests makes one process a top-level test of a compiled test binary.
-func goTests(binary, dir string, env []string, limit time.Duration, names []string, needs func(string) string) []test {
+func goTests(binary, dir string, env []string, limit time.Duration, names []string, needs func(string) string, flags ...string) []test {
 	var tests []test
 	for _, name := range names {
 		tests = append(tests, test{name, needs(name), func() (string, string) {
@@ -96,7 +97,7 @@ func goTests(binary, dir string, env []string, limit time.Duration, names []stri
 			if !strings.Contains(name, "SASL") { // such a part of a test is a test of its own here
 				args = append(args, "-test.skip", "^"+name+"$/SASL")
 			}
-			out, err := process(limit, dir, env, binary, args...)
+			out, err := process(limit, dir, env, binary, append(args, flags...)...)
 			switch {
 			case err != nil:
 				return "fail", lastWords(out, err)
@@ -181,7 +182,9 @@ func kafkaGoTests(addr string) []test {
 		return ""
 	}
 	names := append(strings.Fields(string(listed)), saslPart)
-	return goTests(binary, dir, []string{"KAFKA_SKIP_NETTEST=1", "KAFKA_VERSION=4.0.0"}, 120*time.Second, names, needs)
+	env := []string{"KAFKA_SKIP_NETTEST=1", "KAFKA_VERSION=4.0.0"}
+	return append(goTests(binary, dir, env, 120*time.Second, names, needs),
+		goTests(filepath.Join(e2e.Cache(), "gotests", "kafkago-sasl.test"), dir, env, 120*time.Second, []string{"TestSASL"}, needsSASL)...)
 }
 
 // scriptTests are this project's own checks with real clients: scripts/NAME prints "ok WHAT", "FAIL WHAT: why" or

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds what the client runs need, once, outside the repository.
-#   setup.sh PART...    parts: python node java librdkafka gotests kcat (all without an argument), and
+#   setup.sh PART...    parts: python node java librdkafka gotests confluent kcat (all without an argument), and
 #                       rdkafka_performance, which the benchmarks' cross-check uses, and sarama, for the runs on a cluster
 # Everything lands under $MILLRACE_CLIENTS_CACHE (~/.cache/millrace-clients); a finished part carries a
 # stamp of its pinned versions, so a second run returns at once. What comes from a registry is asked for twice before it
@@ -96,9 +96,24 @@ gotests_() {
   done_ gotests "$want" && return
   mkdir -p "$cache/gotests"
   (cd "$here/.." && go test -c -o "$cache/gotests/kgo.test" github.com/twmb/franz-go/pkg/kgo &&
+    go test -c -o "$cache/gotests/kafkago-sasl.test" github.com/segmentio/kafka-go/sasl &&
     go test -c -o "$cache/gotests/kafkago.test" github.com/segmentio/kafka-go) >"$cache/gotests.log" 2>&1 ||
     { missing gotests "go test -c fails" "$cache/gotests.log"; return 3; }
   echo "$want" >"$cache/gotests.stamp"
+}
+
+# confluent-kafka-go's tests, in a module without its cloud and Docker dependencies. The module of 2.16 has no integration tests.
+confluent_() {
+  have go && have gcc || { missing confluent "needs go and gcc"; return 3; }
+  local module=github.com/confluentinc/confluent-kafka-go/v2 version=v2.12.0 compose=github.com/testcontainers/testcontainers-go/modules/compose
+  done_ confluent "$version" && return
+  rm -rf "$cache/confluent"; mkdir "$cache/confluent"
+  (cd "$cache/confluent" && twice go mod download "$module@$version" &&
+    cp -r --no-preserve=mode "$(go list -m -f '{{.Dir}}' "$module@$version")/kafka" . && go mod init "$module" &&
+    go mod edit -require github.com/stretchr/testify@v1.12.1 -require "$compose@v0.0.0" -replace "$compose=$here/nocompose" &&
+    CGO_ENABLED=1 twice go test -c -vet=off -mod=mod -o kafka.test ./kafka && rm -r kafka) >"$cache/confluent.log" 2>&1 ||
+    { missing confluent "build fails" "$cache/confluent.log"; return 3; }
+  echo "$version" >"$cache/confluent.stamp"
 }
 
 # sarama's functional tests, built in sarama's own module, and the proxy through which they reach the brokers.
@@ -120,11 +135,11 @@ kcat_() {
   (apt-get update -qq; DEBIAN_FRONTEND=noninteractive twice apt-get install -y -qq kcat) >"$cache/kcat.log" 2>&1 || missing kcat "apt-get install fails" "$cache/kcat.log"
 }
 
-[ $# -gt 0 ] || set -- python node java librdkafka gotests kcat
+[ $# -gt 0 ] || set -- python node java librdkafka gotests confluent kcat
 for part in "$@"; do
   case $part in
   rdkafka_performance) locked rdkafka_performance performance_; rc=$?; [ $rc -eq 0 ] || status=3 ;;
-  python | node | java | librdkafka | gotests | sarama | kcat) locked "$part" "${part}_" ; rc=$?; [ $rc -eq 0 ] || status=3 ;;
+  python | node | java | librdkafka | gotests | confluent | sarama | kcat) locked "$part" "${part}_" ; rc=$?; [ $rc -eq 0 ] || status=3 ;;
   *) echo "setup.sh: no part $part" >&2; exit 2 ;;
   esac
 done
