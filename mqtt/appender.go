@@ -98,9 +98,13 @@ func (a *appender) send() {
 func (a *appender) sent(s status, offset int64) {
 	switch {
 	case s == statusOK:
+		a.feed.loop.now = time.Now()
 		a.producer.Sequence = (a.producer.Sequence + int32(a.batchCount)) & math.MaxInt32
 		a.inDoubt, a.pause = false, 0
-		a.finish(a.batchCount, s, offset)
+		p := a.nextPage(offset)
+		if a.finish(a.batchCount, s, offset); p != nil {
+			a.feed.dispatch(p)
+		}
 		a.feed.loop.later(a.sendTask)
 		return
 	case s == statusSequence: // an unclean election lost earlier batches
@@ -112,6 +116,22 @@ func (a *appender) sent(s status, offset int64) {
 	}
 	a.pause = backOff(a.pause)
 	a.feed.loop.after(a.pause, a.sendTask)
+}
+
+// nextPage returns the committed batch as a page if the tail would read exactly that next, and otherwise nil.
+func (a *appender) nextPage(offset int64) *page {
+	f, p := a.feed, &a.feed.loop.tailPage
+	if f.live == 0 || f.waiting || f.next != offset || f.config.LogAppendTime {
+		return nil
+	}
+	end := offset + int64(a.batchCount)
+	*p = page{from: offset, next: end, end: end, epoch: f.epoch, bytes: append(p.bytes[:0], a.records.all()[:a.batchBytes]...)}
+	rest := p.bytes
+	for i, w := range a.waiters.all()[:a.batchCount] {
+		setOffset(rest, offset+int64(i))
+		rest = rest[w.size:]
+	}
+	return p
 }
 
 // finish removes the first n records and tells their waiters, who may add more.

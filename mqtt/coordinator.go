@@ -252,14 +252,16 @@ func (co *coordinator) tick() {
 		return
 	}
 	if brokers := l.image.Brokers(); !slices.Equal(brokers, co.brokers) {
-		co.brokers = brokers
+		co.brokers, co.table.soonest = brokers, 0
 		clear(co.table.due[:])
 	}
-	now := l.now.UnixMilli()
-	for i, seen := 0, 0; i < tableBuckets && seen < tickSessionsMax && l.stagedBytes < stagedBytesMax/4; i++ {
-		if co.bucket = (co.bucket + 1) % tableBuckets; co.table.due[co.bucket] <= now {
-			seen += co.tend(co.bucket, now)
+	if now := l.now.UnixMilli(); co.table.soonest <= now {
+		for i, seen := 0, 0; i < tableBuckets && seen < tickSessionsMax && l.stagedBytes < stagedBytesMax/4; i++ {
+			if co.bucket = (co.bucket + 1) % tableBuckets; co.table.due[co.bucket] <= now {
+				seen += co.tend(co.bucket, now)
+			}
 		}
+		co.table.soonest = slices.Min(co.table.due[:])
 	}
 	co.view.tick()
 	if l.ticks%ticksPerSweep == 0 {

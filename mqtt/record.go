@@ -20,6 +20,8 @@ func appendRecord(dst []byte, r *model.Record) []byte {
 	return appendNullable(appendNullable(appendNullable(appendNullable(dst, r.Key), r.Value), r.Headers), r.ProtocolData)
 }
 
+func setOffset(record []byte, offset int64) { binary.LittleEndian.PutUint64(record, uint64(offset)) }
+
 func appendNullable(dst, b []byte) []byte {
 	if b == nil {
 		return append(dst, 0, 0, 0, 0)

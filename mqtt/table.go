@@ -67,6 +67,7 @@ type table struct {
 	seed    maphash.Seed
 	buckets [tableBuckets][]byte // client ids and sessions in turn
 	due     [tableBuckets]int64  // no session of the bucket needs attention earlier
+	soonest int64                // nor any of the table
 	count   int
 	offline int
 	bytes   int
@@ -108,7 +109,7 @@ func (t *table) put(id string, value []byte) {
 	}
 	if ok {
 		b = appendNullable(appendNullable(b, []byte(id)), value)
-		t.due[bucket] = min(t.due[bucket], s.dueAt())
+		t.due[bucket], t.soonest = min(t.due[bucket], s.dueAt()), min(t.soonest, s.dueAt())
 	}
 	t.buckets[bucket] = b
 }
