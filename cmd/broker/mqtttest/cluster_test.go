@@ -2,7 +2,9 @@ package mqtttest
 
 import (
 	"maps"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -75,4 +77,31 @@ func TestFrozenNodeGivesUpItsSessions(t *testing.T) {
 	for old.Next().First != 0 {
 	}
 	third.nothingMore(moved, "a")
+}
+
+func TestClientsOfOtherNodesRideOutRestarts(t *testing.T) {
+	bt.Long(t)
+	t.Parallel()
+	cluster := bt.StartCluster(t, 3, "millrace.mqtt.listeners=127.0.0.1:0", "num.partitions=3")
+	next, present := 0, newSession
+	for round := range 6 {
+		victim := cluster.Nodes[round%3]
+		a, b := on(t, cluster.Others(victim)[0].Broker), on(t, cluster.Others(victim)[1].Broker)
+		c, s := a.client(v3), b.connect(persistent(v3, "s"), present).Subscribe("a", 1)
+		for i := 0; i < 3 || victim.Alive(); i, next = i+1, next+500 {
+			if pid := victim.Pid; i == 1 {
+				time.AfterFunc(time.Millisecond, func() { syscall.Kill(pid, []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM}[round%2]) })
+			}
+			a.publishRange(c, "a", next, next+500)
+			b.expectRange(s, "a", next, next+500)
+		}
+		s.Disconnect()
+		present = oldSession
+		victim.Restart(t)
+		for name, partitions := range map[string]int32{"mqtt": 3, "mqtt.sessions": 1, "mqtt.retained": 1} {
+			for i := range partitions {
+				victim.AwaitPartition(t, bt.Topic{Name: name}, i, bt.InSync)
+			}
+		}
+	}
 }

@@ -96,7 +96,7 @@ func TestQ25WillDelay(t *testing.T) {
 }
 
 func TestQ26PipelinedPackets(t *testing.T) {
-	f := shared(t)
+	f := own(t) // among other traffic, the own message may come later
 	for _, v := range versions {
 		raw := slices.Concat(bt.MQTTConnect(packet.Connect{Version: v, CleanStart: true}), bt.MQTTSubscribe(v, "q26", 1),
 			new(message("q26", "x", 1)).Append(nil, v), bt.MQTTFrame(packet.TypePingreq), bt.MQTTFrame(packet.TypeDisconnect))

@@ -137,6 +137,18 @@ func TestManyRetainedMessagesOutliveTheirLog(t *testing.T) {
 	f.nothingMore(s, "r/0")
 }
 
+func TestSessionsAndRetainedMessagesSurviveCompaction(t *testing.T) {
+	f := own(t, "log.cleaner.backoff.ms=50", "log.cleaner.max.compaction.lag.ms=100")
+	f.connect(persistent(v3, "s"), newSession).Subscribe("a", 1).Disconnect()
+	f.client(v3).Publish(retained("a", "0"), retained("a", "1"))
+	bt.Eventually(t, "compaction", func() bool {
+		return len(f.consume("mqtt.sessions", 0, "s")) == 1 && f.stored("mqtt.retained", "a") == "1 mqtt.retain=1"
+	})
+	f.restart(f.broker.Stop)
+	f.expectRange(f.connect(persistent(v3, "s"), oldSession), "a", 0, 2)
+	f.client(v3).Subscribe("a", 0).Expect("a 1 q0 retain")
+}
+
 func TestDeletedTopicsAreCreatedAgain(t *testing.T) {
 	f := own(t)
 	s, c, k := f.client(v5).Subscribe("a", 0), f.client(v3), bt.Dial(t, f.broker.Addr)
