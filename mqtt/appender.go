@@ -124,6 +124,9 @@ func (a *appender) nextPage(offset int64) *page {
 	if f.live == 0 || f.waiting || f.next != offset || f.config.LogAppendTime {
 		return nil
 	}
+	if done := &a.local.append; done.Err != nil || done.BaseOffset != offset || done.LeaderEpoch != f.epoch {
+		return nil // a position saved under an older epoch would look truncated
+	}
 	end := offset + int64(a.batchCount)
 	*p = page{from: offset, next: end, end: end, epoch: f.epoch, bytes: append(p.bytes[:0], a.records.all()[:a.batchBytes]...)}
 	rest := p.bytes
