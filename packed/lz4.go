@@ -1,7 +1,6 @@
 package packed
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"math/bits"
@@ -16,7 +15,6 @@ const (
 	lz4Magic          = 0x184D2204
 	lz4SkippableMagic = 0x184D2A50 // the last four bits are free
 	lz4Window         = 64 << 10
-	lz4LastLiterals   = 5
 	lz4FactorMax      = 255 // a block cannot grow by more
 
 	lz4FlagDictionary      = 1 << 0
@@ -190,10 +188,38 @@ func (f *lz4Frame) block(src []byte, stored bool, u *Unpacker) error {
 		}
 		return err
 	}
-	// The reference decoder, unlike this one, insists that a block ends with literals.
-	u.markIf(n == 0 || !bytes.HasSuffix(src, room[max(n-lz4LastLiterals, 0):n]), Unusual)
+	if u.form == Usual && (n == 0 || !stored && !lz4EndsProperly(src)) {
+		u.form = Unusual
+	}
 	u.extend(n)
 	return nil
+}
+
+// lz4EndsProperly reports whether a block obeys the end-of-block rules of the "LZ4 Block Format", which the C and Java
+// decoders rely on and the Go decoder does not check. Sequences can only be told apart from the start of the block.
+func lz4EndsProperly(block []byte) bool {
+	const offsetSize, matchMin, lastLiteralsMin, lastMatchToEndMin = 2, 4, 5, 12
+	var literals, match int
+	for at := 0; at < len(block); {
+		token := block[at]
+		literals, at = lz4Length(block, at+1, token>>4)
+		if at += literals; at == len(block) {
+			return match == 0 || literals >= lastLiteralsMin && match+literals >= lastMatchToEndMin
+		}
+		match, at = lz4Length(block, at+offsetSize, token&0xf)
+		match += matchMin
+	}
+	return false
+}
+
+// lz4Length reads a length that begins in a token's nibble and may continue at block[at].
+func lz4Length(block []byte, at int, nibble byte) (length, next int) {
+	length = int(nibble)
+	for more := nibble == 0xf; more && at < len(block); at++ {
+		length += int(block[at])
+		more = block[at] == 0xff
+	}
+	return length, at
 }
 
 // Levels of compression.lz4.level.

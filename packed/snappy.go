@@ -28,7 +28,7 @@ var errSnappyLength = errors.New("a length is wrong")
 // clients exist that write 0 or the wrong byte order.
 func unpackSnappy(u *Unpacker, src []byte) error {
 	if !isXerial(src) {
-		u.form = Bare
+		u.markIf(true, Bare)
 		return decodeSnappyBlock(src, u)
 	}
 	u.markIf(string(src[:xerialHeaderSize]) != xerialHeader, Unusual)

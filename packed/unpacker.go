@@ -31,6 +31,9 @@ const storedSlack = 64
 // Unpacker decompresses untrusted bytes. The zero value is ready. It keeps its decompressors, and holds a buffer from
 // Unpack until Release.
 type Unpacker struct {
+	// ContentOnly says that streams are not passed on. Unpack then skips costly checks, and reports Unusual at best.
+	ContentOnly bool
+
 	scratch
 	form   Form
 	source bytes.Reader
@@ -46,7 +49,7 @@ func (u *Unpacker) Unpack(c model.Codec, src []byte, bytesMax int64) ([]byte, Fo
 		return nil, Usual, fmt.Errorf("%w: %s", ErrCodec, c)
 	}
 	// The margin saves zstd, which starts over when the buffer ends, from batches that compress a little better.
-	if err := u.unpack(c, src, len(src)*(u.factor[c]+2), bytesMax); err != nil {
+	if err := u.unpack(c, src, u.ContentOnly, len(src)*(u.factor[c]+2), bytesMax); err != nil {
 		return nil, Usual, err
 	}
 	if len(src) > 0 {
@@ -58,7 +61,7 @@ func (u *Unpacker) Unpack(c model.Codec, src []byte, bytesMax int64) ([]byte, Fo
 // Content returns the record list of a packed append whose body was verified, valid until the next call or Release.
 func (u *Unpacker) Content(h *model.AppendHeader, body []byte) ([]byte, error) {
 	size := int(h.ContentLength)
-	err := u.unpack(h.BodyCodec, body, size+storedSlack, int64(size)+storedSlack)
+	err := u.unpack(h.BodyCodec, body, true, size+storedSlack, int64(size)+storedSlack)
 	if err == nil && len(u.data()) != size {
 		err = fmt.Errorf("%d bytes instead of %d", len(u.data()), size)
 	}
@@ -68,7 +71,7 @@ func (u *Unpacker) Content(h *model.AppendHeader, body []byte) ([]byte, error) {
 	return u.data(), nil
 }
 
-func (u *Unpacker) unpack(c model.Codec, src []byte, guess int, bytesMax int64) (err error) {
+func (u *Unpacker) unpack(c model.Codec, src []byte, contentOnly bool, guess int, bytesMax int64) (err error) {
 	defer func() {
 		// The codecs are third-party code on hostile bytes: a panic there costs the batch, not the broker.
 		if p := recover(); p != nil {
@@ -77,6 +80,7 @@ func (u *Unpacker) unpack(c model.Codec, src []byte, guess int, bytesMax int64) 
 		u.source.Reset(nil)
 	}()
 	u.form = Usual
+	u.markIf(contentOnly, Unusual)
 	if err := u.begin(guess, bytesMax); err != nil {
 		return err
 	}

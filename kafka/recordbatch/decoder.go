@@ -104,7 +104,7 @@ func (d *Decoder) Open(b *Batch, limits *Limits) error {
 // decompress fills d.records from the compressed records of d.batch.
 func (d *Decoder) decompress() (err error) {
 	codec, most := d.batch.Codec(), cmp.Or(d.limits.UnpackBytesMax, d.limits.DecodedBytesMax)
-	d.unpacker.Yields = d.limits.Yields
+	d.unpacker.Yields, d.unpacker.ContentOnly = d.limits.Yields, !d.packs()
 	d.records, d.form, err = d.unpacker.Unpack(codec, d.batch.Records, most)
 	switch {
 	case errors.Is(err, packed.ErrTooLarge):
