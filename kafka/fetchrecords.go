@@ -44,8 +44,11 @@ func (c *fetchEncoder) RunGuarded() (err error) {
 // needsCompressor sets what in may serve of s, and reports whether the span begins with work for a compressor. If it does
 // not, the partition's records end before the first append that does.
 func (f *fetchRequest) needsCompressor(in *recordbatch.Input, s *fetchSlot) bool {
-	in.UpTo, in.NoZstd = s.upTo, f.e.version < zstdFetchVersion
-	in.PackedOnly = packed.Configured(s.found.Config).Codec != model.CodecNone
+	codec := packed.Configured(s.found.Config).Codec
+	// On a topic that stores decoded records, compression.type names the codec of every Fetch, whatever its version.
+	forcesZstd := codec == model.CodecZstd && !s.found.Config.KeepCompressed
+	in.NoZstd = f.e.version < zstdFetchVersion && !forcesZstd
+	in.UpTo, in.PackedOnly = s.upTo, codec != model.CodecNone
 	return in.NeedsCompressor(&s.span.Header)
 }
 
