@@ -12,6 +12,7 @@ import (
 	"millrace/diskio/disktest"
 	"millrace/engine/compact"
 	"millrace/engine/indexstore"
+	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
 
@@ -23,7 +24,7 @@ func TestCleanFails(t *testing.T) {
 				disk, now := disktest.New(1), time.UnixMilli(1_000_000)
 				s := cleanStore(t, disk, &now)
 				sh := s.shard(1, compacting)
-				put(t, s, sh, -1, 0, "a=1", "b=1", "a=2")
+				putPacked(t, s, sh, model.CodecLZ4, -1, 0, "a=1", "b=1", "a=2")
 				roll(sh)
 				put(t, s, sh, -1, 0, "b=2")
 				roll(sh)
