@@ -431,7 +431,7 @@ func TestProposeHonoursItsContext(t *testing.T) {
 
 // SIGKILL in the middle: what the child printed as answered is there.
 func TestSurvivesKill(t *testing.T) {
-	if dir := os.Getenv("MILLRACE_META_KILL_DIR"); dir != "" {
+	if dir := os.Getenv("MILLRACE_TEST_META_KILL_DIR"); dir != "" {
 		o := testOptions(vfs.Default, &counter{})
 		o.Dir, o.Sync, o.SnapshotEntries = dir, false, 50
 		n := mustOpen(t, o)
@@ -442,7 +442,7 @@ func TestSurvivesKill(t *testing.T) {
 	dir := t.TempDir()
 	for range 3 {
 		cmd := exec.Command(os.Args[0], "-test.run=^TestSurvivesKill$")
-		cmd.Env = append(os.Environ(), "MILLRACE_META_KILL_DIR="+dir)
+		cmd.Env = append(os.Environ(), "MILLRACE_TEST_META_KILL_DIR="+dir)
 		out, err := cmd.StdoutPipe()
 		if err != nil {
 			t.Fatal(err)

@@ -197,9 +197,9 @@ func (c *cacheTest) history() {
 	}
 }
 
-// MILLRACE_CACHE_SEEDS sets the number of histories; the name of each is its seed.
+// MILLRACE_TEST_CACHE_SEEDS sets the number of histories; the name of each is its seed.
 func TestCachedFetchEqualsDiskFetch(t *testing.T) {
-	for seed := range brokertest.Number(t, "MILLRACE_CACHE_SEEDS", 3) {
+	for seed := range brokertest.Number(t, "MILLRACE_TEST_CACHE_SEEDS", 3) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			c := newCacheTest(t, seed, []int{64 << 20, 1 << 20, 100_000}[seed%3])
 			if c.history(); c.cache.Consumers.HitBytes.Load() == 0 {

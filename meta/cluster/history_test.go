@@ -16,10 +16,10 @@ import (
 // snapshot taken anywhere in it; and the image agrees with a plain model.
 func TestRandomHistories(t *testing.T) {
 	seed := rand.Uint64()
-	if s := os.Getenv("MILLRACE_SEED"); s != "" {
+	if s := os.Getenv("MILLRACE_TEST_SEED"); s != "" {
 		seed, _ = strconv.ParseUint(s, 10, 64)
 	}
-	t.Logf("repeat with: MILLRACE_SEED=%d go test -run TestRandomHistories ./meta/cluster", seed)
+	t.Logf("repeat with: MILLRACE_TEST_SEED=%d go test -run TestRandomHistories ./meta/cluster", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	for range 20 {
 		runHistory(t, rng)
