@@ -65,11 +65,15 @@ test-backends:
 
 # These slow tests drive a broker process that is built without the detector, so it would watch only the test's own code.
 UNWATCHED := ^Test(Crashes|DevicePowerCuts|Soak|GroupsOfAThousand|ManyGroups|HostileMembers|HostileLoad|G25ChainedGroups|H08RegularExpressions|BombWideRequests|BombDecompression|LargeFrameCostsItsOwnSize)$$
-# These cluster tests run against a broker built with the detector and invariants, and fail on a report in its log.
+# These cluster tests, and those of security and MQTT, run against a broker built with the detector and invariants.
 WATCHED := ^Test(Smoke|N19.*|Nemesis)$$
 race:
-	CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m -race -skip '$(UNWATCHED)' $(UNCLUSTERED)
+	CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m -race -skip '$(UNWATCHED)' $$($(GO) list ./... | grep -Ev '/(cluster|access|mqtt)test$$')
 	CGO_ENABLED=1 $(GO) build -race -tags invariants -o bin/millrace-race ./cmd/millrace
+	rm -f bin/race.*
+	GORACE=log_path=$(CURDIR)/bin/race MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race CGO_ENABLED=0 \
+		$(GO) test -count=1 -vet=off -short ./cmd/broker/accesstest ./cmd/broker/mqtttest
+	@! cat bin/race.* 2>/dev/null
 	MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race MILLRACE_TEST_TIME=30s CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 15m -run '$(WATCHED)' $(CLUSTERTEST)
 
 lint: export CGO_ENABLED = 0

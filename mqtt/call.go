@@ -80,6 +80,7 @@ type response struct {
 	Version uint64
 	Status  status
 
+	LogStart            int64
 	Offset, End, LogEnd int64 // End is the high watermark
 	Epoch               int32
 	Records             []byte

@@ -13,10 +13,11 @@ import (
 
 // Prefixes that escape what the other protocol cannot express or would misread.
 const (
-	userPrefix   = "mqtt.user."
-	binaryPrefix = "kafka.b64."
-	nullPrefix   = "kafka.null."
-	keyProperty  = "kafka.key"
+	userPrefix        = "mqtt.user."
+	binaryPrefix      = "kafka.b64."
+	nullPrefix        = "kafka.null."
+	keyProperty       = "kafka.key"
+	tombstoneProperty = "kafka.tombstone" // with the value 1, turns an empty payload into a null value
 )
 
 // Meanings of headers that are not properties.
@@ -169,7 +170,9 @@ func (m *mapper) addUser(r *model.Record, name, value []byte) {
 			return
 		}
 	}
-	if !isReservedHeader(name) {
+	if len(r.Value) == 0 && string(name) == tombstoneProperty && string(value) == "1" {
+		r.Value = nil
+	} else if !isReservedHeader(name) {
 		m.add("", name, value)
 	} else if h, ok := unescape(name, value); ok {
 		m.add("", h.Name, h.Value)
@@ -218,6 +221,9 @@ func (m *mapper) appendProperties(dst packet.Properties, msg *message) packet.Pr
 			m.name, m.value = appendEscaped(m.name[:0], m.value[:0], &h)
 			add(m.name, m.value)
 		}
+	}
+	if msg.Value == nil {
+		add([]byte(tombstoneProperty), m.number(1))
 	}
 	if msg.viaKafka {
 		add([]byte("kafka.partition"), m.number(int64(msg.feed.id.Partition)))

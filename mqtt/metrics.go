@@ -28,6 +28,7 @@ type Metrics struct {
 	SkippedStale     int64            // QoS 0 deliveries dropped for subscribers far behind
 	SkippedExpired   int64            // deliveries past their message expiry
 	SkippedTooLarge  int64            // deliveries above the client's Maximum Packet Size
+	Overtaken        int64            // records deleted before a session had examined them
 	Unnamed          int64            // records whose key is no topic name; counted by the coordinator
 	RetainedOverflow int64            // retained messages that the index had no room for
 	Disconnects      map[string]int64 // connections that the server refused or closed, by reason
@@ -41,7 +42,7 @@ type counters struct {
 	sessions, offline, groups, retained           atomic.Int64
 	published, refused, delivered                 atomic.Int64
 	skippedStale, skippedExpired, skippedTooLarge atomic.Int64
-	unnamed, retainedOverflow                     atomic.Int64
+	overtaken, unnamed, retainedOverflow          atomic.Int64
 	disconnects                                   [256]atomic.Int64
 }
 
@@ -53,7 +54,7 @@ func (s *Server) Metrics() Metrics {
 		Sessions: c.sessions.Load(), OfflineSessions: c.offline.Load(), SharedGroups: c.groups.Load(), Retained: c.retained.Load(),
 		Published: c.published.Load(), Refused: c.refused.Load(), Delivered: c.delivered.Load(),
 		SkippedStale: c.skippedStale.Load(), SkippedExpired: c.skippedExpired.Load(), SkippedTooLarge: c.skippedTooLarge.Load(),
-		Unnamed: c.unnamed.Load(), RetainedOverflow: c.retainedOverflow.Load(), Disconnects: map[string]int64{},
+		Overtaken: c.overtaken.Load(), Unnamed: c.unnamed.Load(), RetainedOverflow: c.retainedOverflow.Load(), Disconnects: map[string]int64{},
 	}
 	for i := range loopsMax {
 		m.Queued += c.queued[i].Load()

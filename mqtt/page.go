@@ -22,7 +22,7 @@ const (
 type page struct {
 	feed       *feed // nil: an unused slot of the cache
 	from, next int64
-	end        int64 // the high watermark at the time
+	start, end int64 // the log start and the high watermark at the time
 	epoch      int32
 	bytes      []byte
 	index      []pageEntry
@@ -34,11 +34,11 @@ type pageEntry struct {
 }
 
 func (p *page) response() *response {
-	return &response{Records: p.bytes, Offset: p.next, End: p.end, Epoch: p.epoch}
+	return &response{Records: p.bytes, LogStart: p.start, Offset: p.next, End: p.end, Epoch: p.epoch}
 }
 
 func (p *page) set(from int64, r *response) {
-	*p = page{from: from, next: r.Offset, end: r.End, epoch: r.Epoch, bytes: r.Records, index: p.index[:0]}
+	*p = page{from: from, next: r.Offset, start: r.LogStart, end: r.End, epoch: r.Epoch, bytes: r.Records, index: p.index[:0]}
 }
 
 // seek returns the records from an offset on.
@@ -72,7 +72,7 @@ func (r *pageReader) read(p *page, shard *engine.Shard, offset int64, blocking b
 	if cap(p.bytes) > 4*pageBytesMax {
 		p.bytes = nil
 	}
-	*p = page{from: offset, next: max(offset, state.LogStart), end: state.HighWatermark, epoch: state.LeaderEpoch, bytes: p.bytes[:0], index: p.index[:0]}
+	*p = page{from: offset, next: max(offset, state.LogStart), start: state.LogStart, end: state.HighWatermark, epoch: state.LeaderEpoch, bytes: p.bytes[:0], index: p.index[:0]}
 	if p.next >= p.end {
 		return nil
 	}

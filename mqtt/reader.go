@@ -286,6 +286,11 @@ func (r *reader) scan(c *cursor) {
 		if p == nil {
 			return
 		}
+		if c.next < p.start && len(r.subscriptions) > 0 && f.topic != nil {
+			l.server.metrics.overtaken.Add(p.start - c.next)
+			l.server.warn("records were deleted before an MQTT session read them; raise the topic's retention to keep them",
+				"topic", f.topic.Name, "partition", f.id.Partition, "records", p.start-c.next)
+		}
 		if prefixes != nil {
 			f.summarize(p)
 		}

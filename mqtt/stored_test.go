@@ -65,10 +65,10 @@ func FuzzHeadersAndPropertiesRoundTrip(f *testing.F) {
 	f.Fuzz(func(t *testing.T, name, value []byte, null bool) {
 		var m mapper
 		toProperties := func(headers []byte) packet.Properties {
-			return m.appendProperties(nil, &message{Record: &model.Record{Headers: headers}})
+			return m.appendProperties(nil, &message{Record: &model.Record{Value: []byte("v"), Headers: headers}})
 		}
 		toHeaders := func(list packet.Properties) []byte {
-			r := model.Record{Key: []byte("k")}
+			r := model.Record{Key: []byte("k"), Value: []byte("v")}
 			m.setHeaders(&r, &packet.Publish{Properties: list})
 			return r.Headers
 		}
