@@ -35,7 +35,7 @@ CRASH_ROUNDS    ?= 1000
 CRASH_SECONDS   ?= 3600
 HOSTILE_SECONDS ?= 10
 
-.PHONY: build run test test-long test-cluster bench-growth bench-floor test-upgrade test-e2e test-backends race lint fuzz bench bench-cluster bench-full bench-micro bench-check bench-crosscheck docs test-clients test-clients-cluster test-clients-secure torture crash hostile soak large simulate bench-state test-rules install clean
+.PHONY: build run test test-long test-cluster bench-growth bench-floor test-upgrade test-e2e test-paho test-backends race lint fuzz bench bench-cluster bench-full bench-micro bench-check bench-crosscheck docs test-clients test-clients-cluster test-clients-secure torture crash hostile soak large simulate bench-state test-rules install clean
 
 build:
 	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o bin/millrace ./cmd/millrace
@@ -58,6 +58,10 @@ test-cluster:
 
 test-e2e: build
 	@if [ -x bench/clients/e2e/run.sh ]; then MILLRACE=$(CURDIR)/bin/millrace bench/clients/e2e/run.sh; fi
+
+# The functional tests of the MQTT client paho.mqtt.golang, in a network namespace.
+test-paho: build
+	GO='$(GO)' MILLRACE=$(CURDIR)/bin/millrace bench/clients/paho.sh
 
 # Both disk backends, on this host's file system and on XFS; needs root for the loop device.
 test-backends:
