@@ -132,32 +132,44 @@ func (c *MQTT) Send(raw []byte) *MQTT {
 }
 
 // Next reads a packet.
-func (c *MQTT) Next() (p MQTTPacket) {
+func (c *MQTT) Next() MQTTPacket {
 	c.SetReadDeadline(time.Now().Add(Patience))
-	first, err := c.in.ReadByte()
+	p, err := ReadMQTT(c.in, c.Version)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		c.t.Helper()
 		c.t.Fatal("no MQTT packet arrived")
 	}
-	size, err := binary.ReadUvarint(c.in)
+	return p
+}
+
+// ReadMQTT reads a packet for a client that handles errors itself.
+func ReadMQTT(in *bufio.Reader, v packet.Version) (p MQTTPacket, err error) {
+	first, err := in.ReadByte()
+	if err != nil {
+		return p, err
+	}
+	size, err := binary.ReadUvarint(in)
+	if err != nil {
+		return p, err
+	}
 	b := make([]byte, size)
-	if _, short := io.ReadFull(c.in, b); err != nil || short != nil {
-		return p
+	if _, err := io.ReadFull(in, b); err != nil {
+		return p, err
 	}
 	if p.First, p.Body = first, b; first&0xF0 != packet.TypePublish {
-		return p
+		return p, nil
 	}
 	end := 2 + int(binary.BigEndian.Uint16(b))
 	p.Name, b, p.QoS, p.Retain, p.Duplicate = b[2:end], b[end:], first>>1&3, first&1 != 0, first&8 != 0
 	if p.QoS > 0 {
 		p.ID, b = binary.BigEndian.Uint16(b), b[2:]
 	}
-	if c.Version == packet.V5 {
+	if v == packet.V5 {
 		size, n := binary.Uvarint(b)
 		p.Properties, b = b[n:][:size], b[n:][size:]
 	}
 	p.Payload = b
-	return p
+	return p, nil
 }
 
 // Expect reads packets that must have these strings, and returns the last. A trailing * matches anything.

@@ -36,14 +36,8 @@ func TestNemesis(t *testing.T) {
 		if len(l.Nodes) < 3 {
 			t.Fatal("the nemesis needs at least 3 nodes")
 		}
-		seed := brokertest.Number(t, "MILLRACE_TEST_SEED", uint64(rand.Uint32()))
-		t.Logf("repeat with MILLRACE_TEST_SEED=%d", seed)
-		m := &nemesis{lab: l, random: rand.New(rand.NewPCG(seed, 0))}
-		m.faults = slices.Concat(m.processFaults(), m.fileFaults(), m.networkFaults(), m.diskFaults(), m.clockFaults())
-		chosen := regexp.MustCompile(os.Getenv("MILLRACE_TEST_FAULTS"))
-		if m.faults = slices.DeleteFunc(m.faults, func(f nemesisFault) bool { return !chosen.MatchString(f.name) }); len(m.faults) == 0 {
-			t.Fatal("MILLRACE_TEST_FAULTS matches no fault")
-		}
+		m := newNemesis(l)
+		m.choose(slices.Concat(m.processFaults(), m.fileFaults(), m.networkFaults(), m.diskFaults(), m.clockFaults()))
 		l.set("group.initial.rebalance.delay.ms", "0")
 		l.start()
 		if limit := brokertest.TimeLimit(t); limit > 0 {
@@ -66,6 +60,19 @@ type nemesis struct {
 	rounds, injected int
 }
 
+func newNemesis(l *lab) *nemesis {
+	seed := brokertest.Number(l.t, "MILLRACE_TEST_SEED", uint64(rand.Uint32()))
+	l.t.Logf("repeat with MILLRACE_TEST_SEED=%d", seed)
+	return &nemesis{lab: l, random: rand.New(rand.NewPCG(seed, 0))}
+}
+
+func (m *nemesis) choose(faults []nemesisFault) {
+	chosen := regexp.MustCompile(os.Getenv("MILLRACE_TEST_FAULTS"))
+	if m.faults = slices.DeleteFunc(faults, func(f nemesisFault) bool { return !chosen.MatchString(f.name) }); len(m.faults) == 0 {
+		m.t.Fatal("MILLRACE_TEST_FAULTS matches no fault")
+	}
+}
+
 // round has a topic and a history of its own, which bounds the memory and disk of a long run.
 func (m *nemesis) round() {
 	m.load = m.startWorkload()
@@ -75,6 +82,7 @@ func (m *nemesis) round() {
 	for _, i := range m.random.Perm(len(m.faults)) {
 		if m.deadline.IsZero() || time.Now().Before(m.deadline) {
 			m.step(m.faults[i])
+			m.awaitRecovery(m.faults[i].scope == losesData)
 		}
 	}
 	m.load.verify()
@@ -92,10 +100,10 @@ func (m *nemesis) round() {
 	m.rounds++
 }
 
-// step injects a fault, often overlapping with a second one at another node, and waits until the cluster has recovered.
+// step injects a fault, often overlapping with a second one at another node, and undoes it.
 func (m *nemesis) step(fault nemesisFault) {
 	faults := []nemesisFault{fault}
-	if second := m.faults[m.random.IntN(len(m.faults))]; second.scope == keepsData && fault.scope != wholeCluster {
+	if second := m.faults[m.random.IntN(len(m.faults))]; second.scope == keepsData && fault.scope != wholeCluster && len(m.Nodes) > 1 {
 		faults = slices.Insert(faults, m.random.IntN(2), second)
 	}
 	controller := m.Controller(m.t, m.Nodes[0])
@@ -113,7 +121,6 @@ func (m *nemesis) step(fault nemesisFault) {
 		f()
 		time.Sleep(time.Duration(m.random.IntN(300)) * time.Millisecond)
 	}
-	m.awaitRecovery(fault.scope == losesData)
 }
 
 // duration is often short enough to end a fault in the middle of a failover. After the first round it may be very long.
