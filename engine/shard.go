@@ -145,6 +145,13 @@ func (sh *Shard) EndOffsetForEpoch(epoch int32) (int32, int64) {
 	return sh.epochsLocked().endOffset(epoch, sh.logEnd.Load())
 }
 
+// NextOffset returns the log end including appends that are submitted but not yet written. It falls if their write fails.
+func (sh *Shard) NextOffset() int64 {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	return sh.next
+}
+
 // EpochAt returns the leader epoch of the record at offset, -1 where it is not known.
 func (sh *Shard) EpochAt(offset int64) int32 {
 	sh.mu.Lock()

@@ -24,6 +24,7 @@ type appender struct {
 	leaderEpoch int32 // if not -1, only this node may append, and only under this epoch
 	idempotent  bool
 	closed      bool
+	fencings    int // of the loop, when the waiters were last checked
 
 	records fifo[byte]
 	waiters fifo[waiter] // one for each record
@@ -68,7 +69,7 @@ func (a *appender) add(r *model.Record, w waiter) {
 
 func (a *appender) send() {
 	f, l := a.feed, a.feed.loop
-	if a.closed || f.topic == nil {
+	if a.dropFenced(); a.closed || f.topic == nil {
 		a.finish(a.waiters.len(), statusGone, -1)
 	}
 	if a.busy = a.waiters.len() > 0; !a.busy {
@@ -91,7 +92,7 @@ func (a *appender) send() {
 		a.local.submit(f, batch, a.producer, a.leaderEpoch)
 		return
 	}
-	l.call(request{Op: opAppend, Position: f.at(0), Records: bytes.Clone(batch), Producer: a.producer},
+	l.call(request{Op: opAppend, Version: l.image.Version, Position: f.at(0), Records: bytes.Clone(batch), Producer: a.producer},
 		func(r *response) { a.sent(r.Status, r.Offset) })
 }
 
@@ -110,7 +111,7 @@ func (a *appender) sent(s status, offset int64) {
 	case s == statusSequence: // an unclean election lost earlier batches
 		a.producer.Epoch, a.producer.Sequence = a.producer.Epoch+1, 0
 	case s == statusFull && !a.inDoubt:
-		a.shed()
+		a.shed((*conn).canRefuse) // the others keep waiting for space
 	default:
 		a.inDoubt = a.producer.ID >= 0
 	}
@@ -155,12 +156,12 @@ func (a *appender) finish(n int, s status, offset int64) {
 	a.feed.loop.stagedBytes -= size
 }
 
-// shed refuses the publishes that can be refused when the disk is full. The others keep waiting for space.
-func (a *appender) shed() {
+// shed refuses the chosen publishes of clients.
+func (a *appender) shed(chosen func(c *conn, ticket uint32) bool) {
 	records, waiters := a.records.all(), a.waiters.all()
 	a.records, a.waiters = fifo[byte]{items: records[:0]}, fifo[waiter]{items: waiters[:0]}
 	for _, w := range waiters {
-		if w.conn != nil && w.conn.canRefuse(w.ticket) {
+		if w.conn != nil && chosen(w.conn, w.ticket) {
 			a.feed.loop.stagedBytes -= int(w.size)
 			w.conn.published(w.ticket, packet.QuotaExceeded)
 		} else {

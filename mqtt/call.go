@@ -106,7 +106,9 @@ func (l *loop) alive(a address) bool {
 func (l *loop) call(q request, done func(*response)) {
 	l.later(func() {
 		to, s := l.destination(&q)
-		q.Version = l.image.Version
+		if q.Op != opAppend { // an append has the version under which its batch was checked
+			q.Version = l.image.Version
+		}
 		var receive func(*response)
 		receive = func(r *response) {
 			if l.sync(); l.image.Version < r.Version {
@@ -186,6 +188,8 @@ func (s *Server) loopFor(q *request) *loop {
 // serve calls reply once, possibly before it returns.
 func (l *loop) serve(q *request, reply func(*response)) {
 	switch l.sync(); {
+	case q.Op < opEvict && !l.inStep(q):
+		reply(&response{Status: statusRetry})
 	case q.Op < opEvict:
 		l.feed(q.Position.Shard).serve(q, reply)
 	case q.Op == opEvict:

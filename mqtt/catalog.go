@@ -83,6 +83,9 @@ func (l *loop) sync() {
 			})
 		}
 	}
+	if l.node.Clustered() {
+		l.fence(old)
+	}
 	l.placeCoordinator()
 	l.sweepLinks()
 }

@@ -40,6 +40,7 @@ type conn struct {
 	clientID string
 	phase    phase
 	closed   bool
+	fenced   bool      // its session may have moved on; see fencing
 	heard    time.Time // of the last packet, or of the close
 	evictors []func(*response)
 
@@ -76,6 +77,7 @@ type conn struct {
 	// Saving. Output that rests on a change of the session waits until that is committed.
 	calling       bool // an acquire or save is in flight
 	gated         bool // out waits for the next save
+	committing    bool // the save in flight was gated, so all output waits for it
 	saveDue       bool
 	changed       bool
 	withheld      *perf.Buffer // waits for the save in flight
@@ -231,7 +233,7 @@ func (c *conn) gate() {
 	c.wake()
 }
 
-func (c *conn) withholds() bool { return c.gated || c.withheld != nil }
+func (c *conn) withholds() bool { return c.gated || c.committing }
 
 // end closes the connection, telling the client the reason unless that is Success.
 func (c *conn) end(reason packet.Reason) {

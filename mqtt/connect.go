@@ -133,6 +133,9 @@ func (c *conn) resume(s *session, connack packet.Properties) {
 		l.server.warn("MQTT session is unreadable and starts empty", "client_id", c.clientID, "err", err)
 	}
 	l.findEnds(l.feedsOf(state.subscriptions, false), func(ends []position) {
+		if !l.alive(l.self) {
+			c.end(packet.Unavailable)
+		}
 		if c.closed {
 			return
 		}
@@ -170,7 +173,7 @@ func (c *conn) save() {
 	if c.expiry > 0 {
 		q.Session.Body = c.encodeState()
 	}
-	if c.gated {
+	if c.committing = c.gated; c.gated {
 		c.withheld, c.out = c.out, nil
 	}
 	c.calling, c.gated, c.saveDue, c.changed = true, false, false, false
@@ -181,9 +184,9 @@ func (c *conn) save() {
 		} else if r.Status != statusOK {
 			c.end(packet.TakenOver)
 		}
-		c.calling = false
+		c.calling, c.committing = false, false
 		c.push(&c.withheld)
-		c.appendDeferred(len(deferred), r.Status == statusOK)
+		c.appendDeferred(len(deferred), r.Status == statusOK && !c.fenced)
 		c.wake()
 	})
 }
@@ -225,7 +228,7 @@ func (l *loop) evict(token uint64, reply func(*response)) {
 // and whatever the client sends next.
 func (c *conn) release() {
 	l := c.loop
-	if c.phase == phaseReleasing || c.calling || c.answers.len() > 0 && l.now.Sub(c.heard) < releaseTimeout {
+	if c.phase == phaseReleasing || c.calling || c.answers.len() > 0 && (l.now.Sub(c.heard) < releaseTimeout || c.appendsExactlyOnce()) {
 		return
 	}
 	q, was := c.request(opRelease), c.phase

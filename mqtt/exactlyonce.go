@@ -54,9 +54,15 @@ func (c *conn) confirm(id uint16, ticket uint32, stored bool) {
 	case stored:
 		r.since = 0
 		c.received[id], c.changed = r, true
-	default:
+	case !c.fenced: // otherwise the message may be in the log
 		delete(c.received, id)
 	}
+}
+
+// appendsExactlyOnce reports whether a QoS 2 message is on its way to the log, where the session's next connection would
+// not find it yet.
+func (c *conn) appendsExactlyOnce() bool {
+	return c.expiry > 0 && slices.ContainsFunc(c.answers.all(), func(a answer) bool { return a.kind == packet.TypePubrec && !a.ready })
 }
 
 func (c *conn) onPubrel(id uint16) {

@@ -19,7 +19,7 @@ func (f *feed) partition() (node.Partition, error) {
 // readable returns the shard if this node leads it and its high watermark covers all that earlier leaders committed.
 func (f *feed) readable() *engine.Shard {
 	if p, err := f.partition(); err == nil {
-		if state, err := p.State(-1); err == nil && state.HighWatermark >= p.Shard.EpochStart() {
+		if state, err := p.State(p.LeaderEpoch); err == nil && state.HighWatermark >= p.Shard.EpochStart() {
 			return p.Shard
 		}
 	}
@@ -46,7 +46,7 @@ func (f *feed) serve(q *request, reply func(*response)) {
 // locate turns a position into an offset of the log as it is now. For a timestamp it blocks.
 func locate(shard *engine.Shard, p position) *response {
 	state := shard.State()
-	r := &response{Offset: min(p.Offset, state.HighWatermark), End: state.HighWatermark, LogEnd: state.LogEnd, Epoch: state.LeaderEpoch}
+	r := &response{Offset: min(p.Offset, state.HighWatermark), End: state.HighWatermark, LogEnd: shard.NextOffset(), Epoch: state.LeaderEpoch}
 	if p.Offset < 0 {
 		offset, _, _, found, err := shard.OffsetForTimestamp(-p.Offset)
 		if r.Offset = r.End; err != nil {

@@ -29,6 +29,7 @@ type loop struct {
 	lookup node.Lookup
 	self   address
 	catalog
+	fencing
 
 	conns         map[uint64]*conn // by token, until their sessions are released
 	readers       map[*reader]struct{}

@@ -205,6 +205,10 @@ func (f *feed) replay(from int64, cancelled *bool, visit func(*model.Record) boo
 			return
 		}
 		l.ask(request{Op: opRead, Position: f.at(offset), Wait: true}, cancelled, func(r *response) {
+			if r.Status == statusOK && r.Offset == offset { // the write that is awaited may have failed
+				f.replay(offset, cancelled, visit, done)
+				return
+			}
 			if r.Status != statusOK || r.Epoch != epoch { // a new leader may not have the uncommitted records
 				end = min(end, r.End)
 			}

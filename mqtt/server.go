@@ -50,6 +50,8 @@ type Server struct {
 	warned  sync.Map     // message -> time.Time
 	held    atomic.Int64 // sessions that are not yet handed back to the coordinator
 
+	fencedAt atomic.Uint64 // see followCluster
+
 	once     sync.Once
 	startErr error
 	started  chan struct{} // closed when net and loops are set
@@ -93,7 +95,7 @@ func (s *Server) start() error {
 		}
 		close(s.started)
 		s.onLoops((*loop).tick)
-		s.node.Cluster.OnChange(func(cluster.Delta) { s.onLoops((*loop).sync) })
+		s.followCluster()
 	})
 	return s.startErr
 }

@@ -62,6 +62,17 @@ func (c *conn) pollShare(s *subscription) {
 	})
 }
 
+// leaveShare drops the queued messages of a subscription, which its group gives to others. Behind a full window they would
+// pile up with every new subscription.
+func (c *conn) leaveShare(s *subscription) {
+	s.share.left = true
+	for range c.queue.len() {
+		if d := c.dequeue(0); d.via != s {
+			c.enqueue(d)
+		}
+	}
+}
+
 // settleShares tells the groups which of their messages are delivered.
 func (c *conn) settleShares() {
 	for _, s := range c.shares {

@@ -179,7 +179,7 @@ func (c *conn) unsubscribe(p *packet.Subscribe) {
 		}
 		reasons = append(reasons, packet.Success)
 		if s := c.subscriptions[i]; s.share != nil {
-			s.share.left = true
+			c.leaveShare(s)
 			all.left++
 			c.loop.ask(c.shareRequest(opLeave, s), nil, func(*response) { all.done() })
 		}
