@@ -127,8 +127,14 @@ test-rules:
 # A real broker of each backend under producers, groups and changes of topics, ended CRASH_ROUNDS times by SIGKILL, after
 # SIGSTOP, while it starts, and cleanly; and power cuts on ext4 and XFS on a loop device, which needs root. Each of the
 # four ends after a quarter of CRASH_SECONDS, if not before.
-crash:
+crash: crash-mqtt
 	MILLRACE_TEST_CRASH_ROUNDS=$(CRASH_ROUNDS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 24h -run '^(TestCrashes|TestDevicePowerCuts)$$' ./cmd/broker
+
+# MQTT and Kafka clients on the same names under kills, stops and freezes, on one node and on three.
+.PHONY: crash-mqtt
+crash-mqtt:
+	MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/crash CGO_ENABLED=0 \
+		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestMQTTFaults' $(CLUSTERTEST)
 
 # Rolling upgrades under load: from PREVIOUS, a commit at feature level 2, and to a build with one more level and back.
 PREVIOUS ?= 75b1d9e
