@@ -62,3 +62,20 @@ func (r Rights) MQTTRules() (list []MQTTRule) {
 	})
 	return list
 }
+
+// The MQTT server's own topics. They hold messages and wills of all other topics.
+const (
+	MQTTSessionsTopic = "mqtt.sessions"
+	MQTTRetainedTopic = "mqtt.retained"
+)
+
+// unnamed returns the operations, other than describing, that no rule allows on a topic by its full name.
+func (r Rights) unnamed(topic string) Operations {
+	named := Operations(1<<Describe | 1<<DescribeConfigs)
+	r.eachTable(func(t *table) {
+		if x := t.byResource[Topic]; x != nil {
+			named |= x.literals[topic].Allow
+		}
+	})
+	return ^named
+}

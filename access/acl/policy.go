@@ -106,7 +106,9 @@ func (r *Rights) eachTable(f func(*table)) {
 
 // Verdict returns what is allowed and what is explicitly denied on a resource.
 func (r Rights) Verdict(resource Resource, name string) (v Verdict) {
-	if r.unrestricted || r.guarded != nil && r.guarded.byResource[resource].find(name) == v {
+	if resource == Topic && !r.unrestricted && (name == MQTTSessionsTopic || name == MQTTRetainedTopic) {
+		v.Deny = r.unnamed(name)
+	} else if r.unrestricted || r.guarded != nil && r.guarded.byResource[resource].find(name) == v {
 		return Verdict{Allow: ^Operations(0)}
 	}
 	r.eachTable(func(t *table) { v = v.with(t.byResource[resource].find(name)) })

@@ -49,6 +49,9 @@ func (s *Service) CreateTopics(r *call.Request) kmsg.Response {
 			continue
 		}
 		topic, code, message := s.newTopic(image, in)
+		if !mayClaim(r.Session, nil, topic.Configs) {
+			code, message = errcode.ClusterAuthorizationFailed, claimDenied
+		}
 		if n > 1 {
 			code, message = errcode.InvalidRequest, "topic stands in the request more than once"
 		}

@@ -14,6 +14,7 @@ import (
 	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
+	"millrace/node/auth"
 )
 
 // What AlterConfigs and IncrementalAlterConfigs have in common: resources are judged one by one, their new
@@ -32,6 +33,7 @@ type alteration struct {
 	// compute returns the configs that are to be, all of them and checked. It may run more than once.
 	compute func(scope config.Scope, current map[string]string) (map[string]string, error)
 	ops     []config.Op // what compute does; nil: it replaces all
+	by      *auth.Session
 
 	code    int16
 	message string
@@ -57,7 +59,7 @@ func (s *Service) alterConfigsOf(r *call.Request, list []*alteration, validateOn
 	var allowed []*alteration
 	for _, a := range list {
 		if resource, name := configOwner(a.kind, a.name); r.May(resource, name) {
-			allowed = append(allowed, a)
+			a.by, allowed = r.Session, append(allowed, a)
 		} else {
 			a.code, a.message = r.Denial(resource)
 		}
@@ -196,6 +198,10 @@ func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.
 	}
 	if err != nil {
 		a.refuse(errcode.OfConfig(err), "%v", err)
+		return out, false
+	}
+	if !mayClaim(a.by, current, configs) {
+		a.refuse(errcode.ClusterAuthorizationFailed, claimDenied)
 		return out, false
 	}
 	out.Configs = configs
