@@ -56,7 +56,7 @@ var rooms = []room{
 	{dir: "meta/controller", may: []string{"engine/model", "meta/cluster"}, pure: true},
 	{dir: "meta/config", may: []string{"access/principal", "access/sasl", "access/scram", "engine/model", "engine/topicconfig"}, pure: true},
 	{dir: "node", may: []string{"access", "packed", "netio", "engine", "meta", "perf"}},
-	{dir: "node/auth", may: []string{"access", "meta/cluster", "meta/config"}},
+	{dir: "node/auth", may: []string{"access", "meta/cluster", "meta/config", "perf/fields"}},
 	{dir: "node/datadir", may: []string{"diskio/.", "engine", "meta/config"}},
 	{dir: "node/membership", may: []string{"netio/peer", "meta/.", "meta/config", "node/datadir"}},
 	{dir: "node/quota", may: []string{"meta/cluster"}, pure: true},

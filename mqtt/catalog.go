@@ -8,6 +8,7 @@ import (
 	"maps"
 	"time"
 
+	"millrace/access/acl"
 	"millrace/engine/model"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
@@ -19,8 +20,8 @@ import (
 // The Kafka topics that the server creates when the first client connects.
 const (
 	DefaultTopic  = "mqtt"
-	SessionsTopic = "mqtt.sessions"
-	RetainedTopic = "mqtt.retained"
+	SessionsTopic = acl.MQTTSessionsTopic
+	RetainedTopic = acl.MQTTRetainedTopic
 )
 
 const (

@@ -4,8 +4,10 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"millrace/meta/cluster"
 	"millrace/mqtt/packet"
 	"millrace/netio"
+	"millrace/node/auth"
 	"millrace/perf"
 )
 
@@ -43,6 +45,10 @@ type conn struct {
 	fenced   bool      // its session may have moved on; see fencing
 	heard    time.Time // of the last packet, or of the close
 	evictors []func(*response)
+
+	user   *auth.Session // nil without security
+	rights *rights
+	metering
 
 	// From CONNECT.
 	version        packet.Version
@@ -110,6 +116,7 @@ func (c *conn) dispatch(first byte, body []byte) packet.Reason {
 	case (first == packet.TypeConnect) != (c.phase == phaseNew):
 		return packet.ProtocolError
 	case first&0xF0 == packet.TypePublish:
+		c.charge(cluster.ProducerByteRate, len(body), &c.overProducing)
 		return c.onPublish(first, body)
 	}
 	switch first {
@@ -141,7 +148,7 @@ func (c *conn) proceed() {
 }
 
 // waitsForServer reports whether the client's packets are unread through no fault of its own.
-func (c *conn) waitsForServer() bool { return c.busy || c.throttled || c.fetching }
+func (c *conn) waitsForServer() bool { return c.busy || c.throttled || c.overProducing || c.fetching }
 
 func (c *conn) pace() { c.net.Pause(c.waitsForServer() || size(c.out) > 4*outputBytesMax) }
 
@@ -224,7 +231,7 @@ func (c *conn) push(field **perf.Buffer) {
 func (c *conn) hasRoom(n int) bool {
 	unsent := size(c.out) + size(c.withheld) + int(c.net.OutboundBytes())
 	all := int64(c.loop.bufferedBytes*len(c.loop.server.loops)) + c.net.ServerOutboundBytes()
-	return unsent < outputBytesMax && (all < allOutputBytesMax || unsent+n <= smallBytes)
+	return !c.overReading && unsent < outputBytesMax && (all < allOutputBytesMax || unsent+n <= smallBytes)
 }
 
 // gate holds the output back until the session, as it is now, is stored.

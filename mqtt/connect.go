@@ -38,9 +38,10 @@ func (c *conn) onConnect(body []byte) packet.Reason {
 	if p.Will != nil {
 		q.Session.Will = encodeWill(p.Will)
 	}
-	c.whenReady(func() {
-		if c.hasWill {
-			if _, reason := l.place(decodeWill(q.Session.Will), 0, new(model.Record)); reason != packet.Success {
+	begin := func() {
+		if q.ClientID = sessionKey(c.clientID, c.user.User()); c.hasWill {
+			q.Session.Will = signWill(q.Session.Will, c.user)
+			if _, reason := l.placeWill(q.Session.Will, 0, new(model.Record)); reason != packet.Success {
 				c.end(reason)
 				return
 			}
@@ -48,7 +49,8 @@ func (c *conn) onConnect(body []byte) packet.Reason {
 		l.server.held.Add(1)
 		c.phase, c.calling = phaseAcquiring, true
 		c.acquire(q, connack)
-	})
+	}
+	c.login(&p, func() { c.whenReady(begin) })
 	return packet.Success
 }
 
@@ -99,7 +101,7 @@ func (c *conn) negotiate(p *packet.Connect) (connack packet.Properties) {
 }
 
 func (c *conn) request(op operation) request {
-	return request{Op: op, ClientID: c.clientID, Session: session{Token: c.token, Expiry: c.expiry, WillDelay: c.willDelay}}
+	return request{Op: op, ClientID: sessionKey(c.clientID, c.user.User()), Session: session{Token: c.token, Expiry: c.expiry, WillDelay: c.willDelay}}
 }
 
 // acquire gets the session from the coordinator, evicting the connection that holds it.
@@ -144,6 +146,7 @@ func (c *conn) resume(s *session, connack packet.Properties) {
 		c.write(packet.AppendConnack(nil, c.version, s.Number != c.token && err == nil, packet.Success, connack))
 		c.push(&c.out)
 		c.restore(state)
+		c.leaveForbiddenGroups()
 		c.lastID, c.idsWrapped, c.serial, c.received = state.lastID, true, state.serial, state.received
 		for _, d := range c.queue.all() {
 			c.strict += d.strictness()

@@ -9,7 +9,6 @@ import (
 
 	"millrace/engine/model"
 	"millrace/meta/cluster"
-	"millrace/mqtt/packet"
 )
 
 const (
@@ -223,20 +222,17 @@ func (co *coordinator) settle(id string, s session, done func(status)) {
 // publishWill appends the will, and only then stores the session without it. Until then the client cannot connect, so its
 // next message cannot be overtaken by its will.
 func (co *coordinator) publishWill(id string, s session, done func(status)) {
-	l, will := co.loop, decodeWill(s.Will)
+	l, will := co.loop, s.Will
 	s.Will, s.Body = nil, bytes.Clone(s.Body)
 	var record model.Record
-	var f *feed
-	reason := packet.Malformed
-	if will != nil {
-		f, reason = l.place(will, s.Number>>1, &record)
-	}
+	f, reason := l.placeWill(will, s.Number>>1, &record)
 	if f == nil {
-		l.server.warn("MQTT will dropped", "client_id", id, "reason", reasonName(reason))
+		clientID, user := splitSessionKey(id)
+		l.server.warn("MQTT will dropped", "client_id", clientID, "user", user, "reason", reasonName(reason))
 		co.store(id, s, done)
 		return
 	}
-	record.ProtocolData, co.wills[id] = (&origin{qos: will.QoS}).append(nil), true
+	co.wills[id] = true
 	f.appender.add(&record, waiter{done: func(status, int64) {
 		if delete(co.wills, id); !co.closed {
 			co.store(id, s, done)

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"millrace/meta/cluster"
 	"millrace/mqtt/filter"
 	"millrace/mqtt/packet"
 )
@@ -24,7 +25,7 @@ func (c *conn) accept(d delivery, m *message) {
 	}
 	if next && c.hasRoom(recordSize(m.Record)) {
 		c.send(d, m)
-	} else {
+	} else if c.rights == nil || !c.withhold(d, m) {
 		c.enqueue(d)
 	}
 }
@@ -98,6 +99,9 @@ func (c *conn) skip(d delivery) {
 // send writes a PUBLISH. Every message to a client passes here.
 func (c *conn) send(d delivery, m *message) {
 	l := c.loop
+	if c.rights != nil && c.withhold(d, m) {
+		return
+	}
 	if d.id == 0 && m.expires != 0 && m.expires < l.now.UnixMilli() {
 		l.server.metrics.skippedExpired.Add(1)
 		c.skip(d)
@@ -131,6 +135,7 @@ func (c *conn) send(d delivery, m *message) {
 	out := c.reserve(size + aliasBytes)
 	c.out.B = p.Append(out, c.version)
 	l.delivered++
+	c.charge(cluster.ConsumerByteRate, size, &c.overReading)
 }
 
 func (c *conn) propertiesOf(d delivery, m *message) packet.Properties {

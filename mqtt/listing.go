@@ -17,6 +17,7 @@ const (
 // SessionInfo describes a connected client, an offline session or a shared group. Its strings come from clients.
 type SessionInfo struct {
 	ClientID  string // of a shared group, its filter
+	User      string // each has its own client ids; empty for a shared group
 	Group     bool
 	Connected bool      // of a shared group, whether a member is
 	Remote    string    // host:port of a connected client
@@ -98,6 +99,7 @@ func (x *listing) addReaders(l *loop) {
 		case *conn:
 			info.ClientID, info.Connected, info.Remote = owner.clientID, !owner.closed, owner.net.RemoteAddress()
 			info.Version, info.LastSeen, info.Expiry = int(owner.version), owner.heard, owner.expiry
+			info.User = owner.user.User()
 		case *group:
 			info.ClientID, info.Group, info.Connected = owner.filter, true, owner.attended()
 		}
@@ -119,7 +121,8 @@ func (x *listing) addOffline(l *loop, from int) {
 				return
 			}
 			state, _ := l.parseState(s.Body)
-			info := SessionInfo{ClientID: string(id), LastSeen: time.UnixMilli(min(s.leftAt, l.now.UnixMilli())), Expiry: s.Expiry, Queued: len(state.deliveries)}
+			info := SessionInfo{LastSeen: time.UnixMilli(min(s.leftAt, l.now.UnixMilli())), Expiry: s.Expiry, Queued: len(state.deliveries)}
+			info.ClientID, info.User = splitSessionKey(string(id))
 			for _, p := range state.positions {
 				info.Lag += l.feed(p.Shard).lag(p.Offset)
 			}

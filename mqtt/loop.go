@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"sync/atomic"
 	"time"
 
 	"millrace/engine"
@@ -59,9 +60,13 @@ type loop struct {
 	ticks     int
 	draining  bool
 
+	guarded   bool // there is an authorizer
+	reviewDue atomic.Bool
+
 	// Scratch space.
 	message    message
 	mapper     mapper
+	placed     placedMessage
 	matcher    matcher
 	tailPage   page
 	pageReader pageReader
@@ -74,6 +79,7 @@ func newLoop(s *Server, n *netio.Loop) *loop {
 		self:  address{Node: s.node.ID, Epoch: s.epoch, Loop: n.Index()},
 		conns: map[uint64]*conn{}, readers: map[*reader]struct{}{}, feeds: map[model.ShardID]*feed{}, links: map[int32]*link{}}
 	l.ticked, l.connected, l.producerID = l.now, l.now, -1
+	l.guarded = s.node.Config.Access.Authorizer
 	l.inbox = s.node.NewInbox(l.onAdvance)
 	l.inbox.Loop = n
 	l.pageReader.records.Pool = s.options.Pool

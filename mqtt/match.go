@@ -28,6 +28,9 @@ func (l *loop) route(f *feed, record *model.Record, only *reader) {
 	m.load(f, record)
 	l.matcher.records++
 	if f.open {
+		if l.guarded && m.name != nil && !l.belongs(m) {
+			m.name = nil
+		}
 		if co := l.coordinator; co != nil && (only == nil || only == &co.view.reader) && (m.name == nil || m.retain || f.isTable()) {
 			co.view.offer(m, only != nil)
 		}

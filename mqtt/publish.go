@@ -60,12 +60,12 @@ func (c *conn) resolveAlias(p *packet.Publish) packet.Reason {
 func (c *conn) publish(p *packet.Publish) {
 	l := c.loop
 	a := answer{id: p.ID, kind: [...]byte{0, packet.TypePuback, packet.TypePubrec}[p.QoS]}
-	if p.QoS == 1 && c.version == packet.V5 && l.unheard(p.Name) {
+	if p.QoS == 1 && c.version == packet.V5 && c.rights == nil && l.unheard(p.Name) {
 		a.reason = packet.NoSubscribers
 	}
 	ticket := c.expect(a)
 	var record model.Record
-	f, reason := l.place(p, c.number>>1, &record)
+	f, reason := l.placeAs(c.rights, p, c.number>>1, &record)
 	if reason == packet.Success && l.stagedBytes > stagedBytesMax {
 		reason = packet.QuotaExceeded
 	}

@@ -28,7 +28,7 @@ const (
 type Options struct {
 	Node *node.Node
 	// Listeners need no Framing or Handler. A cluster member without any still serves its partitions to the other
-	// nodes, and starts nothing until one of them asks.
+	// nodes, and starts nothing until one of them asks. A name is that of config.MQTTListener, followed by a number.
 	Listeners []netio.Listener
 	// Beside is the broker's other server, whose connection limits this one shares.
 	Beside *netio.Server
@@ -82,7 +82,7 @@ func (s *Server) start() error {
 	s.once.Do(func() {
 		o := netio.Options{Beside: s.options.Beside, Loops: 1, Handler: handler{s}, Pool: s.options.Pool, Logger: s.options.Logger,
 			FrameBytesMax: s.config.PacketBytesMax, InflightBytesMax: int64(max(64<<20, 4*s.config.PacketBytesMax)),
-			IdleTimeout: math.MaxInt64, SlowTimeout: s.node.Config.SlowReader}
+			IdleTimeout: math.MaxInt64, SlowTimeout: s.node.Config.SlowReader, HandshakeTimeout: s.node.Settings().HandshakeTimeout()}
 		for _, listener := range s.options.Listeners {
 			listener.Framing = packet.Framing
 			o.Listeners, o.Loops = append(o.Listeners, listener), min(len(o.Beside.Loops()), loopsMax)
@@ -96,6 +96,7 @@ func (s *Server) start() error {
 		close(s.started)
 		s.onLoops((*loop).tick)
 		s.followCluster()
+		s.node.Access.OnChange(s.onAccessChange)
 	})
 	return s.startErr
 }
@@ -189,6 +190,9 @@ type handler struct{ *Server }
 
 func (h handler) OnOpen(n *netio.Conn) {
 	<-h.started
+	if h.config.Login {
+		n.SetFrameBytesMax(connectBytesMax)
+	}
 	n.State = newConn(h.loops[n.Loop().Index()], n)
 }
 

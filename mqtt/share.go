@@ -10,6 +10,7 @@ import (
 // part of the session.
 type membership struct {
 	settled  []position // not yet reported
+	granted  shareGrant
 	settling bool
 	left     bool
 }

@@ -106,6 +106,9 @@ func (c *conn) admit(p *packet.Subscribe) (requested []*subscription, reasons []
 	for text, options := range p.Filters {
 		s := newSubscription(string(text), options, id)
 		reason := checkFilter(s.filter)
+		if reason == packet.Success && !c.maySubscribe(s) {
+			reason = packet.NotAuthorized
+		}
 		if reason == packet.Success && indexOfFilter(c.subscriptions, text) < 0 {
 			if count, cost = count+1, cost+filterCost(s.filter); count > c.loop.server.config.FiltersMax || cost > filterBytesMax {
 				reason = packet.QuotaExceeded

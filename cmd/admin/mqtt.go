@@ -46,6 +46,7 @@ type MQTTSession struct {
 	ID            string       `json:"id"`
 	State         string       `json:"state"` // connected, offline or shared
 	NodeID        int32        `json:"node_id"`
+	User          string       `json:"user"`
 	Address       string       `json:"address"`
 	Version       string       `json:"version"`
 	LastSeen      time.Time    `json:"last_seen,omitzero"`
@@ -131,7 +132,7 @@ func (q mqttQuery) listing(nodeID int32, sessions []mqtt.SessionInfo, more bool)
 		return text
 	}
 	for _, s := range sessions {
-		row := MQTTSession{ID: take(s.ClientID), State: "offline", NodeID: nodeID, Address: s.Remote,
+		row := MQTTSession{ID: take(s.ClientID), User: take(s.User), State: "offline", NodeID: nodeID, Address: s.Remote,
 			Version: map[int]string{3: "3.1", 4: "3.1.1", 5: "5"}[s.Version], LastSeen: s.LastSeen, ExpirySeconds: s.Expiry,
 			Subscriptions: s.SubscriptionCount, Filters: []MQTTFilter{}, Inflight: s.Inflight, Queued: s.Queued, Lag: s.Lag}
 		switch {

@@ -3,7 +3,7 @@
 /**
  * @typedef {import("./cluster.js").Kit & {ask: (path: "mqtt", parameters: object) => Promise<State>,
  *   time: (when: string) => string, refresh: () => void}} Kit
- * @typedef {{id: string, state: string, node_id: number, address: string, version: string, last_seen?: string,
+ * @typedef {{id: string, user: string, state: string, node_id: number, address: string, version: string, last_seen?: string,
  *   subscriptions: number, filters: {filter: string, qos: number}[], inflight: number, queued: number, lag: number}} Session
  * @typedef {Record<typeof figures[number][0], ?number> &
  *   {rows: Session[], more: boolean, filters_hidden: boolean, nodes_missing: number[]}} State
@@ -24,6 +24,7 @@ function subscriptionsText(s) {
 /** @type {(kit: Kit) => import("./cluster.js").Column<Session & {key: number}>[]} */
 const columns = (kit) => [
   { title: "Client id", text: (s) => s.id },
+  { title: "User", text: (s) => s.user },
   { title: "State", text: (s) => s.state },
   { title: "Node", text: (s) => String(s.node_id) },
   { title: "Address", text: (s) => s.address || "–" },

@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"math"
 	"os/exec"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -270,7 +269,7 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 		return err
 	}
 	network.Handler = b.kafka
-	if err := b.openTLS(&network, slices.Concat(b.config.Listeners, b.config.AdminListeners())); err != nil {
+	if err := b.openTLS(&network, b.config.AllListeners()); err != nil {
 		return err
 	}
 	network.Listeners = append(network.Listeners, b.localListener()...)

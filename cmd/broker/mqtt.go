@@ -1,11 +1,9 @@
 package broker
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"strconv"
-	"strings"
 
 	"millrace/cmd/logs"
 	"millrace/meta/config"
@@ -15,17 +13,23 @@ import (
 
 // serveMQTT opens the MQTT listeners. A cluster member without any still serves its partitions to those of other nodes.
 func (b *Broker) serveMQTT() (err error) {
-	if b.config.Access.Enabled && len(b.config.MQTT.Listeners) > 0 {
-		return errors.New("MQTT clients do not log in, so they would bypass this broker's TLS, SASL and ACLs: remove --mqtt (millrace.mqtt.listeners)")
-	}
 	o := mqtt.Options{Node: b.node, Beside: b.net, Pool: b.pool, Logger: logs.For(b.log, "mqtt")}
 	for i, l := range b.config.MQTT.Listeners {
-		listener := netio.Listener{Name: fmt.Sprint(strings.ToUpper(l.Scheme), i+1), Address: net.JoinHostPort(l.Host, strconv.Itoa(l.Port))}
-		if l.Scheme == "ws" {
+		listener := netio.Listener{Name: fmt.Sprint(l.Name(), i+1), Address: net.JoinHostPort(l.Host, strconv.Itoa(l.Port))}
+		if l.UsesWebSocket() {
 			listener.WebSocket = "mqtt"
 		}
-		if !config.IsLoopback(l.Host) {
+		if l.UsesTLS() {
+			listener.TLS = b.certificates.servers[l.Name()].Config()
+		}
+		switch {
+		case config.IsLoopback(l.Host):
+		case !b.config.MQTT.Login:
 			b.log.Warn("serving MQTT beyond this host without authentication: whoever reaches the port can read and write every topic", "address", listener.Address)
+		case b.config.MQTT.AllowAnonymous:
+			b.log.Warn("millrace.mqtt.allow.anonymous gives whoever reaches the port the rights of User:ANONYMOUS", "address", listener.Address)
+		case !l.UsesTLS():
+			b.log.Warn("MQTT passwords from other hosts are not encrypted: use mqtts:// or wss://", "address", listener.Address)
 		}
 		o.Listeners = append(o.Listeners, listener)
 	}

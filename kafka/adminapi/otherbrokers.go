@@ -38,7 +38,7 @@ func (s *Service) describeOtherBroker(image *cluster.Image, id int32) []config.E
 func (s *Service) checkBrokerConfigs(id int32, current, next map[string]string) error {
 	if id == s.node.ID || id == cluster.AllBrokers {
 		now := s.node.Settings()
-		listeners := slices.Concat(s.node.Config.Listeners, s.node.Config.AdminListeners())
+		listeners := s.node.Config.AllListeners()
 		return cmp.Or(s.node.Config.CheckDynamic(next), certs.CheckChange(listeners, now, now.With(id == cluster.AllBrokers, next)))
 	}
 	for name, value := range next {

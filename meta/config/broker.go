@@ -166,7 +166,7 @@ func (b *Broker) unfit(name, value string) string {
 		return ""
 	}
 	if listener, _ := ofListener(name); listener != "" &&
-		!slices.ContainsFunc(b.Listeners, func(l Listener) bool { return strings.ToLower(l.Name) == listener }) {
+		!slices.ContainsFunc(b.listenersFor(name), func(l Listener) bool { return strings.ToLower(l.Name) == listener }) {
 		return "there is no listener " + listener + " (names are in lower case here)"
 	}
 	if name == perAddressMax && strings.TrimSpace(value) == "0" && len(b.ConnectionsMaxOverrides) == 0 {

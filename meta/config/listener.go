@@ -6,6 +6,7 @@ import (
 	"iter"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -191,4 +192,17 @@ func (p *brokerParser) endpoints(name string) []endpoint {
 		p.fault(name, err.Error())
 	}
 	return endpoints
+}
+
+// AllListeners returns the Kafka listeners, and those of the admin endpoint and MQTT that use TLS.
+func (b *Broker) AllListeners() []Listener {
+	return slices.Concat(b.Listeners, b.AdminListeners(), b.MQTT.tlsListeners())
+}
+
+// listenersFor returns the listeners on which a setting listener.name.* can have an effect.
+func (b *Broker) listenersFor(name string) []Listener {
+	if _, setting := ofListener(name); strings.HasPrefix(setting, "ssl.") {
+		return b.AllListeners()
+	}
+	return b.Listeners
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 	"math"
+	"slices"
 	"strings"
 )
 
@@ -13,6 +14,8 @@ const MQTTTopics = "mqtt.topics"
 // MQTT holds the settings millrace.mqtt.*.
 type MQTT struct {
 	Listeners        []MQTTListener
+	Login            bool // the broker is secured: passwords are checked, and clients need one or a certificate
+	AllowAnonymous   bool // despite Login
 	PacketBytesMax   int
 	ReceiveMax       uint16
 	AliasMax         uint16
@@ -25,9 +28,39 @@ type MQTT struct {
 
 // MQTTListener is one element of millrace.mqtt.listeners.
 type MQTTListener struct {
-	Scheme string // mqtt or ws
+	Scheme string // mqtt, mqtts, ws or wss
 	Host   string
 	Port   int
+}
+
+// Name returns the listener name for ssl.* settings and the audit log. Listeners of one scheme share it.
+func (l MQTTListener) Name() string { return strings.ToUpper(l.Scheme) }
+
+// UsesTLS reports whether connections are encrypted.
+func (l MQTTListener) UsesTLS() bool { return l.Scheme == "mqtts" || l.Scheme == "wss" }
+
+// UsesWebSocket reports whether packets travel in WebSocket frames.
+func (l MQTTListener) UsesWebSocket() bool { return l.Scheme == "ws" || l.Scheme == "wss" }
+
+func (m *MQTT) tlsListeners() (list []Listener) {
+	for _, l := range m.Listeners {
+		if l.UsesTLS() && !slices.ContainsFunc(list, l.sharesName) {
+			list = append(list, Listener{Name: l.Name(), Protocol: "SSL"})
+		}
+	}
+	return list
+}
+
+func (l MQTTListener) sharesName(other Listener) bool { return other.Name == l.Name() }
+
+// secureMQTT runs after admin. Like that endpoint, MQTT needs a login as soon as anything else does.
+func (p *brokerParser) secureMQTT(b *Broker) {
+	b.MQTT.Login, b.MQTT.AllowAnonymous = b.AdminLogin, p.value("millrace.mqtt.allow.anonymous").Bool
+	for _, l := range b.MQTT.Listeners {
+		if l.UsesTLS() && slices.ContainsFunc(b.Listeners, l.sharesName) {
+			p.fault("listeners", "the name "+l.Name()+" belongs to --mqtt "+l.Scheme+"://...: rename the listener")
+		}
+	}
 }
 
 // MQTTClaims yields the filters that a topic with these configs claims.
@@ -39,10 +72,10 @@ func parseMQTTListeners(list []string) (listeners []MQTTListener, err error) {
 		if scheme, rest, ok := strings.Cut(text, "://"); ok {
 			l.Scheme, address = strings.ToLower(scheme), rest
 		}
-		if l.Scheme == "ws" {
+		if l.UsesWebSocket() {
 			address, _, _ = strings.Cut(address, "/") // every path is served
-		} else if l.Scheme != "mqtt" {
-			return nil, fmt.Errorf("%q has an unsupported scheme; use HOST:PORT, mqtt://HOST:PORT or ws://HOST:PORT", text)
+		} else if l.Scheme != "mqtt" && l.Scheme != "mqtts" {
+			return nil, fmt.Errorf("%q has an unsupported scheme; use HOST:PORT, alone or after mqtt://, mqtts://, ws:// or wss://", text)
 		}
 		if l.Host, l.Port, err = splitHostPort(address); err != nil {
 			return nil, err
@@ -68,8 +101,10 @@ func brokerMQTT() []*Definition {
 		return err
 	}
 	return []*Definition{
-		{Name: "millrace.mqtt.listeners", Type: List, Check: listeners, Valid: "[mqtt:// or ws://]HOST:PORT,...",
-			Doc: "The addresses on which to serve MQTT (--mqtt), over TCP or, with ws://, over WebSocket. Empty for none."},
+		{Name: "millrace.mqtt.listeners", Type: List, Check: listeners, Valid: "[mqtt://, mqtts://, ws:// or wss://]HOST:PORT,...",
+			Doc: "The addresses on which to serve MQTT (--mqtt), over TCP or, with ws://, over WebSocket. mqtts:// and wss:// add TLS, as the listeners MQTTS and WSS. Empty for none."},
+		{Name: "millrace.mqtt.allow.anonymous", Type: Bool, Default: "false",
+			Doc: "Whether a broker with logins or ACLs admits MQTT clients without a password or certificate, as User:ANONYMOUS."},
 		limited("millrace.mqtt.packet.bytes.max", Int, "1048576", 16, 64<<20,
 			"The largest packet that an MQTT client may send. A message must also fit max.message.bytes of its Kafka topic."),
 		limited("millrace.mqtt.receive.max", Int, "1000", 1, math.MaxUint16,

@@ -150,8 +150,9 @@ func (p *brokerParser) broker() *Broker {
 		LogLevels:              logLevels(p.value("millrace.log.level").Text),
 		LogFormat:              p.value("millrace.log.format").Text,
 	}
-	b.Access = p.access(b.Listeners)
+	b.Access = p.access(slices.Concat(b.Listeners, b.MQTT.tlsListeners()))
 	p.admin(b)
+	p.secureMQTT(b)
 	p.compare(b)
 	return b
 }

@@ -93,3 +93,10 @@ func (s *Service) record(from Origin, mechanism, user string, err error) {
 	counter.Add(1)
 	s.audit.Count(e)
 }
+
+// RefuseAnonymous audits, and returns the error for, a client that shows no credentials where they are required.
+func (s *Service) RefuseAnonymous(from Origin) error {
+	err := errors.New("the client sent neither a password nor a certificate")
+	s.record(from, "none", "", err)
+	return err
+}

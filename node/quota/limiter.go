@@ -85,6 +85,9 @@ func (k *Limiter) Set(image *cluster.Image) {
 	k.rules.Store(&rules{of})
 }
 
+// Any reports whether there are quotas at all.
+func (k *Limiter) Any() bool { return k.rules.Load() != nil }
+
 // Client is a user's client id with what is measured of it. It is safe for concurrent use; nil is a client without quotas.
 type Client struct {
 	user, id string

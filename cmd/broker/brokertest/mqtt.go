@@ -78,6 +78,11 @@ func DialMQTT(t testing.TB, addr string, v packet.Version) *MQTT {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return NewMQTT(t, c, v)
+}
+
+// NewMQTT is DialMQTT on an open connection.
+func NewMQTT(t testing.TB, c net.Conn, v packet.Version) *MQTT {
 	t.Cleanup(func() { c.Close() })
 	return &MQTT{c, v, t, bufio.NewReader(c)}
 }

@@ -154,17 +154,6 @@ func TestLimitsAreAnnouncedAndEnforced(t *testing.T) {
 	f.disconnected(send(c, p), "93")
 }
 
-func TestSecuredBrokerOpensNoMQTTPort(t *testing.T) {
-	t.Parallel()
-	b, err := bt.Launch(t.TempDir(), settings("authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"))
-	if err == nil {
-		b.End()
-	}
-	if err == nil || !strings.Contains(err.Error(), "remove --mqtt") {
-		t.Errorf("got %v", err)
-	}
-}
-
 func TestPahoOverWebSocket(t *testing.T) {
 	f := shared(t)
 	c := paho.NewClient(paho.NewClientOptions().AddBroker("ws://" + f.broker.MQTTAddr(t, "ws") + "/mqtt"))
