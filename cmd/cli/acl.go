@@ -20,6 +20,7 @@ func (a *App) aclCommand() *cobra.Command {
 		a.aclCreateCommand("deny", "Deny operations, whatever other rules allow", kmsg.ACLPermissionTypeDeny),
 		a.aclListCommand(), a.aclDeleteCommand())
 	cmd.Example = `  millrace acl allow --user anna --producer --consumer --topic 'orders*' --group billing
+  millrace acl allow --user '*' --publish 'devices/%u/#' --subscribe 'commands/%u/#'
   millrace acl deny --user '*' --operation delete --topic orders
   millrace acl delete --user anna --group billing`
 	return cmd
@@ -28,8 +29,8 @@ func (a *App) aclCommand() *cobra.Command {
 func (a *App) aclCreateCommand(verb, short string, permission kmsg.ACLPermissionType) *cobra.Command {
 	var f aclFlags
 	cmd := &cobra.Command{Use: verb, Short: short, Args: noArgs, RunE: func(cmd *cobra.Command, _ []string) error {
-		if len(f.users) == 0 || len(f.resources()) == 0 || !f.hasOperations() {
-			return usagef("a rule needs --user, a resource (--topic, --group, --transactional-id, --mqtt, --cluster), and --operation, --producer or --consumer")
+		if len(f.users) == 0 || len(f.resources()) == 0 || !f.hasOperations() && slices.ContainsFunc(f.resources(), aclRule.lacksOperation) {
+			return usagef("a rule needs --user, a resource (--topic, --group, --transactional-id, --mqtt, --cluster), and --operation, --producer or --consumer; or --user and --publish or --subscribe")
 		}
 		return a.runACL(cmd.Context(), &f, permission, createACLs)
 	}}

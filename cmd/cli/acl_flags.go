@@ -20,6 +20,8 @@ type aclRule struct {
 	Host       string                      `json:"host"`
 }
 
+func (r aclRule) lacksOperation() bool { return r.Operation == kmsg.ACLOperationUnknown }
+
 // aclFlags select rules: each combination of user, resource and operation.
 type aclFlags struct {
 	client clientFlags
@@ -27,6 +29,7 @@ type aclFlags struct {
 
 	users, operations                      []string
 	topics, groups, transactionalIDs, mqtt []string
+	publish, subscribe                     []string
 	cluster, producer, consumer            bool
 	host                                   string
 }
@@ -39,6 +42,8 @@ func (f *aclFlags) add(cmd *cobra.Command) {
 	flags.StringArrayVar(&f.groups, "group", nil, "`NAME` of a group, PREFIX* or *; repeatable")
 	flags.StringArrayVar(&f.transactionalIDs, "transactional-id", nil, "transactional `ID`, PREFIX* or *; repeatable")
 	flags.StringArrayVar(&f.mqtt, "mqtt", nil, "MQTT topic `FILTER`, in which a level %u is the user's name; repeatable")
+	flags.StringArrayVar(&f.publish, "publish", nil, "write on an MQTT topic `FILTER`; repeatable")
+	flags.StringArrayVar(&f.subscribe, "subscribe", nil, "read on an MQTT topic `FILTER`; repeatable")
 	flags.BoolVar(&f.cluster, "cluster", false, "the cluster itself")
 	flags.StringSliceVar(&f.operations, "operation", nil, "read, write, create, delete, alter, describe, describe-configs, alter-configs, idempotent-write or all; repeatable")
 	flags.BoolVar(&f.producer, "producer", false, "what a producer needs: write and create on the topics, write on the transactional ids")
@@ -59,8 +64,11 @@ func (f *aclFlags) resources() (rules []aclRule) {
 			rules = append(rules, r)
 		}
 	}
-	for _, filter := range f.mqtt {
-		rules = append(rules, aclRule{Resource: kmsg.ACLResourceTypeTopic, Pattern: kmsg.ACLResourcePatternTypeLiteral, Name: mqttRulePrefix + filter})
+	for operation, filters := range [][]string{kmsg.ACLOperationUnknown: f.mqtt, kmsg.ACLOperationRead: f.subscribe, kmsg.ACLOperationWrite: f.publish} {
+		for _, filter := range filters {
+			rules = append(rules, aclRule{Resource: kmsg.ACLResourceTypeTopic, Pattern: kmsg.ACLResourcePatternTypeLiteral, Name: mqttRulePrefix + filter,
+				Operation: kmsg.ACLOperation(operation)})
+		}
 	}
 	if f.cluster {
 		rules = append(rules, aclRule{Resource: kmsg.ACLResourceTypeCluster, Pattern: kmsg.ACLResourcePatternTypeLiteral, Name: "kafka-cluster"})
@@ -71,6 +79,9 @@ func (f *aclFlags) resources() (rules []aclRule) {
 func (f *aclFlags) hasOperations() bool { return len(f.operations) > 0 || f.producer || f.consumer }
 
 func (f *aclFlags) operationsOn(r aclRule) (operations []kmsg.ACLOperation, _ error) {
+	if !r.lacksOperation() {
+		return []kmsg.ACLOperation{r.Operation}, nil
+	}
 	if !f.hasOperations() {
 		return []kmsg.ACLOperation{kmsg.ACLOperationAny}, nil
 	}
@@ -99,7 +110,7 @@ func (f *aclFlags) operationsOn(r aclRule) (operations []kmsg.ACLOperation, _ er
 
 // rules expands the flags. What they leave out matches anything.
 func (f *aclFlags) rules(permission kmsg.ACLPermissionType) (rules []aclRule, _ error) {
-	if slices.Contains(slices.Concat(f.users, f.topics, f.groups, f.transactionalIDs, f.mqtt), "") || f.client.given("topic") && len(f.topics) == 0 ||
+	if slices.Contains(slices.Concat(f.users, f.topics, f.groups, f.transactionalIDs, f.mqtt, f.publish, f.subscribe), "") || f.client.given("topic") && len(f.topics) == 0 ||
 		f.client.given("operation") && len(f.operations) == 0 || f.client.given("host") && f.host == "" {
 		return nil, usagef("a flag is empty: give it a value or leave it out (a variable that is not set?)")
 	}
@@ -109,6 +120,9 @@ func (f *aclFlags) rules(permission kmsg.ACLPermissionType) (rules []aclRule, _ 
 	resources, users := f.resources(), f.users
 	if len(resources) == 0 {
 		resources = []aclRule{{Resource: kmsg.ACLResourceTypeAny, Pattern: kmsg.ACLResourcePatternTypeAny}}
+	}
+	if f.hasOperations() && !slices.ContainsFunc(resources, aclRule.lacksOperation) {
+		return nil, usagef("--publish and --subscribe name their operation; to choose it, use --mqtt FILTER")
 	}
 	if len(users) == 0 {
 		users = []string{""}

@@ -22,7 +22,7 @@ func (a *App) secureCommand() *cobra.Command {
 		dir, client    string
 		hosts, cluster []string
 		port           int
-		renew          bool
+		renew, mqtt    bool
 	)
 	cmd := &cobra.Command{
 		Use: "secure", Short: "Write certificates and settings for a secured broker or cluster", Long: secureHelp, Args: noArgs,
@@ -48,6 +48,9 @@ func (a *App) secureCommand() *cobra.Command {
 			if err != nil {
 				return usagef("%w", err)
 			}
+			for i := range nodes {
+				nodes[i].MQTT = mqtt
+			}
 			if nodes, err = d.Create(nodes); err == nil {
 				a.printNextSteps(dir, nodes)
 			}
@@ -58,11 +61,13 @@ func (a *App) secureCommand() *cobra.Command {
 	f.StringSliceVar(&hosts, "host", nil, "`NAME` or address by which clients reach the broker; further ones, and those beside --cluster or --renew, are added to the certificates")
 	f.StringArrayVar(&cluster, "cluster", nil, "the nodes' peer addresses, as `HOST[:PORT],...`")
 	f.IntVar(&port, "port", 9092, "port for clients; nodes on the same host take the next unused ones")
+	f.BoolVar(&mqtt, "mqtt", false, "also serve MQTT, over TLS on port 8883 and over secure WebSocket on 8884")
 	f.StringVar(&dir, "dir", "secure", "directory to write to")
 	f.BoolVar(&renew, "renew", false, "replace the brokers' and clients' certificates by new ones of the same authority")
 	f.StringVar(&client, "client", "", "issue a client certificate with the subject CN=`NAME`")
 	cmd.MarkFlagsMutuallyExclusive("renew", "client", "cluster")
 	cmd.MarkFlagsMutuallyExclusive("renew", "client", "port")
+	cmd.MarkFlagsMutuallyExclusive("renew", "client", "mqtt")
 	cmd.MarkFlagsMutuallyExclusive("client", "host")
 	return cmd
 }
@@ -85,4 +90,7 @@ func (a *App) printNextSteps(dir string, nodes []secure.Node) {
 	}
 	escape.Fprintf(a.Out, "Then try:\n  millrace topic list --client-config %s\n", path(secure.AdminProperties))
 	escape.Fprintf(a.Out, "The admin page at https://%s takes the user and password of that file.\n", nodes[0].AdminAddress())
+	if mqtts, wss := nodes[0].MQTTAddresses(); nodes[0].MQTT {
+		escape.Fprintf(a.Out, "MQTT clients trust %s and log in at mqtts://%s or wss://%s.\n", path("ca.pem"), mqtts, wss)
+	}
 }

@@ -111,6 +111,8 @@ func TestUsersRulesAndQuotasByCommand(t *testing.T) {
 	s.want(2, "empty", "", "acl delete --user anna --topic= @admin")
 	s.want(1, "no rule matches", "", "acl delete --topic orders @admin")
 	s.want(0, "DENY", "", "acl delete --topic orders --deny @admin")
+	s.want(0, `WRITE +TOPIC +mqtt:up/%u`, "", "acl allow --user anna --publish up/%u --subscribe down/%u @admin")
+	s.want(0, `READ +TOPIC +mqtt:down/%u`, "", "acl delete --subscribe down/%u @admin")
 	s.want(0, "mqtt:d/%u/#", "", "acl delete --user anna @admin")
 	s.want(0, `^\[\]`, "", "acl list --json @admin")
 

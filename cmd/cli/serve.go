@@ -74,7 +74,7 @@ as log.retention.ms of retention.ms, stand in the same places; topic create --co
 	f.StringVarP(&flags.DataDir, "data-dir", "d", "", "directory that all data is kept in, or several separated by commas (log.dirs)")
 	f.StringVarP(&flags.Listen, "listen", "l", "", "HOST:PORT to listen on (listeners)")
 	f.StringVarP(&flags.Advertise, "advertise", "a", "", "HOST:PORT that clients are told to connect to (advertised.listeners)")
-	f.StringArrayVar(&flags.MQTT, "mqtt", nil, "`HOST:PORT` or ws://HOST:PORT to serve MQTT on; repeatable (millrace.mqtt.listeners)")
+	f.StringArrayVar(&flags.MQTT, "mqtt", nil, "`HOST:PORT` to serve MQTT on, also after mqtts://, ws:// or wss://; repeatable (millrace.mqtt.listeners)")
 	f.StringVar(&flags.NodeID, "node-id", "", "number of this broker in its cluster (node.id)")
 	f.StringArrayVar(&flags.Cluster, "cluster", nil, "peer addresses of the cluster to found or join, as `HOST:PORT,...` (controller.quorum.bootstrap.servers)")
 	f.StringVar(&flags.PeerListen, "peer-listen", "", "HOST:PORT to listen on for the other nodes (millrace.cluster.listen)")

@@ -80,7 +80,7 @@ func (d *Directory) Create(nodes []Node) (added []Node, err error) {
 		if n.Peer != "" {
 			d.files = append(d.files, file{filepath.Join(n.Dir, clusterSecret), "the secret that the nodes share", secret})
 		}
-		d.files = append(d.files, file{filepath.Join(n.Dir, BrokerProperties), "settings of " + n.address(), brokerProperties(n, nodes, users)})
+		d.files = append(d.files, file{filepath.Join(n.Dir, BrokerProperties), "settings of " + n.address(), brokerProperties(n, nodes, users, certs.ChainPEM(d.authority))})
 	}
 	if len(added) == 0 {
 		return nil, d.errExists(filepath.Join(nodes[0].Dir, BrokerProperties))

@@ -12,7 +12,10 @@ import (
 	"millrace/meta/config"
 )
 
-const firstAdminPort = 9644
+const (
+	firstAdminPort = 9644
+	firstMQTTPort  = 8883
+)
 
 // Node is one broker to write files for.
 type Node struct {
@@ -22,6 +25,7 @@ type Node struct {
 	Peer  string   // HOST:PORT; empty for a single broker
 	// Neighbours counts the nodes before it on the same machine, which need other data directories and admin ports.
 	Neighbours int
+	MQTT       bool // it listens on MQTTAddresses
 }
 
 func (n Node) address() string { return net.JoinHostPort(n.Names[0], strconv.Itoa(n.Port)) }
@@ -29,6 +33,12 @@ func (n Node) address() string { return net.JoinHostPort(n.Names[0], strconv.Ito
 // AdminAddress returns the HOST:PORT of the admin page.
 func (n Node) AdminAddress() string {
 	return net.JoinHostPort(n.Names[0], strconv.Itoa(firstAdminPort+n.Neighbours))
+}
+
+// MQTTAddresses returns the HOST:PORT of the mqtts and the wss listener.
+func (n Node) MQTTAddresses() (mqtts, wss string) {
+	port := firstMQTTPort + 2*n.Neighbours
+	return net.JoinHostPort(n.Names[0], strconv.Itoa(port)), net.JoinHostPort(n.Names[0], strconv.Itoa(port+1))
 }
 
 // ParseHosts checks names and addresses, and returns their canonical forms.

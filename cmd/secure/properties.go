@@ -23,7 +23,7 @@ func bound(address string) string {
 	return address
 }
 
-func brokerProperties(n Node, all []Node, users string) []byte {
+func brokerProperties(n Node, all []Node, users string, authority []byte) []byte {
 	text := fmt.Appendf(nil, `listeners=SASL_SSL://%s
 advertised.listeners=SASL_SSL://%s
 millrace.admin.listen=https://%s
@@ -46,7 +46,22 @@ millrace.bootstrap.users=%s
 	if n.Neighbours > 0 {
 		text = fmt.Appendf(text, "log.dirs=millrace-data-%d\n", n.Neighbours+1)
 	}
+	if mqtts, wss := n.MQTTAddresses(); n.MQTT {
+		text = fmt.Appendf(text, `
+millrace.mqtt.listeners=mqtts://%s,wss://%s
+# A certificate from "millrace secure --client NAME" logs in as the user NAME.
+listener.name.mqtts.ssl.client.auth=requested
+listener.name.mqtts.ssl.principal.mapping.rules=RULE:^CN=([^,]*)$/$1/
+listener.name.mqtts.ssl.truststore.type=PEM
+listener.name.mqtts.ssl.truststore.certificates=%s
+`, bound(mqtts), bound(wss), inline(authority))
+	}
 	return text
+}
+
+// inline returns PEM text as the value of a property.
+func inline(pem []byte) string {
+	return strings.ReplaceAll(strings.TrimSpace(string(pem)), "\n", " \\\n  ")
 }
 
 // clientProperties embeds the authority, so that the file works wherever it is copied.
@@ -60,7 +75,7 @@ security.protocol=SASL_SSL
 ssl.truststore.type=PEM
 ssl.truststore.certificates=%s
 sasl.mechanism=SCRAM-SHA-512
-`, strings.Join(addresses, ","), strings.ReplaceAll(strings.TrimSpace(string(authority)), "\n", " \\\n  "))
+`, strings.Join(addresses, ","), inline(authority))
 }
 
 func adminProperties(nodes []Node, authority []byte, password string) []byte {
