@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -111,7 +112,7 @@ func readFile(fsys vfs.FS, path string) ([]byte, error) {
 // write replaces the copy, durably.
 func (c *stateCopy) write(o *Options) error {
 	path := o.Dir + copySuffix
-	f, err := o.FS.Create(path+".new", vfs.WriteCategoryUnspecified)
+	f, err := createPrivate(o.FS, path+".new")
 	if err != nil {
 		return err
 	}
@@ -126,6 +127,21 @@ func (c *stateCopy) write(o *Options) error {
 		return err
 	}
 	return syncDir(o.FS, o.FS.PathDir(path))
+}
+
+// createPrivate creates a file that other users cannot read: the state has password verifiers and secret configs, and the data
+// directory may be open to all. vfs.FS takes no mode.
+func createPrivate(fsys vfs.FS, path string) (vfs.File, error) {
+	if fsys != vfs.Default {
+		return fsys.Create(path, vfs.WriteCategoryUnspecified)
+	}
+	_ = os.Remove(path) // O_EXCL reports a leftover that stays
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o640)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return fsys.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
 }
 
 func syncDir(fsys vfs.FS, dir string) error {

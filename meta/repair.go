@@ -128,6 +128,9 @@ func (r *Repair) apply(o *Options, saved *stateCopy) error {
 			return fmt.Errorf("make %s: %w", made.Dir, err)
 		}
 	} else {
+		if err := (dirs{o.FS}).MkdirAll(made.Dir); err != nil { // Clone would make it readable by all
+			return err
+		}
 		skip := vfs.CloneSkip(func(path string) bool { return needless(o.FS.PathBase(path)) })
 		if _, err := vfs.Clone(o.FS, o.FS, o.Dir, made.Dir, skip, vfs.CloneSync); err != nil {
 			return fmt.Errorf("copy %s: %w", o.Dir, err)
