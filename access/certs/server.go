@@ -106,6 +106,11 @@ func (s *Server) Config() *tls.Config {
 // Expires returns when the first certificate of the served chain expires.
 func (s *Server) Expires() time.Time { return s.current.Load().expires }
 
+// Covers tells whether the served certificate is valid for a name or address.
+func (s *Server) Covers(host string) bool {
+	return s.current.Load().config.Certificates[0].Leaf.VerifyHostname(host) == nil
+}
+
 // Failing tells whether the last Load returned an error.
 func (s *Server) Failing() bool { return s.failing.Load() }
 

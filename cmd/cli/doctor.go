@@ -23,7 +23,7 @@ clock. Of several data directories each is checked. Nothing is changed. The exit
 
 For a cluster, each node is checked too: reachable, same secret, same cluster, round trip, advertised host and
 min.insync.replicas. The addresses come from --cluster, the settings or the data directory of a member. With --config
-or --set, a node's settings are checked before its first start.`,
+or --set, a node's settings and certificates are checked before its first start.`,
 		Example: `  millrace doctor --data-dir ./data
   millrace doctor --cluster a:9093,b:9093,c:9093 --cluster-secret cluster.secret
   millrace doctor --config /etc/millrace/broker.properties`,

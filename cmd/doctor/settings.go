@@ -7,7 +7,7 @@ import (
 	"millrace/node/datadir"
 )
 
-// Settings reports data directories that belong to Kafka, and settings that are not used as they were written.
+// Settings reports data directories that belong to Kafka, settings that are not used as they were written, and certificates.
 func Settings(settings *config.Broker) (findings []Finding) {
 	for _, dir := range settings.DataDirs {
 		if err := datadir.CheckNotKafka(dir); err != nil {
@@ -16,6 +16,11 @@ func Settings(settings *config.Broker) (findings []Finding) {
 	}
 	for _, n := range settings.Notices {
 		findings = append(findings, Finding{Check: "setting " + n.Name, Level: Warning, Found: n.Origin, Says: n.Text})
+	}
+	for _, l := range settings.AllListeners() {
+		if l.UsesTLS() {
+			findings = append(findings, certificate(l, config.NewResolver(settings, nil, nil).TLS(l)))
+		}
 	}
 	return findings
 }

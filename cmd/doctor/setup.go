@@ -58,7 +58,8 @@ func (s *setup) advertised(who string, spread bool) Finding {
 		return f
 	}
 	f.Level, f.Says = Note, "loopback: clients on other hosts cannot reach the partitions that it leads"
-	f.Repair = "serve with --listen 0.0.0.0:9092, and --advertise HOST:9092 if clients use another name than peers"
+	f.Repair = "serve with --listen 0.0.0.0:9092, and --advertise HOST:9092 if clients use another name than peers; " +
+		"keep a protocol such as SASL_SSL:// before both"
 	if spread {
 		f.Level = Serious
 	}
