@@ -88,6 +88,7 @@ func reportMetaRepair(repaired *meta.Repair, apply bool, report func(string)) {
 		report(fmt.Sprintf("  it %s set aside: the next start gets the state from the cluster and keeps the partitions", verb))
 	} else {
 		report(fmt.Sprintf("  it %s made again of %s", verb, repaired.From))
+		report("  lost changes can bring back old passwords and rights: on a secured broker, check `millrace user list` and `millrace acl list`")
 	}
 	if repaired.Aside != "" {
 		report(fmt.Sprintf("  the damaged state %s kept in %s", verb, repaired.Aside))

@@ -15,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"millrace/cmd/escape"
 	"millrace/node"
@@ -77,6 +79,12 @@ func (f *clientFlags) client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client,
 	if access.SASL != nil {
 		opts = append(slices.Clip(opts), kgo.SASL(access.SASL))
 	}
+	if access.Socket != "" {
+		// Every address leads to the one local broker, which from v5 on would refuse to stand in for the others (KIP-1242).
+		versions := kversion.Stable()
+		versions.SetMaxKeyVersion(kmsg.ApiVersions.Int16(), 4)
+		opts = append(slices.Clip(opts), kgo.MaxVersions(versions))
+	}
 	seeds := make([]string, len(f.brokers))
 	for i, b := range f.brokers {
 		host, port, err := net.SplitHostPort(b)
@@ -136,6 +144,9 @@ func (f *clientFlags) unreachable(err error) error {
 	if errors.Is(err, context.Canceled) {
 		return errors.New("interrupted")
 	}
+	if f.dataDir != "" {
+		return fmt.Errorf("the admin socket in %s gave no answer: it serves only root and the broker's user", f.dataDir)
+	}
 	if hint := securityHint(err); hint != "" {
 		return &hinted{text: fmt.Sprintf("cannot connect to %s: %s; %s", brokers, brief(err), hint), err: err}
 	}
@@ -155,7 +166,7 @@ func explain(topic string, err error) error {
 	case errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.UnknownTopicID):
 		hint = fmt.Sprintf("there is no such topic or partition; see `millrace topic list`, or make it with `millrace topic create %s`", topic)
 	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.GroupAuthorizationFailed), errors.Is(err, kerr.ClusterAuthorizationFailed):
-		hint = "this user lacks a right; the broker's audit log names it, and `millrace acl allow` grants it"
+		hint = rightHint
 	case errors.Is(err, kerr.TopicAlreadyExists):
 		hint = fmt.Sprintf("it is there already; `millrace topic describe %s` shows it, and --if-not-exists makes this no error", topic)
 	case errors.Is(err, kerr.InvalidTopicException) && topic == node.OffsetsTopic:

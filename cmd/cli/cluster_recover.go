@@ -20,8 +20,8 @@ func (a *App) clusterRecoverCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover --data-dir DIR",
 		Short: "Restart a cluster from one node after a majority of its voters is lost for good",
-		Long: `Make a stopped node the only voter of its cluster. Changes of topics, configs and group offsets that had not reached
-this node are lost. If the other nodes can be started again, do that instead.
+		Long: `Make a stopped node the only voter of its cluster. Changes of topics, configs, users, ACLs and group offsets that had
+not reached this node are lost. If the other nodes can be started again, do that instead.
 
 Stop all surviving nodes and run this command on each; it prints the term and index of the last entry. Then run it with
 --dry-run=false on one node only, the one with the highest term and, among those, the highest index, and start that node.

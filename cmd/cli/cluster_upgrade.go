@@ -48,7 +48,7 @@ previous release. Afterwards that release refuses to start, and the level cannot
 			})
 		},
 	}
-	flags.add(cmd)
+	flags.addLocal(cmd) // nobody can log in before the level allows users
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only check whether the level can be raised")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd

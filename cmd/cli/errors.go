@@ -26,9 +26,15 @@ func usagef(format string, args ...any) error {
 	return &usageError{fmt.Errorf(format, args...)}
 }
 
+const rightHint = "this user lacks a right; the broker's audit log names it, and `millrace acl allow` grants it"
+
 // printError reports err, which may quote what a client or a broker sent.
 func printError(w io.Writer, err error) {
-	fmt.Fprintf(w, "millrace: %s\n", escape.Text(err.Error()))
+	text := err.Error()
+	if strings.Contains(text, "_AUTHORIZATION_FAILED") && !strings.Contains(text, rightHint) { // kadm does not always wrap the code
+		text = strings.TrimSuffix(brief(err), ".") + "; " + rightHint
+	}
+	fmt.Fprintf(w, "millrace: %s\n", escape.Text(text))
 }
 
 // isBrokenPipe tells that the reader of the output has gone, as `head` does: nothing is wrong then.

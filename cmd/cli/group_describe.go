@@ -49,7 +49,7 @@ func (a *App) groupDescribeCommand() *cobra.Command {
 					d, err := describeGroup(ctx, adm, escape.ParseID(name))
 					if err != nil {
 						failed = true
-						escape.Fprintf(a.Err, "millrace: %v\n", err)
+						printError(a.Err, err)
 						continue
 					}
 					descriptions = append(descriptions, d)

@@ -3,6 +3,7 @@ package settings
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"slices"
 	"strings"
@@ -44,6 +45,9 @@ func Merge(flags Flags, environ []string) (config.Settings, error) {
 	merged := config.Settings{}
 	if flags.ConfigFile != "" {
 		text, err := textfile.Read(flags.ConfigFile, fileBytesMax)
+		if errors.Is(err, fs.ErrPermission) {
+			err = fmt.Errorf("%w; give the broker's user access, but not all users if the file holds secrets (for systemd see docs/security.md)", err)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("settings file: %w", err)
 		}
