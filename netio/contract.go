@@ -18,9 +18,9 @@ type Listener struct {
 
 	// TLS, if set, encrypts the connections. The handler learns of one only after its handshake.
 	TLS *tls.Config
-	// WebSocket, if set, is the subprotocol under which the bytes travel in WebSocket messages (RFC 6455). The handler
-	// learns of a connection before its upgrade, so its own deadline for a first frame covers that.
-	WebSocket string
+	// WebSocket, if set, makes the bytes travel in WebSocket messages (RFC 6455) and lists the subprotocols, best first.
+	// The handler learns of a connection before its upgrade, so its own deadline for a first frame covers that.
+	WebSocket []string
 	// Unix makes Address the path of a Unix socket with mode 0600. The caller must hold a lock on its directory.
 	Unix bool
 }

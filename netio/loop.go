@@ -283,7 +283,7 @@ func (l *Loop) openConn(c *Conn) {
 
 // serve introduces a connection to its handler.
 func (l *Loop) serve(c *Conn) {
-	if c.listener.WebSocket != "" {
+	if c.listener.WebSocket != nil {
 		c.socket.layer = &webSocket{conn: c, below: c.socket.top()}
 	}
 	c.listener.Handler.OnOpen(c)

@@ -26,7 +26,7 @@ func TestWebSocketStreamsSurviveCutsAndBackpressure(t *testing.T) {
 	}
 	ca := certstest.New(t)
 	for scheme, listeners := range map[string][]Listener{"ws": {{Name: "WS", Address: "127.0.0.1:0"}}, "wss": tlsListener(ca.Server())} {
-		listeners[0].WebSocket = "echo"
+		listeners[0].WebSocket = []string{"echo"}
 		s := start(t, Options{Loops: 1, OutboundBytesMax: 64 << 10, Listeners: listeners})
 		dialer := websocket.Dialer{Subprotocols: []string{"echo"}, TLSClientConfig: ca.ClientConfig(), WriteBufferSize: 100_000,
 			NetDial: func(_, _ string) (net.Conn, error) { return cutConn{dial(t, s), 20_000}, nil }}
@@ -55,7 +55,7 @@ func TestWebSocketStreamsSurviveCutsAndBackpressure(t *testing.T) {
 }
 
 func TestWebSocketAnswers(t *testing.T) {
-	s := start(t, Options{Listeners: []Listener{{Name: "WS", Address: "127.0.0.1:0", WebSocket: "echo"}}})
+	s := start(t, Options{Listeners: []Listener{{Name: "WS", Address: "127.0.0.1:0", WebSocket: []string{"echo"}}}})
 	f := func(input, wantEnd string) {
 		t.Helper()
 		c := dial(t, s)

@@ -35,20 +35,21 @@ func (w *webSocket) upgrade(in []byte) []byte {
 }
 
 // answerUpgrade accepts any path and origin: no cookie or other ambient credential counts here, apart from a client certificate.
-func answerUpgrade(request []byte, subprotocol string) (response string, accepted bool) {
+func answerUpgrade(request []byte, subprotocols []string) (response string, accepted bool) {
 	r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(request)))
 	has := func(header, token string) bool {
 		return slices.ContainsFunc(strings.Split(strings.Join(r.Header.Values(header), ","), ","), func(v string) bool {
 			return strings.EqualFold(strings.TrimSpace(v), token)
 		})
 	}
-	if err != nil || r.Method != http.MethodGet || !has("Connection", "upgrade") || !has("Upgrade", "websocket") ||
-		!has("Sec-WebSocket-Version", "13") || !has("Sec-WebSocket-Protocol", subprotocol) || r.Header.Get("Sec-WebSocket-Key") == "" {
-		body := fmt.Sprintf("This port takes WebSocket connections (version 13) with the subprotocol %q.\n", subprotocol)
+	chosen := slices.IndexFunc(subprotocols, func(name string) bool { return err == nil && has("Sec-WebSocket-Protocol", name) })
+	if chosen < 0 || r.Method != http.MethodGet || !has("Connection", "upgrade") || !has("Upgrade", "websocket") ||
+		!has("Sec-WebSocket-Version", "13") || r.Header.Get("Sec-WebSocket-Key") == "" {
+		body := fmt.Sprintf("This port takes WebSocket connections (version 13) with the subprotocol %q.\n", subprotocols[0])
 		return fmt.Sprintf("HTTP/1.1 426 Upgrade Required\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nConnection: close\r\n"+
 			"Content-Type: text/plain\r\nContent-Length: %d\r\n\r\n%s", len(body), body), false
 	}
 	accept := sha1.Sum([]byte(r.Header.Get("Sec-WebSocket-Key") + acceptSuffix))
 	return fmt.Sprintf("HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: %s\r\n"+
-		"Sec-WebSocket-Protocol: %s\r\n\r\n", base64.StdEncoding.EncodeToString(accept[:]), subprotocol), true
+		"Sec-WebSocket-Protocol: %s\r\n\r\n", base64.StdEncoding.EncodeToString(accept[:]), subprotocols[chosen]), true
 }

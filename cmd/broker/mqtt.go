@@ -17,7 +17,7 @@ func (b *Broker) serveMQTT() (err error) {
 	for i, l := range b.config.MQTT.Listeners {
 		listener := netio.Listener{Name: fmt.Sprint(l.Name(), i+1), Address: net.JoinHostPort(l.Host, strconv.Itoa(l.Port))}
 		if l.UsesWebSocket() {
-			listener.WebSocket = "mqtt"
+			listener.WebSocket = []string{"mqtt", "mqttv3.1"}
 		}
 		if l.UsesTLS() {
 			listener.TLS = b.certificates.servers[l.Name()].Config()
