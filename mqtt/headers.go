@@ -140,12 +140,9 @@ func (m *mapper) setHeaders(r *model.Record, p *packet.Publish) {
 	m.list, m.count = m.list[:0], 0
 	var e packet.Property
 	for list := p.Properties; list.Next(&e); {
-		if e.ID == packet.UserProperty {
-			m.addUser(r, e.Name, e.Value)
-		}
-	}
-	for list := p.Properties; list.Next(&e); {
 		switch e.ID {
+		case packet.UserProperty:
+			m.addUser(r, e.Name, e.Value)
 		case packet.PayloadFormat:
 			m.add(knownHeaders[e.ID], nil, m.number(int64(e.Number)))
 		case packet.MessageExpiry:
