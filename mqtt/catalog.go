@@ -224,9 +224,12 @@ func (l *loop) place(p *packet.Publish, spread uint64, r *model.Record) (*feed, 
 	return f, packet.Success
 }
 
-// isReserved reports whether the first level of a name belongs to the server.
+// bridgeStates is where mosquitto's bridges report whether they are connected, by a retained message and a will.
+const bridgeStates = "$SYS/broker/connection/+/state"
+
+// isReserved reports whether a name belongs to the server.
 func isReserved(name []byte) bool {
-	if name[0] != '$' {
+	if name[0] != '$' || filter.Match(bridgeStates, name) {
 		return false
 	}
 	first, _, _ := bytes.Cut(name, []byte("/"))

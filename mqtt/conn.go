@@ -59,6 +59,7 @@ type conn struct {
 	expiry         uint32 // seconds; 0: the session ends with the connection
 	willDelay      uint32
 	hasWill        bool
+	bridge         bool
 
 	// Inbound.
 	busy      bool   // a packet is being served, and the next must wait
@@ -102,7 +103,7 @@ func (c *conn) onPacket(first byte, body []byte, now time.Time) {
 		return
 	}
 	c.heard, c.loop.now = now, now
-	if fault := c.dispatch(first, body); fault != packet.Success {
+	if fault := c.dispatch(packet.Type(c.version, first), body); fault != packet.Success {
 		c.end(fault)
 	}
 	c.pace()
@@ -113,15 +114,15 @@ func (c *conn) dispatch(first byte, body []byte) packet.Reason {
 	switch {
 	case packet.Size(len(body)) > c.loop.server.config.PacketBytesMax:
 		return packet.TooLarge
-	case (first == packet.TypeConnect) != (c.phase == phaseNew):
+	case (first&0xF0 == packet.TypeConnect) != (c.phase == phaseNew):
 		return packet.ProtocolError
+	case c.phase == phaseNew:
+		return c.onConnect(first, body)
 	case first&0xF0 == packet.TypePublish:
 		c.charge(cluster.ProducerByteRate, len(body), &c.overProducing)
 		return c.onPublish(first, body)
 	}
 	switch first {
-	case packet.TypeConnect:
-		return c.onConnect(body)
 	case packet.TypePuback, packet.TypePubrec, packet.TypePubrel, packet.TypePubcomp:
 		return c.onAck(first, body)
 	case packet.TypeSubscribe, packet.TypeUnsubscribe:
@@ -203,8 +204,11 @@ func (c *conn) reserve(n int) []byte {
 	return c.out.B
 }
 
+// fits reports whether a packet is within the client's Maximum Packet Size, if that is known yet.
+func (c *conn) fits(b []byte) bool { return c.packetBytesMax == 0 || len(b) <= int(c.packetBytesMax) }
+
 func (c *conn) write(b []byte) {
-	if !c.closed && len(b) > 0 {
+	if !c.closed && len(b) > 0 && c.fits(b) {
 		out := c.reserve(len(b))
 		c.out.B = append(out, b...)
 	}
@@ -254,6 +258,9 @@ func (c *conn) end(reason packet.Reason) {
 	metrics := &c.loop.server.metrics
 	if c.phase == phaseServing {
 		metrics.clients.Add(-1)
+	}
+	if reason == packet.TooLarge && c.phase == phaseServing {
+		c.explain(reason, nil)
 	}
 	if reason != packet.Success {
 		metrics.disconnects[reason].Add(1)

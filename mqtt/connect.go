@@ -17,11 +17,11 @@ const (
 	releasingMax = 100_000
 )
 
-func (c *conn) onConnect(body []byte) packet.Reason {
+func (c *conn) onConnect(first byte, body []byte) packet.Reason {
 	l := c.loop
 	var p packet.Connect
-	fault := p.Parse(body)
-	c.version, c.clientID = p.Version, string(p.ClientID)
+	fault := p.Parse(first, body)
+	c.version, c.bridge, c.clientID = p.Version, p.Bridge, string(p.ClientID)
 	switch _, extendedAuth := p.Properties.Number(packet.AuthMethod); {
 	case fault != packet.Success:
 		return fault
@@ -33,6 +33,9 @@ func (c *conn) onConnect(body []byte) packet.Reason {
 		return packet.Unavailable
 	}
 	connack := c.negotiate(&p)
+	if !c.fits(packet.AppendConnack(nil, c.version, false, packet.Success, connack)) {
+		return packet.TooLarge
+	}
 	q := c.request(opAcquire)
 	q.Clean, q.Session.Holder, q.Session.KeepAlive = p.CleanStart, l.self, c.keepAlive
 	if p.Will != nil {

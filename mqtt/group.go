@@ -42,7 +42,7 @@ type member struct {
 }
 
 func (co *coordinator) newGroup(filter string) *group {
-	g := &group{coordinator: co, filter: filter, savedAt: co.loop.now}
+	g := &group{coordinator: co, filter: filter, last: -1, savedAt: co.loop.now}
 	g.loop, g.sink, co.groups[filter] = co.loop, g, g
 	co.report()
 	return g

@@ -70,6 +70,7 @@ func (c *conn) publish(p *packet.Publish) {
 		reason = packet.QuotaExceeded
 	}
 	if reason != packet.Success {
+		c.explain(reason, p.Name)
 		c.published(ticket, reason)
 		return
 	}

@@ -67,6 +67,9 @@ func (c *conn) onSubscribe(kind byte, body []byte) packet.Reason {
 	if count > max(2*c.loop.server.config.FiltersMax, 1000) {
 		return packet.QuotaExceeded
 	}
+	if !c.fits(packet.AppendSuback(nil, c.version, packet.TypeSuback, p.ID, make([]packet.Reason, count))) {
+		return packet.TooLarge
+	}
 	if kind == packet.TypeSubscribe {
 		c.whenSettled(func() { c.subscribe(p) })
 	} else {
@@ -105,6 +108,9 @@ func (c *conn) admit(p *packet.Subscribe) (requested []*subscription, reasons []
 	}
 	for text, options := range p.Filters {
 		s := newSubscription(string(text), options, id)
+		if c.bridge && s.share == nil {
+			s.options |= packet.NoLocal | packet.RetainAsPublished
+		}
 		reason := checkFilter(s.filter)
 		if reason == packet.Success && !c.maySubscribe(s) {
 			reason = packet.NotAuthorized

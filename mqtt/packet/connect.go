@@ -3,6 +3,7 @@ package packet
 // Connect is a CONNECT packet.
 type Connect struct {
 	Version    Version // 0: the packet is not MQTT
+	Bridge     bool    // the client is a broker, and wants NoLocal and RetainAsPublished, which MQTT 3 cannot request
 	CleanStart bool
 	KeepAlive  uint16 // seconds
 	Properties Properties
@@ -12,12 +13,18 @@ type Connect struct {
 	Password   []byte   // nil: none
 }
 
-// Parse reads the body of a CONNECT. After a fault, Version says in which form to refuse it.
-func (c *Connect) Parse(body []byte) Reason {
+// bridgeBit in the protocol level is an extension of MQTT 3 that mosquitto's bridges use by default.
+const bridgeBit = 0x80
+
+// Parse reads a CONNECT from its first byte and its body. After a fault, Version says in which form to refuse it.
+func (c *Connect) Parse(first byte, body []byte) Reason {
 	*c = Connect{}
 	r := reader{rest: body}
 	protocol, v := string(r.field()), Version(r.number(1))
-	if r.fault != Success || protocol != "MQTT" && protocol != "MQIsdp" {
+	if c.Bridge = v == V31|bridgeBit || v == V311|bridgeBit; c.Bridge {
+		v &^= bridgeBit
+	}
+	if r.fault != Success || Type(v, first) != TypeConnect || protocol != "MQTT" && protocol != "MQIsdp" {
 		return Malformed
 	}
 	if c.Version = min(max(v, V31), V5); c.Version != v || (v == V31) != (protocol == "MQIsdp") {
@@ -25,7 +32,8 @@ func (c *Connect) Parse(body []byte) Reason {
 	}
 	flags := byte(r.number(1))
 	will, qos, retain, password, username := flags&4 != 0, flags>>3&3, flags&0x20 != 0, flags&0x40 != 0, flags&0x80 != 0
-	r.require(flags&1 == 0 && qos < 3 && (will || qos == 0 && !retain) && (v == V5 || username || !password), Malformed)
+	r.require(v == V31 || flags&1 == 0 && (will || qos == 0 && !retain), Malformed)
+	r.require((!will || qos < 3) && (v == V5 || username || !password), Malformed)
 	c.CleanStart, c.KeepAlive = flags&2 != 0, uint16(r.number(2))
 	c.Properties = r.properties(v, ofConnect)
 	_, method := c.Properties.Number(AuthMethod)

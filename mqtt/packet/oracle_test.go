@@ -32,7 +32,7 @@ func ours(v Version, first byte, body []byte) (string, Reason) {
 		return s, fault
 	case first == TypeConnect:
 		var c Connect
-		if fault := c.Parse(body); fault != Success || c.Version != v {
+		if fault := c.Parse(first, body); fault != Success || c.Version != v {
 			return "", Malformed
 		}
 		if c.Will == nil {

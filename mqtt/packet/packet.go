@@ -33,6 +33,19 @@ const (
 	TypeAuth        = 0xF0
 )
 
+// Type returns the first byte of a packet in the form of the constants above. MQTT 3.1 marks a repeated PUBREL, SUBSCRIBE
+// or UNSUBSCRIBE as a duplicate, and reserves no flags.
+func Type(v Version, first byte) byte {
+	switch kind := first & 0xF0; {
+	case v != V31 || kind == TypePublish:
+		return first
+	case kind|2 == TypePubrel, kind|2 == TypeSubscribe, kind|2 == TypeUnsubscribe:
+		return kind | 2
+	default:
+		return kind
+	}
+}
+
 // Limits of the encoding.
 const (
 	BodyBytesMax  = 1<<28 - 1

@@ -30,6 +30,7 @@ const (
 // The properties that a client may send in each packet, as bit sets. User properties are allowed everywhere.
 const (
 	ofMessage    = 1<<PayloadFormat | 1<<MessageExpiry | 1<<ContentType | 1<<ResponseTopic | 1<<CorrelationData
+	ofPublish    = ofMessage | 1<<TopicAlias
 	ofDisconnect = 1<<SessionExpiry | 1<<ReasonString | 1<<ServerReference
 	ofConnect    = 1<<SessionExpiry | 1<<AuthMethod | 1<<AuthData | 1<<RequestProblemInfo | 1<<RequestResponseInfo |
 		1<<ReceiveMaximum | 1<<TopicAliasMaximum | 1<<MaximumPacketSize
@@ -132,6 +133,8 @@ func (r *reader) properties(v Version, allowed uint64) Properties {
 	var p Property
 	for seen := uint64(0); len(in.rest) > 0; seen |= 1 << p.ID {
 		if in.property(&p); p.ID != UserProperty {
+			// PUBLISH may carry a subscription identifier, but only from the server.
+			in.require(p.ID != SubscriptionID || allowed != ofPublish, ProtocolError)
 			in.require(allowed>>p.ID&1 == 1, Malformed)
 			in.require(seen>>p.ID&1 == 0, ProtocolError)
 		}

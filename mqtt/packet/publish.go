@@ -26,7 +26,7 @@ func (p *Publish) Parse(v Version, first byte, body []byte) Reason {
 	if p.QoS > 0 {
 		p.ID = r.packetID()
 	}
-	p.Properties = r.properties(v, ofMessage|1<<TopicAlias)
+	p.Properties = r.properties(v, ofPublish)
 	p.Payload = r.rest
 	return r.fault
 }
