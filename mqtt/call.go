@@ -54,7 +54,8 @@ type address struct {
 
 // request is immutable once it is sent.
 type request struct {
-	ID       uint64 // on a link
+	Link     linkID
+	ID       uint64 // on the link
 	Version  uint64 // of the sender's cluster state
 	Op       operation
 	Repeated bool

@@ -17,6 +17,9 @@ import (
 type fencing struct {
 	fencings int    // how often the loop has dropped its clients
 	barrier  uint64 // the oldest version of the cluster state under which an append may have been sent
+
+	linksOpened uint64
+	newestLink  map[address]uint64 // by sender
 }
 
 // followCluster passes changes to the loops. These may skip versions, so it notes the last in which the node was fenced.
@@ -62,6 +65,19 @@ func (l *loop) inStep(q *request) bool {
 		return q.Version >= l.barrier
 	}
 	return q.Version <= l.image.Version
+}
+
+// superseded reports whether a later link of the same sender has been heard. A delayed request on the earlier one could
+// replace a session by an older save.
+func (f *fencing) superseded(id linkID) bool {
+	if id.Serial < f.newestLink[id.From] {
+		return true
+	}
+	if f.newestLink == nil {
+		f.newestLink = map[address]uint64{}
+	}
+	f.newestLink[id.From] = id.Serial
+	return false
 }
 
 // dropFenced removes the messages of fenced connections. No batch may be in flight.

@@ -14,6 +14,7 @@ import (
 // link carries one loop's calls to another node. Each direction is a gob stream, so releases can add fields.
 type link struct {
 	loop    *loop
+	id      linkID
 	node    int32
 	outbox  *outbox
 	cancel  context.CancelFunc
@@ -22,12 +23,19 @@ type link struct {
 	heard   time.Time // of the last response, or since when one is expected
 }
 
+// linkID orders the links that a loop opens.
+type linkID struct {
+	From   address
+	Serial uint64
+}
+
 func (l *loop) link(nodeID int32) *link {
 	if k := l.links[nodeID]; k != nil {
 		return k
 	}
 	ctx, cancel := context.WithCancel(l.server.ctx)
-	k := &link{loop: l, node: nodeID, outbox: newOutbox(), cancel: cancel, pending: map[uint64]func(*response){}}
+	l.linksOpened++
+	k := &link{loop: l, id: linkID{l.self, l.linksOpened}, node: nodeID, outbox: newOutbox(), cancel: cancel, pending: map[uint64]func(*response){}}
 	l.links[nodeID] = k
 	l.server.running.Go(func() {
 		if c, err := l.node.DialPeer(ctx, nodeID, peer.MQTT); err == nil {
@@ -43,7 +51,7 @@ func (k *link) send(q *request, done func(*response)) {
 		k.heard = k.loop.now
 	}
 	k.lastID++
-	q.ID, k.pending[k.lastID] = k.lastID, done
+	q.Link, q.ID, k.pending[k.lastID] = k.id, k.lastID, done
 	k.outbox.put(q)
 }
 
@@ -90,6 +98,9 @@ func (s *Server) serveLink(c *peer.Conn) {
 	exchange(s.ctx, c, out, func(q *request) {
 		l := s.loopFor(q)
 		l.post(func() {
+			if l.superseded(q.Link) {
+				return // its sender has closed the link
+			}
 			l.serve(q, func(r *response) {
 				if r.ID = q.ID; q.Op > opEvict {
 					r.Version = l.image.Version
