@@ -35,7 +35,7 @@ CRASH_ROUNDS    ?= 1000
 CRASH_SECONDS   ?= 3600
 HOSTILE_SECONDS ?= 10
 
-.PHONY: build run test test-long test-cluster bench-growth bench-floor test-upgrade test-e2e test-paho test-backends race lint fuzz bench bench-cluster bench-full bench-micro bench-check bench-crosscheck docs test-clients test-clients-cluster test-clients-secure torture crash hostile soak large simulate bench-state test-rules install clean
+.PHONY: build run test test-long test-cluster bench-growth bench-floor test-upgrade test-e2e test-paho test-backends race lint fuzz bench bench-mqtt bench-cluster bench-full bench-micro bench-check bench-crosscheck docs test-clients test-clients-cluster test-clients-secure torture crash hostile soak large simulate bench-state test-rules install clean
 
 build:
 	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o bin/millrace ./cmd/millrace
@@ -156,10 +156,14 @@ soak:
 large:
 	MILLRACE_TEST_LARGE=1 CGO_ENABLED=0 $(GO) test -count=1 -v -run '^TestPageAtSize$$' -bench '^BenchmarkAdmin$$' -benchtime 20x ./cmd/broker
 
-# Side by side with Apache Kafka, which needs Java 17 and Maven: the short form, a quarter of each workload in three
-# rounds (some ten minutes, too few rounds for a verdict), and all of it, which takes many hours.
+# Side by side with Apache Kafka, which needs Java 17 and Maven: an eighth of the main workloads in three rounds (too few
+# for a verdict), and all of it, which takes many hours. F2 drops the page cache, which needs root.
+WORKLOADS ?= P1,P2,P3,P4,P8,L1,F1,F4,F5,T1,T2$(shell test -w /proc/sys/vm/drop_caches && echo ,F2)
 bench: build
-	./bin/millrace bench compare --workloads P1,P3,L1,F1 --rounds 3 --bytes 1GB --warm 30s
+	./bin/millrace bench compare --workloads $(WORKLOADS) --rounds 3 --bytes 500MB --warm 30s
+
+bench-mqtt: build
+	./bin/millrace bench compare --against mosquitto --rounds 4 --bytes 500MB
 
 bench-full: build
 	./bin/millrace bench compare --rounds 7 --placement both --out $(OUT) --resume

@@ -308,3 +308,16 @@ func TestBenchLogsIn(t *testing.T) {
 	s.want(0, `on disk +\d\d\b.* 2\d\d\b`, "", "bench run P8 --codec lz4 --bytes 1MB --warmup 0s --client-config DIR/admin.properties")
 	s.want(2, "needs --client-config", "", "bench run T1")
 }
+
+func TestBenchCompareOpensMQTTAndTLSListeners(t *testing.T) {
+	brokertest.Long(t)
+	binary, err := brokertest.Binary()
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := exec.Command(binary, "bench", "compare", "--against", "millrace", "--workloads", "MQ1,MQ3,T1", "--rounds", "1", "--bytes", "2MB",
+		"--warm", "0s", "--unpinned", "--out", t.TempDir()).CombinedOutput()
+	if err != nil || strings.Count(string(out), "us/delivery") != 3 || !strings.Contains(string(out), "s/GB") {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
