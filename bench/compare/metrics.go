@@ -32,7 +32,7 @@ type Metric struct {
 // MetricsOf returns what a part's figures say, in the order of the table.
 func MetricsOf(f *bench.Figures) []Metric {
 	var all []Metric
-	paced := f.Settings.Rate > 0
+	paced := f.Settings.Rate > 0 && f.Produced != nil
 	if flow := sumOf(f); !paced && (f.Produced != nil || f.Fetched != nil) {
 		unit, value := "MB/s", flow.PayloadMBPerSec
 		if f.Settings.Role == bench.RoleMQTT {
