@@ -92,7 +92,7 @@ func (a *appender) send() {
 		a.local.submit(f, batch, a.producer, a.leaderEpoch)
 		return
 	}
-	l.call(request{Op: opAppend, Version: l.image.Version, Position: f.at(0), Records: bytes.Clone(batch), Producer: a.producer},
+	l.call(&request{Op: opAppend, Version: l.image.Version, Position: f.at(0), Records: bytes.Clone(batch), Producer: a.producer},
 		func(r *response) { a.sent(r.Status, r.Offset) })
 }
 

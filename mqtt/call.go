@@ -52,7 +52,7 @@ type address struct {
 	Loop  int
 }
 
-// request is immutable once it is sent.
+// request belongs to the call that it is given to, and a link may still read it after a failure. A repeat is a copy.
 type request struct {
 	Link     linkID
 	ID       uint64 // on the link
@@ -104,9 +104,9 @@ func (l *loop) alive(a address) bool {
 }
 
 // call sends a request once. When done runs, the loop knows every topic that the response mentions.
-func (l *loop) call(q request, done func(*response)) {
+func (l *loop) call(q *request, done func(*response)) {
 	l.later(func() {
-		to, s := l.destination(&q)
+		to, s := l.destination(q)
 		if q.Op != opAppend { // an append has the version under which its batch was checked
 			q.Version = l.image.Version
 		}
@@ -118,21 +118,21 @@ func (l *loop) call(q request, done func(*response)) {
 				done(r)
 			}
 		}
-		switch server := l.server.loopFor(&q); {
+		switch server := l.server.loopFor(q); {
 		case s != statusOK:
 			done(&response{Status: s})
 		case to != l.node.ID:
-			l.link(to).send(&q, receive)
+			l.link(to).send(q, receive)
 		case server == l || q.Op < opEvict:
-			l.serve(&q, func(r *response) { l.later(func() { done(r) }) })
+			l.serve(q, func(r *response) { l.later(func() { done(r) }) })
 		default:
-			server.post(func() { server.serve(&q, func(r *response) { l.post(func() { receive(r) }) }) })
+			server.post(func() { server.serve(q, func(r *response) { l.post(func() { receive(r) }) }) })
 		}
 	})
 }
 
 // ask repeats a call until it has a definite result, or with statusGone until *cancelled. cancelled may be nil.
-func (l *loop) ask(q request, cancelled *bool, done func(*response)) {
+func (l *loop) ask(q *request, cancelled *bool, done func(*response)) {
 	var pause time.Duration
 	var receive func(*response)
 	receive = func(r *response) {
@@ -140,12 +140,13 @@ func (l *loop) ask(q request, cancelled *bool, done func(*response)) {
 			done(r)
 			return
 		}
-		pause, q.Repeated = backOff(pause), true
+		again := *q
+		pause, again.Repeated = backOff(pause), true
 		l.after(pause, func() {
 			if cancelled != nil && *cancelled {
 				done(&response{Status: statusGone})
 			} else {
-				l.call(q, receive)
+				l.call(&again, receive)
 			}
 		})
 	}

@@ -35,50 +35,51 @@ const (
 )
 
 // conn is a client's connection, and its session while it holds it. It outlives the socket until the session is released.
+// Small fields stand together, since an idle client costs little more than this struct.
 type conn struct {
 	reader
 	net      *netio.Conn
 	token    uint64 // identifies the connection to the coordinator
 	clientID string
-	phase    phase
-	closed   bool
-	fenced   bool      // its session may have moved on; see fencing
-	heard    time.Time // of the last packet, or of the close
-	evictors []func(*response)
+	heard    netio.Instant // of the last packet, or of the close
 
 	user   *auth.Session // nil without security
 	rights *rights
 	metering
 
+	phase  phase
+	closed bool
+	fenced bool // its session may have moved on; see fencing
+
 	// From CONNECT.
 	version        packet.Version
-	keepAlive      uint16
-	window         uint16
-	aliasesOutMax  uint16
 	packetBytesMax uint32
 	expiry         uint32 // seconds; 0: the session ends with the connection
 	willDelay      uint32
+	keepAlive      uint16
+	window         uint16
+	aliasesOutMax  uint16
 	hasWill        bool
 	bridge         bool
 
 	// Inbound.
-	busy      bool   // a packet is being served, and the next must wait
-	throttled bool   // too many publishes are in flight
 	settled   func() // runs once all earlier packets are answered
 	answers   fifo[answer]
-	ticket    uint32 // of the first answer
-	swept     uint32 // the next ticket at the last sweep
 	aliasesIn map[uint16][]byte
 	inbound
+	ticket    uint32 // of the first answer
+	swept     uint32 // the next ticket at the last sweep
+	busy      bool   // a packet is being served, and the next must wait
+	throttled bool   // too many publishes are in flight
 
 	// Outbound.
-	out        *perf.Buffer
-	inflight   fifo[delivery]
-	aliasesOut map[string]uint16
 	lastID     uint16
 	idsWrapped bool // the next packet identifier may be in use
 	loading    bool // the first delivery of the queue
-	strict     int  // queued deliveries that QoS 0 messages may not overtake
+	out        *perf.Buffer
+	inflight   fifo[delivery]
+	aliasesOut map[string]uint16
+	strict     int // queued deliveries that QoS 0 messages may not overtake
 	features
 
 	// Saving. Output that rests on a change of the session waits until that is committed.
@@ -88,12 +89,12 @@ type conn struct {
 	saveDue       bool
 	changed       bool
 	withheld      *perf.Buffer // waits for the save in flight
-	savedAt       time.Time
+	savedAt       netio.Instant
 	savedProgress int64
 }
 
 func newConn(l *loop, n *netio.Conn) *conn {
-	c := &conn{net: n, token: rand.Uint64() | 1, heard: time.Now()}
+	c := &conn{net: n, token: rand.Uint64() | 1, heard: netio.InstantOf(time.Now())}
 	c.loop, c.sink, l.conns[c.token] = l, c, c
 	return c
 }
@@ -102,7 +103,7 @@ func (c *conn) onPacket(first byte, body []byte, now time.Time) {
 	if c.closed {
 		return
 	}
-	c.heard, c.loop.now = now, now
+	c.heard, c.loop.now = netio.InstantOf(now), now
 	if fault := c.dispatch(packet.Type(c.version, first), body); fault != packet.Success {
 		c.end(fault)
 	}
@@ -275,7 +276,7 @@ func (c *conn) end(reason packet.Reason) {
 	}
 	c.push(&c.out)
 	c.loop.now = time.Now()
-	c.closed, c.heard = true, c.loop.now
+	c.closed, c.heard = true, c.loop.instant()
 	c.loop.releasing++
 	c.net.Close("")
 	c.wake()
@@ -289,7 +290,7 @@ func (c *conn) refuse(reason packet.Reason) {
 
 func (c *conn) sweep() {
 	now := c.loop.now
-	switch silent := now.Sub(c.heard); {
+	switch silent := c.heard.Age(now); {
 	case c.closed:
 		c.wake()
 		return
@@ -299,7 +300,7 @@ func (c *conn) sweep() {
 		}
 		return
 	case c.waitsForServer():
-		c.heard = now
+		c.heard = c.loop.instant()
 	case c.keepAlive > 0 && silent > time.Duration(c.keepAlive)*1500*time.Millisecond:
 		c.end(packet.KeepAliveTimeout)
 	case silent > time.Second:
@@ -308,7 +309,7 @@ func (c *conn) sweep() {
 		c.queue.trim(0)
 	}
 	c.answerPings()
-	if age := now.Sub(c.savedAt); c.expiry > 0 && (c.changed && age >= saveInterval || age >= idleInterval && c.progress() != c.savedProgress) {
+	if age := c.savedAt.Age(now); c.expiry > 0 && (c.changed && age >= saveInterval || age >= idleInterval && c.progress() != c.savedProgress) {
 		c.saveDue = true
 	}
 	if c.saveDue || c.queue.len() > 0 { // the queue may be waiting for other connections' output

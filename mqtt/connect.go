@@ -103,21 +103,22 @@ func (c *conn) negotiate(p *packet.Connect) (connack packet.Properties) {
 	return connack.WithNumber(packet.MaximumPacketSize, uint32(limits.PacketBytesMax)).WithNumber(packet.ReceiveMaximum, uint32(limits.ReceiveMax))
 }
 
-func (c *conn) request(op operation) request {
-	return request{Op: op, ClientID: sessionKey(c.clientID, c.user.User()), Session: session{Token: c.token, Expiry: c.expiry, WillDelay: c.willDelay}}
+func (c *conn) request(op operation) *request {
+	return &request{Op: op, ClientID: sessionKey(c.clientID, c.user.User()), Session: session{Token: c.token, Expiry: c.expiry, WillDelay: c.willDelay}}
 }
 
 // acquire gets the session from the coordinator, evicting the connection that holds it.
-func (c *conn) acquire(q request, connack packet.Properties) {
+func (c *conn) acquire(q *request, connack packet.Properties) {
 	l := c.loop
 	l.ask(q, &c.closed, func(r *response) {
 		if r.Status == statusHeld && !c.closed {
-			l.call(request{Op: opEvict, Session: r.Session}, func(evicted *response) {
+			l.call(&request{Op: opEvict, Session: r.Session}, func(evicted *response) {
+				again := *q
 				if evicted.Status == statusOK {
-					q.Evicted = r.Session.Token
-					c.acquire(q, connack)
+					again.Evicted = r.Session.Token
+					c.acquire(&again, connack)
 				} else { // the holder's node answers again or is fenced
-					l.after(tickInterval, func() { c.acquire(q, connack) })
+					l.after(tickInterval, func() { c.acquire(&again, connack) })
 				}
 			})
 			return
@@ -144,7 +145,7 @@ func (c *conn) resume(s *session, connack packet.Properties) {
 		if c.closed {
 			return
 		}
-		c.phase, c.number, c.heard, c.savedAt = phaseServing, s.Number, l.now, l.now
+		c.phase, c.number, c.heard, c.savedAt = phaseServing, s.Number, l.instant(), l.instant()
 		l.server.metrics.clients.Add(1)
 		c.write(packet.AppendConnack(nil, c.version, s.Number != c.token && err == nil, packet.Success, connack))
 		c.push(&c.out)
@@ -183,7 +184,7 @@ func (c *conn) save() {
 		c.withheld, c.out = c.out, nil
 	}
 	c.calling, c.gated, c.saveDue, c.changed = true, false, false, false
-	c.savedAt, c.savedProgress = c.loop.now, c.progress()
+	c.savedAt, c.savedProgress = c.loop.instant(), c.progress()
 	c.loop.ask(q, nil, func(r *response) {
 		if r.Status == statusFull {
 			c.end(packet.QuotaExceeded)
@@ -220,7 +221,7 @@ func (l *loop) evict(token uint64, reply func(*response)) {
 		reply(&response{})
 		return
 	}
-	c.evictors = append(c.evictors, reply)
+	l.evictors[token] = append(l.evictors[token], reply)
 	// A client that reconnects at once may have left acknowledgements and DISCONNECT in the old socket.
 	l.post(func() {
 		if !c.closed {
@@ -234,7 +235,7 @@ func (l *loop) evict(token uint64, reply func(*response)) {
 // and whatever the client sends next.
 func (c *conn) release() {
 	l := c.loop
-	if c.phase == phaseReleasing || c.calling || c.answers.len() > 0 && (l.now.Sub(c.heard) < releaseTimeout || c.appendsExactlyOnce()) {
+	if c.phase == phaseReleasing || c.calling || c.answers.len() > 0 && (c.heard.Age(l.now) < releaseTimeout || c.appendsExactlyOnce()) {
 		return
 	}
 	q, was := c.request(opRelease), c.phase
@@ -249,9 +250,10 @@ func (c *conn) release() {
 	forget := func() {
 		l.releasing--
 		delete(l.conns, c.token)
-		for _, reply := range c.evictors {
+		for _, reply := range l.evictors[c.token] {
 			reply(&response{})
 		}
+		delete(l.evictors, c.token)
 	}
 	if was == phaseNew {
 		forget()

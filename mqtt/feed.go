@@ -97,7 +97,7 @@ func (f *feed) resume() {
 func (f *feed) poll() {
 	from := f.next
 	f.waiting = true
-	f.loop.ask(request{Op: opRead, Position: f.at(from), Wait: true}, nil, func(r *response) {
+	f.loop.ask(&request{Op: opRead, Position: f.at(from), Wait: true}, nil, func(r *response) {
 		if r.Status == statusOK && f.next == from && f.live > 0 {
 			var p page
 			p.set(from, r)
@@ -146,19 +146,21 @@ func (l *loop) findEnds(feeds []*feed, done func([]position)) {
 		}
 	}}
 	for i, f := range feeds {
-		found := func(r *response) {
+		if shard := f.readable(); shard != nil {
+			state := shard.State()
+			f.note(state.HighWatermark, state.LeaderEpoch)
+			ends[i] = f.at(state.HighWatermark)
+			continue
+		}
+		ends[i] = f.at(-l.now.UnixMilli())
+		all.left++
+		l.ask(&request{Op: opLocate, Position: f.at(math.MaxInt64)}, &over, func(r *response) {
 			if r.Status == statusOK && !over {
 				f.note(r.End, r.Epoch)
 				ends[i].Offset = r.End
 			}
 			all.done()
-		}
-		ends[i] = f.at(-l.now.UnixMilli())
-		if all.left++; f.readable() != nil {
-			f.serve(&request{Op: opLocate, Position: f.at(math.MaxInt64)}, found)
-		} else {
-			l.ask(request{Op: opLocate, Position: f.at(math.MaxInt64)}, &over, found)
-		}
+		})
 	}
 	if all.left > 1 {
 		l.after(locateTimeout, all.then)

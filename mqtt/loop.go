@@ -32,7 +32,8 @@ type loop struct {
 	catalog
 	fencing
 
-	conns         map[uint64]*conn // by token, until their sessions are released
+	conns         map[uint64]*conn             // by token, until their sessions are released
+	evictors      map[uint64][]func(*response) // by the token whose release they wait for
 	readers       map[*reader]struct{}
 	subscriptions filter.Tree[*subscription]
 	subscribed    int64 // entries of subscriptions
@@ -77,7 +78,8 @@ type loop struct {
 func newLoop(s *Server, n *netio.Loop) *loop {
 	l := &loop{server: s, node: s.node, net: n, lookup: s.node.CachedLookup(), now: time.Now(),
 		self:  address{Node: s.node.ID, Epoch: s.epoch, Loop: n.Index()},
-		conns: map[uint64]*conn{}, readers: map[*reader]struct{}{}, feeds: map[model.ShardID]*feed{}, links: map[int32]*link{}}
+		conns: map[uint64]*conn{}, evictors: map[uint64][]func(*response){},
+		readers: map[*reader]struct{}{}, feeds: map[model.ShardID]*feed{}, links: map[int32]*link{}}
 	l.ticked, l.connected, l.producerID = l.now, l.now, -1
 	l.guarded = s.node.Config.Access.Authorizer
 	l.inbox = s.node.NewInbox(l.onAdvance)
@@ -85,6 +87,8 @@ func newLoop(s *Server, n *netio.Loop) *loop {
 	l.pageReader.records.Pool = s.options.Pool
 	return l
 }
+
+func (l *loop) instant() netio.Instant { return netio.InstantOf(l.now) }
 
 func (l *loop) onAdvance(shard *engine.Shard) {
 	l.now = time.Now()

@@ -172,7 +172,7 @@ func (l *loop) fetch(f *feed, offset int64, retry func()) {
 		return
 	}
 	c.fetching++
-	l.call(request{Op: opRead, Position: f.at(offset)}, func(r *response) {
+	l.call(&request{Op: opRead, Position: f.at(offset)}, func(r *response) {
 		if r.Status == statusOK && r.Offset > offset {
 			p := c.evict()
 			p.set(offset, r)
@@ -204,7 +204,7 @@ func (f *feed) replay(from int64, cancelled *bool, visit func(*model.Record) boo
 			done()
 			return
 		}
-		l.ask(request{Op: opRead, Position: f.at(offset), Wait: true}, cancelled, func(r *response) {
+		l.ask(&request{Op: opRead, Position: f.at(offset), Wait: true}, cancelled, func(r *response) {
 			if r.Status == statusOK && r.Offset == offset { // the write that is awaited may have failed
 				f.replay(offset, cancelled, visit, done)
 				return
@@ -221,5 +221,5 @@ func (f *feed) replay(from int64, cancelled *bool, visit func(*model.Record) boo
 			l.post(func() { read(r.Offset, end, epoch) })
 		})
 	}
-	l.ask(request{Op: opLocate, Position: f.at(from)}, cancelled, func(r *response) { read(r.Offset, r.LogEnd, r.Epoch) })
+	l.ask(&request{Op: opLocate, Position: f.at(from)}, cancelled, func(r *response) { read(r.Offset, r.LogEnd, r.Epoch) })
 }

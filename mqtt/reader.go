@@ -263,7 +263,7 @@ func (r *reader) locate(c *cursor) bool {
 		return c.located
 	}
 	c.loading = true
-	r.loop.ask(request{Op: opLocate, Position: c.position()}, &c.dropped, func(found *response) {
+	r.loop.ask(&request{Op: opLocate, Position: c.position()}, &c.dropped, func(found *response) {
 		if r.wake(); found.Status != statusOK || c.dropped {
 			return
 		}

@@ -25,7 +25,7 @@ func unshared(filter string) string {
 	return filter
 }
 
-func (c *conn) shareRequest(op operation, s *subscription) request {
+func (c *conn) shareRequest(op operation, s *subscription) *request {
 	q := c.request(op)
 	q.Filter, q.Window = s.filter, min(int(c.window), queueMax/2)
 	if op != opTake {

@@ -11,12 +11,12 @@ type ageList struct{ first, last *ageNode }
 type ageNode struct {
 	next, previous *ageNode
 	conn           *Conn // nil: not in the list
-	at             time.Time
+	at             Instant
 }
 
 // touch moves n to the young end.
 func (l *ageList) touch(n *ageNode, c *Conn, now time.Time) {
-	n.at = now
+	n.at = InstantOf(now)
 	if n.conn != nil {
 		if n == l.last {
 			return
@@ -58,7 +58,7 @@ func (l *ageList) unlink(n *ageNode) {
 
 // expired returns the oldest connection if it is at least timeout old.
 func (l *ageList) expired(now time.Time, timeout time.Duration) *Conn {
-	if l.first == nil || now.Sub(l.first.at) < timeout {
+	if l.first == nil || l.first.at.Age(now) < timeout {
 		return nil
 	}
 	return l.first.conn

@@ -22,7 +22,7 @@ type assembler struct {
 	sized bool         // the head is complete
 	head  [HeadBytesMax]byte
 	// headLength is the number of bytes in head. It goes back to zero with each frame handed out.
-	headLength int
+	headLength uint8
 	last       int // size of the frame before, where that was gathered
 }
 
@@ -54,8 +54,8 @@ func (a *assembler) next(pool *perf.Pool, chunk []byte, check func(size int) Cau
 
 // takeHead takes bytes of the head from chunk and returns the rest. It sets sized once the head is complete and valid.
 func (a *assembler) takeHead(chunk []byte, check func(size int) Cause) (rest []byte, fault Cause) {
-	before := a.headLength
-	a.headLength += copy(a.head[before:], chunk)
+	before := int(a.headLength)
+	a.headLength += uint8(copy(a.head[before:], chunk))
 	headBytes, size := a.framing(a.head[:a.headLength])
 	switch {
 	case size < 0, headBytes == 0 && a.headLength == HeadBytesMax:

@@ -11,30 +11,27 @@ import (
 // Conn is one connection. Its methods, and State, may only be used on its loop. It stays usable after
 // OnClose, for the exchanges that are finished later.
 //
+// An idle connection is little more than this struct, so small fields stand together.
+//
 // Two state machines decide what a connection does: phase for this end, and peerState, in the socket, for the other.
 type Conn struct {
 	// State belongs to the handler.
 	State any
 
-	loop       *Loop
-	id         uint64
-	socket     socket
-	phase      phase
-	address    netip.AddrPort
-	listener   *Listener
-	remote     string // address as text, made when first asked for
-	closeCause Cause
+	loop     *Loop
+	id       uint64
+	socket   socket
+	address  netip.AddrPort
+	listener *Listener
 
-	handshake     *handshake // set until TLS is established; the handler does not know the connection before
-	certificate   *x509.Certificate
-	frameBytesMax int // 0: the server's limit alone
+	handshake   *handshake // set until TLS is established; the handler does not know the connection before
+	certificate *x509.Certificate
 
 	// Inbound. Bytes wait in three places: the kernel, stash (read, not looked at) and asm (part of a frame).
 	asm         assembler
 	stash       *perf.Buffer
 	stashOffset int
 	bodyCharge  int64 // bytes in flight for asm
-	stashCharge int64
 	readCharge  int64 // granted for the next read
 
 	// Outbound: exchanges in the order of their requests, first those whose replies are being sent, then
@@ -46,11 +43,13 @@ type Conn struct {
 	outboundBytes int64
 	takenBytes    int64 // of replies, by the socket, since the connection was opened
 
-	frameBegan time.Time // when the first bytes of the frame in asm were read; zero: there are none
+	frameBegan Instant // when the first bytes of the frame in asm were read; zero: there are none
 
 	idle, slow, receiving ageNode
 	wait                  waitNode
 
+	phase         phase
+	closeCause    Cause
 	admission     admission
 	paused        pause
 	held          bool // by Pause
@@ -60,8 +59,9 @@ type Conn struct {
 	ready   bool // in loop.ready
 	pumping bool // in Loop.pump
 
-	mutedUntil time.Time     // zero: not in loop.muted
-	hold       time.Duration // for which it is muted as soon as it is open
+	frameBytesMax int32         // 0: the server's limit alone
+	mutedUntil    Instant       // zero: not in loop.muted
+	hold          time.Duration // for which it is muted as soon as it is open
 }
 
 // phase is how far this end of a connection is from closed. It only moves forward, and may skip steps.
@@ -112,17 +112,14 @@ func (c *Conn) RemoteAddress() string {
 	if c.listener.Unix {
 		return "local"
 	}
-	if c.remote == "" {
-		c.remote = c.address.String()
-	}
-	return c.remote
+	return c.address.String()
 }
 
 // RemoteIP returns the peer's IP address, which is not valid on a Unix socket.
 func (c *Conn) RemoteIP() netip.Addr { return c.address.Addr() }
 
 // SetFrameBytesMax lowers Options.FrameBytesMax for the frames whose head is not read yet; 0 restores it.
-func (c *Conn) SetFrameBytesMax(n int) { c.frameBytesMax = n }
+func (c *Conn) SetFrameBytesMax(n int) { c.frameBytesMax = int32(n) }
 
 // Closed tells whether the connection is closed or about to be: replies given from now on are not sent.
 func (c *Conn) Closed() bool { return c.phase >= phaseFlushing }

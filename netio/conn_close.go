@@ -30,7 +30,7 @@ func (l *Loop) sweepLingering(now time.Time) {
 	for n := l.lingering.first; n != nil; {
 		c := n.conn
 		n = n.next
-		if now.Sub(c.slow.at) >= lingerTimeout || c.socket.delivered() {
+		if c.slow.at.Age(now) >= lingerTimeout || c.socket.delivered() {
 			l.close(c, c.closeCause)
 		}
 	}

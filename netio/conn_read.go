@@ -176,8 +176,7 @@ func (c *Conn) readChunk(t *turn) bool {
 			c.stash = l.server.options.Pool.Get(len(rest))
 			c.stash.B = append(c.stash.B, rest...)
 			c.stashOffset = 0
-			c.stashCharge = int64(len(rest))
-			c.charge(c.stashCharge)
+			c.charge(int64(len(rest)))
 		}
 	}
 	l.server.budget.release(c.readCharge)
@@ -219,10 +218,9 @@ func (c *Conn) feedStash(t *turn) {
 }
 
 func (c *Conn) dropStash() {
+	c.loop.server.budget.release(int64(len(c.stash.B)))
 	c.stash.Release()
 	c.stash = nil
-	c.loop.server.budget.release(c.stashCharge)
-	c.stashCharge = 0
 }
 
 // feed takes frames out of chunk until it is used up, the connection has to stop, or its turn is over. It
@@ -244,8 +242,8 @@ func (c *Conn) feed(chunk []byte, t *turn) []byte {
 			return chunk
 		}
 	}
-	if c.asm.headLength > 0 && c.frameBegan.IsZero() {
-		c.frameBegan = l.time
+	if c.asm.headLength > 0 && c.frameBegan == 0 {
+		c.frameBegan = InstantOf(l.time)
 	}
 	if c.asm.gathering() {
 		if more := int64(c.asm.room) - c.bodyCharge; more > 0 {
@@ -274,9 +272,9 @@ func (c *Conn) deliver(frame []byte, owned *perf.Buffer, t *turn) {
 	t.frames--
 	x := l.newExchange(c)
 	x.Kind, x.Frame, x.owned, x.Received = c.asm.head[0], frame, owned, l.stamped()
-	x.Began, c.frameBegan = x.Received, time.Time{}
-	if !began.IsZero() {
-		x.Began = began
+	x.Began, c.frameBegan = x.Received, 0
+	if began != 0 {
+		x.Began = began.Time(x.Received)
 	}
 	x.charge = int64(len(frame))
 	if owned != nil {
@@ -302,7 +300,7 @@ func (c *Conn) deliver(frame []byte, owned *perf.Buffer, t *turn) {
 func (c *Conn) checkSize(size int) Cause {
 	s := c.loop.server
 	switch {
-	case size > s.options.FrameBytesMax, c.frameBytesMax > 0 && size > c.frameBytesMax:
+	case size > s.options.FrameBytesMax, c.frameBytesMax > 0 && size > int(c.frameBytesMax):
 		return CauseFrameTooLarge
 	case !s.budget.canFit(int64(size)):
 		return CauseFrameNeverFit

@@ -23,13 +23,11 @@ func (c *Conn) Mute(d time.Duration) {
 		l.muted = append(l.muted, c)
 		l.server.metrics.ConnectionsMuted.Add(1)
 	}
-	if until := l.now().Add(d); until.After(c.mutedUntil) {
-		c.mutedUntil = until
-	}
+	c.mutedUntil = max(c.mutedUntil, InstantOf(l.now().Add(d)))
 	l.timer.unmuteIn(d)
 }
 
-func (c *Conn) muted() bool { return !c.mutedUntil.IsZero() }
+func (c *Conn) muted() bool { return c.mutedUntil != 0 }
 
 // deafened tells whether nothing is read because the connection is muted.
 func (c *Conn) deafened() bool {
@@ -45,11 +43,11 @@ func (t *timer) unmuteIn(d time.Duration) {
 func (l *Loop) unmute(now time.Time) {
 	next := unmuteMax
 	l.muted = slices.DeleteFunc(l.muted, func(c *Conn) bool {
-		if left := c.mutedUntil.Sub(now); left > 0 && c.phase != phaseClosed {
+		if left := -c.mutedUntil.Age(now); left > 0 && c.phase != phaseClosed {
 			next = min(next, left)
 			return false
 		}
-		c.mutedUntil = time.Time{}
+		c.mutedUntil = 0
 		l.server.metrics.ConnectionsMuted.Add(-1)
 		l.markDirty(c)
 		return true

@@ -50,7 +50,7 @@ func TestMute(t *testing.T) {
 	}
 	balanced(t, s)
 	onLoop(s, func() {
-		muted.mutedUntil = time.Time{} // the hour is over
+		muted.mutedUntil = 0 // the hour is over
 		s.loops[0].unmute(time.Now())
 	})
 	if b := receive(t, c); string(b) != "later" {
@@ -58,7 +58,7 @@ func TestMute(t *testing.T) {
 	}
 	send(t, c, appendFrame(nil, []byte("mute"))) // and its time is over by the clock
 	eventually(t, "the frame that mutes again", func() bool { return k.n.Load() == 1+1 })
-	onLoop(s, func() { muted.mutedUntil = time.Now().Add(50 * time.Millisecond) })
+	onLoop(s, func() { muted.mutedUntil = InstantOf(time.Now().Add(50 * time.Millisecond)) })
 	k.finish(echo)
 	receive(t, c)
 	send(t, c, appendFrame(nil, []byte("last")))

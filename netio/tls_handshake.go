@@ -220,7 +220,7 @@ func (l *Loop) sweepHandshakes(now time.Time) {
 	for c := all.all.expired(now, timeout); c != nil; c = all.all.expired(now, timeout) {
 		c.failTLS(errHandshakeTimeout)
 	}
-	for n := all.answered.first; n != nil && all.queued.first != nil && now.Sub(n.at) >= handshakeGrace; {
+	for n := all.answered.first; n != nil && all.queued.first != nil && n.at.Age(now) >= handshakeGrace; {
 		c := n.conn
 		if n = n.next; !c.handshake.lent {
 			c.failTLS(errHandshakeEvicted)
