@@ -67,10 +67,11 @@ type conn struct {
 	answers   fifo[answer]
 	aliasesIn map[uint16][]byte
 	inbound
-	ticket    uint32 // of the first answer
-	swept     uint32 // the next ticket at the last sweep
-	busy      bool   // a packet is being served, and the next must wait
-	throttled bool   // too many publishes are in flight
+	ticket      uint32 // of the first answer
+	swept       uint32 // the next ticket at the last sweep
+	busy        bool   // a packet is being served, and the next must wait
+	throttled   bool   // too many publishes are in flight
+	interactive bool   // it has sent a PUBLISH or PUBREC; see coalesceAcks
 
 	// Outbound.
 	lastID     uint16
@@ -103,6 +104,7 @@ func (c *conn) onPacket(first byte, body []byte, now time.Time) {
 	if c.closed {
 		return
 	}
+	c.coalesceAcks(first, c.heard.Age(now))
 	c.heard, c.loop.now = netio.InstantOf(now), now
 	if fault := c.dispatch(packet.Type(c.version, first), body); fault != packet.Success {
 		c.end(fault)

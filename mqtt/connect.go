@@ -223,6 +223,7 @@ func (l *loop) evict(token uint64, reply func(*response)) {
 	}
 	l.evictors[token] = append(l.evictors[token], reply)
 	// A client that reconnects at once may have left acknowledgements and DISCONNECT in the old socket.
+	l.net.EndCoalescing()
 	l.post(func() {
 		if !c.closed {
 			c.willDelay = max(c.willDelay, takeoverDelay)

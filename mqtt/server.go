@@ -161,9 +161,12 @@ func (s *Server) Drain(ctx context.Context) {
 	}
 	await(func(l *loop) {
 		l.draining = true
-		for _, c := range l.conns {
-			c.end(packet.ShuttingDown)
-		}
+		l.net.EndCoalescing()
+		l.later(func() {
+			for _, c := range l.conns {
+				c.end(packet.ShuttingDown)
+			}
+		})
 	})
 	await(func(l *loop) {
 		if co := l.coordinator; co != nil {

@@ -55,9 +55,10 @@ type Conn struct {
 	held          bool // by Pause
 	halfCloseTold bool // OnHalfClose was called
 
-	dirty   bool // in loop.dirty
-	ready   bool // in loop.ready
-	pumping bool // in Loop.pump
+	dirty      bool // in loop.dirty
+	ready      bool // in loop.ready
+	coalescing bool // in loop.coalescing
+	pumping    bool // in Loop.pump
 
 	frameBytesMax int32         // 0: the server's limit alone
 	mutedUntil    Instant       // zero: not in loop.muted

@@ -42,7 +42,8 @@ type Loop struct {
 	turn  []*Conn // the ready ones being served
 	muted []*Conn // in no order
 
-	deferred []Task
+	coalescing []*Conn
+	deferred   []Task
 
 	idle      ageList // all connections, by last complete request or answer
 	slow      ageList // with replies that the socket did not take, by last progress

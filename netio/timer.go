@@ -11,13 +11,14 @@ import (
 // timer is the one clock of a loop: a timerfd on its poller, set to whichever comes first of a handler's
 // time and the next sweep for idle, slow and stalled connections. Edge-triggered: it is never read.
 type timer struct {
-	fd       int
-	handlers []handlerTimer
-	sweep    time.Time
-	accept   time.Time // when accepting is tried again
-	unmute   time.Time // when muted connections are looked at
-	armed    time.Time // when the descriptor fires; zero: not armed
-	period   time.Duration
+	fd        int
+	handlers  []handlerTimer
+	sweep     time.Time
+	accept    time.Time // when accepting is tried again
+	unmute    time.Time // when muted connections are looked at
+	coalesced time.Time // when coalescing ends
+	armed     time.Time // when the descriptor fires; zero: not armed
+	period    time.Duration
 }
 
 type handlerTimer struct {
@@ -58,7 +59,7 @@ func (t *timer) sweepBy(in time.Duration) {
 // arm sets the descriptor unless it fires early enough anyway: firing early is harmless, and a handler that
 // puts its timer off again and again costs no call.
 func (t *timer) arm() {
-	at := earlier(t.sweep, earlier(t.accept, t.unmute))
+	at := earlier(earlier(t.sweep, t.coalesced), earlier(t.accept, t.unmute))
 	for _, h := range t.handlers {
 		at = earlier(at, h.at)
 	}
@@ -96,6 +97,9 @@ func (l *Loop) onTimer() {
 	}
 	if !t.unmute.IsZero() && !now.Before(t.unmute) {
 		l.unmute(now)
+	}
+	if !now.Before(t.coalesced) {
+		l.EndCoalescing()
 	}
 	t.accept = time.Time{}
 	for _, a := range l.acceptors {

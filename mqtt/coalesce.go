@@ -1,0 +1,25 @@
+package mqtt
+
+import (
+	"time"
+
+	"millrace/mqtt/packet"
+)
+
+const (
+	ackGapMax         = time.Millisecond // between reads, for acknowledgements to count as a stream
+	coalesceWindowMin = 16
+	pubackBytes       = 4
+)
+
+// coalesceAcks reads the acknowledgements of a busy subscriber in batches, where that holds up no message: the client
+// does not publish, its window is mostly free, and no shared group assigns messages by what it has acknowledged.
+func (c *conn) coalesceAcks(first byte, gap time.Duration) {
+	c.interactive = c.interactive || first&0xF0 == packet.TypePublish || first == packet.TypePubrec
+	if first != packet.TypePuback || gap <= 0 || gap > ackGapMax || c.interactive || len(c.shares) > 0 {
+		return
+	}
+	if window := int(c.window); window >= coalesceWindowMin && c.inflight.len() <= window/2 {
+		c.net.Coalesce(window / 4 * pubackBytes)
+	}
+}

@@ -1,0 +1,41 @@
+package netio
+
+import (
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const coalesceDelayMax = 10 * time.Millisecond
+
+// Coalesce lets the kernel gather input for up to 10 ms, waking the loop earlier only for the given number of bytes or a
+// close. It is for small packets that nobody waits for, where the wake-up costs more than the packet.
+func (c *Conn) Coalesce(bytes int) {
+	if c.coalescing || c.Closed() {
+		return
+	}
+	l := c.loop
+	c.coalescing, l.coalescing = true, append(l.coalescing, c)
+	c.socket.setLowWater(bytes)
+	if l.timer.coalesced.IsZero() {
+		l.timer.coalesced = l.now().Add(coalesceDelayMax)
+		l.timer.arm()
+	}
+}
+
+// EndCoalescing undoes Coalesce on all connections of the loop. What has gathered is read before the next event.
+func (l *Loop) EndCoalescing() {
+	for _, c := range l.coalescing {
+		if c.phase != phaseClosed {
+			c.socket.setLowWater(1)
+			c.coalescing, c.socket.readable = false, true
+			l.markDirty(c)
+		}
+	}
+	clear(l.coalescing)
+	l.coalescing, l.timer.coalesced = l.coalescing[:0], time.Time{}
+}
+
+func (s *socket) setLowWater(bytes int) {
+	_ = unix.SetsockoptInt(s.fd, unix.SOL_SOCKET, unix.SO_RCVLOWAT, bytes)
+}
