@@ -118,3 +118,26 @@ groups:
         expr: increase(millrace_meta_audit_mismatches_total[15m]) > 0
         labels: {severity: critical}
         annotations: {summary: "The cluster state of {{ $labels.instance }} differs from another voter's"}
+
+  - name: millrace-mqtt
+    rules:
+      - alert: MillraceMQTTBacklogGrowing
+        expr: millrace_mqtt_lag_records > 100000 and delta(millrace_mqtt_lag_records[10m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "MQTT subscribers on {{ $labels.instance }} are falling behind"}
+      - alert: MillraceMQTTRecordsMissed
+        expr: increase(millrace_mqtt_overtaken_records_total[15m]) > 0
+        labels: {severity: warning}
+        annotations: {summary: "Records were deleted before MQTT subscribers on {{ $labels.instance }} read them"}
+      # Compares with the earlier maximum, because a new coordinator reports 0 until it has counted.
+      - alert: MillraceMQTTOfflinePastRetention
+        expr: >-
+          max without (instance, pod) (millrace_mqtt_offline_overtaken_sessions)
+          - max without (instance, pod) (max_over_time(millrace_mqtt_offline_overtaken_sessions[1h] offset 1h)) > 0
+        labels: {severity: warning}
+        annotations: {summary: "Retention has overtaken {{ $value }} more offline MQTT sessions"}
+      - alert: MillraceMQTTLimit
+        expr: millrace_mqtt_sessions > 0.9 * millrace_mqtt_sessions_limit or increase(millrace_mqtt_retained_overflows_total[15m]) > 0
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} is running out of room for MQTT sessions or retained messages"}

@@ -20,7 +20,7 @@ const (
 	// Served by the leader of Position.Shard.
 	opAppend operation = iota + 1 // Records, Producer -> Offset
 	opRead                        // Wait -> Records, Offset after them, End, Epoch
-	opLocate                      // -> Offset, End, LogEnd, Epoch
+	opLocate                      // -> Offset, LogStart, End, LogEnd, Epoch
 	// Served by the loop Session.Holder.
 	opEvict // Session.Token
 	// Served by the coordinator. All have ClientID and Session.Token.

@@ -35,6 +35,7 @@ type coordinator struct {
 	groups  map[string]*group    // by filter
 	joined  map[string][]*member // by client id
 	view    retainedView
+	census  census
 	loaded  bool
 	closed  bool
 }
@@ -94,6 +95,7 @@ func (co *coordinator) close() {
 	m := &l.server.metrics
 	m.sessions.Store(0)
 	m.offline.Store(0)
+	m.offlineBacklog.Store(nil)
 	m.groups.Store(0)
 	m.retained.Store(0)
 	if !l.node.Clustered() { // the volatile sessions are lost
@@ -260,6 +262,7 @@ func (co *coordinator) tick() {
 		co.table.soonest = slices.Min(co.table.due[:])
 	}
 	co.view.tick()
+	co.census.tick(l, &co.table)
 	if l.ticks%ticksPerSweep == 0 {
 		for _, g := range co.groups {
 			g.sweep()

@@ -20,6 +20,7 @@ type feed struct {
 	config *config.Topic
 	open   bool // its keys are topic names
 
+	start int64 // the log start offset, as of refreshExtent
 	end   int64 // the highest high watermark seen
 	epoch int32
 

@@ -46,7 +46,7 @@ func (f *feed) serve(q *request, reply func(*response)) {
 // locate turns a position into an offset of the log as it is now. For a timestamp it blocks.
 func locate(shard *engine.Shard, p position) *response {
 	state := shard.State()
-	r := &response{Offset: min(p.Offset, state.HighWatermark), End: state.HighWatermark, LogEnd: shard.NextOffset(), Epoch: state.LeaderEpoch}
+	r := &response{Offset: min(p.Offset, state.HighWatermark), LogStart: state.LogStart, End: state.HighWatermark, LogEnd: shard.NextOffset(), Epoch: state.LeaderEpoch}
 	if p.Offset < 0 {
 		offset, _, _, found, err := shard.OffsetForTimestamp(-p.Offset)
 		if r.Offset = r.End; err != nil {

@@ -48,6 +48,7 @@ type listing struct {
 	items  []SessionInfo
 	floor  int64 // a backlog up to this cannot make the list
 	more   bool
+	meter  backlogMeter
 }
 
 // Sessions lists at most limit (up to 1,000) sessions whose client id begins with prefix, and reports whether there are
@@ -123,9 +124,9 @@ func (x *listing) addOffline(l *loop, from int) {
 			state, _ := l.parseState(s.Body)
 			info := SessionInfo{LastSeen: time.UnixMilli(min(s.leftAt, l.now.UnixMilli())), Expiry: s.Expiry, Queued: len(state.deliveries)}
 			info.ClientID, info.User = splitSessionKey(string(id))
-			for _, p := range state.positions {
-				info.Lag += l.feed(p.Shard).lag(p.Offset)
-			}
+			var backlog OfflineBacklog
+			x.meter.add(&backlog, l, s.Body)
+			info.Lag = backlog.Lag
 			x.add(info, state.subscriptions)
 		})
 	}

@@ -20,6 +20,7 @@ type Metrics struct {
 	OfflineSessions int64
 	SharedGroups    int64
 	Retained        int64
+	Offline         OfflineBacklog // as of the last pass over the sessions
 
 	// Totals since the start.
 	Published        int64            // messages committed
@@ -44,6 +45,7 @@ type counters struct {
 	skippedStale, skippedExpired, skippedTooLarge atomic.Int64
 	overtaken, unnamed, retainedOverflow          atomic.Int64
 	disconnects                                   [256]atomic.Int64
+	offlineBacklog                                atomic.Pointer[OfflineBacklog]
 }
 
 // Metrics returns the current figures. It does not block.
@@ -55,6 +57,9 @@ func (s *Server) Metrics() Metrics {
 		Published: c.published.Load(), Refused: c.refused.Load(), Delivered: c.delivered.Load(),
 		SkippedStale: c.skippedStale.Load(), SkippedExpired: c.skippedExpired.Load(), SkippedTooLarge: c.skippedTooLarge.Load(),
 		Overtaken: c.overtaken.Load(), Unnamed: c.unnamed.Load(), RetainedOverflow: c.retainedOverflow.Load(), Disconnects: map[string]int64{},
+	}
+	if b := c.offlineBacklog.Load(); b != nil {
+		m.Offline = *b
 	}
 	for i := range loopsMax {
 		m.Queued += c.queued[i].Load()
@@ -92,24 +97,12 @@ func (r *reader) unacknowledged() int {
 
 func (r *reader) lag() (records int64) {
 	for i := 0; r.behind > 0 && i < len(r.cursors); i++ {
-		if c := r.cursors[i]; !c.live {
-			records += c.feed.lag(c.next)
+		if c := r.cursors[i]; !c.live && c.next >= 0 {
+			e := c.feed.extent()
+			records += max(e.end-max(c.next, e.start), 0)
 		}
 	}
 	return records
-}
-
-// lag returns the records from an offset to the end, as far as this node knows it.
-func (f *feed) lag(offset int64) int64 {
-	if offset < 0 || f.topic == nil {
-		return 0
-	}
-	end := f.end
-	if shard := f.loop.node.Replica(f.id.Topic, f.id.Partition); shard != nil {
-		state := shard.State()
-		offset, end = max(offset, state.LogStart), max(end, state.HighWatermark)
-	}
-	return max(end-offset, 0)
 }
 
 var reasonNames = map[packet.Reason]string{

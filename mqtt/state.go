@@ -117,3 +117,34 @@ func (l *loop) parseState(b []byte) (*state, error) {
 	}
 	return s, nil
 }
+
+// outline is the part of a state that determines its backlog. It shares the encoded bytes.
+type outline struct {
+	positions     []position
+	subscriptions []outlinedSubscription
+	deliveries    int
+}
+
+type outlinedSubscription struct {
+	filter  []byte
+	options packet.Options
+}
+
+// parse reuses the outline's memory.
+func (o *outline) parse(b []byte) {
+	var topic model.TopicID
+	r := fields.New(b)
+	_, _, _ = r.Varint(), r.Varint(), r.Varint() // savedAt, lastID, serial
+	o.positions, o.subscriptions = o.positions[:0], o.subscriptions[:0]
+	for range r.Count(4) {
+		o.positions = append(o.positions, parsePosition(&r, &topic))
+	}
+	for range r.Count(6) {
+		o.subscriptions = append(o.subscriptions, outlinedSubscription{r.Take(r.Count(1)), packet.Options(r.Byte())})
+		_, _ = r.Varint(), r.Bool() // id, owed
+		for range r.Count(4) {
+			parsePosition(&r, &topic)
+		}
+	}
+	o.deliveries = r.Count(7)
+}

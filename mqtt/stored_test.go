@@ -52,6 +52,17 @@ func TestOfflineSessionTakesUnder200Bytes(t *testing.T) {
 	if sessions.offline != count || size > 200*count {
 		t.Errorf("%d sessions in %d bytes", sessions.offline, size)
 	}
+	l, c := &loop{server: new(Server)}, new(census)
+	c.meter.topics, c.meter.openRecords = map[model.TopicID]*topicExtent{f.id.Topic: {partitions: []extent{{0, 1_000_003}}, open: true}}, 1_000_003
+	if n := testing.AllocsPerRun(10, func() { c.tick(l, sessions) }); n > 0 {
+		t.Errorf("a tick of the census allocates %v times", n)
+	}
+	for c.bucket > 0 {
+		c.tick(l, sessions)
+	}
+	if got := l.server.Metrics().Offline; got != (OfflineBacklog{Subscriptions: count, Lag: 3 * count, LagMax: 3}) {
+		t.Errorf("the census found %+v", got)
+	}
 }
 
 func FuzzHeadersAndPropertiesRoundTrip(f *testing.F) {

@@ -30,6 +30,12 @@ type MQTTState struct {
 	SharedGroups    int64 `json:"shared_groups"`
 	Retained        int64 `json:"retained"`
 
+	OfflineSubscriptions int64 `json:"offline_subscriptions"`
+	OfflineQueued        int64 `json:"offline_queued"`
+	OfflineLag           int64 `json:"offline_lag"`
+	OfflineLagMax        int64 `json:"offline_lag_max"`
+	OfflineOvertaken     int64 `json:"offline_overtaken"` // sessions
+
 	PublishedRate *float64 `json:"published_per_second"`
 	DeliveredRate *float64 `json:"delivered_per_second"`
 
@@ -96,6 +102,9 @@ func (v *view) mqttTotals(before []MQTTState, since float64) []MQTTState {
 		// Only the coordinator has these, but during a handover two nodes may.
 		t.Sessions, t.OfflineSessions = max(t.Sessions, m.Sessions), max(t.OfflineSessions, m.OfflineSessions)
 		t.SharedGroups, t.Retained = max(t.SharedGroups, m.SharedGroups), max(t.Retained, m.Retained)
+		t.OfflineSubscriptions, t.OfflineQueued = max(t.OfflineSubscriptions, m.Offline.Subscriptions), max(t.OfflineQueued, m.Offline.Queued)
+		t.OfflineLag, t.OfflineLagMax = max(t.OfflineLag, m.Offline.Lag), max(t.OfflineLagMax, m.Offline.LagMax)
+		t.OfflineOvertaken = max(t.OfflineOvertaken, m.Offline.Overtaken)
 	}
 	if len(before) > 0 {
 		var published, delivered int64

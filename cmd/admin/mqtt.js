@@ -10,9 +10,11 @@
  */
 
 const figures = /** @type {const} */ ([
-  ["clients", "Clients"], ["sessions", "Sessions"], ["offline_sessions", "Offline"], ["subscriptions", "Subscriptions"],
+  ["clients", "Clients"], ["sessions", "Sessions"], ["subscriptions", "Subscriptions"],
   ["shared_groups", "Shared groups"], ["retained", "Retained"], ["queued", "Queued or in flight"], ["lag", "Lag"],
   ["published_per_second", "Published/s"], ["delivered_per_second", "Delivered/s"],
+  ["offline_sessions", "Offline sessions"], ["offline_subscriptions", "Offline subscriptions"], ["offline_queued", "Offline queued"],
+  ["offline_lag", "Offline lag"], ["offline_lag_max", "Largest offline lag"], ["offline_overtaken", "Offline past retention"],
 ]);
 
 /** @param {Session} s */
@@ -53,7 +55,7 @@ export function mqttView(kit) {
       figures.forEach(([key], i) => kit.setText(values[i], state[key] === null ? "–" : kit.whole(Math.round(state[key]))));
       missing.hidden = state.nodes_missing.length === 0;
       kit.setText(missing, `Nodes that did not respond: ${state.nodes_missing.join(", ")}`);
-      kit.setText(note, "Lag is the records not yet matched against the filters. The totals of subscriptions and backlog leave out offline sessions." +
+      kit.setText(note, "Lag is the records not yet matched against the filters. Offline sessions have their own totals." +
         (state.filters_hidden ? " Filters and shared groups need READ on the topic mqtt.sessions." : "") +
         (state.more ? " There are more sessions: search by client id." : ""));
       sessions.update(state.rows.map((row, key) => ({ ...row, key }))); // truncated ids need not be unique

@@ -197,6 +197,10 @@ func (b *busiest) writeSummary(out io.Writer) {
 	if m := b.MQTT; m != nil {
 		escape.Fprintf(out, "MQTT: %s, %s (%d offline), %s, %d queued, lag %d, in %s/s, out %s/s\n", count(m.Clients, "client"), count(m.Sessions, "session"),
 			m.OfflineSessions, count(m.Subscriptions, "subscription"), m.Queued, m.Lag, rateOf(m.PublishedRate), rateOf(m.DeliveredRate))
+		if m.OfflineSessions > 0 {
+			fmt.Fprintf(out, "MQTT offline: %s, %d queued, lag %d (largest %d), %s past retention\n", count(m.OfflineSubscriptions, "subscription"),
+				m.OfflineQueued, m.OfflineLag, m.OfflineLagMax, count(m.OfflineOvertaken, "session"))
+		}
 		if len(m.NodesMissing) > 0 {
 			fmt.Fprintln(out, "MQTT: no response from the nodes", m.NodesMissing)
 		}

@@ -36,7 +36,7 @@ func leaveBacklog(publisher, subscribers *fixture) {
 	publisher.publishRange(publisher.connect(persistent(v5, "press"), newSession), "a/b", 0, 3)
 }
 
-const backlog = `"clients":2,"sessions":3,"offline_sessions":1,"subscriptions":1,"queued":3,.*` +
+const backlog = `"clients":2,"sessions":3,"offline_sessions":1,"subscriptions":1,"queued":3,.*"offline_lag":3,.*` +
 	`"slow","state":"connected".*"a/\+","qos":1}\],"inflight":3.*"press".*"away","state":"offline".*"lag":3}\].*"nodes_missing":\[\]`
 
 func TestBacklogShowsInAPIMetricsAndTop(t *testing.T) {
@@ -49,7 +49,7 @@ func TestBacklogShowsInAPIMetricsAndTop(t *testing.T) {
 	}
 	binary, _ := bt.Binary()
 	out, err := exec.Command(binary, "top", "--admin", f.broker.AdminAddr, "--interval", "1s", "--timeout", "1m").CombinedOutput()
-	if t.Logf("%s", out); err != nil || !regexp.MustCompile(`(?s)MQTT: 2 clients.*\nslow +connected +\S+ +1 +3 `).Match(out) {
+	if t.Logf("%s", out); err != nil || !regexp.MustCompile(`(?s)MQTT: 2 clients.*offline: 1 subscription, 0 queued, lag 3 .*\nslow +connected +\S+ +1 +3 `).Match(out) {
 		t.Errorf("top lacks the backlog: %v", err)
 	}
 }
