@@ -3,6 +3,7 @@ package mqtt
 import (
 	"crypto/rand"
 	"math"
+	"time"
 
 	"millrace/engine/model"
 	"millrace/mqtt/packet"
@@ -13,6 +14,8 @@ const (
 	windowMax = 1024
 	// takeoverDelay, in seconds, keeps the will of an evicted connection until its successor has acquired the session.
 	takeoverDelay = 10
+	// takeoverTimeout is how long an evicted connection may take to work off its input.
+	takeoverTimeout = 3 * time.Second
 	// releasingMax bounds the closed connections of a loop that wait for the coordinator. Beyond it CONNECT is refused.
 	releasingMax = 100_000
 )
@@ -222,14 +225,21 @@ func (l *loop) evict(token uint64, reply func(*response)) {
 		return
 	}
 	l.evictors[token] = append(l.evictors[token], reply)
-	// A client that reconnects at once may have left acknowledgements and DISCONNECT in the old socket.
 	l.net.EndCoalescing()
-	l.post(func() {
-		if !c.closed {
-			c.willDelay = max(c.willDelay, takeoverDelay)
-			c.end(packet.TakenOver)
-		}
-	})
+	l.post(func() { c.giveWay(l.now.Add(takeoverTimeout)) })
+}
+
+// giveWay ends an evicted connection once its input is read: a client that reconnects at once may have left messages,
+// acknowledgements and DISCONNECT there.
+func (c *conn) giveWay(deadline time.Time) {
+	switch {
+	case c.closed:
+	case c.net.HasInput() && c.loop.now.Before(deadline):
+		c.loop.after(5*retryPauseMin, func() { c.giveWay(deadline) })
+	default:
+		c.willDelay = max(c.willDelay, takeoverDelay)
+		c.end(packet.TakenOver)
+	}
 }
 
 // release hands the session of a closed connection back. It waits for publishes in flight, which must precede the will

@@ -84,7 +84,7 @@ func (s *Server) start() error {
 			FrameBytesMax: s.config.PacketBytesMax, InflightBytesMax: int64(max(64<<20, 4*s.config.PacketBytesMax)),
 			IdleTimeout: math.MaxInt64, SlowTimeout: s.node.Config.SlowReader, HandshakeTimeout: s.node.Settings().HandshakeTimeout()}
 		for _, listener := range s.options.Listeners {
-			listener.Framing = packet.Framing
+			listener.Framing, listener.ReadToEnd = packet.Framing, true
 			o.Listeners, o.Loops = append(o.Listeners, listener), min(len(o.Beside.Loops()), loopsMax)
 		}
 		if s.net, s.startErr = netio.Start(o); s.startErr != nil {

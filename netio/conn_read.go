@@ -71,7 +71,7 @@ func (c *Conn) settle() {
 		c.loop.part(c, CauseStop)
 	case c.socket.peer.eof() && c.exchanges == 0 && c.stash == nil && !c.held:
 		c.loop.close(c, CausePeer)
-	case c.socket.peer.broken():
+	case c.socket.peer.broken() && !c.socket.readToEnd:
 		c.loop.close(c, CauseIO)
 	case c.socket.peer != peerSending && !c.halfCloseTold:
 		c.halfCloseTold = true

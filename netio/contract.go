@@ -21,6 +21,9 @@ type Listener struct {
 	// WebSocket, if set, makes the bytes travel in WebSocket messages (RFC 6455) and lists the subprotocols, best first.
 	// The handler learns of a connection before its upgrade, so its own deadline for a first frame covers that.
 	WebSocket []string
+	// ReadToEnd delivers all frames that arrived before a reset, and discards the replies, which must not be spliced. It
+	// is for protocols whose clients send and close without waiting for an answer.
+	ReadToEnd bool
 	// Unix makes Address the path of a Unix socket with mode 0600. The caller must hold a lock on its directory.
 	Unix bool
 }

@@ -284,6 +284,7 @@ func (l *Loop) openConn(c *Conn) {
 
 // serve introduces a connection to its handler.
 func (l *Loop) serve(c *Conn) {
+	c.socket.readToEnd = c.listener.ReadToEnd
 	if c.listener.WebSocket != nil {
 		c.socket.layer = &webSocket{conn: c, below: c.socket.top()}
 	}

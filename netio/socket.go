@@ -10,12 +10,13 @@ import (
 // socket is the byte stream of a connection. Every byte enters by read and leaves by write, and nothing above them
 // knows how bytes travel; see layer.
 type socket struct {
-	fd       int
-	peer     peerState
-	readable bool // an edge was seen, EAGAIN not yet
-	writable bool
-	heard    bool  // the first bytes were read
-	layer    layer // the highest; nil: none
+	fd        int
+	peer      peerState
+	readable  bool // an edge was seen, EAGAIN not yet
+	writable  bool
+	heard     bool  // the first bytes were read
+	readToEnd bool  // see Listener.ReadToEnd
+	layer     layer // the highest; nil: none
 }
 
 // peerState is what is known of the other end. The poller's reports move it right, reading to the end moves it down:
@@ -126,6 +127,8 @@ func (s *socket) writeKernel(p []byte) (int, error) {
 		case err == unix.EAGAIN:
 			s.writable = false
 			return 0, nil
+		case s.readToEnd && (err == unix.EPIPE || err == unix.ECONNRESET):
+			return len(p), nil // the poller reports the hang-up
 		case err != unix.EINTR:
 			return 0, err
 		}
