@@ -69,6 +69,8 @@ func (c *conn) drain() {
 					m.nameViaKafka()
 				}
 				found = m.name != nil && (d.via == nil || filter.Match(unshared(d.via.filter), m.name))
+			} else if d.offset < p.start {
+				d.feed.reportOvertaken(1)
 			}
 		}
 		switch {

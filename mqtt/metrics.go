@@ -105,6 +105,13 @@ func (r *reader) lag() (records int64) {
 	return records
 }
 
+// reportOvertaken reports records that were deleted before a subscriber got to them.
+func (f *feed) reportOvertaken(records int64) {
+	f.loop.server.metrics.overtaken.Add(records)
+	f.loop.server.warn("records were deleted before an MQTT session read them; raise the topic's retention to keep them",
+		"topic", f.topic.Name, "partition", f.id.Partition, "records", records)
+}
+
 var reasonNames = map[packet.Reason]string{
 	packet.Malformed: "malformed_packet", packet.ProtocolError: "protocol_error", packet.UnsupportedVersion: "unsupported_version",
 	packet.InvalidClientID: "invalid_client_id", packet.BadCredentials: "bad_credentials", packet.NotAuthorized: "not_authorized",

@@ -287,9 +287,7 @@ func (r *reader) scan(c *cursor) {
 			return
 		}
 		if c.next < p.start && len(r.subscriptions) > 0 && f.topic != nil {
-			l.server.metrics.overtaken.Add(p.start - c.next)
-			l.server.warn("records were deleted before an MQTT session read them; raise the topic's retention to keep them",
-				"topic", f.topic.Name, "partition", f.id.Partition, "records", p.start-c.next)
+			f.reportOvertaken(p.start - c.next)
 		}
 		if prefixes != nil {
 			f.summarize(p)

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	bt "millrace/cmd/broker/brokertest"
+	"millrace/mqtt/packet"
 )
 
 func TestNullValueSurvivesARoundTrip(t *testing.T) {
@@ -19,8 +20,18 @@ func TestSessionOvertakenByRetentionIsCounted(t *testing.T) {
 	f, server := embedded(t)
 	f.connect(persistent(v3, "late"), newSession).Subscribe("a", 1).Disconnect()
 	f.publishRange(f.client(v3), "a", 0, 10)
-	conn, topic := f.kafka("mqtt")
-	conn.Request(bt.DeleteRecordsRequest(topic, 0, 7), 1)
+	f.deleteRecords("mqtt", 7)
 	f.expectRange(f.connect(persistent(v3, "late"), oldSession), "a", 7, 10)
 	f.equal(server.Metrics().Overtaken, 7)
+}
+
+func TestQueuedMessagesOvertakenByRetentionAreCounted(t *testing.T) {
+	f := own(t)
+	slow := f.client(v5, none.WithNumber(packet.ReceiveMaximum, 1)...).Subscribe("a", 1)
+	f.publishRange(f.client(v3), "a", 0, 10)
+	awaitAdmin(t, f.broker, "/metrics", "mqtt_queued_messages 10\n")
+	f.deleteRecords("mqtt", 7)
+	f.expectRange(slow, "a", 0, 1)
+	f.expectRange(slow, "a", 7, 10)
+	awaitAdmin(t, f.broker, "/metrics", "mqtt_overtaken_records_total 6\n")
 }
