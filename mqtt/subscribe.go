@@ -116,8 +116,10 @@ func (c *conn) admit(p *packet.Subscribe) (requested []*subscription, reasons []
 			reason = packet.NotAuthorized
 		}
 		if reason == packet.Success && indexOfFilter(c.subscriptions, text) < 0 {
-			if count, cost = count+1, cost+filterCost(s.filter); count > c.loop.server.config.FiltersMax || cost > filterBytesMax {
+			if count >= c.loop.server.config.FiltersMax || cost+filterCost(s.filter) > filterBytesMax {
 				reason = packet.QuotaExceeded
+			} else {
+				count, cost = count+1, cost+filterCost(s.filter)
 			}
 		}
 		requested, reasons = append(requested, s), append(reasons, max(reason, packet.Reason(s.options.QoS())))
