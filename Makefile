@@ -130,7 +130,7 @@ test-rules:
 crash: crash-mqtt
 	MILLRACE_TEST_CRASH_ROUNDS=$(CRASH_ROUNDS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 24h -run '^(TestCrashes|TestDevicePowerCuts)$$' ./cmd/broker
 
-# MQTT and Kafka clients on the same names under kills, stops and freezes, on one node and on three.
+# MQTT and Kafka clients on the same names under kills, stops, freezes and network cuts, on one node and on three.
 .PHONY: crash-mqtt
 crash-mqtt:
 	MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/crash CGO_ENABLED=0 \

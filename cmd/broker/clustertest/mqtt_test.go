@@ -25,6 +25,18 @@ const mqttPartitions = 3
 func TestMQTTFaultsOnOneNode(t *testing.T)    { checkMQTT(t, 1) }
 func TestMQTTFaultsOnThreeNodes(t *testing.T) { checkMQTT(t, 3) }
 
+// TestMQTTFaultsOfTheNetwork adds network cuts, in one round that lasts for MILLRACE_TEST_TIME.
+func TestMQTTFaultsOfTheNetwork(t *testing.T) {
+	limit := brokertest.TimeLimit(t)
+	if limit == 0 {
+		t.Skip("run by make crash-mqtt")
+	}
+	inLab(t, 3, func(l *lab) {
+		l.need(l.isolated)
+		mqttRound(l, 1, time.Now().Add(limit))
+	})
+}
+
 // checkMQTT kills, stops and freezes brokers under MQTT and Kafka clients that use the same names. It runs one round, or
 // longer ones for MILLRACE_TEST_TIME.
 func checkMQTT(t *testing.T, nodes int) {
@@ -34,14 +46,20 @@ func checkMQTT(t *testing.T, nodes int) {
 		passes = 3
 	}
 	for end := time.Now().Add(limit); ; {
-		if !t.Run("round", func(t *testing.T) { mqttRound(t, nodes, passes) }) || time.Now().After(end) {
+		round := func(t *testing.T) {
+			mqttRound(&lab{Cluster: brokertest.NewCluster(t, nodes), t: t}, passes, time.Time{})
+		}
+		if !t.Run("round", round) || time.Now().After(end) {
 			return
 		}
 	}
 }
 
-func mqttRound(t *testing.T, nodes, passes int) {
-	l := &lab{Cluster: brokertest.NewCluster(t, nodes, fmt.Sprint("num.partitions=", mqttPartitions), "millrace.net.loops=2"), t: t}
+// mqttRound injects every fault in each pass, and adds passes until the given time.
+func mqttRound(l *lab, passes int, until time.Time) {
+	t, nodes := l.t, len(l.Nodes)
+	l.set("num.partitions", fmt.Sprint(mqttPartitions))
+	l.set("millrace.net.loops", "2")
 	for _, n := range l.Nodes {
 		n.Settings["millrace.mqtt.listeners"] = mqttAddr(n)
 	}
@@ -52,7 +70,7 @@ func mqttRound(t *testing.T, nodes, passes int) {
 		l.start()
 	}
 	m, w := newNemesis(l), l.startMQTTLoad()
-	faults := m.processFaults()
+	faults := append(m.processFaults(), m.networkFaults()...)
 	if nodes > 1 {
 		if passes == 1 { // the outage stands in for the pause, to save time
 			faults = slices.DeleteFunc(faults, func(f nemesisFault) bool { return f.name == "pause" })
@@ -61,7 +79,7 @@ func mqttRound(t *testing.T, nodes, passes int) {
 	}
 	m.choose(faults)
 	w.awaitTraffic()
-	for ; m.rounds < passes; m.rounds++ {
+	for ; m.rounds < passes || time.Now().Before(until); m.rounds++ {
 		for _, i := range m.random.Perm(len(m.faults)) {
 			fault := m.faults[i]
 			if nodes == 1 { // there is no failover to wait for
