@@ -22,7 +22,7 @@ const (
 type appender struct {
 	feed        *feed
 	leaderEpoch int32 // if not -1, only this node may append, and only under this epoch
-	idempotent  bool
+	idempotent  bool  // under the producer id of the loop
 	closed      bool
 	fencings    int // of the loop, when the waiters were last checked
 

@@ -29,9 +29,9 @@ type coordinator struct {
 	loop    *loop
 	log     *appender
 	table   table
-	bucket  int                  // where the next tick begins
-	brokers []*cluster.Broker    // as of the last search for orphans
-	wills   map[string]bool      // client ids whose will is being appended
+	bucket  int               // where the next tick begins
+	brokers []*cluster.Broker // as of the last search for orphans
+	wills   wills
 	groups  map[string]*group    // by filter
 	joined  map[string][]*member // by client id
 	view    retainedView
@@ -52,10 +52,10 @@ func (l *loop) placeCoordinator() {
 		co.close()
 	}
 	if l.coordinator == nil && epoch >= 0 {
-		co := &coordinator{loop: l, log: newAppender(l.sessions, epoch, false), wills: map[string]bool{}, groups: map[string]*group{}, joined: map[string][]*member{}}
+		co := &coordinator{loop: l, log: newAppender(l.sessions, epoch, false), groups: map[string]*group{}, joined: map[string][]*member{}}
 		co.table.seed, l.coordinator = maphash.MakeSeed(), co
 		co.view.init(co)
-		co.load()
+		co.prepareWills(co.load)
 	}
 }
 
@@ -89,6 +89,7 @@ func (co *coordinator) close() {
 	l := co.loop
 	co.closed, co.log.closed, l.coordinator = true, true, nil
 	co.view.stop()
+	co.wills.stop()
 	for _, g := range co.groups {
 		g.stop()
 	}
@@ -145,10 +146,12 @@ func (co *coordinator) serve(q *request, reply func(*response)) {
 	s, exists := co.table.get(q.ClientID)
 	grows := len(q.Session.Body) > len(s.Body) && co.table.bytes > tableBytesMax
 	switch {
-	case co.wills[q.ClientID] || co.backlogged():
+	case co.wills.pending[q.ClientID] || co.backlogged():
 		done(statusRetry)
 	case q.Op == opAcquire:
 		co.acquire(q, s, exists, reply)
+	case q.Op == opRelease && q.Repeated && s.Token == 0:
+		co.store(q.ClientID, s, done) // the first attempt may be in the table but not yet in the log
 	case !exists || s.Token != q.Session.Token:
 		done(statusFenced)
 	case q.Op == opSave && grows:
@@ -221,29 +224,6 @@ func (co *coordinator) settle(id string, s session, done func(status)) {
 	}
 }
 
-// publishWill appends the will, and only then stores the session without it. Until then the client cannot connect, so its
-// next message cannot be overtaken by its will.
-func (co *coordinator) publishWill(id string, s session, done func(status)) {
-	l, will := co.loop, s.Will
-	s.Will, s.Body = nil, bytes.Clone(s.Body)
-	var record model.Record
-	f, reason := l.placeWill(will, s.Number>>1, &record)
-	if f == nil {
-		clientID, user := splitSessionKey(id)
-		l.server.warn("MQTT will dropped", "client_id", clientID, "user", user, "reason", reasonName(reason))
-		co.store(id, s, done)
-		return
-	}
-	co.wills[id] = true
-	f.appender.add(&record, waiter{done: func(status, int64) {
-		if delete(co.wills, id); !co.closed {
-			co.store(id, s, done)
-		} else if done != nil {
-			done(statusRetry)
-		}
-	}})
-}
-
 func (co *coordinator) tick() {
 	l := co.loop
 	if !co.loaded || l.fallback == nil && co.table.count == 0 || !l.ready() || co.closed {
@@ -268,6 +248,7 @@ func (co *coordinator) tick() {
 			g.sweep()
 		}
 		co.log.trim()
+		co.wills.sweep()
 	}
 }
 
@@ -278,7 +259,7 @@ func (co *coordinator) tend(bucket int, now int64) (seen int) {
 	co.table.each(bucket, func(id []byte, s session) {
 		if seen++; s.dueAt() > now && (s.Token == 0 || co.loop.alive(s.Holder)) {
 			due = min(due, s.dueAt())
-		} else if !co.wills[string(id)] {
+		} else if !co.wills.pending[string(id)] {
 			ids = append(ids, string(id))
 		}
 	})

@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"encoding/binary"
 	"hash/fnv"
 	"slices"
 
@@ -19,10 +20,26 @@ type inbound struct {
 }
 
 type receipt struct {
-	hash   uint64 // of name and payload, which tells a repeat from a client that has lost its state
-	serial uint64
-	since  int64 // when the append began, in Unix milliseconds; 0 once it is committed
-	ticket uint32
+	hash      uint64 // of name and payload, which tells a repeat from a client that has lost its state
+	serial    uint64
+	since     int64 // when the append began, in Unix milliseconds; 0 once it is committed
+	partition int64 // the partitionTag of the append; 0: committed or not recorded
+	ticket    uint32
+}
+
+// partitionTag identifies a partition in the 47 bits that a stored receipt has room for. Topic ids are random.
+func partitionTag(id model.ShardID) int64 {
+	return int64(binary.BigEndian.Uint64(id.Topic[:])>>18) + int64(id.Partition) + 1
+}
+
+// taggedFeed returns nil if no partition has the tag.
+func (l *loop) taggedFeed(tag int64) *feed {
+	for t := range l.image.Topics {
+		if p := tag - partitionTag(model.ShardID{Topic: t.ID}); p >= 0 && p < int64(len(t.Partitions)) {
+			return l.feed(model.ShardID{Topic: t.ID, Partition: int32(p)})
+		}
+	}
+	return nil
 }
 
 type deferredAppend struct {
@@ -39,12 +56,12 @@ func hashMessage(p *packet.Publish) uint64 {
 	return h.Sum64()
 }
 
-func (c *conn) receive(p *packet.Publish, ticket uint32) (serial uint64) {
+func (c *conn) receive(p *packet.Publish, f *feed, ticket uint32) (serial uint64) {
 	if c.received == nil {
 		c.received = map[uint16]receipt{}
 	}
 	c.serial++
-	c.received[p.ID] = receipt{hashMessage(p), c.serial, c.loop.now.UnixMilli(), ticket}
+	c.received[p.ID] = receipt{hashMessage(p), c.serial, c.loop.now.UnixMilli(), partitionTag(f.id), ticket}
 	return c.serial
 }
 
@@ -52,7 +69,7 @@ func (c *conn) confirm(id uint16, ticket uint32, stored bool) {
 	switch r, ok := c.received[id]; {
 	case !ok || r.ticket != ticket:
 	case stored:
-		r.since = 0
+		r.since, r.partition = 0, 0
 		c.received[id], c.changed = r, true
 	case !c.fenced: // otherwise the message may be in the log
 		delete(c.received, id)
@@ -111,6 +128,9 @@ func (c *conn) publishUnlessStored(p *packet.Publish) {
 		c.proceed()
 	}
 	f, _ := c.loop.place(p, c.number>>1, new(model.Record))
+	if r.partition != 0 { // a claim or added partitions may have moved the name since
+		f = c.loop.taggedFeed(r.partition)
+	}
 	if !repeat || stored || f == nil {
 		finish()
 		return

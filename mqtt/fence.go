@@ -51,7 +51,7 @@ func (l *loop) fence(old *cluster.Image) {
 	}
 }
 
-// coordinatorEpoch is part of the barrier because a former coordinator's copies of retained messages are stale too.
+// coordinatorEpoch is part of the barrier because a former coordinator's wills and retained copies are stale too.
 func coordinatorEpoch(image *cluster.Image) int32 {
 	if t := image.TopicByName([]byte(SessionsTopic)); t != nil {
 		return t.Partitions[0].LeaderEpoch

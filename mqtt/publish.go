@@ -76,7 +76,7 @@ func (c *conn) publish(p *packet.Publish) {
 	}
 	o, durable := origin{qos: p.QoS}, p.QoS == 2 && c.expiry > 0
 	if p.QoS == 2 {
-		o.serial = c.receive(p, ticket)
+		o.serial = c.receive(p, f, ticket)
 	}
 	if durable || c.noLocal {
 		o.publisher = c.number

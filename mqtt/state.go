@@ -75,7 +75,7 @@ func (s *state) encode() []byte {
 	}
 	b = appendCount(b, len(s.received))
 	for id, r := range s.received {
-		b = binary.BigEndian.AppendUint64(appendVarints(b, int64(id), int64(r.serial), r.since), r.hash)
+		b = binary.BigEndian.AppendUint64(appendVarints(b, r.partition<<16|int64(id), int64(r.serial), r.since), r.hash)
 	}
 	return b
 }
@@ -109,8 +109,8 @@ func (l *loop) parseState(b []byte) (*state, error) {
 		if s.received == nil {
 			s.received = map[uint16]receipt{}
 		}
-		id := uint16(r.Varint())
-		s.received[id] = receipt{serial: uint64(r.Varint()), since: r.Varint(), hash: r.Uint64()}
+		id := r.Varint()
+		s.received[uint16(id)] = receipt{partition: id >> 16, serial: uint64(r.Varint()), since: r.Varint(), hash: r.Uint64()}
 	}
 	if err := r.End(); err != nil {
 		return &state{}, err

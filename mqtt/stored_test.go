@@ -38,6 +38,14 @@ func TestStoredFormsAreStable(t *testing.T) {
 	}
 }
 
+func TestStoredReceiptNamesItsPartition(t *testing.T) {
+	s := &state{received: map[uint16]receipt{4: {since: 3, partition: partitionTag(model.ShardID{Topic: model.TopicID{0x80}, Partition: 1})}}}
+	again, err := new(loop).parseState(s.encode())
+	if got := fmt.Sprintf("%x", s.encode()); got != "0000000000000188809080808080804000060000000000000000" || !reflect.DeepEqual(again, s) {
+		t.Errorf("read %s back as %+v: %v", got, again, err)
+	}
+}
+
 func TestOfflineSessionTakesUnder200Bytes(t *testing.T) {
 	const count = 100_000
 	f, sessions := &feed{id: model.ShardID{Topic: model.TopicID{1}}}, &table{seed: maphash.MakeSeed()}

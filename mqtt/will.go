@@ -1,6 +1,9 @@
 package mqtt
 
 import (
+	"bytes"
+	"context"
+
 	"millrace/engine/model"
 	"millrace/mqtt/packet"
 	"millrace/node/auth"
@@ -38,4 +41,84 @@ func (l *loop) placeWill(stored []byte, spread uint64, record *model.Record) (*f
 	f, reason := l.placeAs(rightsOf(author), will, spread, record)
 	record.ProtocolData = (&origin{qos: will.QoS}).append(nil)
 	return f, reason
+}
+
+// wills appends a coordinator's wills. Its appenders end with the coordinator: by the time a stuck append got through, the
+// successor might have published the will and let the client back in.
+type wills struct {
+	pending    map[string]bool // client ids whose will is being appended
+	appenders  map[*feed]*appender
+	producerID int64 // -1 on a single broker
+}
+
+// prepareWills gets a producer id for the wills, and then runs done, possibly at once.
+func (co *coordinator) prepareWills(done func()) {
+	l, s := co.loop, co.loop.server
+	co.wills = wills{map[string]bool{}, map[*feed]*appender{}, -1}
+	if !l.node.Clustered() {
+		done()
+		return
+	}
+	s.running.Go(func() {
+		ctx, cancel := context.WithTimeout(s.ctx, callTimeout)
+		defer cancel()
+		id, err := s.node.ProducerIDs.Next(ctx)
+		l.post(func() {
+			switch {
+			case co.closed:
+			case err != nil:
+				s.warn("MQTT clients are waiting for the controller", "err", err)
+				l.after(retryPauseMax, func() { co.prepareWills(done) })
+			default:
+				co.wills.producerID = id
+				done()
+			}
+		})
+	})
+}
+
+func (w *wills) appender(f *feed) *appender {
+	a := w.appenders[f]
+	if a == nil {
+		a = newAppender(f, -1, false)
+		a.producer.ID, w.appenders[f] = w.producerID, a
+	}
+	return a
+}
+
+func (w *wills) sweep() {
+	for f, a := range w.appenders {
+		if a.trim(); f.topic == nil {
+			delete(w.appenders, f)
+		}
+	}
+}
+
+func (w *wills) stop() {
+	for _, a := range w.appenders {
+		a.closed = true
+	}
+}
+
+// publishWill appends the will, and only then stores the session without it. Until then the client cannot connect, so its
+// next message cannot be overtaken by its will.
+func (co *coordinator) publishWill(id string, s session, done func(status)) {
+	l, will := co.loop, s.Will
+	s.Will, s.Body = nil, bytes.Clone(s.Body)
+	var record model.Record
+	f, reason := l.placeWill(will, s.Number>>1, &record)
+	if f == nil {
+		clientID, user := splitSessionKey(id)
+		l.server.warn("MQTT will dropped", "client_id", clientID, "user", user, "reason", reasonName(reason))
+		co.store(id, s, done)
+		return
+	}
+	co.wills.pending[id] = true
+	co.wills.appender(f).add(&record, waiter{done: func(status, int64) {
+		if delete(co.wills.pending, id); !co.closed {
+			co.store(id, s, done)
+		} else if done != nil {
+			done(statusRetry)
+		}
+	}})
 }

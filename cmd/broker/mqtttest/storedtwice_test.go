@@ -11,8 +11,8 @@ import (
 	"millrace/mqtt/packet"
 )
 
-// startApart runs three nodes. Only node 1 has the sessions, and only node 2 the messages.
-func startApart(t *testing.T) (c *bt.Cluster, first, third *fixture) {
+// startApart runs three nodes. Node 1 and the given followers have the sessions, and only node 2 the messages.
+func startApart(t *testing.T, followers ...int32) (c *bt.Cluster, first, third *fixture) {
 	bt.Long(t)
 	t.Parallel()
 	c = bt.NewCluster(t, 3, "min.insync.replicas=1")
@@ -26,9 +26,10 @@ func startApart(t *testing.T) (c *bt.Cluster, first, third *fixture) {
 		topics := c.Node(1).Request(t, quorum, 1).(*kmsg.DescribeQuorumResponse).Topics
 		return len(topics) == 1 && len(topics[0].Partitions[0].CurrentVoters) == 3
 	})
-	for name, id := range map[string]int32{"mqtt": 2, "mqtt.sessions": 1, "mqtt.retained": 1} {
+	tables := append([]int32{1}, followers...)
+	for name, replicas := range map[string][]int32{"mqtt": {2}, "mqtt.sessions": tables, "mqtt.retained": tables} {
 		spec := bt.NewTopicSpec(name, -1, nil)
-		spec.ReplicationFactor, spec.ReplicaAssignment = -1, []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{id}}}
+		spec.ReplicationFactor, spec.ReplicaAssignment = -1, []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: replicas}}
 		if code := c.Node(1).Request(t, bt.CreateTopicsRequest(false, spec), 7).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode; code != 0 {
 			t.Fatalf("create %s: error %d", name, code)
 		}
@@ -77,4 +78,38 @@ func TestPubcompWaitsForTheSession(t *testing.T) {
 	}
 	cluster.Node(1).Resume(t)
 	c.Expect("70 0001")
+}
+
+func TestQoS2IsNotStoredAgainAfterItsNameMoves(t *testing.T) {
+	f := own(t)
+	device, claimed, rehashed := persistent(v5, "device"), message("claimed", "once", 2), message("a", "once", 2)
+	rehashed.ID = 2
+	send(send(f.connect(device, newSession), claimed), rehashed).Expect("50 0001", "50 0002")
+	f.restart(f.broker.Kill) // before the session has noted that they are stored
+	f.broker.CreateTopic(t, "claim", 1, map[string]string{"mqtt.topics": "claimed"})
+	conn, _ := f.kafka("mqtt")
+	conn.Request(&kmsg.CreatePartitionsRequest{TimeoutMillis: 60_000, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "mqtt", Count: 3}}}, 2)
+	watcher := f.client(v3).Subscribe("#", 0)
+	f.connect(device, oldSession).Publish(claimed, rehashed)
+	f.nothingMore(watcher, "a")
+	f.equal(f.stored("mqtt", "a")+f.stored("claim", "claimed"), "once")
+}
+
+func TestThawedCoordinatorDoesNotPublishAStaleWill(t *testing.T) {
+	cluster, first, third := startApart(t, 3)
+	device := persistent(v5, "device")
+	old, other := third.connect(withWill(device, "state"), newSession), first.client(v5)
+	cluster.Node(2).Stop(t)
+	old.Disconnect(byte(packet.DisconnectWithWill))
+	send(other, message("a", "x", 1)).Ping() // by now the will is stuck as well
+	cluster.Node(1).Pause(t)
+	cluster.Node(2).Restart(t)
+	third.reconnect(device).Publish(message("state", "back", 1))
+	cluster.Node(1).Resume(t)
+	for other.Next().First != 0 {
+	}
+	for range 2 { // once on each event loop
+		first.reconnect(device).Publish(message("b", "later", 1))
+	}
+	first.equal(on(t, cluster.Node(2).Broker).stored("mqtt", "state"), "gone; back")
 }
