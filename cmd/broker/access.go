@@ -25,6 +25,8 @@ const bootstrapTimeout = 10 * time.Second
 
 // accessParts are what logins and ACLs need beside the node.
 type accessParts struct {
+	lastRun protection
+
 	audit       *slog.Logger
 	auditFile   *os.File
 	auditOutput *logs.Output

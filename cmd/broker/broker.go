@@ -115,6 +115,9 @@ func (b *Broker) open(ctx context.Context) error {
 	if err := b.dirs.Find(b.config, b.log); err != nil {
 		return err
 	}
+	if err := b.checkProtection(); err != nil {
+		return err
+	}
 	if err := b.openAudit(); err != nil {
 		return err
 	}
@@ -140,6 +143,7 @@ func (b *Broker) open(ctx context.Context) error {
 	if err := b.serve(endpoints); err != nil {
 		return err
 	}
+	b.recordProtection()
 	if b.node.Clustered() {
 		b.start.stage("waiting for the controller")
 		if err := b.node.Announce(ctx); err != nil {

@@ -29,6 +29,8 @@ type Access struct {
 	FailureDelay  time.Duration
 	AuditFile     string
 	Logins        map[string]Login // by listener; "" has the mapping rules for other endpoints
+
+	AllowDowngrade bool // see SecurityDowngrade
 }
 
 // Login says how the clients of one listener are identified.
@@ -71,6 +73,7 @@ func (p *brokerParser) access(listeners []Listener) Access {
 		AuditFile:     p.value("millrace.audit.log").Text,
 		Logins:        map[string]Login{"": p.login(Listener{})},
 	}
+	a.AllowDowngrade = p.value(SecurityDowngrade).Bool
 	a.Enabled = a.Authorizer || a.AuditFile != "" || p.value(bootstrapUsers).Text != ""
 	for _, l := range listeners {
 		login := p.login(l)

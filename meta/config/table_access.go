@@ -16,6 +16,9 @@ import (
 // StandardAuthorizer is the value of authorizer.class.name that turns ACLs on.
 const StandardAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 
+// SecurityDowngrade is the setting that lets a broker start without the logins or ACLs of its last run.
+const SecurityDowngrade = "millrace.security.downgrade"
+
 const (
 	saslMechanisms = "sasl.enabled.mechanisms"
 	mappingRules   = "ssl.principal.mapping.rules"
@@ -35,6 +38,8 @@ func brokerAccess() []*Definition {
 		&Definition{Name: bootstrapUsers, Type: Password, Null: true, Sensitive: true, Check: checkBootstrapUsers,
 			Valid: "NAME:MECHANISM:ITERATIONS:SALT:STORED_KEY:SERVER_KEY,...",
 			Doc:   "SCRAM verifiers of the users to create if the broker starts and the cluster has no user. 'millrace secure' writes it."},
+		&Definition{Name: SecurityDowngrade, Type: Bool, Default: "false",
+			Doc: "Whether the broker may start without the logins or the authorizer that its data directory was last run with. One such start is enough."},
 		&Definition{Name: "millrace.audit.log", Type: String,
 			Doc: "The file to append logins, refusals and changes to, as JSON lines. If empty, a secured broker logs them as the component audit."},
 		&Definition{Name: "connection.failed.authentication.delay.ms", Type: Int, Default: "100",
