@@ -77,6 +77,7 @@ func (b *Broker) prepareAccess(ctx context.Context) error {
 	if err := b.node.Access.CheckKeys(ctx); err != nil {
 		return err
 	}
+	b.restrictState()
 	if err := b.createBootstrapUsers(ctx); err != nil {
 		if errors.Is(err, cluster.ErrLevel) {
 			err = fmt.Errorf("%w; on this host, `millrace cluster upgrade --data-dir %s` needs no login", err, b.config.DataDir)
@@ -96,6 +97,21 @@ func (b *Broker) prepareAccess(ctx context.Context) error {
 	}
 	b.warnOfAccess()
 	return nil
+}
+
+// restrictState keeps other users out of the cluster state, which holds password verifiers. An older release or a restored
+// backup may have left it readable.
+func (b *Broker) restrictState() {
+	if !b.config.Access.Enabled {
+		return
+	}
+	for _, path := range []string{b.dirs.StateDir(), b.dirs.StateDir() + ".copy"} {
+		if info, err := os.Stat(path); err == nil && info.Mode()&0o007 != 0 {
+			if err := os.Chmod(path, info.Mode()&^0o007); err != nil {
+				b.log.Warn("other users can read password verifiers: run `chmod o= PATH`", "path", path, "err", err)
+			}
+		}
+	}
 }
 
 func (b *Broker) createBootstrapUsers(ctx context.Context) error {

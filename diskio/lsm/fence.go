@@ -55,6 +55,11 @@ func (f *Fence) openForWrite(open func() (vfs.File, error)) (vfs.File, error) {
 	return file, f.run(func() (err error) { file.file, err = open(); return err })
 }
 
+// MkdirAll implements vfs.FS. Pebble's files are readable by all, so their directory must not be.
+func (f *Fence) MkdirAll(dir string, mode fs.FileMode) error {
+	return f.WaitFS.MkdirAll(dir, mode&0o750)
+}
+
 // Create implements vfs.FS.
 func (f *Fence) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	return f.openForWrite(func() (vfs.File, error) { return f.WaitFS.Create(name, category) })
