@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -32,7 +33,15 @@ func (a *App) aclCreateCommand(verb, short string, permission kmsg.ACLPermission
 		if len(f.users) == 0 || len(f.resources()) == 0 || !f.hasOperations() && slices.ContainsFunc(f.resources(), aclRule.lacksOperation) {
 			return usagef("a rule needs --user, a resource (--topic, --group, --transactional-id, --mqtt, --cluster), and --operation, --producer or --consumer; or --user and --publish or --subscribe")
 		}
-		return a.runACL(cmd.Context(), &f, permission, createACLs)
+		return a.runACL(cmd.Context(), &f, permission, func(ctx context.Context, s *session, rules []aclRule) ([]aclRule, error) {
+			created, err := createACLs(ctx, s, rules)
+			var users []string
+			for _, r := range created {
+				users = append(users, strings.TrimPrefix(r.Principal, "User:"))
+			}
+			a.warnOfUnknownUsers(ctx, s, users...)
+			return created, err
+		})
 	}}
 	f.add(cmd)
 	return cmd

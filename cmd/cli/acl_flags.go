@@ -48,7 +48,7 @@ func (f *aclFlags) add(cmd *cobra.Command) {
 	flags.StringSliceVar(&f.operations, "operation", nil, "read, write, create, delete, alter, describe, describe-configs, alter-configs, idempotent-write or all; repeatable")
 	flags.BoolVar(&f.producer, "producer", false, "what a producer needs: write and create on the topics, write on the transactional ids")
 	flags.BoolVar(&f.consumer, "consumer", false, "what a consumer needs: read on the topics and groups")
-	flags.StringVar(&f.host, "host", "", "IP `ADDRESS` of the client (default: any)")
+	flags.StringVar(&f.host, "host", "", "IP `ADDRESS` or CIDR range of the client (default: any)")
 	flags.BoolVar(&f.asJSON, "json", false, "print JSON")
 }
 
@@ -114,8 +114,8 @@ func (f *aclFlags) rules(permission kmsg.ACLPermissionType) (rules []aclRule, _ 
 		f.client.given("operation") && len(f.operations) == 0 || f.client.given("host") && f.host == "" {
 		return nil, usagef("a flag is empty: give it a value or leave it out (a variable that is not set?)")
 	}
-	if f.host != "" && f.host != "*" && net.ParseIP(f.host) == nil {
-		return nil, usagef("--host %q is not an IP address", f.host)
+	if _, _, err := net.ParseCIDR(f.host); err != nil && f.host != "" && f.host != "*" && net.ParseIP(f.host) == nil {
+		return nil, usagef("--host %q is not an IP address or a CIDR range", f.host)
 	}
 	resources, users := f.resources(), f.users
 	if len(resources) == 0 {

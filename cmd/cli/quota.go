@@ -79,7 +79,13 @@ request_percentage and controller_mutation_rate; addresses have connection_creat
 			}
 			ops = append(ops, kmsg.AlterClientQuotasRequestEntryOp{Key: name, Value: value})
 		}
-		return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error { return a.alterQuotas(ctx, s, entity, ops, "set") })
+		return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
+			err := a.alterQuotas(ctx, s, entity, ops, "set")
+			if user := entity["user"]; err == nil && user != nil {
+				a.warnOfUnknownUsers(ctx, s, *user)
+			}
+			return err
+		})
 	}
 	return cmd
 }

@@ -194,3 +194,15 @@ func (a *App) userDeleteCommand() *cobra.Command {
 	flags.addLocal(cmd)
 	return cmd
 }
+
+// warnOfUnknownUsers points out likely typos. It is silent where the client may not list users.
+func (a *App) warnOfUnknownUsers(ctx context.Context, s *session, names ...string) {
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		if name == "*" || name == "ANONYMOUS" || strings.Contains(name, "=") { // = marks a certificate's subject
+			continue
+		}
+		if found, err := s.users(ctx, name); err == nil && len(found) == 0 {
+			escape.Fprintf(a.Err, "warning: user %s is not in `millrace user list`: check the name, unless it logs in by certificate or token\n", name)
+		}
+	}
+}
