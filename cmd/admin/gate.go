@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"crypto/subtle"
 	"fmt"
 	"log/slog"
 	"net"
@@ -101,11 +100,6 @@ func hostAllowed(host, own string) bool {
 
 // foreign tells whether a browser says that another site's page asks.
 func foreign(site string) bool { return site == "cross-site" || site == "same-site" }
-
-func hasToken(r *http.Request, token string) bool {
-	scheme, given, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-	return token != "" && strings.EqualFold(scheme, "Bearer") && subtle.ConstantTimeCompare([]byte(given), []byte(token)) == 1
-}
 
 // bounded is a listener that accepts no more connections than it has places.
 type bounded struct {

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"crypto/subtle"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,6 +23,19 @@ func originOf(r *http.Request) auth.Origin {
 		return auth.OriginOf(config.AdminListener, r.RemoteAddr)
 	}
 	return auth.OriginOf("HTTP", r.RemoteAddr)
+}
+
+// hasToken reports whether a request bears millrace.admin.token, and audits any other token.
+func (s *Server) hasToken(r *http.Request) bool {
+	scheme, given, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if !strings.EqualFold(scheme, "Bearer") {
+		return false
+	}
+	valid := given != "" && subtle.ConstantTimeCompare([]byte(given), []byte(s.options.Token)) == 1
+	if v := s.view.Load(); !valid && v != nil {
+		v.Access.AuditWrongAdminToken(originOf(r))
+	}
+	return valid
 }
 
 // identify tries Basic credentials, the cookie and the client certificate, in that order. It does so for every request, so a

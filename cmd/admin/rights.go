@@ -46,7 +46,7 @@ type caller struct {
 // admit authenticates a request, reads its body and authorizes it, before any name is looked up.
 func (s *Server) admit(w http.ResponseWriter, r *request, n need) (err error) {
 	switch o := &s.options; {
-	case n == public, !o.Login && o.Token == "", (!o.Login || n == scraper) && hasToken(r.Request, o.Token):
+	case n == public, !o.Login && o.Token == "", s.hasToken(r.Request) && (!o.Login || n == scraper):
 	case !o.Login:
 		w.Header().Set("WWW-Authenticate", "Bearer")
 		return refusef(http.StatusUnauthorized, "send millrace.admin.token as 'Authorization: Bearer TOKEN'")

@@ -100,3 +100,10 @@ func (s *Service) RefuseAnonymous(from Origin) error {
 	s.record(from, "none", "", err)
 	return err
 }
+
+// AuditWrongAdminToken records a failed login, if the broker is secured.
+func (s *Service) AuditWrongAdminToken(from Origin) {
+	if s.o.Config.Enabled {
+		s.record(from, "admin token", "", errors.New("the bearer token is not millrace.admin.token"))
+	}
+}
