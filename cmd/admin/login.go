@@ -105,12 +105,8 @@ func (s *Server) logIn(w http.ResponseWriter, r *request) {
 		return
 	}
 	session, err := v.Access.LoginPassword(r.Context(), originOf(r.Request), given.User, given.Password)
-	user := v.Image().User(given.User)
-	if err == nil && session.Revoked() {
-		err = auth.ErrCredentials
-	}
 	if err == nil {
-		s.replaceCookie(w, r, v.cookieName(), s.cookies.add(user, time.Now()), cookieLifetime)
+		s.replaceCookie(w, r, v.cookieName(), s.cookies.add(session.Account(), time.Now()), cookieLifetime)
 	}
 	reply(w, []byte("{}"), loginRefusal(w, r.Request, err))
 }

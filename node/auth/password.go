@@ -57,7 +57,7 @@ func (s *Service) forgetPasswords(image *cluster.Image) {
 
 func (s *Service) sessionOf(user *cluster.User, from Origin) *Session {
 	session := s.Assume(user.Name, from)
-	session.created = user.Created
+	session.created, session.account = user.Created, user
 	return session
 }
 

@@ -10,6 +10,7 @@ import (
 	"millrace/access/acl"
 	"millrace/access/audit"
 	"millrace/access/principal"
+	"millrace/meta/cluster"
 )
 
 // Anonymous is the user of a client that has not identified itself.
@@ -36,6 +37,7 @@ type Session struct {
 	event    audit.Event // who and where
 	super    bool
 	created  uint64 // cluster.User.Created; 0 unless the login was by password
+	account  *cluster.User
 	expires  time.Time
 }
 
@@ -101,6 +103,9 @@ func (s *Session) User() string {
 	}
 	return s.user
 }
+
+// Account returns the user as it was when this node checked its password; nil for any other session.
+func (s *Session) Account() *cluster.User { return s.account }
 
 // Super reports whether the session is trusted or its user is in super.users.
 func (s *Session) Super() bool { return s != nil && s.super }
