@@ -3,6 +3,8 @@ package admin
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
+	"io"
 	"net"
 	"net/http"
 )
@@ -13,7 +15,7 @@ func (s *Server) secure(l net.Listener) net.Listener {
 	s.http.ConnContext = func(ctx context.Context, _ net.Conn) context.Context {
 		return context.WithValue(ctx, earlyKey{}, s.view.Load() == nil)
 	}
-	return tls.NewListener(l, &tls.Config{SessionTicketsDisabled: true, GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	return tls.NewListener(httpsOnly{l}, &tls.Config{SessionTicketsDisabled: true, GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		return s.certificate.Load().Config().GetConfigForClient(hello)
 	}})
 }
@@ -22,3 +24,36 @@ type earlyKey struct{}
 
 // acceptedEarly reports whether the handshake may have used a truststore that a dynamic config overrides.
 func acceptedEarly(r *http.Request) bool { return r.Context().Value(earlyKey{}) == true }
+
+// httpsOnly explains itself to plain HTTP clients; browsers show only a blank error for the answer of net/http. A redirect
+// would let a script go on sending its credentials unencrypted.
+type httpsOnly struct{ net.Listener }
+
+// Accept implements net.Listener.
+func (l httpsOnly) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return &httpsConn{Conn: c}, nil
+}
+
+type httpsConn struct {
+	net.Conn
+	started bool
+}
+
+// Read answers a stream that begins with an HTTP method. The deadline of the handshake bounds it.
+func (c *httpsConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if c.started || n == 0 {
+		return n, err
+	}
+	if c.started = true; b[0] < 'A' || b[0] > 'Z' {
+		return n, err
+	}
+	const text = "This port serves HTTPS: use https:// in the address.\n"
+	fmt.Fprintf(c.Conn, "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", len(text), text)
+	_, _ = io.CopyN(io.Discard, c.Conn, changeBytesMax) // unread input would turn the close into a reset
+	return 0, io.EOF
+}
