@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"millrace/meta/cluster"
 	"millrace/mqtt/packet"
 	"millrace/netio"
 )
@@ -34,6 +35,8 @@ type Metrics struct {
 	RetainedOverflow int64            // retained messages that the index had no room for
 	Disconnects      map[string]int64 // connections that the server refused or closed, by reason
 
+	ThrottledPublishers, ThrottledSubscribers int64 // times that a client had to wait for its quota
+
 	Net *netio.Metrics // live counters; nil on a node that has not started its loops
 }
 
@@ -44,6 +47,7 @@ type counters struct {
 	published, refused, delivered                 atomic.Int64
 	skippedStale, skippedExpired, skippedTooLarge atomic.Int64
 	overtaken, unnamed, retainedOverflow          atomic.Int64
+	throttled                                     [cluster.ConnectionCreationRate]atomic.Int64 // by quota
 	disconnects                                   [256]atomic.Int64
 	offlineBacklog                                atomic.Pointer[OfflineBacklog]
 }
@@ -61,6 +65,7 @@ func (s *Server) Metrics() Metrics {
 	if b := c.offlineBacklog.Load(); b != nil {
 		m.Offline = *b
 	}
+	m.ThrottledPublishers, m.ThrottledSubscribers = c.throttled[cluster.ProducerByteRate].Load(), c.throttled[cluster.ConsumerByteRate].Load()
 	for i := range loopsMax {
 		m.Queued += c.queued[i].Load()
 		m.Lag += c.lag[i].Load()

@@ -29,6 +29,7 @@ func (c *conn) charge(rate cluster.QuotaKey, bytes int, over *bool) {
 	}
 	if wait := c.currentQuota().Record(rate, float64(bytes)); wait > 0 && !*over {
 		*over = true
+		c.loop.server.metrics.throttled[rate].Add(1)
 		c.awaitQuota(rate, wait, over)
 	}
 }

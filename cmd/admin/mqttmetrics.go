@@ -34,6 +34,7 @@ func MQTT(s *mqtt.Server, sessionsMax int) prometheus.Collector {
 	counter("retained_overflows", "Retained messages beyond millrace.mqtt.retained.index.bytes.max.", func() int64 { return s.Metrics().RetainedOverflow })
 	skipped := c.describe("mqtt_skipped_messages_total", "Deliveries left out: QoS 0 far behind (stale), expired, or too large for the client.", "reason")
 	disconnects := c.describe("mqtt_disconnects_total", "Connections that the broker refused or closed.", "reason")
+	throttled := c.describe("mqtt_throttled_total", "Times that an MQTT client had to wait, by the quota that it was over.", "quota")
 	received, sent := c.describe("mqtt_received_bytes_total", "Bytes from MQTT clients."), c.describe("mqtt_sent_bytes_total", "Bytes to MQTT clients.")
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
 		emit := func(d *prometheus.Desc, n int64, labels ...string) {
@@ -43,6 +44,8 @@ func MQTT(s *mqtt.Server, sessionsMax int) prometheus.Collector {
 		emit(skipped, m.SkippedStale, "stale")
 		emit(skipped, m.SkippedExpired, "expired")
 		emit(skipped, m.SkippedTooLarge, "too_large")
+		emit(throttled, m.ThrottledPublishers, "producer_byte_rate")
+		emit(throttled, m.ThrottledSubscribers, "consumer_byte_rate")
 		for reason, n := range m.Disconnects {
 			emit(disconnects, n, reason)
 		}

@@ -168,6 +168,8 @@ func TestByteRatesHoldAUserUntilTheyAreLifted(t *testing.T) {
 	bert.Expect("a xxx*")
 	f.equal(len(f.consume("mqtt", 0, "a")), 2)
 	bert.Ping()
+	f.counted(`mqtt_throttled_total{quota="producer_byte_rate"}`)
+	f.counted(`mqtt_throttled_total{quota="consumer_byte_rate"}`)
 	limit("anna", "producer_byte_rate", true)
 	limit("bert", "consumer_byte_rate", true)
 	anna.Expect("40 0001")
