@@ -46,7 +46,7 @@ func Start(o Options) (*Server, error) {
 	s.budget = newBudget(o.InflightBytesMax, o.FrameBytesMax, o.Loops, &s.metrics)
 	var err error
 	if o.Beside != nil {
-		s.limits = o.Beside.limits
+		s.limits, s.handshakeCPU = o.Beside.limits, o.Beside.handshakeCPU
 	} else if s.limits, err = newLimits(&s.options); err != nil {
 		return nil, err
 	}
