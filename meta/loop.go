@@ -139,7 +139,7 @@ func (l *loop) round() error {
 	l.office.ticked = false
 	if l.fresh && l.node.metrics.Proposals.Load() > 0 {
 		l.fresh = false
-		l.saveCopy() // that of the start has nothing, not even this broker, and a start would take it for a new one
+		l.saveCopy() // the copy of the start is empty, and would be taken for a new cluster state
 	}
 	return l.compact()
 }

@@ -83,6 +83,15 @@ func RepairDir(ctx context.Context, o Options, apply bool) (*Repair, error) {
 	return r, r.apply(&o, saved)
 }
 
+// Peek fills the machines of the options from a directory, which it neither locks nor changes. It may fail while a broker
+// writes there.
+func Peek(ctx context.Context, o Options) error {
+	o.EnsureDefaults()
+	o.Sync, o.anyNode, o.used = true, true, true
+	_, err := openClone(ctx, o, nil, needless)
+	return err
+}
+
 func asideName(dir string) string { return fmt.Sprintf("%s.damaged-%d", dir, time.Now().UnixMilli()) }
 
 // needless tells the files that a repaired directory does without: the lock, what was promised, and the settings that Pebble

@@ -207,7 +207,7 @@ func (b *Broker) openAlone(ctx context.Context, engineOptions engine.Options, me
 // checkOrphans refuses to make a new cluster over the shards of an old one: their topics would be unknown,
 // and taken for deleted ones.
 func (b *Broker) checkOrphans() error {
-	if len(b.machine.Image().Brokers()) > 0 {
+	if !isNew(b.machine.Image()) {
 		return nil
 	}
 	return b.dirs.CheckEmpty()

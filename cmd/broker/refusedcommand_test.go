@@ -62,7 +62,7 @@ func TestRefusedCommandStopsNoMachine(t *testing.T) {
 			}
 			want = state()
 		})
-		if err := repairMeta(t.Context(), meta.Options{Dir: "meta", FS: fs}, false, func(line string) { t.Error(line) }); err != nil {
+		if _, err := repairMeta(t.Context(), meta.Options{Dir: "meta", FS: fs}, false, func(line string) { t.Error(line) }); err != nil {
 			t.Error(err)
 		}
 		withMetaNode(t, fs, machine, func(_ *meta.Node, state func() []byte) {

@@ -25,12 +25,14 @@ func Repair(ctx context.Context, dir string, fsys diskio.FS, apply bool, report 
 	if err != nil {
 		return err
 	}
-	err = repairMeta(ctx, meta.Options{Dir: filepath.Join(dir, datadir.StateName), Member: membership.IsMember(dir)}, apply, report)
+	damaged, err := repairMeta(ctx, meta.Options{Dir: filepath.Join(dir, datadir.StateName), Member: membership.IsMember(dir)}, apply, report)
 	if err == nil {
 		err = inspect.Repair(dir, fsys, apply, report)
 	}
-	if err == nil && !membership.IsMember(dir) {
-		err = datadir.CheckState(dir)
+	if err == nil && !membership.IsMember(dir) && (apply || !damaged) {
+		if image := storedImage(ctx, dir); image == nil || isNew(image) {
+			err = datadir.CheckNoShards(dir)
+		}
 	}
 	return errors.Join(err, lock.Close())
 }
@@ -65,17 +67,17 @@ func newMachines() map[uint8]meta.Machine {
 }
 
 // repairMeta repairs the cluster state in o.Dir.
-func repairMeta(ctx context.Context, o meta.Options, apply bool, report func(string)) error {
+func repairMeta(ctx context.Context, o meta.Options, apply bool, report func(string)) (damaged bool, _ error) {
 	o.Logger = slog.New(slog.DiscardHandler)
 	o.Machines = newMachines()
 	repaired, err := meta.RepairDir(ctx, o, apply)
 	if err != nil {
-		return fmt.Errorf("cluster state: %w", err)
+		return false, fmt.Errorf("cluster state: %w", err)
 	}
 	if repaired.Damage != nil {
 		reportMetaRepair(repaired, apply, report)
 	}
-	return nil
+	return repaired.Damage != nil, nil
 }
 
 func reportMetaRepair(repaired *meta.Repair, apply bool, report func(string)) {
@@ -88,6 +90,7 @@ func reportMetaRepair(repaired *meta.Repair, apply bool, report func(string)) {
 		report(fmt.Sprintf("  it %s set aside: the next start gets the state from the cluster and keeps the partitions", verb))
 	} else {
 		report(fmt.Sprintf("  it %s made again of %s", verb, repaired.From))
+		report("  if topics were created after that, the next start renames their partitions to *.orphan: prefer a newer backup")
 		report("  lost changes can bring back old passwords and rights: on a secured broker, check `millrace user list` and `millrace acl list`")
 	}
 	if repaired.Aside != "" {

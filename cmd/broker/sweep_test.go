@@ -231,7 +231,7 @@ func sweepStart(t *testing.T, h *powerHistory, disk *disktest.Disk, clean bool, 
 	}
 	repair := func(apply bool) (lines []string) {
 		o := meta.Options{Dir: "/data/meta", FS: disk.PebbleFS()}
-		if err := repairMeta(context.Background(), o, apply, func(line string) { lines = append(lines, line) }); err != nil {
+		if _, err := repairMeta(context.Background(), o, apply, func(line string) { lines = append(lines, line) }); err != nil {
 			t.Errorf("%s: repair: %v", what, err)
 		}
 		return lines

@@ -60,4 +60,6 @@ func TestRepair(t *testing.T) {
 		t.Fatal(err)
 	}
 	f(1, "no cluster state says which topics")
+	run(t, "", "serve", "--data-dir", dir, "--listen", "127.0.0.1:0", "--set", "millrace.admin.listen=") // is refused, and leaves a new state
+	f(1, "no cluster state says which topics")
 }

@@ -52,13 +52,10 @@ func errStateElsewhere(path string, id identityFile) error {
 		"or, if that is another broker, leave %s out of log.dirs", path, id.NodeID, id.First, path)
 }
 
-// CheckState returns an error where partitions are left without the cluster state that names their topics.
-func CheckState(dir string) error {
-	if _, err := os.Stat(filepath.Join(dir, StateName)); !errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
+// CheckNoShards is CheckEmpty for a directory that is not open, and whose cluster state is missing or new.
+func CheckNoShards(dir string) error {
 	if further, _ := readIdentity(dir); further.First != "" {
-		return nil // that is in the first directory
+		return nil // the state is in the first directory
 	}
 	shards, _ := filepath.Glob(filepath.Join(dir, "*", "shard.json"))
 	if len(shards) == 0 {
