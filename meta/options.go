@@ -53,6 +53,7 @@ type Options struct {
 	recovery   uint64 // become the only voter, under this recovery epoch
 	onRecovery func()
 	anyNode    bool // take the node id of the directory
+	wholeLog   bool // also apply the entries beyond the stored commit index, which lags on a member
 	used       bool // the directory is no new one
 }
 

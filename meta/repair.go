@@ -87,7 +87,7 @@ func RepairDir(ctx context.Context, o Options, apply bool) (*Repair, error) {
 // writes there.
 func Peek(ctx context.Context, o Options) error {
 	o.EnsureDefaults()
-	o.Sync, o.anyNode, o.used = true, true, true
+	o.Sync, o.anyNode, o.used, o.wholeLog = true, true, true, true
 	_, err := openClone(ctx, o, nil, needless)
 	return err
 }

@@ -213,8 +213,8 @@ func (l *loop) load() error {
 	if err := l.memory.ApplySnapshot(&raftpb.Snapshot{Metadata: stored.metadata}); err != nil {
 		return fmt.Errorf("%s: %w", o.Dir, err)
 	}
-	if n := len(stored.entries); o.recovery != 0 && n > 0 {
-		stored.hard.Commit = stored.entries[n-1].Index // the lost majority may have acknowledged any of them
+	if n := len(stored.entries); (o.recovery != 0 || o.wholeLog) && n > 0 {
+		stored.hard.Commit = stored.entries[n-1].Index // the majority may have acknowledged any of them
 	}
 	l.hard, l.conf = stored.hard, stored.metadata.ConfState
 	l.publishMembers()

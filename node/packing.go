@@ -44,7 +44,7 @@ func (n *Node) Footprints(shards []model.ShardID, limit time.Duration) []footpri
 		if configs[t.ID] == nil {
 			configs[t.ID] = settings.Topic(t.Configs)
 		}
-		logs = append(logs, footprint.Log{DataDir: sh.Store().Dir(), ID: id, Topic: t.Name, Config: configs[t.ID]})
+		logs = append(logs, footprint.Log{DataDir: sh.Store().Dir(), ID: id, Topic: t.Name, Config: configs[t.ID], Stored: sh.Size()})
 	}
 	n.estimating.Lock()
 	defer n.estimating.Unlock()

@@ -3,9 +3,11 @@ package broker
 import (
 	"context"
 	"path/filepath"
+	"sync"
 
 	"millrace/meta"
 	"millrace/meta/cluster"
+	"millrace/meta/config"
 	"millrace/node/datadir"
 )
 
@@ -21,4 +23,23 @@ func storedImage(ctx context.Context, dir string) *cluster.Image {
 		return nil
 	}
 	return o.Machines[clusterMachine].(*cluster.Machine).Image()
+}
+
+// StoredTopicConfigs returns a lookup of the configs in the data directories, which reads them at its first call. It gives nil
+// for a topic that it cannot find. The dynamic configs of single brokers are left out.
+func StoredTopicConfigs(ctx context.Context, static *config.Broker) func(topic string) *config.Topic {
+	read := sync.OnceValue(func() (image *cluster.Image) {
+		for i := 0; image == nil && i < len(static.DataDirs); i++ {
+			image = storedImage(ctx, static.DataDirs[i])
+		}
+		return image
+	})
+	return func(topic string) *config.Topic {
+		if image := read(); image != nil {
+			if t := image.TopicByName([]byte(topic)); t != nil {
+				return config.NewResolver(static, image.BrokerConfigs(cluster.AllBrokers).Configs, nil).Topic(t.Configs)
+			}
+		}
+		return nil
+	}
 }

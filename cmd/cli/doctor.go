@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"millrace/cmd/broker"
 	"millrace/cmd/doctor"
 	"millrace/cmd/escape"
 	"millrace/cmd/settings"
@@ -41,7 +42,7 @@ or --set, a node's settings and certificates are checked before its first start.
 				return err
 			}
 			findings := slices.Concat(doctor.Check(doctor.System(loaded.DataDirs)), doctor.Settings(loaded), doctor.Peers(cmd.Context(), loaded, configured))
-			findings = append(findings, doctor.Packing(loaded.DataDirs)...)
+			findings = append(findings, doctor.Packing(loaded.DataDirs, broker.StoredTopicConfigs(cmd.Context(), loaded))...)
 			if err := a.printFindings(findings, asJSON); err != nil {
 				return err
 			}

@@ -11,13 +11,15 @@ import (
 
 	"millrace/engine/footprint"
 	"millrace/engine/ondisk"
+	"millrace/engine/topicconfig"
 	"millrace/meta/cluster"
 )
 
 const packingTimeMax = 5 * time.Second
 
 // Packing names the topics in the data directories that millrace.keep.compressed would shrink by half or more.
-func Packing(dataDirs []string) (found []Finding) {
+// configOf returns nil for an unknown topic.
+func Packing(dataDirs []string, configOf func(topic string) *topicconfig.Topic) (found []Finding) {
 	var logs []footprint.Log
 	for _, dir := range dataDirs {
 		entries, _ := os.ReadDir(dir) // Check reports an unusable directory
@@ -36,11 +38,16 @@ func Packing(dataDirs []string) (found []Finding) {
 	footprint.Estimate(logs, time.Now().Add(packingTimeMax))
 	sizes := footprint.ByTopic(logs)
 	for _, topic := range slices.Sorted(maps.Keys(sizes)) {
-		if s := sizes[topic]; s.Advice(topic) != "" {
+		if s := sizes[topic]; s.Advice(topic) != "" && wouldPack(configOf(topic)) {
 			found = append(found, Finding{Check: "size of topic " + topic, Level: Note, Repair: s.Advice(topic),
 				Found: fmt.Sprintf("%d bytes, stored decoded although its producers compress", s.Bytes),
 				Says:  fmt.Sprintf("kept compressed, new records would take about %d%% of the disk and network", 100*s.Packed/s.Bytes)})
 		}
 	}
 	return found
+}
+
+// wouldPack reports whether setting millrace.keep.compressed can change anything.
+func wouldPack(t *topicconfig.Topic) bool {
+	return t == nil || !t.KeepCompressed && t.Compression != topicconfig.CompressionUncompressed
 }

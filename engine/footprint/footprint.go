@@ -48,7 +48,8 @@ type Log struct {
 	Topic   string
 	// Config is nil if unknown. The topic then counts as packed if its newest samples are.
 	Config *topicconfig.Topic
-	Size   Size // the result
+	Stored int64 // the bytes without padding; if 0, the sizes of the files count
+	Size   Size  // the result
 
 	segments []segment
 	bytes    int64
@@ -102,9 +103,10 @@ func (l *Log) estimate(s *sampler, probes int64) {
 	if found == 0 {
 		return
 	}
-	l.Size = Size{l.bytes, int64(content / found * float64(l.bytes)), int64(packed / found * float64(l.bytes))}
+	bytes := cmp.Or(l.Stored, l.bytes)
+	l.Size = Size{bytes, int64(content / found * float64(bytes)), int64(packed / found * float64(bytes))}
 	if l.Config == nil && s.lastPacked {
-		l.Size.Packed = l.bytes
+		l.Size.Packed = bytes
 	}
 }
 
