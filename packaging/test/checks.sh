@@ -45,6 +45,27 @@ upgrade() {
   pid=$(systemctl show -P MainPID millrace)
 }
 
+# secure_service follows docs/security.md, on the data that the open service wrote, and goes back.
+secure_service() {
+  cd /root
+  millrace secure --host localhost --mqtt
+  echo millrace.audit.log=/var/lib/millrace/audit.log >>secure/broker.properties
+  sed -n '/^## With systemd/,/^## Close/s/^    //p' /src/docs/security.md | bash -ex
+  [[ $(millrace consume deb --client-config secure/admin.properties --timeout 1m) = hello ]]
+  echo password | millrace user create anna --data-dir /var/lib/millrace
+  millrace secure --renew
+  install -m 640 -g millrace secure/broker.pem /etc/millrace/
+  systemctl reload millrace
+  millrace user list --client-config secure/admin.properties | grep anna
+
+  mv /etc/millrace/broker.properties{~,}
+  if systemctl restart millrace; then false; fi
+  grep -q anna /var/lib/millrace/audit.log
+  echo millrace.security.downgrade=true >>/etc/millrace/broker.properties
+  systemctl restart millrace
+  use_service /usr/local reopened
+}
+
 # removed DIR...: /.upper holds all that was written to /usr.
 removed() {
   [[ ! -e /proc/$pid && -z $(find /.upper /usr/local /etc/systemd "$@" -name '*millrace*' ! -type c) ]]
@@ -93,6 +114,8 @@ echo 'ok: archive, as a service'
 echo '# edited' >>/etc/millrace/broker.properties
 make -C /src install GO=false
 use_service /usr/local clone
+secure_service
+echo 'ok: secured service'
 make -C /src uninstall GO=false
 removed
 grep edited /etc/millrace/broker.properties
