@@ -16,8 +16,8 @@ const (
 	recordBytesMax  = recordHeadBytes + 16<<10 + 2048 // RFC 5246, 6.2.3
 
 	// cipherChunkBytes is how much is encrypted for one write, or read for decryption, and so about the most that a
-	// connection keeps when the kernel has no room.
-	cipherChunkBytes = 128 << 10
+	// connection keeps when the kernel has no room. With the records' overhead, it just fits four 64 KiB TCP segments.
+	cipherChunkBytes = 240 << 10
 	// controlBytesMax bounds input that yields no data, and unsent answers to key updates.
 	controlBytesMax = 2 * recordBytesMax
 )
