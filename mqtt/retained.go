@@ -45,7 +45,7 @@ type retained struct {
 	expires   int64
 	qos       byte
 	inTable   bool
-	reloaded  bool // from its copy; a truncation may have taken the original
+	truncated bool // only the copy is left, and the source offset will be another record's
 }
 
 func (v *retainedView) init(co *coordinator) {
@@ -54,10 +54,24 @@ func (v *retainedView) init(co *coordinator) {
 }
 
 func (v *retainedView) load(checkpoint []byte) {
+	v.loop.findEnds(v.loop.feedsOf(nil, true), func(found []position) {
+		ends := map[model.ShardID]int64{}
+		for _, end := range found {
+			if end.Offset >= 0 {
+				ends[end.Shard] = end.Offset
+			}
+		}
+		v.loadCopies(ends, checkpoint)
+	})
+}
+
+// loadCopies indexes mqtt.retained. A copy is made of a committed record, so a log that ends below it was truncated.
+func (v *retainedView) loadCopies(ends map[model.ShardID]int64, checkpoint []byte) {
 	m := &v.loop.message
 	v.copies.feed.replay(0, &v.coordinator.closed, func(r *model.Record) bool {
 		if m.load(v.copies.feed, r); m.name != nil {
-			v.index(m, retained{source: m.source, copy: r.Offset, reloaded: true})
+			end, known := ends[m.source.Shard]
+			v.index(m, retained{source: m.source, copy: r.Offset, truncated: known && m.source.Offset >= end})
 		}
 		return true
 	}, func() {
@@ -185,8 +199,8 @@ func (v *retainedView) serve(q *request, reply func(*response)) {
 		if !filter.Match(q.Filter, name) || v.obsolete(e) {
 			continue
 		}
-		if start, ok := findPosition(q.Positions, e.source.Shard); ok && !e.reloaded && start.Offset >= 0 && e.source.Offset >= start.Offset {
-			continue
+		if start, ok := findPosition(q.Positions, e.source.Shard); ok && !e.truncated && start.Offset >= 0 && e.source.Offset >= start.Offset {
+			continue // it arrives as a live message, in its turn
 		}
 		at := e.source
 		if e.copy >= 0 {

@@ -79,6 +79,24 @@ func TestQoS2IsExactlyOnceAcrossKills(t *testing.T) {
 	f.equal(f.stored("mqtt", "a"), "x; end; x")
 }
 
+// losePowerAfter restarts the broker with only the first record of mqtt, whose payload ends in the given text.
+func (f *fixture) losePowerAfter(text string) {
+	_, topic := f.kafka("mqtt")
+	f.restart(func(t testing.TB) {
+		f.broker.Kill(t)
+		files, _ := filepath.Glob(fmt.Sprintf("%s/%x-0/*", f.broker.DataDir, topic.ID))
+		for _, file := range files {
+			content, _ := os.ReadFile(file)
+			if i := bytes.Index(content, []byte(text)); i > 0 {
+				f.equal(os.Truncate(file, int64(i+len(text))), nil)
+			}
+		}
+	})
+	if k, _ := f.kafka("mqtt"); k.ListOffset(topic, 0, -1).Offset != 1 {
+		f.Skip("a checkpoint came before the kill, so the cut counts as damage")
+	}
+}
+
 // A power failure can take records that a session has passed, and later messages get their offsets.
 func TestSessionAheadOfATruncatedLogMissesNothingNew(t *testing.T) {
 	f := own(t)
@@ -87,20 +105,7 @@ func TestSessionAheadOfATruncatedLogMissesNothingNew(t *testing.T) {
 	s.Expect("a lost q1", "a lost q1")
 	s.Disconnect()
 	f.connect(persistent(v3, "s"), oldSession)
-	_, topic := f.kafka("mqtt")
-	f.restart(func(testing.TB) {
-		f.broker.Kill(t)
-		files, _ := filepath.Glob(fmt.Sprintf("%s/%x-0/*", f.broker.DataDir, topic.ID))
-		for _, file := range files {
-			content, _ := os.ReadFile(file)
-			if i := bytes.Index(content, []byte("survive")); i > 0 {
-				f.equal(os.Truncate(file, int64(i+len("survive"))), nil)
-			}
-		}
-	})
-	if k, _ := f.kafka("mqtt"); k.ListOffset(topic, 0, -1).Offset != 1 {
-		t.Skip("a checkpoint came before the kill, so the cut counts as damage")
-	}
+	f.losePowerAfter("survive")
 	f.publishRange(f.client(v3).Publish(message("b", "not subscribed", 1)), "a", 0, 5)
 	f.expectRange(f.connect(persistent(v3, "s"), oldSession), "a", 0, 5)
 }
