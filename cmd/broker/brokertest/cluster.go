@@ -69,6 +69,7 @@ func NewClusterIn(t testing.TB, subnet string, n int, settings ...string) *Clust
 // claimSubnet reserves 127.x.y.0/24 against other tests, in any process, by listening on its last address.
 func claimSubnet(t testing.TB) string {
 	t.Helper()
+	const triesMax = 5
 	for try := 1; ; try++ {
 		subnet := fmt.Sprintf("127.%d.%d", 1+rand.IntN(254), rand.IntN(256))
 		claim, err := net.Listen("tcp", subnet+".254"+peerPort)
@@ -76,7 +77,7 @@ func claimSubnet(t testing.TB) string {
 			t.Cleanup(func() { claim.Close() })
 			return subnet
 		}
-		if try == startTries {
+		if try == triesMax {
 			t.Fatal(err)
 		}
 	}

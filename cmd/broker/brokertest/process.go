@@ -2,7 +2,6 @@ package brokertest
 
 import (
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -34,8 +33,6 @@ type process struct {
 	log   *os.File
 	ended chan struct{}
 }
-
-const startTries = 5
 
 // Outside returns the address of a broker from outside that the tests are to use, or "".
 func Outside() string { return os.Getenv("MILLRACE_TEST_BROKER") }
@@ -77,18 +74,12 @@ func Launch(dir string, settings map[string]string) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &Broker{DataDir: filepath.Join(dir, "data"), settings: settings}
-	for try := 1; ; try++ {
-		addrs, err := FreeAddrs(2)
-		if err != nil {
-			return nil, err
-		}
-		b.Addr, b.AdminAddr = addrs[0], addrs[1]
-		// A port that was free a moment ago may be taken by now: another try takes others.
-		if err = b.launch(binary); err == nil || try == startTries || !strings.Contains(err.Error(), "address already in use") {
-			return b, err
-		}
+	addrs, err := FreeAddrs(2)
+	if err != nil {
+		return nil, err
 	}
+	b := &Broker{Addr: addrs[0], AdminAddr: addrs[1], DataDir: filepath.Join(dir, "data"), settings: settings}
+	return b, b.launch(binary)
 }
 
 // Binary builds the broker's command once per run of the test binary and returns its path.
@@ -140,20 +131,6 @@ func Root() (string, error) {
 	}
 	mod, err := exec.Command("go", "env", "GOMOD").Output() // built with -trimpath
 	return filepath.Dir(string(mod)), err
-}
-
-// FreeAddrs returns n loopback addresses whose ports were free a moment ago.
-func FreeAddrs(n int) ([]string, error) {
-	addrs := make([]string, n)
-	for i := range addrs {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		defer l.Close()
-		addrs[i] = l.Addr().String()
-	}
-	return addrs, nil
 }
 
 // launch starts the process on b's addresses and directory and returns when /readyz says so.
