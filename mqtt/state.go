@@ -66,7 +66,7 @@ func (s *state) encode() []byte {
 	b = appendCount(b, len(s.subscriptions))
 	for _, sub := range s.subscriptions {
 		b = append(fields.AppendText(b, sub.filter), byte(sub.options))
-		b = fields.AppendBool(appendVarints(b, int64(sub.id)), sub.owed != nil)
+		b = appendOwed(appendVarints(b, int64(sub.id)), sub.owed)
 		positions(sub.since)
 	}
 	b = appendCount(b, len(s.deliveries))
@@ -96,8 +96,8 @@ func (l *loop) parseState(b []byte) (*state, error) {
 	s := &state{savedAt: r.Varint(), lastID: uint16(r.Varint()), serial: uint64(r.Varint()), positions: positions()}
 	for range r.Count(6) {
 		sub := newSubscription(r.Text(), packet.Options(r.Byte()), uint32(r.Varint()))
-		if r.Bool() {
-			sub.owed = new(owedRetained)
+		if from, owed := parseOwed(&r); owed {
+			sub.owed = &owedRetained{from: string(from)}
 		}
 		sub.since, s.subscriptions = positions(), append(s.subscriptions, sub)
 	}
@@ -116,6 +116,31 @@ func (l *loop) parseState(b []byte) (*state, error) {
 		return &state{}, err
 	}
 	return s, nil
+}
+
+// Which retained messages a stored subscription is owed.
+const (
+	owedNone = iota
+	owedAll
+	owedRest // the name to continue at follows
+)
+
+func appendOwed(dst []byte, owed *owedRetained) []byte {
+	switch {
+	case owed == nil:
+		return append(dst, owedNone)
+	case owed.from == "":
+		return append(dst, owedAll)
+	}
+	return fields.AppendText(append(dst, owedRest), owed.from)
+}
+
+func parseOwed(r *fields.Reader) (from []byte, owed bool) {
+	kind := r.Byte()
+	if kind == owedRest {
+		from = r.Take(r.Count(1))
+	}
+	return from, kind != owedNone
 }
 
 // outline is the part of a state that determines its backlog. It shares the encoded bytes.
@@ -141,7 +166,8 @@ func (o *outline) parse(b []byte) {
 	}
 	for range r.Count(6) {
 		o.subscriptions = append(o.subscriptions, outlinedSubscription{r.Take(r.Count(1)), packet.Options(r.Byte())})
-		_, _ = r.Varint(), r.Bool() // id, owed
+		r.Varint() // id
+		parseOwed(&r)
 		for range r.Count(4) {
 			parsePosition(&r, &topic)
 		}

@@ -46,6 +46,15 @@ func TestStoredReceiptNamesItsPartition(t *testing.T) {
 	}
 }
 
+func TestStoredSubscriptionNamesItsNextRetainedMessage(t *testing.T) {
+	s := &state{subscriptions: []*subscription{newSubscription("#", 1, 0)}}
+	s.subscriptions[0].owed = &owedRetained{from: "a"}
+	again, err := new(loop).parseState(s.encode())
+	if got := fmt.Sprintf("%x", s.encode()); got != "000000000101230100020161000000" || !reflect.DeepEqual(again, s) {
+		t.Errorf("read %s back as %+v: %v", got, again, err)
+	}
+}
+
 func TestOfflineSessionTakesUnder200Bytes(t *testing.T) {
 	const count = 100_000
 	f, sessions := &feed{id: model.ShardID{Topic: model.TopicID{1}}}, &table{seed: maphash.MakeSeed()}

@@ -1,9 +1,11 @@
 package mqtttest
 
 import (
+	"fmt"
 	"testing"
 
 	bt "millrace/cmd/broker/brokertest"
+	"millrace/mqtt/packet"
 )
 
 // The session is stored at SUBSCRIBE, when it is still owed its retained messages.
@@ -23,6 +25,27 @@ func TestRetainedMessageOutlivesATruncatedOriginal(t *testing.T) {
 	f.awaitRetainedCopy("a")
 	f.losePowerAfter("first")
 	f.client(v3).Subscribe("a", 1).Expect("a truncated q1 retain")
+}
+
+func TestResumedSessionDoesNotRepeatRetainedMessages(t *testing.T) {
+	const count = 1500 // more than the coordinator hands out at a time
+	f, name := own(t), func(i int) string { return fmt.Sprintf("a/%04d", i) }
+	var records []bt.Record
+	for i := range count {
+		records = append(records, record(name(i), "x", bt.Header{Key: "mqtt.retain", Value: []byte("1")}))
+	}
+	device := persistent(v5, "device")
+	device.Properties = device.Properties.WithNumber(packet.ReceiveMaximum, 1)
+	c := f.connect(device, newSession)
+	f.produce("mqtt", records...)
+	f.awaitRetainedCopy(name(count - 1))
+	c.Subscribe("a/#", 1).Expect(name(0) + " x*")
+	c.Disconnect()
+	c = f.connect(device, oldSession)
+	for i := range count {
+		c.Ack(packet.TypePuback, c.Expect(name(i)+" x*").ID)
+	}
+	f.nothingMore(c, "a/end")
 }
 
 func (f *fixture) awaitRetainedCopy(name string) {
