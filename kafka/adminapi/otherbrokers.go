@@ -38,8 +38,8 @@ func (s *Service) describeOtherBroker(image *cluster.Image, id int32) []config.E
 func (s *Service) checkBrokerConfigs(id int32, current, next map[string]string) error {
 	if id == s.node.ID || id == cluster.AllBrokers {
 		now := s.node.Settings()
-		listeners := s.node.Config.AllListeners()
-		return cmp.Or(s.node.Config.CheckDynamic(next), certs.CheckChange(listeners, now, now.With(id == cluster.AllBrokers, next)))
+		static, changed := s.node.Config, now.With(id == cluster.AllBrokers, next)
+		return cmp.Or(static.CheckDynamic(next), static.CheckClientAuth(now, changed), certs.CheckChange(static.AllListeners(), now, changed))
 	}
 	for name, value := range next {
 		if value != current[name] && (strings.HasPrefix(name, "ssl.") || new(config.Broker).CheckDynamic(map[string]string{name: value}) != nil) {

@@ -36,6 +36,7 @@ type Access struct {
 // Login says how the clients of one listener are identified.
 type Login struct {
 	Open          bool                     // a client without credentials may do everything, or all that no ACL covers
+	Required      bool                     // by SASL or a client certificate
 	Mechanisms    []string                 // empty: no SASL
 	Lifetimes     map[string]time.Duration // by mechanism; 0: unlimited
 	FrameBytesMax int                      // before the login
@@ -77,12 +78,24 @@ func (p *brokerParser) access(listeners []Listener) Access {
 	a.Enabled = a.Authorizer || a.AuditFile != "" || p.value(bootstrapUsers).Text != ""
 	for _, l := range listeners {
 		login := p.login(l)
-		identifies := len(login.Mechanisms) > 0 || l.Protocol == "SSL" && strings.EqualFold(p.value(p.loginSetting(l, "", "ssl.client.auth")).Text, "required")
-		login.Open = !identifies && (!a.Authorizer || a.OpenByDefault || slices.Contains(a.SuperUsers, "User:ANONYMOUS"))
+		login.Required = len(login.Mechanisms) > 0 || l.Protocol == "SSL" && strings.EqualFold(p.value(p.loginSetting(l, "", "ssl.client.auth")).Text, "required")
+		login.Open = !login.Required && (!a.Authorizer || a.OpenByDefault || slices.Contains(a.SuperUsers, "User:ANONYMOUS"))
 		a.Logins[l.Name] = login
-		a.Enabled = a.Enabled || l.Protocol == "SSL" || identifies
+		a.Enabled = a.Enabled || l.Protocol == "SSL" || login.Required
 	}
 	return a
+}
+
+// CheckClientAuth refuses a dynamic config that would be the first to require a login. It would close one Kafka listener
+// and leave the same records open through MQTT and the admin endpoint, which follow the settings of the start.
+func (b *Broker) CheckClientAuth(now, next *Resolver) error {
+	for _, l := range b.Listeners {
+		if !b.AdminLogin && l.Protocol == "SSL" && next.TLS(l).ClientAuth == "required" && now.TLS(l).ClientAuth != "required" {
+			return &Error{Kind: KindConflict, Name: "listener " + l.Name, Reason: "this broker was started without logins, so MQTT and the " +
+				"admin endpoint would stay open: put ssl.client.auth=required in its settings and restart it"}
+		}
+	}
+	return nil
 }
 
 // loginSetting returns the most specific name under which a setting is set: for the mechanism, the listener or the broker.

@@ -45,7 +45,7 @@ func brokerTLS() []*Definition {
 		secret("ssl.truststore.password", "The password of a PKCS12 truststore."),
 		pem("ssl.truststore.certificates", "The trusted authorities as PEM text, in place of ssl.truststore.location."),
 		storeType("ssl.truststore.type"),
-		choice("ssl.client.auth", "Whether clients may or must show a certificate, which needs a truststore. A SASL_SSL listener heeds only its own listener.name.NAME.ssl.client.auth.",
+		choice("ssl.client.auth", "Whether clients may or must show a certificate, which needs a truststore. A SASL_SSL listener heeds only its own listener.name.NAME.ssl.client.auth. On a broker without logins, requiring one on an SSL listener takes a restart.",
 			strings.ToLower, "none", "requested", "required"),
 		{Name: "ssl.enabled.protocols", Type: List, Default: tlsProtocols,
 			Check: func(v Parsed) error { return TLS{Protocols: v.Text}.Restrict(new(tls.Config)) },
