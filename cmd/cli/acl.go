@@ -33,6 +33,11 @@ func (a *App) aclCreateCommand(verb, short string, permission kmsg.ACLPermission
 		if len(f.users) == 0 || len(f.resources()) == 0 || !f.hasOperations() && slices.ContainsFunc(f.resources(), aclRule.lacksOperation) {
 			return usagef("a rule needs --user, a resource (--topic, --group, --transactional-id, --mqtt, --cluster), and --operation, --producer or --consumer; or --user and --publish or --subscribe")
 		}
+		for _, name := range f.topics {
+			if !strings.HasPrefix(name, mqttRulePrefix) && strings.Contains(strings.TrimSuffix(name, "*"), "*") {
+				return usagef("--topic %q would match no topic: * stands alone or at the end", name)
+			}
+		}
 		return a.runACL(cmd.Context(), &f, permission, func(ctx context.Context, s *session, rules []aclRule) ([]aclRule, error) {
 			created, err := createACLs(ctx, s, rules)
 			var users []string

@@ -39,7 +39,7 @@ type nodeStatus struct {
 	Address  string `json:"address"`
 	Peer     string `json:"peer_address"`
 	Rack     string `json:"rack"`
-	State    string `json:"state"` // up, unreachable, fenced or unregistered
+	State    string `json:"state"` // up, unreachable, fenced, unlisted or unregistered
 	Role     string `json:"role"`  // controller, voter, learner or empty
 	RaftLag  *int64 `json:"raft_lag"`
 	LevelMax *int32 `json:"level_max"`
@@ -61,8 +61,9 @@ func (a *App) clusterStatusCommand() *cobra.Command {
 		Use:   "status",
 		Short: "Show nodes, voters, the controller and partitions that need attention",
 		Long: `Show nodes, voters, the controller and partitions that need attention. Without a quorum it shows what the broker knew last.
-A node is up, fenced (the controller gets no heartbeat from it), unreachable (not fenced, but it does not answer this command)
-or unregistered. "At min ISR" counts under-replicated partitions that one more failure would close to acks=all.`,
+A node is up, fenced (the controller gets no heartbeat from it), unreachable (not fenced, but it does not answer this command),
+unlisted (it has no listener of the name that this command reached) or unregistered.
+"At min ISR" counts under-replicated partitions that one more failure would close to acks=all.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
@@ -153,6 +154,11 @@ func nodeStatuses(v *clusterView, q *quorumView, supported map[int32]int16) (lis
 				get(id).Leaders++
 			}
 		}
+		for _, id := range p.ISR {
+			if n := get(id); n.Address == "" {
+				n.State = "unlisted"
+			}
+		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(nodes)) {
 		list = append(list, *nodes[id])
@@ -188,7 +194,13 @@ func (c *clusterStatus) advise() {
 	}
 	upgradable := true
 	for _, n := range c.Nodes {
-		if n.State != "up" {
+		switch n.State {
+		case "up":
+		case "unlisted":
+			say("Node %d has no listener of this name: for its state, run this command against a listener that all nodes have.", n.ID)
+		case "unregistered":
+			say("Node %d is unregistered, or has no listener of this name. If it is gone for good, run `millrace cluster remove %d`.", n.ID, n.ID)
+		default:
 			say("Node %d is %s: start or reconnect it, or run `millrace cluster remove %d` if it is gone for good.", n.ID, n.State, n.ID)
 		}
 		upgradable = upgradable && n.LevelMax != nil && *n.LevelMax > int32(c.Level)

@@ -105,6 +105,8 @@ func TestUsersRulesAndQuotasByCommand(t *testing.T) {
 	s.want(0, `User:anna +ALLOW +WRITE +TOPIC +ord\*`, "", "acl allow --user anna --producer --consumer --topic ord* --group g --mqtt d/%u/# @admin")
 	s.want(0, "", "hello\n", "produce orders @anna")
 	s.want(0, "hello", "", "consume orders @anna")
+	s.want(0, "(?s)PARTITION.*need the right DESCRIBE_CONFIGS", "", "topic describe orders @anna")
+	s.want(2, "would match no topic", "", "acl deny --user anna --consumer --topic ord*rs @admin")
 	s.want(0, "DENY", "", "acl deny --user * --operation read --topic orders --data-dir DIR/data")
 	s.want(1, "AUTHORIZATION_FAILED", "", "consume orders @anna")
 	s.want(0, `(?s)"DENY".*"PREFIXED"`, "", "acl list --topic orders --json @admin")
@@ -122,6 +124,7 @@ func TestUsersRulesAndQuotasByCommand(t *testing.T) {
 	s.want(1, "no such quota", "", "quota delete --user anna @admin")
 	s.want(0, "deleted", "", "quota delete --user anna --client-id * @admin")
 
+	s.want(1, "this command's login", "", "user delete admin @admin")
 	s.want(0, "deleted", "", "user delete anna @admin")
 	s.want(1, "no such user", "", "user delete anna @admin")
 	s.want(1, "check the credentials", "", "topic list @anna")

@@ -2,11 +2,13 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/cmd/escape"
@@ -22,6 +24,8 @@ type topicDescription struct {
 	Partitions        []partitionDescription `json:"partitions"`
 	Size              footprint.Size         `json:"size,omitzero"`
 	Advice            string                 `json:"advice,omitempty"`
+
+	configsDenied bool
 }
 
 type configDescription struct {
@@ -55,6 +59,9 @@ func (a *App) topicDescribeCommand() *cobra.Command {
 				described, err := describeTopics(ctx, adm, names, all)
 				if err != nil {
 					return err
+				}
+				if len(described) > 0 && described[0].configsDenied {
+					fmt.Fprintln(a.Err, "warning: configs are left out: they need the right DESCRIBE_CONFIGS on each topic")
 				}
 				adm.addTopicSizes(ctx, described)
 				if asJSON {
@@ -100,12 +107,15 @@ func describeTopics(ctx context.Context, adm *session, names []string, allConfig
 		return nil, err
 	}
 	configs, err := adm.DescribeTopicConfigs(ctx, names...)
-	if err != nil {
+	denied := errors.Is(err, kerr.TopicAuthorizationFailed)
+	if denied {
+		configs = nil
+	} else if err != nil {
 		return nil, err
 	}
 	list := make([]topicDescription, 0, len(details))
 	for _, d := range details {
-		t := topicDescription{Topic: d.Topic, ID: topicID(d.ID), ReplicationFactor: d.Partitions.NumReplicas(), Configs: []configDescription{}}
+		t := topicDescription{Topic: d.Topic, ID: topicID(d.ID), ReplicationFactor: d.Partitions.NumReplicas(), Configs: []configDescription{}, configsDenied: denied}
 		for _, p := range d.Partitions.Sorted() {
 			row := partitionDescription{Partition: p.Partition, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch,
 				Replicas: p.Replicas, ISR: append([]int32{}, p.ISR...), StartOffset: -1, EndOffset: -1}

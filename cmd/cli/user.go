@@ -175,6 +175,9 @@ func (a *App) userDeleteCommand() *cobra.Command {
 		Use: "delete NAME", Short: "Delete a user and end its connections; its ACLs and quotas stay", Args: oneUser,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
+				if own, _ := flags.access(ctx); own.User == args[0] { // its error would have ended the command already
+					return fmt.Errorf("user %s is this command's login, which would end halfway: use another user, or --data-dir on a broker's host", args[0])
+				}
 				found, err := s.users(ctx, args[0])
 				if err == nil && len(found) == 0 {
 					err = errNoUser
