@@ -3,6 +3,7 @@ package netio
 import (
 	"errors"
 	"io"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -42,7 +43,10 @@ func (c *Conn) failTLS(err error) {
 	}
 	_, _ = c.socket.readKernel(l.chunk) // unread input would turn the close into a reset
 	reason := err.Error()
-	reason = reason[:min(len(reason), 300)] // it may quote the client
+	reason = reason[:min(len(reason), 300)]          // it may quote the client
+	if strings.HasSuffix(reason, "bad record MAC") { // OpenSSL sends its alert unencrypted, where TLS 1.3 expects encryption
+		reason += " (usually a client that does not trust the certificate: give it the authority, ca.pem)"
+	}
 	if l.server.tlsFailures.isNew(c.listener.Name+reason, l.now()) {
 		l.server.options.Logger.Warn("TLS handshake failed", "listener", c.listener.Name, "remote", c.RemoteAddress(), "err", reason)
 	}

@@ -142,6 +142,9 @@ func (b *Broker) warnOfAccess() {
 	if !access.Authorizer && len(access.SuperUsers)+len(image.ACLs()) > 0 {
 		b.log.Warn("super.users and ACLs are not enforced, so every client may do everything: set authorizer.class.name=" + config.StandardAuthorizer)
 	}
+	if access.Authorizer && beingClosed(b.config) {
+		b.log.Warn("clients without a login may do everything: once all have one, remove the open listener, and User:ANONYMOUS from super.users")
+	}
 	for _, l := range b.config.Listeners {
 		mechanisms := access.Logins[l.Name].Mechanisms
 		if len(image.Users()) == 0 && slices.ContainsFunc(mechanisms, func(m string) bool { return m != sasl.OAuthBearer }) {

@@ -17,10 +17,10 @@ import (
 // state, because nodes are secured one by one and a repair must not lose it.
 const protectionName = "secured.json"
 
-// protection is what a broker's settings enforce. Each field implies those above it.
+// protection is what a broker's settings enforce.
 type protection struct {
 	Logins bool `json:"logins"` // for MQTT and the admin endpoint
-	Kafka  bool `json:"kafka"`  // logins or ACLs on a Kafka listener
+	Kafka  bool `json:"kafka"`  // logins on a Kafka listener
 	ACLs   bool `json:"acls"`
 }
 
@@ -28,8 +28,8 @@ func protectionOf(c *config.Broker) protection {
 	if !c.AdminLogin {
 		return protection{}
 	}
-	closed := slices.ContainsFunc(c.Listeners, func(l config.Listener) bool { return !c.Access.Logins[l.Name].Open })
-	return protection{Logins: true, Kafka: closed || c.Access.Authorizer, ACLs: c.Access.Authorizer}
+	required := slices.ContainsFunc(c.Listeners, func(l config.Listener) bool { return c.Access.Logins[l.Name].Required })
+	return protection{Logins: true, Kafka: required, ACLs: c.Access.Authorizer}
 }
 
 // lostIn names what p enforces and next does not, or returns "".
@@ -68,11 +68,25 @@ func (b *Broker) checkProtection() error {
 		*last = protection{true, true, true}
 	}
 	if lost := last.lostIn(protectionOf(b.config)); lost != "" && !b.config.Access.AllowDowngrade {
-		return fmt.Errorf("data directory %s was last run with %s, which these settings turn off: start with its settings (--config FILE) or, "+
+		return fmt.Errorf("data directory %s, or its cluster, was last run with %s, which these settings turn off: start with its settings (--config FILE) or, "+
 			"to open it on purpose, once with --set %s=true. A lost password needs no restart: `millrace user passwd NAME --data-dir DIR`",
 			filepath.Dir(path), lost, config.SecurityDowngrade)
 	}
 	return nil
+}
+
+// inheritProtection holds a node that has joined with an empty directory, as after a change of disk, to what the cluster's
+// users and ACLs imply. One open node would open all of them. The file makes the next start fail too.
+func (b *Broker) inheritProtection() error {
+	image := b.machine.Image()
+	implied := protection{Logins: len(image.Users())+len(image.ACLs()) > 0, ACLs: len(image.ACLs()) > 0}
+	if implied.lostIn(protectionOf(b.config)) == "" {
+		return nil
+	}
+	if err := datadir.WriteJSON(b.protectionPath(), implied); err != nil {
+		return err
+	}
+	return b.checkProtection()
 }
 
 // recordProtection runs once the listeners are open, so that settings that fail to start can be rolled back. Errors are only

@@ -39,13 +39,16 @@ func (b *Broker) openTLS(network *netio.Options, listeners []config.Listener) er
 		server := new(certs.Server)
 		c.servers[l.Name] = server
 		wanted := settings.TLS(l)
-		if err := b.loadCertificate(l.Name, wanted); !server.Loaded() {
+		if err := b.loadCertificate(l, wanted); !server.Loaded() {
 			// Only a running broker can correct its dynamic configs, so the static keystore stands in. Whom the listener
 			// trusts never falls back.
 			static := config.NewResolver(b.config, nil, nil).TLS(l)
+			if wanted != static {
+				err = fmt.Errorf("%w; the listener has dynamic configs, which override the settings and change only while the broker runs: put back the files that they name", err)
+			}
 			wanted.KeystoreLocation, wanted.KeystorePassword = static.KeystoreLocation, static.KeystorePassword
 			wanted.Key, wanted.KeyPassword, wanted.Chain = static.Key, static.KeyPassword, static.Chain
-			if _ = b.loadCertificate(l.Name, wanted); !server.Loaded() {
+			if _ = b.loadCertificate(l, wanted); !server.Loaded() {
 				return fmt.Errorf("listener %s: %w", l.Name, err)
 			}
 		}
@@ -79,7 +82,7 @@ func (b *Broker) watchCertificates() {
 			case <-time.After(certificatePoll):
 			}
 			for _, l := range c.listeners {
-				if err := b.loadCertificate(l.Name, b.node.Settings().TLS(l)); err == nil {
+				if err := b.loadCertificate(l, b.node.Settings().TLS(l)); err == nil {
 					delete(c.failures, l.Name)
 				} else if c.failures[l.Name] != err.Error() {
 					c.failures[l.Name] = err.Error()
@@ -90,11 +93,14 @@ func (b *Broker) watchCertificates() {
 	})
 }
 
-func (b *Broker) loadCertificate(listener string, settings config.TLS) error {
-	server := b.certificates.servers[listener]
+func (b *Broker) loadCertificate(l config.Listener, settings config.TLS) error {
+	server := b.certificates.servers[l.Name]
 	changed, err := server.Load(settings)
 	if changed {
-		b.log.Info("TLS certificate loaded", "listener", listener, "expires", server.Expires(), "client_auth", settings.ClientAuth)
+		b.log.Info("TLS certificate loaded", "listener", l.Name, "expires", server.Expires(), "client_auth", settings.ClientAuth)
+		if l.AdvertisedHost != "" && !server.Covers(l.AdvertisedHost) {
+			b.log.Warn("the TLS certificate lacks the advertised name, so clients that check names refuse it", "listener", l.Name, "name", l.AdvertisedHost)
+		}
 	}
 	return err
 }
