@@ -301,6 +301,9 @@ func (c *conn) sweep() {
 			c.end(packet.Unavailable)
 		}
 		return
+	case c.net.WaitsForMemory():
+		c.heard = c.loop.instant()
+		c.loop.server.warn("large MQTT packets wait for memory that half-received ones hold; millrace.net.slow.reader.ms closes stalled senders")
 	case c.waitsForServer():
 		c.heard = c.loop.instant()
 	case c.keepAlive > 0 && silent > time.Duration(c.keepAlive)*1500*time.Millisecond:

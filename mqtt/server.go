@@ -22,6 +22,8 @@ const (
 	loopsMax     = 16 // every loop reads every subscribed record
 	workersMax   = 4  // blocking reads at a time
 	drainTimeout = 5 * time.Second
+	// smallPacketBytes is the size of packets that are read even while half-sent large ones take all the memory.
+	smallPacketBytes = 4 << 10
 )
 
 // Options are the parts of a Server. The settings are Node.Config.MQTT.
@@ -82,7 +84,8 @@ func (s *Server) start() error {
 	s.once.Do(func() {
 		o := netio.Options{Beside: s.options.Beside, Loops: 1, Handler: handler{s}, Pool: s.options.Pool, Logger: s.options.Logger,
 			FrameBytesMax: s.config.PacketBytesMax, InflightBytesMax: int64(max(64<<20, 4*s.config.PacketBytesMax)),
-			IdleTimeout: math.MaxInt64, SlowTimeout: s.node.Config.SlowReader, HandshakeTimeout: s.node.Settings().HandshakeTimeout()}
+			SmallFrameBytes: smallPacketBytes,
+			IdleTimeout:     math.MaxInt64, SlowTimeout: s.node.Config.SlowReader, HandshakeTimeout: s.node.Settings().HandshakeTimeout()}
 		for _, listener := range s.options.Listeners {
 			listener.Framing, listener.ReadToEnd = packet.Framing, true
 			o.Listeners, o.Loops = append(o.Listeners, listener), min(len(o.Beside.Loops()), loopsMax)

@@ -13,6 +13,7 @@ import "sync"
 type budget struct {
 	hard, soft   int64
 	frameFitsMax int64    // the longest frame that is certain to be admitted some time
+	overdraft    int64    // what a connection may hold without asking; see Options.SmallFrameBytes
 	metrics      *Metrics // InflightBytes is the amount in use, ConnectionsWaiting the length of both lines
 
 	mu    sync.Mutex
@@ -97,7 +98,9 @@ func (b *budget) queue(c *Conn, need int64, begun bool) {
 
 // admit grants in order what fits.
 func (b *budget) admit() {
-	for c := b.begun.first; c != nil && b.take(c.wait.need, b.hard); c = b.begun.first {
+	// What those in line have overdrawn comes back only once they are admitted, so it must not keep them out.
+	hard := b.hard + b.overdraft*b.metrics.ConnectionsWaiting.Load()
+	for c := b.begun.first; c != nil && b.take(c.wait.need, hard); c = b.begun.first {
 		b.grant(c)
 	}
 	if b.begun.first != nil {

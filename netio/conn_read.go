@@ -102,13 +102,16 @@ func (c *Conn) intake(t *turn) bool {
 	return c.admitted() && c.readChunk(t)
 }
 
-// admitted tells whether the budget lets c read a chunk; if not, c is in line.
+// admitted tells whether the budget lets c read a chunk or, without a readCharge, a small frame; if not, c is in line.
 func (c *Conn) admitted() bool {
 	if c.readCharge > 0 {
 		return true
 	}
 	if c.loop.server.budget.reserve(chunkBytes) {
 		c.readCharge = chunkBytes
+		return true
+	}
+	if small := c.loop.server.options.SmallFrameBytes; small > 0 && (!c.asm.gathering() || c.asm.size <= small) {
 		return true
 	}
 	if c.asm.gathering() {
@@ -164,7 +167,9 @@ func (c *Conn) readDirect(t *turn) bool {
 func (c *Conn) readChunk(t *turn) bool {
 	l := c.loop
 	chunk := l.chunk
-	if !c.asm.gathering() && c.asm.last > chunkBytes {
+	if c.readCharge == 0 {
+		chunk = chunk[:l.server.options.SmallFrameBytes]
+	} else if !c.asm.gathering() && c.asm.last > chunkBytes {
 		chunk = chunk[:headReadBytes]
 	}
 	n, ok := c.read(chunk)

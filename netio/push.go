@@ -35,6 +35,9 @@ func (c *Conn) Pause(on bool) {
 // HasInput reports whether bytes may have arrived that the handler has not seen yet.
 func (c *Conn) HasInput() bool { return c.stash != nil || c.socket.readable && !c.socket.peer.eof() }
 
+// WaitsForMemory reports whether c is unread because of Options.InflightBytesMax.
+func (c *Conn) WaitsForMemory() bool { return c.admission == admissionWaiting }
+
 // Defer runs t once the current event is served. Unlike Post it costs no system call, and may only be called on the loop.
 func (l *Loop) Defer(t Task) { l.deferred = append(l.deferred, t) }
 

@@ -16,6 +16,12 @@ func MQTT(s *mqtt.Server, sessionsMax int) prometheus.Collector {
 	gauge("subscriptions", "Subscriptions of connected clients, and one for each shared group.", func() int64 { return s.Metrics().Subscriptions })
 	gauge("queued_messages", "Messages for connected clients and shared groups that are unsent or unacknowledged.", func() int64 { return s.Metrics().Queued })
 	gauge("lag_records", "Records that connected clients and shared groups have yet to match against their filters.", func() int64 { return s.Metrics().Lag })
+	gauge("connections_waiting", "MQTT connections whose large packet waits for memory.", func() int64 {
+		if net := s.Metrics().Net; net != nil {
+			return net.ConnectionsWaiting.Load()
+		}
+		return 0
+	})
 	gauge("sessions", "Sessions of the cluster, connected or offline."+coordinator, func() int64 { return s.Metrics().Sessions })
 	gauge("sessions_limit", "Limit of sessions.", func() int64 { return int64(sessionsMax) })
 	gauge("sessions_offline", "Sessions without a connection."+coordinator, func() int64 { return s.Metrics().OfflineSessions })
