@@ -159,8 +159,8 @@ func (c *producer) newAppend(p *produceRequest) *engine.Append {
 // submit decodes a batch into its shard. The decoder is open only within the call.
 func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, records []byte, a *engine.Append) error {
 	shard, config := to.Shard, to.Config
-	if node.IsInternal(to.Topic) {
-		return node.ErrInternalTopic
+	if err := c.server.node.CheckWritable(to.Topic); err != nil {
+		return err
 	}
 	if to.UnderMinISR && p.acks == -1 {
 		return node.ErrUnderMinISR

@@ -99,7 +99,7 @@ func Of(err error) int16 {
 		return UnknownTopicOrPartition
 	case node.ErrUnknownTopicID:
 		return UnknownTopicID
-	case node.ErrInternalTopic:
+	case node.ErrInternalTopic, node.ErrMQTTTopic:
 		return InvalidTopic
 	case node.ErrDenied:
 		return TopicAuthorizationFailed

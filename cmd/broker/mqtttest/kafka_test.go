@@ -170,3 +170,12 @@ func TestQ16UnusualNames(t *testing.T) {
 		f.equal(f.stored("mqtt", name), "x")
 	}
 }
+
+func TestKafkaProducersCannotWriteTheServersTopics(t *testing.T) {
+	f := shared(t)
+	f.client(v3)
+	for _, name := range []string{"mqtt.retained", "mqtt.sessions"} {
+		k, topic := f.kafka(name)
+		f.equal(k.Produce(topic, 0, bt.NewBatch(record("a", "forged")).Encode()).ErrorCode, kerr.InvalidTopicException.Code)
+	}
+}
