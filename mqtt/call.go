@@ -24,7 +24,7 @@ const (
 	// Served by the loop Session.Holder.
 	opEvict // Session.Token
 	// Served by the coordinator. All have ClientID and Session.Token.
-	opAcquire  // Session, Clean, Evicted -> Session
+	opAcquire  // Session, Clean, Evicted -> Session, Claims
 	opSave     // Session.Body
 	opRelease  // Session, Clean to discard the will
 	opRetained // Filter, From, Positions -> Messages, From
@@ -38,7 +38,7 @@ type status uint8
 const (
 	statusOK       status = iota
 	statusRetry           // not now or not here; the outcome is unknown
-	statusGone            // the topic was deleted, or the caller lost interest
+	statusGone            // the topic or session was deleted, or the caller lost interest
 	statusFull            // a disk is full or failed, or a limit is reached
 	statusFenced          // the caller does not hold the session
 	statusHeld            // another connection holds the session
@@ -87,6 +87,7 @@ type response struct {
 	Records             []byte
 
 	Session  session
+	Claims   claimTimes
 	Messages []reference
 	From     string // where to continue; empty at the end
 }

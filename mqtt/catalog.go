@@ -75,6 +75,9 @@ func (l *loop) sync() {
 		if l.node.Clustered() {
 			since = since.Add(-claimSlack)
 		}
+		if co := l.coordinator; co != nil && co.loaded {
+			co.noteClaims(old)
+		}
 		for r := range l.readers {
 			r.attach(func(f *feed) position {
 				if _, existed := old.Partition(f.id); existed != nil {

@@ -131,11 +131,11 @@ func (c *conn) acquire(q *request, connack packet.Properties) {
 			c.end(packet.QuotaExceeded)
 			return
 		}
-		c.resume(&r.Session, connack)
+		c.resume(&r.Session, r.Claims, connack)
 	})
 }
 
-func (c *conn) resume(s *session, connack packet.Properties) {
+func (c *conn) resume(s *session, claims claimTimes, connack packet.Properties) {
 	l := c.loop
 	state, err := l.parseState(s.Body)
 	if err != nil {
@@ -152,7 +152,7 @@ func (c *conn) resume(s *session, connack packet.Properties) {
 		l.server.metrics.clients.Add(1)
 		c.write(packet.AppendConnack(nil, c.version, s.Number != c.token && err == nil, packet.Success, connack))
 		c.push(&c.out)
-		c.restore(state)
+		c.restore(state, claims)
 		c.leaveForbiddenGroups()
 		c.lastID, c.idsWrapped, c.serial, c.received = state.lastID, true, state.serial, state.received
 		for _, d := range c.queue.all() {
@@ -189,16 +189,26 @@ func (c *conn) save() {
 	c.calling, c.gated, c.saveDue, c.changed = true, false, false, false
 	c.savedAt, c.savedProgress = c.loop.instant(), c.progress()
 	c.loop.ask(q, nil, func(r *response) {
-		if r.Status == statusFull {
-			c.end(packet.QuotaExceeded)
-		} else if r.Status != statusOK {
-			c.end(packet.TakenOver)
+		if r.Status != statusOK {
+			c.lose(r.Status)
 		}
 		c.calling, c.committing = false, false
 		c.push(&c.withheld)
 		c.appendDeferred(len(deferred), r.Status == statusOK && !c.fenced)
 		c.wake()
 	})
+}
+
+// lose ends a connection whose request the coordinator has refused.
+func (c *conn) lose(s status) {
+	switch s {
+	case statusFull:
+		c.end(packet.QuotaExceeded)
+	case statusGone:
+		c.end(packet.Unavailable)
+	default:
+		c.end(packet.TakenOver)
+	}
 }
 
 func (c *conn) onDisconnect(body []byte) packet.Reason {

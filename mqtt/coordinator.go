@@ -13,7 +13,7 @@ import (
 
 const (
 	// internalKey begins the keys of mqtt.sessions that are no client ids. Alone it is the retained view; followed by a
-	// filter, a shared group.
+	// filter, a shared group. See also claimsKey.
 	internalKey     = "\x00"
 	tableBytesMax   = 1 << 30
 	tickSessionsMax = 20_000 // examined in one tick
@@ -35,6 +35,7 @@ type coordinator struct {
 	groups  map[string]*group    // by filter
 	joined  map[string][]*member // by client id
 	view    retainedView
+	claims  claimTimes
 	census  census
 	loaded  bool
 	closed  bool
@@ -74,9 +75,10 @@ func (co *coordinator) load() {
 		}
 		return true
 	}, func() {
-		co.loaded = true
+		co.loaded, co.claims = true, parseClaimTimes(internal[claimsKey])
 		co.view.load(internal[""])
 		delete(internal, "")
+		delete(internal, claimsKey)
 		for filter, value := range internal {
 			co.loadGroup(filter, value)
 		}
@@ -152,7 +154,9 @@ func (co *coordinator) serve(q *request, reply func(*response)) {
 		co.acquire(q, s, exists, reply)
 	case q.Op == opRelease && q.Repeated && s.Token == 0:
 		co.store(q.ClientID, s, done) // the first attempt may be in the table but not yet in the log
-	case !exists || s.Token != q.Session.Token:
+	case !exists:
+		done(statusGone)
+	case s.Token != q.Session.Token:
 		done(statusFenced)
 	case q.Op == opSave && grows:
 		done(statusFull)
@@ -202,7 +206,7 @@ func (co *coordinator) acquire(q *request, old session, exists bool, reply func(
 		// A single broker loses its connections with its table, so it need not log who is connected.
 		s.volatile = !l.node.Clustered() && s.Expiry == 0 && len(s.Will) == 0 && (!exists || old.volatile)
 		co.store(q.ClientID, s, func(result status) {
-			reply(&response{Status: result, Session: session{Number: s.Number, Body: s.Body}})
+			reply(&response{Status: result, Session: session{Number: s.Number, Body: s.Body}, Claims: co.claims})
 		})
 	}
 }

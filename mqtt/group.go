@@ -57,7 +57,7 @@ func (co *coordinator) loadGroup(filter string, value []byte) {
 		}
 	}
 	if s, _ := co.loop.parseState(r.Rest()); len(s.subscriptions) == 1 && len(g.members) > 0 {
-		g.restore(s)
+		g.restore(s, co.claims)
 	} else {
 		g.dissolve()
 	}

@@ -16,6 +16,7 @@ const (
 	retainedPartMax    = 1024   // messages in one response
 	retainedVisitsMax  = 16_384 // names examined for one response
 	checkpointTicks    = 50
+	clearedBytesMax    = 64 << 20
 )
 
 // retainedView derives the retained messages from the logs, so both always agree on which was last. It copies them to
@@ -29,6 +30,10 @@ type retainedView struct {
 	bytes       int
 	tables      map[*feed]bool // the compacted feeds that are indexed
 	loaded      bool
+	// cleared has the empty messages that removed names, until the view has caught up. A name may have moved between
+	// partitions, so an older message can be read after them.
+	cleared      map[string]retained
+	clearedBytes int
 
 	pruned []byte // the name at which prune goes on
 
@@ -77,7 +82,7 @@ func (v *retainedView) loadCopies(ends map[model.ShardID]int64, checkpoint []byt
 	}, func() {
 		s, _ := v.loop.parseState(checkpoint) // without one, the logs are read from their start
 		v.loaded = true
-		v.restore(s)
+		v.restore(s, v.coordinator.claims)
 	})
 }
 
@@ -100,7 +105,9 @@ func (v *retainedView) run() {
 			v.leaveTail(c, 0)
 		}
 	}
-	v.catchUp()
+	if v.catchUp(); v.loaded && v.behind == 0 {
+		v.cleared = nil
+	}
 }
 
 func (v *retainedView) accept(_ delivery, m *message) {
@@ -110,14 +117,17 @@ func (v *retainedView) accept(_ delivery, m *message) {
 	}
 	source, inTable := m.feed.at(m.Offset), m.feed.isTable()
 	old, exists := v.names.Get(m.name)
-	if exists && old.supersedes(m) {
+	if clearing, cleared := v.cleared[string(m.name)]; exists && old.supersedes(m) || cleared && clearing.supersedes(m) {
 		return
 	}
-	if exists && inTable && !old.inTable || !inTable && len(m.Value) == 0 {
+	if exists && inTable && !old.inTable {
 		v.copy(&model.Record{Key: m.name, TimestampDelta: m.TimestampDelta}, nil)
 	}
-	if e := v.index(m, retained{source: source, copy: -1, inTable: inTable}); !inTable && len(m.Value) > 0 {
+	if e := v.index(m, retained{source: source, copy: -1, inTable: inTable}); !inTable {
 		record := *m.Record
+		if len(m.Value) == 0 {
+			record.Value, record.Headers = nil, nil
+		}
 		v.loop.origin = (&origin{qos: m.qos, source: source}).append(v.loop.origin[:0])
 		record.Key, record.ProtocolData = m.name, v.loop.origin
 		v.copy(&record, e)
@@ -137,9 +147,11 @@ func (e *retained) supersedes(m *message) bool {
 func (v *retainedView) index(m *message, value retained) *retained {
 	s := v.loop.server
 	e, exists := v.names.Get(m.name)
-	switch {
+	value.timestamp, value.expires, value.qos = m.TimestampDelta, m.expires, m.qos
+	switch delete(v.cleared, string(m.name)); {
 	case len(m.Value) == 0:
 		v.forget(m.name)
+		v.noteCleared(m.name, value)
 		return nil
 	case !exists && int64(v.bytes) >= s.config.RetainedBytesMax:
 		s.metrics.retainedOverflow.Add(1)
@@ -151,9 +163,19 @@ func (v *retainedView) index(m *message, value retained) *retained {
 		v.bytes += retainedEntryBytes + len(m.name)
 		s.metrics.retained.Add(1)
 	}
-	value.timestamp, value.expires, value.qos = m.TimestampDelta, m.expires, m.qos
 	*e = value
 	return e
+}
+
+func (v *retainedView) noteCleared(name []byte, by retained) {
+	if by.source.Shard.Topic.IsZero() || v.loaded && v.behind == 0 {
+		return
+	}
+	if v.cleared == nil || v.clearedBytes > clearedBytesMax { // the newest matter most
+		v.cleared, v.clearedBytes = map[string]retained{}, 0
+	}
+	v.cleared[string(name)] = by
+	v.clearedBytes += retainedEntryBytes + len(name)
 }
 
 func (v *retainedView) forget(name []byte) {

@@ -41,10 +41,8 @@ func (c *conn) pollShare(s *subscription) {
 	c.loop.ask(q, &s.share.left, func(r *response) {
 		switch {
 		case c.closed || s.share.left:
-		case r.Status == statusFull:
-			c.end(packet.QuotaExceeded)
 		case r.Status != statusOK:
-			c.end(packet.TakenOver)
+			c.lose(r.Status)
 		default:
 			_, viaKafka := kafkaTopic(unshared(s.filter))
 			for _, m := range r.Messages {

@@ -35,7 +35,7 @@ func (r *reader) snapshot(sent []delivery) *state {
 	return s
 }
 
-func (r *reader) restore(s *state) {
+func (r *reader) restore(s *state, claims claimTimes) {
 	for _, sub := range s.subscriptions {
 		if r.add(sub); sub.owed != nil {
 			sub.owed.before = slices.Concat(sub.since, s.positions)
@@ -49,7 +49,7 @@ func (r *reader) restore(s *state) {
 		if _, grown := findPosition(s.positions, model.ShardID{Topic: f.id.Topic}); grown {
 			return f.at(0)
 		}
-		return f.since(s.savedAt)
+		return claims.limit(f.since(s.savedAt), s.subscriptions, f)
 	})
 }
 

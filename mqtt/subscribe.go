@@ -218,7 +218,7 @@ func (c *conn) fetchRetained() {
 	q.Filter, q.From, q.Positions, c.fetching = s.filter, owed.from, owed.before, true
 	c.loop.ask(q, &c.closed, func(r *response) {
 		if c.fetching = false; r.Status != statusOK {
-			c.end(packet.TakenOver)
+			c.lose(r.Status)
 			return
 		}
 		for _, m := range r.Messages {

@@ -156,6 +156,6 @@ func TestDeletedTopicsAreCreatedAgain(t *testing.T) {
 	c.Publish(message("a", "x", 1))
 	s.Expect("a x q0")
 	k.Request(bt.DeleteTopicsRequest("mqtt.sessions", "mqtt.retained"), 5)
-	f.disconnected(s, "8e")
+	f.disconnected(s, "88")
 	f.client(v3).Publish(retained("a", "y")).Subscribe("a", 0).Expect("a y q0 retain")
 }
