@@ -4,8 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 )
 
 // The ports of FreeAddrs lie below the ephemeral range, so the kernel gives none away while its broker is down.
@@ -23,7 +22,7 @@ func FreeAddrs(n int) (addrs []string, err error) {
 		port := portMin + (first+i)%portCount
 		if err := claimPort(port); err == nil {
 			addrs = append(addrs, fmt.Sprint("127.0.0.1:", port))
-		} else if !errors.Is(err, unix.EADDRINUSE) {
+		} else if !errors.Is(err, syscall.EADDRINUSE) {
 			return nil, fmt.Errorf("claim port %d: %w", port, err)
 		}
 	}
@@ -32,22 +31,22 @@ func FreeAddrs(n int) (addrs []string, err error) {
 
 // claimPort binds an abstract Unix socket named after a free port, and leaves it open.
 func claimPort(port int) error {
-	probe, err := bindSocket(unix.AF_INET, &unix.SockaddrInet4{Port: port})
+	probe, err := bindSocket(syscall.AF_INET, &syscall.SockaddrInet4{Port: port})
 	if err != nil {
 		return err
 	}
-	unix.Close(probe)
-	_, err = bindSocket(unix.AF_UNIX, &unix.SockaddrUnix{Name: fmt.Sprint("@millrace-test-port-", port)})
+	syscall.Close(probe)
+	_, err = bindSocket(syscall.AF_UNIX, &syscall.SockaddrUnix{Name: fmt.Sprint("@millrace-test-port-", port)})
 	return err
 }
 
 // bindSocket does not listen: a child that is being forked could keep a listener open, and the broker out.
-func bindSocket(domain int, addr unix.Sockaddr) (fd int, err error) {
-	if fd, err = unix.Socket(domain, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0); err != nil {
+func bindSocket(domain int, addr syscall.Sockaddr) (fd int, err error) {
+	if fd, err = syscall.Socket(domain, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0); err != nil {
 		return -1, err
 	}
-	if err = errors.Join(unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1), unix.Bind(fd, addr)); err != nil {
-		unix.Close(fd)
+	if err = errors.Join(syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1), syscall.Bind(fd, addr)); err != nil {
+		syscall.Close(fd)
 		return -1, err
 	}
 	return fd, nil
