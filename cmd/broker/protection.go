@@ -76,7 +76,7 @@ func (b *Broker) checkProtection() error {
 }
 
 // inheritProtection holds a node that has joined with an empty directory, as after a change of disk, to what the cluster's
-// users and ACLs imply. One open node would open all of them. The file makes the next start fail too.
+// users and ACLs imply. One open node would open the cluster. The file makes the next start fail too.
 func (b *Broker) inheritProtection() error {
 	image := b.machine.Image()
 	implied := protection{Logins: len(image.Users())+len(image.ACLs()) > 0, ACLs: len(image.ACLs()) > 0}

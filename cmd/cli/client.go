@@ -30,6 +30,7 @@ type clientFlags struct {
 	timeout    time.Duration
 	configFile string
 	dataDir    string // only after addLocal
+	user       string // of a login by password; set by client
 	cmd        *cobra.Command
 }
 
@@ -76,7 +77,7 @@ func (f *clientFlags) client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client,
 	if err != nil {
 		return nil, err
 	}
-	if access.SASL != nil {
+	if f.user = access.User; access.SASL != nil {
 		opts = append(slices.Clip(opts), kgo.SASL(access.SASL))
 	}
 	if access.Socket != "" {

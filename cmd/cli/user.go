@@ -175,7 +175,7 @@ func (a *App) userDeleteCommand() *cobra.Command {
 		Use: "delete NAME", Short: "Delete a user and end its connections; its ACLs and quotas stay", Args: oneUser,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
-				if own, _ := flags.access(ctx); own.User == args[0] { // its error would have ended the command already
+				if flags.user == args[0] {
 					return fmt.Errorf("user %s is this command's login, which would end halfway: use another user, or --data-dir on a broker's host", args[0])
 				}
 				found, err := s.users(ctx, args[0])
