@@ -14,7 +14,8 @@ func TestHalfSentPacketsHoldUpOnlyLargeOnes(t *testing.T) {
 	raw := large.Append(nil, v5)
 	var stalled []*bt.MQTT
 	for range 70 {
-		stalled = append(stalled, f.client(v5).Send(raw[:100_000]))
+		// Depending on how TCP splits it, a packet is charged its whole size only after its first 128 KiB.
+		stalled = append(stalled, f.client(v5).Send(raw[:140_000]))
 	}
 	f.logged("large MQTT packets wait for memory")
 	awaitAdmin(t, f.broker, "/metrics", "mqtt_connections_waiting [1-9]")
