@@ -17,6 +17,10 @@ import (
 // state, because nodes are secured one by one and a repair must not lose it.
 const protectionName = "secured.json"
 
+// joiningName is the file that says that inheritProtection is still due. A node is a member before it has the cluster's
+// state, and may be killed in between.
+const joiningName = "joining"
+
 // protection is what a broker's settings enforce.
 type protection struct {
 	Logins bool `json:"logins"` // for MQTT and the admin endpoint
@@ -53,6 +57,17 @@ func (b *Broker) protectionPath() string {
 	return filepath.Join(filepath.Dir(b.dirs.StateDir()), protectionName)
 }
 
+func (b *Broker) joiningPath() string {
+	return filepath.Join(filepath.Dir(b.dirs.StateDir()), joiningName)
+}
+
+func (b *Broker) markFirstJoin() error {
+	if IsMember(b.config.DataDirs) {
+		return nil
+	}
+	return datadir.WriteJSON(b.joiningPath(), true)
+}
+
 // checkProtection refuses settings that enforce less than those of the last run.
 func (b *Broker) checkProtection() error {
 	path, last := b.protectionPath(), &b.access.lastRun
@@ -78,12 +93,18 @@ func (b *Broker) checkProtection() error {
 // inheritProtection holds a node that has joined with an empty directory, as after a change of disk, to what the cluster's
 // users and ACLs imply. One open node would open the cluster. The file makes the next start fail too.
 func (b *Broker) inheritProtection() error {
+	if _, err := os.Stat(b.joiningPath()); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
 	image := b.machine.Image()
 	implied := protection{Logins: len(image.Users())+len(image.ACLs()) > 0, ACLs: len(image.ACLs()) > 0}
 	if implied.lostIn(protectionOf(b.config)) == "" {
-		return nil
+		return os.Remove(b.joiningPath())
 	}
 	if err := datadir.WriteJSON(b.protectionPath(), implied); err != nil {
+		return err
+	}
+	if err := os.Remove(b.joiningPath()); err != nil {
 		return err
 	}
 	return b.checkProtection()

@@ -2,6 +2,8 @@ package clustertest
 
 import (
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -24,6 +26,15 @@ func TestWipedNodeWithoutItsSettingsDoesNotOpenTheCluster(t *testing.T) {
 	}
 	n.Settings["millrace.security.downgrade"] = "true"
 	n.Restart(t)
+	n.Stop(t)
+	delete(n.Settings, "millrace.security.downgrade")
+	n.Restart(t)
+
+	// What a kill leaves between the node's admission and its catching up.
+	n.Stop(t)
+	o.is("marking the join", os.WriteFile(filepath.Join(n.DataDir, "joining"), nil, 0o600), nil)
+	n.Spawn(t)
+	o.is("exit code after an interrupted join", n.AwaitExit(t), 1)
 }
 
 func TestStatusDoesNotAdviseRemovingANodeThatLacksTheListener(t *testing.T) {
