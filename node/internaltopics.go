@@ -1,8 +1,11 @@
 package node
 
 import (
+	"fmt"
+
 	"millrace/access/acl"
 	"millrace/meta/cluster"
+	"millrace/meta/config"
 )
 
 // OffsetsTopic is where Kafka keeps committed offsets. Here they are part of the cluster state, and a client that asks for
@@ -22,10 +25,22 @@ func (n *Node) CheckWritable(t *cluster.Topic) error {
 	switch {
 	case IsInternal(t):
 		return ErrInternalTopic
-	case len(n.Config.MQTT.Listeners) > 0 && (t.Name == acl.MQTTRetainedTopic || t.Name == acl.MQTTSessionsTopic):
+	case len(n.Config.MQTT.Listeners) > 0 && isMQTTState(t.Name):
 		return ErrMQTTTopic
 	}
 	return nil
+}
+
+// CheckClaims refuses MQTT claims of the topics that the broker keeps for itself, which take no messages.
+func CheckClaims(topic string, configs map[string]string) error {
+	if configs[config.MQTTTopics] != "" && (topic == OffsetsTopic || isMQTTState(topic)) {
+		return fmt.Errorf("topic %s is the broker's own and cannot claim MQTT names: set %s on another topic", topic, config.MQTTTopics)
+	}
+	return nil
+}
+
+func isMQTTState(topic string) bool {
+	return topic == acl.MQTTRetainedTopic || topic == acl.MQTTSessionsTopic
 }
 
 // AutoTopic is NewTopic for a topic that is created because a client asked for its metadata.

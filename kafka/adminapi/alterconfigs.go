@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
+	"millrace/node"
 	"millrace/node/auth"
 )
 
@@ -188,7 +190,7 @@ func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.
 		err = s.node.CheckLevel(configs)
 	}
 	if err == nil && scope == config.ScopeTopic {
-		err = s.node.Settings().CheckTopic(configs)
+		err = cmp.Or(node.CheckClaims(a.name, configs), s.node.Settings().CheckTopic(configs))
 	}
 	if err == nil && scope == config.ScopeGroup {
 		err = s.node.Config.Consumer.Check(configs, s.node.Settings().Group(configs))

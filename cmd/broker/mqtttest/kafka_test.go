@@ -179,3 +179,19 @@ func TestKafkaProducersCannotWriteTheServersTopics(t *testing.T) {
 		f.equal(k.Produce(topic, 0, bt.NewBatch(record("a", "forged")).Encode()).ErrorCode, kerr.InvalidTopicException.Code)
 	}
 }
+
+func TestTheServersTopicsCannotClaimNames(t *testing.T) {
+	f := shared(t)
+	f.client(v3)
+	for _, name := range []string{"mqtt.retained", "mqtt.sessions"} {
+		k, _ := f.kafka(name)
+		altered := k.Request(&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name,
+			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "mqtt.topics", Value: new("unclaimable/#")}}}}}, 1)
+		f.equal(altered.(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode, kerr.InvalidConfig.Code)
+	}
+	k, _ := f.kafka("mqtt")
+	created := k.Request(&kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "__consumer_offsets", NumPartitions: 1, ReplicationFactor: 1,
+		Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "mqtt.topics", Value: new("unclaimable/#")}}}}}, 4)
+	f.equal(created.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode, kerr.InvalidConfig.Code)
+}
