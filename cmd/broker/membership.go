@@ -33,11 +33,9 @@ func (b *Broker) applyMembership() error {
 // enterCluster opens the Raft group as one member of several, and returns when the cluster state is current.
 func (b *Broker) enterCluster(ctx context.Context, o meta.Options) (err error) {
 	b.start.stage("joining the cluster")
-	if err := b.markFirstJoin(); err != nil {
-		return err
-	}
 	b.membership, err = membership.Start(ctx, membership.Options{
 		Settings: b.config, Meta: o, CheckEmpty: b.dirs.CheckEmpty, Logger: o.Logger,
+		Protection: sharedProtection(b.config), BeforeJoin: b.inheritProtection,
 		RequireTLS: func() bool { return b.machine.Image().Level >= cluster.LevelSecurity },
 		OnWait: func(reason error) {
 			if b.start.waitFor(reason) && b.program.OnWait != nil {
@@ -51,7 +49,7 @@ func (b *Broker) enterCluster(ctx context.Context, o meta.Options) (err error) {
 	b.meta, b.peers = b.membership.Meta, b.membership.Network
 	host, _, _ := net.SplitHostPort(b.membership.Address())
 	b.config = b.config.AsNode(b.meta.NodeID(), host)
-	return b.inheritProtection()
+	return nil
 }
 
 // NodeID returns this broker's id, which a cluster may have given it.

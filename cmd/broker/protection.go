@@ -8,25 +8,18 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"millrace/meta/config"
 	"millrace/node/datadir"
+	"millrace/node/membership"
 )
 
 // protectionName is the file that keeps a forgotten --config from opening a secured broker. It is not part of the cluster
 // state, because nodes are secured one by one and a repair must not lose it.
 const protectionName = "secured.json"
 
-// joiningName is the file that says that inheritProtection is still due. A node is a member before it has the cluster's
-// state, and may be killed in between.
-const joiningName = "joining"
-
-// protection is what a broker's settings enforce.
-type protection struct {
-	Logins bool `json:"logins"` // for MQTT and the admin endpoint
-	Kafka  bool `json:"kafka"`  // logins on a Kafka listener
-	ACLs   bool `json:"acls"`
-}
+type protection = membership.Protection
 
 func protectionOf(c *config.Broker) protection {
 	if !c.AdminLogin {
@@ -36,15 +29,16 @@ func protectionOf(c *config.Broker) protection {
 	return protection{Logins: true, Kafka: required, ACLs: c.Access.Authorizer}
 }
 
-// lostIn names what p enforces and next does not, or returns "".
-func (p protection) lostIn(next protection) string {
-	switch {
-	case p.ACLs && !next.ACLs:
-		return "ACLs (authorizer.class.name)"
-	case p.Kafka && !next.Kafka, p.Logins && !next.Logins:
-		return "logins"
+// lostProtection names what was enforced and is not by next, or returns "".
+func lostProtection(was, next protection) string {
+	var lost []string
+	if was.ACLs && !next.ACLs {
+		lost = append(lost, "ACLs (authorizer.class.name)")
 	}
-	return ""
+	if was.Kafka && !next.Kafka || was.Logins && !next.Logins {
+		lost = append(lost, "logins")
+	}
+	return strings.Join(lost, " and ")
 }
 
 // beingClosed reports whether anonymous clients are still super users, as they are while an open broker is being secured.
@@ -53,19 +47,16 @@ func beingClosed(c *config.Broker) bool {
 		slices.ContainsFunc(c.Listeners, func(l config.Listener) bool { return c.Access.Logins[l.Name].Open })
 }
 
+// sharedProtection is what a member asks of nodes that join its cluster.
+func sharedProtection(c *config.Broker) protection {
+	if beingClosed(c) {
+		return protection{}
+	}
+	return protectionOf(c)
+}
+
 func (b *Broker) protectionPath() string {
 	return filepath.Join(filepath.Dir(b.dirs.StateDir()), protectionName)
-}
-
-func (b *Broker) joiningPath() string {
-	return filepath.Join(filepath.Dir(b.dirs.StateDir()), joiningName)
-}
-
-func (b *Broker) markFirstJoin() error {
-	if IsMember(b.config.DataDirs) {
-		return nil
-	}
-	return datadir.WriteJSON(b.joiningPath(), true)
 }
 
 // checkProtection refuses settings that enforce less than those of the last run.
@@ -80,41 +71,36 @@ func (b *Broker) checkProtection() error {
 	}
 	if err != nil {
 		b.log.Warn("cannot read how the last run was secured; assuming logins and ACLs", "path", path, "err", err)
-		*last = protection{true, true, true}
+		*last = protection{Logins: true, Kafka: true, ACLs: true}
 	}
-	if lost := last.lostIn(protectionOf(b.config)); lost != "" && !b.config.Access.AllowDowngrade {
-		return fmt.Errorf("data directory %s, or its cluster, was last run with %s, which these settings turn off: start with its settings (--config FILE) or, "+
+	if lost := lostProtection(*last, protectionOf(b.config)); lost != "" && !b.config.Access.AllowDowngrade {
+		return fmt.Errorf("data directory %s was last run with %s, which these settings turn off: start with its settings (--config FILE) or, "+
 			"to open it on purpose, once with --set %s=true. A lost password needs no restart: `millrace user passwd NAME --data-dir DIR`",
 			filepath.Dir(path), lost, config.SecurityDowngrade)
 	}
 	return nil
 }
 
-// inheritProtection holds a node that has joined with an empty directory, as after a change of disk, to what the cluster's
-// users and ACLs imply. One open node would open the cluster. The file makes the next start fail too.
-func (b *Broker) inheritProtection() error {
-	if _, err := os.Stat(b.joiningPath()); errors.Is(err, fs.ErrNotExist) {
+// inheritProtection holds a node that joins, as after a change of disk, to what the members enforce: one open node would open
+// the cluster. It is recorded at once, because a node that is killed while it catches up returns as a member.
+func (b *Broker) inheritProtection(members protection) error {
+	if lost := lostProtection(members, protectionOf(b.config)); lost != "" && !b.config.Access.AllowDowngrade {
+		return fmt.Errorf("the cluster's other nodes run with %s, which these settings turn off: start with this node's settings (--config FILE) or, "+
+			"to open the cluster on purpose, once with --set %s=true", lost, config.SecurityDowngrade)
+	}
+	inherited := b.access.lastRun.Union(members)
+	if inherited == b.access.lastRun {
 		return nil
 	}
-	image := b.machine.Image()
-	implied := protection{Logins: len(image.Users())+len(image.ACLs()) > 0, ACLs: len(image.ACLs()) > 0}
-	if implied.lostIn(protectionOf(b.config)) == "" {
-		return os.Remove(b.joiningPath())
-	}
-	if err := datadir.WriteJSON(b.protectionPath(), implied); err != nil {
-		return err
-	}
-	if err := os.Remove(b.joiningPath()); err != nil {
-		return err
-	}
-	return b.checkProtection()
+	b.access.lastRun = inherited
+	return datadir.WriteJSON(b.protectionPath(), inherited)
 }
 
 // recordProtection runs once the listeners are open, so that settings that fail to start can be rolled back. Errors are only
 // logged, because a broker must start on a full disk.
 func (b *Broker) recordProtection() {
 	path, last, now := b.protectionPath(), b.access.lastRun, protectionOf(b.config)
-	lost := last.lostIn(now)
+	lost := lostProtection(last, now)
 	if lost != "" {
 		b.log.Warn("security was turned off by "+config.SecurityDowngrade, "off", lost)
 	} else if b.config.Access.AllowDowngrade {

@@ -26,6 +26,9 @@ type Options struct {
 	Logger *slog.Logger
 	// RequireTLS is that of peer.Options.
 	RequireTLS func() bool
+	// Protection is told to joining nodes. BeforeJoin gets that of the running members; an error keeps this node out.
+	Protection Protection
+	BeforeJoin func(Protection) error
 }
 
 // Agent keeps one node in its cluster.

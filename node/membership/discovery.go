@@ -36,6 +36,8 @@ type answer struct {
 	Applied int64
 	Former  bool // the asker was removed or replaced
 
+	Protection Protection
+
 	Admitted *meta.Member
 	Refusal  string // final
 	Delay    string // why the asker should try again
@@ -106,7 +108,7 @@ func (a *Agent) serveDiscovery(c *peer.Conn) {
 	if c.SetReadDeadline(time.Now().Add(joinTimeout)) != nil || receiveJSON(c, &q) != nil {
 		return
 	}
-	r, ours := answer{List: a.list}, false
+	r, ours := answer{List: a.list, Protection: a.options.Protection}, false
 	if a.serving.Load() {
 		view := a.Meta.Membership()
 		r.Address, r.Members, r.Applied = a.self.Address, view.Members, a.Meta.Metrics().Applied.Load()

@@ -98,6 +98,9 @@ func (a *Agent) joinOrFound(ctx context.Context, clusterID string, answers []ans
 	if len(hosts) == 0 {
 		return e, delayf("waiting for a running member of cluster %s: %s; %s", clusterID, absentees(answers, clusterID), recoverAdvice)
 	}
+	if err := a.checkProtection(hosts); err != nil {
+		return e, err
+	}
 	rand.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
 	host := slices.MaxFunc(hosts, func(a, b answer) int { return cmp.Compare(a.id.Recovery, b.id.Recovery) })
 	switch r := a.ask(ctx, host.asked, question{Join: a.admission(answers)}); {

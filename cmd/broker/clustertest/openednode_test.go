@@ -1,9 +1,8 @@
 package clustertest
 
 import (
+	"maps"
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -12,29 +11,38 @@ import (
 
 func TestWipedNodeWithoutItsSettingsDoesNotOpenTheCluster(t *testing.T) {
 	t.Parallel()
-	o := operated{t, brokertest.StartCluster(t, 3, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS")}
+	const authorizer = "authorizer.class.name"
+	o := operated{t, brokertest.NewCluster(t, 3, authorizer+"=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"allow.everyone.if.no.acl.found=true", "sasl.enabled.mechanisms=SCRAM-SHA-256")}
+	for _, n := range o.Nodes {
+		host, _, _ := net.SplitHostPort(n.Addr)
+		n.Settings["listeners"] = "PLAINTEXT://" + n.Addr + ",SASL_PLAINTEXT://" + host + ":21094"
+	}
+	o.Start(t)
 	o.awaitOutput("cluster status", "voters [1 2 3]")
-	o.cli(0, "acl allow --user anna --consumer --topic orders")
 	n := o.Node(3)
-	n.Stop(t)
-	n.Wipe(t)
-	delete(n.Settings, "authorizer.class.name")
-	for starts := 1; starts <= 2; starts++ {
+	own := n.Settings
+	refused := func(message string, changes map[string]string) {
+		t.Helper()
+		n.Settings = maps.Clone(own)
+		maps.Copy(n.Settings, changes)
 		n.Spawn(t)
 		o.is("exit code", n.AwaitExit(t), 1)
-		o.is("refusals", strings.Count(n.Log(), "last run with ACLs") >= starts, true)
+		o.is("the log has "+message, strings.Contains(n.Log(), message), true)
 	}
+	noLogins, noACLs := map[string]string{"listeners": "PLAINTEXT://" + n.Addr}, map[string]string{authorizer: ""}
+	n.Stop(t)
+	n.Wipe(t)
+	refused("other nodes run with logins,", noLogins)
+	refused("other nodes run with ACLs (authorizer.class.name),", noACLs)
+
+	// This start ends after the node has become a member, as a kill would.
+	refused("no-such.pem", map[string]string{"listeners": own["listeners"] + ",SSL://127.0.0.1:0", "ssl.keystore.location": "no-such.pem"})
+	refused("last run with logins,", noLogins)
+
+	n.Wipe(t)
 	n.Settings["millrace.security.downgrade"] = "true"
 	n.Restart(t)
-	n.Stop(t)
-	delete(n.Settings, "millrace.security.downgrade")
-	n.Restart(t)
-
-	// What a kill leaves between the node's admission and its catching up.
-	n.Stop(t)
-	o.is("marking the join", os.WriteFile(filepath.Join(n.DataDir, "joining"), nil, 0o600), nil)
-	n.Spawn(t)
-	o.is("exit code after an interrupted join", n.AwaitExit(t), 1)
 }
 
 func TestStatusDoesNotAdviseRemovingANodeThatLacksTheListener(t *testing.T) {
