@@ -82,6 +82,27 @@ func TestSecureReplacesOnlyWhatItRenews(t *testing.T) {
 	s.want(1, "at the end", "", "secure --dir DIR/new --cluster d,a,b,c")
 }
 
+func TestRenewalReplacesALostKeystore(t *testing.T) {
+	s := newSecured(t)
+	s.want(0, "", "", "secure --dir DIR/cluster --cluster a,b,c")
+	for _, c := range []struct{ dir, keystore, host string }{{"", "broker.pem", s.host}, {"cluster", "node2/broker.pem", "b"}} {
+		keystore := filepath.Join(s.dir, c.dir, c.keystore)
+		os.Remove(keystore)
+		s.want(0, c.keystore+".*was missing", "", "secure --renew --dir DIR/"+c.dir)
+		if pair, err := tls.LoadX509KeyPair(keystore, keystore); err != nil || pair.Leaf.VerifyHostname(c.host) != nil {
+			t.Errorf("%s must be valid for %s: %v", keystore, c.host, err)
+		}
+	}
+}
+
+func TestSecureRefusesTheKeyOfAnotherAuthority(t *testing.T) {
+	s := newSecured(t)
+	s.want(0, "", "", "secure --dir DIR/other --host a")
+	s.write("ca.key", s.read("other/ca.key"))
+	s.want(1, "ca.key is not the key of", "", "secure --dir DIR --client device")
+	s.want(1, "ca.key is not the key of", "", "secure --dir DIR --renew")
+}
+
 func TestUsersRulesAndQuotasByCommand(t *testing.T) {
 	s := newSecured(t)
 	s.want(1, "needs a broker that runs", "", "user list --data-dir DIR/data")

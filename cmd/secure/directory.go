@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"crypto/rand"
 	"crypto/tls"
+	"crypto/x509"
 	"crypto/x509/pkix"
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -74,7 +76,7 @@ func (d *Directory) Create(nodes []Node) (added []Node, err error) {
 			continue
 		}
 		added = append(added, n)
-		if err := d.issue(filepath.Join(n.Dir, brokerKeystore), n.Names[0], slices.Concat(n.Names, []string{"localhost", "127.0.0.1", "::1"})); err != nil {
+		if err := d.issueBroker(n.Dir, n.Names); err != nil {
 			return nil, err
 		}
 		if n.Peer != "" {
@@ -160,6 +162,9 @@ func (d *Directory) Renew(moreNames []string) error {
 			}
 		}
 	}
+	if err := d.replaceMissing(moreNames); err != nil {
+		return err
+	}
 	if len(d.files) == 0 {
 		return fmt.Errorf("%s has no %s to renew: copy it back from the broker", d.Path, brokerKeystore)
 	}
@@ -172,14 +177,54 @@ func (d *Directory) Renew(moreNames []string) error {
 	return nil
 }
 
+// replaceMissing issues a keystore for the advertised names of each broker that has lost its own.
+func (d *Directory) replaceMissing(moreNames []string) error {
+	nodes, _ := fs.Glob(os.DirFS(d.Path), "node*") // the pattern is valid
+	for _, dir := range append(nodes, "") {
+		if !d.has(dir, BrokerProperties) || d.has(dir, brokerKeystore) {
+			continue
+		}
+		properties, err := settings.ReadProperties(d.path(dir, BrokerProperties), nil)
+		if err != nil {
+			return err
+		}
+		var names []string
+		for listener := range strings.SplitSeq(properties["advertised.listeners"].Value, ",") {
+			_, address, _ := strings.Cut(listener, "://")
+			if host, _, _ := net.SplitHostPort(strings.TrimSpace(address)); host != "" {
+				names = append(names, host)
+			}
+		}
+		if names = append(names, moreNames...); len(names) == 0 {
+			return fmt.Errorf("%s is missing, and the settings beside it advertise no name: give one with --host", d.path(dir, brokerKeystore))
+		}
+		if err := d.issueBroker(dir, names); err != nil {
+			return err
+		}
+		d.files[len(d.files)-1].what += "; it was missing, so its names are only " + strings.Join(names, ", ") + " and localhost"
+	}
+	return nil
+}
+
 func (d *Directory) loadAuthority() (err error) {
 	if d.authority, err = tls.LoadX509KeyPair(d.path(authorityKey), d.path(authorityKey)); err != nil {
 		return fmt.Errorf("the authority's key: %w; --dir names the directory that `millrace secure` wrote", err)
+	}
+	trusted := x509.NewCertPool()
+	if public, _ := os.ReadFile(d.path(authorityFile)); trusted.AppendCertsFromPEM(public) { // the key may be kept without it
+		_, err := d.authority.Leaf.Verify(x509.VerifyOptions{Roots: trusted, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
+		if _, foreign := errors.AsType[x509.UnknownAuthorityError](err); foreign {
+			return fmt.Errorf("%s is not the key of %s: put back the files that were written together", d.path(authorityKey), d.path(authorityFile))
+		}
 	}
 	if expires := d.authority.Leaf.NotAfter; expires.Before(time.Now().AddDate(1, 0, 0)) {
 		return fmt.Errorf("the authority expires on %s: create a new one in another --dir", expires.Format(time.DateOnly))
 	}
 	return nil
+}
+
+func (d *Directory) issueBroker(dir string, names []string) error {
+	return d.issue(filepath.Join(dir, brokerKeystore), names[0], slices.Concat(names, []string{"localhost", "127.0.0.1", "::1"}))
 }
 
 func (d *Directory) issue(name, subject string, hosts []string) error {
