@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/cmd/escape"
+	"millrace/meta/cluster"
 )
 
 func (a *App) aclCommand() *cobra.Command {
@@ -34,8 +35,8 @@ func (a *App) aclCreateCommand(verb, short string, permission kmsg.ACLPermission
 			return usagef("a rule needs --user, a resource (--topic, --group, --transactional-id, --mqtt, --cluster), and --operation, --producer or --consumer; or --user and --publish or --subscribe")
 		}
 		for _, name := range f.topics {
-			if !strings.HasPrefix(name, mqttRulePrefix) && strings.Contains(strings.TrimSuffix(name, "*"), "*") {
-				return usagef("--topic %q would match no topic: * stands alone or at the end", name)
+			if err := checkTopicPattern(name); err != nil {
+				return err
 			}
 		}
 		return a.runACL(cmd.Context(), &f, permission, func(ctx context.Context, s *session, rules []aclRule) ([]aclRule, error) {
@@ -50,6 +51,21 @@ func (a *App) aclCreateCommand(verb, short string, permission kmsg.ACLPermission
 	}}
 	f.add(cmd)
 	return cmd
+}
+
+// checkTopicPattern refuses a --topic that can match nothing, since such a DENY would fail silently.
+func checkTopicPattern(pattern string) error {
+	example := pattern
+	if prefix, ok := strings.CutSuffix(pattern, "*"); ok {
+		example = prefix + "x"
+	}
+	switch {
+	case strings.HasPrefix(pattern, mqttRulePrefix), cluster.CheckTopicName(example) == nil:
+		return nil
+	case strings.ContainsAny(pattern, "/#+"):
+		return usagef("--topic %q would match no topic: an MQTT filter goes in --publish, --subscribe or --mqtt", pattern)
+	}
+	return usagef("--topic %q would match no topic: names consist of a-z A-Z 0-9 . _ -, and * stands alone or at the end", pattern)
 }
 
 func (a *App) aclListCommand() *cobra.Command {

@@ -113,6 +113,9 @@ func TestUsersRulesAndQuotasByCommand(t *testing.T) {
 	s.want(1, "uses TLS: add --client-config", "", "topic list --broker "+s.host+":21092")
 
 	s.want(2, "one line", "", "user create anna @admin")
+	for name, hint := range map[string]string{"*": "all users", "ANONYMOUS": "without a login", "User:anna": "without User:", "a\x1b": "control", "a\xff": "UTF-8"} {
+		s.want(2, hint, "x", "user create "+name+" @admin")
+	}
 	s.want(0, "created user anna", "first\n", "user create anna @admin")
 	s.want(1, "exists already", "x", "user create anna @admin")
 	s.want(1, "check the credentials", "", "topic list @anna")
@@ -128,6 +131,8 @@ func TestUsersRulesAndQuotasByCommand(t *testing.T) {
 	s.want(0, "hello", "", "consume orders @anna")
 	s.want(0, "(?s)PARTITION.*need the right DESCRIBE_CONFIGS", "", "topic describe orders @anna")
 	s.want(2, "would match no topic", "", "acl deny --user anna --consumer --topic ord*rs @admin")
+	s.want(2, "goes in --publish", "", "acl deny --user anna --operation write --topic d/# @admin")
+	s.want(2, "names consist of", "", "acl deny --user anna --operation write --topic bücher* @admin")
 	s.want(0, "DENY", "", "acl deny --user * --operation read --topic orders --data-dir DIR/data")
 	s.want(1, "AUTHORIZATION_FAILED", "", "consume orders @anna")
 	s.want(0, `(?s)"DENY".*"PREFIXED"`, "", "acl list --topic orders --json @admin")

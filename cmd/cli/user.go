@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -45,6 +47,19 @@ func oneUser(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
+// checkUserName refuses names that ACLs could not tell from others, or that clients could not log in with.
+func checkUserName(name string) error {
+	switch {
+	case name == "*", name == "ANONYMOUS":
+		return usagef("in ACLs, * stands for all users and ANONYMOUS for clients without a login: choose another name")
+	case strings.HasPrefix(name, "User:"):
+		return usagef("name the user without User:, which only ACLs and super.users put in front")
+	case !utf8.ValidString(name), strings.ContainsFunc(name, unicode.IsControl):
+		return usagef("user name %q must be UTF-8 without control characters", name)
+	}
+	return nil
+}
+
 func (a *App) userSetCommand(verb, short string, exists bool) *cobra.Command {
 	var flags clientFlags
 	var passwordFile string
@@ -53,6 +68,9 @@ func (a *App) userSetCommand(verb, short string, exists bool) *cobra.Command {
 		Long: short + `. The password is asked for at the terminal, or read from standard input or --password-file.
 It works with SCRAM-SHA-256, SCRAM-SHA-512 and PLAIN.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := checkUserName(args[0]); err != nil && !exists {
+				return err
+			}
 			password, err := a.readPassword(passwordFile)
 			if err != nil {
 				return err
