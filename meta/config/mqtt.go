@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 )
 
 // MQTTTopics is the topic config by which a topic claims MQTT topic names.
@@ -127,6 +129,9 @@ func topicMQTT() *Definition {
 			levels := strings.Split(filter, "/")
 			if filter == "" || filter[0] == '$' || len(levels) > 200 {
 				return fmt.Errorf("%q cannot be claimed: a filter has 1 to 200 levels and does not begin with $", filter)
+			}
+			if !utf8.ValidString(filter) || strings.ContainsFunc(filter, unicode.IsControl) {
+				return fmt.Errorf("%q would match no name: names are UTF-8 without control characters", filter)
 			}
 			for i, level := range levels {
 				if strings.ContainsAny(level, "+#") && level != "+" && (level != "#" || i < len(levels)-1) {

@@ -79,7 +79,7 @@ func TestQ07ClaimMovesNewMessages(t *testing.T) {
 func TestQ08FilterIsClaimedOnce(t *testing.T) {
 	f := shared(t)
 	f.broker.CreateTopic(t, "q08-first", 1, map[string]string{"mqtt.topics": "q08/#"})
-	for claim, mention := range map[string]string{"q08/x, q08/#": "q08-first", "q08/#/x": "not a topic filter"} {
+	for claim, mention := range map[string]string{"q08/x, q08/#": "q08-first", "q08/#/x": "not a topic filter", "q08/a\x01b": "control characters"} {
 		request := bt.CreateTopicsRequest(false, bt.NewTopicSpec("q08-second", 1, map[string]string{"mqtt.topics": claim}))
 		r := bt.Dial(t, f.broker.Addr).Request(request, 7).(*kmsg.CreateTopicsResponse).Topics[0]
 		f.equal(r.ErrorCode == kerr.InvalidConfig.Code && strings.Contains(*r.ErrorMessage, mention), true)
