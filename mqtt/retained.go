@@ -20,8 +20,8 @@ const (
 )
 
 // retainedView derives the retained messages from the logs, so both always agree on which was last. It copies them to
-// mqtt.retained, where they outlive retention, and keeps only names and offsets in memory. A compacted topic needs no
-// copies, and is read from its start instead.
+// mqtt.retained, where they outlive retention, and keeps only names and offsets in memory. Records that are retained
+// only because their topic is compacted get no copy: that topic is read from its start instead.
 type retainedView struct {
 	reader
 	coordinator *coordinator
@@ -115,13 +115,13 @@ func (v *retainedView) accept(_ delivery, m *message) {
 		v.loop.server.metrics.unnamed.Add(1)
 		return
 	}
-	source, inTable := m.feed.at(m.Offset), m.feed.isTable()
+	source, inTable := m.feed.at(m.Offset), !m.retain
 	old, exists := v.names.Get(m.name)
 	if clearing, cleared := v.cleared[string(m.name)]; exists && old.supersedes(m) || cleared && clearing.supersedes(m) {
 		return
 	}
 	if exists && inTable && !old.inTable {
-		v.copy(&model.Record{Key: m.name, TimestampDelta: m.TimestampDelta}, nil)
+		v.withdraw(m, old)
 	}
 	if e := v.index(m, retained{source: source, copy: -1, inTable: inTable}); !inTable {
 		record := *m.Record
@@ -132,6 +132,17 @@ func (v *retainedView) accept(_ delivery, m *message) {
 		record.Key, record.ProtocolData = m.name, v.loop.origin
 		v.copy(&record, e)
 	}
+}
+
+// withdraw deletes the copy that a record of a compacted topic replaces. The tombstone names the old original, which a
+// restart may read again when that topic is gone.
+func (v *retainedView) withdraw(by *message, old *retained) {
+	tombstone := model.Record{Key: by.name, TimestampDelta: max(by.TimestampDelta, old.timestamp)}
+	if !old.truncated {
+		v.loop.origin = (&origin{source: old.source}).append(v.loop.origin[:0])
+		tombstone.ProtocolData = v.loop.origin
+	}
+	v.copy(&tombstone, nil)
 }
 
 // supersedes recognizes a record that is read again after a restart, or an older one of another partition. Offsets
