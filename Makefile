@@ -71,11 +71,13 @@ test-backends:
 UNWATCHED := ^Test(Crashes|DevicePowerCuts|Soak|GroupsOfAThousand|ManyGroups|HostileMembers|HostileLoad|G25ChainedGroups|H08RegularExpressions|BombWideRequests|BombDecompression|LargeFrameCostsItsOwnSize)$$
 # These cluster tests, and those of security and MQTT, run against a broker built with the detector and invariants.
 WATCHED := ^Test(Smoke|N19.*|Nemesis)$$
+# The detector otherwise sleeps for a second whenever a process exits.
+race: export GORACE = atexit_sleep_ms=0
 race:
 	CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m -race -skip '$(UNWATCHED)' $$($(GO) list ./... | grep -Ev '/(cluster|access|mqtt)test$$')
 	CGO_ENABLED=1 $(GO) build -race -tags invariants -o bin/millrace-race ./cmd/millrace
 	rm -f bin/race.*
-	GORACE=log_path=$(CURDIR)/bin/race MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race CGO_ENABLED=0 \
+	GORACE="$$GORACE log_path=$(CURDIR)/bin/race" MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race CGO_ENABLED=0 \
 		$(GO) test -count=1 -vet=off -short ./cmd/broker/accesstest ./cmd/broker/mqtttest
 	@! cat bin/race.* 2>/dev/null
 	MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race MILLRACE_TEST_TIME=30s CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 15m -run '$(WATCHED)' $(CLUSTERTEST)
