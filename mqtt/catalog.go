@@ -46,9 +46,7 @@ type catalog struct {
 	preparing  bool
 }
 
-func isInternal(t *cluster.Topic) bool {
-	return t.Name == SessionsTopic || t.Name == RetainedTopic || t.Name == node.OffsetsTopic
-}
+func isInternal(t *cluster.Topic) bool { return node.IsOwnTopic(t.Name) }
 
 func isOpen(t *cluster.Topic) bool {
 	return t.Name == DefaultTopic || t.Configs[config.MQTTTopics] != "" && !isInternal(t)

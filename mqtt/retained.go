@@ -115,7 +115,7 @@ func (v *retainedView) accept(_ delivery, m *message) {
 		v.loop.server.metrics.unnamed.Add(1)
 		return
 	}
-	source, inTable := m.feed.at(m.Offset), !m.retain
+	source, inTable := m.feed.at(m.Offset), !m.retain // only compacted topics offer records without the flag
 	old, exists := v.names.Get(m.name)
 	if clearing, cleared := v.cleared[string(m.name)]; exists && old.supersedes(m) || cleared && clearing.supersedes(m) {
 		return

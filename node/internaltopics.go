@@ -33,11 +33,14 @@ func (n *Node) CheckWritable(t *cluster.Topic) error {
 
 // CheckClaims refuses MQTT claims of the topics that the broker keeps for itself, which take no messages.
 func CheckClaims(topic string, configs map[string]string) error {
-	if configs[config.MQTTTopics] != "" && (topic == OffsetsTopic || isMQTTState(topic)) {
+	if configs[config.MQTTTopics] != "" && IsOwnTopic(topic) {
 		return fmt.Errorf("topic %s is the broker's own and cannot claim MQTT names: set %s on another topic", topic, config.MQTTTopics)
 	}
 	return nil
 }
+
+// IsOwnTopic reports whether the name is that of a topic which the broker keeps for itself.
+func IsOwnTopic(name string) bool { return name == OffsetsTopic || isMQTTState(name) }
 
 func isMQTTState(topic string) bool {
 	return topic == acl.MQTTRetainedTopic || topic == acl.MQTTSessionsTopic

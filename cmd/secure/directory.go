@@ -135,7 +135,8 @@ func (d *Directory) AddClient(name string) error {
 	return d.writeNew()
 }
 
-// Renew replaces each keystore by one with a new key and the same names. Those of brokers also get moreNames.
+// Renew replaces each keystore by one with a new key and the same names. Those of brokers also get moreNames, and are
+// issued again if they are missing.
 func (d *Directory) Renew(moreNames []string) error {
 	if err := d.loadAuthority(); err != nil {
 		return err
