@@ -121,8 +121,8 @@ func (d dirs) SyncDir(path string) error { return syncDir(d.fs, path) }
 // errNewer says that a later version of millrace wrote the store.
 var errNewer = errors.New("the cluster state is of a later version")
 
-// markFormat marks a new directory as one of Pebble's newest format, and refuses one of a later. Pebble alone begins at its
-// oldest format and climbs to the newest with a new file and two syncs for each step, most of what a first start
+// markFormat marks a new directory as one of lsm.Format, and refuses one of a later format. Pebble alone begins at its
+// oldest format and climbs with a new file and two syncs for each step, most of what a first start
 // took (20 of 27 ms).
 func markFormat(fs vfs.FS, dir string) error {
 	names, err := fs.List(dir)
@@ -134,9 +134,9 @@ func markFormat(fs vfs.FS, dir string) error {
 		return err
 	}
 	if len(names) <= 1 { // the lock
-		err = marker.Move(pebble.FormatNewest.String())
-	} else if format, _ := strconv.Atoi(value); format > int(pebble.FormatNewest) {
-		err = fmt.Errorf("%w: format %s, known up to %s", errNewer, value, pebble.FormatNewest)
+		err = marker.Move(lsm.Format.String())
+	} else if format, _ := strconv.Atoi(value); format > int(lsm.Format) {
+		err = fmt.Errorf("%w: format %s, known up to %s", errNewer, value, lsm.Format)
 	}
 	return errors.Join(err, marker.Close())
 }

@@ -10,6 +10,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
+// Format is Pebble's format major version of every store. Opening a store raises it to this one and there is no way down, so it
+// must not follow updates of Pebble: the previous release could no longer open the data.
+const Format = pebble.FormatValueSeparation
+
 // Options are what differs between stores. Fence and the two callbacks are required.
 type Options struct {
 	Name     string // the message of Pebble's log lines
@@ -50,7 +54,7 @@ func Open(dir string, o Options) (*DB, error) {
 		MaxOpenFiles:                o.OpenFilesMax,
 		L0StopWritesThreshold:       math.MaxInt, // a commit must not wait for a compaction that cannot succeed
 		DisableTableStats:           true,        // Pebble retries those of a damaged table without end
-		FormatMajorVersion:          pebble.FormatNewest,
+		FormatMajorVersion:          Format,
 		Logger:                      logger{o.Fence.log, o.Name},
 		EventListener: &pebble.EventListener{
 			DataCorruption: func(info pebble.DataCorruptionInfo) {
