@@ -47,7 +47,7 @@ func contentOf(values [][]byte, codec string) (*content, error) {
 		return nil, err
 	}
 	c.batch, c.plain = wire.AppendBatch(nil, c.values, time.Now().UnixMilli(), compress)
-	if len(c.batch) > batchBytesMax {
+	if len(c.batch) > batchBytesMax && c.plain <= batchBytesMax { // it grew by compression
 		return nil, fmt.Errorf("a batch of %d bytes; topics take %d at most", len(c.batch), batchBytesMax)
 	}
 	return c, nil

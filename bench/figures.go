@@ -37,7 +37,8 @@ type Figures struct {
 	Seconds    float64   `json:"seconds"`
 	Produced   *Flow     `json:"produced,omitempty"`
 	Fetched    *Flow     `json:"fetched,omitempty"`
-	Broker     *Usage    `json:"broker,omitempty"` // nil without the broker's process number
+	Neighbour  *Flow     `json:"neighbour,omitempty"` // what the heavy producer of L3 wrote
+	Broker     *Usage    `json:"broker,omitempty"`    // nil without the broker's process number
 	LoadCPU    float64   `json:"load_cpu_seconds"`
 	LoadPerGB  float64   `json:"load_cpu_seconds_per_gb"`
 	Latencies  []Latency `json:"latencies,omitempty"`
@@ -60,7 +61,7 @@ type Flow struct {
 	RequestsPerSecond float64 `json:"requests_per_second"`
 }
 
-// Usage is what the broker's process used. What it is per is the sum of produced and fetched.
+// Usage is what the broker's process used. What it is per is the sum of all flows.
 type Usage struct {
 	CPUSeconds       float64 `json:"cpu_seconds"`
 	CPUSecondsPerGB  float64 `json:"cpu_seconds_per_gb"`

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -39,6 +40,9 @@ func (r *runner) prepare(ctx context.Context, s Settings) (*loadOf, error) {
 	configs := map[string]string{}
 	if s.Flush {
 		configs["flush.messages"] = "1"
+	}
+	if l.content.plain > batchBytesMax {
+		configs["max.message.bytes"] = strconv.Itoa(l.content.plain)
 	}
 	if s.Packed {
 		if err := r.keepCompressed(ctx, configs); err != nil {
@@ -195,7 +199,7 @@ func (r *runner) verify(ctx context.Context, l *loadOf) (int64, error) {
 		return 0, err
 	}
 	from := slices.Clone(ends)
-	records := int64(verifyBytes / l.topic.partitions / (l.settings.Size + 1))
+	records := int64(max(verifyBytes/l.topic.partitions/(l.settings.Size+1), 1))
 	for i := range from {
 		from[i] = max(from[i]-records, 0)
 	}

@@ -38,6 +38,8 @@ type measurement struct {
 	duration  time.Duration // of the measured part; 0: the gate's bytes alone end it
 	producers []worker
 	readers   []worker
+	// neighbours produce beside the producers. Their bytes count, their latency does not.
+	neighbours []worker
 	// produced is called when all producers have ended and everything is acknowledged, before the readers
 	// are waited for and before the broker's usage is read; nil: nothing to do.
 	produced func(ctx context.Context) error
@@ -51,6 +53,7 @@ type measurement struct {
 type mark struct {
 	at                int64
 	produced, fetched counts
+	neighbour         counts
 	broker            proc.Usage
 	self              time.Duration
 }
@@ -94,7 +97,7 @@ func (m *measurement) run(parent context.Context) (*Figures, error) {
 // before the first request, so that the gate's bytes are those of the whole part.
 func (m *measurement) begin(ctx context.Context, producers, readers *crew) (mark, error) {
 	start := func() {
-		producers.start(m.producers)
+		producers.start(slices.Concat(m.producers, m.neighbours))
 		if !m.lead {
 			readers.start(m.readers)
 		}
@@ -113,7 +116,7 @@ func (m *measurement) begin(ctx context.Context, producers, readers *crew) (mark
 	if err != nil {
 		return begin, err
 	}
-	m.base.Store(begin.produced.payloadBytes + begin.fetched.payloadBytes)
+	m.base.Store(begin.produced.payloadBytes + begin.fetched.payloadBytes + begin.neighbour.payloadBytes)
 	m.gate.marked.Store(max(begin.at, 1))
 	if m.warmup == 0 {
 		start()
@@ -155,7 +158,7 @@ func (m *measurement) finish(ctx context.Context, producers, readers *crew) erro
 }
 
 func (m *measurement) mark() (mark, error) {
-	k := mark{at: m.runner.clock.now(), produced: sum(m.producers), fetched: sum(m.readers), self: ownCPU()}
+	k := mark{at: m.runner.clock.now(), produced: sum(m.producers), fetched: sum(m.readers), neighbour: sum(m.neighbours), self: ownCPU()}
 	if m.runner.process == nil {
 		return k, nil
 	}
@@ -205,6 +208,10 @@ func (m *measurement) figures(begin, end mark, peak *memoryPeak) *Figures {
 			m.addLatency(f, m.fetchName, m.readers, func(t *tally) *hdrhistogram.Histogram { return t.latency })
 		}
 	}
+	if len(m.neighbours) > 0 {
+		beside := end.neighbour.minus(begin.neighbour)
+		f.Neighbour, all = newFlow(beside, f.Seconds), all.plus(beside)
+	}
 	f.LoadPerGB = ratio(f.LoadCPU, float64(all.payloadBytes)/gb)
 	if m.runner.process != nil {
 		u := &Usage{CPUSeconds: (end.broker.CPU - begin.broker.CPU).Seconds(), HasIO: end.broker.HasIO && begin.broker.HasIO,
@@ -251,7 +258,7 @@ func (m *measurement) watch(ctx context.Context, cancel context.CancelCauseFunc)
 		case <-ctx.Done():
 			return
 		case now := <-tick.C:
-			all := sum(m.producers).plus(sum(m.readers))
+			all := sum(m.producers).plus(sum(m.readers)).plus(sum(m.neighbours))
 			marked := m.gate.marked.Load()
 			m.runner.status(m, all.payloadBytes-m.base.Load(), marked)
 			if all.requests != before.requests {

@@ -227,7 +227,7 @@ func (s *Settings) validateTogether(refuse func(bad bool, format string, args ..
 	refuse(s.Role == roleGroup && producers > s.Partitions, "--connections %d on %d partitions: each member of the group has one", producers, s.Partitions)
 	refuse(s.Role == roleGroup && s.Duration > groupDurationMax, "--duration %v: %v at most, since members send no heartbeats", s.Duration, groupDurationMax)
 	refuse(s.Role == roleEndToEnd && s.PerRequest > 1, "--per-request %d: end to end, a request brings one batch", s.PerRequest)
-	refuse(slices.Contains([]string{roleLatency, roleEndToEnd, roleCold, roleAlone, roleBeside}, s.Role) && s.Rate == 0, "--rate 0: latency is measured at a fixed rate")
+	refuse(slices.Contains([]string{roleLatency, roleEndToEnd, roleCold, roleAlone, roleBeside, roleBesideSaturation, roleBesideLarge}, s.Role) && s.Rate == 0, "--rate 0: latency is measured at a fixed rate")
 }
 
 // plainBytes bounds the size of a batch before compression from above.

@@ -74,6 +74,12 @@ func use(memory []byte) {
 
 // warmBytes returns what to hold for a part of a workload: what it may take, and what is ahead of that all the while.
 func warmBytes(s Settings) int64 {
+	if heavy, ok := s.neighbour(); ok {
+		s = heavy
+		if s.Rate > 0 && s.Duration > 0 {
+			s.Bytes = 0 // the time is up first
+		}
+	}
 	batch := float64(s.Batch * s.Size)
 	fast := min(fastRate, fastRequests*float64(s.PerRequest)*batch)
 	slow := min(slowRate, fast)

@@ -22,6 +22,9 @@ const (
 	roleMany     = "many"     // S3: a broker with many partitions
 	roleAtEnd    = "at end"   // F4, F5: readers keep up
 	roleGroup    = "group"    // G1: connections are members
+
+	roleBesideSaturation = "beside saturation"     // L3
+	roleBesideLarge      = "beside 100 MB records" // L3
 )
 
 // Workload is one kind of load.
@@ -180,6 +183,10 @@ func produceWorkloads() []Workload {
 			with(durable, func(s *Settings) { s.Partitions, s.Connections, s.Bytes = 100, 10, 200*mb })}},
 		{ID: "P8", Summary: "produce JSON log lines with lz4 and zstd, kept compressed and by default: bytes on disk and to a consumer", name: storage,
 			accepts: without(producing(), "size", "partitions"), run: runSizes, parts: []Settings{logs("lz4", true), logs("zstd", true), logs("lz4", false), logs("zstd", false)}},
+		{ID: "P9", Summary: "produce, saturated, appends of 1 KB to 1,000 partitions, 8 connections", accepts: producing(), run: runProduce, parts: []Settings{
+			with(saturated(), func(s *Settings) {
+				s.Partitions, s.Connections, s.PerRequest, s.Batch, s.Window = 1000, 8, 125, 1, 2
+			})}},
 	}
 }
 
@@ -189,6 +196,8 @@ func latencyWorkloads() []Workload {
 		{ID: "L1", Summary: "latency of producing at a fixed rate: 2,000 requests/s of 1 KB x 10", parts: []Settings{with(paced(), func(s *Settings) { s.Role = roleLatency })}, accepts: producing(), run: runProduce},
 		{ID: "L2", Summary: "latency from producer to reader at 20 MB/s, 1 and 4 independent readers", name: groups, accepts: append(producing(), "readers"), run: runTail, parts: []Settings{
 			endToEnd(1), endToEnd(4)}},
+		{ID: "L3", Summary: "light neighbour: latency of 500 records/s of 1 KB beside P1, and beside a record of 100 MB a second", name: func(s Settings) string { return s.Role },
+			accepts: without(producing(), "acks"), run: runNeighbour, parts: []Settings{light(roleBesideSaturation), light(roleBesideLarge)}},
 	}
 }
 

@@ -59,12 +59,12 @@ func guess(s bench.Settings) time.Duration {
 	byBytes := time.Duration(float64(s.Bytes) / guessedBytesPerSec * 1e9)
 	takes := s.Duration
 	switch {
-	case s.Bytes > 0 && (takes == 0 || s.Rate == 0 && s.Batch > 1 && byBytes < takes):
+	case s.Bytes > 0 && (takes == 0 || s.Rate == 0 && s.Batch*s.PerRequest > 1 && byBytes < takes):
 		takes = byBytes
 	case s.Bytes > 0:
 		takes /= 2 // small requests: the bytes come first on a fast broker, the time on a slow one
 	}
-	if s.Partitions >= 1000 {
+	if s.Partitions > 1000 {
 		takes += guessedTouch
 	}
 	return takes + s.Warmup + guessedPart

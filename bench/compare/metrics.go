@@ -33,21 +33,25 @@ type Metric struct {
 func MetricsOf(f *bench.Figures) []Metric {
 	var all []Metric
 	paced := f.Settings.Rate > 0 && f.Produced != nil
+	single := f.Produced != nil && f.Settings.Batch == 1 && f.Settings.PerRequest == 1 && f.Neighbour == nil // a request is a record
 	if flow := sumOf(f); !paced && (f.Produced != nil || f.Fetched != nil) {
 		unit, value := "MB/s", flow.PayloadMBPerSec
 		if f.Settings.Role == bench.RoleMQTT {
 			unit, value = "deliveries/s", f.Fetched.RecordsPerSecond
-		} else if f.Produced != nil && (f.Settings.Batch == 1 || f.Settings.Flush) {
+		} else if single || f.Produced != nil && f.Settings.Flush {
 			unit, value = "requests/s", flow.RequestsPerSecond
 		}
 		all = append(all, Metric{MetricThroughput, unit, "higher", noiseOther, value})
+	}
+	if f.Neighbour != nil {
+		all = append(all, Metric{"neighbour's throughput", "MB/s", "higher", noiseOther, f.Neighbour.PayloadMBPerSec})
 	}
 	if u := f.Broker; u != nil {
 		unit, value := "s/GB", u.CPUSecondsPerGB
 		switch {
 		case f.Settings.Role == bench.RoleMQTT:
 			unit, value = "us/delivery", u.CPUMicrosPerReq
-		case f.Produced != nil && f.Settings.Batch == 1, f.Produced == nil && f.Fetched == nil:
+		case single, f.Produced == nil && f.Fetched == nil:
 			unit, value = "us/request", u.CPUMicrosPerReq
 		case f.Produced != nil && f.Settings.Size <= 100:
 			unit, value = "ns/record", u.CPUNanosPerRec

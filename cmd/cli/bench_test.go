@@ -98,7 +98,7 @@ func TestBenchRun(t *testing.T) {
 		}
 		return r.Parts
 	}
-	for _, workload := range []string{"P1", "P2", "P4", "P6"} {
+	for _, workload := range []string{"P1", "P2", "P4", "P6", "P9"} {
 		if p := f(workload, 1, saturated...)[0]; p.Produced.PayloadBytes < 2_000_000 {
 			t.Errorf("%s: %d bytes", workload, p.Produced.PayloadBytes)
 		}
@@ -116,6 +116,11 @@ func TestBenchRun(t *testing.T) {
 	f("P3", 2, rated...)
 	if p := f("L1", 1, rated...)[0]; p.Produced.Requests == 0 || len(p.Latencies) != 2 {
 		t.Errorf("L1: %+v", p.Produced)
+	}
+	for _, p := range f("L3", 2, "--duration", "200ms", "--warmup", "0s") {
+		if p.Neighbour.Records == 0 || p.Produced.Records != p.Produced.Requests || p.Latencies[0].Count < p.Produced.Requests {
+			t.Errorf("L3 %s: %+v beside %+v, %+v", p.Part, p.Produced, p.Neighbour, p.Latencies)
+		}
 	}
 	for _, p := range f("L2", 2, rated...) {
 		if p.Latencies[2].Of != "due to received" || p.Latencies[2].Count == 0 || p.Fetched.Records == 0 {

@@ -112,6 +112,7 @@ func benchRows(r *bench.Result) []benchRow {
 	}
 	flow("produced", func(f *bench.Figures) *bench.Flow { return f.Produced })
 	flow("fetched", func(f *bench.Figures) *bench.Flow { return f.Fetched })
+	flow("neighbour's", func(f *bench.Figures) *bench.Flow { return f.Neighbour })
 	rows = append(rows, latencyRows(r)...)
 	rows = append(rows, usageRows()...)
 	rows = append(rows, extraRows(r)...)

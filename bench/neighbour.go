@@ -1,0 +1,59 @@
+package bench
+
+import (
+	"context"
+	"time"
+)
+
+// largeRecordBytes is about the most that fits the 100 MiB which brokers accept in a request by default.
+const largeRecordBytes = 100 * mb
+
+// light is the measured producer of L3. Bytes counts what its neighbour writes too, and so bounds the disk space.
+func light(role string) Settings {
+	return with(paced(), func(s *Settings) {
+		s.Role, s.Partitions, s.Connections, s.Batch, s.Rate = role, 1, 1, 1, 500
+		s.Bytes, s.Duration, s.Warmup = 24*gb, 32*time.Second, time.Second
+	})
+}
+
+// neighbour returns the heavy load that runs beside a part of L3.
+func (s Settings) neighbour() (heavy Settings, ok bool) {
+	heavy = with(saturated(), func(h *Settings) { h.Bytes, h.Duration, h.Warmup = s.Bytes, s.Duration, s.Warmup })
+	if s.Role == roleBesideLarge {
+		heavy.Batch, heavy.Size, heavy.Rate, heavy.Window = 1, largeRecordBytes, 1, 1
+	}
+	return heavy, s.Role == roleBesideSaturation || s.Role == roleBesideLarge
+}
+
+// runNeighbour is L3: the latency of a light producer while a heavy one writes to another topic.
+func runNeighbour(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
+	settings, _ := s.neighbour()
+	heavy, err := r.prepare(ctx, settings)
+	if err != nil {
+		return nil, err
+	}
+	l, err := r.prepare(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	m := r.measurement(s)
+	for _, each := range []*loadOf{heavy, l} {
+		if err := r.connect(ctx, each, m.gate); err != nil {
+			return nil, err
+		}
+	}
+	m.producers, m.neighbours = workers(l.producers), workers(heavy.producers)
+	f, err := m.run(ctx)
+	if err != nil {
+		return nil, err
+	}
+	f.describe(r.part, s)
+	for _, each := range []*loadOf{heavy, l} {
+		records, err := r.verify(ctx, each)
+		if err != nil {
+			return nil, err
+		}
+		f.Verified += records
+	}
+	return []*Figures{f}, nil
+}
