@@ -37,7 +37,7 @@ type accessParts struct {
 
 func (b *Broker) openAudit() error {
 	a := &b.access
-	if a.audit = logs.For(b.log, "audit"); b.config.Access.AuditFile == "" {
+	if a.audit = logs.For(b.log, config.AuditLogger); b.config.Access.AuditFile == "" {
 		return nil
 	}
 	var err error
@@ -45,7 +45,7 @@ func (b *Broker) openAudit() error {
 		return fmt.Errorf("millrace.audit.log: %w; name a file in a directory that the broker can write", err)
 	}
 	a.auditOutput = logs.NewOutput(a.auditFile, false)
-	a.audit = logs.New(a.auditOutput, config.LogLevels{}, "audit") // with levels of its own, which no client can change
+	a.audit = logs.New(a.auditOutput, config.LogLevels{}, config.AuditLogger) // with levels of its own, which no client can change
 	return nil
 }
 
@@ -141,6 +141,9 @@ func (b *Broker) warnOfAccess() {
 	access, image := b.config.Access, b.node.Image()
 	if !access.Authorizer && len(access.SuperUsers)+len(image.ACLs()) > 0 {
 		b.log.Warn("super.users and ACLs are not enforced, so every client may do everything: set authorizer.class.name=" + config.StandardAuthorizer)
+	}
+	if access.Enabled && access.AuditFile == "" && b.config.LogLevels.Of(config.AuditLogger) > slog.LevelInfo {
+		b.log.Warn("millrace.log.level turns the audit log off: add audit=info to it, or set millrace.audit.log")
 	}
 	if access.Authorizer && beingClosed(b.config) {
 		b.log.Warn("clients without a login may do everything: once all have one, remove the open listener, and User:ANONYMOUS from super.users")

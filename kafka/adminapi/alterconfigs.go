@@ -73,6 +73,9 @@ func (s *Service) alterConfigsOf(r *call.Request, list []*alteration, validateOn
 	for _, a := range allowed {
 		var names []string // without the values, which may be secret
 		for _, op := range a.ops {
+			if a.kind == kmsg.ConfigResourceTypeBrokerLogger {
+				op.Name = "logger " + op.Name + "=" + op.Value
+			}
 			names = append(names, op.Name)
 		}
 		resource, _ := configOwner(a.kind, a.name)

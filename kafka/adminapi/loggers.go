@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/access/acl"
 	"millrace/kafka/errcode"
 	"millrace/meta/config"
 )
@@ -39,6 +40,11 @@ func (s *Service) alterLoggers(a *alteration, validateOnly bool) bool {
 	}
 	if a.ops == nil && a.code == errcode.None {
 		a.refuse(errcode.InvalidRequest, "loggers can only be changed one by one, by IncrementalAlterConfigs")
+	}
+	namesAudit := slices.ContainsFunc(a.ops, func(op config.Op) bool { return op.Name == config.AuditLogger })
+	if namesAudit && s.node.Config.Access.Enabled && a.code == errcode.None {
+		a.by.AuditDenial(acl.AlterConfigs, acl.Cluster, "logger "+config.AuditLogger)
+		a.refuse(errcode.InvalidConfig, "%v", config.ErrAuditLevel)
 	}
 	for a.code == errcode.None {
 		old := s.logLevels.Load()

@@ -36,6 +36,9 @@ func (s *Service) describeOtherBroker(image *cluster.Image, id int32) []config.E
 
 // checkBrokerConfigs refuses for another broker the changes that depend on its listeners or files.
 func (s *Service) checkBrokerConfigs(id int32, current, next map[string]string) error {
+	if err := s.node.Config.CheckAuditLevel(current, next); err != nil {
+		return err
+	}
 	if id == s.node.ID || id == cluster.AllBrokers {
 		now := s.node.Settings()
 		static, changed := s.node.Config, now.With(id == cluster.AllBrokers, next)

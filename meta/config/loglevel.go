@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -20,6 +21,9 @@ func (l LogLevels) Of(component string) slog.Level {
 
 // RootLogger is what clients call the level of components that have none of their own.
 const RootLogger = "root"
+
+// AuditLogger is the component of the audit log.
+const AuditLogger = "audit"
 
 // LogComponents returns the names of all components.
 func LogComponents() []string { return strings.Fields(logComponents) }
@@ -45,8 +49,9 @@ func ParseLogLevelName(name string) (slog.Level, error) {
 }
 
 const (
-	logComponents = "broker engine meta netio kafka mqtt admin audit"
-	logLevelValid = "debug, info, warn or error, and COMPONENT=LEVEL with commas between"
+	logLevelSetting = "millrace.log.level"
+	logComponents   = "broker engine meta netio kafka mqtt admin " + AuditLogger
+	logLevelValid   = "debug, info, warn or error, and COMPONENT=LEVEL with commas between"
 )
 
 // ParseLogLevels reads millrace.log.level: a level, levels of components, or both, with commas between.
@@ -83,7 +88,25 @@ func logLevels(text string) LogLevels {
 	return levels
 }
 
-// LogLevels returns what components log at least.
+// LogLevels returns what components log at least. On a secured broker the audit log has the level of the static settings,
+// because those whom it watches can change the dynamic ones.
 func (r *Resolver) LogLevels() LogLevels {
-	return logLevels(r.broker("millrace.log.level").Text)
+	levels := logLevels(r.broker(logLevelSetting).Text)
+	if r.audited {
+		static := Resolver{static: r.static}
+		levels[AuditLogger] = logLevels(static.broker(logLevelSetting).Text).Of(AuditLogger)
+	}
+	return levels
+}
+
+// ErrAuditLevel refuses a client's change of the audit log's level.
+var ErrAuditLevel = errors.New("the level of the audit log cannot be changed by a request: set " + logLevelSetting + " in the broker's settings and send it SIGHUP")
+
+// CheckAuditLevel refuses a change of dynamic configs that gives the audit log a level, which LogLevels would ignore.
+func (b *Broker) CheckAuditLevel(current, next map[string]string) error {
+	text := next[logLevelSetting]
+	if _, named := logLevels(text)[AuditLogger]; named && b.Access.Enabled && text != current[logLevelSetting] {
+		return &Error{Kind: KindInvalid, Name: logLevelSetting, Value: text, Reason: ErrAuditLevel.Error()}
+	}
+	return nil
 }

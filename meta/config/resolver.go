@@ -17,12 +17,13 @@ type Resolver struct {
 	dynamicAll   map[string]string // of all brokers
 	defaultTopic *Topic
 	clustered    bool
+	audited      bool
 }
 
 // NewResolver returns a resolver over the static settings of b and the dynamic configs of all brokers and
 // of this one. It keeps the maps, which must not change any more.
 func NewResolver(b *Broker, dynamicAll, dynamicBroker map[string]string) *Resolver {
-	r := &Resolver{static: b.settings, dynamic: dynamicBroker, dynamicAll: dynamicAll, clustered: b.Cluster.Enabled}
+	r := &Resolver{static: b.settings, dynamic: dynamicBroker, dynamicAll: dynamicAll, clustered: b.Cluster.Enabled, audited: b.Access.Enabled}
 	r.defaultTopic = r.parseTopic(nil)
 	return r
 }

@@ -128,3 +128,27 @@ func TestUnfinishedFramesOfStrangersBlockNobody(t *testing.T) {
 	f.codes(f.as("admin").Produce(topic, 0, batch(100_000)), 0)
 	f.equal(strings.Contains(f.broker.Log(), "no SASL login within"), false)
 }
+
+func TestNoRequestSilencesTheAuditLog(t *testing.T) {
+	f := start(t)
+	f.only("alter_configs cluster")
+	alice := f.as("alice")
+	set := func(kind kmsg.ConfigResourceType, broker, name, value string, code int16) {
+		t.Helper()
+		f.codes(alice.Request(&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kind,
+			ResourceName: broker, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: name, Value: &value}}}}}, 1), code)
+		after := fmt.Sprintf("after-%x", name+value+broker)
+		f.topic(after)
+		brokertest.Eventually(t, "the audit line after "+name+"="+value, func() bool {
+			return regexp.MustCompile(`"changed".*` + after).MatchString(f.broker.Log())
+		})
+	}
+	set(kmsg.ConfigResourceTypeBrokerLogger, "1", "audit", "ERROR", 40)
+	set(kmsg.ConfigResourceTypeBrokerLogger, "1", "root", "FATAL", 0)
+	set(kmsg.ConfigResourceTypeBroker, "1", "millrace.log.level", "info,audit=error", 40)
+	set(kmsg.ConfigResourceTypeBroker, "", "millrace.log.level", "error", 0)
+	set(kmsg.ConfigResourceTypeBroker, "1", "millrace.log.level", "warn", 0)
+	for _, line := range []string{`"denied".*User:alice.*logger audit`, `"changed".*User:alice.*logger root=FATAL`} {
+		f.equal(regexp.MustCompile(line).MatchString(f.broker.Log()), true)
+	}
+}
