@@ -1,35 +1,35 @@
 package perf
 
-import (
-	"hash/crc32"
-	"runtime"
-)
+import "hash/crc32"
 
 // castagnoli is written once, by its initialiser.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+// KernelBytesMax bounds the input of one call into assembly, which the scheduler and the collector cannot preempt.
+const KernelBytesMax = 256 << 10
+
+// HasVectorKernels reports whether this CPU runs the assembly kernels: amd64 with AVX2, BMI2, MOVBE and VPCLMULQDQ.
+// GODEBUG=cpu.avx2=off turns them off.
+func HasVectorKernels() bool { return vectorKernels }
+
+// ChecksumPath names the code that checksums and copies records: "vector" or "portable".
+func ChecksumPath() string {
+	if vectorKernels {
+		return "vector"
+	}
+	return "portable"
+}
+
 // CRC32C returns the Castagnoli checksum of b.
-func CRC32C(b []byte) uint32 { return crc32.Update(0, castagnoli, b) }
+func CRC32C(b []byte) uint32 { return UpdateCRC32C(0, b) }
 
 // UpdateCRC32C adds b to a running checksum.
-func UpdateCRC32C(crc uint32, b []byte) uint32 { return crc32.Update(crc, castagnoli, b) }
-
-const (
-	cacheLine = 64
-	farPiece  = 4 << 10
-)
-
-// UpdateFarCRC32C is UpdateCRC32C for bytes that are likely in no cache. The checksum waits for each line in turn; here a load
-// of each line of a piece goes first, and those wait together.
-func UpdateFarCRC32C(crc uint32, b []byte) uint32 {
-	for len(b) > 0 {
-		piece := b[:min(len(b), farPiece)]
-		var seen byte
-		for i := 0; i < len(piece); i += cacheLine {
-			seen ^= piece[i]
-		}
-		runtime.KeepAlive(seen) // or the loads are left out
-		crc, b = UpdateCRC32C(crc, piece), b[len(piece):]
+func UpdateCRC32C(crc uint32, b []byte) uint32 {
+	if !vectorKernels {
+		return crc32.Update(crc, castagnoli, b)
 	}
-	return crc
+	for ; len(b) > KernelBytesMax; b = b[KernelBytesMax:] {
+		crc = UpdateCRC32C(crc, b[:KernelBytesMax]) // a Go call, so a preemption point
+	}
+	return ^crcVector(^crc, b)
 }

@@ -5,12 +5,14 @@ import (
 	"sync"
 )
 
-// crcShifts holds x^(8 * n * 256^i) modulo the polynomial at [i][n].
+// Polynomials are bit-reflected, and taken modulo the Castagnoli polynomial.
+const crcOne = 1 << 31
+
+// crcShifts holds x^(8 * n * 256^i) at [i][n].
 var crcShifts = sync.OnceValue(func() *[4][256]uint32 {
-	const one = 1 << 31 // bits are reflected
-	table, step := new([4][256]uint32), uint32(one>>8)
+	table, step := new([4][256]uint32), crcPower(8)
 	for i := range table {
-		power := uint32(one)
+		power := uint32(crcOne)
 		for n := range table[i] {
 			table[i][n], power = power, crcMultiply(power, step)
 		}
@@ -23,7 +25,11 @@ var crcShifts = sync.OnceValue(func() *[4][256]uint32 {
 func JoinCRC32C(first, second, secondLength uint32) uint32 {
 	table := crcShifts()
 	for i := 0; secondLength != 0; i, secondLength = i+1, secondLength>>8 {
-		first = crcMultiply(first, table[i][byte(secondLength)])
+		if factor := table[i][byte(secondLength)]; vectorKernels {
+			first = multiplyVector(first, factor)
+		} else {
+			first = crcMultiply(first, factor)
+		}
 	}
 	return first ^ second
 }
@@ -34,4 +40,15 @@ func crcMultiply(a, b uint32) (product uint32) {
 		a, b = a<<1, b>>1^crc32.Castagnoli&-(b&1)
 	}
 	return product
+}
+
+// crcPower returns x^n.
+func crcPower(n int) uint32 {
+	power := uint32(crcOne)
+	for square := uint32(crcOne >> 1); n > 0; n, square = n>>1, crcMultiply(square, square) {
+		if n&1 != 0 {
+			power = crcMultiply(power, square)
+		}
+	}
+	return power
 }

@@ -1,0 +1,9 @@
+//go:build !amd64
+
+package perf
+
+const vectorKernels = false
+
+func crcVector(uint32, []byte) uint32         { panic("perf: no vector kernels") }
+func copyVector(*Copier, []byte, []byte, int) { panic("perf: no vector kernels") }
+func multiplyVector(uint32, uint32) uint32    { panic("perf: no vector kernels") }

@@ -1,0 +1,57 @@
+package perf
+
+const (
+	// CopyBytesMin is the size from which a Copier reads bytes once. Shorter runs are cheaper to checksum together.
+	CopyBytesMin = 256
+	// copyBytesMax is the most that one call of copyVector takes, and so the reach of its table of shifts.
+	copyBytesMax = 16 << 10
+	vectorBytes  = 32
+)
+
+// Copier checksums a source and a destination that have long runs of bytes in common, such as two encodings of the same
+// records. A run is read once, while it is copied: CRC-32C is linear, so the run's remainder serves both checksums.
+// The bytes between runs are checksummed separately. Without vector kernels it copies, and Sums reads both sides.
+type Copier struct {
+	dst, src     uint32 // the checksums so far, inverted
+	dstAt, srcAt int    // how far they reach
+}
+
+// Reset begins checksums at dst[dstAt:] and src[srcAt:], with the given seeds.
+func (c *Copier) Reset(dstSeed uint32, dstAt int, srcSeed uint32, srcAt int) {
+	*c = Copier{dst: ^dstSeed, src: ^srcSeed, dstAt: dstAt, srcAt: srcAt}
+}
+
+// Copy copies src[from:from+n] to dst[to:], which must not overlap. Runs come in order, and dst[:to] is final.
+func (c *Copier) Copy(dst []byte, to int, src []byte, from, n int) {
+	for ; n > copyBytesMax; to, from, n = to+copyBytesMax, from+copyBytesMax, n-copyBytesMax {
+		c.Copy(dst, to, src, from, copyBytesMax) // a Go call, so a preemption point
+	}
+	if !vectorKernels || n < CopyBytesMin {
+		copy(dst[to:to+n], src[from:from+n])
+		return
+	}
+	if to-c.dstAt >= CopyBytesMin || from-c.srcAt >= CopyBytesMin {
+		c.Sums(dst[:to], src[:from])
+	}
+	copyVector(c, dst[c.dstAt:to:to+n], src[c.srcAt:from:from+n], n)
+	folded := n &^ (vectorBytes - 1)
+	c.dstAt, c.srcAt = to+folded, from+folded
+}
+
+// Sums returns the checksums up to the ends of dst and src.
+func (c *Copier) Sums(dst, src []byte) (dstSum, srcSum uint32) {
+	dstSum, srcSum = UpdateCRC32C(^c.dst, dst[c.dstAt:]), UpdateFarCRC32C(^c.src, src[c.srcAt:])
+	c.Reset(dstSum, len(dst), srcSum, len(src))
+	return dstSum, srcSum
+}
+
+// CopyCRC32C copies src to the start of dst and adds it to a running checksum.
+func CopyCRC32C(crc uint32, dst, src []byte) uint32 {
+	if !vectorKernels {
+		return UpdateCRC32C(crc, dst[:copy(dst[:len(src)], src)])
+	}
+	var c Copier
+	c.Reset(crc, 0, crc, 0)
+	c.Copy(dst, 0, src, 0, len(src))
+	return UpdateCRC32C(^c.dst, dst[c.dstAt:len(src)])
+}
