@@ -160,7 +160,7 @@ func (a *App) serve(parent context.Context, log *slog.Logger, loaded *config.Bro
 		return err
 	}
 	log.Info("broker ready", "listeners", strings.Join(b.Addresses(), ","), "admin", b.AdminAddress(),
-		"cluster_id", b.ClusterID(), "node_id", b.NodeID(), "took_ms", time.Since(started).Milliseconds())
+		"cluster_id", b.ClusterID(), "node_id", b.NodeID(), "checksums", perf.ChecksumPath(), "took_ms", time.Since(started).Milliseconds())
 	tellManager(log, daemon.SdNotifyReady)
 	if onReady != nil {
 		onReady(b.Addresses())

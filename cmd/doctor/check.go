@@ -35,7 +35,7 @@ type Finding struct {
 
 // Check runs every check. The order is fixed.
 func Check(h Host) []Finding {
-	found := []Finding{kernel(h), ioUring(h)}
+	found := []Finding{kernel(h), ioUring(h), checksums(h)}
 	for i := range h.Directories {
 		d := &h.Directories[i]
 		of := []Finding{dataDirectory(d), fileSystem(d), space(d), inodes(d)}
@@ -107,6 +107,16 @@ func ioUring(h Host) Finding {
 		f.Level, f.Found = Warning, "refused"
 		f.Says = p.UringReason + "; the broker works by plain system calls, and syncs of many files take two to four times as long"
 		f.Repair = p.UringRemedy
+	}
+	return f
+}
+
+func checksums(h Host) Finding {
+	f := Finding{Check: "checksums", Level: OK, Found: "vector (AVX2, VPCLMULQDQ)"}
+	if !h.VectorKernels {
+		f.Level, f.Found = Note, "portable"
+		f.Says = "the vector kernels need amd64 with AVX2 and VPCLMULQDQ; without them produce and catch-up fetches take more CPU"
+		f.Repair = "on Ice Lake, Zen 3 or later, pass the host's CPU model to the virtual machine and remove cpu.* from GODEBUG"
 	}
 	return f
 }

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"millrace/diskio"
+	"millrace/perf"
 )
 
 // Host is where the facts come from. System reads those of this machine; tests make their own.
@@ -17,6 +18,8 @@ type Host struct {
 	ReadFile func(path string) (string, error)
 	// Kernel is the release, as uname prints it.
 	Kernel string
+	// VectorKernels tells whether the CPU runs the assembly that checksums and copies records.
+	VectorKernels bool
 	// OpenFiles and LockedMemory are the limits of this process, current and the highest it may set.
 	OpenFiles, LockedMemory Limit
 	// Directories are the data directories, at least one.
@@ -54,7 +57,8 @@ func System(dirs []string) Host {
 			b, err := os.ReadFile(path)
 			return strings.TrimSpace(string(b)), err
 		},
-		Now: time.Now(),
+		Now:           time.Now(),
+		VectorKernels: perf.HasVectorKernels(),
 	}
 	var name unix.Utsname
 	if unix.Uname(&name) == nil {
