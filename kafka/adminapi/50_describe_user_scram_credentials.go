@@ -39,7 +39,7 @@ func describedUser(name string, user *cluster.User) kmsg.DescribeUserSCRAMCreden
 		out.ErrorCode, out.ErrorMessage = errcode.ResourceNotFound, call.TextOrNull("there is no user of that name")
 		return out
 	}
-	for _, c := range user.Credentials {
+	for _, c := range user.ByMechanism() {
 		out.CredentialInfos = append(out.CredentialInfos,
 			kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo{Mechanism: int8(c.Mechanism), Iterations: int32(c.Iterations)})
 	}

@@ -50,3 +50,21 @@ func TestUsersAndACLsNeedTheirLevelAndSurviveASnapshot(t *testing.T) {
 		}
 	}
 }
+
+func TestCredentialsKeepTheOrderOfChangesFromTheirLevelOn(t *testing.T) {
+	for level, want := range map[Level]scram.Mechanism{LevelSecurity: scram.SHA256, LevelEnforced: scram.SHA512} {
+		m := NewMachine()
+		set := func(mechanism scram.Mechanism) Command {
+			return AlterUsers{Changes: []UserChange{{Name: "a", Set: []scram.Credential{scram.New(mechanism, "pw")}}}}
+		}
+		for _, c := range []Command{RaiseLevel{level}, set(scram.SHA256), set(scram.SHA512)} {
+			if _, err := m.Apply(c.AppendCommand(nil)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		restored, err := parseImage(appendImage(nil, m.Image()))
+		if got := m.Image().User("a").Credentials; err != nil || len(got) != 2 || got[0].Mechanism != want || !slices.Equal(restored.User("a").Credentials, got) {
+			t.Errorf("level %d: %s is not first before and after a snapshot: %v", level, want, err)
+		}
+	}
+}

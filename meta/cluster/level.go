@@ -16,7 +16,8 @@ const (
 	LevelPacked   Level = 3 // packed appends
 	LevelMQTT     Level = 4
 	LevelSecurity Level = 5 // users, ACLs, TLS between brokers
-	LevelMax            = LevelSecurity
+	LevelEnforced Level = 6 // credentials in the order of their changes
+	LevelMax            = LevelEnforced
 )
 
 // ErrLevel is wrapped by the errors of Image.Require.

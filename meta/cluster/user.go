@@ -19,7 +19,12 @@ const UsersMax = 10_000
 type User struct {
 	Name        string
 	Created     uint64             // version of the image; tells a user from a deleted one of the same name
-	Credentials []scram.Credential // at least one, ordered by mechanism
+	Credentials []scram.Credential // at least one; the last one set comes first, and below LevelEnforced the lowest mechanism
+}
+
+// ByMechanism returns the user's credentials ordered by mechanism.
+func (u *User) ByMechanism() []scram.Credential {
+	return slices.SortedFunc(slices.Values(u.Credentials), func(a, b scram.Credential) int { return cmp.Compare(a.Mechanism, b.Mechanism) })
 }
 
 // UserChange changes the credentials of one user, all or none. A user without credentials is deleted.
@@ -81,40 +86,47 @@ func (t *transaction) alterUser(c UserChange, created uint64) Outcome {
 	if err := scram.CheckName(c.Name); err != nil {
 		return Outcome{ErrInvalidCredential, err.Error()}
 	}
-	user, credentials := &User{Name: c.Name, Created: created}, map[scram.Mechanism]scram.Credential{}
+	user := &User{Name: c.Name, Created: created}
+	var kept []scram.Credential
 	at, found := t.next.findUser(c.Name)
 	if found {
-		user.Created = t.next.users[at].Created
-		for _, credential := range t.next.users[at].Credentials {
-			credentials[credential.Mechanism] = credential
-		}
+		user.Created, kept = t.next.users[at].Created, slices.Clone(t.next.users[at].Credentials)
 	}
 	for _, m := range c.Delete {
-		if _, ok := credentials[m]; !ok {
+		i := indexOfMechanism(kept, m)
+		if i < 0 {
 			return Outcome{ErrUnknownCredential, fmt.Sprintf("user %q has no %s credential", c.Name, m)}
 		}
-		delete(credentials, m)
+		kept = slices.Delete(kept, i, i+1)
 	}
 	for _, credential := range c.Set {
 		if err := credential.Check(); err != nil {
 			return Outcome{ErrInvalidCredential, err.Error()}
 		}
-		credentials[credential.Mechanism] = credential
 	}
-	for _, m := range sortedKeys(credentials) {
-		user.Credentials = append(user.Credentials, credentials[m])
+	for _, credential := range slices.Concat(c.Set, kept) {
+		if indexOfMechanism(user.Credentials, credential.Mechanism) < 0 {
+			user.Credentials = append(user.Credentials, credential)
+		}
+	}
+	if t.next.Level < LevelEnforced { // programs of those levels sort them, and snapshots must be equal on all nodes
+		user.Credentials = user.ByMechanism()
 	}
 	switch {
-	case found && len(credentials) == 0:
+	case found && len(user.Credentials) == 0:
 		t.next.users = slices.Delete(t.next.users, at, at+1)
 	case found:
 		t.next.users[at] = user
 	case len(t.next.users) >= UsersMax:
 		return Outcome{ErrInvalidRequest, fmt.Sprintf("there are %d users, which is the limit: delete some, or use certificates or tokens", UsersMax)}
-	case len(credentials) > 0:
+	case len(user.Credentials) > 0:
 		t.next.users = slices.Insert(t.next.users, at, user)
 	}
 	return Outcome{}
+}
+
+func indexOfMechanism(list []scram.Credential, m scram.Mechanism) int {
+	return slices.IndexFunc(list, func(c scram.Credential) bool { return c.Mechanism == m })
 }
 
 // AppendCommand implements Command.

@@ -61,8 +61,8 @@ func (s *Service) sessionOf(user *cluster.User, from Origin) *Session {
 	return session
 }
 
-// credential returns a user with its credential of a mechanism, or of the first if m is 0. If there is none it returns nil and a
-// decoy that looks like a real one.
+// credential returns a user with its credential of a mechanism, or with the one set last if m is 0. If there is none it returns
+// nil and a decoy that looks like a real one.
 func (s *Service) credential(name string, m scram.Mechanism) (*cluster.User, scram.Credential) {
 	image := s.o.Image()
 	model, ok := firstCredential(m, image.Users()...)

@@ -302,3 +302,19 @@ func TestS27S28CertificatePrincipal(t *testing.T) {
 	f.codes(metadata(dial(), "a", "b").Topics, 29, 3)
 	closes(dial(ca.Client("Unmapped")), 3, 9)
 }
+
+func TestPlainChecksThePasswordThatWasSetLast(t *testing.T) {
+	f := start(t, "connection.failed.authentication.delay.ms=0")
+	old := password
+	for i, m := range []scram.Mechanism{scram.SHA512, scram.SHA256, scram.SHA512} {
+		f.codes(logIn(f.dial(), "alice", old), 0)
+		f.codes(f.root.Request(brokertest.SetPasswordRequest("alice", fmt.Sprint(i), m), 0), 0)
+		f.codes(logIn(f.dial(), "alice", old), 58)
+		old = fmt.Sprint(i)
+	}
+	f.broker.Stop(t)
+	f.broker.Restart(t)
+	f.codes(logIn(f.dial(), "alice", old), 0)
+	_, code := f.scramLogIn(scram.SHA256, "alice", "1", nil)
+	f.equal(code, 0)
+}
