@@ -29,7 +29,7 @@ type loaded struct {
 func (s *Server) Load(settings config.TLS) (changed bool, err error) {
 	defer func() { s.failing.Store(err != nil) }()
 	if clientAuth(settings) == tls.NoClientCert {
-		settings.TruststoreLocation, settings.Trusted = "", "" // Kafka needs one between brokers, so many files name one
+		settings.TruststoreLocation, settings.Trusted, settings.Files.Trusted = "", "", "" // Kafka needs one between brokers, so many files name one
 	}
 	m, err := readMaterial(settings)
 	if err != nil {

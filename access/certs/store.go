@@ -38,11 +38,55 @@ type material struct {
 }
 
 func readMaterial(s config.TLS) (m material, err error) {
+	if err := rereadFiles(&s); err != nil {
+		return m, err
+	}
 	m.Settings = s
 	if m.Keys, err = readStore("ssl.keystore.location", s.KeystoreLocation, "ssl.keystore.key and ssl.keystore.certificate.chain", s.Key+s.Chain); err == nil {
 		m.Trust, err = readStore("ssl.truststore.location", s.TruststoreLocation, "ssl.truststore.certificates", s.Trusted)
 	}
 	return m, err
+}
+
+// rereadFiles refreshes the settings that were given as NAME.file.
+func rereadFiles(s *config.TLS) error {
+	for _, f := range []struct {
+		setting, path string
+		value         *config.Secret
+	}{
+		{"ssl.keystore.key", s.Files.Key, &s.Key},
+		{"ssl.keystore.certificate.chain", s.Files.Chain, &s.Chain},
+		{"ssl.truststore.certificates", s.Files.Trusted, &s.Trusted},
+		{"ssl.keystore.password", s.Files.KeystorePassword, &s.KeystorePassword},
+		{"ssl.key.password", s.Files.KeyPassword, &s.KeyPassword},
+		{"ssl.truststore.password", s.Files.TruststorePassword, &s.TruststorePassword},
+	} {
+		if f.path == "" {
+			continue
+		}
+		content, err := readFile(f.path)
+		switch content = bytes.TrimSpace(content); {
+		case err != nil && strings.HasSuffix(f.setting, ".password"): // it may be removed on purpose after the start
+		case err != nil:
+			return fmt.Errorf("%s.file: %w", f.setting, err)
+		case len(content) == 0:
+			return fmt.Errorf("%s.file: %s is empty", f.setting, f.path)
+		default:
+			*f.value = config.Secret(content)
+		}
+	}
+	return nil
+}
+
+func readFile(path string) ([]byte, error) {
+	if info, err := os.Stat(path); err == nil && (!info.Mode().IsRegular() || info.Size() > storeBytesMax) {
+		return nil, fmt.Errorf("%s is not a regular file of at most 4 MiB", path)
+	}
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	return io.ReadAll(textfile.NewReader(bytes.NewReader(content)))
 }
 
 func readStore(pathSetting, path, textSetting string, text config.Secret) (store, error) {
@@ -54,13 +98,7 @@ func readStore(pathSetting, path, textSetting string, text config.Secret) (store
 	case path == "":
 		return store{}, nil
 	}
-	if info, err := os.Stat(path); err == nil && (!info.Mode().IsRegular() || info.Size() > storeBytesMax) {
-		return store{}, fmt.Errorf("%s: %s is not a regular file of at most 4 MiB", pathSetting, path)
-	}
-	content, err := os.ReadFile(path)
-	if err == nil {
-		content, err = io.ReadAll(textfile.NewReader(bytes.NewReader(content)))
-	}
+	content, err := readFile(path)
 	if err != nil {
 		return store{}, fmt.Errorf("%s: %w", pathSetting, err)
 	}

@@ -46,9 +46,7 @@ func (b *Broker) openTLS(network *netio.Options, listeners []config.Listener) er
 			if wanted != static {
 				err = fmt.Errorf("%w; the listener has dynamic configs, which override the settings and change only while the broker runs: put back the files that they name", err)
 			}
-			wanted.KeystoreLocation, wanted.KeystorePassword = static.KeystoreLocation, static.KeystorePassword
-			wanted.Key, wanted.KeyPassword, wanted.Chain = static.Key, static.KeyPassword, static.Chain
-			if _ = b.loadCertificate(l, wanted); !server.Loaded() {
+			if _ = b.loadCertificate(l, wanted.WithKeystoreOf(static)); !server.Loaded() {
 				return fmt.Errorf("listener %s: %w", l.Name, err)
 			}
 		}

@@ -37,7 +37,11 @@ func resolveFiles(source config.Settings) error {
 			faults = append(faults, fmt.Errorf("%s: %s: %w", s.Origin, key, err))
 		}
 		delete(source, key)
-		source[name] = config.Setting{Value: value, Origin: "file " + s.Value}
+		read := config.Setting{Value: value, Origin: "file " + s.Value}
+		if info, err := os.Stat(s.Value); err == nil && info.Mode().IsRegular() { // a pipe gives its content once
+			read.File = s.Value
+		}
+		source[name] = read
 	}
 	return errors.Join(faults...)
 }

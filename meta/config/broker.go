@@ -119,6 +119,8 @@ type Setting struct {
 	Lenient bool
 	// Replaces is the origin of a different value earlier in the same file.
 	Replaces string
+	// File is where the value was read from, if that can be read again.
+	File string
 }
 
 // Reread returns these settings with the dynamic ones as they are in again, and the names, in order, of the others that

@@ -21,6 +21,21 @@ type TLS struct {
 	Key, Chain, Trusted                               Secret // PEM text, in place of the files
 	ClientAuth                                        string // none, requested or required
 	Protocols, CipherSuites                           string // lists
+	Files                                             TLSFiles
+}
+
+// TLSFiles names the files that the fields of TLS with the same names were read from, as NAME.file.
+type TLSFiles struct {
+	KeystorePassword, KeyPassword, TruststorePassword string
+	Key, Chain, Trusted                               string
+}
+
+// WithKeystoreOf returns the settings with the key and certificate of others.
+func (t TLS) WithKeystoreOf(other TLS) TLS {
+	other.TruststoreLocation, other.TruststorePassword, other.Trusted = t.TruststoreLocation, t.TruststorePassword, t.Trusted
+	other.Files.TruststorePassword, other.Files.Trusted = t.Files.TruststorePassword, t.Files.Trusted
+	other.ClientAuth, other.Protocols, other.CipherSuites = t.ClientAuth, t.Protocols, t.CipherSuites
+	return other
 }
 
 // ReadTLS collects the ssl.* settings; get returns "" for one that is not set.
@@ -42,13 +57,29 @@ func ReadTLS(get func(name string) string) TLS {
 
 // TLS returns the settings of a listener: its own over those of all listeners.
 func (r *Resolver) TLS(l Listener) TLS {
-	return ReadTLS(func(name string) string {
-		own := r.broker("listener.name." + strings.ToLower(l.Name) + "." + name).Text
+	prefix := "listener.name." + strings.ToLower(l.Name) + "."
+	t := ReadTLS(func(name string) string {
+		own := r.broker(prefix + name).Text
 		if name == "ssl.client.auth" && l.Protocol == "SASL_SSL" {
 			return cmp.Or(own, "none") // KIP-684
 		}
 		return cmp.Or(own, r.broker(name).Text)
 	})
+	file := func(name string) string {
+		if r.broker(prefix+name).Text != "" {
+			name = prefix + name
+		}
+		_, own := r.dynamic[name]
+		if _, all := r.dynamicAll[name]; own || all {
+			return ""
+		}
+		return r.static[name].File
+	}
+	t.Files = TLSFiles{
+		KeystorePassword: file("ssl.keystore.password"), KeyPassword: file("ssl.key.password"), TruststorePassword: file("ssl.truststore.password"),
+		Key: file("ssl.keystore.key"), Chain: file("ssl.keystore.certificate.chain"), Trusted: file("ssl.truststore.certificates"),
+	}
+	return t
 }
 
 // HandshakeTimeout returns how long a TLS handshake may take.
