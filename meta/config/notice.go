@@ -61,18 +61,37 @@ func whyIgnored(name string, s Setting) string {
 	return "ignored: unknown setting"
 }
 
-// protects reports whether a name is a listener's security setting or a misspelled security setting. Ignoring it could
-// leave the broker more open than its operator believes.
+// protects reports whether a name looks like a security setting: by its first word, its likeness to one, or as a listener's.
+// Ignoring it could leave the broker more open than its operator believes.
 func protects(name string) bool {
-	if listener, setting := ofListener(name); listener != "" {
-		name = setting
-	} else if d := misspelled(name); d != nil {
-		name = d.Name
-	} else {
-		return false
+	isSecurity := func(word string) bool { return slices.Contains(strings.Fields(securityWords), word) }
+	if _, setting := ofListener(name); setting != "" {
+		return slices.ContainsFunc(wordsOf(setting), isSecurity)
 	}
-	words := []string{"ssl", "tls", "sasl", "security", "authorizer", "acl", "principal", "reauth", "secret", "token"}
-	return slices.ContainsFunc(strings.Split(name, "."), func(word string) bool { return slices.Contains(words, word) })
+	if d := misspelled(name); d != nil && slices.ContainsFunc(wordsOf(d.Name), isSecurity) {
+		return true
+	}
+	words := wordsOf(name)
+	if len(words) > 0 && (words[0] == "kafka" || words[0] == "millrace") {
+		words = words[1:]
+	}
+	switch {
+	case len(words) == 0, slices.ContainsFunc(strings.Fields(foreignSecurity), func(known string) bool { return strings.HasPrefix(name+".", known+".") }):
+		return false
+	case words[0] == "listener", words[0] == "listeners", words[0] == "allow":
+		return slices.ContainsFunc(words, isSecurity)
+	}
+	return isSecurity(words[0]) && words[0] != "secret" && words[0] != "token" // alone, these begin other programs' variables
+}
+
+const securityWords = "ssl tls sasl security authorizer authorization acl acls principal reauth secret token super audit"
+
+// foreignSecurity are names, or their first words, that Kafka's clients, container images and distributions leave in a broker's file.
+const foreignSecurity = `security.protocol sasl.mechanism sasl.server.authn authorizer.zookeeper
+ssl.keystore.filename ssl.keystore.credentials ssl.key.credentials ssl.truststore.filename ssl.truststore.credentials`
+
+func wordsOf(name string) []string {
+	return strings.FieldsFunc(strings.ToLower(name), func(r rune) bool { return r == '.' || r == '_' || r == '-' })
 }
 
 // misspelled returns the nearest setting within two edits, with or without the prefix that the environment may omit.

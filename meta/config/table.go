@@ -197,6 +197,11 @@ func Nearest(scope Scope, name string) string {
 			return d.Name
 		}
 	}
+	for _, d := range slices.Backward(definitions) { // nor is one who went on after it; the longest comes first
+		if strings.HasPrefix(name, d.Name) {
+			return d.Name
+		}
+	}
 	return ""
 }
 
