@@ -75,16 +75,24 @@ type Rights struct {
 	unrestricted bool
 	principal    string
 	host         netip.Addr
-	grants       [2]*grants
+	grants       [2]*grants // its own and everybody's
+	groups       []*grants
 	guarded      *table
 }
 
 // Unrestricted returns the rights of a super user, and of everybody without an authorizer.
 func Unrestricted() Rights { return Rights{unrestricted: true} }
 
-// Rights returns the rights of a principal. It does not allocate.
-func (p *Policy) Rights(principal string, host netip.Addr) Rights {
-	return Rights{principal: principal, host: host.Unmap(), grants: [2]*grants{p.principals[principal].grants, p.everybody}, guarded: p.guarded}
+// Rights returns the rights of a principal together with those of the other principals that it acts as, its groups. It allocates
+// only if a group has rules.
+func (p *Policy) Rights(principal string, host netip.Addr, groups ...string) Rights {
+	r := Rights{principal: principal, host: host.Unmap(), grants: [2]*grants{p.principals[principal].grants, p.everybody}, guarded: p.guarded}
+	for _, group := range groups {
+		if g := p.principals[group].grants; g != nil {
+			r.groups = append(r.groups, g)
+		}
+	}
+	return r
 }
 
 // Unrestricted reports whether no rule can deny anything.
@@ -92,14 +100,21 @@ func (r Rights) Unrestricted() bool { return r.unrestricted }
 
 func (r *Rights) eachTable(f func(*table)) {
 	for _, g := range r.grants {
-		if g == nil {
-			continue
-		}
-		f(&g.anyHost)
-		for _, bits := range g.bits {
-			if hosts, err := r.host.Prefix(min(bits, r.host.BitLen())); err == nil && g.byHost[hosts] != nil {
-				f(g.byHost[hosts])
-			}
+		g.eachTable(r.host, f)
+	}
+	for _, g := range r.groups {
+		g.eachTable(r.host, f)
+	}
+}
+
+func (g *grants) eachTable(host netip.Addr, f func(*table)) {
+	if g == nil {
+		return
+	}
+	f(&g.anyHost)
+	for _, bits := range g.bits {
+		if hosts, err := host.Prefix(min(bits, host.BitLen())); err == nil && g.byHost[hosts] != nil {
+			f(g.byHost[hosts])
 		}
 	}
 }

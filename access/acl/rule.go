@@ -68,6 +68,7 @@ const (
 	Any         = 1   // in a Filter, for each enumeration
 	Wildcard    = "*" // every resource name or host
 	UserPrefix  = "User:"
+	GroupPrefix = "Group:" // of users, not of consumers
 	ClusterName = "kafka-cluster"
 
 	// NameBytesMax bounds the resource name and the principal of a rule.

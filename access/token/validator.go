@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,7 +14,10 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 )
 
-const subjectBytesMax = 1000
+const (
+	nameBytesMax = 1000 // of a subject or a group
+	groupsMax    = 1000
+)
 
 // algorithms leaves out "none", and HMAC, for which a public key would pass as the secret.
 var algorithms = []jose.SignatureAlgorithm{jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512,
@@ -26,6 +30,7 @@ type Options struct {
 	Issuer       string   // empty: not checked
 	Audiences    []string // a token needs one of them; empty: not checked
 	SubjectClaim string
+	GroupsClaim  string // empty: tokens have no groups
 	ClockSkew    time.Duration
 }
 
@@ -48,31 +53,72 @@ func (v *Validator) CheckFile(ctx context.Context) (err error) {
 	return err
 }
 
-// Validate returns a token's subject and the end of its validity. It may wait for the provider. Errors are for the operator,
-// and repeat nothing of the token.
-func (v *Validator) Validate(ctx context.Context, text string, now time.Time) (subject string, expires time.Time, err error) {
+// Identity is what a valid token says of its bearer.
+type Identity struct {
+	Subject string
+	Groups  []string // sorted, each once, without NUL
+	Expires time.Time
+}
+
+// Validate checks a token. It may wait for the provider. Errors are for the operator, and repeat nothing of the token.
+func (v *Validator) Validate(ctx context.Context, text string, now time.Time) (id Identity, err error) {
 	parsed, err := jwt.ParseSigned(text, algorithms)
 	if err != nil {
-		return "", expires, errors.New("the token is not a JWT signed with RSA, ECDSA or EdDSA")
+		return id, errors.New("the token is not a JWT signed with RSA, ECDSA or EdDSA")
 	}
 	header := parsed.Headers[0]
 	keys, err := v.keys.find(ctx, header.KeyID, now)
 	if err != nil {
-		return "", expires, err
+		return id, err
 	}
 	for _, key := range keys {
 		var claims jwt.Claims
 		var all map[string]any
 		if (key.Algorithm == "" || key.Algorithm == header.Algorithm) && parsed.Claims(key.Key, &claims, &all) == nil {
-			subject, _ = all[v.o.SubjectClaim].(string)
-			if strings.TrimSpace(subject) == "" || len(subject) > subjectBytesMax {
-				return "", expires, fmt.Errorf("the token's claim %s must be a string of 1 to %d bytes", v.o.SubjectClaim, subjectBytesMax)
+			id.Subject, _ = all[v.o.SubjectClaim].(string)
+			if strings.TrimSpace(id.Subject) == "" || len(id.Subject) > nameBytesMax {
+				return id, fmt.Errorf("the token's claim %s must be a string of 1 to %d bytes", v.o.SubjectClaim, nameBytesMax)
 			}
-			expires, err = v.checkClaims(claims, now)
-			return subject, expires, err
+			if id.Expires, err = v.checkClaims(claims, now); err == nil && v.o.GroupsClaim != "" {
+				id.Groups, err = groupsOf(all, v.o.GroupsClaim)
+			}
+			return id, err
 		}
 	}
-	return "", expires, errors.New("no key of the key set verifies the token, or its claims are malformed")
+	return id, errors.New("no key of the key set verifies the token, or its claims are malformed")
+}
+
+// groupsOf refuses a claim that it cannot read in full: a group that is left out would escape its DENY rules.
+func groupsOf(claims map[string]any, name string) (groups []string, _ error) {
+	value := claimAt(claims, name)
+	list, ok := value.([]any)
+	if !ok && value != nil {
+		list = []any{value}
+	}
+	for _, element := range list {
+		group, ok := element.(string)
+		if !ok || len(list) > groupsMax || len(group) > nameBytesMax || strings.Contains(group, "\x00") {
+			return nil, fmt.Errorf("the token's claim %s must be a string or a list of at most %d strings, of at most %d bytes each", name, groupsMax, nameBytesMax)
+		}
+		if group != "" {
+			groups = append(groups, group)
+		}
+	}
+	slices.Sort(groups)
+	return slices.Compact(groups), nil
+}
+
+// claimAt tries the whole name first, since names of claims are often URLs.
+func claimAt(claims map[string]any, name string) any {
+	if value, ok := claims[name]; ok {
+		return value
+	}
+	for i, c := range name {
+		if inner, ok := claims[name[:i]].(map[string]any); ok && c == '.' {
+			return claimAt(inner, name[i+1:])
+		}
+	}
+	return nil
 }
 
 func (v *Validator) checkClaims(claims jwt.Claims, now time.Time) (time.Time, error) {

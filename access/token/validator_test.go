@@ -32,7 +32,7 @@ func TestKeysRotateAndSurviveAnOutage(t *testing.T) {
 	f := func(second time.Duration, served, signer *tokentest.Issuer, valid bool, wantLoads int32) {
 		t.Helper()
 		current.Store(served)
-		if _, _, err := v.Validate(t.Context(), signer.Token(nil), start.Add(second*time.Second)); (err == nil) != valid || loads.Load() != wantLoads {
+		if _, err := v.Validate(t.Context(), signer.Token(nil), start.Add(second*time.Second)); (err == nil) != valid || loads.Load() != wantLoads {
 			t.Fatalf("%v after %d loads", err, loads.Load())
 		}
 	}
@@ -53,7 +53,7 @@ func FuzzValidate(f *testing.F) {
 	v := validator("file:" + path)
 	f.Add(tokentest.New("a").Token(nil))
 	f.Fuzz(func(t *testing.T, text string) {
-		if _, _, err := v.Validate(t.Context(), text, time.Now()); err == nil {
+		if _, err := v.Validate(t.Context(), text, time.Now()); err == nil {
 			t.Fatal("accepted without the key")
 		}
 	})

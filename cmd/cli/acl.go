@@ -43,7 +43,9 @@ func (a *App) aclCreateCommand(verb, short string, permission kmsg.ACLPermission
 			created, err := createACLs(ctx, s, rules)
 			var users []string
 			for _, r := range created {
-				users = append(users, strings.TrimPrefix(r.Principal, "User:"))
+				if user, ok := strings.CutPrefix(r.Principal, "User:"); ok {
+					users = append(users, user)
+				}
 			}
 			a.warnOfUnknownUsers(ctx, s, users...)
 			return created, err

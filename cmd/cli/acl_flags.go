@@ -37,7 +37,7 @@ type aclFlags struct {
 func (f *aclFlags) add(cmd *cobra.Command) {
 	f.client.addLocal(cmd)
 	flags := cmd.Flags()
-	flags.StringArrayVarP(&f.users, "user", "u", nil, "`NAME` of a user, or * for all; repeatable")
+	flags.StringArrayVarP(&f.users, "user", "u", nil, "`NAME` of a user, * for all, or Group:NAME for the tokens of a group; repeatable")
 	flags.StringSliceVar(&f.topics, "topic", nil, "`NAME` of a topic, PREFIX* or *; repeatable")
 	flags.StringArrayVar(&f.groups, "group", nil, "`NAME` of a group, PREFIX* or *; repeatable")
 	flags.StringArrayVar(&f.transactionalIDs, "transactional-id", nil, "transactional `ID`, PREFIX* or *; repeatable")
@@ -134,7 +134,7 @@ func (f *aclFlags) rules(permission kmsg.ACLPermissionType) (rules []aclRule, _ 
 		}
 		r.Permission, r.Host = permission, f.host
 		for _, user := range users {
-			if user != "" {
+			if r.Principal = user; user != "" && !strings.HasPrefix(user, "Group:") {
 				r.Principal = "User:" + strings.TrimPrefix(user, "User:")
 			}
 			for _, r.Operation = range operations {

@@ -51,6 +51,7 @@ type OAuth struct {
 	Issuer       string
 	Audiences    []string
 	SubjectClaim string
+	GroupsClaim  string
 	ClockSkew    time.Duration
 }
 
@@ -136,7 +137,8 @@ func (p *brokerParser) oauth(l Listener) *OAuth {
 	value := func(name string) Parsed { return p.value(p.loginSetting(l, sasl.OAuthBearer, oauth+name)) }
 	o := &OAuth{KeysURL: value("jwks.endpoint.url").Text, KeysRefresh: milliseconds(value("jwks.endpoint.refresh.ms").Number),
 		Issuer: value("expected.issuer").Text, Audiences: value("expected.audience").List, SubjectClaim: value("sub.claim.name").Text,
-		ClockSkew: time.Duration(value("clock.skew.seconds").Number) * time.Second}
+		GroupsClaim: p.value(p.loginSetting(l, sasl.OAuthBearer, GroupsClaim)).Text,
+		ClockSkew:   time.Duration(value("clock.skew.seconds").Number) * time.Second}
 	required := "must be set for OAUTHBEARER on listener " + l.Name
 	if o.KeysURL == "" {
 		p.fault(oauth+"jwks.endpoint.url", required+": unsigned tokens are never accepted")

@@ -19,6 +19,9 @@ const StandardAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthori
 // SecurityDowngrade is the setting that lets a broker start without the logins or ACLs of its last run.
 const SecurityDowngrade = "millrace.security.downgrade"
 
+// GroupsClaim is the setting that makes ACLs of groups count.
+const GroupsClaim = "millrace.oauthbearer.groups.claim.name"
+
 const (
 	saslMechanisms = "sasl.enabled.mechanisms"
 	mappingRules   = "ssl.principal.mapping.rules"
@@ -70,6 +73,8 @@ func listenerLogins() []*Definition {
 		{Name: oauth + "allow.unverified.issuer", Type: Bool, Default: "false", Doc: "Whether OAUTHBEARER may run without an expected issuer."},
 		{Name: oauth + "allow.unverified.audience", Type: Bool, Default: "false", Doc: "Whether OAUTHBEARER may run without an expected audience."},
 		{Name: oauth + "sub.claim.name", Type: String, Default: "sub", Doc: "The claim that holds the user name."},
+		{Name: GroupsClaim, Type: String, Null: true,
+			Doc: "The claim that lists a token's groups, to which the ACLs of Group:NAME apply. Dots lead into nested claims, as in realm_access.roles."},
 		limited(oauth+"clock.skew.seconds", Int, "30", 0, math.MaxInt32, "The tolerance for the times in a token."),
 		{Name: "sasl.jaas.config", Type: Password, Null: true, Sensitive: true, Standing: NoMeaning, Importance: Low, Check: checkJAAS,
 			Doc: "Login modules are built in, and a value that defines users is refused. Accepted, and changes nothing."},
@@ -91,7 +96,7 @@ func withoutMechanism(setting string) string {
 	mechanism, rest, _ := strings.Cut(setting, ".")
 	ofAny := rest == "sasl.jaas.config" || rest == "sasl.server.callback.handler.class" || rest == "connections.max.reauth.ms"
 	if ofAny && mechanism == strings.ToLower(mechanism) && knownMechanism(strings.ToUpper(mechanism)) ||
-		mechanism == "oauthbearer" && strings.HasPrefix(rest, oauth) {
+		mechanism == "oauthbearer" && (strings.HasPrefix(rest, oauth) || rest == GroupsClaim) {
 		return rest
 	}
 	return setting

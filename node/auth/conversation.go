@@ -50,7 +50,7 @@ func (c *Conversation) Step(ctx context.Context, message []byte) (reply []byte, 
 	if session == nil {
 		return reply, nil, err
 	}
-	if c.previous != nil && c.previous.identity != session.identity {
+	if c.previous != nil && c.previous.user != session.user {
 		return nil, nil, c.fail(ctx, errOtherUser)
 	}
 	if lifetime := c.service.o.Config.Logins[c.from.Listener].Lifetimes[c.mechanism]; lifetime > 0 {
@@ -107,18 +107,16 @@ func (c *Conversation) bearer(ctx context.Context, message []byte) ([]byte, *Ses
 		return nil, nil, c.fail(ctx, err)
 	}
 	session, err := c.service.try(ctx, attempt{from: c.from, mechanism: c.mechanism, check: func() (*Session, error) {
-		user, expires, err := c.service.validators[c.from.Listener].Validate(ctx, text, time.Now())
+		id, err := c.service.validators[c.from.Listener].Validate(ctx, text, time.Now())
 		switch {
 		case errors.Is(err, token.ErrNoKeys):
 			return nil, fmt.Errorf("%w: %w", err, ErrBusy)
 		case err != nil:
 			return nil, err
-		case authorizationID != "" && authorizationID != user:
+		case authorizationID != "" && authorizationID != id.Subject:
 			return nil, sasl.ErrAuthorizationID
 		}
-		session := c.service.Assume(user, c.from)
-		session.expires = expires
-		return session, nil
+		return c.service.sessionOfToken(id, c.from), nil
 	}})
 	if c.tokenRefused = err != nil && !errors.Is(err, ErrBusy); c.tokenRefused {
 		return []byte(`{"status":"invalid_token"}`), nil, nil

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -49,6 +50,8 @@ type Service struct {
 	verified    sync.Map      // user name -> verifiedPassword
 	derivations chan struct{} // a place for each key derivation that runs
 	pacer       pacer
+	hasGroups   bool // some listener takes groups from tokens
+	idleRules   int  // as last logged; Apply's own
 
 	mu       sync.Mutex
 	watchers []func()
@@ -63,6 +66,7 @@ func New(o Options) *Service {
 	for listener, login := range o.Config.Logins {
 		if login.OAuth != nil {
 			s.validators[listener] = token.New(token.Options(*login.OAuth), o.Logger)
+			s.hasGroups = s.hasGroups || login.OAuth.GroupsClaim != ""
 		}
 	}
 	return s
@@ -89,6 +93,7 @@ func (s *Service) Apply(d cluster.Delta) {
 	if d.ACLs && s.o.Config.Authorizer {
 		s.policy.Store(acl.Compile(d.Image.ACLs(), s.o.Config.OpenByDefault, s.policy.Load()))
 		s.version.Add(1)
+		s.warnOfIdleRules(d.Image.ACLs())
 	}
 	if d.Users {
 		s.forgetPasswords(d.Image)
@@ -98,6 +103,21 @@ func (s *Service) Apply(d cluster.Delta) {
 	for _, f := range s.watchers {
 		f()
 	}
+}
+
+// warnOfIdleRules reports rules whose principal no client can have. Kafka stores them too, but such a DENY protects nothing.
+func (s *Service) warnOfIdleRules(rules []acl.Rule) {
+	idle, example := 0, acl.Rule{}
+	for _, r := range rules {
+		if !strings.HasPrefix(r.Principal, acl.UserPrefix) && !(s.hasGroups && strings.HasPrefix(r.Principal, acl.GroupPrefix)) {
+			idle, example = idle+1, r
+		}
+	}
+	if idle > s.idleRules {
+		s.o.Logger.Warn("ACLs match no client: principals are User:NAME, and Group:NAME with OAUTHBEARER and "+config.GroupsClaim,
+			"acls", idle, "example", example.String())
+	}
+	s.idleRules = idle
 }
 
 // OnChange calls f after each change of users or ACLs, before the change is acknowledged. f must not block. A protocol then

@@ -4,12 +4,14 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net/netip"
+	"strings"
 	"time"
 	"unique"
 
 	"millrace/access/acl"
 	"millrace/access/audit"
 	"millrace/access/principal"
+	"millrace/access/token"
 	"millrace/meta/cluster"
 )
 
@@ -34,6 +36,7 @@ type Session struct {
 	service  *Service
 	identity unique.Handle[identity]
 	user     string
+	groups   []string    // as principals
 	event    audit.Event // who and where
 	super    bool
 	created  uint64 // cluster.User.Created; 0 unless the login was by password
@@ -45,10 +48,11 @@ type Session struct {
 type identity struct {
 	principal string
 	host      netip.Addr
+	groups    string // joined by NUL
 }
 
 func (s *Service) newSession(principal string, from Origin) *Session {
-	return &Session{service: s, identity: unique.Make(identity{principal, from.Host}), event: from.event(principal)}
+	return &Session{service: s, identity: unique.Make(identity{principal: principal, host: from.Host}), event: from.event(principal)}
 }
 
 func (o Origin) event(principal string) audit.Event {
@@ -63,6 +67,21 @@ func (o Origin) event(principal string) audit.Event {
 func (s *Service) Assume(user string, from Origin) *Session {
 	session := s.newSession(acl.UserPrefix+user, from)
 	session.user, session.super = user, s.IsSuperUser(user)
+	return session
+}
+
+func (s *Service) sessionOfToken(id token.Identity, from Origin) *Session {
+	session := s.Assume(id.Subject, from)
+	session.expires = id.Expires
+	if len(id.Groups) > 0 {
+		session.groups = []string{acl.GroupPrefix + acl.Wildcard}
+		for _, group := range id.Groups {
+			session.groups = append(session.groups, acl.GroupPrefix+group)
+		}
+		who := session.identity.Value()
+		who.groups = strings.Join(id.Groups, "\x00")
+		session.identity = unique.Make(who)
+	}
 	return session
 }
 
@@ -137,7 +156,7 @@ func (s *Session) Rights() acl.Rights {
 		return acl.Unrestricted()
 	}
 	who := s.identity.Value()
-	return s.service.policy.Load().Rights(who.principal, who.host)
+	return s.service.policy.Load().Rights(who.principal, who.host, s.groups...)
 }
 
 // Stamp is comparable: equal stamps mean equal rights. No session has the zero value.

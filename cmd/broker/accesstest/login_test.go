@@ -318,3 +318,30 @@ func TestPlainChecksThePasswordThatWasSetLast(t *testing.T) {
 	_, code := f.scramLogIn(scram.SHA256, "alice", "1", nil)
 	f.equal(code, 0)
 }
+
+func TestGroupsOfATokenHaveRights(t *testing.T) {
+	issuer, keys := tokentest.New("k"), filepath.Join(t.TempDir(), "keys")
+	os.WriteFile(keys, issuer.KeySet(), 0o600)
+	f := start(t, "sasl.enabled.mechanisms=OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url=file://"+keys, "sasl.oauthbearer.expected.issuer=issuer",
+		"sasl.oauthbearer.expected.audience=millrace", "millrace.oauthbearer.groups.claim.name=realm.roles", "connection.failed.authentication.delay.ms=0")
+	present := func(c *brokertest.Conn, roles any) string {
+		handshake(c, "OAUTHBEARER")
+		return string(authenticate(c, "n,,\x01auth=Bearer "+issuer.Token(map[string]any{"realm": map[string]any{"roles": roles}})+"\x01\x01").SASLAuthBytes)
+	}
+	topic, c := f.topic("t"), f.dial()
+	f.only("write topic t Group:staff", "!write topic t Group:interns", "describe topic u Group:*", "!describe topic u Role:staff")
+	for _, step := range []struct { // one connection, so that no decision may outlive its token
+		roles          any
+		write, visible int16
+	}{{[]string{"other", "staff"}, 0, 3}, {[]string{"staff", "interns"}, 29, 3}, {"staff", 0, 3}, {nil, 29, 29}, {[]string{"alice"}, 29, 3}} {
+		f.equal(present(c, step.roles), "")
+		f.codes(c.Produce(topic, 0, batch(1)), step.write)
+		f.codes(metadata(c, "u").Topics, step.visible)
+	}
+	for _, malformed := range []any{7, []any{"staff", 7}, map[string]any{"staff": true}, make([]string, 1001)} {
+		f.equal(present(f.dial(), malformed), `{"status":"invalid_token"}`)
+	}
+	brokertest.Eventually(t, "a warning of the rule that matches nobody", func() bool {
+		return strings.Contains(f.broker.Log(), `"acls":1,"example":"deny Role:staff`)
+	})
+}
