@@ -174,6 +174,11 @@ bench-full: build
 bench-cluster: build
 	CGO_ENABLED=0 $(GO) run ./bench/cluster $(ARGS)
 
+# The busiest goroutines and locks with GOMAXPROCS=16, whatever this host has. ARGS=-help lists the options.
+.PHONY: bench-contention
+bench-contention:
+	CGO_ENABLED=0 $(GO) run ./bench/contention $(ARGS)
+
 bench-micro:
 	CGO_ENABLED=0 $(GO) test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) $(HOT)
 

@@ -80,7 +80,8 @@ var rooms = []room{
 	{dir: "mqtt", may: []string{"access", "node", "netio", "engine", "meta", "packed", "perf"}, packages: []string{"github.com/hashicorp/go-immutable-radix/v2"}},
 	{dir: "mqtt/packet", pure: true},
 	{dir: "mqtt/filter", pure: true},
-	{dir: "bench", may: []string{"perf"}, packages: append([]string{"github.com/HdrHistogram/hdrhistogram-go", "golang.org/x/perf", "github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"}, clients...)},
+	{dir: "bench", may: []string{"perf", "bench/profile"}, packages: append([]string{"github.com/HdrHistogram/hdrhistogram-go", "golang.org/x/perf", "github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"}, clients...)},
+	{dir: "bench/profile", may: []string{"bench/proc"}, packages: []string{"golang.org/x/exp/trace"}},
 	{dir: "cmd", may: []string{"packed", "access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "mqtt", "bench"}, packages: append([]string{
 		"github.com/spf13/cobra", "github.com/spf13/pflag", "github.com/coreos/go-systemd", "github.com/prometheus", "golang.org/x/sys", "golang.org/x/term", "golang.org/x/text"}, clients...)},
 	{dir: "cmd/cli/placement", pure: true},

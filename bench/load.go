@@ -136,7 +136,7 @@ func workers[W worker](of []W) []worker {
 // measurement begins a part that ends as the settings say.
 func (r *runner) measurement(s Settings) *measurement {
 	r.phase = "measuring"
-	return &measurement{runner: r, gate: &gate{limit: s.Bytes}, warmup: s.Warmup, duration: s.Duration}
+	return &measurement{runner: r, gate: &gate{limit: s.Bytes}, warmup: s.Warmup, duration: s.Duration, onMark: r.options.Mark}
 }
 
 // acknowledged returns how many records the producers know to be in each partition.

@@ -46,6 +46,7 @@ type measurement struct {
 	// lead: the part ends when the readers have ended, not when the producers have. They begin at the mark.
 	lead      bool
 	fetchName string       // what the latency of readers is of; "": it is not told
+	onMark    func()       // nil: none
 	base      atomic.Int64 // payload at the mark, for the progress
 }
 
@@ -106,6 +107,11 @@ func (m *measurement) begin(ctx context.Context, producers, readers *crew) (mark
 		start()
 		timer := time.NewTimer(m.warmup)
 		defer timer.Stop()
+		if probe := m.runner.options.Probe; probe != nil {
+			if err := probe(ctx); err != nil {
+				return mark{}, err
+			}
+		}
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
@@ -158,6 +164,9 @@ func (m *measurement) finish(ctx context.Context, producers, readers *crew) erro
 }
 
 func (m *measurement) mark() (mark, error) {
+	if m.onMark != nil {
+		m.onMark()
+	}
 	k := mark{at: m.runner.clock.now(), produced: sum(m.producers), fetched: sum(m.readers), neighbour: sum(m.neighbours), self: ownCPU()}
 	if m.runner.process == nil {
 		return k, nil

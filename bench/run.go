@@ -42,6 +42,10 @@ type Options struct {
 	FillBytes int64
 	// Histograms keeps the histograms of latencies in the figures, to be pooled with those of other runs.
 	Histograms bool
+	// Probe runs beside each warm-up, which lasts until it returns; nil: none.
+	Probe func(ctx context.Context) error
+	// Mark is called when a measured part begins and when it ends; nil: never.
+	Mark func()
 	// Restart kills the broker, which lost nothing that was acknowledged then, and starts it again at the same
 	// address without waiting for it. It returns when the new process began. nil: S3 is refused.
 	Restart func(ctx context.Context) (time.Time, error)

@@ -76,9 +76,6 @@ func use(memory []byte) {
 func warmBytes(s Settings) int64 {
 	if heavy, ok := s.neighbour(); ok {
 		s = heavy
-		if s.Rate > 0 && s.Duration > 0 {
-			s.Bytes = 0 // the time is up first
-		}
 	}
 	batch := float64(s.Batch * s.Size)
 	fast := min(fastRate, fastRequests*float64(s.PerRequest)*batch)
@@ -89,7 +86,7 @@ func warmBytes(s Settings) int64 {
 	}
 	lasts := s.Duration.Seconds()
 	bytes := lasts * fast
-	if s.Bytes > 0 {
+	if s.Bytes > 0 && (lasts == 0 || float64(s.Bytes) < bytes) {
 		bytes = float64(s.Bytes)
 		if most := bytes / slow; lasts == 0 || most < lasts {
 			lasts = most

@@ -12,6 +12,7 @@ import (
 type seat struct {
 	id, port, peerPort int
 	clusterID          string
+	adminPort          int // of a millrace broker
 	tlsPort, mqttPort  int // 0: no such listener
 	// Of all nodes in the order of their ids; nil for a single broker.
 	peers, directoryIDs []string
@@ -22,20 +23,20 @@ func loopback(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
 // Cluster prepares nodes with the ids 1 to count below an empty directory, ready for Launch. One node is an
 // ordinary single broker. The spec must be Owned.
 func (s *Spec) Cluster(ctx context.Context, dir string, count int) ([]*Process, error) {
-	ports, err := freePorts(2 * count)
+	ports, err := freePorts(3 * count)
 	if err != nil {
 		return nil, err
 	}
 	at := seat{clusterID: clusterID()}
 	if count > 1 {
-		for _, port := range ports[count:] {
+		for _, port := range ports[count : 2*count] {
 			at.peers, at.directoryIDs = append(at.peers, loopback(port)), append(at.directoryIDs, clusterID())
 		}
 	}
 	var nodes []*Process
 	for i := range count {
-		at.id, at.port, at.peerPort = i+1, ports[i], ports[count+i]
-		p := &Process{spec: s, dir: filepath.Join(dir, strconv.Itoa(at.id)), Address: loopback(at.port)}
+		at.id, at.port, at.peerPort, at.adminPort = i+1, ports[i], ports[count+i], ports[2*count+i]
+		p := &Process{spec: s, dir: filepath.Join(dir, strconv.Itoa(at.id)), Address: loopback(at.port), Admin: s.admin(at)}
 		if err := os.Mkdir(p.dir, 0o755); err != nil {
 			return nil, err
 		}

@@ -33,6 +33,7 @@ const (
 // Process is a running broker. Its methods are called from one goroutine.
 type Process struct {
 	Address string // HOST:PORT
+	Admin   string // HOST:PORT of millrace's admin endpoint; "" for other brokers
 	PID     int    // 0: unknown
 	Began   time.Time
 	// Ready is how long it took from the start of the process to the first answer; 0 for one from outside.
@@ -56,7 +57,7 @@ func (s *Spec) Start(ctx context.Context, dir string, cpus []int, protocols ...w
 		return p, s.reach(ctx, protocols)
 	}
 	for try := 1; ; try++ {
-		ports, err := freePorts(4)
+		ports, err := freePorts(5)
 		if err != nil {
 			return nil, err
 		}
@@ -65,7 +66,8 @@ func (s *Spec) Start(ctx context.Context, dir string, cpus []int, protocols ...w
 			return nil, err
 		}
 		p := &Process{spec: s, dir: home, cpus: cpus, Address: loopback(ports[0])}
-		p.seat = seat{id: 1, port: ports[0], peerPort: ports[1], clusterID: clusterID()}
+		p.seat = seat{id: 1, port: ports[0], peerPort: ports[1], adminPort: ports[4], clusterID: clusterID()}
+		p.Admin = s.admin(p.seat)
 		if slices.Contains(protocols, wire.MQTT) {
 			p.seat.mqttPort = ports[2]
 		}

@@ -22,8 +22,9 @@ type Spec struct {
 	// Command is what starts it, with DIR and PORT for what differs from start to start.
 	Command string
 
-	lacks []wire.Protocol
-	fixed *fixed // a broker that runs already
+	lacks    []wire.Protocol
+	hasAdmin bool
+	fixed    *fixed // a broker that runs already
 	// prepare makes a fresh directory ready and returns what to execute.
 	prepare func(ctx context.Context, dir string, at seat) (argv []string, err error)
 }
@@ -40,6 +41,13 @@ func (s *Spec) Owned() bool { return s.fixed == nil }
 // Speaks reports whether the broker may have a listener for the protocol.
 func (s *Spec) Speaks(p wire.Protocol) bool { return !slices.Contains(s.lacks, p) }
 
+func (s *Spec) admin(at seat) string {
+	if !s.hasAdmin {
+		return ""
+	}
+	return loopback(at.adminPort)
+}
+
 // Running returns the spec of a broker that runs already. A process number of 0 means that its use of the
 // host is not measured.
 func Running(address string, pid int) *Spec {
@@ -49,8 +57,8 @@ func Running(address string, pid int) *Spec {
 // Millrace returns the spec of a millrace broker: binary is run with serve and the settings, KEY=VALUE each. Without
 // log.dirs among them its data is below the directory that it is started with.
 func Millrace(name, binary, version string, settings []string) *Spec {
-	arguments := func(dir, port string) []string {
-		argv := []string{binary, "serve", "--listen", "127.0.0.1:" + port, "--set", "millrace.admin.listen=127.0.0.1:0", "--set", "millrace.log.format=text"}
+	arguments := func(dir, port, adminPort string) []string {
+		argv := []string{binary, "serve", "--listen", "127.0.0.1:" + port, "--set", "millrace.admin.listen=127.0.0.1:" + adminPort, "--set", "millrace.log.format=text"}
 		if !slices.ContainsFunc(settings, func(s string) bool { return strings.HasPrefix(s, "log.dirs=") }) {
 			argv = append(argv, "--data-dir", filepath.Join(dir, "data"))
 		}
@@ -60,10 +68,11 @@ func Millrace(name, binary, version string, settings []string) *Spec {
 		return argv
 	}
 	return &Spec{
-		Name: name, Version: version, Configuration: strings.Join(append([]string{"millrace.admin.listen=127.0.0.1:0", "millrace.log.format=text"}, settings...), "\n"),
-		Command: strings.Join(arguments("DIR", "PORT"), " "),
+		Name: name, Version: version, Configuration: strings.Join(append([]string{"millrace.admin.listen=127.0.0.1:PORT", "millrace.log.format=text"}, settings...), "\n"),
+		Command:  strings.Join(arguments("DIR", "PORT", "PORT"), " "),
+		hasAdmin: !slices.ContainsFunc(settings, func(s string) bool { return strings.HasPrefix(s, "millrace.admin.") }),
 		prepare: func(_ context.Context, dir string, at seat) ([]string, error) {
-			argv := arguments(dir, strconv.Itoa(at.port))
+			argv := arguments(dir, strconv.Itoa(at.port), strconv.Itoa(at.adminPort))
 			if at.tlsPort != 0 {
 				argv = slices.Delete(argv, 2, 4) // --listen
 			}

@@ -1,0 +1,99 @@
+package profile
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/exp/trace"
+)
+
+// SampleTime is the CPU time that one sample stands for.
+const SampleTime = 10 * time.Millisecond
+
+// Frame is one call of a Stack.
+type Frame = trace.StackFrame
+
+// Stack is where a goroutine was, the innermost call first, and how often.
+type Stack struct {
+	Frames []Frame
+	Count  int
+}
+
+// Goroutine is one goroutine that was sampled.
+type Goroutine struct {
+	Name string // of the function that it runs
+	CPU  time.Duration
+}
+
+// Profile is what a broker did during a recording.
+type Profile struct {
+	Wall       time.Duration
+	CPU        time.Duration // of the whole process, with the scheduler and the kernel workers of io_uring
+	Goroutines []Goroutine   // the busiest first
+	Samples    []Stack       // on the CPU
+	Blocks     []Stack       // going to sleep on a mutex
+}
+
+// Parse reads the trace.
+func (r *Recording) Parse() (*Profile, error) {
+	reader, err := trace.NewReader(bytes.NewReader(r.trace))
+	if err != nil {
+		return nil, fmt.Errorf("read the broker's trace: %w", err)
+	}
+	goroutines := map[trace.GoID]Goroutine{}
+	samples, blocks := map[trace.Stack]int{}, map[trace.Stack]int{}
+	for {
+		e, err := reader.ReadEvent()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read the broker's trace: %w", err)
+		}
+		switch e.Kind() {
+		case trace.EventStackSample:
+			samples[e.Stack()]++
+			if id := e.Goroutine(); id > 0 {
+				g := goroutines[id]
+				goroutines[id] = Goroutine{cmp.Or(g.Name, nameOf(e.Stack())), g.CPU + SampleTime}
+			}
+		case trace.EventStateTransition:
+			if t := e.StateTransition(); t.Reason == "sync" {
+				blocks[t.Stack]++
+			}
+		}
+	}
+	busiest := func(a, b Goroutine) int { return cmp.Or(cmp.Compare(b.CPU, a.CPU), cmp.Compare(a.Name, b.Name)) }
+	return &Profile{Wall: r.wall, CPU: r.cpu, Goroutines: slices.SortedFunc(maps.Values(goroutines), busiest), Samples: stacks(samples), Blocks: stacks(blocks)}, nil
+}
+
+func stacks(counts map[trace.Stack]int) []Stack {
+	var all []Stack
+	for s, count := range counts {
+		all = append(all, Stack{slices.Collect(s.Frames()), count})
+	}
+	return all
+}
+
+// nameOf returns the outermost function that does more than start a goroutine, or "".
+func nameOf(s trace.Stack) string {
+	name := ""
+	for f := range s.Frames() {
+		starts := slices.ContainsFunc([]string{"runtime.goexit", "runtime.systemstack", "runtime._", "sync.", "golang.org/x/sync/"}, func(prefix string) bool { return strings.HasPrefix(f.Func, prefix) })
+		if !starts && !strings.Contains(f.Func, ".gowrap") && !strings.HasSuffix(f.Func, "-fm") {
+			name = f.Func
+		}
+	}
+	if name == "" {
+		return ""
+	}
+	return path.Base(strings.Replace(name, "/v2.", ".", 1))
+}
