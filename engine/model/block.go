@@ -12,6 +12,8 @@ import (
 const (
 	// BlockHeaderSize is the size of a block's header in bytes.
 	BlockHeaderSize = 20
+	// BlockSumStart is the first byte of a block that its checksum covers.
+	BlockSumStart = 4
 	// BlockPayloadTarget is the bytes of records that a block holds at most, unless its only record is
 	// larger. It fits the second-level cache twice, so that the checksum is taken while the bytes are hot.
 	BlockPayloadTarget = 128 << 10
@@ -68,10 +70,19 @@ func (h *BlockHeader) Verify(b []byte, identity uint32) error {
 	if len(b) < h.Size() {
 		return ErrShort
 	}
-	if binary.BigEndian.Uint32(b) != perf.UpdateFarCRC32C(identity, b[4:h.Size()]) {
-		return fmt.Errorf("block of %d records: %w", h.Count, ErrChecksum)
+	if err := h.CheckSum(b, perf.UpdateFarCRC32C(identity, b[BlockSumStart:h.Size()])); err != nil {
+		return err
 	}
 	return err // flags of a newer version, where they are not just any bytes
+}
+
+// CheckSum ends the verification of the block b by a reader that took the checksum on its way: that of
+// b[BlockSumStart:h.Size()], seeded with the shard's identity. Error: ErrChecksum.
+func (h *BlockHeader) CheckSum(b []byte, sum uint32) error {
+	if binary.BigEndian.Uint32(b) != sum {
+		return fmt.Errorf("block of %d records: %w", h.Count, ErrChecksum)
+	}
+	return nil
 }
 
 // VerifyBlock checks the whole block at the start of b.
@@ -87,5 +98,5 @@ func putBlock(b []byte, back, count uint32, flags byte, identity uint32) {
 	be.PutUint32(b[8:], back)
 	be.PutUint32(b[12:], count)
 	be.PutUint32(b[16:], uint32(flags)<<24)
-	be.PutUint32(b, perf.UpdateCRC32C(identity, b[4:]))
+	be.PutUint32(b, perf.UpdateCRC32C(identity, b[BlockSumStart:]))
 }

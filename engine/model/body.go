@@ -16,10 +16,25 @@ func (h *AppendHeader) Body(b []byte) ([]byte, error) {
 		return nil, ErrShort
 	}
 	body := b[HeaderSize:h.Length]
-	if perf.UpdateFarCRC32C(0, body) != h.BodyCRC {
-		return nil, fmt.Errorf("%s body of %d records: %w", h.BodyCodec, h.RecordCount, ErrChecksum)
+	if err := h.checkBody(perf.UpdateFarCRC32C(0, body)); err != nil {
+		return nil, err
 	}
 	return body, nil
+}
+
+// CopyBody is Body that copies to dst while it verifies. After an error dst holds anything.
+func (h *AppendHeader) CopyBody(dst, b []byte) error {
+	if uint64(h.Length) > uint64(len(b)) {
+		return ErrShort
+	}
+	return h.checkBody(perf.CopyCRC32C(0, dst, b[HeaderSize:h.Length]))
+}
+
+func (h *AppendHeader) checkBody(sum uint32) error {
+	if sum != h.BodyCRC {
+		return fmt.Errorf("%s body of %d records: %w", h.BodyCodec, h.RecordCount, ErrChecksum)
+	}
+	return nil
 }
 
 func (h *AppendHeader) checkPacked() error {
@@ -38,9 +53,9 @@ func (b *Builder) AddPacked(codec Codec, records, contentLength int, body ...[]b
 	h.BodyCodec, h.RecordCount, h.ContentLength = codec, uint32(records), uint32(contentLength)
 	for _, part := range body {
 		b.reserve(len(part))
-		b.pos += copy(b.buf[b.pos:], part)
+		h.BodyCRC = perf.CopyCRC32C(h.BodyCRC, b.buf[b.pos:], part)
+		b.pos += len(part)
 	}
-	h.BodyCRC = perf.CRC32C(b.buf[b.start+HeaderSize : b.pos])
 }
 
 // IsPacked is Packed for a stored append whose header was verified.

@@ -82,7 +82,7 @@ func (b *Builder) AddValue(offset, timestampDelta int64, value []byte) {
 	be.PutUint64(d, uint64(offset))
 	be.PutUint64(d[8:], uint64(size-12)<<32|uint64(metadata))
 	if metadata != 0 {
-		d[16] = metaTimestamp
+		d[16] = MetaTimestamp
 		d[17] = byte(u)
 		if metadata > 2 {
 			putUvarint(d[17:], u)
@@ -107,6 +107,18 @@ func (b *Builder) AddStored(offset int64, raw []byte) {
 	b.room -= len(raw)
 	b.count++
 	b.last = offset
+}
+
+// Room returns what is left of the open block, for a caller that writes records in their stored form itself and then
+// calls Added. It is empty before the first record.
+func (b *Builder) Room() []byte { return b.buf[b.pos : b.pos+b.room] }
+
+// Added takes so many bytes and records at the start of Room. last is the offset of the last one.
+func (b *Builder) Added(bytes, records int, last int64) {
+	b.pos += bytes
+	b.room -= bytes
+	b.count += uint32(records)
+	b.last = last
 }
 
 // Finish closes the last block, completes the header, copies it to h where that is not nil, and returns dst

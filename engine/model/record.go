@@ -8,14 +8,14 @@ import (
 // RecordOverhead is the fixed bytes of a record: offset and four lengths.
 const RecordOverhead = 24
 
-// Marks of a record's metadata; each announces a field, in this order, except metaNullValue.
+// Marks of a record's metadata; each announces a field, in this order, except MetaNullValue.
 const (
-	metaTimestamp = 1 << 0 // zigzag varint
-	metaKey       = 1 << 1 // uvarint length, bytes
-	metaNullValue = 1 << 2
-	metaHeaders   = 1 << 3 // raw, see Headers
-	metaExpiry    = 1 << 4 // i64
-	metaKnown     = metaTimestamp | metaKey | metaNullValue | metaHeaders | metaExpiry
+	MetaTimestamp = 1 << 0 // zigzag varint
+	MetaKey       = 1 << 1 // uvarint length, bytes
+	MetaNullValue = 1 << 2
+	MetaHeaders   = 1 << 3 // raw, see Headers
+	MetaExpiry    = 1 << 4 // i64
+	metaKnown     = MetaTimestamp | MetaKey | MetaNullValue | MetaHeaders | MetaExpiry
 )
 
 // Record is one record. Slices share the bytes they were parsed from.
@@ -35,22 +35,22 @@ type Record struct {
 // layout returns what the metadata of r announces and its length, 0 where everything has its default.
 func (r *Record) layout() (flags byte, length int) {
 	if r.TimestampDelta != 0 {
-		flags |= metaTimestamp
+		flags |= MetaTimestamp
 		length = uvarintLen(zigzag(r.TimestampDelta))
 	}
 	if r.Key != nil {
-		flags |= metaKey
+		flags |= MetaKey
 		length += uvarintLen(uint64(len(r.Key))) + len(r.Key)
 	}
 	if r.Value == nil {
-		flags |= metaNullValue
+		flags |= MetaNullValue
 	}
 	if len(r.Headers) > 0 {
-		flags |= metaHeaders
+		flags |= MetaHeaders
 		length += len(r.Headers)
 	}
 	if r.Expiry != 0 {
-		flags |= metaExpiry
+		flags |= MetaExpiry
 		length += 8
 	}
 	if flags != 0 {
@@ -69,17 +69,17 @@ func (r *Record) put(d []byte, flags byte, metadata int) {
 	if flags != 0 {
 		d[i] = flags
 		i++
-		if flags&metaTimestamp != 0 {
+		if flags&MetaTimestamp != 0 {
 			i += putUvarint(d[i:], zigzag(r.TimestampDelta))
 		}
-		if flags&metaKey != 0 {
+		if flags&MetaKey != 0 {
 			i += putUvarint(d[i:], uint64(len(r.Key)))
 			i += copy(d[i:], r.Key)
 		}
-		if flags&metaHeaders != 0 {
+		if flags&MetaHeaders != 0 {
 			i += copy(d[i:], r.Headers)
 		}
-		if flags&metaExpiry != 0 {
+		if flags&MetaExpiry != 0 {
 			be.PutUint64(d[i:], uint64(r.Expiry))
 			i += 8
 		}
@@ -144,7 +144,7 @@ func ParseValue(b []byte) (offset, timestampDelta int64, value []byte, n int) {
 	at := int(uint32(lengths)) // bytes of metadata
 	if at != 0 {
 		// Flags, then one byte, or two of which the first is marked.
-		if at != 2 && at != 3 || len(b) < RecordOverhead+at || b[16] != metaTimestamp || b[15+at] >= 0x80 {
+		if at != 2 && at != 3 || len(b) < RecordOverhead+at || b[16] != MetaTimestamp || b[15+at] >= 0x80 {
 			return 0, 0, nil, 0
 		}
 		u := uint64(b[17])
@@ -173,7 +173,7 @@ func (r *Record) parseMetadata(m []byte) error {
 	if flags&^metaKnown != 0 {
 		return fmt.Errorf("record at offset %d: %w %02x, written by a newer version", r.Offset, ErrFlags, flags)
 	}
-	if flags&metaTimestamp != 0 {
+	if flags&MetaTimestamp != 0 {
 		v, n := uvarint(m)
 		if n == 0 {
 			return r.malformed("timestamp")
@@ -181,7 +181,7 @@ func (r *Record) parseMetadata(m []byte) error {
 		r.TimestampDelta = unzigzag(v)
 		m = m[n:]
 	}
-	if flags&metaKey != 0 {
+	if flags&MetaKey != 0 {
 		v, n := uvarint(m)
 		if n == 0 || v > uint64(len(m)-n) {
 			return r.malformed("key")
@@ -190,20 +190,20 @@ func (r *Record) parseMetadata(m []byte) error {
 		r.Key = m[n:end:end]
 		m = m[end:]
 	}
-	if flags&metaNullValue != 0 {
+	if flags&MetaNullValue != 0 {
 		if len(r.Value) != 0 {
 			return r.malformed("null value")
 		}
 		r.Value = nil
 	}
-	if flags&metaExpiry != 0 {
+	if flags&MetaExpiry != 0 {
 		if len(m) < 8 {
 			return r.malformed("expiry")
 		}
 		r.Expiry = int64(binary.BigEndian.Uint64(m[len(m)-8:]))
 		m = m[:len(m)-8]
 	}
-	if flags&metaHeaders != 0 {
+	if flags&MetaHeaders != 0 {
 		if len(m) == 0 {
 			return r.malformed("headers")
 		}

@@ -12,6 +12,8 @@ import (
 
 const testIdentity = 0x5eed1234
 
+var benchShapes = []struct{ size, count int }{{100, 1}, {100, 100}, {100, 1000}, {1024, 100}}
+
 // times keeps how long single operations took, the last of many: on a shared machine their median and the least
 // of them say what the code costs, while the mean says what the neighbours did.
 type times struct {
@@ -41,9 +43,10 @@ func (m *times) report(b *testing.B, records int) {
 //
 //	go test -run '^$' -bench 'Decode|Encode' -benchtime 1s -count 5 ./kafka/recordbatch
 func BenchmarkDecode(b *testing.B) {
-	for _, count := range []int{100, 1000} {
-		b.Run(fmt.Sprintf("100B/%d", count), func(b *testing.B) {
-			wire := plainBatch(count, 100)
+	for _, shape := range benchShapes {
+		count := shape.count
+		b.Run(fmt.Sprintf("%dB/%d", shape.size, count), func(b *testing.B) {
+			wire := plainBatch(count, shape.size)
 			d := NewDecoder(perf.NewPool(64<<20), nil)
 			limits := testLimits()
 			buf := make([]byte, 0, 1<<20)
@@ -76,9 +79,10 @@ func BenchmarkDecode(b *testing.B) {
 
 // BenchmarkEncode is the fetch side: verify the stored checksums and encode batches with their checksums.
 func BenchmarkEncode(b *testing.B) {
-	for _, count := range []int{100, 1000} {
-		b.Run(fmt.Sprintf("100B/%d", count), func(b *testing.B) {
-			stored := storeBatch(b, plainBatch(count, 100), 1000)
+	for _, shape := range benchShapes {
+		count := shape.count
+		b.Run(fmt.Sprintf("%dB/%d", shape.size, count), func(b *testing.B) {
+			stored := storeBatch(b, plainBatch(count, shape.size), 1000)
 			dst := make([]byte, 0, 1<<20)
 			var res Result
 			b.ReportAllocs()
@@ -88,6 +92,30 @@ func BenchmarkEncode(b *testing.B) {
 			for b.Loop() {
 				m.begin()
 				in.Span, in.AtBlock, in.From, in.UpTo = stored, false, 1000, 1<<40
+				if _, err := AppendBatches(dst, &in, &res); err != nil || res.Records != count {
+					b.Fatal(err, res)
+				}
+				m.end()
+			}
+			m.report(b, count)
+		})
+	}
+}
+
+// BenchmarkCatchUp is BenchmarkEncode over a log that is larger than the CPU's caches.
+func BenchmarkCatchUp(b *testing.B) {
+	for _, size := range []int{100, 400, 1024, 4096} {
+		b.Run(fmt.Sprintf("%dB", size), func(b *testing.B) {
+			count := 100_000 / size
+			stored := storeBatch(b, plainBatch(count, size), 0)
+			log := slices.Repeat(stored, 256<<20/len(stored))
+			dst := make([]byte, 0, 1<<20)
+			var res Result
+			var m times
+			b.SetBytes(int64(len(stored)))
+			for at := 0; b.Loop(); at = (at + len(stored)) % len(log) {
+				m.begin()
+				in := Input{Span: log[at : at+len(stored)], Identity: testIdentity, UpTo: 1 << 40, MaxBytes: 1 << 20}
 				if _, err := AppendBatches(dst, &in, &res); err != nil || res.Records != count {
 					b.Fatal(err, res)
 				}

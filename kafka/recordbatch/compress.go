@@ -24,7 +24,7 @@ type Compressor struct {
 // not fit MaxBytes, and control and empty batches, are appended uncompressed. MaxBytes bounds each batch
 // before compression, too.
 func (c *Compressor) AppendBatches(dst []byte, in *Input, res *Result) ([]byte, error) {
-	e := encoding{in: in, start: len(dst), compressor: c}
+	e := encoding{in: in, start: len(dst), compressor: c, vector: perf.HasVectorKernels()}
 	e.compresses = c.Method.Codec != model.CodecNone && !(in.NoZstd && c.Method.Codec == model.CodecZstd)
 	c.reader.Pool = c.Pool
 	dst, err := e.run(dst, res)

@@ -50,13 +50,14 @@ type Decoder struct {
 	packer   packed.Packer
 	kept     keptBody
 	record   model.Record
+	vector   bool // the kernels are used
 }
 
 // NewDecoder returns a decoder that decompresses into buffers of pool. charge is asked before memory is
 // taken, with the bytes to come, and told with a negative number when they were given back; false refuses
 // them. A nil charge allows everything.
 func NewDecoder(pool *perf.Pool, charge func(bytes int64) bool) *Decoder {
-	d := &Decoder{pool: pool, charge: charge}
+	d := &Decoder{pool: pool, charge: charge, vector: perf.HasVectorKernels()}
 	d.unpacker.Memory = packed.Memory{Pool: pool, Charge: charge}
 	return d
 }

@@ -1,6 +1,7 @@
 package recordbatch
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"math"
@@ -43,7 +44,7 @@ type Result struct {
 }
 
 // AppendBatches appends v2 batches of the records in [From, UpTo) to dst, one per stored block, and returns
-// dst. Every block that is served is verified first; where one is damaged nothing of it leaves: what stands
+// dst. Every block that is served is verified; where one is damaged nothing of it leaves: what stands
 // before it is served, and if that is nothing, the error is returned (model.ErrChecksum and the like;
 // model.ErrShort where Span holds no whole block). dst grows only where its capacity does not suffice.
 //
@@ -52,7 +53,7 @@ type Result struct {
 // readers pass offsets whose records compaction removed; where no record is left for that, by an empty
 // batch. A packed append is the exception: it is one whole batch, which may begin below From.
 func AppendBatches(dst []byte, in *Input, res *Result) ([]byte, error) {
-	e := encoding{in: in, start: len(dst)}
+	e := encoding{in: in, start: len(dst), vector: perf.HasVectorKernels()}
 	return e.run(dst, res)
 }
 
@@ -62,6 +63,11 @@ type encoding struct {
 	start      int // of what is appended to dst
 	compressor *Compressor
 	compresses bool // decoded appends
+	vector     bool // the kernels are used
+	// fused is the block at hand if it is verified while it is copied; bodySum is then the checksum of the batch's records.
+	fused   []byte
+	copier  perf.Copier
+	bodySum uint32
 	// batch is where the open batch begins, records what is in it.
 	batch     int
 	records   int
@@ -142,21 +148,20 @@ func (e *encoding) header(dst, rest []byte, res *Result) (out []byte, more bool,
 // block serves the block at the start of rest.
 func (e *encoding) block(dst, rest []byte, appendStart int64, res *Result) (out []byte, more bool, err error) {
 	var b model.BlockHeader
-	if err := b.Verify(rest, e.in.Identity); err != nil {
+	if e.fused = nil; e.fuses(&b, rest) {
+		e.fused = rest[:b.Size()]
+	} else if err := b.Verify(rest, e.in.Identity); err != nil {
 		return dst, false, err
 	}
-	if appendStart != math.MinInt64 && appendStart+int64(b.Back) != int64(res.Consumed) {
-		return dst, false, fmt.Errorf("block at %d: %w: not this append's", res.Consumed, model.ErrMalformed)
-	}
 	records := rest[model.BlockHeaderSize:b.Size()]
-	if e.compresses {
+	switch {
+	case appendStart != math.MinInt64 && appendStart+int64(b.Back) != int64(res.Consumed):
+		// A wrong checksum is the better explanation.
+		err = cmp.Or(b.Verify(rest, e.in.Identity), fmt.Errorf("block at %d: %w: not this append's", res.Consumed, model.ErrMalformed))
+	case e.compresses:
 		dst, err = e.compressor.block(e, dst, records, b.Last, res.NextOffset)
-	} else {
-		used := len(dst) - e.start
-		dst, err = e.encode(dst, records, b.Last, e.in.MaxBytes-used, e.in.AtLeastOne && used == 0, res.NextOffset)
-		if err == nil && e.records > 0 {
-			e.seal(dst, model.CodecNone)
-		}
+	default:
+		dst, err = e.plain(dst, &b, records, res.NextOffset)
 	}
 	if err != nil {
 		return dst, false, err
@@ -184,7 +189,45 @@ func (e *encoding) block(dst, rest []byte, appendStart int64, res *Result) (out 
 	return dst, true, nil
 }
 
-// encode appends the records of a verified block that lie in [from, UpTo) as a batch without compression,
+// fusedRecordMin is the mean size of records from which a block is verified while it is copied. Smaller ones are
+// cheaper by the kernel, with both checksums taken from the CPU's cache.
+const fusedRecordMin = 768
+
+// fuses parses the header of the block at the start of rest, and reports whether that is whole and of large records.
+func (e *encoding) fuses(b *model.BlockHeader, rest []byte) bool {
+	return e.vector && !e.compresses && b.Parse(rest) == nil && b.Size() <= len(rest) && uint64(b.Length) >= uint64(b.Count)*fusedRecordMin
+}
+
+// plain appends the uncompressed batch of one block.
+func (e *encoding) plain(dst []byte, b *model.BlockHeader, records []byte, from int64) ([]byte, error) {
+	used, body := len(dst)-e.start, len(dst)+HeaderSize
+	e.copier.Reset(0, body, e.in.Identity, model.BlockSumStart)
+	out, err := e.encode(dst, records, b.Last, e.in.MaxBytes-used, e.in.AtLeastOne && used == 0, from)
+	if e.fused != nil {
+		if len(out) < body {
+			return dst, cmp.Or(b.Verify(e.fused, e.in.Identity), err)
+		}
+		var stored uint32
+		e.bodySum, stored = e.copier.Sums(out, e.fused)
+		err = b.CheckSum(e.fused, stored)
+	}
+	if err != nil || e.records == 0 {
+		return dst, err
+	}
+	e.seal(out, model.CodecNone)
+	return out, nil
+}
+
+// copyValue copies a value to out[at:]. behind is the bytes of its block that follow it; all of out before at is final.
+func (e *encoding) copyValue(out []byte, at int, value []byte, behind int) {
+	if e.fused == nil {
+		copy(out[at:], value)
+		return
+	}
+	e.copier.Copy(out, at, e.fused, len(e.fused)-behind-len(value), len(value))
+}
+
+// encode appends the records of a block that lie in [from, UpTo) as a batch without compression,
 // at most limit bytes of it, its header yet to be written by seal. Where nothing is to be served, dst comes
 // back as it was and e.records is 0. e.next is the first offset after what was served.
 func (e *encoding) encode(dst, records []byte, last bool, limit int, atLeastOne bool, from int64) ([]byte, error) {
@@ -200,10 +243,15 @@ func (e *encoding) encode(dst, records []byte, last bool, limit int, atLeastOne 
 	end := min(len(out), most)
 	// Records are taken one by one until the first is served, then plain ones in a run.
 	for len(records) > 0 && !e.cut && !e.bounded {
-		if e.records > 0 {
-			if at, records = e.values(out[:end], at, records); len(records) == 0 {
-				break
-			}
+		switch {
+		case e.records == 0:
+		case e.vector && e.fused == nil:
+			at, records = e.kernel(out[:end], at, records)
+		default:
+			at, records = e.values(out[:end], at, records)
+		}
+		if len(records) == 0 {
+			break
 		}
 		var r model.Record
 		n, err := model.ParseRecord(records, &r)
@@ -231,7 +279,7 @@ func (e *encoding) encode(dst, records []byte, last bool, limit int, atLeastOne 
 				out = reserve(out[:at], max(size, min(most-at, len(records))))
 				end = max(min(len(out), most), at+size)
 			}
-			e.record(out[at:at+size], body, &r)
+			e.record(out[:at+size], at, body, &r, len(records)-n)
 			at += size
 		}
 		records = records[n:]
@@ -259,15 +307,21 @@ func (e *encoding) bodySize(r *model.Record) int {
 	return size
 }
 
-// record writes r over d, which is as long as r on the wire.
-func (e *encoding) record(d []byte, body int, r *model.Record) {
+// record writes r over d[at:], which is as long as r on the wire. behind is the bytes of its block that follow it.
+func (e *encoding) record(d []byte, at, body int, r *model.Record, behind int) {
 	timestampDelta, delta := r.TimestampDelta&e.keepTime, r.Offset-e.base
-	i := putVarint(d, 0, int64(body))
+	i := putVarint(d, at, int64(body))
 	d[i] = 0 // attributes
 	i = putVarint(d, i+1, timestampDelta)
 	i = putVarint(d, i, delta)
 	i = putBytes(d, i, r.Key)
-	i = putBytes(d, i, r.Value)
+	if len(r.Value) == 0 {
+		i = putBytes(d, i, r.Value)
+	} else {
+		i = putVarint(d, i, int64(len(r.Value)))
+		e.copyValue(d, i, r.Value, behind)
+		i += len(r.Value)
+	}
 	if len(r.Headers) == 0 {
 		d[i] = 0
 	} else {
@@ -283,7 +337,7 @@ func (e *encoding) record(d []byte, body int, r *model.Record) {
 // is put together in a register: at most seven bytes, then three.
 func (e *encoding) values(out []byte, at int, records []byte) (end int, rest []byte) {
 	le := binary.LittleEndian
-	base, span := e.base, uint64(min(e.in.UpTo, e.in.Header.LastOffset+1, e.base+shortMax/2)-e.base)
+	base, span := e.base, e.shortSpan()
 	maxDelta, lastDelta, count, keepTime := e.maxDelta, e.lastDelta, e.records, e.keepTime
 	for len(records) > 0 {
 		offset, timestampDelta, value, n := model.ParseValue(records)
@@ -308,7 +362,11 @@ func (e *encoding) values(out []byte, at int, records []byte) (end int, rest []b
 		w |= o << (bits & 63)
 		le.PutUint64(d, w)
 		le.PutUint32(d[(bits+offsetBits)/8:], uint32(v<<8|1)) // null key, length of the value
-		copy(d[size-1-len(value):], value)
+		if e.fused == nil {
+			copy(d[size-1-len(value):], value)
+		} else {
+			e.copier.Copy(out, at+size-1-len(value), e.fused, len(e.fused)-len(records)+n-len(value), len(value))
+		}
 		d[size-1] = 0 // headers
 		maxDelta = max(maxDelta, timestampDelta)
 		lastDelta = int64(delta)
@@ -318,6 +376,11 @@ func (e *encoding) values(out []byte, at int, records []byte) (end int, rest []b
 	}
 	e.maxDelta, e.lastDelta, e.records = maxDelta, lastDelta, count
 	return at, records
+}
+
+// shortSpan bounds the offset deltas that are to be served and take at most two bytes.
+func (e *encoding) shortSpan() uint64 {
+	return uint64(min(min(e.in.UpTo, e.in.Header.LastOffset+1)-e.base, shortMax/2))
 }
 
 // reserveMore is what a dst that had to grow gets besides: a reply to a Fetch that is one large record is not copied once more
@@ -355,6 +418,11 @@ func (e *encoding) seal(dst []byte, codec model.Codec) {
 		}
 	}
 	putHeader(dst[e.batch:], h, codec, e.base, e.lastDelta, maxTimestamp, e.records)
+	if e.fused != nil {
+		joinSum(dst[e.batch:], e.bodySum)
+	} else {
+		putSum(dst[e.batch:])
+	}
 }
 
 // emptyBatch appends a batch without records from offset from to the append's last, and tells whether it
@@ -367,10 +435,11 @@ func (e *encoding) emptyBatch(dst []byte, from int64) ([]byte, bool) {
 	at := len(dst)
 	dst = reserve(dst, HeaderSize)[:at+HeaderSize]
 	putHeader(dst[at:], h, model.CodecNone, from, min(h.LastOffset, e.in.UpTo-1)-from, h.MaxTimestamp, 0)
+	putSum(dst[at:])
 	return dst, true
 }
 
-// putHeader writes the batch header over b[:HeaderSize]; the records stand behind it, compressed by codec.
+// putHeader writes the batch header, but for its checksum, over b[:HeaderSize]; the records stand behind it, compressed by codec.
 func putHeader(b []byte, h *model.AppendHeader, codec model.Codec, base, lastDelta, maxTimestamp int64, count int) {
 	be := binary.BigEndian
 	attributes := uint16(codec)
@@ -396,9 +465,12 @@ func putHeader(b []byte, h *model.AppendHeader, codec model.Codec, base, lastDel
 	be.PutUint16(d[51:], uint16(h.ProducerEpoch))
 	be.PutUint32(d[53:], uint32(addSequence(h.BaseSequence, base-h.BaseOffset)))
 	be.PutUint32(d[57:], uint32(count))
-	if h.Packed() && codec == h.BodyCodec { // the stored body, whose checksum is known
-		be.PutUint32(d[17:], perf.JoinCRC32C(perf.CRC32C(d[crcStart:]), h.BodyCRC, uint32(len(b)-HeaderSize)))
-		return
-	}
-	be.PutUint32(d[17:], perf.CRC32C(b[crcStart:]))
+}
+
+// putSum completes the batch b with its checksum.
+func putSum(b []byte) { binary.BigEndian.PutUint32(b[17:], perf.CRC32C(b[crcStart:])) }
+
+// joinSum is putSum where the checksum of the bytes behind the header is known.
+func joinSum(b []byte, body uint32) {
+	binary.BigEndian.PutUint32(b[17:], perf.JoinCRC32C(perf.CRC32C(b[crcStart:HeaderSize]), body, uint32(len(b)-HeaderSize)))
 }

@@ -32,7 +32,10 @@ func (d *Decoder) EncodeAppend(b *model.Builder, baseOffset int64) (err error) {
 func (d *Decoder) walkRecords(b *model.Builder, baseOffset int64) (maxTimestamp int64, err error) {
 	w := d.newWalk(baseOffset)
 	for count := int(d.batch.Count); ; {
-		if !d.limits.KeyRequired {
+		if d.vector && b != nil && count > 1 {
+			for w.kernel(b, count, d.limits.KeyRequired) {
+			}
+		} else if !d.limits.KeyRequired {
 			w.values(b, count)
 		}
 		if w.index == count {

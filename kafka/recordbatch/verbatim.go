@@ -25,16 +25,19 @@ func (e *encoding) verbatim(dst, rest []byte, res *Result) (out []byte, more boo
 	if !e.fits(dst, size) {
 		return dst, false, nil
 	}
-	body, err := h.Body(rest)
-	if err != nil {
+	if uint64(h.Length) > uint64(len(rest)) {
+		return dst, false, model.ErrShort
+	}
+	out = reserve(dst, size)[:at+size]
+	if err := h.CopyBody(out[at+HeaderSize:], rest); err != nil {
 		return dst, false, err
 	}
-	dst = append(reserve(dst, size)[:at+HeaderSize], body...)
-	putHeader(dst[at:], h, h.BodyCodec, h.BaseOffset, h.LastOffset-h.BaseOffset, h.MaxTimestamp, int(h.RecordCount))
+	putHeader(out[at:], h, h.BodyCodec, h.BaseOffset, h.LastOffset-h.BaseOffset, h.MaxTimestamp, int(h.RecordCount))
+	joinSum(out[at:], h.BodyCRC)
 	res.Consumed += int(h.Length)
 	res.Records += int(min(int64(h.RecordCount), h.LastOffset+1-res.NextOffset))
 	res.NextOffset = h.LastOffset + 1
-	return dst, true, nil
+	return out, true, nil
 }
 
 // unpacked serves the wanted records of the packed append at the start of rest as an uncompressed batch. The batch keeps
@@ -62,6 +65,7 @@ func (e *encoding) unpacked(dst, rest []byte, res *Result) (out []byte, more boo
 		return dst, false, r.Err()
 	}
 	putHeader(out[len(dst):], h, model.CodecNone, h.BaseOffset, next-1-h.BaseOffset, maxTimestamp, count)
+	putSum(out[len(dst):])
 	res.Records += count
 	if res.NextOffset = next; next <= h.LastOffset {
 		return out, false, nil

@@ -1,0 +1,89 @@
+package recordbatch
+
+import (
+	"millrace/engine/model"
+	"millrace/perf"
+)
+
+// The kernels convert runs of ordinary records: a value, perhaps a key below 128 bytes, headers and a timestamp within 8 s of
+// the base, about 8,000 bytes at most. They stop at any other record and at anything wrong, and leave that record to the Go
+// code, which alone decides what is an error. They copy whole vectors, so they also stop kernelSlack bytes before the end
+// of either side.
+const (
+	kernelSlack     = 64
+	kernelRecordMax = 8000
+)
+
+// encodeRun is the state of encodeVector.
+type encodeRun struct {
+	varints      *[shortMax / 2]uint16
+	base         int64  // offset
+	span         uint64 // bound of offset deltas, exclusive
+	refusedMarks byte   // of the metadata
+
+	records             int
+	lastDelta, maxDelta int64
+	untimed             bool // a record had no metadata: its timestamp delta of 0 is not in maxDelta
+}
+
+// varints holds the one or two bytes of each small number that is not negative.
+var varints = func() (table [shortMax / 2]uint16) {
+	for n := range table {
+		w, _ := short(uint64(n) << 1)
+		table[n] = uint16(w)
+	}
+	return table
+}()
+
+// kernel is values by encodeVector.
+func (e *encoding) kernel(out []byte, at int, records []byte) (end int, rest []byte) {
+	if len(records) <= kernelSlack || len(out)-at <= kernelSlack {
+		return at, records
+	}
+	r := encodeRun{varints: &varints, base: e.base, span: e.shortSpan(), records: e.records, lastDelta: e.lastDelta, maxDelta: e.maxDelta}
+	r.refusedMarks = ^(model.MetaKey | model.MetaHeaders | model.MetaTimestamp&byte(e.keepTime))
+	written, read := encodeVector(&r, out[at:], records[:min(len(records), perf.KernelBytesMax)])
+	if r.untimed {
+		r.maxDelta = max(r.maxDelta, 0)
+	}
+	e.records, e.lastDelta, e.maxDelta = r.records, r.lastDelta, r.maxDelta
+	return at + written, records[read:]
+}
+
+// decodeRun is the state of decodeVector.
+type decodeRun struct {
+	index, count int // the next record, and where to stop
+	baseOffset   int64
+	// All offset deltas of a run are varints of deltaBytes bytes, which deltaMask covers, with the continuation bits deltaMarks.
+	deltaBytes            int
+	deltaMask, deltaMarks uint32
+	least, most           int64 // timestamp deltas allowed
+	maxDelta              int64
+	keepTime              int64
+	sizeMax               int64
+	keyRequired           bool
+}
+
+// kernel is values by decodeVector. It reports whether it took any record.
+func (w *walk) kernel(b *model.Builder, count int, keyRequired bool) bool {
+	const reach = shortMax / 2 // of a timestamp delta of two bytes
+	room := b.Room()
+	if len(w.src) <= kernelSlack || len(room) <= 2*kernelSlack || w.index >= 1<<27 || w.base > 1<<62 || w.base < -1<<62 {
+		return false
+	}
+	within := func(timestamp int64) int64 { return min(max(timestamp, w.base-reach-1), w.base+reach) - w.base }
+	n := varintLen(int64(w.index))
+	r := decodeRun{index: w.index, count: min(count, 1<<(7*n-1)), baseOffset: w.baseOffset,
+		deltaBytes: n, deltaMask: 1<<(8*n) - 1, deltaMarks: 0x808080 >> (32 - 8*n),
+		least: within(w.least), most: within(w.most), maxDelta: -reach, keepTime: w.keepTime, sizeMax: w.sizeMax, keyRequired: keyRequired}
+	if r.index >= r.count {
+		return false
+	}
+	written, read := decodeVector(&r, room, w.src)
+	if read == 0 {
+		return false
+	}
+	b.Added(written, r.index-w.index, w.baseOffset+int64(r.index-1))
+	w.src, w.index, w.maxTimestamp = w.src[read:], r.index, max(w.maxTimestamp, w.base+r.maxDelta)
+	return true
+}

@@ -1,0 +1,22 @@
+package recordbatch
+
+import "millrace/engine/model"
+
+// For the assembly.
+const (
+	markTimestamp = model.MetaTimestamp
+	markKey       = model.MetaKey
+	markHeaders   = model.MetaHeaders
+	// nextBlock is how far encodeVector prefetches. The next block then arrives from memory while this one is encoded.
+	nextBlock = model.BlockPayloadTarget
+)
+
+// encodeVector converts stored records to those of a batch. It may change any byte of dst.
+//
+//go:noescape
+func encodeVector(r *encodeRun, dst, src []byte) (written, read int)
+
+// decodeVector checks records of a batch and converts them to stored ones. It may change any byte of dst.
+//
+//go:noescape
+func decodeVector(r *decodeRun, dst, src []byte) (written, read int)
