@@ -160,9 +160,14 @@ large:
 
 # Side by side with Apache Kafka, which needs Java 17 and Maven: an eighth of the main workloads in three rounds (too few
 # for a verdict), and all of it, which takes many hours. F2 drops the page cache, which needs root.
-WORKLOADS ?= P1,P2,P3,P4,P8,P9,L1,L3,F1,F4,F5,T1,T2$(shell test -w /proc/sys/vm/drop_caches && echo ,F2)
+WORKLOADS ?= P1,P2,P3,P4,P8,L1,L3,F1,F4,F5,T1,T2,P9$(shell test -w /proc/sys/vm/drop_caches && echo ,F2)
 bench: build
 	./bin/millrace bench compare --workloads $(WORKLOADS) --rounds 3 --bytes 500MB --warm 30s
+
+# Throughput and p99 on 1, 2, 4 ... cores, beside Apache Kafka where it can run. ARGS=--help lists the options.
+.PHONY: bench-scale
+bench-scale: build
+	./bin/millrace bench scale $(ARGS)
 
 bench-mqtt: build
 	./bin/millrace bench compare --against mosquitto --rounds 4 --bytes 500MB

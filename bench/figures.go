@@ -43,6 +43,8 @@ type Figures struct {
 	LoadPerGB  float64   `json:"load_cpu_seconds_per_gb"`
 	Latencies  []Latency `json:"latencies,omitempty"`
 	Extras     []Extra   `json:"extras,omitempty"`
+	// RingShare is the share of millrace's appended bytes that went through io_uring, warm-up included; nil: unknown.
+	RingShare *float64 `json:"ring_share,omitempty"`
 	// Verified is how many records were read back and found to be what was produced, besides those of Fetched.
 	Verified int64    `json:"verified_records,omitempty"`
 	Notes    []string `json:"notes,omitempty"`

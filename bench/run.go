@@ -28,6 +28,7 @@ type Options struct {
 	Broker    string   // HOST:PORT
 	BrokerPID int      // of the broker's process, when it runs on this host; 0: its usage is not measured
 	PeerPIDs  []int    // of the cluster's other brokers: their CPU time is added, and the peak memory is the largest of all
+	Admin     string   // HOST:PORT of millrace's admin endpoint, for its metrics; "": none
 	Given     []string // names of the settings that Settings overrides, as flags are called
 	Settings  Settings
 	Version   string      // of this program, for the result
@@ -138,7 +139,7 @@ func Run(parent context.Context, o Options) (*Result, error) {
 			err = pages.Hold(ctx, warmBytes(s)*int64(1+len(r.peers)))
 		}
 		if err == nil {
-			figures, err = w.run(ctx, r, s)
+			figures, err = r.runPart(ctx, s)
 		}
 		if err = errors.Join(r.explain(parent, ctx, err), r.explain(parent, ctx, r.clean(ctx))); err != nil {
 			return nil, err
@@ -147,6 +148,15 @@ func Run(parent context.Context, o Options) (*Result, error) {
 	}
 	result.Ended = time.Now().UTC()
 	return result, nil
+}
+
+func (r *runner) runPart(ctx context.Context, s Settings) ([]*Figures, error) {
+	before := r.written(ctx)
+	figures, err := r.workload.run(ctx, r, s)
+	if err == nil && len(figures) == 1 && figures[0].Produced != nil && !r.workload.reads {
+		figures[0].RingShare = r.written(ctx).ringShare(before)
+	}
+	return figures, err
 }
 
 // reach connects the client that makes topics. MQTT needs none.

@@ -27,7 +27,32 @@ func (r *Report) notes() []string {
 	if r.Host.FileSystem == "tmpfs" || r.Host.FileSystem == "ramfs" {
 		notes = append(notes, "the data lay in memory ("+r.Host.FileSystem+"): nothing here tells of a disk")
 	}
+	if shares := r.ringShares(); shares != nil {
+		notes = append(notes, "share of "+r.Brokers[0].Name+"'s appended bytes that went through io_uring: "+strings.Join(shares, "; "))
+	}
 	return append(notes, r.told()...)
+}
+
+// ringShares has the median of each part that produces.
+func (r *Report) ringShares() []string {
+	var order []string
+	found := map[string][]float64{}
+	for _, s := range r.Starts {
+		for _, result := range s.Results {
+			for _, f := range result.Parts {
+				if name := part(result.Workload, f.Part); s.Side == 0 && f.RingShare != nil {
+					if found[name] == nil {
+						order = append(order, name)
+					}
+					found[name] = append(found[name], *f.RingShare)
+				}
+			}
+		}
+	}
+	for i, name := range order {
+		order[i] = fmt.Sprintf("%s: %.0f %%", name, 100*median(found[name]))
+	}
+	return order
 }
 
 func (r *Report) noisy() int {

@@ -49,7 +49,7 @@ func (r *Report) WritePage(file string) error {
 	if err != nil {
 		return err
 	}
-	return replace(file, raw)
+	return Replace(file, raw)
 }
 
 func (r *Report) page() ([]byte, error) {

@@ -121,11 +121,11 @@ func (r *Report) write(file string) error {
 	if err != nil {
 		return err
 	}
-	return replace(file, append(raw, '\n'))
+	return Replace(file, append(raw, '\n'))
 }
 
-// makeWritable makes a directory where it is missing, and holds that a report can be written there before hours go by.
-func makeWritable(dir string) error {
+// MakeWritable makes a directory where it is missing, and holds that a report can be written there before hours go by.
+func MakeWritable(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
@@ -136,7 +136,8 @@ func makeWritable(dir string) error {
 	return errors.Join(f.Close(), os.Remove(f.Name()))
 }
 
-func replace(file string, raw []byte) error {
+// Replace writes a file under another name first, so that a reader never sees half of it.
+func Replace(file string, raw []byte) error {
 	fresh := file + ".new"
 	if err := os.WriteFile(fresh, raw, 0o644); err != nil {
 		_ = os.Remove(fresh) // it may not be there

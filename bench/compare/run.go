@@ -86,7 +86,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if slices.Contains(o.Plan.Placements, Pinned) && len(c.allowed) < 2 {
 		return nil, &bench.UsageError{Err: errors.New("pinned needs two processors, one for the broker and one for the load: use --placement unpinned")}
 	}
-	if err := makeWritable(o.Out); err != nil {
+	if err := MakeWritable(o.Out); err != nil {
 		return nil, err
 	}
 	if c.Dir == "" {
@@ -203,7 +203,7 @@ func (c *comparison) save() error {
 	if err := r.write(filepath.Join(c.Out, ReportFile)); err != nil {
 		return err
 	}
-	if err := replace(filepath.Join(c.Out, ChartFile), r.Chart()); err != nil {
+	if err := Replace(filepath.Join(c.Out, ChartFile), r.Chart()); err != nil {
 		return err
 	}
 	return r.WritePage(filepath.Join(c.Out, PageFile))
@@ -282,7 +282,7 @@ func (c *comparison) options(id string, p *peer.Process) bench.Options {
 		dialer.TLS = &tls.Config{RootCAs: p.Roots}
 	}
 	return bench.Options{
-		Workload: id, Broker: p.AddressOf(protocol), Dialer: dialer, BrokerPID: p.PID, Version: c.Version, Scale: c.Plan.Scale, Histograms: true, Progress: c.progress,
+		Workload: id, Broker: p.AddressOf(protocol), Dialer: dialer, BrokerPID: p.PID, Admin: p.Admin, Version: c.Version, Scale: c.Plan.Scale, Histograms: true, Progress: c.progress,
 		Restart: func(ctx context.Context) (time.Time, error) {
 			p.Kill()
 			err := p.Launch(ctx)

@@ -66,12 +66,17 @@ func (r *Report) Chart() []byte {
 	a, b := r.Brokers[0], r.Brokers[1]
 	title := fmt.Sprintf("%s against %s", a.Name, strings.TrimSpace(b.Name+" "+b.Version))
 	var all strings.Builder
-	fmt.Fprintf(&all, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %.0f %.0f" width="%.0f" height="%.0f" role="img" aria-label="%s">`+"\n", chartWidth, height, chartWidth, height, escaped(title))
-	fmt.Fprintf(&all, "<title>%s</title>\n%s", escaped(title), chartStyle)
-	fmt.Fprintf(&all, `<rect class="ground" x="0.5" y="0.5" width="%.0f" height="%.0f" rx="8"></rect>`+"\n", chartWidth-1, height-1)
 	fmt.Fprintf(&all, `<rect class="a" x="%.0f" y="20" width="12" height="12" rx="2"></rect><text x="%.0f" y="31">%s</text>`, chartMargin, chartMargin+18, escaped(cut(a.Name, chartNameMax)))
 	fmt.Fprintf(&all, `<rect class="b" x="%.0f" y="20" width="12" height="12" rx="2"></rect><text x="%.0f" y="31">%s</text>`+"\n", chartBars, chartBars+18, escaped(cut(strings.TrimSpace(b.Name+" "+b.Version), chartNameMax)))
-	return []byte(all.String() + body.String() + "</svg>\n")
+	return SVG(title, chartWidth, height, all.String()+body.String())
+}
+
+// SVG frames the body of a chart and gives it the classes of chartStyle.
+func SVG(title string, width, height float64, body string) []byte {
+	all := fmt.Appendf(nil, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %.0f %.0f" width="%.0f" height="%.0f" role="img" aria-label="%s">`+"\n", width, height, width, height, escaped(title))
+	all = fmt.Appendf(all, "<title>%s</title>\n%s", escaped(title), chartStyle)
+	all = fmt.Appendf(all, `<rect class="ground" x="0.5" y="0.5" width="%.0f" height="%.0f" rx="8"></rect>`+"\n", width-1, height-1)
+	return append(all, body+"</svg>\n"...)
 }
 
 // charted are the rows of a metric that have a ratio, of the first placement.

@@ -27,7 +27,7 @@ const fullBytes = 4_000_000_000
 // shortCommit is how many digits of a commit a table has room for.
 const shortCommit = 12
 
-// compareFlags are the options of bench compare.
+// compareFlags are the options of bench compare, some of which bench scale has too.
 type compareFlags struct {
 	against, home    string
 	pid              int
@@ -118,7 +118,7 @@ func (a *App) benchCompare(cmd *cobra.Command, f *compareFlags) error {
 }
 
 func (a *App) compareOptions(ctx context.Context, cmd *cobra.Command, f *compareFlags) (compare.Options, error) {
-	o := compare.Options{Out: f.out, Dir: f.dir, Resume: f.resume, Version: a.Version, Commit: commit(), Command: "millrace " + strings.Join(a.Args, " "),
+	o := compare.Options{Dir: f.dir, Resume: f.resume, Version: a.Version, Commit: commit(), Command: "millrace " + strings.Join(a.Args, " "),
 		Say: a.say, Plan: compare.Plan{Rounds: f.rounds, Warm: f.warm, Scale: 1}}
 	if a.Terminal {
 		o.Progress = func(p compare.Progress) { fmt.Fprintf(a.Err, "\r\033[K%s", compareLine(p)) }
@@ -126,14 +126,10 @@ func (a *App) compareOptions(ctx context.Context, cmd *cobra.Command, f *compare
 	if f.resume && f.out == "" {
 		return o, usagef("--resume goes on with what is in --out: name it")
 	}
-	if o.Out == "" {
-		o.Out = filepath.Join("bench-results", time.Now().UTC().Format("20060102-150405"))
+	if err := f.directories(); err != nil {
+		return o, err
 	}
-	if o.Dir != "" {
-		if info, err := os.Stat(o.Dir); err != nil || !info.IsDir() {
-			return o, usagef("--dir %s is no directory", o.Dir)
-		}
-	}
+	o.Out = f.out
 	if f.bytes != "" {
 		bytes, err := parseSize(f.bytes)
 		if err != nil {
@@ -145,6 +141,17 @@ func (a *App) compareOptions(ctx context.Context, cmd *cobra.Command, f *compare
 		return o, err
 	}
 	return o, a.sides(ctx, cmd, f, &o)
+}
+
+// directories checks --dir and gives --out its default.
+func (f *compareFlags) directories() error {
+	if f.out == "" {
+		f.out = filepath.Join("bench-results", time.Now().UTC().Format("20060102-150405"))
+	}
+	if info, err := os.Stat(f.dir); f.dir != "" && (err != nil || !info.IsDir()) {
+		return usagef("--dir %s is no directory", f.dir)
+	}
+	return nil
 }
 
 // say tells what begins: in place of the progress line on a terminal, a line of its own elsewhere.

@@ -1,0 +1,78 @@
+package proc
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// tick is the unit of times in /proc, whatever the kernel's own rate.
+const tick = 10 * time.Millisecond
+
+// Thread is one thread of a process.
+type Thread struct {
+	Name string
+	CPU  time.Duration
+}
+
+// Threads returns the threads of a process by id, without those that end meanwhile.
+func Threads(pid int) map[string]Thread {
+	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
+	all := map[string]Thread{}
+	for _, file := range files {
+		raw, _ := os.ReadFile(file)
+		text := string(raw)
+		open, end := strings.Index(text, " ("), strings.LastIndexByte(text, ')')
+		if fields := strings.Fields(text[end+1:]); open >= 0 && end > open && len(fields) > 12 {
+			all[text[:open]] = Thread{text[open+2 : end], sum(fields[11:13], tick)}
+		}
+	}
+	return all
+}
+
+// IdleTime returns how long the CPUs together have had nothing to run.
+func IdleTime(cpus []int) time.Duration {
+	raw, _ := os.ReadFile("/proc/stat")
+	return idleTime(string(raw), cpus)
+}
+
+func idleTime(stat string, cpus []int) (idle time.Duration) {
+	for line := range strings.Lines(stat) {
+		fields := strings.Fields(line)
+		if len(fields) < 6 || !strings.HasPrefix(fields[0], "cpu") {
+			continue
+		}
+		if n, err := strconv.Atoi(fields[0][len("cpu"):]); err == nil && slices.Contains(cpus, n) {
+			idle += sum(fields[4:6], tick) // idle and iowait
+		}
+	}
+	return idle
+}
+
+// DiskTime returns how long the device below a directory has had requests in flight. It is 0 for a file system
+// without a block device of its own, such as tmpfs, btrfs or an overlay.
+func DiskTime(dir string) time.Duration {
+	var stat unix.Stat_t
+	if unix.Stat(dir, &stat) != nil {
+		return 0
+	}
+	raw, _ := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(uint64(stat.Dev)), unix.Minor(uint64(stat.Dev))))
+	if fields := strings.Fields(string(raw)); len(fields) > 9 {
+		return sum(fields[9:10], time.Millisecond)
+	}
+	return 0
+}
+
+func sum(fields []string, unit time.Duration) (all time.Duration) {
+	for _, field := range fields {
+		n, _ := strconv.ParseInt(field, 10, 64)
+		all += time.Duration(n) * unit
+	}
+	return all
+}
