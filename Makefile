@@ -159,10 +159,10 @@ large:
 	MILLRACE_TEST_LARGE=1 CGO_ENABLED=0 $(GO) test -count=1 -v -run '^TestPageAtSize$$' -bench '^BenchmarkAdmin$$' -benchtime 20x ./cmd/broker
 
 # Side by side with Apache Kafka, which needs Java 17 and Maven: an eighth of the main workloads in three rounds (too few
-# for a verdict), and all of it, which takes many hours. F2 drops the page cache, which needs root.
-WORKLOADS ?= P1,P2,P3,P4,P8,L1,L3,F1,F4,F5,T1,T2,P9$(shell test -w /proc/sys/vm/drop_caches && echo ,F2)
+# for a verdict), and all of it, which takes many hours. P9 is last, since Kafka is long busy deleting its partitions.
+WORKLOADS ?= P1,P2,P3,P4,L1,L3,F1,F5,P9
 bench: build
-	./bin/millrace bench compare --workloads $(WORKLOADS) --rounds 3 --bytes 500MB --warm 30s
+	./bin/millrace bench compare --workloads $(WORKLOADS) --rounds 3 --bytes 500MB --warm 20s
 
 # Throughput and p99 on 1, 2, 4 ... cores, beside Apache Kafka where it can run. ARGS=--help lists the options.
 .PHONY: bench-scale
