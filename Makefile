@@ -184,6 +184,11 @@ bench-cluster: build
 bench-contention:
 	CGO_ENABLED=0 $(GO) run ./bench/contention $(ARGS)
 
+# The CPU of three replicas against one node's, with and without peer TLS.
+.PHONY: bench-replication
+bench-replication: build
+	CGO_ENABLED=0 $(GO) run ./bench/cluster -rows cpu -systems single,millrace,tls -dirs /var/tmp -rounds 3 $(ARGS)
+
 bench-micro:
 	CGO_ENABLED=0 $(GO) test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) $(HOT)
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"flag"
 	"fmt"
@@ -20,6 +21,7 @@ import (
 const (
 	single   = "single"
 	millrace = "millrace"
+	peerTLS  = "tls" // three millrace nodes with a cluster secret, and so with TLS between them
 	kafka    = "kafka"
 
 	rowTimeout = 5 * time.Minute
@@ -41,8 +43,8 @@ func rows() []row {
 		{"kill", clusters, fault{"kill -9", syscall.SIGKILL, 1}.run},
 		{"freeze", clusters, fault{"freeze", syscall.SIGSTOP, 1}.run},
 		{"stop", clusters, fault{"clean stop", syscall.SIGTERM, batchRecords}.run},
-		{"cpu", all, (*cluster).produceCost},
-		{"catchup", clusters, (*cluster).catchUp},
+		{"cpu", []string{single, millrace, peerTLS, kafka}, (*cluster).produceCost},
+		{"catchup", []string{millrace, peerTLS, kafka}, (*cluster).catchUp},
 		{"partitions", []string{millrace}, (*cluster).manyPartitions},
 	}
 }
@@ -54,7 +56,7 @@ type options struct {
 }
 
 func parse(args []string) (*options, error) {
-	o := &options{systems: []string{single, millrace, kafka}, dirs: []string{"/var/tmp", "/dev/shm"}}
+	o := &options{systems: []string{single, millrace, peerTLS, kafka}, dirs: []string{"/var/tmp", "/dev/shm"}}
 	for _, r := range rows() {
 		o.rows = append(o.rows, r.name)
 	}
@@ -71,7 +73,7 @@ func parse(args []string) (*options, error) {
 		})
 	}
 	list(&o.rows, "rows", "what to measure", o.rows)
-	list(&o.systems, "systems", "one millrace node, three, three of Apache Kafka", o.systems)
+	list(&o.systems, "systems", "one millrace node, three, three with peer TLS, three of Apache Kafka", o.systems)
 	list(&o.dirs, "dirs", "directories below which data is written and removed", nil)
 	flags.Func("set", "`KEY=VALUE` for the millrace nodes; may be repeated", func(text string) error {
 		o.settings = append(o.settings, text)
@@ -121,13 +123,19 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 		return err
 	}
 	common := []string{"default.replication.factor=3", "min.insync.replicas=2", "auto.leader.rebalance.enable=false"}
+	secret, err := writeSecret()
+	if err != nil {
+		return err
+	}
+	defer os.Remove(secret)
 	specs := map[string]*peer.Spec{
 		single:   peer.Millrace(millrace, o.binary, "", o.settings),
 		millrace: peer.Millrace(millrace, o.binary, "", slices.Concat(common, o.settings)),
+		peerTLS:  peer.Millrace(millrace, o.binary, "", slices.Concat(common, []string{"millrace.cluster.secret.file=" + secret}, o.settings)),
 	}
 	if slices.Contains(o.systems, kafka) {
 		if specs[kafka], err = peer.Kafka(ctx, o.kafkaHome, common, func(line string) { fmt.Fprintln(progress, line) }); err != nil {
-			return fmt.Errorf("%w\n-systems single,millrace runs without Kafka", err)
+			return fmt.Errorf("%w\n-systems single,millrace,tls runs without Kafka", err)
 		}
 		fmt.Fprintln(out, "Apache Kafka", specs[kafka].Version)
 	}
@@ -147,4 +155,14 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 		}
 	}
 	return err
+}
+
+// writeSecret returns the path of a temporary cluster secret.
+func writeSecret() (string, error) {
+	file, err := os.CreateTemp("", "millrace-bench-secret-")
+	if err != nil {
+		return "", err
+	}
+	_, err = file.WriteString(rand.Text())
+	return file.Name(), errors.Join(err, file.Close())
 }
