@@ -37,8 +37,10 @@ type Conn struct {
 	sending sync.Mutex // held while a frame is written, so that frames do not interleave
 	prefix  [prefixBytes]byte
 	queued  [][]byte
-	vector  net.Buffers // a field because WriteTo would move a local variable to the heap
-	files   *fileSender // made on first use
+	vector  net.Buffers  // a field because WriteTo would move a local variable to the heap
+	files   *fileSender  // made on first use
+	eager   *eagerWriter // likewise
+	backlog []byte       // what TrySend has left for the socket; it precedes the next frame
 
 	encrypter *encrypter // nil on a plain link
 }
@@ -105,6 +107,26 @@ func (c *Conn) Send(parts ...[]byte) error {
 	return c.closeOn(c.flushLocked())
 }
 
+// TrySend is Send for a small frame where blocking is not allowed. It must not overlap other sends. If it returns false, the
+// frame is not lost, but only the next Send finishes it or reports the error.
+func (c *Conn) TrySend(frame []byte) bool {
+	c.sending.Lock()
+	defer c.sending.Unlock()
+	start := len(c.backlog)
+	c.backlog = append(binary.BigEndian.AppendUint32(c.backlog, uint32(len(frame))), frame...)
+	if c.encrypter != nil {
+		var ok bool
+		if c.backlog, ok = c.encrypter.seal(c.backlog[:start], c.backlog[start:]); !ok {
+			return false
+		}
+	}
+	if c.eager == nil {
+		c.eager = newEagerWriter(c.socket)
+	}
+	c.backlog = slices.Delete(c.backlog, 0, c.eager.write(c.backlog))
+	return len(c.backlog) == 0
+}
+
 // SendParts is Send for frames with file ranges, which go by sendfile on a plain link. The files may be closed when it returns,
 // but the kernel reads their pages later: if a range is overwritten or truncated meanwhile, the receiver may get other bytes.
 func (c *Conn) SendParts(parts []Part) error {
@@ -151,6 +173,12 @@ func (c *Conn) SendParts(parts []Part) error {
 }
 
 func (c *Conn) beginLocked(size int64) error {
+	if len(c.backlog) > 0 {
+		_, err := c.socket.Write(c.backlog)
+		if c.backlog = nil; err != nil {
+			return c.closeOn(err)
+		}
+	}
 	binary.BigEndian.PutUint32(c.prefix[:], uint32(size))
 	c.queued = append(c.queued[:0], c.prefix[:])
 	return c.checkSize(size)

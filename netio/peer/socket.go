@@ -36,6 +36,34 @@ func setTCPOption(fd uintptr, option, value int) {
 	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, option, value)
 }
 
+// eagerWriter writes what a socket takes at once.
+type eagerWriter struct {
+	raw     syscall.RawConn // nil: it takes nothing
+	attempt func(fd uintptr) bool
+	bytes   []byte
+	taken   int
+}
+
+func newEagerWriter(socket net.Conn) *eagerWriter {
+	w := new(eagerWriter)
+	if conn, ok := socket.(syscall.Conn); ok {
+		w.raw, _ = conn.SyscallConn()
+	}
+	w.attempt = func(fd uintptr) bool {
+		w.taken, _ = unix.Write(int(fd), w.bytes)
+		return true
+	}
+	return w
+}
+
+// write leaves errors to the blocking write of the rest.
+func (w *eagerWriter) write(b []byte) (taken int) {
+	if w.bytes, w.taken = b, 0; w.raw != nil {
+		_ = w.raw.Write(w.attempt)
+	}
+	return max(w.taken, 0)
+}
+
 // fileSender sends file ranges to one socket. io.Copy would move the file's shared position, and allocate.
 type fileSender struct {
 	raw   syscall.RawConn

@@ -159,9 +159,17 @@ func (e *encrypter) flush() error {
 
 func (e *encrypter) send(b []byte) {
 	if _, e.err = e.session.Write(b); e.err == nil {
-		e.err = e.below.flush()
+		_, e.err = e.below.Conn.Write(e.below.take())
 	}
 	e.pending = e.pending[:0]
+}
+
+// seal appends the TLS records of b, which may lie in dst's spare capacity, instead of sending them.
+func (e *encrypter) seal(dst, b []byte) (_ []byte, ok bool) {
+	if e.err == nil {
+		_, e.err = e.session.Write(b)
+	}
+	return append(dst, e.below.take()...), e.err == nil
 }
 
 // batchingConn is the socket below crypto/tls, which would otherwise make a system call for each record.
@@ -187,10 +195,10 @@ func (b *batchingConn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (b *batchingConn) flush() error {
+// take returns the records that were written. They are valid until the next call.
+func (b *batchingConn) take() []byte {
 	b.mu.Lock()
+	defer b.mu.Unlock()
 	b.records, b.spare = b.spare[:0], b.records
-	b.mu.Unlock()
-	_, err := b.Conn.Write(b.spare)
-	return err
+	return b.spare
 }

@@ -110,3 +110,28 @@ func TestCertificateMustFitClusterNodeAndLink(t *testing.T) {
 	f(config("a", 2, 1, "other"), false)
 	f(&tls.Config{}, false)
 }
+
+func TestTrySendKeepsFramesWholeAndInOrderOnAFullSocket(t *testing.T) {
+	for _, secret := range []string{"", "a"} {
+		n := start(t, secret, Identity{})
+		c := must(n.Dial(t.Context(), n.address, Raft))
+		frame := func(i int) []byte { return bytes.Repeat([]byte{byte(i)}, 30_000+i%7) }
+		sent := 0
+		for refused := 0; refused < 3; sent++ { // nobody reads the echoes, so the link fills up
+			if !c.TrySend(frame(sent)) {
+				refused++
+			}
+		}
+		finished := make(chan error)
+		go func() { finished <- c.Send(frame(sent)) }()
+		for i := range sent + 1 {
+			if !bytes.Equal(must(c.Receive(nil)), frame(i)) {
+				t.Fatalf("frame %d of %d changed", i, sent)
+			}
+		}
+		must(0, <-finished)
+		if c.Close(); c.TrySend(nil) || c.Send() == nil {
+			t.Error("a closed link takes frames")
+		}
+	}
+}
