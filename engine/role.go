@@ -115,6 +115,9 @@ func (sh *Shard) Cleaned() int64 { return max(sh.cleaned.upTo.Load(), sh.logStar
 // SetTombstoneBound lets compaction drop tombstones only below offset, the least Cleaned of all replicas. Otherwise a
 // replica that was away would keep the deleted values. Unreplicated lifts the bound.
 func (sh *Shard) SetTombstoneBound(offset int64) {
+	if sh.Current().tombstoneBound.Load() == offset { // as with nearly every pull
+		return
+	}
 	sh.changeRole(func(sh *Shard, _ *deliverer) { sh.tombstoneBound.Store(offset) })
 }
 

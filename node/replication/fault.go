@@ -21,7 +21,7 @@ type fault struct {
 	resigned bool
 }
 
-func (p *partition) checkFault() {
+func (p *partition) checkFault(image *cluster.Image) {
 	r, self := p.r, p.r.o.Session.NodeID
 	if p.busy || len(p.state.Replicas) == 1 {
 		return
@@ -31,7 +31,7 @@ func (p *partition) checkFault() {
 		err = p.failure
 	}
 	if err == nil {
-		if p.fault.err != nil && !r.resigning[p] && r.now()-p.fault.seen > faultPause {
+		if p.fault.err != nil && !r.Resigning(p.id) && r.now()-p.fault.seen > faultPause {
 			p.fault = fault{}
 		}
 		return
@@ -45,9 +45,11 @@ func (p *partition) checkFault() {
 	switch damaged := errors.Is(err, engine.ErrCorrupt) || errors.Is(err, engine.ErrDiverged); {
 	case p.fault.resigned && damaged && p.state.Leader != cluster.NoLeader:
 		p.heal()
-	case !p.fault.resigned && (damaged || eligible) && r.image.CanResign(&p.state, self):
-		r.resigning[p] = true
-		r.anyResigning.Store(true)
+	case !p.fault.resigned && (damaged || eligible) && image.CanResign(&p.state, self):
+		r.locked(func() {
+			r.resigning[p] = true
+			r.anyResigning.Store(true)
+		})
 		r.propose.raise()
 	}
 }
@@ -60,13 +62,13 @@ func (r *Replicator) Resigning(id model.ShardID) bool {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.resigning[r.partitions[id]]
+	return r.resigning[r.partition(id)]
 }
 
 func (p *partition) heal() {
 	shard := p.shard()
 	p.busy = true
-	p.r.diskJobLocked(func() error { return shard.Reset(0) }, func(err error) {
+	p.diskJob(func() error { return shard.Reset(0) }, func(err error) {
 		if err == nil {
 			p.r.Metrics.Resets.Add(1)
 			p.report(slog.LevelWarn, "damaged replica copies its leader", "leader", p.state.Leader)

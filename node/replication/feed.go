@@ -2,6 +2,9 @@ package replication
 
 import (
 	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"millrace/engine/model"
@@ -13,20 +16,32 @@ import (
 // newsDelay lets a new high watermark travel with the next records, which under load halves the messages.
 const newsDelay = 5 * time.Millisecond
 
-// feed is the leader's end of a link. One goroutine takes its pulls, another sends the answers.
+// feed is the leader's end of a link. One goroutine takes its pulls and, if it can have the turn, sends a frame of answers.
+// Another sends what becomes due meanwhile or later.
 type feed struct {
-	r         *Replicator
-	conn      *peer.Conn
-	wake      signal
-	newsTimer *time.Timer
+	r      *Replicator
+	conn   *peer.Conn
+	sender sender      // belongs to whoever has the turn
+	wake   signal      // passes the turn to runSender
+	timer  *time.Timer // for news and delayed
 
-	// Guarded by the replicator's lock.
-	from      cluster.Session
-	lane      lane
-	heard     time.Duration // the follower was still pulling after this time
-	limit     throttle      // the follower's
-	due, news []*seat
-	early     map[model.ShardID]versionedPull // made in a state that this broker has not reached
+	// Set by the first frame.
+	from cluster.Session
+	lane lane
+
+	heard atomic.Int64 // the follower was still pulling after this time
+	limit throttle     // the follower's
+
+	intake sync.Mutex                      // keeps the link's pulls in order
+	early  map[model.ShardID]versionedPull // made in a state that this broker has not reached
+
+	mu        sync.Mutex
+	taken     bool // the turn; its holder looks for more work before giving it up
+	due       []*seat
+	news      []*seat
+	delayed   []*seat // by a throttle
+	newsDue   bool
+	keepalive bool // a frame is due, even an empty one
 }
 
 type versionedPull struct {
@@ -35,39 +50,54 @@ type versionedPull struct {
 }
 
 func (r *Replicator) serve(conn *peer.Conn) {
-	f := &feed{r: r, conn: conn, wake: newSignal(), newsTimer: time.NewTimer(0), early: map[model.ShardID]versionedPull{}}
+	f := &feed{r: r, conn: conn, wake: newSignal(), early: map[model.ShardID]versionedPull{}}
+	f.sender.feed = f
+	f.timer = time.AfterFunc(newsDelay, f.onTimer)
 	ctx, cancel := context.WithCancel(r.ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { conn.Close() })
-	r.locked(func() {
-		r.feeds[f] = true
-		r.goLocked(func() { f.runSender(ctx) })
+	r.spawn(func() { f.runSender(ctx) })
+	r.spawn(func() { // Close has to wait for it, since it reads shards
+		defer cancel()
+		f.runPulls()
 	})
-	var buf []byte
-	for err := error(nil); err == nil; {
-		if buf, err = conn.Receive(buf); err == nil {
-			err = f.takeFrame(buf)
-		}
-	}
-	r.locked(func() {
-		delete(r.feeds, f)
-		for _, p := range r.partitions {
-			p.disconnect(f)
-		}
-	})
+	f.runKeepalives(ctx)
 }
 
-func (f *feed) takeFrame(frame []byte) error {
+func (f *feed) runPulls() {
+	r, conn := f.r, f.conn
+	r.locked(func() { r.feeds[f] = true })
+	var buf []byte
+	for first, err := true, error(nil); err == nil; first = false {
+		if buf, err = conn.Receive(buf); err == nil {
+			err = f.takeFrame(buf, first)
+		}
+	}
+	r.locked(func() { delete(r.feeds, f) })
+	f.intake.Lock()
+	clear(f.early)
+	f.intake.Unlock()
+	r.eachPartition(func(p *partition) { p.disconnect(f) })
+}
+
+func (f *feed) takeFrame(frame []byte, first bool) error {
 	in := fields.New(frame)
 	h := readPullHeader(&in)
-	f.r.mu.Lock()
-	defer f.r.mu.Unlock()
-	f.from = cluster.Session{NodeID: f.conn.Remote().NodeID, Epoch: h.brokerEpoch}
-	f.lane, f.heard, f.limit.rate = h.lane, h.echo, h.rate
+	if first {
+		f.from, f.lane = cluster.Session{NodeID: f.conn.Remote().NodeID, Epoch: h.brokerEpoch}, h.lane
+	}
+	f.heard.Store(int64(h.echo))
+	f.limit.rate.Store(h.rate)
+	answers := f.lane == liveLane && f.takeTurn() // on the other lanes, pulls would wait for the disk
+	f.intake.Lock()
 	for in.Err() == nil && len(in.Rest()) > 0 {
 		if p := readPull(&in); in.Err() == nil {
 			f.takePull(versionedPull{p, h.version})
 		}
+	}
+	f.intake.Unlock()
+	if answers && f.sendFrame() {
+		f.wake.raise()
 	}
 	if in.Err() != nil {
 		f.r.o.Logger.Warn("malformed pull, link closed", "follower", f.from.NodeID, "err", in.Err())
@@ -75,55 +105,170 @@ func (f *feed) takeFrame(frame []byte) error {
 	return in.Err()
 }
 
-func (f *feed) takePull(pulled versionedPull) {
-	r := f.r
-	p := r.partitions[pulled.id]
-	switch {
-	case pulled.withdrawn:
-		if p != nil && p.state.LeaderEpoch == pulled.Epoch {
-			p.disconnect(f)
-		}
-	case p != nil && p.leader != nil && f.seat(p, pulled.pull):
-	case pulled.version > r.image.Version || p == nil && r.leads(pulled.id) || p != nil && p.busy:
-		f.early[pulled.id] = pulled
-		return
+func (f *feed) retryEarly() {
+	f.intake.Lock()
+	defer f.intake.Unlock()
+	for _, early := range f.early {
+		f.takePull(early)
 	}
-	delete(f.early, pulled.id)
 }
 
-func (r *Replicator) leads(id model.ShardID) bool {
-	_, state := r.image.Partition(id)
-	return state != nil && state.Leader == r.o.Session.NodeID
+// takePull needs the intake lock.
+func (f *feed) takePull(pulled versionedPull) {
+	if f.place(&pulled) {
+		f.early[pulled.id] = pulled
+	} else if len(f.early) > 0 {
+		delete(f.early, pulled.id)
+	}
+}
+
+// place seats a pull, drops it, or reports that it is early.
+func (f *feed) place(pulled *versionedPull) (early bool) {
+	p := f.r.partition(pulled.id)
+	if p == nil {
+		image := f.r.image.Load()
+		_, state := image.Partition(pulled.id)
+		return !pulled.withdrawn && (pulled.version > image.Version || state != nil && state.Leader == f.r.o.Session.NodeID)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	image := p.currentImage()
+	switch {
+	case pulled.withdrawn:
+		if p.state.LeaderEpoch == pulled.Epoch {
+			p.disconnect(f)
+		}
+		return false
+	case p.leader != nil && f.seat(p, image, pulled.pull):
+		return false
+	}
+	return pulled.version > image.Version || p.busy || p.gone // its successor may be about to lead
 }
 
 // seat reports whether the partition's leader took a pull.
-func (f *feed) seat(p *partition, pulled pull) bool {
+func (f *feed) seat(p *partition, image *cluster.Image, pulled pull) bool {
 	r, shard := f.r, p.shard()
 	if shard.State().Quarantined { // its offsets mean nothing, and would make followers truncate
 		return false
 	}
-	a, ok := p.leader.Pull(r.image, f.from, pulled.Pull, r.now())
+	a, ok := p.leader.Pull(image, f.from, pulled.Pull, r.now())
 	if ok {
 		p.takeSeat(f, pulled, a)
+		p.review(image)
 	}
 	if next := pulled.Next; ok && pulled.corrupt {
-		r.diskJobLocked(func() error { shard.Verify(next); return nil }, func(error) { p.sweep() })
+		p.diskJob(func() error { shard.Verify(next); return nil }, func(error) { p.sweep() })
 	}
 	return ok
 }
 
+// queue, queueNews and delay need the lock of the seat's partition.
 func (f *feed) queue(s *seat) {
-	if !s.due {
-		s.due, f.due = true, append(f.due, s)
-		f.wake.raise()
+	if s.due {
+		return
 	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	s.due, f.due = true, append(f.due, s)
+	f.wakeLocked()
 }
 
 func (f *feed) queueNews(s *seat) {
 	if s.news {
 		return
 	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	if s.news, f.news = true, append(f.news, s); len(f.news) == 1 {
-		f.newsTimer.Reset(newsDelay)
+		f.timer.Reset(newsDelay)
 	}
+}
+
+// delay queues a seat after d at the latest.
+func (f *feed) delay(s *seat, d time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if s.due, f.delayed = true, append(f.delayed, s); len(f.delayed) == 1 {
+		f.timer.Reset(d)
+	}
+}
+
+func (f *feed) onTimer() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.due, f.delayed, f.newsDue = append(f.due, f.delayed...), nil, true
+	f.wakeLocked()
+}
+
+// runKeepalives is apart from runSender, where a select with a ticker would set a timer, and wake a thread, for each frame.
+func (f *feed) runKeepalives(ctx context.Context) {
+	ticker := time.NewTicker(f.r.o.Config.HeartbeatInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return
+		}
+		f.mu.Lock()
+		f.keepalive = true
+		f.wakeLocked()
+		f.mu.Unlock()
+	}
+}
+
+func (f *feed) runSender(ctx context.Context) {
+	for {
+		select {
+		case <-f.wake:
+		case <-ctx.Done():
+			return
+		}
+		for f.sendFrame() {
+		}
+	}
+}
+
+func (f *feed) wakeLocked() {
+	if !f.taken {
+		f.taken = true
+		f.wake.raise()
+	}
+}
+
+func (f *feed) takeTurn() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	free := !f.taken
+	f.taken = true
+	return free
+}
+
+// sendFrame needs the turn, and keeps it if there is more to send.
+func (f *feed) sendFrame() (more bool) {
+	s := &f.sender
+	f.mu.Lock()
+	if s.answered == len(s.batch) {
+		s.batch, s.answered, f.due = f.due, 0, slices.Delete(s.batch, 0, len(s.batch))
+	}
+	if f.newsDue {
+		s.told, f.news = f.news, s.told
+	}
+	if f.keepalive {
+		s.begin()
+	}
+	f.newsDue, f.keepalive = false, false
+	f.mu.Unlock()
+
+	s.addNews()
+	s.addAnswers()
+	if s.flush() != nil {
+		f.conn.Close()
+		return false // nobody gets the turn again
+	}
+
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.taken = s.answered < len(s.batch) || len(f.due) > 0 || f.newsDue || f.keepalive
+	return f.taken
 }

@@ -2,11 +2,11 @@ package replication
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"millrace/meta/cluster"
 	"millrace/netio/peer"
 	"millrace/perf/fields"
 )
@@ -14,27 +14,33 @@ import (
 const (
 	framesMax   = 4 // of one link that are being written
 	dialTimeout = 700 * time.Millisecond
+	// pullDelay is how long a pull waits for company, above all for the writes of the other records of its frame.
+	pullDelay = time.Millisecond
 )
 
 type route struct {
 	leader int32
 	lane   lane
+	stripe int
 }
 
-// fetcher is the follower's end of a link, and dials it again for as long as a partition needs it. One goroutine sends the
-// pulls, another takes the answers.
+// fetcher is the follower's end of a link, and dials it again for as long as a partition needs it. One goroutine takes the
+// answers. Pulls are sent by whoever releases a frame last; another goroutine sends those that this leaves over.
 type fetcher struct {
 	route
-	r    *Replicator
-	wake signal
-	room chan struct{} // a token for each frame in use
-	echo atomic.Int64
+	r          *Replicator
+	room       chan struct{} // a token for each frame in use
+	echo       atomic.Int64
+	partitions int // guarded by the replicator's lock
 
-	// Guarded by the replicator's lock.
-	partitions int
-	connected  bool
-	wanted     []*partition
-	withdrawn  []byte // encoded pulls
+	sending sync.Mutex // keeps pulls in order; only sendPulls waits for it
+	out     []byte
+
+	mu     sync.Mutex
+	conn   *peer.Conn // nil between links
+	queued []byte     // encoded pulls
+	timer  *time.Timer
+	timed  bool // the timer runs, or sendPulls is about to send
 }
 
 // frame is a received frame, from which shards write without a copy.
@@ -50,23 +56,43 @@ func (f *frame) hold() *frame {
 }
 
 func (f *frame) release() {
+	from := f.fetcher
 	if f.users.Add(-1) > 0 {
+		from.sendSoon()
 		return
 	}
-	<-f.fetcher.room
+	<-from.room
 	if cap(f.bytes) <= bulkBytes {
-		f.fetcher.r.frames.Put(f)
+		from.r.frames.Put(f)
 	}
+	from.sendNow()
 }
 
-func (r *Replicator) fetcherFor(to route) *fetcher {
-	if f := r.fetchers[to]; f != nil {
-		return f
+// assign gives a partition, whose lock the caller holds, a fetcher for its lane, or none with NoLeader. Taking the stripes in
+// turn spreads each topic evenly, whichever of its partitions the leader has.
+func (r *Replicator) assign(p *partition, leader int32) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if p.fetcher != nil {
+		p.fetcher.partitions--
+	} else {
+		p.stripe, r.nextStripe[leader] = r.nextStripe[leader], (r.nextStripe[leader]+1)%r.stripes
 	}
-	f := &fetcher{route: to, r: r, wake: newSignal(), room: make(chan struct{}, framesMax)}
-	r.fetchers[to] = f
-	r.goLocked(f.run)
-	return f
+	if p.fetcher = nil; leader == cluster.NoLeader {
+		return
+	}
+	to := route{leader, p.lane, p.stripe}
+	if p.lane == throttledLane { // its rate is per link
+		to.stripe = 0
+	}
+	f := r.fetchers[to]
+	if f == nil {
+		f = &fetcher{route: to, r: r, room: make(chan struct{}, framesMax), timer: time.NewTimer(0)}
+		r.fetchers[to] = f
+		r.goLocked(f.run)
+	}
+	p.fetcher = f
+	f.partitions++
 }
 
 func (f *fetcher) run() {
@@ -92,7 +118,6 @@ func (f *fetcher) run() {
 func (f *fetcher) needed() bool {
 	f.r.mu.Lock()
 	defer f.r.mu.Unlock()
-	f.connected, f.withdrawn, f.wanted = false, nil, nil
 	if f.partitions == 0 {
 		delete(f.r.fetchers, f.route)
 	}
@@ -107,13 +132,11 @@ func (f *fetcher) serve(conn *peer.Conn) error {
 	defer sending.Wait()
 	defer cancel()
 	f.echo.Store(-int64(r.o.Config.SessionTimeout))
-	r.locked(func() {
-		f.connected = true
-		for _, p := range r.partitions {
-			if p.fetcher == f {
-				p.wanted = false
-				p.pull()
-			}
+	f.use(conn)
+	defer f.use(nil)
+	r.eachPartition(func(p *partition) {
+		if p.fetcher == f {
+			p.pull()
 		}
 	})
 	sending.Go(func() { f.sendPulls(ctx, conn) })
@@ -134,6 +157,13 @@ func (f *fetcher) serve(conn *peer.Conn) error {
 	}
 }
 
+// use begins or ends a link. A new link gets all pulls afresh.
+func (f *fetcher) use(conn *peer.Conn) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.conn, f.queued, f.timed = conn, nil, false
+}
+
 func (f *fetcher) receive(conn *peer.Conn) (err error) {
 	r := f.r
 	received := r.frames.Get().(*frame).hold()
@@ -144,16 +174,20 @@ func (f *fetcher) receive(conn *peer.Conn) (err error) {
 	}
 	in := fields.New(received.bytes)
 	f.echo.Store(in.Varint())
+	bytes := 0
 	for len(in.Rest()) > 0 {
 		a, records := readAnswer(&in)
 		if in.Err() != nil {
 			break
 		}
-		r.Metrics.ReceivedBytes.Add(int64(a.bytes))
-		r.mu.Lock()
-		p := r.partitions[a.id]
-		store := p != nil && p.takeAnswer(a, received)
-		r.mu.Unlock()
+		bytes += a.bytes
+		p := r.partition(a.id)
+		if p == nil {
+			continue
+		}
+		p.mu.Lock()
+		store := p.takeAnswer(a, received)
+		p.mu.Unlock()
 		if !store {
 			continue
 		}
@@ -161,50 +195,92 @@ func (f *fetcher) receive(conn *peer.Conn) (err error) {
 			p.Stored(err)
 		}
 	}
+	r.Metrics.ReceivedBytes.Add(int64(bytes))
 	return in.Err()
 }
 
+// queue adds a pull to the next frame. sendNow or sendSoon must follow.
+func (f *fetcher) queue(p *pull) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.conn != nil {
+		f.queued = p.append(f.queued)
+	}
+}
+
+// sendSoon has the queued pulls sent within pullDelay.
+func (f *fetcher) sendSoon() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.timed && len(f.queued) > 0 {
+		f.timed = true
+		f.timer.Reset(pullDelay)
+	}
+}
+
+// sendNow sends the queued pulls, as far as that is possible without waiting.
+func (f *fetcher) sendNow() {
+	if !f.sending.TryLock() {
+		f.sendSoon()
+		return
+	}
+	defer f.sending.Unlock()
+	if conn, pulls := f.fillFrame(); pulls && !conn.TrySend(f.out) {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.timed = true
+		f.timer.Reset(0) // the next Send finishes the frame
+	}
+}
+
+// sendPulls sends what sendNow has not, and keeps the link alive.
 func (f *fetcher) sendPulls(ctx context.Context, conn *peer.Conn) {
 	keepalive := time.NewTicker(f.r.o.Config.HeartbeatInterval)
 	defer keepalive.Stop()
-	for buf := []byte(nil); ; {
+	for err := error(nil); err == nil; {
 		select {
-		case <-f.wake:
+		case <-f.timer.C:
 		case <-keepalive.C:
 		case <-ctx.Done():
 			return
 		}
-		if buf = f.appendPulls(buf[:0]); conn.Send(buf) != nil {
-			return
-		}
+		f.sending.Lock()
+		f.fillFrame()
+		err = conn.Send(f.out)
+		f.sending.Unlock()
 	}
 }
 
-func (f *fetcher) appendPulls(dst []byte) []byte {
-	r := f.r
+// fillFrame moves the queued pulls to f.out, and reports whether there were any.
+func (f *fetcher) fillFrame() (conn *peer.Conn, pulls bool) {
+	r, rate := f.r, f.rate()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	// The version is read after the pulls were queued, so it is no older than any of them.
+	f.out = pullHeader{f.lane, r.o.Session.Epoch, r.image.Load().Version, time.Duration(f.echo.Load()), rate}.append(f.out[:0])
+	pulls = len(f.queued) > 0
+	f.out, f.queued = append(f.out, f.queued...), f.queued[:0]
+	if f.timed && pulls {
+		f.timer.Stop()
+	}
+	f.timed = false
+	return f.conn, pulls
+}
+
+// rate divides the follower's throttle between the leaders that send it throttled replicas. On the other lanes it only
+// tells the leader that there is one.
+func (f *fetcher) rate() int64 {
+	r, rate := f.r, f.r.followerRate.Load()
+	if rate == 0 || f.lane != throttledLane {
+		return rate
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	dst = pullHeader{f.lane, r.o.Session.Epoch, r.image.Version, time.Duration(f.echo.Load()), r.rateShare()}.append(dst)
-	dst, f.withdrawn = append(dst, f.withdrawn...), nil
-	for _, p := range f.wanted {
-		if p.fetcher == f && p.wanted {
-			dst = p.appendPull(dst)
-		}
-	}
-	f.wanted = slices.Delete(f.wanted, 0, len(f.wanted))
-	return dst
-}
-
-// rateShare divides the follower's throttle between the leaders that send it throttled replicas.
-func (r *Replicator) rateShare() int64 {
-	if r.followerRate == 0 {
-		return 0
-	}
 	leaders := int64(0)
-	for to, f := range r.fetchers {
-		if to.lane == throttledLane && f.partitions > 0 {
+	for to, other := range r.fetchers {
+		if to.lane == throttledLane && other.partitions > 0 {
 			leaders++
 		}
 	}
-	return max(r.followerRate/max(leaders, 1), 1)
+	return max(rate/max(leaders, 1), 1)
 }

@@ -15,7 +15,7 @@ type following struct {
 	follower replica.Follower
 	fetcher  *fetcher // that has or gets its pull
 	lane     lane
-	wanted   bool  // a pull is to be sent
+	stripe   int
 	cleaned  int64 // as in the last pull
 
 	// While busy, an answer is being carried out. The role does not change then, and no pull is sent.
@@ -33,44 +33,30 @@ func (p *partition) pull() {
 	if p.gone || p.busy || p.leader != nil || p.state.Leader == cluster.NoLeader || p.fault.err != nil {
 		return
 	}
-	if f := p.r.fetcherFor(route{p.state.Leader, p.lane}); f != p.fetcher || !p.wanted {
-		p.setFetcher(f)
-		p.wanted, f.wanted = true, append(f.wanted, p)
-		f.wake.raise()
+	if p.fetcher == nil || p.fetcher.lane != p.lane {
+		p.r.assign(p, p.state.Leader)
 	}
-}
-
-func (p *partition) setFetcher(f *fetcher) {
-	if p.fetcher != nil {
-		p.fetcher.partitions--
+	_, lastEpoch, settled := p.shard().Tail()
+	if !settled { // appends from its time as leader are still being written
+		p.pause(time.Millisecond)
+		return
 	}
-	if p.fetcher = f; f != nil {
-		f.partitions++
+	out := pull{id: p.id, Pull: p.follower.Pull(p.log, p.r.pulls.Add(1), p.state.LeaderEpoch, lastEpoch), corrupt: errors.Is(p.failure, engine.ErrCorrupt)}
+	p.cleaned = out.Cleaned
+	p.fetcher.queue(&out)
+	if p.frame == nil || p.frame.fetcher != p.fetcher { // otherwise the frame's release sees to it
+		p.fetcher.sendSoon()
 	}
 }
 
 func (p *partition) stopFollowing() {
-	if f := p.fetcher; f != nil && f.connected {
-		f.withdrawn = (&pull{id: p.id, Pull: replica.Pull{Epoch: p.state.LeaderEpoch}, withdrawn: true}).append(f.withdrawn)
-		f.wake.raise()
+	if f := p.fetcher; f != nil {
+		f.queue(&pull{id: p.id, Pull: replica.Pull{Epoch: p.state.LeaderEpoch}, withdrawn: true})
+		f.sendSoon()
+		p.r.assign(p, cluster.NoLeader)
 	}
 	p.follower.Cancel()
-	p.setFetcher(nil)
-	p.lane, p.wanted, p.logStart = liveLane, false, 0
-}
-
-// appendPull encodes the wanted pull.
-func (p *partition) appendPull(dst []byte) []byte {
-	p.wanted = false
-	_, lastEpoch, settled := p.shard().Tail()
-	if !settled { // appends from its time as leader are still being written
-		p.pause(time.Millisecond)
-		return dst
-	}
-	p.r.pulls++
-	out := pull{id: p.id, Pull: p.follower.Pull(p.log, p.r.pulls, p.state.LeaderEpoch, lastEpoch), corrupt: errors.Is(p.failure, engine.ErrCorrupt)}
-	p.cleaned = out.Cleaned
-	return out.append(dst)
+	p.lane, p.logStart = liveLane, 0
 }
 
 // takeAnswer reports whether the answer's records are to be appended, which ends in Stored.
@@ -82,7 +68,7 @@ func (p *partition) takeAnswer(a answer, in *frame) bool {
 		p.adopt(a.Marks)
 		return false
 	}
-	p.busy, p.wanted, p.lane = true, false, a.lane
+	p.busy, p.lane = true, a.lane
 	switch {
 	case a.Kind != replica.Records && p.trimming: // the old log start must not be applied to the new records
 		p.pause(retryPause)
@@ -100,14 +86,15 @@ func (p *partition) takeAnswer(a answer, in *frame) bool {
 
 // Stored implements engine.Completion.
 func (p *partition) Stored(err error) {
-	p.r.mu.Lock()
-	defer p.r.mu.Unlock()
-	p.frame.release()
-	p.frame = nil
+	p.mu.Lock()
 	if err == nil {
 		p.adopt(p.marks)
 	}
 	p.finish(err)
+	stored := p.frame
+	p.frame = nil
+	p.mu.Unlock()
+	stored.release()
 }
 
 func (p *partition) adopt(m replica.Marks) {
@@ -125,7 +112,7 @@ func (p *partition) trim() {
 		return
 	}
 	p.trimming = true
-	p.r.diskJobLocked(func() error { return shard.FollowLogStart(target) }, func(err error) {
+	p.diskJob(func() error { return shard.FollowLogStart(target) }, func(err error) {
 		p.trimming = false
 		if err == nil {
 			p.pull() // DeleteRecords waits for it
@@ -147,7 +134,7 @@ func (p *partition) cut(a replica.Answer) {
 	}
 	count.Add(1)
 	p.report(level, message, "offset", offset, "high_watermark", high, "log_end", end, "leader", p.state.Leader)
-	p.r.diskJobLocked(func() error { return job(offset) }, p.finish)
+	p.diskJob(func() error { return job(offset) }, p.finish)
 }
 
 // finish ends the work on an answer.
@@ -166,16 +153,17 @@ func (p *partition) finish(err error) {
 func (p *partition) pause(d time.Duration) {
 	p.busy = true
 	p.follower.Cancel()
-	p.r.goLocked(func() {
+	p.r.spawn(func() {
 		if p.r.sleep(d) {
-			p.r.locked(p.resume)
+			p.locked(p.resume)
 		}
 	})
 }
 
 func (p *partition) resume() {
-	if p.busy = false; !p.gone {
-		p.update()
+	epoch := p.state.LeaderEpoch
+	p.busy = false
+	if p.update(); p.state.LeaderEpoch == epoch { // a new epoch has pulled already
 		p.pull()
 	}
 }

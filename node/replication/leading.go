@@ -11,11 +11,12 @@ import (
 
 // leading is the state of a partition while this broker leads it.
 type leading struct {
-	leader *replica.Leader // nil while it does not
-	seats  []*seat
+	leader   *replica.Leader // nil while it does not
+	seats    []*seat
+	proposal *cluster.ISRChange // as in Replicator.proposals
 }
 
-// seat holds the last pull of one follower.
+// seat holds the last pull of one follower. The partition's lock guards it.
 type seat struct {
 	p      *partition
 	feed   *feed // that it came by
@@ -23,15 +24,15 @@ type seat struct {
 	answer replica.Answer
 
 	standing bool // not answered yet
-	due      bool // in feed.due
+	due      bool // queued in the feed
 	news     bool // in feed.news
 }
 
-func (p *partition) lead(previous cluster.Partition) {
+func (p *partition) lead(image *cluster.Image, previous cluster.Partition) {
 	r := p.r
-	begins := p.leader == nil
+	begins, stopping := p.leader == nil, r.stopping.Load()
 	if begins {
-		if r.stopping { // Lead would acknowledge the appends that Drain holds
+		if stopping { // Lead would acknowledge the appends that Drain holds
 			p.shard().Follow(p.state.LeaderEpoch)
 		}
 		p.leader = replica.NewLeader(p.id, p.log, p.shard().Lead(p.state.LeaderEpoch, 0), r.o.Config.ReplicaLagMax)
@@ -43,15 +44,13 @@ func (p *partition) lead(previous cluster.Partition) {
 	if len(p.state.Replicas) > 1 && (begins || len(previous.Replicas) == 1) {
 		p.shard().SetObserver(p)
 	}
-	p.leader.Update(r.image, r.now())
-	if r.stopping {
+	p.leader.Update(image, r.now())
+	if stopping {
 		p.leader.Stop(r.now())
 	}
-	p.review()
-	for f := range r.feeds {
-		if early, ok := f.early[p.id]; ok {
-			f.takePull(early)
-		}
+	p.review(image)
+	if begins {
+		r.retry.raise()
 	}
 }
 
@@ -59,20 +58,30 @@ func (p *partition) stopLeading() {
 	for _, s := range p.seats {
 		s.standing = false
 	}
+	p.propose(nil)
 	p.leading = leading{}
 	p.shard().SetObserver(nil)
-	delete(p.r.proposals, p)
 }
 
-// review acts on whatever the leader has learned.
-func (p *partition) review() {
+// propose replaces the change that goes to Raft; nil withdraws it.
+func (p *partition) propose(change *cluster.ISRChange) {
+	if change == p.proposal {
+		return
+	}
 	r := p.r
-	if change := p.leader.Review(r.image, r.now()); change == nil {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if p.proposal = change; change == nil {
 		delete(r.proposals, p)
-	} else if r.proposals[p] != change {
+	} else {
 		r.proposals[p] = change
 		r.propose.raise()
 	}
+}
+
+// review acts on whatever the leader has learned.
+func (p *partition) review(image *cluster.Image) {
+	p.propose(p.leader.Review(image, p.r.now()))
 	if p.leader.UnderMinISR() {
 		p.shard().FailWaiting(ErrISRShrank, func(a *engine.Append) bool { return a.RequireHighWatermark })
 	}
@@ -82,8 +91,8 @@ func (p *partition) review() {
 
 // LogMoved implements engine.Observer.
 func (p *partition) LogMoved() {
-	p.r.mu.Lock()
-	defer p.r.mu.Unlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	if p.leader != nil {
 		p.offer()
 	}
@@ -121,7 +130,6 @@ func (p *partition) takeSeat(f *feed, pulled pull, a replica.Answer) {
 		p.seats = append(p.seats, s)
 	}
 	s.pull, s.answer, s.standing = pulled, a, true
-	p.review()
 }
 
 func (p *partition) dropSeat(s *seat) {

@@ -3,20 +3,24 @@ package replication
 import (
 	"log/slog"
 	"slices"
+	"sync"
 
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/meta/cluster"
 )
 
-// partition is this broker's replica of one partition. Unexported methods need the replicator's lock.
+// partition is this broker's replica of one partition. Unexported methods but shard and locked need its lock.
 type partition struct {
 	r     *Replicator
 	id    model.ShardID
 	topic string
 	log   shardLog
-	state cluster.Partition // that its role follows
-	gone  bool
+
+	mu      sync.Mutex
+	state   cluster.Partition // that its role follows
+	version uint64            // of the image that state is from
+	gone    bool
 
 	leading
 	following
@@ -49,23 +53,58 @@ func (r *Replicator) addPartition(id model.ShardID, topic string) *partition {
 		return nil
 	}
 	p := &partition{r: r, id: id, topic: topic, log: shardLog{shard}, state: cluster.Partition{Leader: cluster.NoLeader, LeaderEpoch: -1}}
-	r.partitions[id] = p
+	r.partitions.Store(id, p)
 	return p
 }
 
 func (p *partition) shard() *engine.Shard { return p.log.Current() }
 
-// update takes the role that the image gives. While the log is being changed for the previous leader, finish does it.
-func (p *partition) update() {
+func (p *partition) locked(f func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	f()
+}
+
+// diskJob runs job without the lock, and then done with it.
+func (p *partition) diskJob(job func() error, done func(error)) {
 	r := p.r
-	_, state := r.image.Partition(p.id)
-	if state == nil || !slices.Contains(state.Replicas, r.o.Session.NodeID) || !r.image.Current(r.o.Session) {
+	r.spawn(func() {
+		select {
+		case r.diskJobs <- struct{}{}:
+			err := job()
+			<-r.diskJobs
+			p.locked(func() { done(err) })
+		case <-r.ctx.Done():
+		}
+	})
+}
+
+// currentImage returns the newest image, after taking the role that it gives. Apply may not have come by yet, and the rules
+// must not see a follower's new session beside the ISR of its old one.
+func (p *partition) currentImage() *cluster.Image {
+	image := p.r.image.Load()
+	if image.Version != p.version {
+		p.takeRole(image)
+	}
+	return image
+}
+
+func (p *partition) update() { p.takeRole(p.r.image.Load()) }
+
+// takeRole follows an image. While the log is being changed for the previous leader, resume does it.
+func (p *partition) takeRole(image *cluster.Image) {
+	if p.gone {
+		return
+	}
+	r := p.r
+	_, state := image.Partition(p.id)
+	if state == nil || !slices.Contains(state.Replicas, r.o.Session.NodeID) || !image.Current(r.o.Session) {
 		p.endEpoch()
 		if state != nil { // waiting clients learn of a deleted topic when its shards are dropped
 			p.shard().Follow(state.LeaderEpoch)
 		}
 		p.gone = true
-		delete(r.partitions, p.id)
+		r.partitions.Delete(p.id)
 		return
 	}
 	if p.busy {
@@ -75,11 +114,11 @@ func (p *partition) update() {
 	if state.LeaderEpoch != previous.LeaderEpoch {
 		p.endEpoch()
 	}
-	p.state = *state
-	p.checkFault()
+	p.state, p.version = *state, image.Version
+	p.checkFault(image)
 	switch {
 	case state.Leader == r.o.Session.NodeID:
-		p.lead(previous)
+		p.lead(image, previous)
 	case state.LeaderEpoch != previous.LeaderEpoch:
 		p.shard().Follow(state.LeaderEpoch)
 		p.pull()
@@ -92,12 +131,16 @@ func (p *partition) endEpoch() {
 }
 
 func (p *partition) sweep() {
-	if p.gone || len(p.state.Replicas) == 1 {
+	if len(p.state.Replicas) == 1 {
 		return
 	}
-	p.checkFault()
+	image := p.currentImage()
+	if p.gone {
+		return
+	}
+	p.checkFault(image)
 	if p.leader != nil {
-		p.review()
+		p.review(image)
 	} else if p.fetcher == nil || p.log.Cleaned() != p.cleaned {
 		p.pull()
 	}

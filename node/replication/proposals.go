@@ -55,12 +55,15 @@ func (r *Replicator) proposeResignations() error {
 		command.IDs = append(command.IDs, p.id)
 	}
 	outcomes, err := r.o.Controller.Operate(r.ctx, command)
-	r.locked(func() {
-		for i, outcome := range outcomes {
-			partitions[i].fault.resigned = !outcome.Failed()
-			delete(r.resigning, partitions[i])
-		}
-		r.anyResigning.Store(len(r.resigning) > 0)
-	})
+	for i, outcome := range outcomes {
+		p := partitions[i]
+		p.locked(func() {
+			p.fault.resigned = !outcome.Failed()
+			r.locked(func() {
+				delete(r.resigning, p)
+				r.anyResigning.Store(len(r.resigning) > 0)
+			})
+		})
+	}
 	return err
 }

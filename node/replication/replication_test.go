@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -20,6 +21,8 @@ import (
 	"millrace/netio/peer"
 	"millrace/perf"
 )
+
+const testStripes = 4
 
 func must[T any](v T, err error) T {
 	if err != nil {
@@ -37,7 +40,7 @@ func eventually(t *testing.T, what string, done func() bool) {
 	}
 }
 
-// pair is two brokers with one partition, real stores and links, and one cluster state in place of Raft.
+// pair is two brokers with one topic, real stores and links, and one cluster state in place of Raft.
 type pair struct {
 	id      model.ShardID
 	brokers [2]*testBroker
@@ -51,7 +54,8 @@ type pair struct {
 type testBroker struct {
 	session    cluster.Session
 	address    string
-	shard      *engine.Shard
+	shard      *engine.Shard // the first of shards
+	shards     []*engine.Shard
 	peers      *peer.Network
 	replicator *Replicator
 
@@ -67,7 +71,9 @@ func (p *pair) Propose(_ context.Context, _ uint8, command []byte) ([]byte, erro
 	return p.machine.Apply(command)
 }
 
-func newPair(t *testing.T) *pair {
+func newPair(t *testing.T) *pair { return newPairOf(t, 1) }
+
+func newPairOf(t *testing.T, partitions int) *pair {
 	p := &pair{id: model.ShardID{Topic: model.TopicID{1}}, machine: cluster.NewMachine()}
 	p.client = cluster.NewClient(p, 1, p.machine)
 	for id := range int32(2) {
@@ -76,8 +82,12 @@ func newPair(t *testing.T) *pair {
 		store := must(engine.Open(t.Context(), engine.Options{Dir: dir, FS: fs, Pool: perf.NewPool(16 << 20), Cache: tailcache.New(4 << 20)}))
 		registered := must(p.client.RegisterMember(t.Context(), cluster.RegisterMember{
 			RegisterBroker: cluster.RegisterBroker{ClusterID: "c", NodeID: id}, LevelMax: cluster.LevelMax}))
-		b := &testBroker{session: cluster.Session{NodeID: id, Epoch: registered.Epoch}, address: listener.Addr().String(), done: make(chan error, 1),
-			shard: must(store.EnsureShard(p.id, engine.ShardSpec{TopicName: "t", Replicated: true})), peers: peer.New(peer.Options{Listener: listener})}
+		b := &testBroker{session: cluster.Session{NodeID: id, Epoch: registered.Epoch}, address: listener.Addr().String(), done: make(chan error, partitions),
+			peers: peer.New(peer.Options{Listener: listener})}
+		for i := range int32(partitions) {
+			b.shards = append(b.shards, must(store.EnsureShard(model.ShardID{Topic: p.id.Topic, Partition: i}, engine.ShardSpec{TopicName: "t", Replicated: true})))
+		}
+		b.shard = b.shards[0]
 		t.Cleanup(func() { b.peers.Close(); store.Close(); fs.Close() })
 		b.peers.SetIdentity(peer.Identity{ClusterID: "c", NodeID: id})
 		store.SetSinks([]engine.Sink{b})
@@ -85,7 +95,7 @@ func newPair(t *testing.T) *pair {
 		p.brokers[id] = b
 	}
 	must(p.client.CreateTopics(t.Context(), cluster.CreateTopics{Topics: []cluster.NewTopic{
-		{Name: "t", ID: p.id.Topic, Partitions: -1, ReplicationFactor: -1, Assignments: [][]int32{{0, 1}}}}}))
+		{Name: "t", ID: p.id.Topic, Partitions: -1, ReplicationFactor: -1, Assignments: slices.Repeat([][]int32{{0, 1}}, partitions)}}}))
 	return p
 }
 
@@ -93,7 +103,8 @@ func (p *pair) start(t *testing.T, id int) *testBroker {
 	b := p.brokers[id]
 	b.replicator = New(Options{Session: b.session, Peers: b.peers, Controller: p.client, Logger: slog.New(slog.DiscardHandler),
 		Config:  config.Cluster{HeartbeatInterval: time.Second, SessionTimeout: time.Hour, ReplicaLagMax: time.Hour},
-		Address: func(id int32) string { return p.brokers[id].address }, Shard: func(model.ShardID) *engine.Shard { return b.shard }})
+		Address: func(id int32) string { return p.brokers[id].address }, Shard: func(id model.ShardID) *engine.Shard { return b.shards[id.Partition] }})
+	b.replicator.stripes = testStripes
 	t.Cleanup(b.replicator.Close)
 	p.machine.OnChange(func(d cluster.Delta) { b.replicator.Apply(d, config.NewResolver(&config.Broker{}, nil, nil)) })
 	return b
@@ -108,8 +119,10 @@ func (b *testBroker) EncodeAppend(into *model.Builder, offset int64) error {
 }
 
 func (b *testBroker) Complete(done *engine.Append, _ []*engine.Shard) {
-	if done != nil {
-		b.done <- done.Err
+	for done != nil {
+		err := done.Err
+		done = done.Next
+		b.done <- err
 	}
 }
 
@@ -125,18 +138,21 @@ func (b *testBroker) produce(value []byte, all bool) error {
 
 func (p *pair) awaitEqual(t *testing.T, end int64) {
 	t.Helper()
-	var logs [2][]byte
-	for i, b := range p.brokers {
-		eventually(t, "all is committed", func() bool { s := b.shard.State(); return s.HighWatermark == end && s.LogEnd == end })
-		var stored engine.Stored
-		for offset := int64(0); offset < end; offset = stored.Next() {
-			must(0, b.shard.ReadStored(&stored, offset, end, 1<<20))
-			logs[i] = append(logs[i], stored.Bytes()...)
+	for partition := range p.brokers[0].shards {
+		var logs [2][]byte
+		for i, b := range p.brokers {
+			shard := b.shards[partition]
+			eventually(t, "all is committed", func() bool { s := shard.State(); return s.HighWatermark == end && s.LogEnd == end })
+			var stored engine.Stored
+			for offset := int64(0); offset < end; offset = stored.Next() {
+				must(0, shard.ReadStored(&stored, offset, end, 1<<20))
+				logs[i] = append(logs[i], stored.Bytes()...)
+			}
+			stored.Release()
 		}
-		stored.Release()
-	}
-	if !bytes.Equal(logs[0], logs[1]) {
-		t.Fatal("the replicas differ")
+		if !bytes.Equal(logs[0], logs[1]) {
+			t.Fatal("the replicas differ")
+		}
 	}
 }
 
@@ -165,9 +181,12 @@ func TestFarBehindReplicaUsesTheBulkLaneAndReturns(t *testing.T) {
 	}
 	r := p.start(t, 1).replicator
 	p.awaitEqual(t, 5)
-	r.locked(func() {
-		if r.fetchers[route{0, bulkLane}] == nil || r.partitions[p.id].lane != liveLane {
-			t.Errorf("links %v, lane now %d", r.fetchers, r.partitions[p.id].lane)
+	follower := r.partition(p.id)
+	follower.locked(func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if r.fetchers[route{0, bulkLane, 0}] == nil || follower.lane != liveLane {
+			t.Errorf("links %v, lane now %d", r.fetchers, follower.lane)
 		}
 	})
 }
@@ -187,10 +206,11 @@ func TestDeposedLeaderDropsWhatOnlyItHad(t *testing.T) {
 }
 
 func TestThrottleHoldsItsRateAfterIdling(t *testing.T) {
-	limit, now := throttle{rate: 1e6}, time.Hour
+	var limit throttle
+	limit.rate.Store(1e6)
+	now := time.Hour
 	for range 100 {
-		limit.charge(300_000, now)
-		now += max(limit.wait(now), 0)
+		now += max(limit.charge(300_000, now), 0)
 	}
 	if took := (now - time.Hour).Round(time.Millisecond); took != 30*time.Second-throttleStep {
 		t.Errorf("30 MB at 1 MB/s took %v", took)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -25,6 +26,7 @@ const (
 	retryPause  = 100 * time.Millisecond
 	sweepEvery  = 500 * time.Millisecond
 	diskJobsMax = 16 // truncations and moves of the log start at once; they mostly wait for fsyncs
+	stripesMax  = 8  // links of one lane to one leader; each more makes frames smaller
 )
 
 // Options are what a Replicator works with. All are required.
@@ -56,33 +58,38 @@ type Replicator struct {
 	workers  sync.WaitGroup
 	diskJobs chan struct{}
 	propose  signal
+	retry    signal    // early pulls may be due
 	frames   sync.Pool // of *frame
+	stripes  int       // links of one lane to one leader
 
+	image        atomic.Pointer[cluster.Image]
+	partitions   sync.Map      // model.ShardID to *partition
+	pulls        atomic.Uint64 // number of the last one
+	stopping     atomic.Bool
 	anyResigning atomic.Bool // resigning is not empty; written under mu
+	sendLimit    throttle
+	followerRate atomic.Int64
 
 	mu         sync.Mutex
-	image      *cluster.Image
-	partitions map[model.ShardID]*partition
 	feeds      map[*feed]bool
 	fetchers   map[route]*fetcher
+	nextStripe map[int32]int // by leader
 	proposals  map[*partition]*cluster.ISRChange
 	resigning  map[*partition]bool
-	pulls      uint64 // number of the last one
-	stopping   bool
-
-	sendLimit    throttle
-	followerRate int64
 }
 
 // New returns a replicator for a registered broker. The first Apply must name every topic.
 func New(o Options) *Replicator {
 	r := &Replicator{o: o, began: time.Now(), diskJobs: make(chan struct{}, diskJobsMax), propose: newSignal(),
-		image: o.Controller.Image(), partitions: map[model.ShardID]*partition{}, feeds: map[*feed]bool{}, fetchers: map[route]*fetcher{},
+		retry: newSignal(), stripes: min(max(runtime.GOMAXPROCS(0)/2, 1), stripesMax),
+		feeds: map[*feed]bool{}, fetchers: map[route]*fetcher{}, nextStripe: map[int32]int{},
 		proposals: map[*partition]*cluster.ISRChange{}, resigning: map[*partition]bool{}}
+	r.image.Store(o.Controller.Image())
 	r.frames.New = func() any { return new(frame) }
 	r.ctx, r.stop = context.WithCancel(context.Background())
 	r.workers.Go(r.runProposals)
 	r.workers.Go(r.runSweeps)
+	r.workers.Go(r.runRetries)
 	o.Peers.Handle(peer.Replication, r.serve)
 	return r
 }
@@ -93,50 +100,66 @@ func (r *Replicator) Close() {
 	r.workers.Wait()
 }
 
-// Apply follows a change of the cluster state, after its shards were created.
+// Apply follows a change of the cluster state, after its shards were created. Calls must not overlap.
 func (r *Replicator) Apply(d cluster.Delta, settings *config.Resolver) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.image = d.Image
-	r.sendLimit.rate, r.followerRate = settings.ReplicationRates()
+	leaderRate, followerRate := settings.ReplicationRates()
+	r.sendLimit.rate.Store(leaderRate)
+	r.followerRate.Store(followerRate)
+	r.image.Store(d.Image)
 	for _, change := range d.Topics {
 		topic := cmp.Or(change.New, change.Old)
 		for i, state := range topic.Partitions {
 			id := model.ShardID{Topic: topic.ID, Partition: int32(i)}
-			p := r.partitions[id]
+			p := r.partition(id)
 			if p == nil && change.New != nil && slices.Contains(state.Replicas, r.o.Session.NodeID) {
 				p = r.addPartition(id, topic.Name)
 			}
 			if p != nil {
-				p.update()
+				p.locked(p.update)
 			}
 		}
 	}
 	if d.Brokers || d.BrokerConfigs {
-		for _, p := range r.partitions {
-			p.update()
-		}
+		r.eachPartition((*partition).update)
 	}
-	for f := range r.feeds {
-		for _, early := range f.early {
-			f.takePull(early)
-		}
+	r.retry.raise()
+}
+
+// partition returns nil if this broker has no such replica.
+func (r *Replicator) partition(id model.ShardID) *partition {
+	found, _ := r.partitions.Load(id)
+	p, _ := found.(*partition)
+	return p
+}
+
+// eachPartition calls f with one partition after the other locked.
+func (r *Replicator) eachPartition(f func(*partition)) {
+	for _, found := range r.partitions.Range {
+		p := found.(*partition)
+		p.locked(func() { f(p) })
 	}
 }
 
 // runSweeps looks for what no event announces: lagging followers, disk faults and progress of compaction.
 func (r *Replicator) runSweeps() {
-	var all []*partition
 	for r.sleep(sweepEvery) {
-		r.locked(func() { all = slices.AppendSeq(all[:0], maps.Values(r.partitions)) })
-		for some := range slices.Chunk(all, 128) {
-			r.locked(func() {
-				for _, p := range some {
-					p.sweep()
-				}
-			})
+		r.eachPartition((*partition).sweep)
+	}
+}
+
+// runRetries offers the early pulls again when the image or a role has changed.
+func (r *Replicator) runRetries() {
+	for {
+		select {
+		case <-r.retry:
+		case <-r.ctx.Done():
+			return
 		}
-		clear(all)
+		var feeds []*feed
+		r.locked(func() { feeds = slices.Collect(maps.Keys(r.feeds)) })
+		for _, f := range feeds {
+			f.retryEarly()
+		}
 	}
 }
 
@@ -155,18 +178,8 @@ func (r *Replicator) goLocked(f func()) {
 	}
 }
 
-// diskJobLocked runs job without the lock, and then done with it.
-func (r *Replicator) diskJobLocked(job func() error, done func(error)) {
-	r.goLocked(func() {
-		select {
-		case r.diskJobs <- struct{}{}:
-			err := job()
-			<-r.diskJobs
-			r.locked(func() { done(err) })
-		case <-r.ctx.Done():
-		}
-	})
-}
+// spawn is goLocked for callers without the replicator's lock.
+func (r *Replicator) spawn(f func()) { r.locked(func() { r.goLocked(f) }) }
 
 // sleep reports whether the replicator is still open.
 func (r *Replicator) sleep(d time.Duration) bool {

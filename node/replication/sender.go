@@ -1,12 +1,10 @@
 package replication
 
 import (
-	"context"
 	"errors"
 	"io"
 	"slices"
 	"syscall"
-	"time"
 
 	"millrace/engine"
 	"millrace/engine/tailcache"
@@ -24,14 +22,16 @@ const (
 // sender builds the frames of one feed.
 type sender struct {
 	*feed
-	batch  []*seat
-	buf    []byte
-	parts  []peer.Part
-	cut    int // buf up to here is in parts
-	size   int // of the records in the frame
-	leases []*lease
-	leased int
-	cached []tailcache.Batch // leased until the frame is sent
+	batch    []*seat
+	answered int     // of batch
+	told     []*seat // are to get news
+	buf      []byte
+	parts    []peer.Part
+	cut      int // buf up to here is in parts
+	size     int // of the records in the frame
+	leases   []*lease
+	leased   int
+	cached   []tailcache.Batch // leased until the frame is sent
 }
 
 type lease struct {
@@ -50,27 +50,6 @@ type read struct {
 	throttles  [2]*throttle
 }
 
-func (f *feed) runSender(ctx context.Context) {
-	s := &sender{feed: f}
-	keepalive := time.NewTicker(f.r.o.Config.HeartbeatInterval)
-	defer keepalive.Stop()
-	defer f.conn.Close()
-	for err := error(nil); err == nil; {
-		select {
-		case <-f.wake:
-			err = s.sendDue()
-		case <-f.newsTimer.C:
-			s.addNews()
-			err = s.sendDue()
-		case <-keepalive.C:
-			s.begin()
-			err = s.flush()
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
 func (s *sender) begin() {
 	if len(s.buf) == 0 {
 		s.buf = appendInts(s.buf, int64(s.r.now()))
@@ -83,43 +62,37 @@ func (s *sender) add(a answer) {
 }
 
 func (s *sender) addNews() {
-	s.r.mu.Lock()
-	defer s.r.mu.Unlock()
-	for _, at := range s.news {
+	for _, at := range s.told {
+		at.p.mu.Lock()
 		if at.news = false; at.standing && !at.due {
 			at.pull.Marks = at.p.leader.Marks()
 			s.add(answer{id: at.p.id, Answer: replica.Answer{Number: at.pull.Number, Kind: replica.News, Marks: at.pull.Marks}})
 		}
+		at.p.mu.Unlock()
 	}
-	s.news = slices.Delete(s.news, 0, len(s.news))
+	s.told = slices.Delete(s.told, 0, len(s.told))
 }
 
-// sendDue answers the queued pulls in their order, which shares the link evenly between partitions.
-func (s *sender) sendDue() error {
-	s.r.locked(func() { s.batch, s.due = s.due, slices.Delete(s.batch, 0, len(s.batch)) })
-	for _, at := range s.batch {
+// addAnswers fills a frame from the queued pulls in their order, which shares the link evenly between partitions.
+func (s *sender) addAnswers() {
+	for ; s.answered < len(s.batch) && s.size < answerBytes; s.answered++ {
+		at := s.batch[s.answered]
 		if job, ok := s.plan(at); ok && job.shard == nil {
 			s.add(job.answer)
 		} else if ok && !s.addCached(&job) {
 			s.addRecords(at, &job)
 		}
-		if s.size >= answerBytes {
-			if err := s.flush(); err != nil {
-				return err
-			}
-		}
 	}
-	return s.flush()
 }
 
 // plan decides the answer to a seat's pull; ok is false if there is none yet.
 func (s *sender) plan(at *seat) (job read, ok bool) {
-	s.r.mu.Lock()
-	defer s.r.mu.Unlock()
+	p := at.p
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	if at.due = false; !at.standing {
 		return job, false
 	}
-	p := at.p
 	job = read{answer: answer{id: p.id, Answer: at.answer}, epoch: p.state.LeaderEpoch, from: at.pull.Next, upTo: p.leader.ReadLimit(), most: answerBytes}
 	job.Marks = p.leader.Marks()
 	if job.Kind == replica.Records && job.from < job.upTo {
@@ -136,9 +109,8 @@ func (s *sender) plan(at *seat) (job read, ok bool) {
 		if t == nil || job.shard == nil {
 			continue
 		}
-		if wait := t.wait(s.r.now()); wait > 0 {
-			at.due, s.due = true, append(s.due, at)
-			s.newsTimer.Reset(min(wait, retryPause)) // the rate may be raised meanwhile
+		if wait := t.charge(0, s.r.now()); wait > 0 {
+			s.delay(at, min(wait, retryPause)) // the rate may be raised meanwhile
 			return job, false
 		}
 		job.most = min(job.most, t.step())
@@ -153,10 +125,10 @@ func (s *sender) throttlesOf(p *partition) (throttles [2]*throttle) {
 		return throttles
 	}
 	config := p.shard().Config()
-	if s.r.sendLimit.rate > 0 && config.LeaderThrottled.Has(p.id.Partition, p.state.Leader) {
+	if s.r.sendLimit.rate.Load() > 0 && config.LeaderThrottled.Has(p.id.Partition, p.state.Leader) {
 		throttles[0] = &s.r.sendLimit
 	}
-	if s.limit.rate > 0 && config.FollowerThrottled.Has(p.id.Partition, s.from.NodeID) {
+	if s.limit.rate.Load() > 0 && config.FollowerThrottled.Has(p.id.Partition, s.from.NodeID) {
 		throttles[1] = &s.limit
 	}
 	return throttles
@@ -198,7 +170,7 @@ func (s *sender) addRecords(at *seat, job *read) {
 		return
 	case errors.Is(err, engine.ErrOffsetOutOfRange) || errors.Is(err, engine.ErrShardDeleted): // the follower asks again
 	case err != nil: // the next sweep retries, or finds the fault
-		s.r.locked(func() { at.standing = slices.Contains(at.p.seats, at) })
+		at.p.locked(func() { at.standing = slices.Contains(at.p.seats, at) })
 		return
 	}
 	cache := job.shard.FollowerCache()
@@ -217,7 +189,7 @@ func (s *sender) announce(job *read, bytes int) {
 	s.size += job.bytes
 	for _, t := range job.throttles {
 		if t != nil {
-			s.r.locked(func() { t.charge(job.bytes, s.r.now()) })
+			t.charge(job.bytes, s.r.now())
 		}
 	}
 }

@@ -20,10 +20,13 @@ type Follower struct {
 
 // Followers describes the followers of a partition; leads is false if this broker does not lead it.
 func (r *Replicator) Followers(id model.ShardID) (followers []Follower, leads bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	p := r.partitions[id]
-	if p == nil || p.leader == nil {
+	p := r.partition(id)
+	if p == nil {
+		return nil, false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.leader == nil {
 		return nil, false
 	}
 	_, _, end := p.log.Offsets()
@@ -40,17 +43,20 @@ func (r *Replicator) Followers(id model.ShardID) (followers []Follower, leads bo
 // Undisputed reports whether no other broker can have become the leader of a partition: every eligible replica still pulls
 // from this one, or is dead.
 func (r *Replicator) Undisputed(id model.ShardID, dead func(nodeID int32) bool) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	p := r.partitions[id]
-	if p == nil || p.leader == nil {
+	p := r.partition(id)
+	if p == nil {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.leader == nil {
 		return false
 	}
 	// The controller counts the session from the last heartbeat, which may be an interval older than the last pull.
 	recent := r.o.Config.SessionTimeout - r.o.Config.HeartbeatInterval*3/2
 	for _, f := range p.leader.Followers() {
 		s := p.seatOf(f.NodeID)
-		pulls := s != nil && r.now()-s.feed.heard < recent
+		pulls := s != nil && r.now()-time.Duration(s.feed.heard.Load()) < recent
 		if !pulls && (p.state.Eligible(f.NodeID) || p.leader.Awaits(f)) && !dead(f.NodeID) {
 			return false
 		}
@@ -60,14 +66,13 @@ func (r *Replicator) Undisputed(id model.ShardID, dead func(nodeID int32) bool) 
 
 // Drain prepares a clean stop: it returns when the in-sync followers have all that this broker acknowledged, or ctx ends.
 func (r *Replicator) Drain(ctx context.Context) {
-	for drained := false; ; {
-		r.locked(func() {
-			r.stopping, drained = true, true
-			for _, p := range r.partitions {
-				if p.leader != nil {
-					p.leader.Stop(r.now())
-					drained = drained && p.leader.Drained()
-				}
+	r.stopping.Store(true)
+	for {
+		drained := true
+		r.eachPartition(func(p *partition) {
+			if p.leader != nil {
+				p.leader.Stop(r.now())
+				drained = drained && p.leader.Drained()
 			}
 		})
 		if drained || ctx.Err() != nil || !r.sleep(time.Millisecond) {

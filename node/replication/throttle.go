@@ -1,29 +1,37 @@
 package replication
 
-import "time"
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+)
 
 // throttleStep is the granularity of a throttle: how much is sent at once, and how much unused time is kept.
 const throttleStep = 100 * time.Millisecond
 
 // throttle is a token bucket that may go into debt, since an append is sent whole.
 type throttle struct {
-	rate int64   // bytes per second; 0: unlimited
+	rate atomic.Int64 // bytes per second; 0: unlimited
+
+	mu   sync.Mutex
 	debt float64 // bytes
 	at   time.Duration
 }
 
 func (t *throttle) step() int {
-	return int(min(float64(t.rate)*throttleStep.Seconds(), answerBytes)) + 1
+	return int(min(float64(t.rate.Load())*throttleStep.Seconds(), answerBytes)) + 1
 }
 
-func (t *throttle) charge(bytes int, now time.Duration) {
-	rate := float64(t.rate)
+// charge adds to the debt, and returns how long until it is paid.
+func (t *throttle) charge(bytes int, now time.Duration) time.Duration {
+	rate := float64(t.rate.Load())
+	if rate == 0 {
+		return 0
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now = max(now, t.at) // another link may have read the clock later and come first
 	t.debt = max(t.debt-rate*(now-t.at).Seconds(), -rate*throttleStep.Seconds()) + float64(bytes)
 	t.at = now
-}
-
-// wait returns how long until the debt is paid.
-func (t *throttle) wait(now time.Duration) time.Duration {
-	t.charge(0, now)
-	return time.Duration(t.debt / float64(t.rate) * float64(time.Second))
+	return time.Duration(t.debt / rate * float64(time.Second))
 }
