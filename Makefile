@@ -138,11 +138,15 @@ crash-mqtt:
 	MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/crash CGO_ENABLED=0 \
 		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestMQTTFaults' $(CLUSTERTEST)
 
-# Rolling upgrades under load: from PREVIOUS, a commit at feature level 2, and to a build with one more level and back.
+# Rolling upgrades under load: from RELEASED, the last release; from PREVIOUS, a commit at feature level 2; and to a build
+# with one more level and back.
+RELEASED ?= dde39af
 PREVIOUS ?= 75b1d9e
 test-upgrade:
+	rm -rf bin/released && mkdir -p bin/released && git archive $(RELEASED) | tar -x -C bin/released && $(MAKE) -C bin/released build
 	rm -rf bin/previous && mkdir -p bin/previous && git archive $(PREVIOUS) | tar -x -C bin/previous && $(MAKE) -C bin/previous build
-	MILLRACE_TEST_PREVIOUS=$(CURDIR)/bin/previous/bin/millrace MILLRACE_TEST_UPGRADE=1 CGO_ENABLED=0 $(GO) test -count=1 -run '^TestN62' ./cmd/broker/clustertest
+	MILLRACE_TEST_RELEASED=$(CURDIR)/bin/released/bin/millrace MILLRACE_TEST_PREVIOUS=$(CURDIR)/bin/previous/bin/millrace \
+		MILLRACE_TEST_UPGRADE=1 CGO_ENABLED=0 $(GO) test -count=1 -run '^TestN62' ./cmd/broker/clustertest
 
 # Hostile clients over loopback, HOSTILE_SECONDS of each kind and as long of well-formed requests, with the broker on one
 # core and them on the other: what a producer and a consumer beside them wait, what memory it costs, and what is left.

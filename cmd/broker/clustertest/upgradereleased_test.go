@@ -1,0 +1,45 @@
+package clustertest
+
+import (
+	"os"
+	"testing"
+
+	"millrace/cmd/broker/brokertest"
+)
+
+func TestN62RollingUpgradeFromTheLastRelease(t *testing.T) {
+	released := os.Getenv("MILLRACE_TEST_RELEASED")
+	if released == "" {
+		t.Skip("MILLRACE_TEST_RELEASED does not name the last release: make test-upgrade")
+	}
+	t.Setenv("GOMAXPROCS", "8") // several links to each leader
+	secret := t.TempDir() + "/secret"
+	for name, settings := range map[string][]string{"plain": nil, "TLS": {"millrace.cluster.secret.file=" + secret}} {
+		t.Run(name, func(t *testing.T) {
+			o := operated{t, brokertest.NewCluster(t, 3, settings...)}
+			o.is("secret", os.WriteFile(secret, []byte("the secret of this test"), 0o600), nil)
+			for _, n := range o.Nodes {
+				n.Binary = released
+			}
+			o.Start(t)
+			o.cli(0, "topic create orders -p 12 -r 3 -c min.insync.replicas=2")
+			verify := o.load("orders")
+			roll := func(binary string, n *brokertest.Node) {
+				n.Stop(t)
+				n.Binary = binary
+				n.Restart(t)
+				o.awaitOutput("cluster status --json", `"healthy": true`)
+				for _, replicas := range [][]int32{{1, 2, 3}, {2, 3, 1}, {3, 1, 2}} { // each node leads the two others
+					o.fill(o.NewTopic(t, map[string]string{"min.insync.replicas": "3"}, replicas), 5, 500_000)
+				}
+				o.cli(0, "topic elect --all")
+			}
+			roll("", o.Node(1))
+			roll("", o.Node(2))
+			roll(released, o.Node(1))
+			roll("", o.Node(3))
+			roll("", o.Node(1))
+			verify()
+		})
+	}
+}
