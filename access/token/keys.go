@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,6 +22,7 @@ import (
 
 const (
 	keySetBytesMax = 1 << 20
+	faultsMax      = 10 // unusable keys that are named
 	loadTimeout    = 5 * time.Second
 	loadInterval   = 10 * time.Second // anybody can send an unknown key id
 )
@@ -36,6 +39,7 @@ type keySource struct {
 
 	loading sync.Mutex // held over the load; only logins with an unknown key wait for it
 	tried   time.Time
+	faults  string // as last logged
 }
 
 type keySet struct {
@@ -81,14 +85,26 @@ func (k *keySource) load(ctx context.Context) (set jose.JSONWebKeySet, err error
 	if err := json.NewDecoder(io.LimitReader(body, keySetBytesMax)).Decode(&document); err != nil {
 		return set, fmt.Errorf("not a JSON key set of at most 1 MiB: %w", err)
 	}
-	for _, raw := range document.Keys { // providers also list keys of other types and uses
+	var faults []string
+	for i, raw := range document.Keys {
 		var key jose.JSONWebKey
-		if key.UnmarshalJSON(raw) == nil && key.IsPublic() && (key.Use == "" || key.Use == "sig") {
+		var head struct{ Kid, Use string }
+		_ = json.Unmarshal(raw, &head) // a fault shows again below
+		switch err := key.UnmarshalJSON(raw); {
+		case head.Use != "" && head.Use != "sig": // providers also list their keys for encryption
+		case err == nil && key.IsPublic():
 			set.Keys = append(set.Keys, key)
+		case len(faults) < faultsMax:
+			faults = append(faults, fmt.Sprintf("key %d (kid %.100q): %.200v", i+1, head.Kid, cmp.Or(err, errors.New("it is not a public key"))))
 		}
 	}
 	if len(set.Keys) == 0 {
-		return set, errors.New("the key set has no public signing key")
+		return set, errors.New(strings.Join(slices.Insert(faults, 0, "the key set has no public signing key"), "; "))
+	}
+	if text := strings.Join(faults, "; "); text != k.faults {
+		if k.faults = text; text != "" {
+			k.log.Warn("keys at sasl.oauthbearer.jwks.endpoint.url cannot be used, so the tokens that they sign are refused", "keys", text)
+		}
 	}
 	return set, nil
 }

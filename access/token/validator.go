@@ -48,6 +48,8 @@ func New(o Options, log *slog.Logger) *Validator {
 // CheckFile returns an error if the keys are in a file that cannot be used. A provider that is down must not stop a start.
 func (v *Validator) CheckFile(ctx context.Context) (err error) {
 	if strings.HasPrefix(v.o.KeysURL, "file:") {
+		v.keys.loading.Lock()
+		defer v.keys.loading.Unlock()
 		_, err = v.keys.load(ctx)
 	}
 	return err

@@ -1,11 +1,13 @@
 package token
 
 import (
+	"errors"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -43,6 +45,28 @@ func TestKeysRotateAndSurviveAnOutage(t *testing.T) {
 	f(21, b, a, false, 3)
 	f(100, nil, b, true, 4)
 	f(110, a, b, false, 5)
+}
+
+func TestUnusableKeysAreNamedOnce(t *testing.T) {
+	const bad = `{"kty":"RSA","kid":"cut","n":"AQAB"},{"kty":"oct","kid":"shared","k":"c2VzYW1l"},{"kty":"new","kid":"other","use":"enc"}`
+	var log strings.Builder
+	path := filepath.Join(t.TempDir(), "keys")
+	v := New(Options{KeysURL: "file:" + path}, slog.New(slog.NewTextHandler(&log, nil)))
+	load := func(set string) error {
+		return errors.Join(os.WriteFile(path, []byte(set), 0o600), v.CheckFile(t.Context()))
+	}
+	mixed := strings.Replace(string(tokentest.New("a").KeySet()), `{"kty":"new"}`, bad, 1)
+	if err := errors.Join(load(mixed), load(mixed)); err != nil {
+		t.Fatal(err)
+	}
+	for text, want := range map[string]int{`"cut`: 1, `"shared`: 1, `"other`: 0, "c2VzYW1l": 0} {
+		if strings.Count(log.String(), text) != want {
+			t.Errorf("%s is not logged %d times: %s", text, want, &log)
+		}
+	}
+	if err := load(`{"keys":[` + bad + `]}`); err == nil || !strings.Contains(err.Error(), `"cut"`) {
+		t.Errorf("a set without a usable key: %v", err)
+	}
 }
 
 func FuzzValidate(f *testing.F) {
