@@ -38,7 +38,7 @@ func (c *Config) loadSASL(file config.Settings) (m sasl.Mechanism, _ error) {
 		return nil, fmt.Errorf("sasl.mechanism %q is not SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or OAUTHBEARER", name)
 	}
 	if user == "" || password == "" {
-		return nil, errors.New(`the login needs username="..." and password="..." in sasl.jaas.config, or sasl.username and sasl.password`)
+		return nil, errors.New(`the login needs username="..." and password="..." in sasl.jaas.config, or sasl.username and sasl.password; a JAAS file in KAFKA_OPTS is not read`)
 	}
 	c.User, c.Password = user, config.Secret(password)
 	return m, nil

@@ -19,6 +19,9 @@ func parseEnviron(environ []string) (config.Settings, error) {
 	found := config.Settings{}
 	for _, pair := range slices.Sorted(slices.Values(environ)) {
 		variable, value, _ := strings.Cut(pair, "=")
+		if variable == "KAFKA_OPTS" && strings.Contains(value, "-D"+config.JAASFile+"=") {
+			found[config.JAASFile] = config.Setting{Origin: "environment " + variable, Lenient: true}
+		}
 		rest, ok := strings.CutPrefix(variable, environPrefix)
 		if !ok || rest == "" || rest == "CLIENT_CONFIG" {
 			continue
