@@ -55,7 +55,9 @@ func TestStoreFormatsAndFaults(t *testing.T) {
 	f(config.TLS{KeystoreLocation: ca.File}, "both a private key and its certificate")
 	f(config.TLS{KeystoreLocation: t.TempDir()}, "not a regular file")
 	f(config.TLS{KeystoreLocation: file(nil, nil)}, "neither PEM nor PKCS12")
-	f(config.TLS{KeystoreLocation: file([]byte("\xfe\xed\xfe\xed\x00"), nil)}, "keytool -importkeystore")
+	f(config.TLS{KeystoreLocation: file([]byte("\xfe\xed\xfe\xed\x00"), nil)}, "JKS store is damaged")
+	f(config.TLS{KeystoreLocation: file([]byte("\xce\xce\xce\xce\x00"), nil)}, "keytool -importkeystore")
+	f(config.TLS{KeystoreLocation: file(pair.Leaf.Raw, nil)}, "in DER")
 	f(config.TLS{KeystoreLocation: ca.Keystore(ca.Issue(pkix.Name{}, -time.Hour, "a"))}, "only valid from")
 
 	trust := file(pkcs12.Modern.EncodeTrustStore([]*x509.Certificate{pair.Leaf}, "sesame"))

@@ -3,9 +3,9 @@ package certs
 import (
 	"bytes"
 	"cmp"
-	"crypto"
 	"crypto/tls"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/base64"
 	"encoding/pem"
 	"errors"
@@ -17,13 +17,19 @@ import (
 	"strings"
 
 	"github.com/youmark/pkcs8"
-	"software.sslmate.com/src/go-pkcs12"
 
 	"millrace/meta/config"
 	"millrace/perf/textfile"
 )
 
 const storeBytesMax = 4 << 20
+
+var (
+	errPassword    = errors.New("the password is wrong or missing") // explain names the setting
+	errKeyPassword = errors.New("ssl.key.password does not decrypt the key: it is wrong or missing")
+	errNoKey       = errors.New("there is no private key in it: is it the truststore?")
+	errSeveralKeys = errors.New("it has several private keys, and one is needed; `keytool -importkeystore -srcalias ALIAS` copies one to a new store")
+)
 
 // store is the content of a keystore or truststore. The zero value is one that is not configured.
 type store struct {
@@ -102,16 +108,21 @@ func readStore(pathSetting, path, textSetting string, text config.Secret) (store
 	if err != nil {
 		return store{}, fmt.Errorf("%s: %w", pathSetting, err)
 	}
-	if bytes.HasPrefix(content, []byte("\xfe\xed\xfe\xed")) || bytes.HasPrefix(content, []byte("\xce\xce\xce\xce")) {
-		return store{}, fmt.Errorf("%s: %s is a JKS store; convert it with `keytool -importkeystore -srckeystore %[2]s -destkeystore %[2]s.p12 -deststoretype PKCS12`",
+	if bytes.HasPrefix(content, []byte(jceksMagic)) {
+		return store{}, fmt.Errorf("%s: %s is a JCEKS store; convert it with `keytool -importkeystore -srckeystore %[2]s -destkeystore %[2]s.p12 -deststoretype PKCS12`",
 			pathSetting, path)
 	}
 	return store{pathSetting + " " + path, config.Secret(content)}, nil
 }
 
-// blocks is more lenient than pem.Decode, because a properties file joins the lines of a value. It returns none for PKCS12.
+func (s store) isJKS() bool { return strings.HasPrefix(s.Content.Reveal(), jksMagic) }
+
+// blocks is more lenient than pem.Decode, because a properties file joins the lines of a value. It returns none for a binary store.
 func (s store) blocks() (blocks []*pem.Block, _ error) {
 	text := s.Content.Reveal()
+	if s.isJKS() {
+		return nil, nil
+	}
 	if strings.Contains(text, "Proc-Type: 4,ENCRYPTED") {
 		return nil, errors.New("the key has OpenSSL's legacy encryption; " + convertKey)
 	}
@@ -124,7 +135,7 @@ func (s store) blocks() (blocks []*pem.Block, _ error) {
 		return nil, errors.New("a PEM block is damaged or incomplete")
 	}
 	if len(blocks) == 0 && !strings.HasPrefix(text, "\x30") {
-		return nil, errors.New("the content is neither PEM nor PKCS12")
+		return nil, errors.New("the content is neither PEM nor PKCS12 nor JKS")
 	}
 	return blocks, nil
 }
@@ -135,7 +146,7 @@ const convertKey = "convert it with `openssl pkcs8 -topk8 -v2 aes-256-cbc -in FI
 func (s store) explain(err *error, passwordSetting string) {
 	if recover() != nil {
 		*err = errors.New("the content is damaged")
-	} else if errors.Is(*err, pkcs12.ErrIncorrectPassword) {
+	} else if errors.Is(*err, errPassword) {
 		*err = fmt.Errorf("%s is wrong or missing", passwordSetting)
 	}
 	if *err != nil {
@@ -146,8 +157,10 @@ func (s store) explain(err *error, passwordSetting string) {
 func (m material) keyPair() (pair tls.Certificate, err error) {
 	defer m.Keys.explain(&err, "ssl.keystore.password")
 	blocks, err := m.Keys.blocks()
-	if err == nil && blocks == nil {
-		blocks, err = decodeKeystore(m.Keys, cmp.Or(m.Settings.KeystorePassword, m.Settings.KeyPassword))
+	if m.Keys.isJKS() {
+		blocks, err = jksKeyPair(m.Keys, m.Settings.KeystorePassword, m.Settings.KeyPassword)
+	} else if err == nil && blocks == nil {
+		blocks, err = pkcs12KeyPair(m.Keys, cmp.Or(m.Settings.KeystorePassword, m.Settings.KeyPassword))
 	}
 	if err != nil {
 		return pair, err
@@ -172,11 +185,28 @@ func (m material) keyPair() (pair tls.Certificate, err error) {
 }
 
 func decryptKey(block *pem.Block, password config.Secret) (*pem.Block, error) {
-	key, err := pkcs8.ParsePKCS8PrivateKey(block.Bytes, []byte(password))
-	if err != nil {
-		return nil, errors.New("ssl.key.password does not decrypt the key; if the password is right, " + convertKey)
+	var info struct {
+		Algorithm pkix.AlgorithmIdentifier
+		Data      []byte
 	}
-	return keyBlock(key)
+	if !unmarshals(block.Bytes, &info) {
+		return nil, errors.New("the encrypted key is damaged")
+	}
+	plain, err := decrypt(info.Algorithm, info.Data, password)
+	if err == nil && unmarshals(plain, &struct{ Version int }{}) { // a wrong password passes the padding once in 256 times
+		return &pem.Block{Type: "PRIVATE KEY", Bytes: plain}, nil
+	}
+	if err == nil || err == errDecryption {
+		return nil, errKeyPassword
+	}
+	if _, unsupported := err.(unsupportedError); unsupported && info.Algorithm.Algorithm.String() == oidPBES2 {
+		if key, err := pkcs8.ParsePKCS8PrivateKey(block.Bytes, []byte(password)); err == nil { // it also knows scrypt and 3DES
+			return keyBlock(key)
+		} else if strings.Contains(err.Error(), "incorrect password") || password == "" {
+			return nil, errKeyPassword
+		}
+	}
+	return nil, fmt.Errorf("the key cannot be read: %w; %s", err, convertKey)
 }
 
 func keyBlock(key any) (*pem.Block, error) {
@@ -184,33 +214,26 @@ func keyBlock(key any) (*pem.Block, error) {
 	return &pem.Block{Type: "PRIVATE KEY", Bytes: der}, err
 }
 
-func decodeKeystore(s store, password config.Secret) ([]*pem.Block, error) {
-	key, first, others, err := pkcs12.DecodeChain([]byte(s.Content), password.Reveal())
-	if err != nil {
-		return nil, err
+// trustedEntries returns what Java trusts in a binary store: the trusted entries and each key's own certificate. The issuers in
+// a key's chain are not among them; one may be a public authority, which signs for everybody.
+func (s store) trustedEntries(password config.Secret) ([]*x509.Certificate, error) {
+	read := pkcs12Certificates
+	if s.isJKS() {
+		read = jksCertificates
 	}
-	block, err := keyBlock(key)
-	blocks := []*pem.Block{block}
-	// keytool mixes imported authorities with the chain, so follow the chain from the key's certificate.
-	all := append([]*x509.Certificate{first}, others...)
-	public := key.(crypto.Signer).Public().(interface{ Equal(crypto.PublicKey) bool })
-	for i := slices.IndexFunc(all, func(c *x509.Certificate) bool { return public.Equal(c.PublicKey) }); i >= 0; {
-		c := all[i]
-		blocks = append(blocks, &pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})
-		all = slices.DeleteFunc(all, c.Equal)
-		i = slices.IndexFunc(all, func(issuer *x509.Certificate) bool { return bytes.Equal(issuer.RawSubject, c.RawIssuer) })
+	trusted, own, err := read(s, password)
+	selfSigned := func(c *x509.Certificate) bool { return bytes.Equal(c.RawSubject, c.RawIssuer) }
+	if err == nil && len(trusted) == 0 && !slices.ContainsFunc(own, selfSigned) {
+		err = errors.New("no certificate in it is a trusted entry: add the authority with `keytool -importcert`, or name its PEM file")
 	}
-	return blocks, err
+	return append(trusted, own...), err
 }
 
 func (m material) authorities() (trusted []*x509.Certificate, err error) {
 	defer m.Trust.explain(&err, "ssl.truststore.password")
 	blocks, err := m.Trust.blocks()
 	if err == nil && blocks == nil {
-		trusted, err = pkcs12.DecodeTrustStore([]byte(m.Trust.Content), m.Settings.TruststorePassword.Reveal())
-		if err != nil {
-			err = fmt.Errorf("%w; `openssl pkcs12 -nokeys -in FILE` prints the certificates as PEM, which works too", err)
-		}
+		return m.Trust.trustedEntries(m.Settings.TruststorePassword)
 	}
 	for _, block := range blocks {
 		if block.Type == "CERTIFICATE" {

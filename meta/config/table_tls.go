@@ -29,20 +29,20 @@ func brokerTLS() []*Definition {
 			Check: func(v Parsed) error { return check(Parsed{Text: fold(v.Text)}) }}
 	}
 	storeType := func(name string) *Definition {
-		return choice(name, "The format of the store. PEM and PKCS12 are recognized by content, whichever is named; a file that really is JKS is refused with the command that converts it.",
+		return choice(name, "The format of the store. PEM, PKCS12 and JKS are recognized by content, whichever is named.",
 			strings.ToUpper, "JKS", "PKCS12", "PEM")
 	}
 	list := []*Definition{
 		{Name: "ssl.keystore.location", Type: String, Null: true, Importance: High,
-			Doc: "The PEM or PKCS12 file with the private key and certificate chain of TLS listeners. It is reloaded every 5 seconds. Like the other TLS settings, it can be set for one listener as listener.name.NAME.ssl.keystore.location."},
-		secret("ssl.keystore.password", "The password of a PKCS12 keystore."),
-		secret("ssl.key.password", "The password of an encrypted PEM key (PKCS #8 with PBES2)."),
+			Doc: "The PEM, PKCS12 or JKS file with the private key and certificate chain of TLS listeners. It is reloaded every 5 seconds. Like the other TLS settings, it can be set for one listener as listener.name.NAME.ssl.keystore.location."},
+		secret("ssl.keystore.password", "The password of a PKCS12 or JKS keystore."),
+		secret("ssl.key.password", "The password of an encrypted PEM key (PKCS #8 with PBES2 or PBE-SHA1-3DES), or of a JKS key that has its own."),
 		pem("ssl.keystore.key", "The private key as PEM text, in place of ssl.keystore.location."),
 		pem("ssl.keystore.certificate.chain", "The certificate chain of ssl.keystore.key as PEM text, the broker's certificate first."),
 		storeType("ssl.keystore.type"),
 		{Name: "ssl.truststore.location", Type: String, Null: true,
-			Doc: "The PEM or PKCS12 file with the authorities whose client certificates are accepted. It is reloaded every 5 seconds."},
-		secret("ssl.truststore.password", "The password of a PKCS12 truststore."),
+			Doc: "The PEM, PKCS12 or JKS file with the authorities whose client certificates are accepted. It is reloaded every 5 seconds."},
+		secret("ssl.truststore.password", "The password of a PKCS12 or JKS truststore."),
 		pem("ssl.truststore.certificates", "The trusted authorities as PEM text, in place of ssl.truststore.location."),
 		storeType("ssl.truststore.type"),
 		choice("ssl.client.auth", "Whether clients may or must show a certificate, which needs a truststore. A SASL_SSL listener heeds only its own listener.name.NAME.ssl.client.auth. On a broker without logins, requiring one on an SSL listener takes a restart.",
