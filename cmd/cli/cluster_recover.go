@@ -36,6 +36,7 @@ partitions. A partition whose in-sync replicas are all lost has no leader until 
 			}
 			list := strings.Split(dirs, ",")
 			dir := list[max(slices.IndexFunc(list, func(dir string) bool { return broker.IsMember([]string{dir}) }), 0)]
+			defer a.restoreOwner(dir)
 			if err := broker.Recover(cmd.Context(), dir, !dryRun, a.printSurvivor); err != nil {
 				return err
 			}

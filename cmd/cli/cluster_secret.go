@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/cmd/escape"
+	"millrace/cmd/owner"
 	"millrace/netio/peer"
 )
 
@@ -32,6 +33,9 @@ other over loopback need no secret.`,
 				return fmt.Errorf("%s already exists and was not changed; if it is the cluster's secret, copy it to the other nodes, otherwise name a new file", args[0])
 			case err != nil:
 				return fmt.Errorf("%w; name a file in an existing, writable directory", err)
+			}
+			if err := owner.Inherit(args[0]); err != nil {
+				escape.Fprintf(a.Err, "warning: only root can read the secret: %v\n", err)
 			}
 			escape.Fprintf(a.Out, "Created %s. Copy it to every node and start each with --cluster-secret %s\n", args[0], args[0])
 			return nil

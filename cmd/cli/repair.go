@@ -7,6 +7,7 @@ import (
 
 	"millrace/cmd/broker"
 	"millrace/cmd/escape"
+	"millrace/cmd/owner"
 	"millrace/diskio"
 )
 
@@ -15,6 +16,7 @@ func (a *App) repair(f *inspectFlags, fs diskio.FS) error {
 	if _, err := os.Stat(filepath.Join(f.dir, "broker.lock")); err != nil {
 		return fmt.Errorf("%s is no data directory of a broker: %w", f.dir, err)
 	}
+	defer a.restoreOwner(f.dir)
 	found := false
 	report := func(line string) {
 		found = true
@@ -46,4 +48,11 @@ func (a *App) repair(f *inspectFlags, fs diskio.FS) error {
 	}
 	fmt.Fprintln(a.Out, "nothing was changed; --dry-run=false does it")
 	return errQuiet
+}
+
+// restoreOwner follows each command that writes to a data directory, whether it failed or not.
+func (a *App) restoreOwner(dir string) {
+	if err := owner.Restore(dir); err != nil {
+		escape.Fprintf(a.Err, "warning: %v\n", err)
+	}
 }

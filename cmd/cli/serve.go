@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/cmd/broker"
+	"millrace/cmd/owner"
 	"millrace/cmd/settings"
 	"millrace/meta/config"
 	"millrace/perf"
@@ -150,6 +151,13 @@ func (a *App) serve(parent context.Context, log *slog.Logger, loaded *config.Bro
 		nodeID = slog.Attr{} // the cluster gives it
 	}
 	log.Info("broker starting", "version", a.Version, nodeID, "data_dirs", strings.Join(loaded.DataDirs, ","), "pid", os.Getpid())
+	defer func() {
+		for _, dir := range loaded.DataDirs {
+			if err := owner.Restore(dir); err != nil {
+				log.Warn("the data directory was not given back to its user", "err", err)
+			}
+		}
+	}()
 	b, err := broker.Open(ctx, loaded, broker.Program{Version: a.Version, Compact: compactProcess,
 		OnWait: func(reason error) { tellWaiting(log, reason) }}, log)
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"millrace/access/certs"
+	"millrace/cmd/owner"
 	"millrace/cmd/settings"
 )
 
@@ -266,7 +267,7 @@ func (d *Directory) writeNew() error {
 }
 
 // write renames a file into place, so that a broker never reads half of it. A replaced file keeps its owner and mode,
-// or a renewal by root would lock the broker out.
+// and a broker's new one gets its directory's owner, or a run by root would lock the broker out.
 func (d *Directory) write(f file) error {
 	path := d.path(f.name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -279,8 +280,13 @@ func (d *Directory) write(f file) error {
 	defer os.Remove(temp.Name())
 	_, err = temp.Write(f.content)
 	if old, missing := os.Stat(path); missing == nil {
-		owner := old.Sys().(*syscall.Stat_t)
-		err = errors.Join(err, temp.Chown(int(owner.Uid), int(owner.Gid)), temp.Chmod(old.Mode()))
+		was := old.Sys().(*syscall.Stat_t)
+		err = errors.Join(err, temp.Chown(int(was.Uid), int(was.Gid)), temp.Chmod(old.Mode()))
+	} else if slices.Contains([]string{BrokerProperties, brokerKeystore, clusterSecret}, filepath.Base(path)) {
+		if filepath.Dir(f.name) != "." {
+			err = errors.Join(err, owner.Inherit(filepath.Dir(path)))
+		}
+		err = errors.Join(err, owner.Inherit(temp.Name()))
 	} else if f.name == authorityFile || f.name == clientTemplate {
 		err = errors.Join(err, temp.Chmod(0o644))
 	}
