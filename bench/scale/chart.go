@@ -13,14 +13,15 @@ import (
 
 // The chart is drawn in pixels: for each part, throughput and p99 side by side, and the limits below.
 const (
-	chartWidth = 760.0
-	margin     = 16.0
-	axisWidth  = 52.0
-	plotWidth  = 290.0
-	plotHeight = 160.0
-	plotInset  = 24.0
-	lineHeight = 19.0
-	gridLines  = 4
+	chartWidth  = 760.0
+	margin      = 16.0
+	axisWidth   = 52.0
+	plotWidth   = 290.0
+	plotHeight  = 160.0
+	plotInset   = 24.0
+	lineHeight  = 19.0
+	letterWidth = 7.5
+	gridLines   = 4
 )
 
 const lineStyle = `<style>
@@ -50,10 +51,12 @@ func classOf(side int) string { return string(rune('a' + side)) }
 // Chart returns throughput and p99 by cores as one SVG that needs nothing else and can be read on light and dark pages.
 func (r *Report) Chart() []byte {
 	c := &canvas{y: 36}
+	x := margin
 	for side, b := range r.Brokers {
-		x := margin + float64(side)*chartWidth/2
+		name := strings.TrimSpace(b.Name + " " + b.Version)
 		fmt.Fprintf(c, `<rect class="%s" x="%.0f" y="20" width="12" height="12" rx="2"></rect>`, classOf(side), x)
-		c.text("", "start", x+18, 31, strings.TrimSpace(b.Name+" "+b.Version))
+		c.text("", "start", x+18, 31, name)
+		x += 40 + letterWidth*float64(len(name))
 	}
 	for _, part := range r.parts() {
 		rows := slices.DeleteFunc(slices.Clone(r.Rows), func(row Row) bool { return row.Part != part })
