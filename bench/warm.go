@@ -19,8 +19,8 @@ const (
 	// fastRate and slowRate are what a saturated broker takes at most and at least, in bytes a second: one that is
 	// slower finds memory that the host took towards the end of a part.
 	fastRate, slowRate = 1e9, 100e6
-	// fastRequests is how many requests a second it takes at most.
-	fastRequests = 200e3
+	// fastRequests and fastBatches are how many of each it takes in a second at most.
+	fastRequests, fastBatches = 200e3, 400e3
 	// besideLog is what a broker uses besides what it is sent: buffers, indexes, a heap that grows.
 	besideLog = 1.25
 
@@ -78,7 +78,7 @@ func warmBytes(s Settings) int64 {
 		s = heavy
 	}
 	batch := float64(s.Batch * s.Size)
-	fast := min(fastRate, fastRequests*float64(s.PerRequest)*batch)
+	fast := min(fastRate, fastRequests*float64(s.PerRequest)*batch, fastBatches*batch)
 	slow := min(slowRate, fast)
 	if s.Rate > 0 {
 		fast = s.Rate * batch
