@@ -164,7 +164,7 @@ func (n *Node) traits() cluster.Traits {
 
 // DialPeer opens a link to a service of another member.
 func (n *Node) DialPeer(ctx context.Context, nodeID int32, service peer.Service) (*peer.Conn, error) {
-	return n.Peers.Dial(ctx, n.peerAddress(nodeID), service)
+	return n.Peers.DialNode(ctx, nodeID, n.peerAddress(nodeID), service)
 }
 
 func (n *Node) peerAddress(nodeID int32) (address string) {

@@ -30,6 +30,7 @@ type Conn struct {
 	network       *Network
 	socket        net.Conn
 	reader        *bufio.Reader
+	source        watchedReader // below reader and TLS
 	remote        Identity
 	self          bool
 	frameBytesMax int64
@@ -54,7 +55,9 @@ type Part struct {
 }
 
 func newConn(n *Network, socket net.Conn) *Conn {
-	return &Conn{network: n, socket: socket, reader: bufio.NewReaderSize(socket, readAheadBytes), frameBytesMax: introductionBytesMax}
+	c := &Conn{network: n, socket: socket, source: watchedReader{socket: socket}, frameBytesMax: introductionBytesMax}
+	c.reader = bufio.NewReaderSize(&c.source, readAheadBytes)
+	return c
 }
 
 // establish lifts the limits of the handshake.
@@ -63,7 +66,7 @@ func (c *Conn) establish(service Service) error {
 	if service == Discovery {
 		c.frameBytesMax = discoveryFrameBytesMax
 	}
-	detectDeadPeer(c.socket)
+	probePeer(c.socket)
 	return c.socket.SetDeadline(time.Time{})
 }
 
@@ -82,8 +85,9 @@ func (c *Conn) LocalAddr() net.Addr { return c.socket.LocalAddr() }
 // SetReadDeadline bounds current and future calls of Receive; the zero time means no bound.
 func (c *Conn) SetReadDeadline(t time.Time) error { return c.socket.SetReadDeadline(t) }
 
-// SetWriteDeadline bounds current and future calls of Send and SendParts; the zero time means no bound.
-func (c *Conn) SetWriteDeadline(t time.Time) error { return c.socket.SetWriteDeadline(t) }
+// SetSilenceTimeout makes Receive fail once no byte has come for d, however long a frame takes. It replaces any deadline,
+// and must not overlap Receive.
+func (c *Conn) SetSilenceTimeout(d time.Duration) { c.source.silence = d }
 
 // Close ends the link and interrupts blocked calls. It may be called again.
 func (c *Conn) Close() error {

@@ -12,6 +12,8 @@ var (
 	ErrNotPeer = errors.New("not a millrace peer port")
 	// ErrOtherCluster means that the cluster ids or the recovery epochs differ.
 	ErrOtherCluster = errors.New("node of another cluster")
+	// ErrOtherNode means that another member of the cluster answers at the address.
+	ErrOtherNode = errors.New("wrong node")
 	// ErrNotServed means that the node cannot serve the link yet. Retry later.
 	ErrNotServed = errors.New("node is not ready")
 	// ErrVersion means that the two programs have no protocol version in common.

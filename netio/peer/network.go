@@ -71,6 +71,7 @@ func New(o Options) *Network {
 	}
 	rand.Read(n.instance[:])
 	n.lifetime, n.cancel = context.WithCancel(context.Background())
+	n.running.Go(n.closeDeadLinks)
 	if n.listener != nil {
 		n.running.Go(n.acceptLoop)
 	}
@@ -110,6 +111,17 @@ func (n *Network) Dial(ctx context.Context, address string, service Service) (*C
 		err = fmt.Errorf("no answer (%w): check the node, the address and the firewall", context.DeadlineExceeded)
 	}
 	return nil, fmt.Errorf("peer %s: %w", address, err)
+}
+
+// DialNode is Dial for a link that has to reach one node. A stale name or a reused address may lead to another.
+func (n *Network) DialNode(ctx context.Context, nodeID int32, address string, service Service) (*Conn, error) {
+	c, err := n.Dial(ctx, address, service)
+	if err == nil && c.remote.NodeID != nodeID {
+		c.Close()
+		return nil, fmt.Errorf("peer %s: %w: node %d answers at %s instead of node %d; if this lasts, correct the name or the address",
+			address, ErrOtherNode, c.remote.NodeID, c.RemoteAddr(), nodeID)
+	}
+	return c, err
 }
 
 func (n *Network) dial(ctx context.Context, address string, service Service) (*Conn, error) {
@@ -162,14 +174,17 @@ func (n *Network) Close() error {
 			err = nil
 		}
 	}
-	n.mu.Lock()
-	conns := slices.Collect(maps.Keys(n.conns))
-	n.mu.Unlock()
-	for _, c := range conns {
+	for _, c := range n.links() {
 		c.Close()
 	}
 	n.running.Wait()
 	return err
+}
+
+func (n *Network) links() []*Conn {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Collect(maps.Keys(n.conns))
 }
 
 func (n *Network) acceptLoop() {

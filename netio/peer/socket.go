@@ -5,36 +5,9 @@ import (
 	"io"
 	"net"
 	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
-
-const (
-	// deadPeerTimeout ends a link whose other host acknowledges nothing. The kernel's default is a quarter of an hour.
-	deadPeerTimeout = 5 * time.Second
-	// tcpRTOMaxMS is TCP_RTO_MAX_MS of Linux 6.15. Capping the retransmission backoff revives a link soon after an outage.
-	tcpRTOMaxMS = 44
-)
-
-// detectDeadPeer sets keepalive and timeouts, as far as the kernel supports them. The link works without them.
-func detectDeadPeer(socket net.Conn) {
-	tcp, ok := socket.(*net.TCPConn)
-	if !ok {
-		return
-	}
-	_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 2 * time.Second, Interval: time.Second, Count: 3})
-	if raw, err := tcp.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) {
-			setTCPOption(fd, unix.TCP_USER_TIMEOUT, int(deadPeerTimeout.Milliseconds()))
-			setTCPOption(fd, tcpRTOMaxMS, 1000)
-		})
-	}
-}
-
-func setTCPOption(fd uintptr, option, value int) {
-	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, option, value)
-}
 
 // eagerWriter writes what a socket takes at once.
 type eagerWriter struct {

@@ -53,7 +53,7 @@ func (a *Agent) heartbeatTo(ctx context.Context, controller int32) error {
 		dialing, cancel := context.WithTimeout(ctx, a.o.Config.SessionTimeout/2)
 		defer cancel()
 		var err error
-		if conn, err = a.o.Peers.Dial(dialing, a.o.Address(controller), peer.Control); err != nil {
+		if conn, err = a.o.Peers.DialNode(dialing, controller, a.o.Address(controller), peer.Control); err != nil {
 			return err
 		}
 		context.AfterFunc(ctx, func() { conn.Close() })

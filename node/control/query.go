@@ -42,7 +42,10 @@ func (a *Agent) Ask(ctx context.Context, nodeID int32, name string, request, res
 	if err == nil && nodeID == a.o.Session.NodeID {
 		body, err = a.handle(ctx, envelope{Name: name, Body: body})
 	} else if err == nil {
-		body, err = exchangeQuery(ctx, a.o.Peers, a.o.Address(nodeID), envelope{Name: name, Body: body})
+		var conn *peer.Conn
+		if conn, err = a.o.Peers.DialNode(ctx, nodeID, a.o.Address(nodeID), peer.Query); err == nil {
+			body, err = exchangeQuery(ctx, conn, envelope{Name: name, Body: body})
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("ask broker %d for %s: %w", nodeID, name, cmp.Or(ctx.Err(), err))
@@ -53,20 +56,20 @@ func (a *Agent) Ask(ctx context.Context, nodeID int32, name string, request, res
 // AskAt is Ask for a program that is not a member. The link is closed when ctx ends.
 func AskAt(ctx context.Context, peers *peer.Network, address, name string, request, response any) error {
 	body, err := json.Marshal(request)
-	if err == nil {
-		body, err = exchangeQuery(ctx, peers, address, envelope{Name: name, Body: body})
-	}
 	if err != nil {
+		return err
+	}
+	conn, err := peers.Dial(ctx, address, peer.Query)
+	if err != nil {
+		return err
+	}
+	if body, err = exchangeQuery(ctx, conn, envelope{Name: name, Body: body}); err != nil {
 		return err
 	}
 	return json.Unmarshal(body, response)
 }
 
-func exchangeQuery(ctx context.Context, peers *peer.Network, address string, request envelope) ([]byte, error) {
-	conn, err := peers.Dial(ctx, address, peer.Query)
-	if err != nil {
-		return nil, err
-	}
+func exchangeQuery(ctx context.Context, conn *peer.Conn, request envelope) ([]byte, error) {
 	context.AfterFunc(ctx, func() { conn.Close() })
 	if err := sendEnvelope(conn, request); err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -14,7 +15,7 @@ import (
 )
 
 // A Raft or snapshot link goes one way. Its first frame is the sender's address. Each further frame is a piece of a message,
-// followed by a byte that is 1 on the last piece.
+// followed by a byte that is 1 on the last piece. An empty frame asks the receiver to close the link.
 const (
 	pieceBytes      = 1 << 20
 	messageBytesMax = math.MaxInt32
@@ -23,8 +24,7 @@ const (
 	queueMessages = 4096
 	queueBytes    = 16 << 20
 
-	writeTimeout = 10 * time.Second
-	redialPause  = 5 * time.Millisecond
+	redialPause = 5 * time.Millisecond
 	// redials follow the end of a link without waiting for a message, with doubling pauses: a dying process may close its
 	// connections before its port.
 	redials = 7
@@ -85,11 +85,23 @@ func (t *transport) SendSnapshot(to uint64, message []byte, done func(error)) {
 	t.agent.running.Go(func() {
 		c, err := t.dial(t.agent.lifetime, to, peer.Snapshot)
 		if err == nil {
-			err = sendMessage(c, message)
-			c.Close()
+			err = sendSnapshot(t.agent.lifetime, c, message)
 		}
 		done(err)
 	})
+}
+
+// sendSnapshot returns when the member has the message, not when the kernel has: on a slow link Raft would send another.
+func sendSnapshot(ctx context.Context, c *peer.Conn, message []byte) error {
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { c.Close() })()
+	if err := cmp.Or(sendMessage(c, message), c.Send()); err != nil {
+		return err
+	}
+	if _, err := c.Receive(nil); !errors.Is(err, io.EOF) {
+		return err
+	}
+	return nil
 }
 
 // run sends a member's messages, and reports when its process is gone.
@@ -133,6 +145,7 @@ func (o *outbox) next(ctx context.Context) (message []byte) {
 // pump sends first, if there is one, and then the queue, until the link ends.
 func (o *outbox) pump(ctx context.Context, c *peer.Conn, first []byte) {
 	ctx, cancel := context.WithCancel(ctx)
+	context.AfterFunc(ctx, func() { c.Close() }) // a send to a frozen member blocks
 	var watching sync.WaitGroup
 	watching.Go(func() {
 		_, _ = c.Receive(nil) // nothing comes but the end
@@ -170,7 +183,7 @@ func sendMessage(c *peer.Conn, message []byte) error {
 		if message = message[len(piece):]; len(message) == 0 {
 			last = 1
 		}
-		if err := cmp.Or(c.SetWriteDeadline(time.Now().Add(writeTimeout)), c.Send(piece, []byte{last})); err != nil {
+		if err := c.Send(piece, []byte{last}); err != nil {
 			return err
 		}
 	}

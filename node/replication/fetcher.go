@@ -100,7 +100,7 @@ func (f *fetcher) run() {
 	for failures := 0; f.needed(); failures++ {
 		// A short timeout finds a healed network before TCP's backoff does; a longer one in between suits a distant leader.
 		ctx, cancel := context.WithTimeout(r.ctx, dialTimeout*time.Duration(1+failures%8/7*4))
-		conn, err := r.o.Peers.Dial(ctx, r.o.Address(f.leader), peer.Replication)
+		conn, err := r.o.Peers.DialNode(ctx, f.leader, r.o.Address(f.leader), peer.Replication)
 		cancel()
 		if err == nil {
 			failures, err = 0, f.serve(conn)
@@ -141,16 +141,16 @@ func (f *fetcher) serve(conn *peer.Conn) error {
 	})
 	sending.Go(func() { f.sendPulls(ctx, conn) })
 	silence := r.o.Config.SessionTimeout
-	if f.lane != liveLane { // a frame may be large and come from a cold disk
+	if f.lane != liveLane { // a frame may come from a cold disk
 		silence = max(silence, r.o.Config.ReplicaLagMax)
 	}
+	conn.SetSilenceTimeout(silence)
 	for {
 		select {
 		case f.room <- struct{}{}:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		_ = conn.SetReadDeadline(time.Now().Add(silence)) // Receive reports a closed link
 		if err := f.receive(conn); err != nil {
 			return err
 		}

@@ -46,6 +46,10 @@ type pair struct {
 	brokers [2]*testBroker
 	client  *cluster.Client
 
+	// Tests may replace these before start.
+	config  config.Cluster
+	address func(nodeID int32) string
+
 	mu       sync.Mutex
 	machine  *cluster.Machine
 	commands atomic.Int64
@@ -75,6 +79,8 @@ func newPair(t *testing.T) *pair { return newPairOf(t, 1) }
 
 func newPairOf(t *testing.T, partitions int) *pair {
 	p := &pair{id: model.ShardID{Topic: model.TopicID{1}}, machine: cluster.NewMachine()}
+	p.config = config.Cluster{HeartbeatInterval: time.Second, SessionTimeout: time.Hour, ReplicaLagMax: time.Hour}
+	p.address = func(id int32) string { return p.brokers[id].address }
 	p.client = cluster.NewClient(p, 1, p.machine)
 	for id := range int32(2) {
 		dir, listener := t.TempDir(), must(net.Listen("tcp", "127.0.0.1:0"))
@@ -102,8 +108,7 @@ func newPairOf(t *testing.T, partitions int) *pair {
 func (p *pair) start(t *testing.T, id int) *testBroker {
 	b := p.brokers[id]
 	b.replicator = New(Options{Session: b.session, Peers: b.peers, Controller: p.client, Logger: slog.New(slog.DiscardHandler),
-		Config:  config.Cluster{HeartbeatInterval: time.Second, SessionTimeout: time.Hour, ReplicaLagMax: time.Hour},
-		Address: func(id int32) string { return p.brokers[id].address }, Shard: func(id model.ShardID) *engine.Shard { return b.shards[id.Partition] }})
+		Config: p.config, Address: p.address, Shard: func(id model.ShardID) *engine.Shard { return b.shards[id.Partition] }})
 	b.replicator.stripes = testStripes
 	t.Cleanup(b.replicator.Close)
 	p.machine.OnChange(func(d cluster.Delta) { b.replicator.Apply(d, config.NewResolver(&config.Broker{}, nil, nil)) })

@@ -1,0 +1,87 @@
+package peer
+
+import (
+	"net"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Timeouts of established links measure progress, never the time for a frame, so a slow link is only slow.
+const (
+	// deadHostTimeout ends a link whose other host answers nothing. The kernel's default is a quarter of an hour.
+	deadHostTimeout = 5 * time.Second
+	// fullPeerTimeout ends a link whose other host answers, but whose process takes no byte, as while its disk stalls.
+	// TCP_USER_TIMEOUT does not tell this from a dead host, so it cannot enforce the shorter timeout.
+	fullPeerTimeout = 2 * time.Minute
+	// tcpRTOMaxMS is TCP_RTO_MAX_MS of Linux 6.15. Capping the retransmission backoff revives a link soon after an outage.
+	tcpRTOMaxMS = 44
+)
+
+// probePeer sets keepalive and timeouts, as far as the kernel supports them. The link works without them.
+func probePeer(socket net.Conn) {
+	if tcp, ok := socket.(*net.TCPConn); ok {
+		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 2 * time.Second, Interval: time.Second})
+		control(tcp, func(fd uintptr) {
+			setTCPOption(fd, unix.TCP_USER_TIMEOUT, int(fullPeerTimeout.Milliseconds()))
+			setTCPOption(fd, tcpRTOMaxMS, 1000)
+		})
+	}
+}
+
+func (n *Network) closeDeadLinks() {
+	ticker := time.NewTicker(deadHostTimeout / 10)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+		case <-n.lifetime.Done():
+			return
+		}
+		for _, c := range n.links() {
+			if tcp, ok := c.socket.(*net.TCPConn); ok && hostIsDead(tcpInfo(tcp)) {
+				_ = tcp.SetLinger(0) // or the kernel would deliver the stale rest when the host is back
+				c.Close()
+			}
+		}
+	}
+}
+
+// hostIsDead needs unanswered packets besides silence: probes of a full peer can be minutes apart, and one may be on its way.
+func hostIsDead(info unix.TCPInfo) bool {
+	silence := time.Duration(min(info.Last_ack_recv, info.Last_data_recv)) * time.Millisecond
+	return silence >= deadHostTimeout && (info.Retransmits > 0 || info.Probes > 1)
+}
+
+// tcpInfo returns zeros for a closed socket.
+func tcpInfo(tcp *net.TCPConn) (info unix.TCPInfo) {
+	control(tcp, func(fd uintptr) {
+		if got, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+			info = *got
+		}
+	})
+	return info
+}
+
+func control(tcp *net.TCPConn, f func(fd uintptr)) {
+	if raw, err := tcp.SyscallConn(); err == nil {
+		_ = raw.Control(f)
+	}
+}
+
+func setTCPOption(fd uintptr, option, value int) {
+	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, option, value)
+}
+
+// watchedReader reads a socket, and gives up after a silence.
+type watchedReader struct {
+	socket  net.Conn
+	silence time.Duration // 0: never
+}
+
+func (r *watchedReader) Read(p []byte) (int, error) {
+	if r.silence > 0 {
+		_ = r.socket.SetReadDeadline(time.Now().Add(r.silence)) // Read reports a closed socket
+	}
+	return r.socket.Read(p)
+}
