@@ -88,7 +88,7 @@ func (h *handshake) startTLS(side func(net.Conn, *tls.Config) *tls.Conn, own Ide
 	if err != nil {
 		return err
 	}
-	below := &batchingConn{Conn: c.socket, reader: c.reader}
+	below := &batchingConn{Conn: c.socket, reader: bufio.NewReaderSize(c.reader, batchBytes)}
 	session := side(below, config)
 	if err := session.Handshake(); err != nil {
 		return fmt.Errorf("TLS handshake: %w", err)
@@ -100,15 +100,16 @@ func (h *handshake) startTLS(side func(net.Conn, *tls.Config) *tls.Conn, own Ide
 
 const (
 	recordBytes = 16 << 10
-	batchBytes  = 8 * recordBytes // for one write, and one read of a file
+	batchBytes  = 8 * recordBytes // for one system call
 )
 
-// encrypter sends the parts of frames in full TLS records. Conn.sending guards it.
+// encrypter sends the parts of frames in TLS records. Conn.sending guards it.
 type encrypter struct {
 	session *tls.Conn
 	below   *batchingConn
-	pending []byte
-	err     error // sticky
+	pending []byte // small parts and file ranges, gathered into full records
+	sealed  int    // bytes whose records wait in below
+	err     error  // sticky
 }
 
 func (e *encrypter) add(part Part) {
@@ -116,14 +117,15 @@ func (e *encrypter) add(part Part) {
 		e.addFile(part)
 		return
 	}
-	for b := part.Bytes; len(b) > 0 && e.err == nil; {
-		n := min(len(b), batchBytes-len(e.pending))
-		if n == batchBytes {
-			e.send(b[:n])
-		} else if e.pending = append(e.pending, b[:n]...); len(e.pending) == batchBytes {
-			e.send(e.pending)
+	if len(part.Bytes) < recordBytes {
+		if e.pending = append(e.pending, part.Bytes...); len(e.pending) >= batchBytes {
+			e.sendPending()
 		}
-		b = b[n:]
+		return
+	}
+	e.sendPending() // a short record costs less than a copy of the part
+	for piece := range slices.Chunk(part.Bytes, batchBytes) {
+		e.send(piece)
 	}
 }
 
@@ -144,24 +146,38 @@ func (e *encrypter) addFile(part Part) {
 		}
 		part.Position, part.Length = part.Position+int64(n), part.Length-int64(n)
 		if e.pending = e.pending[:have+n]; len(e.pending) == batchBytes {
-			e.send(e.pending)
+			e.sendPending()
 		}
 	}
 }
 
 // flush ends a frame and returns the first error so far.
 func (e *encrypter) flush() error {
-	if len(e.pending) > 0 && e.err == nil {
-		e.send(e.pending)
-	}
+	e.sendPending()
+	e.write()
 	return e.err
 }
 
+func (e *encrypter) sendPending() {
+	e.send(e.pending)
+	e.pending = e.pending[:0]
+}
+
+// send encrypts b, and writes once there is a batch.
 func (e *encrypter) send(b []byte) {
-	if _, e.err = e.session.Write(b); e.err == nil {
+	if len(b) > 0 && e.err == nil {
+		_, e.err = e.session.Write(b)
+	}
+	if e.sealed += len(b); e.sealed >= batchBytes {
+		e.write()
+	}
+}
+
+func (e *encrypter) write() {
+	if e.sealed > 0 && e.err == nil {
 		_, e.err = e.below.Conn.Write(e.below.take())
 	}
-	e.pending = e.pending[:0]
+	e.sealed = 0
 }
 
 // seal appends the TLS records of b, which may lie in dst's spare capacity, instead of sending them.
@@ -172,7 +188,7 @@ func (e *encrypter) seal(dst, b []byte) (_ []byte, ok bool) {
 	return append(dst, e.below.take()...), e.err == nil
 }
 
-// batchingConn is the socket below crypto/tls, which would otherwise make a system call for each record.
+// batchingConn is the socket below crypto/tls, which would otherwise make a system call for each record, in both directions.
 type batchingConn struct {
 	net.Conn
 	reader   io.Reader // may have read ahead of the introductions
