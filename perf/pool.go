@@ -24,10 +24,10 @@ const (
 // re-sliced; growth beyond its capacity by append is allowed and merely leaves the pool. The holder owns
 // the bytes until Release; after that neither the Buffer nor a slice of B may be touched.
 type Buffer struct {
-	B     []byte
-	full  []byte // what the pool gave, whatever becomes of B
-	pool  *Pool
-	class int8 // -1: too large for a class, never kept
+	B    []byte
+	full []byte // what the pool gave, whatever becomes of B
+	pool *Pool
+	home *freeList // where Release puts it; nil: too large for a class, never kept
 
 	// Splices, ordered by position, make a reply of several buffers. Each holds a share, which Release gives back.
 	Splices []Splice
@@ -51,24 +51,33 @@ func (b *Buffer) Release() {
 	b.pool.put(b)
 }
 
-// Pool hands out buffers in power-of-two size classes and keeps at most RetainBytes of idle ones, so that
-// the memory of a burst goes back to the runtime; Trim gives up those that nobody needs any more. It is safe for concurrent use; Get and Release of a kept
-// buffer do not allocate.
+// Pool hands out buffers in power-of-two size classes and keeps at most retainBytes of idle ones, so that the memory of a
+// burst goes back to the runtime. It is safe for concurrent use; Get and Release of a kept buffer do not allocate.
+//
+// Each P has its own free lists. A buffer returns to the list that it came from, whoever releases it.
 type Pool struct {
 	retainBytes int64
-	idle        atomic.Int64 // bytes kept in the free lists
-	leased      atomic.Int64 // bytes out on lease
-	class       [classes]freeList
+	stripes     []poolStripe
+	idle        Gauge // bytes kept in the free lists
+	leased      Gauge // bytes out on lease
+}
+
+type poolStripe struct {
+	class [classes]freeList
+	_     Padding
 }
 
 type freeList struct {
-	mu    sync.Mutex
-	free  []*Buffer
-	least int // of free since the last Trim
+	stocked atomic.Bool // free is not empty
+	mu      sync.Mutex
+	free    []*Buffer
+	least   int // of free since the last Trim
 }
 
 // NewPool returns a pool that keeps at most retainBytes of idle buffers.
-func NewPool(retainBytes int64) *Pool { return &Pool{retainBytes: retainBytes} }
+func NewPool(retainBytes int64) *Pool {
+	return &Pool{retainBytes: retainBytes, stripes: make([]poolStripe, Stripes())}
+}
 
 // Get returns an empty buffer of capacity size or more.
 func (p *Pool) Get(size int) *Buffer {
@@ -76,23 +85,46 @@ func (p *Pool) Get(size int) *Buffer {
 	if class >= classes {
 		p.leased.Add(int64(size))
 		full := make([]byte, 0, size)
-		return &Buffer{B: full, full: full, pool: p, class: -1}
+		return &Buffer{B: full, full: full, pool: p}
 	}
 	p.leased.Add(int64(classBytes(class)))
-	l := &p.class[class]
-	l.mu.Lock()
-	if n := len(l.free); n > 0 {
-		b := l.free[n-1]
-		l.free[n-1] = nil
-		l.free = l.free[:n-1]
-		l.least = min(l.least, n-1)
-		l.mu.Unlock()
-		p.idle.Add(-int64(cap(b.full)))
-		return b
+	own := stripeOf(len(p.stripes))
+	home := &p.stripes[own].class[class]
+	for i := range p.stripes { // its own list first
+		if b := p.stripes[own^i].class[class].pop(); b != nil {
+			p.idle.Add(-int64(cap(b.full)))
+			b.home = home
+			return b
+		}
 	}
-	l.mu.Unlock()
 	full := make([]byte, 0, classBytes(class))
-	return &Buffer{B: full, full: full, pool: p, class: int8(class)}
+	return &Buffer{B: full, full: full, pool: p, home: home}
+}
+
+func (l *freeList) pop() *Buffer {
+	if !l.stocked.Load() {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	last := len(l.free) - 1
+	if last < 0 {
+		return nil
+	}
+	b := l.free[last]
+	l.free[last], l.free, l.least = nil, l.free[:last], min(l.least, last)
+	if last == 0 {
+		l.stocked.Store(false)
+	}
+	return b
+}
+
+func (l *freeList) push(b *Buffer) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.free = append(l.free, b); len(l.free) == 1 {
+		l.stocked.Store(true)
+	}
 }
 
 // Leased returns the bytes that are out on lease.
@@ -107,34 +139,33 @@ func (p *Pool) put(b *Buffer) {
 	if b.mapped {
 		b.unmap()
 	}
-	if b.class < 0 || p.idle.Add(size) > p.retainBytes {
-		if b.class >= 0 {
-			p.idle.Add(-size)
-		}
+	if b.home == nil || !p.idle.TryAdd(size, p.retainBytes) {
 		*b = Buffer{}
 		return
 	}
 	b.B = b.full
-	l := &p.class[b.class]
-	l.mu.Lock()
-	l.free = append(l.free, b)
-	l.mu.Unlock()
+	b.home.push(b)
 }
 
 // Trim lets go of the buffers that nobody needed since the last Trim, and returns their bytes.
 func (p *Pool) Trim() (bytes int64) {
-	for i := range p.class {
-		l := &p.class[i]
-		l.mu.Lock()
-		for _, b := range l.free[:l.least] {
-			bytes += int64(cap(b.full))
+	for i := range p.stripes {
+		for class := range classes {
+			bytes += int64(p.stripes[i].class[class].trim() * classBytes(class))
 		}
-		l.free = slices.Delete(l.free, 0, l.least) // those that wait longest stand first
-		l.least = len(l.free)
-		l.mu.Unlock()
 	}
 	p.idle.Add(-bytes)
 	return bytes
+}
+
+func (l *freeList) trim() (buffers int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	buffers = l.least
+	l.free = slices.Delete(l.free, 0, buffers) // those that wait longest stand first
+	l.least = len(l.free)
+	l.stocked.Store(len(l.free) > 0)
+	return buffers
 }
 
 // classBytes is the capacity of the buffers of a class.

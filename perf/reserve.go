@@ -26,7 +26,7 @@ func (p *Pool) Reserve(size int) *Buffer {
 		return p.Get(size) // at vm.max_map_count the heap may still have room
 	}
 	p.leased.Add(int64(size))
-	return &Buffer{B: full[:0], full: full, pool: p, class: -1, mapped: true}
+	return &Buffer{B: full[:0], full: full, pool: p, mapped: true}
 }
 
 // Discard declares that the first n bytes will not be read again; their content is undefined afterwards. A mapping

@@ -1,0 +1,108 @@
+package perf
+
+import (
+	"sync"
+	"sync/atomic"
+)
+
+// Counter is a sum that many CPUs add to. It is one word until two of them collide, and has a stripe for each P from then
+// on. The zero value is ready to use.
+type Counter struct {
+	base    atomic.Int64
+	stripes atomic.Pointer[[]stripe]
+}
+
+type stripe struct {
+	sum      atomic.Int64
+	reported atomic.Int64 // of sum, to Gauge.reported
+	_        [len(Padding{}) - 16]byte
+}
+
+// Add adds n.
+func (c *Counter) Add(n int64) { c.add(n) }
+
+// add returns the stripe that took n, or nil for the base.
+func (c *Counter) add(n int64) *stripe {
+	stripes := c.stripes.Load()
+	if stripes == nil {
+		if old := c.base.Load(); c.base.CompareAndSwap(old, old+n) {
+			return nil
+		}
+		stripes = c.split()
+	}
+	s := &(*stripes)[stripeOf(len(*stripes))]
+	s.sum.Add(n)
+	return s
+}
+
+func (c *Counter) split() *[]stripe {
+	c.stripes.CompareAndSwap(nil, new(make([]stripe, Stripes())))
+	return c.stripes.Load()
+}
+
+// Load returns the sum. Concurrent additions may or may not be included.
+func (c *Counter) Load() int64 {
+	sum := c.base.Load()
+	if stripes := c.stripes.Load(); stripes != nil {
+		for i := range *stripes {
+			sum += (*stripes)[i].sum.Load()
+		}
+	}
+	return sum
+}
+
+// gaugeDrift is how far a stripe of a Gauge moves before it reports. A read buffer that comes and goes stays below it.
+const gaugeDrift = 256 << 10
+
+// Gauge is a Counter of bytes that is compared with a limit. Far from the limit the comparison reads no stripe.
+type Gauge struct {
+	sum      Counter
+	reported atomic.Int64
+	near     sync.Mutex // serialises TryAdd near its limit
+}
+
+// Add adds n, which may be negative.
+func (g *Gauge) Add(n int64) {
+	s := g.sum.add(n)
+	if s == nil {
+		return
+	}
+	if sum, reported := s.sum.Load(), s.reported.Load(); max(sum-reported, reported-sum) > gaugeDrift {
+		if s.reported.CompareAndSwap(reported, sum) {
+			g.reported.Add(sum - reported)
+		}
+	}
+}
+
+// Load returns the sum, which is exact while nobody adds.
+func (g *Gauge) Load() int64 { return g.sum.Load() }
+
+// Estimate returns the sum within 256 KiB for each stripe.
+func (g *Gauge) Estimate() int64 { return g.sum.base.Load() + g.reported.Load() }
+
+// FarBelow reports whether the sum is certainly at most limit, without reading the stripes.
+func (g *Gauge) FarBelow(limit int64) bool {
+	if stripes := g.sum.stripes.Load(); stripes != nil {
+		limit -= int64(len(*stripes)) * gaugeDrift
+	}
+	return g.Estimate() <= limit
+}
+
+// Exceeds reports whether the sum is above limit.
+func (g *Gauge) Exceeds(limit int64) bool { return !g.FarBelow(limit) && g.Load() > limit }
+
+// TryAdd adds n unless the sum would exceed limit. Callers that race with many MiB each may all be refused.
+func (g *Gauge) TryAdd(n, limit int64) bool {
+	if !g.FarBelow(limit - n - stripesMax*gaugeDrift) {
+		g.near.Lock()
+		defer g.near.Unlock()
+	}
+	if g.Exceeds(limit - n) {
+		return false
+	}
+	if g.Add(n); g.Exceeds(limit) {
+		g.Add(-n)
+		return false
+	}
+	return true
+}
