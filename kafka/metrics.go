@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"millrace/meta/cluster"
+	"millrace/perf"
 )
 
 // Metrics counts what the server does. All fields may be read at any time.
@@ -12,12 +13,12 @@ type Metrics struct {
 	Requests [keyMax]RequestMetrics // by API key
 
 	Refused         atomic.Int64 // requests that cost their connection
-	ProducedBytes   atomic.Int64 // bytes of batches accepted, as on the wire
+	ProducedBytes   perf.Counter // bytes of batches accepted, as on the wire
 	ProducesLeft    atomic.Int64 // produces that were too much work for an event loop
-	FetchedBytes    atomic.Int64 // bytes of batches sent
-	FetchedRecords  atomic.Int64
+	FetchedBytes    perf.Counter // bytes of batches sent
+	FetchedRecords  perf.Counter
 	FetchesBlocking atomic.Int64                                    // fetches that had to leave the event loop
-	FetchesWaited   atomic.Int64                                    // fetches that became long polls
+	FetchesWaited   perf.Counter                                    // fetches that became long polls
 	Throttled       [cluster.ConnectionCreationRate]ThrottleMetrics // by quota
 	SlowRequests    atomic.Int64                                    // took longer here than millrace.log.slow.request.ms
 	SlowClients     atomic.Int64                                    // were not, but their clients took longer to send them and to take the answer
@@ -32,9 +33,9 @@ type ThrottleMetrics struct {
 
 // RequestMetrics counts the requests of one API.
 type RequestMetrics struct {
-	Count  atomic.Int64
-	Micros atomic.Int64                 // time from the last byte of the request to the answer, in all
-	Below  [latencyBuckets]atomic.Int64 // requests answered within 2^i times 64 us, the last: any time
+	Count  perf.Counter
+	Micros perf.Counter                 // time from the last byte of the request to the answer, in all
+	Below  [latencyBuckets]perf.Counter // requests answered within 2^i times 64 us, the last: any time
 }
 
 // latencyBuckets reaches from 64 us to about 17 minutes.

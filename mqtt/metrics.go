@@ -7,6 +7,7 @@ import (
 	"millrace/meta/cluster"
 	"millrace/mqtt/packet"
 	"millrace/netio"
+	"millrace/perf"
 )
 
 // Metrics is a snapshot of one node's figures.
@@ -44,7 +45,7 @@ type counters struct {
 	clients, subscriptions                        atomic.Int64
 	queued, lag                                   [loopsMax]atomic.Int64
 	sessions, offline, groups, retained           atomic.Int64
-	published, refused, delivered                 atomic.Int64
+	published, refused, delivered                 perf.Counter
 	skippedStale, skippedExpired, skippedTooLarge atomic.Int64
 	overtaken, unnamed, retainedOverflow          atomic.Int64
 	throttled                                     [cluster.ConnectionCreationRate]atomic.Int64 // by quota

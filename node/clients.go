@@ -5,7 +5,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
+
+	"millrace/perf"
 )
 
 // clientsMax bounds the client ids that are counted apart. Beyond it those without a connection make room; where there
@@ -27,7 +28,7 @@ type Client struct {
 
 // ClientCounts is what event loops add to.
 type ClientCounts struct {
-	Requests, Produced, Fetched atomic.Int64
+	Requests, Produced, Fetched perf.Counter
 
 	connections int    // guarded by Clients.mu, as is address
 	address     string // host:port

@@ -1,47 +1,67 @@
 package tailcache
 
 import (
+	"math"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"millrace/perf"
 )
 
 const (
 	entryBytes = 128  // an entry and its place in a log
-	sweepStep  = 1024 // evictions under one hold of the lock
+	sweepStep  = 1024 // evictions under one hold of a lock
+	// stripesPerP makes it rare that two CPUs want the same stripe.
+	stripesPerP = 2
 )
 
-// Cache is the budget that logs share. It evicts in order of arrival.
+// Cache is the budget that logs share. It evicts in order of arrival. Logs are spread over stripes, each with its own lock.
 type Cache struct {
 	// Bytes is the memory held: the buffers' capacity and the index.
-	Bytes atomic.Int64
+	Bytes perf.Gauge
 	// Consumers and Followers are counted by those who send the bytes.
 	Consumers, Followers Traffic
 
-	limit int64
-
-	mu     sync.Mutex
-	ring   entry  // sentinel: ring.newer is the oldest entry
-	free   *entry // linked by newer
-	sweeps int64
+	limit   int64
+	started time.Time
+	stripes []stripe
+	logs    atomic.Uint32 // that were given a stripe
 }
 
 // Traffic counts the bytes sent from the cache and from segment files.
-type Traffic struct{ HitBytes, MissBytes atomic.Int64 }
+type Traffic struct{ HitBytes, MissBytes perf.Counter }
+
+type stripe struct {
+	cache  *Cache
+	oldest atomic.Int64 // arrival of ring.newer
+
+	mu     sync.Mutex
+	ring   entry  // sentinel, which arrives never: ring.newer is the oldest entry
+	free   *entry // linked by newer
+	sweeps int64
+	_      perf.Padding
+}
+
+const never = math.MaxInt64
 
 type entry struct {
 	Batch
 	log          *Log
 	older, newer *entry
 	cost         int64
-	sweeps       int64 // of the cache on arrival
+	sweeps       int64 // of the stripe on arrival
+	arrival      int64 // nanoseconds since the cache's start
 }
 
 // New returns a cache of at most limit bytes, which takes memory only as it fills. With 0 it keeps nothing.
 func New(limit int64) *Cache {
-	c := &Cache{limit: limit}
-	c.ring.older, c.ring.newer = &c.ring, &c.ring
+	c := &Cache{limit: limit, started: time.Now(), stripes: make([]stripe, stripesPerP*perf.Stripes())}
+	for i := range c.stripes {
+		s := &c.stripes[i]
+		s.cache, s.ring = c, entry{older: &s.ring, newer: &s.ring, arrival: never}
+		s.oldest.Store(never)
+	}
 	return c
 }
 
@@ -50,19 +70,40 @@ func (c *Cache) Limit() int64 { return c.limit }
 
 // Sweep evicts what was already there at the previous Sweep. Called periodically, it empties an idle cache.
 func (c *Cache) Sweep() {
-	for c.sweepSome() {
-		perf.GiveWay()
+	for i := range c.stripes {
+		for c.stripes[i].sweepSome() {
+			perf.GiveWay()
+		}
 	}
 }
 
-func (c *Cache) sweepSome() (more bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+// evictOldest evicts one batch, and returns false if there is none. The caller holds no stripe's lock.
+func (c *Cache) evictOldest() bool {
+	var s *stripe
+	for i, oldest := 0, int64(never); i < len(c.stripes); i++ {
+		if arrival := c.stripes[i].oldest.Load(); arrival < oldest {
+			s, oldest = &c.stripes[i], arrival
+		}
+	}
+	if s == nil {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e := s.ring.newer; e != &s.ring {
+		e.log.evictLocked()
+	}
+	return true
+}
+
+func (s *stripe) sweepSome() (more bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for range sweepStep {
-		oldest := c.ring.newer
-		if oldest == &c.ring || oldest.sweeps == c.sweeps {
-			c.sweeps++
-			c.free = nil
+		oldest := s.ring.newer
+		if oldest == &s.ring || oldest.sweeps == s.sweeps {
+			s.sweeps++
+			s.free = nil
 			return false
 		}
 		oldest.log.evictLocked()
@@ -70,22 +111,27 @@ func (c *Cache) sweepSome() (more bool) {
 	return true
 }
 
-func (c *Cache) addLocked(l *Log, b Batch) *entry {
-	e := c.free
+func (s *stripe) addLocked(l *Log, b Batch) *entry {
+	e := s.free
 	if e == nil {
 		e = new(entry)
 	}
-	c.free = e.newer
-	*e = entry{Batch: b, log: l, older: c.ring.older, newer: &c.ring, cost: entryBytes + int64(cap(b.Buffer.B)), sweeps: c.sweeps}
-	e.older.newer, c.ring.older = e, e
+	s.free = e.newer
+	*e = entry{
+		Batch: b, log: l, older: s.ring.older, newer: &s.ring, cost: entryBytes + int64(cap(b.Buffer.B)), sweeps: s.sweeps,
+		arrival: int64(time.Since(s.cache.started)),
+	}
+	e.older.newer, s.ring.older = e, e
+	s.oldest.Store(s.ring.newer.arrival)
 	b.Buffer.Share()
 	return e
 }
 
-func (c *Cache) removeLocked(e *entry) {
+func (s *stripe) removeLocked(e *entry) {
 	e.older.newer, e.newer.older = e.newer, e.older
-	c.Bytes.Add(-e.cost)
+	s.oldest.Store(s.ring.newer.arrival)
+	s.cache.Bytes.Add(-e.cost)
 	e.Buffer.Release()
-	*e = entry{newer: c.free}
-	c.free = e
+	*e = entry{newer: s.free}
+	s.free = e
 }

@@ -45,7 +45,7 @@ func TestLeasesSurviveEvictionAndNothingLeaks(t *testing.T) {
 				}
 				put(pool, v, r.Int64N(64), r.IntN(6))
 				for i, b := range leased {
-					if b.Bytes()[0] != byte(offset)+byte(i) || run.Bytes > 5 || c.Bytes.Load() > c.Limit() {
+					if b.Bytes()[0] != byte(offset)+byte(i) || run.Bytes > 5 {
 						t.Errorf("batch %d from %d is %v; run %+v, %d bytes held", i, offset, b.Bytes(), run, c.Bytes.Load())
 					}
 				}
@@ -54,12 +54,30 @@ func TestLeasesSurviveEvictionAndNothingLeaks(t *testing.T) {
 		})
 	}
 	all.Wait()
-	if pool.Leased() > c.Bytes.Load() {
+	if pool.Leased() > c.Bytes.Load() || c.Bytes.Load() > c.Limit() {
 		t.Errorf("%d bytes leased but %d counted", pool.Leased(), c.Bytes.Load())
 	}
 	c.Sweep()
 	if c.Sweep(); pool.Leased() != 0 || c.Bytes.Load() != 0 {
 		t.Errorf("idle: %d bytes leased, %d counted", pool.Leased(), c.Bytes.Load())
+	}
+}
+
+func TestOldestBatchOfAnyStripeIsEvicted(t *testing.T) {
+	const cost = 512 + entryBytes
+	pool, c := perf.NewPool(1<<20), New(3*cost)
+	var logs [8]Log
+	for i := range logs {
+		logs[i].Init(c)
+		put(pool, logs[i].View(), 0, 1)
+		for j := range logs[:i+1] {
+			v := logs[j].View()
+			leased, _ := v.Read(nil, 0, 1, 1)
+			if want := j > i-3; (len(leased) == 1) != want || c.Bytes.Load() > c.Limit() {
+				t.Fatalf("after %d logs, log %d has %d batches; %d bytes held", i+1, j, len(leased), c.Bytes.Load())
+			}
+			Release(leased)
+		}
 	}
 }
 

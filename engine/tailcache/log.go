@@ -43,20 +43,23 @@ type Form struct{ LeaderEpoch, Codec, Level int32 }
 // Log is the cached part of one log. Call Init first.
 type Log struct {
 	cache      *Cache
+	stripe     *stripe
 	generation atomic.Uint64
 	wanted     atomic.Bool
 
-	// Guarded by the cache's mu.
+	// Guarded by the stripe's mu.
 	form    Form
 	entries []*entry // entries[head:] are ordered by offset, with gaps but without overlaps
 	head    int
 	readTo  int64 // the furthest offset that a reader has reached
 	spread  int64 // how many offsets behind readTo readers were seen; halved at each sweep
-	sweeps  int64 // of the cache, when spread was updated
+	sweeps  int64 // of the stripe, when spread was updated
 }
 
 // Init ties l to its cache.
-func (l *Log) Init(c *Cache) { l.cache = c }
+func (l *Log) Init(c *Cache) {
+	l.cache, l.stripe = c, &c.stripes[c.logs.Add(1)/2%uint32(len(c.stripes))] // a shard has two logs
+}
 
 // Cache returns the cache that l belongs to.
 func (l *Log) Cache() *Cache { return l.cache }
@@ -67,8 +70,8 @@ func (l *Log) Wanted() bool { return l.wanted.Load() }
 
 // Want notes that a reader has reached offset, which is near the end, without the cache.
 func (l *Log) Want(offset int64) {
-	l.cache.mu.Lock()
-	defer l.cache.mu.Unlock()
+	l.stripe.mu.Lock()
+	defer l.stripe.mu.Unlock()
 	l.wantLocked(offset)
 }
 
@@ -79,8 +82,8 @@ func (l *Log) wantLocked(offset int64) {
 
 // Invalidate drops all batches and voids all views. Call it after the records have changed, and before an offset is reused.
 func (l *Log) Invalidate() {
-	l.cache.mu.Lock()
-	defer l.cache.mu.Unlock()
+	l.stripe.mu.Lock()
+	defer l.stripe.mu.Unlock()
 	l.generation.Add(1)
 	l.clearLocked()
 }
@@ -94,8 +97,8 @@ func (l *Log) clearLocked() {
 
 // DropBelow evicts the batches that begin below offset.
 func (l *Log) DropBelow(offset int64) {
-	l.cache.mu.Lock()
-	defer l.cache.mu.Unlock()
+	l.stripe.mu.Lock()
+	defer l.stripe.mu.Unlock()
 	for len(l.entries) > 0 && l.entries[l.head].Offset < offset {
 		l.evictLocked()
 	}
@@ -104,7 +107,7 @@ func (l *Log) DropBelow(offset int64) {
 // dropPassedLocked evicts what all readers have probably passed. The buffers are then reused while they are in the CPU's cache,
 // and the budget is left to the logs that need it.
 func (l *Log) dropPassedLocked() {
-	for len(l.entries) > 0 && l.cache.Bytes.Load() > passedBytesKept && (l.readTo-l.entries[l.head].Next)>>1 >= l.spread {
+	for len(l.entries) > 0 && l.cache.Bytes.Estimate() > passedBytesKept && (l.readTo-l.entries[l.head].Next)>>1 >= l.spread {
 		l.evictLocked()
 	}
 }
@@ -115,7 +118,7 @@ func (l *Log) evictLocked() {
 	if e.Offset >= l.readTo {
 		l.wanted.Store(false)
 	}
-	l.cache.removeLocked(e)
+	l.stripe.removeLocked(e)
 	if l.head++; 2*l.head >= len(l.entries) {
 		l.entries, l.head = slices.Delete(l.entries, 0, l.head), 0
 	}
@@ -154,11 +157,17 @@ func (v *View) Put(b Batch) {
 	if !v.Admits(cap(b.Buffer.B)) {
 		return
 	}
-	l, c := v.log, v.log.cache
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	for !v.tryPut(b) && v.log.cache.evictOldest() {
+	}
+}
+
+// tryPut returns false if the cache has to make room first.
+func (v *View) tryPut(b Batch) bool {
+	l := v.log
+	l.stripe.mu.Lock()
+	defer l.stripe.mu.Unlock()
 	if v.generation != l.generation.Load() {
-		return
+		return true
 	}
 	if l.form != v.Form {
 		l.clearLocked()
@@ -167,19 +176,21 @@ func (v *View) Put(b Batch) {
 	l.dropPassedLocked()
 	i := l.searchLocked(b.Offset)
 	if i < len(l.entries) && (l.entries[i].Offset < b.Next || len(l.entries)-i > reorderMax) {
-		return
+		return true
 	}
-	e := c.addLocked(l, b)
-	added := e.cost
-	if i > l.head && l.entries[i-1].Buffer == b.Buffer { // the last batch to leave pays for a common buffer
+	added := entryBytes + int64(cap(b.Buffer.B))
+	common := i > l.head && l.entries[i-1].Buffer == b.Buffer // the last batch to leave pays for the buffer
+	if common {
 		added -= l.entries[i-1].cost - entryBytes
+	}
+	if !l.cache.Bytes.TryAdd(added, l.cache.limit) {
+		return false
+	}
+	if common {
 		l.entries[i-1].cost = entryBytes
 	}
-	l.entries = slices.Insert(l.entries, i, e)
-	for c.Bytes.Load()+added > c.limit {
-		c.ring.newer.log.evictLocked()
-	}
-	c.Bytes.Add(added)
+	l.entries = slices.Insert(l.entries, i, l.stripe.addLocked(l, b))
+	return true
 }
 
 // Run describes the result of Read.
@@ -193,15 +204,15 @@ type Run struct {
 // exactly at offset. The caller must Release them.
 func (v *View) Read(dst []Batch, offset, upTo int64, maxBytes int) ([]Batch, Run) {
 	l, run := v.log, Run{Next: offset}
-	if l == nil || l.cache.Bytes.Load() == 0 {
+	if l == nil || l.stripe.oldest.Load() == never {
 		return dst, run
 	}
-	l.cache.mu.Lock()
-	defer l.cache.mu.Unlock()
+	l.stripe.mu.Lock()
+	defer l.stripe.mu.Unlock()
 	if v.generation != l.generation.Load() || v.Form != l.form {
 		return dst, run
 	}
-	l.spread, l.sweeps = max(l.spread>>(l.cache.sweeps-l.sweeps), l.readTo-offset), l.cache.sweeps
+	l.spread, l.sweeps = max(l.spread>>(l.stripe.sweeps-l.sweeps), l.readTo-offset), l.stripe.sweeps
 	for _, e := range l.entries[l.searchLocked(offset):] {
 		if e.Offset != run.Next || e.Next > upTo || len(dst) >= readBatchesMax {
 			break

@@ -32,6 +32,8 @@ type Cache struct {
 	slots   int
 	follows atomic.Int64 // partitions of all sessions
 
+	byID sync.Map // a copy of sessions that every Fetch reads without a lock
+
 	mu       sync.Mutex
 	sessions map[int32]*Session
 	evicted  int64
@@ -73,39 +75,48 @@ func (c *Cache) Create(nowMillis int64, usesIDs bool, partitions int) *Session {
 		id = rand.Int32N(1<<31-1) + 1
 	}
 	s := &Session{ID: id, UsesIDs: usesIDs, cache: c, epoch: 1,
-		byKey: make(map[Key]*Partition, partitions), order: make([]*Partition, 0, partitions), usedMillis: nowMillis}
+		byKey: make(map[Key]*Partition, partitions), order: make([]*Partition, 0, partitions)}
+	s.usedMillis.Store(nowMillis)
 	c.sessions[id] = s
+	c.byID.Store(id, s)
 	return s
 }
 
 func (c *Cache) evictLocked(nowMillis int64) bool {
 	var oldest *Session
 	for _, s := range c.sessions {
-		if oldest == nil || s.usedMillis < oldest.usedMillis {
+		if oldest == nil || s.usedMillis.Load() < oldest.usedMillis.Load() {
 			oldest = s
 		}
 	}
-	if oldest == nil || nowMillis-oldest.usedMillis <= idleMillis {
+	if oldest == nil || nowMillis-oldest.usedMillis.Load() <= idleMillis {
 		return false
 	}
-	delete(c.sessions, oldest.ID)
-	oldest.leave()
+	c.removeLocked(oldest)
 	c.evicted++
 	return true
+}
+
+func (c *Cache) removeLocked(s *Session) {
+	delete(c.sessions, s.ID)
+	c.byID.Delete(s.ID)
+	s.leave()
+}
+
+func (c *Cache) find(id int32) *Session {
+	found, _ := c.byID.Load(id)
+	s, _ := found.(*Session)
+	return s
 }
 
 // Continue finds the session of an incremental request and, when its epoch is the expected one, returns it
 // locked and with its epoch moved on; the caller unlocks it.
 func (c *Cache) Continue(nowMillis int64, id, epoch int32, usesIDs bool) (*Session, error) {
-	c.mu.Lock()
-	s := c.sessions[id]
-	if s != nil {
-		s.usedMillis = nowMillis
-	}
-	c.mu.Unlock()
+	s := c.find(id)
 	if s == nil {
 		return nil, ErrNotFound
 	}
+	s.usedMillis.Store(nowMillis)
 	s.Lock()
 	switch {
 	case s.UsesIDs != usesIDs:
@@ -124,8 +135,7 @@ func (c *Cache) Close(id int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s := c.sessions[id]; s != nil {
-		delete(c.sessions, id)
-		s.leave()
+		c.removeLocked(s)
 	}
 }
 
@@ -134,25 +144,21 @@ func (c *Cache) Follows(id int32) int {
 	if id == 0 {
 		return 0
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if s := c.sessions[id]; s != nil {
+	if s := c.find(id); s != nil {
 		return int(max(s.follows.Load(), 0))
 	}
 	return 0
 }
 
 // SetOwner notes the user who created a session.
-func (c *Cache) SetOwner(s *Session, user string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s.owner = user
-}
+func (c *Cache) SetOwner(s *Session, user string) { s.owner.Store(user) }
 
 // OwnedBy reports whether a session exists and a user created it.
 func (c *Cache) OwnedBy(id int32, user string) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s := c.sessions[id]
-	return s != nil && s.owner == user
+	s := c.find(id)
+	if s == nil {
+		return false
+	}
+	owner, _ := s.owner.Load().(string)
+	return owner == user
 }

@@ -60,8 +60,8 @@ type Session struct {
 	forgot     bool         // order holds partitions that are forgotten
 	name       string       // of the partition that was put last: those of one topic share it
 
-	owner      string // guarded by Cache.mu
-	usedMillis int64  // guarded by the cache
+	owner      atomic.Value // a string
+	usedMillis atomic.Int64
 }
 
 // Partitions returns what is followed, in serving order. Call it under the lock; the slice is valid until
