@@ -63,3 +63,11 @@ func (l *ageList) expired(now time.Time, timeout time.Duration) *Conn {
 	}
 	return l.first.conn
 }
+
+// countYounger returns how many connections are less than age old.
+func (l *ageList) countYounger(now time.Time, age time.Duration) (count int64) {
+	for n := l.last; n != nil && n.at.Age(now) < age; n = n.previous {
+		count++
+	}
+	return count
+}

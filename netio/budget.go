@@ -55,15 +55,11 @@ func (b *budget) reserve(n int64) bool {
 
 // take takes n bytes if the sum stays within limit.
 func (b *budget) take(n, limit int64) bool {
-	for {
-		used := b.metrics.InflightBytes.Load()
-		if used+n > limit {
-			return false
-		}
-		if b.metrics.InflightBytes.CompareAndSwap(used, used+n) {
-			return true
-		}
+	if b.metrics.InflightBytes.TryAdd(n, limit) {
+		return true
 	}
+	b.resume() // the attempt may have made the room look smaller to admit
+	return false
 }
 
 // release gives n bytes back and resumes whom that lets in.
@@ -71,9 +67,11 @@ func (b *budget) release(n int64) {
 	if n == 0 {
 		return
 	}
-	if b.metrics.InflightBytes.Add(-n) < 0 {
-		panic("netio: more bytes in flight released than taken")
-	}
+	b.metrics.InflightBytes.Add(-n)
+	b.resume()
+}
+
+func (b *budget) resume() {
 	if b.metrics.ConnectionsWaiting.Load() > 0 {
 		b.mu.Lock()
 		b.admit()
@@ -100,13 +98,13 @@ func (b *budget) queue(c *Conn, need int64, begun bool) {
 func (b *budget) admit() {
 	// What those in line have overdrawn comes back only once they are admitted, so it must not keep them out.
 	hard := b.hard + b.overdraft*b.metrics.ConnectionsWaiting.Load()
-	for c := b.begun.first; c != nil && b.take(c.wait.need, hard); c = b.begun.first {
+	for c := b.begun.first; c != nil && b.metrics.InflightBytes.TryAdd(c.wait.need, hard); c = b.begun.first {
 		b.grant(c)
 	}
 	if b.begun.first != nil {
 		return
 	}
-	for c := b.fresh.first; c != nil && b.take(c.wait.need, b.soft); c = b.fresh.first {
+	for c := b.fresh.first; c != nil && b.metrics.InflightBytes.TryAdd(c.wait.need, b.soft); c = b.fresh.first {
 		b.grant(c)
 	}
 }

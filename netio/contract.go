@@ -31,7 +31,7 @@ type Listener struct {
 // Options configure a Server. EnsureDefaults fills what is zero, Validate reports every fault at once.
 type Options struct {
 	Listeners []Listener
-	Loops     int // event loops; default: half of GOMAXPROCS, at least one
+	Loops     int // event loops; default: GOMAXPROCS less one, at least one
 
 	FrameBytesMax    int   // a longer frame costs its sender the connection; default 100 MiB
 	InflightBytesMax int64 // bytes of frames being received or answered, all connections; default 256 MiB

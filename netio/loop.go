@@ -32,6 +32,7 @@ type Loop struct {
 	conns    []*Conn // by descriptor
 	count    int
 	load     atomic.Int64 // connections given to this loop, also those on their way
+	busy     atomic.Int64 // of them, those that are new or had traffic before the last sweep
 	chunk    []byte       // what was read last; frames handed out in place lie here
 	vector   perf.Vector  // of a spliced reply
 	outChunk []byte
@@ -61,11 +62,12 @@ type Loop struct {
 	stopping      bool
 	acceptors     []*acceptor // on loop 0 only
 
-	mu     sync.Mutex
-	posted []Task
-	spare  []Task // swapped with posted
-	woken  bool   // an event is on its way
-	ended  bool
+	mu      sync.Mutex
+	posted  []Task
+	spare   []Task // swapped with posted
+	woken   bool   // an event is on its way
+	ended   bool
+	sources []*source
 }
 
 const (
@@ -170,6 +172,7 @@ func (l *Loop) run() {
 	if err := l.poller.Polling(l.onEvent); err != nil && !l.stopping {
 		panic("netio: event loop failed: " + err.Error()) // a bad epoll descriptor: our bug
 	}
+	l.endSources()
 }
 
 // onEvent serves one event of the poller.
@@ -188,6 +191,7 @@ func (l *Loop) onEvent(fd int, event netpoll.IOEvent, _ netpoll.IOFlags) error {
 				a.accept()
 			}
 		}
+		l.onSource(fd)
 	}
 	l.settle()
 	l.runDeferred()

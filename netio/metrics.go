@@ -1,6 +1,10 @@
 package netio
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"millrace/perf"
+)
 
 // Cause says why a connection was closed.
 type Cause uint8
@@ -75,11 +79,11 @@ type Metrics struct {
 	closed             [causes]atomic.Int64
 	Handshakes         atomic.Int64 // of TLS, completed
 	HandshakesOpen     atomic.Int64 // gauge: connections whose TLS handshake is not finished
-	BytesIn            atomic.Int64
-	BytesOut           atomic.Int64
-	FramesIn           atomic.Int64
-	OutboundBytes      atomic.Int64 // gauge: replies that wait for their turn or their peer
-	InflightBytes      atomic.Int64 // gauge: frames being received or answered, and charges
+	BytesIn            perf.Counter
+	BytesOut           perf.Counter
+	FramesIn           perf.Counter
+	OutboundBytes      perf.Counter // gauge: replies that wait for their turn or their peer
+	InflightBytes      perf.Gauge   // gauge: frames being received or answered, and charges
 	PausesInflight     atomic.Int64 // times a connection waited for InflightBytesMax
 	PausesOutbound     atomic.Int64 // times a connection was not read for OutboundBytesMax
 	PausesExchanges    atomic.Int64 // times a connection was not read for too many open exchanges

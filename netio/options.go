@@ -21,9 +21,9 @@ const (
 
 // EnsureDefaults fills what is zero.
 func (o *Options) EnsureDefaults() {
-	setDefault(&o.Loops, max(1, runtime.GOMAXPROCS(0)/2))
 	setDefault(&o.FrameBytesMax, 100<<20)
 	setDefault(&o.InflightBytesMax, 256<<20)
+	setDefault(&o.Loops, defaultLoops(runtime.GOMAXPROCS(0), o.InflightBytesMax))
 	setDefault(&o.OutboundBytesMax, 4<<20)
 	setDefault(&o.ConnectionsMax, 100_000)
 	setDefault(&o.ConnectionsMaxPerAddress, math.MaxInt32)
@@ -54,6 +54,12 @@ func setDefault[T comparable](field *T, value T) {
 	if *field == zero {
 		*field = value
 	}
+}
+
+// defaultLoops leaves one P spare: a loop keeps its P while it waits in epoll, and without a spare one other goroutines would
+// wait for the runtime's monitor. A small budget means fewer loops, since each takes a slack from the largest frame.
+func defaultLoops(procs int, inflightBytesMax int64) int {
+	return max(1, min(procs-1, loopsMax, int(inflightBytesMax/8/unaskedBytesMax)))
 }
 
 // Validate reports every fault at once.

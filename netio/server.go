@@ -1,10 +1,12 @@
 package netio
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -149,7 +151,7 @@ func (s *Server) refuse(c *Conn, count *atomic.Int64, limit string) bool {
 func (s *Server) left(c *Conn, cause Cause) {
 	s.metrics.closed[cause].Add(1)
 	s.limits.leave(c.address.Addr())
-	c.loop.load.Add(-1)
+	c.loop.busy.Store(min(c.loop.busy.Load(), c.loop.load.Add(-1)))
 	if s.metrics.ConnectionsOpen.Add(-1) == 0 && s.draining.Load() {
 		s.signalDrained()
 	}
@@ -162,14 +164,13 @@ func (s *Server) signalDrained() {
 	}
 }
 
+// leastLoaded picks the loop for a new connection. Most connections of Kafka clients idle, so those with traffic count first.
 func (s *Server) leastLoaded() *Loop {
-	least := s.loops[0]
-	for _, l := range s.loops[1:] {
-		if l.load.Load() < least.load.Load() {
-			least = l
-		}
-	}
+	least := slices.MinFunc(s.loops, func(a, b *Loop) int {
+		return cmp.Or(cmp.Compare(a.busy.Load(), b.busy.Load()), cmp.Compare(a.load.Load(), b.load.Load()))
+	})
 	least.load.Add(1)
+	least.busy.Add(1)
 	return least
 }
 

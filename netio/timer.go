@@ -125,6 +125,7 @@ func earlier(a, b time.Time) time.Time {
 // sweep closes the connections that overstayed.
 func (l *Loop) sweep(now time.Time) {
 	o, m := &l.server.options, &l.server.metrics
+	l.busy.Store(l.idle.countYounger(now, l.timer.period))
 	for c := l.idle.expired(now, o.IdleTimeout); c != nil; c = l.idle.expired(now, o.IdleTimeout) {
 		if c.owed() {
 			l.idle.touch(&c.idle, c, now)

@@ -39,7 +39,7 @@ func TestServer(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	var ready atomic.Bool
 	network, store := &netio.Metrics{}, &engine.Metrics{}
-	network.BytesIn.Store(42)
+	network.BytesIn.Add(42)
 	store.WriteDuration.Observe(3)
 	s, err := Start(Options{
 		Listen: "127.0.0.1:0", Version: "v1.2.3", Logger: slog.New(slog.DiscardHandler),
