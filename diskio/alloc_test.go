@@ -1,6 +1,7 @@
 package diskio_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
@@ -26,6 +27,17 @@ func batchOf(t testing.TB, disk diskio.FS, dir string, files, size int) []diskio
 	return ops
 }
 
+// ringOf returns nil for the plain backend.
+func ringOf(t testing.TB, disk diskio.FS) diskio.Ring {
+	ring, err := disk.OpenRing()
+	if err == nil {
+		t.Cleanup(ring.Close)
+	} else if !errors.Is(err, errors.ErrUnsupported) {
+		t.Fatal(err)
+	}
+	return ring
+}
+
 func checkWritten(t testing.TB, ops []diskio.WriteOp) {
 	t.Helper()
 	for i := range ops {
@@ -43,9 +55,8 @@ func TestWriteAndReadDoNotAllocate(t *testing.T) {
 		t.Run(backend, func(t *testing.T) {
 			disk, dir := openBackend(t, diskio.Options{Backend: backend})
 			ops := batchOf(t, disk, dir, 16, 4096)
-			ops = append(ops, ops[:3]...) // some files twice
-			pin(t, "write", func() { disk.Write(ops) })
-			pin(t, "write of one", func() { disk.Write(ops[:1]) })
+			ring := ringOf(t, disk)
+			pin(t, "write", func() { diskio.WriteAndWait(disk, ring, ops) })
 			checkWritten(t, ops)
 
 			m, err := ops[0].File.Map(1 << 20)

@@ -13,7 +13,7 @@ import (
 // 4 MiB, so that it measures the calls and the copy rather than fresh memory.
 func BenchmarkAppend(b *testing.B) {
 	const files, wrap = 16, 4 << 20
-	for _, size := range []int{4 << 10, 64 << 10, 256 << 10} {
+	for _, size := range []int{4 << 10, 16 << 10, 64 << 10, 256 << 10} {
 		for _, backend := range backends {
 			b.Run(fmt.Sprintf("%dK/%s", size>>10, backend), func(b *testing.B) {
 				disk, dir := openBackend(b, diskio.Options{Backend: backend})
@@ -26,18 +26,19 @@ func BenchmarkAppend(b *testing.B) {
 					}
 				}
 				checkWritten(b, ops)
-				pos := int64(0)
+				ring, pos, before := ringOf(b, disk), int64(0), processorTime(b)
 				b.SetBytes(int64(files * size))
 				b.ReportAllocs()
 				for b.Loop() {
 					for i := range ops {
 						ops[i].Pos = pos
 					}
-					disk.Write(ops)
+					diskio.WriteAndWait(disk, ring, ops)
 					if pos += int64(size); pos == wrap {
 						pos = 0
 					}
 				}
+				b.ReportMetric(float64(processorTime(b)-before)/float64(b.N*files*size), "cpu-s/GB")
 				checkWritten(b, ops)
 			})
 		}
@@ -54,9 +55,9 @@ func processorTime(b *testing.B) int64 {
 	return usage.Utime.Nano() + usage.Stime.Nano()
 }
 
-// BenchmarkSync100 makes 16 KiB in each of 100 files durable. auto writes as the file system likes it.
+// BenchmarkSync100 makes 16 KiB in each of 100 files durable.
 func BenchmarkSync100(b *testing.B) {
-	for _, backend := range append([]string{diskio.BackendAuto}, backends...) {
+	for _, backend := range backends {
 		b.Run(backend, func(b *testing.B) {
 			disk, dir := openBackend(b, diskio.Options{Backend: backend})
 			ops := batchOf(b, disk, dir, 100, 16<<10)

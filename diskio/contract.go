@@ -3,7 +3,7 @@ package diskio
 import "io"
 
 // FS is a directory tree on one file system together with the backend that batches I/O on it. All methods
-// may block and may be called from several goroutines at once; none may be called from an event loop. Paths
+// may block and may be called from several goroutines at once; only those that say so may be called from an event loop. Paths
 // are those of the process, absolute or relative to its working directory. Errors of paths and files are
 // *fs.PathError or *os.LinkError around the system's error, so that errors.Is finds fs.ErrExist,
 // fs.ErrNotExist, syscall.ENOSPC and syscall.EIO.
@@ -39,9 +39,13 @@ type FS interface {
 
 	// Write carries out every op and sets its Err. An op is done whole or fails: short writes are continued
 	// inside. Ops of one file take effect in the order given, and once one of them failed the later ones of
-	// that file are not tried and carry the same error, so that no write lands behind a hole. One submission
-	// serves all ops where the backend can. It does not allocate in the steady state.
+	// that file are not tried and carry the same error, so that no write lands behind a hole. It uses plain
+	// calls and does not allocate in the steady state.
 	Write(ops []WriteOp)
+	// OpenRing returns a new Ring. An event loop may call it.
+	OpenRing() (Ring, error)
+	// RingBytesMin returns the size from which a write should go through a Ring; math.MaxInt64 if none should.
+	RingBytesMin() int64
 	// Sync makes the data of every file durable (fdatasync) as one batch and sets each Err.
 	Sync(ops []SyncOp)
 	// LargeFolios tells whether the page cache takes an aligned write of many pages as one unit. It does not block.
@@ -52,11 +56,30 @@ type FS interface {
 	Close() error
 }
 
+// RingSlots is how many writes a Ring has in flight at most.
+const RingSlots = 256
+
+// Ring carries out writes while its owner, an event loop, goes on. One goroutine at a time uses it. Writes in flight take
+// effect in any order.
+type Ring interface {
+	// FD returns a descriptor that becomes readable when a write completes.
+	FD() int
+	// Start prepares op in a free slot below RingSlots. op belongs to the ring until Reap returns the slot.
+	Start(slot int, op *WriteOp)
+	// Submit hands over what was started. Call Reap next: what was refused does not make FD readable.
+	Submit()
+	// Reap returns the slot of a completed write, whose Err is set. After ErrUnfinished, FS.Write has to repeat it. With
+	// wait Reap blocks until there is one; nothing else in a Ring blocks.
+	Reap(wait bool) (slot int, ok bool)
+	// Close releases the ring. No write may be in flight.
+	Close()
+}
+
 // Place is a directory or file of a host, wherever it is moved.
 type Place struct{ Device, Inode uint64 }
 
 // WriteOp is one positioned write of the bytes of Bufs in turn. Neither Bufs nor their bytes may change
-// until Write returns.
+// until it is done.
 type WriteOp struct {
 	File File
 	Pos  int64

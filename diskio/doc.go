@@ -1,4 +1,4 @@
-// Package diskio reaches files for the engine: batches of writes and syncs over io_uring or plain system
+// Package diskio reaches files for the engine: writes and batches of syncs over io_uring or plain system
 // calls, mappings for reads, and the host's answers about what is resident and what the file system can
 // do. It knows files, rings, mappings and bytes, and nothing of records, offsets or topics.
 //

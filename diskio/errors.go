@@ -36,3 +36,6 @@ func ShortOf(err error) string {
 	}
 	return ""
 }
+
+// ErrUnfinished says that a Ring wrote only a part of an op, or nothing, without a definite error.
+var ErrUnfinished = errors.New("the ring did not finish the write")

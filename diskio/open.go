@@ -1,6 +1,9 @@
 package diskio
 
-import "fmt"
+import (
+	"fmt"
+	"math"
+)
 
 // Open probes dir, which must exist, and returns the FS for the tree below it. It logs one line that says
 // which backend it took and why. Where Options force the ring and the host refuses io_uring, the error wraps
@@ -19,7 +22,8 @@ func Open(dir string, o Options) (FS, error) {
 	name, reason := chosen.Backend()
 	o.Logger.Info("disk backend chosen", "backend", name, "reason", reason, "dir", dir,
 		"file_system", report.FileSystem, "mount_options", report.Options,
-		"io_uring", report.Uring, "nowait_writes", report.NowaitWrites, "large_folios", chosen.LargeFolios())
+		"io_uring", report.Uring, "appends", DescribeAppends(chosen.RingBytesMin()),
+		"nowait_writes", report.NowaitWrites, "large_folios", chosen.LargeFolios())
 	if calls, effect := report.ResidencyFault(); calls != "" {
 		log := o.Logger.Info
 		if report.MincoreRefused {
@@ -28,6 +32,18 @@ func Open(dir string, o Options) (FS, error) {
 		log("page cache queries are refused", "calls", calls, "effect", effect, "remedy", ResidencyRemedy, "dir", dir)
 	}
 	return chosen, nil
+}
+
+// DescribeAppends says which way appends take, given FS.RingBytesMin.
+func DescribeAppends(ringBytesMin int64) string {
+	switch {
+	case ringBytesMin == math.MaxInt64:
+		return "plain writes"
+	case ringBytesMin <= 1:
+		return "io_uring"
+	default:
+		return fmt.Sprintf("io_uring from %d bytes, plain writes below", ringBytesMin)
+	}
 }
 
 // Plain returns an FS of plain system calls, which probes nothing and so writes nothing by itself.
@@ -52,13 +68,9 @@ func choose(report *Report, first *ring, o *Options) (backend, error) {
 	case o.Backend == BackendRing && !report.Uring:
 		return nil, fmt.Errorf("backend %s for %s: %w: %s; to repair: %s; or set the backend to %s or %s",
 			BackendRing, report.Dir, ErrRingRefused, report.UringReason, report.UringRemedy, BackendAuto, BackendPosix)
-	case o.Backend == BackendRing:
-		return newRingFS(first, o.RingEntries, ringAll, "forced by the settings"), nil
 	case !report.Uring:
 		return newPosixFS(report.Reason), nil
-	case report.NowaitWrites:
-		return newRingFS(first, o.RingEntries, ringBatches, report.Reason), nil
 	default:
-		return newRingFS(first, o.RingEntries, ringSyncs, report.Reason), nil
+		return newRingFS(first, report, o), nil
 	}
 }

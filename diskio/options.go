@@ -11,8 +11,7 @@ import (
 const (
 	// BackendAuto lets the probe choose.
 	BackendAuto = "auto"
-	// BackendRing batches syncs, and writes where the file system takes them without blocking, by io_uring.
-	// Forced, it sends all writes through the ring.
+	// BackendRing uses io_uring for batches of syncs and for large writes. Forced, it does for all sizes.
 	BackendRing = "ring"
 	// BackendPosix uses plain system calls.
 	BackendPosix = "posix"
@@ -25,14 +24,19 @@ const (
 	ringEntriesMax     = 4096
 )
 
+// RingBytesMinDefault is the size from which the hand-off to a kernel worker adds little to a write.
+const RingBytesMinDefault = 64 << 10
+
 // Options tell Open how to reach files.
 type Options struct {
 	// Backend is auto, ring or posix; empty means auto. It can be forced because a host may allow io_uring
 	// and yet not want it, and to compare the two.
 	Backend string
-	// RingEntries is the number of ops that one ring has in flight, 2 to 4,096; 0 means 256. Larger batches
+	// RingEntries is the number of syncs that one ring has in flight, 2 to 4,096; 0 means 256. Larger batches
 	// are carried out in turns. It is rounded up to a power of two.
 	RingEntries int
+	// RingBytesMin is FS.RingBytesMin for the backend auto; 0 means RingBytesMinDefault.
+	RingBytesMin int64
 	// Logger takes the line that tells the choice. nil discards it.
 	Logger *slog.Logger
 }
@@ -44,6 +48,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.RingEntries == 0 {
 		o.RingEntries = ringEntriesDefault
+	}
+	if o.RingBytesMin == 0 {
+		o.RingBytesMin = RingBytesMinDefault
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

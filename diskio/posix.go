@@ -1,6 +1,8 @@
 package diskio
 
 import (
+	"errors"
+	"math"
 	"sync"
 	"sync/atomic"
 )
@@ -24,7 +26,6 @@ func newPosixFS(reason string) *posixFS {
 	return &posixFS{
 		tree:    tree{host: probePages()},
 		reason:  reason,
-		vectors: newVectorPool(),
 		call:    pwritev,
 		helpers: make(chan struct{}, syncHelpersMax),
 	}
@@ -37,6 +38,12 @@ func (p *posixFS) setMount(m Mount) { p.largeFolios = probeLargeFolios(m) }
 
 // Backend implements FS.
 func (p *posixFS) Backend() (name, reason string) { return BackendPosix, p.reason }
+
+// OpenRing implements FS.
+func (p *posixFS) OpenRing() (Ring, error) { return nil, errors.ErrUnsupported }
+
+// RingBytesMin implements FS.
+func (p *posixFS) RingBytesMin() int64 { return math.MaxInt64 }
 
 // Close implements FS.
 func (p *posixFS) Close() error { return nil }

@@ -3,7 +3,9 @@ package diskio
 import (
 	"errors"
 	"fmt"
+	"math"
 	"os"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -22,6 +24,8 @@ type Report struct {
 	// where it does not, io_uring hands each write to a worker thread. NowaitReason says why not.
 	NowaitWrites bool
 	NowaitReason string
+	// RingWrites tells whether large writes go through io_uring unless the settings say otherwise.
+	RingWrites bool
 	// Cachestat and PopulateRead tell whether the kernel has these calls (Linux 6.5 and 5.14); without them
 	// mincore and reads stand in.
 	Cachestat    bool
@@ -67,19 +71,37 @@ func probe(dir string, entries int) (Report, *ring) {
 	return report, first
 }
 
+// RingBytesMin returns FS.RingBytesMin of the directory when it is opened with o.
+func (r *Report) RingBytesMin(o Options) int64 {
+	switch o.EnsureDefaults(); {
+	case r.Uring && o.Backend == BackendRing:
+		return 1
+	case r.RingWrites && o.Backend == BackendAuto:
+		return o.RingBytesMin
+	}
+	return math.MaxInt64
+}
+
 func (r *Report) recommend() {
 	switch {
 	case !r.Uring:
 		r.Backend = BackendPosix
 		r.Reason = r.UringReason
+	case !slices.Contains(localFileSystems[:], r.FileSystem):
+		r.Backend = BackendRing
+		r.Reason = r.FileSystem + " is not known as a local file system: writes by plain calls, batches of syncs through the ring"
 	case r.NowaitWrites:
-		r.Backend = BackendRing
-		r.Reason = r.FileSystem + " takes buffered writes without blocking: batches of writes and syncs go through the ring"
+		r.Backend, r.RingWrites = BackendRing, true
+		r.Reason = r.FileSystem + " takes buffered writes without blocking: large writes and batches of syncs go through the ring"
 	default:
-		r.Backend = BackendRing
-		r.Reason = r.FileSystem + " does not take buffered writes without blocking: writes by plain calls, batches of syncs through the ring"
+		r.Backend, r.RingWrites = BackendRing, true
+		r.Reason = "large writes and batches of syncs go through the ring; on " + r.FileSystem + " the kernel's workers carry them out"
 	}
 }
+
+// localFileSystems get writes through io_uring by default. A completion interrupts the thread that submitted, whatever that
+// does by then, and on FUSE and network file systems this could fail an fsync.
+var localFileSystems = [...]string{"ext2", "ext3", "ext4", "xfs", "btrfs", "f2fs", "zfs", "bcachefs", "tmpfs", "overlay"}
 
 // probeWriteBytes is the size of the probe's file; probeWrites of its pages are written without waiting, of
 // which most must go through: one may meet a lock by chance.

@@ -1,75 +1,59 @@
 package diskio
 
 import (
-	"math"
+	"runtime"
 	"sync"
 )
 
-// lanesMax bounds the rings of a backend for writes, and again for syncs: batches at once beyond it wait.
-// Writes and syncs have lanes of their own, so that writes do not wait behind a slow device flush. A lane of
-// 256 ops takes 36 KiB in the kernel and about as much here.
-const lanesMax = 4
+// lanesMin is the least bound on the rings for syncs: batches at once beyond it wait. A lane of 256 ops takes 36 KiB in the
+// kernel.
+const lanesMin = 4
 
-// ringFS batches syncs, and writes where that pays, through io_uring.
+// ringFS batches syncs through io_uring, and opens rings for writes.
 type ringFS struct {
-	posixFS
-	// writeOpsMin and syncOpsMin are the smallest batches that go through the ring; below, plain calls cost
-	// the same and wait for nobody.
-	writeOpsMin int
-	syncOpsMin  int
-	writers     *lanePool
-	syncers     *lanePool
+	*posixFS
+	ringBytesMin int64
+	inlineMax    int64 // see inlineBytesMax
+	syncOpsMin   int   // a smaller batch costs the same by plain calls
+	syncers      *lanePool
 }
 
-// ringUse says for what the ring is used.
-type ringUse int
-
-const (
-	// ringSyncs: only batches of fsyncs. On file systems without non-blocking buffered writes, such as ext4, io_uring
-	// hands every write to a kernel worker thread, so writes use plain system calls.
-	ringSyncs ringUse = iota
-	// ringBatches: batches of syncs and of writes.
-	ringBatches
-	// ringAll: every write and sync.
-	ringAll
-)
-
 // newRingFS takes a ring that proved that the host allows them.
-func newRingFS(first *ring, entries int, use ringUse, reason string) *ringFS {
-	r := &ringFS{
-		posixFS: *newPosixFS(reason),
-		writers: newLanePool(entries),
-		syncers: newLanePool(entries),
+func newRingFS(first *ring, report *Report, o *Options) *ringFS {
+	r := &ringFS{posixFS: newPosixFS(report.Reason), ringBytesMin: report.RingBytesMin(*o), syncOpsMin: 2, syncers: newLanePool(o.RingEntries)}
+	if o.Backend == BackendRing {
+		r.reason, r.syncOpsMin = "forced by the settings", 1
 	}
-	switch use {
-	case ringSyncs:
-		r.writeOpsMin, r.syncOpsMin = math.MaxInt, 2
-	case ringBatches:
-		r.writeOpsMin, r.syncOpsMin = 2, 2
-	case ringAll:
-		r.writeOpsMin, r.syncOpsMin = 1, 1
+	if report.NowaitWrites {
+		r.inlineMax = inlineBytesMax
 	}
 	r.syncers.idle = append(r.syncers.idle, newLane(first))
 	return r
 }
 
+// WriteAndWait carries out up to RingSlots ops of different files through ring, or by plain calls if that is nil. It is for
+// measurements.
+func WriteAndWait(disk FS, ring Ring, ops []WriteOp) {
+	if ring == nil {
+		disk.Write(ops)
+		return
+	}
+	for i := range ops {
+		ring.Start(i, &ops[i])
+	}
+	ring.Submit()
+	for range ops {
+		if i, _ := ring.Reap(true); ops[i].Err == ErrUnfinished {
+			disk.Write(ops[i : i+1])
+		}
+	}
+}
+
+// RingBytesMin implements FS.
+func (r *ringFS) RingBytesMin() int64 { return r.ringBytesMin }
+
 // Backend implements FS.
 func (r *ringFS) Backend() (name, reason string) { return BackendRing, r.reason }
-
-// Write implements FS.
-func (r *ringFS) Write(ops []WriteOp) {
-	if len(ops) < r.writeOpsMin {
-		r.posixFS.Write(ops)
-		return
-	}
-	l := r.writers.take()
-	if l == nil {
-		r.posixFS.Write(ops)
-		return
-	}
-	l.write(ops)
-	r.writers.giveBack(l)
-}
 
 // Sync implements FS.
 func (r *ringFS) Sync(ops []SyncOp) {
@@ -88,12 +72,11 @@ func (r *ringFS) Sync(ops []SyncOp) {
 
 // Close implements FS. It waits for batches in flight.
 func (r *ringFS) Close() error {
-	r.writers.close()
 	r.syncers.close()
 	return nil
 }
 
-// lanePool lends lanes, at most lanesMax at once, and makes them when they are first needed.
+// lanePool lends lanes, a bounded number at once, and makes them when they are first needed.
 type lanePool struct {
 	entries int
 	turns   chan struct{} // one token for each lane that is out
@@ -103,7 +86,7 @@ type lanePool struct {
 }
 
 func newLanePool(entries int) *lanePool {
-	return &lanePool{entries: entries, turns: make(chan struct{}, lanesMax)}
+	return &lanePool{entries: entries, turns: make(chan struct{}, max(lanesMin, runtime.GOMAXPROCS(0)/2))}
 }
 
 // take waits for a lane. It returns nil, and nothing to give back, where a new ring cannot be had just now
@@ -148,7 +131,7 @@ func (p *lanePool) giveBack(l *lane) {
 
 // close waits for the lanes that are out and closes all. From then on take has none.
 func (p *lanePool) close() {
-	for range lanesMax {
+	for range cap(p.turns) {
 		p.turns <- struct{}{}
 	}
 	p.mu.Lock()
@@ -158,7 +141,7 @@ func (p *lanePool) close() {
 	for _, l := range idle {
 		l.ring.close()
 	}
-	for range lanesMax {
+	for range cap(p.turns) {
 		<-p.turns
 	}
 }

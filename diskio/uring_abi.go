@@ -3,14 +3,15 @@ package diskio
 // What this package uses of the kernel's io_uring interface (include/uapi/linux/io_uring.h). Layouts are
 // those of 64-bit kernels; a test pins their sizes.
 
-// Opcodes. WRITE exists since Linux 5.6, the others since 5.1.
+// Opcodes.
 const (
 	opWritev = 2
 	opFsync  = 3
-	opWrite  = 23
 )
 
 const (
+	sqeAsync = 1 << 4 // sqe.flags: straight to a worker
+
 	fsyncDatasync = 1 << 0 // sqe.opFlags of opFsync
 
 	setupCqSize = 1 << 3 // params.cqEntries is given
@@ -77,7 +78,7 @@ type completionOffsets struct {
 }
 
 // probedOps is how many opcodes the probe asks about: up to the highest in use.
-const probedOps = opWrite + 1
+const probedOps = opFsync + 1
 
 // opProbe is the answer to registerProbe.
 type opProbe struct {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -73,7 +74,7 @@ func openRing(size int) (*ring, error) {
 }
 
 func (r *ring) attach(params *ringParams) error {
-	if need := uint32(featSingleMmap | featNoDrop); params.features&need != need || !r.supports(opWritev, opWrite, opFsync) {
+	if need := uint32(featSingleMmap | featNoDrop); params.features&need != need || !r.supports(opWritev, opFsync) {
 		return errRingTooOld
 	}
 	queueBytes := max(params.sq.array+params.sqEntries*4, params.cq.cqes+params.cqEntries*uint32(unsafe.Sizeof(cqe{})))
@@ -102,7 +103,7 @@ func (r *ring) attach(params *ringParams) error {
 	return nil
 }
 
-// supports asks the kernel for opcodes; Linux before 5.6 cannot answer and lacks one of them.
+// supports asks the kernel for opcodes; Linux before 5.6 cannot answer.
 func (r *ring) supports(opcodes ...uint8) bool {
 	var probe opProbe
 	_, _, errno := unix.Syscall6(unix.SYS_IO_URING_REGISTER, uintptr(r.fd), registerProbe,
@@ -158,6 +159,13 @@ func (r *ring) submit(wait uint32) error {
 	atomic.StoreUint32(r.sqTail, r.tail)
 	_, err := r.enter(r.unsubmitted(), wait)
 	return err
+}
+
+// await waits for a completion, or for a moment if the kernel refuses to.
+func (r *ring) await() {
+	if err := r.submit(1); err != nil && err != unix.EINTR {
+		time.Sleep(brokenPoll)
+	}
 }
 
 // retract takes back the last entry that the kernel has not taken and returns its user data. The kernel looks

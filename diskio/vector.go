@@ -2,6 +2,7 @@ package diskio
 
 import (
 	"io"
+	"sync"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -9,9 +10,6 @@ import (
 
 // vectorEntriesMax is the kernel's limit of buffers in one vectored call (UIO_MAXIOV).
 const vectorEntriesMax = 1024
-
-// vectorsKept bounds the vectors that a backend keeps for reuse: 16 KiB each once grown to the limit.
-const vectorsKept = 32
 
 // vector walks the bytes of one WriteOp and shows what is left as the array that vectored calls take.
 //
@@ -109,25 +107,17 @@ func (v *vector) writeRest(fd int, call pwritevFunc) error {
 	return nil
 }
 
-// vectorPool lends vectors. Unlike sync.Pool it keeps them over a collection, so that the steady state does
-// not allocate.
-type vectorPool struct{ free chan *vector }
+// vectorPool lends vectors.
+type vectorPool struct{ free sync.Pool }
 
-func newVectorPool() vectorPool { return vectorPool{free: make(chan *vector, vectorsKept)} }
-
-func (p vectorPool) get() *vector {
-	select {
-	case v := <-p.free:
+func (p *vectorPool) get() *vector {
+	if v, ok := p.free.Get().(*vector); ok {
 		return v
-	default:
-		return &vector{iov: make([]unix.Iovec, 0, 16)}
 	}
+	return new(vector)
 }
 
-func (p vectorPool) put(v *vector) {
+func (p *vectorPool) put(v *vector) {
 	v.end()
-	select {
-	case p.free <- v:
-	default: // more writers at once than we keep vectors for
-	}
+	p.free.Put(v)
 }

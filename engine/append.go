@@ -6,7 +6,7 @@ import "millrace/engine/model"
 // The stages, in order:
 //
 //  1. Gathered (Submit): epoch and sequence are checked, offsets assigned, and the records encoded into the shard's chunk.
-//  2. Written (writeBatch), in one submission with the chunks of other shards.
+//  2. Written, through the io_uring of its event loop or by a writer (dispatch.go).
 //  3. Synced (groupCommitter), if flush.messages requires it.
 //  4. Published (deliverer.publish): the log end passes the append. A failure before this stage undoes it.
 //  5. Replicated (SetReplicatedEnd): the high watermark passes the append, and consumers may read it.
@@ -66,4 +66,10 @@ type Sink interface {
 	// advanced, valid during the call only, holds the watched shards whose high watermark, log start, epoch or existence
 	// changed.
 	Complete(done *Append, advanced []*Shard)
+}
+
+// EventLoop is a Sink whose loop submits its own large writes to io_uring. Attach is netio.Loop's.
+type EventLoop interface {
+	Sink
+	Attach(fd int, run, ended func()) (wake, detach func(), err error)
 }

@@ -108,6 +108,7 @@ func (sh *Shard) admitStoredLocked(run *storedRun) error {
 func (sh *Shard) gatherStoredLocked(stored []byte, done Completion) {
 	c, epochs, now := sh.chunkLocked(), sh.epochsLocked(), sh.store.nowMillis()
 	buffer := c.borrow(stored, done)
+	sh.loop = noLoop
 	var h model.AppendHeader
 	for position := 0; position < len(stored); position += int(h.Length) {
 		_ = h.Parse(stored[position:], sh.identity) // verified before

@@ -3,6 +3,7 @@ package engine
 import (
 	"sync"
 
+	"millrace/diskio"
 	"millrace/engine/model"
 	"millrace/perf"
 )
@@ -11,7 +12,6 @@ import (
 // small append each cost little; each further one doubles, so that a busy shard is written in large pieces.
 const (
 	gatherBufferMax = 1 << 20
-	chunksKept      = 256
 )
 
 // entry is one append in a chunk. A duplicate has no bytes.
@@ -32,7 +32,7 @@ type part struct {
 	from, to int   // entries
 	position int64 // where it begins
 	end      int64 // and ends
-	op       int   // index of its write in the round
+	op       int   // index of its write in chunk.ops
 	handle   *handle
 	err      error // why it could not be written
 	made     bool  // the segment was made for it
@@ -46,6 +46,9 @@ type chunk struct {
 	parts   []part
 	bytes   int64
 	records int64
+
+	ops  []diskio.WriteOp // one for each part
+	bufs [][]byte         // of the ops
 
 	borrowed []borrowed
 	header   model.AppendHeader // scratch space of AppendStored; a local would escape to the heap
@@ -116,19 +119,10 @@ func (c *chunk) releaseBuffers() {
 }
 
 // chunkPool keeps chunks for reuse.
-type chunkPool struct {
-	mu   sync.Mutex
-	free []*chunk
-}
+type chunkPool struct{ free sync.Pool }
 
 func (p *chunkPool) get(sh *Shard) *chunk {
-	p.mu.Lock()
-	var c *chunk
-	if n := len(p.free); n > 0 {
-		c = p.free[n-1]
-		p.free = p.free[:n-1]
-	}
-	p.mu.Unlock()
+	c, _ := p.free.Get().(*chunk)
 	if c == nil {
 		c = new(chunk)
 	}
@@ -141,15 +135,13 @@ func (p *chunkPool) put(c *chunk) {
 	c.releaseBuffers()
 	clear(c.entries)
 	clear(c.parts)
+	clear(c.ops)
+	clear(c.bufs)
 	clear(c.borrowed)
 	// One burst must not hold its memory for ever.
 	if cap(c.entries) > 1<<14 {
 		return
 	}
-	*c = chunk{buffers: c.buffers, entries: c.entries[:0], parts: c.parts[:0], borrowed: c.borrowed[:0]}
-	p.mu.Lock()
-	if len(p.free) < chunksKept {
-		p.free = append(p.free, c)
-	}
-	p.mu.Unlock()
+	*c = chunk{buffers: c.buffers, entries: c.entries[:0], parts: c.parts[:0], ops: c.ops[:0], bufs: c.bufs[:0], borrowed: c.borrowed[:0]}
+	p.free.Put(c)
 }

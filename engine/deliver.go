@@ -4,9 +4,14 @@ package engine
 // goroutine. Collecting is allowed under Shard.mu, flush is not.
 type deliverer struct {
 	store     *Store
-	loops     []loopBatch
+	done      []*Append
+	moved     []*Shard // their watermarks did
 	observers []Observer
 	stored    []storedResult
+
+	// Scratch space of flush.
+	loops   []loopBatch
+	touched []int
 }
 
 type storedResult struct {
@@ -23,37 +28,22 @@ type loopBatch struct {
 func (d *deliverer) complete(sh *Shard, a *Append, err error) {
 	a.Err = err
 	a.LogStartOffset, a.LeaderEpoch = sh.logStart.Load(), sh.leaderEpoch.Load()
-	b := d.loop(a.Loop)
-	a.Next = nil
-	if b.tail == nil {
-		b.head = a
-	} else {
-		b.tail.Next = a
-	}
-	b.tail = a
-}
-
-func (d *deliverer) loop(i int) *loopBatch {
-	for i >= len(d.loops) {
-		d.loops = append(d.loops, loopBatch{})
-	}
-	return &d.loops[i]
+	d.done = append(d.done, a)
 }
 
 // advanced notes that a shard's watermarks moved.
 func (d *deliverer) advanced(sh *Shard) {
-	mask := sh.watchers.Load()
-	if mask == 0 {
-		return
+	if len(d.moved) == 0 || d.moved[len(d.moved)-1] != sh {
+		d.moved = append(d.moved, sh)
 	}
-	for i := range d.store.sinkList() {
-		if mask&(1<<(uint(i)&63)) == 0 {
-			continue
-		}
-		if b := d.loop(i); len(b.advanced) == 0 || b.advanced[len(b.advanced)-1] != sh {
-			b.advanced = append(b.advanced, sh)
-		}
-	}
+}
+
+// absorb takes over what other has collected.
+func (d *deliverer) absorb(other *deliverer) {
+	d.done, other.done = moveAll(d.done, other.done)
+	d.moved, other.moved = moveAll(d.moved, other.moved)
+	d.observers, other.observers = moveAll(d.observers, other.observers)
+	d.stored, other.stored = moveAll(d.stored, other.stored)
 }
 
 // logMoved notes that a shard's observer has to be told.
@@ -82,20 +72,50 @@ func (d *deliverer) flush() {
 	clear(d.observers)
 	clear(d.stored)
 	d.observers, d.stored = d.observers[:0], d.stored[:0]
-	sinks := d.store.sinkList()
-	for i := range d.loops {
+	d.sortByLoop()
+	loops := d.store.loopList()
+	for _, i := range d.touched {
 		b := &d.loops[i]
-		if b.head == nil && len(b.advanced) == 0 {
-			continue
-		}
-		head := b.head
-		b.head, b.tail = nil, nil
-		if i < len(sinks) && sinks[i] != nil {
-			sinks[i].Complete(head, b.advanced)
+		if i < len(loops) && loops[i].sink != nil {
+			loops[i].sink.Complete(b.head, b.advanced)
 		}
 		clear(b.advanced)
-		b.advanced = b.advanced[:0]
+		*b = loopBatch{advanced: b.advanced[:0]}
 	}
+	d.touched = d.touched[:0]
+}
+
+// sortByLoop moves done and moved into the batches of the loops that they concern.
+func (d *deliverer) sortByLoop() {
+	for _, a := range d.done {
+		b := d.batchOf(a.Loop)
+		if a.Next = nil; b.tail == nil {
+			b.head = a
+		} else {
+			b.tail.Next = a
+		}
+		b.tail = a
+	}
+	for _, sh := range d.moved {
+		for loop := range sh.watchers.all {
+			b := d.batchOf(loop)
+			b.advanced = append(b.advanced, sh)
+		}
+	}
+	clear(d.done)
+	clear(d.moved)
+	d.done, d.moved = d.done[:0], d.moved[:0]
+}
+
+func (d *deliverer) batchOf(loop int) *loopBatch {
+	for loop >= len(d.loops) {
+		d.loops = append(d.loops, loopBatch{})
+	}
+	b := &d.loops[loop]
+	if b.head == nil && len(b.advanced) == 0 {
+		d.touched = append(d.touched, loop)
+	}
+	return b
 }
 
 // publish adds a chunk's written appends to the log, acknowledges those that need no replication, and recycles the chunk.

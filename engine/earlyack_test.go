@@ -98,7 +98,7 @@ func TestWaitingAppendIsAlwaysAnswered(t *testing.T) {
 	})
 	f("move", nil, func(s *testStore, sh *Shard) error {
 		to := openSimulated(t, disktest.New(2))
-		to.SetSinks(s.sinkList())
+		to.SetSinks([]Sink{s.loopList()[0].sink})
 		err := sh.Move(context.Background(), to.Store, nil, new(MoveProgress))
 		if err == nil && to.Shard(sh.id).State().HighWatermark != 0 {
 			return errors.New("the move raised the high watermark")

@@ -208,7 +208,7 @@ func TestFailedWriteIsNotRevived(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	sh.writer.enqueue(sh)
+	sh.release()
 	for _, a := range s.sink.wait(t, 2) {
 		if a.Err == nil {
 			t.Fatal("the write did not fail")
@@ -237,7 +237,7 @@ func TestSegmentThatStaysCutsNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	sh.writer.enqueue(sh)
+	sh.release()
 	for _, a := range s.sink.wait(t, 2) {
 		if a.Err == nil {
 			t.Fatal("the write did not fail")
@@ -344,7 +344,7 @@ func TestPartOfChunkFails(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	sh.writer.enqueue(sh)
+	sh.release()
 	good := 0
 	for _, a := range s.sink.wait(t, 5) {
 		if a.Err == nil {

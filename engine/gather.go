@@ -17,20 +17,11 @@ func (sh *Shard) Submit(a *Append, e Encoder) error {
 	}
 	sh.mu.Lock()
 	err := sh.gatherLocked(a, e)
+	if err == nil {
+		sh.loop = a.Loop
+	}
 	sh.unlockAndQueue(err == nil)
 	return err
-}
-
-// unlockAndQueue releases mu and, if there is new work, makes sure that the writer will look at the shard.
-func (sh *Shard) unlockAndQueue(work bool) {
-	wake := work && !sh.queued
-	if wake {
-		sh.queued = true
-	}
-	sh.mu.Unlock()
-	if wake {
-		sh.writer.enqueue(sh)
-	}
 }
 
 // SubmitLong is Submit for an append that takes long to encode, on a worker. Submit waits for it.
@@ -152,21 +143,6 @@ func (sh *Shard) dropEmptyLocked(c *chunk) {
 	}
 }
 
-// take moves the gathered chunk to the pending ones; nil where nothing gathered. The writer calls it.
-func (sh *Shard) take() (c *chunk, rolls []chan struct{}) {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	sh.queued = false
-	c, rolls = sh.gather, sh.rollAsked
-	sh.gather, sh.rollAsked = nil, nil
-	if c != nil {
-		sh.pending = append(sh.pending, c)
-	}
-	sh.rolling = len(rolls) > 0
-	sh.signalLocked()
-	return c, rolls
-}
-
 // finishLocked removes a chunk from the pending ones.
 func (sh *Shard) finishLocked(c *chunk) {
 	for i, p := range sh.pending {
@@ -185,12 +161,12 @@ func (sh *Shard) finishLocked(c *chunk) {
 
 // signalLocked wakes who waits for the shard to have nothing under way.
 func (sh *Shard) signalLocked() {
-	if !sh.busyLocked() {
+	if !sh.queued {
 		sh.idle.Broadcast()
 	}
 }
 
-// busyLocked tells whether the writer has, or will have, something to do with the shard.
+// busyLocked tells whether the shard has appends or a roll under way.
 func (sh *Shard) busyLocked() bool {
-	return len(sh.pending) > 0 || sh.gather != nil || sh.queued || sh.rolling
+	return len(sh.pending) > 0 || sh.gather != nil || sh.queued
 }

@@ -11,11 +11,11 @@ import (
 	"millrace/diskio"
 )
 
-// groupCommitter is the goroutine that makes chunks durable before they are published: one group commit for all
+// groupCommitter is a goroutine that makes chunks durable before they are published: one group commit for all
 // that wait, while the writers go on with other chunks.
 //
-// One goroutine syncs because more are slower: with 100 partitions and flush.messages=1, one reached 6,600-11,900
-// requests/s, four 5,600-9,800 and eight 4,200-4,800 (millrace bench run P7).
+// A shard always goes to the same one. There are few, because each splits the batches: on two CPUs with 100 partitions
+// and flush.messages=1, one reached 6,600-11,900 requests/s and four 5,600-9,800 (millrace bench run P7).
 //
 // A round, in order: collect notes how far each dirty segment is written; syncDirs makes new directory entries durable;
 // syncTogether fsyncs the files in one batch and waits for concurrent fsyncs of the same files; noteSynced records the

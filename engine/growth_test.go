@@ -31,7 +31,7 @@ func TestFirstAppendsOfManyShardsHoldNobodyUp(t *testing.T) {
 	open := s.shard(many, ShardConfig{})
 	s.append(open, batchOf(1, 20, 0))
 	created := make(chan struct{})
-	disk.Inject(disktest.Fault{Kind: disktest.KindCreate, Path: ".msg", Until: created})
+	disk.Inject(disktest.Fault{Kind: disktest.KindCreate, Path: ".msg", Times: -1, Until: created})
 	func() {
 		defer close(created)
 		for i := range many {
@@ -45,10 +45,22 @@ func TestFirstAppendsOfManyShardsHoldNobodyUp(t *testing.T) {
 		submitAs(t, "wide", s.shard(0, ShardConfig{})) // while the opener has the shard
 	}()
 	done := s.sink.wait(t, many+2)
-	if at := slices.IndexFunc(done, func(a *Append) bool { return a.Owner == namedOwner("new") }); at > 2*openerBatchMax {
-		t.Errorf("a request for one new shard waited for %d shards of another", at)
+	if !slices.ContainsFunc(done, func(a *Append) bool { return a.Owner == namedOwner("new") && a.Err == nil }) {
+		t.Error("the request for one new shard is not done")
 	}
 	wantValues(t, s.shard(0, ShardConfig{}), 0, 2)
+}
+
+func TestRequestsTakeTurnsAtTheOpener(t *testing.T) {
+	o, shards := opener{waiting: map[Owner][]*Shard{}}, make([]Shard, 5)
+	for i, request := range []namedOwner{"wide", "wide", "wide", "wide", "new"} {
+		o.enqueue(request, &shards[i])
+	}
+	for turn, want := range []int{0, 4, 1, 2, 3} {
+		if o.next() != &shards[want] {
+			t.Fatalf("turn %d is not that of shard %d", turn, want)
+		}
+	}
 }
 
 func TestStopLeavesDeletedShardsToTheNextStart(t *testing.T) {

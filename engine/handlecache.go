@@ -8,14 +8,14 @@ import (
 	"sync/atomic"
 )
 
-// makeRoomSyncs is how many files a writer syncs at most while its appends wait for room.
+// makeRoomSyncs is how many files the opener syncs at most while its appends wait for room.
 const makeRoomSyncs = 64
 
 // handleCache bounds the open segment files and mappings. A segment that is written or has bytes to be synced
 // stays open: an error of writeback is reported for certain only to a descriptor that was open when it
 // happened. Where such segments fill the cache, those that have waited longest are synced early, by the checkpointer
-// once they are most of it and by the writer once they are all. The bound is passed by what one round of a
-// writer pins, and by files that are synced or read at the moment.
+// once they are most of it and by the opener once they are all. The bound is passed by files that are being
+// opened, synced or read.
 type handleCache struct {
 	store       *Store
 	max         int // open files
@@ -25,6 +25,8 @@ type handleCache struct {
 	open    []*handle
 	hand    int
 	retired []*handle // to be closed by the fileReaper
+
+	makingRoom sync.Mutex // held over the fsyncs of makeRoom
 
 	order   atomic.Int64 // counts segments that came to have unsynced bytes
 	crowded atomic.Bool  // most files wait for a sync: the checkpointer should not wait for the checkpoints
@@ -56,41 +58,43 @@ func (c *handleCache) openSegment(s *segment) (*handle, error) {
 	return h, nil
 }
 
-// openToWrite is openSegment for a writer, which makes room first. Until unpin the file stays open, so that it
-// is not closed between the write and the note that there is something to sync.
-func (c *handleCache) openToWrite(s *segment) (*handle, error) {
-	c.mu.Lock()
-	s.pins++
-	c.mu.Unlock()
-	if h := s.acquire(); h != nil {
+// States of segment.pin. A pinned file is not closed between a write and the note that there is something to sync.
+const (
+	unpinned = iota
+	pinned   // by the one who owns the shard's write side
+	evicting // only while the cache's mu is held
+)
+
+// pinOpen pins the segment's file and returns a reference, or nil if it is not open. It takes no lock.
+func (s *segment) pinOpen() *handle {
+	if !s.pin.CompareAndSwap(unpinned, pinned) {
+		return nil
+	}
+	h := s.acquire()
+	if h == nil {
+		s.unpin()
+	}
+	return h
+}
+
+func (s *segment) unpin() { s.pin.Store(unpinned) }
+
+// openToWrite is pinOpen that makes room for the file and opens it where needed.
+func (c *handleCache) openToWrite(s *segment) (h *handle, err error) {
+	if h = s.pinOpen(); h != nil {
 		return h, nil
 	}
-	err := c.makeRoom()
-	if err == nil {
-		var h *handle
-		if h, err = c.openSegment(s); err == nil {
-			return h, nil
-		}
-	}
 	c.mu.Lock()
-	s.pins--
+	s.pin.Store(pinned)
 	c.mu.Unlock()
-	return nil, err
-}
-
-// unpin takes openToWrite back for the parts whose files it opened.
-func (c *handleCache) unpin(parts []part) {
-	c.mu.Lock()
-	for i := range parts {
-		if parts[i].handle != nil {
-			parts[i].segment.pins--
-		}
+	if err = c.makeRoom(); err == nil {
+		h, err = c.openSegment(s)
 	}
-	c.mu.Unlock()
+	if err != nil {
+		s.unpin()
+	}
+	return h, err
 }
-
-// roundMax is how many files one round of a writer or opener may pin: all together, half of the cache.
-func (c *handleCache) roundMax() int { return max(1, c.max/(4*len(c.store.writers))) }
 
 // syncMax is how many files are open for one batch of syncs: after a crash those with something to sync are
 // not open yet.
@@ -100,6 +104,11 @@ func (c *handleCache) syncMax() int { return max(1, c.max/4) }
 // else can be closed. Files in use may leave no room all the same. It blocks; an error is a failed sync.
 func (c *handleCache) makeRoom() error {
 	if c.trim() {
+		return nil
+	}
+	c.makingRoom.Lock()
+	defer c.makingRoom.Unlock()
+	if c.trim() { // another has made room
 		return nil
 	}
 	if err := c.syncOldest(min(c.syncMax(), makeRoomSyncs)); err != nil {
@@ -129,7 +138,7 @@ func (c *handleCache) syncOldest(n int) error {
 	var all []waiting
 	c.mu.Lock()
 	for _, h := range c.open {
-		if s := h.segment; s.pins == 0 && s.held() {
+		if s := h.segment; s.pin.Load() == unpinned && s.held() {
 			all = append(all, waiting{s.shard, s.unsyncedOrder.Load()})
 		}
 	}
@@ -167,8 +176,6 @@ func (c *handleCache) evictLocked(most int, keep *handle) (out []*handle) {
 		if victim == nil {
 			break
 		}
-		// A writer that pins the segment from here on opens the file anew.
-		victim.segment.handle.CompareAndSwap(victim, nil)
 		out = append(out, victim)
 		if len(out) > 64 {
 			break
@@ -211,16 +218,30 @@ func (c *handleCache) victimLocked(keep *handle) *handle {
 		}
 		h := c.open[c.hand]
 		switch {
-		case h.segment.pins > 0 || h.segment.held():
+		case h.segment.pin.Load() == pinned || h.segment.held():
 			held++
 		case h == keep || h.used.Swap(false):
-		default:
+		case h.detach():
 			c.removeLocked(c.hand)
 			return h
 		}
 		c.hand++
 	}
 	return nil
+}
+
+// detach takes the handle from its segment unless a write has come in between. The next one opens the file anew.
+func (h *handle) detach() bool {
+	s := h.segment
+	if !s.pin.CompareAndSwap(unpinned, evicting) {
+		return false
+	}
+	defer s.unpin()
+	if s.held() {
+		return false
+	}
+	s.handle.CompareAndSwap(h, nil)
+	return true
 }
 
 func (c *handleCache) removeLocked(i int) {

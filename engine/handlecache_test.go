@@ -10,7 +10,7 @@ import (
 	"millrace/diskio/disktest"
 )
 
-// submitTogether lets one round of the writer take an append to each shard.
+// submitTogether lets an append to each shard be written at once.
 func submitTogether(t *testing.T, s *testStore, all []*Shard, tag int64) {
 	t.Helper()
 	for _, sh := range all {
@@ -22,11 +22,9 @@ func submitTogether(t *testing.T, s *testStore, all []*Shard, tag int64) {
 			t.Fatal(err)
 		}
 	}
-	w := all[0].writer
-	w.mu.Lock()
-	w.queue = append(w.queue, all...)
-	w.mu.Unlock()
-	w.wake <- struct{}{}
+	for _, sh := range all {
+		sh.release()
+	}
 	for _, a := range s.sink.wait(t, len(all)) {
 		if a.Err != nil {
 			t.Fatal(a.Err)

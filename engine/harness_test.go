@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"millrace/diskio"
+	"millrace/diskio/disktest"
 	"millrace/engine/model"
 	"millrace/packed"
 	"millrace/packed/packedtest"
@@ -19,6 +20,7 @@ import (
 
 // testSink collects finished appends.
 type testSink struct {
+	disktest.EventLoop
 	mu       sync.Mutex
 	done     []*Append
 	advanced map[*Shard]int

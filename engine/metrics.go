@@ -4,22 +4,28 @@ import (
 	"math/bits"
 	"sync/atomic"
 	"time"
+
+	"millrace/perf"
 )
 
 // Metrics are the counters and gauges of a store. All may be read at any time.
 type Metrics struct {
-	Appends           atomic.Int64 // published
-	Records           atomic.Int64 // published
-	AppendBytes       atomic.Int64 // published, stored form
+	Appends           perf.Counter // published
+	Records           perf.Counter // published
+	AppendBytes       perf.Counter // published, stored form
 	AppendErrors      atomic.Int64 // appends that failed after they were gathered
 	DuplicateAppends  atomic.Int64
 	Backpressured     atomic.Int64 // appends refused because too much waited to be written
-	GatheredBytes     atomic.Int64 // gauge: wait to be written or synced
-	WriteBatches      atomic.Int64 // rounds of the writers
-	Writes            atomic.Int64 // segment writes in them
+	GatheredBytes     perf.Gauge   // gauge: wait to be written or synced
+	WriteBatches      perf.Counter // rounds of the writers and rings
+	Writes            perf.Counter // segment writes in them
+	RingBytes         perf.Counter // written through io_uring
+	PlainBytes        perf.Counter // written by plain calls
+	StalledWrites     atomic.Int64 // plain writes that took so long that another goroutine took over
+	WritebackBytes    atomic.Int64 // whose writeback was started early
 	WriteErrors       atomic.Int64
 	WriteBatchBytes   Histogram    // bytes of a round
-	WriteDuration     Histogram    // microseconds of a round's submission
+	WriteDuration     Histogram    // microseconds of a write
 	Syncs             atomic.Int64 // files made durable
 	SyncErrors        atomic.Int64
 	EarlySyncs        atomic.Int64 // batches of syncs to make room for open files
@@ -52,6 +58,13 @@ type Metrics struct {
 	DirtiestPermille  atomic.Int64 // gauge: largest part that was written since the last compaction, at the last look
 }
 
+// noteWrite counts a chunk's writes, and their bytes for the path that they took.
+func (m *Metrics) noteWrite(path *perf.Counter, c *chunk, started time.Time) {
+	path.Add(c.bytes)
+	m.Writes.Add(int64(len(c.ops)))
+	m.WriteDuration.observeSince(started)
+}
+
 // Limits are what some of the Metrics are kept below.
 type Limits struct {
 	GatheredBytes int64
@@ -68,8 +81,8 @@ func (s *Store) Limits() Limits {
 
 // Histogram counts values in buckets of powers of two. It is safe for concurrent use.
 type Histogram struct {
-	Buckets [40]atomic.Int64 // bucket i counts values below 1<<i and not below 1<<(i-1)
-	Sum     atomic.Int64
+	Buckets [40]perf.Counter // bucket i counts values below 1<<i and not below 1<<(i-1)
+	Sum     perf.Counter
 }
 
 // Observe counts one value; negative ones count as 0.

@@ -1,95 +1,99 @@
 package engine
 
-import "sync"
+import (
+	"runtime"
+	"sync"
+)
 
-// openerBatchMax bounds the shards of one round of an opener, and so how long a new request waits for its turn.
-const openerBatchMax = 16
-
-// opener is a writer's second goroutine. It writes the shards that first need a file created or opened, which takes
-// tens of times as long as a write and may have to fsync other files to free a descriptor. Appends to open files
-// therefore never queue behind the first records of many partitions.
-//
-// A shard belongs to one of the two at a time (Shard.diverted), and returns to its writer after one round.
+// opener writes the shards that first need a file created or opened, which takes tens of times as long as a write and may
+// have to fsync other files to free a descriptor. Appends to open files therefore never queue behind the first records of
+// many partitions. Its goroutines exist while there is work.
 type opener struct {
-	batch writeBatch
-	wake  chan struct{}
-	stop  chan struct{}
+	store *Store
+	most  int // goroutines; each may pin a file beyond the bound of the cache
 
-	mu sync.Mutex
+	mu      sync.Mutex
+	running int
 	// Requests (Append.Owner) take turns, so one with a single partition does not wait for one with thousands.
 	turns   []Owner
 	waiting map[Owner][]*Shard
 }
 
-func newOpener(s *Store) *opener {
-	return &opener{batch: newWriteBatch(s), wake: make(chan struct{}, 1), stop: make(chan struct{}), waiting: map[Owner][]*Shard{}}
-}
+// openersMin leaves goroutines for other shards on a small host while some wait for the disk.
+const openersMin = 4
 
-// divert takes a queued shard from its writer if the shard needs a file or the opener still has it.
-func (o *opener) divert(sh *Shard, now int64) bool {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	if sh.diverted {
-		sh.requeue = true
-		return true
-	}
-	var request Owner
-	if c := sh.gather; c != nil && (sh.rollDue(c.bytes, now) || sh.active.handle.Load() == nil) {
-		if a := c.entries[0].append; a != nil {
-			request = a.Owner
-		}
-	} else if len(sh.rollAsked) == 0 {
-		return false
-	}
-	sh.diverted = true
-	o.enqueue(request, sh)
-	return true
+func newOpener(s *Store) *opener {
+	most := min(max(runtime.GOMAXPROCS(0), openersMin), s.handles.syncMax())
+	return &opener{store: s, most: most, waiting: map[Owner][]*Shard{}}
 }
 
 func (o *opener) enqueue(request Owner, sh *Shard) {
 	o.mu.Lock()
+	defer o.mu.Unlock()
 	if len(o.waiting[request]) == 0 {
 		o.turns = append(o.turns, request)
 	}
 	o.waiting[request] = append(o.waiting[request], sh)
-	o.mu.Unlock()
-	signal(o.wake)
+	if o.running < o.most {
+		o.running++
+		o.store.tasks.Go(o.run)
+	}
 }
 
-// next appends the shards of the next round to dst, one of each request in turn.
-func (o *opener) next(dst []*Shard) []*Shard {
+// next returns a shard of the request whose turn it is. With nil the caller's goroutine has to end.
+func (o *opener) next() *Shard {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for len(o.turns) > 0 && len(dst) < openerBatchMax {
-		request := o.turns[0]
-		o.turns[0], o.turns = nil, o.turns[1:]
-		shards := o.waiting[request]
-		dst = append(dst, shards[0])
-		if len(shards) == 1 {
-			delete(o.waiting, request)
-		} else {
-			o.waiting[request], o.turns = shards[1:], append(o.turns, request)
-		}
+	if len(o.turns) == 0 {
+		o.running--
+		return nil
 	}
-	return dst
+	request := o.turns[0]
+	o.turns[0], o.turns = nil, o.turns[1:]
+	shards := o.waiting[request]
+	if len(shards) == 1 {
+		delete(o.waiting, request)
+	} else {
+		o.waiting[request], o.turns = shards[1:], append(o.turns, request)
+	}
+	return shards[0]
 }
 
-func (o *opener) run() { runRounds(o.wake, o.stop, o.round) }
+func (o *opener) run() {
+	round := newWriteRound(o.store)
+	for sh := o.next(); sh != nil; sh = o.next() {
+		o.write(sh, &round)
+		round.end()
+		runtime.Gosched()
+	}
+}
 
-func (o *opener) round() bool {
-	shards := o.next(make([]*Shard, 0, openerBatchMax))
-	if len(shards) == 0 {
-		return false
+// write rolls where that is asked for or due, and writes what has gathered.
+func (o *opener) write(sh *Shard, round *writeRound) {
+	s := o.store
+	refusal := s.Failed()
+	if refusal == nil {
+		refusal = s.markUnclean()
 	}
-	o.batch.writeShards(shards, o.batch.store.nowMillis())
-	for _, sh := range shards {
-		sh.mu.Lock()
-		requeue := sh.requeue
-		sh.diverted, sh.requeue = false, false
-		sh.mu.Unlock()
-		if requeue {
-			sh.writer.enqueue(sh)
-		}
+	sh.mu.Lock()
+	c, rolls := sh.takeLocked(), sh.rollAsked
+	sh.rollAsked = nil
+	sh.mu.Unlock()
+	now := s.nowMillis()
+	if len(rolls) > 0 && refusal == nil {
+		sh.rollIdle(now)
 	}
-	return true
+	for _, done := range rolls {
+		close(done)
+	}
+	if c != nil && refusal == nil {
+		c.plan(now)
+		c.write()
+		round.settle(c, now)
+		return
+	}
+	if c != nil {
+		round.fail(c, 0, refusal)
+	}
+	round.shards = append(round.shards, sh)
 }

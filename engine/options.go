@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math"
 	"os/exec"
+	"runtime"
 	"syscall"
 	"time"
 
@@ -22,7 +23,6 @@ const Forever = time.Duration(-1)
 
 // Bounds of Options.
 const (
-	writersMax            = 64
 	openSegmentsDefault   = 16384
 	indexCacheDefault     = 16 << 20
 	gatherBytesDefault    = 256 << 20
@@ -57,7 +57,7 @@ type Options struct {
 	// Sinks take finished appends, one for each event loop. SetSinks may give them later.
 	Sinks []Sink
 
-	// Writers is the number of writer goroutines; shards are spread over them. Default 1.
+	// Writers is the number of writers; default GOMAXPROCS.
 	Writers int
 	// IndexCacheBytes is the block cache of the index store; default 16 MiB.
 	IndexCacheBytes int64
@@ -127,7 +127,7 @@ func (o *Options) EnsureDefaults() {
 	if o.Pool == nil {
 		o.Pool = perf.NewPool(64 << 20)
 	}
-	fill(&o.Writers, 1)
+	fill(&o.Writers, runtime.GOMAXPROCS(0))
 	fill(&o.IndexCacheBytes, indexCacheDefault)
 	fill(&o.OpenSegmentsMax, openSegmentsLimit())
 	fill(&o.MappingsMax, o.OpenSegmentsMax)
@@ -166,7 +166,7 @@ func (o *Options) Validate() error {
 	}
 	fault(o.Dir == "", "no data directory")
 	fault(o.FS == nil, "no file system")
-	fault(o.Writers < 1 || o.Writers > writersMax, "writers %d are not within 1 and %d", o.Writers, writersMax)
+	fault(o.Writers < 1, "writers %d", o.Writers)
 	fault(o.IndexCacheBytes < 1<<20, "index cache of %d bytes is below 1 MiB", o.IndexCacheBytes)
 	fault(o.OpenSegmentsMax < 1, "open segments %d", o.OpenSegmentsMax)
 	fault(o.MappingsMax < 1, "mappings %d", o.MappingsMax)

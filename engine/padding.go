@@ -16,17 +16,17 @@ const paddedWriteMin = 4 << 10
 var zeros [ondisk.PaddingBytes]byte
 
 // zerosBehind returns how many zeros to write behind a part.
-func (w *writeBatch) zerosBehind(p *part) int64 {
-	return max(min(p.segment.staleEnd-p.end, tailGuard), w.padding(p))
+func (p *part) zerosBehind() int64 {
+	return max(min(p.segment.staleEnd-p.end, tailGuard), p.padding())
 }
 
 // padding returns the zeros that align the end of a write. The kernel covers a write with the largest aligned folios that
 // fit, so a ragged end makes several small ones, and as many again in the next write. Copying zeros is cheaper.
-func (w *writeBatch) padding(p *part) int64 {
+func (p *part) padding() int64 {
 	aligned := (p.end + ondisk.PaddingBytes - 1) &^ (ondisk.PaddingBytes - 1)
 	config := p.segment.shard.config.Load()
 	switch {
-	case p.end-p.position < paddedWriteMin, p.end <= ondisk.PaddingFrom, !w.store.fs.LargeFolios():
+	case p.end-p.position < paddedWriteMin, p.end <= ondisk.PaddingFrom, !p.segment.shard.store.fs.LargeFolios():
 		return 0
 	case config.FlushMessages != math.MaxInt64, config.FlushInterval != math.MaxInt64: // each fsync would write the zeros
 		return 0

@@ -21,7 +21,7 @@ func paddedReplica(t *testing.T, seed uint64) *testReplica {
 	r.must(r.s.Registered(5))
 	r.Lead(0, Unreplicated)
 	r.put(valueOfSize(ondisk.PaddingFrom - 5000))
-	r.s.preallocator.allocate(r.active)
+	r.s.preallocator.serve(r.active)
 	r.put(valueOfSize(8000))
 	if size, _ := r.disk.Size(r.active.path); size != ondisk.PaddingFrom+ondisk.PaddingBytes {
 		t.Fatalf("the segment has %d bytes", size)

@@ -141,22 +141,8 @@ func (sh *Shard) makeDir() error {
 	return nil
 }
 
-// rollAsked seals the active segment for those who asked, and tells them.
-func (w *writeBatch) rollAsked(sh *Shard, rolls []chan struct{}, now int64, can bool) {
-	if can {
-		w.rollIdle(sh, now)
-	}
-	sh.mu.Lock()
-	sh.rolling = false
-	sh.signalLocked()
-	sh.mu.Unlock()
-	for _, done := range rolls {
-		close(done)
-	}
-}
-
 // rollIdle seals the active segment without an append, for retention.
-func (w *writeBatch) rollIdle(sh *Shard, now int64) {
+func (sh *Shard) rollIdle(now int64) {
 	s := sh.active
 	if s == nil {
 		return
@@ -164,7 +150,7 @@ func (w *writeBatch) rollIdle(sh *Shard, now int64) {
 	if s.tail != ondisk.SegmentHeaderSize {
 		// Below the log start there may be nothing to follow.
 		if err := sh.roll(max(s.writtenNext, sh.logStart.Load()), now); err != nil {
-			w.store.log.Warn("segment roll failed", "shard", sh.id.String(), "topic", sh.topicName, "err", err)
+			sh.store.log.Warn("segment roll failed", "shard", sh.id.String(), "topic", sh.topicName, "err", err)
 			return
 		}
 	}
@@ -190,7 +176,12 @@ func (sh *Shard) noteWritten(s *segment, end, next, now int64) {
 		s.staleEnd = 0
 	}
 	sh.noteUnsynced(s)
-	sh.store.preallocator.grown(s, end)
+	if s.preallocationDue(end) {
+		sh.store.preallocator.request(s)
+	}
+	if s.writebackDue(end) {
+		sh.store.writeback.request(s)
+	}
 }
 
 // noteUnsynced remembers that the segment has bytes to be made durable.

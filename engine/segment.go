@@ -34,17 +34,19 @@ type segment struct {
 	sealed           atomic.Bool
 	removed          atomic.Bool // no longer part of the log
 
-	synced     atomic.Int64 // bytes known to be durable
-	anchored   atomic.Bool  // the file's directory entry is durable
-	inherited  atomic.Bool  // what waits for a sync was all written before the start
-	recorded   atomic.Bool  // as sealed in the index store
-	allocated  atomic.Int64 // end of the preallocated space
-	allocating atomic.Bool  // waits for the preallocator
-	handle     atomic.Pointer[handle]
-	pins       int        // writes under way, for which the file stays open; guarded by the cache's mu
-	syncs      int        // under way; guarded by the store's syncEnded
-	opening    sync.Mutex // held by who opens the file; never taken on an event loop
-	index      segmentIndex
+	synced      atomic.Int64 // bytes known to be durable
+	anchored    atomic.Bool  // the file's directory entry is durable
+	inherited   atomic.Bool  // what waits for a sync was all written before the start
+	recorded    atomic.Bool  // as sealed in the index store
+	allocated   atomic.Int64 // end of the preallocated space
+	allocating  atomic.Bool  // waits for the preallocator
+	writtenBack atomic.Int64 // writeback was started up to here
+	writingBack atomic.Bool  // waits for that
+	handle      atomic.Pointer[handle]
+	pin         atomic.Int32 // unpinned, pinned or evicting
+	syncs       int          // under way; guarded by the store's syncEnded
+	opening     sync.Mutex   // held by who opens the file; never taken on an event loop
+	index       segmentIndex
 
 	// The writer's.
 	written     atomic.Int64 // end of what is written, published or not

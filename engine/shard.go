@@ -30,7 +30,6 @@ type Shard struct {
 	id       model.ShardID
 	identity uint32
 	store    *Store
-	writer   *writer
 	dir      string
 	config   *atomic.Pointer[ShardConfig] // a moved shard's is that of its copy
 
@@ -41,8 +40,8 @@ type Shard struct {
 	deleted       atomic.Bool
 	quarantine    atomic.Pointer[quarantine]
 	damage        atomic.Pointer[damage]
-	gapsEnd       atomic.Int64  // end offset of the last gap segment
-	watchers      atomic.Uint64 // a bit for each loop
+	gapsEnd       atomic.Int64 // end offset of the last gap segment
+	watchers      watchers
 	list          atomic.Pointer[segmentList]
 	cursors       cursorCache
 	consumerCache tailcache.Log
@@ -64,11 +63,9 @@ type Shard struct {
 	producers producerTable   // maintained by its logState
 	pending   []*chunk        // taken by the writer and not finished, oldest first
 	syncing   int             // of them, waiting for the groupCommitter
-	queued    bool            // in the writer's queue
-	diverted  bool            // the writer's opener has it
-	requeue   bool            // queued again meanwhile: the opener hands it back to the writer
+	queued    bool            // a writer, a ring or the opener owns its write side
+	loop      int             // of the last append, or noLoop
 	exclusive bool            // a truncation or a drop keeps appends out
-	rolling   bool            // the writer seals it
 	rollAsked []chan struct{} // the writer should seal the active segment and close these
 	unsynced  []*segment      // have bytes that may not be durable, oldest first
 	topicName string
@@ -120,13 +117,6 @@ func (sh *Shard) SetConfig(c *ShardConfig) { sh.config.Store(cmp.Or(c, &unconfig
 
 // Config returns the settings.
 func (sh *Shard) Config() ShardConfig { return *sh.config.Load() }
-
-// Watch asks that the loop's Sink be told when the shard's high watermark, log start, epoch or existence
-// changes. Of more than 64 loops several share a mark and may be told in vain.
-func (sh *Shard) Watch(loop int) { sh.watchers.Or(1 << (uint(loop) & 63)) }
-
-// Unwatch takes Watch back.
-func (sh *Shard) Unwatch(loop int) { sh.watchers.And(^uint64(1 << (uint(loop) & 63))) }
 
 // notify tells the watchers and the observer outside of an append.
 func (sh *Shard) notify() {
@@ -225,7 +215,7 @@ func (sh *Shard) setQuarantine(err error) {
 func newShard(s *Store, id model.ShardID) *Shard {
 	sh := &Shard{id: id, identity: id.Identity(), store: s, dir: filepath.Join(s.opts.Dir, id.String()),
 		config: new(atomic.Pointer[ShardConfig])}
-	sh.writer = s.writers[sh.identity%uint32(len(s.writers))]
+	sh.loop = noLoop
 	sh.consumerCache.Init(s.opts.Cache)
 	sh.followerCache.Init(s.opts.Cache)
 	sh.idle = sync.NewCond(&sh.mu)

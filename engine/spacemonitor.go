@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"millrace/perf"
 )
 
 // errSpaceLow is what Submit answers while the file system has less free space than the reserve.
@@ -12,33 +14,53 @@ var errSpaceLow = fmt.Errorf("%w: the disk is full", ErrStorage)
 // spaceMonitor is the goroutine that refuses appends while free space is below the reserve. The index store and the
 // cluster state need the reserve to keep running and to delete data.
 type spaceMonitor struct {
-	store *Store
-	since atomic.Int64 // bytes written since the last look
-	wake  chan struct{}
-	stop  chan struct{}
+	store   *Store
+	written perf.Gauge   // bytes
+	due     atomic.Int64 // the value of written at which to look again
+	wake    chan struct{}
+	stop    chan struct{}
 }
 
-// Times between looks at the free space.
+// Bytes and times between looks at the free space.
 const (
-	spaceLookBytes = 1 << 20 // at least so much between two looks
-	spaceLookIdle  = 5 * time.Second
-	spaceLookFull  = 100 * time.Millisecond
+	spaceLookBytesMin = 1 << 20
+	spaceLookBytesMax = 64 << 20
+	spaceLookIdle     = 5 * time.Second
+	spaceLookFull     = 100 * time.Millisecond
 )
 
 func newSpaceMonitor(s *Store) *spaceMonitor {
 	return &spaceMonitor{store: s, wake: make(chan struct{}, 1), stop: make(chan struct{})}
 }
 
-// wrote counts written bytes and checks the free space after each quarter of the reserve.
+// wrote counts written bytes and checks the free space when that is due.
 func (p *spaceMonitor) wrote(bytes int64) {
-	if p.since.Add(bytes) >= max(p.store.opts.ReserveBytes/4, spaceLookBytes) {
+	if p.count(bytes) {
 		p.look()
 	}
 }
 
+// wroteOnLoop is wrote that leaves the check to the monitor's goroutine.
+func (p *spaceMonitor) wroteOnLoop(bytes int64) {
+	if p.count(bytes) {
+		signal(p.wake)
+	}
+}
+
+// count reports to one caller that a check is due.
+func (p *spaceMonitor) count(bytes int64) bool {
+	p.written.Add(bytes)
+	due := p.due.Load()
+	return p.written.Exceeds(due) && p.due.CompareAndSwap(due, due+p.step(0))
+}
+
+// step returns the bytes between two checks: a quarter of the reserve, or more while plenty is free.
+func (p *spaceMonitor) step(free int64) int64 {
+	return max(p.store.opts.ReserveBytes/4, spaceLookBytesMin, min(free/1024, spaceLookBytesMax))
+}
+
 // look compares the free space with the reserve, where the directory is still there.
 func (p *spaceMonitor) look() {
-	p.since.Store(0)
 	if p.store.checkPlace() != nil {
 		return
 	}
@@ -46,6 +68,7 @@ func (p *spaceMonitor) look() {
 	if err != nil {
 		return
 	}
+	p.due.Store(p.written.Load() + p.step(free))
 	low := free < p.store.opts.ReserveBytes
 	metrics := p.store.metrics
 	if low && metrics.SpaceLow.CompareAndSwap(0, 1) {

@@ -34,26 +34,32 @@ type Store struct {
 	handles   handleCache
 	readAhead readAhead
 	chunks    chunkPool
-	sinks     atomic.Pointer[[]Sink]
+	loops     atomic.Pointer[[]loopEntry]
 	witness   witness
 	clean     bool
 	offline   bool // see OpenOffline
 
-	writers        []*writer
-	groupCommitter *groupCommitter
-	syncEnded      *sync.Cond // a group's syncs did; its lock guards segment.syncs
-	flushTimer     *flushTimer
-	fileReaper     *fileReaper
-	indexer        *indexer
-	preallocator   *preallocator
-	checkpointer   *checkpointer
-	expirer        *expirer
-	compaction     *compactionScheduler
-	space          *spaceMonitor
-	progress       progress
-	deliverers     sync.Pool      // for callers that own none
-	tasks          sync.WaitGroup // the writers'
-	helpers        sync.WaitGroup // all others
+	writers      []*writer
+	writersStop  chan struct{}
+	stalled      atomic.Int64 // goroutines in a write that their writer has left behind
+	ringBytesMin int64
+	opener       *opener
+	committers   []*groupCommitter
+	syncEnded    *sync.Cond // a group's syncs did; its lock guards segment.syncs
+	flushTimer   *flushTimer
+	fileReaper   *fileReaper
+	indexer      *indexer
+	preallocator *segmentJob
+	writeback    *segmentJob
+	jobsStop     chan struct{}
+	checkpointer *checkpointer
+	expirer      *expirer
+	compaction   *compactionScheduler
+	space        *spaceMonitor
+	progress     progress
+	deliverers   sync.Pool      // for callers that own none
+	tasks        sync.WaitGroup // the goroutines that write
+	helpers      sync.WaitGroup // all others
 
 	appendWarnings logLimit
 	openWarnings   logLimit
@@ -80,6 +86,16 @@ type Store struct {
 	remains map[model.ShardID]bool   // dropped, but the directory is still in place
 }
 
+// loopEntry is where the appends of one event loop go.
+type loopEntry struct {
+	sink Sink
+	ring *ringWriter
+}
+
+// cpusPerHelper is how many CPUs share a goroutine for group commit, for writeback and for preallocation. These mostly
+// wait for the disk, and a second committer on a small host only splits the batches.
+const cpusPerHelper = 4
+
 // Open opens the data directory, which no other process may have open, and recovers every shard found in
 // it. It logs progress of long work.
 func Open(ctx context.Context, o Options) (*Store, error) {
@@ -99,6 +115,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 		return nil, fmt.Errorf("lock data directory %s: %w", o.Dir, err)
 	}
 	s := newStore(o, lock)
+	s.ringBytesMin = o.FS.RingBytesMin()
 	s.place, err = o.FS.Place(o.Dir)
 	if err == nil {
 		err = s.recover(ctx)
@@ -127,11 +144,16 @@ func newStore(o Options, lock io.Closer) *Store {
 	s.upkeep.Store(&o.Upkeep)
 	s.SetSinks(o.Sinks)
 	s.handles.store, s.handles.max, s.handles.mappingsMax = s, o.OpenSegmentsMax, int64(o.MappingsMax)
-	for range o.Writers {
-		s.writers = append(s.writers, newWriter(s))
+	s.writersStop, s.jobsStop = make(chan struct{}), make(chan struct{})
+	s.opener = newOpener(s)
+	for i := range o.Writers {
+		s.writers = append(s.writers, newWriter(s, i))
 	}
-	s.groupCommitter, s.flushTimer = newGroupCommitter(s), newFlushTimer(s)
-	s.fileReaper, s.indexer, s.preallocator = newFileReaper(s), newIndexer(s), newPreallocator(s)
+	for range max(1, o.Writers/cpusPerHelper) {
+		s.committers = append(s.committers, newGroupCommitter(s))
+	}
+	s.flushTimer, s.fileReaper, s.indexer = newFlushTimer(s), newFileReaper(s), newIndexer(s)
+	s.preallocator, s.writeback = newPreallocator(s.jobsStop), newWriteback(s.jobsStop)
 	s.checkpointer, s.expirer = newCheckpointer(s), newExpirer(s)
 	s.compaction, s.space = newCompactionScheduler(s), newSpaceMonitor(s)
 	return s
@@ -139,8 +161,9 @@ func newStore(o Options, lock io.Closer) *Store {
 
 // start runs the goroutines.
 func (s *Store) start() {
-	for _, w := range s.writers {
-		s.tasks.Go(w.run)
+	for range s.committers {
+		s.helpers.Go(s.preallocator.run)
+		s.helpers.Go(s.writeback.run)
 	}
 	for _, task := range s.backgroundTasks() {
 		s.helpers.Go(task.run)
@@ -153,19 +176,21 @@ type backgroundTask struct {
 	stop chan struct{}
 }
 
-// backgroundTasks lists the store's goroutines except the writers, which have to stop first.
+// backgroundTasks lists the store's goroutines except the writers, which have to stop first, and those of jobsStop.
 func (s *Store) backgroundTasks() []backgroundTask {
-	return []backgroundTask{
-		{s.groupCommitter.run, s.groupCommitter.stop},
+	tasks := []backgroundTask{
 		{s.flushTimer.run, s.flushTimer.stop},
 		{s.fileReaper.run, s.fileReaper.stop},
 		{s.indexer.run, s.indexer.stop},
-		{s.preallocator.run, s.preallocator.stop},
 		{s.checkpointer.run, s.checkpointer.stop},
 		{s.expirer.run, s.expirer.stop},
 		{s.compaction.run, s.compaction.stop},
 		{s.space.run, s.space.stop},
 	}
+	for _, c := range s.committers {
+		tasks = append(tasks, backgroundTask{c.run, c.stop})
+	}
+	return tasks
 }
 
 // Clean tells whether the last stop was clean. After one that was not, the caller raises the leader epochs
@@ -177,10 +202,26 @@ func (s *Store) Clean() bool { return s.clean && !s.lost.Load() }
 func (s *Store) Metrics() *Metrics { return s.metrics }
 
 // SetSinks sets where finished appends go, one sink for each event loop. Appends of loops without one are
-// dropped when they finish.
+// dropped when they finish. Calls must not overlap.
 func (s *Store) SetSinks(sinks []Sink) {
-	sinks = append([]Sink(nil), sinks...)
-	s.sinks.Store(&sinks)
+	var before []loopEntry
+	if p := s.loops.Load(); p != nil {
+		before = *p
+	}
+	loops := make([]loopEntry, len(sinks))
+	for i, sink := range sinks {
+		if i < len(before) && before[i].sink == sink {
+			loops[i] = before[i]
+		} else {
+			loops[i] = loopEntry{sink, newRingWriter(s, sink)}
+		}
+	}
+	s.loops.Store(&loops)
+	for i, old := range before {
+		if i >= len(loops) || loops[i] != old {
+			old.ring.close()
+		}
+	}
 }
 
 // SetUpkeep changes the settings of what goes on in the background. A compaction under way follows the rate at once.
@@ -192,7 +233,7 @@ func (s *Store) SetUpkeep(u Upkeep) {
 	}
 }
 
-func (s *Store) sinkList() []Sink { return *s.sinks.Load() }
+func (s *Store) loopList() []loopEntry { return *s.loops.Load() }
 
 func (s *Store) nowMillis() int64 { return s.opts.Now().UnixMilli() }
 
@@ -276,7 +317,7 @@ func (s *Store) refusal() error {
 	if err := s.shortage(); err != nil {
 		return err
 	}
-	if s.metrics.GatheredBytes.Load() > s.opts.GatherBytesMax {
+	if s.metrics.GatheredBytes.Exceeds(s.opts.GatherBytesMax) {
 		s.metrics.Backpressured.Add(1)
 		return ErrBackpressure
 	}
@@ -330,11 +371,8 @@ func (s *Store) Close() error {
 		return nil
 	}
 	s.GiveUp()
-	for _, w := range s.writers {
-		close(w.stop)
-	}
-	s.tasks.Wait()
-	s.refuseLeft()
+	s.stopWriting()
+	close(s.jobsStop)
 	for _, task := range s.backgroundTasks() {
 		close(task.stop)
 	}
@@ -348,23 +386,16 @@ func (s *Store) Close() error {
 	return errors.Join(err, s.index.Close(), s.lock.Close())
 }
 
-// refuseLeft answers the appends that came in while the writers ended.
-func (s *Store) refuseLeft() {
-	d := deliverer{store: s}
-	for _, sh := range s.all() {
-		c, rolls := sh.take()
-		for _, done := range rolls {
-			close(done)
-		}
-		sh.mu.Lock()
-		sh.rolling = false
-		sh.signalLocked()
-		sh.mu.Unlock()
-		if c != nil {
-			d.fail(c, 0, ErrClosed)
-		}
+// stopWriting waits until what has gathered is written. Nothing new gathers once closing is set.
+func (s *Store) stopWriting() {
+	for _, l := range s.loopList() {
+		l.ring.close()
 	}
-	d.flush()
+	for _, sh := range s.all() {
+		sh.awaitReleased()
+	}
+	close(s.writersStop)
+	s.tasks.Wait()
 }
 
 // closeClean leaves the mark by which the next start trusts everything.

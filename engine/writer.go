@@ -1,60 +1,197 @@
 package engine
 
 import (
+	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
+
+	"millrace/perf"
 )
 
-// writer is the goroutine that writes what gathered in its shards, one round after the other.
+const (
+	// writeOverhead is the fixed cost of a write, in bytes that take as long to copy.
+	writeOverhead = 16 << 10
+	// roundCostMax ends a round, after about 0.3 ms: producers get their acknowledgements while the writer goes on.
+	roundCostMax = 1 << 20
+	// sharedCostMin is the least backlog that pays for waking another writer.
+	sharedCostMin = 512 << 10
+
+	// stallAfter is how long others wait behind one write before another goroutine takes over, at most twice over.
+	stallAfter = 5 * time.Millisecond
+	// stalledMax bounds the threads of a store that hang in such writes. That many mean that the whole disk stalls.
+	stalledMax = 256
+)
+
+// writer writes shards by plain calls. There is one for each P. An event loop always queues at the same one, so a light
+// load wakes one goroutine and is acknowledged in one batch; a writer with a backlog gives half of it to an idle one.
+//
+// A writer is not tied to its goroutine: when a write stalls, a new goroutine goes on with the queue and the round, and the
+// old one ends after its write.
 type writer struct {
-	batch  writeBatch
-	opener *opener // nil once it has stopped
-	wake   chan struct{}
-	stop   chan struct{}
-	spare  []*Shard
+	store *Store
+	index int
+	wake  chan struct{}
+	stall *time.Timer
+	busy  atomic.Bool // its goroutine is awake; changed under mu
 
-	mu    sync.Mutex
-	queue []*Shard
+	mu       sync.Mutex
+	queue    []*Shard // from head on
+	head     int
+	round    writeRound
+	running  bool  // it has a goroutine
+	shift    int64 // which goroutine that is
+	writing  bool
+	turn     int64 // counts the writes
+	watched  int64 // the turn at which stall was set; 0: it is not
+	lastCost int64 // of the previous write, as an estimate for those queued
+	_        perf.Padding
 }
 
-func newWriter(s *Store) *writer {
-	return &writer{batch: newWriteBatch(s), opener: newOpener(s), wake: make(chan struct{}, 1), stop: make(chan struct{})}
+func newWriter(s *Store, index int) *writer {
+	w := &writer{store: s, index: index, wake: make(chan struct{}, 1), round: newWriteRound(s)}
+	w.stall = time.AfterFunc(time.Hour, w.relieve)
+	w.stall.Stop()
+	return w
 }
 
-// enqueue tells the writer that something gathered in a shard. It does not block.
+// enqueue does not block.
 func (w *writer) enqueue(sh *Shard) {
 	w.mu.Lock()
+	defer w.mu.Unlock()
 	w.queue = append(w.queue, sh)
-	w.mu.Unlock()
-	signal(w.wake)
+	w.rouseLocked()
 }
 
-func (w *writer) run() {
-	var opener sync.WaitGroup
-	opener.Go(w.opener.run)
-	runRounds(w.wake, w.stop, w.round)
-	close(w.opener.stop)
-	opener.Wait()
-	w.opener = nil
-	for w.round() { // the shards that the opener handed back
+// rouseLocked makes sure that the queue is worked on.
+func (w *writer) rouseLocked() {
+	if w.busy.Load() {
+		w.watchLocked()
+		return
+	}
+	w.busy.Store(true)
+	if w.running {
+		signal(w.wake)
+	} else {
+		w.startLocked()
 	}
 }
 
-// round writes what has gathered. It returns false when there was nothing.
-func (w *writer) round() bool {
+func (w *writer) startLocked() {
+	w.running, w.writing = true, false
+	w.shift++
+	shift := w.shift
+	w.store.tasks.Go(func() { w.run(shift) })
+}
+
+func (w *writer) run(shift int64) {
+	own := newWriteRound(w.store)
 	w.mu.Lock()
-	shards := w.queue
-	w.queue = w.spare[:0]
+	defer w.mu.Unlock()
+	for {
+		switch written := int64(len(w.round.shards)); {
+		case w.head < len(w.queue) && w.round.bytes+written*writeOverhead < roundCostMax:
+			if !w.writeNextLocked(shift, &own) {
+				return
+			}
+		case written > 0:
+			own.absorb(&w.round)
+			more := w.head < len(w.queue)
+			w.mu.Unlock()
+			if own.end(); more {
+				runtime.Gosched() // the loop may need this P to send the acknowledgements
+			}
+			w.mu.Lock()
+		case !w.sleepLocked():
+			return
+		}
+	}
+}
+
+// writeNextLocked writes the first shard of the queue, with mu released meanwhile. It returns false if another goroutine
+// has taken over.
+func (w *writer) writeNextLocked(shift int64, own *writeRound) bool {
+	sh := w.queue[w.head]
+	if w.head++; 2*w.head >= len(w.queue) {
+		w.queue, w.head = slices.Delete(w.queue, 0, w.head), 0
+	}
+	w.shareLocked()
+	w.writing = true
+	w.turn++
+	w.watchLocked()
 	w.mu.Unlock()
-	w.spare = shards
-	if len(shards) == 0 {
+	now := w.store.nowMillis()
+	if c := sh.takeReady(now); c != nil {
+		c.write()
+		own.settle(c, now)
+	}
+	w.mu.Lock()
+	if w.shift != shift {
+		w.mu.Unlock()
+		own.end()
+		w.store.stalled.Add(-1)
+		w.mu.Lock()
 		return false
 	}
-	now := w.batch.store.nowMillis()
-	if w.opener != nil {
-		shards = slices.DeleteFunc(shards, func(sh *Shard) bool { return w.opener.divert(sh, now) })
-	}
-	w.batch.writeShards(shards, now)
-	clear(shards)
+	w.writing, w.lastCost = false, own.bytes+writeOverhead
+	w.round.absorb(own)
 	return true
+}
+
+// sleepLocked waits for work. It returns false if there is none and the store closes.
+func (w *writer) sleepLocked() bool {
+	w.busy.Store(false)
+	w.mu.Unlock()
+	select {
+	case <-w.wake:
+	case <-w.store.writersStop:
+	}
+	w.mu.Lock()
+	w.running = w.busy.Load() || !stopped(w.store.writersStop)
+	return w.running
+}
+
+// shareLocked gives half of a long queue to the next idle writer.
+func (w *writer) shareLocked() {
+	backlog, writers := len(w.queue)-w.head, w.store.writers
+	if int64(backlog)*w.lastCost < sharedCostMin {
+		return
+	}
+	for i := 1; i < len(writers); i++ {
+		// TryLock, because the other may be sharing too.
+		if other := writers[(w.index+i)%len(writers)]; !other.busy.Load() && other.mu.TryLock() {
+			keep := w.head + backlog/2
+			other.queue, _ = moveAll(other.queue, w.queue[keep:])
+			w.queue = w.queue[:keep]
+			other.rouseLocked()
+			other.mu.Unlock()
+			return
+		}
+	}
+}
+
+// watchLocked sets the stall timer if shards or acknowledgements wait behind the write in progress.
+func (w *writer) watchLocked() {
+	if w.watched == 0 && w.blocksOthersLocked() {
+		w.watched = w.turn
+		w.stall.Reset(stallAfter)
+	}
+}
+
+func (w *writer) blocksOthersLocked() bool {
+	return w.writing && (w.head < len(w.queue) || len(w.round.shards) > 0)
+}
+
+// relieve starts another goroutine if the write that the timer was set for is still in progress.
+func (w *writer) relieve() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.watched == w.turn && w.blocksOthersLocked() && w.store.stalled.Load() < stalledMax {
+		w.store.stalled.Add(1)
+		w.store.metrics.StalledWrites.Add(1)
+		w.startLocked()
+	}
+	w.watched = 0
+	w.watchLocked()
 }

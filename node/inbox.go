@@ -57,6 +57,11 @@ func (in *Inbox) Complete(done *engine.Append, advanced []*engine.Shard) {
 	}
 }
 
+// Attach implements engine.EventLoop.
+func (in *Inbox) Attach(fd int, run, ended func()) (wake, detach func(), err error) {
+	return in.Loop.Attach(fd, run, ended)
+}
+
 // RunOnLoop implements netio.Task.
 func (in *Inbox) RunOnLoop(*netio.Loop) {
 	in.mu.Lock()

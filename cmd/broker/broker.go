@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"math"
 	"os/exec"
+	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -40,6 +41,9 @@ const groupMachine uint8 = 2
 // poolRetainBytes bounds the idle buffers that are kept for the next burst. The buffer of the largest batch that
 // may be decompressed by default fits beside the small ones: without it each would be garbage of 64 MiB.
 const poolRetainBytes = 96 << 20
+
+// poolRetainBytesPerCPU raises that bound on large hosts, where more requests are in flight at once.
+const poolRetainBytesPerCPU = 4 << 20
 
 // Broker is a running broker.
 type Broker struct {
@@ -87,7 +91,8 @@ type Program struct {
 // recovery of an unclean stop; ctx ends that. Everything that was started is ended again on an error. program is what
 // it runs in.
 func Open(ctx context.Context, settings *config.Broker, program Program, log *slog.Logger) (*Broker, error) {
-	b := &Broker{config: settings, program: program, log: log, pool: perf.NewPool(poolRetainBytes), machine: cluster.NewMachine(),
+	pool := perf.NewPool(max(poolRetainBytes, poolRetainBytesPerCPU*int64(runtime.GOMAXPROCS(0))))
+	b := &Broker{config: settings, program: program, log: log, pool: pool, machine: cluster.NewMachine(),
 		cache: tailcache.New(settings.CacheBytes), groups: group.NewStore()}
 	if err := b.open(ctx); err != nil {
 		stopping, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)

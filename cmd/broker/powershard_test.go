@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"millrace/diskio/disktest"
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/packed"
@@ -18,6 +19,7 @@ func sortedNames[V any](m map[string]V) []string { return slices.Sorted(maps.Key
 
 // powerSink collects finished appends.
 type powerSink struct {
+	disktest.EventLoop
 	mu     sync.Mutex
 	done   []*engine.Append
 	signal chan struct{}

@@ -41,7 +41,9 @@ or --set, a node's settings and certificates are checked before its first start.
 			if err != nil {
 				return err
 			}
-			findings := slices.Concat(doctor.Check(doctor.System(loaded.DataDirs)), doctor.Settings(loaded), doctor.Peers(cmd.Context(), loaded, configured))
+			host := doctor.System(loaded.DataDirs)
+			host.Disk.Backend, host.Disk.RingBytesMin = loaded.IOBackend, loaded.RingBytesMin
+			findings := slices.Concat(doctor.Check(host), doctor.Settings(loaded), doctor.Peers(cmd.Context(), loaded, configured))
 			findings = append(findings, doctor.Packing(loaded.DataDirs, broker.StoredTopicConfigs(cmd.Context(), loaded))...)
 			if err := a.printFindings(findings, asJSON); err != nil {
 				return err

@@ -38,7 +38,7 @@ func Check(h Host) []Finding {
 	found := []Finding{kernel(h), ioUring(h), checksums(h)}
 	for i := range h.Directories {
 		d := &h.Directories[i]
-		of := []Finding{dataDirectory(d), fileSystem(d), space(d), inodes(d)}
+		of := []Finding{dataDirectory(d), fileSystem(d), appends(h, d), space(d), inodes(d)}
 		if len(h.Directories) > 1 {
 			of = append(of, disk(d, h.Directories[:i]))
 			for j := range of {
@@ -178,8 +178,6 @@ func fileSystem(d *Directory) Finding {
 	case !hasOption(p.Options, "noatime") && !hasOption(p.Options, "relatime") && !hasOption(p.Options, "lazytime"):
 		f.Level, f.Says = Note, "each read may write an access time"
 		f.Repair = "mount -o remount,noatime " + p.Point
-	case !p.NowaitWrites && p.Backend == diskio.BackendRing:
-		f.Says = p.Reason
 	}
 	return f
 }

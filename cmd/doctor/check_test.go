@@ -34,7 +34,7 @@ func healthy() (Host, map[string]string) {
 		Kernel: "6.18.4-arch1", VectorKernels: true, OpenFiles: Limit{1 << 20, 1 << 20}, LockedMemory: Limit{8 << 20, Infinity},
 		Directories: []Directory{{ProbedDir: "/d", FreeBytes: 100 << 30, TotalBytes: 200 << 30, FreeFiles: 1e6, TotalFiles: 2e6, Device: 1,
 			Probe: diskio.Report{Dir: "/d", Mount: diskio.Mount{FileSystem: "xfs", Point: "/d", Options: "rw,noatime"}, Uring: true, Cachestat: true,
-				NowaitWrites: true, Backend: "ring"}}},
+				NowaitWrites: true, RingWrites: true, Backend: "ring"}}},
 		Now: time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC), SynchronizedKnown: true, Synchronized: true,
 	}
 	return h, files
@@ -130,7 +130,7 @@ func TestDirectories(t *testing.T) {
 	if want := map[string]Level{"/full free space": Serious, "/d2 disk of its own": Note}; !maps.Equal(levels, want) {
 		t.Errorf("found %v, want %v", levels, want)
 	}
-	if want := map[string]int{"": 12, "/d": 5, "/full": 5, "/d2": 5}; !maps.Equal(of, want) {
+	if want := map[string]int{"": 12, "/d": 6, "/full": 6, "/d2": 6}; !maps.Equal(of, want) {
 		t.Errorf("checks %v, want %v", of, want)
 	}
 }
@@ -150,4 +150,18 @@ func TestLocate(t *testing.T) {
 	f(dir, dir, "")
 	f(filepath.Join(dir, "a", "b"), dir, "")
 	f(filepath.Join(file, "b"), dir, file)
+}
+
+func TestAppendsNamesThePath(t *testing.T) {
+	h, _ := healthy()
+	for o, want := range map[diskio.Options]string{
+		{}:                             "io_uring from 65536 bytes, plain writes below",
+		{RingBytesMin: 4096}:           "io_uring from 4096 bytes, plain writes below",
+		{Backend: diskio.BackendRing}:  "io_uring",
+		{Backend: diskio.BackendPosix}: "plain writes",
+	} {
+		if h.Disk = o; appends(h, &h.Directories[0]).Found != want {
+			t.Errorf("%+v: %+v", o, appends(h, &h.Directories[0]))
+		}
+	}
 }

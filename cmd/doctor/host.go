@@ -20,6 +20,8 @@ type Host struct {
 	Kernel string
 	// VectorKernels tells whether the CPU runs the assembly that checksums and copies records.
 	VectorKernels bool
+	// Disk is what the settings say about writes.
+	Disk diskio.Options
 	// OpenFiles and LockedMemory are the limits of this process, current and the highest it may set.
 	OpenFiles, LockedMemory Limit
 	// Directories are the data directories, at least one.

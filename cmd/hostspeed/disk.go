@@ -55,11 +55,18 @@ func (d *disk) backend(name string) error {
 		return err
 	}
 	defer fs.Close()
+	var ring diskio.Ring
+	if name == diskio.BackendRing {
+		if ring, err = fs.OpenRing(); err != nil {
+			return err
+		}
+		defer ring.Close()
+	}
 	for i, k := range kinds() {
 		if d.ctx.Err() != nil {
 			return context.Cause(d.ctx)
 		}
-		if err := d.kind(fs, name, i, k); err != nil {
+		if err := d.kind(fs, ring, name, i, k); err != nil {
 			return fmt.Errorf("%s: %w", k.what, err)
 		}
 	}
@@ -67,7 +74,7 @@ func (d *disk) backend(name string) error {
 }
 
 // kind measures one way to write on files of its own.
-func (d *disk) kind(fs diskio.FS, backend string, number int, k kind) (err error) {
+func (d *disk) kind(fs diskio.FS, ring diskio.Ring, backend string, number int, k kind) (err error) {
 	end := int64(manyFileBytes)
 	if k.files == 1 {
 		end = fileBytes
@@ -97,7 +104,7 @@ func (d *disk) kind(fs diskio.FS, backend string, number int, k kind) (err error
 		for i := range writes {
 			writes[i].Pos = position
 		}
-		if err := batch(fs, writes, syncs, k.sync); err != nil {
+		if err := batch(fs, ring, writes, syncs, k.sync); err != nil {
 			return err
 		}
 		position += int64(k.write)
@@ -114,8 +121,8 @@ func (d *disk) kind(fs diskio.FS, backend string, number int, k kind) (err error
 }
 
 // batch writes, and syncs where that is asked for.
-func batch(fs diskio.FS, writes []diskio.WriteOp, syncs []diskio.SyncOp, sync bool) error {
-	fs.Write(writes)
+func batch(fs diskio.FS, ring diskio.Ring, writes []diskio.WriteOp, syncs []diskio.SyncOp, sync bool) error {
+	diskio.WriteAndWait(fs, ring, writes)
 	for _, op := range writes {
 		if op.Err != nil {
 			return op.Err

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"math"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"millrace/diskio"
 )
@@ -31,6 +34,7 @@ func RunSuite(t *testing.T, open OpenFunc) {
 		{"WriteErrors", suiteWriteErrors},
 		{"LargeBatch", suiteLargeBatch},
 		{"ManyBuffers", suiteManyBuffers},
+		{"Ring", suiteRing},
 		{"Sync", suiteSync},
 		{"Concurrent", suiteConcurrent},
 		{"Preallocate", suitePreallocate},
@@ -44,6 +48,41 @@ func RunSuite(t *testing.T, open OpenFunc) {
 			disk, dir := open(t)
 			c.run(t, disk, dir)
 		})
+	}
+}
+
+// suiteRing fills all slots of a ring, and finds the completions by its descriptor alone.
+func suiteRing(t *testing.T, disk diskio.FS, dir string) {
+	ring, err := disk.OpenRing()
+	if errors.Is(err, errors.ErrUnsupported) && disk.RingBytesMin() == math.MaxInt64 {
+		return
+	}
+	noError(t, err)
+	defer ring.Close()
+	f, err := disk.Create(filepath.Join(dir, "f"))
+	noError(t, err)
+	defer f.Close()
+	var want []byte
+	ops := make([]diskio.WriteOp, diskio.RingSlots)
+	for i := range ops {
+		b := bytes.Repeat([]byte{byte(i)}, 1000+i)
+		ops[i] = diskio.WriteOp{File: f, Pos: int64(len(want)), Bufs: [][]byte{b[:i], b[i:]}, Err: io.EOF}
+		want = append(want, b...)
+		ring.Start(i, &ops[i])
+	}
+	ring.Submit()
+	for left := len(ops); left > 0; {
+		if slot, ok := ring.Reap(false); ok {
+			noError(t, ops[slot].Err)
+			left--
+		} else if n, err := unix.Poll([]unix.PollFd{{Fd: int32(ring.FD()), Events: unix.POLLIN}}, 60_000); n == 0 && err == nil {
+			t.Fatalf("%d writes do not complete", left)
+		}
+	}
+	got := make([]byte, len(want))
+	_, err = f.ReadAt(got, 0)
+	if noError(t, err); !bytes.Equal(got, want) {
+		t.Error("the file holds other bytes than were written")
 	}
 }
 

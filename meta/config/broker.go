@@ -72,6 +72,7 @@ type Broker struct {
 	OffsetsCheck      time.Duration // offsets.retention.check.interval.ms
 
 	IOBackend              string // auto, ring, posix
+	RingBytesMin           int64  // millrace.io.ring.bytes.min
 	NetLoops               int    // 0: chosen from the CPUs
 	AdminListen            string // host:port; empty: no admin endpoint
 	AdminTLS               bool

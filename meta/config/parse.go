@@ -138,6 +138,7 @@ func (p *brokerParser) broker() *Broker {
 		MutationWindows:   Windows{int(number("controller.quota.window.num")), time.Duration(number("controller.quota.window.size.seconds")) * time.Second},
 
 		IOBackend:              p.value("millrace.io.backend").Text,
+		RingBytesMin:           number("millrace.io.ring.bytes.min"),
 		NetLoops:               int(number("millrace.net.loops")),
 		AdminToken:             p.value("millrace.admin.token").Text,
 		AdminWrite:             p.value("millrace.admin.write").Bool,

@@ -167,10 +167,12 @@ func brokerOwn() []*Definition {
 	}
 	list := []*Definition{
 		checked(&Definition{Name: "millrace.io.backend", Type: String, Default: "auto",
-			Doc: "How files are written: 'ring' through io_uring, 'posix' by plain calls, 'auto' as a probe of the data directory finds. Force one to measure it, or where the probe is wrong."},
+			Doc: "How files are written: 'auto' sends large appends through io_uring where the host allows it, 'ring' also small ones, 'posix' none. Force one to measure it, or where the probe is wrong."},
 			backend, backendValid),
+		limited("millrace.io.ring.bytes.min", Int, "65536", 1, math.MaxInt32,
+			"With millrace.io.backend=auto, a write of at least so many bytes to one partition goes through io_uring, and a smaller one by a plain call. What the hand-off to a kernel worker costs depends on the host; `millrace tune` measures it."),
 		limited("millrace.net.loops", Int, "0", 0, 1024,
-			"How many event loops serve connections; 0 takes half of the CPUs. The program cannot know how many CPUs clients on the same machine need."),
+			"How many event loops serve connections; 0 takes all CPUs but one. The program cannot know how many CPUs clients on the same machine need."),
 		checked(&Definition{Name: "millrace.admin.listen", Type: String, Default: "127.0.0.1:9644",
 			Doc: "The address of the admin page, /metrics, /healthz, /readyz and profiles, as HOST:PORT; empty for none. With https:// it uses the ssl.* settings, as the listener HTTPS. Beyond this host it needs millrace.admin.token, or https:// on a broker with logins."}, checkAdminAddress, "[https://]HOST:PORT"),
 		checked(&Definition{Name: "millrace.admin.token", Type: Password, Default: "", Sensitive: true,

@@ -90,8 +90,6 @@ func (k *fakeKernel) carryOut(s *sqe, bytesMax uint64) int32 {
 	switch s.opcode {
 	case opFsync:
 		return 0
-	case opWrite:
-		iov = []unix.Iovec{{Base: addressed[byte](s.addr), Len: uint64(s.len)}}
 	case opWritev:
 		iov = append(iov, unsafe.Slice(addressed[unix.Iovec](s.addr), s.len)...)
 	}
@@ -110,182 +108,119 @@ func (k *fakeKernel) carryOut(s *sqe, bytesMax uint64) int32 {
 // the op under way refers to it.
 func addressed[T any](addr uint64) *T { return *(**T)(unsafe.Pointer(&addr)) }
 
-// laneBatch makes ops over files, many ops a file, and what the files hold afterwards.
-func laneBatch(t *testing.T, files, opsPerFile int) (ops []WriteOp, want map[File][]byte) {
-	const seed = 12
-	random := rand.New(rand.NewPCG(seed, seed))
-	want = make(map[File][]byte)
-	var open []File
-	for range files {
-		open = append(open, newTestFile(t, newPosixFS("test")))
-	}
-	for range opsPerFile {
-		for _, f := range open {
-			var bufs [][]byte
-			pos := int64(len(want[f]))
-			for range 1 + random.IntN(4) {
-				b := bytes.Repeat([]byte{byte(random.Uint32())}, random.IntN(900))
-				bufs, want[f] = append(bufs, b), append(want[f], b...)
-			}
-			ops = append(ops, WriteOp{File: f, Pos: pos, Bufs: bufs})
-		}
-	}
-	return ops, want
-}
-
-// checkLane runs a batch on the fake and checks that every byte is in its place and nothing is left over.
-func checkLane(t *testing.T, k *fakeKernel) *lane {
+// writeThrough writes to eight files through a ring on the fake, as its owner would, and checks that every byte is in
+// its place. It returns how many writes had to be repeated, and the errors.
+func writeThrough(t *testing.T, k *fakeKernel) (repeated int, errs []error) {
 	t.Helper()
-	ops, want := laneBatch(t, 5, 9)
-	l := newLane(k.ring)
-	l.write(ops)
+	disk, w := newPosixFS("test"), &writeRing{ring: k.ring}
+	ops := make([]WriteOp, 8)
 	for i := range ops {
+		ops[i].File = newTestFile(t, disk)
+		for range 1 + k.random.IntN(4) {
+			ops[i].Bufs = append(ops[i].Bufs, bytes.Repeat([]byte{byte(k.random.Uint32())}, 1+k.random.IntN(900)))
+		}
+		w.Start(i, &ops[i])
+	}
+	w.Submit()
+	for range ops {
+		i, _ := w.Reap(true)
+		if ops[i].Err == ErrUnfinished {
+			repeated++
+			disk.Write(ops[i : i+1])
+		}
 		if ops[i].Err != nil {
-			t.Fatalf("op %d: %v", i, ops[i].Err)
+			errs = append(errs, ops[i].Err)
+		} else if !bytes.Equal(content(t, ops[i].File), bytes.Join(ops[i].Bufs, nil)) {
+			t.Fatalf("file %d holds other bytes than were written", i)
 		}
 	}
-	for f, b := range want {
-		if !bytes.Equal(content(t, f), b) {
-			t.Fatalf("%s holds other bytes than were written", f.Name())
-		}
+	if slot, ok := w.Reap(false); ok {
+		t.Fatalf("slot %d completed twice", slot)
 	}
-	checkIdle(t, l)
-	return l
+	return repeated, errs
 }
 
-func checkIdle(t *testing.T, l *lane) {
-	t.Helper()
-	if l.inFlight != 0 || len(l.free) != len(l.slots) || len(l.ready) != 0 || len(l.last) != 0 {
-		t.Fatalf("after a batch: %d in flight, %d of %d slots free, %d ready", l.inFlight, len(l.free), len(l.slots), len(l.ready))
-	}
-}
-
-// K12: results shorter than asked are continued, completions come in any order and find their op, and a batch
-// larger than the ring goes through in turns.
-func TestK12ShortResultsAreContinued(t *testing.T) {
-	k := newFakeRing(t, 4)
+// K12: completions come in any order and find their op, and a short write is not taken for a whole one.
+func TestK12ShortResultsAreRepeated(t *testing.T) {
+	k, short := newFakeRing(t, 8), 0
 	k.decide = func(s *sqe) (int32, bool) {
-		if k.random.IntN(3) == 0 {
-			return 0, false
+		if s.userData%2 == 0 {
+			short++
+			return k.carryOut(s, s.userData/2), true
 		}
-		return k.carryOut(s, 1+k.random.Uint64N(700)), true
+		return k.carryOut(s, 1<<30), true
 	}
-	checkLane(t, k)
-	if k.submitted <= 45 {
-		t.Errorf("only %d submissions", k.submitted)
-	}
-}
-
-// K12: errors that pass are tried again through the ring, and by a plain call where they do not end.
-func TestK12PassingErrorsAreRetried(t *testing.T) {
-	for _, errno := range []unix.Errno{unix.EAGAIN, unix.EINTR, unix.ECANCELED} {
-		k := newFakeRing(t, 4)
-		k.decide = func(s *sqe) (int32, bool) {
-			if k.random.IntN(2) == 0 {
-				return -int32(errno), true
-			}
-			return k.carryOut(s, 1<<30), true
-		}
-		checkLane(t, k)
-
-		k = newFakeRing(t, 4)
-		k.decide = func(*sqe) (int32, bool) { return -int32(errno), true }
-		checkLane(t, k)
-		if k.submitted == 0 {
-			t.Error("the ring was not tried")
-		}
+	if repeated, errs := writeThrough(t, k); repeated != 4 || short != 4 || errs != nil {
+		t.Errorf("%d of %d short writes repeated: %v", repeated, short, errs)
 	}
 }
 
-// K12: an error that stays is the op's, and stops only later ops of its file.
-func TestK12LastingErrorsSurface(t *testing.T) {
-	for _, errno := range []unix.Errno{unix.ENOSPC, unix.EIO} {
-		ops, _ := laneBatch(t, 3, 4)
-		bad := ops[1].File
+// K12: a passing error leads to a plain call, and a lasting one is the op's.
+func TestK12WriteErrors(t *testing.T) {
+	for errno, lasts := range map[unix.Errno]bool{unix.EAGAIN: false, unix.EINTR: false, unix.ECANCELED: false, unix.EINVAL: false, unix.ENOSPC: true, unix.EIO: true} {
 		k := newFakeRing(t, 8)
-		tried := 0
 		k.decide = func(s *sqe) (int32, bool) {
-			if int(s.fd) != bad.(*file).fd.get() {
-				return k.carryOut(s, 1<<30), true
-			}
-			tried++
-			if tried == 2 {
+			if s.userData == 3 {
 				return -int32(errno), true
 			}
 			return k.carryOut(s, 1<<30), true
 		}
-		l := newLane(k.ring)
-		l.write(ops)
-		seen := 0
-		for i := range ops {
-			var want error
-			if ops[i].File == bad {
-				if seen++; seen > 1 {
-					want = errno
-				}
-			}
-			if !errors.Is(ops[i].Err, want) {
-				t.Errorf("op %d: %v, want %v", i, ops[i].Err, want)
-			}
+		repeated, errs := writeThrough(t, k)
+		if repeated+len(errs) != 1 || errors.Is(errors.Join(errs...), errno) != lasts {
+			t.Errorf("%v: %d repeated, errors %v", errno, repeated, errs)
 		}
-		if tried != 2 {
-			t.Errorf("%d submissions for the file that failed", tried)
-		}
-		checkIdle(t, l)
 	}
 }
 
-// K12: a kernel that takes part of the submissions, or none for a while, loses nothing.
+// K12: a kernel that takes only some of the submissions, or none, loses nothing.
 func TestK12SubmissionsTakenInPart(t *testing.T) {
-	k := newFakeRing(t, 8)
-	k.refuse = func() (int, error) {
-		switch k.random.IntN(5) {
-		case 0:
-			return 0, unix.EINTR
-		case 1:
-			return 0, unix.EBUSY
-		case 2:
-			return 0, unix.EAGAIN
-		case 3:
-			return 1, nil
-		default:
-			return 1 << 20, nil
+	for taken, err := range map[int]error{0: unix.EAGAIN, 3: nil} {
+		k := newFakeRing(t, 8)
+		k.refuse = func() (int, error) { return taken, err }
+		if repeated, errs := writeThrough(t, k); repeated != 8-taken || errs != nil {
+			t.Errorf("%d taken, %d repeated: %v", taken, repeated, errs)
 		}
 	}
-	checkLane(t, k)
 }
 
-// K12: where the ring breaks in the middle of a batch, what is in flight is waited for and the rest goes by
-// plain calls.
+func syncBatch(t *testing.T, files int) []SyncOp {
+	ops := make([]SyncOp, files)
+	for i := range ops {
+		ops[i] = SyncOp{File: newTestFile(t, newPosixFS("test")), Err: errors.New("not synced")}
+	}
+	return ops
+}
+
+// K12: where the ring breaks in the middle of a batch, what is in flight is waited for and the rest goes by plain calls.
 func TestK12BrokenRing(t *testing.T) {
 	for after := range 4 {
-		k := newFakeRing(t, 8)
+		k := newFakeRing(t, 4)
 		calls := 0
 		k.refuse = func() (int, error) {
 			calls++
 			switch {
 			case calls <= after:
-				return 1 << 20, nil
-			case len(k.taken) == 0:
-				return 0, unix.ENXIO
-			case calls%2 == 0:
+				return 3, nil
+			case len(k.taken) > 0 && calls%2 == 0:
 				k.completeOne(t) // the kernel goes on with what it has, although nobody can wait for it
 			}
 			return 0, unix.ENXIO
 		}
-		l := checkLane(t, k)
-		if !l.broken {
-			t.Error("the lane would be used again")
+		l, ops := newLane(k.ring), syncBatch(t, 20)
+		l.sync(ops)
+		for i := range ops {
+			if ops[i].Err != nil {
+				t.Errorf("op %d: %v", i, ops[i].Err)
+			}
+		}
+		if !l.broken || l.inFlight != 0 {
+			t.Errorf("broken: %v, %d in flight", l.broken, l.inFlight)
 		}
 	}
 }
 
 func TestK12SyncErrors(t *testing.T) {
-	p := newPosixFS("test")
-	ops := make([]SyncOp, 20)
-	for i := range ops {
-		ops[i].File = newTestFile(t, p)
-	}
+	ops := syncBatch(t, 20)
 	k := newFakeRing(t, 4)
 	bad := int32(ops[7].File.(*file).fd.get())
 	tried := 0
@@ -317,13 +252,12 @@ func TestK12SyncErrors(t *testing.T) {
 	if tried != 1 {
 		t.Errorf("a failed sync was tried %d times", tried)
 	}
-	checkIdle(t, l)
 }
 
 func TestCompletionOfUnknownOpIsABug(t *testing.T) {
 	k := newFakeRing(t, 4)
 	l := newLane(k.ring)
-	ops, _ := laneBatch(t, 1, 1)
+	ops := syncBatch(t, 1)
 	k.decide = func(s *sqe) (int32, bool) {
 		s.userData += 1 << 32 // of another batch
 		return 1, true
@@ -333,7 +267,7 @@ func TestCompletionOfUnknownOpIsABug(t *testing.T) {
 			t.Error("taken for an op of this batch")
 		}
 	}()
-	l.write(ops)
+	l.sync(ops)
 }
 
 func TestABISizes(t *testing.T) {

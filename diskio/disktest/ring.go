@@ -1,0 +1,102 @@
+package disktest
+
+import (
+	"golang.org/x/sys/unix"
+
+	"millrace/diskio"
+)
+
+// ringBytesMin is low, so that the appends of tests take both paths.
+const ringBytesMin = 512
+
+// RingBytesMin implements diskio.FS.
+func (d *Disk) RingBytesMin() int64 { return ringBytesMin }
+
+// OpenRing implements diskio.FS. Each write runs on a goroutine of its own, and meets the faults of KindWrite.
+func (d *Disk) OpenRing() (diskio.Ring, error) {
+	fd, err := unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC)
+	if err != nil {
+		return nil, err
+	}
+	return &ring{disk: d, fd: fd, done: make(chan int, diskio.RingSlots)}, nil
+}
+
+type ring struct {
+	disk    *Disk
+	fd      int
+	started []func()
+	done    chan int
+}
+
+func (r *ring) FD() int { return r.fd }
+
+func (r *ring) Start(slot int, op *diskio.WriteOp) {
+	r.started = append(r.started, func() {
+		ops := []diskio.WriteOp{*op}
+		r.disk.Write(ops)
+		op.Err = ops[0].Err
+		r.disk.mu.Lock() // keeps Close from the descriptor
+		defer r.disk.mu.Unlock()
+		r.done <- slot
+		signal(r.fd)
+	})
+}
+
+func (r *ring) Submit() {
+	for _, write := range r.started {
+		go write()
+	}
+	r.started = nil
+}
+
+func (r *ring) Reap(wait bool) (slot int, ok bool) {
+	drain(r.fd)
+	if !wait && len(r.done) == 0 {
+		return 0, false
+	}
+	return <-r.done, true
+}
+
+func (r *ring) Close() {
+	r.disk.mu.Lock()
+	defer r.disk.mu.Unlock()
+	_ = unix.Close(r.fd)
+}
+
+// EventLoop stands in for the loop that drives a ring. Embedded in a sink of a test, it makes that an engine.EventLoop.
+type EventLoop struct{}
+
+// Attach calls run on a goroutine of its own after each wake and while fd is readable, until detach.
+func (EventLoop) Attach(fd int, run, _ func()) (wake, detach func(), err error) {
+	var events [2]int // wake, detach
+	for i := range events {
+		if events[i], err = unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC); err != nil {
+			return nil, nil, err
+		}
+	}
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		polled := []unix.PollFd{{Fd: int32(events[1]), Events: unix.POLLIN}, {Fd: int32(events[0]), Events: unix.POLLIN}, {Fd: int32(fd), Events: unix.POLLIN}}
+		for polled[0].Revents == 0 {
+			_, _ = unix.Poll(polled, -1)
+			drain(events[0])
+			run()
+		}
+	}()
+	return func() { signal(events[0]) }, func() {
+		signal(events[1])
+		<-ended
+		_, _ = unix.Close(events[0]), unix.Close(events[1])
+	}, nil
+}
+
+func signal(eventFD int) {
+	one := [8]byte{0: 1}
+	_, _ = unix.Write(eventFD, one[:])
+}
+
+func drain(eventFD int) {
+	var count [8]byte
+	_, _ = unix.Read(eventFD, count[:])
+}

@@ -1,0 +1,110 @@
+package diskio
+
+import (
+	"fmt"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// inlineBytesMax is the most that the submitting thread copies itself, on file systems that take buffered writes without
+// blocking: about 0.2 ms.
+const inlineBytesMax = 1 << 20
+
+// writeRing is the Ring of the host. A slot's number is the user data of its submission.
+//
+// The kernel reads the bytes, and for vectored writes the slot's array of buffers, until the write completes. They stay where
+// they are: they are heap objects that the slot keeps reachable, and Go does not move those.
+type writeRing struct {
+	ring      *ring
+	inlineMax int64
+	slots     [RingSlots]*writeSlot
+	refused   []int // slots whose write the kernel did not take
+}
+
+type writeSlot struct {
+	op  *WriteOp // nil: free
+	vec vector
+}
+
+// FD implements Ring.
+func (w *writeRing) FD() int { return w.ring.fd }
+
+// Start implements Ring.
+func (w *writeRing) Start(slot int, op *WriteOp) {
+	if w.slots[slot] == nil {
+		w.slots[slot] = new(writeSlot)
+	}
+	s := w.slots[slot]
+	if s.op != nil {
+		panic("diskio: slot of a write in flight used again")
+	}
+	s.op = op
+	s.vec.begin(op)
+	f, ok := op.File.(*file)
+	if !ok || s.vec.left == 0 {
+		w.refused = append(w.refused, slot)
+		return
+	}
+	iov, entry := s.vec.fill(), w.ring.push()
+	entry.opcode, entry.fd, entry.off, entry.userData = opWritev, int32(f.fd.get()), uint64(op.Pos), uint64(slot)
+	entry.addr, entry.len = uint64(uintptr(unsafe.Pointer(unsafe.SliceData(iov)))), uint32(len(iov))
+	if s.vec.left > w.inlineMax {
+		// Without the flag the kernel starts a second worker only when the first one sleeps.
+		entry.flags = sqeAsync
+	}
+}
+
+// Submit implements Ring.
+func (w *writeRing) Submit() {
+	if w.ring.unsubmitted() == 0 {
+		return
+	}
+	_ = w.ring.submit(0) // what it did not take, for whatever reason, is taken back
+	for slot, ok := w.ring.retract(); ok; slot, ok = w.ring.retract() {
+		w.refused = append(w.refused, int(slot))
+	}
+}
+
+// Reap implements Ring.
+func (w *writeRing) Reap(wait bool) (slot int, ok bool) {
+	if last := len(w.refused) - 1; last >= 0 {
+		slot, w.refused = w.refused[last], w.refused[:last]
+		w.finish(slot, -int32(unix.ECANCELED))
+		return slot, true
+	}
+	done, ok := w.ring.reap()
+	for ; !ok && wait; done, ok = w.ring.reap() {
+		w.ring.await()
+	}
+	if ok {
+		w.finish(int(done.userData), done.res)
+	}
+	return int(done.userData), ok
+}
+
+func (w *writeRing) finish(slot int, result int32) {
+	s := w.slots[slot]
+	switch errno := unix.Errno(-result); {
+	case int64(result) == s.vec.left:
+		s.op.Err = nil
+	case result >= 0, errno == unix.EAGAIN, errno == unix.EINTR, errno == unix.ECANCELED, errno == unix.EINVAL, errno == unix.EOPNOTSUPP:
+		s.op.Err = ErrUnfinished
+	default:
+		s.op.Err = s.op.File.(*file).fail("write", errno)
+	}
+	s.op = nil
+	s.vec.end()
+}
+
+// Close implements Ring.
+func (w *writeRing) Close() { w.ring.close() }
+
+// OpenRing implements FS.
+func (r *ringFS) OpenRing() (Ring, error) {
+	opened, err := openRing(RingSlots)
+	if err != nil {
+		return nil, fmt.Errorf("ring for writes: %w", err)
+	}
+	return &writeRing{ring: opened, inlineMax: r.inlineMax}, nil
+}

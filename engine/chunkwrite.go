@@ -1,0 +1,191 @@
+package engine
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"millrace/diskio"
+	"millrace/engine/ondisk"
+)
+
+// The stages of a chunk's write, run by whoever owns its shard (see dispatch.go): plan assigns each append a segment and
+// position, rolling where due; write or a ring carries the writes out; settle undoes and fails everything from the first
+// failed write on; finish publishes the rest, or hands it to a groupCommitter where the flush policy wants an fsync first.
+
+// write carries out the planned writes by plain calls.
+func (c *chunk) write() {
+	if len(c.ops) == 0 {
+		return
+	}
+	s, start := c.shard.store, time.Now()
+	s.fs.Write(c.ops)
+	s.metrics.noteWrite(&s.metrics.PlainBytes, c, start)
+	s.space.wrote(c.bytes)
+}
+
+// planInto is plan for a chunk that fits into the active segment, whose file is open and pinned. It does not block.
+func (c *chunk) planInto(h *handle) {
+	s := h.segment
+	c.good, c.err = len(c.entries), nil
+	if c.bytes == 0 { // only duplicates
+		s.unpin()
+		h.release()
+		return
+	}
+	c.parts = append(c.parts, part{segment: s, to: c.good, position: s.tail, end: s.tail + c.bytes, handle: h})
+	s.tail += c.bytes
+	c.addOp(&c.parts[0])
+}
+
+// plan decides which segments a chunk goes to, making new ones where it must, and lists its
+// writes. Entries that cannot be placed are left out: c.good and c.err tell.
+func (c *chunk) plan(now int64) {
+	sh := c.shard
+	c.good, c.err = len(c.entries), nil
+	for i := range c.entries {
+		e := &c.entries[i]
+		if e.length == 0 {
+			continue
+		}
+		made := false
+		// An empty segment has another base if the write of an append that straddled the log start failed.
+		if sh.rollDue(int64(e.length), now) || sh.active.tail == ondisk.SegmentHeaderSize && sh.active.base != e.base {
+			if err := sh.roll(e.base, now); err != nil {
+				c.good, c.err = i, err
+				break
+			}
+			made = true
+		}
+		s := sh.active
+		n := len(c.parts)
+		if made || n == 0 {
+			if n > 0 {
+				c.parts[n-1].to = i
+			}
+			c.parts = append(c.parts, part{segment: s, from: i, position: s.tail, op: -1, made: made})
+			n++
+		}
+		s.tail += int64(e.length)
+		c.parts[n-1].end = s.tail
+	}
+	if n := len(c.parts); n > 0 {
+		c.parts[0].from = 0 // duplicates before the first append go with it
+		c.parts[n-1].to = c.good
+	}
+	for i := range c.parts {
+		p := &c.parts[i]
+		if p.handle, p.err = sh.store.handles.openToWrite(p.segment); p.err == nil {
+			c.addOp(p)
+		}
+	}
+}
+
+// addOp adds the write of a part: entries that are adjacent in a buffer are coalesced.
+func (c *chunk) addOp(p *part) {
+	first := len(c.bufs)
+	buffer, start, end := int32(math.MaxInt32), uint32(0), uint32(0)
+	for i := p.from; i < p.to; i++ {
+		e := &c.entries[i]
+		if e.length == 0 {
+			continue
+		}
+		if e.buffer != buffer {
+			if end > 0 {
+				c.bufs = append(c.bufs, c.buffer(buffer)[start:end])
+			}
+			buffer, start = e.buffer, e.position
+		}
+		end = e.position + e.length
+	}
+	c.bufs = append(c.bufs, c.buffer(buffer)[start:end])
+	if n := p.zerosBehind(); n > 0 {
+		c.bufs = append(c.bufs, zeros[:n])
+	}
+	p.op = len(c.ops)
+	c.ops = append(c.ops, diskio.WriteOp{
+		File: p.handle.file, Pos: p.position, Bufs: c.bufs[first:len(c.bufs):len(c.bufs)],
+	})
+}
+
+// settle looks at what became of a chunk's writes and publishes it, hands it to the groupCommitter, or fails it.
+// Parts behind a failed one are undone: nothing may follow a hole.
+func (c *chunk) settle(d *deliverer, now int64) {
+	sh := c.shard
+	written := len(c.parts)
+	for i := range c.parts {
+		p := &c.parts[i]
+		if p.handle != nil {
+			p.handle.release()
+			if p.err = c.ops[p.op].Err; p.err != nil {
+				sh.store.metrics.WriteErrors.Add(1)
+				p.segment.staleEnd = max(p.segment.staleEnd, p.end)
+				sh.store.writeFailed(p.err)
+			} else {
+				sh.store.writeTaken()
+			}
+		}
+		if p.err != nil && written == len(c.parts) {
+			written = i
+			c.good = p.from
+			c.err = fmt.Errorf("append to %s at %d: %w: %w", p.segment.path, p.position, ErrStorage, p.err)
+		}
+	}
+	for i := len(c.parts) - 1; i >= written; i-- {
+		sh.undoPart(&c.parts[i], i > written)
+	}
+	parts := c.parts
+	c.parts = parts[:written]
+	for i := range c.parts {
+		p := &c.parts[i]
+		sh.noteWritten(p.segment, p.end, c.nextAfter(p), now)
+	}
+	for i := range parts {
+		if parts[i].handle != nil {
+			parts[i].segment.unpin()
+		}
+	}
+	if c.good < len(c.entries) {
+		sh.store.warnAppend(sh, c.err)
+		good := c.good
+		d.fail(c, good, c.err)
+		if good == 0 {
+			return
+		}
+	}
+	c.finish(d)
+}
+
+// undoPart takes back where a part that is not written was to go. A segment that was made for a part behind
+// it has a base offset that will not come and is removed.
+func (sh *Shard) undoPart(p *part, remove bool) {
+	p.segment.tail = p.position
+	if !remove || !p.made {
+		return
+	}
+	sh.unroll(p.segment)
+}
+
+// finish publishes a written chunk, or hands it to the groupCommitter if it or an earlier chunk of the shard needs an fsync.
+func (c *chunk) finish(d *deliverer) {
+	sh := c.shard
+	config := sh.config.Load()
+	sh.unflushed += c.records
+	flush := sh.unflushed >= config.FlushMessages
+	sh.mu.Lock()
+	wait := flush || sh.syncing > 0
+	if wait {
+		sh.syncing++
+		c.syncing = true
+	}
+	sh.mu.Unlock()
+	if wait {
+		sh.unflushed = 0
+		sh.store.committers[sh.identity%uint32(len(sh.store.committers))].enqueue(c)
+		return
+	}
+	if config.FlushInterval != math.MaxInt64 && c.records > 0 {
+		sh.store.flushTimer.note(sh, config.FlushInterval)
+	}
+	d.publish(c)
+}

@@ -1,0 +1,155 @@
+package engine
+
+import "millrace/engine/ondisk"
+
+// A shard with work is queued at exactly one of three parties, which owns its write side until it calls release:
+//
+//   - the ringWriter of the event loop that appended last, for a large write;
+//   - a writer, for a small one or where there is no ring;
+//   - the opener, to which both pass a shard that needs more than a write to an open file.
+//
+// So a shard has one write in flight, and what arrives meanwhile is batched into the next.
+
+// noLoop is the loop of a shard whose appends come from its leader.
+const noLoop = -1
+
+// unlockAndQueue releases mu and, if there is new work, makes sure that the shard is queued.
+func (sh *Shard) unlockAndQueue(work bool) {
+	if !work || sh.queued {
+		sh.mu.Unlock()
+		return
+	}
+	sh.queued = true
+	sh.unlockAndDispatch()
+}
+
+func (sh *Shard) unlockAndDispatch() {
+	s, loop := sh.store, sh.loop
+	large := sh.gather != nil && sh.gather.bytes >= s.ringBytesMin
+	sh.mu.Unlock()
+	if loop == noLoop {
+		s.writerOf(sh).enqueue(sh)
+		return
+	}
+	if large {
+		if loops := s.loopList(); loop < len(loops) && loops[loop].ring.enqueue(sh) {
+			return
+		}
+	}
+	s.writers[loop%len(s.writers)].enqueue(sh)
+}
+
+// writerOf returns the writer for a shard that no loop has queued.
+func (s *Store) writerOf(sh *Shard) *writer { return s.writers[sh.identity%uint32(len(s.writers))] }
+
+// release ends the caller's ownership, or queues the shard again if more has gathered. The results of the caller's write
+// must have been delivered, so that they stay in log order.
+func (sh *Shard) release() {
+	if sh.Occupied() {
+		sh.store.tasks.Go(sh.releaseWaiting)
+		return
+	}
+	sh.releaseWaiting()
+}
+
+func (sh *Shard) releaseWaiting() {
+	sh.mu.Lock()
+	if sh.gather != nil || len(sh.rollAsked) > 0 {
+		sh.unlockAndDispatch()
+		return
+	}
+	sh.queued = false
+	sh.signalLocked()
+	sh.mu.Unlock()
+}
+
+// takeReady returns the gathered chunk, planned, if writing it takes no other I/O. Otherwise it passes the shard on and
+// returns nil. It does not block.
+func (sh *Shard) takeReady(now int64) *chunk {
+	s := sh.store
+	if sh.Occupied() {
+		s.opener.enqueue(nil, sh)
+		return nil
+	}
+	sh.mu.Lock()
+	c := sh.gather
+	var h *handle
+	if c != nil && len(sh.rollAsked) == 0 && !sh.rollDue(c.bytes, now) && sh.active.tail != ondisk.SegmentHeaderSize &&
+		!s.cleanMark.Load() && s.Failed() == nil {
+		h = sh.active.pinOpen()
+	}
+	if h == nil {
+		var request Owner
+		if c != nil && c.entries[0].append != nil {
+			request = c.entries[0].append.Owner
+		}
+		sh.mu.Unlock()
+		s.opener.enqueue(request, sh)
+		return nil
+	}
+	sh.takeLocked()
+	sh.mu.Unlock()
+	c.planInto(h)
+	return c
+}
+
+// takeLocked moves the gathered chunk, if any, to the pending ones.
+func (sh *Shard) takeLocked() *chunk {
+	c := sh.gather
+	if c != nil {
+		sh.gather, sh.pending = nil, append(sh.pending, c)
+	}
+	return c
+}
+
+// awaitReleased blocks until nobody has the shard queued.
+func (sh *Shard) awaitReleased() {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	for sh.queued {
+		sh.idle.Wait()
+	}
+}
+
+// writeRound holds the results of the writes of several shards until they are delivered together.
+type writeRound struct {
+	deliverer
+	shards []*Shard
+	bytes  int64
+}
+
+// settle adds the result of a chunk's write.
+func (r *writeRound) settle(c *chunk, now int64) {
+	r.shards, r.bytes = append(r.shards, c.shard), r.bytes+c.bytes
+	c.settle(&r.deliverer, now)
+}
+
+// absorb takes over what other holds.
+func (r *writeRound) absorb(other *writeRound) {
+	r.deliverer.absorb(&other.deliverer)
+	r.shards, other.shards = moveAll(r.shards, other.shards)
+	r.bytes, other.bytes = r.bytes+other.bytes, 0
+}
+
+// end delivers the results and releases the shards.
+func (r *writeRound) end() {
+	if r.bytes > 0 {
+		r.store.metrics.WriteBatches.Add(1)
+		r.store.metrics.WriteBatchBytes.Observe(r.bytes)
+	}
+	r.flush()
+	for _, sh := range r.shards {
+		sh.release()
+	}
+	clear(r.shards)
+	r.shards, r.bytes = r.shards[:0], 0
+}
+
+func newWriteRound(s *Store) writeRound { return writeRound{deliverer: deliverer{store: s}} }
+
+// moveAll appends from to to, and returns both; from is empty and keeps its capacity.
+func moveAll[T any](to, from []T) (all, emptied []T) {
+	to = append(to, from...)
+	clear(from)
+	return to, from[:0]
+}

@@ -1,0 +1,34 @@
+package engine
+
+// Preallocation doubles a segment's size, in steps of at most allocateMax. Segments below allocateMin get none.
+const (
+	allocateMin = 256 << 10
+	allocateMax = 32 << 20
+)
+
+// preallocationDue tells whether a segment that is written up to end has used half of its step.
+func (s *segment) preallocationDue(end int64) bool {
+	allocated := s.allocated.Load()
+	return end >= allocateMin && allocated-end <= min(end, allocateMax)/2 && s.nextAllocation(end)-max(allocated, end) >= allocateMin/4
+}
+
+// nextAllocation returns the end of the next step, which is not beyond the size at which the segment is sealed.
+func (s *segment) nextAllocation(end int64) int64 {
+	return min(end+min(end, allocateMax), s.shard.config.Load().SegmentBytes)
+}
+
+// preallocate calls fallocate for the next step. A failure never fails an append.
+func (s *segment) preallocate(h *handle) {
+	end := s.written.Load()
+	from, to := max(s.allocated.Load(), end), s.nextAllocation(end)
+	if s.sealed.Load() || to-from < allocateMin/4 {
+		return
+	}
+	if h.file.Preallocate(from, to-from) == nil {
+		s.allocated.Store(to)
+		// The fileReaper may have looked before.
+		if s.sealed.Load() {
+			h.file.ReleasePreallocated()
+		}
+	}
+}

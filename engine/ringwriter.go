@@ -1,0 +1,181 @@
+package engine
+
+import (
+	"errors"
+	"sync"
+	"time"
+
+	"millrace/diskio"
+)
+
+// ringRetry is the pause after a ring could not be opened, as when descriptors are short.
+const ringRetry = time.Minute
+
+// ringWriter submits one event loop's large writes to io_uring and publishes them when they complete. It runs on that loop
+// and never waits: the kernel's workers write different files in parallel. The ring is opened for the first write.
+type ringWriter struct {
+	store *Store
+	loop  EventLoop
+
+	mu           sync.Mutex
+	ring         diskio.Ring
+	wake, detach func()
+	queue        []*Shard
+	retryAt      time.Time
+	closed       bool
+
+	running sync.Mutex // held by run and close; guards what follows
+	ended   bool
+	taken   []*Shard // swapped with queue
+	writes  []ringWrite
+	free    []int // slots of writes
+	round   writeRound
+}
+
+type ringWrite struct {
+	chunk   *chunk
+	started time.Time
+}
+
+// newRingWriter returns nil, which takes no writes, for a sink that is no event loop.
+func newRingWriter(s *Store, sink Sink) *ringWriter {
+	if loop, ok := sink.(EventLoop); ok {
+		return &ringWriter{store: s, loop: loop, round: newWriteRound(s)}
+	}
+	return nil
+}
+
+// enqueue reports whether the ring takes the shard. The loop submits after its current events, so that they are batched.
+func (r *ringWriter) enqueue(sh *Shard) bool {
+	if r == nil {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.closed || r.ring == nil && !r.openLocked() {
+		return false
+	}
+	if r.queue = append(r.queue, sh); len(r.queue) == 1 {
+		r.wake()
+	}
+	return true
+}
+
+func (r *ringWriter) openLocked() bool {
+	if time.Now().Before(r.retryAt) {
+		return false
+	}
+	ring, err := r.store.fs.OpenRing()
+	if err == nil {
+		if r.wake, r.detach, err = r.loop.Attach(ring.FD(), r.run, r.close); err == nil {
+			r.ring = ring
+			return true
+		}
+		ring.Close()
+	}
+	r.retryAt = time.Now().Add(ringRetry)
+	r.store.log.Warn("an event loop has no io_uring: its appends use plain writes for a minute", "dir", r.store.opts.Dir, "err", err)
+	return false
+}
+
+// run publishes what has completed and submits what is queued.
+func (r *ringWriter) run() {
+	if !r.running.TryLock() { // close has it
+		return
+	}
+	defer r.running.Unlock()
+	if r.ended {
+		return
+	}
+	r.mu.Lock()
+	ring := r.ring
+	r.mu.Unlock()
+	r.reap(ring, false)
+	if r.submit(ring) {
+		r.reap(ring, false) // some file systems write inside the submission
+	}
+}
+
+func (r *ringWriter) submit(ring diskio.Ring) (started bool) {
+	r.mu.Lock()
+	r.taken, r.queue = r.queue, r.taken
+	r.mu.Unlock()
+	if len(r.taken) == 0 {
+		return false
+	}
+	now, at := r.store.nowMillis(), time.Now()
+	for _, sh := range r.taken {
+		if len(r.free) == 0 && len(r.writes) < diskio.RingSlots {
+			r.free, r.writes = append(r.free, len(r.writes)), append(r.writes, ringWrite{})
+		}
+		if len(r.free) == 0 {
+			r.store.writerOf(sh).enqueue(sh)
+		} else if c := sh.takeReady(now); c != nil && len(c.ops) == 0 { // only duplicates
+			r.round.settle(c, now)
+		} else if c != nil {
+			slot := r.free[len(r.free)-1]
+			r.free, r.writes[slot] = r.free[:len(r.free)-1], ringWrite{c, at}
+			ring.Start(slot, &c.ops[0])
+		}
+	}
+	clear(r.taken)
+	r.taken = r.taken[:0]
+	ring.Submit()
+	return true
+}
+
+// reap settles the writes that have completed; with wait, all.
+func (r *ringWriter) reap(ring diskio.Ring, wait bool) {
+	s := r.store
+	for len(r.free) < len(r.writes) {
+		slot, ok := ring.Reap(wait)
+		if !ok {
+			break
+		}
+		write := r.writes[slot]
+		r.free, r.writes[slot] = append(r.free, slot), ringWrite{}
+		c := write.chunk
+		if c.ops[0].Err == nil {
+			s.metrics.noteWrite(&s.metrics.RingBytes, c, write.started)
+			s.space.wroteOnLoop(c.bytes)
+		}
+		if c.ops[0].Err != nil || c.shard.Occupied() {
+			s.tasks.Go(c.settleOffLoop)
+		} else {
+			r.round.settle(c, s.nowMillis())
+		}
+	}
+	r.round.end()
+}
+
+// settleOffLoop finishes a write of the ring where that may block.
+func (c *chunk) settleOffLoop() {
+	if errors.Is(c.ops[0].Err, diskio.ErrUnfinished) {
+		c.write()
+	}
+	round := newWriteRound(c.shard.store)
+	round.settle(c, round.store.nowMillis())
+	round.end()
+}
+
+// close waits for the writes in flight, and leaves all others to the writers. The end of the loop or of the store calls it.
+func (r *ringWriter) close() {
+	if r == nil {
+		return
+	}
+	r.running.Lock()
+	defer r.running.Unlock()
+	r.mu.Lock()
+	ring, queue := r.ring, r.queue
+	r.closed, r.ring, r.queue = true, nil, nil
+	r.mu.Unlock()
+	if r.ended = true; ring == nil {
+		return
+	}
+	r.detach()
+	for _, sh := range queue {
+		r.store.writerOf(sh).enqueue(sh)
+	}
+	r.reap(ring, true)
+	ring.Close()
+}

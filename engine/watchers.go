@@ -1,0 +1,45 @@
+package engine
+
+import (
+	"math/bits"
+	"sync/atomic"
+)
+
+// watchers is the set of loops that watch a shard: a bit for each, in a chain of words that grows on demand.
+type watchers struct {
+	word atomic.Uint64
+	next atomic.Pointer[watchers]
+}
+
+// find returns the word and the bit of a loop.
+func (w *watchers) find(loop int) (*atomic.Uint64, uint64) {
+	for ; loop >= 64; w, loop = w.next.Load(), loop-64 {
+		if w.next.Load() == nil {
+			w.next.CompareAndSwap(nil, new(watchers))
+		}
+	}
+	return &w.word, 1 << loop
+}
+
+// all yields the loops in the set.
+func (w *watchers) all(yield func(loop int) bool) {
+	for first := 0; w != nil; w, first = w.next.Load(), first+64 {
+		for word := w.word.Load(); word != 0; word &= word - 1 {
+			if !yield(first + bits.TrailingZeros64(word)) {
+				return
+			}
+		}
+	}
+}
+
+// Watch asks that the loop's Sink be told when the shard's high watermark, log start, epoch or existence changes.
+func (sh *Shard) Watch(loop int) {
+	word, bit := sh.watchers.find(loop)
+	word.Or(bit)
+}
+
+// Unwatch takes Watch back.
+func (sh *Shard) Unwatch(loop int) {
+	word, bit := sh.watchers.find(loop)
+	word.And(^bit)
+}
