@@ -125,7 +125,8 @@ func choose(tunables []Tunable, control Trial, trials []Trial) (together Variant
 				best = &trials[i]
 			}
 		}
-		if best != nil {
+		void := slices.ContainsFunc(together.Settings, func(s string) bool { return strings.HasPrefix(s, tunable.voidedBy+"=") })
+		if best != nil && !void {
 			together.Settings = append(together.Settings, best.Variant.Settings...)
 		}
 	}

@@ -87,8 +87,23 @@ func TestTunables(t *testing.T) {
 	}
 	f(Facts{CPUs: 1, RingReason: "no"}, "1[]", "[]")
 	f(Facts{CPUs: 2, Ring: true}, "1[2]", "[ring posix]")
-	f(Facts{CPUs: 4, Ring: true}, "2[1 3 4]", "[ring posix]")
-	f(Facts{CPUs: 64, Ring: true}, "32[1 16 48 64]", "[ring posix]")
+	f(Facts{CPUs: 4, Ring: true}, "3[1 2 4]", "[ring posix]")
+	f(Facts{CPUs: 64, Ring: true}, "63[1 16 32 64]", "[ring posix]")
+}
+
+func TestThresholdIsNotChosenBesideABackend(t *testing.T) {
+	f := func(want string, better ...string) {
+		t.Helper()
+		var trials []Trial
+		for _, s := range better {
+			trials = append(trials, Trial{Variant: Variant{s, []string{s}}, Verdict: Better})
+		}
+		if got, _ := choose(Tunables(Facts{CPUs: 2, Ring: true}), Trial{Verdict: Alike}, trials); got.Name != want {
+			t.Errorf("%q, want %q", got.Name, want)
+		}
+	}
+	f("millrace.net.loops=2, millrace.io.ring.bytes.min=16384", "millrace.io.ring.bytes.min=16384", "millrace.net.loops=2")
+	f("millrace.io.backend=ring", "millrace.io.ring.bytes.min=16384", "millrace.io.backend=ring")
 }
 
 // host measures made-up figures: a factor by setting, and noise by round.

@@ -43,6 +43,7 @@ func (g Goal) loads(seconds time.Duration, bytes int64) []load {
 		return []load{
 			{"L1", timed, base, []string{"produce p50", "produce p99"}},
 			{"L2", with(timed, "readers"), behind, []string{"due to received p50", "due to received p99"}},
+			{"L3", bounded, base, []string{"produce p99"}},
 		}
 	case Durability:
 		return []load{{"P7", bounded, base, []string{compare.MetricThroughput}}}
@@ -50,6 +51,7 @@ func (g Goal) loads(seconds time.Duration, bytes int64) []load {
 	saturated := []string{compare.MetricThroughput}
 	return []load{
 		{"P3", with(bounded, "rate"), base, saturated}, // a rate of 0: saturated only
+		{"P1", bounded, base, saturated},
 		{"P4", bounded, base, saturated},
 		{"F1", with(bounded, "size", "batch", "readers"), reading, saturated},
 	}

@@ -12,6 +12,8 @@ type Tunable struct {
 	Default string   `json:"default"` // what the broker takes by itself here
 	Values  []string `json:"values"`  // worth a try here, without the default
 	Reason  string   `json:"reason,omitempty"`
+
+	voidedBy string // an earlier setting, beside which this one has no effect
 }
 
 // Facts are what the values that are worth a try depend on.
@@ -25,8 +27,8 @@ type Facts struct {
 // Tunables returns what is swept on a host. docs/benchmarking.md tells what was tried and left out, since its best
 // value is the same everywhere.
 func Tunables(f Facts) []Tunable {
-	loops := Tunable{Name: "event loops", Setting: "millrace.net.loops", Default: strconv.Itoa(max(f.CPUs/2, 1))}
-	for _, n := range []int{1, f.CPUs / 4, f.CPUs * 3 / 4, f.CPUs} {
+	loops := Tunable{Name: "event loops", Setting: "millrace.net.loops", Default: strconv.Itoa(max(f.CPUs-1, 1))}
+	for _, n := range []int{1, f.CPUs / 4, f.CPUs / 2, f.CPUs} {
 		value := strconv.Itoa(n)
 		if n > 0 && value != loops.Default && !slices.Contains(loops.Values, value) {
 			loops.Values = append(loops.Values, value)
@@ -36,12 +38,14 @@ func Tunables(f Facts) []Tunable {
 		loops.Reason = "there is one processor"
 	}
 	backend := Tunable{Name: "disk backend", Setting: "millrace.io.backend", Default: "auto"}
+	threshold := Tunable{Name: "smallest write through io_uring", Setting: "millrace.io.ring.bytes.min", Default: "65536", voidedBy: backend.Setting}
 	if f.Ring {
-		backend.Values = []string{"ring", "posix"}
+		backend.Values, threshold.Values = []string{"ring", "posix"}, []string{"16384", "262144"}
 	} else {
 		backend.Reason = "io_uring cannot be used: " + f.RingReason
+		threshold.Reason = backend.Reason
 	}
-	return []Tunable{loops, backend}
+	return []Tunable{loops, backend, threshold}
 }
 
 // Variant is what a broker is started with.
