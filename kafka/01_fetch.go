@@ -24,6 +24,7 @@ import (
 // A request is walked in place, planned against what is cached or resident, and
 // encoded on the loop. It leaves the loop for a worker when bytes must first come from the disk, when a
 // codec is asked for, or when the reply is large; it becomes a long poll when there is too little to send.
+// Most of a large reply to a consumer that is far behind is encoded while it is sent (fetchstream.go).
 
 // fetchRequest is a Fetch being answered. Pooled per loop.
 type fetchRequest struct {
@@ -55,7 +56,9 @@ type fetchRequest struct {
 	connPrev *fetchRequest
 	connNext *fetchRequest
 
+	planned int          // bytes
 	reply   *perf.Buffer // made on a worker
+	stream  fetchStream  // if the reply has holes
 	hints   leaderHints
 	records int
 	bytes   int
@@ -87,6 +90,7 @@ type fetchSlot struct {
 	divergesEpoch        int32 // with divergesAt: where the client's log differs, -1: it does not
 	divergesAt           int64
 	recordBytes          int // sent
+	hole                 hole
 }
 
 // fetch starts a Fetch request.
@@ -267,7 +271,8 @@ func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 		total += min(s.spanBytes, limit)
 		left -= s.spanBytes
 	}
-	return min(total, max(f.maxBytes, 1)), false
+	f.planned = min(total, max(f.maxBytes, 1))
+	return f.planned, false
 }
 
 func (f *fetchRequest) read(s *fetchSlot, limit int, block bool) error {
@@ -351,8 +356,12 @@ func (l *loop) sendFetch(f *fetchRequest, reply *perf.Buffer) {
 	if throttled := e.conn.throttle(cluster.ConsumerByteRate, float64(f.bytes)); throttled > 0 {
 		f.putThrottle(reply.B, throttled)
 	}
-	f.reply = nil
-	l.freeFetch(f)
+	if f.reply = nil; f.stream.request != nil {
+		f.e = nil
+		e.SetStream(&f.stream)
+	} else {
+		l.freeFetch(f)
+	}
 	l.reply(e, reply)
 }
 
@@ -381,7 +390,7 @@ func (l *loop) freeFetch(f *fetchRequest) {
 
 // fetchSlotBytes is about what a slot takes, cachedBatchBytes a lease on a cached batch.
 const (
-	fetchSlotBytes   = 576
+	fetchSlotBytes   = 600
 	cachedBatchBytes = 48
 )
 

@@ -89,7 +89,11 @@ func (f *fetchRequest) encodeSpan(c *fetchEncoder, s *fetchSlot) (at int, err er
 	in, span := &c.in, s.span.Bytes()
 	in.AtBlock, in.Header = s.span.AtBlock, s.span.Header
 	in.Identity, in.From = s.found.Shard.Identity(), s.spanOffset
-	for window := pieceBytes; ; {
+	window, streams, before := pieceBytes, !c.compresses && f.streams(s), s.recordBytes
+	if streams {
+		window = streamHeadBytes
+	}
+	for {
 		end := min(at+window, len(span))
 		err = f.encodePiece(c, s, span[at:end])
 		at += c.result.Consumed
@@ -100,6 +104,9 @@ func (f *fetchRequest) encodeSpan(c *fetchEncoder, s *fetchSlot) (at int, err er
 			window *= 2
 		case err != nil || c.result.Consumed == 0:
 			return at, err
+		case streams && s.recordBytes-before >= streamHeadBytes/8: // enough to tell how records shrink
+			f.leaveHole(c, s, at, s.recordBytes-before)
+			return at, nil
 		}
 		in.AtBlock, in.From = c.result.AtBlock, c.result.NextOffset
 	}

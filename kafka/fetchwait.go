@@ -169,7 +169,7 @@ func (f *fetchRequest) encoders(total int) work.Class {
 	switch {
 	case f.compresses():
 		return work.Busy
-	case total-f.splicedBytes() > loopReplyMax:
+	case total-f.splicedBytes()-f.streamedBytes() > loopReplyMax:
 		return work.Replies
 	}
 	return work.Ordinary

@@ -72,7 +72,7 @@ func (w *replyWriter) appendRecords(pool *perf.Pool, pieces []perf.Piece, bytes 
 	w.b = wire.AppendArrayLength(w.b, bytes, w.flexible)
 	for _, p := range pieces {
 		switch size := p.Len(); {
-		case size >= spliceBytesMin && size*pinnedRatioMax >= cap(p.Buffer.B):
+		case p.Buffer == nil || size >= spliceBytesMin && size*pinnedRatioMax >= cap(p.Buffer.B):
 			w.splices = append(w.splices, perf.Splice{At: len(w.b), Piece: p})
 			continue
 		case size <= w.spare:

@@ -24,6 +24,7 @@ type Exchange struct {
 	next   *Exchange
 	owned  *perf.Buffer // holds Frame; nil when Frame lies in the loop's chunk
 	reply  *perf.Buffer
+	stream streaming
 	reason string // of Close
 	charge int64  // bytes in flight
 	status exchangeStatus

@@ -319,6 +319,7 @@ func (l *Loop) freeExchange(x *Exchange) {
 		panic("netio: exchange freed twice")
 	}
 	x.reply.Release()
+	x.stream.end()
 	x.owned.Release()
 	if x.Tell {
 		x.Conn.listener.Handler.OnSent(x)

@@ -21,7 +21,8 @@ func (p Piece) Bytes() []byte { return p.Buffer.B[p.From:p.To] }
 // Len returns the size of the range.
 func (p Piece) Len() int { return p.To - p.From }
 
-// Splice is a piece of another buffer that logically stands before B[At].
+// Splice is a piece of another buffer that logically stands before B[At]. One without a buffer is a hole: so many
+// bytes are made while the others are sent.
 type Splice struct {
 	At int
 	Piece
@@ -45,7 +46,8 @@ type Vector struct {
 	iovecs []unix.Iovec
 }
 
-// Fill sets Slices to the content of b, splices included, from position skip on: at most limit bytes.
+// Fill sets Slices to the content of b, splices included, from position skip on: at most limit bytes, and only up to
+// the next hole.
 func (v *Vector) Fill(b *Buffer, skip, limit int) {
 	v.Slices = v.Slices[:0]
 	add := func(p []byte) {
@@ -62,8 +64,14 @@ func (v *Vector) Fill(b *Buffer, skip, limit int) {
 			return
 		}
 		add(b.B[at:s.At])
-		add(s.Bytes())
-		at = s.At
+		switch at = s.At; {
+		case s.Buffer != nil:
+			add(s.Bytes())
+		case skip < s.Len():
+			return
+		default:
+			skip -= s.Len()
+		}
 	}
 	add(b.B[at:])
 }

@@ -1,0 +1,130 @@
+package broker_test
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/cmd/broker/brokertest"
+)
+
+// backlog is a topic of two partitions, each far longer than a reply, whose records vary in size.
+type backlog struct {
+	broker *brokertest.Broker
+	conn   *brokertest.Conn
+	topic  brokertest.Topic
+}
+
+const backlogRecords = 40_000
+
+func backlogValue(offset int64) string {
+	return fmt.Sprintf("<%d>", offset) + strings.Repeat("v", int(offset/3000%3*300+offset%50))
+}
+
+func newBacklog(t *testing.T) backlog {
+	b := brokertest.Start(t, nil)
+	b.SkipOnKafka(t, "it sends from its files")
+	l := backlog{b, brokertest.Dial(t, b.Addr), b.NewTopic(t, 2, nil)}
+	values := make([]string, 500)
+	for offset := int64(0); offset < backlogRecords; offset += int64(len(values)) {
+		for i := range values {
+			values[i] = backlogValue(offset + int64(i))
+		}
+		l.conn.MustProduce(l.topic, 0, batchOf(values...))
+		l.conn.MustProduce(l.topic, 1, batchOf(values...))
+	}
+	for range 5 { // replies grow with what the connection has taken
+		l.conn.FetchParts(l.request(12, [2]int64{}))
+	}
+	return l
+}
+
+const backlogFetchBytes = 4 << 20
+
+func (l backlog) request(version int16, offsets [2]int64) *kmsg.FetchRequest {
+	return brokertest.FetchRequest(version, 0, l.topic, brokertest.FetchFrom{Partition: 0, Offset: offsets[0], BytesMax: backlogFetchBytes},
+		brokertest.FetchFrom{Partition: 1, Offset: offsets[1], BytesMax: backlogFetchBytes})
+}
+
+// take checks the records of a partition from offset next on, and returns the offset after them and the bytes of a cut batch.
+func (l backlog) take(t *testing.T, p kmsg.FetchResponseTopicPartition, next int64) (after int64, cut int) {
+	t.Helper()
+	if cut = len(p.RecordBatches); cut > backlogFetchBytes {
+		t.Errorf("%d bytes exceed the limit", cut)
+	}
+	for _, batch := range decoded(t, "records", p.RecordBatches) {
+		cut -= 12 + int(*batch.Length)
+		for _, r := range batch.Records {
+			if offset := batch.BaseOffset + int64(r.OffsetDelta); offset != next || string(r.Value) != backlogValue(next) {
+				t.Fatalf("offset %d with value %.20q, want offset %d", offset, r.Value, next)
+			}
+			next++
+		}
+	}
+	return next, cut
+}
+
+func TestE27LargeRepliesOfABacklogAreWhole(t *testing.T) {
+	l := newBacklog(t)
+	for _, version := range []int16{4, 12} {
+		cuts := 0
+		for next := [2]int64{0, 777}; next != [2]int64{backlogRecords, backlogRecords}; {
+			for i, p := range l.conn.FetchParts(l.request(version, next)) {
+				after, cut := l.take(t, p, next[i])
+				if p.ErrorCode != errNone || after == next[i] && after < backlogRecords || cut > 4<<10 {
+					t.Fatalf("offset %d: error %d, records up to %d, %d bytes wasted", next[i], p.ErrorCode, after, cut)
+				}
+				next[i], cuts = after, cuts+cut
+			}
+		}
+		if cuts == 0 {
+			t.Error("no reply was encoded while it was sent")
+		}
+	}
+}
+
+func TestE28DamageUnderALargeReply(t *testing.T) {
+	l := newBacklog(t)
+	const damaged = 6000
+	segments, _ := filepath.Glob(filepath.Join(l.broker.DataDir, fmt.Sprintf("%x-0", l.topic.ID), "*.msg"))
+	if len(segments) != 1 {
+		t.Skip("needs a data directory")
+	}
+	stored, err := os.ReadFile(segments[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	file, err := os.OpenFile(segments[0], os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	if _, err := file.WriteAt([]byte("!"), int64(bytes.Index(stored, []byte(backlogValue(damaged))))); err != nil {
+		t.Fatal(err)
+	}
+	parts := l.conn.FetchParts(l.request(12, [2]int64{}))
+	before, _ := l.take(t, parts[0], 0)
+	want(t, "end of the records before the damage", before, damaged)
+	if other, _ := l.take(t, parts[1], 0); other <= damaged {
+		t.Errorf("the other partition ends at %d", other)
+	}
+	want(t, "error at the damage", l.conn.FetchParts(l.request(12, [2]int64{damaged, 0}))[0].ErrorCode, errCorruptMessage)
+}
+
+func TestE28TopicIsDeletedUnderALargeReply(t *testing.T) {
+	l := newBacklog(t)
+	request := l.request(12, [2]int64{})
+	correlation := l.conn.Send(request, 12)
+	deletion := kmsg.NewPtrDeleteTopicsRequest()
+	deletion.TopicNames, deletion.TimeoutMillis = []string{l.topic.Name}, 10_000
+	want(t, "deletion", brokertest.Dial(t, l.broker.Addr).Request(deletion, 5).(*kmsg.DeleteTopicsResponse).Topics[0].ErrorCode, errNone)
+	for _, p := range l.conn.Receive(request, correlation).(*kmsg.FetchResponse).Topics[0].Partitions {
+		l.take(t, p, 0)
+	}
+	l.conn.Alive()
+}

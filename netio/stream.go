@@ -1,0 +1,44 @@
+package netio
+
+import "millrace/perf"
+
+// Stream makes the bytes for the holes of a reply (see perf.Splice) just before they are sent, so that they are still in the
+// CPU's cache and a slow peer holds little memory. It is called on the connection's loop and must not block.
+type Stream interface {
+	// Next returns the next bytes of the first hole that is not full: at least one, and no more than fit. netio releases them.
+	Next() *perf.Buffer
+	// End is called once, when the reply is sent or never will be.
+	End()
+}
+
+// streaming is an exchange's place in its Stream.
+type streaming struct {
+	source Stream
+	piece  *perf.Buffer
+	sent   int // of piece
+}
+
+// SetStream names what fills the holes of the reply that x is about to get.
+func (x *Exchange) SetStream(s Stream) {
+	x.mustBeOpen()
+	x.stream.source = s
+}
+
+func (s *streaming) write(to *socket) (int, error) {
+	if s.piece == nil {
+		s.piece = s.source.Next()
+	}
+	n, err := to.write(s.piece.B[s.sent:])
+	if s.sent += n; s.sent == len(s.piece.B) {
+		s.piece.Release()
+		s.piece, s.sent = nil, 0
+	}
+	return n, err
+}
+
+func (s *streaming) end() {
+	if s.source != nil {
+		s.piece.Release()
+		s.source.End()
+	}
+}
