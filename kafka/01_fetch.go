@@ -380,7 +380,7 @@ func (l *loop) freeFetch(f *fetchRequest) {
 	f.releaseSpans()
 	for i := range f.slots {
 		s := &f.slots[i]
-		s.known, s.found, s.cache = nil, node.Partition{}, tailcache.View{}
+		s.known, s.found, s.cache, s.hole = nil, node.Partition{}, tailcache.View{}, hole{}
 	}
 	*f = fetchRequest{loop: l, slots: f.slots[:0], names: f.names[:0], cached: f.cached, wait: f.wait}
 	if l.keeps(len(l.freeFetches), f.holds()) {

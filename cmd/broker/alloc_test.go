@@ -46,19 +46,22 @@ func TestHotPathDoesNotAllocate(t *testing.T) {
 	produce.Version, produce.Acks, produce.TimeoutMillis = 9, -1, 1000
 	batch := brokertest.NewBatch(brokertest.Values(0, values...)...).Encode()
 	produce.Topics = []kmsg.ProduceRequestTopic{{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}}
-	measure(t, "produce", c, kmsg.NewRequestFormatter().AppendRequest(nil, produce, 7))
+	measure(t, "produce", 1000, c, kmsg.NewRequestFormatter().AppendRequest(nil, produce, 7))
 
 	fetch := kmsg.NewPtrFetchRequest()
 	fetch.Version, fetch.MaxWaitMillis, fetch.MinBytes, fetch.MaxBytes, fetch.SessionEpoch = 12, 100, 1, 1<<20, -1
 	fetch.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{
 		{PartitionMaxBytes: 1 << 16, FetchOffset: 250, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}}}}
-	measure(t, "fetch", c, kmsg.NewRequestFormatter().AppendRequest(nil, fetch, 8))
+	measure(t, "fetch", 1000, c, kmsg.NewRequestFormatter().AppendRequest(nil, fetch, 8))
+
+	fetch.MaxBytes, fetch.Topics[0].Partitions[0].PartitionMaxBytes = 3<<20, 3<<20
+	measure(t, "streamed fetch", 50, c, kmsg.NewRequestFormatter().AppendRequest(nil, fetch, 9))
 }
 
 // measure sends frame many times, waiting for each answer.
-func measure(t *testing.T, what string, c net.Conn, frame []byte) {
+func measure(t *testing.T, what string, requests int, c net.Conn, frame []byte) {
 	t.Helper()
-	answer := make([]byte, 1<<20)
+	answer := make([]byte, 4<<20)
 	exchange := func() {
 		if _, err := c.Write(frame); err != nil {
 			t.Fatal(err)
@@ -72,7 +75,7 @@ func measure(t *testing.T, what string, c net.Conn, frame []byte) {
 	}
 	// Background goroutines allocate by time, so a window that the host stalled counts too much. An allocation on the
 	// hot path shows in every window.
-	const requests, windows = 1000, 50
+	const windows = 50
 	least := math.Inf(1)
 	for i := 0; i < windows && least > allocationsMax; i++ {
 		var before, after runtime.MemStats
@@ -81,7 +84,7 @@ func measure(t *testing.T, what string, c net.Conn, frame []byte) {
 			exchange()
 		}
 		runtime.ReadMemStats(&after)
-		least = min(least, float64(after.Mallocs-before.Mallocs)/requests)
+		least = min(least, float64(after.Mallocs-before.Mallocs)/float64(requests))
 	}
 	t.Logf("%s: %.3f allocations a request", what, least)
 	if least > allocationsMax {
