@@ -54,10 +54,10 @@ func (c *Conn) writeNext() (int, error) {
 		return c.socket.write(c.gather())
 	}
 	v.Fill(reply, c.sentBytes, writeBytesMax)
-	if len(v.Slices) == 0 {
-		return c.sending.first.stream.write(&c.socket)
-	}
 	defer v.Reset()
+	if len(v.Slices) == 0 { // at a hole
+		return c.sending.first.stream.write(&c.socket, v)
+	}
 	if c.socket.layer != nil {
 		return c.socket.write(c.loop.join(v.Slices))
 	}

@@ -24,11 +24,15 @@ func (x *Exchange) SetStream(s Stream) {
 	x.stream.source = s
 }
 
-func (s *streaming) write(to *socket) (int, error) {
+func (s *streaming) write(to *socket, v *perf.Vector) (n int, err error) {
 	if s.piece == nil {
 		s.piece = s.source.Next()
 	}
-	n, err := to.write(s.piece.B[s.sent:])
+	if v.Fill(s.piece, s.sent, writeBytesMax); to.layer != nil {
+		n, err = to.write(v.Slices[0])
+	} else {
+		n, err = to.writeVector(v)
+	}
 	if s.sent += n; s.sent == len(s.piece.B) {
 		s.piece.Release()
 		s.piece, s.sent = nil, 0

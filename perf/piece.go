@@ -83,6 +83,9 @@ func (v *Vector) Reset() {
 }
 
 // Write calls writev once. Unlike unix.Writev it does not allocate. The iovecs hold typed pointers, so the bytes stay alive.
+//
+// fd must not block, and the bytes should be a megabyte at most: the call keeps its P. Announced to the scheduler, a copy that
+// long loses the P to another thread and keeps the runtime's monitor polling.
 func (v *Vector) Write(fd int) (int, error) {
 	v.iovecs = v.iovecs[:0]
 	for _, p := range v.Slices {
@@ -90,7 +93,7 @@ func (v *Vector) Write(fd int) (int, error) {
 		iovec.SetLen(len(p))
 		v.iovecs = append(v.iovecs, iovec)
 	}
-	n, _, errno := unix.Syscall(unix.SYS_WRITEV, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(v.iovecs))), uintptr(len(v.iovecs)))
+	n, _, errno := unix.RawSyscall(unix.SYS_WRITEV, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(v.iovecs))), uintptr(len(v.iovecs)))
 	clear(v.iovecs)
 	if errno != 0 {
 		return 0, errno
