@@ -25,6 +25,10 @@ func CRC32C(b []byte) uint32 { return UpdateCRC32C(0, b) }
 
 // UpdateCRC32C adds b to a running checksum.
 func UpdateCRC32C(crc uint32, b []byte) uint32 {
+	for long := len(b) > longBytes; long && len(b) > longBytes/4; b = b[longBytes/4:] {
+		crc = UpdateCRC32C(crc, b[:longBytes/4])
+		GiveWay()
+	}
 	if !vectorKernels {
 		return crc32.Update(crc, castagnoli, b)
 	}

@@ -19,3 +19,26 @@ func GiveWayAt(element int) {
 		GiveWay()
 	}
 }
+
+const (
+	// longBytes is more than an event loop handles of one request: work on so many bytes is a worker's, and gives way.
+	longBytes = 4 << 20
+	// longStepBytes takes about 0.1 ms to copy to fresh pages.
+	longStepBytes = 128 << 10
+)
+
+// Copy is copy for bytes of any length that do not overlap. The builtin cannot be preempted, so a record of 100 MB would
+// keep its P, and with a collection due all others, for as long.
+func Copy(dst, src []byte) int {
+	if len(src) <= longBytes {
+		return copy(dst, src)
+	}
+	return copyLong(dst, src)
+}
+
+func copyLong(dst, src []byte) (n int) {
+	for total := min(len(dst), len(src)); n < total; GiveWay() {
+		n += copy(dst[n:], src[n:min(n+longStepBytes, total)])
+	}
+	return n
+}

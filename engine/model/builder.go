@@ -1,6 +1,10 @@
 package model
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"millrace/perf"
+)
 
 // Builder writes one append. It is reused: Begin, Add for each record in order of offsets, Finish. An
 // append that is given up halfway costs nothing: forget it and Begin again.
@@ -89,7 +93,7 @@ func (b *Builder) AddValue(offset, timestampDelta int64, value []byte) {
 		}
 	}
 	be.PutUint64(d[16+metadata:], uint64(len(value))) // no protocol data
-	copy(d[RecordOverhead+metadata:], value)
+	perf.Copy(d[RecordOverhead+metadata:], value)
 	b.pos = pos + size
 	b.room -= size
 	b.count++

@@ -3,6 +3,8 @@ package model
 import (
 	"encoding/binary"
 	"fmt"
+
+	"millrace/perf"
 )
 
 // RecordOverhead is the fixed bytes of a record: offset and four lengths.
@@ -88,7 +90,7 @@ func (r *Record) put(d []byte, flags byte, metadata int) {
 	i += 4
 	i += copy(d[i:], r.ProtocolData)
 	be.PutUint32(d[i:], uint32(len(r.Value)))
-	copy(d[i+4:], r.Value)
+	perf.Copy(d[i+4:], r.Value)
 }
 
 // ParseRecord reads the record at the start of b into r and returns its size. The raw headers are not
