@@ -59,7 +59,7 @@ var rooms = []room{
 	{dir: "node", may: []string{"access", "packed", "netio", "engine", "meta", "perf"}},
 	{dir: "node/auth", may: []string{"access", "meta/cluster", "meta/config", "perf/fields"}},
 	{dir: "node/datadir", may: []string{"diskio/.", "engine", "meta/config"}},
-	{dir: "node/membership", may: []string{"netio/peer", "meta/.", "meta/config", "node/datadir"}},
+	{dir: "node/membership", may: []string{"access/audit", "netio/peer", "meta/.", "meta/config", "node/datadir"}},
 	{dir: "node/quota", may: []string{"meta/cluster"}, pure: true},
 	{dir: "node/work"},
 	{dir: "node/replication", may: []string{"engine/.", "engine/model", "engine/tailcache", "meta/cluster", "meta/config", "netio/peer", "node/replica", "perf/fields"}},

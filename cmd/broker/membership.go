@@ -35,7 +35,7 @@ func (b *Broker) enterCluster(ctx context.Context, o meta.Options) (err error) {
 	b.start.stage("joining the cluster")
 	b.membership, err = membership.Start(ctx, membership.Options{
 		Settings: b.config, Meta: o, CheckEmpty: b.dirs.CheckEmpty, Logger: o.Logger,
-		Protection: sharedProtection(b.config), BeforeJoin: b.inheritProtection,
+		Protection: sharedProtection(b.config), BeforeJoin: b.inheritProtection, CheckJoiner: b.checkJoiner, Audit: b.access.audit,
 		RequireTLS: func() bool { return b.machine.Image().Level >= cluster.LevelSecurity },
 		OnWait: func(reason error) {
 			if b.start.waitFor(reason) && b.program.OnWait != nil {

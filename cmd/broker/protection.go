@@ -81,12 +81,25 @@ func (b *Broker) checkProtection() error {
 	return nil
 }
 
+const joinAdvice = "join with this node's secured settings (--config FILE); only a member can be opened, with " + config.SecurityDowngrade
+
+// checkJoiner is the members' side of inheritProtection, which a joining node could skip.
+func (b *Broker) checkJoiner(enforces *config.Protection) error {
+	if enforces == nil { // an older program, as during a rolling upgrade
+		return nil
+	}
+	// Listeners are closed one node after the other, so one that is open does not count here.
+	if lost := b.config.Protection() &^ (config.BeingClosed | config.ProtectEveryListener) &^ *enforces; lost != 0 {
+		return fmt.Errorf("the cluster enforces %s, and the joining node does not: %s", lost, joinAdvice)
+	}
+	return nil
+}
+
 // inheritProtection holds a node that joins, as after a change of disk, to what the members enforce: one open node would open
 // the cluster. It is recorded at once, because a node that is killed while it catches up returns as a member.
 func (b *Broker) inheritProtection(members protection) error {
-	if lost := lostProtection(members, protectionOf(b.config)); lost != "" && !b.config.Access.AllowDowngrade {
-		return fmt.Errorf("the cluster's other nodes run with %s, which these settings turn off: start with this node's settings (--config FILE) or, "+
-			"to open the cluster on purpose, once with --set %s=true", lost, config.SecurityDowngrade)
+	if lost := lostProtection(members, protectionOf(b.config)); lost != "" {
+		return fmt.Errorf("the cluster's other nodes run with %s, which these settings turn off: %s", lost, joinAdvice)
 	}
 	inherited := b.access.lastRun.Union(members)
 	if inherited == b.access.lastRun {

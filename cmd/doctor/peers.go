@@ -112,10 +112,12 @@ func judgePeers(visits []*visit, clusterID string, own *setup) (found []Finding)
 		spread = spread || !config.IsLoopback(host)
 	}
 	var weakest *setup
+	var nodes []*setup
 	for _, v := range visits {
 		found = append(found, v.finding(expected))
 		if v.setup != nil && v.identity.ClusterID == expected.ClusterID {
 			found = append(found, v.setup.advertised(fmt.Sprint("node ", v.identity.NodeID), spread))
+			nodes = append(nodes, v.setup)
 			if weakest == nil || v.setup.MinISR < weakest.MinISR {
 				weakest = v.setup
 			}
@@ -123,7 +125,9 @@ func judgePeers(visits []*visit, clusterID string, own *setup) (found []Finding)
 	}
 	if own != nil {
 		found = append(found, own.advertised("these settings", spread))
+		nodes = append(nodes, own)
 	}
+	found = append(found, security(nodes)...)
 	if s := cmp.Or(weakest, own); s != nil {
 		found = append(found, s.durability())
 	}
@@ -145,6 +149,9 @@ func (v *visit) finding(expected peer.Identity) Finding {
 		f.Repair = "give doctor and every node the same file: --cluster-secret FILE"
 	case errors.Is(v.err, peer.ErrNotPeer), errors.Is(v.err, peer.ErrVersion):
 		f.Level, f.Found, f.Says = Serious, "speaks another protocol", v.err.Error()
+		if !v.hasSecret && errors.Is(v.err, peer.ErrNotPeer) {
+			f.Repair = "if this is the peer port of a secured node without a cluster secret, run doctor as that node's user"
+		}
 	case v.err != nil:
 		f.Level, f.Found, f.Says = Warning, "unreachable", v.err.Error()
 		f.Repair = "start that node, or check the address, DNS and the firewall"

@@ -10,6 +10,7 @@ import (
 	"millrace/meta/config"
 	"millrace/node"
 	"millrace/node/control"
+	"millrace/node/membership"
 )
 
 const querySetup = "doctor.setup"
@@ -21,10 +22,11 @@ type setup struct {
 	ReplicationFactor, MinISR int    // defaults for new topics
 	WeakTopics                int    // with three replicas or more and min.insync.replicas 1
 	WeakTopic                 string // one of them
+	LacksSecret               bool   // although it is secured
 }
 
 func setupOf(b *config.Broker, settings *config.Resolver, nodes int) setup {
-	s := setup{ReplicationFactor: min(3, nodes), MinISR: int(settings.Topic(nil).MinInsyncReplicas)}
+	s := setup{ReplicationFactor: min(3, nodes), MinISR: int(settings.Topic(nil).MinInsyncReplicas), LacksSecret: membership.LacksSecret(b)}
 	if b.ReplicationFactorSet {
 		s.ReplicationFactor = int(b.DefaultReplicationFactor)
 	}
@@ -79,4 +81,14 @@ func (s *setup) durability() Finding {
 	}
 	f.Level, f.Says = Warning, "when the followers fall out of sync, acks=all is acknowledged with one copy, which is lost with its disk"
 	return f
+}
+
+// security reports the ways around the logins and ACLs of a cluster that its nodes know of.
+func security(nodes []*setup) (found []Finding) {
+	if slices.ContainsFunc(nodes, func(s *setup) bool { return s.LacksSecret }) {
+		found = append(found, Finding{Check: "cluster secret", Level: Warning, Found: "none, although clients need logins or ACLs",
+			Says:   "any process of the broker's user can act as a node, and so can a local user who takes the peer port of a node that is down",
+			Repair: "run `millrace cluster secret FILE`, and start every node with --cluster-secret FILE"})
+	}
+	return found
 }

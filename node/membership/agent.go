@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/access/audit"
 	"millrace/meta"
 	"millrace/meta/config"
 	"millrace/netio/peer"
@@ -29,6 +30,9 @@ type Options struct {
 	// Protection is told to joining nodes. BeforeJoin gets that of the running members; an error keeps this node out.
 	Protection Protection
 	BeforeJoin func(Protection) error
+	// CheckJoiner gets what a node that asks this member for admission enforces, or nil if it does not say; an error keeps it out.
+	CheckJoiner func(*config.Protection) error
+	Audit       *slog.Logger // nil: Logger
 }
 
 // Agent keeps one node in its cluster.
@@ -37,6 +41,7 @@ type Agent struct {
 	Meta    *meta.Node
 
 	options     Options
+	audit       *audit.Log
 	list        []string    // --cluster
 	record      record      // as on disk
 	listen      string      // what the peer port is bound to
@@ -65,6 +70,7 @@ const (
 func Start(ctx context.Context, o Options) (*Agent, error) {
 	a := &Agent{options: o, list: o.Settings.Cluster.Addresses, expelled: make(chan error, 1), waitLogAt: time.Now().Add(time.Second)}
 	a.self = meta.Member{NodeID: -1, Rack: o.Settings.Rack, VotersWanted: o.Settings.Cluster.Voters}
+	a.audit = audit.New(cmp.Or(o.Audit, o.Logger))
 	var err error
 	if a.record, err = readRecord(a.recordPath()); err != nil {
 		return nil, err
@@ -77,7 +83,7 @@ func Start(ctx context.Context, o Options) (*Agent, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.Network = peer.New(peer.Options{Listener: listener, Secret: secret, RequireTLS: o.RequireTLS, Logger: o.Logger})
+	a.Network = peer.New(peer.Options{Listener: a.guard(listener), Secret: secret, RequireTLS: o.RequireTLS, Logger: o.Logger})
 	a.lifetime, a.cancel = context.WithCancel(context.Background())
 	a.transport = newTransport(a)
 	if err := a.start(ctx); err != nil {
@@ -239,6 +245,7 @@ func (a *Agent) Close() {
 	a.transport.mu.Unlock()
 	_ = a.Network.Close() // a listener has nothing to lose
 	a.running.Wait()
+	a.audit.Flush()
 }
 
 func pause(ctx context.Context, d time.Duration) error {

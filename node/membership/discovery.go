@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"millrace/meta"
+	"millrace/meta/config"
 	"millrace/netio/peer"
 )
 
@@ -24,8 +25,9 @@ const (
 
 // question is the one frame that the dialer of a discovery link sends. The handshake has told both identities.
 type question struct {
-	Address string // of a member that is serving
-	Join    *meta.Admission
+	Address  string // of a member that is serving
+	Join     *meta.Admission
+	Enforces *config.Protection // with Join; nil from a program below feature level 6
 }
 
 // answer is the reply to a question, with what the asker saw of the link.
@@ -115,14 +117,7 @@ func (a *Agent) serveDiscovery(c *peer.Conn) {
 		ours = c.Remote().ClusterID == a.Meta.ClusterID() && !c.Self()
 		r.Former = ours && slices.Contains(view.Former, c.Remote().Member)
 		if q.Join != nil {
-			switch m, err := a.admit(*q.Join); {
-			case err == nil:
-				r.Admitted = &m
-			case errors.Is(err, meta.ErrRefused):
-				r.Refusal = err.Error()
-			default:
-				r.Delay = err.Error()
-			}
+			a.answerJoin(q, &r)
 		}
 	}
 	if sendJSON(c, r) == nil && ours && q.Address != "" {

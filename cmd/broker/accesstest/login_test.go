@@ -211,7 +211,9 @@ func TestS16S17ChangedAndDeletedUsers(t *testing.T) {
 func TestS16S17InACluster(t *testing.T) {
 	brokertest.Long(t)
 	t.Parallel()
-	c := brokertest.NewCluster(t, 3, authorizer, useSASL, mechanisms, bootstrap())
+	secret := filepath.Join(t.TempDir(), "secret")
+	os.WriteFile(secret, []byte(strings.Repeat("s", 32)), 0o600)
+	c := brokertest.NewCluster(t, 3, authorizer, useSASL, mechanisms, bootstrap(), "millrace.cluster.secret.file="+secret)
 	for _, n := range c.Nodes {
 		n.Spawn(t)
 	}

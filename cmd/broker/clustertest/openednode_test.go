@@ -3,10 +3,13 @@ package clustertest
 import (
 	"maps"
 	"net"
+	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 
 	"millrace/cmd/broker/brokertest"
+	"millrace/meta/config"
 )
 
 func TestWipedNodeWithoutItsSettingsDoesNotOpenTheCluster(t *testing.T) {
@@ -41,8 +44,43 @@ func TestWipedNodeWithoutItsSettingsDoesNotOpenTheCluster(t *testing.T) {
 	refused("last run with logins,", noLogins)
 
 	n.Wipe(t)
-	n.Settings["millrace.security.downgrade"] = "true"
+	refused("other nodes run with logins,", map[string]string{"listeners": noLogins["listeners"], downgrade: "true"})
+	// It passes its own check, but its anonymous clients are super users.
+	refused("and the joining node does not", map[string]string{"super.users": "User:ANONYMOUS"})
+	n.Settings = own
 	n.Restart(t)
+}
+
+const downgrade = "millrace.security.downgrade"
+
+func TestSecuredNodeWithoutASecretAdmitsOnlyWhomItLists(t *testing.T) {
+	t.Parallel()
+	o := operated{t, brokertest.NewCluster(t, 1, "authorizer.class.name="+config.StandardAuthorizer)}
+	o.Start(t)
+	member, joiner := o.Node(1), o.NewNode()
+	audited := func(kind string) {
+		t.Helper()
+		line := regexp.MustCompile(`"` + kind + `","component":"audit","address":"` + joiner.PeerAddr)
+		brokertest.Eventually(t, "the audit log has "+kind, func() bool { return line.MatchString(member.Log()) })
+	}
+	joiner.Spawn(t)
+	o.is("exit code", joiner.AwaitExit(t), 1)
+	o.is("the joiner is told why", strings.Contains(joiner.Log(), "admits only the addresses in its own --cluster"), true)
+	audited("node refused")
+	o.is("doctor warns", strings.Contains(doctorOf(t, member), "warning  cluster secret: none"), true)
+
+	member.Stop(t)
+	member.List += "," + joiner.PeerAddr
+	member.Restart(t)
+	joiner.Restart(t)
+	audited("node joined")
+}
+
+func doctorOf(t *testing.T, n *brokertest.Node) string {
+	binary, _ := brokertest.Binary() // it runs already
+	out, _ := exec.CommandContext(t.Context(), binary, "doctor", "--data-dir", n.DataDir).CombinedOutput()
+	t.Logf("%s", out)
+	return string(out)
 }
 
 func TestStatusDoesNotAdviseRemovingANodeThatLacksTheListener(t *testing.T) {

@@ -1,0 +1,169 @@
+package membership
+
+import (
+	"bufio"
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// localGate stands in for the cluster secret at the peer port of a secured node. Without a secret every link is on loopback, so
+// the kernel knows whose process dials. Admitted are root and the node's own user, who can read its data anyway, and the users who
+// listen at the addresses of its peers.
+type localGate struct {
+	*net.TCPListener
+	peers   func() []string
+	refused func(remote net.Addr, reason error)
+
+	admitted []net.Conn
+}
+
+// Reading the kernel's table takes milliseconds. Done for each link, a backlog would grow until every dialer has given up.
+const (
+	batchMax  = 1024
+	batchWait = time.Millisecond
+)
+
+// Accept implements net.Listener, for one goroutine.
+func (g *localGate) Accept() (net.Conn, error) {
+	for len(g.admitted) == 0 {
+		batch, err := g.acceptBatch()
+		if len(batch) == 0 {
+			return nil, err
+		}
+		// Most dialers have IPv4 sockets. The second look also finds a line that was skipped while the table changed.
+		if batch = g.judge(batch, tableIPv4); len(batch) > 0 {
+			batch = g.judge(batch, tableIPv4, tableIPv6)
+		}
+		for _, c := range batch {
+			c.Close() // its dialer is gone, as after a health check
+		}
+	}
+	c := g.admitted[0]
+	g.admitted = g.admitted[1:]
+	return c, nil
+}
+
+func (g *localGate) acceptBatch() (batch []net.Conn, _ error) {
+	for deadline := (time.Time{}); len(batch) < batchMax; deadline = time.Now().Add(batchWait) {
+		_ = g.SetDeadline(deadline) // fails only if Accept does
+		c, err := g.TCPListener.Accept()
+		if err != nil {
+			return batch, err
+		}
+		batch = append(batch, c)
+	}
+	return batch, nil
+}
+
+// judge admits or refuses the links that the tables decide, and returns the others.
+func (g *localGate) judge(batch []net.Conn, tables ...string) (undecided []net.Conn) {
+	sockets, err := readSockets(tables)
+	for _, c := range batch {
+		from, to := addressOf(c.RemoteAddr()), addressOf(c.LocalAddr())
+		i := slices.IndexFunc(sockets, func(s socket) bool { return s.state == stateEstablished && s.local == from && s.remote == to })
+		switch {
+		case !from.Addr().IsLoopback(): // the handshake refuses it, and tells the dialer why
+			g.admitted = append(g.admitted, c)
+		case err != nil:
+			g.refused(c.RemoteAddr(), fmt.Errorf("its user is unknown: %w", err))
+			c.Close()
+		case i >= 0 && g.trusts(sockets, sockets[i].uid):
+			g.admitted = append(g.admitted, c)
+		case i >= 0 && slices.Contains(tables, tableIPv6): // where its listener may be
+			g.refused(c.RemoteAddr(), fmt.Errorf("user %d runs no node of this cluster", sockets[i].uid))
+			c.Close()
+		default:
+			undecided = append(undecided, c)
+		}
+	}
+	return undecided
+}
+
+func (g *localGate) trusts(sockets []socket, uid int) bool {
+	return uid == 0 || uid == os.Geteuid() || slices.ContainsFunc(g.peers(), func(peer string) bool { return listensAt(sockets, peer) == uid })
+}
+
+// listensAt returns the user who gets the connections to an address, or -1.
+func listensAt(sockets []socket, address string) int {
+	resolved, err := net.ResolveTCPAddr("tcp", address) // to the one address that Listen would take
+	if err != nil {
+		return -1
+	}
+	at := addressOf(resolved)
+	for _, host := range []netip.Addr{at.Addr(), netip.IPv4Unspecified(), netip.IPv6Unspecified()} {
+		for _, s := range sockets {
+			if s.state == stateListen && s.local == netip.AddrPortFrom(host, at.Port()) {
+				return s.uid
+			}
+		}
+	}
+	return -1
+}
+
+func addressOf(a net.Addr) netip.AddrPort {
+	at := a.(*net.TCPAddr).AddrPort()
+	return netip.AddrPortFrom(at.Addr().Unmap(), at.Port())
+}
+
+const (
+	tableIPv4 = "/proc/self/net/tcp" // netlink is faster, but the systemd unit forbids it
+	tableIPv6 = "/proc/self/net/tcp6"
+
+	stateEstablished = "01"
+	stateListen      = "0A"
+)
+
+// socket is a line of the kernel's table of TCP sockets.
+type socket struct {
+	local, remote netip.AddrPort
+	state         string
+	uid           int
+}
+
+// readSockets leaves out the sockets that no process holds any more, which the kernel lists as root's.
+func readSockets(tables []string) (sockets []socket, _ error) {
+	for _, path := range tables {
+		file, err := os.Open(path)
+		if errors.Is(err, fs.ErrNotExist) && path == tableIPv6 {
+			break
+		} else if err != nil {
+			return nil, err
+		}
+		lines := bufio.NewScanner(file)
+		for lines.Scan() {
+			const local, remote, state, user, inode = 1, 2, 3, 7, 9
+			if f := strings.Fields(lines.Text()); len(f) > inode && f[inode] != "0" {
+				if uid, err := strconv.Atoi(f[user]); err == nil {
+					sockets = append(sockets, socket{parseSocketAddress(f[local]), parseSocketAddress(f[remote]), f[state], uid})
+				}
+			}
+		}
+		if err := errors.Join(lines.Err(), file.Close()); err != nil {
+			return nil, err
+		}
+	}
+	return sockets, nil
+}
+
+// parseSocketAddress reads HOST:PORT in hexadecimal, where the host is words in the machine's byte order. What is malformed
+// equals no address.
+func parseSocketAddress(text string) netip.AddrPort {
+	hostText, portText, _ := strings.Cut(text, ":")
+	raw, _ := hex.DecodeString(hostText)
+	for i := 0; i+4 <= len(raw); i += 4 {
+		binary.NativeEndian.PutUint32(raw[i:], binary.BigEndian.Uint32(raw[i:]))
+	}
+	host, _ := netip.AddrFromSlice(raw)
+	port, _ := strconv.ParseUint(portText, 16, 16)
+	return netip.AddrPortFrom(host.Unmap(), uint16(port))
+}
