@@ -104,6 +104,7 @@ var formatPhrases = map[string]map[string]string{
 		"| %d | raise feature level |":     "kindRaiseLevel",
 		"| %d | alter users |":             "kindAlterUsers",
 		"| %d | alter ACLs |":              "kindAlterACLs",
+		"| %d | declare protection |":      "kindDeclareProtection",
 		"list of the %d topics":            "deletedTopicsMax",
 		"| %d | register broker |":         "kindRegisterBroker",
 		"| %d | create topics |":           "kindCreateTopics",

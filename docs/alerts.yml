@@ -60,6 +60,11 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations: {summary: "The keystore or truststore of listener {{ $labels.listener }} on {{ $labels.instance }} is expired or unreadable"}
+      - alert: MillraceHalfSecured
+        expr: millrace_cluster_brokers_unprotected > 0
+        for: 15m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} sees {{ $value }} nodes that let clients around the cluster's logins or ACLs"}
       - alert: MillraceLogDropped
         expr: increase(millrace_log_lines_dropped_total[10m]) > 0
         labels: {severity: warning}

@@ -51,6 +51,7 @@ type Node struct {
 	newcomer    bool // this is its first run in a cluster
 
 	settings   atomic.Pointer[config.Resolver]
+	surveyed   atomic.Pointer[map[int32]config.Protection]
 	reconciler *reconciler
 
 	// Guarded by the lock under which Cluster publishes changes.

@@ -22,6 +22,8 @@ func Cluster(n *node.Node) prometheus.Collector {
 		}
 		return fenced
 	}))
+	c.gauge("cluster_brokers_unprotected", "Brokers that lack logins or ACLs which another broker enforces, or still let anonymous clients be super users.",
+		function(func() int64 { return int64(len(n.Unprotected())) }))
 	c.gauge("cluster_lease", "1 while this node is in contact with a controller. Otherwise its view of the cluster may be stale.",
 		function(func() int64 { return int64(oneIf(!n.Clustered() || n.Control.Leased())) }))
 	return c

@@ -26,6 +26,10 @@ const bootstrapTimeout = 10 * time.Second
 // accessParts are what logins and ACLs need beside the node.
 type accessParts struct {
 	lastRun protection
+	waived  config.Protection // what the cluster enforces and this run does not
+
+	watch     sync.WaitGroup
+	stopWatch context.CancelFunc
 
 	audit       *slog.Logger
 	auditFile   *os.File

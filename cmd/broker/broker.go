@@ -130,7 +130,7 @@ func (b *Broker) open(ctx context.Context) error {
 	if err := b.openStores(ctx); err != nil {
 		return err
 	}
-	if err := b.checkOrphans(); err != nil {
+	if err := cmp.Or(b.checkOrphans(), b.checkEnforced()); err != nil {
 		return err
 	}
 	endpoints, err := resolvePorts(b.config)
@@ -154,6 +154,7 @@ func (b *Broker) open(ctx context.Context) error {
 		if err := b.node.Announce(ctx); err != nil {
 			return err
 		}
+		b.watchProtection(ctx)
 	}
 	b.warnOfReplicaShortage()
 	b.ready.Store(true)
@@ -358,6 +359,7 @@ func (b *Broker) ClusterID() string { return b.meta.ClusterID() }
 func (b *Broker) Close(ctx context.Context) error {
 	b.start.stage("stopping")
 	wasReady := b.ready.Swap(false)
+	b.access.stopWatching()
 	if b.mqtt != nil {
 		b.mqtt.Drain(ctx)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"millrace/meta"
 	"millrace/meta/cluster"
+	"millrace/meta/config"
 	"millrace/node/membership"
 )
 
@@ -33,10 +34,12 @@ func (b *Broker) applyMembership() error {
 // enterCluster opens the Raft group as one member of several, and returns when the cluster state is current.
 func (b *Broker) enterCluster(ctx context.Context, o meta.Options) (err error) {
 	b.start.stage("joining the cluster")
+	own := b.config.Protection()
 	b.membership, err = membership.Start(ctx, membership.Options{
 		Settings: b.config, Meta: o, CheckEmpty: b.dirs.CheckEmpty, Logger: o.Logger,
-		Protection: sharedProtection(b.config), BeforeJoin: b.inheritProtection, CheckJoiner: b.checkJoiner, Audit: b.access.audit,
-		RequireTLS: func() bool { return b.machine.Image().Level >= cluster.LevelSecurity },
+		Protection: sharedProtection(b.config), BeforeJoin: b.inheritProtection, Audit: b.access.audit,
+		CheckJoiner: func(enforces *config.Protection) error { return checkJoiner(b.machine.Image(), own, enforces) },
+		RequireTLS:  func() bool { return b.machine.Image().Level >= cluster.LevelSecurity },
 		OnWait: func(reason error) {
 			if b.start.waitFor(reason) && b.program.OnWait != nil {
 				b.program.OnWait(reason)

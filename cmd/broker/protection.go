@@ -10,13 +10,14 @@ import (
 	"slices"
 	"strings"
 
+	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/node/datadir"
 	"millrace/node/membership"
 )
 
-// protectionName is the file that keeps a forgotten --config from opening a secured broker. It is not part of the cluster
-// state, because nodes are secured one by one and a repair must not lose it.
+// protectionName is the file that keeps a forgotten --config from opening a secured broker. It holds before a cluster
+// enforces anything, and through a repair of the cluster state.
 const protectionName = "secured.json"
 
 type protection = membership.Protection
@@ -84,12 +85,17 @@ func (b *Broker) checkProtection() error {
 const joinAdvice = "join with this node's secured settings (--config FILE); only a member can be opened, with " + config.SecurityDowngrade
 
 // checkJoiner is the members' side of inheritProtection, which a joining node could skip.
-func (b *Broker) checkJoiner(enforces *config.Protection) error {
-	if enforces == nil { // an older program, as during a rolling upgrade
+func checkJoiner(image *cluster.Image, own config.Protection, enforces *config.Protection) error {
+	switch {
+	case enforces != nil:
+	case image.Level >= cluster.LevelEnforced:
+		return fmt.Errorf("the cluster is at feature level %d, which the joining program does not support: install the release that the other nodes run", image.Level)
+	default: // an older program, as during a rolling upgrade
 		return nil
 	}
-	// Listeners are closed one node after the other, so one that is open does not count here.
-	if lost := b.config.Protection() &^ (config.BeingClosed | config.ProtectEveryListener) &^ *enforces; lost != 0 {
+	// Listeners are closed one node after the other, so an open one counts only once the cluster is closed.
+	required := image.Enforced | own&^(config.BeingClosed|config.ProtectEveryListener)
+	if lost := required &^ *enforces; lost != 0 {
 		return fmt.Errorf("the cluster enforces %s, and the joining node does not: %s", lost, joinAdvice)
 	}
 	return nil
@@ -116,7 +122,7 @@ func (b *Broker) recordProtection() {
 	lost := lostProtection(last, now)
 	if lost != "" {
 		b.log.Warn("security was turned off by "+config.SecurityDowngrade, "off", lost)
-	} else if b.config.Access.AllowDowngrade {
+	} else if b.config.Access.AllowDowngrade && b.access.waived == 0 {
 		b.log.Warn(config.SecurityDowngrade + " is not needed for this start: remove it")
 	}
 	var err error

@@ -45,6 +45,8 @@ type nodeStatus struct {
 	LevelMax *int32 `json:"level_max"`
 	Leaders  int    `json:"leaders"`
 	Replicas int    `json:"replicas"`
+
+	Lacks string `json:"lacks,omitempty"` // logins or ACLs that other nodes enforce
 }
 
 type partitionStatus struct {
@@ -160,6 +162,9 @@ func nodeStatuses(v *clusterView, q *quorumView, supported map[int32]int16) (lis
 			}
 		}
 	}
+	for id, lacks := range v.unprotected {
+		get(id).Lacks = lacks
+	}
 	for _, id := range slices.Sorted(maps.Keys(nodes)) {
 		list = append(list, *nodes[id])
 	}
@@ -209,6 +214,11 @@ func (c *clusterStatus) advise() {
 		say("Offline partitions wait for a replica that has all records. `millrace topic elect --all --unclean` shows what the others have.")
 	}
 	c.Healthy = len(c.Advice) == 0 && c.UnderReplicated == 0
+	for _, n := range c.Nodes { // healthy all the same: the rolling restart that ends this waits for --check
+		if n.Lacks != "" {
+			say("Securing the cluster is unfinished: node %d lacks %s. Restart it with the secured settings.", n.ID, n.Lacks)
+		}
+	}
 	if upgradable {
 		say("All nodes support a higher feature level: `millrace cluster upgrade` raises it.")
 	}

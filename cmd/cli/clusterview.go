@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,16 +12,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/kafka/adminapi"
 	"millrace/node"
 )
 
 // clusterView is the placement of a cluster as one of its brokers knows it.
 type clusterView struct {
-	id         string
-	controller int32
-	brokers    []kmsg.DescribeClusterResponseBroker // fenced ones too
-	topics     []string
-	partitions []partitionView
+	id          string
+	controller  int32
+	brokers     []kmsg.DescribeClusterResponseBroker // fenced ones too
+	unprotected map[int32]string                     // what a node does not enforce although others do
+	topics      []string
+	partitions  []partitionView
 }
 
 type partitionView struct {
@@ -70,6 +73,11 @@ func (s *session) view(ctx context.Context) (*clusterView, error) {
 		}
 	}
 	v := &clusterView{id: cluster.ClusterID, controller: cluster.ControllerID, brokers: cluster.Brokers}
+	cluster.UnknownTags.Each(func(tag uint32, text []byte) {
+		if tag == adminapi.TagUnprotected {
+			_ = json.Unmarshal(text, &v.unprotected) // another broker may use the tag otherwise
+		}
+	})
 	for req := kmsg.NewPtrDescribeTopicPartitionsRequest(); ; {
 		page, err := req.RequestWith(ctx, s)
 		if err != nil {

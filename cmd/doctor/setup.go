@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -19,10 +20,11 @@ const querySetup = "doctor.setup"
 type setup struct {
 	Advertised                []string // hosts
 	Peers                     []string
-	ReplicationFactor, MinISR int    // defaults for new topics
-	WeakTopics                int    // with three replicas or more and min.insync.replicas 1
-	WeakTopic                 string // one of them
-	LacksSecret               bool   // although it is secured
+	ReplicationFactor, MinISR int              // defaults for new topics
+	WeakTopics                int              // with three replicas or more and min.insync.replicas 1
+	WeakTopic                 string           // one of them
+	LacksSecret               bool             // although it is secured
+	Unprotected               map[int32]string // see node.Node.Unprotected
 }
 
 func setupOf(b *config.Broker, settings *config.Resolver, nodes int) setup {
@@ -41,6 +43,7 @@ func AnswerPeers(n *node.Node) {
 	control.Answer(n.Control, querySetup, func(context.Context, struct{}) (setup, error) {
 		image := n.Image()
 		s := setupOf(n.Config, n.Settings(), len(image.Brokers()))
+		s.Unprotected = n.Unprotected()
 		for _, m := range n.Raft.Members() {
 			s.Peers = append(s.Peers, m.Address)
 		}
@@ -89,6 +92,14 @@ func security(nodes []*setup) (found []Finding) {
 		found = append(found, Finding{Check: "cluster secret", Level: Warning, Found: "none, although clients need logins or ACLs",
 			Says:   "any process of the broker's user can act as a node, and so can a local user who takes the peer port of a node that is down",
 			Repair: "run `millrace cluster secret FILE`, and start every node with --cluster-secret FILE"})
+	}
+	gaps := map[int32]string{}
+	for _, s := range nodes {
+		maps.Copy(gaps, s.Unprotected)
+	}
+	for _, id := range slices.Sorted(maps.Keys(gaps)) {
+		found = append(found, Finding{Check: fmt.Sprint("security of node ", id), Level: Serious, Found: "lacks " + gaps[id],
+			Says: "securing the cluster is unfinished: clients of this node get around it", Repair: "restart it with the secured settings"})
 	}
 	return found
 }

@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -20,6 +21,10 @@ const (
 	endpointBrokers     = 1
 	endpointControllers = 2
 )
+
+// TagUnprotected is a tagged field of the response, far above Kafka's: node.Node.Unprotected as JSON, if it is not empty and
+// the client may describe the cluster.
+const TagUnprotected = 10_000
 
 // DescribeCluster lists the brokers with the addresses of the listener that the client came in by.
 func (s *Service) DescribeCluster(r *call.Request) kmsg.Response {
@@ -46,6 +51,10 @@ func (s *Service) DescribeCluster(r *call.Request) kmsg.Response {
 	}
 	if req.IncludeFencedBrokers {
 		resp.Brokers = withFenced(resp.Brokers, image, r.Listener)
+	}
+	if gaps := s.node.Unprotected(); len(gaps) > 0 && r.Session.Rights().Allows(acl.Describe, acl.Cluster, acl.ClusterName) {
+		text, _ := json.Marshal(gaps) // numbers and strings
+		resp.UnknownTags.Set(TagUnprotected, text)
 	}
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = call.Operations(r.Session.Rights(), acl.Cluster, acl.ClusterName)

@@ -43,6 +43,9 @@ const (
 	// From LevelSecurity on.
 	kindAlterUsers
 	kindAlterACLs
+
+	// From LevelEnforced on.
+	kindDeclareProtection
 )
 
 // commandVersion is the version of every command so far.
@@ -79,6 +82,7 @@ var commandKinds = map[byte]commandKind{
 	kindRaiseLevel:          parsedBy(parseRaiseLevel),
 	kindAlterUsers:          parsedBy(parseAlterUsers),
 	kindAlterACLs:           parsedBy(parseAlterACLs),
+	kindDeclareProtection:   parsedBy(parseDeclareProtection),
 }
 
 // AppendCommand implements Command.

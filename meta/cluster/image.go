@@ -10,6 +10,7 @@ import (
 
 	"millrace/access/acl"
 	"millrace/engine/model"
+	"millrace/meta/config"
 )
 
 // Endpoint is an address that a broker is reached at.
@@ -33,6 +34,10 @@ type Broker struct {
 	LevelMax Level
 	Fenced   bool // it is down or cut off: it leads nothing, is in no ISR, and clients are not told of it
 	Stopped  bool // it fenced itself for a clean stop
+
+	// Set by DeclareProtection.
+	Declared         bool
+	Enforces, Waived config.Protection
 }
 
 // Endpoint returns the address of the named listener.
@@ -79,6 +84,8 @@ type Image struct {
 	// Version is the number of commands applied.
 	Version uint64
 	Level   Level
+	// Enforced is what no member may start without; see DeclareProtection.
+	Enforced config.Protection
 
 	clustered      bool      // a member has registered
 	brokers        []*Broker // by node id

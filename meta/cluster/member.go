@@ -100,6 +100,9 @@ func (c RegisterMember) run(t *transaction) RegisterBrokerResult {
 		t.next.Level = c.LevelMax
 	}
 	b.Traits, b.LevelMax = c.Traits, c.LevelMax
+	if previous != nil { // until the new run has opened its listeners
+		b.Declared, b.Enforces, b.Waived = previous.Declared, previous.Enforces, previous.Waived
+	}
 	// An intact broker that is back before it was fenced stays in its ISRs: after a restart of all, the others may not return.
 	b.Fenced = previous == nil || previous.Fenced
 	except := make(map[model.ShardID]bool, len(c.Except))
@@ -171,6 +174,7 @@ func (c UnregisterBroker) run(t *transaction) Outcome {
 	}
 	t.next.brokers = slices.DeleteFunc(slices.Clone(t.next.brokers), func(b *Broker) bool { return b.NodeID == c.NodeID })
 	t.delta.Brokers = true
+	t.settleProtection()
 	t.editAll(func(p *Partition) bool { return p.transition != nil }, func(d *draft) {
 		d.transition.elr, d.transition.lastKnown = without(d.ELR(), c.NodeID), without(d.LastKnownELR(), c.NodeID)
 	})

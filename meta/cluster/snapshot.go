@@ -29,6 +29,9 @@ func appendImage(dst []byte, i *Image) []byte {
 	if i.Level >= LevelSecurity {
 		dst = appendList(appendUsers(dst, i), i.acls, appendRule)
 	}
+	if i.Level >= LevelEnforced {
+		dst = appendProtection(dst, i)
+	}
 	return dst
 }
 
@@ -115,6 +118,9 @@ func parseImage(src []byte) (*Image, error) {
 	if t.next.Level >= LevelSecurity {
 		r.users(t)
 		r.acls(&t.next)
+	}
+	if t.next.Level >= LevelEnforced {
+		r.protections(&t.next)
 	}
 	if err := r.End(); err != nil {
 		return nil, fmt.Errorf("snapshot is damaged: %w", err)

@@ -42,7 +42,7 @@ func brokerAccess() []*Definition {
 			Valid: "NAME:MECHANISM:ITERATIONS:SALT:STORED_KEY:SERVER_KEY,...",
 			Doc:   "SCRAM verifiers of the users to create if the broker starts and the cluster has no user. 'millrace secure' writes it."},
 		&Definition{Name: SecurityDowngrade, Type: Bool, Default: "false",
-			Doc: "Whether the broker may start without the logins or the authorizer that its data directory was last run with. One such start is enough."},
+			Doc: "Whether the broker may start without the logins or the authorizer that its data directory was last run with, or that its cluster enforces. One such start is enough."},
 		&Definition{Name: "millrace.audit.log", Type: String,
 			Doc: "The file to append logins, refusals and changes to, as JSON lines. If empty, a secured broker logs them as the component audit."},
 		&Definition{Name: "connection.failed.authentication.delay.ms", Type: Int, Default: "100",

@@ -39,6 +39,7 @@ type answer struct {
 	Former  bool // the asker was removed or replaced
 
 	Protection Protection
+	Enforces   *config.Protection // nil from a program below feature level 6
 
 	Admitted *meta.Member
 	Refusal  string // final
@@ -110,7 +111,7 @@ func (a *Agent) serveDiscovery(c *peer.Conn) {
 	if c.SetReadDeadline(time.Now().Add(joinTimeout)) != nil || receiveJSON(c, &q) != nil {
 		return
 	}
-	r, ours := answer{List: a.list, Protection: a.options.Protection}, false
+	r, ours := answer{List: a.list, Protection: a.options.Protection, Enforces: new(a.options.Settings.Protection())}, false
 	if a.serving.Load() {
 		view := a.Meta.Membership()
 		r.Address, r.Members, r.Applied = a.self.Address, view.Members, a.Meta.Metrics().Applied.Load()

@@ -1,5 +1,11 @@
 package membership
 
+import (
+	"context"
+
+	"millrace/meta/config"
+)
+
 // Protection is what a node's settings enforce on clients. Members tell theirs to a node that is about to join.
 type Protection struct {
 	Logins bool `json:"logins"` // for MQTT and the admin endpoint
@@ -22,4 +28,32 @@ func (a *Agent) checkProtection(members []answer) error {
 		enforced = enforced.Union(r.Protection)
 	}
 	return a.options.BeforeJoin(enforced)
+}
+
+// SurveyProtection asks the members, this one too, what they enforce. Those that do not answer are left out.
+func (a *Agent) SurveyProtection(ctx context.Context) map[int32]config.Protection {
+	nodes := map[int32]config.Protection{}
+	for _, r := range a.survey(ctx, addresses(a.Meta.Members())) {
+		if r.err == nil && r.id.ClusterID == a.Meta.ClusterID() {
+			nodes[r.id.NodeID] = r.enforces()
+		}
+	}
+	return nodes
+}
+
+// enforces gives an older program the benefit of the doubt on its listeners, of which it tells nothing.
+func (r answer) enforces() (p config.Protection) {
+	if r.Enforces != nil {
+		return *r.Enforces
+	}
+	if r.Protection.Logins {
+		p |= config.ProtectEndpoints | config.ProtectEveryListener
+	}
+	if r.Protection.Kafka {
+		p |= config.ProtectKafka
+	}
+	if r.Protection.ACLs {
+		p |= config.ProtectACLs
+	}
+	return p
 }

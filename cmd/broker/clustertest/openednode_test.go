@@ -1,8 +1,11 @@
 package clustertest
 
 import (
+	"io"
 	"maps"
 	"net"
+	"net/http"
+	"os"
 	"os/exec"
 	"regexp"
 	"strings"
@@ -23,6 +26,7 @@ func TestWipedNodeWithoutItsSettingsDoesNotOpenTheCluster(t *testing.T) {
 	}
 	o.Start(t)
 	o.awaitOutput("cluster status", "voters [1 2 3]")
+	o.is("equal nodes draw a warning", strings.Contains(o.Node(1).Log(), "unfinished"), false)
 	n := o.Node(3)
 	own := n.Settings
 	refused := func(message string, changes map[string]string) {
@@ -95,4 +99,90 @@ func TestStatusDoesNotAdviseRemovingANodeThatLacksTheListener(t *testing.T) {
 	n.Settings["listeners"], n.Settings["listener.security.protocol.map"] = "OTHER://"+host+":21094", "OTHER:PLAINTEXT"
 	n.Restart(t)
 	o.awaitOutput("cluster status", "Node 3 has no listener of this name")
+}
+
+// halfSecure stops an open cluster of three and starts two nodes with an authorizer, which lets the test's commands through.
+func halfSecure(t *testing.T, founder string) operated {
+	t.Parallel()
+	o := operated{t, brokertest.NewCluster(t, 3)}
+	for _, n := range o.Nodes {
+		n.Binary = founder
+	}
+	o.Start(t)
+	o.awaitOutput("cluster status", "voters [1 2 3]")
+	for _, n := range o.Nodes {
+		n.Stop(t)
+		n.Binary = ""
+	}
+	for _, n := range o.Nodes[:2] {
+		n.Settings["authorizer.class.name"], n.Settings["allow.everyone.if.no.acl.found"] = config.StandardAuthorizer, "true"
+		n.Spawn(t)
+	}
+	o.Node(1).AwaitReady(t)
+	o.Node(2).AwaitReady(t)
+	return o
+}
+
+func (o operated) awaitUnfinished() {
+	o.Helper()
+	const lacks = "lacks ACLs (authorizer.class.name) and logins"
+	o.awaitOutput("cluster status", "unfinished: node 3 "+lacks)
+	o.is("doctor names the node", strings.Contains(doctorOf(o.T, o.Node(1)), "security of node 3: "+lacks), true)
+	for _, n := range o.Nodes {
+		brokertest.Eventually(o, "a warning", func() bool { return strings.Contains(n.Log(), `"node":3,"lacks":"ACLs`) })
+	}
+}
+
+func (o operated) refusesOpenStart(n *brokertest.Node) {
+	o.Helper()
+	n.Spawn(o.T)
+	o.is("exit code", n.AwaitExit(o.T), 1)
+	o.is("the log says why", strings.Contains(n.Log(), "the cluster enforces ACLs (authorizer.class.name) and logins"), true)
+}
+
+func TestNodeThatMissedTheSecuringDoesNotOpenTheCluster(t *testing.T) {
+	o := halfSecure(t, "")
+	n := o.Node(3)
+	o.refusesOpenStart(n)
+
+	n.Settings[downgrade] = "true"
+	n.Restart(t)
+	n.Stop(t)
+	delete(n.Settings, downgrade) // once is enough
+	n.Restart(t)
+	o.awaitUnfinished()
+	o.is("the alert's metric", strings.Contains(metricsOf(t, n), "millrace_cluster_brokers_unprotected 1"), true)
+
+	n.Stop(t)
+	n.Settings = o.Node(1).Settings
+	n.Restart(t)
+	brokertest.Eventually(t, "the end of the warning", func() bool { return strings.Contains(o.Node(1).Log(), "all nodes enforce the same") })
+}
+
+func TestHalfSecuredClusterWarnsBelowItsLevel(t *testing.T) {
+	older := os.Getenv("MILLRACE_TEST_PREVIOUS")
+	if older == "" {
+		t.Skip("MILLRACE_TEST_PREVIOUS must name a program of a feature level from 2 to 5")
+	}
+	o := halfSecure(t, older)
+	n := o.Node(3)
+	n.Restart(t)
+	o.awaitUnfinished()
+	o.cli(0, "cluster upgrade", "raised the feature level")
+	for _, secured := range o.Nodes[:2] { // a start declares before it is ready
+		secured.Stop(t)
+		secured.Restart(t)
+	}
+	n.Stop(t)
+	o.refusesOpenStart(n)
+}
+
+func metricsOf(t *testing.T, n *brokertest.Node) string {
+	response, err := http.Get("http://" + n.AdminAddr + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	text, _ := io.ReadAll(response.Body) // what is missing fails the caller
+	return string(text)
 }

@@ -1,0 +1,99 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"millrace/access/acl"
+	"millrace/access/audit"
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+)
+
+// A member is held to what its cluster enforces, which may be more than its own last run did (protection.go).
+
+const (
+	declareTimeout  = 5 * time.Second
+	protectionCheck = 10 * time.Second // besides each change of a broker
+)
+
+// checkEnforced refuses a member whose settings would open its cluster. It runs on a current image, before the member registers.
+func (b *Broker) checkEnforced() error {
+	missing := b.machine.Image().Missing(b.config.NodeID, b.config.Protection())
+	if missing != 0 && !b.config.Access.AllowDowngrade {
+		return fmt.Errorf("the cluster enforces %s, which these settings turn off: start with this node's secured settings (--config FILE) or, "+
+			"to open the cluster on purpose, once with --set %s=true", missing, config.SecurityDowngrade)
+	}
+	b.access.waived = missing
+	return nil
+}
+
+// watchProtection tells the cluster what this member enforces, and warns while the members differ. It runs once the listeners
+// are open, so that settings that fail to start do not count.
+func (b *Broker) watchProtection(start context.Context) {
+	if waived := b.access.waived; waived != 0 {
+		b.log.Warn("this node opens its cluster, as "+config.SecurityDowngrade+" allows", "off", waived.String())
+		b.access.auditWaiver(b.config.NodeID, waived)
+	}
+	declare := func(ctx context.Context) {
+		attempt, cancel := context.WithTimeout(ctx, declareTimeout)
+		defer cancel()
+		if err := b.node.DeclareProtection(attempt, b.access.waived); err != nil && ctx.Err() == nil {
+			b.log.Warn("the cluster does not know yet what this node enforces", "err", err)
+		}
+	}
+	declare(start)
+	changed := make(chan struct{}, 1)
+	b.machine.OnChange(func(d cluster.Delta) {
+		if d.Brokers && len(changed) == 0 { // the only sender
+			changed <- struct{}{}
+		}
+	})
+	ctx, stop := context.WithCancel(context.Background())
+	b.access.stopWatch = stop
+	b.access.watch.Go(func() {
+		surveyed, logged := map[int32]config.Protection{}, map[int32]string{}
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-changed:
+			case <-time.After(protectionCheck):
+			}
+			if declare(ctx); b.machine.Image().Level < cluster.LevelEnforced {
+				maps.Copy(surveyed, b.membership.SurveyProtection(ctx)) // a node that is down keeps what it last said
+				b.node.SetSurveyedProtection(maps.Clone(surveyed))
+			}
+			now := b.node.Unprotected()
+			b.logUnprotected(logged, now)
+			logged = now
+		}
+	})
+}
+
+func (b *Broker) logUnprotected(before, now map[int32]string) {
+	for _, id := range slices.Sorted(maps.Keys(now)) {
+		if now[id] != before[id] {
+			b.log.Warn("securing the cluster is unfinished: a node lets clients around it; restart that node with the secured settings", "node", id, "lacks", now[id])
+		}
+	}
+	if len(now) == 0 && len(before) > 0 {
+		b.log.Info("all nodes enforce the same logins and ACLs")
+	}
+}
+
+func (a *accessParts) stopWatching() {
+	if a.stopWatch != nil {
+		a.stopWatch()
+	}
+	a.watch.Wait()
+}
+
+// auditWaiver writes also on a broker without an audit log of its own, which this one has just become.
+func (a *accessParts) auditWaiver(nodeID int32, waived config.Protection) {
+	audit.New(a.audit).Write(audit.Event{Kind: "changed", Operation: config.SecurityDowngrade, Resource: acl.Cluster.String(),
+		Name: fmt.Sprint("node ", nodeID), Detail: "serves without " + waived.String()})
+}

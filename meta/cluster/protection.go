@@ -1,0 +1,97 @@
+package cluster
+
+import (
+	"millrace/meta/config"
+	"millrace/perf/fields"
+)
+
+// DeclareProtection says what a running member enforces on its clients. The cluster enforces whatever a majority of its brokers
+// have declared, until none of them does any more.
+type DeclareProtection struct {
+	Broker   Session
+	Enforces config.Protection
+	Waived   config.Protection // what an operator lets it serve without
+}
+
+// AppendCommand implements Command.
+func (c DeclareProtection) AppendCommand(dst []byte) []byte {
+	return append(appendSession(append(dst, kindDeclareProtection, commandVersion), c.Broker), byte(c.Enforces), byte(c.Waived))
+}
+
+func parseDeclareProtection(r *reader) DeclareProtection {
+	return DeclareProtection{r.session(), r.protection(), r.protection()}
+}
+
+func (r *reader) protection() config.Protection { return config.Protection(r.Byte()) }
+
+func (c DeclareProtection) apply(t *transaction) []byte {
+	if err := t.next.Require(LevelEnforced, "recording what a broker enforces"); err != nil {
+		return appendOutcomes(nil, []Outcome{{ErrUnsupportedLevel, err.Error()}})
+	}
+	outcome := t.editBroker(c.Broker, func(b *Broker) { b.Declared, b.Enforces, b.Waived = true, c.Enforces, b.Waived|c.Waived })
+	t.settleProtection()
+	return appendOutcomes(nil, []Outcome{outcome})
+}
+
+// settleProtection also ends the waivers that are no longer needed, so that none outlives its reason.
+func (t *transaction) settleProtection() {
+	for p := config.Protection(1); p < config.BeingClosed; p <<= 1 {
+		enforcing := 0
+		for _, b := range t.next.brokers {
+			if b.Enforces&p != 0 {
+				enforcing++
+			}
+		}
+		if enforcing == 0 {
+			t.next.Enforced &^= p
+		} else if enforcing > len(t.next.brokers)/2 {
+			t.next.Enforced |= p
+		}
+	}
+	for _, b := range t.next.brokers {
+		if needed := b.Waived & t.next.Enforced &^ b.Enforces; needed != b.Waived {
+			t.editBroker(b.Session(), func(b *Broker) { b.Waived = needed })
+		}
+	}
+}
+
+// Missing returns what the cluster enforces and a broker that starts with these settings would not, unless it was waived.
+func (i *Image) Missing(nodeID int32, enforces config.Protection) config.Protection {
+	if b := i.Broker(nodeID); b != nil {
+		enforces |= b.Waived
+	}
+	return i.Enforced &^ enforces
+}
+
+// Gaps returns for each node what another one enforces and it does not. While any is being closed, an open listener is a gap too.
+func Gaps(nodes map[int32]config.Protection) map[int32]config.Protection {
+	var wanted config.Protection
+	for _, p := range nodes {
+		wanted |= p
+	}
+	if wanted&config.BeingClosed != 0 {
+		wanted = wanted&^config.BeingClosed | config.ProtectEveryListener
+	}
+	gaps := map[int32]config.Protection{}
+	for id, p := range nodes {
+		if wanted&^p != 0 {
+			gaps[id] = wanted &^ p
+		}
+	}
+	return gaps
+}
+
+func appendProtection(dst []byte, i *Image) []byte {
+	dst = append(dst, byte(i.Enforced))
+	for _, b := range i.brokers {
+		dst = append(fields.AppendBool(dst, b.Declared), byte(b.Enforces), byte(b.Waived))
+	}
+	return dst
+}
+
+func (r *reader) protections(i *Image) {
+	i.Enforced = r.protection()
+	for _, b := range i.brokers {
+		b.Declared, b.Enforces, b.Waived = r.Bool(), r.protection(), r.protection()
+	}
+}
