@@ -3,6 +3,8 @@ package recordbatch
 import "millrace/engine/model"
 
 // For the assembly.
+//
+//lint:file-ignore U1000 the assembly reads them
 const (
 	markTimestamp = model.MetaTimestamp
 	markKey       = model.MetaKey
