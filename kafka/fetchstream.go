@@ -115,6 +115,9 @@ func (t *fetchStream) encode(s *fetchSlot) *perf.Buffer {
 	if shard.Read(&s.span, h.offset, s.upTo, min(h.bytes+streamHeadBytes, streamPieceBytes)) != nil || !s.span.Resident() {
 		return nil
 	}
+	if s.span.Len() > loopReplyMax {
+		return nil // a huge record, which is for a worker
+	}
 	if now := shard.State(); now.LeaderEpoch != s.state.LeaderEpoch || now.HighWatermark < s.upTo {
 		return nil // the log may have been truncated
 	}
