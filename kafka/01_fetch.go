@@ -216,10 +216,16 @@ func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 	case !s.atLeader && s.offset > s.state.LogEnd: // only the leader knows whether it is out of range
 		s.code, s.early = errcode.NotLeaderOrFollower, true
 	case !s.atLeader && s.offset > s.state.HighWatermark: // this part of a follower's log may yet be truncated
-	case s.offset < s.state.LogStart || s.offset > s.state.LogEnd:
+	case s.offset < s.state.LogStart:
 		s.code = errcode.OffsetOutOfRange
-	case s.lastFetchedEpoch >= 0:
-		s.checkDivergence()
+	default:
+		// Divergence comes first: a client beyond the end of a truncated log is to learn where it was cut.
+		if s.lastFetchedEpoch >= 0 {
+			s.checkDivergence()
+		}
+		if s.offset > s.state.LogEnd && s.divergesEpoch < 0 {
+			s.code = errcode.OffsetOutOfRange
+		}
 	}
 }
 

@@ -186,6 +186,19 @@ func TestM10LastFetchedEpochNewerThanTheLog(t *testing.T) {
 	want(t, "error", c.FetchParts(req)[0].ErrorCode, errOffsetOutOfRange)
 }
 
+func TestM10OffsetBeyondTheEndOfItsEpoch(t *testing.T) {
+	b, c := start(t)
+	topic := b.NewTopic(t, 1, nil)
+	c.MustProduce(topic, 0, batchOf("v"))
+	req := brokertest.FetchRequest(12, 0, topic, brokertest.FetchFrom{Offset: 99})
+	want(t, "error without an epoch", c.FetchParts(req)[0].ErrorCode, errOffsetOutOfRange)
+	req.Topics[0].Partitions[0].LastFetchedEpoch = 0
+	got := c.FetchParts(req)[0]
+	want(t, "error", got.ErrorCode, errNone)
+	want(t, "diverging epoch", got.DivergingEpoch.Epoch, 0)
+	want(t, "its end", got.DivergingEpoch.EndOffset, 1)
+}
+
 func TestM11WaitingConnectionIsNotIdle(t *testing.T) {
 	brokertest.Long(t)
 	b := brokertest.Start(t, map[string]string{"connections.max.idle.ms": "1000"})
