@@ -48,7 +48,11 @@ func (r *Recording) Parse() (*Profile, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the broker's trace: %w", err)
 	}
-	goroutines := map[trace.GoID]Goroutine{}
+	type vote struct {
+		id   trace.GoID
+		name string
+	}
+	goroutines, votes := map[trace.GoID]Goroutine{}, map[vote]int{}
 	samples, blocks := map[trace.Stack]int{}, map[trace.Stack]int{}
 	for {
 		e, err := reader.ReadEvent()
@@ -62,8 +66,13 @@ func (r *Recording) Parse() (*Profile, error) {
 		case trace.EventStackSample:
 			samples[e.Stack()]++
 			if id := e.Goroutine(); id > 0 {
-				g := goroutines[id]
-				goroutines[id] = Goroutine{cmp.Or(g.Name, nameOf(e.Stack())), g.CPU + SampleTime}
+				// Some stacks are cut short, so a goroutine gets the name that most of its samples have.
+				g, name := goroutines[id], nameOf(e.Stack())
+				if votes[vote{id, name}]++; votes[vote{id, name}] > votes[vote{id, g.Name}] {
+					g.Name = name
+				}
+				g.CPU += SampleTime
+				goroutines[id] = g
 			}
 		case trace.EventStateTransition:
 			if t := e.StateTransition(); t.Reason == "sync" {

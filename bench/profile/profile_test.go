@@ -11,9 +11,11 @@ import (
 	"testing"
 )
 
-//go:noinline
+// spin seldom touches memory: samples within the race detector have no Go stack.
 func spin(stop *atomic.Bool) {
 	for !stop.Load() {
+		for range 1_000_000 {
+		}
 	}
 }
 
