@@ -84,7 +84,7 @@ func (r *runner) cold(ctx context.Context, s Settings, beside *loadOf) (*Figures
 		return nil, err
 	}
 	for _, reader := range readers {
-		reader.gate, reader.roundTrips, reader.limits = m.gate, true, catchUp()
+		reader.gate, reader.roundTrips, reader.limits = m.gate, true, catchUp(1)
 	}
 	m.readers = workers(readers)
 	if beside != nil {

@@ -319,13 +319,17 @@ func runFetch(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	m.fetchName = "fetch"
 	var known atomic.Pointer[[]int64]
 	known.Store(&ends)
+	limits := catchUp(1)
+	if s.Role == roleWide {
+		limits = catchUp(min(s.Partitions, widePartitions))
+	}
 	for range s.Readers {
 		readers, err := r.readers(ctx, l, nil, &known)
 		if err != nil {
 			return nil, err
 		}
 		for _, reader := range readers {
-			reader.gate, reader.again, reader.roundTrips, reader.limits = m.gate, true, true, catchUp()
+			reader.gate, reader.again, reader.roundTrips, reader.limits = m.gate, true, true, limits
 		}
 		m.readers = append(m.readers, workers(readers)...)
 	}

@@ -10,9 +10,9 @@ import (
 	"millrace/bench/wire"
 )
 
-// Fetches of catching up and of following the tail.
-func catchUp() wire.FetchLimits {
-	return wire.FetchLimits{WaitMs: 500, MinBytes: 1, MaxBytes: 1 << 20, MaxPartitionBytes: 1 << 20}
+// Fetches of catching up, with 1 MiB from each of so many partitions, and of following the tail.
+func catchUp(partitions int) wire.FetchLimits {
+	return wire.FetchLimits{WaitMs: 500, MinBytes: 1, MaxBytes: int32(partitions) << 20, MaxPartitionBytes: 1 << 20}
 }
 
 func follow() wire.FetchLimits {

@@ -205,6 +205,12 @@ func endToEnd(readers int) Settings {
 	return with(paced(), func(s *Settings) { s.Connections, s.Rate, s.Readers, s.Role = 2, 1953, readers, roleEndToEnd })
 }
 
+// F6 reads 1 MiB from each of widePartitions in one reply.
+const (
+	roleWide       = "wide replies"
+	widePartitions = 16
+)
+
 func fetchWorkloads() []Workload {
 	reads := func(size, batch, readers int) Settings {
 		return with(saturated(), func(s *Settings) { s.Size, s.Batch, s.Readers = size, batch, readers })
@@ -237,6 +243,8 @@ func fetchWorkloads() []Workload {
 			accepts: without(fetching(), "size"), run: runFetch, reads: true, parts: []Settings{packed("", 1), packed("", 5), packed(roleAtEnd, 1), packed(roleAtEnd, 5)}},
 		{ID: "F5", Summary: "fetch at the end, 1 and 5 readers, 100 B and 1 KB, replies of 1 MiB from 1 partition and 16 MiB from 16", name: f5, accepts: fetching(), run: runFetch, reads: true,
 			parts: slices.Concat(atEnd(100, 1000, 1), atEnd(100, 1000, 16), atEnd(kilobyte, 100, 1), atEnd(kilobyte, 100, 16))},
+		{ID: "F6", Summary: "catch-up fetch from page cache, 100 B in replies of 16 MiB from 16 partitions, 4 readers", accepts: fetching(), run: runFetch, reads: true,
+			parts: []Settings{with(reads(100, 1000, 4), func(s *Settings) { s.Role, s.Partitions, s.PerRequest = roleWide, widePartitions, widePartitions })}},
 		{ID: "M1", Summary: "half produce, half fetch, together at 70 % of the bytes/s that P1 reaches first", accepts: append(producing(), "readers"), run: runMixed, parts: []Settings{
 			with(saturated(), func(s *Settings) { s.Window, s.Readers, s.Bytes, s.Duration = 4, 1, 4*gb, 30*time.Second })}},
 	}

@@ -132,6 +132,7 @@ func TestBenchRun(t *testing.T) {
 			t.Errorf("F1 %s: %+v", p.Part, p.Fetched)
 		}
 	}
+	f("F6", 1, saturated...)
 	f("F1", 2, append(saturated, "--size", "100", "--batch", "100", "--partitions", "3", "--codec", "lz4")...)
 	f("F3", 1, saturated...)
 	f("F4", 2, append(saturated, "--readers", "2")...)
