@@ -129,11 +129,13 @@ func (r *ring) close() {
 	_ = unix.Close(r.fd)
 }
 
-// enterKernel is an ordinary system call for the scheduler: it may block, and then another thread takes over
-// the processor.
+// enterKernel keeps its P unless it waits, and then another thread takes that over.
 func (r *ring) enterKernel(submit, wait uint32) (uint32, error) {
-	n, _, errno := unix.Syscall6(unix.SYS_IO_URING_ENTER, uintptr(r.fd), uintptr(submit), uintptr(wait),
-		enterGetEvents, 0, 0)
+	call := unix.Syscall6
+	if wait == 0 {
+		call = unix.RawSyscall6
+	}
+	n, _, errno := call(unix.SYS_IO_URING_ENTER, uintptr(r.fd), uintptr(submit), uintptr(wait), enterGetEvents, 0, 0)
 	if errno != 0 {
 		return 0, errno
 	}

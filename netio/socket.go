@@ -76,7 +76,7 @@ func (s *socket) note(event netpoll.IOEvent) {
 // readKernel is read below all layers.
 func (s *socket) readKernel(p []byte) (int, error) {
 	for {
-		n, err := unix.Read(s.fd, p)
+		n, err := perf.Read(s.fd, p)
 		switch {
 		case n > 0:
 			if !s.heard {
@@ -120,7 +120,7 @@ func (s *socket) shut() bool {
 // writeKernel is write below all layers.
 func (s *socket) writeKernel(p []byte) (int, error) {
 	for {
-		n, err := unix.Write(s.fd, p)
+		n, err := perf.Write(s.fd, p)
 		switch {
 		case err == nil:
 			return n, nil
