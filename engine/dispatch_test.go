@@ -161,17 +161,18 @@ func TestWritersTakeOverFromAnEndedLoop(t *testing.T) {
 	wantValues(t, sh, 0, 3)
 }
 
-func TestWritebackStartsEarly(t *testing.T) {
-	s := simStore(t, disktest.New(1), nil)
-	sh := openShards(s, 1)[0]
-	active := sh.list.Load().active()
-	if active.writebackDue(writebackStepMax - 1) {
-		t.Error("due before a whole step")
+func TestWritebackStartsWhenDirtyPagesPileUp(t *testing.T) {
+	s := simStore(t, disktest.New(1), func(o *Options) { o.DirtyBytesMax = 4 << 20 })
+	all := openShards(s, 4)
+	for i, sh := range all {
+		if s.metrics.WritebackBytes.Load() != 0 {
+			t.Fatalf("writeback after %d MiB", i)
+		}
+		s.append(sh, batchOf(1, 1<<20, 1))
 	}
-	s.append(sh, batchOf(writebackStepMax>>20+1, 1<<20, 1))
-	eventually(t, "writeback", func() bool { return s.metrics.WritebackBytes.Load() >= writebackStepMax })
-	if active.writebackDue(active.written.Load()) || active.synced.Load() != 0 {
-		t.Errorf("written back to %d, synced to %d", active.writtenBack.Load(), active.synced.Load())
+	eventually(t, "writeback", func() bool { return s.metrics.WritebackBytes.Load() == 1<<20 })
+	if err := s.Close(); err != nil || s.metrics.DirtyBytes.Load() != 0 {
+		t.Errorf("closed with %d dirty bytes: %v", s.metrics.DirtyBytes.Load(), err)
 	}
 }
 

@@ -298,6 +298,7 @@ func (sh *Shard) noteSynced(s *segment, upTo int64) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	s.synced.Store(max(s.synced.Load(), upTo))
+	s.forgetDirty()
 	if !s.unsynced {
 		return
 	}

@@ -113,6 +113,7 @@ func (h *handle) close() error {
 		}
 	}
 	metrics.SegmentsOpen.Add(-1)
+	h.segment.forgetDirty()
 	if err := h.file.Close(); err != nil && first == nil {
 		first = err
 	}

@@ -22,6 +22,7 @@ type Metrics struct {
 	RingBytes         perf.Counter // written through io_uring
 	PlainBytes        perf.Counter // written by plain calls
 	StalledWrites     atomic.Int64 // plain writes that took so long that another goroutine took over
+	DirtyBytes        perf.Gauge   // about those written whose writeback or fsync has not begun
 	WritebackBytes    atomic.Int64 // whose writeback was started early
 	WriteErrors       atomic.Int64
 	WriteBatchBytes   Histogram    // bytes of a round

@@ -26,6 +26,7 @@ const (
 	openSegmentsDefault   = 16384
 	indexCacheDefault     = 16 << 20
 	gatherBytesDefault    = 256 << 20
+	dirtyBytesDefault     = 512 << 20
 	reserveBytesDefault   = 16 << 20
 	producersMaxDefault   = 100_000
 	checkpointBytesDef    = 64 << 20
@@ -69,6 +70,8 @@ type Options struct {
 	// GatherBytesMax bounds the bytes that wait to be written or synced in all shards; beyond it Submit
 	// answers ErrBackpressure. Default 256 MiB.
 	GatherBytesMax int64
+	// DirtyBytesMax is the amount of dirty pages from which the store starts their writeback itself. Default 512 MiB.
+	DirtyBytesMax int64
 	// ReserveBytes of free space are left to the index store and others on the file system: below it appends
 	// are refused. Default 16 MiB.
 	ReserveBytes int64
@@ -132,6 +135,7 @@ func (o *Options) EnsureDefaults() {
 	fill(&o.OpenSegmentsMax, openSegmentsLimit())
 	fill(&o.MappingsMax, o.OpenSegmentsMax)
 	fill(&o.GatherBytesMax, gatherBytesDefault)
+	fill(&o.DirtyBytesMax, dirtyBytesDefault)
 	fill(&o.ReserveBytes, reserveBytesDefault)
 	fill(&o.ProducersMax, producersMaxDefault)
 	fill(&o.CheckpointBytes, checkpointBytesDef)

@@ -166,7 +166,7 @@ func (sh *Shard) rollIdle(now int64) {
 // noteWritten tells that a segment's bytes up to end, and its records below next, are written.
 func (sh *Shard) noteWritten(s *segment, end, next, now int64) {
 	s.inherited.Store(false)
-	s.written.Store(end)
+	grown := end - s.written.Swap(end)
 	s.writtenNext = next
 	s.lastWritten.Store(now)
 	if s.firstWritten.Load() == 0 {
@@ -179,7 +179,7 @@ func (sh *Shard) noteWritten(s *segment, end, next, now int64) {
 	if s.preallocationDue(end) {
 		sh.store.preallocator.request(s)
 	}
-	if s.writebackDue(end) {
+	if s.noteDirty(grown) {
 		sh.store.writeback.request(s)
 	}
 }

@@ -40,6 +40,7 @@ type segment struct {
 	recorded    atomic.Bool  // as sealed in the index store
 	allocated   atomic.Int64 // end of the preallocated space
 	allocating  atomic.Bool  // waits for the preallocator
+	dirtyBytes  atomic.Int64 // its part of Metrics.DirtyBytes
 	writtenBack atomic.Int64 // writeback was started up to here
 	writingBack atomic.Bool  // waits for that
 	handle      atomic.Pointer[handle]

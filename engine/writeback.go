@@ -2,26 +2,31 @@ package engine
 
 import "millrace/engine/ondisk"
 
-// A segment's writeback starts whenever it has a step of dirty bytes. The steps of all open segments add up to about
-// dirtyBytesMax, so dirty pages stay far from the kernel's limit, at which it throttles every writer of the disk.
+// Once a store has more than Options.DirtyBytesMax of dirty pages, a segment's writeback starts whenever it has its share of
+// that. They so stay far from the kernel's limit, at which it throttles every writer of the disk. Below the bound nothing is
+// started, because writeback slows appends to the same file.
 const (
-	dirtyBytesMax    = 1 << 30
 	writebackStepMin = 256 << 10
 	writebackStepMax = 16 << 20
 )
 
-// writebackDue tells whether a segment that is written up to end has a step of dirty bytes.
-func (s *segment) writebackDue(end int64) bool {
-	dirty := end - max(s.writtenBack.Load(), s.synced.Load())
-	return dirty >= writebackStepMin &&
-		(dirty >= writebackStepMax || dirty*s.shard.store.metrics.SegmentsOpen.Load() >= dirtyBytesMax)
+// noteDirty counts written bytes and reports whether the segment's writeback is due.
+func (s *segment) noteDirty(bytes int64) bool {
+	metrics, most := s.shard.store.metrics, s.shard.store.opts.DirtyBytesMax
+	metrics.DirtyBytes.Add(bytes)
+	dirty := s.dirtyBytes.Add(bytes)
+	return dirty >= writebackStepMin && metrics.DirtyBytes.Estimate() > most &&
+		(dirty >= writebackStepMax || dirty*metrics.SegmentsOpen.Load() >= most)
 }
+
+// forgetDirty follows a writeback, an fsync or the file's close. What was written meanwhile goes uncounted.
+func (s *segment) forgetDirty() { s.shard.store.metrics.DirtyBytes.Add(-s.dirtyBytes.Swap(0)) }
 
 // writeBack starts the writeback of what is written, except the last folio, which the next append dirties again. It does
 // not wait for completion, so as with the kernel's own writeback an error is left for the next fsync to report.
 func (s *segment) writeBack(h *handle) {
 	from, to := max(s.writtenBack.Load(), s.synced.Load()), s.written.Load()&^(ondisk.PaddingBytes-1)
-	if to > from {
+	if s.forgetDirty(); to > from {
 		_ = h.file.WriteBack(from, to-from, false)
 		s.writtenBack.Store(to)
 		s.shard.store.metrics.WritebackBytes.Add(to - from)

@@ -170,7 +170,7 @@ func brokerOwn() []*Definition {
 			Doc: "How files are written: 'auto' sends large appends through io_uring where the host allows it, 'ring' also small ones, 'posix' none. Force one to measure it, or where the probe is wrong."},
 			backend, backendValid),
 		limited("millrace.io.ring.bytes.min", Int, "65536", 1, math.MaxInt32,
-			"With millrace.io.backend=auto, a write of at least so many bytes to one partition goes through io_uring, and a smaller one by a plain call. What the hand-off to a kernel worker costs depends on the host; `millrace tune` measures it."),
+			"With millrace.io.backend=auto, a write of at least so many bytes to one partition goes through io_uring, and a smaller one by a plain call, as do a follower's writes and one that has to open a file. What the hand-off to a kernel worker costs depends on the host; `millrace tune` measures it."),
 		limited("millrace.net.loops", Int, "0", 0, 1024,
 			"How many event loops serve connections; 0 takes all CPUs but one. The program cannot know how many CPUs clients on the same machine need."),
 		checked(&Definition{Name: "millrace.admin.listen", Type: String, Default: "127.0.0.1:9644",
