@@ -103,12 +103,15 @@ func (r *Report) plot(c *canvas, left float64, title string, rows []Row, figure 
 				continue
 			}
 			s, at := figure(row), x(row.Cores)
-			fmt.Fprintf(&points, "%.1f,%.1f ", at, y(s.Median))
-			fmt.Fprintf(c, `<rect class="%s range" x="%.1f" y="%.1f" width="4" height="%.1f"></rect>`, classOf(side), at-2, y(s.High), y(s.Low)-y(s.High))
-			fmt.Fprintf(c, `<circle class="%s" cx="%.1f" cy="%.1f" r="3.5"><title>%s</title></circle>`+"\n", classOf(side), at, y(s.Median), s)
 			if side == 0 {
 				c.text("soft", "middle", at, bottom+19, row.CoresText())
 			}
+			if s.Median == 0 { // the run was too short to measure it
+				continue
+			}
+			fmt.Fprintf(&points, "%.1f,%.1f ", at, y(s.Median))
+			fmt.Fprintf(c, `<rect class="%s range" x="%.1f" y="%.1f" width="4" height="%.1f"></rect>`, classOf(side), at-2, y(s.High), y(s.Low)-y(s.High))
+			fmt.Fprintf(c, `<circle class="%s" cx="%.1f" cy="%.1f" r="3.5"><title>%s</title></circle>`+"\n", classOf(side), at, y(s.Median), s)
 		}
 		fmt.Fprintf(c, `<polyline class="line line-%s" points="%s"></polyline>`+"\n", classOf(side), strings.TrimSpace(points.String()))
 	}

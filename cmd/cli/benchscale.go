@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/bench"
-	"millrace/bench/compare"
 	"millrace/bench/peer"
 	"millrace/bench/scale"
 	"millrace/cmd/escape"
@@ -140,7 +139,7 @@ func (a *App) printScale(r *scale.Report, out string) error {
 		}
 		line("WORKLOAD", "BROKER", "CORES", "THROUGHPUT", "SPEEDUP", "RATIO", "P99 MS", "CPU, LOAD", "LIMITED BY")
 		for _, row := range r.Rows {
-			line(row.Part, r.Brokers[row.Side].Name, row.CoresText(), row.Throughput.String()+" "+row.Unit, row.Speedup, row.Ratio, compare.Number(row.P99.Median),
+			line(row.Part, r.Brokers[row.Side].Name, row.CoresText(), row.Throughput.String()+" "+row.Unit, row.Speedup, row.Ratio, row.P99,
 				fmt.Sprintf("%.2f, %.2f", row.BrokerCPU.Median, row.LoadCPU.Median), row.Limit.Text)
 		}
 	})
