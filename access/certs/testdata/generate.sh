@@ -13,12 +13,16 @@ openssl pkcs8 -topk8 -scrypt -in broker.key -passout pass:sesame -out scrypt.pem
 export="openssl pkcs12 -export -name broker -inkey broker.key -in broker.pem -passout pass:sesame"
 $export -certfile issuer.crt -out chain.p12
 $export -out leaf.p12
-trust() { keytool -importcert -noprompt -storepass sesame -alias "$2" -file "$2.crt" -keystore "$1" ${3:-}; }
+trust() { # trust STORE NAME [OPTION...]
+  store=$1 name=$2
+  shift 2
+  keytool -importcert -noprompt -storepass sesame -alias "$name" -file "$name.crt" -keystore "$store" "$@"
+}
 cp chain.p12 both.p12 && trust both.p12 clients
 $export -legacy -out legacy.p12 # RC2, as Java 8 wrote it
 trust leaf.p12 issuer
 keytool -importkeystore -srckeystore both.p12 -srcstorepass sesame -destkeystore both.jks -deststoretype JKS -deststorepass sesame
 cp both.jks keypass.jks && keytool -keypasswd -keystore keypass.jks -storepass sesame -alias broker -new sesame-key
 cp both.jks two.jks && keytool -genkeypair -keystore two.jks -storepass sesame -keypass sesame -alias second -keyalg EC -dname CN=second -validity 36500
-trust trust.jks clients "-storetype JKS"
+trust trust.jks clients -storetype JKS
 rm ./*.key ./*.crt
