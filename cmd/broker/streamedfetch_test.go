@@ -92,8 +92,11 @@ func TestE28DamageUnderALargeReply(t *testing.T) {
 	l := newBacklog(t)
 	const damaged = 6000
 	segments, _ := filepath.Glob(filepath.Join(l.broker.DataDir, fmt.Sprintf("%x-0", l.topic.ID), "*.msg"))
-	if len(segments) != 1 {
+	if l.broker.DataDir == "" {
 		t.Skip("needs a data directory")
+	}
+	if len(segments) != 1 {
+		t.Fatalf("segments are %v, want one", segments)
 	}
 	stored, err := os.ReadFile(segments[0])
 	if err != nil {
