@@ -28,6 +28,8 @@ type lab struct {
 	*brokertest.Cluster
 	t        *testing.T
 	isolated bool // each node has its own network namespace, and mounts are private
+
+	firewalls bool // addFirewalls has succeeded
 }
 
 // inLab runs body with a cluster that is not started yet. It must be the only statement of a top-level test, which is run
@@ -130,10 +132,13 @@ func (l *lab) cutOff(n *brokertest.Node) {
 	}
 }
 
-// heal ends all loss of packets.
+// heal ends all loss and rejection of packets.
 func (l *lab) heal() {
 	for _, n := range l.Nodes {
 		l.runAt(n, "ip neigh flush dev eth0 nud all")
+		if l.firewalls {
+			l.runAt(n, "nft flush chain ip lab input")
+		}
 	}
 }
 
