@@ -29,6 +29,7 @@ type room struct {
 var rooms = []room{
 	{dir: "perf", packages: []string{"golang.org/x/sys"}},
 	{dir: "perf/fields", pure: true},
+	{dir: "perf/fifo", pure: true},
 	{dir: "perf/textfile", packages: []string{"golang.org/x/text"}},
 	{dir: "diskio", may: []string{"perf"}, packages: []string{"golang.org/x/sys"}},
 	{dir: "diskio/disktest", may: []string{"diskio", "perf"}, packages: []string{pebble + "/vfs", "golang.org/x/sys"}},
