@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. docs/operations.md says what to do on each.
+# Alert rules for Prometheus. docs/monitoring.md says what to do on each.
 groups:
   - name: millrace
     rules:

@@ -36,9 +36,9 @@ func exportedNames(t *testing.T) (is func(name string) bool, exported string) {
 }
 
 // Every metric that an alert rule or the dashboard looks at is one that a broker exports, and every rule has its line in
-// the operations page.
+// the monitoring page.
 func TestAlertsLookAtMetricsThatExist(t *testing.T) {
-	rules, page, board := readDoc(t, "alerts.yml"), readDoc(t, "operations.md"), readDoc(t, "grafana.json")
+	rules, page, board := readDoc(t, "alerts.yml"), readDoc(t, "monitoring.md"), readDoc(t, "grafana.json")
 	is, exported := exportedNames(t)
 	seen := 0
 	for _, name := range regexp.MustCompile(`millrace_[a-z_]+`).FindAllString(rules+board, -1) {
@@ -50,7 +50,7 @@ func TestAlertsLookAtMetricsThatExist(t *testing.T) {
 	for _, match := range regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(rules, -1) {
 		seen++
 		if !strings.Contains(page, match[1]) {
-			t.Errorf("docs/operations.md says nothing of %s", match[1])
+			t.Errorf("docs/monitoring.md says nothing of %s", match[1])
 		}
 	}
 	if seen < 60 {
