@@ -162,7 +162,9 @@ func TestPageWrites(t *testing.T) {
 	browser.await("the list", "location.hash === '#/topics'")
 	want(t, "it is there", exists(c, "made-here"), false)
 	for _, fault := range browser.reported() {
-		if !strings.Contains(fault, "400") { // of what was refused
+		// A refresh of the topic's page may cross its deletion.
+		gone := strings.Contains(fault, "status of 404") && strings.Contains(fault, "/api/topic?name=made-here")
+		if !strings.Contains(fault, "status of 400") && !gone {
 			t.Errorf("the browser reports: %s", fault)
 		}
 	}
