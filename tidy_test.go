@@ -79,9 +79,9 @@ var rooms = []room{
 	{dir: "kafka/fetchsession", may: []string{"engine/model", "perf"}, pure: true},
 	{dir: "kafka/group/assignor", may: []string{"engine/model"}, pure: true},
 	{dir: "kafka/group/consumer", may: []string{"engine/model", "kafka/group/assignor", "perf/fields"}, packages: kmsg, pure: true},
-	{dir: "mqtt", may: []string{"access", "node", "netio", "engine", "meta", "packed", "perf"}, packages: []string{"github.com/hashicorp/go-immutable-radix/v2"}},
+	{dir: "mqtt", may: []string{"access", "node", "netio", "engine", "meta", "packed", "perf"}},
 	{dir: "mqtt/packet", pure: true},
-	{dir: "mqtt/filter", pure: true},
+	{dir: "mqtt/filter", packages: []string{"github.com/RaduBerinde/btreemap"}, pure: true},
 	{dir: "bench", may: []string{"perf", "bench/profile"}, packages: append([]string{"github.com/HdrHistogram/hdrhistogram-go", "golang.org/x/perf", "github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"}, clients...)},
 	{dir: "bench/profile", may: []string{"bench/proc"}, packages: []string{"golang.org/x/exp/trace"}},
 	{dir: "cmd", may: []string{"packed", "access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "mqtt", "bench"}, packages: append([]string{

@@ -1,41 +1,39 @@
 package mqtt
 
 import (
-	"bytes"
 	"cmp"
 	"slices"
-
-	iradix "github.com/hashicorp/go-immutable-radix/v2"
 
 	"millrace/engine/model"
 	"millrace/mqtt/filter"
 )
 
 const (
-	retainedEntryBytes = 512    // what the index takes for a name, beside the name
+	retainedEntryBytes = 512    // what the index takes for a name at most, beside the name
 	retainedPartMax    = 1024   // messages in one response
-	retainedVisitsMax  = 16_384 // names examined for one response
+	retainedSeeksMax   = 16_384 // in the index, for one response
 	checkpointTicks    = 50
 	clearedBytesMax    = 64 << 20
 )
 
 // retainedView derives the retained messages from the logs, so both always agree on which was last. It copies them to
 // mqtt.retained, where they outlive retention, and keeps only names and offsets in memory. Records that are retained
-// only because their topic is compacted get no copy: that topic is read from its start instead.
+// only because their topic is compacted get no copy: that topic is read from its start instead (compacted.go).
 type retainedView struct {
 	reader
 	coordinator *coordinator
 	copies      *appender
-	names       *iradix.Tree[*retained]
-	bytes       int
-	tables      map[*feed]bool // the compacted feeds that are indexed
-	loaded      bool
+	names       *filter.Index[retained]
+	compacted   map[model.TopicID]*compactedTopic
+	// The names that have a copy and those of compacted topics have a budget each, so neither crowds out the other.
+	copiedBytes, compactedBytes int64
+	loaded                      bool
 	// cleared has the empty messages that removed names, until the view has caught up. A name may have moved between
 	// partitions, so an older message can be read after them.
 	cleared      map[string]retained
 	clearedBytes int
 
-	pruned []byte // the name at which prune goes on
+	pruned string // the name after which prune goes on
 
 	// A checkpoint is written once the copies that precede it are committed.
 	checkpoint    []byte
@@ -55,7 +53,8 @@ type retained struct {
 
 func (v *retainedView) init(co *coordinator) {
 	v.loop, v.sink, v.coordinator = co.loop, v, co
-	v.copies, v.names, v.tables = newAppender(co.loop.retained, -1, false), iradix.New[*retained](), map[*feed]bool{}
+	v.copies = newAppender(co.loop.retained, -1, false)
+	v.names, v.compacted = filter.NewIndex[retained](), map[model.TopicID]*compactedTopic{}
 }
 
 func (v *retainedView) load(checkpoint []byte) {
@@ -94,17 +93,7 @@ func (v *retainedView) stop() {
 func (v *retainedView) full() bool { return v.copies.backlogged() }
 
 func (v *retainedView) run() {
-	for f := range v.tables {
-		if !f.isTable() {
-			delete(v.tables, f)
-		}
-	}
-	for _, c := range v.cursors {
-		if c.feed.isTable() && !v.tables[c.feed] && !c.loading {
-			v.tables[c.feed], c.located = true, false
-			v.leaveTail(c, 0)
-		}
-	}
+	v.followCompacted()
 	if v.catchUp(); v.loaded && v.behind == 0 {
 		v.cleared = nil
 	}
@@ -116,7 +105,11 @@ func (v *retainedView) accept(_ delivery, m *message) {
 		return
 	}
 	source, inTable := m.feed.at(m.Offset), !m.retain // only compacted topics offer records without the flag
-	old, exists := v.names.Get(m.name)
+	old := v.names.Get(string(m.name))
+	exists := old != nil
+	if inTable && !exists && !v.indexes(m.feed.id) {
+		return
+	}
 	if clearing, cleared := v.cleared[string(m.name)]; exists && old.supersedes(m) || cleared && clearing.supersedes(m) {
 		return
 	}
@@ -156,45 +149,59 @@ func (e *retained) supersedes(m *message) bool {
 
 // index makes a message the retained one of its name, or with an empty payload removes that.
 func (v *retainedView) index(m *message, value retained) *retained {
-	s := v.loop.server
-	e, exists := v.names.Get(m.name)
+	s, name := v.loop.server, string(m.name)
+	e := v.names.Get(name)
 	value.timestamp, value.expires, value.qos = m.TimestampDelta, m.expires, m.qos
-	switch delete(v.cleared, string(m.name)); {
+	switch delete(v.cleared, name); {
 	case len(m.Value) == 0:
-		v.forget(m.name)
-		v.noteCleared(m.name, value)
+		if e != nil {
+			v.forget(name, e)
+		}
+		v.noteCleared(name, value)
 		return nil
-	case !exists && int64(v.bytes) >= s.config.RetainedBytesMax:
+	case e != nil:
+		v.account(name, e, -1)
+	case *v.budgetOf(&value) >= s.config.RetainedBytesMax:
 		s.metrics.retainedOverflow.Add(1)
 		s.warn("retained MQTT messages are stored but not served: raise millrace.mqtt.retained.index.bytes.max", "names", v.names.Len())
 		return nil
-	case !exists:
-		e = new(retained)
-		v.names, _, _ = v.names.Insert(bytes.Clone(m.name), e)
-		v.bytes += retainedEntryBytes + len(m.name)
-		s.metrics.retained.Add(1)
+	default:
+		e = v.names.Add(name)
 	}
 	*e = value
+	v.account(name, e, 1)
 	return e
 }
 
-func (v *retainedView) noteCleared(name []byte, by retained) {
+func (v *retainedView) budgetOf(e *retained) *int64 {
+	if e.inTable {
+		return &v.compactedBytes
+	}
+	return &v.copiedBytes
+}
+
+func (v *retainedView) account(name string, e *retained, n int) {
+	*v.budgetOf(e) += int64(n * (retainedEntryBytes + len(name)))
+	v.loop.server.metrics.retained.Add(int64(n))
+	if t := v.compacted[e.source.Shard.Topic]; e.inTable && t != nil {
+		t.names += n
+	}
+}
+
+func (v *retainedView) noteCleared(name string, by retained) {
 	if by.source.Shard.Topic.IsZero() || v.loaded && v.behind == 0 {
 		return
 	}
 	if v.cleared == nil || v.clearedBytes > clearedBytesMax { // the newest matter most
 		v.cleared, v.clearedBytes = map[string]retained{}, 0
 	}
-	v.cleared[string(name)] = by
+	v.cleared[name] = by
 	v.clearedBytes += retainedEntryBytes + len(name)
 }
 
-func (v *retainedView) forget(name []byte) {
-	var existed bool
-	if v.names, _, existed = v.names.Delete(name); existed {
-		v.bytes -= retainedEntryBytes + len(name)
-		v.loop.server.metrics.retained.Add(-1)
-	}
+func (v *retainedView) forget(name string, e *retained) {
+	v.names.Remove(name)
+	v.account(name, e, -1)
 }
 
 // copy appends to mqtt.retained, and points e, if it has not changed by then, at the copy.
@@ -213,34 +220,24 @@ func (v *retainedView) copy(r *model.Record, e *retained) {
 }
 
 func (v *retainedView) serve(q *request, reply func(*response)) {
-	if v.run(); !v.loaded || !v.reached(q.Positions) {
+	if !v.loaded || !v.covers(q.Filter, q.Positions) {
 		reply(&response{Status: statusRetry})
 		return
 	}
-	r, prefix, wild := &response{}, filter.Prefix(q.Filter), filter.Wild(q.Filter)
-	names := v.names.Root().Iterator()
-	names.SeekLowerBound([]byte(max(prefix, q.From)))
-	for visits := 0; wild || visits == 0; visits++ {
-		name, e, ok := names.Next()
-		if !ok || !hasPrefix(name, prefix) {
-			break
-		}
-		if visits == retainedVisitsMax || len(r.Messages) == retainedPartMax {
-			r.From = string(name)
-			break
-		}
-		if !filter.Match(q.Filter, name) || v.obsolete(e) {
-			continue
-		}
-		if start, ok := findPosition(q.Positions, e.source.Shard); ok && !e.truncated && start.Offset >= 0 && e.source.Offset >= start.Offset {
-			continue // it arrives as a live message, in its turn
+	r := &response{}
+	r.From = v.names.Search(q.Filter, q.From, retainedSeeksMax, func(_ string, e *retained) bool {
+		start, ok := findPosition(q.Positions, e.source.Shard)
+		arrivesLive := ok && !e.truncated && start.Offset >= 0 && e.source.Offset >= start.Offset
+		if arrivesLive || v.obsolete(e) {
+			return true
 		}
 		at := e.source
 		if e.copy >= 0 {
 			at = v.copies.feed.at(e.copy)
 		}
 		r.Messages = append(r.Messages, reference{Position: at, QoS: e.qos})
-	}
+		return len(r.Messages) < retainedPartMax
+	})
 	slices.SortFunc(r.Messages, func(a, b reference) int { return cmp.Compare(a.Position.Offset, b.Position.Offset) })
 	if r.From == "" {
 		reply(r)
@@ -250,7 +247,7 @@ func (v *retainedView) serve(q *request, reply func(*response)) {
 }
 
 func (v *retainedView) obsolete(e *retained) bool {
-	return e.expires != 0 && e.expires < v.loop.now.UnixMilli() || e.inTable && !v.tables[v.loop.feeds[e.source.Shard]]
+	return e.expires != 0 && e.expires < v.loop.now.UnixMilli() || e.inTable && !v.indexes(e.source.Shard)
 }
 
 func (v *retainedView) tick() {
@@ -265,23 +262,20 @@ func (v *retainedView) tick() {
 		v.checkpoint = nil
 		v.copies.trim()
 	}
+	v.followCompacted()
 	v.prune()
 }
 
 // prune examines the next few names, and removes those that have expired or whose topic is gone.
 func (v *retainedView) prune() {
-	names := v.names.Root().Iterator()
-	if v.pruned != nil {
-		names.SeekLowerBound(v.pruned)
-	}
 	for i := 0; i < retainedPartMax && !v.full(); i++ {
-		name, e, ok := names.Next()
-		if v.pruned = name; !ok {
+		name, e := v.names.Next(v.pruned)
+		if v.pruned = name; e == nil {
 			return
 		}
 		if v.obsolete(e) {
-			if v.forget(name); !e.inTable {
-				v.copy(&model.Record{Key: name, TimestampDelta: v.loop.now.UnixMilli()}, nil)
+			if v.forget(name, e); !e.inTable {
+				v.copy(&model.Record{Key: []byte(name), TimestampDelta: v.loop.now.UnixMilli()}, nil)
 			}
 		}
 	}
