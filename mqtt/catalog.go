@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"maps"
+	"strconv"
 	"time"
 
 	"millrace/access/acl"
@@ -164,6 +165,8 @@ func (s *Server) createTopics(ctx context.Context) error {
 		want := s.node.NewTopic(name)
 		if name != DefaultTopic {
 			want.Partitions, want.Configs = 1, map[string]string{"cleanup.policy": "compact", "segment.bytes": "67108864"}
+		} else if n := s.config.PacketBytesMax; n > max(config.MQTTPacketBytesDefault, s.node.Settings().Topic(nil).MessageBytesMax) {
+			want.Configs = map[string]string{"max.message.bytes": strconv.Itoa(n)}
 		}
 		if t := s.node.Image().TopicByName([]byte(name)); t == nil {
 			create.Topics = append(create.Topics, want)
@@ -215,7 +218,7 @@ func (l *loop) place(p *packet.Publish, spread uint64, r *model.Record) (*feed, 
 	}
 	f := l.feed(model.ShardID{Topic: topic.ID, Partition: int32(spread % uint64(len(topic.Partitions)))})
 	switch {
-	case recordSize(r) > f.config.MessageBytesMax:
+	case recordSize(r) > f.config.MessageBytesMax && p.SentSize() > f.config.MessageBytesMax: // a client can know only the latter
 		return nil, packet.QuotaExceeded
 	case f.config.CleanupCompact && r.Key == nil:
 		return nil, packet.InvalidName

@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"bytes"
 	"crypto/rand"
 	"math"
 	"time"
@@ -43,11 +44,14 @@ func (c *conn) onConnect(first byte, body []byte) packet.Reason {
 	q.Clean, q.Session.Holder, q.Session.KeepAlive = p.CleanStart, l.self, c.keepAlive
 	if p.Will != nil {
 		q.Session.Will = encodeWill(p.Will)
+		p.Will.Name = bytes.Clone(p.Will.Name) // the login may outlast the packet
 	}
 	begin := func() {
 		if q.ClientID = sessionKey(c.clientID, c.user.User()); c.hasWill {
 			q.Session.Will = signWill(q.Session.Will, c.user)
-			if _, reason := l.placeWill(q.Session.Will, 0, new(model.Record)); reason != packet.Success {
+			if _, reason := l.placeWill(q.Session.Will, 0, new(model.Record)); c.discards(reason, p.Will.Name) {
+				c.hasWill, q.Session.Will = false, nil
+			} else if reason != packet.Success {
 				c.end(reason)
 				return
 			}
@@ -80,7 +84,7 @@ func (c *conn) negotiate(p *packet.Connect) (connack packet.Properties) {
 		}
 		return otherwise
 	}
-	c.window = uint16(min(number(packet.ReceiveMaximum, windowMax), windowMax))
+	c.window = uint16(min(number(packet.ReceiveMaximum, uint32(limits.InflightMax)), windowMax))
 	c.packetBytesMax = min(number(packet.MaximumPacketSize, packet.BodyBytesMax), packet.BodyBytesMax)
 	c.aliasesOutMax = min(uint16(number(packet.TopicAliasMaximum, 0)), limits.AliasMax)
 	if c.hasWill = p.Will != nil; c.hasWill {

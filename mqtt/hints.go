@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"bytes"
 	"fmt"
 
 	"millrace/mqtt/packet"
@@ -18,4 +19,21 @@ func (c *conn) explain(reason packet.Reason, name []byte) {
 	if hint, ok := hints[reason]; ok {
 		c.loop.server.warn("MQTT packet refused: "+hint, "client_id", c.clientID, "remote", c.net.RemoteAddress(), "name", fmt.Sprintf("%.200s", string(name)))
 	}
+}
+
+// discards reports whether a refused message or will is dropped without a word to the client, as in mosquitto. MQTT 3 has
+// no other refusal than a closed connection, and nobody could have received a name under $SYS or $share.
+func (c *conn) discards(reason packet.Reason, name []byte) bool {
+	if reason != packet.NotAuthorized || c.version == packet.V5 || !isReserved(name) || bytes.HasPrefix(name, []byte(kafkaPrefix)) {
+		return false
+	}
+	c.loop.server.warn("MQTT message discarded: names under $SYS and $share belong to the broker",
+		"client_id", c.clientID, "remote", c.net.RemoteAddress(), "name", fmt.Sprintf("%.200s", string(name)))
+	return true
+}
+
+// warnOfFilters logs a refusal that few clients show: most ignore the codes of SUBACK.
+func (s *Server) warnOfFilters(clientID string, wanted int) {
+	s.warn("MQTT subscriptions refused: raise millrace.mqtt.filters.max, which limits their number and their size",
+		"client_id", clientID, "subscriptions", wanted, "limit", s.config.FiltersMax)
 }

@@ -70,6 +70,11 @@ func (c *conn) publish(p *packet.Publish) {
 		reason = packet.QuotaExceeded
 	}
 	if reason != packet.Success {
+		if c.discards(reason, p.Name) {
+			c.answers.all()[ticket-c.ticket].ready = true
+			l.server.metrics.refused.Add(1)
+			return
+		}
 		c.explain(reason, p.Name)
 		c.published(ticket, reason)
 		return

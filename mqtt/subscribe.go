@@ -10,9 +10,10 @@ import (
 )
 
 const (
-	filterBytesMax  = 256 << 10 // all filters of a session together
+	filterBytesMin  = 256 << 10 // what the filters of a session may take together, at least
+	filterBytesEach = 128       // and for each that millrace.mqtt.filters.max allows
 	filterLevelsMax = 201       // of a filter with a wildcard, where each level is a node of the tree
-	levelBytes      = 16        // what such a level counts towards filterBytesMax
+	levelBytes      = 16        // what such a level counts towards those bytes
 )
 
 // features sums up a connection's subscriptions for the hot paths.
@@ -51,8 +52,18 @@ func newSubscription(filter string, options packet.Options, id uint32) *subscrip
 	return s
 }
 
-func indexOfFilter[T string | []byte](list []*subscription, filter T) int {
-	return slices.IndexFunc(list, func(s *subscription) bool { return s.filter == string(filter) })
+// heldOf returns the subscription, or nil, that a list has for each filter of a packet, in one pass over both.
+func heldOf(list []*subscription, p *packet.Subscribe) map[string]*subscription {
+	held := map[string]*subscription{}
+	for text := range p.Filters {
+		held[string(text)] = nil
+	}
+	for _, s := range list {
+		if _, named := held[s.filter]; named {
+			held[s.filter] = s
+		}
+	}
+	return held
 }
 
 func (c *conn) onSubscribe(kind byte, body []byte) packet.Reason {
@@ -65,6 +76,7 @@ func (c *conn) onSubscribe(kind byte, body []byte) packet.Reason {
 		count++
 	}
 	if count > max(2*c.loop.server.config.FiltersMax, 1000) {
+		c.loop.server.warnOfFilters(c.clientID, count)
 		return packet.QuotaExceeded
 	}
 	if !c.fits(packet.AppendSuback(nil, c.version, packet.TypeSuback, p.ID, make([]packet.Reason, count))) {
@@ -80,7 +92,9 @@ func (c *conn) onSubscribe(kind byte, body []byte) packet.Reason {
 
 // checkFilter returns why a client may not subscribe to a valid filter, or Success.
 func checkFilter(text string) packet.Reason {
-	text = unshared(text)
+	if packet.IsShared(text) {
+		text = unshared(text)
+	}
 	switch topic, viaKafka := kafkaTopic(text); {
 	case viaKafka && filter.Wild(topic):
 		return packet.WildcardsUnsupported
@@ -100,9 +114,9 @@ func filterCost(text string) int {
 }
 
 // admit returns the requested subscriptions, and for each the granted QoS or the reason to refuse it.
-func (c *conn) admit(p *packet.Subscribe) (requested []*subscription, reasons []packet.Reason) {
+func (c *conn) admit(p *packet.Subscribe, held map[string]*subscription) (requested []*subscription, reasons []packet.Reason) {
 	id, _ := p.Properties.Number(packet.SubscriptionID)
-	count, cost := len(c.subscriptions), 0
+	count, cost, most := len(c.subscriptions), 0, c.loop.server.config.FiltersMax
 	for _, s := range c.subscriptions {
 		cost += filterCost(s.filter)
 	}
@@ -115,9 +129,10 @@ func (c *conn) admit(p *packet.Subscribe) (requested []*subscription, reasons []
 		if reason == packet.Success && !c.maySubscribe(s) {
 			reason = packet.NotAuthorized
 		}
-		if reason == packet.Success && indexOfFilter(c.subscriptions, text) < 0 {
-			if count >= c.loop.server.config.FiltersMax || cost+filterCost(s.filter) > filterBytesMax {
+		if reason == packet.Success && held[s.filter] == nil {
+			if count >= most || cost+filterCost(s.filter) > max(filterBytesMin, most*filterBytesEach) {
 				reason = packet.QuotaExceeded
+				c.loop.server.warnOfFilters(c.clientID, count+1)
 			} else {
 				count, cost = count+1, cost+filterCost(s.filter)
 			}
@@ -130,7 +145,8 @@ func (c *conn) admit(p *packet.Subscribe) (requested []*subscription, reasons []
 func (c *conn) subscribe(p *packet.Subscribe) {
 	l := c.loop
 	l.sync()
-	requested, reasons := c.admit(p)
+	held := heldOf(c.subscriptions, p)
+	requested, reasons := c.admit(p, held)
 	var ends []position
 	all := &countdown{left: 1, then: func() {
 		if c.closed {
@@ -138,8 +154,8 @@ func (c *conn) subscribe(p *packet.Subscribe) {
 		}
 		var added []*subscription
 		for i, s := range requested {
-			if reasons[i] < packet.Unspecified && c.install(s, ends) {
-				added = append(added, s)
+			if reasons[i] < packet.Unspecified && c.install(s, held[s.filter], ends) {
+				added, held[s.filter] = append(added, s), s
 			}
 		}
 		c.attachAt(ends, added)
@@ -152,6 +168,9 @@ func (c *conn) subscribe(p *packet.Subscribe) {
 				if r.Status != statusOK {
 					reasons[i] = packet.QuotaExceeded
 				}
+				if r.Status == statusFull {
+					l.server.warn("MQTT subscription refused: there are too many shared groups", "client_id", c.clientID, "limit", groupsMax)
+				}
 				all.done()
 			})
 		}
@@ -162,39 +181,38 @@ func (c *conn) subscribe(p *packet.Subscribe) {
 	})
 }
 
-// install adds a subscription or replaces the one with the same filter, and reports whether it is new.
-func (c *conn) install(s *subscription, ends []position) bool {
-	i := indexOfFilter(c.subscriptions, s.filter)
-	if i >= 0 {
-		old := c.subscriptions[i]
+// install adds a subscription or updates the old one with the same filter, and reports whether it is new.
+func (c *conn) install(s, old *subscription, ends []position) bool {
+	if old != nil {
 		old.options, old.id = s.options, s.id
 		s = old
 	} else if c.add(s); s.share != nil {
 		c.pollShare(s)
 	}
 	_, viaKafka := kafkaTopic(s.filter)
-	if s.share == nil && !viaKafka && s.options&packet.RetainedNever == 0 && (i < 0 || s.options&packet.RetainedIfNew == 0) {
+	if s.share == nil && !viaKafka && s.options&packet.RetainedNever == 0 && (old == nil || s.options&packet.RetainedIfNew == 0) {
 		s.owed = &owedRetained{before: ends}
 	}
-	return i < 0
+	return old == nil
 }
 
 func (c *conn) unsubscribe(p *packet.Subscribe) {
 	var reasons []packet.Reason
 	all := &countdown{left: 1, then: func() { c.acknowledge(packet.TypeUnsuback, p.ID, reasons) }}
+	held := heldOf(c.subscriptions, p)
 	for text := range p.Filters {
-		i := indexOfFilter(c.subscriptions, text)
-		if i < 0 {
+		s := held[string(text)]
+		if delete(held, string(text)); s == nil {
 			reasons = append(reasons, packet.NoSubscription)
 			continue
 		}
 		reasons = append(reasons, packet.Success)
-		if s := c.subscriptions[i]; s.share != nil {
+		if s.share != nil {
 			c.leaveShare(s)
 			all.left++
 			c.loop.ask(c.shareRequest(opLeave, s), nil, func(*response) { all.done() })
 		}
-		c.remove(i)
+		c.remove(slices.Index(c.subscriptions, s))
 	}
 	c.attachAt(nil, nil)
 	c.noteFeatures()

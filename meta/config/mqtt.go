@@ -5,6 +5,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -13,6 +14,9 @@ import (
 // MQTTTopics is the topic config by which a topic claims MQTT topic names.
 const MQTTTopics = "mqtt.topics"
 
+// MQTTPacketBytesDefault is the default of millrace.mqtt.packet.bytes.max. It fits the default of max.message.bytes.
+const MQTTPacketBytesDefault = 1 << 20
+
 // MQTT holds the settings millrace.mqtt.*.
 type MQTT struct {
 	Listeners        []MQTTListener
@@ -20,6 +24,7 @@ type MQTT struct {
 	AllowAnonymous   bool // despite Login
 	PacketBytesMax   int
 	ReceiveMax       uint16
+	InflightMax      uint16
 	AliasMax         uint16
 	KeepAliveMax     uint16 // seconds
 	SessionExpiryMax uint32 // seconds
@@ -94,6 +99,7 @@ func (p *brokerParser) mqtt() MQTT {
 		Listeners: listeners, PacketBytesMax: int(number("packet.bytes.max")), ReceiveMax: uint16(number("receive.max")),
 		AliasMax: uint16(number("alias.max")), KeepAliveMax: uint16(number("keep.alive.max")), SessionExpiryMax: uint32(number("session.expiry.max")),
 		FiltersMax: int(number("filters.max")), SessionsMax: int(number("sessions.max")), RetainedBytesMax: number("retained.index.bytes.max"),
+		InflightMax: uint16(number("inflight.max")),
 	}
 }
 
@@ -107,16 +113,19 @@ func brokerMQTT() []*Definition {
 			Doc: "The addresses on which to serve MQTT (--mqtt), over TCP or, with ws://, over WebSocket. mqtts:// and wss:// add TLS, as the listeners MQTTS and WSS. Empty for none."},
 		{Name: "millrace.mqtt.allow.anonymous", Type: Bool, Default: "false",
 			Doc: "Whether a broker with logins or ACLs admits MQTT clients without a password or certificate, as User:ANONYMOUS."},
-		limited("millrace.mqtt.packet.bytes.max", Int, "1048576", 16, 64<<20,
-			"The largest packet that an MQTT client may send. A message must also fit max.message.bytes of its Kafka topic."),
+		limited("millrace.mqtt.packet.bytes.max", Int, strconv.Itoa(MQTTPacketBytesDefault), 16, 64<<20,
+			"The largest packet that an MQTT client may send. A message must also fit max.message.bytes of its Kafka topic; the topic mqtt is created with room for a value above the default."),
 		limited("millrace.mqtt.receive.max", Int, "1000", 1, math.MaxUint16,
 			"The Receive Maximum announced to MQTT 5 clients. One with more unreleased QoS 2 messages is disconnected."),
+		limited("millrace.mqtt.inflight.max", Int, "1024", 1, 1024,
+			"The QoS 1 and 2 messages that are sent to a client ahead of its acknowledgements, unless it states a Receive Maximum, which MQTT 3 cannot. Mosquitto's max_inflight_messages is 20."),
 		limited("millrace.mqtt.alias.max", Int, "10", 0, 1024, "The topic aliases of an MQTT 5 connection, in each direction."),
 		limited("millrace.mqtt.keep.alive.max", Int, "65535", 1, math.MaxUint16,
 			"The longest keep-alive of an MQTT 5 client, in seconds. Below the default it also applies to clients that ask for none."),
 		limited("millrace.mqtt.session.expiry.max", Long, "4294967295", 0, math.MaxUint32,
 			"How many seconds an offline MQTT session is kept at most, from its next connection on. The default means forever."),
-		limited("millrace.mqtt.filters.max", Int, "1000", 1, 10_000, "The subscriptions of one MQTT session."),
+		limited("millrace.mqtt.filters.max", Int, "20000", 1, 100_000,
+			"The subscriptions of one MQTT session. Their filters may take 128 bytes for each, and at least 256 KiB together."),
 		limited("millrace.mqtt.sessions.max", Int, "1000000", 1, 10_000_000, "The MQTT sessions of the cluster, connected or offline. Further clients are refused."),
 		limited("millrace.mqtt.retained.index.bytes.max", Long, "1073741824", 0, math.MaxInt64,
 			"The memory for the names of retained MQTT messages, at 512 bytes and its length for each. Further names are stored but not served as retained."),

@@ -44,10 +44,14 @@ func (c *Connect) Parse(first byte, body []byte) Reason {
 		c.Will = &Publish{QoS: qos, Retain: retain, Properties: r.properties(v, ofMessage|1<<WillDelay), Name: r.text(), Payload: r.field()}
 		r.require(IsName(c.Will.Name), InvalidName)
 	}
-	if username {
+	// MQTT 3.1 puts the length of the packet before the flags, and does not restrict the bytes of a user name.
+	switch {
+	case username && v > V31:
 		c.Username = r.text()
+	case username && len(r.rest) > 0:
+		c.Username = r.field()
 	}
-	if password {
+	if password && (v > V31 || len(r.rest) > 0) {
 		c.Password = r.field()
 	}
 	return r.end()

@@ -83,13 +83,14 @@ const (
 )
 
 // Framing returns the sizes of the fixed header at start and of the body after it. A header size of 0 asks for more
-// bytes, and a negative body size means a malformed length.
+// bytes, and a negative body size means a malformed length. A length may be padded with zeros: MQTT 3 allows that, and
+// small clients reserve a fixed width for it.
 func Framing(start []byte) (headBytes, bodyBytes int) {
 	for i := 1; i < len(start); i++ {
 		b := start[i]
 		bodyBytes |= int(b&0x7F) << (7 * (i - 1))
 		switch {
-		case b == 0 && i > 1, b >= 0x80 && i == 4:
+		case b >= 0x80 && i == 4:
 			return i + 1, -1
 		case b < 0x80:
 			return i + 1, bodyBytes

@@ -20,7 +20,7 @@ type Publish struct {
 func (p *Publish) Parse(v Version, first byte, body []byte) Reason {
 	r := reader{rest: body}
 	p.QoS, p.Retain, p.Duplicate, p.ID = first>>1&3, first&1 != 0, first&8 != 0, 0
-	r.require(p.QoS < 3 && (p.QoS > 0 || !p.Duplicate), Malformed)
+	r.require(p.QoS < 3 && (p.QoS > 0 || !p.Duplicate || v == V31), Malformed)
 	p.Name = r.field()
 	r.require(IsName(p.Name) || v == V5 && len(p.Name) == 0, Malformed)
 	if p.QoS > 0 {
@@ -41,6 +41,15 @@ func (p *Publish) BodySize(v Version) int {
 		size += p.Properties.size()
 	}
 	return size
+}
+
+// SentSize returns the bytes of name, properties and payload that the client had to send. A name that has an alias does
+// not count, so the result is below the size of the packet even after the alias is resolved.
+func (p *Publish) SentSize() int {
+	if _, aliased := p.Properties.Number(TopicAlias); aliased {
+		return len(p.Properties) + len(p.Payload)
+	}
+	return len(p.Name) + len(p.Properties) + len(p.Payload)
 }
 
 // Append appends the packet.

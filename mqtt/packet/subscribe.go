@@ -3,6 +3,7 @@ package packet
 import (
 	"bytes"
 	"encoding/binary"
+	"strings"
 )
 
 // Options is the options byte of a subscription.
@@ -29,6 +30,7 @@ type Subscribe struct {
 
 	filters    []byte
 	hasOptions bool
+	unused     Options // bits that the client's version leaves undefined
 }
 
 // Parse reads the packet from its first byte and its body, and validates every filter.
@@ -39,19 +41,21 @@ func (s *Subscribe) Parse(v Version, first byte, body []byte) Reason {
 	}
 	s.ID, s.Properties = r.packetID(), r.properties(v, allowed)
 	s.filters = r.rest
-	r.require(len(r.rest) > 0, ProtocolError)
+	if s.unused = 0; v == V31 {
+		s.unused = ^Options(3)
+	}
+	r.require(len(r.rest) > 0 || v == V31, ProtocolError)
 	for len(r.rest) > 0 {
 		filter := r.text()
 		r.require(isFilter(filter), Malformed)
 		if !s.hasOptions {
 			continue
 		}
-		o := Options(r.number(1))
+		o := Options(r.number(1)) &^ s.unused
 		r.require(o.QoS() < 3 && o < 1<<6 && (v == V5 || o < NoLocal), Malformed)
 		r.require(o < RetainedIfNew|RetainedNever, ProtocolError)
-		if shared, ok := bytes.CutPrefix(filter, []byte(SharePrefix)); ok {
-			group, rest, _ := bytes.Cut(shared, []byte("/"))
-			r.require(IsName(group) && len(rest) > 0 && o&NoLocal == 0, ProtocolError)
+		if v == V5 && bytes.HasPrefix(filter, []byte(SharePrefix)) { // to MQTT 3, any such filter is legal
+			r.require(IsShared(string(filter)) && o&NoLocal == 0, ProtocolError)
 		}
 	}
 	return r.fault
@@ -62,12 +66,19 @@ func (s *Subscribe) Filters(yield func([]byte, Options) bool) {
 	for r := (reader{rest: s.filters}); len(r.rest) > 0; {
 		filter, o := r.field(), Options(0)
 		if s.hasOptions {
-			o = Options(r.number(1))
+			o = Options(r.number(1)) &^ s.unused
 		}
 		if !yield(filter, o) {
 			return
 		}
 	}
+}
+
+// IsShared reports whether a valid filter has the form $share/GROUP/FILTER.
+func IsShared(filter string) bool {
+	shared, ok := strings.CutPrefix(filter, SharePrefix)
+	group, rest, _ := strings.Cut(shared, "/")
+	return ok && IsName([]byte(group)) && rest != ""
 }
 
 func isFilter(b []byte) bool {

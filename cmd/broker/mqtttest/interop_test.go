@@ -50,7 +50,8 @@ func TestBridgeConnectsAndGetsNoEcho(t *testing.T) {
 	bridge.Subscribe("bridge/#", 1).Publish(message(state, "1", 1), message("bridge/up", "x", 1))
 	f.client(v3).Publish(retained("bridge/down", "x"))
 	bridge.Expect("bridge/down x q1 retain")
-	send(bridge, message(state+"/other", "x", 1)).Expect("closed")
+	send(bridge, message(state+"/other", "x", 1)).Expect("40 0001")
+	bridge.Close()
 	watcher.Expect(state+" 1 q0", state+" gone q0")
 }
 
