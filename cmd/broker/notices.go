@@ -14,6 +14,10 @@ func (b *Broker) logNotices(settings *config.Broker) {
 	for _, name := range settings.Exposed() {
 		b.log.Warn("other users can read a secret on the command line", "remedy", "put it in a file and set "+name+".file")
 	}
+	if settings.Cluster.PreviousSecretFile != "" {
+		b.log.Warn("the previous cluster secret is still accepted",
+			"remedy", "once all nodes have the new one, restart each without millrace.cluster.previous.secret.file")
+	}
 	if names := settings.Inactive(); len(names) > 0 {
 		b.log.Info("settings have no meaning here; docs/inactive-settings.md says why", "settings", strings.Join(names, ","))
 	}

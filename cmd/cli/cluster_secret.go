@@ -19,7 +19,10 @@ func (a *App) clusterSecretCommand() *cobra.Command {
 		Long: `Write a random secret to FILE, readable only by its owner. An existing file is never overwritten.
 
 Run this once per cluster, copy the file to every node, and start each with --cluster-secret FILE. Nodes that reach each
-other over loopback need no secret.`,
+other over loopback need no secret.
+
+To change the secret, create a new file and restart the nodes one by one with it and with
+--set millrace.cluster.previous.secret.file=OLD. Then restart them one by one without that setting.`,
 		Example: "  millrace cluster secret cluster.secret",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 || args[0] == "" || args[0] == "-" {

@@ -20,15 +20,17 @@ const querySetup = "doctor.setup"
 type setup struct {
 	Advertised                []string // hosts
 	Peers                     []string
-	ReplicationFactor, MinISR int              // defaults for new topics
-	WeakTopics                int              // with three replicas or more and min.insync.replicas 1
-	WeakTopic                 string           // one of them
-	LacksSecret               bool             // although it is secured
+	ReplicationFactor, MinISR int    // defaults for new topics
+	WeakTopics                int    // with three replicas or more and min.insync.replicas 1
+	WeakTopic                 string // one of them
+	LacksSecret               bool   // although it is secured
+	HasPreviousSecret         bool
 	Unprotected               map[int32]string // see node.Node.Unprotected
 }
 
 func setupOf(b *config.Broker, settings *config.Resolver, nodes int) setup {
 	s := setup{ReplicationFactor: min(3, nodes), MinISR: int(settings.Topic(nil).MinInsyncReplicas), LacksSecret: membership.LacksSecret(b)}
+	s.HasPreviousSecret = b.Cluster.PreviousSecretFile != ""
 	if b.ReplicationFactorSet {
 		s.ReplicationFactor = int(b.DefaultReplicationFactor)
 	}
@@ -92,6 +94,11 @@ func security(nodes []*setup) (found []Finding) {
 		found = append(found, Finding{Check: "cluster secret", Level: Warning, Found: "none, although clients need logins or ACLs",
 			Says:   "any process of the broker's user can act as a node, and so can a local user who takes the peer port of a node that is down",
 			Repair: "run `millrace cluster secret FILE`, and start every node with --cluster-secret FILE"})
+	}
+	if slices.ContainsFunc(nodes, func(s *setup) bool { return s.HasPreviousSecret }) {
+		found = append(found, Finding{Check: "previous cluster secret", Level: Warning, Found: "still accepted",
+			Says:   "whoever has it can act as a node",
+			Repair: "once all nodes have the new secret, restart each without millrace.cluster.previous.secret.file"})
 	}
 	gaps := map[int32]string{}
 	for _, s := range nodes {

@@ -28,7 +28,9 @@ type Cluster struct {
 	// Listener is the explicit peer listener or nil. AdvertisedHost is empty if it binds every address and is not advertised.
 	Listener   *Listener
 	SecretFile string
-	Voters     int
+	// PreviousSecretFile names the secret that is being replaced.
+	PreviousSecretFile string
+	Voters             int
 
 	HeartbeatInterval    time.Duration
 	SessionTimeout       time.Duration
@@ -92,6 +94,7 @@ func (p *brokerParser) cluster(listener *Listener) Cluster {
 		Enabled:              p.clustered,
 		Listener:             listener,
 		SecretFile:           p.value(secretFile).Text,
+		PreviousSecretFile:   p.value(previousSecretFile).Text,
 		Voters:               int(p.value("millrace.meta.voters").Number),
 		HeartbeatInterval:    duration(heartbeatInterval, time.Millisecond),
 		SessionTimeout:       duration(sessionTimeout, time.Millisecond),
@@ -107,6 +110,9 @@ func (p *brokerParser) cluster(listener *Listener) Cluster {
 	if c.Enabled && c.SessionTimeout < 2*c.HeartbeatInterval {
 		p.fault(sessionTimeout, fmt.Sprintf("is %d and must be at least twice %s (%d), or one late heartbeat fences a healthy node",
 			c.SessionTimeout.Milliseconds(), heartbeatInterval, c.HeartbeatInterval.Milliseconds()))
+	}
+	if c.PreviousSecretFile != "" && c.SecretFile == "" {
+		p.fault(previousSecretFile, "is set without "+secretFile+": name the new secret there, or remove this setting")
 	}
 	if c.Enabled && !p.value("millrace.meta.fsync").Bool {
 		p.fault("millrace.meta.fsync", "must be true in a cluster: a node that forgets its vote can elect two leaders")

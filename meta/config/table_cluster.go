@@ -7,11 +7,12 @@ import (
 
 // Names of the cluster's settings that are used in several places.
 const (
-	bootstrapServers  = "controller.quorum.bootstrap.servers"
-	quorumVoters      = "controller.quorum.voters"
-	peerListen        = "millrace.cluster.listen"
-	heartbeatInterval = "broker.heartbeat.interval.ms"
-	sessionTimeout    = "broker.session.timeout.ms"
+	bootstrapServers   = "controller.quorum.bootstrap.servers"
+	quorumVoters       = "controller.quorum.voters"
+	peerListen         = "millrace.cluster.listen"
+	previousSecretFile = "millrace.cluster.previous.secret.file"
+	heartbeatInterval  = "broker.heartbeat.interval.ms"
+	sessionTimeout     = "broker.session.timeout.ms"
 )
 
 const rackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
@@ -47,6 +48,8 @@ func brokerCluster() []*Definition {
 			Doc: "The address to listen on for the other nodes of the cluster (--peer-listen). Equivalent to an entry named PEER in listeners."},
 		{Name: secretFile, Type: String, Null: true, Importance: High,
 			Doc: "The file with the secret that all nodes of the cluster share (--cluster-secret). 'millrace cluster secret FILE' creates one. Required unless every peer address is loopback."},
+		{Name: previousSecretFile, Type: String, Null: true,
+			Doc: "The file with the old secret while the nodes are restarted one by one with a new one. The node accepts both. Remove it once all nodes have the new secret."},
 		{Name: "millrace.meta.voters", Type: Int, Default: "3", Check: voters, Valid: "[3, 5]",
 			Doc: "How many nodes vote on the cluster state once there are enough. Three tolerate one failure, five tolerate two."},
 		{Name: heartbeatInterval, Type: Int, Default: "2000", clusterDefault: "500",

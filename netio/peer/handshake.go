@@ -44,6 +44,7 @@ const (
 type handshake struct {
 	network    *Network
 	conn       *Conn
+	secrets    []*secret // those that the link may use; after an introduction, the one that it does
 	transcript []byte
 	oldest     byte // version that this side accepts
 	encrypt    bool
@@ -113,10 +114,10 @@ func (h *handshake) greet() ([]byte, error) {
 	var challenge [challengeBytes]byte
 	rand.Read(challenge[:])
 	h.oldest = versionOldest
-	if n := h.network; len(n.secret) > 0 && n.requireTLS != nil && n.requireTLS() {
+	if n := h.network; len(h.secrets[0].bytes) > 0 && n.requireTLS != nil && n.requireTLS() {
 		h.oldest = versionTLS
 	}
-	greeting := append([]byte(magic), h.oldest, h.network.versionNewest, byte(min(len(h.network.secret), 1)))
+	greeting := append([]byte(magic), h.oldest, h.network.versionNewest, byte(min(len(h.secrets[0].bytes), 1)))
 	greeting = append(greeting, challenge[:]...)
 	_, err := h.conn.socket.Write(greeting)
 	return greeting, err
@@ -133,7 +134,7 @@ func (h *handshake) readGreeting() ([]byte, error) {
 		return nil, err
 	}
 	oldest, newest := greeting[len(magic)], greeting[len(magic)+1]
-	remoteSecret, ownSecret := greeting[len(magic)+2] != 0, len(h.network.secret) > 0
+	remoteSecret, ownSecret := greeting[len(magic)+2] != 0, len(h.secrets[0].bytes) > 0
 	switch {
 	case oldest > h.network.versionNewest || newest < h.oldest:
 		return nil, fmt.Errorf("%w: it speaks versions %d to %d and this node %d to %d; upgrade the older program",
@@ -155,7 +156,8 @@ func (h *handshake) introduce(service Service, own Identity) error {
 	body = binary.BigEndian.AppendUint32(body, uint32(own.NodeID))
 	body = binary.BigEndian.AppendUint64(body, own.Member)
 	body = append(body, own.ClusterID...)
-	return h.conn.Send(body, h.sign(body))
+	h.record(body)
+	return h.conn.Send(body, h.secrets[0].mac(h.transcript))
 }
 
 func (h *handshake) readIntroduction() (Service, error) {
@@ -164,8 +166,9 @@ func (h *handshake) readIntroduction() (Service, error) {
 		return 0, err
 	}
 	end := len(frame) - sha256.Size
-	if len(frame) < introductionBytesMin || !hmac.Equal(frame[end:], h.sign(frame[:end])) {
-		return 0, fmt.Errorf("%w: its secret differs from this node's; give every node a copy of the same --cluster-secret file", ErrSecret)
+	if len(frame) < introductionBytesMin || !h.verify(frame[:end], frame[end:]) {
+		return 0, fmt.Errorf("%w: its secret differs from this node's; give every node a copy of the same --cluster-secret file, "+
+			"and while you change it, the old one as millrace.cluster.previous.secret.file", ErrSecret)
 	}
 	h.conn.self = [16]byte(frame[1:]) == h.network.instance
 	h.conn.remote = Identity{
@@ -177,12 +180,21 @@ func (h *handshake) readIntroduction() (Service, error) {
 	return Service(frame[0]), nil
 }
 
-// sign adds an introduction to the transcript and returns its MAC. The length keeps the two introductions apart.
-func (h *handshake) sign(body []byte) []byte {
+// record adds an introduction to the transcript. The length keeps the two introductions apart.
+func (h *handshake) record(body []byte) {
 	h.transcript = append(binary.BigEndian.AppendUint32(h.transcript, uint32(len(body))), body...)
-	mac := hmac.New(sha256.New, h.network.secret)
-	mac.Write(h.transcript)
-	return mac.Sum(nil)
+}
+
+// verify records the other side's introduction, and settles on the secret that made its MAC.
+func (h *handshake) verify(body, mac []byte) bool {
+	h.record(body)
+	for _, s := range h.secrets {
+		if hmac.Equal(mac, s.mac(h.transcript)) {
+			h.secrets = []*secret{s}
+			return true
+		}
+	}
+	return false
 }
 
 // hungUp reports whether the other side ended the connection.

@@ -32,7 +32,9 @@ var errTooManyLinks = fmt.Errorf("more than %d peer links are open; `ss -tn` sho
 type Options struct {
 	Listener net.Listener // closed by Network.Close; nil for a Network that only dials
 	Secret   []byte       // empty: loopback links only
-	Logger   *slog.Logger // nil: no log
+	// PreviousSecret is also accepted, and tried where Secret is not, while a cluster changes its secret node by node.
+	PreviousSecret []byte
+	Logger         *slog.Logger // nil: no log
 	// RequireTLS tells whether a node with a secret refuses older programs, which cannot encrypt; nil: never.
 	RequireTLS func() bool
 }
@@ -40,8 +42,8 @@ type Options struct {
 // Network is one node's end of all its links. It is safe for concurrent use.
 type Network struct {
 	listener net.Listener
-	secret   []byte
-	instance [16]byte // random, so that a node recognizes a link to itself
+	secrets  []*secret // the current one first; one without bytes if there is none
+	instance [16]byte  // random, so that a node recognizes a link to itself
 	warnings warnings
 	lifetime context.Context
 	cancel   context.CancelFunc
@@ -49,7 +51,6 @@ type Network struct {
 
 	versionNewest byte
 	requireTLS    func() bool
-	authority     func() (*authority, error)
 
 	mu         sync.Mutex
 	identity   Identity
@@ -64,10 +65,12 @@ func New(o Options) *Network {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	n := &Network{
-		listener: o.Listener, secret: o.Secret, warnings: warnings{log: o.Logger},
+		listener: o.Listener, secrets: []*secret{newSecret(o.Secret)}, warnings: warnings{log: o.Logger},
 		versionNewest: versionNewest, requireTLS: o.RequireTLS,
-		authority: sync.OnceValues(func() (*authority, error) { return newAuthority(o.Secret) }),
-		handlers:  map[Service]func(*Conn){}, conns: map[*Conn]struct{}{},
+		handlers: map[Service]func(*Conn){}, conns: map[*Conn]struct{}{},
+	}
+	if len(o.PreviousSecret) > 0 {
+		n.secrets = append(n.secrets, newSecret(o.PreviousSecret))
 	}
 	rand.Read(n.instance[:])
 	n.lifetime, n.cancel = context.WithCancel(context.Background())
@@ -97,7 +100,10 @@ func (n *Network) Handle(service Service, handler func(*Conn)) {
 func (n *Network) Dial(ctx context.Context, address string, service Service) (*Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	c, err := n.dial(ctx, address, service)
+	c, err := n.dial(ctx, address, service, n.secrets[0])
+	if errors.Is(err, ErrSecret) && len(n.secrets) > 1 {
+		c, err = n.dial(ctx, address, service, n.secrets[1])
+	}
 	switch {
 	case err == nil:
 		return c, nil
@@ -124,7 +130,7 @@ func (n *Network) DialNode(ctx context.Context, nodeID int32, address string, se
 	return c, err
 }
 
-func (n *Network) dial(ctx context.Context, address string, service Service) (*Conn, error) {
+func (n *Network) dial(ctx context.Context, address string, service Service, s *secret) (*Conn, error) {
 	socket, err := n.connect(ctx, address)
 	if err != nil {
 		return nil, err
@@ -134,7 +140,7 @@ func (n *Network) dial(ctx context.Context, address string, service Service) (*C
 	own := n.identity
 	n.mu.Unlock()
 	stop := context.AfterFunc(ctx, func() { c.Close() })
-	err = (&handshake{network: n, conn: c}).dial(service, own)
+	err = (&handshake{network: n, conn: c, secrets: []*secret{s}}).dial(service, own)
 	if !stop() {
 		err = ctx.Err()
 	}
@@ -209,7 +215,7 @@ func (n *Network) acceptLoop() {
 func (n *Network) serve(c *Conn) {
 	defer c.Close()
 	_ = c.socket.SetDeadline(time.Now().Add(handshakeTimeout)) // fails only on a closed socket, as the handshake then does
-	handler, err := (&handshake{network: n, conn: c}).accept()
+	handler, err := (&handshake{network: n, conn: c, secrets: n.secrets}).accept()
 	// Health checks, Refuses and dialers that gave up are not worth a log line.
 	switch {
 	case err == nil:

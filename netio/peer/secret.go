@@ -2,11 +2,14 @@ package peer
 
 import (
 	"bytes"
+	"crypto/hmac"
 	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"sync"
 
 	"millrace/perf/textfile"
 )
@@ -15,6 +18,22 @@ const (
 	secretBytesMin     = 16
 	secretFileBytesMax = 4096
 )
+
+// secret is a cluster secret with the certificate authority that is derived from it.
+type secret struct {
+	bytes     []byte
+	authority func() (*authority, error)
+}
+
+func newSecret(b []byte) *secret {
+	return &secret{bytes: b, authority: sync.OnceValues(func() (*authority, error) { return newAuthority(b) })}
+}
+
+func (s *secret) mac(transcript []byte) []byte {
+	mac := hmac.New(sha256.New, s.bytes)
+	mac.Write(transcript)
+	return mac.Sum(nil)
+}
 
 // ReadSecret returns the secret in a file, or nil for an empty path. The text encoding and white space are ignored, so the
 // secret survives editors and copy and paste.

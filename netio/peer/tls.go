@@ -79,7 +79,7 @@ func (h *handshake) startTLS(side func(net.Conn, *tls.Config) *tls.Conn, own Ide
 	if !h.encrypt {
 		return nil
 	}
-	authority, err := h.network.authority()
+	authority, err := h.secrets[0].authority()
 	if err != nil {
 		return err
 	}

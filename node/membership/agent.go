@@ -79,11 +79,15 @@ func Start(ctx context.Context, o Options) (*Agent, error) {
 	if err != nil {
 		return nil, err
 	}
+	previous, err := peer.ReadSecret(o.Settings.Cluster.PreviousSecretFile)
+	if err != nil {
+		return nil, fmt.Errorf("millrace.cluster.previous.secret.file: %w", err)
+	}
 	listener, err := a.bind(ctx)
 	if err != nil {
 		return nil, err
 	}
-	a.Network = peer.New(peer.Options{Listener: a.guard(listener), Secret: secret, RequireTLS: o.RequireTLS, Logger: o.Logger})
+	a.Network = peer.New(peer.Options{Listener: a.guard(listener), Secret: secret, PreviousSecret: previous, RequireTLS: o.RequireTLS, Logger: o.Logger})
 	a.lifetime, a.cancel = context.WithCancel(context.Background())
 	a.transport = newTransport(a)
 	if err := a.start(ctx); err != nil {

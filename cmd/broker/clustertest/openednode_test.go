@@ -80,9 +80,9 @@ func TestSecuredNodeWithoutASecretAdmitsOnlyWhomItLists(t *testing.T) {
 	audited("node joined")
 }
 
-func doctorOf(t *testing.T, n *brokertest.Node) string {
+func doctorOf(t *testing.T, n *brokertest.Node, flags ...string) string {
 	binary, _ := brokertest.Binary() // it runs already
-	out, _ := exec.CommandContext(t.Context(), binary, "doctor", "--data-dir", n.DataDir).CombinedOutput()
+	out, _ := exec.CommandContext(t.Context(), binary, append([]string{"doctor", "--data-dir", n.DataDir}, flags...)...).CombinedOutput()
 	t.Logf("%s", out)
 	return string(out)
 }
