@@ -34,6 +34,8 @@ type partitionView struct {
 	ELR      []int32 `json:"elr,omitempty"`
 	Adding   []int32 `json:"adding,omitempty"`
 	Removing []int32 `json:"removing,omitempty"`
+
+	lastKnownELR []int32
 }
 
 func (p partitionView) moving() bool { return len(p.Adding)+len(p.Removing) > 0 }
@@ -87,7 +89,7 @@ func (s *session) view(ctx context.Context) (*clusterView, error) {
 			v.topics = append(v.topics, deref(t.Topic))
 			for _, in := range t.Partitions {
 				p := partitionView{topicPartition: topicPartition{deref(t.Topic), in.Partition}, Leader: in.LeaderID,
-					Replicas: in.Replicas, ISR: except(in.ISR), ELR: in.EligibleLeaderReplicas}
+					Replicas: in.Replicas, ISR: except(in.ISR), ELR: in.EligibleLeaderReplicas, lastKnownELR: in.LastKnownELR}
 				if m, ok := moves[p.topicPartition]; ok {
 					p.Replicas, p.Adding, p.Removing = m.Replicas, m.AddingReplicas, m.RemovingReplicas
 				}

@@ -73,6 +73,7 @@ type busiest struct {
 	Clients  []admin.ClientRow  `json:"clients"`
 	Groups   []admin.GroupRow   `json:"groups"`
 	MQTT     *admin.MQTTState   `json:"mqtt,omitempty"`
+	Cluster  *clusterHealth     `json:"cluster,omitempty"`
 }
 
 func (a *App) top(ctx context.Context, flags *topFlags) error {
@@ -154,6 +155,9 @@ func (f *topFlags) look(ctx context.Context) (*busiest, error) {
 	if !out.Overview.Limited {
 		asks["history?after="+strconv.FormatInt(time.Now().Add(-10*time.Second).UnixMilli(), 10)] = &history
 		asks["clients?sort=rate&"+rows] = &clients
+		if len(out.Overview.Brokers) > 1 {
+			asks["cluster"] = &out.Cluster
+		}
 		if out.Overview.MQTT {
 			asks["mqtt?"+rows] = &out.MQTT
 		}
@@ -189,6 +193,9 @@ func (b *busiest) writeSummary(out io.Writer) {
 	if o.Health != "" {
 		escape.Fprintf(out, "NOT WELL: %s\n", o.Health)
 	}
+	if b.Cluster != nil {
+		b.Cluster.write(out)
+	}
 	fixed := func(v float64) string { return strconv.FormatFloat(v, 'f', 2, 64) }
 	milliseconds := func(v float64) string { return strconv.FormatFloat(v*1000, 'f', 1, 64) + " ms" }
 	escape.Fprintf(out, "in %s/s, out %s/s, %s requests/s, produce p99 %s, %s CPUs, %s memory\n",
@@ -214,7 +221,11 @@ func (b *busiest) write(out io.Writer) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "TOPIC\tPARTITIONS\tOFFSETS\tSIZE\tRECORDS IN/S\tGROWTH/S")
 	for _, t := range b.Topics {
-		escape.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\n", t.Name, t.Partitions, t.Offsets, size(t.Bytes), rateOf(t.InRate), sizeOf(t.GrowthRate))
+		partitions, atLeast := strconv.Itoa(t.Partitions), ""
+		if t.Unknown > 0 {
+			partitions, atLeast = fmt.Sprintf("%d (%d unavailable)", t.Partitions, t.Unknown), ">="
+		}
+		escape.Fprintf(w, "%s\t%s\t%s%d\t%s%s\t%s\t%s\n", t.Name, partitions, atLeast, t.Offsets, atLeast, size(t.Bytes), rateOf(t.InRate), sizeOf(t.GrowthRate))
 	}
 	if !b.Overview.Limited {
 		fmt.Fprintln(w, "\nCLIENT\tADDRESS\tCONNECTIONS\tREQUESTS/S\tPRODUCED/S\tFETCHED/S")

@@ -42,6 +42,7 @@ type partitionDescription struct {
 	ISR         []int32 `json:"isr"`
 	StartOffset int64   `json:"start_offset"`
 	EndOffset   int64   `json:"end_offset"`
+	Unavailable string  `json:"unavailable,omitempty"` // why it has no leader, or none that answers
 }
 
 func (a *App) topicDescribeCommand() *cobra.Command {
@@ -63,6 +64,7 @@ func (a *App) topicDescribeCommand() *cobra.Command {
 				if len(described) > 0 && described[0].configsDenied {
 					fmt.Fprintln(a.Err, "warning: configs are left out: they need the right DESCRIBE_CONFIGS on each topic")
 				}
+				adm.explainUnavailable(ctx, described)
 				adm.addTopicSizes(ctx, described)
 				if asJSON {
 					return a.printJSON(described)
@@ -176,5 +178,6 @@ func (a *App) printTopic(t *topicDescription, separate bool) error {
 			escape.Fprintf(w, "%d\t%s\t%d\t%v\t%v\t%s\t%s\t%s\n", p.Partition, known(int64(p.Leader)), p.LeaderEpoch, p.Replicas, p.ISR,
 				known(p.StartOffset), known(p.EndOffset), known(offsets))
 		}
+		writeUnavailable(w, t.Partitions)
 	})
 }
