@@ -26,7 +26,13 @@ import (
 // codec is asked for, or when the reply is large; it becomes a long poll when there is too little to send.
 // Most of a large reply to a consumer that is far behind is encoded while it is sent (fetchstream.go).
 
-// fetchRequest is a Fetch being answered. Pooled per loop.
+// fetchRequest is a Fetch being answered. It is pooled per loop. Each time it cannot be answered, it comes back into attempt
+// by one of these ways:
+//   - retryStalledOf: the peer has read enough of earlier replies;
+//   - retryPoll: a watched shard changed, the long poll timed out, or the connection is draining;
+//   - poll: a shard changed between the plan and the watch;
+//   - caughtUpFetch: the cluster state has caught up, after an error that a stale one could have caused;
+//   - RunOnLoop: a worker found too little, and the request may no longer wait.
 type fetchRequest struct {
 	e             *exchange
 	loop          *loop

@@ -13,8 +13,8 @@ import (
 
 // ApiVersions (18), versions 0 to 5 (KIP-35, KIP-511, KIP-584, KIP-1242).
 //
-// Of Kafka's features only group.version is announced: clients act on the others by using APIs that are not here. A member
-// of a cluster adds millrace.version. From v5 on a client that came to the wrong broker or cluster is told to bootstrap
+// Of Kafka's features only group.version is announced: clients act on the others by using APIs that are not here. Every
+// broker adds millrace.version. From v5 on a client that came to the wrong broker or cluster is told to bootstrap
 // again. The response header is never flexible, which the core sees to.
 
 // apiVersions answers a request of a version in the range.
