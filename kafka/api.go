@@ -12,9 +12,12 @@ const (
 	keyProduce              = 0
 	keyFetch                = 1
 	keyListOffsets          = 2
+	keyMetadata             = 3
 	keyOffsetFetch          = 9
+	keyFindCoordinator      = 10
 	keySaslHandshake        = 17
 	keyApiVersions          = 18
+	keyInitProducerID       = 22
 	keyOffsetForLeaderEpoch = 23
 	keySaslAuthenticate     = 36
 )

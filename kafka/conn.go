@@ -18,6 +18,7 @@ const clientIDStart = 10
 type conn struct {
 	net        *netio.Conn
 	loop       *loop
+	opened     time.Time
 	open       int         // exchanges that were started and are not finished
 	alone      int         // exchanges that run on workers and that those behind them wait for
 	queue      []*exchange // wait for their turn; netio bounds how many

@@ -115,7 +115,14 @@ func (j *job) RunOnLoop(*netio.Loop) {
 		j.loop.closeConn(j.e, j.reason)
 		return
 	}
-	j.e.conn.mute(j.request.Throttle)
+	c := j.e.conn
+	c.mute(j.request.Throttle)
+	if c.turnsAway(j.e.api) {
+		j.e.Reply(j.reply)
+		c.net.Close("no contact with a controller: the client is to ask another broker")
+		c.finished(j.e)
+		return
+	}
 	j.loop.reply(j.e, j.reply)
 }
 

@@ -130,7 +130,8 @@ func (c *producer) partition(p *produceRequest) bool {
 func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, records []byte) bool {
 	a := c.newAppend(p)
 	a.Owner, a.Slot = p, int32(len(p.slots))
-	a.RequireHighWatermark = p.acks == -1
+	// Without a lease another broker may be about to lead, so acks=1 is treated as acks=all.
+	a.RequireHighWatermark = p.acks == -1 || p.acks == 1 && c.server.node.CutOff()
 	err := c.submit(p, s, to, records, a)
 	if err == nil {
 		s.shard, s.lastOffset = to.Shard, a.Header.LastOffset
@@ -162,7 +163,7 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 	if err := c.server.node.CheckWritable(to.Topic); err != nil {
 		return err
 	}
-	if to.UnderMinISR && p.acks == -1 {
+	if to.UnderMinISR && a.RequireHighWatermark {
 		return node.ErrUnderMinISR
 	}
 	if c.loop != nil && (p.work+int64(len(records)) > loopWorkMax || shard.Occupied()) {

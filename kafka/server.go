@@ -117,7 +117,7 @@ func (s *Server) OnOpen(c *netio.Conn) {
 	if l.net == nil { // once: workers read it
 		l.net, l.inbox.Loop = c.Loop(), c.Loop()
 	}
-	st := &conn{net: c, loop: l}
+	st := &conn{net: c, loop: l, opened: s.o.Now()}
 	if c.State = st; s.node.Config.Access.Enabled {
 		st.identify()
 	}

@@ -29,6 +29,7 @@ type election struct {
 func (n *Node) MemberDown(ctx context.Context, id uint64) {
 	_ = n.post(ctx, func(l *loop) {
 		l.election.down[id] = time.Now()
+		l.countDown()
 		l.raft.ReportUnreachable(id)
 		status := l.raft.BasicStatus()
 		if status.Lead != id {
@@ -42,6 +43,19 @@ func (n *Node) MemberDown(ctx context.Context, id uint64) {
 		}
 	})
 }
+
+// MajorityDown reports whether so many voters were reported down, and not heard since, that the others are no majority.
+func (n *Node) MajorityDown() bool { return n.majorityDown.Load() }
+
+func (l *loop) countDown() {
+	up := slices.DeleteFunc(slices.Clone(l.conf.Voters), l.down)
+	// Followers do not hear from each other, so their reports may be old. A leader that is heard has a majority.
+	lead := l.raft.BasicStatus().Lead
+	led := lead != raft.None && lead != l.self() && !l.down(lead)
+	l.node.majorityDown.Store(len(up) <= len(l.conf.Voters)/2 && !led)
+}
+
+func (l *loop) down(id uint64) bool { return l.election.down[id].After(l.heard[id]) }
 
 // campaignEarly repeats the pre-vote, which voters ignore until they too have noticed the loss. It ends when the term rises, so as
 // not to disturb a vote that waits for a disk.
@@ -72,5 +86,5 @@ func (l *loop) silence(id uint64) time.Duration {
 
 // alive reports whether a member answered within the election timeout and was not found gone since.
 func (l *loop) alive(id uint64) bool {
-	return l.silence(id) < l.electionTimeout() && !l.election.down[id].After(l.heard[id])
+	return l.silence(id) < l.electionTimeout() && !l.down(id)
 }

@@ -41,7 +41,9 @@ func (n *Node) Deliver(ctx context.Context, from uint64, message []byte) error {
 	}
 	return n.post(ctx, func(l *loop) {
 		l.heard[from] = time.Now()
-		event(l)
+		if event(l); n.majorityDown.Load() {
+			l.countDown()
+		}
 	})
 }
 

@@ -45,6 +45,8 @@ type Node struct {
 	view     atomic.Pointer[view]
 	viewMu   sync.Mutex    // orders its writers
 	resigned atomic.Uint64 // a term in which this node no longer acts as leader
+
+	majorityDown atomic.Bool
 }
 
 // proposal is one command on its way; answer has room for the one answer.

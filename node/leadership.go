@@ -16,7 +16,7 @@ func (n *Node) LeaderOf(id model.ShardID, p *cluster.Partition) int32 {
 	if n.Control == nil || p.Leader != n.ID {
 		return p.Leader
 	}
-	if !n.Replication.Resigning(id) && (n.Control.Leased() || n.Replication.Undisputed(id, n.Control.Dead)) {
+	if !n.Replication.Resigning(id) && (n.Control.Leased() || n.Replication.Undisputed(id)) {
 		return p.Leader
 	}
 	return cluster.NoLeader

@@ -38,7 +38,6 @@ type Agent struct {
 	workers sync.WaitGroup
 
 	lease   atomic.Pointer[lease]
-	refused sync.Map             // node id -> time.Duration at which its port last refused
 	term    atomic.Pointer[term] // nil unless this node is the controller
 	queries sync.Map             // name -> queryHandler
 }
@@ -58,7 +57,7 @@ func New(o Options) *Agent {
 // Start begins the heartbeats, which unfence the broker.
 func (a *Agent) Start() {
 	a.workers.Go(a.runHeartbeats)
-	a.workers.Go(a.runProbes)
+	a.workers.Go(a.reportLease)
 }
 
 // Close stops the agent.
@@ -83,7 +82,7 @@ func (a *Agent) untilLeadershipChanges() (context.Context, context.CancelFunc) {
 	return ctx, cancel
 }
 
-// refuses reports whether a node's host says that its process is gone.
+// refuses reports whether a node's peer port refuses connections: its process is gone, or a firewall rejects them.
 func (a *Agent) refuses(ctx context.Context, nodeID int32) bool {
 	ctx, cancel := context.WithTimeout(ctx, a.o.Config.HeartbeatInterval)
 	defer cancel()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"sync"
 	"time"
 
 	"millrace/meta/cluster"
@@ -23,13 +22,10 @@ type lease struct {
 
 // Leased reports whether the broker may trust its image about what it leads. It reads the clock, so a process that was
 // frozen finds out before it answers. Only acks=1 and the freshness of reads depend on it.
-func (a *Agent) Leased() bool { return a.now() < a.lease.Load().until }
-
-// Dead reports whether a node's port refused a moment ago. It is known only around the end of the lease.
-func (a *Agent) Dead(nodeID int32) bool {
-	at, ok := a.refused.Load(nodeID)
-	return ok && a.now()-at.(time.Duration) < 3*a.o.Config.HeartbeatInterval
-}
+//
+// A controller fences a broker at once whose port refuses. If the cause is a firewall, that broker is refused too, and so gives
+// up its lease early.
+func (a *Agent) Leased() bool { return a.now() < a.lease.Load().until && !a.o.Raft.MajorityDown() }
 
 func (a *Agent) runHeartbeats() {
 	for pause := heartbeatRetry; a.ctx.Err() == nil; {
@@ -112,31 +108,18 @@ func (a *Agent) serveHeartbeats(conn *peer.Conn) {
 	}
 }
 
-// runProbes finds out which nodes are dead while the lease is running out, and reports its loss and return.
-func (a *Agent) runProbes() {
-	interval := a.o.Config.HeartbeatInterval
-	for leased := true; sleep(a.ctx, interval); {
-		l := a.lease.Load()
-		if was := leased; l.grantor != cluster.NoLeader {
-			if leased = a.Leased(); was && !leased {
-				a.o.Logger.Warn("no contact with a controller: partitions that another broker could lead answer NOT_LEADER_OR_FOLLOWER")
-			} else if leased && !was {
-				a.o.Logger.Info("contact with the controller is back")
-			}
-		}
-		if l.until-a.now() > 3*interval {
+// reportLease logs the loss of the lease and its return.
+func (a *Agent) reportLease() {
+	for leased := true; sleep(a.ctx, a.o.Config.HeartbeatInterval); {
+		if a.lease.Load().grantor == cluster.NoLeader {
 			continue
 		}
-		var probes sync.WaitGroup
-		for _, b := range a.o.Client.Image().Brokers() {
-			probes.Go(func() {
-				if began := a.now(); a.refuses(a.ctx, b.NodeID) {
-					a.refused.Store(b.NodeID, began)
-				} else {
-					a.refused.Delete(b.NodeID)
-				}
-			})
+		was := leased
+		if leased = a.Leased(); was && !leased {
+			a.o.Logger.Warn("no contact with a controller: partitions that another broker could lead answer NOT_LEADER_OR_FOLLOWER, " +
+				"and clients are disconnected so that they ask another broker")
+		} else if leased && !was {
+			a.o.Logger.Info("contact with the controller is back")
 		}
-		probes.Wait()
 	}
 }

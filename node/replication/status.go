@@ -41,8 +41,8 @@ func (r *Replicator) Followers(id model.ShardID) (followers []Follower, leads bo
 }
 
 // Undisputed reports whether no other broker can have become the leader of a partition: every eligible replica still pulls
-// from this one, or is dead.
-func (r *Replicator) Undisputed(id model.ShardID, dead func(nodeID int32) bool) bool {
+// from this one. A refused port does not count as a dead replica, since a firewall refuses too.
+func (r *Replicator) Undisputed(id model.ShardID) bool {
 	p := r.partition(id)
 	if p == nil {
 		return false
@@ -57,7 +57,7 @@ func (r *Replicator) Undisputed(id model.ShardID, dead func(nodeID int32) bool) 
 	for _, f := range p.leader.Followers() {
 		s := p.seatOf(f.NodeID)
 		pulls := s != nil && r.now()-time.Duration(s.feed.heard.Load()) < recent
-		if !pulls && (p.state.Eligible(f.NodeID) || p.leader.Awaits(f)) && !dead(f.NodeID) {
+		if !pulls && (p.state.Eligible(f.NodeID) || p.leader.Awaits(f)) {
 			return false
 		}
 	}
