@@ -8,6 +8,7 @@ import (
 	"millrace/engine/model"
 	"millrace/meta/cluster"
 	"millrace/mqtt/packet"
+	"millrace/mqtt/session"
 )
 
 // censusBytesMax is how much of the session table one tick examines.
@@ -30,16 +31,15 @@ type census struct {
 	meter  backlogMeter
 }
 
-func (c *census) tick(l *loop, t *table) {
+func (c *census) tick(l *loop, t *session.Table) {
 	if c.bucket == 0 && l.ticks%ticksPerSweep != 0 {
 		return
 	}
-	for size := 0; c.bucket < tableBuckets && t.offline > 0; c.bucket++ {
+	for size := 0; c.bucket < tableBuckets && t.Offline() > 0; c.bucket++ {
 		if size >= censusBytesMax {
 			return
 		}
-		size += len(t.buckets[c.bucket])
-		t.each(c.bucket, func(_ []byte, s session) {
+		size += t.Each(c.bucket, func(_ []byte, s session.Record) {
 			if s.Token == 0 {
 				c.meter.add(&c.sum, l, s.Body)
 			}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"millrace/meta/cluster"
+	"millrace/mqtt/session"
 )
 
 const (
@@ -45,12 +46,7 @@ const (
 	statusSequence        // the leader does not accept the producer's sequence
 )
 
-// address names an event loop in one run of a node.
-type address struct {
-	Node  int32
-	Epoch int64
-	Loop  int
-}
+type address = session.Address
 
 // request belongs to the call that it is given to, and a link may still read it after a failure. A repeat is a copy.
 type request struct {
@@ -66,7 +62,7 @@ type request struct {
 	Producer producer
 
 	ClientID string
-	Session  session
+	Session  session.Record
 	Clean    bool
 	Evicted  uint64 // a token whose connection is known to be closed
 
@@ -86,7 +82,7 @@ type response struct {
 	Epoch               int32
 	Records             []byte
 
-	Session  session
+	Session  session.Record
 	Claims   claimTimes
 	Messages []reference
 	From     string // where to continue; empty at the end

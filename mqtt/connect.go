@@ -8,6 +8,7 @@ import (
 
 	"millrace/engine/model"
 	"millrace/mqtt/packet"
+	"millrace/mqtt/session"
 )
 
 const (
@@ -102,7 +103,7 @@ func (c *conn) negotiate(p *packet.Connect) (connack packet.Properties) {
 		c.keepAlive, connack = most, connack.WithNumber(packet.ServerKeepAlive, uint32(most))
 	}
 	if c.expiry = number(packet.SessionExpiry, 0); p.Version < packet.V5 && !p.CleanStart {
-		c.expiry = neverExpires
+		c.expiry = session.NeverExpires
 	}
 	if c.expiry > limits.SessionExpiryMax {
 		c.expiry, connack = limits.SessionExpiryMax, connack.WithNumber(packet.SessionExpiry, limits.SessionExpiryMax)
@@ -111,7 +112,7 @@ func (c *conn) negotiate(p *packet.Connect) (connack packet.Properties) {
 }
 
 func (c *conn) request(op operation) *request {
-	return &request{Op: op, ClientID: sessionKey(c.clientID, c.user.User()), Session: session{Token: c.token, Expiry: c.expiry, WillDelay: c.willDelay}}
+	return &request{Op: op, ClientID: sessionKey(c.clientID, c.user.User()), Session: session.Record{Token: c.token, Expiry: c.expiry, WillDelay: c.willDelay}}
 }
 
 // acquire gets the session from the coordinator, evicting the connection that holds it.
@@ -139,7 +140,7 @@ func (c *conn) acquire(q *request, connack packet.Properties) {
 	})
 }
 
-func (c *conn) resume(s *session, claims claimTimes, connack packet.Properties) {
+func (c *conn) resume(s *session.Record, claims claimTimes, connack packet.Properties) {
 	l := c.loop
 	state, err := l.parseState(s.Body)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"millrace/mqtt/packet"
+	"millrace/mqtt/session"
 	"millrace/perf/fields"
 )
 
@@ -52,7 +53,7 @@ func (co *coordinator) loadGroup(filter string, value []byte) {
 	g, r := co.newGroup(filter), fields.New(value)
 	for range r.Count(9) {
 		id, number := r.Text(), r.Uint64()
-		if s, ok := co.table.get(id); ok && s.Number == number {
+		if s, ok := co.table.Get(id); ok && s.Number == number {
 			g.join(id, number)
 		}
 	}
@@ -63,7 +64,7 @@ func (co *coordinator) loadGroup(filter string, value []byte) {
 	}
 }
 
-func (co *coordinator) serveGroup(q *request, s *session, reply func(*response)) {
+func (co *coordinator) serveGroup(q *request, s *session.Record, reply func(*response)) {
 	var m *member
 	for _, joined := range co.joined[q.ClientID] {
 		if joined.group.filter == q.Filter {
@@ -75,7 +76,7 @@ func (co *coordinator) serveGroup(q *request, s *session, reply func(*response))
 	case q.Op != opTake:
 		if m != nil {
 			if m.settle(q.Positions); q.Op == opLeave {
-				m.follow(&session{})
+				m.follow(&session.Record{})
 			}
 		}
 		done(statusOK)
@@ -223,7 +224,7 @@ func (m *member) settle(positions []position) {
 }
 
 // follow takes the leases back if the member's connection has ended, and removes the member if its session has.
-func (m *member) follow(s *session) {
+func (m *member) follow(s *session.Record) {
 	g := m.group
 	if m.token != 0 && m.token != s.Token {
 		m.endPoll(statusFenced)

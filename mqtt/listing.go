@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"millrace/mqtt/session"
 )
 
 const (
@@ -114,7 +116,7 @@ func (x *listing) addReaders(l *loop) {
 
 func (x *listing) addOffline(l *loop, from int) {
 	for bucket := from; l.coordinator != nil && bucket < from+listedBuckets && !x.more; bucket++ {
-		l.coordinator.table.each(bucket, func(id []byte, s session) {
+		l.coordinator.table.Each(bucket, func(id []byte, s session.Record) {
 			if s.Token != 0 || !hasPrefix(id, x.prefix) {
 				return
 			}
@@ -122,7 +124,7 @@ func (x *listing) addOffline(l *loop, from int) {
 				return
 			}
 			state, _ := l.parseState(s.Body)
-			info := SessionInfo{LastSeen: time.UnixMilli(min(s.leftAt, l.now.UnixMilli())), Expiry: s.Expiry, Queued: len(state.deliveries)}
+			info := SessionInfo{LastSeen: time.UnixMilli(min(s.LeftAt(), l.now.UnixMilli())), Expiry: s.Expiry, Queued: len(state.deliveries)}
 			info.ClientID, info.User = splitSessionKey(string(id))
 			var backlog OfflineBacklog
 			x.meter.add(&backlog, l, s.Body)

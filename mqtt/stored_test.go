@@ -3,7 +3,6 @@ package mqtt
 import (
 	"bytes"
 	"fmt"
-	"hash/maphash"
 	"reflect"
 	"testing"
 
@@ -11,6 +10,7 @@ import (
 
 	"millrace/engine/model"
 	"millrace/mqtt/packet"
+	"millrace/mqtt/session"
 )
 
 func sampleState(f *feed, filter string) *state {
@@ -22,16 +22,16 @@ func TestStoredFormsAreStable(t *testing.T) {
 	s := sampleState(f, "a/#")
 	s.subscriptions[0].since, s.subscriptions[0].owed = []position{f.at(9)}, new(owedRetained)
 	s.deliveries, s.received = []delivery{{feed: f, offset: 5, id: 7, qos: 2, flags: flagReleased}}, map[uint16]receipt{4: {hash: 1, serial: 2, since: 3}}
-	stored := session{Number: 1, Token: 3, Holder: address{1, 2, 3}, Expiry: 60, WillDelay: 5, KeepAlive: 30,
+	stored := session.Record{Number: 1, Token: 3, Holder: address{Node: 1, Epoch: 2, Loop: 3}, Expiry: 60, WillDelay: 5, KeepAlive: 30,
 		Will: encodeWill(&packet.Publish{Name: []byte("w"), QoS: 1}), Body: s.encode()}
-	got := fmt.Sprintf("%x %x %x", stored.encode(), (&origin{qos: 2, publisher: 1, serial: 2}).append(nil), (&origin{qos: 1, source: f.at(5)}).append(nil))
+	got := fmt.Sprintf("%x %x %x", stored.Encode(), (&origin{qos: 2, publisher: 1, serial: 2}).append(nil), (&origin{qos: 1, source: f.at(5)}).append(nil))
 	const want = "000000000000000106020406780a3c0000000732000177000100" +
 		"80c0e285e3680e000101aa0000000000000000000000000000000280897a060103612f2301000101000212010100020a010e0204010804060000000000000001" +
 		" 0206000000000000000102 020901aa000000000000000000000000000000020a01"
 	if got != want {
 		t.Errorf("got %s", got)
 	}
-	read, _ := parseSession(stored.encode())
+	read, _ := session.ParseRecord(stored.Encode())
 	again, err := (&loop{feeds: map[model.ShardID]*feed{f.id: f}}).parseState(read.Body)
 	if err != nil || !reflect.DeepEqual(read, stored) || !reflect.DeepEqual(again, s) {
 		t.Errorf("read back %+v, %+v: %v", read, again, err)
@@ -57,17 +57,14 @@ func TestStoredSubscriptionNamesItsNextRetainedMessage(t *testing.T) {
 
 func TestOfflineSessionTakesUnder200Bytes(t *testing.T) {
 	const count = 100_000
-	f, sessions := &feed{id: model.ShardID{Topic: model.TopicID{1}}}, &table{seed: maphash.MakeSeed()}
+	f, sessions := &feed{id: model.ShardID{Topic: model.TopicID{1}}}, new(session.NewTable(tableBuckets))
 	for i := range count {
 		id := fmt.Sprintf("device-%013d", i)
-		sessions.put(id, (&session{Expiry: neverExpires, leftAt: 1_800_000_000_000, Body: sampleState(f, "cmd/"+id+"/#").encode()}).encode())
+		sessions.Put(id, (&session.Record{Expiry: session.NeverExpires, Body: sampleState(f, "cmd/"+id+"/#").encode()}).Encode())
 	}
-	size := 0
-	for i := range sessions.buckets {
-		size += cap(sessions.buckets[i])
-	}
-	if sessions.offline != count || size > 200*count {
-		t.Errorf("%d sessions in %d bytes", sessions.offline, size)
+	// A bucket adds two lengths to each entry, and an eighth of spare room. The time of leaving would take five bytes more.
+	if size := (sessions.Bytes() + (8+5)*count) * 9 / 8; sessions.Offline() != count || size > 200*count {
+		t.Errorf("%d sessions in %d bytes", sessions.Offline(), size)
 	}
 	l, c := &loop{server: new(Server)}, new(census)
 	c.meter.topics, c.meter.openRecords = map[model.TopicID]*topicExtent{f.id.Topic: {partitions: []extent{{0, 1_000_003}}, open: true}}, 1_000_003

@@ -1,11 +1,11 @@
 package mqtt
 
 import (
-	"bytes"
 	"context"
 
 	"millrace/engine/model"
 	"millrace/mqtt/packet"
+	"millrace/mqtt/session"
 	"millrace/node/auth"
 	"millrace/perf/fields"
 )
@@ -46,7 +46,6 @@ func (l *loop) placeWill(stored []byte, spread uint64, record *model.Record) (*f
 // wills appends a coordinator's wills. Its appenders end with the coordinator: by the time a stuck append got through, the
 // successor might have published the will and let the client back in.
 type wills struct {
-	pending    map[string]bool // client ids whose will is being appended
 	appenders  map[*feed]*appender
 	producerID int64 // -1 on a single broker
 }
@@ -54,7 +53,7 @@ type wills struct {
 // prepareWills gets a producer id for the wills, and then runs done, possibly at once.
 func (co *coordinator) prepareWills(done func()) {
 	l, s := co.loop, co.loop.server
-	co.wills = wills{map[string]bool{}, map[*feed]*appender{}, -1}
+	co.wills = wills{map[*feed]*appender{}, -1}
 	if !l.node.Clustered() {
 		done()
 		return
@@ -100,25 +99,24 @@ func (w *wills) stop() {
 	}
 }
 
-// publishWill appends the will, and only then stores the session without it. Until then the client cannot connect, so its
-// next message cannot be overtaken by its will.
-func (co *coordinator) publishWill(id string, s session, done func(status)) {
-	l, will := co.loop, s.Will
-	s.Will, s.Body = nil, bytes.Clone(s.Body)
-	var record model.Record
-	f, reason := l.placeWill(will, s.Number>>1, &record)
-	if f == nil {
-		clientID, user := splitSessionKey(id)
-		l.server.warn("MQTT will dropped", "client_id", clientID, "user", user, "reason", reasonName(reason))
-		co.store(id, s, done)
-		return
-	}
-	co.wills.pending[id] = true
-	co.wills.appender(f).add(&record, waiter{done: func(status, int64) {
-		if delete(co.wills.pending, id); !co.closed {
+// publishWill appends the will, and only then stores the session without it.
+func (co *coordinator) publishWill(id string, s session.Record, done func(status)) {
+	finish := func(status, int64) {
+		co.table.WillDone(id)
+		if !co.closed {
 			co.store(id, s, done)
 		} else if done != nil {
 			done(statusRetry)
 		}
-	}})
+	}
+	var record model.Record
+	will := co.table.TakeWill(id, &s)
+	f, reason := co.loop.placeWill(will, s.Number>>1, &record)
+	if f == nil {
+		clientID, user := splitSessionKey(id)
+		co.loop.server.warn("MQTT will dropped", "client_id", clientID, "user", user, "reason", reasonName(reason))
+		finish(statusGone, -1)
+		return
+	}
+	co.wills.appender(f).add(&record, waiter{done: finish})
 }

@@ -1,0 +1,80 @@
+package session
+
+import (
+	"encoding/binary"
+	"math"
+
+	"millrace/perf/fields"
+)
+
+const (
+	// NeverExpires is the Expiry of a session that is kept for good.
+	NeverExpires = math.MaxUint32
+	never        = math.MaxInt64
+)
+
+// Address names an event loop in one run of a node.
+type Address struct {
+	Node  int32
+	Epoch int64
+	Loop  int
+}
+
+// Record is what the coordinator knows of a client id. Its field names are part of the protocol between nodes, and
+// docs/format.md has its encoding.
+type Record struct {
+	Number    uint64 // the token of the connection that began the session
+	Token     uint64 // of the connection that holds it; 0: offline
+	Holder    Address
+	Expiry    uint32 // seconds, like the next two
+	WillDelay uint32
+	KeepAlive uint16
+	Will      []byte // opaque to this package, like Body
+	Body      []byte // subscriptions, positions and messages in flight
+
+	leftAt   int64 // Unix milliseconds
+	orphaned bool  // its node died, so the client has until leftAt to come back
+	volatile bool  // it is not in the log
+}
+
+// LeftAt returns from when an offline session's expiry and will delay count, in Unix milliseconds. After the death of its
+// node, that may be in the future.
+func (s *Record) LeftAt() int64 { return s.leftAt }
+
+// Logged reports whether changes of the session are written to the log.
+func (s *Record) Logged() bool { return !s.volatile }
+
+func (s *Record) endsAt() int64 {
+	if s.Token != 0 || s.Expiry == NeverExpires {
+		return never
+	}
+	return s.leftAt + 1000*int64(s.Expiry)
+}
+
+// dueAt returns when the will is to be published or the session ends.
+func (s *Record) dueAt() int64 {
+	if s.Token == 0 && len(s.Will) > 0 {
+		return min(s.endsAt(), s.leftAt+1000*int64(s.WillDelay))
+	}
+	return s.endsAt()
+}
+
+// Encode returns the stored form.
+func (s *Record) Encode() []byte {
+	b := binary.BigEndian.AppendUint64(make([]byte, 0, 64+len(s.Will)+len(s.Body)), s.Number)
+	for _, n := range [...]int64{int64(s.Token), int64(s.Holder.Node), s.Holder.Epoch, int64(s.Holder.Loop),
+		int64(s.Expiry), int64(s.WillDelay), int64(s.KeepAlive), s.leftAt} {
+		b = binary.AppendVarint(b, n)
+	}
+	b = fields.AppendBool(fields.AppendBool(b, s.orphaned), s.volatile)
+	return append(append(binary.AppendUvarint(b, uint64(len(s.Will))), s.Will...), s.Body...)
+}
+
+// ParseRecord reads what Encode wrote. The result shares the bytes of b.
+func ParseRecord(b []byte) (s Record, ok bool) {
+	r := fields.New(b)
+	s = Record{Number: r.Uint64(), Token: uint64(r.Varint()), Holder: Address{int32(r.Varint()), r.Varint(), int(r.Varint())},
+		Expiry: uint32(r.Varint()), WillDelay: uint32(r.Varint()), KeepAlive: uint16(r.Varint()), leftAt: r.Varint(),
+		orphaned: r.Bool(), volatile: r.Bool(), Will: r.Take(r.Count(1)), Body: r.Rest()}
+	return s, r.Err() == nil
+}

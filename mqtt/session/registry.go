@@ -1,0 +1,233 @@
+package session
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+)
+
+const (
+	// orphanKeepAlive, in seconds, stands in for the keep-alive of a client that has none.
+	orphanKeepAlive = 60
+	// smallWillBytes is the largest will with which an existing session may connect to a full table.
+	smallWillBytes = 1 << 10
+	// tendSessionsMax bounds the sessions that one call of Tend examines.
+	tendSessionsMax = 20_000
+)
+
+// Status is the coordinator's answer to a connection.
+type Status uint8
+
+// The answers.
+const (
+	OK     Status = iota
+	Retry         // ask again later
+	Gone          // there is no such session
+	Full          // a limit of the table is reached
+	Fenced        // the connection does not hold the session
+	Held          // another connection holds it, and must be evicted first
+)
+
+// Step is what the coordinator has to do before it answers.
+type Step uint8
+
+// The steps.
+const (
+	Nothing     Step = iota
+	Store            // call Registry.Store, and write the result to the log
+	PublishWill      // call Registry.TakeWill, append the will, call Registry.WillDone, and then do as for Store
+)
+
+// Decision is the outcome of a rule. The bytes of Record are valid until the table changes.
+type Decision struct {
+	Status Status
+	Step   Step
+	Record Record // to store; with Held, its Token and Holder say whom to evict
+}
+
+// Registry decides who holds each session, when wills are published and when sessions end. It lasts for one term of a
+// coordinator, whose successor fills a new one from the log. Times are Unix milliseconds.
+//
+// Acquire, Check, Save and Release only decide. The caller takes the step of a decision before it asks for the next.
+type Registry struct {
+	Table
+	SessionsMax int
+	BytesMax    int
+	Clustered   bool
+	// Alive reports whether a loop may still serve its connections.
+	Alive func(Address) bool
+
+	publishing map[string]bool // client ids whose will is being appended
+	bucket     int             // where Tend goes on
+}
+
+// Acquire decides on a CONNECT. claim has the connection's Token and Holder and the terms of the session. evicted is the
+// token of a connection that is known to be closed, or 0. The stored Record has a Number other than its Token if the
+// session is resumed.
+func (r *Registry) Acquire(now int64, id string, claim Record, cleanStart bool, evicted uint64) Decision {
+	if r.publishing[id] {
+		return Decision{Status: Retry}
+	}
+	old, exists := r.Get(id)
+	repeated := exists && old.Token == claim.Token
+	if old.Token != 0 && !repeated {
+		if old.Token != evicted && r.Alive(old.Holder) {
+			return Decision{Status: Held, Record: Record{Token: old.Token, Holder: old.Holder}}
+		}
+		old.orphan(now)
+	}
+	resumes := repeated || exists && !cleanStart && old.Expiry > 0 && old.endsAt() > now
+	switch {
+	case !r.Alive(claim.Holder):
+		return Decision{Status: Retry}
+	case len(old.Will) > 0 && (old.dueAt() <= now || !resumes && !old.orphaned):
+		return Decision{Retry, PublishWill, old}
+	case !exists && r.count >= r.SessionsMax, r.bytes > r.BytesMax && (!exists || len(claim.Will) > smallWillBytes):
+		return Decision{Status: Full}
+	}
+	claim.Number = claim.Token
+	if resumes {
+		claim.Number, claim.Body = old.Number, bytes.Clone(old.Body)
+	}
+	// A single broker loses its connections with its table, so it need not log who is connected.
+	claim.volatile = !r.Clustered && claim.Expiry == 0 && len(claim.Will) == 0 && (!exists || old.volatile)
+	return Decision{OK, Store, claim}
+}
+
+// Check answers OK, with the record, if the connection with the token holds the session.
+func (r *Registry) Check(id string, token uint64) Decision {
+	switch s, exists := r.Get(id); {
+	case r.publishing[id]:
+		return Decision{Status: Retry}
+	case !exists:
+		return Decision{Status: Gone}
+	case s.Token != token:
+		return Decision{Status: Fenced}
+	default:
+		return Decision{Record: s}
+	}
+}
+
+// Save decides on the new Body of a connected session.
+func (r *Registry) Save(id string, update Record) Decision {
+	d := r.Check(id, update.Token)
+	switch {
+	case d.Status != OK:
+		return d
+	case !r.hasRoom(d.Record.Body, update.Body):
+		return Decision{Status: Full}
+	}
+	d.Step, d.Record.Body = Store, update.Body
+	return d
+}
+
+func (r *Registry) hasRoom(oldBody, newBody []byte) bool {
+	return len(newBody) <= len(oldBody) || r.bytes <= r.BytesMax
+}
+
+// Release decides on the end of a connection. last has its Token, its final Expiry and WillDelay, and a Body unless the
+// stored one stays. repeated says that an earlier attempt had no answer.
+func (r *Registry) Release(now int64, id string, last Record, discardWill, repeated bool) Decision {
+	d := r.Check(id, last.Token)
+	if s, _ := r.Get(id); repeated && s.Token == 0 && d.Status != Retry {
+		return Decision{OK, Store, s} // the first attempt may be in the table but not yet in the log
+	}
+	if d.Status != OK {
+		return d
+	}
+	s := d.Record
+	if len(last.Body) > 0 && r.hasRoom(s.Body, last.Body) {
+		s.Body = last.Body
+	}
+	if discardWill {
+		s.Will = nil
+	}
+	s.Token, s.Holder, s.leftAt = 0, Address{}, now
+	s.Expiry, s.WillDelay = last.Expiry, last.WillDelay
+	return settle(now, s)
+}
+
+// settle stores an offline session, after publishing its will if that is due.
+func settle(now int64, s Record) Decision {
+	if len(s.Will) > 0 && s.dueAt() <= now {
+		return Decision{OK, PublishWill, s}
+	}
+	return Decision{OK, Store, s}
+}
+
+// orphan takes a session from a dead node. The client counts as gone once its keep-alive would have run out.
+func (s *Record) orphan(now int64) {
+	s.Token, s.Holder, s.orphaned, s.leftAt = 0, Address{}, true, now
+	if len(s.Will) > 0 {
+		s.leftAt += 1500 * int64(cmp.Or(s.KeepAlive, orphanKeepAlive))
+	}
+}
+
+// Store puts a record into the table and returns its value for the log. A session that has ended is removed instead: the
+// value is nil, and its Number becomes 0.
+func (r *Registry) Store(now int64, id string, s *Record) (value []byte) {
+	if s.endsAt() > now || len(s.Will) > 0 {
+		value = s.Encode()
+	} else {
+		s.Number = 0
+	}
+	r.Put(id, value)
+	return value
+}
+
+// TakeWill removes the will from s and returns it. Until WillDone, all requests for the session get Retry, so that the
+// client's next message cannot be overtaken by its will. The table keeps the will, in case the coordinator fails.
+func (r *Registry) TakeWill(id string, s *Record) (will []byte) {
+	if r.publishing == nil {
+		r.publishing = map[string]bool{}
+	}
+	r.publishing[id] = true
+	will, s.Will, s.Body = s.Will, nil, bytes.Clone(s.Body)
+	return will
+}
+
+// WillDone says that the will is in the log, or never will be.
+func (r *Registry) WillDone(id string) { delete(r.publishing, id) }
+
+// NodesChanged makes Tend look at all sessions again, since some holders may no longer be alive.
+func (r *Registry) NodesChanged() {
+	r.soonest = 0
+	clear(r.due)
+}
+
+// Tend finds orphans, due wills and expired sessions, and passes a decision on each to take, which takes its step. It
+// stops early after a bounded amount of work, or between buckets when proceed says so; the next call goes on from there.
+func (r *Registry) Tend(now int64, proceed func() bool, take func(id string, d Decision)) {
+	if r.soonest > now {
+		return
+	}
+	for i, seen := 0, 0; i < len(r.buckets) && seen < tendSessionsMax && proceed(); i++ {
+		r.bucket = (r.bucket + 1) % len(r.buckets)
+		if r.due[r.bucket] <= now {
+			seen += r.tendBucket(now, take)
+		}
+	}
+	r.soonest = slices.Min(r.due)
+}
+
+func (r *Registry) tendBucket(now int64, take func(string, Decision)) (seen int) {
+	var ids []string
+	due := int64(never)
+	r.Each(r.bucket, func(id []byte, s Record) {
+		seen++
+		if s.dueAt() > now && (s.Token == 0 || r.Alive(s.Holder)) {
+			due = min(due, s.dueAt())
+		} else if !r.publishing[string(id)] {
+			ids = append(ids, string(id))
+		}
+	})
+	r.due[r.bucket] = due
+	for _, id := range ids {
+		s, _ := r.Get(id)
+		if s.Token != 0 {
+			s.orphan(now)
+		}
+		take(id, settle(now, s))
+	}
+	return seen
+}
