@@ -130,7 +130,7 @@ test-rules:
 # SIGSTOP, while it starts, and cleanly; and power cuts on ext4 and XFS on a loop device, which needs root. Each of the
 # four ends after a quarter of CRASH_SECONDS, if not before.
 crash: crash-mqtt
-	MILLRACE_TEST_CRASH_ROUNDS=$(CRASH_ROUNDS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 24h -run '^(TestCrashes|TestDevicePowerCuts)$$' ./cmd/broker
+	MILLRACE_TEST_CRASH_ROUNDS=$(CRASH_ROUNDS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 24h -run '^(TestCrashes|TestDevicePowerCuts)$$' ./cmd/broker/storagetest
 
 # MQTT and Kafka clients on the same names under kills, stops, freezes and network cuts, on one node and on three.
 .PHONY: crash-mqtt
@@ -152,15 +152,15 @@ test-upgrade:
 # core and them on the other: what a producer and a consumer beside them wait, what memory it costs, and what is left.
 hostile:
 	MILLRACE_TEST_HOSTILE_SECONDS=$(HOSTILE_SECONDS) MILLRACE_TEST_FUZZ_TIME=30s CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 2h \
-		-run '^Test(Hostile|Bomb|L0)' ./cmd/broker
+		-run '^Test(Hostile|Bomb|L0)' -p 1 $(addprefix ./cmd/broker/,limitstest operationstest)
 
 # Everything that goes on at a broker at once, for as long; what it takes must not grow.
 soak:
-	MILLRACE_TEST_SOAK_SECONDS=$(SOAK_SECONDS) CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 24h -run '^TestSoak$$' ./cmd/broker
+	MILLRACE_TEST_SOAK_SECONDS=$(SOAK_SECONDS) CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 24h -run '^TestSoak$$' ./cmd/broker/storagetest
 
 # The admin page and what is behind it, of a broker with 10,000 partitions and 1,000 groups; the page needs chromium.
 large:
-	MILLRACE_TEST_LARGE=1 CGO_ENABLED=0 $(GO) test -count=1 -v -run '^TestPageAtSize$$' -bench '^BenchmarkAdmin$$' -benchtime 20x ./cmd/broker
+	MILLRACE_TEST_LARGE=1 CGO_ENABLED=0 $(GO) test -count=1 -v -run '^TestPageAtSize$$' -bench '^BenchmarkAdmin$$' -benchtime 20x ./cmd/broker/operationstest
 
 # Side by side with Apache Kafka, which needs Java 17 and Maven: an eighth of the main workloads in three rounds (too few
 # for a verdict), and all of it, which takes many hours. P9 is last, since Kafka is long busy deleting its partitions.
@@ -199,7 +199,7 @@ bench-micro:
 # How first records, a neighbour's latency, start and stop grow from 3,000 to 100,000 partitions. MILLRACE_TEST_BINARY
 # names another build to measure.
 bench-growth:
-	CGO_ENABLED=0 $(GO) test ./cmd/broker -run '^$$' -bench '^BenchmarkGrowth$$' -benchtime 1x -timeout 1h
+	CGO_ENABLED=0 $(GO) test ./cmd/broker/storagetest -run '^$$' -bench '^BenchmarkGrowth$$' -benchtime 1x -timeout 1h
 
 # The cluster state with 100 brokers and up to 1,000,000 partitions.
 bench-state:

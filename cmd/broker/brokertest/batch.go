@@ -2,8 +2,10 @@ package brokertest
 
 import (
 	"encoding/binary"
+	"fmt"
 	"hash/crc32"
 	"slices"
+	"time"
 )
 
 // Codecs as the low three bits of a batch's attributes name them.
@@ -162,4 +164,40 @@ func (b *Batch) Encode() []byte {
 	raw = append(raw, byte(b.Magic))
 	raw = binary.BigEndian.AppendUint32(raw, crc)
 	return append(raw, checked...)
+}
+
+// RecordOf puts the attributes and the length around the body of a record.
+func RecordOf(body []byte) []byte {
+	record := binary.AppendVarint(nil, int64(len(body)+1))
+	return append(append(record, 0), body...)
+}
+
+// Varints encodes zigzag varints one behind the other.
+func Varints(values ...int64) []byte {
+	var out []byte
+	for _, v := range values {
+		out = binary.AppendVarint(out, v)
+	}
+	return out
+}
+
+// Now is a timestamp that every default accepts.
+func Now() int64 { return time.Now().UnixMilli() }
+
+// BatchOf is a valid batch of the given values at the present time.
+func BatchOf(values ...string) *Batch {
+	return NewBatch(Values(Now(), values...)...)
+}
+
+// FixedTime is the first timestamp of records that must be the same in every run, such as those of golden directories.
+const FixedTime = 1_780_000_000_000
+
+// LogBatch is a hundred log lines, each with its offset in value and timestamp.
+func LogBatch(codec int16, base int64) *Batch {
+	var records []Record
+	for n := base; n < base+100; n++ {
+		records = append(records, Record{Timestamp: FixedTime + n, Key: fmt.Append(nil, "key ", n),
+			Value: fmt.Appendf(nil, `{"level":"info","service":"checkout","message":"the request was served from the cache","line":%d}`, n)})
+	}
+	return NewBatch(records...).Compressed(codec)
 }

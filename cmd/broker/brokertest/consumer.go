@@ -124,3 +124,41 @@ func (c *Conn) DescribeConsumerGroup(group string) kmsg.ConsumerGroupDescribeRes
 	r.Groups = []string{group}
 	return c.Request(r, 1).(*kmsg.ConsumerGroupDescribeResponse).Groups[0]
 }
+
+// StartForConsumers returns a broker whose assignments are computed at once and whose sessions may be short.
+func StartForConsumers(t *testing.T, more ...string) *Broker {
+	t.Helper()
+	return Start(t, ConsumerSettings(more...))
+}
+
+// ConsumerSettings are those of StartForConsumers; more is pairs of name and value.
+func ConsumerSettings(more ...string) map[string]string {
+	settings := map[string]string{
+		"group.initial.rebalance.delay.ms": "0", "group.min.session.timeout.ms": "100",
+		"group.consumer.assignment.interval.ms":    "0",
+		"group.consumer.min.session.timeout.ms":    "1000",
+		"group.consumer.min.heartbeat.interval.ms": "100",
+	}
+	for i := 0; i < len(more); i += 2 {
+		settings[more[i]] = more[i+1]
+	}
+	return settings
+}
+
+// Settle lets members report what they are assigned until each has its part of n partitions, and nobody shares one.
+func Settle(t *testing.T, n int, members ...*Consumer) {
+	t.Helper()
+	Eventually(t, "the group has settled", func() bool {
+		total, epoch := 0, members[0].Epoch
+		for _, m := range members {
+			Want(t, "heartbeat of "+m.ID, m.Own().ErrorCode, ErrNone)
+			total += m.Partitions()
+		}
+		for _, m := range members {
+			if m.Epoch != epoch {
+				return false
+			}
+		}
+		return total == n
+	})
+}

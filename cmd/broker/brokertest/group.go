@@ -241,3 +241,19 @@ func minimalOffsetFetch(version int16, topic Topic) kmsg.Request {
 	r.Groups = append(r.Groups, g)
 	return r
 }
+
+// StartForGroups returns a broker whose groups begin at once and whose sessions may be short.
+func StartForGroups(t *testing.T) *Broker {
+	t.Helper()
+	return Start(t, map[string]string{"group.initial.rebalance.delay.ms": "0", "group.min.session.timeout.ms": "100"})
+}
+
+// JoinAlone lets a member join an empty group and take an assignment.
+func (m *Member) JoinAlone(t *testing.T) {
+	t.Helper()
+	r := m.Enter()()
+	if r.ErrorCode != ErrNone || r.LeaderID != m.ID {
+		t.Fatalf("join alone: %+v", r)
+	}
+	Want(t, "sync alone", m.Sync(map[string]string{m.ID: "all"}).ErrorCode, ErrNone)
+}

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -229,4 +230,39 @@ func (c *Conn) Versions() map[int16][2]int16 {
 		ranges[k.ApiKey] = [2]int16{k.MinVersion, k.MaxVersion}
 	}
 	return ranges
+}
+
+// FillPartitions writes a record to each partition.
+func (c *Conn) FillPartitions(t testing.TB, topic Topic, partitions int) {
+	t.Helper()
+	record := NewBatch(Values(1, "v")...).Encode()
+	parts := make([]Part, partitions)
+	for p := range parts {
+		parts[p] = Part{Partition: int32(p), Records: record}
+	}
+	for _, answer := range c.Request(ProduceRequest(8, -1, topic, parts...), 8).(*kmsg.ProduceResponse).Topics[0].Partitions {
+		if answer.ErrorCode != ErrNone {
+			t.Fatalf("partition %d: code %d", answer.Partition, answer.ErrorCode)
+		}
+	}
+}
+
+// TopicExists says whether Metadata knows the topic.
+func (c *Conn) TopicExists(name string) bool {
+	return c.Request(MetadataRequest(name), 9).(*kmsg.MetadataResponse).Topics[0].ErrorCode == ErrNone
+}
+
+// KeepCompressed is the config that stores batches as they were compressed.
+const KeepCompressed = "millrace.keep.compressed"
+
+// NewPackedTopic creates a topic that keeps compression, with further configs as NAME=VALUE.
+func (b *Broker) NewPackedTopic(t *testing.T, more ...string) Topic {
+	t.Helper()
+	b.SkipOnKafka(t, "it has no "+KeepCompressed)
+	configs := map[string]string{KeepCompressed: "true"}
+	for _, config := range more {
+		name, value, _ := strings.Cut(config, "=")
+		configs[name] = value
+	}
+	return b.NewTopic(t, 1, configs)
 }

@@ -228,3 +228,6 @@ func (c *Conn) Alive() {
 		c.t.Fatalf("ApiVersions on a used connection: error %d, %d keys", resp.ErrorCode, len(resp.ApiKeys))
 	}
 }
+
+// DialTCP opens a bare connection, for tests that expect failures.
+func DialTCP(addr string) (net.Conn, error) { return net.DialTimeout("tcp", addr, Patience) }

@@ -1,0 +1,90 @@
+package brokertest
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+)
+
+// WantRefused sends records to partition 0 and demands one of the codes, base offset -1, an unchanged log end and a
+// socket that goes on.
+func WantRefused(t *testing.T, c *Conn, topic Topic, what string, records []byte, codes ...int16) {
+	t.Helper()
+	end := c.LogEnd(topic, 0)
+	rp := c.Produce(topic, 0, records)
+	WantOneOf(t, what, rp.ErrorCode, codes...)
+	Want(t, what+": base offset", rp.BaseOffset, -1)
+	Want(t, what+": log end", c.LogEnd(topic, 0), end)
+}
+
+// WantRoundTrip produces records with the codec and demands them back exactly, at consecutive offsets.
+func WantRoundTrip(t *testing.T, c *Conn, topic Topic, what string, b *Batch) {
+	t.Helper()
+	raw := b.Encode()
+	from := c.LogEnd(topic, 0)
+	rp := c.Produce(topic, 0, raw)
+	if rp.ErrorCode != 0 {
+		t.Errorf("%s: error %d", what, rp.ErrorCode)
+		return
+	}
+	Want(t, what+": base offset", rp.BaseOffset, from)
+	Want(t, what+": log end", c.LogEnd(topic, 0), from+int64(len(b.Records)))
+	WantRecords(t, what, c.Records(topic, 0, from), b.Records, from)
+}
+
+// WantRecords compares what was fetched with what was sent, whose first record has offset from.
+func WantRecords(t *testing.T, what string, got, sent []Record, from int64) {
+	t.Helper()
+	if len(got) != len(sent) {
+		t.Errorf("%s: %d records, want %d", what, len(got), len(sent))
+		return
+	}
+	for i := range sent {
+		if diff := differs(got[i], sent[i], from+int64(i)); diff != "" {
+			t.Errorf("%s: record %d: %s", what, i, diff)
+			return
+		}
+	}
+}
+
+// differs names the first difference of a fetched record from the sent one, null and empty apart.
+func differs(got, sent Record, offset int64) string {
+	same := func(a, b []byte) bool { return (a == nil) == (b == nil) && bytes.Equal(a, b) }
+	switch {
+	case got.Offset != offset:
+		return fmt.Sprintf("offset %d, want %d", got.Offset, offset)
+	case got.Timestamp != sent.Timestamp:
+		return fmt.Sprintf("timestamp %d, want %d", got.Timestamp, sent.Timestamp)
+	case !same(got.Key, sent.Key):
+		return fmt.Sprintf("key %q (null %v), want %q (null %v)", got.Key, got.Key == nil, sent.Key, sent.Key == nil)
+	case !same(got.Value, sent.Value):
+		return fmt.Sprintf("value of %d bytes (null %v), want %d (null %v)", len(got.Value), got.Value == nil, len(sent.Value), sent.Value == nil)
+	case len(got.Headers) != len(sent.Headers):
+		return fmt.Sprintf("%d headers, want %d", len(got.Headers), len(sent.Headers))
+	}
+	for i, h := range sent.Headers {
+		if got.Headers[i].Key != h.Key || !same(got.Headers[i].Value, h.Value) {
+			return fmt.Sprintf("header %d is %q=%q, want %q=%q", i, got.Headers[i].Key, got.Headers[i].Value, h.Key, h.Value)
+		}
+	}
+	return ""
+}
+
+// Want fails the test, without ending it, when got differs.
+func Want[T comparable](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Errorf("%s: got %v, want %v", what, got, want)
+	}
+}
+
+// WantOneOf is Want for answers of which several are right.
+func WantOneOf[T comparable](t *testing.T, what string, got T, wants ...T) {
+	t.Helper()
+	for _, w := range wants {
+		if got == w {
+			return
+		}
+	}
+	t.Errorf("%s: got %v, want one of %v", what, got, wants)
+}
