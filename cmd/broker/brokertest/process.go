@@ -6,10 +6,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -80,57 +78,6 @@ func Launch(dir string, settings map[string]string) (*Broker, error) {
 	}
 	b := &Broker{Addr: addrs[0], AdminAddr: addrs[1], DataDir: filepath.Join(dir, "data"), settings: settings}
 	return b, b.launch(binary)
-}
-
-// Binary builds the broker's command once per run of the test binary and returns its path.
-func Binary() (string, error) { return built.get() }
-
-// built remembers the one build. It is written once, under the Once.
-var built build
-
-type build struct {
-	once sync.Once
-	path string
-	err  error
-}
-
-func (b *build) get() (string, error) {
-	b.once.Do(func() { b.path, b.err = buildBinary() })
-	return b.path, b.err
-}
-
-// buildBinary links into a name of its own and renames, so that test binaries running side by side never start a
-// half-written file.
-func buildBinary() (string, error) {
-	if path := os.Getenv("MILLRACE_TEST_BINARY"); path != "" {
-		return path, nil
-	}
-	root, err := Root()
-	if err != nil {
-		return "", err
-	}
-	tmp := filepath.Join(root, "tmp")
-	if err := os.MkdirAll(tmp, 0o755); err != nil {
-		return "", err
-	}
-	fresh := filepath.Join(tmp, fmt.Sprintf("millrace.%d", os.Getpid()))
-	cmd := exec.Command("go", "build", "-o", fresh, "./cmd/millrace")
-	cmd.Dir = root
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build the broker: %w\n%s", err, out)
-	}
-	path := filepath.Join(tmp, "millrace")
-	return path, os.Rename(fresh, path)
-}
-
-// Root returns the top of the source tree.
-func Root() (string, error) {
-	if _, file, _, _ := runtime.Caller(0); filepath.IsAbs(file) {
-		return filepath.Join(filepath.Dir(file), "..", "..", ".."), nil
-	}
-	mod, err := exec.Command("go", "env", "GOMOD").Output() // built with -trimpath
-	return filepath.Dir(string(mod)), err
 }
 
 // launch starts the process on b's addresses and directory and returns when /readyz says so.
