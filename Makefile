@@ -106,6 +106,7 @@ fuzz:
 # With CLUSTER=3 or more: that many real nodes under random faults for TORTURE_SECONDS. A failure leaves logs in tmp/torture.
 torture:
 ifdef CLUSTER
+	-bench/clients/setup/setup.sh java python
 	MILLRACE_TEST_NODES=$(CLUSTER) MILLRACE_TEST_TIME=$(TORTURE_SECONDS)s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/torture CGO_ENABLED=0 \
 		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestNemesis$$' $(CLUSTERTEST)
 else

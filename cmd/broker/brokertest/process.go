@@ -90,7 +90,10 @@ func (b *Broker) launch(binary string) error {
 
 // spawn starts the process without waiting for it.
 func (b *Broker) spawn(binary string, flags ...string) error {
-	args := slices.Concat(b.wrapper, []string{binary, "serve", "--set", "millrace.admin.listen=" + b.AdminAddr}, flags)
+	args := slices.Concat(b.wrapper, []string{binary, "serve"}, flags)
+	if b.settings["millrace.admin.listen"] == "" {
+		args = append(args, "--set", "millrace.admin.listen="+b.AdminAddr)
+	}
 	if b.settings["log.dirs"] == "" {
 		args = append(args, "--data-dir", b.DataDir)
 	}
