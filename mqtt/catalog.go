@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"time"
 
@@ -37,7 +38,7 @@ type catalog struct {
 	settings *config.Resolver
 	claims   filter.Tree[*cluster.Topic]
 	claimed  []*cluster.Topic // scratch
-	open     []*feed          // the partitions whose keys are topic names
+	open     []*feed          // the partitions whose keys are topic names, sorted; readers share it
 
 	// Nil while the topic is missing.
 	fallback           *cluster.Topic
@@ -110,6 +111,7 @@ func (l *loop) listTopics() {
 			}
 		}
 	}
+	slices.SortFunc(l.open, compareFeeds)
 	table := func(name string) *feed {
 		if t := l.image.TopicByName([]byte(name)); t != nil && l.settings.Topic(t.Configs).CleanupCompact {
 			return l.feed(model.ShardID{Topic: t.ID})

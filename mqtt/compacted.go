@@ -43,8 +43,7 @@ func (v *retainedView) followCompacted() {
 			v.suspend(t)
 		}
 	}
-	for _, c := range v.cursors {
-		f := c.feed
+	for _, f := range v.feeds {
 		if !f.isTable() || v.indexes(f.id) {
 			continue
 		}
@@ -53,8 +52,11 @@ func (v *retainedView) followCompacted() {
 			t = &compactedTopic{name: f.topic.Name, indexed: map[*feed]int64{}}
 			v.compacted[f.id.Topic] = t
 		}
-		if !t.dormant && v.locate(c) && !c.loading {
-			t.indexed[f] = c.position().Offset
+		if t.dormant {
+			continue
+		}
+		if c := v.needCursor(f); v.locate(c) && !c.loading {
+			t.indexed[f] = v.position(f).Offset
 			v.leaveTail(c, 0)
 			v.wake()
 		}
@@ -86,10 +88,10 @@ func (v *retainedView) covers(filter string, positions []position) bool {
 	}
 	v.run()
 	return !slices.ContainsFunc(positions, func(p position) bool {
-		t, c := v.compacted[p.Shard.Topic], v.cursor(v.loop.feed(p.Shard))
+		t, f := v.compacted[p.Shard.Topic], v.loop.feed(p.Shard)
 		switch {
-		case t == nil || c == nil:
-		case !slices.Contains(related, t.name) && (t.dormant || p.Offset-max(c.position().Offset, 0) > unrelatedLagMax):
+		case t == nil || !hasFeed(v.feeds, f):
+		case !slices.Contains(related, t.name) && (t.dormant || p.Offset-max(v.position(f).Offset, 0) > unrelatedLagMax):
 			return false
 		case p.Offset > 0 && !v.indexes(p.Shard):
 			return true

@@ -157,15 +157,11 @@ func (c *conn) resume(s *session.Record, claims claimTimes, connack packet.Prope
 		l.server.metrics.clients.Add(1)
 		c.write(packet.AppendConnack(nil, c.version, s.Number != c.token && err == nil, packet.Success, connack))
 		c.push(&c.out)
-		c.restore(state, claims)
+		c.restore(state, claims, ends)
 		c.leaveForbiddenGroups()
 		c.lastID, c.idsWrapped, c.serial, c.received = state.lastID, true, state.serial, state.received
 		for _, d := range c.queue.all() {
 			c.strict += d.strictness()
-		}
-		for _, cursor := range c.cursors {
-			end, _ := findPosition(ends, cursor.feed.id)
-			cursor.present = end.Offset
 		}
 		for _, s := range c.subscriptions {
 			if s.share != nil {

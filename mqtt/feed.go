@@ -30,9 +30,8 @@ type feed struct {
 	waiting bool // for a call or the next turn
 
 	appender  *appender
-	polls     []func() // reads that wait for records
-	summaries map[int64][]uint32
-	drafts    map[int64]*summaryDraft
+	polls     []func()           // reads that wait for records
+	summaries map[int64]*summary // by block
 }
 
 func (l *loop) feed(id model.ShardID) *feed {

@@ -58,7 +58,7 @@ func (co *coordinator) loadGroup(filter string, value []byte) {
 		}
 	}
 	if s, _ := co.loop.parseState(r.Rest()); len(s.subscriptions) == 1 && len(g.members) > 0 {
-		g.restore(s, co.claims)
+		g.restore(s, co.claims, nil)
 	} else {
 		g.dissolve()
 	}

@@ -17,6 +17,8 @@ const (
 // matcher is the scratch space of routing. Readers note its counters, which tell them a record or name from the last.
 type matcher struct {
 	records, names uint64
+	accepted       uint64
+	keys           []uint32
 	record         model.Record
 	matches        []*subscription
 	readers        []*reader
@@ -83,18 +85,18 @@ func (l *loop) matching(name []byte, only *reader) []*subscription {
 }
 
 func (s *subscription) wants(m *message) bool {
-	since, _ := findPosition(s.since, m.feed.id)
+	since, _ := searchPosition(s.since, m.feed.id)
 	return m.Offset >= since.Offset && (s.options&packet.NoLocal == 0 || m.publisher != s.reader.number)
 }
 
 func (r *reader) offer(m *message, scanning bool) {
 	l, c := r.loop, r.cursor(m.feed)
-	if c == nil || !scanning && (!c.live || m.Offset < c.next) {
+	if c == nil && !hasFeed(r.feeds, m.feed) || c != nil && !scanning && (!c.live || m.Offset < c.next) {
 		return
 	}
 	// A record has two names. Taking one and leaving the tail at the other would repeat the first.
 	if !scanning && r.admitted != l.matcher.records && r.sink.full() {
-		r.leaveTail(c, m.Offset)
+		r.leaveTail(r.needCursor(m.feed), m.Offset)
 		return
 	}
 	r.admitted = l.matcher.records
@@ -105,7 +107,8 @@ func (r *reader) offer(m *message, scanning bool) {
 	if m.viaKafka {
 		d.flags |= flagViaKafka
 	}
-	if d.qos > 0 || m.Offset >= c.present {
+	if d.qos > 0 || c == nil || m.Offset >= c.present {
+		l.matcher.accepted++
 		r.sink.accept(d, m)
 	}
 }

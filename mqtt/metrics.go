@@ -31,6 +31,7 @@ type Metrics struct {
 	SkippedStale     int64            // QoS 0 deliveries dropped for subscribers far behind
 	SkippedExpired   int64            // deliveries past their message expiry
 	SkippedTooLarge  int64            // deliveries above the client's Maximum Packet Size
+	Scanned          int64            // records read by subscribers that were behind, and to find retained messages
 	Overtaken        int64            // records deleted before a session had examined them
 	Unnamed          int64            // records whose key is no topic name; counted by the coordinator
 	RetainedOverflow int64            // retained messages that the index had no room for
@@ -45,7 +46,7 @@ type counters struct {
 	clients, subscriptions                        atomic.Int64
 	queued, lag                                   [loopsMax]atomic.Int64
 	sessions, offline, groups, retained           atomic.Int64
-	published, refused, delivered                 perf.Counter
+	published, refused, delivered, scanned        perf.Counter
 	skippedStale, skippedExpired, skippedTooLarge atomic.Int64
 	overtaken, unnamed, retainedOverflow          atomic.Int64
 	throttled                                     [cluster.ConnectionCreationRate]atomic.Int64 // by quota
@@ -59,7 +60,7 @@ func (s *Server) Metrics() Metrics {
 	m := Metrics{
 		Clients: c.clients.Load(), Subscriptions: c.subscriptions.Load(),
 		Sessions: c.sessions.Load(), OfflineSessions: c.offline.Load(), SharedGroups: c.groups.Load(), Retained: c.retained.Load(),
-		Published: c.published.Load(), Refused: c.refused.Load(), Delivered: c.delivered.Load(),
+		Published: c.published.Load(), Refused: c.refused.Load(), Delivered: c.delivered.Load(), Scanned: c.scanned.Load(),
 		SkippedStale: c.skippedStale.Load(), SkippedExpired: c.skippedExpired.Load(), SkippedTooLarge: c.skippedTooLarge.Load(),
 		Overtaken: c.overtaken.Load(), Unnamed: c.unnamed.Load(), RetainedOverflow: c.retainedOverflow.Load(), Disconnects: map[string]int64{},
 	}

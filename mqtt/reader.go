@@ -1,16 +1,18 @@
 package mqtt
 
 import (
-	"bytes"
-	"cmp"
 	"slices"
 	"strings"
 
 	"millrace/mqtt/packet"
 )
 
-// queueMax is how many deliveries wait in a reader before it leaves the tail.
-const queueMax = 256
+const (
+	// queueMax is how many deliveries wait in a reader before it leaves the tail.
+	queueMax = 256
+	// stepRecords is how many records of a scan count as one page of the loop's turn.
+	stepRecords = 512
+)
 
 // reader follows the feeds that its subscriptions need, for a client, a shared group or the retained view.
 type reader struct {
@@ -18,10 +20,11 @@ type reader struct {
 	sink          sink
 	number        uint64 // of the session, for No Local
 	subscriptions []*subscription
+	feeds         []*feed   // sorted; may be shared with other readers
 	cursors       []*cursor // ordered by feed
 	queue         fifo[delivery]
-	behind        int // cursors that are not live
-	turn          int // the cursor that scans first
+	behind        int32 // cursors that are not live
+	turn          int32 // the cursor that scans first
 
 	// The state of a match; see matcher.
 	matched, admitted uint64
@@ -68,44 +71,8 @@ type subscription struct {
 	options packet.Options
 }
 
-// cursor is a reader's place in one feed. A live cursor gets its records from the tail, and any other by scanning.
-type cursor struct {
-	feed    *feed
-	next    int64 // as position.Offset; of a live cursor, only a lower bound
-	present int64 // QoS 0 messages below it were published while the client was away
-	epoch   int32 // of next, until located
-	located bool
-	live    bool
-	loading bool
-	dropped bool
-}
-
-func (c *cursor) position() position {
-	switch {
-	case c.live:
-		return position{c.feed.id, max(c.next, c.feed.next), c.feed.epoch}
-	case c.located:
-		return position{c.feed.id, c.next, c.feed.epoch}
-	}
-	return position{c.feed.id, c.next, c.epoch}
-}
-
-func compareFeeds(a, b *feed) int {
-	if a == b {
-		return 0
-	}
-	return cmp.Or(bytes.Compare(a.id.Topic[:], b.id.Topic[:]), cmp.Compare(a.id.Partition, b.id.Partition))
-}
-
-func (r *reader) cursor(f *feed) *cursor {
-	if i := int(f.id.Partition); i < len(r.cursors) && r.cursors[i].feed == f {
-		return r.cursors[i]
-	}
-	if i, ok := slices.BinarySearchFunc(r.cursors, f, func(c *cursor, f *feed) int { return compareFeeds(c.feed, f) }); ok {
-		return r.cursors[i]
-	}
-	return nil
-}
+// queues reports whether the subscription is owed the messages that are published while its client is away.
+func (s *subscription) queues() bool { return s.share == nil && s.options.QoS() > 0 }
 
 func (r *reader) wake() {
 	if !r.woken {
@@ -154,7 +121,7 @@ func kafkaTopic(filter string) (string, bool) {
 }
 
 // feedsOf returns the feeds in which subscriptions can match, in order. A Kafka producer may write any key to any
-// partition, so a filter does not narrow them down.
+// partition, so a filter does not narrow them down. The result must not be changed.
 func (l *loop) feedsOf(subscriptions []*subscription, open bool) (feeds []*feed) {
 	var seen []string
 	for _, s := range subscriptions {
@@ -164,7 +131,9 @@ func (l *loop) feedsOf(subscriptions []*subscription, open bool) (feeds []*feed)
 			feeds, seen = l.appendFeeds(feeds, t), append(seen, name)
 		}
 	}
-	if open {
+	if open && len(feeds) == 0 {
+		return l.open
+	} else if open {
 		feeds = append(feeds, l.open...)
 	}
 	slices.SortFunc(feeds, compareFeeds)
@@ -183,9 +152,9 @@ func (r *reader) attach(start func(*feed) position) {
 func (r *reader) attachAt(ends []position, added []*subscription) {
 	var since []position
 	for i, end := range ends {
-		if c := r.cursor(r.loop.feed(end.Shard)); c == nil || end.Offset < 0 {
+		if f := r.loop.feed(end.Shard); !hasFeed(r.feeds, f) || end.Offset < 0 {
 			continue
-		} else if at := c.position().Offset; at < end.Offset {
+		} else if at := r.position(f).Offset; at < end.Offset {
 			since = append(since, end)
 		} else {
 			ends[i].Offset = at
@@ -195,93 +164,30 @@ func (r *reader) attachAt(ends []position, added []*subscription) {
 		s.since = since
 	}
 	r.attach(func(f *feed) position {
-		if end, ok := findPosition(ends, f.id); ok {
+		if end, ok := searchPosition(ends, f.id); ok {
 			return end
 		}
 		return f.since(r.loop.now.UnixMilli())
 	})
 }
 
-func (r *reader) setFeeds(feeds []*feed, start func(*feed) position) {
-	for _, c := range r.cursors {
-		c.dropped = true
-	}
-	cursors := make([]*cursor, len(feeds))
-	for i, f := range feeds {
-		if cursors[i] = r.cursor(f); cursors[i] == nil {
-			p := start(f)
-			cursors[i] = &cursor{feed: f, next: p.Offset, epoch: p.Epoch, located: p.Offset >= 0 && p.Epoch < 0 && f.epoch >= 0}
-			r.behind++
-		}
-		cursors[i].dropped = false
-	}
-	for _, c := range r.cursors {
-		if c.dropped {
-			r.leaveTail(c, c.next)
-			r.behind--
-		}
-	}
-	r.cursors = cursors
-}
-
-func (r *reader) leaveTail(c *cursor, next int64) {
-	if c.next = next; c.live {
-		c.live = false
-		c.feed.live--
-		r.behind++
-	}
-}
-
-// joinTail makes a cursor live if it has caught up. The first one starts the tail.
-func (r *reader) joinTail(c *cursor) bool {
-	f := c.feed
-	if f.live == 0 && c.next >= f.end {
-		f.next = c.next
-		r.loop.later(f.tail)
-	} else if f.live == 0 || c.next < f.next {
-		return false
-	}
-	c.live = true
-	f.live++
-	r.behind--
-	return true
-}
-
 // catchUp scans for the cursors that are behind, until the sink is full.
 func (r *reader) catchUp() {
+	if len(r.cursors) == 0 {
+		return
+	}
 	for i := 0; i < len(r.cursors) && r.behind > 0 && !r.sink.full(); i++ {
-		r.turn = (r.turn + 1) % len(r.cursors)
+		r.turn = (r.turn + 1) % int32(len(r.cursors))
 		if c := r.cursors[r.turn]; r.locate(c) && !c.live && !c.loading {
 			r.scan(c)
 		}
 	}
-}
-
-// locate reports whether the leader has confirmed a cursor's position. If not, it asks, and wakes the reader later.
-func (r *reader) locate(c *cursor) bool {
-	if c.located || c.loading {
-		return c.located
-	}
-	c.loading = true
-	r.loop.ask(&request{Op: opLocate, Position: c.position()}, &c.dropped, func(found *response) {
-		if r.wake(); found.Status != statusOK || c.dropped {
-			return
-		}
-		if c.feed.note(found.End, found.Epoch); found.Offset < c.next {
-			r.truncate(c.feed, found.Offset)
-		}
-		c.next, c.located, c.loading = found.Offset, true, false
-	})
-	return false
+	r.dropIdleCursors()
 }
 
 func (r *reader) scan(c *cursor) {
-	l, f := r.loop, c.feed
-	var prefixes []uint32
-	if f.end-c.next > summaryRecords {
-		prefixes = r.prefixes()
-	}
-	for c.next = f.skip(c.next, prefixes); !r.joinTail(c) && l.mayScan(r); c.next = f.skip(c.next, prefixes) {
+	l, f, q := r.loop, c.feed, r.query(c)
+	for c.next = f.skip(c.next, q); !r.joinTail(c) && l.mayScan(r); c.next = f.skip(c.next, q) {
 		p := r.page(f, c.next, &c.loading)
 		if p == nil {
 			return
@@ -289,18 +195,29 @@ func (r *reader) scan(c *cursor) {
 		if c.next < p.start && len(r.subscriptions) > 0 && f.topic != nil {
 			f.reportOvertaken(p.start - c.next)
 		}
-		if prefixes != nil {
+		records, accepted := l.matcher.records, l.matcher.accepted
+		finished := r.scanPage(c, p)
+		if l.server.metrics.scanned.Add(int64(l.matcher.records - records)); !finished {
+			return
+		}
+		// Summaries would only slow down a reader that wants most records.
+		if q != nil && 4*(l.matcher.accepted-accepted) <= l.matcher.records-records {
 			f.summarize(p)
 		}
-		record := &l.matcher.record
-		for rest := p.seek(c.next); nextRecord(&rest, record); {
-			if c.next = record.Offset; r.sink.full() {
-				return
-			}
-			l.route(f, record, r)
-		}
-		c.next = p.next
 	}
+}
+
+// scanPage reports whether the cursor got to the end of the page.
+func (r *reader) scanPage(c *cursor, p *page) bool {
+	l, record := r.loop, &r.loop.matcher.record
+	for rest, n := p.seek(c.next), 1; nextRecord(&rest, record); n++ {
+		if c.next = record.Offset; r.sink.full() || n%stepRecords == 0 && !l.mayScan(r) {
+			return false
+		}
+		l.route(c.feed, record, r)
+	}
+	c.next = p.next
+	return true
 }
 
 func (r *reader) truncate(f *feed, end int64) {
@@ -319,20 +236,4 @@ func (r *reader) truncate(f *feed, end int64) {
 			}
 		}
 	}
-}
-
-// reached reports whether the reader has seen all records below the positions, in the feeds that it follows.
-func (r *reader) reached(positions []position) bool {
-	return !slices.ContainsFunc(positions, func(p position) bool {
-		c := r.cursor(r.loop.feed(p.Shard))
-		return c != nil && p.Offset > 0 && (!c.located || c.position().Offset < p.Offset)
-	})
-}
-
-// progress returns a number that changes when a cursor moves.
-func (r *reader) progress() (sum int64) {
-	for _, c := range r.cursors {
-		sum += c.position().Offset + 1
-	}
-	return sum
 }

@@ -81,7 +81,7 @@ func (v *retainedView) loadCopies(ends map[model.ShardID]int64, checkpoint []byt
 	}, func() {
 		s, _ := v.loop.parseState(checkpoint) // without one, the logs are read from their start
 		v.loaded = true
-		v.restore(s, v.coordinator.claims)
+		v.restore(s, v.coordinator.claims, nil)
 	})
 }
 

@@ -24,8 +24,10 @@ type state struct {
 func (r *reader) snapshot(sent []delivery) *state {
 	s := &state{savedAt: r.loop.now.UnixMilli(), subscriptions: r.subscriptions}
 	s.deliveries = slices.DeleteFunc(slices.Concat(sent, r.queue.all()), func(d delivery) bool { return d.qos == 0 || d.shared() })
-	for _, c := range r.cursors {
-		s.positions = append(s.positions, c.position())
+	for _, f := range r.feeds {
+		if p := r.position(f); p.Offset != 0 || f.id.Partition == 0 { // the others are implied; see start
+			s.positions = append(s.positions, p)
+		}
 	}
 	for _, sub := range r.subscriptions {
 		if r.reached(sub.since) {
@@ -35,22 +37,51 @@ func (r *reader) snapshot(sent []delivery) *state {
 	return s
 }
 
-func (r *reader) restore(s *state, claims claimTimes) {
+// restore continues from a state. For a returning client, ends are the log ends: it is owed no QoS 0 message below them.
+func (r *reader) restore(s *state, claims claimTimes, ends []position) {
 	for _, sub := range s.subscriptions {
-		if r.add(sub); sub.owed != nil {
-			sub.owed.before = slices.Concat(sub.since, s.positions)
-		}
+		r.add(sub)
 	}
 	r.queue.push(s.deliveries...)
+	queues := len(s.deliveries) > 0 || slices.ContainsFunc(s.subscriptions, (*subscription).queues)
 	r.attach(func(f *feed) position {
-		if p, ok := findPosition(s.positions, f.id); ok {
-			return p
+		if end, ok := searchPosition(ends, f.id); ok && !queues {
+			return end
 		}
-		if _, grown := findPosition(s.positions, model.ShardID{Topic: f.id.Topic}); grown {
-			return f.at(0)
-		}
-		return claims.limit(f.since(s.savedAt), s.subscriptions, f)
+		return s.start(f, claims)
 	})
+	for _, c := range r.cursors {
+		end, _ := searchPosition(ends, c.feed.id)
+		c.present = end.Offset
+	}
+	for _, sub := range s.subscriptions {
+		if sub.owed != nil {
+			sub.owed.before = r.beginning(sub)
+		}
+	}
+}
+
+// start returns where a restored reader goes on in a feed.
+func (s *state) start(f *feed, claims claimTimes) position {
+	if p, ok := searchPosition(s.positions, f.id); ok {
+		return p
+	}
+	if _, known := searchPosition(s.positions, model.ShardID{Topic: f.id.Topic}); known {
+		return f.at(0)
+	}
+	return claims.limit(f.since(s.savedAt), s.subscriptions, f)
+}
+
+// beginning returns the positions of the first records that a subscription may yet be given.
+func (r *reader) beginning(s *subscription) (list []position) {
+	for _, f := range r.feeds {
+		p := r.position(f)
+		if since, ok := searchPosition(s.since, f.id); ok && since.Offset > p.Offset {
+			p = since
+		}
+		list = append(list, p)
+	}
+	return list
 }
 
 func (s *state) encode() []byte {

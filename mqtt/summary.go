@@ -1,122 +1,121 @@
 package mqtt
 
 import (
+	"math"
 	"slices"
-	"strings"
 
 	"millrace/mqtt/filter"
 )
 
-// Nothing is kept for an offline session but its position, so on its return it must search the log. To keep a fleet of
-// devices from reading the same records over and over, the first scan of each block of offsets leaves a summary: the
-// sorted hashes of all prefixes of its names. Later scans skip the blocks that lack their filters' prefixes.
+// Readers that are far behind share one scan: each page that one of them has searched is added to the summary of its
+// block of offsets, and the others skip what a summary rules out.
 const (
 	summaryRecords  = 4096
-	summaryLevels   = 8
 	summaryBytesMax = 64 << 20 // per loop; beyond it arbitrary summaries are dropped
-	summaryOverhead = 64
-	draftsMax       = 16 // per feed
+	summaryOverhead = 96
+	pageBlocksMax   = 16 // summarized from one page, which compaction may have stretched over many
 )
 
-type summaryDraft struct {
-	next   int64
-	hashes []uint32
+// summary describes the names in a range of offsets within one block.
+type summary struct {
+	from, next int64
+	keys       filter.Summary
 }
 
-// appendPrefixHashes appends the FNV-1a hashes of a name's first level, its first two levels, and so on.
-func appendPrefixHashes[T string | []byte](dst []uint32, name T) []uint32 {
-	h, levels := uint32(2166136261), 1
-	for i := range len(name) {
-		if name[i] == '/' {
-			if levels++; levels > summaryLevels {
-				break
-			}
-			dst = append(dst, h)
-		}
-		h = (h ^ uint32(name[i])) * 16777619
+// query is what a reader looks for in the summaries, below some offset.
+type query struct {
+	filters [][]uint32 // the keys of each
+	end     int64
+}
+
+// query returns nil if summaries are of no use to a cursor.
+func (r *reader) query(c *cursor) *query {
+	if c.feed.end-c.next <= summaryRecords || len(r.subscriptions) == 0 {
+		return nil
 	}
-	return append(dst, h)
-}
-
-// prefixes returns the hashes of which a block must have one to concern the reader, or nil if any block may.
-func (r *reader) prefixes() (hashes []uint32) {
+	q, away := &query{end: math.MaxInt64}, c.next < c.present
+	if away {
+		q.end = c.present
+	}
 	for _, s := range r.subscriptions {
-		prefix := filter.Prefix(s.filter)
-		if prefix == "" || strings.HasPrefix(prefix, kafkaPrefix) {
+		topic, viaKafka := kafkaTopic(s.filter)
+		if s.share != nil || away && !s.queues() || viaKafka && (c.feed.topic == nil || topic != c.feed.topic.Name) {
+			continue
+		}
+		keys := filter.AppendKeys(nil, s.filter)
+		if viaKafka || len(keys) == 0 {
 			return nil
 		}
-		all := appendPrefixHashes(make([]uint32, 0, summaryLevels), prefix)
-		hashes = append(hashes, all[len(all)-1])
+		q.filters = append(q.filters, keys)
 	}
-	return hashes
+	return q
 }
 
 // skip returns the first offset, from the given one on, that no summary rules out.
-func (f *feed) skip(offset int64, prefixes []uint32) int64 {
-	for block := offset / summaryRecords; prefixes != nil; block++ {
-		summary, ok := f.summaries[block]
-		for _, h := range prefixes {
-			if _, found := slices.BinarySearch(summary, h); found || !ok {
-				return offset
-			}
+func (f *feed) skip(offset int64, q *query) int64 {
+	for q != nil && offset < q.end {
+		s := f.summaries[offset/summaryRecords]
+		if s == nil || offset < s.from || offset >= s.next || slices.ContainsFunc(q.filters, s.keys.MayMatch) {
+			break
 		}
-		offset = (block + 1) * summaryRecords
+		offset = min(s.next, q.end)
 	}
 	return offset
 }
 
-// summarize adds a page to the drafts that it continues or begins.
+// summarize adds a page to the summaries that it continues or begins.
 func (f *feed) summarize(p *page) {
-	if f.drafts == nil {
-		f.drafts, f.summaries = map[int64]*summaryDraft{}, map[int64][]uint32{}
+	if f.summaries == nil {
+		f.summaries = map[int64]*summary{}
 	}
-	m, record := &f.loop.message, &f.loop.matcher.record
-	for block, n := p.from/summaryRecords, 0; block*summaryRecords < p.next && n < draftsMax; block, n = block+1, n+1 {
-		d, start, end := f.drafts[block], block*summaryRecords, (block+1)*summaryRecords
-		if _, done := f.summaries[block]; d == nil && !done && start >= p.from {
-			if len(f.drafts) == draftsMax {
-				clear(f.drafts)
+	l := f.loop
+	m, record := &l.message, &l.matcher.record
+	for from, n := max(p.from, p.start), 0; from < p.next && n < pageBlocksMax; n++ {
+		block := from / summaryRecords
+		s, end := f.summaries[block], min((block+1)*summaryRecords, p.next)
+		if s == nil || from < s.from {
+			f.forgetSummary(block)
+			s = &summary{from: from, next: from}
+			f.summaries[block] = s
+			l.summaryBytes += summaryOverhead
+		}
+		if from <= s.next && s.next < end {
+			keys := l.matcher.keys[:0]
+			for rest := p.seek(s.next); nextRecord(&rest, record) && record.Offset < end; {
+				m.load(f, record)
+				keys = filter.AppendKeys(keys, m.name)
 			}
-			d = &summaryDraft{next: start}
-			f.drafts[block] = d
+			before := len(s.keys)
+			s.keys, s.next, l.matcher.keys = s.keys.With(keys), end, keys
+			l.summaryBytes += 4 * (len(s.keys) - before)
 		}
-		if d == nil || d.next < p.from || d.next >= p.next {
-			continue
-		}
-		for rest := p.seek(d.next); nextRecord(&rest, record) && record.Offset < end; {
-			m.load(f, record)
-			d.hashes = appendPrefixHashes(d.hashes, m.name)
-		}
-		if d.next = p.next; d.next >= end {
-			delete(f.drafts, block)
-			slices.Sort(d.hashes)
-			f.keepSummary(block, slices.Clone(slices.Compact(d.hashes)))
-		}
+		from = end
+	}
+	if l.summaryBytes > summaryBytesMax {
+		l.trimSummaries()
 	}
 }
 
-func (f *feed) keepSummary(block int64, hashes []uint32) {
-	l := f.loop
-	f.summaries[block] = hashes
-	l.summaryBytes += summaryOverhead + 4*len(hashes)
-	for _, other := range l.feeds {
-		for block := range other.summaries {
+func (l *loop) trimSummaries() {
+	for _, f := range l.feeds {
+		for block := range f.summaries {
 			if l.summaryBytes <= summaryBytesMax {
 				return
 			}
-			other.forgetSummary(block)
+			f.forgetSummary(block)
 		}
 	}
 }
 
 func (f *feed) forgetSummary(block int64) {
-	f.loop.summaryBytes -= summaryOverhead + 4*len(f.summaries[block])
-	delete(f.summaries, block)
+	if s := f.summaries[block]; s != nil {
+		f.loop.summaryBytes -= summaryOverhead + 4*len(s.keys)
+		delete(f.summaries, block)
+	}
 }
 
 func (f *feed) forgetSummaries() {
 	for block := range f.summaries {
 		f.forgetSummary(block)
 	}
-	clear(f.drafts)
 }

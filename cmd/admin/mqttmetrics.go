@@ -35,6 +35,7 @@ func MQTT(s *mqtt.Server, sessionsMax int) prometheus.Collector {
 	counter("published_messages", "Messages from MQTT clients that were committed.", func() int64 { return s.Metrics().Published })
 	counter("refused_messages", "Messages from MQTT clients that were not stored.", func() int64 { return s.Metrics().Refused })
 	counter("delivered_messages", "PUBLISH packets sent.", func() int64 { return s.Metrics().Delivered })
+	counter("scanned_records", "Records read again from the log, for subscribers that were behind or to find retained messages.", func() int64 { return s.Metrics().Scanned })
 	counter("overtaken_records", "Records deleted before a session had examined them, whether or not they matched.", func() int64 { return s.Metrics().Overtaken })
 	counter("unnamed_records", "Records whose key is no MQTT topic name."+coordinator, func() int64 { return s.Metrics().Unnamed })
 	counter("retained_overflows", "Retained messages beyond millrace.mqtt.retained.index.bytes.max.", func() int64 { return s.Metrics().RetainedOverflow })
