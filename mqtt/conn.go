@@ -303,7 +303,7 @@ func (c *conn) sweep() {
 		return
 	case c.net.WaitsForMemory():
 		c.heard = c.loop.instant()
-		c.loop.server.warn("large MQTT packets wait for memory that half-received ones hold; millrace.net.slow.reader.ms closes stalled senders")
+		c.loop.server.warn("large MQTT packets wait for memory that half-received ones hold; senders that stall are disconnected")
 	case c.waitsForServer():
 		c.heard = c.loop.instant()
 	case c.keepAlive > 0 && silent > time.Duration(c.keepAlive)*1500*time.Millisecond:

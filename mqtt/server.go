@@ -23,7 +23,10 @@ const (
 	workersMax   = 4  // blocking reads at a time
 	drainTimeout = 5 * time.Second
 	// smallPacketBytes is the size of packets that are read even while half-sent large ones take all the memory.
-	smallPacketBytes = 4 << 10
+	// The kernel's receive buffer may hold as much for each connection anyway.
+	smallPacketBytes = 64 << 10
+	// stallTimeout is how long a half-sent packet may stand still while a large one waits for its memory.
+	stallTimeout = 2 * time.Second
 )
 
 // Options are the parts of a Server. The settings are Node.Config.MQTT.
@@ -84,8 +87,8 @@ func (s *Server) start() error {
 	s.once.Do(func() {
 		o := netio.Options{Beside: s.options.Beside, Loops: 1, Handler: handler{s}, Pool: s.options.Pool, Logger: s.options.Logger,
 			FrameBytesMax: s.config.PacketBytesMax, InflightBytesMax: int64(max(64<<20, 4*s.config.PacketBytesMax)),
-			SmallFrameBytes: smallPacketBytes,
-			IdleTimeout:     math.MaxInt64, SlowTimeout: s.node.Config.SlowReader, HandshakeTimeout: s.node.Settings().HandshakeTimeout()}
+			SmallFrameBytes: smallPacketBytes, StallTimeout: min(stallTimeout, s.node.Config.SlowReader),
+			IdleTimeout: math.MaxInt64, SlowTimeout: s.node.Config.SlowReader, HandshakeTimeout: s.node.Settings().HandshakeTimeout()}
 		for _, listener := range s.options.Listeners {
 			listener.Framing, listener.ReadToEnd = packet.Framing, true
 			o.Listeners, o.Loops = append(o.Listeners, listener), min(len(o.Beside.Loops()), loopsMax)

@@ -87,7 +87,7 @@ type admission uint8
 const (
 	admissionNone    admission = iota
 	admissionWaiting           // in one of the budget's lines
-	admissionGranted           // the frame in asm was admitted above the soft limit and must arrive within SlowTimeout
+	admissionGranted           // the frame in asm was admitted above the soft limit and needs no more; see Conn.onDeadline
 )
 
 // pause is why a connection is not read.

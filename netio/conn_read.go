@@ -17,6 +17,11 @@ const (
 	// headReadBytes is what is read first where a frame larger than the chunk is to be expected, as the one before
 	// was: the rest goes straight into its buffer, where all that came in the chunk would be copied.
 	headReadBytes = 1 << 10
+	// smallReadBytes is what is read at once without the budget, before the frame's size is known.
+	smallReadBytes = 4 << 10
+	// progressBytes is the step by which a frame must grow not to count as stalled.
+	progressBytes = 4 << 10
+
 	// exchangesMax bounds the exchanges of one connection that are open or not sent, and so its slots.
 	exchangesMax = 1024
 
@@ -135,7 +140,9 @@ func (c *Conn) widen() bool {
 	// As much as the frame before had may be expected again.
 	room := max(c.asm.step(), min(c.asm.last, c.asm.size, bodyBytesMiddle))
 	if more := int64(room) - c.bodyCharge; more > 0 {
-		if !c.loop.server.budget.reserve(more) {
+		if c.asm.size <= c.loop.server.options.SmallFrameBytes {
+			c.loop.server.budget.add(more)
+		} else if !c.loop.server.budget.reserve(more) {
 			c.waitFor(int64(c.asm.size)-c.bodyCharge, true)
 			return false
 		}
@@ -153,14 +160,26 @@ func (c *Conn) readDirect(t *turn) bool {
 		return false
 	}
 	t.bytes -= n
-	l := c.loop
-	if c.admission != admissionGranted {
-		l.receiving.touch(&c.receiving, c, l.stamp())
-	}
+	now := c.loop.stamp()
 	if frame, owned := c.asm.filled(n); owned != nil {
 		c.deliver(frame, owned, t)
+	} else {
+		c.noteProgress(n, now)
 	}
 	return true
+}
+
+// noteProgress restarts the stall timer if the last n bytes began the frame in asm or took it past a multiple of progressBytes.
+func (c *Conn) noteProgress(n int, now time.Time) {
+	received := c.asm.received()
+	if !c.onDeadline() && (n >= received || n > received%progressBytes) {
+		c.loop.receiving.touch(&c.receiving, c, now)
+	}
+}
+
+// onDeadline reports whether the frame in asm must arrive whole within SlowTimeout, as it holds the budget's reserve.
+func (c *Conn) onDeadline() bool {
+	return c.admission == admissionGranted && c.loop.server.options.StallTimeout == 0
 }
 
 // readChunk reads into the loop's chunk and takes the frames out of it.
@@ -168,7 +187,7 @@ func (c *Conn) readChunk(t *turn) bool {
 	l := c.loop
 	chunk := l.chunk
 	if c.readCharge == 0 {
-		chunk = chunk[:l.server.options.SmallFrameBytes]
+		chunk = chunk[:min(l.server.options.SmallFrameBytes, smallReadBytes)]
 	} else if !c.asm.gathering() && c.asm.last > chunkBytes {
 		chunk = chunk[:headReadBytes]
 	}
@@ -231,7 +250,7 @@ func (c *Conn) dropStash() {
 // feed takes frames out of chunk until it is used up, the connection has to stop, or its turn is over. It
 // returns what is left.
 func (c *Conn) feed(chunk []byte, t *turn) []byte {
-	l := c.loop
+	l, fed := c.loop, len(chunk)
 	for len(chunk) > 0 && t.frames > 0 {
 		frame, owned, rest, fault := c.asm.next(l.server.options.Pool, chunk, c.checkSize)
 		if fault != 0 {
@@ -255,9 +274,7 @@ func (c *Conn) feed(chunk []byte, t *turn) []byte {
 			c.charge(more)
 			c.bodyCharge += more
 		}
-		if c.admission != admissionGranted {
-			l.receiving.touch(&c.receiving, c, l.time)
-		}
+		c.noteProgress(fed, l.time)
 	}
 	return chunk
 }

@@ -82,7 +82,7 @@ func (o *Options) Validate() error {
 	check(o.Loops > 0 && o.Loops <= loopsMax, "loops is %d, not in 1..%d", o.Loops, loopsMax)
 	check(o.FrameBytesMax > 0 && o.FrameBytesMax <= math.MaxInt32, "frame bytes max is %d, not in 1..2^31-1", o.FrameBytesMax)
 	check(o.InflightBytesMax >= inflightBytesFloor, "inflight bytes max is %d, below %d", o.InflightBytesMax, inflightBytesFloor)
-	check(o.SmallFrameBytes >= 0 && o.SmallFrameBytes < directBytesMin, "small frame bytes is %d, not in 0..%d", o.SmallFrameBytes, directBytesMin-1)
+	check(o.SmallFrameBytes >= 0 && o.SmallFrameBytes <= chunkBytes, "small frame bytes is %d, not in 0..%d", o.SmallFrameBytes, chunkBytes)
 	check(o.OutboundBytesMax > 0, "outbound bytes max is %d", o.OutboundBytesMax)
 	check(o.ConnectionsMax > 0, "connections max is %d", o.ConnectionsMax)
 	check(o.ConnectionsMaxPerAddress >= -1, "connections max per address is %d", o.ConnectionsMaxPerAddress)

@@ -46,7 +46,7 @@ func Start(o Options) (*Server, error) {
 	s := &Server{options: o, drained: make(chan struct{}, 1)}
 	s.handshakeCPU = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
 	s.budget = newBudget(o.InflightBytesMax, o.FrameBytesMax, o.Loops, &s.metrics)
-	s.budget.overdraft = 2 * int64(o.SmallFrameBytes) // a frame and the stash behind it
+	s.budget.overdraft = 2 * int64(min(o.SmallFrameBytes, smallReadBytes)) // the start of a frame, and a stash
 	var err error
 	if o.Beside != nil {
 		s.limits, s.handshakeCPU = o.Beside.limits, o.Beside.handshakeCPU

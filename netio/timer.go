@@ -1,6 +1,7 @@
 package netio
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -143,9 +144,10 @@ func (l *Loop) sweep(now time.Time) {
 	if l.draining {
 		l.closeStalled(now)
 	}
-	for c := l.receiving.expired(now, o.SlowTimeout); c != nil; c = l.receiving.expired(now, o.SlowTimeout) {
+	stall := cmp.Or(o.StallTimeout, o.SlowTimeout)
+	for c := l.receiving.expired(now, stall); c != nil; c = l.receiving.expired(now, stall) {
 		// Only a peer that could send and does not, while memory is short, is at fault.
-		if c.admission == admissionWaiting || c.socket.readable || c.paused != pauseNone || c.admission != admissionGranted && m.ConnectionsWaiting.Load() == 0 {
+		if c.admission == admissionWaiting || c.socket.readable || c.paused != pauseNone || !c.onDeadline() && m.ConnectionsWaiting.Load() == 0 {
 			l.receiving.touch(&c.receiving, c, now)
 			continue
 		}
