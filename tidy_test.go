@@ -81,6 +81,7 @@ var rooms = []room{
 	{dir: "kafka/group/consumer", may: []string{"engine/model", "kafka/group/assignor", "perf/fields"}, packages: kmsg, pure: true},
 	{dir: "mqtt", may: []string{"access", "node", "netio", "engine", "meta", "packed", "perf"}},
 	{dir: "mqtt/packet", pure: true},
+	{dir: "mqtt/sys", pure: true},
 	{dir: "mqtt/filter", packages: []string{"github.com/RaduBerinde/btreemap"}, pure: true},
 	{dir: "mqtt/session", may: []string{"engine/model", "meta/config", "mqtt/filter", "mqtt/packet", "perf/fields", "perf/fifo"}, pure: true},
 	{dir: "bench", may: []string{"perf", "bench/profile"}, packages: append([]string{"github.com/HdrHistogram/hdrhistogram-go", "golang.org/x/perf", "github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"}, clients...)},

@@ -42,6 +42,7 @@ type loop struct {
 	links         map[int32]*link
 	coordinator   *coordinator // nil unless it runs here
 	pages         pageCache
+	statistics    statistics
 	summaryBytes  int
 	stagedBytes   int // of records that wait to be appended
 	bufferedBytes int // of output that netio has not got yet
@@ -190,6 +191,7 @@ func (l *loop) tick() {
 	if l.coordinator != nil {
 		l.coordinator.tick()
 	}
+	l.statistics.tick(l)
 	if l.ticks++; l.ticks%ticksPerSweep != 0 {
 		return
 	}

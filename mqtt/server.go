@@ -36,14 +36,16 @@ type Options struct {
 	// nodes, and starts nothing until one of them asks. A name is that of config.MQTTListener, followed by a number.
 	Listeners []netio.Listener
 	// Beside is the broker's other server, whose connection limits this one shares.
-	Beside *netio.Server
-	Pool   *perf.Pool
-	Logger *slog.Logger
+	Beside  *netio.Server
+	Pool    *perf.Pool
+	Logger  *slog.Logger
+	Version string // of the program, for $SYS
 }
 
 // Server is one node's MQTT broker. It is safe for concurrent use.
 type Server struct {
 	options Options
+	began   time.Time
 	config  config.MQTT
 	node    *node.Node
 	epoch   int64 // of the node's registration
@@ -66,7 +68,7 @@ type Server struct {
 
 // Start opens the listeners. The node must be registered.
 func Start(o Options) (*Server, error) {
-	s := &Server{options: o, config: o.Node.Config.MQTT, node: o.Node, started: make(chan struct{}), workers: make(chan struct{}, workersMax)}
+	s := &Server{options: o, began: time.Now(), config: o.Node.Config.MQTT, node: o.Node, started: make(chan struct{}), workers: make(chan struct{}, workersMax)}
 	if b := s.node.Image().Broker(s.node.ID); b != nil {
 		s.epoch = b.Epoch
 	}

@@ -185,6 +185,7 @@ func (c *conn) subscribe(p *packet.Subscribe) {
 func (c *conn) install(s, old *subscription, ends []position) bool {
 	if old != nil {
 		old.options, old.id = s.options, s.id
+		delete(c.loop.statistics.told, old)
 		s = old
 	} else if c.add(s); s.share != nil {
 		c.pollShare(s)

@@ -13,7 +13,7 @@ import (
 
 // serveMQTT opens the MQTT listeners. A cluster member without any still serves its partitions to those of other nodes.
 func (b *Broker) serveMQTT() (err error) {
-	o := mqtt.Options{Node: b.node, Beside: b.net, Pool: b.pool, Logger: logs.For(b.log, "mqtt")}
+	o := mqtt.Options{Node: b.node, Beside: b.net, Pool: b.pool, Logger: logs.For(b.log, "mqtt"), Version: b.program.Version}
 	for i, l := range b.config.MQTT.Listeners {
 		listener := netio.Listener{Name: fmt.Sprint(l.Name(), i+1), Address: net.JoinHostPort(l.Host, strconv.Itoa(l.Port))}
 		if l.UsesWebSocket() {

@@ -8,20 +8,13 @@ import (
 	"millrace/mqtt/packet"
 )
 
-// halfSend leaves 70 packets of 1 MB unfinished, which take all the memory for packets.
-func halfSend(f *fixture) (stalled []*bt.MQTT) {
+func TestHalfSentPacketsHoldUpNobody(t *testing.T) {
+	f := own(t, "millrace.net.slow.reader.ms=3600000")
 	large := message("large", strings.Repeat("x", 1_000_000), 1)
 	raw := large.Append(nil, v5)
-	for range 70 {
-		// Depending on how TCP splits it, a packet is charged its whole size only after its first 128 KiB.
-		stalled = append(stalled, f.client(v5).Send(raw[:140_000]))
+	for range 70 { // which take all the memory: after its first 128 KiB at most, a packet is charged its whole size
+		f.client(v5).Send(raw[:140_000])
 	}
-	return stalled
-}
-
-func TestHalfSentPacketsHoldUpNobody(t *testing.T) {
-	f := own(t, "millrace.net.slow.reader.ms", "3600000")
-	halfSend(f)
 	var senders []*bt.MQTT
 	for range 400 {
 		senders = append(senders, send(f.client(v5), message("medium", strings.Repeat("x", 30_000), 1)))
@@ -32,4 +25,6 @@ func TestHalfSentPacketsHoldUpNobody(t *testing.T) {
 	for _, c := range senders {
 		f.equal(c.Next().First, packet.TypePuback)
 	}
+	// A large one waits until stalled senders are disconnected.
+	f.client(v5).Publish(large)
 }

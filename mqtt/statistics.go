@@ -1,0 +1,102 @@
+package mqtt
+
+import (
+	"time"
+
+	"millrace/access/acl"
+	"millrace/mqtt/packet"
+	"millrace/mqtt/sys"
+)
+
+const statisticsInterval = 10 * time.Second
+
+// statistics publishes this node's $SYS figures to the clients of one loop. They go out at QoS 0 and are never stored.
+type statistics struct {
+	meter   sys.Meter
+	names   [][]byte
+	due     time.Time
+	told    map[*subscription][]string // the values that each was sent, by figure
+	matches []*subscription
+}
+
+// tick sends all figures to new subscriptions, and once an interval those that changed to the others.
+func (t *statistics) tick(l *loop) {
+	if t.names == nil {
+		for _, f := range t.meter.Figures() {
+			t.names = append(t.names, []byte(f.Name))
+		}
+	}
+	periodic := !l.now.Before(t.due)
+	if !periodic && !t.hasNewSubscription(l) {
+		return
+	}
+	if periodic {
+		t.due = l.now.Add(statisticsInterval)
+	}
+	t.meter.Observe(l.server.sample(l.now))
+	told := map[*subscription][]string{}
+	for i, f := range t.meter.Figures() {
+		for _, s := range t.subscribers(l, i) {
+			values, known := t.told[s]
+			if told[s] == nil {
+				told[s] = append(values, make([]string, len(t.names)-len(values))...)
+			}
+			changed := f.Value != "" && f.Value != told[s][i]
+			if changed && (periodic || !known) && s.reader.sink.(*conn).sendFigure(s, f, !known) {
+				told[s][i] = f.Value
+			}
+		}
+	}
+	t.told = told
+}
+
+func (t *statistics) hasNewSubscription(l *loop) bool {
+	for i := range t.names {
+		for _, s := range t.subscribers(l, i) {
+			if t.told[s] == nil {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// subscribers returns the subscriptions of connected clients that match a figure. They are valid until the next call.
+func (t *statistics) subscribers(l *loop, figure int) []*subscription {
+	all := l.subscriptions.AppendMatches(t.matches[:0], t.names[figure])
+	t.matches = all[:0]
+	for _, s := range all {
+		if c, ok := s.reader.sink.(*conn); ok && c.phase == phaseServing {
+			t.matches = append(t.matches, s)
+		}
+	}
+	return t.matches
+}
+
+// sendFigure reports whether the client has the value, or does not want it. The first of a subscription counts as retained.
+func (c *conn) sendFigure(s *subscription, f sys.Figure, first bool) bool {
+	p := packet.Publish{Name: []byte(f.Name), Payload: []byte(f.Value), Retain: first || s.options&packet.RetainAsPublished != 0}
+	if first && s.options&packet.RetainedNever != 0 {
+		return true
+	}
+	if !c.hasRoom(0) || c.rights != nil && !c.rights.allowsName(acl.Read, DefaultTopic, p.Name) {
+		return false
+	}
+	if s.id != 0 {
+		p.Properties = p.Properties.WithNumber(packet.SubscriptionID, s.id)
+	}
+	c.write(p.Append(nil, c.version))
+	return true
+}
+
+func (s *Server) sample(now time.Time) sys.Sample {
+	m, net := s.Metrics(), s.net.Metrics()
+	sample := sys.Sample{Version: s.options.Version, Uptime: now.Sub(s.began), Connected: m.Clients, Subscriptions: m.Subscriptions,
+		Sessions: m.Sessions, OfflineSessions: m.OfflineSessions, Retained: m.Retained}
+	sample.Totals = [...]int64{
+		sys.BytesReceived: net.BytesIn.Load(), sys.BytesSent: net.BytesOut.Load(), sys.PacketsReceived: net.FramesIn.Load(),
+		sys.PublishReceived: m.Published + m.Refused, sys.PublishSent: m.Delivered,
+		sys.PublishDropped: m.SkippedStale + m.SkippedExpired + m.SkippedTooLarge,
+	}
+	return sample
+}
