@@ -70,28 +70,42 @@ func (l *loop) sync() {
 		changed = was == nil || was.ConfigVersion != t.ConfigVersion
 	}
 	if changed {
-		l.listTopics()
-		since := l.ticked
-		if l.node.Clustered() {
-			since = since.Add(-claimSlack)
-		}
-		if co := l.coordinator; co != nil && co.loaded {
-			co.noteClaims(old)
-		}
-		for r := range l.readers {
-			r.attach(func(f *feed) position {
-				if _, existed := old.Partition(f.id); existed != nil {
-					return f.at(-since.UnixMilli())
-				}
-				return f.at(0)
-			})
-		}
+		l.followTopics(old)
 	}
 	if l.node.Clustered() {
 		l.fence(old)
 	}
 	l.placeCoordinator()
 	l.sweepLinks()
+}
+
+// followTopics moves the readers on to the topics of a new cluster state.
+func (l *loop) followTopics(old *cluster.Image) {
+	routings := map[*reader]int64{} // of those that are behind
+	for r := range l.readers {
+		if r.behind > 0 {
+			routings[r] = r.routing()
+		}
+	}
+	l.listTopics()
+	since := l.ticked
+	if l.node.Clustered() {
+		since = since.Add(-claimSlack)
+	}
+	if co := l.coordinator; co != nil && co.loaded {
+		co.noteClaims(old)
+	}
+	for r := range l.readers {
+		r.attach(func(f *feed) position {
+			if _, existed := old.Partition(f.id); existed != nil {
+				return f.at(-since.UnixMilli())
+			}
+			return f.at(0)
+		})
+		if was, behind := routings[r]; behind && was != r.routing() {
+			r.merge()
+		}
+	}
 }
 
 func (l *loop) listTopics() {

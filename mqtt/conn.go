@@ -160,8 +160,8 @@ func (c *conn) run() {
 	c.answer(false)
 	if c.phase == phaseServing && !c.closed {
 		c.drain()
-		c.fetchRetained()
 		c.catchUp()
+		c.fetchRetained()
 	}
 	c.settleShares()
 	if c.phase == phaseServing && !c.calling && (c.gated || c.saveDue) {

@@ -142,6 +142,9 @@ func (r *reader) leaveTail(c *cursor, next int64) {
 // joinTail makes a cursor live if it has caught up. The first one starts the tail.
 func (r *reader) joinTail(c *cursor) bool {
 	f := c.feed
+	if c.next < r.order.Needs(f, f.end) {
+		return false
+	}
 	if f.live == 0 && c.next >= f.end {
 		f.next = c.next
 		r.loop.later(f.tail)

@@ -9,8 +9,7 @@ import (
 	"millrace/mqtt/packet"
 )
 
-// full also holds live messages back until a new subscription has its retained ones.
-func (c *conn) full() bool { return c.queue.len() >= queueMax || c.owesRetained || c.closed }
+func (c *conn) full() bool { return c.queue.len() >= queueMax || c.closed }
 
 func (c *conn) windowFull() bool { return c.inflight.len() >= int(c.window) }
 

@@ -36,8 +36,9 @@ type loop struct {
 	evictors      map[uint64][]func(*response) // by the token whose release they wait for
 	readers       map[*reader]struct{}
 	subscriptions filter.Tree[*subscription]
-	subscribed    int64 // entries of subscriptions
-	kafkaFilters  int   // those that begin with $kafka/
+	subscribed    int64  // entries of subscriptions
+	kafkaFilters  int    // those that begin with $kafka/
+	subscribes    uint64 // counts the subscriptions that were owed retained messages
 	feeds         map[model.ShardID]*feed
 	links         map[int32]*link
 	coordinator   *coordinator // nil unless it runs here

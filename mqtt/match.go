@@ -18,6 +18,7 @@ const (
 type matcher struct {
 	records, names uint64
 	accepted       uint64
+	refused        bool // the scanning reader must stay at the record
 	keys           []uint32
 	record         model.Record
 	matches        []*subscription
@@ -107,9 +108,16 @@ func (r *reader) offer(m *message, scanning bool) {
 	if m.viaKafka {
 		d.flags |= flagViaKafka
 	}
-	if d.qos > 0 || c == nil || m.Offset >= c.present {
+	switch {
+	case d.qos == 0 && c != nil && m.Offset < c.present:
+	case r.order == nil || r.order.Admits(m.feed, m.Offset, m.TimestampDelta):
 		l.matcher.accepted++
 		r.sink.accept(d, m)
+	case scanning:
+		l.matcher.refused = true
+	default:
+		r.leaveTail(r.needCursor(m.feed), m.Offset)
+		r.wake()
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"millrace/mqtt/packet"
+	"millrace/mqtt/session"
 )
 
 const (
@@ -20,8 +21,9 @@ type reader struct {
 	sink          sink
 	number        uint64 // of the session, for No Local
 	subscriptions []*subscription
-	feeds         []*feed   // sorted; may be shared with other readers
-	cursors       []*cursor // ordered by feed
+	feeds         []*feed               // sorted; may be shared with other readers
+	cursors       []*cursor             // ordered by feed
+	order         *session.Order[*feed] // nil while it would admit everything
 	queue         fifo[delivery]
 	behind        int32 // cursors that are not live
 	turn          int32 // the cursor that scans first
@@ -173,20 +175,28 @@ func (r *reader) attachAt(ends []position, added []*subscription) {
 
 // catchUp scans for the cursors that are behind, until the sink is full.
 func (r *reader) catchUp() {
-	if len(r.cursors) == 0 {
+	if len(r.cursors) == 0 && r.order == nil {
 		return
 	}
-	for i := 0; i < len(r.cursors) && r.behind > 0 && !r.sink.full(); i++ {
-		r.turn = (r.turn + 1) % int32(len(r.cursors))
-		if c := r.cursors[r.turn]; r.locate(c) && !c.live && !c.loading {
-			r.scan(c)
+	for more := true; more; more = r.order.Advance(r.backlog) {
+		for i := 0; i < len(r.cursors) && r.behind > 0 && !r.sink.full(); i++ {
+			r.turn = (r.turn + 1) % int32(len(r.cursors))
+			if c := r.cursors[r.turn]; r.locate(c) && !c.live && !c.loading {
+				r.scan(c)
+			}
 		}
 	}
-	r.dropIdleCursors()
+	if r.dropIdleCursors(); r.order.Idle() {
+		r.order = nil
+	}
 }
 
 func (r *reader) scan(c *cursor) {
-	l, f, q := r.loop, c.feed, r.query(c)
+	l, f := r.loop, c.feed
+	if r.joinTail(c) || r.order.Waits(f, c.next) {
+		return
+	}
+	q := r.query(c)
 	for c.next = f.skip(c.next, q); !r.joinTail(c) && l.mayScan(r); c.next = f.skip(c.next, q) {
 		p := r.page(f, c.next, &c.loading)
 		if p == nil {
@@ -214,7 +224,10 @@ func (r *reader) scanPage(c *cursor, p *page) bool {
 		if c.next = record.Offset; r.sink.full() || n%stepRecords == 0 && !l.mayScan(r) {
 			return false
 		}
-		l.route(c.feed, record, r)
+		l.matcher.refused = false
+		if l.route(c.feed, record, r); l.matcher.refused {
+			return false
+		}
 	}
 	c.next = p.next
 	return true
@@ -229,11 +242,16 @@ func (r *reader) truncate(f *feed, end int64) {
 			r.queue.all()[i].offset = -1
 		}
 	}
-	for _, s := range r.subscriptions {
-		for i, p := range s.since {
+	lower := func(list []position) {
+		for i, p := range list {
 			if p.Shard == f.id {
-				s.since[i].Offset = min(p.Offset, end)
+				list[i].Offset = min(p.Offset, end)
 			}
+		}
+	}
+	for _, s := range r.subscriptions {
+		if lower(s.since); s.owed != nil {
+			lower(s.owed.before)
 		}
 	}
 }

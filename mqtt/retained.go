@@ -6,6 +6,7 @@ import (
 
 	"millrace/engine/model"
 	"millrace/mqtt/filter"
+	"millrace/mqtt/session"
 )
 
 const (
@@ -227,8 +228,7 @@ func (v *retainedView) serve(q *request, reply func(*response)) {
 	r := &response{}
 	r.From = v.names.Search(q.Filter, q.From, retainedSeeksMax, func(_ string, e *retained) bool {
 		start, ok := findPosition(q.Positions, e.source.Shard)
-		arrivesLive := ok && !e.truncated && start.Offset >= 0 && e.source.Offset >= start.Offset
-		if arrivesLive || v.obsolete(e) {
+		if ok && !e.truncated && !session.RetainedIsDue(e.source.Offset, start.Offset) || v.obsolete(e) {
 			return true
 		}
 		at := e.source

@@ -11,8 +11,9 @@ import (
 
 // state is the stored form of a reader, and of the packet identifiers of its session. docs/format.md has the encoding.
 type state struct {
-	savedAt       int64 // Unix milliseconds
-	positions     []position
+	savedAt       int64      // Unix milliseconds
+	routing       int64      // of the reader; 0: not recorded
+	positions     []position // in the order of feeds
 	subscriptions []*subscription
 	deliveries    []delivery // first those that were sent
 	lastID        uint16
@@ -22,7 +23,10 @@ type state struct {
 
 // snapshot returns the reader's state, with the given deliveries ahead of its queue.
 func (r *reader) snapshot(sent []delivery) *state {
-	s := &state{savedAt: r.loop.now.UnixMilli(), subscriptions: r.subscriptions}
+	s := &state{savedAt: r.loop.now.UnixMilli(), subscriptions: r.subscriptions, routing: r.routing()}
+	if r.order.Merging() {
+		s.routing = unsettled
+	}
 	s.deliveries = slices.DeleteFunc(slices.Concat(sent, r.queue.all()), func(d delivery) bool { return d.qos == 0 || d.shared() })
 	for _, f := range r.feeds {
 		if p := r.position(f); p.Offset != 0 || f.id.Partition == 0 { // the others are implied; see start
@@ -59,6 +63,9 @@ func (r *reader) restore(s *state, claims claimTimes, ends []position) {
 			sub.owed.before = r.beginning(sub)
 		}
 	}
+	if r.behind > 0 && s.routing != r.routing() && (s.routing != 0 || len(s.positions) != len(r.feeds)) {
+		r.merge()
+	}
 }
 
 // start returns where a restored reader goes on in a feed.
@@ -84,6 +91,25 @@ func (r *reader) beginning(s *subscription) (list []position) {
 	return list
 }
 
+// A mark is a field of a state that is stored as a position without a topic, which earlier releases ignore. Its
+// partition says which field it is.
+const markRouting = 0
+
+func (s *state) marks() (list []position) {
+	if s.routing != 0 {
+		list = append(list, position{Shard: model.ShardID{Partition: markRouting}, Offset: s.routing})
+	}
+	return list
+}
+
+func (s *state) takeMarks() {
+	for ; len(s.positions) > 0 && s.positions[0].Shard.Topic.IsZero(); s.positions = s.positions[1:] {
+		if mark := s.positions[0]; mark.Shard.Partition == markRouting {
+			s.routing = mark.Offset
+		}
+	}
+}
+
 func (s *state) encode() []byte {
 	var topic model.TopicID
 	b := appendVarints(make([]byte, 0, 128), s.savedAt, int64(s.lastID), int64(s.serial))
@@ -93,7 +119,7 @@ func (s *state) encode() []byte {
 			b = p.append(b, &topic)
 		}
 	}
-	positions(s.positions)
+	positions(append(s.marks(), s.positions...))
 	b = appendCount(b, len(s.subscriptions))
 	for _, sub := range s.subscriptions {
 		b = append(fields.AppendText(b, sub.filter), byte(sub.options))
@@ -125,6 +151,7 @@ func (l *loop) parseState(b []byte) (*state, error) {
 		return list
 	}
 	s := &state{savedAt: r.Varint(), lastID: uint16(r.Varint()), serial: uint64(r.Varint()), positions: positions()}
+	s.takeMarks()
 	for range r.Count(6) {
 		sub := newSubscription(r.Text(), packet.Options(r.Byte()), uint32(r.Varint()))
 		if from, owed := parseOwed(&r); owed {

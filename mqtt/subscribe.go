@@ -25,12 +25,6 @@ type features struct {
 	fetching     bool // retained messages
 }
 
-// owedRetained is the part of a new subscription's retained messages that is not yet queued.
-type owedRetained struct {
-	from   string
-	before []position // later records arrive as live messages
-}
-
 func (c *conn) noteFeatures() {
 	c.features = features{fetching: c.fetching}
 	for _, s := range c.subscriptions {
@@ -41,6 +35,7 @@ func (c *conn) noteFeatures() {
 			c.shares = append(c.shares, s)
 		}
 	}
+	c.placeBarrier()
 }
 
 func newSubscription(filter string, options packet.Options, id uint32) *subscription {
@@ -192,7 +187,8 @@ func (c *conn) install(s, old *subscription, ends []position) bool {
 	}
 	_, viaKafka := kafkaTopic(s.filter)
 	if s.share == nil && !viaKafka && s.options&packet.RetainedNever == 0 && (old == nil || s.options&packet.RetainedIfNew == 0) {
-		s.owed = &owedRetained{before: ends}
+		c.loop.subscribes++
+		s.owed = &owedRetained{before: ends, serial: c.loop.subscribes}
 	}
 	return old == nil
 }
@@ -227,12 +223,12 @@ func (c *conn) acknowledge(kind byte, id uint16, reasons []packet.Reason) {
 	c.proceed()
 }
 
-// fetchRetained queues the next part of the retained messages that are owed.
+// fetchRetained queues the next part of the retained messages that are owed, once the backlog before them is.
 func (c *conn) fetchRetained() {
-	if !c.owesRetained || c.fetching || c.queue.len() >= queueMax {
+	if !c.owesRetained || c.fetching || c.queue.len() >= queueMax || !c.atBarrier() {
 		return
 	}
-	s := c.subscriptions[slices.IndexFunc(c.subscriptions, func(s *subscription) bool { return s.owed != nil })]
+	s := c.owing()
 	q, owed := c.request(opRetained), s.owed
 	q.Filter, q.From, q.Positions, c.fetching = s.filter, owed.from, owed.before, true
 	c.loop.ask(q, &c.closed, func(r *response) {
