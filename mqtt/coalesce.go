@@ -19,7 +19,7 @@ func (c *conn) coalesceAcks(first byte, gap time.Duration) {
 	if first != packet.TypePuback || gap <= 0 || gap > ackGapMax || c.interactive || len(c.shares) > 0 {
 		return
 	}
-	if window := int(c.window); window >= coalesceWindowMin && c.inflight.len() <= window/2 {
+	if window := int(c.session.Window); window >= coalesceWindowMin && len(c.session.Inflight()) <= window/2 {
 		c.net.Coalesce(window / 4 * pubackBytes)
 	}
 }

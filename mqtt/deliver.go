@@ -7,44 +7,40 @@ import (
 	"millrace/meta/cluster"
 	"millrace/mqtt/filter"
 	"millrace/mqtt/packet"
+	"millrace/mqtt/session"
 )
 
 func (c *conn) full() bool { return c.queue.len() >= queueMax || c.closed }
 
-func (c *conn) windowFull() bool { return c.inflight.len() >= int(c.window) }
+// Flow implements session.Delivery.
+func (d delivery) Flow() session.Flow {
+	return session.Flow{Name: d.name, ID: d.id, QoS: d.qos, Released: d.flags&flagReleased != 0}
+}
+
+// WithFlow implements session.Delivery.
+func (d delivery) WithFlow(f session.Flow) delivery {
+	d.id = f.ID
+	if f.Released {
+		d.flags |= flagReleased
+	}
+	return d
+}
+
+// hasRoom reports whether a delivery of about n bytes may be written.
+func (c *conn) hasRoom(n int) bool {
+	return !c.meter.exceeds(cluster.ConsumerByteRate) && c.out.hasRoom(c.loop, c.net, n)
+}
 
 func (c *conn) accept(d delivery, m *message) {
 	if c.loop.skipsStale(d, m) {
 		return
 	}
-	// QoS 0 is not subject to flow control, so it passes messages that only wait for the window.
-	next := c.queue.len() == 0
-	if c.windowFull() {
-		next = d.qos == 0 && c.strict == 0
-	}
-	if next && c.hasRoom(recordSize(m.Record)) {
+	if c.session.GoesFirst(d.qos, m.name, c.queue.all()) && c.hasRoom(recordSize(m.Record)) {
 		c.send(d, m)
 	} else if c.rights == nil || !c.withhold(d, m) {
-		c.enqueue(d)
+		d.name = session.NameHash(m.name)
+		c.queue.push(d)
 	}
-}
-
-func (d delivery) strictness() int {
-	if d.qos == 0 || d.flags&flagRetain != 0 {
-		return 1
-	}
-	return 0
-}
-
-func (c *conn) enqueue(d delivery) {
-	c.queue.push(d)
-	c.strict += d.strictness()
-}
-
-func (c *conn) dequeue(i int) delivery {
-	d := c.queue.take(i)
-	c.strict -= d.strictness()
-	return d
 }
 
 // drain sends queued deliveries while there is room.
@@ -52,7 +48,7 @@ func (c *conn) drain() {
 	m, record := &c.loop.message, &c.loop.matcher.record
 	for c.queue.len() > 0 && !c.loading && c.hasRoom(0) {
 		d, found := c.queue.all()[0], false
-		if d.qos > 0 && c.windowFull() {
+		if c.session.Blocks(d.qos) {
 			return
 		}
 		if cursor := c.cursor(d.feed); cursor != nil && !c.locate(cursor) {
@@ -74,73 +70,67 @@ func (c *conn) drain() {
 		}
 		switch {
 		case !found:
-			c.skip(c.dequeue(0))
+			c.skip(c.queue.take(0))
 		case c.hasRoom(recordSize(record)):
-			c.send(c.dequeue(0), m)
+			c.send(c.queue.take(0), m)
 		default:
 			return
 		}
 	}
 }
 
-// skip finishes a delivery without a PUBLISH. The client may still hold the identifier of a QoS 2 message.
+// skip disposes of a delivery without a PUBLISH.
 func (c *conn) skip(d delivery) {
-	if d.qos < 2 || d.id == 0 {
-		c.delivered(d)
+	pubrel := c.session.Skip(d)
+	if !pubrel {
+		d.settle()
 		return
 	}
-	if d.flags&flagReleased == 0 {
-		d.flags |= flagReleased
-		c.gate()
-	}
-	c.inflight.push(d)
-	c.writeAck(packet.TypePubrel, d.id, packet.Success)
+	c.write(packet.AppendAck(nil, c.session.Version, packet.TypePubrel, d.id, packet.Success))
+	c.wake()
 }
 
 // send writes a PUBLISH. Every message to a client passes here.
 func (c *conn) send(d delivery, m *message) {
-	l := c.loop
+	l, s := c.loop, &c.session
 	if c.rights != nil && c.withhold(d, m) {
 		return
 	}
-	if d.id == 0 && m.expires != 0 && m.expires < l.now.UnixMilli() {
+	if d.Flow().Expired(m.expires, l.now) {
 		l.server.metrics.skippedExpired.Add(1)
 		c.skip(d)
 		return
 	}
 	p := packet.Publish{Name: m.name, Payload: m.Value, QoS: d.qos, Retain: d.flags&flagRetain != 0, Duplicate: d.id != 0}
-	if c.version == packet.V5 {
-		p.Properties = c.propertiesOf(d, m)
+	if s.Version == packet.V5 {
+		p.Properties = l.propertiesOf(d, m, c)
 	}
 	const aliasBytes = 5 // the property, and a byte more for each of two lengths
-	size := packet.Size(p.BodySize(c.version))
-	if size > int(c.packetBytesMax) {
+	size := packet.Size(p.BodySize(s.Version))
+	if size > int(s.PacketBytesMax) {
 		l.server.metrics.skippedTooLarge.Add(1)
 		c.skip(d)
 		return
 	}
-	if c.aliasesOutMax > 0 && size+aliasBytes <= int(c.packetBytesMax) {
-		c.useAlias(&p)
+	if s.AliasMax > 0 && size+aliasBytes <= int(s.PacketBytesMax) {
+		s.Aliases.Apply(&p, s.AliasMax)
 	}
 	if d.qos == 0 {
-		c.delivered(d)
+		d.settle()
 	} else {
-		if d.id == 0 {
-			if d.id, c.changed = c.nextID(), true; d.qos == 2 {
-				c.gate()
-			}
-		}
-		p.ID = d.id
-		c.inflight.push(d)
+		p.ID = s.Send(d)
 	}
-	out := c.reserve(size + aliasBytes)
-	c.out.B = p.Append(out, c.version)
+	if d.qos == 2 {
+		c.wake() // for the save that the PUBLISH waits for
+	}
+	out := c.out.reserve(&c.reader, size+aliasBytes)
+	out.B = p.Append(out.B, s.Version)
 	l.delivered++
-	c.charge(cluster.ConsumerByteRate, size, &c.overReading)
+	c.charge(cluster.ConsumerByteRate, size)
 }
 
-func (c *conn) propertiesOf(d delivery, m *message) packet.Properties {
-	l := c.loop
+// propertiesOf returns the properties of a delivery to c, which are valid until the next call.
+func (l *loop) propertiesOf(d delivery, m *message, c *conn) packet.Properties {
 	if !m.mapped {
 		m.properties, m.mapped = l.mapper.appendProperties(m.properties[:0], m), true
 	}
@@ -161,76 +151,24 @@ func (c *conn) propertiesOf(d delivery, m *message) packet.Properties {
 	return l.properties
 }
 
-// useAlias gives aliases to the first names that the client receives.
-func (c *conn) useAlias(p *packet.Publish) {
-	alias, known := c.aliasesOut[string(p.Name)]
-	if known {
-		p.Name = nil
-	} else if len(c.aliasesOut) < int(c.aliasesOutMax) && len(p.Name) <= smallBytes {
-		if c.aliasesOut == nil {
-			c.aliasesOut = map[string]uint16{}
-		}
-		alias = uint16(len(c.aliasesOut) + 1)
-		c.aliasesOut[string(p.Name)] = alias
-	} else {
-		return
-	}
-	p.Properties = p.Properties.WithNumber(packet.TopicAlias, uint32(alias))
-}
-
-// nextID counts up. Only after meeting the oldest identifier in flight does it have to look for a free one.
-func (c *conn) nextID() uint16 {
-	for inflight := c.inflight.all(); ; {
-		c.lastID = max(c.lastID+1, 1)
-		c.idsWrapped = len(inflight) > 0 && (c.idsWrapped || inflight[0].id == c.lastID)
-		if !c.idsWrapped || indexOfID(inflight, c.lastID) < 0 {
-			return c.lastID
-		}
-	}
-}
-
-func indexOfID(list []delivery, id uint16) int {
-	return slices.IndexFunc(list, func(d delivery) bool { return d.id == id })
-}
-
 func (c *conn) onAck(kind byte, body []byte) packet.Reason {
-	id, reason, fault := packet.ParseAck(c.version, kind, body)
+	id, reason, fault := packet.ParseAck(c.session.Version, kind, body)
 	if fault != packet.Success {
 		return fault
 	}
 	if kind == packet.TypePubrel {
-		c.onPubrel(id)
+		c.session.Pubrel(id)
 		return packet.Success
 	}
-	i := indexOfID(c.inflight.all(), id)
-	if i < 0 { // a resumed client may acknowledge what has not been resent yet
-		if queued := indexOfID(c.queue.all(), id); queued >= 0 {
-			i, c.idsWrapped = c.inflight.len(), true
-			c.inflight.push(c.dequeue(queued))
-		}
+	d, ack := c.session.Acknowledge(kind, id, reason, c.queue.all())
+	if ack.Unqueue >= 0 {
+		c.queue.take(ack.Unqueue)
 	}
-	accepted := kind == packet.TypePubrec && reason < packet.Unspecified
-	if i >= 0 {
-		switch d := &c.inflight.all()[i]; {
-		case (d.qos == 1) != (kind == packet.TypePuback), kind == packet.TypePubcomp && d.flags&flagReleased == 0:
-			return packet.ProtocolError
-		case accepted:
-			d.flags |= flagReleased
-			c.gate()
-		default:
-			c.delivered(c.inflight.take(i))
-		}
+	if ack.Finished {
+		d.settle()
 	}
-	if accepted {
-		c.writeAck(packet.TypePubrel, id, packet.Success)
+	if ack.Pubrel {
+		c.write(packet.AppendAck(make([]byte, 0, 4), c.session.Version, packet.TypePubrel, id, packet.Success))
 	}
-	return packet.Success
-}
-
-func (c *conn) delivered(d delivery) {
-	if d.shared() {
-		d.via.share.settled = append(d.via.share.settled, d.feed.at(d.offset))
-	} else if d.qos > 0 {
-		c.changed = true
-	}
+	return ack.Fault
 }

@@ -2,30 +2,12 @@ package mqtt
 
 import (
 	"encoding/binary"
-	"hash/fnv"
 	"slices"
 
 	"millrace/engine/model"
 	"millrace/mqtt/packet"
+	"millrace/mqtt/session"
 )
-
-// inbound makes a client's QoS 2 messages exactly-once, also across a crash. A message and its session are in different
-// logs, so the session first stores a receipt, and the record then carries the receipt's serial number. If a client
-// repeats a message whose receipt was never confirmed, the log tells whether it is there.
-type inbound struct {
-	received      map[uint16]receipt // by packet identifier, until PUBREL
-	serial        uint64
-	deferred      []deferredAppend // wait for their receipts to be stored, or behind one that does
-	deferredBytes int
-}
-
-type receipt struct {
-	hash      uint64 // of name and payload, which tells a repeat from a client that has lost its state
-	serial    uint64
-	since     int64 // when the append began, in Unix milliseconds; 0 once it is committed
-	partition int64 // the partitionTag of the append; 0: committed or not recorded
-	ticket    uint32
-}
 
 // partitionTag identifies a partition in the 47 bits that a stored receipt has room for. Topic ids are random.
 func partitionTag(id model.ShardID) int64 {
@@ -42,103 +24,77 @@ func (l *loop) taggedFeed(tag int64) *feed {
 	return nil
 }
 
+// deferral holds a client's messages that wait for their receipts to be saved, or behind one that does.
+type deferral struct {
+	conn    *conn
+	appends []deferredAppend
+	bytes   int
+}
+
 type deferredAppend struct {
 	feed   *feed
 	record []byte
-	ticket uint32
+	ticket session.Ticket
 }
 
-func hashMessage(p *packet.Publish) uint64 {
-	h := fnv.New64a()
-	h.Write(p.Name)
-	h.Write([]byte{0})
-	h.Write(p.Payload)
-	return h.Sum64()
-}
-
-func (c *conn) receive(p *packet.Publish, f *feed, ticket uint32) (serial uint64) {
-	if c.received == nil {
-		c.received = map[uint16]receipt{}
+func (q *deferral) len() int {
+	if q == nil {
+		return 0
 	}
-	c.serial++
-	c.received[p.ID] = receipt{hashMessage(p), c.serial, c.loop.now.UnixMilli(), partitionTag(f.id), ticket}
-	return c.serial
+	return len(q.appends)
 }
 
-func (c *conn) confirm(id uint16, ticket uint32, stored bool) {
-	switch r, ok := c.received[id]; {
-	case !ok || r.ticket != ticket:
-	case stored:
-		r.since, r.partition = 0, 0
-		c.received[id], c.changed = r, true
-	case !c.fenced: // otherwise the message may be in the log
-		delete(c.received, id)
-	}
-}
-
-// appendsExactlyOnce reports whether a QoS 2 message is on its way to the log, where the session's next connection would
-// not find it yet.
-func (c *conn) appendsExactlyOnce() bool {
-	return c.expiry > 0 && slices.ContainsFunc(c.answers.all(), func(a answer) bool { return a.kind == packet.TypePubrec && !a.ready })
-}
-
-func (c *conn) onPubrel(id uint16) {
-	if _, ok := c.received[id]; ok {
-		delete(c.received, id)
-		c.gate() // or the next message with this identifier could be taken for a repeat
-	}
-	c.expect(answer{id: id, kind: packet.TypePubcomp, ready: true})
-}
-
-func (c *conn) deferAppend(f *feed, r *model.Record, ticket uint32) {
+func (q *deferral) add(f *feed, r *model.Record, ticket session.Ticket) {
 	size := recordSize(r)
-	c.deferred = append(c.deferred, deferredAppend{f, appendRecord(make([]byte, 0, size), r), ticket})
-	c.deferredBytes += size
-	c.loop.stagedBytes += size
-	c.saveDue, c.throttled = true, c.throttled || c.deferredBytes > backlogBytesMax
+	q.appends = append(q.appends, deferredAppend{f, appendRecord(make([]byte, 0, size), r), ticket})
+	q.bytes += size
+	f.loop.stagedBytes += size
+	q.conn.session.RequestSave()
+	if q.bytes > backlogBytesMax {
+		q.conn.session.Throttle()
+	}
 }
 
-// appendDeferred lets the first n deferred records go on after a save.
-func (c *conn) appendDeferred(n int, saved bool) {
+// flush appends the first n messages after a save, or refuses them after one that failed.
+func (q *deferral) flush(n int, saved bool) {
 	var r model.Record
-	for _, d := range c.deferred[:n] {
-		c.deferredBytes -= len(d.record)
-		c.loop.stagedBytes -= len(d.record)
+	for _, d := range q.appends[:n] {
+		q.bytes -= len(d.record)
+		d.feed.loop.stagedBytes -= len(d.record)
 		if saved && nextRecord(&d.record, &r) {
-			d.feed.appender.add(&r, waiter{conn: c, ticket: d.ticket})
+			d.feed.appender.add(&r, waiter{conn: q.conn, ticket: d.ticket})
 		} else {
-			c.published(d.ticket, packet.Unspecified)
+			q.conn.published(d.ticket, packet.Unspecified)
 		}
 	}
-	c.deferred = slices.Delete(c.deferred, 0, n)
+	q.appends = slices.Delete(q.appends, 0, n)
 }
 
 // publishUnlessStored serves a message that may be a repeat. No other publish of the connection is in flight.
 func (c *conn) publishUnlessStored(p *packet.Publish) {
-	r, ok := c.received[p.ID]
-	repeat := ok && p.QoS == 2 && r.hash == hashMessage(p)
-	stored := repeat && r.since == 0
+	l := c.loop
+	recognition, r := c.session.Recognize(p)
+	stored := recognition == session.Stored
 	finish := func() {
 		if stored {
-			c.confirm(p.ID, r.ticket, true)
-			c.expect(answer{id: p.ID, kind: packet.TypePubrec, ready: true})
+			c.session.Repeated(p.ID)
 		} else {
 			c.publish(p)
 		}
 		c.proceed()
 	}
-	f, _ := c.loop.place(p, c.number>>1, new(model.Record))
-	if r.partition != 0 { // a claim or added partitions may have moved the name since
-		f = c.loop.taggedFeed(r.partition)
+	f, _ := l.place(p, c.number>>1, new(model.Record))
+	if r.Partition != 0 { // a claim or added partitions may have moved the name since
+		f = l.taggedFeed(r.Partition)
 	}
-	if !repeat || stored || f == nil {
+	if recognition != session.InDoubt || f == nil {
 		finish()
 		return
 	}
-	f.replay(f.since(r.since).Offset, &c.closed, func(record *model.Record) bool {
+	f.replay(f.since(r.Since).Offset, &c.closed, func(record *model.Record) bool {
 		var o origin
 		o.parse(record.ProtocolData)
-		stored = o.publisher == c.number && o.serial == r.serial
+		stored = o.publisher == c.number && o.serial == r.Serial
 		return !stored
-	}, func() { c.whenReady(finish) })
+	}, func() { l.whenReady(&c.closed, finish) })
 }

@@ -5,6 +5,7 @@ import (
 
 	"millrace/meta/cluster"
 	"millrace/mqtt/packet"
+	"millrace/mqtt/session"
 )
 
 // fencing keeps a node that was frozen or cut off from appending messages that their clients have since repeated
@@ -44,8 +45,8 @@ func (l *loop) fence(old *cluster.Image) {
 	}
 	l.fencings++
 	for _, c := range l.conns {
-		if c.phase >= phaseServing {
-			c.fenced = true
+		if c.session.Phase() >= session.Serving {
+			c.session.Fence()
 			c.end(packet.Unavailable)
 		}
 	}
@@ -89,5 +90,5 @@ func (a *appender) dropFenced() {
 	if a.fencings = l.fencings; a.inDoubt { // the next batch must not pass for a repeat of this one
 		a.producer.Epoch, a.producer.Sequence, a.inDoubt = a.producer.Epoch+1, 0, false
 	}
-	a.shed(func(c *conn, _ uint32) bool { return c.fenced })
+	a.shed(func(c *conn, _ uint32) bool { return c.session.Fenced() })
 }

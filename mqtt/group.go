@@ -188,7 +188,7 @@ func (g *group) sweep() {
 		}
 	}
 	age := now.Sub(g.savedAt)
-	if (g.changed && age >= saveInterval || age >= idleInterval && g.progress() != g.savedProgress) && !g.coordinator.backlogged() {
+	if (g.changed && age >= session.SaveInterval || age >= session.IdleInterval && g.progress() != g.savedProgress) && !g.coordinator.backlogged() {
 		g.save(nil)
 	}
 }

@@ -15,21 +15,21 @@ var hints = map[packet.Reason]string{
 
 // explain logs a refusal that the operator can remedy. An MQTT 3 client sees only a closed connection, and a publisher
 // with QoS 0 sees nothing. name is nil if the packet has none or was not parsed.
-func (c *conn) explain(reason packet.Reason, name []byte) {
+func (s *Server) explain(c *conn, reason packet.Reason, name []byte) {
 	if hint, ok := hints[reason]; ok {
-		c.loop.server.warn("MQTT packet refused: "+hint, "client_id", c.clientID, "remote", c.net.RemoteAddress(), "name", fmt.Sprintf("%.200s", string(name)))
+		s.warn("MQTT packet refused: "+hint, "client_id", c.clientID, "remote", c.net.RemoteAddress(), "name", fmt.Sprintf("%.200s", string(name)))
 	}
 }
 
-// discards reports whether a refused message or will is dropped without a word to the client, as in mosquitto. MQTT 3 has
-// no other refusal than a closed connection, and nobody could have received a name under $SYS or $share.
-func (c *conn) discards(reason packet.Reason, name []byte) bool {
-	if reason != packet.NotAuthorized || c.version == packet.V5 || !isReserved(name) || bytes.HasPrefix(name, []byte(kafkaPrefix)) {
-		return false
-	}
-	c.loop.server.warn("MQTT message discarded: names under $SYS and $share belong to the broker",
+// isDiscarded reports whether a refused message or will is dropped without a word to the client, as in mosquitto. MQTT 3
+// has no other refusal than a closed connection, and nobody could have received a name under $SYS or $share.
+func isDiscarded(v packet.Version, reason packet.Reason, name []byte) bool {
+	return reason == packet.NotAuthorized && v < packet.V5 && isReserved(name) && !bytes.HasPrefix(name, []byte(kafkaPrefix))
+}
+
+func (s *Server) warnOfDiscard(c *conn, name []byte) {
+	s.warn("MQTT message discarded: names under $SYS and $share belong to the broker",
 		"client_id", c.clientID, "remote", c.net.RemoteAddress(), "name", fmt.Sprintf("%.200s", string(name)))
-	return true
 }
 
 // warnOfFilters logs a refusal that few clients show: most ignore the codes of SUBACK.

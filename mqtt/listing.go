@@ -101,7 +101,7 @@ func (x *listing) addReaders(l *loop) {
 		switch owner := r.sink.(type) {
 		case *conn:
 			info.ClientID, info.Connected, info.Remote = owner.clientID, !owner.closed, owner.net.RemoteAddress()
-			info.Version, info.LastSeen, info.Expiry = int(owner.version), owner.heard.Time(l.now), owner.expiry
+			info.Version, info.LastSeen, info.Expiry = int(owner.session.Version), owner.heard.Time(l.now), owner.session.Expiry
 			info.User = owner.user.User()
 		case *group:
 			info.ClientID, info.Group, info.Connected = owner.filter, true, owner.attended()

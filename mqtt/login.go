@@ -27,11 +27,11 @@ func splitSessionKey(key string) (clientID, user string) {
 	return key, auth.Anonymous
 }
 
-// login identifies the client and runs then, possibly at once, or ends the connection.
-func (c *conn) login(p *packet.Connect, then func()) {
-	l, s := c.loop, c.loop.server
+// login identifies the client and begins, possibly at once, or ends the connection.
+func (h *handshake) login(p *packet.Connect) {
+	c, l, s := h.conn, h.conn.loop, h.conn.loop.server
 	if !l.node.Config.Access.Enabled {
-		then()
+		l.whenReady(&c.closed, h.begin)
 		return
 	}
 	c.net.SetFrameBytesMax(0)
@@ -46,14 +46,13 @@ func (c *conn) login(p *packet.Connect, then func()) {
 			c.end(packet.NotAuthorized)
 		default:
 			c.user, c.rights = user, rightsOf(user)
-			then()
+			l.whenReady(&c.closed, h.begin)
 		}
 	}
 	from := auth.OriginOf(strings.TrimRight(c.net.Listener(), "0123456789"), c.net.RemoteAddress())
 	switch certificate := c.net.PeerCertificate(); {
 	case s.config.Login && len(p.Password) > 0:
 		name, password := string(p.Username), string(p.Password)
-		c.busy = true
 		s.running.Go(func() {
 			user, err := l.node.Access.LoginPassword(s.ctx, from, name, password)
 			l.post(func() { finish(user, err) })

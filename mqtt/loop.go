@@ -224,7 +224,7 @@ func (l *loop) checkStanding() {
 // verifySessions saves every session, which closes the connections that no longer hold theirs.
 func (l *loop) verifySessions() {
 	for _, c := range l.conns {
-		c.saveDue = true
+		c.session.RequestSave()
 		c.wake()
 	}
 }

@@ -97,7 +97,7 @@ func (l *loop) reportBacklog() {
 
 func (r *reader) unacknowledged() int {
 	if c, ok := r.sink.(*conn); ok {
-		return c.inflight.len()
+		return len(c.session.Inflight())
 	}
 	return 0
 }

@@ -10,41 +10,50 @@ import (
 // quotaRecheck is how soon a waiting client benefits from a changed quota.
 const quotaRecheck = 250 * time.Millisecond
 
-// metering holds a connection to the byte rates of its user and client id. MQTT has no throttle time, so a publisher
+// meter holds a connection to the byte rates of its user and client id. MQTT has no throttle time, so a publisher
 // is not read for a while, and a subscriber's messages wait in the log.
-type metering struct {
-	quota                      *quota.Client
-	overProducing, overReading bool
+type meter struct {
+	conn  *conn
+	quota *quota.Client
+	over  [cluster.ConnectionCreationRate]bool // by rate, for as long as the client has to wait
 }
 
-func (c *conn) currentQuota() *quota.Client {
-	c.quota = c.loop.node.Quotas.Client(c.quota, c.user.User(), []byte(c.clientID))
-	return c.quota
-}
-
-// charge counts bytes against a rate, and sets *over for as long as the client has to wait.
-func (c *conn) charge(rate cluster.QuotaKey, bytes int, over *bool) {
+// charge counts bytes against a rate.
+func (c *conn) charge(rate cluster.QuotaKey, bytes int) {
 	if !c.loop.node.Quotas.Any() {
 		return
 	}
-	if wait := c.currentQuota().Record(rate, float64(bytes)); wait > 0 && !*over {
-		*over = true
+	if c.meter == nil {
+		c.meter = &meter{conn: c}
+	}
+	m := c.meter
+	m.refresh()
+	if wait := m.quota.Record(rate, float64(bytes)); wait > 0 && !m.over[rate] {
+		m.over[rate] = true
 		c.loop.server.metrics.throttled[rate].Add(1)
-		c.awaitQuota(rate, wait, over)
+		m.await(rate, wait)
 	}
 }
 
-func (c *conn) awaitQuota(rate cluster.QuotaKey, wait time.Duration, over *bool) {
-	if wait <= 0 || c.closed {
-		*over = false
-		c.wake()
+func (m *meter) exceeds(rate cluster.QuotaKey) bool { return m != nil && m.over[rate] }
+
+func (m *meter) refresh() {
+	m.quota = m.conn.loop.node.Quotas.Client(m.quota, m.conn.user.User(), []byte(m.conn.clientID))
+}
+
+func (m *meter) await(rate cluster.QuotaKey, wait time.Duration) {
+	if wait <= 0 || m.conn.closed {
+		m.over[rate] = false
+		m.conn.wake()
 		return
 	}
-	was := c.quota
-	c.loop.after(min(wait, quotaRecheck), func() {
-		if wait -= quotaRecheck; c.currentQuota() != was {
-			wait = min(wait, c.quota.Record(rate, 0))
+	was := m.quota
+	m.conn.loop.after(min(wait, quotaRecheck), func() {
+		wait -= quotaRecheck
+		m.refresh()
+		if m.quota != was {
+			wait = min(wait, m.quota.Record(rate, 0))
 		}
-		c.awaitQuota(rate, wait, over)
+		m.await(rate, wait)
 	})
 }

@@ -51,6 +51,7 @@ type delivery struct {
 	feed   *feed
 	via    *subscription // of a retained or shared message
 	offset int64         // -1: lost to a truncation
+	name   uint32        // as session.Flow.Name
 	id     uint16        // the packet identifier, once sent
 	qos    byte
 	flags  byte

@@ -221,7 +221,7 @@ func (c *conn) leaveForbiddenGroups() {
 		if s.share != nil && !c.mayShare(s) {
 			c.loop.ask(c.shareRequest(opLeave, s), &c.closed, func(*response) {})
 			c.remove(i)
-			c.changed = true
+			c.session.Touch()
 		}
 	}
 }

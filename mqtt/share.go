@@ -17,6 +17,13 @@ type membership struct {
 
 func (d delivery) shared() bool { return d.via != nil && d.via.share != nil }
 
+// settle notes a finished delivery for its group, if it has one.
+func (d delivery) settle() {
+	if d.shared() {
+		d.via.share.settled = append(d.via.share.settled, d.feed.at(d.offset))
+	}
+}
+
 // unshared strips $share/GROUP/ from a filter.
 func unshared(filter string) string {
 	if rest, ok := strings.CutPrefix(filter, packet.SharePrefix); ok {
@@ -27,7 +34,7 @@ func unshared(filter string) string {
 
 func (c *conn) shareRequest(op operation, s *subscription) *request {
 	q := c.request(op)
-	q.Filter, q.Window = s.filter, min(int(c.window), queueMax/2)
+	q.Filter, q.Window = s.filter, min(int(c.session.Window), queueMax/2)
 	if op != opTake {
 		q.Positions, s.share.settled = s.share.settled, nil
 	}
@@ -42,7 +49,7 @@ func (c *conn) pollShare(s *subscription) {
 		switch {
 		case c.closed || s.share.left:
 		case r.Status != statusOK:
-			c.lose(r.Status)
+			c.end(r.Status.reason())
 		default:
 			_, viaKafka := kafkaTopic(unshared(s.filter))
 			for _, m := range r.Messages {
@@ -53,7 +60,7 @@ func (c *conn) pollShare(s *subscription) {
 				if m.Retain && s.options&packet.RetainAsPublished != 0 {
 					flags |= flagRetain
 				}
-				c.enqueue(c.deliveryOf(m, s, flags))
+				c.queue.push(c.deliveryOf(m, s, flags))
 			}
 			c.wake()
 			c.pollShare(s)
@@ -66,8 +73,8 @@ func (c *conn) pollShare(s *subscription) {
 func (c *conn) leaveShare(s *subscription) {
 	s.share.left = true
 	for range c.queue.len() {
-		if d := c.dequeue(0); d.via != s {
-			c.enqueue(d)
+		if d := c.queue.take(0); d.via != s {
+			c.queue.push(d)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"millrace/engine/model"
 	"millrace/mqtt/packet"
+	"millrace/mqtt/session"
 	"millrace/perf/fields"
 )
 
@@ -18,7 +19,7 @@ type state struct {
 	deliveries    []delivery // first those that were sent
 	lastID        uint16
 	serial        uint64
-	received      map[uint16]receipt
+	received      map[uint16]session.Receipt
 }
 
 // snapshot returns the reader's state, with the given deliveries ahead of its queue.
@@ -132,7 +133,7 @@ func (s *state) encode() []byte {
 	}
 	b = appendCount(b, len(s.received))
 	for id, r := range s.received {
-		b = binary.BigEndian.AppendUint64(appendVarints(b, r.partition<<16|int64(id), int64(r.serial), r.since), r.hash)
+		b = binary.BigEndian.AppendUint64(appendVarints(b, r.Partition<<16|int64(id), int64(r.Serial), r.Since), r.Hash)
 	}
 	return b
 }
@@ -165,10 +166,10 @@ func (l *loop) parseState(b []byte) (*state, error) {
 	}
 	for range r.Count(11) {
 		if s.received == nil {
-			s.received = map[uint16]receipt{}
+			s.received = map[uint16]session.Receipt{}
 		}
 		id := r.Varint()
-		s.received[uint16(id)] = receipt{partition: id >> 16, serial: uint64(r.Varint()), since: r.Varint(), hash: r.Uint64()}
+		s.received[uint16(id)] = session.Receipt{Partition: id >> 16, Serial: uint64(r.Varint()), Since: r.Varint(), Hash: r.Uint64()}
 	}
 	if err := r.End(); err != nil {
 		return &state{}, err

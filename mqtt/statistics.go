@@ -5,6 +5,7 @@ import (
 
 	"millrace/access/acl"
 	"millrace/mqtt/packet"
+	"millrace/mqtt/session"
 	"millrace/mqtt/sys"
 )
 
@@ -66,7 +67,7 @@ func (t *statistics) subscribers(l *loop, figure int) []*subscription {
 	all := l.subscriptions.AppendMatches(t.matches[:0], t.names[figure])
 	t.matches = all[:0]
 	for _, s := range all {
-		if c, ok := s.reader.sink.(*conn); ok && c.phase == phaseServing {
+		if c, ok := s.reader.sink.(*conn); ok && c.session.Phase() == session.Serving {
 			t.matches = append(t.matches, s)
 		}
 	}
@@ -85,7 +86,7 @@ func (c *conn) sendFigure(s *subscription, f sys.Figure, first bool) bool {
 	if s.id != 0 {
 		p.Properties = p.Properties.WithNumber(packet.SubscriptionID, s.id)
 	}
-	c.write(p.Append(nil, c.version))
+	c.write(p.Append(nil, c.session.Version))
 	return true
 }
 

@@ -21,7 +21,7 @@ func TestStoredFormsAreStable(t *testing.T) {
 	f := &feed{id: model.ShardID{Topic: model.TopicID{0xAA}, Partition: 1}}
 	s := sampleState(f, "a/#")
 	s.subscriptions[0].since, s.subscriptions[0].owed = []position{f.at(9)}, new(owedRetained)
-	s.deliveries, s.received = []delivery{{feed: f, offset: 5, id: 7, qos: 2, flags: flagReleased}}, map[uint16]receipt{4: {hash: 1, serial: 2, since: 3}}
+	s.deliveries, s.received = []delivery{{feed: f, offset: 5, id: 7, qos: 2, flags: flagReleased}}, map[uint16]session.Receipt{4: {Hash: 1, Serial: 2, Since: 3}}
 	stored := session.Record{Number: 1, Token: 3, Holder: address{Node: 1, Epoch: 2, Loop: 3}, Expiry: 60, WillDelay: 5, KeepAlive: 30,
 		Will: encodeWill(&packet.Publish{Name: []byte("w"), QoS: 1}), Body: s.encode()}
 	got := fmt.Sprintf("%x %x %x", stored.Encode(), (&origin{qos: 2, publisher: 1, serial: 2}).append(nil), (&origin{qos: 1, source: f.at(5)}).append(nil))
@@ -39,7 +39,7 @@ func TestStoredFormsAreStable(t *testing.T) {
 }
 
 func TestStoredReceiptNamesItsPartition(t *testing.T) {
-	s := &state{received: map[uint16]receipt{4: {since: 3, partition: partitionTag(model.ShardID{Topic: model.TopicID{0x80}, Partition: 1})}}}
+	s := &state{received: map[uint16]session.Receipt{4: {Since: 3, Partition: partitionTag(model.ShardID{Topic: model.TopicID{0x80}, Partition: 1})}}}
 	again, err := new(loop).parseState(s.encode())
 	if got := fmt.Sprintf("%x", s.encode()); got != "0000000000000188809080808080804000060000000000000000" || !reflect.DeepEqual(again, s) {
 		t.Errorf("read %s back as %+v: %v", got, again, err)
@@ -125,13 +125,5 @@ func TestPartitionIsThatOfKafkaProducers(t *testing.T) {
 		if got := int(murmur2([]byte(key)) % partitions); got != want {
 			t.Errorf("%q: got %d, want %d", key, got, want)
 		}
-	}
-}
-
-func TestPacketIdentifierInFlightIsNotReused(t *testing.T) {
-	c := &conn{lastID: 65534}
-	c.inflight.push(delivery{id: 1}, delivery{id: 3})
-	if got := fmt.Sprint(c.nextID(), c.nextID(), c.nextID()); got != "65535 2 4" {
-		t.Errorf("got %s", got)
 	}
 }

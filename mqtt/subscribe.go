@@ -63,7 +63,7 @@ func heldOf(list []*subscription, p *packet.Subscribe) map[string]*subscription 
 
 func (c *conn) onSubscribe(kind byte, body []byte) packet.Reason {
 	p := new(packet.Subscribe)
-	if fault := p.Parse(c.version, kind, bytes.Clone(body)); fault != packet.Success {
+	if fault := p.Parse(c.session.Version, kind, bytes.Clone(body)); fault != packet.Success {
 		return fault
 	}
 	count := 0
@@ -74,7 +74,7 @@ func (c *conn) onSubscribe(kind byte, body []byte) packet.Reason {
 		c.loop.server.warnOfFilters(c.clientID, count)
 		return packet.QuotaExceeded
 	}
-	if !c.fits(packet.AppendSuback(nil, c.version, packet.TypeSuback, p.ID, make([]packet.Reason, count))) {
+	if !c.session.Fits(packet.AppendSuback(nil, c.session.Version, packet.TypeSuback, p.ID, make([]packet.Reason, count))) {
 		return packet.TooLarge
 	}
 	if kind == packet.TypeSubscribe {
@@ -117,7 +117,7 @@ func (c *conn) admit(p *packet.Subscribe, held map[string]*subscription) (reques
 	}
 	for text, options := range p.Filters {
 		s := newSubscription(string(text), options, id)
-		if c.bridge && s.share == nil {
+		if c.session.Bridge && s.share == nil {
 			s.options |= packet.NoLocal | packet.RetainAsPublished
 		}
 		reason := checkFilter(s.filter)
@@ -218,8 +218,8 @@ func (c *conn) unsubscribe(p *packet.Subscribe) {
 
 func (c *conn) acknowledge(kind byte, id uint16, reasons []packet.Reason) {
 	c.noteFeatures()
-	c.gate()
-	c.write(packet.AppendSuback(nil, c.version, kind, id, reasons))
+	c.session.Gate()
+	c.write(packet.AppendSuback(nil, c.session.Version, kind, id, reasons))
 	c.proceed()
 }
 
@@ -233,14 +233,15 @@ func (c *conn) fetchRetained() {
 	q.Filter, q.From, q.Positions, c.fetching = s.filter, owed.from, owed.before, true
 	c.loop.ask(q, &c.closed, func(r *response) {
 		if c.fetching = false; r.Status != statusOK {
-			c.lose(r.Status)
+			c.end(r.Status.reason())
 			return
 		}
 		for _, m := range r.Messages {
-			c.enqueue(c.deliveryOf(m, s, flagRetain))
+			c.queue.push(c.deliveryOf(m, s, flagRetain))
 		}
 		if owed.from = r.From; r.From == "" && s.owed == owed {
-			s.owed, c.changed = nil, true
+			s.owed = nil
+			c.session.Touch()
 			c.noteFeatures()
 		}
 		c.wake()

@@ -13,6 +13,30 @@ import (
 // signedWill begins a stored will that names its author. No PUBLISH begins with it.
 const signedWill = 0
 
+// encodeWill stores a will as the first byte and the body of an MQTT 5 PUBLISH.
+func encodeWill(will *packet.Publish) []byte {
+	p := *will
+	p.ID, p.Properties = 1, nil
+	var e packet.Property
+	for list, before := will.Properties, will.Properties; list.Next(&e); before = list {
+		if e.ID != packet.WillDelay {
+			p.Properties = append(p.Properties, before[:len(before)-len(list)]...)
+		}
+	}
+	b := p.Append(nil, packet.V5)
+	head, _ := packet.Framing(b)
+	return append(b[:1], b[head:]...)
+}
+
+// decodeWill returns nil if b is no will.
+func decodeWill(b []byte) *packet.Publish {
+	p := new(packet.Publish)
+	if len(b) == 0 || p.Parse(packet.V5, b[0], b[1:]) != packet.Success || len(p.Name) == 0 {
+		return nil
+	}
+	return p
+}
+
 // signWill adds the login to an encoded will, which any node may have to authorize long after the connection has ended.
 func signWill(will []byte, author *auth.Session) []byte {
 	if author == nil {

@@ -3,4 +3,10 @@
 //
 // A Registry runs on the coordinator. It decides which connection holds a session, when a will is published and when a
 // session ends (registry.go), and keeps each session as a Record in a Table.
+//
+// A Client runs with each connection, from CONNECT until the session is released (client.go). It has the Terms that were
+// agreed, answers the client's publishes in order and stores QoS 2 once (inbound.go), keeps the window and packet
+// identifiers of deliveries (outbound.go), and says when the session is saved and which output waits for that (save.go).
+//
+// The scenarios in testdata/client show both at work, and the simulation runs them under random faults.
 package session

@@ -112,14 +112,15 @@ func TestSessionAheadOfATruncatedLogMissesNothingNew(t *testing.T) {
 
 func TestQ44ReceiveMaximum(t *testing.T) {
 	f := shared(t)
-	s, c := f.client(v5, none.WithNumber(packet.ReceiveMaximum, 2)...).Subscribe("q44", 1), f.client(v3)
+	s, c := f.client(v5, none.WithNumber(packet.ReceiveMaximum, 2)...).Subscribe("q44/#", 1), f.client(v3)
 	f.publishRange(c, "q44", 0, 5)
-	c.Publish(message("q44", "x", 0))
-	s.Expect("q44 0 q1", "q44 1 q1", "q44 x q0")
+	c.Publish(message("q44/other", "x", 0), message("q44", "last", 0))
+	s.Expect("q44 0 q1", "q44 1 q1", "q44/other x q0")
 	for id := uint16(1); id <= 3; id++ {
 		s.Ping()
 		s.Ack(packet.TypePuback, id).Expect(fmt.Sprintf("q44 %d q1", id+1))
 	}
+	s.Expect("q44 last q0")
 }
 
 func TestQ45TopicAliases(t *testing.T) {

@@ -1,0 +1,152 @@
+package session
+
+import (
+	"hash/crc32"
+	"slices"
+	"time"
+
+	"millrace/mqtt/packet"
+	"millrace/perf/fifo"
+)
+
+// Flow is the protocol state of one delivery.
+type Flow struct {
+	Name     uint32 // the NameHash of a message that waits; 0: not known
+	ID       uint16 // the packet identifier; 0: never sent
+	QoS      byte
+	Released bool // PUBREC has arrived
+}
+
+// Delivery is the caller's reference to a message that a client is owed. The caller queues those that wait.
+type Delivery[D any] interface {
+	Flow() Flow
+	// WithFlow returns a copy with the ID and Released of f.
+	WithFlow(f Flow) D
+}
+
+// NameHash returns a hash other than 0.
+func NameHash(name []byte) uint32 { return crc32.ChecksumIEEE(name) | 1 }
+
+// Expired reports whether a message that expires at a time in Unix milliseconds, or with 0 never, is to be skipped. One
+// that was sent before is sent again regardless.
+func (f Flow) Expired(expiresAt int64, now time.Time) bool {
+	return expiresAt != 0 && f.ID == 0 && expiresAt < now.UnixMilli()
+}
+
+// outbound is the window of deliveries that wait for their acknowledgement.
+type outbound[D Delivery[D]] struct {
+	inflight   fifo.Queue[D]
+	lastID     uint16
+	idsWrapped bool // the next packet identifier may be in use
+}
+
+// Inflight returns the unacknowledged deliveries in the order of sending. They are stored ahead of those that wait.
+func (c *Client[D]) Inflight() []D { return c.inflight.All() }
+
+// Blocks reports whether a delivery must wait for the window. QoS 0 is not subject to it.
+func (c *Client[D]) Blocks(qos byte) bool { return qos > 0 && c.windowFull() }
+
+func (c *Client[D]) windowFull() bool { return c.inflight.Len() >= int(c.Window) }
+
+// GoesFirst reports whether a new message is sent ahead of those that wait. QoS 0 passes messages that only wait for the
+// window, but none of its own name: the client would end on the older value.
+func (c *Client[D]) GoesFirst(qos byte, name []byte, waiting []D) bool {
+	if len(waiting) == 0 {
+		return !c.Blocks(qos)
+	}
+	if qos > 0 || !c.windowFull() {
+		return false
+	}
+	hash := NameHash(name)
+	for _, d := range slices.Backward(waiting) {
+		if f := d.Flow(); f.QoS == 0 || f.Name == 0 || f.Name == hash {
+			return false
+		}
+	}
+	return true
+}
+
+// Send puts a delivery with QoS 1 or 2 into the window, and returns the identifier for its PUBLISH.
+func (c *Client[D]) Send(d D) uint16 {
+	f := d.Flow()
+	if f.ID == 0 {
+		f.ID, c.changed = c.nextID(), true
+		d = d.WithFlow(f)
+		if f.QoS == 2 {
+			c.Gate() // or after a crash it would be sent again under another identifier
+		}
+	}
+	c.inflight.Push(d)
+	return f.ID
+}
+
+// Skip takes a delivery for which no PUBLISH is sent, and reports whether a PUBREL is, because the client may still hold
+// the identifier of a QoS 2 message. Otherwise the delivery is finished.
+func (c *Client[D]) Skip(d D) (pubrel bool) {
+	f := d.Flow()
+	if f.QoS < 2 || f.ID == 0 {
+		c.changed = c.changed || f.QoS > 0
+		return false
+	}
+	if !f.Released {
+		f.Released = true
+		c.Gate()
+	}
+	c.inflight.Push(d.WithFlow(f))
+	return true
+}
+
+// nextID counts up. Only after meeting the oldest identifier in flight does it have to look for a free one.
+func (c *Client[D]) nextID() uint16 {
+	for inflight := c.inflight.All(); ; {
+		c.lastID = max(c.lastID+1, 1)
+		c.idsWrapped = len(inflight) > 0 && (c.idsWrapped || inflight[0].Flow().ID == c.lastID)
+		if !c.idsWrapped || indexOfID(inflight, c.lastID) < 0 {
+			return c.lastID
+		}
+	}
+}
+
+func indexOfID[D Delivery[D]](list []D, id uint16) int {
+	for i, d := range list {
+		if d.Flow().ID == id {
+			return i
+		}
+	}
+	return -1
+}
+
+// Ack is what an acknowledgement leads to.
+type Ack struct {
+	Unqueue  int  // the index of the waiting delivery that the caller removes from its queue, or -1
+	Finished bool // the returned delivery is
+	Pubrel   bool // is to be sent
+	Fault    packet.Reason
+}
+
+// Acknowledge takes a PUBACK, PUBREC or PUBCOMP.
+func (c *Client[D]) Acknowledge(kind byte, id uint16, reason packet.Reason, waiting []D) (d D, a Ack) {
+	a = Ack{Unqueue: -1, Pubrel: kind == packet.TypePubrec && reason < packet.Unspecified}
+	i := indexOfID(c.inflight.All(), id)
+	if i < 0 { // a resumed client may acknowledge what has not been resent yet
+		a.Unqueue = indexOfID(waiting, id)
+		if a.Unqueue < 0 {
+			return d, a
+		}
+		i, c.idsWrapped = c.inflight.Len(), true
+		c.inflight.Push(waiting[a.Unqueue])
+	}
+	d = c.inflight.All()[i]
+	switch f := d.Flow(); {
+	case (f.QoS == 1) != (kind == packet.TypePuback), kind == packet.TypePubcomp && !f.Released:
+		a.Pubrel, a.Fault = false, packet.ProtocolError
+	case a.Pubrel:
+		f.Released = true
+		c.inflight.All()[i] = d.WithFlow(f)
+		c.Gate() // or after a crash the client, having forgotten the identifier, would get the message again
+	default:
+		c.inflight.Take(i)
+		a.Finished, c.changed = true, true
+	}
+	return d, a
+}
