@@ -21,6 +21,7 @@ type room struct {
 	dir      string
 	may      []string // directories of this module, each with what lies below it unless it ends in "/."
 	packages []string // third-party modules and packages, as prefixes
+	tests    []string // directories that only its tests may import as well
 	pure     bool     // decides only: no goroutine, clock, file or socket
 }
 
@@ -59,10 +60,14 @@ var rooms = []room{
 	{dir: "meta/config", may: []string{"access/principal", "access/sasl", "access/scram", "engine/model", "engine/topicconfig"}, pure: true},
 	{dir: "node", may: []string{"access", "packed", "netio", "engine", "meta", "perf"}},
 	{dir: "node/auth", may: []string{"access", "meta/cluster", "meta/config", "perf/fields"}},
+	{dir: "node/control", may: []string{"engine/.", "engine/model", "meta", "netio/peer", "node/rpc", "perf"}},
 	{dir: "node/datadir", may: []string{"diskio/.", "engine", "meta/config"}},
 	{dir: "node/membership", may: []string{"access/audit", "netio/peer", "meta/.", "meta/config", "node/datadir"}},
 	{dir: "node/quota", may: []string{"meta/cluster"}, pure: true},
-	{dir: "node/work"},
+	{dir: "node/work", may: []string{"perf/fifo"}},
+	{dir: "node/rpc", may: []string{"engine/model", "meta/cluster", "netio/peer", "node/work"}},
+	{dir: "node/partition", may: []string{"access/acl", "engine/.", "engine/model", "meta/cluster", "netio/.", "node/.", "node/rpc", "node/work", "packed", "perf"},
+		tests: []string{"engine/tailcache", "meta/config", "netio/peer", "node/datadir", "node/replication"}},
 	{dir: "node/replication", may: []string{"engine/.", "engine/model", "engine/tailcache", "meta/cluster", "meta/config", "netio/peer", "node/replica", "perf/fields"}},
 	{dir: "node/replica", may: []string{"engine/model", "meta/cluster", "meta/controller"}, pure: true},
 	{dir: "kafka", may: []string{"access", "packed", "node", "netio", "engine", "meta", "perf"}, packages: kmsg},
@@ -79,7 +84,7 @@ var rooms = []room{
 	{dir: "kafka/fetchsession", may: []string{"engine/model", "perf"}, pure: true},
 	{dir: "kafka/group/assignor", may: []string{"engine/model"}, pure: true},
 	{dir: "kafka/group/consumer", may: []string{"engine/model", "kafka/group/assignor", "perf/fields"}, packages: kmsg, pure: true},
-	{dir: "mqtt", may: []string{"access", "node", "netio", "engine", "meta", "packed", "perf"}},
+	{dir: "mqtt", may: []string{"access", "node", "netio/.", "engine/model", "meta", "perf"}},
 	{dir: "mqtt/packet", pure: true},
 	{dir: "mqtt/sys", pure: true},
 	{dir: "mqtt/filter", packages: []string{"github.com/RaduBerinde/btreemap"}, pure: true},
@@ -209,6 +214,11 @@ func TestTidyTable(t *testing.T) {
 	f("meta/a.go", "millrace/engine", false)
 	f("meta/a.go", "millrace/meta/cluster", true)
 	f("meta/cluster/a.go", "go.etcd.io/raft/v3", false)
+	f("mqtt/a.go", "millrace/node/partition", true)
+	f("mqtt/a.go", "millrace/netio/peer", false)
+	f("mqtt/a.go", "millrace/packed", false)
+	f("mqtt/a.go", "millrace/engine", false)
+	f("node/partition/a.go", "millrace/mqtt", false)
 	f("node/a.go", "millrace/kafka", false)
 	f("node/a_test.go", "millrace/kafka", false)
 	f("engine/a.go", "millrace/node", false)
@@ -248,7 +258,7 @@ func refusesLocal(r room, s source, local string) string {
 	if s.dir != "" && inside(local, s.dir) {
 		return "" // what lies below a package is its own
 	}
-	if s.test && (anyInside(testMay, local) || inside(local, r.dir)) {
+	if s.test && (anyInside(testMay, local) || anyInside(r.tests, local) || inside(local, r.dir)) {
 		return ""
 	}
 	for _, may := range r.may {
@@ -331,6 +341,25 @@ func TestTidyPure(t *testing.T) {
 				case ok && x.Name == "net" && !slices.Contains(addresses, n.Sel.Name):
 					t.Errorf("%s: %s only decides and opens no socket", set.Position(n.Pos()), s.dir)
 				}
+			}
+			return true
+		})
+	}
+}
+
+// waysToAShard are the methods and fields of node.Node through which a package gets an engine.Shard without importing engine.
+var waysToAShard = []string{"Lookup", "CachedLookup", "Replica", "NewInbox", "AddSink", "Dirs"}
+
+// TestTidyMQTTTouchesNoShard leaves node/partition as MQTT's only way to a log.
+func TestTidyMQTTTouchesNoShard(t *testing.T) {
+	set, all := sources(t)
+	for _, s := range all {
+		if !inside(s.dir, "mqtt") || s.test {
+			continue
+		}
+		ast.Inspect(s.file, func(n ast.Node) bool {
+			if sel, ok := n.(*ast.SelectorExpr); ok && slices.Contains(waysToAShard, sel.Sel.Name) {
+				t.Errorf("%s: %s leads to an engine.Shard: use node/partition", set.Position(n.Pos()), sel.Sel.Name)
 			}
 			return true
 		})

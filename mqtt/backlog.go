@@ -9,6 +9,7 @@ import (
 	"millrace/meta/cluster"
 	"millrace/mqtt/packet"
 	"millrace/mqtt/session"
+	"millrace/node/partition"
 )
 
 // censusBytesMax is how much of the session table one tick examines.
@@ -144,22 +145,21 @@ func (m *backlogMeter) topic(l *loop, topic *cluster.Topic) *topicExtent {
 
 // extent returns what this node knows.
 func (f *feed) extent() extent {
-	if shard := f.loop.node.Replica(f.id.Topic, f.id.Partition); shard != nil {
-		state := shard.State()
-		return extent{state.LogStart, max(f.end, state.HighWatermark, state.LogStart)}
+	if at, ok := f.loop.partitions.ReplicaEnd(f.id); ok {
+		return extent{at.LogStart, max(f.end, at.HighWatermark, at.LogStart)}
 	}
 	return extent{min(f.start, f.end), f.end}
 }
 
 // refreshExtent asks the leader in the background if this node has no replica.
 func (f *feed) refreshExtent() {
-	if f.loop.node.Replica(f.id.Topic, f.id.Partition) != nil {
+	if _, ok := f.loop.partitions.ReplicaEnd(f.id); ok {
 		return
 	}
-	f.loop.call(&request{Op: opLocate, Position: f.at(math.MaxInt64)}, func(r *response) {
-		if r.Status == statusOK {
-			f.start = r.LogStart
-			f.note(r.End, r.Epoch)
+	f.locate(f.at(math.MaxInt64), oneAttempt(), func(at partition.Location, err error) {
+		if err == nil {
+			f.start = at.LogStart
+			f.note(at.HighWatermark, at.LeaderEpoch)
 		}
 	})
 }

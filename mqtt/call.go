@@ -1,16 +1,24 @@
 package mqtt
 
 import (
+	"errors"
 	"time"
 
 	"millrace/meta/cluster"
 	"millrace/mqtt/session"
+	"millrace/node/rpc"
+	"millrace/node/work"
 )
 
 const (
 	callTimeout   = 10 * time.Second
-	retryPauseMin = 2 * time.Millisecond
-	retryPauseMax = 200 * time.Millisecond
+	retryPauseMin = rpc.PauseMin
+	retryPauseMax = rpc.PauseMax
+)
+
+var (
+	evictCall       = rpc.Method[request, *response]{Name: "mqtt.evict"}
+	coordinatorCall = rpc.Method[request, *response]{Name: "mqtt.coordinator", Sync: rpc.SyncBoth}
 )
 
 // operation is what a request asks for. Each is safe to repeat. The numbers, like those of status and the field names
@@ -18,12 +26,8 @@ const (
 type operation uint8
 
 const (
-	// Served by the leader of Position.Shard.
-	opAppend operation = iota + 1 // Records, Producer -> Offset
-	opRead                        // Wait -> Records, Offset after them, End, Epoch
-	opLocate                      // -> Offset, LogStart, End, LogEnd, Epoch
 	// Served by the loop Session.Holder.
-	opEvict // Session.Token
+	opEvict operation = iota + 4 // Session.Token
 	// Served by the coordinator. All have ClientID and Session.Token.
 	opAcquire  // Session, Clean, Evicted -> Session, Claims
 	opSave     // Session.Body
@@ -37,29 +41,21 @@ const (
 type status uint8
 
 const (
-	statusOK       status = iota
-	statusRetry           // not now or not here; the outcome is unknown
-	statusGone            // the topic or session was deleted, or the caller lost interest
-	statusFull            // a disk is full or failed, or a limit is reached
-	statusFenced          // the caller does not hold the session
-	statusHeld            // another connection holds the session
-	statusSequence        // the leader does not accept the producer's sequence
+	statusOK     status = iota
+	statusRetry         // not now or not here; the outcome is unknown
+	statusGone          // the topic or session was deleted, or the caller lost interest
+	statusFull          // a disk is full or failed, or a limit is reached
+	statusFenced        // the caller does not hold the session
+	statusHeld          // another connection holds the session
 )
 
 type address = session.Address
 
-// request belongs to the call that it is given to, and a link may still read it after a failure. A repeat is a copy.
+// request is copied by the call that it is given to, but what it refers to must not change any more.
 type request struct {
-	Link     linkID
-	ID       uint64 // on the link
-	Version  uint64 // of the sender's cluster state
 	Op       operation
-	Repeated bool
+	Repeated bool // an earlier attempt may have been served
 	Wait     bool // long poll
-
-	Position position
-	Records  []byte
-	Producer producer
 
 	ClientID string
 	Session  session.Record
@@ -73,15 +69,7 @@ type request struct {
 }
 
 type response struct {
-	ID      uint64
-	Version uint64
-	Status  status
-
-	LogStart            int64
-	Offset, End, LogEnd int64 // End is the high watermark
-	Epoch               int32
-	Records             []byte
-
+	Status   status
 	Session  session.Record
 	Claims   claimTimes
 	Messages []reference
@@ -102,84 +90,86 @@ func (l *loop) alive(a address) bool {
 
 // call sends a request once. When done runs, the loop knows every topic that the response mentions.
 func (l *loop) call(q *request, done func(*response)) {
-	l.later(func() {
-		to, s := l.destination(q)
-		if q.Op != opAppend { // an append has the version under which its batch was checked
-			q.Version = l.image.Version
-		}
-		var receive func(*response)
-		receive = func(r *response) {
-			if l.sync(); l.image.Version < r.Version {
-				l.after(5*retryPauseMin, func() { receive(r) })
-			} else {
-				done(r)
-			}
-		}
-		switch server := l.server.loopFor(q); {
-		case s != statusOK:
-			done(&response{Status: s})
-		case to != l.node.ID:
-			l.link(to).send(q, receive)
-		case server == l || q.Op < opEvict:
-			l.serve(q, func(r *response) { l.later(func() { done(r) }) })
-		default:
-			server.post(func() { server.serve(q, func(r *response) { l.post(func() { receive(r) }) }) })
-		}
-	})
+	method, to := l.destination(q)
+	method.Call(l.node.RPC, l, to, *q, l.receiver(done))
 }
 
 // ask repeats a call until it has a definite result, or with statusGone until *cancelled. cancelled may be nil.
 func (l *loop) ask(q *request, cancelled *bool, done func(*response)) {
-	var pause time.Duration
-	var receive func(*response)
-	receive = func(r *response) {
-		if r.Status != statusRetry {
-			done(r)
-			return
+	method, to := l.destination(q)
+	method.Ask(l.node.RPC, l, to, *q, cancelled, l.receiver(done))
+}
+
+func (l *loop) destination(q *request) (rpc.Method[request, *response], rpc.Target) {
+	if q.Op == opEvict {
+		return evictCall, rpc.Node(q.Session.Holder.Node)
+	}
+	return coordinatorCall, l.toCoordinator
+}
+
+// findCoordinator is an rpc.Target.
+func (l *loop) findCoordinator() (nodeID int32, err error) {
+	if l.ready() {
+		if _, p := l.image.Partition(l.sessions.id); p.Leader != cluster.NoLeader {
+			return p.Leader, nil
 		}
-		again := *q
-		pause, again.Repeated = backOff(pause), true
-		l.after(pause, func() {
-			if cancelled != nil && *cancelled {
-				done(&response{Status: statusGone})
+	}
+	return 0, rpc.ErrRetry
+}
+
+func (l *loop) receiver(done func(*response)) func(*response, error) {
+	return func(r *response, err error) {
+		if errors.Is(err, rpc.ErrGone) {
+			r = &response{Status: statusGone}
+		} else if err != nil {
+			r = &response{Status: statusRetry}
+		}
+		l.sync()
+		done(r)
+	}
+}
+
+// wakeCoordinator calls the leader of mqtt.sessions, which without MQTT listeners starts only when it is first called.
+// No connection has the token that is evicted.
+func (l *loop) wakeCoordinator() {
+	if l.self.Loop != 0 || l.sessions == nil {
+		return
+	}
+	if _, p := l.image.Partition(l.sessions.id); p.Leader != cluster.NoLeader && p.Leader != l.node.ID {
+		q := &request{Op: opEvict}
+		q.Session.Holder.Node = p.Leader
+		l.call(q, func(*response) {})
+	}
+}
+
+// answerCalls lets this node's loops, and those of its peers, call the server.
+func (s *Server) answerCalls() {
+	loopFor := func(q *request) work.Loop {
+		if s.ctx.Err() != nil || !s.isStarted() && s.start() != nil {
+			return nil
+		}
+		return s.loopFor(q)
+	}
+	serve := func(q request, repeated bool, reply func(*response, error)) {
+		q.Repeated = repeated
+		s.loopFor(&q).serve(&q, func(r *response) {
+			if r.Status == statusRetry {
+				reply(nil, rpc.ErrRetry)
 			} else {
-				l.call(&again, receive)
+				reply(r, nil)
 			}
 		})
 	}
-	l.call(q, receive)
-}
-
-func backOff(pause time.Duration) time.Duration {
-	return min(max(2*pause, retryPauseMin), retryPauseMax)
-}
-
-func (l *loop) destination(q *request) (nodeID int32, s status) {
-	shard := q.Position.Shard
-	switch l.sync(); {
-	case q.Op == opEvict:
-		return q.Session.Holder.Node, statusOK
-	case q.Op > opEvict && !l.ready():
-		return 0, statusRetry
-	case q.Op > opEvict:
-		shard = l.sessions.id
-	}
-	switch _, p := l.image.Partition(shard); {
-	case p == nil:
-		return 0, statusGone
-	case p.Leader == cluster.NoLeader:
-		return 0, statusRetry
-	default:
-		return p.Leader, statusOK
+	evictCall.Handle(s.node.RPC, loopFor, serve)
+	coordinatorCall.Handle(s.node.RPC, loopFor, serve)
+	if s.node.Clustered() {
+		s.node.RPC.SpeakLegacy(legacyCodec{onLink: s.start})
 	}
 }
 
 func (s *Server) loopFor(q *request) *loop {
-	switch n := uint(len(s.loops)); {
-	case q.Op < opEvict:
-		return s.loops[uint(q.Position.Shard.Partition)%n]
-	case q.Op == opEvict:
-		return s.loops[uint(q.Session.Holder.Loop)%n]
+	if q.Op == opEvict {
+		return s.loops[uint(q.Session.Holder.Loop)%uint(len(s.loops))]
 	}
 	return s.loops[0]
 }
@@ -187,13 +177,9 @@ func (s *Server) loopFor(q *request) *loop {
 // serve calls reply once, possibly before it returns.
 func (l *loop) serve(q *request, reply func(*response)) {
 	switch l.sync(); {
-	case q.Op < opEvict && !l.inStep(q):
-		reply(&response{Status: statusRetry})
-	case q.Op < opEvict:
-		l.feed(q.Position.Shard).serve(q, reply)
 	case q.Op == opEvict:
 		l.evict(q.Session.Token, reply)
-	case l.image.Version < q.Version || !l.ready() || l.coordinator == nil || !l.coordinator.loaded:
+	case !l.ready() || l.coordinator == nil || !l.coordinator.loaded:
 		reply(&response{Status: statusRetry})
 	default:
 		l.coordinator.serve(q, reply)

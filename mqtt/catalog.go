@@ -76,7 +76,7 @@ func (l *loop) sync() {
 		l.fence(old)
 	}
 	l.placeCoordinator()
-	l.sweepLinks()
+	l.wakeCoordinator()
 }
 
 // followTopics moves the readers on to the topics of a new cluster state.
@@ -112,7 +112,6 @@ func (l *loop) listTopics() {
 	for id, f := range l.feeds {
 		if f.describe(); f.topic == nil {
 			f.forgetSummaries()
-			f.answerPolls()
 			delete(l.feeds, id)
 		}
 	}

@@ -49,7 +49,7 @@ func (l *loop) placeCoordinator() {
 			epoch = p.LeaderEpoch
 		}
 	}
-	if co := l.coordinator; co != nil && (co.log.feed != l.sessions || co.log.leaderEpoch != epoch || co.view.copies.feed != l.retained) {
+	if co := l.coordinator; co != nil && (co.log.feed != l.sessions || co.log.LeaderEpoch != epoch || co.view.copies.feed != l.retained) {
 		co.close()
 	}
 	if l.coordinator == nil && epoch >= 0 {
@@ -91,7 +91,8 @@ func (co *coordinator) load() {
 
 func (co *coordinator) close() {
 	l := co.loop
-	co.closed, co.log.closed, l.coordinator = true, true, nil
+	co.closed, l.coordinator = true, nil
+	co.log.Close()
 	co.view.stop()
 	co.wills.stop()
 	for _, g := range co.groups {
@@ -124,7 +125,7 @@ func (co *coordinator) write(key string, value []byte, done func(status)) {
 	co.log.add(&model.Record{Key: []byte(key), Value: value, ProtocolData: stateMark, TimestampDelta: co.loop.now.UnixMilli()}, w)
 }
 
-func (co *coordinator) backlogged() bool { return co.log.records.len() > stagedBytesMax/4 }
+func (co *coordinator) backlogged() bool { return co.log.Bytes() > stagedBytesMax/4 }
 
 // store replaces a session, or deletes it if it has ended. done may run before store returns.
 func (co *coordinator) store(id string, s session.Record, done func(status)) {
@@ -213,7 +214,7 @@ func (co *coordinator) tick() {
 		for _, g := range co.groups {
 			g.sweep()
 		}
-		co.log.trim()
+		co.log.Trim()
 		co.wills.sweep()
 	}
 }

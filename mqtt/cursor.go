@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"millrace/engine/model"
+	"millrace/node/partition"
 )
 
 // cursor is a reader's place in one feed. A live cursor gets its records from the tail, and any other by scanning. A
@@ -163,11 +164,11 @@ func (r *reader) locate(c *cursor) bool {
 		return c.located
 	}
 	c.loading = true
-	r.loop.ask(&request{Op: opLocate, Position: r.position(c.feed)}, &c.dropped, func(found *response) {
-		if r.wake(); found.Status != statusOK || c.dropped {
+	c.feed.locate(r.position(c.feed), &c.dropped, func(found partition.Location, err error) {
+		if r.wake(); err != nil || c.dropped {
 			return
 		}
-		if c.feed.note(found.End, found.Epoch); found.Offset < c.next {
+		if c.feed.note(found.HighWatermark, found.LeaderEpoch); found.Offset < c.next {
 			r.truncate(c.feed, found.Offset)
 		}
 		c.next, c.located, c.loading = found.Offset, true, false

@@ -12,7 +12,7 @@
 // The node that a client connects to logs it in (login.go), and checks each message on its way in and out (rights.go,
 // quota.go). The coordinator checks only wills (will.go); what it calls a client id includes the user.
 //
-// Loops share no state. They reach partition leaders, the coordinator and each other by calls (call.go), which work
-// the same within a process and between nodes (link.go). Unless a comment says otherwise, everything runs on its loop,
+// Loops share no state. They reach the logs through node/partition, and the coordinator and each other by calls (call.go),
+// which work the same within a process and between nodes. Unless a comment says otherwise, everything runs on its loop,
 // and a callback never runs before the function that took it has returned.
 package mqtt

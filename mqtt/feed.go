@@ -7,10 +7,15 @@ import (
 	"millrace/engine/model"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
+	"millrace/node/partition"
 )
 
-// locateTimeout is how long a new subscription waits for a partition without a leader.
-const locateTimeout = 2 * time.Second
+const (
+	// isolation keeps the records of open transactions from subscribers.
+	isolation = partition.ReadCommitted
+	// locateTimeout is how long a new subscription waits for a partition without a leader.
+	locateTimeout = 2 * time.Second
+)
 
 // feed is one partition as a loop sees it, on whichever node its leader is.
 type feed struct {
@@ -30,7 +35,6 @@ type feed struct {
 	waiting bool // for a call or the next turn
 
 	appender  *appender
-	polls     []func()           // reads that wait for records
 	summaries map[int64]*summary // by block
 }
 
@@ -68,6 +72,35 @@ func (f *feed) since(ms int64) position {
 	return f.at(-ms)
 }
 
+// read gets a page from the leader. When done runs, as with locate and replay, the loop knows if the topic was deleted.
+func (f *feed) read(offset int64, wait bool, cancelled *bool, done func(partition.Page, error)) {
+	q := partition.ReadRequest{Shard: f.id, Offset: offset, Isolation: isolation, Wait: wait}
+	f.loop.partitions.Read(q, cancelled, func(p partition.Page, err error) {
+		f.loop.sync()
+		done(p, err)
+	})
+}
+
+// locate has the leader find a position in the feed.
+func (f *feed) locate(p position, cancelled *bool, done func(partition.Location, error)) {
+	f.loop.partitions.Locate(partition.Position(p), cancelled, func(at partition.Location, err error) {
+		f.loop.sync()
+		done(at, err)
+	})
+}
+
+// replay is partition.Client.Replay.
+func (f *feed) replay(from int64, cancelled *bool, visit func(*model.Record) bool, done func()) {
+	f.loop.partitions.Replay(partition.Position(f.at(from)), cancelled, visit, func() {
+		if f.loop.sync(); !*cancelled {
+			done()
+		}
+	})
+}
+
+// oneAttempt returns a flag for read or locate that cancels any repeat.
+func oneAttempt() *bool { return new(true) }
+
 // tail delivers new records to the live cursors.
 func (f *feed) tail() {
 	l := f.loop
@@ -77,13 +110,10 @@ func (f *feed) tail() {
 			l.post(f.resume)
 			return
 		}
-		shard := f.readable()
-		if shard != nil {
-			shard.Watch(l.inbox.Index)
-		}
-		if shard == nil || l.pageReader.read(&l.tailPage, shard, f.next, false) != nil {
+		p, ok := l.partitions.Tail(f.id, f.next, isolation, l.tailPage.bytes)
+		if l.tailPage.set(p); !ok {
 			f.poll()
-		} else if f.dispatch(&l.tailPage); f.next >= l.tailPage.end {
+		} else if f.dispatch(&l.tailPage); f.next >= p.Limit {
 			return
 		}
 	}
@@ -97,10 +127,10 @@ func (f *feed) resume() {
 func (f *feed) poll() {
 	from := f.next
 	f.waiting = true
-	f.loop.ask(&request{Op: opRead, Position: f.at(from), Wait: true}, nil, func(r *response) {
-		if r.Status == statusOK && f.next == from && f.live > 0 {
+	f.read(from, true, nil, func(got partition.Page, err error) {
+		if err == nil && f.next == from && f.live > 0 {
 			var p page
-			p.set(from, r)
+			p.set(got)
 			f.dispatch(&p)
 		}
 		f.resume()
@@ -130,9 +160,8 @@ func (f *feed) truncate(end int64) {
 }
 
 func (f *feed) sweep() {
-	f.answerPolls()
 	f.tail()
-	f.appender.trim()
+	f.appender.Trim()
 }
 
 // findEnds asks the leaders for the high watermarks, which cover every message acknowledged so far. For a partition that
@@ -146,18 +175,17 @@ func (l *loop) findEnds(feeds []*feed, done func([]position)) {
 		}
 	}}
 	for i, f := range feeds {
-		if shard := f.readable(); shard != nil {
-			state := shard.State()
-			f.note(state.HighWatermark, state.LeaderEpoch)
-			ends[i] = f.at(state.HighWatermark)
+		if at, ok := l.partitions.TryEnd(f.id); ok {
+			f.note(at.HighWatermark, at.LeaderEpoch)
+			ends[i] = f.at(at.HighWatermark)
 			continue
 		}
 		ends[i] = f.at(-l.now.UnixMilli())
 		all.left++
-		l.ask(&request{Op: opLocate, Position: f.at(math.MaxInt64)}, &over, func(r *response) {
-			if r.Status == statusOK && !over {
-				f.note(r.End, r.Epoch)
-				ends[i].Offset = r.End
+		f.locate(f.at(math.MaxInt64), &over, func(at partition.Location, err error) {
+			if err == nil && !over {
+				f.note(at.HighWatermark, at.LeaderEpoch)
+				ends[i].Offset = at.HighWatermark
 			}
 			all.done()
 		})

@@ -4,12 +4,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/mqtt/filter"
 	"millrace/mqtt/packet"
 	"millrace/netio"
 	"millrace/node"
+	"millrace/node/partition"
+	"millrace/node/rpc"
+	"millrace/node/work"
 )
 
 const (
@@ -23,14 +25,14 @@ const (
 
 // loop is the MQTT state of one event loop.
 type loop struct {
-	server *Server
-	node   *node.Node
-	net    *netio.Loop
-	inbox  *node.Inbox
-	lookup node.Lookup
-	self   address
+	server     *Server
+	node       *node.Node
+	net        *netio.Loop
+	partitions *partition.Client
+	self       address
 	catalog
-	fencing
+	toCoordinator rpc.Target
+	fencings      int // how often the loop has dropped its clients; see fence
 
 	conns         map[uint64]*conn             // by token, until their sessions are released
 	evictors      map[uint64][]func(*response) // by the token whose release they wait for
@@ -40,7 +42,6 @@ type loop struct {
 	kafkaFilters  int    // those that begin with $kafka/
 	subscribes    uint64 // counts the subscriptions that were owed retained messages
 	feeds         map[model.ShardID]*feed
-	links         map[int32]*link
 	coordinator   *coordinator // nil unless it runs here
 	pages         pageCache
 	statistics    statistics
@@ -72,34 +73,32 @@ type loop struct {
 	placed     placedMessage
 	matcher    matcher
 	tailPage   page
-	pageReader pageReader
 	properties packet.Properties
 	origin     []byte
 }
 
 func newLoop(s *Server, n *netio.Loop) *loop {
-	l := &loop{server: s, node: s.node, net: n, lookup: s.node.CachedLookup(), now: time.Now(),
+	l := &loop{server: s, node: s.node, net: n, now: time.Now(),
 		self:  address{Node: s.node.ID, Epoch: s.epoch, Loop: n.Index()},
 		conns: map[uint64]*conn{}, evictors: map[uint64][]func(*response){},
-		readers: map[*reader]struct{}{}, feeds: map[model.ShardID]*feed{}, links: map[int32]*link{}}
+		readers: map[*reader]struct{}{}, feeds: map[model.ShardID]*feed{}}
 	l.ticked, l.connected, l.producerID = l.now, l.now, -1
 	l.guarded = s.node.Config.Access.Authorizer
-	l.inbox = s.node.NewInbox(l.onAdvance)
-	l.inbox.Loop = n
-	l.pageReader.records.Pool = s.options.Pool
+	l.partitions, l.toCoordinator = s.options.Partitions.NewClient(l, n, l.onAdvance), l.findCoordinator
 	return l
 }
 
 func (l *loop) instant() netio.Instant { return netio.InstantOf(l.now) }
 
-func (l *loop) onAdvance(shard *engine.Shard) {
-	l.now = time.Now()
-	if f := l.feeds[shard.ID()]; f != nil && (f.live > 0 || len(f.polls) > 0) {
-		f.answerPolls()
-		f.tail()
-	} else if l.inbox.Index < 64 { // beyond that, the mark is shared with another protocol's loop
-		shard.Unwatch(l.inbox.Index)
+// onAdvance reports whether the loop still tails the partition.
+func (l *loop) onAdvance(id model.ShardID) bool {
+	f := l.feeds[id]
+	if f == nil || f.live == 0 {
+		return false
 	}
+	l.now = time.Now()
+	f.tail()
+	return true
 }
 
 type postedTask struct {
@@ -116,7 +115,7 @@ func (t postedTask) RunOnLoop(*netio.Loop) {
 func (l *loop) post(f func()) { l.net.Post(postedTask{l, f}) }
 
 // after runs f on the loop after a delay.
-func (l *loop) after(d time.Duration, f func()) { time.AfterFunc(d, func() { l.post(f) }) }
+func (l *loop) after(d time.Duration, f func()) { work.After(l, d, f) }
 
 // later runs f at the end of this turn.
 func (l *loop) later(f func()) {
@@ -124,17 +123,11 @@ func (l *loop) later(f func()) {
 	l.schedule()
 }
 
-// work runs a blocking read on another goroutine, and then reply on the loop.
-func (l *loop) work(read func() *response, reply func(*response)) {
-	l.server.running.Go(func() {
-		l.server.workers <- struct{}{}
-		defer func() { <-l.server.workers }()
-		if l.server.ctx.Err() == nil {
-			r := read()
-			l.post(func() { reply(r) })
-		}
-	})
-}
+// Post implements work.Loop.
+func (l *loop) Post(f func()) { l.post(f) }
+
+// Later implements work.Loop.
+func (l *loop) Later(f func()) { l.later(f) }
 
 func (l *loop) schedule() {
 	if !l.scheduled {
@@ -202,7 +195,7 @@ func (l *loop) tick() {
 	for _, f := range l.feeds {
 		f.sweep()
 	}
-	l.sweepLinks()
+	l.wakeCoordinator()
 	l.reportBacklog()
 }
 

@@ -4,58 +4,15 @@ import (
 	"encoding/binary"
 
 	"millrace/engine/model"
+	"millrace/node/partition"
 	"millrace/perf/fields"
 )
 
-// Records wait for their append, sit in pages and travel between nodes in one flat encoding: offset, timestamp, and four
-// fields, each with its length plus one, or 0 for null. In this package, TimestampDelta holds the whole timestamp.
+// Records are those of node/partition: TimestampDelta holds the whole timestamp.
 
-func recordSize(r *model.Record) int {
-	return 32 + len(r.Key) + len(r.Value) + len(r.Headers) + len(r.ProtocolData)
-}
-
-func appendRecord(dst []byte, r *model.Record) []byte {
-	dst = binary.LittleEndian.AppendUint64(dst, uint64(r.Offset))
-	dst = binary.LittleEndian.AppendUint64(dst, uint64(r.TimestampDelta))
-	return appendNullable(appendNullable(appendNullable(appendNullable(dst, r.Key), r.Value), r.Headers), r.ProtocolData)
-}
-
-func setOffset(record []byte, offset int64) { binary.LittleEndian.PutUint64(record, uint64(offset)) }
-
-func appendNullable(dst, b []byte) []byte {
-	if b == nil {
-		return append(dst, 0, 0, 0, 0)
-	}
-	return append(binary.LittleEndian.AppendUint32(dst, uint32(len(b)+1)), b...)
-}
-
-// nextRecord moves the first record of *src into r, and reports whether there was a whole one.
-func nextRecord(src *[]byte, r *model.Record) bool {
-	b := *src
-	if len(b) < 16 {
-		return false
-	}
-	r.Offset, r.TimestampDelta = int64(binary.LittleEndian.Uint64(b)), int64(binary.LittleEndian.Uint64(b[8:]))
-	r.Key, b = cutNullable(b[16:])
-	r.Value, b = cutNullable(b)
-	r.Headers, b = cutNullable(b)
-	r.ProtocolData, *src = cutNullable(b)
-	return *src != nil
-}
-
-// cutNullable returns a nil rest if b is too short.
-func cutNullable(b []byte) (field, rest []byte) {
-	if len(b) < 4 {
-		return nil, nil
-	}
-	switch end := 3 + uint64(binary.LittleEndian.Uint32(b)); {
-	case end == 3:
-		return nil, b[4:]
-	case end <= uint64(len(b)):
-		return b[4:end], b[end:]
-	}
-	return nil, nil
-}
+func recordSize(r *model.Record) int                  { return partition.RecordSize(r) }
+func appendRecord(dst []byte, r *model.Record) []byte { return partition.AppendRecord(dst, r) }
+func nextRecord(src *[]byte, r *model.Record) bool    { return partition.NextRecord(src, r) }
 
 // The protocol data of a record is protocolTag, a byte with the QoS and these flags, and the fields that they announce.
 const (
@@ -97,12 +54,8 @@ func (o *origin) parse(data []byte) {
 	}
 }
 
-// position is a place in a partition.
-type position struct {
-	Shard  model.ShardID
-	Offset int64 // if negative, minus a timestamp: the first record that is not older
-	Epoch  int32 // the leader epoch under which Offset was valid, which detects a truncation; -1: unknown
-}
+// position is a place in a partition, with a stored form.
+type position partition.Position
 
 // append leaves out the topic id if it is that of the previous position.
 func (p position) append(dst []byte, previous *model.TopicID) []byte {

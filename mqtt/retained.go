@@ -87,7 +87,7 @@ func (v *retainedView) loadCopies(ends map[model.ShardID]int64, checkpoint []byt
 }
 
 func (v *retainedView) stop() {
-	v.copies.closed = true
+	v.copies.Close()
 	v.close()
 }
 
@@ -255,12 +255,12 @@ func (v *retainedView) tick() {
 		return
 	}
 	if v.checkpoint == nil && v.loop.ticks%checkpointTicks == 0 && v.progress() != v.savedProgress {
-		v.checkpoint, v.uncommitted, v.savedProgress = v.snapshot(nil).encode(), v.copies.waiters.len(), v.progress()
+		v.checkpoint, v.uncommitted, v.savedProgress = v.snapshot(nil).encode(), v.copies.Len(), v.progress()
 	}
 	if v.checkpoint != nil && v.uncommitted <= 0 {
 		v.coordinator.write(internalKey, v.checkpoint, nil)
 		v.checkpoint = nil
-		v.copies.trim()
+		v.copies.Trim()
 	}
 	v.followCompacted()
 	v.prune()

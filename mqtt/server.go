@@ -13,14 +13,13 @@ import (
 	"millrace/meta/config"
 	"millrace/mqtt/packet"
 	"millrace/netio"
-	"millrace/netio/peer"
 	"millrace/node"
+	"millrace/node/partition"
 	"millrace/perf"
 )
 
 const (
 	loopsMax     = 16 // every loop reads every subscribed record
-	workersMax   = 4  // blocking reads at a time
 	drainTimeout = 5 * time.Second
 	// smallPacketBytes is the size of packets that are read even while half-sent large ones take all the memory.
 	// The kernel's receive buffer may hold as much for each connection anyway.
@@ -31,9 +30,10 @@ const (
 
 // Options are the parts of a Server. The settings are Node.Config.MQTT.
 type Options struct {
-	Node *node.Node
-	// Listeners need no Framing or Handler. A cluster member without any still serves its partitions to the other
-	// nodes, and starts nothing until one of them asks. A name is that of config.MQTTListener, followed by a number.
+	Node       *node.Node
+	Partitions *partition.Service
+	// Listeners need no Framing or Handler. A cluster member without any may still coordinate the sessions, and starts
+	// nothing until another node calls it. A name is that of config.MQTTListener, followed by a number.
 	Listeners []netio.Listener
 	// Beside is the broker's other server, whose connection limits this one shares.
 	Beside  *netio.Server
@@ -53,7 +53,6 @@ type Server struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	running sync.WaitGroup
-	workers chan struct{}
 	warned  sync.Map     // message -> time.Time
 	held    atomic.Int64 // sessions that are not yet handed back to the coordinator
 
@@ -68,19 +67,17 @@ type Server struct {
 
 // Start opens the listeners. The node must be registered.
 func Start(o Options) (*Server, error) {
-	s := &Server{options: o, began: time.Now(), config: o.Node.Config.MQTT, node: o.Node, started: make(chan struct{}), workers: make(chan struct{}, workersMax)}
+	s := &Server{options: o, began: time.Now(), config: o.Node.Config.MQTT, node: o.Node, started: make(chan struct{})}
 	if b := s.node.Image().Broker(s.node.ID); b != nil {
 		s.epoch = b.Epoch
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.answerCalls()
 	if len(o.Listeners) > 0 {
 		if err := s.start(); err != nil {
 			return nil, err
 		}
 		s.enabled()
-	}
-	if s.node.Clustered() {
-		s.node.Peers.Handle(peer.MQTT, s.serveLink)
 	}
 	return s, nil
 }

@@ -104,14 +104,14 @@ func (w *wills) appender(f *feed) *appender {
 	a := w.appenders[f]
 	if a == nil {
 		a = newAppender(f, -1, false)
-		a.producer.ID, w.appenders[f] = w.producerID, a
+		a.ProducerID, w.appenders[f] = w.producerID, a
 	}
 	return a
 }
 
 func (w *wills) sweep() {
 	for f, a := range w.appenders {
-		if a.trim(); f.topic == nil {
+		if a.Trim(); f.topic == nil {
 			delete(w.appenders, f)
 		}
 	}
@@ -119,7 +119,7 @@ func (w *wills) sweep() {
 
 func (w *wills) stop() {
 	for _, a := range w.appenders {
-		a.closed = true
+		a.Close()
 	}
 }
 

@@ -26,14 +26,20 @@ type Inbox struct {
 
 // NewInbox registers an inbox. onAdvance runs on the loop for each watched shard whose state changed.
 func (n *Node) NewInbox(onAdvance func(*engine.Shard)) *Inbox {
+	in := &Inbox{onAdvance: onAdvance}
+	in.Index = n.AddSink(in)
+	return in
+}
+
+// AddSink registers where the engine's results for a loop go, and returns what Append.Loop and Shard.Watch take to reach it.
+func (n *Node) AddSink(sink engine.Sink) (index int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	in := &Inbox{Index: len(n.inboxes), onAdvance: onAdvance}
-	n.inboxes = append(n.inboxes, in)
+	n.inboxes = append(n.inboxes, sink)
 	for _, store := range n.Dirs.Stores() {
 		store.SetSinks(n.inboxes)
 	}
-	return in
+	return len(n.inboxes) - 1
 }
 
 // Complete implements engine.Sink.

@@ -10,7 +10,6 @@ import (
 	"millrace/engine/model"
 	"millrace/meta"
 	"millrace/meta/cluster"
-	"millrace/netio/peer"
 	"millrace/node/control"
 	"millrace/node/datadir"
 	"millrace/node/replication"
@@ -39,7 +38,8 @@ func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.
 		n.Logger.Warn("registration not recorded: after the next start these replicas have to catch up before they lead", "err", err)
 	}
 	n.session = cluster.Session{NodeID: n.ID, Epoch: registered.Epoch}
-	n.Control = control.New(control.Options{Session: n.session, Config: n.Config.Cluster, Raft: n.Raft, Peers: n.Peers, Client: n.Controller,
+	n.RPC.Join(registered.Epoch)
+	n.Control = control.New(control.Options{Session: n.session, Config: n.Config.Cluster, Raft: n.Raft, Peers: n.Peers, RPC: n.RPC, Client: n.Controller,
 		Address: n.peerAddress, Shard: n.reconciler.shard, Settings: n.Settings, Traits: n.traits, Logger: n.Logger})
 	n.Cluster.Between(func(image *cluster.Image) {
 		n.Replication = replication.New(replication.Options{Session: n.session, Config: n.Config.Cluster, Peers: n.Peers,
@@ -148,8 +148,9 @@ func (n *Node) Leave(ctx context.Context) bool {
 	return true
 }
 
-// StopPeers ends what Join started.
+// StopPeers ends all calls, and what Join started.
 func (n *Node) StopPeers() {
+	defer n.RPC.Close()
 	if n.Replication != nil {
 		n.Control.Close()
 		n.Replication.Close()
@@ -160,11 +161,6 @@ func (n *Node) traits() cluster.Traits {
 	_, cordoned := n.Dirs.Cordoned(nil)
 	defaults := n.Settings().Topic(nil)
 	return cluster.Traits{MinISR: int32(defaults.MinInsyncReplicas), Cordoned: cordoned, Fsyncs: defaults.FlushMessages == 1}
-}
-
-// DialPeer opens a link to a service of another member.
-func (n *Node) DialPeer(ctx context.Context, nodeID int32, service peer.Service) (*peer.Conn, error) {
-	return n.Peers.DialNode(ctx, nodeID, n.peerAddress(nodeID), service)
 }
 
 func (n *Node) peerAddress(nodeID int32) (address string) {

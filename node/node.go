@@ -18,6 +18,7 @@ import (
 	"millrace/node/datadir"
 	"millrace/node/quota"
 	"millrace/node/replication"
+	"millrace/node/rpc"
 	"millrace/node/work"
 )
 
@@ -43,6 +44,7 @@ type Node struct {
 	Access      *auth.Service
 	Clients     Clients
 	Work        *work.Scheduler
+	RPC         *rpc.Endpoint
 
 	// Set by Join; nil for a broker alone.
 	Control     *control.Agent
@@ -71,6 +73,8 @@ func New(o Options) *Node {
 		Mutations: quota.Windows(o.Config.MutationWindows), Now: time.Now})
 	n.Access = auth.New(auth.Options{Config: o.Config.Access, Image: n.Image, CatchUp: (&loginBarrier{node: n}).pass,
 		Logger: o.Logger, Audit: cmp.Or(o.Audit, o.Logger)})
+	n.RPC = rpc.New(rpc.Options{NodeID: n.ID, Image: n.Image, Controller: n.ControllerID, Peers: o.Peers, Address: n.peerAddress,
+		Timeout: o.Config.Cluster.SessionTimeout})
 	n.reconciler = newReconciler(n)
 	o.Cluster.OnChange(n.onChange)
 	return n
@@ -86,6 +90,7 @@ func (n *Node) onChange(d cluster.Delta) {
 	if n.Replication != nil {
 		n.Replication.Apply(d, n.Settings())
 	}
+	n.RPC.Refresh()
 	if d.Quotas {
 		n.Quotas.Set(d.Image)
 	}

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"millrace/node/control"
+	"millrace/node/rpc"
 )
 
 // surveyTimeout is how long a frozen node that is not yet fenced can delay a response.
@@ -21,8 +21,9 @@ const (
 	queryNode     = "admin.node"
 	queryTopics   = "admin.topics"
 	queryReplicas = "admin.replicas"
-	queryRecords  = "admin.records"
-	queryChange   = "admin.change"
+
+	queryRecords rpc.Query[url.Values, relayed]   = "admin.records"
+	queryChange  rpc.Query[routedChange, relayed] = "admin.change"
 )
 
 // AnswerPeers lets the admin endpoints of other nodes ask this member, whether or not it has an endpoint itself.
@@ -34,18 +35,18 @@ func AnswerPeers(source Source) {
 	answerSurvey(v, queryReplicas, v.ownReplicas)
 	answerSurvey(v, queryMQTTTotals, v.ownMQTTTotals)
 	answerSurvey(v, queryMQTTSessions, v.ownMQTTSessions)
-	control.Answer(v.Control, queryRecords, func(ctx context.Context, query url.Values) (relayed, error) {
+	queryRecords.Answer(v.RPC, func(ctx context.Context, query url.Values) (relayed, error) {
 		p := &parameters{values: query, ctx: ctx}
 		answer, err := v.ownRecords(p)
 		return relay(answer, cmp.Or(p.fault, err))
 	})
-	control.Answer(v.Control, queryChange, func(ctx context.Context, c routedChange) (relayed, error) {
+	queryChange.Answer(v.RPC, func(ctx context.Context, c routedChange) (relayed, error) {
 		return relay(nil, c.apply(ctx, v))
 	})
 }
 
 func answerSurvey[Q, R any](v *view, name string, answer func(Q) R) {
-	control.Answer(v.Control, name, func(_ context.Context, query Q) (R, error) { return answer(query), nil })
+	rpc.Query[Q, R](name).Answer(v.RPC, func(_ context.Context, query Q) (R, error) { return answer(query), nil })
 }
 
 // survey returns, by node id, this node's answer and those of the unfenced brokers that respond in time.
@@ -64,8 +65,7 @@ func surveyWithin[Q, R any](timeout time.Duration, v *view, name string, own fun
 			continue
 		}
 		asking.Go(func() {
-			var answer R
-			if v.Control.Ask(ctx, b.NodeID, name, query, &answer) == nil {
+			if answer, err := rpc.Query[Q, R](name).Ask(ctx, v.RPC, b.NodeID, query); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				answers[b.NodeID] = answer
@@ -94,9 +94,9 @@ func relay(answer any, err error) (r relayed, _ error) {
 	return r, err
 }
 
-func (v *view) forward(ctx context.Context, nodeID int32, name string, query any) (json.RawMessage, error) {
-	var r relayed
-	if err := v.Control.Ask(ctx, nodeID, name, query, &r); err != nil {
+func forward[Q any](ctx context.Context, v *view, nodeID int32, name rpc.Query[Q, relayed], query Q) (json.RawMessage, error) {
+	r, err := name.Ask(ctx, v.RPC, nodeID, query)
+	if err != nil {
 		return nil, refusef(http.StatusServiceUnavailable, "%v", err)
 	}
 	if r.Status != 0 {

@@ -14,7 +14,7 @@ import (
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/node"
-	"millrace/packed"
+	"millrace/node/partition"
 )
 
 // Bounds of one look at records. A look that reaches one says where it ended, and the next goes on there.
@@ -99,46 +99,23 @@ type recordScan struct {
 	search      []byte
 	limit, most int // records, and bytes of a field
 	read, shown int // bytes so far
-	reader      packed.Reader
+	reader      partition.Reader
 }
 
 func (s *recordScan) full() bool {
 	return len(s.answer.Records) == s.limit || s.shown > answerBytesMax || s.read >= searchBytesMax
 }
 
-// RunGuarded takes records from the reader; it reads mapped bytes.
-func (s *recordScan) RunGuarded() error {
-	a, r := s.answer, &s.reader.Record
-	for !s.full() && s.reader.Next() {
-		a.Scanned++
-		s.read += len(s.reader.Raw())
-		if len(s.search) == 0 || holds(r, s.search) {
-			out := recordOf(&s.reader, s.most)
-			a.Records = append(a.Records, out)
-			s.shown += min(len(r.Key), s.most) + min(len(r.Value), s.most) + 512*len(out.Headers)
-		}
+// Visit implements partition.Visitor.
+func (s *recordScan) Visit(r *partition.Record) bool {
+	s.answer.Scanned++
+	s.read += r.StoredBytes
+	if len(s.search) == 0 || holds(&r.Record, s.search) {
+		out := recordOf(r, s.most)
+		s.answer.Records = append(s.answer.Records, out)
+		s.shown += min(len(r.Key), s.most) + min(len(r.Value), s.most) + 512*len(out.Headers)
 	}
-	a.Next = s.reader.NextOffset()
-	return s.reader.Err()
-}
-
-// next scans one span.
-func (s *recordScan) next(sh *engine.Shard) error {
-	var span engine.Span
-	defer span.Release()
-	from, upTo := s.answer.Next, s.answer.HighWatermark
-	if err := sh.ReadLoaded(&span, from, upTo, readBytes); err != nil {
-		return err
-	}
-	s.reader.Reset(packed.Source{Bytes: span.Bytes(), AtBlock: span.AtBlock, Header: span.Header, Identity: sh.Identity(), From: from, UpTo: upTo})
-	defer s.reader.Close()
-	if err := engine.Guard(s); err != nil {
-		return fmt.Errorf("%s: %w", span.Place(), err)
-	}
-	if s.answer.Next <= from {
-		return errors.New("the read made no progress")
-	}
-	return nil
+	return !s.full()
 }
 
 // records reads from the leader or, if that does not respond, from the replica that is furthest.
@@ -155,7 +132,7 @@ func (v *view) records(p *parameters) (any, error) {
 	if row.Source == noSource {
 		return nil, refusef(http.StatusServiceUnavailable, "partition %d of topic %q is on the brokers %v, and none responds", number, t.Name, row.Replicas)
 	}
-	return v.forward(p.ctx, row.Source, queryRecords, p.values)
+	return forward(p.ctx, v, row.Source, queryRecords, p.values)
 }
 
 func (v *view) ownRecords(p *parameters) (any, error) {
@@ -187,7 +164,7 @@ func (v *view) ownRecords(p *parameters) (any, error) {
 		return nil, err
 	}
 	out := &recordsAnswer{Topic: t.Name, Partition: int32(number), Source: v.ID, LogStart: state.LogStart, HighWatermark: state.HighWatermark, From: from, Records: []record{}}
-	scan := &recordScan{answer: out, search: []byte(p.text("search")), limit: int(limit), most: most, reader: packed.Reader{Pool: v.Pool}}
+	scan := &recordScan{answer: out, search: []byte(p.text("search")), limit: int(limit), most: most, reader: partition.Reader{Pool: v.Pool}}
 	if err := scan.fill(p.ctx, sh); err != nil {
 		if errors.Is(err, engine.ErrOffsetOutOfRange) || errors.Is(err, engine.ErrShardDeleted) {
 			return nil, refusef(http.StatusGone, "the records were deleted meanwhile")
@@ -221,7 +198,11 @@ func (v *view) startOf(p *parameters, sh *engine.Shard, state engine.State) (int
 func (s *recordScan) fill(ctx context.Context, sh *engine.Shard) error {
 	a, deadline := s.answer, time.Now().Add(searchTimeMax)
 	for a.Next = a.From; a.Next < a.HighWatermark && !s.full() && ctx.Err() == nil && time.Now().Before(deadline); {
-		if err := s.next(sh); err != nil {
+		next, err := s.reader.Scan(sh, partition.Scan{From: a.Next, To: a.HighWatermark, BytesMax: readBytes, Blocking: true}, s)
+		if err == nil && next <= a.Next {
+			err = errors.New("the read made no progress")
+		}
+		if a.Next = next; err != nil {
 			return fmt.Errorf("topic %s partition %d offset %d: %w", a.Topic, a.Partition, a.Next, err)
 		}
 	}
@@ -243,10 +224,9 @@ func holds(r *model.Record, search []byte) bool {
 	return false
 }
 
-func recordOf(at *packed.Reader, most int) record {
-	r := &at.Record
-	out := record{Offset: r.Offset, Timestamp: at.Timestamp(), Key: contentOf(r.Key, most), Value: contentOf(r.Value, most),
-		Headers: []recordHeader{}, LeaderEpoch: at.Header.LeaderEpoch, ProducerID: at.Header.ProducerID, Control: at.Header.Kind == model.KindControl}
+func recordOf(r *partition.Record, most int) record {
+	out := record{Offset: r.Offset, Timestamp: r.TimestampDelta, Key: contentOf(r.Key, most), Value: contentOf(r.Value, most),
+		Headers: []recordHeader{}, LeaderEpoch: r.Append.LeaderEpoch, ProducerID: r.Append.ProducerID, Control: r.Append.Kind == model.KindControl}
 	var h model.Header
 	headers := model.ReadHeaders(r.Headers)
 	for len(out.Headers) < headersShownMax && headers.Next(&h) {

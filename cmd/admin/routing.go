@@ -73,7 +73,7 @@ func (v *view) do(ctx context.Context, by author, request kmsg.Request) error {
 	case *kmsg.DeleteGroupsRequest:
 		if coordinator := v.ControllerID(); coordinator != cluster.NoLeader {
 			id := escape.ID(r.Groups[0])
-			_, err := v.forward(ctx, coordinator, queryChange, routedChange{By: by, Group: &id})
+			_, err := forward(ctx, v, coordinator, queryChange, routedChange{By: by, Group: &id})
 			return err
 		}
 	}
@@ -97,7 +97,7 @@ func (v *view) deleteAtLeaders(ctx context.Context, by author, r *kmsg.DeleteRec
 		}
 	}
 	for leader, partitions := range led {
-		_, failed := v.forward(ctx, leader, queryChange, routedChange{By: by, Records: &kmsg.DeleteRecordsRequestTopic{Topic: t.Name, Partitions: partitions}})
+		_, failed := forward(ctx, v, leader, queryChange, routedChange{By: by, Records: &kmsg.DeleteRecordsRequestTopic{Topic: t.Name, Partitions: partitions}})
 		err = cmp.Or(err, failed)
 	}
 	return err

@@ -28,6 +28,7 @@ import (
 	"millrace/node"
 	"millrace/node/datadir"
 	"millrace/node/membership"
+	"millrace/node/partition"
 	"millrace/perf"
 )
 
@@ -55,18 +56,19 @@ type Broker struct {
 	start   starting
 	access  accessParts
 
-	admin   *admin.Server
-	pool    *perf.Pool
-	cache   *tailcache.Cache
-	memory  *memoryTrimmer
-	dirs    datadir.Set
-	machine *cluster.Machine
-	groups  *group.Store
-	meta    *meta.Node
-	node    *node.Node
-	kafka   *kafka.Server
-	mqtt    *mqtt.Server
-	net     *netio.Server
+	admin      *admin.Server
+	pool       *perf.Pool
+	cache      *tailcache.Cache
+	memory     *memoryTrimmer
+	dirs       datadir.Set
+	machine    *cluster.Machine
+	groups     *group.Store
+	meta       *meta.Node
+	node       *node.Node
+	kafka      *kafka.Server
+	partitions *partition.Service
+	mqtt       *mqtt.Server
+	net        *netio.Server
 
 	certificates certificates
 
@@ -290,6 +292,7 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 	b.net = server
 	b.node.OnSettings(b.limitConnections)
 	b.machine.OnChange(b.limitAddresses)
+	b.partitions = partition.Start(partition.Options{Node: b.node, Pool: b.pool, Logger: logs.For(b.log, "mqtt"), Fences: mqtt.CoordinatorChanged})
 	if err := b.serveMQTT(); err != nil {
 		return err
 	}
@@ -373,6 +376,9 @@ func (b *Broker) Close(ctx context.Context) error {
 	var errs []error
 	if b.mqtt != nil {
 		b.mqtt.Close(ctx)
+	}
+	if b.partitions != nil {
+		b.partitions.Close()
 	}
 	if b.kafka != nil {
 		b.kafka.Drain()

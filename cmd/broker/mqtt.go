@@ -11,9 +11,9 @@ import (
 	"millrace/netio"
 )
 
-// serveMQTT opens the MQTT listeners. A cluster member without any still serves its partitions to those of other nodes.
+// serveMQTT opens the MQTT listeners. A cluster member without any may still coordinate the sessions.
 func (b *Broker) serveMQTT() (err error) {
-	o := mqtt.Options{Node: b.node, Beside: b.net, Pool: b.pool, Logger: logs.For(b.log, "mqtt"), Version: b.program.Version}
+	o := mqtt.Options{Node: b.node, Partitions: b.partitions, Beside: b.net, Pool: b.pool, Logger: logs.For(b.log, "mqtt"), Version: b.program.Version}
 	for i, l := range b.config.MQTT.Listeners {
 		listener := netio.Listener{Name: fmt.Sprint(l.Name(), i+1), Address: net.JoinHostPort(l.Host, strconv.Itoa(l.Port))}
 		if l.UsesWebSocket() {

@@ -12,7 +12,6 @@ import (
 
 	"millrace/meta/config"
 	"millrace/netio/peer"
-	"millrace/node/control"
 	"millrace/node/membership"
 )
 
@@ -95,8 +94,11 @@ func (v *visit) run(ctx context.Context, secret []byte) error {
 		probe.Close()
 	}
 	network.SetIdentity(peer.Identity{ClusterID: v.identity.ClusterID, Recovery: v.identity.Recovery, NodeID: -1})
-	if s := new(setup); v.identity.ClusterID != "" && control.AskAt(ctx, network, v.address, querySetup, struct{}{}, s) == nil {
-		v.setup = s
+	if v.identity.ClusterID == "" {
+		return nil
+	}
+	if s, err := querySetup.AskAt(ctx, network, v.address, struct{}{}); err == nil {
+		v.setup = &s
 	}
 	return nil
 }

@@ -10,11 +10,11 @@ import (
 
 	"millrace/meta/config"
 	"millrace/node"
-	"millrace/node/control"
 	"millrace/node/membership"
+	"millrace/node/rpc"
 )
 
-const querySetup = "doctor.setup"
+const querySetup rpc.Query[struct{}, setup] = "doctor.setup"
 
 // setup holds the settings of one node that matter to a cluster.
 type setup struct {
@@ -42,7 +42,7 @@ func setupOf(b *config.Broker, settings *config.Resolver, nodes int) setup {
 
 // AnswerPeers lets a doctor that has the cluster's secret ask a member for the settings in force.
 func AnswerPeers(n *node.Node) {
-	control.Answer(n.Control, querySetup, func(context.Context, struct{}) (setup, error) {
+	querySetup.Answer(n.RPC, func(context.Context, struct{}) (setup, error) {
 		image := n.Image()
 		s := setupOf(n.Config, n.Settings(), len(image.Brokers()))
 		s.Unprotected = n.Unprotected()

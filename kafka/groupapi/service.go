@@ -20,7 +20,6 @@ import (
 	"millrace/kafka/group/consumer"
 	"millrace/meta/cluster"
 	"millrace/node"
-	"millrace/node/control"
 )
 
 // Service drives the coordinator: one goroutine owns it, takes what is asked of it in order, and has its changes
@@ -53,7 +52,7 @@ func Start(ctx context.Context, o Options) *Service {
 	s.running, s.stop = context.WithCancel(context.Background())
 	if o.Node.Clustered() {
 		s.watermarks.reports = make(map[int32]*watermarkReport)
-		control.Answer(o.Node.Control, watermarksQuery, s.localWatermarks)
+		watermarksQuery.Answer(o.Node.RPC, s.localWatermarks)
 		answerView(s, summariesQuery, summariesOf)
 		answerView(s, membersQuery, membersOf)
 	} else {

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/kafka/group"
-	"millrace/node/control"
+	"millrace/node/rpc"
 )
 
 const (
@@ -58,7 +58,7 @@ func (s *Service) GroupMetrics() (m group.Metrics, ok bool) {
 type view[T any] func(c *group.Coordinator, id string) T
 
 func answerView[T any](s *Service, query string, read view[T]) {
-	control.Answer(s.node.Control, query, func(_ context.Context, id []byte) (T, error) {
+	rpc.Query[[]byte, T](query).Answer(s.node.RPC, func(_ context.Context, id []byte) (T, error) {
 		answer, ok := askGroups(s, func(c *group.Coordinator) T { return read(c, string(id)) })
 		if !ok {
 			return answer, kerr.NotCoordinator
@@ -76,8 +76,10 @@ func show[T any](s *Service, query string, read view[T], id string) (answer T, c
 	}
 	ctx, cancel := context.WithTimeout(s.running, viewWait)
 	defer cancel()
-	if at := s.node.ControllerID(); at >= 0 && s.node.Control.Ask(ctx, at, query, []byte(id), &answer) == nil {
-		return answer, true
+	if at := s.node.ControllerID(); at >= 0 {
+		if answer, err := rpc.Query[[]byte, T](query).Ask(ctx, s.node.RPC, at, []byte(id)); err == nil {
+			return answer, true
+		}
 	}
 	o := s.groupOptions(&groupTopics{image: s.node.Image()})
 	o.Resolve, o.SetAside = func(string, []string) {}, func(string, string, time.Duration) {}

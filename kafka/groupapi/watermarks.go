@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"millrace/engine/model"
+	"millrace/node/rpc"
 )
 
 const (
-	watermarksQuery = "group watermarks"
-	watermarksAge   = time.Second // after which a broker is asked again
+	watermarksQuery rpc.Query[struct{}, []topicWatermarks] = "group watermarks"
+	watermarksAge                                          = time.Second // after which a broker is asked again
 )
 
 // watermarks caches the high watermarks that other brokers reported, for consumer lag. The last report of a broker that is
@@ -90,8 +91,8 @@ func (s *Service) askForWatermarks() (reports []watermarkReport) {
 }
 
 func (s *Service) updateReport(broker int32, r *watermarkReport) {
-	var list []topicWatermarks
-	if s.node.Control.Ask(s.running, broker, watermarksQuery, struct{}{}, &list) != nil {
+	list, err := watermarksQuery.Ask(s.running, s.node.RPC, broker, struct{}{})
+	if err != nil {
 		return
 	}
 	high := map[model.ShardID]int64{}

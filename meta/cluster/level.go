@@ -15,8 +15,9 @@ const (
 	LevelCluster  Level = 2 // several brokers
 	LevelPacked   Level = 3 // packed appends
 	LevelMQTT     Level = 4
-	LevelSecurity Level = 5 // users, ACLs, TLS between brokers
-	LevelEnforced Level = 6 // what the members enforce; credentials in the order of their changes
+	LevelSecurity Level = 5             // users, ACLs, TLS between brokers
+	LevelEnforced Level = 6             // what the members enforce; credentials in the order of their changes
+	LevelRPC            = LevelEnforced // typed calls between nodes, on one link per peer
 	LevelMax            = LevelEnforced
 )
 

@@ -15,16 +15,17 @@ const (
 	Snapshot
 	Control
 	Replication
-	Query
-	MQTT
+	Query // one query on a link of its own
+	MQTT  // calls below feature level 6
+	RPC
 )
 
 // String returns the lower-case name.
 func (s Service) String() string {
-	if s < Discovery || s > MQTT {
+	if s < Discovery || s > RPC {
 		return "service " + strconv.Itoa(int(s))
 	}
-	return [...]string{"discovery", "raft", "snapshot", "control", "replication", "query", "mqtt"}[s-1]
+	return [...]string{"discovery", "raft", "snapshot", "control", "replication", "query", "mqtt", "rpc"}[s-1]
 }
 
 // Identity is what a node says about itself in the handshake.

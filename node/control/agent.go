@@ -13,6 +13,7 @@ import (
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/netio/peer"
+	"millrace/node/rpc"
 )
 
 // Options are what an Agent works with. All are required.
@@ -21,6 +22,7 @@ type Options struct {
 	Config   config.Cluster
 	Raft     *meta.Node
 	Peers    *peer.Network
+	RPC      *rpc.Endpoint
 	Client   *cluster.Client
 	Address  func(nodeID int32) string // of a node's peer port
 	Shard    func(model.ShardID) *engine.Shard
@@ -39,7 +41,6 @@ type Agent struct {
 
 	lease   atomic.Pointer[lease]
 	term    atomic.Pointer[term] // nil unless this node is the controller
-	queries sync.Map             // name -> queryHandler
 }
 
 // New returns the agent of a registered broker. It acts as the controller whenever its node leads Raft.
@@ -47,8 +48,7 @@ func New(o Options) *Agent {
 	a := &Agent{o: o, began: time.Now()}
 	a.ctx, a.stop = context.WithCancel(context.Background())
 	a.lease.Store(&lease{grantor: cluster.NoLeader})
-	Answer(a, tailsQuery, a.localTails)
-	o.Peers.Handle(peer.Query, a.serveQuery)
+	tailsQuery.Answer(o.RPC, a.localTails)
 	o.Peers.Handle(peer.Control, a.serveHeartbeats)
 	a.workers.Go(a.runTerms)
 	return a

@@ -8,9 +8,10 @@ import (
 	"millrace/engine/model"
 	"millrace/meta/cluster"
 	"millrace/meta/controller"
+	"millrace/node/rpc"
 )
 
-const tailsQuery = "tails"
+const tailsQuery rpc.Query[[]model.ShardID, []controller.Tail] = "tails"
 
 // runElections makes the elections that the state machine cannot: by longest log, and back to preferred replicas.
 func (t *term) runElections() {
@@ -109,8 +110,11 @@ func (a *Agent) collectTails(ctx context.Context, image *cluster.Image, ids []mo
 	var queries sync.WaitGroup
 	for nodeID, ids := range asked {
 		queries.Go(func() {
-			var got []controller.Tail
-			if !image.Live(nodeID) || a.Ask(ctx, nodeID, tailsQuery, ids, &got) != nil || len(got) != len(ids) {
+			if !image.Live(nodeID) {
+				return
+			}
+			got, err := tailsQuery.Ask(ctx, a.o.RPC, nodeID, ids)
+			if err != nil || len(got) != len(ids) {
 				return
 			}
 			mu.Lock()

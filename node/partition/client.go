@@ -1,0 +1,198 @@
+package partition
+
+import (
+	"errors"
+	"slices"
+
+	"millrace/access/acl"
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/netio"
+	"millrace/node"
+	"millrace/node/rpc"
+	"millrace/node/work"
+)
+
+// Client is one loop's way to all partitions.
+type Client struct {
+	node     *node.Node
+	loop     work.Loop
+	net      *netio.Loop // nil unless loop is an event loop
+	sink     int         // the engine's index of this loop
+	advanced func(model.ShardID) bool
+	lookup   node.Lookup
+	reader   Reader
+}
+
+// NewClient returns the client of a loop; any goroutine may call it. If the loop runs on an event loop, net is that, and
+// otherwise nil. advanced runs on the loop when a partition that Tail has read changes, and reports whether to keep
+// watching it; it may be nil without Tail.
+func (s *Service) NewClient(loop work.Loop, net *netio.Loop, advanced func(model.ShardID) bool) *Client {
+	n := s.o.Node
+	c := &Client{node: n, loop: loop, net: net, advanced: advanced, lookup: n.CachedLookup(), reader: Reader{Pool: s.o.Pool}}
+	if net == nil {
+		c.sink = n.AddSink(postingSink{c})
+	} else {
+		inbox := n.NewInbox(c.onAdvance)
+		inbox.Loop, c.sink = net, inbox.Index
+	}
+	return c
+}
+
+// postingSink is node.Inbox for a loop that is not an event loop.
+type postingSink struct{ *Client }
+
+// Complete implements engine.Sink.
+func (s postingSink) Complete(done *engine.Append, advanced []*engine.Shard) {
+	shards := slices.Clone(advanced)
+	s.loop.Post(func() {
+		for done != nil {
+			a := done
+			done, a.Next = a.Next, nil
+			a.Owner.Appended(a)
+		}
+		for _, shard := range shards {
+			s.onAdvance(shard)
+		}
+	})
+}
+
+func (c *Client) onAdvance(shard *engine.Shard) {
+	if !c.advanced(shard.ID()) {
+		shard.Unwatch(c.sink)
+	}
+}
+
+func (c *Client) find(id model.ShardID) (node.Partition, error) {
+	return c.lookup.Partition(node.TopicRef{ID: id.Topic, ByID: true, Session: c.node.Access.Internal(), Operation: acl.Read}, id.Partition)
+}
+
+// readable returns the shard if this node leads it and its high watermark covers all that earlier leaders committed.
+func (c *Client) readable(id model.ShardID) *engine.Shard {
+	if p, err := c.find(id); err == nil {
+		if state, err := p.State(p.LeaderEpoch); err == nil && state.HighWatermark >= p.Shard.EpochStart() {
+			return p.Shard
+		}
+	}
+	return nil
+}
+
+// TryRead returns a page in the memory of buffer, if this node leads the partition and need not wait for the disk or
+// decompress much. Otherwise Read gets it.
+func (c *Client) TryRead(id model.ShardID, offset int64, isolation Isolation, buffer []byte) (Page, bool) {
+	return c.tryRead(c.readable(id), offset, isolation, buffer)
+}
+
+// Tail is TryRead that also watches the partition, so that the loop hears of any record beyond the page's limit.
+func (c *Client) Tail(id model.ShardID, offset int64, isolation Isolation, buffer []byte) (Page, bool) {
+	shard := c.readable(id)
+	if shard != nil {
+		shard.Watch(c.sink)
+	}
+	return c.tryRead(shard, offset, isolation, buffer)
+}
+
+func (c *Client) tryRead(shard *engine.Shard, offset int64, isolation Isolation, buffer []byte) (Page, bool) {
+	if shard == nil {
+		return Page{Records: buffer[:0]}, false
+	}
+	p, err := c.reader.page(shard, isolation, Scan{From: offset, UnpackBytesMax: lightUnpackBytesMax}, buffer)
+	return p, err == nil
+}
+
+// Read gets a page from the leader, as rpc.Method.Ask does. Damaged records are logged there and skipped.
+func (c *Client) Read(q ReadRequest, cancelled *bool, done func(Page, error)) {
+	ReadCall.Ask(c.node.RPC, c.loop, c.node.RPC.Leader(q.Shard), q, cancelled, func(p Page, err error) {
+		p.From = q.Offset
+		done(p, err)
+	})
+}
+
+// TryEnd returns the location of the high watermark, without LogEnd, if this node leads the partition.
+func (c *Client) TryEnd(id model.ShardID) (Location, bool) {
+	if shard := c.readable(id); shard != nil {
+		return endOf(shard), true
+	}
+	return Location{}, false
+}
+
+// ReplicaEnd is TryEnd for any replica on this node, however far behind. It is for reports of lag.
+func (c *Client) ReplicaEnd(id model.ShardID) (Location, bool) {
+	if shard := c.node.Replica(id.Topic, id.Partition); shard != nil {
+		return endOf(shard), true
+	}
+	return Location{}, false
+}
+
+// Locate has the leader find a position, as rpc.Method.Ask does.
+func (c *Client) Locate(p Position, cancelled *bool, done func(Location, error)) {
+	if shard := c.readable(p.Shard); shard != nil && p.Offset >= 0 {
+		c.loop.Later(func() { done(locateOffset(shard, p), nil) })
+		return
+	}
+	LocateCall.Ask(c.node.RPC, c.loop, c.node.RPC.Leader(p.Shard), p, cancelled, done)
+}
+
+// Replay visits the records from a position up to the log end, until visit returns false. It waits for appends in flight,
+// so it finds any record that a fenced node may have sent, and it does not wait for open transactions. Unless *cancelled,
+// it then calls done.
+func (c *Client) Replay(from Position, cancelled *bool, visit func(*model.Record) bool, done func()) {
+	var read func(offset, end int64, epoch int32)
+	read = func(offset, end int64, epoch int32) {
+		if *cancelled {
+			return
+		}
+		if offset >= end {
+			done()
+			return
+		}
+		c.Read(ReadRequest{Shard: from.Shard, Offset: offset, Isolation: ReadUncommitted, Wait: true}, cancelled, func(p Page, err error) {
+			if err == nil && p.Next == offset { // the write that is awaited may have failed
+				c.Replay(Position{from.Shard, offset, -1}, cancelled, visit, done)
+				return
+			}
+			if err != nil || p.LeaderEpoch != epoch { // a new leader may not have the uncommitted records
+				end = min(end, p.HighWatermark)
+			}
+			var record model.Record
+			for !*cancelled && end > 0 && NextRecord(&p.Records, &record) {
+				if !visit(&record) {
+					end = 0
+				}
+			}
+			read(p.Next, end, epoch)
+		})
+	}
+	// Even at the leader this is a call, which takes its turn with the appends of other nodes.
+	LocateCall.Ask(c.node.RPC, c.loop, c.node.RPC.Leader(from.Shard), from, cancelled, func(at Location, _ error) {
+		read(at.Offset, at.LogEnd, at.LeaderEpoch)
+	})
+}
+
+func endOf(shard *engine.Shard) Location {
+	state := shard.State()
+	return Location{Offset: state.HighWatermark, LogStart: state.LogStart, HighWatermark: state.HighWatermark, LeaderEpoch: state.LeaderEpoch}
+}
+
+func locateOffset(shard *engine.Shard, p Position) Location {
+	at := endOf(shard)
+	at.Offset, at.LogEnd = min(at.Offset, p.Offset), shard.NextOffset()
+	if _, end := shard.EndOffsetForEpoch(p.Epoch); end >= 0 {
+		at.Offset = min(at.Offset, end)
+	}
+	return at
+}
+
+// locateTime blocks.
+func locateTime(shard *engine.Shard, unixMilli int64) (Location, error) {
+	at := endOf(shard)
+	at.LogEnd = shard.NextOffset()
+	offset, _, _, found, err := shard.OffsetForTimestamp(unixMilli)
+	if err != nil {
+		return at, errors.Join(rpc.ErrRetry, err)
+	}
+	if found {
+		at.Offset = min(at.Offset, offset)
+	}
+	return at, nil
+}

@@ -1,0 +1,30 @@
+package partition
+
+import (
+	"slices"
+
+	"millrace/meta/cluster"
+)
+
+// fence keeps a node that was frozen or cut off from appending records that their authors have since repeated elsewhere.
+//
+// Work moves away from a node only after a change of the cluster state: it is fenced or registers again. So:
+//   - a node that learns of its fencing sheds what it still holds (Owner.Prepare);
+//   - a leader refuses appends that were checked without knowledge of the last such change;
+//   - a leader serves reads only once it knows as much as the reader, so no such append follows a Replay.
+type fence struct {
+	also    func(old, new *cluster.Image) bool // Options.Fences
+	image   *cluster.Image
+	barrier uint64 // the oldest version of the cluster state under which an append may have been checked
+}
+
+// admits may skip versions: the barrier is then later than it need be, and the sender catches up.
+func (f *fence) admits(version uint64, image *cluster.Image) bool {
+	if old := f.image; old != image {
+		if old == nil || !slices.Equal(old.Brokers(), image.Brokers()) || f.also != nil && f.also(old, image) {
+			f.barrier = image.Version
+		}
+		f.image = image
+	}
+	return version >= f.barrier
+}

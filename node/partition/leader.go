@@ -1,0 +1,124 @@
+package partition
+
+import (
+	"errors"
+	"time"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/node/rpc"
+	"millrace/node/work"
+	"millrace/packed"
+)
+
+// pollTimeMax bounds a read that waits, so that its link is seen to be alive and a lost leadership is noticed.
+const pollTimeMax = 500 * time.Millisecond
+
+// leader serves the calls about some partitions, on a loop of its own.
+type leader struct {
+	service  *Service
+	serial   *work.Serial
+	client   *Client
+	fence    fence
+	polls    map[model.ShardID][]poll
+	sweeping bool // a sweep of the polls is due
+}
+
+type poll struct {
+	request ReadRequest
+	reply   func(Page, error)
+}
+
+func newLeader(s *Service) *leader {
+	l := &leader{service: s, serial: work.NewSerial(), fence: fence{also: s.o.Fences}, polls: map[model.ShardID][]poll{}}
+	l.client = s.NewClient(l.serial, nil, l.answerPolls)
+	return l
+}
+
+func (l *leader) append(q AppendRequest, reply func(AppendResponse, error)) {
+	if !l.fence.admits(q.Version, l.client.node.Image()) {
+		reply(AppendResponse{}, rpc.ErrRetry)
+		return
+	}
+	(&submission{done: reply}).submit(l.client, q, anyEpoch)
+}
+
+func (l *leader) locate(p Position, reply func(Location, error)) {
+	switch shard := l.client.readable(p.Shard); {
+	case shard == nil:
+		reply(Location{}, rpc.ErrRetry)
+	case p.Offset >= 0:
+		reply(locateOffset(shard, p), nil)
+	default:
+		l.service.run(work.Ordinary, func() {
+			at, err := locateTime(shard, -p.Offset)
+			l.serial.Post(func() { reply(at, err) })
+		})
+	}
+}
+
+func (l *leader) read(q ReadRequest, reply func(Page, error)) {
+	shard := l.client.readable(q.Shard)
+	if shard == nil {
+		reply(Page{}, rpc.ErrRetry)
+		return
+	}
+	if q.Wait {
+		shard.Watch(l.client.sink)
+	}
+	switch p, ok := l.client.tryRead(shard, q.Offset, q.Isolation, nil); {
+	case !ok:
+		l.service.run(work.Ordinary, func() { l.load(shard, q, lightUnpackBytesMax, reply) })
+	case q.Wait && p.Next == q.Offset && q.Offset <= p.HighWatermark:
+		l.park(poll{q, reply})
+	default:
+		reply(p, nil)
+	}
+}
+
+// load reads a page on a worker. It moves to one for CPU-heavy jobs where it has much to decompress.
+func (l *leader) load(shard *engine.Shard, q ReadRequest, unpackBytesMax int64, reply func(Page, error)) {
+	reader := Reader{Pool: l.service.o.Pool}
+	p, err := reader.page(shard, q.Isolation, Scan{From: q.Offset, Blocking: true, UnpackBytesMax: unpackBytesMax}, nil)
+	if errors.Is(err, packed.ErrBudget) {
+		l.service.run(work.Busy, func() { l.load(shard, q, 0, reply) })
+		return
+	}
+	if err != nil {
+		if !errors.Is(err, engine.ErrOffsetOutOfRange) && !shard.Gone() {
+			l.service.warnUnreadable(q, err)
+		}
+		if next, failed := shard.NextGoodOffset(p.Next); failed == nil && next > q.Offset {
+			p.Next, err = min(next, p.Limit), nil
+		} else {
+			err = rpc.ErrRetry
+		}
+	}
+	l.serial.Post(func() { reply(p, err) })
+}
+
+func (l *leader) park(p poll) {
+	p.request.Wait = false
+	l.polls[p.request.Shard] = append(l.polls[p.request.Shard], p)
+	if !l.sweeping {
+		l.sweeping = true
+		work.After(l.serial, pollTimeMax, l.sweep)
+	}
+}
+
+func (l *leader) sweep() {
+	l.sweeping = false
+	for id := range l.polls {
+		l.answerPolls(id)
+	}
+}
+
+// answerPolls reports whether there were any.
+func (l *leader) answerPolls(id model.ShardID) bool {
+	polls := l.polls[id]
+	delete(l.polls, id)
+	for _, p := range polls {
+		l.read(p.request, p.reply)
+	}
+	return len(polls) > 0
+}

@@ -1,0 +1,118 @@
+package partition
+
+import (
+	"fmt"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/packed"
+	"millrace/perf"
+)
+
+// Isolation is how far a read goes. The numbers are Kafka's, and part of the protocol between nodes.
+type Isolation uint8
+
+// The isolation levels.
+const (
+	ReadUncommitted Isolation = iota // up to the high watermark
+	ReadCommitted                    // up to the last stable offset
+)
+
+// Limit returns the first offset that the level does not show.
+func (i Isolation) Limit(state engine.State) int64 {
+	if i == ReadCommitted {
+		return state.LastStable
+	}
+	return state.HighWatermark
+}
+
+// Log is a local replica: an engine.Shard.
+type Log interface {
+	State() engine.State
+	Identity() uint32
+	Read(span *engine.Span, offset, upTo int64, bytesMax int) error
+	ReadLoaded(span *engine.Span, offset, upTo int64, bytesMax int) error
+}
+
+// Scan says what one step of a Reader takes.
+type Scan struct {
+	From, To int64 // To is at most an Isolation.Limit
+	BytesMax int   // of the log, rounded up to a block
+	// Blocking allows waiting for the disk. Without it, such a step fails with engine.ErrNeedsLoad.
+	Blocking bool
+	// UnpackBytesMax, if positive, ends the step with packed.ErrBudget rather than decompress more.
+	UnpackBytesMax int64
+}
+
+// Record is what a Reader yields. Its bytes may be mapped: a fault in them ends the visit.
+type Record struct {
+	model.Record
+	Append      *model.AppendHeader // tells control records from data
+	StoredBytes int                 // before compression
+}
+
+// Visitor takes the records of a scan.
+type Visitor interface {
+	// Visit reports whether it wants more. The record is valid during the call.
+	Visit(*Record) bool
+}
+
+// Reader yields the records of local replicas, whether packed or not, after verifying their checksums. It belongs to one
+// goroutine at a time, and allocates nothing in the steady state.
+type Reader struct {
+	Pool *perf.Pool // optional, for decompressing
+
+	step   step
+	filler filler
+}
+
+// step is the part of a scan that touches mapped bytes.
+type step struct {
+	span    engine.Span
+	records packed.Reader
+	record  Record
+	visitor Visitor
+	next    int64
+}
+
+// Scan visits the first records of a range, and returns the offset to continue at. That is above From unless the range is
+// empty or there is an error.
+func (r *Reader) Scan(log Log, scan Scan, v Visitor) (next int64, err error) {
+	s := &r.step
+	defer s.span.Release()
+	if scan.Blocking {
+		err = log.ReadLoaded(&s.span, scan.From, scan.To, scan.BytesMax)
+	} else if err = log.Read(&s.span, scan.From, scan.To, scan.BytesMax); err == nil && !s.span.Resident() {
+		err = engine.ErrNeedsLoad
+	}
+	if err != nil {
+		return scan.From, err
+	}
+	if s.span.Len() == 0 { // compaction removed the remaining records
+		return max(scan.From, scan.To), nil
+	}
+	s.records.Pool, s.record.Append, s.visitor, s.next = r.Pool, &s.records.Header, v, scan.From
+	s.records.Reset(packed.Source{Bytes: s.span.Bytes(), AtBlock: s.span.AtBlock, Header: s.span.Header, Identity: log.Identity(),
+		From: scan.From, UpTo: scan.To, UnpackBytesMax: scan.UnpackBytesMax})
+	defer s.records.Close()
+	if err = engine.Guard(s); err != nil && scan.Blocking {
+		err = fmt.Errorf("%s: %w", s.span.Place(), err)
+	}
+	return min(s.next, scan.To), err
+}
+
+// RunGuarded implements engine.Guarded.
+func (s *step) RunGuarded() error {
+	for r := &s.record; s.records.Next(); {
+		r.Record, r.StoredBytes = s.records.Record, len(s.records.Raw())
+		r.TimestampDelta = s.records.Timestamp()
+		more := s.visitor.Visit(r)
+		if s.next = r.Offset + 1; !more {
+			return nil
+		}
+	}
+	if s.records.Err() == nil {
+		s.next = max(s.next, s.span.Offset, s.records.NextOffset())
+	}
+	return s.records.Err()
+}

@@ -1,0 +1,93 @@
+package partition
+
+import (
+	"log/slog"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"millrace/engine/model"
+	"millrace/meta/cluster"
+	"millrace/node"
+	"millrace/node/work"
+	"millrace/perf"
+)
+
+const leadersMax = 16 // loops that serve calls
+
+// Options are the parts of a Service.
+type Options struct {
+	Node   *node.Node
+	Pool   *perf.Pool
+	Logger *slog.Logger
+	// Fences, if set, reports whether a change of the cluster state voids the appends that were sent without knowledge of
+	// it. A change of the brokers always does.
+	Fences func(old, new *cluster.Image) bool
+}
+
+// Service answers the calls to the partitions that this node leads. It is safe for concurrent use.
+type Service struct {
+	o       Options
+	leaders []*leader
+	jobs    sync.WaitGroup // on the node's workers
+	closed  atomic.Bool
+	warned  atomic.Int64 // Unix seconds
+}
+
+// Start returns a service that runs until Close.
+func Start(o Options) *Service {
+	s := &Service{o: o}
+	for range min(max(runtime.GOMAXPROCS(0)-1, 1), leadersMax) {
+		s.leaders = append(s.leaders, newLeader(s))
+	}
+	e := o.Node.RPC
+	AppendCall.Handle(e, func(q *AppendRequest) work.Loop { return s.loopOf(q.Shard) },
+		func(q AppendRequest, _ bool, reply func(AppendResponse, error)) { s.leaderOf(q.Shard).append(q, reply) })
+	ReadCall.Handle(e, func(q *ReadRequest) work.Loop { return s.loopOf(q.Shard) },
+		func(q ReadRequest, _ bool, reply func(Page, error)) { s.leaderOf(q.Shard).read(q, reply) })
+	LocateCall.Handle(e, func(p *Position) work.Loop { return s.loopOf(p.Shard) },
+		func(p Position, _ bool, reply func(Location, error)) { s.leaderOf(p.Shard).locate(p, reply) })
+	return s
+}
+
+// leaderOf gives all calls about a partition to one loop.
+func (s *Service) leaderOf(id model.ShardID) *leader {
+	return s.leaders[(uint(id.Topic[0])+uint(id.Partition))%uint(len(s.leaders))]
+}
+
+func (s *Service) loopOf(id model.ShardID) work.Loop {
+	if s.closed.Load() {
+		return nil
+	}
+	return s.leaderOf(id).serial
+}
+
+// Close stops serving and waits for the reads on workers. Call it before the node's scheduler is waited for.
+func (s *Service) Close() {
+	s.closed.Store(true)
+	for _, l := range s.leaders {
+		l.serial.Close()
+	}
+	s.jobs.Wait()
+}
+
+// run gives a job to the node's workers. Only a leader's loop or another job may call it.
+func (s *Service) run(class work.Class, job func()) {
+	s.jobs.Add(1)
+	s.o.Node.Work.Run(class, func() {
+		defer s.jobs.Done()
+		if !s.closed.Load() {
+			job()
+		}
+	})
+}
+
+// warnUnreadable logs at most once a minute.
+func (s *Service) warnUnreadable(q ReadRequest, err error) {
+	topic, now, last := s.o.Node.Image().TopicByID(q.Shard.Topic), time.Now().Unix(), s.warned.Load()
+	if topic != nil && now-last >= 60 && s.warned.CompareAndSwap(last, now) {
+		s.o.Logger.Warn("subscribers cannot read records; damaged ones are skipped",
+			"topic", topic.Name, "partition", q.Shard.Partition, "offset", q.Offset, "err", err)
+	}
+}

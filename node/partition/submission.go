@@ -1,0 +1,81 @@
+package partition
+
+import (
+	"errors"
+	"math"
+	"time"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/node/rpc"
+)
+
+const anyEpoch = -1
+
+// submission is a batch on its way through the local engine. It is reusable once done has run.
+type submission struct {
+	append  engine.Append
+	records []byte
+	count   int
+	done    func(AppendResponse, error) // may run before submit returns
+}
+
+func (s *submission) submit(c *Client, q AppendRequest, leaderEpoch int32) {
+	p, err := c.find(q.Shard)
+	var r model.Record
+	h := model.AppendHeader{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LastSequence: -1}
+	s.count = 0
+	for rest := q.Records; NextRecord(&rest, &r); s.count++ {
+		if h.MaxTimestamp = max(h.MaxTimestamp, r.TimestampDelta); s.count == 0 {
+			h.BaseTimestamp = r.TimestampDelta
+		}
+	}
+	if err != nil || p.UnderMinISR || s.count == 0 || p.Shard.Occupied() || leaderEpoch != anyEpoch && leaderEpoch != p.LeaderEpoch {
+		s.done(AppendResponse{}, rpc.ErrRetry)
+		return
+	}
+	h.LastOffset = int64(s.count - 1)
+	if by := q.Producer; by.ID >= 0 {
+		h.ProducerID, h.ProducerEpoch = by.ID, by.Epoch
+		h.BaseSequence, h.LastSequence = by.Sequence, (by.Sequence+int32(s.count-1))&math.MaxInt32
+	}
+	if p.Config.LogAppendTime {
+		h.Flags, h.MaxTimestamp = model.FlagLogAppendTime, time.Now().UnixMilli()
+	}
+	s.append = engine.Append{Loop: c.sink, Owner: s, ExpectedEpoch: p.LeaderEpoch, RequireHighWatermark: true, Header: h}
+	s.records = q.Records
+	err = p.Shard.Submit(&s.append, s)
+	if s.records = nil; err != nil {
+		s.done(outcomeOf(err, -1))
+	} else if c.net != nil {
+		c.net.Yield()
+	}
+}
+
+// SizeBound implements engine.Encoder.
+func (s *submission) SizeBound() int { return model.SizeBound(s.count, len(s.records)) }
+
+// EncodeAppend implements engine.Encoder.
+func (s *submission) EncodeAppend(b *model.Builder, offset int64) error {
+	var r model.Record
+	for rest := s.records; NextRecord(&rest, &r); offset++ {
+		r.Offset, r.TimestampDelta = offset, r.TimestampDelta-b.Header.BaseTimestamp
+		b.Add(&r)
+	}
+	return nil
+}
+
+// Appended implements engine.Owner.
+func (s *submission) Appended(a *engine.Append) { s.done(outcomeOf(a.Err, a.BaseOffset)) }
+
+func outcomeOf(err error, offset int64) (AppendResponse, error) {
+	switch {
+	case err == nil:
+		return AppendResponse{Offset: offset}, nil
+	case errors.Is(err, engine.ErrStorage):
+		return AppendResponse{Full: true}, nil
+	case errors.Is(err, engine.ErrOutOfOrderSequence), errors.Is(err, engine.ErrInvalidProducerEpoch):
+		return AppendResponse{OutOfOrder: true}, nil
+	}
+	return AppendResponse{}, rpc.ErrRetry
+}

@@ -1,0 +1,122 @@
+package rpc
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"millrace/engine/model"
+	"millrace/meta/cluster"
+	"millrace/netio/peer"
+)
+
+// Options are what an Endpoint works with. A single broker needs neither Peers nor Address.
+type Options struct {
+	NodeID     int32
+	Image      func() *cluster.Image
+	Controller func() int32 // the Raft leader, or cluster.NoLeader
+	Peers      *peer.Network
+	Address    func(nodeID int32) string // of a node's peer port
+	// Timeout bounds a query, and the context of a handler on a goroutine.
+	Timeout time.Duration
+}
+
+// Endpoint is one node's end of all calls. It is safe for concurrent use.
+type Endpoint struct {
+	o        Options
+	ctx      context.Context
+	cancel   context.CancelFunc
+	running  sync.WaitGroup
+	handlers sync.Map // name of a method -> handler
+	queries  sync.Map // name of a query -> queryHandler
+	arrivals arrivals
+
+	mu     sync.Mutex
+	newest LinkID // of the link opened last
+	links  map[int32]*link
+	legacy Codec
+	closed bool
+}
+
+// New returns an endpoint that reaches only its own node until Join.
+func New(o Options) *Endpoint {
+	e := &Endpoint{o: o}
+	e.ctx, e.cancel = context.WithCancel(context.Background())
+	queryMethod.Serve(e, e.answer)
+	return e
+}
+
+// Join lets the node call its peers and be called. epoch is that of its registration, which orders its runs.
+func (e *Endpoint) Join(epoch int64) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.newest.From, e.links = Sender{Node: e.o.NodeID, Epoch: epoch}, map[int32]*link{}
+	e.o.Peers.Handle(peer.RPC, func(c *peer.Conn) { e.serveLink(c, native{}) })
+	e.o.Peers.Handle(peer.Query, e.serveQueryLink)
+}
+
+// SpeakLegacy sets the protocol of the links below cluster.LevelRPC. It is served at any level, since a peer may not know
+// yet that the level was raised.
+func (e *Endpoint) SpeakLegacy(codec Codec) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.legacy = codec
+	e.o.Peers.Handle(peer.MQTT, func(c *peer.Conn) { e.serveLink(c, codec) })
+}
+
+// Refresh fails the calls that wait for a peer which has been fenced or has restarted. Call it after each change of the
+// cluster state. It does not block.
+func (e *Endpoint) Refresh() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, k := range e.links {
+		if k.standing != standingOf(e.o.Image(), k.node) {
+			k.closeLocked(errStanding)
+		}
+	}
+}
+
+// Close ends all links and waits for the handlers on goroutines. Calls fail from then on.
+func (e *Endpoint) Close() {
+	e.mu.Lock()
+	e.closed = true
+	e.mu.Unlock()
+	e.cancel()
+	e.running.Wait()
+}
+
+// spawn runs f on a goroutine that Close waits for, and reports whether it is not too late for that.
+func (e *Endpoint) spawn(f func()) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if !e.closed {
+		e.running.Go(f)
+	}
+	return !e.closed
+}
+
+// Target finds the node that a call goes to, anew for each attempt. It runs on the caller's loop.
+type Target func() (nodeID int32, err error)
+
+// Node is the target that does not move.
+func Node(id int32) Target { return func() (int32, error) { return id, nil } }
+
+// Controller is a Target: the Raft leader.
+func (e *Endpoint) Controller() (int32, error) { return leader(e.o.Controller()) }
+
+// Leader returns the target that leads a partition. Calls to it end with ErrGone if this node knows no such partition.
+func (e *Endpoint) Leader(id model.ShardID) Target {
+	return func() (int32, error) {
+		if _, p := e.o.Image().Partition(id); p != nil {
+			return leader(p.Leader)
+		}
+		return 0, ErrGone
+	}
+}
+
+func leader(nodeID int32) (int32, error) {
+	if nodeID == cluster.NoLeader {
+		return 0, errNoLeader
+	}
+	return nodeID, nil
+}

@@ -1,0 +1,152 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"millrace/meta/cluster"
+	"millrace/netio/peer"
+)
+
+// silenceTimeout ends a link on which calls wait and no response comes. A long poll must end well before it.
+const silenceTimeout = 10 * time.Second
+
+// link carries this node's calls to one peer. It is dialed for the first call, and again for the first after a failure.
+type link struct {
+	endpoint *Endpoint
+	id       LinkID
+	node     int32
+	standing standing
+	outbox   *outbox
+	cancel   context.CancelFunc
+
+	// Guarded by Endpoint.mu.
+	lastID   uint64
+	pending  map[uint64]pending // nil once closed
+	heard    time.Time          // of the last response, or since when one is expected
+	watchdog *time.Timer
+}
+
+// pending is a call that waits for its response.
+type pending interface {
+	newResponse() any
+	// complete does not block. version is that of the callee's cluster state.
+	complete(response any, version uint64, err error)
+}
+
+// standing is what the cluster state says about a link. A link lasts only as long as that stays the same.
+type standing struct {
+	epoch  int64
+	live   bool
+	legacy bool
+}
+
+func standingOf(image *cluster.Image, nodeID int32) standing {
+	s := standing{legacy: image.Level < cluster.LevelRPC}
+	if b := image.Broker(nodeID); b != nil {
+		s.epoch, s.live = b.Epoch, !b.Fenced
+	}
+	return s
+}
+
+// send queues a request. Unless it returns an error, p is completed once.
+func (e *Endpoint) send(nodeID int32, h Header, request any, p pending) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	image := e.o.Image()
+	now, k := standingOf(image, nodeID), e.links[nodeID]
+	switch {
+	case e.closed:
+		return ErrGone
+	case e.links == nil:
+		return retryError{errors.New("this node has not joined a cluster")}
+	case now.legacy && (e.legacy == nil || !e.legacy.Carries(h.Method)):
+		return retryError{image.Require(cluster.LevelRPC, "the call "+h.Method)}
+	case k == nil:
+		k = e.openLocked(nodeID, now)
+	case k.standing != now:
+		k.closeLocked(errStanding)
+		k = e.openLocked(nodeID, now)
+	}
+	if len(k.pending) == 0 {
+		k.heard = time.Now()
+	}
+	k.lastID++
+	h.Link, h.ID, k.pending[k.lastID] = k.id, k.lastID, p
+	k.outbox.put(h, request)
+	return nil
+}
+
+func (e *Endpoint) openLocked(nodeID int32, now standing) *link {
+	ctx, cancel := context.WithCancel(e.ctx)
+	e.newest.Serial++
+	k := &link{endpoint: e, id: e.newest, node: nodeID, standing: now, outbox: newOutbox(), cancel: cancel, pending: map[uint64]pending{}}
+	k.watchdog, e.links[nodeID] = time.AfterFunc(silenceTimeout, k.checkSilence), k
+	service, codec := peer.RPC, Codec(native{})
+	if now.legacy {
+		service, codec = peer.MQTT, e.legacy
+	}
+	e.running.Go(func() {
+		c, err := e.o.Peers.DialNode(ctx, nodeID, e.o.Address(nodeID), service)
+		if err == nil {
+			err = fmt.Errorf("the link ended: %w", exchange(ctx, c, k.outbox, codec.WriteRequest, codec.ReadResponse, k.receive))
+		}
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		k.closeLocked(err)
+	})
+	return k
+}
+
+func (k *link) receive(h Header, body Body) (err error) {
+	k.endpoint.mu.Lock()
+	p := k.pending[h.ID]
+	delete(k.pending, h.ID)
+	k.heard = time.Now()
+	k.endpoint.mu.Unlock()
+	switch {
+	case p == nil:
+		return fmt.Errorf("a response to call %d, which does not wait", h.ID)
+	case h.Retry:
+		p.complete(nil, 0, retryError{errors.New(h.Error)})
+	case h.Failed:
+		p.complete(nil, 0, errors.New(h.Error))
+	default:
+		response := p.newResponse()
+		if err = body(response); err != nil {
+			err = retryError{err}
+		}
+		p.complete(response, h.Version, err)
+	}
+	return err
+}
+
+func (k *link) checkSilence() {
+	k.endpoint.mu.Lock()
+	defer k.endpoint.mu.Unlock()
+	// A handler on a goroutine may be silent for as long as its context lasts.
+	switch left := max(silenceTimeout, k.endpoint.o.Timeout) - time.Since(k.heard); {
+	case k.pending == nil:
+	case len(k.pending) == 0:
+		k.watchdog.Reset(silenceTimeout)
+	case left > 0:
+		k.watchdog.Reset(left)
+	default:
+		k.closeLocked(errSilent)
+	}
+}
+
+func (k *link) closeLocked(cause error) {
+	if k.pending == nil {
+		return
+	}
+	delete(k.endpoint.links, k.node)
+	k.cancel()
+	k.watchdog.Stop()
+	for _, p := range k.pending {
+		p.complete(nil, 0, retryError{cause})
+	}
+	k.pending = nil
+}
