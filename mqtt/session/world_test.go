@@ -1,0 +1,230 @@
+package session
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"millrace/meta/config"
+)
+
+// world stands in for package mqtt in scenarios and in the simulation: nodes with connections, a coordinator, one log of
+// messages and the log of sessions. Whatever takes time is a step that waits in a lane.
+type world struct {
+	now       int64 // Unix milliseconds
+	limits    config.MQTT
+	clustered bool
+	bytesMax  int
+	epochs    [2]int64 // the present run of each node
+
+	log      []message
+	stored   map[string][]byte // the committed log of sessions, compacted
+	states   []state           // a Body is an index into this
+	registry *Registry
+	conns    []*conn // until they are released or their node dies
+	tokens   uint64
+	steps    []step
+
+	onAppend func(message)
+	tracing  bool
+	trace    strings.Builder
+}
+
+type message struct {
+	name, payload     string
+	qos               byte
+	publisher, serial uint64
+	expiresAt         int64
+	will              bool
+}
+
+// step runs after the earlier steps with the same lane and connection.
+type step struct {
+	lane string
+	conn *conn // nil: the coordinator's
+	run  func()
+	fail func() // instead, if the coordinator fails first
+}
+
+const (
+	laneInput   = "input"   // packets to the broker
+	laneOutput  = "output"  // packets to the client
+	laneCalls   = "calls"   // requests to the coordinator
+	laneReplies = "replies" // and its answers
+	laneRetries = "retries" // wait for the next tick
+	laneWrites  = "writes"  // to the log of sessions
+	laneAppends = "appends" // of messages and wills
+)
+
+const worldStart = 1_800_000_000_000
+
+func newWorld(clustered bool) *world {
+	w := &world{now: worldStart, clustered: clustered, bytesMax: 1 << 20, stored: map[string][]byte{}, onAppend: func(message) {},
+		limits: config.MQTT{PacketBytesMax: 1 << 20, ReceiveMax: 1000, InflightMax: 1024, KeepAliveMax: 65535, SessionExpiryMax: NeverExpires, SessionsMax: 100}}
+	w.elect()
+	return w
+}
+
+func (w *world) note(format string, args ...any) {
+	if w.tracing {
+		fmt.Fprintf(&w.trace, format+"\n", args...)
+	}
+}
+
+func (w *world) since(t int64) time.Duration { return time.Duration(w.now-t) * time.Millisecond }
+
+func (w *world) schedule(lane string, c *conn, run func()) {
+	w.steps = append(w.steps, step{lane: lane, conn: c, run: run})
+}
+
+// advance runs the first step in the lane of step i, and lets all connections act on the result.
+func (w *world) advance(i int) {
+	i = slices.IndexFunc(w.steps, func(s step) bool { return s.lane == w.steps[i].lane && s.conn == w.steps[i].conn })
+	s := w.steps[i]
+	w.steps = slices.Delete(w.steps, i, i+1)
+	s.run()
+	w.turn()
+}
+
+func (w *world) turn() {
+	for _, c := range slices.Clone(w.conns) {
+		c.run()
+	}
+}
+
+// settle runs all steps but those of the held lanes.
+func (w *world) settle(held ...string) {
+	for {
+		i := slices.IndexFunc(w.steps, func(s step) bool { return s.lane != laneRetries && !slices.Contains(held, s.lane) })
+		if i < 0 {
+			return
+		}
+		w.advance(i)
+	}
+}
+
+// remove takes the chosen steps out and returns them.
+func (w *world) remove(chosen func(step) bool) (removed []step) {
+	w.steps = slices.DeleteFunc(w.steps, func(s step) bool {
+		if chosen(s) {
+			removed = append(removed, s)
+			return true
+		}
+		return false
+	})
+	return removed
+}
+
+func (w *world) tick(elapsed time.Duration) {
+	w.now += elapsed.Milliseconds()
+	for _, s := range w.remove(func(s step) bool { return s.lane == laneRetries }) {
+		s.run()
+	}
+	for _, c := range w.conns {
+		c.sweep()
+	}
+	w.registry.Tend(w.now, func() bool { return true }, func(id string, d Decision) { w.take(id, d, func(Status) {}) })
+	w.turn()
+}
+
+func (w *world) append(m message) {
+	w.note("log += %s %s", m.name, m.payload)
+	w.onAppend(m)
+	w.log = append(w.log, m)
+}
+
+func (w *world) alive(a Address) bool { return w.epochs[a.Node] == a.Epoch }
+
+// elect starts a coordinator on what is committed. The writes and wills of the one before are lost.
+func (w *world) elect() {
+	for _, s := range w.remove(func(s step) bool { return s.fail != nil }) {
+		s.fail()
+	}
+	// With one bucket, the order of Tend does not depend on the table's hash.
+	w.registry = &Registry{Table: NewTable(1), SessionsMax: w.limits.SessionsMax, BytesMax: w.bytesMax, Clustered: w.clustered, Alive: w.alive}
+	for _, id := range slices.Sorted(maps.Keys(w.stored)) {
+		w.registry.Put(id, w.stored[id])
+	}
+}
+
+// crash kills a node and starts it again. Its calls may still arrive, but not its appends, which leaders fence.
+func (w *world) crash(node int32) {
+	w.epochs[node]++
+	var evictors []func()
+	w.conns = slices.DeleteFunc(w.conns, func(c *conn) bool {
+		if c.holder.Node != node {
+			return false
+		}
+		w.remove(func(s step) bool { return s.conn == c && s.lane != laneCalls && s.lane != laneOutput })
+		c.dead, evictors = true, append(evictors, c.evictors...)
+		if !c.closed {
+			c.closed, c.heard = true, w.now
+			c.transmit([]wire{{}})
+		}
+		return true
+	})
+	for _, done := range evictors {
+		done()
+	}
+	w.registry.NodesChanged()
+	if !w.clustered {
+		w.remove(func(s step) bool { return s.lane == laneCalls })
+		w.elect()
+	}
+}
+
+// take is the coordinator's part in a decision.
+func (w *world) take(id string, d Decision, done func(Status)) {
+	s, retry := d.Record, func() { done(Retry) }
+	switch d.Step {
+	case Nothing:
+		done(d.Status)
+	case PublishWill:
+		name, payload, _ := strings.Cut(string(w.registry.TakeWill(id, &s)), " ")
+		w.steps = append(w.steps, step{lane: laneAppends, fail: retry, run: func() {
+			w.append(message{name: name, payload: payload, qos: 1, will: true})
+			w.registry.WillDone(id)
+			w.take(id, Decision{d.Status, Store, s}, done)
+		}})
+	case Store:
+		value := w.registry.Store(w.now, id, &s)
+		if !s.Logged() {
+			done(d.Status)
+			return
+		}
+		w.steps = append(w.steps, step{lane: laneWrites, fail: retry, run: func() {
+			if value == nil {
+				delete(w.stored, id)
+			} else {
+				w.stored[id] = value
+			}
+			done(d.Status)
+		}})
+	}
+}
+
+// ask repeats a request of c until it has a definite answer, or with Gone until *cancelled.
+func (w *world) ask(c *conn, cancelled *bool, decide func(repeated bool) Decision, done func(Status, Record)) {
+	var attempt func(repeated bool)
+	attempt = func(repeated bool) {
+		w.schedule(laneCalls, c, func() {
+			d := decide(repeated)
+			answer := Record{Number: d.Record.Number, Token: d.Record.Token, Body: slices.Clone(d.Record.Body)}
+			w.take(c.id, d, func(s Status) {
+				switch {
+				case c.dead:
+				case s != Retry:
+					w.schedule(laneReplies, c, func() { done(s, answer) })
+				case *cmp.Or(cancelled, new(false)):
+					w.schedule(laneReplies, c, func() { done(Gone, Record{}) })
+				default:
+					w.schedule(laneRetries, c, func() { attempt(true) })
+				}
+			})
+		})
+	}
+	attempt(false)
+}
