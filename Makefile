@@ -119,9 +119,10 @@ else
 	$(MAKE) simulate
 endif
 
-# The deterministic simulation of replication and elections.
+# The deterministic simulations of replication and elections, and of MQTT sessions, whose histories take longer.
 simulate:
 	MILLRACE_TEST_HISTORIES=$(HISTORIES) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 0 -run '^TestSimulation$$' ./node/replica
+	MILLRACE_TEST_HISTORIES=$$(($(HISTORIES) / 20)) CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 0 -run '^TestSimulation$$' ./mqtt/session
 
 # The simulation must fail with any one rule switched off.
 test-rules:
