@@ -23,6 +23,8 @@ type Append struct {
 	// number of records less one; the shard moves the range). The encoder completes the timestamps in the
 	// Builder's header; when Submit has returned nil, Header is what was stored.
 	Header model.AppendHeader
+	// Ticket is needed by the first append of a transaction.
+	Ticket *Ticket
 	// Owner and Slot are the caller's. Appends with the same Owner take turns with others as one request.
 	Owner Owner
 	Slot  int32

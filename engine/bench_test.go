@@ -212,7 +212,7 @@ func BenchmarkIdempotence(b *testing.B) {
 		if repeated, err := table.check(&h); err != nil || repeated != nil {
 			b.Fatal(repeated, err)
 		}
-		table.apply(&h, int64(i), &undo)
+		table.apply(&h, nil, int64(i), &undo)
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/records, "ns/record")
 }

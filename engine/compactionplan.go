@@ -28,7 +28,7 @@ func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 		return p, false
 	}
 	cuts := sh.cleaned.cuts.Load() // first, so that a truncation from here on voids the plan
-	start, below := sh.logStart.Load(), sh.highWatermark.Load()
+	start, below := sh.logStart.Load(), sh.State().LastStable
 	p = compactionPlan{shard: sh, cuts: cuts, from: max(sh.cleaned.upTo.Load(), start), now: now}
 	list := sh.list.Load().segments
 	clean, dirty := int64(0), int64(0)
@@ -73,9 +73,13 @@ func (p *compactionPlan) job() *compact.Job {
 	for _, s := range p.segments {
 		job.Segments = append(job.Segments, compact.Segment{Path: s.path, Meta: s.meta()})
 	}
-	job.Last = sh.lastAppends(p.segments[len(p.segments)-1].next.Load())
+	end := p.segments[len(p.segments)-1].next.Load()
+	job.Last = sh.lastAppends(end)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
+	// Earlier compactions removed these aborted records. Their ranges stayed until now for readers that still held them.
+	sh.transactions.trim(min(p.from, sh.Cleaned()))
+	job.Aborted = sh.transactions.appendAborted(nil, 0, end)
 	job.TombstoneBound = sh.tombstoneBound.Load()
 	if job.TombstoneBound != Unreplicated || sh.replicatedEnd != Unreplicated {
 		for _, e := range sh.epochsLocked().epochList {

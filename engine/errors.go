@@ -25,6 +25,12 @@ var (
 	ErrInvalidProducerEpoch = errors.New("producer epoch is fenced")
 	// ErrUnknownProducer: the shard has no state of the producer and needs it.
 	ErrUnknownProducer = errors.New("producer is not known")
+	// ErrNotEnrolled: the append would open a transaction, and has no valid Ticket.
+	ErrNotEnrolled = errors.New("partition is not known to be part of the transaction")
+	// ErrOpenTransaction: the append is not part of the transaction that its producer has open.
+	ErrOpenTransaction = errors.New("another transaction of the producer is open")
+	// ErrCoordinatorFenced: a newer transaction coordinator has written a marker of the producer.
+	ErrCoordinatorFenced = errors.New("transaction coordinator is fenced")
 	// ErrShardDeleted: the shard was dropped.
 	ErrShardDeleted = errors.New("shard is deleted")
 	// ErrBackpressure: more bytes wait to be written than allowed, or the shard is busy with a truncation.

@@ -87,7 +87,7 @@ func FuzzIndexValues(f *testing.F) {
 	m := ondisk.SegmentMeta{Number: 4, Generation: 1, Base: 3, End: 9, Bytes: 500}
 	f.Add(ondisk.AppendShardKey(nil, ondisk.KeyCheckpoint, id), c.Append(nil))
 	f.Add(ondisk.AppendSegmentKey(nil, id, 4), m.Append(nil))
-	f.Add(appendProducerKey(nil, id, 4), appendProducerValue(nil, 1, 2, []producerBatch{{1, 2, 3, 4, 5}}))
+	f.Add(appendProducerKey(nil, id, 4), appendProducerValue(nil, 1, 2, []producerBatch{{1, 2, 3, 4, 5}}, nil))
 	f.Add(ondisk.AppendIndexKey(nil, id, 4, 1, 9), ondisk.AppendIndexValue(nil, &ondisk.IndexEntry{Offset: 9, Position: 200}))
 	f.Fuzz(func(t *testing.T, key, value []byte) {
 		_, rest, ok := ondisk.ParseShardKey(key)
@@ -117,7 +117,7 @@ func TestIndexValuesRoundTrip(t *testing.T) {
 		t.Errorf("segment %+v, %v", m2, err)
 	}
 	p, err := parseProducer(appendProducerKey(nil, testID(1), 9)[ondisk.ShardKeySize:],
-		appendProducerValue(nil, 3, 4, []producerBatch{{1, 2, 3, 4, 5}, {6, 7, 8, 9, 10}}))
+		appendProducerValue(nil, 3, 4, []producerBatch{{1, 2, 3, 4, 5}, {6, 7, 8, 9, 10}}, nil))
 	if err != nil || p.id != 9 || p.epoch != 3 || p.seen != 4 || len(p.batches) != 2 || p.batches[1].lastOffset != 9 {
 		t.Errorf("producer %+v, %v", p, err)
 	}

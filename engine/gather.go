@@ -10,7 +10,8 @@ import (
 // the disk. When it returns nil the append belongs to the shard until its Sink gets it; a repetition of one
 // of the producer's last five batches completes that way too, with the offsets that it was given first. An
 // error means that nothing was gathered: ErrNotLeader, ErrFencedEpoch, ErrUnknownEpoch, ErrStorage, ErrShardDeleted,
-// ErrClosed, ErrBackpressure, ErrOutOfOrderSequence, ErrInvalidProducerEpoch, or the encoder's own.
+// ErrClosed, ErrBackpressure, ErrOutOfOrderSequence, ErrInvalidProducerEpoch, ErrNotEnrolled, ErrOpenTransaction, or the
+// encoder's own.
 func (sh *Shard) Submit(a *Append, e Encoder) error {
 	if err := sh.store.refusal(); err != nil {
 		return err
@@ -63,9 +64,8 @@ func (sh *Shard) gatherLocked(a *Append, e Encoder) error {
 		return ErrUnknownEpoch
 	}
 	a.Next, a.Err, a.Duplicate = nil, nil, false
-	h := &a.Header
-	if h.ProducerID >= 0 && h.BaseSequence >= 0 {
-		repeated, err := sh.producers.check(h)
+	if a.Header.ProducerID >= 0 {
+		repeated, err := sh.checkProducerLocked(a, e)
 		if err != nil {
 			return err
 		}
@@ -75,6 +75,17 @@ func (sh *Shard) gatherLocked(a *Append, e Encoder) error {
 		}
 	}
 	return sh.encodeLocked(a, e, epoch)
+}
+
+// checkProducerLocked returns the batch that a producer's append repeats, or why it is refused.
+func (sh *Shard) checkProducerLocked(a *Append, e Encoder) (*producerBatch, error) {
+	if m, ok := e.(*Marker); ok {
+		return sh.checkMarkerLocked(m)
+	}
+	if err := sh.checkTransactionLocked(&a.Header, a.Ticket); err != nil || a.Header.BaseSequence < 0 {
+		return nil, err
+	}
+	return sh.producers.check(&a.Header)
 }
 
 // encodeLocked encodes the append straight into the gathered chunk.

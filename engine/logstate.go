@@ -12,6 +12,7 @@ import (
 // moves and deletion all work from this list, so a new kind is one logState and one line here.
 func stateKinds() []stateKind {
 	return []stateKind{
+		{name: "transactions", key: keyTransaction, open: openTransactions}, // first: open ones pin their producers
 		{name: "producers", key: keyProducer, open: openProducers},
 		{name: "epochs", open: openEpochs},
 		{name: "index", open: openSparseIndex},

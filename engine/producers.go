@@ -26,7 +26,41 @@ type producerState struct {
 	dirty      bool  // changed since the last checkpoint
 	seen       int64 // when it last wrote, milliseconds
 	batches    []producerBatch
+	marker     *lastMarker // nil: it has had none
 	prev, next *producerState
+}
+
+// lastMarker is a producer's last transaction marker. It leaves the producer's epoch and batches as they are, so a
+// truncation that takes only the marker has nothing to restore.
+type lastMarker struct {
+	model.Marker
+	epoch  int16 // -1: the marker was taken back, and only its coordinator epoch still counts
+	offset int64
+	number uint64 // see producerTable.markers
+}
+
+// newestEpoch returns the epoch below which the producer is fenced. p may be nil.
+func (p *producerState) newestEpoch() int16 {
+	switch {
+	case p == nil:
+		return -1
+	case p.marker != nil:
+		return max(p.epoch, p.marker.epoch)
+	}
+	return p.epoch
+}
+
+// cutMarker takes the last marker back if it is at or above end, and reports whether it was.
+func (p *producerState) cutMarker(end int64) bool {
+	if p.marker == nil || p.marker.offset < end {
+		return false
+	}
+	p.marker.epoch, p.marker.offset = -1, -1
+	return true
+}
+
+func fencedProducer(id int64, epoch, newest int16) error {
+	return fmt.Errorf("%w: producer %d epoch %d, newest %d", ErrInvalidProducerEpoch, id, epoch, newest)
 }
 
 // producerUndo restores a producer to what it was before an append.
@@ -48,6 +82,26 @@ type producerTable struct {
 	dropped    []int64 // forgotten since then
 	max        int
 	evicted    int64
+
+	transactions *transactionTable // a producer with an open one is neither expired nor evicted; may be nil
+	// markers numbers the markers since the table was made, for tickets. Offsets would not do: they repeat after a failed write.
+	markers, forgottenMarker uint64
+}
+
+// lastMarker returns the number of p's last marker, or one that is no lower. p may be nil.
+func (t *producerTable) lastMarker(p *producerState) uint64 {
+	if p != nil && p.marker != nil {
+		return p.marker.number
+	}
+	return t.forgottenMarker
+}
+
+func (t *producerTable) pinned(p *producerState) bool {
+	if t.transactions == nil {
+		return false
+	}
+	_, open := t.transactions.firstOf[p.id]
+	return open
 }
 
 // check decides about an append before it is written (rules of Kafka's ProducerAppendInfo). It returns the
@@ -57,11 +111,10 @@ func (t *producerTable) check(h *model.AppendHeader) (*producerBatch, error) {
 	if p == nil {
 		return nil, nil // also one that has expired may go on, with any sequence
 	}
-	if h.ProducerEpoch < p.epoch {
-		return nil, fmt.Errorf("%w: producer %d epoch %d, newest %d", ErrInvalidProducerEpoch,
-			h.ProducerID, h.ProducerEpoch, p.epoch)
+	if h.ProducerEpoch < p.newestEpoch() {
+		return nil, fencedProducer(h.ProducerID, h.ProducerEpoch, p.newestEpoch())
 	}
-	if h.ProducerEpoch > p.epoch {
+	if h.ProducerEpoch > p.epoch && p.epoch >= 0 {
 		if h.BaseSequence != 0 {
 			return nil, fmt.Errorf("%w: producer %d begins epoch %d with sequence %d", ErrOutOfOrderSequence,
 				h.ProducerID, h.ProducerEpoch, h.BaseSequence)
@@ -88,7 +141,7 @@ func (t *producerTable) check(h *model.AppendHeader) (*producerBatch, error) {
 func nextSequence(sequence, n int32) int32 { return int32(uint32(sequence+n) & math.MaxInt32) }
 
 // apply notes an append that is being written, and says in undo how to take it back.
-func (t *producerTable) apply(h *model.AppendHeader, now int64, undo *producerUndo) {
+func (t *producerTable) apply(h *model.AppendHeader, stored []byte, now int64, undo *producerUndo) {
 	p := t.byID[h.ProducerID]
 	if undo != nil {
 		undo.id, undo.existed = h.ProducerID, p != nil
@@ -103,13 +156,17 @@ func (t *producerTable) apply(h *model.AppendHeader, now int64, undo *producerUn
 		t.unlink(p)
 		t.link(p)
 	}
+	p.seen = now
+	t.mark(p)
+	if h.Kind == model.KindControl {
+		t.applyMarker(p, h, stored)
+		return
+	}
 	if p.epoch != h.ProducerEpoch {
 		p.epoch = h.ProducerEpoch
 		p.batches = p.batches[:0]
 	}
-	p.seen = now
-	t.mark(p)
-	if h.Kind == model.KindControl || h.BaseSequence < 0 {
+	if h.BaseSequence < 0 {
 		return
 	}
 	if n := len(p.batches); n > 0 && nextSequence(p.batches[n-1].lastSequence, -h.BaseSequence) < math.MaxInt32/2 {
@@ -117,6 +174,18 @@ func (t *producerTable) apply(h *model.AppendHeader, now int64, undo *producerUn
 		p.batches = p.batches[:0]
 	}
 	p.push(producerBatch{h.BaseSequence, h.LastSequence, h.BaseOffset, h.LastOffset, h.MaxTimestamp})
+}
+
+func (t *producerTable) applyMarker(p *producerState, h *model.AppendHeader, stored []byte) {
+	m, err := model.ParseMarker(stored)
+	if err != nil {
+		return
+	}
+	if p.marker == nil {
+		p.marker = new(lastMarker)
+	}
+	t.markers++
+	*p.marker = lastMarker{m, h.ProducerEpoch, h.BaseOffset, t.markers}
 }
 
 // push adds the latest batch. Most producers of a crowd write one batch only, so that room for five is made
@@ -150,14 +219,19 @@ func (t *producerTable) revert(u *producerUndo) {
 		p = t.add(u.id)
 	}
 	p.epoch, p.seen = u.epoch, u.seen
+	p.cutMarker(u.offset)
 	p.batches = append(p.batches[:0], u.batches[:u.count]...)
 	t.mark(p)
 }
 
 // expire forgets producers that have been silent since before the given time.
 func (t *producerTable) expire(before int64) {
-	for t.head != nil && t.head.seen < before {
-		t.drop(t.head)
+	for p := t.head; p != nil && p.seen < before; {
+		next := p.next
+		if !t.pinned(p) {
+			t.drop(p)
+		}
+		p = next
 	}
 }
 
@@ -166,8 +240,7 @@ func (t *producerTable) add(id int64) *producerState {
 		t.byID = make(map[int64]*producerState)
 	}
 	if t.max > 0 && len(t.byID) >= t.max {
-		t.drop(t.head)
-		t.evicted++
+		t.evict()
 	}
 	p := &producerState{id: id, epoch: -1}
 	t.byID[id] = p
@@ -175,7 +248,19 @@ func (t *producerTable) add(id int64) *producerState {
 	return p
 }
 
+// evict forgets the longest silent producer that is not pinned, if there is one.
+func (t *producerTable) evict() {
+	for p := t.head; p != nil; p = p.next {
+		if !t.pinned(p) {
+			t.drop(p)
+			t.evicted++
+			return
+		}
+	}
+}
+
 func (t *producerTable) drop(p *producerState) {
+	t.forgottenMarker = max(t.forgottenMarker, t.lastMarker(p))
 	t.unlink(p)
 	delete(t.byID, p.id)
 	t.dropped = append(t.dropped, p.id)

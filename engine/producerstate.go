@@ -26,7 +26,7 @@ type producerLog struct {
 }
 
 func openProducers(sh *Shard) logState {
-	sh.producers = producerTable{max: sh.store.opts.ProducersMax}
+	sh.producers = producerTable{max: sh.store.opts.ProducersMax, transactions: &sh.transactions.transactionTable}
 	return &producerLog{producerTable: &sh.producers, store: sh.store}
 }
 
@@ -39,7 +39,7 @@ func (l *producerLog) note(a notedAppend) {
 		l.journal = append(l.journal, producerUndo{offset: a.header.LastOffset})
 		undo = &l.journal[len(l.journal)-1]
 	}
-	l.apply(a.header, a.now, undo)
+	l.apply(a.header, a.stored, a.now, undo)
 }
 
 func (*producerLog) place(*segment, int64, *entry, []byte) {}
@@ -84,11 +84,19 @@ func (l *producerLog) cut(c *logCut) func() {
 		}
 	}
 	return func() {
+		for p := l.head; p != nil; p = p.next {
+			if p.cutMarker(c.end) {
+				l.mark(p)
+			}
+		}
 		for id, to := range rewound {
 			switch p := l.byID[id]; {
 			case p == nil: // expired meanwhile
-			case len(to.batches) == 0:
+			case len(to.batches) == 0 && p.marker == nil:
 				l.drop(p)
+			case len(to.batches) == 0:
+				p.epoch, p.batches = -1, nil
+				l.mark(p)
 			default:
 				p.epoch, p.batches = to.epoch, to.batches
 				l.mark(p)
@@ -102,8 +110,8 @@ func (l *producerLog) cut(c *logCut) func() {
 func refillProducers(c *logCut, s *segment, incomplete map[int64]*producerState) bool {
 	var older producerTable
 	ok := c.replay(s, func(h model.AppendHeader, _ []byte) {
-		if p := incomplete[h.ProducerID]; p != nil && (len(p.batches) == 0 || h.LastOffset < p.batches[0].baseOffset) {
-			older.apply(&h, 0, nil)
+		if p := incomplete[h.ProducerID]; p != nil && h.Kind != model.KindControl && (len(p.batches) == 0 || h.LastOffset < p.batches[0].baseOffset) {
+			older.apply(&h, nil, 0, nil)
 		}
 	})
 	if !ok {
@@ -139,15 +147,16 @@ func (l *producerLog) checkpoint(c *stateCheckpoint) func() {
 	}
 	for _, id := range changed {
 		e := indexstore.StateEntry{Key: binary.BigEndian.AppendUint64(nil, uint64(id))}
+		p, marker := l.byID[id], (*lastMarker)(nil)
+		if p != nil {
+			p.dirty, marker = false, p.marker // a pending marker is taken back by the cut of a recovery
+		}
 		if u := published[id]; u != nil {
 			if u.existed {
-				e.Value = appendProducerValue(nil, u.epoch, u.seen, u.batches[:u.count])
+				e.Value = appendProducerValue(nil, u.epoch, u.seen, u.batches[:u.count], marker)
 			}
-		} else if p := l.byID[id]; p != nil {
-			e.Value = appendProducerValue(nil, p.epoch, p.seen, p.batches)
-		}
-		if p := l.byID[id]; p != nil {
-			p.dirty = false
+		} else if p != nil {
+			e.Value = appendProducerValue(nil, p.epoch, p.seen, p.batches, marker)
 		}
 		c.entries = append(c.entries, e)
 	}
@@ -180,7 +189,7 @@ func (l *producerLog) load(c *stateCheckpoint) (err error) {
 	slices.SortFunc(saved, func(a, b producerState) int { return cmp.Compare(a.seen, b.seen) })
 	for _, from := range saved {
 		p := l.add(from.id)
-		p.epoch, p.seen, p.batches = from.epoch, from.seen, from.batches
+		p.epoch, p.seen, p.batches, p.marker = from.epoch, from.seen, from.batches, from.marker
 	}
 	return nil
 }
@@ -196,9 +205,12 @@ func (l *producerLog) inspect() (lines []string) {
 	return lines
 }
 
-const producerBatchSize = 4 + 4 + 3*8
+const (
+	producerBatchSize = 4 + 4 + 3*8
+	lastMarkerSize    = 2 + 4 + 8 + 1
+)
 
-func appendProducerValue(dst []byte, epoch int16, seen int64, batches []producerBatch) []byte {
+func appendProducerValue(dst []byte, epoch int16, seen int64, batches []producerBatch, m *lastMarker) []byte {
 	dst = slices.Grow(dst, 12+len(batches)*producerBatchSize)
 	dst = append(dst, ondisk.ValueVersion, byte(len(batches)))
 	dst = binary.BigEndian.AppendUint16(dst, uint16(epoch))
@@ -210,16 +222,27 @@ func appendProducerValue(dst []byte, epoch int16, seen int64, batches []producer
 		dst = binary.BigEndian.AppendUint64(dst, uint64(b.lastOffset))
 		dst = binary.BigEndian.AppendUint64(dst, uint64(b.maxTimestamp))
 	}
+	if m != nil {
+		dst = binary.BigEndian.AppendUint16(dst, uint16(m.epoch))
+		dst = binary.BigEndian.AppendUint32(dst, uint32(m.CoordinatorEpoch))
+		dst = append(binary.BigEndian.AppendUint64(dst, uint64(m.offset)), byteOf(m.Commit))
+	}
 	return dst
 }
 
 // parseProducer reads a producer's state.
 func parseProducer(rest, value []byte) (p producerState, err error) {
+	be := binary.BigEndian
+	if n := len(value) - lastMarkerSize; n >= 12 && (n-12)%producerBatchSize == 0 {
+		b := value[n:]
+		p.marker = &lastMarker{Marker: model.Marker{CoordinatorEpoch: int32(be.Uint32(b[2:])), Commit: b[14] != 0},
+			epoch: int16(be.Uint16(b)), offset: int64(be.Uint64(b[6:]))}
+		value = value[:n]
+	}
 	if len(rest) != 8 || len(value) < 12 || value[0] != ondisk.ValueVersion || value[1] > producerBatchesMax ||
 		len(value)-12 != int(value[1])*producerBatchSize {
 		return p, fmt.Errorf("producer: %w", ErrCorrupt)
 	}
-	be := binary.BigEndian
 	p.id = int64(be.Uint64(rest))
 	p.epoch = int16(be.Uint16(value[2:]))
 	p.seen = int64(be.Uint64(value[4:]))

@@ -10,6 +10,7 @@ func (r *shardRecovery) settleCleaned() error {
 	lower := v.UpTo > sh.next
 	v.UpTo = min(v.UpTo, sh.next)
 	sh.cleaned.upTo.Store(v.UpTo)
+	sh.transactions.trim(v.UpTo) // their markers may be gone
 	sh.cleaned.horizon.Store(v.Horizon)
 	if !lower {
 		return nil

@@ -65,7 +65,7 @@ func (d *producerDriver) send(id int64, epoch int16, sequence, n int32) (base in
 	}
 	h.BaseOffset, h.LastOffset = d.next, d.next+int64(n)-1
 	var undo producerUndo
-	d.table.apply(&h, d.next, &undo)
+	d.table.apply(&h, nil, d.next, &undo)
 	d.next += int64(n)
 	return h.BaseOffset, false, nil
 }
@@ -116,10 +116,10 @@ func TestProducerRevert(t *testing.T) {
 		if i == 2 {
 			h.ProducerEpoch, h.BaseSequence, h.LastSequence = 1, 0, 0
 		}
-		d.table.apply(&h, 0, &undo[i])
+		d.table.apply(&h, nil, 0, &undo[i])
 	}
 	var fresh producerUndo
-	d.table.apply(&model.AppendHeader{ProducerID: 5}, 0, &fresh)
+	d.table.apply(&model.AppendHeader{ProducerID: 5}, nil, 0, &fresh)
 	d.table.revert(&fresh)
 	for i := len(undo) - 1; i >= 0; i-- {
 		d.table.revert(&undo[i])

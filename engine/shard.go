@@ -54,21 +54,22 @@ type Shard struct {
 	role
 
 	// mu guards what follows. It is held for work in memory only.
-	mu        sync.Mutex
-	idle      *sync.Cond // inflight came to 0
-	builder   model.Builder
-	gather    *chunk // not yet taken by the writer
-	next      int64  // offset of the next append
-	states    logStates
-	producers producerTable   // maintained by its logState
-	pending   []*chunk        // taken by the writer and not finished, oldest first
-	syncing   int             // of them, waiting for the groupCommitter
-	queued    bool            // a writer, a ring or the opener owns its write side
-	loop      int             // of the last append, or noLoop
-	exclusive bool            // a truncation or a drop keeps appends out
-	rollAsked []chan struct{} // the writer should seal the active segment and close these
-	unsynced  []*segment      // have bytes that may not be durable, oldest first
-	topicName string
+	mu           sync.Mutex
+	idle         *sync.Cond // inflight came to 0
+	builder      model.Builder
+	gather       *chunk // not yet taken by the writer
+	next         int64  // offset of the next append
+	states       logStates
+	producers    producerTable // maintained by its logState
+	transactions transactionLog
+	pending      []*chunk        // taken by the writer and not finished, oldest first
+	syncing      int             // of them, waiting for the groupCommitter
+	queued       bool            // a writer, a ring or the opener owns its write side
+	loop         int             // of the last append, or noLoop
+	exclusive    bool            // a truncation or a drop keeps appends out
+	rollAsked    []chan struct{} // the writer should seal the active segment and close these
+	unsynced     []*segment      // have bytes that may not be durable, oldest first
+	topicName    string
 
 	replicatedEnd int64     // bounds the high watermark, see SetReplicatedEnd
 	waiting       []*Append // published but not acknowledged, by offset; bounded by the callers' requests in flight
@@ -101,7 +102,7 @@ func (sh *Shard) State() State {
 	st := State{LogStart: sh.logStart.Load()}
 	st.HighWatermark = sh.highWatermark.Load()
 	st.LogStart = min(st.LogStart, st.HighWatermark)
-	st.LastStable = st.HighWatermark
+	st.LastStable = max(min(sh.transactions.stable.Load(), st.HighWatermark), st.LogStart)
 	st.LogEnd = max(sh.logEnd.Load(), st.HighWatermark)
 	st.LeaderEpoch = sh.leaderEpoch.Load()
 	st.Deleted = sh.deleted.Load()
@@ -165,6 +166,9 @@ type ProducerState struct {
 	LastSequence  int32 // -1: none
 	LastTimestamp int64 // of its last batch, milliseconds; -1: none
 	LastOffset    int64 // -1: none
+
+	CoordinatorEpoch int32 // of its last marker; -1: none
+	TransactionStart int64 // first offset of its open transaction; -1: none
 }
 
 // Producers lists the producers that the shard remembers, the longest silent first.
@@ -173,8 +177,15 @@ func (sh *Shard) Producers() []ProducerState {
 	defer sh.mu.Unlock()
 	out := make([]ProducerState, 0, len(sh.producers.byID))
 	for p := sh.producers.head; p != nil; p = p.next {
-		st := ProducerState{ID: p.id, Epoch: p.epoch, LastSequence: -1, LastTimestamp: -1, LastOffset: -1}
-		if n := len(p.batches); n > 0 {
+		st := ProducerState{ID: p.id, Epoch: p.newestEpoch(), LastSequence: -1, LastTimestamp: -1, LastOffset: -1,
+			CoordinatorEpoch: -1, TransactionStart: -1}
+		if p.marker != nil {
+			st.CoordinatorEpoch = p.marker.CoordinatorEpoch
+		}
+		if first, open := sh.transactions.firstOf[p.id]; open {
+			st.TransactionStart = first
+		}
+		if n := len(p.batches); n > 0 && st.Epoch == p.epoch {
 			b := p.batches[n-1]
 			st.LastSequence, st.LastTimestamp, st.LastOffset = b.lastSequence, b.maxTimestamp, b.lastOffset
 		}

@@ -48,6 +48,7 @@ func (sh *Shard) raiseHighWatermarkLocked(d *deliverer) (moved bool) {
 		return false
 	}
 	sh.highWatermark.Store(high)
+	sh.transactions.highWatermark(high)
 	n := 0
 	for ; n < len(sh.waiting) && sh.waiting[n].LastOffset < high; n++ {
 		d.complete(sh, sh.waiting[n], nil)
@@ -93,4 +94,5 @@ func (sh *Shard) resumeReplication(high, replicatedEnd int64) {
 	defer sh.mu.Unlock()
 	sh.replicatedEnd = replicatedEnd
 	sh.highWatermark.Store(min(max(high, sh.logStart.Load()), sh.logEnd.Load()))
+	sh.transactions.highWatermark(sh.highWatermark.Load())
 }

@@ -30,7 +30,9 @@ type Job struct {
 	// EpochStarts are the sorted offsets at which leader epochs begin. The append before each stays in the same way, so that
 	// a replica that copies the log learns where each epoch ended.
 	EpochStarts []int64
-	// TombstoneBound is the offset from which tombstones stay even when they have expired.
+	// Aborted are the aborted transactions that begin in the segments, by their markers. No other is open there.
+	Aborted []model.Aborted
+	// TombstoneBound is the offset from which tombstones and markers stay even when they have expired.
 	TombstoneBound int64
 	// Unfinished ends the names of files under way. No two compactors ever share one: what a killed one left may
 	// still await removal when the next begins.
@@ -106,13 +108,14 @@ type compactor struct {
 	out    *gob.Encoder
 	report Report // what is to be told next
 
-	job      *Job
-	keys     *keyMap
-	end      int64 // records from here on are not judged
-	held     int64 // see Result
-	reader   appendReader
-	output   segmentOutput
-	repacker repacker
+	job          *Job
+	keys         *keyMap
+	transactions transactions
+	end          int64 // records from here on are not judged
+	held         int64 // see Result
+	reader       appendReader
+	output       segmentOutput
+	repacker     repacker
 
 	records []judgedRecord // of an append
 	kept    []bool         // of them, which stay
@@ -144,7 +147,7 @@ func Serve(fs diskio.FS, in io.Reader, out io.Writer) error {
 
 // compact does one job.
 func (c *compactor) compact(job *Job) (*Result, error) {
-	c.job, c.keys = job, newKeyMap(job.MemoryBytes)
+	c.job, c.keys, c.transactions = job, newKeyMap(job.MemoryBytes), newTransactions(job.Aborted)
 	defer c.reader.close()
 	defer func() { c.repacker = repacker{} }()
 	end, full, err := c.fill()

@@ -97,15 +97,11 @@ type verdict struct {
 // append copies, changes or drops an append, whose bytes are b. The last of a group stays in any case, so that
 // the segment's end is known from its bytes.
 func (p *cleanPass) append(h *model.AppendHeader, b []byte, position int64, last bool) error {
-	switch h.Kind {
-	case model.KindData:
-	case model.KindEmpty:
+	if h.Kind == model.KindEmpty {
 		if last || p.job.keepsHeader(h) {
 			return p.copy(h, b)
 		}
 		return p.change(position)
-	default:
-		return p.copy(h, b) // no marker is taken away while nothing tells that its transaction is
 	}
 	v, err := p.judge(h, b)
 	if err != nil {
@@ -160,12 +156,18 @@ func (p *cleanPass) copy(h *model.AppendHeader, b []byte) error {
 // judge decides about each record of an append, in p.kept: it stays if it is the last of its key and no
 // tombstone whose time is over (KIP-58, KIP-534).
 func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error) {
+	if h.Kind == model.KindControl {
+		return p.judgeMarker(h), nil
+	}
+	if p.transactions.isAborted(h) {
+		return v, nil
+	}
 	if err := p.parse(h, b, 0, p.keys.settled); err != nil {
 		return v, err
 	}
 	p.kept = p.kept[:0]
 	v.latest = ondisk.NoTimestamp
-	expired := h.Flags&model.FlagDeleteHorizon != 0 && h.DeleteHorizon <= p.job.Now && h.LastOffset < p.job.TombstoneBound
+	expired := p.job.expired(h)
 	for left := p.records; len(left) > 0; {
 		batch := left[:min(judgeBatch, len(left))]
 		left = left[len(batch):]
@@ -191,7 +193,15 @@ func (p *cleanPass) judge(h *model.AppendHeader, b []byte) (v verdict, err error
 			p.kept = append(p.kept, stays)
 		}
 	}
+	if v.kept > 0 && h.Flags&model.FlagTransactional != 0 {
+		p.transactions.retained[h.ProducerID] = true
+	}
 	return v, nil
+}
+
+// expired reports whether an append's tombstones, or its marker, may go.
+func (j *Job) expired(h *model.AppendHeader) bool {
+	return h.Flags&model.FlagDeleteHorizon != 0 && h.DeleteHorizon <= j.Now && h.LastOffset < j.TombstoneBound
 }
 
 // keepsHeader tells whether an append is the last of a producer or of a leader epoch.

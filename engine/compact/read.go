@@ -132,7 +132,7 @@ func (c *compactor) fill() (end int64, full bool, err error) {
 			if err != nil {
 				return 0, false, err
 			}
-			if h.Kind != model.KindData || h.LastOffset < from {
+			if h.Kind != model.KindData || h.LastOffset < from || c.transactions.isAborted(&h) {
 				continue
 			}
 			stopped, err := c.noteKeys(&h, b, from)

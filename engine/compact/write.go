@@ -84,6 +84,9 @@ func (o *segmentOutput) addHeader(h *model.AppendHeader, b []byte) error {
 
 // addEmpty writes an append without records for the offsets and the producer's facts of h.
 func (o *segmentOutput) addEmpty(h *model.AppendHeader) error {
+	if h.Kind == model.KindControl { // or it would count as a batch of its producer
+		h.Flags, h.ProducerID, h.ProducerEpoch = 0, -1, -1
+	}
 	h.Kind, h.BaseTimestamp, h.MaxTimestamp = model.KindEmpty, -1, -1
 	start := len(o.buffer)
 	o.builder.Begin(o.buffer, h.Identity, h, h.BaseOffset)

@@ -1,0 +1,50 @@
+package model
+
+import (
+	"encoding/binary"
+	"fmt"
+)
+
+// Marker is the one record of a KindControl append: it ends the transaction of the append's producer.
+type Marker struct {
+	Commit           bool
+	CoordinatorEpoch int32
+}
+
+// The key is a version and a type, the value a version and the coordinator epoch, as Kafka's clients read them.
+const (
+	markerKeyBytes   = 4
+	markerValueBytes = 6
+	// MarkerPayloadBytes is a marker's share of SizeBound.
+	MarkerPayloadBytes = 1 + markerKeyBytes + markerValueBytes
+)
+
+// AddMarker writes a marker's record.
+func (b *Builder) AddMarker(offset int64, m Marker) {
+	var key [markerKeyBytes]byte
+	var value [markerValueBytes]byte
+	if m.Commit {
+		key[3] = 1
+	}
+	binary.BigEndian.PutUint32(value[2:], uint32(m.CoordinatorEpoch))
+	b.Add(&Record{Offset: offset, Key: key[:], Value: value[:]})
+}
+
+// ParseMarker reads the marker of a whole control append. Errors: those of ParseRecord, and ErrMalformed.
+func ParseMarker(stored []byte) (Marker, error) {
+	var r Record
+	if _, err := ParseRecord(stored[min(len(stored), HeaderSize+BlockHeaderSize):], &r); err != nil {
+		return Marker{}, err
+	}
+	if len(r.Key) < markerKeyBytes || len(r.Value) < markerValueBytes || binary.BigEndian.Uint16(r.Key[2:]) > 1 {
+		return Marker{}, fmt.Errorf("%w: control record is no transaction marker", ErrMalformed)
+	}
+	return Marker{Commit: r.Key[3] == 1, CoordinatorEpoch: int32(binary.BigEndian.Uint32(r.Value[2:]))}, nil
+}
+
+// Aborted is the range of an aborted transaction: readers of committed records skip the producer's transactional
+// appends from First up to the marker at Last.
+type Aborted struct {
+	ProducerID  int64
+	First, Last int64
+}

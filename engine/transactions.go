@@ -1,0 +1,163 @@
+package engine
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"millrace/engine/model"
+)
+
+const (
+	// endingMax bounds the transactions that wait for the high watermark. Only a scan of the whole log gets there.
+	endingMax = 1 << 16
+	// anchorOffsets is the distance between the committed transactions that are kept, from which a truncation replays the log.
+	anchorOffsets = 1 << 16
+)
+
+// transaction is one producer's run of transactional appends in a shard.
+type transaction struct {
+	producer int64
+	first    int64
+	marker   int64 // this and the next are 0 while it is open
+	// stableAfter is the first offset of the oldest transaction that was open after the marker, or else the next offset.
+	stableAfter int64
+	epoch       int16
+	aborted     bool
+}
+
+// transactionTable holds a shard's transactions. It is pure and is guarded by its owner.
+type transactionTable struct {
+	open    []transaction   // by first offset
+	firstOf map[int64]int64 // of each open one, by producer
+	ending  []transaction   // by marker, which is not yet below the high watermark
+	ended   []transaction   // by marker: all aborted ones, and anchors
+
+	// forgottenEnd is the offset after the last marker of a transaction that is in none of the lists.
+	forgottenEnd int64
+}
+
+func byFirst(t transaction, offset int64) int  { return cmp.Compare(t.first, offset) }
+func byMarker(t transaction, offset int64) int { return cmp.Compare(t.marker, offset) }
+
+// fromMarker returns the index of the first transaction whose marker is at or above offset.
+func fromMarker(list []transaction, offset int64) int {
+	i, _ := slices.BinarySearchFunc(list, offset, byMarker)
+	return i
+}
+
+// find returns the index of a producer's open transaction.
+func (t *transactionTable) find(producer int64) (int, bool) {
+	if first, ok := t.firstOf[producer]; ok {
+		return slices.BinarySearchFunc(t.open, first, byFirst)
+	}
+	return 0, false
+}
+
+// apply notes an append. One that compaction has emptied opens nothing, since its marker may be gone.
+func (t *transactionTable) apply(h *model.AppendHeader, stored []byte) {
+	switch i, open := t.find(h.ProducerID); {
+	case h.Flags&model.FlagTransactional == 0:
+	case h.Kind == model.KindData && !open:
+		t.reopen(transaction{producer: h.ProducerID, first: h.BaseOffset, epoch: h.ProducerEpoch})
+	case h.Kind == model.KindControl && open:
+		if m, err := model.ParseMarker(stored); err == nil {
+			t.end(i, h.BaseOffset, !m.Commit)
+		}
+	}
+}
+
+// reopen makes x its producer's open transaction, unless an older one is.
+func (t *transactionTable) reopen(x transaction) {
+	if i, ok := t.find(x.producer); ok {
+		if t.open[i].first <= x.first {
+			return
+		}
+		t.open = slices.Delete(t.open, i, i+1)
+	}
+	if t.firstOf == nil {
+		t.firstOf = map[int64]int64{}
+	}
+	i, _ := slices.BinarySearchFunc(t.open, x.first, byFirst)
+	t.open = slices.Insert(t.open, i, transaction{producer: x.producer, first: x.first, epoch: x.epoch})
+	t.firstOf[x.producer] = x.first
+}
+
+func (t *transactionTable) end(i int, marker int64, aborted bool) {
+	x := t.open[i]
+	t.open = slices.Delete(t.open, i, i+1)
+	delete(t.firstOf, x.producer)
+	if x.marker, x.aborted, x.stableAfter = marker, aborted, marker+1; len(t.open) > 0 {
+		x.stableAfter = t.open[0].first
+	}
+	if t.ending = append(t.ending, x); len(t.ending) > endingMax {
+		t.settle(t.ending[endingMax/2].marker)
+	}
+}
+
+// settle takes a new high watermark.
+func (t *transactionTable) settle(high int64) {
+	n := fromMarker(t.ending, high)
+	for _, x := range t.ending[:n] {
+		if x.aborted || len(t.ended) == 0 || x.marker-t.ended[len(t.ended)-1].marker >= anchorOffsets {
+			t.ended = append(t.ended, x)
+		} else {
+			t.forgottenEnd = x.marker + 1
+		}
+	}
+	t.ending = slices.Delete(t.ending, 0, n)
+}
+
+// firstUnstable returns the first offset of the oldest transaction that is open or ending, or math.MaxInt64. Those that
+// begin after the first ending marker do not matter, since the high watermark is below them.
+func (t *transactionTable) firstUnstable() int64 {
+	switch {
+	case len(t.ending) > 0:
+		return min(t.ending[0].first, t.ending[0].stableAfter)
+	case len(t.open) > 0:
+		return t.open[0].first
+	}
+	return math.MaxInt64
+}
+
+// rewind takes back the appends from end on: transactions that begin there go, and those that only end there are open again.
+// It returns what it took out of ended. Forgotten ones are the caller's to reopen.
+func (t *transactionTable) rewind(end int64) (removed []transaction) {
+	i, _ := slices.BinarySearchFunc(t.open, end, byFirst)
+	for _, x := range t.open[i:] {
+		delete(t.firstOf, x.producer)
+	}
+	t.open = t.open[:i]
+	ended, ending := fromMarker(t.ended, end), fromMarker(t.ending, end)
+	removed = slices.Clone(t.ended[ended:])
+	for _, x := range slices.Concat(removed, t.ending[ending:]) {
+		if x.first < end {
+			t.reopen(x)
+		}
+	}
+	t.ended, t.ending, t.forgottenEnd = t.ended[:ended], t.ending[:ending], min(t.forgottenEnd, end)
+	return removed
+}
+
+// replayStart returns an offset below which no transaction began that was open at end.
+func (t *transactionTable) replayStart(end int64) int64 {
+	if i := fromMarker(t.ended, end); i > 0 {
+		return t.ended[i-1].stableAfter
+	}
+	return 0
+}
+
+// appendAborted adds the aborted transactions that overlap the offsets [from, upTo), in the order of their markers.
+func (t *transactionTable) appendAborted(dst []model.Aborted, from, upTo int64) []model.Aborted {
+	for _, list := range [...][]transaction{t.ended, t.ending} {
+		for _, x := range list[fromMarker(list, from):] {
+			if x.aborted && x.first < upTo {
+				dst = append(dst, model.Aborted{ProducerID: x.producer, First: x.first, Last: x.marker})
+			}
+			if x.stableAfter >= upTo {
+				return dst
+			}
+		}
+	}
+	return dst
+}

@@ -1,0 +1,193 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"millrace/diskio/disktest"
+	"millrace/engine/model"
+)
+
+// sent is a batch of one record of a transactional producer.
+type sent struct {
+	producer int64
+	epoch    int16
+	sequence int32
+	key      string
+	ticket   *Ticket
+	plain    bool // idempotent, but outside the transaction
+}
+
+func (r *testReplica) send(s sent) (*Append, error) {
+	a := &Append{ExpectedEpoch: -1, Ticket: s.ticket,
+		Header: model.AppendHeader{ProducerID: s.producer, ProducerEpoch: s.epoch, BaseSequence: s.sequence, LastSequence: s.sequence}}
+	if !s.plain {
+		a.Header.Flags = model.FlagTransactional
+	}
+	if err := r.Submit(a, &keyed{records: []keyedRecord{{[]byte(s.key), []byte("v")}}}); err != nil {
+		return nil, err
+	}
+	return a, r.s.sink.wait(r.t, 1)[0].Err
+}
+
+// end writes a marker, and does not wait for the high watermark.
+func (r *testReplica) end(m Marker) (*Append, error) {
+	a := &Append{ExpectedEpoch: -1}
+	if err := r.SubmitMarker(a, &m); err != nil {
+		return nil, err
+	}
+	r.must(r.enter())
+	r.leave()
+	r.FailWaiting(nil, nil)
+	return a, r.s.sink.wait(r.t, 1)[0].Err
+}
+
+func markerOf(producer int64, epoch int16, commit, raises bool) Marker {
+	return Marker{Marker: model.Marker{Commit: commit}, ProducerID: producer, ProducerEpoch: epoch, Raises: raises}
+}
+
+func newLeader(t *testing.T, settings ShardConfig) *testReplica {
+	r := newReplica(t, 1, settings)
+	r.Lead(0, Unreplicated)
+	return r
+}
+
+// expect returns a function that checks the outcome of send or end.
+func expect(t *testing.T, want error) func(*Append, error) *Append {
+	return func(a *Append, err error) *Append {
+		t.Helper()
+		if !errors.Is(err, want) {
+			t.Fatalf("got %v, want %v", err, want)
+		}
+		return a
+	}
+}
+
+func (r *testReplica) wantStable(stable int64, aborted string) {
+	r.t.Helper()
+	state := r.State()
+	if got := fmt.Sprint(r.AppendAborted(nil, 0, state.LastStable)); state.LastStable != stable || got != aborted {
+		r.t.Fatalf("last stable offset %d and aborted %s, want %d and %s", state.LastStable, got, stable, aborted)
+	}
+}
+
+func TestLateBatchOpensNoTransaction(t *testing.T) {
+	r, ok := newLeader(t, ShardConfig{}), expect(t, nil)
+	expect(t, ErrNotEnrolled)(r.send(sent{producer: 1}))
+	early, others := r.Ticket(), r.Ticket()
+	ok(r.end(markerOf(1, 0, false, false)))
+	expect(t, ErrNotEnrolled)(r.send(sent{producer: 1, ticket: &early}))
+	ok(r.send(sent{producer: 2, ticket: &others}))
+
+	r.producers.expire(1 << 62)
+	expect(t, ErrNotEnrolled)(r.send(sent{producer: 1, ticket: &early}))
+	deposed := r.Ticket()
+	r.Lead(1, Unreplicated)
+	expect(t, ErrNotEnrolled)(r.send(sent{producer: 1, ticket: &deposed}))
+	r.wantStable(1, "[]")
+}
+
+func TestEpochsAndSequencesAcrossMarkers(t *testing.T) {
+	r, ok := newLeader(t, ShardConfig{}), expect(t, nil)
+	ticket := func() *Ticket { t := r.Ticket(); t.FromZero = true; return &t }
+	expect(t, ErrOutOfOrderSequence)(r.send(sent{producer: 1, sequence: 5, ticket: ticket()}))
+	ok(r.send(sent{producer: 1, ticket: ticket()}))
+	ok(r.send(sent{producer: 1, sequence: 1}))
+	expect(t, ErrOpenTransaction)(r.send(sent{producer: 1, sequence: 2, plain: true}))
+	expect(t, ErrOpenTransaction)(r.send(sent{producer: 1, epoch: 1, ticket: ticket()}))
+	expect(t, ErrInvalidProducerEpoch)(r.end(markerOf(1, 0, true, true)))
+
+	ok(r.end(markerOf(1, 0, true, false)))
+	ok(r.send(sent{producer: 1, sequence: 2, ticket: ticket()}))
+	first := ok(r.end(markerOf(1, 1, false, true)))
+	expect(t, ErrInvalidProducerEpoch)(r.send(sent{producer: 1, sequence: 2, ticket: ticket()}))
+	expect(t, ErrOutOfOrderSequence)(r.send(sent{producer: 1, epoch: 1, sequence: 3, ticket: ticket()}))
+	ok(r.send(sent{producer: 1, epoch: 1, ticket: ticket()}))
+
+	r.restart(disktest.CrashKeep)
+	r.Lead(1, Unreplicated)
+	if again := ok(r.end(markerOf(1, 1, false, true))); !again.Duplicate || again.BaseOffset != first.BaseOffset {
+		t.Fatalf("a repeated marker must not end the next transaction: %+v", again)
+	}
+	r.wantStable(5, "[{1 3 4}]")
+	newer := markerOf(1, 2, true, true)
+	newer.CoordinatorEpoch = 3
+	ok(r.end(newer))
+	expect(t, ErrCoordinatorFenced)(r.end(markerOf(1, 2, true, false)))
+	if got := r.Producers()[0]; got.Epoch != 2 || got.LastSequence != -1 || got.CoordinatorEpoch != 3 || got.TransactionStart != -1 {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestOpenTransactionPinsItsProducer(t *testing.T) {
+	r, ok := newLeader(t, ShardConfig{}), expect(t, nil)
+	r.producers.max = 2
+	ok(r.send(sent{producer: 1, ticket: new(r.Ticket())}))
+	for id := range int64(3) {
+		ok(r.send(sent{producer: 2 + id, plain: true}))
+	}
+	r.producers.expire(1 << 62)
+	if a := ok(r.send(sent{producer: 1})); !a.Duplicate || len(r.Producers()) != 1 {
+		t.Fatalf("retry %+v, producers %+v", a, r.Producers())
+	}
+}
+
+func TestLastStableOffsetWaitsForTheReplicatedMarker(t *testing.T) {
+	r, ok := newReplica(t, 1, ShardConfig{}), expect(t, nil)
+	r.Lead(0, 2)
+	r.put("a=1")
+	ok(r.send(sent{producer: 1, ticket: new(r.Ticket())}))
+	ok(r.end(markerOf(1, 1, false, true)))
+	r.wantStable(1, "[]")
+	r.SetReplicatedEnd(3)
+	r.wantStable(3, "[{1 1 2}]")
+}
+
+func TestCompactionRemovesAbortedRecordsAndThenMarkers(t *testing.T) {
+	r, ok := newLeader(t, ShardConfig{CleanupCompact: true}), expect(t, nil)
+	f := func(want string) {
+		t.Helper()
+		r.compact()
+		var offsets []int64
+		for _, h := range r.headers(0) {
+			offsets = append(offsets, h.BaseOffset)
+		}
+		if got := fmt.Sprint(offsets); got != want {
+			t.Fatalf("offsets %s, want %s", got, want)
+		}
+	}
+	ok(r.send(sent{producer: 1, key: "a", ticket: new(r.Ticket())}))
+	ok(r.end(markerOf(1, 1, true, true)))
+	ok(r.send(sent{producer: 1, epoch: 1, key: "a", ticket: new(r.Ticket())}))
+	f("[0 1 2]")
+	ok(r.end(markerOf(1, 2, false, true)))
+	r.SetTombstoneBound(0)
+	f("[0 1 3]")
+	r.wantStable(4, "[{1 2 3}]")
+	r.put("a=2")
+	f("[1 3 4]")
+	f("[1 3 4]") // a replica has not compacted past the markers
+	r.wantStable(5, "[]")
+	r.SetTombstoneBound(5)
+	f("[4]")
+}
+
+func TestTransactionsDoNotAllocate(t *testing.T) {
+	var table transactionTable
+	var b model.Builder
+	batch := model.AppendHeader{Kind: model.KindData, Flags: model.FlagTransactional}
+	marker := model.AppendHeader{Kind: model.KindControl, Flags: model.FlagTransactional | model.FlagControl}
+	stored := make([]byte, 0, 256)
+	allocations := testing.AllocsPerRun(1000, func() {
+		batch.BaseOffset, marker.BaseOffset = batch.BaseOffset+2, batch.BaseOffset+3
+		b.Begin(stored, 1, &marker, marker.BaseOffset)
+		b.AddMarker(marker.BaseOffset, model.Marker{Commit: true})
+		table.apply(&batch, nil)
+		table.apply(&marker, b.Finish(nil))
+		table.settle(marker.BaseOffset + 1)
+	})
+	if allocations != 0 && !raceEnabled || len(table.open) != 0 {
+		t.Errorf("%v allocations, %d open", allocations, len(table.open))
+	}
+}
