@@ -7,7 +7,7 @@ import "millrace/engine/model"
 //
 //  1. Gathered (Submit): epoch and sequence are checked, offsets assigned, and the records encoded into the shard's chunk.
 //  2. Written, through the io_uring of its event loop or by a writer (dispatch.go).
-//  3. Synced (groupCommitter), if flush.messages requires it.
+//  3. Synced (groupCommitter), if flush.messages or Durable requires it.
 //  4. Published (deliverer.publish): the log end passes the append. A failure before this stage undoes it.
 //  5. Replicated (SetReplicatedEnd): the high watermark passes the append, and consumers may read it.
 //
@@ -19,6 +19,8 @@ type Append struct {
 	ExpectedEpoch int32
 	// RequireHighWatermark asks for completion only when the high watermark has passed the append.
 	RequireHighWatermark bool
+	// Durable asks for an fsync before the append is published, whatever flush.messages says.
+	Durable bool
 	// Header holds kind, flags, codec, producer facts and the range of offsets (LastOffset-BaseOffset is the
 	// number of records less one; the shard moves the range). The encoder completes the timestamps in the
 	// Builder's header; when Submit has returned nil, Header is what was stored.

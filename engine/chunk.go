@@ -46,6 +46,7 @@ type chunk struct {
 	parts   []part
 	bytes   int64
 	records int64
+	durable bool // an append asks for it
 
 	ops  []diskio.WriteOp // one for each part
 	bufs [][]byte         // of the ops

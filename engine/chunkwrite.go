@@ -171,7 +171,7 @@ func (c *chunk) finish(d *deliverer) {
 	sh := c.shard
 	config := sh.config.Load()
 	sh.unflushed += c.records
-	flush := sh.unflushed >= config.FlushMessages
+	flush := sh.unflushed >= config.FlushMessages || c.durable
 	sh.mu.Lock()
 	wait := flush || sh.syncing > 0
 	if wait {

@@ -52,7 +52,9 @@ type Marker struct {
 	ProducerID    int64
 	ProducerEpoch int16
 	// Raises says that the epoch is one above the transaction's (KIP-890), which identifies the marker.
-	Raises    bool
+	Raises bool
+	// Overrides skips the check of the coordinator epoch, for a coordinator that knows itself to be the current one.
+	Overrides bool
 	Timestamp int64
 }
 
@@ -81,7 +83,7 @@ func (sh *Shard) checkMarkerLocked(m *Marker) (*producerBatch, error) {
 	p := sh.producers.byID[m.ProducerID]
 	if p != nil && p.marker != nil {
 		last := p.marker
-		if m.CoordinatorEpoch < last.CoordinatorEpoch {
+		if m.CoordinatorEpoch < last.CoordinatorEpoch && !m.Overrides {
 			return nil, fmt.Errorf("%w: epoch %d, newest %d", ErrCoordinatorFenced, m.CoordinatorEpoch, last.CoordinatorEpoch)
 		}
 		if m.Raises && m.ProducerEpoch == last.epoch && m.Commit == last.Commit {

@@ -112,6 +112,7 @@ func (sh *Shard) encodeLocked(a *Append, e Encoder, epoch int32) error {
 		now = sh.store.nowMillis()
 	}
 	a.BaseOffset, a.LastOffset, a.MaxTimestamp = h.BaseOffset, h.LastOffset, h.MaxTimestamp
+	c.durable = c.durable || a.Durable
 	sh.addLocked(c, a, h, index, start, now)
 	return nil
 }
@@ -136,6 +137,7 @@ func (sh *Shard) gatherDuplicateLocked(a *Append, b *producerBatch) {
 	a.Duplicate = true
 	a.BaseOffset, a.LastOffset, a.MaxTimestamp = b.baseOffset, b.lastOffset, b.maxTimestamp
 	c := sh.chunkLocked()
+	c.durable = c.durable || a.Durable
 	c.entries = append(c.entries, entry{append: a, at: sh.next, base: b.baseOffset, last: b.lastOffset})
 	sh.store.metrics.DuplicateAppends.Add(1)
 }

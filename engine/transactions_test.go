@@ -67,7 +67,8 @@ func expect(t *testing.T, want error) func(*Append, error) *Append {
 func (r *testReplica) wantStable(stable int64, aborted string) {
 	r.t.Helper()
 	state := r.State()
-	if got := fmt.Sprint(r.AppendAborted(nil, 0, state.LastStable)); state.LastStable != stable || got != aborted {
+	list, _ := r.AppendAborted(nil, 0, state.LastStable)
+	if got := fmt.Sprint(list); state.LastStable != stable || got != aborted {
 		r.t.Fatalf("last stable offset %d and aborted %s, want %d and %s", state.LastStable, got, stable, aborted)
 	}
 }
@@ -171,6 +172,29 @@ func TestCompactionRemovesAbortedRecordsAndThenMarkers(t *testing.T) {
 	r.wantStable(5, "[]")
 	r.SetTombstoneBound(5)
 	f("[4]")
+}
+
+func TestLongListOfAbortedTransactionsShortensTheRange(t *testing.T) {
+	r := newLeader(t, ShardConfig{})
+	for range 300 {
+		expect(t, nil)(r.send(sent{producer: 1, sequence: int32(r.State().LogEnd / 2), ticket: new(r.Ticket())}))
+		expect(t, nil)(r.end(markerOf(1, 0, false, false)))
+	}
+	if list, end := r.AppendAborted(nil, 0, 600); len(list) != 257 || end != 513 {
+		t.Errorf("%d transactions up to offset %d", len(list), end)
+	}
+}
+
+func TestDurableAppendSurvivesAPowerCut(t *testing.T) {
+	r, b := newLeader(t, ShardConfig{}), batchOf(1, 16, 1)
+	a := appendOf(b)
+	a.Durable = true
+	r.must(r.Submit(a, b))
+	r.s.sink.wait(t, 1)
+	r.put("a=1")
+	if r.restart(disktest.CrashDrop); r.State().LogEnd != 1 {
+		t.Errorf("%+v", r.State())
+	}
 }
 
 func TestTransactionsDoNotAllocate(t *testing.T) {

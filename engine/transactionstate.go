@@ -207,10 +207,15 @@ func byteOf(b bool) byte {
 }
 
 // AppendAborted adds the aborted transactions that overlap the offsets [from, upTo) to dst, in the order of their markers. upTo must
-// not be above the last stable offset. It does not block, and allocates only to grow dst.
-func (sh *Shard) AppendAborted(dst []model.Aborted, from, upTo int64) []model.Aborted {
+// not be above the last stable offset. Where more than abortedMax end in the range, it is shortened to [from, end), which is not
+// empty; a reader must not go beyond. AppendAborted does not block, and allocates only to grow dst.
+func (sh *Shard) AppendAborted(dst []model.Aborted, from, upTo int64) (_ []model.Aborted, end int64) {
+	const abortedMax = 256
 	l := &sh.transactions
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.appendAborted(dst, from, upTo)
+	if i := fromMarker(l.ended, from) + abortedMax; i < len(l.ended) {
+		upTo = min(upTo, l.ended[i].marker)
+	}
+	return l.appendAborted(dst, from, upTo), upTo
 }
