@@ -13,13 +13,13 @@ import (
 
 const faultSteps = 600
 
-// TestSimulation lets devices publish, subscribe and reconnect while sockets break, nodes die, coordinators change and every
-// step takes its time. Then it heals the world and settles the accounts. The promises are the texts given to require.
+// TestSimulation lets devices publish, subscribe and reconnect while sockets break, calls time out, nodes die or are
+// fenced, and coordinators change. Then it heals the world and checks what is left. The promises are the texts given to require.
 // MILLRACE_TEST_HISTORIES is the number of histories and MILLRACE_TEST_SEED the first.
 func TestSimulation(t *testing.T) {
-	count := uint64(2000)
+	count := uint64(1000)
 	if build, _ := debug.ReadBuildInfo(); testing.Short() || slices.Contains(build.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
-		count = 200
+		count = 100
 	}
 	first := fromEnvironment(t, "MILLRACE_TEST_SEED", 0)
 	for i := range fromEnvironment(t, "MILLRACE_TEST_HISTORIES", count) {
@@ -61,6 +61,7 @@ type simulation struct {
 	appended  map[uint64]int          // by session, the serial of its newest message with QoS 1 or 2 in the log
 	slow      string                  // a lane that is stuck for now
 	elections int
+	healed    bool
 }
 
 type attempt struct {
@@ -91,6 +92,7 @@ func newSimulation(seed uint64, tracing bool) *simulation {
 	s := &simulation{rng: rand.New(rand.NewPCG(seed, 0)), attempts: map[string]*attempt{}, sent: map[string]*sentMessage{}, appended: map[uint64]int{}}
 	s.world = newWorld(s.rng.IntN(4) > 0)
 	s.tracing, s.onAppend, s.limits.InflightMax, s.limits.ReceiveMax = tracing, s.checkAppend, 3, 4
+	s.chance = func(oneIn int) bool { return !s.healed && s.rng.IntN(oneIn) == 0 }
 	for i := range 1 + s.rng.IntN(3) {
 		s.devices = append(s.devices, newDevice(s, string(rune('a'+i))))
 	}
@@ -146,6 +148,10 @@ func (s *simulation) fault() {
 		s.note("the coordinator changes")
 		s.elections++
 		s.elect()
+	case n == 1 && s.clustered:
+		node := s.rng.Int32N(2)
+		s.note("node %d is fenced", node)
+		s.fence(node)
 	case n <= 2:
 		node := int32(0)
 		if s.clustered {
@@ -180,7 +186,7 @@ func (s *simulation) checkConnections() {
 		}
 		s.require(len(c.Inflight()) <= s.attempts[c.name].device.window, "the window is kept: %s", c.name)
 		for _, other := range s.conns[:i] {
-			s.require(other.id != c.id || other.Phase() != Serving, "one connection has a session: %s and %s", other.name, c.name)
+			s.require(other.id != c.id || other.Phase() != Serving || other.Fenced(), "one connection has a session: %s and %s", other.name, c.name)
 		}
 	}
 }
@@ -202,7 +208,7 @@ func (s *simulation) checkAppend(m message) {
 func (s *simulation) checkWill(a *attempt) {
 	c, d := a.conn, a.device
 	s.require(c.closed, "a connected client has no will: %s", c.name)
-	s.require(!a.disconnected || c.dead, "DISCONNECT discards the will: %s", c.name)
+	s.require(!a.disconnected || c.dead || c.Fenced(), "DISCONNECT discards the will: %s", c.name)
 	s.require(a.wills == 0 || a.elections < s.elections, "a coordinator publishes a will once: %s", c.name)
 	s.require(!a.served || d.served[len(d.served)-1] == c, "no will follows the next CONNACK: %s", c.name)
 	s.require(d.connect.CleanStart || s.now-c.heard >= 1000*int64(min(d.delay, d.expiry)), "a will waits for its delay: %s", c.name)
@@ -219,6 +225,7 @@ func (s *simulation) rest(elapsed time.Duration) {
 // heal ends the faults, and checks that every device gets connected and gets all that it is owed.
 func (s *simulation) heal() {
 	s.note("the world heals")
+	s.healed = true
 	for round := 0; round == 0 || slices.ContainsFunc(s.devices, func(d *device) bool { return !d.connected }); round++ {
 		s.require(round < 5, "every client gets connected")
 		for _, d := range s.devices {

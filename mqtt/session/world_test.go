@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"millrace/meta/config"
+	"millrace/mqtt/packet"
 )
 
 // world stands in for package mqtt in scenarios and in the simulation: nodes with connections, a coordinator, one log of
@@ -29,6 +30,7 @@ type world struct {
 	steps    []step
 
 	onAppend func(message)
+	chance   func(oneIn int) bool // never in scenarios
 	tracing  bool
 	trace    strings.Builder
 }
@@ -63,6 +65,8 @@ const worldStart = 1_800_000_000_000
 
 func newWorld(clustered bool) *world {
 	w := &world{now: worldStart, clustered: clustered, bytesMax: 1 << 20, stored: map[string][]byte{}, onAppend: func(message) {},
+		chance: func(int) bool { return false },
+
 		limits: config.MQTT{PacketBytesMax: 1 << 20, ReceiveMax: 1000, InflightMax: 1024, KeepAliveMax: 65535, SessionExpiryMax: NeverExpires, SessionsMax: 100}}
 	w.elect()
 	return w
@@ -176,6 +180,18 @@ func (w *world) crash(node int32) {
 	}
 }
 
+// fence takes the sessions from a node that was cut off but lives on, so that its connections still hand them back.
+func (w *world) fence(node int32) {
+	w.epochs[node]++
+	for _, c := range w.conns {
+		if c.holder.Node == node {
+			c.Fence()
+			c.end(packet.Unavailable)
+		}
+	}
+	w.registry.NodesChanged()
+}
+
 // take is the coordinator's part in a decision.
 func (w *world) take(id string, d Decision, done func(Status)) {
 	s, retry := d.Record, func() { done(Retry) }
@@ -213,7 +229,7 @@ func (w *world) ask(c *conn, cancelled *bool, decide func(repeated bool) Decisio
 		w.schedule(laneCalls, c, func() {
 			d := decide(repeated)
 			answer := Record{Number: d.Record.Number, Token: d.Record.Token, Body: slices.Clone(d.Record.Body)}
-			w.take(c.id, d, func(s Status) {
+			reply := func(s Status) {
 				switch {
 				case c.dead:
 				case s != Retry:
@@ -223,7 +239,12 @@ func (w *world) ask(c *conn, cancelled *bool, decide func(repeated bool) Decisio
 				default:
 					w.schedule(laneRetries, c, func() { attempt(true) })
 				}
-			})
+			}
+			if w.chance(20) { // the call times out, but is served
+				reply(Retry)
+				reply = func(Status) {}
+			}
+			w.take(c.id, d, reply)
 		})
 	}
 	attempt(false)

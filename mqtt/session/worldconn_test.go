@@ -218,6 +218,9 @@ func (c *conn) acquire(p packet.Connect, evicted uint64) {
 		if i, err := strconv.Atoi(string(r.Body)); err == nil {
 			c.state = w.states[i].clone()
 		}
+		if w.chance(2) { // with several partitions, messages that are read again get other identifiers
+			c.progress.LastID -= 3
+		}
 		c.Resume(c.progress)
 		c.number, c.present, c.heard, c.savedAt, c.busy = r.Number, len(w.log), w.now, w.now, false
 		c.transmit([]wire{{kind: packet.TypeConnack, present: r.Number != c.token, number: r.Number}})
@@ -367,8 +370,16 @@ func (c *conn) publish(p *packet.Publish) {
 			return
 		}
 		w.schedule(laneAppends, c, func() {
-			w.append(m)
-			w.schedule(laneReplies, c, func() { c.Published(ticket, packet.Success) })
+			if !c.Fenced() {
+				w.append(m)
+			}
+			w.schedule(laneReplies, c, func() {
+				if c.Fenced() { // whether or not the message is in the log
+					c.Published(ticket, packet.Unspecified)
+				} else {
+					c.Published(ticket, packet.Success)
+				}
+			})
 		})
 	}
 	if p.QoS == 2 && c.Persistent() || len(c.deferred) > 0 {
