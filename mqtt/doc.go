@@ -9,6 +9,9 @@
 // each session, offline sessions and wills (coordinator.go), retained messages (retained.go) and shared subscriptions
 // (group.go). It hands out offsets rather than messages, and a new leader rebuilds it from the logs.
 //
+// The rules of sessions are in the pure package session. A conn runs a session.Client (conn.go, with connect.go,
+// deliver.go and holder.go), and the coordinator a session.Registry.
+//
 // The node that a client connects to logs it in (login.go), and checks each message on its way in and out (rights.go,
 // quota.go). The coordinator checks only wills (will.go); what it calls a client id includes the user.
 //

@@ -79,7 +79,7 @@ func (l *loop) review() {
 	for _, c := range l.conns {
 		allowed := !c.user.Revoked()
 		for _, s := range c.shares {
-			allowed = allowed && c.mayShare(s)
+			allowed = allowed && c.rights.mayShare(l, s)
 		}
 		if !allowed {
 			c.end(packet.NotAuthorized)

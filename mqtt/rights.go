@@ -162,12 +162,12 @@ func (l *loop) topicsOf(text string) (topics []string) {
 }
 
 // readable reports whether the user may read some of a filter's names, and whether all.
-func (c *conn) readable(text string) (some, all bool) {
+func (r *rights) readable(l *loop, text string) (some, all bool) {
 	all = true
-	for _, topic := range c.loop.topicsOf(text) {
-		whole := c.rights.onTopic(topic)
+	for _, topic := range l.topicsOf(text) {
+		whole := r.onTopic(topic)
 		part := whole
-		for _, rule := range c.rights.rules {
+		for _, rule := range r.rules {
 			if filter.Overlap(rule.Filter, text) {
 				part.Allow, whole.Deny = part.Allow|rule.Allow, whole.Deny|rule.Deny
 			}
@@ -181,13 +181,13 @@ func (c *conn) readable(text string) (some, all bool) {
 }
 
 // maySubscribe only spares a client a subscription that would stay silent: what it receives is decided by withhold.
-func (c *conn) maySubscribe(s *subscription) bool {
-	if c.rights == nil || s.share != nil {
-		return c.mayShare(s)
+func (r *rights) maySubscribe(l *loop, s *subscription) bool {
+	if r == nil || s.share != nil {
+		return r.mayShare(l, s)
 	}
-	some, _ := c.readable(s.filter)
+	some, _ := r.readable(l, s.filter)
 	if !some {
-		c.rights.refuse(acl.Read, s.filter)
+		r.refuse(acl.Read, s.filter)
 	}
 	return some
 }
@@ -199,16 +199,16 @@ type shareGrant struct {
 }
 
 // mayShare requires READ on the group and on the whole filter, because a member takes messages away from the others.
-func (c *conn) mayShare(s *subscription) bool {
-	if c.rights == nil {
+func (r *rights) mayShare(l *loop, s *subscription) bool {
+	if r == nil {
 		return true
 	}
-	now := shareGrant{c.user.Stamp(), c.loop.image.Version}
+	now := shareGrant{r.user.Stamp(), l.image.Version}
 	if s.share.granted != now {
 		group, text, _ := strings.Cut(strings.TrimPrefix(s.filter, packet.SharePrefix), "/")
-		if _, all := c.readable(text); !all {
-			c.rights.refuse(acl.Read, text)
-		} else if c.user.Authorize(acl.Read, acl.Group, group) {
+		if _, all := r.readable(l, text); !all {
+			r.refuse(acl.Read, text)
+		} else if r.user.Authorize(acl.Read, acl.Group, group) {
 			s.share.granted = now
 		}
 	}
@@ -218,7 +218,7 @@ func (c *conn) mayShare(s *subscription) bool {
 // leaveForbiddenGroups removes such subscriptions from a resumed session, which could otherwise never stay connected.
 func (c *conn) leaveForbiddenGroups() {
 	for i, s := range slices.Backward(c.subscriptions) {
-		if s.share != nil && !c.mayShare(s) {
+		if s.share != nil && !c.rights.mayShare(c.loop, s) {
 			c.loop.ask(c.shareRequest(opLeave, s), &c.closed, func(*response) {})
 			c.remove(i)
 			c.session.Touch()
@@ -229,7 +229,7 @@ func (c *conn) leaveForbiddenGroups() {
 // withhold reports whether the user may not receive a delivery, and then disposes of it.
 func (c *conn) withhold(d delivery, m *message) bool {
 	switch {
-	case d.shared() && !c.mayShare(d.via):
+	case d.shared() && !c.rights.mayShare(c.loop, d.via):
 		c.loop.later(func() { c.end(packet.NotAuthorized) }) // which returns the message to the group
 	case !c.rights.allows(acl.Read, m):
 		c.skip(d)

@@ -60,7 +60,7 @@ func (c *conn) pollShare(s *subscription) {
 				if m.Retain && s.options&packet.RetainAsPublished != 0 {
 					flags |= flagRetain
 				}
-				c.queue.push(c.deliveryOf(m, s, flags))
+				c.queue.push(c.loop.deliveryOf(m, s, flags))
 			}
 			c.wake()
 			c.pollShare(s)

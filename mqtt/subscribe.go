@@ -121,7 +121,7 @@ func (c *conn) admit(p *packet.Subscribe, held map[string]*subscription) (reques
 			s.options |= packet.NoLocal | packet.RetainAsPublished
 		}
 		reason := checkFilter(s.filter)
-		if reason == packet.Success && !c.maySubscribe(s) {
+		if reason == packet.Success && !c.rights.maySubscribe(c.loop, s) {
 			reason = packet.NotAuthorized
 		}
 		if reason == packet.Success && held[s.filter] == nil {
@@ -237,7 +237,7 @@ func (c *conn) fetchRetained() {
 			return
 		}
 		for _, m := range r.Messages {
-			c.queue.push(c.deliveryOf(m, s, flagRetain))
+			c.queue.push(c.loop.deliveryOf(m, s, flagRetain))
 		}
 		if owed.from = r.From; r.From == "" && s.owed == owed {
 			s.owed = nil
@@ -248,6 +248,6 @@ func (c *conn) fetchRetained() {
 	})
 }
 
-func (c *conn) deliveryOf(m reference, via *subscription, flags byte) delivery {
-	return delivery{feed: c.loop.feed(m.Position.Shard), offset: m.Position.Offset, via: via, qos: min(m.QoS, via.options.QoS()), flags: flags}
+func (l *loop) deliveryOf(m reference, via *subscription, flags byte) delivery {
+	return delivery{feed: l.feed(m.Position.Shard), offset: m.Position.Offset, via: via, qos: min(m.QoS, via.options.QoS()), flags: flags}
 }

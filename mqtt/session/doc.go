@@ -8,5 +8,8 @@
 // agreed, answers the client's publishes in order and stores QoS 2 once (inbound.go), keeps the window and packet
 // identifiers of deliveries (outbound.go), and says when the session is saved and which output waits for that (save.go).
 //
-// The scenarios in testdata/client show both at work, and the simulation runs them under random faults.
+// An Order keeps a subscriber from getting a name's older message after a newer one, where retained messages meet a
+// backlog or partitions were added (order.go).
+//
+// The scenarios in testdata show the rules at work, and the simulation (sim_test.go) runs them under random faults.
 package session
