@@ -74,7 +74,7 @@ if [ $# -eq 0 ] && [ -z "${SUITES:-}" ]; then # a part of the tests does not mak
   "$bin/matrix" join "$bin"/*.json >results/millrace.json
   rc=0
   "$bin/matrix" table results/millrace.json results/apache-kafka.json >"$bin/clients.md" || rc=$?
-  { echo; sed -n '/^## On a cluster$/,$p' "$root/docs/clients.md"; } >>"$bin/clients.md" # cluster.sh writes that section
+  { echo; sed -n '/^## MQTT clients$/,$p' "$root/docs/clients.md"; } >>"$bin/clients.md" # by hand, and from cluster.sh
   cp "$bin/clients.md" "$root/docs/clients.md"
   exit $rc # 1 when a test fails without a reason
 fi
