@@ -105,7 +105,7 @@ var (
 	clients = []string{"github.com/twmb/franz-go"}
 	// testPackages are for tests everywhere; testMay are rooms that hold test doubles.
 	testPackages = []string{"go.uber.org/goleak", "github.com/gorilla/websocket", "github.com/cockroachdb/datadriven", "github.com/anishathalye/porcupine", "go.yaml.in/yaml/v3",
-		"github.com/eclipse/paho.golang", "github.com/eclipse/paho.mqtt.golang",
+		"github.com/eclipse/paho.golang", "github.com/eclipse/paho.mqtt.golang", "golang.org/x/net/dns/dnsmessage",
 		"github.com/twmb/franz-go", pebble, "github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"}
 	testMay = []string{"access/certs/certstest", "diskio", "perf"}
 	// impure is what a package that only decides must do without.

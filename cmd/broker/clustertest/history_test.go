@@ -16,6 +16,7 @@ const (
 	exactlyOnce guarantee = iota // acks=all and idempotent
 	atLeastOnce                  // acks=all: a retry may be stored again
 	bestEffort                   // acks=1: may be lost, but only before anybody has read it
+	anyOrder                     // acks=all with several requests in flight: a retry may also come after later records
 )
 
 // recordID identifies a record. Each producer numbers its records in the order of sending.
@@ -38,6 +39,8 @@ type sighting struct {
 
 // history collects what clients saw of one topic and finds what contradicts the guarantees. It is safe for concurrent use.
 type history struct {
+	postpone func(format string, args ...any) // or nil; see reportStale
+
 	mu        sync.Mutex
 	seen      map[logSlot]sighting
 	acked     int
@@ -45,16 +48,39 @@ type history struct {
 	committed int64
 	inDoubt   map[int64]bool      // commits without a positive answer, which may take effect at any later time
 	anomalies map[string][]string // the first few of each kind
+	counts    map[string]int      // for the summary of a run
+
+	deletable, deletedBelow map[int32]int64 // by partition: the highest DeleteRecords that was sent; that was acknowledged
+	startChecked            map[int32]int64
+	expiredDay              int64
 }
 
 func newHistory() *history {
-	return &history{seen: map[logSlot]sighting{}, ackedEnd: map[int32]int64{}, committed: -1, inDoubt: map[int64]bool{}, anomalies: map[string][]string{}}
+	return &history{
+		seen: map[logSlot]sighting{}, ackedEnd: map[int32]int64{}, committed: -1, inDoubt: map[int64]bool{}, anomalies: map[string][]string{},
+		counts: map[string]int{}, deletable: map[int32]int64{}, deletedBelow: map[int32]int64{}, startChecked: map[int32]int64{},
+	}
+}
+
+func (h *history) count(what string, n int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.counts[what] += n
 }
 
 func (h *history) report(kind, format string, args ...any) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.reportLocked(kind, format, args...)
+}
+
+// reportStale is for an answer that was out of date. That harms no record, so a long run may go on after it.
+func (h *history) reportStale(kind, format string, args ...any) {
+	if h.postpone != nil {
+		h.postpone(kind+": "+format, args...)
+	} else {
+		h.report(kind, format, args...)
+	}
 }
 
 func (h *history) reportLocked(kind, format string, args ...any) {
@@ -102,14 +128,15 @@ func (h *history) commit(offset int64, acknowledged bool) {
 
 // historyMark is what had been acknowledged at one moment. Answers to later questions must not be below it.
 type historyMark struct {
-	ends      map[int32]int64
-	committed int64
+	ends, deletedBelow map[int32]int64
+	acked              int
+	committed          int64
 }
 
 func (h *history) mark() historyMark {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return historyMark{maps.Clone(h.ackedEnd), h.committed}
+	return historyMark{maps.Clone(h.ackedEnd), maps.Clone(h.deletedBelow), h.acked, h.committed}
 }
 
 func (h *history) fetchedCommit(by string, before historyMark, offset int64) {
@@ -122,7 +149,7 @@ func (h *history) fetchedCommit(by string, before historyMark, offset int64) {
 
 func (h *history) listedLatest(by string, before historyMark, latest logSlot) {
 	if end := before.ends[latest.partition]; latest.offset < end {
-		h.report("latest fell back", "%s answered %+v after offset %d was acknowledged", by, latest, end-1)
+		h.reportStale("latest fell back", "%s answered %+v after offset %d was acknowledged", by, latest, end-1)
 	}
 }
 
@@ -146,7 +173,7 @@ func (h *history) finish(partition int32, replicas ...[]recordID) {
 		switch {
 		case stored[id] && id.Guarantee == exactlyOnce:
 			h.reportLocked("doubled", "partition %d has %+v again at %d", partition, id, offset)
-		case !stored[id] && id.Guarantee != bestEffort && id.Number < last[id.Producer]:
+		case !stored[id] && id.Guarantee <= atLeastOnce && id.Number < last[id.Producer]:
 			h.reportLocked("reordered", "partition %d has %+v at %d, after number %d", partition, id, offset, last[id.Producer])
 		}
 		stored[id], last[id.Producer] = true, max(last[id.Producer], id.Number)
@@ -174,6 +201,7 @@ func TestHistoryFindsEachAnomaly(t *testing.T) {
 	f("", func(h *history) { h.ack(logSlot{0, 1}, weak) }, a, b)
 	f("", func(h *history) { h.fetchedCommit("n", h.mark(), 3); h.fetchedCommit("n", h.mark(), 5) }, a)
 	f("", func(h *history) { h.listedLatest("n", h.mark(), logSlot{0, 1}) }, a)
+	f("", nil, a, recordID{3, anyOrder, 2}, recordID{3, anyOrder, 1})
 	f("lost", nil)
 	f("lost", nil, x, a)
 	f("lost", func(h *history) { h.read("n", logSlot{0, 1}, weak) }, a, b)

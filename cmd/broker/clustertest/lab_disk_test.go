@@ -1,11 +1,17 @@
 package clustertest
 
 import (
+	"cmp"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
+
+	"millrace/cmd/broker/brokertest"
 )
 
 const labDiskBytes = 256 << 20
@@ -15,6 +21,7 @@ type labDisk struct {
 	l            *lab
 	image, mount string
 	dataDir      string
+	snapshotTime time.Time // zero: there is none
 }
 
 // newDisk returns nil where loop devices are not available.
@@ -58,6 +65,41 @@ func (d *labDisk) fail() {
 
 // remount brings a failed disk back. Its node must be down.
 func (d *labDisk) remount() {
+	d.unmount()
+	d.l.run("mount", "-o", "loop", d.image, d.mount)
+}
+
+func (d *labDisk) unmount() {
 	d.l.await("the disk is unmounted", func() bool { return unix.Unmount(d.mount, 0) == nil })
+}
+
+// hang makes every write wait until the returned function is called. No signal ends that wait, so the disk is thawed by a
+// process of its own, which also does so when the test dies or takes too long.
+func (d *labDisk) hang() (thaw func()) {
+	cmd := exec.Command("sh", "-c", `trap '' PIPE; fsfreeze -f "$0" || exit; echo; timeout "$1" cat; fsfreeze -u "$0"`, d.mount, fmt.Sprint(brokertest.Patience.Seconds()))
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	release, errIn := cmd.StdinPipe()
+	frozen, errOut := cmd.StdoutPipe()
+	d.l.check(cmp.Or(errIn, errOut, cmd.Start()))
+	if _, err := frozen.Read(make([]byte, 1)); err != nil {
+		d.l.t.Fatalf("fsfreeze: %v", cmd.Wait())
+	}
+	return func() {
+		release.Close()
+		d.l.check(cmd.Wait())
+	}
+}
+
+// takeSnapshot copies the device, as a volume manager would. Files keep their inodes, so nothing marks them as copies.
+func (d *labDisk) takeSnapshot() {
+	defer d.hang()()
+	d.l.run("cp", d.image, d.image+".snapshot")
+	d.snapshotTime = time.Now()
+}
+
+// restoreSnapshot returns the disk to the last snapshot. Its node must be down.
+func (d *labDisk) restoreSnapshot() {
+	d.unmount()
+	d.l.run("cp", "--remove-destination", d.image+".snapshot", d.image)
 	d.l.run("mount", "-o", "loop", d.image, d.mount)
 }

@@ -2,7 +2,6 @@ package clustertest
 
 import (
 	"os/exec"
-	"strings"
 
 	"millrace/cmd/broker/brokertest"
 )
@@ -33,7 +32,7 @@ func (l *lab) addFirewalls() bool {
 // filter applies an nftables statement to the TCP packets that one node gets from another. Resets pass, as they may be the
 // answer of the other's firewall.
 func (l *lab) filter(from, to *brokertest.Node, statement string) {
-	l.runAt(to, "nft 'add rule ip lab input ip saddr %s tcp flags & rst == 0 %s'", hostOf(from), statement)
+	l.runAt(to, "nft 'add rule ip lab input ip saddr %s tcp flags & rst == 0 %s'", l.ip(from), statement)
 }
 
 // reject is cutOff by firewalls that answer withICMP or withReset. It needs addFirewalls.
@@ -42,9 +41,4 @@ func (l *lab) reject(n *brokertest.Node, answer string) {
 		l.filter(n, other, answer)
 		l.filter(other, n, answer)
 	}
-}
-
-func hostOf(n *brokertest.Node) string {
-	host, _, _ := strings.Cut(n.Addr, ":")
-	return host
 }

@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -21,6 +23,7 @@ const (
 	isolatedVariable = "MILLRACE_TEST_ISOLATED" // set for the process that inLab starts
 	builtVariable    = "MILLRACE_TEST_BUILT"    // equals MILLRACE_TEST_BINARY unless the user chose the binary
 	labSubnet        = "10.21.0"
+	labHost          = labSubnet + ".254" // the test and its clients
 )
 
 // lab is a cluster whose network, disks and clocks a test can break.
@@ -29,7 +32,10 @@ type lab struct {
 	t        *testing.T
 	isolated bool // each node has its own network namespace, and mounts are private
 
-	firewalls bool // addFirewalls has succeeded
+	firewalls  bool                             // addFirewalls has succeeded
+	renumbered atomic.Int32                     // how often all addresses have changed
+	postpone   func(format string, args ...any) // if set, keeps a complaint for the end of a long run
+	unaware    sync.Map                         // a set of nodes; see upToDate
 }
 
 // inLab runs body with a cluster that is not started yet. It must be the only statement of a top-level test, which is run
@@ -106,7 +112,7 @@ func (l *lab) buildNetwork() {
 	l.check(peer.WriteSecret(secret))
 	l.set("millrace.cluster.secret.file", secret)
 	l.set("millrace.admin.token", "token-of-the-test-cluster")
-	l.run("sh", "-ec", "ip link add br0 up type bridge; ip addr add "+labSubnet+".254/24 dev br0")
+	l.run("sh", "-ec", "ip link add br0 up type bridge; ip addr add "+labHost+"/24 dev br0")
 	for _, n := range l.Nodes {
 		namespace := n.DataDir + ".net"
 		l.check(os.WriteFile(namespace, nil, 0o600))
@@ -114,14 +120,19 @@ func (l *lab) buildNetwork() {
 		l.t.Cleanup(func() { syscall.Unmount(namespace, syscall.MNT_DETACH) })
 		n.Wrapper = []string{"nsenter", "--net=" + namespace}
 		l.run("ip", "link", "add", fmt.Sprint("node", n.ID), "up", "master", "br0", "type", "veth", "peer", "name", "eth0", "netns", namespace)
-		l.runAt(n, "ip link set lo up; ip link set eth0 up; ip addr add %s.%d/24 dev eth0", labSubnet, n.ID)
+		l.runAt(n, "ip link set lo up; ip link set eth0 up; ip addr add %s/24 dev eth0", l.ip(n))
 	}
+}
+
+// ip returns a node's present address in an isolated lab.
+func (l *lab) ip(n *brokertest.Node) string {
+	return fmt.Sprintf("%s.%d", labSubnet, l.renumbered.Load()%10*20+n.ID)
 }
 
 // drop loses the packets from one node to another until heal is called. They go to a MAC address that nobody has: unlike
 // a blackhole route, that gives the sender no error.
 func (l *lab) drop(from, to *brokertest.Node) {
-	l.runAt(from, "ip neigh replace %s.%d dev eth0 lladdr 02:00:00:00:00:01 nud permanent", labSubnet, to.ID)
+	l.runAt(from, "ip neigh replace %s dev eth0 lladdr 02:00:00:00:00:01 nud permanent", l.ip(to))
 }
 
 // cutOff separates a node from the others in both directions. Clients still reach it.

@@ -1,7 +1,6 @@
 package clustertest
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -59,7 +58,7 @@ func (m *nemesis) fileFaults() []nemesisFault {
 	whileDown := func(name string, damage func(n *brokertest.Node, dir string)) nemesisFault {
 		return nemesisFault{name, losesData, time.Second / 2, func(n *brokertest.Node) func() {
 			restart := m.kill(n)
-			damage(n, cmp.Or(n.Settings["log.dirs"], n.DataDir))
+			damage(n, dataDirOf(n))
 			return restart
 		}}
 	}
@@ -95,42 +94,21 @@ func (m *nemesis) flipBit(dir string) {
 	m.check(os.WriteFile(path, content, 0o644))
 }
 
-func (m *nemesis) networkFaults() []nemesisFault {
-	if !m.isolated {
-		return nil
-	}
-	return []nemesisFault{
-		{"cut off", keepsData, beyondSession, func(n *brokertest.Node) func() {
-			m.cutOff(n)
-			return m.heal
-		}},
-		{"cut one way", keepsData, beyondSession, func(n *brokertest.Node) func() {
-			outbound := m.random.IntN(2) == 0
-			for _, other := range m.Others(n) {
-				if outbound {
-					m.drop(n, other)
-				} else {
-					m.drop(other, n)
-				}
-			}
-			return m.heal
-		}},
-		{"cut one link", keepsData, beyondSession, func(n *brokertest.Node) func() {
-			other := m.Others(n)[m.random.IntN(len(m.Nodes)-1)]
-			m.drop(n, other)
-			m.drop(other, n)
-			return m.heal
-		}},
-	}
-}
-
-func (m *nemesis) diskFaults() []nemesisFault {
+// addDisks gives each node a disk of its own, or returns nil.
+func (m *nemesis) addDisks() map[*brokertest.Node]*labDisk {
 	disks := map[*brokertest.Node]*labDisk{}
 	for _, n := range m.Nodes {
 		if disks[n] = m.newDisk(); disks[n] == nil {
 			return nil
 		}
 		n.Settings["log.dirs"] = disks[n].dataDir
+	}
+	return disks
+}
+
+func (m *nemesis) diskFaults(disks map[*brokertest.Node]*labDisk) []nemesisFault {
+	if disks == nil {
+		return nil
 	}
 	return []nemesisFault{
 		{"full disk", keepsData, beyondSession, func(n *brokertest.Node) func() { return disks[n].fill() }},
@@ -142,6 +120,16 @@ func (m *nemesis) diskFaults() []nemesisFault {
 				n.Spawn(m.t)
 			}
 		}},
+	}
+}
+
+func (m *nemesis) volumeFaults(disks map[*brokertest.Node]*labDisk) []nemesisFault {
+	if disks == nil {
+		return nil
+	}
+	return []nemesisFault{
+		{"hung disk", keepsData, 2 * beyondSession, func(n *brokertest.Node) func() { return disks[n].hang() }},
+		{"old snapshot", losesData, 2 * time.Second, func(n *brokertest.Node) func() { return m.restoreSnapshot(n, disks[n]) }},
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -25,37 +26,53 @@ type workload struct {
 	replicas [][]int32                 // by partition
 	consumed map[string][]atomic.Int64 // by group and partition: all offsets below were delivered
 
-	clients       []*kgo.Client
-	producers     []*kgo.Client
-	producing     sync.WaitGroup
-	reading       sync.WaitGroup
-	stopProducing context.CancelFunc
-	close         func()
+	commits bool // there is a committer
+	// finishSparse checks a replica of a topic that removes records. It is nil for one that keeps them all.
+	finishSparse func(by string, partition int32, log sparseLog)
+	removal      string // how it removes them
+
+	clients                   []*kgo.Client
+	producers                 []*kgo.Client
+	producing                 sync.WaitGroup
+	reading                   sync.WaitGroup
+	whileProducing, whileOpen context.Context
+	stopProducing             context.CancelFunc
+	close                     func()
 }
 
-// startWorkload creates a topic in which each node leads two partitions, and starts the clients.
-func (l *lab) startWorkload() *workload {
+// newWorkload creates a topic in which each node leads one or two partitions.
+func (l *lab) newWorkload(led int, configs map[string]string) *workload {
 	w := &workload{history: newHistory(), l: l, consumed: map[string][]atomic.Int64{}}
+	w.postpone = l.postpone
 	nodes := int32(len(l.Nodes))
 	for i := range nodes {
 		a, b, c := i+1, (i+1)%nodes+1, (i+2)%nodes+1
-		w.replicas = append(w.replicas, []int32{a, b, c}, []int32{a, c, b})
+		w.replicas = append(w.replicas, [][]int32{{a, b, c}, {a, c, b}}[:led]...)
 	}
-	w.topic = l.NewTopic(l.t, map[string]string{"min.insync.replicas": "2", "segment.bytes": "1048576", "millrace.keep.compressed": "true",
-		"file.delete.delay.ms": "0", "message.timestamp.after.max.ms": "86400000"}, w.replicas...)
+	all := map[string]string{"min.insync.replicas": "2", "segment.bytes": "1048576", "millrace.keep.compressed": "true",
+		"file.delete.delay.ms": "0", "message.timestamp.after.max.ms": "86400000"}
+	maps.Copy(all, configs)
+	w.topic = l.NewTopic(l.t, all, w.replicas...)
 	ctx, cancel := context.WithCancel(l.t.Context())
-	producing, stopProducing := context.WithCancel(ctx)
-	w.stopProducing = stopProducing
-	w.close = func() {
+	w.whileOpen = ctx
+	w.whileProducing, w.stopProducing = context.WithCancel(ctx)
+	w.close = sync.OnceFunc(func() {
 		cancel()
 		w.producing.Wait()
 		w.reading.Wait()
 		for _, client := range w.clients {
 			client.Close()
 		}
-	}
+	})
+	return w
+}
+
+// startWorkload runs a topic that keeps all its records, with every kind of producer and reader.
+func (l *lab) startWorkload() *workload {
+	w := l.newWorkload(2, nil)
+	ctx := w.whileOpen
 	for i, g := range []guarantee{exactlyOnce, exactlyOnce, atLeastOnce, bestEffort} {
-		w.startProducer(producing, recordID{Producer: uint8(i), Guarantee: g})
+		w.startProducer(recordID{Producer: uint8(i), Guarantee: g}, func(id recordID) *kgo.Record { return &kgo.Record{Value: id.value()} })
 	}
 	w.startGroup(ctx, "classic", kgo.WithContext(ctx))
 	w.startGroup(ctx, "consumer", kgo.WithContext(ctx), kgo.ServerSideBalancer())
@@ -103,7 +120,7 @@ func (w *workload) readValue(by string, at logSlot, value []byte) (id recordID) 
 	return id
 }
 
-func (w *workload) startProducer(ctx context.Context, next recordID) {
+func (w *workload) startProducer(next recordID, record func(recordID) *kgo.Record) {
 	options := []kgo.Opt{
 		kgo.DefaultProduceTopic(w.topic.Name), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(time.Millisecond),
 		kgo.ProduceRequestTimeout(2 * time.Second), kgo.UnknownTopicRetries(-1), kgo.StopProducerOnDataLossDetected(),
@@ -119,12 +136,13 @@ func (w *workload) startProducer(ctx context.Context, next recordID) {
 	}
 	client := w.client(options...)
 	w.producers = append(w.producers, client)
-	repeatUntilDone(ctx, &w.producing, 40*time.Millisecond, func() {
+	repeatUntilDone(w.whileProducing, &w.producing, 40*time.Millisecond, func() {
 		partition := rand.Int32N(int32(len(w.replicas)))
 		for range 1 + rand.IntN(10) {
 			next.Number++
-			id := next
-			client.TryProduce(context.Background(), &kgo.Record{Partition: partition, Value: id.value()}, func(r *kgo.Record, err error) {
+			id, r := next, record(next)
+			r.Partition = partition
+			client.TryProduce(context.Background(), r, func(r *kgo.Record, err error) {
 				if err == nil {
 					w.ack(logSlot{partition, r.Offset}, id)
 				} else if !errors.Is(err, kgo.ErrMaxBuffered) {
@@ -147,19 +165,24 @@ func (w *workload) startGroup(ctx context.Context, protocol string, options ...k
 				w.report("lost", "%s: %v", by, err)
 			}
 		})
-		fetches.EachRecord(func(r *kgo.Record) {
-			w.readValue(by, logSlot{r.Partition, r.Offset}, r.Value)
-			want := next[r.Partition].Load()
-			if r.Offset > want {
-				w.report("skipped", "%s got offset %d of partition %d and never %d", by, r.Offset, r.Partition, want)
-			}
-			next[r.Partition].Store(max(want, r.Offset+1))
-		})
+		fetches.EachRecord(func(r *kgo.Record) { w.deliver(by, next, logSlot{r.Partition, r.Offset}, r.Value) })
 	})
+}
+
+// deliver notes that a group got a record, and reports whether for the first time.
+func (w *workload) deliver(by string, next []atomic.Int64, at logSlot, value []byte) bool {
+	w.readValue(by, at, value)
+	want := next[at.partition].Load()
+	if at.offset > want {
+		w.report("skipped", "%s got offset %d of partition %d and never %d", by, at.offset, at.partition, want)
+	}
+	next[at.partition].Store(max(want, at.offset+1))
+	return at.offset >= want
 }
 
 // startCommitter commits rising offsets for a group that is named like the topic, at whichever node takes them.
 func (w *workload) startCommitter(ctx context.Context) {
+	w.commits = true
 	var nodes []*kgo.Broker
 	for _, n := range w.l.Nodes {
 		nodes = append(nodes, w.direct(n))
@@ -183,12 +206,10 @@ func (w *workload) startCommitter(ctx context.Context) {
 func (w *workload) startObserver(ctx context.Context, n *brokertest.Node) {
 	by, node := fmt.Sprint("node ", n.ID), w.direct(n)
 	from := make([]brokertest.FetchFrom, len(w.replicas))
-	latest := brokertest.ListOffsetsRequest(w.topic, 0, -1)
-	for p := 1; p < len(from); p++ {
-		asked := latest.Topics[0].Partitions[0]
-		from[p].Partition, asked.Partition = int32(p), int32(p)
-		latest.Topics[0].Partitions = append(latest.Topics[0].Partitions, asked)
+	for p := range from {
+		from[p].Partition = int32(p)
 	}
+	latest := w.listOffsetsRequest(-1)
 	commits := kmsg.NewPtrOffsetFetchRequest()
 	commits.Groups = []kmsg.OffsetFetchRequestGroup{{Group: w.topic.Name, MemberEpoch: -1,
 		Topics: []kmsg.OffsetFetchRequestGroupTopic{{Topic: w.topic.Name, TopicID: w.topic.ID, Partitions: []int32{0}}}}}
@@ -201,8 +222,7 @@ func (w *workload) startObserver(ctx context.Context, n *brokertest.Node) {
 		}
 		if resp, err := latest.RequestWith(ctx, node); err == nil {
 			for _, p := range resp.Topics[0].Partitions {
-				// A leader without a controller, which is not ready, may be out of date for up to a session timeout.
-				if p.ErrorCode == 0 && p.Offset < before.ends[p.Partition] && n.Ready() {
+				if p.ErrorCode == 0 && p.Offset < before.ends[p.Partition] && w.l.upToDate(n) {
 					w.listedLatest(by, before, logSlot{p.Partition, p.Offset})
 				}
 			}
@@ -213,6 +233,23 @@ func (w *workload) startObserver(ctx context.Context, n *brokertest.Node) {
 			}
 		}
 	})
+}
+
+// upToDate reports whether what a node says as a leader must be fresh. Two may be out of date for up to a session timeout: one
+// without a controller, which is not ready, and one whose firewall rejects the controller, which fences it unawares.
+func (l *lab) upToDate(n *brokertest.Node) bool {
+	_, unaware := l.unaware.Load(n)
+	return !unaware && n.Ready()
+}
+
+// listOffsetsRequest asks about every partition.
+func (w *workload) listOffsetsRequest(timestamp int64) *kmsg.ListOffsetsRequest {
+	req := brokertest.ListOffsetsRequest(w.topic, 0, timestamp)
+	for asked := req.Topics[0].Partitions[0]; int(asked.Partition) < len(w.replicas)-1; {
+		asked.Partition++
+		req.Topics[0].Partitions = append(req.Topics[0].Partitions, asked)
+	}
+	return req
 }
 
 // readFetched returns the records of a fetch from an offset on.

@@ -3,6 +3,7 @@ package clustertest
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -37,14 +38,16 @@ func (w *workload) awaitProgress() {
 	for p := range int32(len(w.replicas)) {
 		w.await(fmt.Sprintf("partition %d takes records", p), func() bool { return w.mark().ends[p] > before.ends[p] })
 	}
-	w.await("commits are taken", func() bool { return w.mark().committed > before.committed })
+	w.await("commits are taken", func() bool { return !w.commits || w.mark().committed > before.committed })
 }
 
 func (w *workload) awaitInSync() {
 	w.l.t.Helper()
 	for _, n := range w.l.Nodes {
-		for p := range int32(len(w.replicas)) {
-			n.AwaitPartition(w.l.t, w.topic, p, brokertest.InSync)
+		for p, replicas := range w.replicas {
+			n.AwaitPartition(w.l.t, w.topic, int32(p), func(state brokertest.Partition) bool {
+				return brokertest.InSync(state) && slices.Equal(state.Replicas, replicas)
+			})
 		}
 	}
 }
@@ -68,7 +71,7 @@ func (w *workload) readReplica(n *brokertest.Node, partition int32, end int64) (
 // seal appends one last record with acks=all, which commits all before it, and returns the log end.
 func (w *workload) seal(partition int32) (end int64) {
 	id := recordID{Producer: 255, Guarantee: atLeastOnce}
-	batch := brokertest.NewBatch(brokertest.Record{Value: id.value(), Timestamp: time.Now().UnixMilli()}).Encode()
+	batch := brokertest.NewBatch(brokertest.Record{Key: []byte("seal"), Value: id.value(), Timestamp: time.Now().UnixMilli()}).Encode()
 	w.await("the last record is taken", func() bool {
 		leader := w.l.Node(w.l.Nodes[0].AwaitPartition(w.l.t, w.topic, partition, brokertest.InSync).Leader)
 		req := brokertest.ProduceRequest(9, -1, w.topic, brokertest.Part{Partition: partition, Records: batch})
@@ -89,17 +92,33 @@ func (w *workload) verify() {
 	for _, producer := range w.producers {
 		w.l.check(producer.Flush(ctx))
 	}
-	for p, replicas := range w.replicas {
+	for p := range w.replicas {
 		end := w.seal(int32(p))
-		var logs [][]recordID
-		for _, id := range replicas {
-			logs = append(logs, w.readReplica(w.l.Node(id), int32(p), end))
-		}
-		w.finish(int32(p), logs...)
+		w.verifyReplicas(int32(p), end)
 		for group, next := range w.consumed {
 			w.await(fmt.Sprintf("%s reads all of partition %d", group, p), func() bool { return next[p].Load() >= end })
 		}
 	}
 	w.failOnAnomaly()
-	w.l.t.Logf("no anomaly among %d records acknowledged with acks=all", w.acked)
+	acked := w.mark().acked
+	w.count("records acknowledged with acks=all", acked)
+	w.l.t.Logf("no anomaly among %d records acknowledged with acks=all", acked)
+}
+
+func (w *workload) verifyReplicas(partition int32, end int64) {
+	var logs [][]recordID
+	for _, id := range w.replicas[partition] {
+		if w.finishSparse == nil {
+			logs = append(logs, w.readReplica(w.l.Node(id), partition, end))
+			w.count("records read from replicas", int(end))
+			continue
+		}
+		log := w.readSparse(w.l.Node(id), partition, end)
+		w.finishSparse(fmt.Sprint("node ", id), partition, log)
+		w.count("records read from replicas", len(log))
+		w.count("records that replicas had removed by "+w.removal, int(end)-len(log))
+	}
+	if logs != nil {
+		w.finish(partition, logs...)
+	}
 }
