@@ -127,16 +127,18 @@ func (a *Agent) locate(answers []answer, patient bool) (string, error) {
 			unsure = true
 		}
 	}
-	l, host := a.options.Settings.Cluster.Listener, hostOf(a.listen)
-	switch {
+	host, advertised := hostOf(a.listen), a.advertised()
+	switch settled := a.settled(answers, own); {
+	case settled != "":
+		return settled, nil
 	case len(own) > 1:
 		return "", fmt.Errorf("%s in --cluster are the same node: list each node once", strings.Join(own, " and "))
 	case len(own) == 1:
 		return own[0], nil
 	case a.self.Address != "":
 		return a.self.Address, nil
-	case l != nil && l.AdvertisedHost != "" && l.AdvertisedPort != 0 && (l.AdvertisedHost != l.Host || l.AdvertisedPort != l.Port):
-		return net.JoinHostPort(l.AdvertisedHost, strconv.Itoa(l.AdvertisedPort)), nil
+	case advertised != "":
+		return advertised, nil
 	case slices.ContainsFunc(answers, func(r answer) bool { return r.self && r.asked == a.record.Address }):
 		return a.record.Address, nil
 	case host != "" && !net.ParseIP(host).IsUnspecified():
@@ -145,6 +147,32 @@ func (a *Agent) locate(answers []answer, patient bool) (string, error) {
 		return "", nil
 	}
 	return net.JoinHostPort(source, portOf(a.listen)), nil
+}
+
+// settled returns the listed entry that is this node's even if a stale name of another member leads here too, or nothing. own are
+// the entries that lead here. Before there is a cluster nothing is settled, since two such entries are then a mistake in the list.
+func (a *Agent) settled(answers []answer, own []string) string {
+	if a.record.Address == "" && !slices.ContainsFunc(answers, func(r answer) bool { return r.id.ClusterID != "" }) {
+		return ""
+	}
+	advertised := a.advertised()
+	taken := slices.ContainsFunc(answers, func(r answer) bool { return r.asked == advertised && r.err == nil && !r.self })
+	switch {
+	case slices.Contains(a.list, advertised) && (advertised == a.record.Address || !taken):
+		return advertised
+	case slices.Contains(own, a.record.Address):
+		return a.record.Address
+	}
+	return ""
+}
+
+// advertised returns the peer address that the settings name beside the one to listen on, or nothing.
+func (a *Agent) advertised() string {
+	l := a.options.Settings.Cluster.Listener
+	if l == nil || l.AdvertisedHost == "" || l.AdvertisedPort == 0 || l.AdvertisedHost == l.Host && l.AdvertisedPort == l.Port {
+		return ""
+	}
+	return net.JoinHostPort(l.AdvertisedHost, strconv.Itoa(l.AdvertisedPort))
 }
 
 func hostOf(address string) string {

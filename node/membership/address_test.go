@@ -52,3 +52,24 @@ func TestWildcardListenerFindsItsAddress(t *testing.T) {
 	f("ip:1", false, other, silent)
 	f("", false, answer{asked: "a:1", self: true}, answer{asked: "b:1", self: true})
 }
+
+func TestStaleNameOfAnotherMemberIsNotTakenForOwn(t *testing.T) {
+	f := func(want, recorded, advertised string, answers ...answer) {
+		t.Helper()
+		a := &Agent{options: Options{Settings: &config.Broker{}}, list: []string{"a:1", "b:1", "c:1"}, listen: ":1", record: record{Address: recorded}}
+		a.options.Settings.Cluster.Listener = &config.Listener{Port: 1, AdvertisedHost: advertised, AdvertisedPort: 1}
+		if got, _ := a.locate(answers, true); got != want {
+			t.Errorf("address %q, want %q", got, want)
+		}
+	}
+	self, stale := answer{asked: "a:1", self: true}, answer{asked: "b:1", self: true}
+	late, other := answer{asked: "a:1", err: context.DeadlineExceeded}, answer{asked: "a:1"}
+	member := answer{asked: "c:1", id: peer.Identity{ClusterID: "x"}}
+	f("a:1", "a:1", "", self, stale)
+	f("a:1", "a:1", "a", late, stale)
+	f("a:1", "a:1", "a", other, stale)
+	f("a:1", "", "a", self, stale, member)  // wiped
+	f("", "", "a", self, stale)             // a founder is listed twice
+	f("b:1", "", "a", other, stale, member) // has the settings of another node
+	f("b:1", "a:1", "", other, stale)       // has moved
+}
