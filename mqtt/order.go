@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"cmp"
 	"hash/crc32"
 	"slices"
 
@@ -13,8 +14,9 @@ import (
 // owedRetained is the part of a new subscription's retained messages that is not yet queued.
 type owedRetained struct {
 	from   string
-	before []position // the barrier: later records arrive as live messages
-	serial uint64     // of the SUBSCRIBE, on its loop
+	before []position    // the barrier: later records arrive as live messages
+	serial uint64        // of the SUBSCRIBE, on its loop
+	next   *subscription // see linkOwing
 }
 
 // unsettled is the routing of a reader that is merging. No list of feeds has it.
@@ -63,19 +65,24 @@ func (r *reader) backlog(yield func(*feed, int64) bool) {
 	}
 }
 
-// owing returns the subscription that has waited longest for its retained messages, or nil.
-func (r *reader) owing() (oldest *subscription) {
+// linkOwing chains the subscriptions that wait for retained messages, and returns the one that has waited longest, or nil.
+// A search for each in turn would hold up the loop for seconds after one SUBSCRIBE with thousands of filters.
+func (r *reader) linkOwing() (oldest *subscription) {
+	var owing []*subscription
 	for _, s := range r.subscriptions {
-		if s.owed != nil && (oldest == nil || s.owed.serial < oldest.owed.serial) {
-			oldest = s
+		if s.owed != nil {
+			owing = append(owing, s)
 		}
+	}
+	slices.SortStableFunc(owing, func(a, b *subscription) int { return cmp.Compare(a.owed.serial, b.owed.serial) })
+	for _, s := range slices.Backward(owing) {
+		s.owed.next, oldest = oldest, s
 	}
 	return oldest
 }
 
-// placeBarrier must follow every change of the retained messages that are owed.
-func (r *reader) placeBarrier() {
-	s := r.owing()
+// placeBarrier must follow every change of the subscription whose retained messages come next. s is nil if there is none.
+func (r *reader) placeBarrier(s *subscription) {
 	if s == nil {
 		if r.order != nil {
 			r.order.SetBarrier(nil)

@@ -18,24 +18,23 @@ const (
 
 // features sums up a connection's subscriptions for the hot paths.
 type features struct {
-	shares       []*subscription
-	noLocal      bool
-	hasIDs       bool
-	owesRetained bool
-	fetching     bool // retained messages
+	shares   []*subscription
+	owing    *subscription // whose retained messages come next
+	noLocal  bool
+	hasIDs   bool
+	fetching bool // retained messages
 }
 
 func (c *conn) noteFeatures() {
-	c.features = features{fetching: c.fetching}
+	c.features = features{fetching: c.fetching, owing: c.linkOwing()}
 	for _, s := range c.subscriptions {
 		c.noLocal = c.noLocal || s.options&packet.NoLocal != 0
 		c.hasIDs = c.hasIDs || s.id != 0
-		c.owesRetained = c.owesRetained || s.owed != nil
 		if s.share != nil {
 			c.shares = append(c.shares, s)
 		}
 	}
-	c.placeBarrier()
+	c.placeBarrier(c.owing)
 }
 
 func newSubscription(filter string, options packet.Options, id uint32) *subscription {
@@ -225,10 +224,10 @@ func (c *conn) acknowledge(kind byte, id uint16, reasons []packet.Reason) {
 
 // fetchRetained queues the next part of the retained messages that are owed, once the backlog before them is.
 func (c *conn) fetchRetained() {
-	if !c.owesRetained || c.fetching || c.queue.len() >= queueMax || !c.atBarrier() {
+	if c.owing == nil || c.fetching || c.queue.len() >= queueMax || !c.atBarrier() {
 		return
 	}
-	s := c.owing()
+	s := c.owing
 	q, owed := c.request(opRetained), s.owed
 	q.Filter, q.From, q.Positions, c.fetching = s.filter, owed.from, owed.before, true
 	c.loop.ask(q, &c.closed, func(r *response) {
@@ -239,10 +238,10 @@ func (c *conn) fetchRetained() {
 		for _, m := range r.Messages {
 			c.queue.push(c.loop.deliveryOf(m, s, flagRetain))
 		}
-		if owed.from = r.From; r.From == "" && s.owed == owed {
-			s.owed = nil
+		if owed.from = r.From; r.From == "" && s.owed == owed && s == c.owing {
+			s.owed, c.owing = nil, owed.next
 			c.session.Touch()
-			c.noteFeatures()
+			c.placeBarrier(c.owing)
 		}
 		c.wake()
 	})
