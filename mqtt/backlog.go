@@ -19,7 +19,7 @@ const censusBytesMax = 256 << 10
 type OfflineBacklog struct {
 	Subscriptions int64
 	Queued        int64 // messages that were unsent or unacknowledged at the disconnect
-	Lag           int64 // records not yet examined, counted once for each session
+	Lag           int64 // messages collected since, and records not yet examined, counted once for each session
 	LagMax        int64 // of one session
 	Overtaken     int64 // sessions whose next record has been deleted
 }
@@ -93,8 +93,12 @@ func (m *backlogMeter) add(sum *OfflineBacklog, l *loop, state []byte) {
 			overtaken = true
 		}
 	}
+	if m.outline.followed {
+		lag, overtaken = 0, false
+	}
+	lag += int64(m.outline.collected)
 	sum.Subscriptions += int64(len(m.outline.subscriptions))
-	sum.Queued += int64(m.outline.deliveries)
+	sum.Queued += int64(m.outline.deliveries - m.outline.collected)
 	sum.Lag, sum.LagMax = sum.Lag+lag, max(sum.LagMax, lag)
 	if overtaken {
 		sum.Overtaken++

@@ -82,7 +82,7 @@ func (l *loop) sync() {
 // followTopics moves the readers on to the topics of a new cluster state.
 func (l *loop) followTopics(old *cluster.Image) {
 	routings := map[*reader]int64{} // of those that are behind
-	for r := range l.readers {
+	for r := range l.allReaders {
 		if r.behind > 0 {
 			routings[r] = r.routing()
 		}
@@ -95,7 +95,7 @@ func (l *loop) followTopics(old *cluster.Image) {
 	if co := l.coordinator; co != nil && co.loaded {
 		co.noteClaims(old)
 	}
-	for r := range l.readers {
+	for r := range l.allReaders {
 		r.attach(func(f *feed) position {
 			if _, existed := old.Partition(f.id); existed != nil {
 				return f.at(-since.UnixMilli())

@@ -32,7 +32,7 @@ func (co *coordinator) noteClaims(old *cluster.Image) {
 	}
 	if !slices.Equal(times, co.claims) {
 		co.claims = times
-		co.write(internalKey+claimsKey, times.encode(), nil)
+		co.write(internalKey+claimsKey, encodePositions(times), nil)
 	}
 }
 
@@ -49,7 +49,7 @@ func (c claimTimes) limit(start position, subscriptions []*subscription, f *feed
 	return start
 }
 
-func (c claimTimes) encode() []byte {
+func encodePositions(c []position) []byte {
 	var topic model.TopicID
 	b := appendCount(nil, len(c))
 	for _, p := range c {
@@ -58,7 +58,7 @@ func (c claimTimes) encode() []byte {
 	return b
 }
 
-func parseClaimTimes(b []byte) (c claimTimes) {
+func parsePositions(b []byte) (c []position) {
 	var topic model.TopicID
 	r := fields.New(b)
 	for range r.Count(4) {

@@ -12,7 +12,7 @@ import (
 
 const (
 	// internalKey begins the keys of mqtt.sessions that are no client ids. Alone it is the retained view; followed by a
-	// filter, a shared group. See also claimsKey.
+	// filter, a shared group. See also claimsKey, tailsKey and copyKey.
 	internalKey   = "\x00"
 	tableBytesMax = 1 << 30
 	tableBuckets  = 1 << 15
@@ -35,6 +35,7 @@ type coordinator struct {
 	groups  map[string]*group    // by filter
 	joined  map[string][]*member // by client id
 	view    retainedView
+	office  postOffice
 	claims  claimTimes
 	census  census
 	loaded  bool
@@ -58,18 +59,21 @@ func (l *loop) placeCoordinator() {
 			Clustered: l.node.Clustered(), Alive: l.alive}
 		l.coordinator = co
 		co.view.init(co)
+		co.office.init(co)
 		co.prepareWills(co.load)
 	}
 }
 
 func (co *coordinator) load() {
-	internal := map[string][]byte{}
+	internal, copies := map[string][]byte{}, map[uint64]*messageCopy{}
 	co.log.feed.replay(0, &co.closed, func(r *model.Record) bool {
 		switch key, reserved := strings.CutPrefix(string(r.Key), internalKey); {
 		case !bytes.Equal(r.ProtocolData, stateMark):
 			co.loop.server.warn("ignoring records that the MQTT server did not write", "topic", SessionsTopic, "offset", r.Offset)
 		case !reserved:
 			co.table.Put(key, r.Value)
+		case strings.HasPrefix(key, copyKey):
+			loadCopy(copies, key[len(copyKey):], r)
 		case r.Value == nil:
 			delete(internal, key)
 		default:
@@ -77,9 +81,11 @@ func (co *coordinator) load() {
 		}
 		return true
 	}, func() {
-		co.loaded, co.claims = true, parseClaimTimes(internal[claimsKey])
+		co.loaded, co.claims = true, parsePositions(internal[claimsKey])
 		co.view.load(internal[""])
+		co.office.load(internal[tailsKey], copies)
 		delete(internal, "")
+		delete(internal, tailsKey)
 		delete(internal, claimsKey)
 		for filter, value := range internal {
 			co.loadGroup(filter, value)
@@ -94,6 +100,7 @@ func (co *coordinator) close() {
 	co.closed, l.coordinator = true, nil
 	co.log.Close()
 	co.view.stop()
+	co.office.stop()
 	co.wills.stop()
 	for _, g := range co.groups {
 		g.stop()
@@ -104,6 +111,7 @@ func (co *coordinator) close() {
 	m.offlineBacklog.Store(nil)
 	m.groups.Store(0)
 	m.retained.Store(0)
+	m.queuedBytes.Store(0)
 	if !l.node.Clustered() { // the volatile sessions are lost
 		l.server.onLoops((*loop).verifySessions)
 	}
@@ -129,6 +137,7 @@ func (co *coordinator) backlogged() bool { return co.log.Bytes() > stagedBytesMa
 
 // store replaces a session, or deletes it if it has ended. done may run before store returns.
 func (co *coordinator) store(id string, s session.Record, done func(status)) {
+	co.office.refresh(id, &s)
 	value := co.table.Store(co.loop.now.UnixMilli(), id, &s)
 	for _, m := range slices.Clone(co.joined[id]) {
 		m.follow(&s)
@@ -136,7 +145,8 @@ func (co *coordinator) store(id string, s session.Record, done func(status)) {
 	co.report()
 	if s.Logged() {
 		co.write(id, value, done)
-	} else if done != nil {
+	}
+	if co.office.follow(id, value); !s.Logged() && done != nil {
 		done(statusOK)
 	}
 }
@@ -180,6 +190,9 @@ func (co *coordinator) serve(q *request, reply func(*response)) {
 }
 
 func (co *coordinator) acquire(q *request, reply func(*response)) {
+	if !q.Clean {
+		co.office.handOver(q.ClientID)
+	}
 	d := co.table.Acquire(co.loop.now.UnixMilli(), q.ClientID, q.Session, q.Clean, q.Evicted)
 	r := new(response)
 	switch d.Status {
@@ -209,6 +222,7 @@ func (co *coordinator) tick() {
 	co.table.Tend(l.now.UnixMilli(), func() bool { return l.stagedBytes < stagedBytesMax/4 },
 		func(id string, d session.Decision) { co.take(id, d, nil) })
 	co.view.tick()
+	co.office.tick()
 	co.census.tick(l, &co.table.Table)
 	if l.ticks%ticksPerSweep == 0 {
 		for _, g := range co.groups {

@@ -60,12 +60,10 @@ func (c *conn) drain() {
 				return
 			}
 			if rest := p.seek(d.offset); nextRecord(&rest, record) && record.Offset == d.offset {
-				if m.load(d.feed, record); d.flags&flagViaKafka != 0 {
-					m.nameViaKafka()
-				}
+				m.loadOwed(d, record)
 				found = m.name != nil && (d.via == nil || filter.Match(unshared(d.via.filter), m.name))
 			} else if d.offset < p.start {
-				d.feed.reportOvertaken(1)
+				c.missed(d)
 			}
 		}
 		switch {

@@ -3,11 +3,12 @@
 // The log is the queue. A publish is appended to the partition of its name (publish.go, appender.go). Each event loop
 // tails the partitions that its clients subscribe to and matches every record once (feed.go, match.go). A subscriber
 // is a position in each partition and a short queue of offsets; one that has no room leaves the tail and later scans
-// the log (reader.go, summary.go).
+// the log (reader.go, cursor.go, summary.go), in the order that order.go allows.
 //
 // What clients share belongs to the coordinator, which runs on the first loop of the leader of mqtt.sessions: who holds
 // each session, offline sessions and wills (coordinator.go), retained messages (retained.go) and shared subscriptions
-// (group.go). It hands out offsets rather than messages, and a new leader rebuilds it from the logs.
+// (group.go). It hands out offsets rather than messages, and a new leader rebuilds it from the logs. It also reads for
+// offline sessions (mailbox.go, postoffice.go), and copies their messages out of retention's reach (copies.go).
 //
 // The rules of sessions are in the pure package session. A conn runs a session.Client (conn.go, with connect.go,
 // deliver.go and holder.go), and the coordinator a session.Registry.

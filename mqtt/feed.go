@@ -142,6 +142,9 @@ func (f *feed) dispatch(p *page) {
 		f.truncate(p.end)
 		return
 	}
+	if p.from < p.start && f.topic != nil {
+		f.overtakeTail(p.start)
+	}
 	record := &f.loop.matcher.record
 	for rest := p.bytes; nextRecord(&rest, record); {
 		f.loop.route(f, record, nil)
@@ -154,7 +157,7 @@ func (f *feed) truncate(end int64) {
 	f.end, f.next = end, min(f.next, end)
 	f.forgetSummaries()
 	clear(f.loop.pages.slots[:])
-	for r := range f.loop.readers {
+	for r := range f.loop.allReaders {
 		r.truncate(f, end)
 	}
 }

@@ -124,11 +124,11 @@ func (x *listing) addOffline(l *loop, from int) {
 				return
 			}
 			state, _ := l.parseState(s.Body)
-			info := SessionInfo{LastSeen: time.UnixMilli(min(s.LeftAt(), l.now.UnixMilli())), Expiry: s.Expiry, Queued: len(state.deliveries)}
+			info := SessionInfo{LastSeen: time.UnixMilli(min(s.LeftAt(), l.now.UnixMilli())), Expiry: s.Expiry}
 			info.ClientID, info.User = splitSessionKey(string(id))
 			var backlog OfflineBacklog
 			x.meter.add(&backlog, l, s.Body)
-			info.Lag = backlog.Lag
+			info.Lag, info.Queued = backlog.Lag, int(backlog.Queued)
 			x.add(info, state.subscriptions)
 		})
 	}

@@ -34,21 +34,22 @@ type loop struct {
 	toCoordinator rpc.Target
 	fencings      int // how often the loop has dropped its clients; see fence
 
-	conns         map[uint64]*conn             // by token, until their sessions are released
-	evictors      map[uint64][]func(*response) // by the token whose release they wait for
-	readers       map[*reader]struct{}
-	subscriptions filter.Tree[*subscription]
-	subscribed    int64  // entries of subscriptions
-	kafkaFilters  int    // those that begin with $kafka/
-	subscribes    uint64 // counts the subscriptions that were owed retained messages
-	feeds         map[model.ShardID]*feed
-	coordinator   *coordinator // nil unless it runs here
-	pages         pageCache
-	statistics    statistics
-	summaryBytes  int
-	stagedBytes   int // of records that wait to be appended
-	bufferedBytes int // of output that netio has not got yet
-	releasing     int // closed connections in conns
+	conns                map[uint64]*conn             // by token, until their sessions are released
+	evictors             map[uint64][]func(*response) // by the token whose release they wait for
+	readers              map[*reader]struct{}
+	subscriptions        filter.Tree[*subscription]
+	subscribed           int64                      // entries of subscriptions
+	kafkaFilters         int                        // those that begin with $kafka/
+	subscribes           uint64                     // counts the subscriptions that were owed retained messages
+	offlineSubscriptions filter.Tree[*subscription] // of mailboxes
+	feeds                map[model.ShardID]*feed
+	coordinator          *coordinator // nil unless it runs here
+	pages                pageCache
+	statistics           statistics
+	summaryBytes         int
+	stagedBytes          int // of records that wait to be appended
+	bufferedBytes        int // of output that netio has not got yet
+	releasing            int // closed connections in conns
 
 	// Work for the end of the turn.
 	tasks     fifo[func()]

@@ -52,7 +52,7 @@ func (l *loop) match(m *message, only *reader) {
 	x := &l.matcher
 	x.names++
 	x.readers = x.readers[:0]
-	for _, s := range l.matching(m.name, only) {
+	for _, s := range l.subscribers(m, only) {
 		if !s.wants(m) {
 			continue
 		}
@@ -69,16 +69,29 @@ func (l *loop) match(m *message, only *reader) {
 	}
 }
 
+// subscribers is matching, and also finds the subscriptions of offline sessions that queue the message.
+func (l *loop) subscribers(m *message, only *reader) []*subscription {
+	matches := l.matching(m.name, only)
+	if only == nil && m.qos > 0 && l.coordinator != nil && len(l.coordinator.office.open) > 0 {
+		matches = l.offlineSubscriptions.AppendMatches(matches, m.name)
+		l.matcher.matches = matches
+	}
+	return matches
+}
+
 // matching returns the subscriptions, of one reader or all, that match a name. They are valid until the next call.
 func (l *loop) matching(name []byte, only *reader) []*subscription {
-	matches := l.matcher.matches[:0]
+	matches, tree := l.matcher.matches[:0], &l.subscriptions
+	if only != nil && only.offline {
+		tree = &l.offlineSubscriptions
+	}
 	if only != nil && len(only.subscriptions) <= 32 {
 		for _, s := range only.subscriptions {
 			if s.share == nil && filter.Match(s.filter, name) {
 				matches = append(matches, s)
 			}
 		}
-	} else if matches = l.subscriptions.AppendMatches(matches, name); only != nil {
+	} else if matches = tree.AppendMatches(matches, name); only != nil {
 		matches = slices.DeleteFunc(matches, func(s *subscription) bool { return s.reader != only })
 	}
 	l.matcher.matches = matches
@@ -98,6 +111,7 @@ func (r *reader) offer(m *message, scanning bool) {
 	// A record has two names. Taking one and leaving the tail at the other would repeat the first.
 	if !scanning && r.admitted != l.matcher.records && r.sink.full() {
 		r.leaveTail(r.needCursor(m.feed), m.Offset)
+		r.wake()
 		return
 	}
 	r.admitted = l.matcher.records
@@ -109,7 +123,7 @@ func (r *reader) offer(m *message, scanning bool) {
 		d.flags |= flagViaKafka
 	}
 	switch {
-	case d.qos == 0 && c != nil && m.Offset < c.present:
+	case d.qos == 0 && (r.offline || c != nil && m.Offset < c.present):
 	case r.order == nil || r.order.Admits(m.feed, m.Offset, m.TimestampDelta):
 		l.matcher.accepted++
 		r.sink.accept(d, m)

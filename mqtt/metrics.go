@@ -22,6 +22,7 @@ type Metrics struct {
 	OfflineSessions int64
 	SharedGroups    int64
 	Retained        int64
+	QueuedBytes     int64          // of the messages kept for offline sessions, as millrace.mqtt.queue.bytes.max counts them
 	Offline         OfflineBacklog // as of the last pass over the sessions
 
 	// Totals since the start.
@@ -33,6 +34,7 @@ type Metrics struct {
 	SkippedTooLarge  int64            // deliveries above the client's Maximum Packet Size
 	Scanned          int64            // records read by subscribers that were behind, and to find retained messages
 	Overtaken        int64            // records deleted before a session had examined them
+	Abandoned        int64            // sessions ended for that
 	Unnamed          int64            // records whose key is no topic name; counted by the coordinator
 	RetainedOverflow int64            // retained messages that the index had no room for
 	Disconnects      map[string]int64 // connections that the server refused or closed, by reason
@@ -43,15 +45,15 @@ type Metrics struct {
 }
 
 type counters struct {
-	clients, subscriptions                        atomic.Int64
-	queued, lag                                   [loopsMax]atomic.Int64
-	sessions, offline, groups, retained           atomic.Int64
-	published, refused, delivered, scanned        perf.Counter
-	skippedStale, skippedExpired, skippedTooLarge atomic.Int64
-	overtaken, unnamed, retainedOverflow          atomic.Int64
-	throttled                                     [cluster.ConnectionCreationRate]atomic.Int64 // by quota
-	disconnects                                   [256]atomic.Int64
-	offlineBacklog                                atomic.Pointer[OfflineBacklog]
+	clients, subscriptions                           atomic.Int64
+	queued, lag                                      [loopsMax]atomic.Int64
+	sessions, offline, groups, retained, queuedBytes atomic.Int64
+	published, refused, delivered, scanned           perf.Counter
+	skippedStale, skippedExpired, skippedTooLarge    atomic.Int64
+	overtaken, abandoned, unnamed, retainedOverflow  atomic.Int64
+	throttled                                        [cluster.ConnectionCreationRate]atomic.Int64 // by quota
+	disconnects                                      [256]atomic.Int64
+	offlineBacklog                                   atomic.Pointer[OfflineBacklog]
 }
 
 // Metrics returns the current figures. It does not block.
@@ -60,6 +62,7 @@ func (s *Server) Metrics() Metrics {
 	m := Metrics{
 		Clients: c.clients.Load(), Subscriptions: c.subscriptions.Load(),
 		Sessions: c.sessions.Load(), OfflineSessions: c.offline.Load(), SharedGroups: c.groups.Load(), Retained: c.retained.Load(),
+		QueuedBytes: c.queuedBytes.Load(), Abandoned: c.abandoned.Load(),
 		Published: c.published.Load(), Refused: c.refused.Load(), Delivered: c.delivered.Load(), Scanned: c.scanned.Load(),
 		SkippedStale: c.skippedStale.Load(), SkippedExpired: c.skippedExpired.Load(), SkippedTooLarge: c.skippedTooLarge.Load(),
 		Overtaken: c.overtaken.Load(), Unnamed: c.unnamed.Load(), RetainedOverflow: c.retainedOverflow.Load(), Disconnects: map[string]int64{},
@@ -117,6 +120,13 @@ func (f *feed) reportOvertaken(records int64) {
 	f.loop.server.metrics.overtaken.Add(records)
 	f.loop.server.warn("records were deleted before an MQTT session read them; raise the topic's retention to keep them",
 		"topic", f.topic.Name, "partition", f.id.Partition, "records", records)
+}
+
+func (l *loop) reportAbandoned(id string) {
+	clientID, _ := splitSessionKey(id)
+	l.server.metrics.abandoned.Add(1)
+	l.server.warn("MQTT session ended, because retention deleted records that it may have been owed: raise the topic's retention, "+
+		"millrace.mqtt.queue.messages.max or millrace.mqtt.queue.bytes.max", "client_id", clientID)
 }
 
 var reasonNames = map[packet.Reason]string{

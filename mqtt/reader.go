@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"millrace/mqtt/filter"
 	"millrace/mqtt/packet"
 	"millrace/mqtt/session"
 )
@@ -15,7 +16,7 @@ const (
 	stepRecords = 512
 )
 
-// reader follows the feeds that its subscriptions need, for a client, a shared group or the retained view.
+// reader follows the feeds that its subscriptions need, for a client, an offline session, a shared group or the retained view.
 type reader struct {
 	loop          *loop
 	sink          sink
@@ -34,6 +35,7 @@ type reader struct {
 	keepsRetain       bool
 
 	woken, postponed bool
+	offline          bool // its sink is a mailbox
 }
 
 // sink is the owner of a reader.
@@ -44,6 +46,12 @@ type sink interface {
 	accept(d delivery, m *message)
 	// run does whatever has become possible, including catchUp.
 	run()
+}
+
+// persistent is a sink whose session outlives a connection.
+type persistent interface {
+	// abandon ends the session, so that its client learns that messages may be lost.
+	abandon()
 }
 
 // delivery is a message that is owed to a reader.
@@ -61,7 +69,8 @@ type delivery struct {
 const (
 	flagRetain = 1 << iota
 	flagViaKafka
-	flagReleased // PUBREC has arrived
+	flagReleased  // PUBREC has arrived
+	flagCollected // by a mailbox
 )
 
 type subscription struct {
@@ -87,25 +96,38 @@ func (r *reader) wake() {
 
 func (r *reader) add(s *subscription) {
 	s.reader, r.subscriptions = r, append(r.subscriptions, s)
-	if r.count(s, 1); s.share == nil {
-		r.loop.subscriptions.Add(s.filter, s)
+	if r.count(s, 1); r.tree(s) != nil {
+		r.tree(s).Add(s.filter, s)
 	}
 }
 
 func (r *reader) remove(i int) {
 	s := r.subscriptions[i]
 	r.subscriptions = slices.Delete(r.subscriptions, i, i+1)
-	if r.count(s, -1); s.share == nil {
-		r.loop.subscriptions.Remove(s.filter, s)
+	if r.count(s, -1); r.tree(s) != nil {
+		r.tree(s).Remove(s.filter, s)
 	}
+}
+
+// tree returns where the loop's tails find a subscription, or nil if they need not.
+func (r *reader) tree(s *subscription) *filter.Tree[*subscription] {
+	switch {
+	case r.offline && s.queues():
+		return &r.loop.offlineSubscriptions
+	case !r.offline && s.share == nil:
+		return &r.loop.subscriptions
+	}
+	return nil
 }
 
 func (r *reader) count(s *subscription, n int) {
 	if strings.HasPrefix(s.filter, kafkaPrefix) {
 		r.loop.kafkaFilters += n
 	}
-	r.loop.subscribed += int64(n)
-	r.loop.server.metrics.subscriptions.Add(int64(n))
+	if !r.offline {
+		r.loop.subscribed += int64(n)
+		r.loop.server.metrics.subscriptions.Add(int64(n))
+	}
 }
 
 func (r *reader) close() {
@@ -145,7 +167,9 @@ func (l *loop) feedsOf(subscriptions []*subscription, open bool) (feeds []*feed)
 
 // attach gives the reader the cursors that its subscriptions need now. start places the new ones.
 func (r *reader) attach(start func(*feed) position) {
-	r.loop.readers[r] = struct{}{}
+	if !r.offline {
+		r.loop.readers[r] = struct{}{}
+	}
 	_, isView := r.sink.(*retainedView)
 	r.setFeeds(r.loop.feedsOf(r.subscriptions, isView), start)
 	r.wake()
@@ -204,7 +228,7 @@ func (r *reader) scan(c *cursor) {
 			return
 		}
 		if c.next < p.start && len(r.subscriptions) > 0 && f.topic != nil {
-			f.reportOvertaken(p.start - c.next)
+			r.overtaken(f, p.start-c.next)
 		}
 		records, accepted := l.matcher.records, l.matcher.accepted
 		finished := r.scanPage(c, p)
@@ -232,6 +256,56 @@ func (r *reader) scanPage(c *cursor, p *page) bool {
 	}
 	c.next = p.next
 	return true
+}
+
+// overtaken handles records that retention deleted before the reader got to them.
+func (r *reader) overtaken(f *feed, records int64) {
+	f.reportOvertaken(records)
+	owed := func(s *subscription) bool {
+		topic, viaKafka := kafkaTopic(s.filter)
+		return s.queues() && (viaKafka && topic == f.topic.Name || !viaKafka && f.open)
+	}
+	if slices.ContainsFunc(r.subscriptions, owed) {
+		r.abandonSession()
+	}
+}
+
+// missed handles a delivery whose record retention has deleted.
+func (r *reader) missed(d delivery) {
+	if d.feed.reportOvertaken(1); d.qos > 0 && !d.shared() && d.perishable() {
+		r.abandonSession()
+	}
+}
+
+func (r *reader) abandonSession() {
+	if p, ok := r.sink.(persistent); ok && r.loop.keepsQueues() {
+		p.abandon()
+	}
+}
+
+// overtakeTail handles records that retention deleted before the tail got to them.
+func (f *feed) overtakeTail(start int64) {
+	for r := range f.loop.allReaders {
+		if c := r.cursor(f); len(r.subscriptions) > 0 && hasFeed(r.feeds, f) && (c == nil || c.live) && r.position(f).Offset < start {
+			r.overtaken(f, start-r.position(f).Offset)
+		}
+	}
+}
+
+// allReaders yields l.readers and the mailboxes, which are too many for the loop's periodic work.
+func (l *loop) allReaders(yield func(*reader) bool) {
+	for r := range l.readers {
+		if !yield(r) {
+			return
+		}
+	}
+	if l.coordinator != nil {
+		for _, m := range l.coordinator.office.open {
+			if !yield(&m.reader) {
+				return
+			}
+		}
+	}
 }
 
 func (r *reader) truncate(f *feed, end int64) {

@@ -14,6 +14,7 @@ import (
 type state struct {
 	savedAt       int64      // Unix milliseconds
 	routing       int64      // of the reader; 0: not recorded
+	followed      bool       // see postOffice
 	positions     []position // in the order of feeds
 	subscriptions []*subscription
 	deliveries    []delivery // first those that were sent
@@ -48,7 +49,7 @@ func (r *reader) restore(s *state, claims claimTimes, ends []position) {
 		r.add(sub)
 	}
 	r.queue.push(s.deliveries...)
-	queues := len(s.deliveries) > 0 || slices.ContainsFunc(s.subscriptions, (*subscription).queues)
+	queues := s.queues()
 	r.attach(func(f *feed) position {
 		if end, ok := searchPosition(ends, f.id); ok && !queues {
 			return end
@@ -67,6 +68,11 @@ func (r *reader) restore(s *state, claims claimTimes, ends []position) {
 	if r.behind > 0 && s.routing != r.routing() && (s.routing != 0 || len(s.positions) != len(r.feeds)) {
 		r.merge()
 	}
+}
+
+// queues reports whether the session is owed messages, or can be while it is offline.
+func (s *state) queues() bool {
+	return len(s.deliveries) > 0 || slices.ContainsFunc(s.subscriptions, (*subscription).queues)
 }
 
 // start returns where a restored reader goes on in a feed.
@@ -94,19 +100,28 @@ func (r *reader) beginning(s *subscription) (list []position) {
 
 // A mark is a field of a state that is stored as a position without a topic, which earlier releases ignore. Its
 // partition says which field it is.
-const markRouting = 0
+const (
+	markRouting = iota
+	markFollowed
+)
 
 func (s *state) marks() (list []position) {
 	if s.routing != 0 {
 		list = append(list, position{Shard: model.ShardID{Partition: markRouting}, Offset: s.routing})
+	}
+	if s.followed {
+		list = append(list, position{Shard: model.ShardID{Partition: markFollowed}})
 	}
 	return list
 }
 
 func (s *state) takeMarks() {
 	for ; len(s.positions) > 0 && s.positions[0].Shard.Topic.IsZero(); s.positions = s.positions[1:] {
-		if mark := s.positions[0]; mark.Shard.Partition == markRouting {
+		switch mark := s.positions[0]; mark.Shard.Partition {
+		case markRouting:
 			s.routing = mark.Offset
+		case markFollowed:
+			s.followed = true
 		}
 	}
 }
@@ -206,7 +221,9 @@ func parseOwed(r *fields.Reader) (from []byte, owed bool) {
 type outline struct {
 	positions     []position
 	subscriptions []outlinedSubscription
+	followed      bool
 	deliveries    int
+	collected     int // of them, by its mailbox and not yet sent
 }
 
 type outlinedSubscription struct {
@@ -231,5 +248,12 @@ func (o *outline) parse(b []byte) {
 			parsePosition(&r, &topic)
 		}
 	}
-	o.deliveries = r.Count(7)
+	o.followed = slices.Contains(o.positions[:min(len(o.positions), 2)], position{Shard: model.ShardID{Partition: markFollowed}})
+	o.deliveries, o.collected = r.Count(7), 0
+	for range o.deliveries {
+		parsePosition(&r, &topic)
+		if id, _, flags := r.Varint(), r.Byte(), r.Byte(); id == 0 && flags&flagCollected != 0 {
+			o.collected++
+		}
+	}
 }

@@ -250,3 +250,12 @@ func (c *conn) fetchRetained() {
 func (l *loop) deliveryOf(m reference, via *subscription, flags byte) delivery {
 	return delivery{feed: l.feed(m.Position.Shard), offset: m.Position.Offset, via: via, qos: min(m.QoS, via.options.QoS()), flags: flags}
 }
+
+// abandon implements persistent.
+func (c *conn) abandon() {
+	if c.session.Persistent() {
+		c.session.Expiry = 0
+		c.loop.reportAbandoned(c.clientID)
+		c.loop.later(func() { c.end(packet.QuotaExceeded) })
+	}
+}

@@ -39,7 +39,7 @@ func (r *reader) query(c *cursor) *query {
 	}
 	for _, s := range r.subscriptions {
 		topic, viaKafka := kafkaTopic(s.filter)
-		if s.share != nil || away && !s.queues() || viaKafka && (c.feed.topic == nil || topic != c.feed.topic.Name) {
+		if s.share != nil || (away || r.offline) && !s.queues() || viaKafka && (c.feed.topic == nil || topic != c.feed.topic.Name) {
 			continue
 		}
 		keys := filter.AppendKeys(nil, s.filter)

@@ -16,7 +16,7 @@ const (
 	LevelPacked   Level = 3 // packed appends
 	LevelMQTT     Level = 4
 	LevelSecurity Level = 5             // users, ACLs, TLS between brokers
-	LevelEnforced Level = 6             // what the members enforce; credentials in the order of their changes
+	LevelEnforced Level = 6             // what the members enforce; credentials in the order of their changes; queues of MQTT sessions
 	LevelRPC            = LevelEnforced // typed calls between nodes, on one link per peer
 	LevelMax            = LevelEnforced
 )

@@ -31,6 +31,8 @@ type MQTT struct {
 	FiltersMax       int
 	SessionsMax      int
 	RetainedBytesMax int64
+	QueueMessagesMax int
+	QueueBytesMax    int64
 }
 
 // MQTTListener is one element of millrace.mqtt.listeners.
@@ -99,6 +101,7 @@ func (p *brokerParser) mqtt() MQTT {
 		Listeners: listeners, PacketBytesMax: int(number("packet.bytes.max")), ReceiveMax: uint16(number("receive.max")),
 		AliasMax: uint16(number("alias.max")), KeepAliveMax: uint16(number("keep.alive.max")), SessionExpiryMax: uint32(number("session.expiry.max")),
 		FiltersMax: int(number("filters.max")), SessionsMax: int(number("sessions.max")), RetainedBytesMax: number("retained.index.bytes.max"),
+		QueueMessagesMax: int(number("queue.messages.max")), QueueBytesMax: number("queue.bytes.max"),
 		InflightMax: uint16(number("inflight.max")),
 	}
 }
@@ -128,7 +131,11 @@ func brokerMQTT() []*Definition {
 			"The subscriptions of one MQTT session. Their filters may take 128 bytes for each, and at least 256 KiB together."),
 		limited("millrace.mqtt.sessions.max", Int, "1000000", 1, 10_000_000, "The MQTT sessions of the cluster, connected or offline. Further clients are refused."),
 		limited("millrace.mqtt.retained.index.bytes.max", Long, "1073741824", 0, math.MaxInt64,
-			"The memory for the names of retained MQTT messages, at 512 bytes and its length for each. Further names are stored but not served as retained."),
+			"The memory for the names of retained MQTT messages, at 512 bytes and its length for each. Further names are stored but not served as retained. The keys of compacted topics have as much again."),
+		limited("millrace.mqtt.queue.messages.max", Int, "1000", 0, math.MaxUint16,
+			"How many messages of an offline MQTT session are kept beyond their topic's retention. Further ones wait only in their topic, and the session ends if retention deletes them."),
+		limited("millrace.mqtt.queue.bytes.max", Long, "268435456", 0, math.MaxInt64,
+			"The size of all messages that are kept beyond their topic's retention for offline MQTT sessions. One session may take a sixteenth."),
 	}
 }
 

@@ -17,12 +17,12 @@ func TestNullValueSurvivesARoundTrip(t *testing.T) {
 }
 
 func TestSessionOvertakenByRetentionIsCounted(t *testing.T) {
-	f, server := embedded(t)
+	f := own(t, noQueues)
 	f.connect(persistent(v3, "late"), newSession).Subscribe("a", 1).Disconnect()
 	f.publishRange(f.client(v3), "a", 0, 10)
 	f.deleteRecords("mqtt", 7)
-	f.expectRange(f.connect(persistent(v3, "late"), oldSession), "a", 7, 10)
-	f.equal(server.Metrics().Overtaken, 7)
+	f.connect(persistent(v3, "late"), newSession)
+	awaitAdmin(t, f.broker, "/metrics", "mqtt_overtaken_records_total 7\n")
 }
 
 func TestQueuedMessagesOvertakenByRetentionAreCounted(t *testing.T) {

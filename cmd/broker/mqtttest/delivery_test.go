@@ -99,7 +99,7 @@ func (f *fixture) losePowerAfter(text string) {
 
 // A power failure can take records that a session has passed, and later messages get their offsets.
 func TestSessionAheadOfATruncatedLogMissesNothingNew(t *testing.T) {
-	f := own(t)
+	f := own(t, noQueues) // a copy would outlive the truncation
 	s, c := f.connect(persistent(v3, "s"), newSession).Subscribe("a", 1), f.client(v3)
 	c.Publish(message("b", "last to survive", 1), message("a", "lost", 1), message("a", "lost", 1))
 	s.Expect("a lost q1", "a lost q1")
@@ -185,7 +185,7 @@ func TestDamagedPacketsCostOnlyTheirSender(t *testing.T) {
 
 // Later sessions skip blocks by the summaries that the first one's scan has left.
 func TestSessionsFindTheirFewMessagesInALongLog(t *testing.T) {
-	f := own(t, "millrace.net.loops=1")
+	f := own(t, "millrace.net.loops=1", noQueues)
 	filters := []string{"d/0/x", "d/1/#", "d/2/+", "+/3/x"}
 	for _, filter := range filters {
 		f.connect(persistent(v3, filter), newSession).Subscribe(filter, 1).Disconnect()

@@ -12,8 +12,10 @@ import (
 	"millrace/mqtt/packet"
 )
 
-// queueSettings lets a test run with the coordinator queueing for offline sessions, and with all left to their return.
-var queueSettings = []string{"millrace.net.loops=2"}
+// noQueues leaves all messages of offline sessions in the log, to be scanned for on their return.
+const noQueues = "millrace.mqtt.queue.messages.max=0"
+
+var queueSettings = []string{noQueues, "millrace.mqtt.queue.messages.max=700"}
 
 func TestReturningSessionEndsOnTheRetainedState(t *testing.T) {
 	for _, setting := range queueSettings {

@@ -19,7 +19,7 @@ func (f *fixture) deleteRecords(name string, before int64) {
 }
 
 func TestOfflineBacklogFollowsTheLogs(t *testing.T) {
-	f := own(t)
+	f := own(t, noQueues)
 	publisher := f.client(v3)
 	f.connect(persistent(v5, "early"), newSession).Subscribe("#", 1).Subscribe("$kafka/mqtt/#", 1).Disconnect()
 	f.connect(persistent(v5, "owed nothing"), newSession).Subscribe("#", 0).Subscribe("$share/g/b", 1).Disconnect()
@@ -38,15 +38,16 @@ func TestOfflineBacklogFollowsTheLogs(t *testing.T) {
 	f.deleteRecords("mqtt", 4)
 	f.awaitOffline(6, 1, 106+100+1, 106, 1)
 	f.restart(f.broker.Kill)
-	f.connect(persistent(v5, "early"), oldSession)
+	f.connect(persistent(v5, "early"), newSession)
 	f.awaitOffline(4, 1, 100+1, 100, 0)
 }
 
 func TestOfflineBacklogOfPartitionOnAnotherNode(t *testing.T) {
 	cluster, coordinator, third := startApart(t)
 	third.connect(persistent(v5, "away"), newSession).Subscribe("a", 1).Disconnect()
-	third.publishRange(third.client(v3), "a", 0, 10)
-	on(t, cluster.Node(2).Broker).deleteRecords("mqtt", 4)
-	coordinator.awaitOffline(1, 0, 6, 6, 1)
-	awaitAdmin(t, third.broker, "/api/mqtt", `"offline_lag":6,"offline_lag_max":6,"offline_overtaken":1,.*"away".*"lag":6`)
+	third.publishRange(third.client(v3), "a", 0, 1010)
+	coordinator.awaitCopies(1000)
+	on(t, cluster.Node(2).Broker).deleteRecords("mqtt", 1004)
+	coordinator.awaitOffline(1, 0, 1006, 1006, 1)
+	awaitAdmin(t, third.broker, "/api/mqtt", `"offline_lag":1006,"offline_lag_max":1006,"offline_overtaken":1,.*"away".*"lag":1006`)
 }

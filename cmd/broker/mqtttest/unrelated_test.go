@@ -51,7 +51,7 @@ func TestIdleClientsKeepNothingForEachPartition(t *testing.T) {
 // All but the first skip what an earlier one has scanned, and must still find their own messages.
 func TestReturningSessionsShareAScan(t *testing.T) {
 	const sessions, rounds = 20, 3
-	f := own(t, "millrace.net.loops=1")
+	f := own(t, "millrace.net.loops=1", noQueues)
 	device := func(i int) string { return fmt.Sprint("dev", i) }
 	for i := range sessions {
 		f.connect(persistent(v3, device(i)), newSession).Subscribe("+/"+device(i)+"/cmd", 1).Subscribe("#", 0).Disconnect()

@@ -1,0 +1,129 @@
+package mqtttest
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	bt "millrace/cmd/broker/brokertest"
+	"millrace/mqtt/packet"
+)
+
+// awaitCopies waits until mqtt.sessions has that many copies of messages.
+func (f *fixture) awaitCopies(count int) {
+	f.Helper()
+	k, topic := f.kafka("mqtt.sessions")
+	copies, offset := map[string]bool{}, int64(0)
+	bt.Eventually(f, fmt.Sprint(count, " copies"), func() bool {
+		for end := k.LogEnd(topic, 0); offset < end; {
+			for _, r := range k.Records(topic, 0, offset) {
+				if offset = r.Offset + 1; r.Value == nil {
+					delete(copies, string(r.Key))
+				} else if strings.HasPrefix(string(r.Key), "\x00copy") {
+					copies[string(r.Key)] = true
+				}
+			}
+		}
+		return len(copies) == count
+	})
+}
+
+// emptyLog deletes all records of mqtt, once the coordinator has read them.
+func (f *fixture) emptyLog() {
+	f.client(v3).Publish(retained("mark", "x")).Subscribe("mark", 1).Expect("mark x*")
+	f.deleteRecords("mqtt", -1)
+}
+
+func TestOthersTrafficDoesNotPushOutAQueuedMessage(t *testing.T) {
+	f := own(t, "log.retention.check.interval.ms=20")
+	topic := f.broker.CreateTopic(t, "mqtt", 1, map[string]string{"retention.bytes": "2097152", "segment.bytes": "1048576"})
+	device, idle := persistent(v5, "device"), persistent(v3, "idle")
+	f.connect(device, newSession).Subscribe("+/dev7/cmd", 1, none.WithNumber(packet.SubscriptionID, 9)...).Disconnect()
+	f.connect(idle, newSession).Subscribe("idle", 1).Disconnect()
+	f.client(v5).Publish(message("site/dev7/cmd", "open", 1, user("k", "v")...))
+	k, _ := f.kafka("mqtt")
+	bt.Eventually(t, "retention", func() bool {
+		// A retained look-up waits for the coordinator, which must not fall behind by the whole retention.
+		f.client(v3).Publish(message("noise", strings.Repeat("x", 500_000), 1), retained("r", "x")).Subscribe("r", 1).Expect("r x*")
+		return k.ListOffset(topic, 0, -2).Offset > 0
+	})
+	f.restart(f.broker.Stop)
+	f.nothingMore(f.connect(idle, oldSession), "idle")
+	f.nothingMore(f.connect(device, oldSession, "site/dev7/cmd open q1 0b:9 k=v"), "site/dev7/cmd")
+}
+
+func TestSessionsShareACopyUntilAllHaveAcknowledgedIt(t *testing.T) {
+	f := own(t)
+	a, b, c := persistent(v3, "a"), persistent(v3, "b"), persistent(v3, "c")
+	f.connect(a, newSession).Subscribe("cmd", 1).Disconnect()
+	f.connect(b, newSession).Subscribe("$kafka/mqtt/cmd", 2).Disconnect()
+	unacknowledged := f.connect(c, newSession).Subscribe("cmd", 1)
+	f.client(v3).Publish(message("cmd", "x", 2))
+	unacknowledged.Expect("cmd x q1")
+	unacknowledged.Disconnect()
+	f.awaitCopies(1)
+	f.emptyLog()
+	f.restart(f.broker.Stop)
+
+	first := f.connect(a, oldSession)
+	first.Ack(packet.TypePuback, first.Expect("cmd x q1").ID).Disconnect()
+	f.connect(b, oldSession, "$kafka/mqtt/cmd x q2").Disconnect()
+	f.connect(c, oldSession, "cmd x q1 dup").Ack(packet.TypePuback, 1).Disconnect()
+	f.restart(f.broker.Kill)
+	f.connect(b, oldSession, "$kafka/mqtt/cmd x q2 dup").Disconnect()
+	f.awaitCopies(1)
+	b.CleanStart = true
+	f.connect(b, newSession)
+	f.awaitCopies(0)
+}
+
+func TestSessionEndsOnlyIfRetentionTakesWhatItsQueueHadNoRoomFor(t *testing.T) {
+	for _, limit := range []string{"millrace.mqtt.queue.messages.max=5", "millrace.mqtt.queue.bytes.max=12800"} {
+		t.Run(limit, func(t *testing.T) {
+			f, within, early, late := own(t, limit), persistent(v3, "within"), persistent(v3, "early"), persistent(v3, "late")
+			f.connect(within, newSession).Subscribe("few", 1).Disconnect()
+			f.connect(early, newSession).Subscribe("many", 1).Disconnect()
+			f.connect(late, newSession).Subscribe("many", 1).Disconnect()
+			c := f.client(v3)
+			f.publishRange(c, "many", 0, 20)
+			f.publishRange(c, "few", 0, 3)
+			f.expectRange(f.connect(early, oldSession), "many", 0, 20)
+			f.awaitCopies(5 + 3)
+			f.emptyLog()
+			f.expectRange(f.connect(within, oldSession), "few", 0, 3)
+			f.connect(late, newSession).Ping()
+			f.equal(metric(t, f.broker, "millrace_mqtt_abandoned_sessions_total"), 1)
+			bt.Eventually(t, "the log names the client", func() bool { return strings.Contains(f.broker.Log(), `"client_id":"late"`) })
+		})
+	}
+}
+
+func TestConnectedSessionLearnsThatRetentionOvertookIt(t *testing.T) {
+	f, slow := own(t), narrow(persistent(v5, "slow"))
+	c := f.connect(slow, newSession).Subscribe("a", 1)
+	f.publishRange(f.client(v3), "a", 0, 10)
+	awaitAdmin(t, f.broker, "/metrics", "mqtt_queued_messages 10\n")
+	f.deleteRecords("mqtt", 7)
+	f.expectRange(c, "a", 0, 1)
+	for c.Expect("*").First != packet.TypeDisconnect {
+	}
+	f.connect(slow, newSession)
+}
+
+func TestQueuedMessageSurvivesRetentionAndTheCoordinator(t *testing.T) {
+	cluster := startCluster(t, 0)
+	third, device := on(t, cluster.Node(3).Broker), persistent(v5, "device")
+	third.connect(device, newSession).Subscribe("cmd", 1).Disconnect()
+	third.publishRange(third.client(v3), "cmd", 0, 3)
+	first := on(t, cluster.Node(1).Broker)
+	first.awaitCopies(3)
+	first.emptyLog()
+	bt.Eventually(t, "a checkpoint at the end of mqtt", func() bool {
+		tails := first.consume("mqtt.sessions", 0, "\x00tails")
+		return len(tails) > 0 && strings.Contains(string(tails[len(tails)-1].Value[18:]), "\x00\x08") // partition 0, offset 4
+	})
+	cluster.Node(1).Kill(t)
+	back := third.connect(device, oldSession)
+	third.expectRange(back, "cmd", 0, 3)
+	third.nothingMore(back, "cmd")
+}

@@ -1,0 +1,141 @@
+package mqtt
+
+import (
+	"encoding/binary"
+	"math/rand/v2"
+	"slices"
+
+	"millrace/engine/model"
+	"millrace/perf/fields"
+)
+
+const (
+	// copyKey begins the key of a copy in mqtt.sessions, after internalKey. A random number follows.
+	copyKey = "copy"
+	// copyOverhead and holdBytes are what a copy, and each session that holds it, count beside the message.
+	copyOverhead = 128
+	holdBytes    = 64
+)
+
+// copies keeps the messages of offline sessions in mqtt.sessions, out of reach of their topics' retention. Sessions share
+// one copy, to which their deliveries refer by offset. It is deleted once no stored session does.
+type copies struct {
+	coordinator *coordinator
+	byOffset    map[int64]*messageCopy
+	bySource    map[position]*messageCopy // of those made in this term
+	held        map[string][]*messageCopy // by session
+	bytes       int64
+}
+
+type messageCopy struct {
+	number    uint64
+	offset    int64 // -1 until it is committed
+	source    position
+	timestamp int64 // tells it from another record at that offset, after a truncation
+	size      int32
+	holders   int32
+}
+
+func (c *messageCopy) key() []byte {
+	return binary.BigEndian.AppendUint64([]byte(internalKey+copyKey), c.number)
+}
+
+func newCopies(co *coordinator) copies {
+	return copies{coordinator: co, byOffset: map[int64]*messageCopy{}, bySource: map[position]*messageCopy{}, held: map[string][]*messageCopy{}}
+}
+
+// adopt takes over the copies that an earlier coordinator left. The caller holds them, until it has seen all sessions.
+func (cs *copies) adopt(loaded map[uint64]*messageCopy) (list []*messageCopy) {
+	for _, c := range loaded {
+		cs.byOffset[c.offset], list = c, append(list, c)
+		cs.bytes += int64(c.size)
+		cs.hold(c)
+	}
+	return list
+}
+
+// loadCopy applies a record of mqtt.sessions whose key has the number of a copy.
+func loadCopy(loaded map[uint64]*messageCopy, number string, r *model.Record) {
+	key := fields.New([]byte(number))
+	if n := key.Uint64(); r.Value == nil {
+		delete(loaded, n)
+	} else {
+		loaded[n] = &messageCopy{number: n, offset: r.Offset, size: int32(copyOverhead + len(r.Value))}
+	}
+}
+
+// keep makes a session hold a copy of a record.
+func (cs *copies) keep(id string, f *feed, r *model.Record) *messageCopy {
+	source := f.at(r.Offset)
+	c := cs.bySource[source]
+	if c == nil || c.timestamp != r.TimestampDelta {
+		value := appendRecord(source.append(make([]byte, 0, 64+recordSize(r)), new(model.TopicID)), r)
+		c = &messageCopy{number: rand.Uint64(), offset: -1, source: source, timestamp: r.TimestampDelta, size: int32(copyOverhead + len(value))}
+		cs.bySource[source] = c
+		cs.bytes += int64(c.size)
+		cs.write(c, value)
+	}
+	cs.hold(c)
+	cs.held[id] = append(cs.held[id], c)
+	return c
+}
+
+func (cs *copies) write(c *messageCopy, value []byte) {
+	co := cs.coordinator
+	record := model.Record{Key: c.key(), Value: value, ProtocolData: stateMark, TimestampDelta: co.loop.now.UnixMilli()}
+	co.log.add(&record, waiter{done: func(s status, offset int64) {
+		if s == statusOK && c.holders > 0 {
+			c.offset, cs.byOffset[offset] = offset, c
+		}
+	}})
+}
+
+func (cs *copies) hold(c *messageCopy) {
+	c.holders++
+	cs.bytes += holdBytes
+}
+
+func (cs *copies) release(list []*messageCopy) {
+	for _, c := range list {
+		cs.bytes -= holdBytes
+		if c.holders--; c.holders > 0 {
+			continue
+		}
+		if delete(cs.byOffset, c.offset); cs.bySource[c.source] == c {
+			delete(cs.bySource, c.source)
+		}
+		cs.bytes -= int64(c.size)
+		cs.write(c, nil)
+	}
+}
+
+// settle makes a session hold exactly the copies that its deliveries refer to. They must be written to the log already.
+func (cs *copies) settle(id string, deliveries []delivery) {
+	var list []*messageCopy
+	for _, d := range deliveries {
+		if c := cs.byOffset[d.offset]; c != nil && d.feed == cs.coordinator.log.feed {
+			cs.hold(c)
+			list = append(list, c)
+		}
+	}
+	cs.release(cs.held[id])
+	if cs.held[id] = slices.Clip(list); len(list) == 0 {
+		delete(cs.held, id)
+	}
+}
+
+// loadOwed is load for the record of a delivery. It overwrites a copy with its original.
+func (m *message) loadOwed(d delivery, r *model.Record) {
+	f := d.feed
+	if f == f.loop.sessions {
+		value := fields.New(r.Value)
+		f = f.loop.feed(parsePosition(&value, new(model.TopicID)).Shard)
+		if rest := value.Rest(); f.topic == nil || !nextRecord(&rest, r) {
+			m.name = nil
+			return
+		}
+	}
+	if m.load(f, r); d.flags&flagViaKafka != 0 {
+		m.nameViaKafka()
+	}
+}
