@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// isolation keeps the records of open transactions from subscribers.
+	// isolation keeps the records of open and aborted transactions from subscribers.
 	isolation = partition.ReadCommitted
 	// locateTimeout is how long a new subscription waits for a partition without a leader.
 	locateTimeout = 2 * time.Second
@@ -28,6 +28,9 @@ type feed struct {
 	start int64 // the log start offset, as of refreshExtent
 	end   int64 // the highest high watermark seen
 	epoch int32
+
+	openAt int64    // where the oldest open transaction begins, as of findEnds; math.MaxInt64: none
+	held   []func() // run when an open transaction no longer holds up the readers that have reached it
 
 	// The tail runs while it has live cursors.
 	live    int
@@ -180,7 +183,7 @@ func (l *loop) findEnds(feeds []*feed, done func([]position)) {
 	for i, f := range feeds {
 		if at, ok := l.partitions.TryEnd(f.id); ok {
 			f.note(at.HighWatermark, at.LeaderEpoch)
-			ends[i] = f.at(at.HighWatermark)
+			ends[i], f.openAt = f.at(at.HighWatermark), firstOpen(at)
 			continue
 		}
 		ends[i] = f.at(-l.now.UnixMilli())
@@ -188,7 +191,7 @@ func (l *loop) findEnds(feeds []*feed, done func([]position)) {
 		f.locate(f.at(math.MaxInt64), &over, func(at partition.Location, err error) {
 			if err == nil && !over {
 				f.note(at.HighWatermark, at.LeaderEpoch)
-				ends[i].Offset = at.HighWatermark
+				ends[i].Offset, f.openAt = at.HighWatermark, firstOpen(at)
 			}
 			all.done()
 		})

@@ -142,7 +142,7 @@ func (legacyCodec) ReadResponse(in *gob.Decoder) (rpc.Header, rpc.Body, error) {
 		case *partition.Page:
 			*r = partition.Page{Next: w.Offset, Records: w.Records, LogStart: w.LogStart, Limit: w.End, HighWatermark: w.End, LeaderEpoch: w.Epoch}
 		case *partition.Location:
-			*r = partition.Location{Offset: w.Offset, LogStart: w.LogStart, HighWatermark: w.End, LogEnd: w.LogEnd, LeaderEpoch: w.Epoch}
+			*r = partition.Location{Offset: w.Offset, LogStart: w.LogStart, LastStable: w.End, HighWatermark: w.End, LogEnd: w.LogEnd, LeaderEpoch: w.Epoch}
 		case **response:
 			*r = &response{Status: w.Status, Session: w.Session, Claims: w.Claims, Messages: w.Messages, From: w.From}
 		}

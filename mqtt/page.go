@@ -109,6 +109,8 @@ func (l *loop) fetch(f *feed, offset int64, retry func()) {
 			p.feed = f
 			f.note(p.end, p.epoch)
 			retry()
+		} else if err == nil && got.Limit <= offset && offset < got.HighWatermark {
+			f.hold(got.Limit, retry)
 		} else {
 			if err == nil && got.HighWatermark <= offset {
 				f.truncate(got.HighWatermark)

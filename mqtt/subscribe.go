@@ -147,12 +147,14 @@ func (c *conn) subscribe(p *packet.Subscribe) {
 			return
 		}
 		var added []*subscription
+		serial := l.subscribes
 		for i, s := range requested {
 			if reasons[i] < packet.Unspecified && c.install(s, held[s.filter], ends) {
 				added, held[s.filter] = append(added, s), s
 			}
 		}
 		c.attachAt(ends, added)
+		c.lowerBarriers(serial, ends)
 		c.acknowledge(packet.TypeSuback, p.ID, reasons)
 	}}
 	for i, s := range requested {

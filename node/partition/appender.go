@@ -23,8 +23,8 @@ type Owner[W any] interface {
 	// Done takes the outcome of a record, in the order of Add unless err is ErrShed. size is its RecordSize. It may call
 	// Add unless err is ErrShed.
 	Done(w W, size int, offset int64, err error)
-	// Committed follows the calls of Done for a batch that this node has stored as it was given. The page, valid during the
-	// call, spares a tail the read.
+	// Committed follows the calls of Done for a batch that this node has stored as it was given, unless an open
+	// transaction precedes it. The page, valid during the call, spares a tail the read.
 	Committed(Page)
 }
 
@@ -166,7 +166,7 @@ func (a *Appender[W]) commit(offset int64) {
 		at += int(e.size)
 		a.owner.Done(e.waiter, int(e.size), offset+int64(i), nil)
 	}
-	if done := &a.local.append; a.verbatim {
+	if done := &a.local.append; a.verbatim && a.local.shard.State().LastStable >= end {
 		a.owner.Committed(Page{From: offset, Next: end, Records: a.records.All()[:a.batchBytes],
 			LogStart: done.LogStartOffset, Limit: end, HighWatermark: end, LeaderEpoch: done.LeaderEpoch})
 	}

@@ -54,6 +54,7 @@ type Position struct {
 type Location struct {
 	Offset        int64 // at most HighWatermark; below the position's if the log was truncated
 	LogStart      int64
+	LastStable    int64
 	HighWatermark int64
 	LogEnd        int64 // includes appends in flight
 	LeaderEpoch   int32

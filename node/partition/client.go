@@ -96,7 +96,7 @@ func (c *Client) tryRead(shard *engine.Shard, offset int64, isolation Isolation,
 	if shard == nil {
 		return Page{Records: buffer[:0]}, false
 	}
-	p, err := c.reader.page(shard, isolation, Scan{From: offset, UnpackBytesMax: lightUnpackBytesMax}, buffer)
+	p, err := c.reader.page(shard, Scan{From: offset, Isolation: isolation, UnpackBytesMax: lightUnpackBytesMax}, buffer)
 	return p, err == nil
 }
 
@@ -171,7 +171,8 @@ func (c *Client) Replay(from Position, cancelled *bool, visit func(*model.Record
 
 func endOf(shard *engine.Shard) Location {
 	state := shard.State()
-	return Location{Offset: state.HighWatermark, LogStart: state.LogStart, HighWatermark: state.HighWatermark, LeaderEpoch: state.LeaderEpoch}
+	return Location{Offset: state.HighWatermark, LogStart: state.LogStart, LastStable: state.LastStable,
+		HighWatermark: state.HighWatermark, LeaderEpoch: state.LeaderEpoch}
 }
 
 func locateOffset(shard *engine.Shard, p Position) Location {

@@ -79,7 +79,7 @@ func (l *leader) read(q ReadRequest, reply func(Page, error)) {
 // load reads a page on a worker. It moves to one for CPU-heavy jobs where it has much to decompress.
 func (l *leader) load(shard *engine.Shard, q ReadRequest, unpackBytesMax int64, reply func(Page, error)) {
 	reader := Reader{Pool: l.service.o.Pool}
-	p, err := reader.page(shard, q.Isolation, Scan{From: q.Offset, Blocking: true, UnpackBytesMax: unpackBytesMax}, nil)
+	p, err := reader.page(shard, Scan{From: q.Offset, Isolation: q.Isolation, Blocking: true, UnpackBytesMax: unpackBytesMax}, nil)
 	if errors.Is(err, packed.ErrBudget) {
 		l.service.run(work.Busy, func() { l.load(shard, q, 0, reply) })
 		return

@@ -1,6 +1,9 @@
 package partition
 
-import "millrace/engine/model"
+import (
+	"millrace/engine"
+	"millrace/engine/model"
+)
 
 const (
 	pageReadBytes = 32 << 10
@@ -10,7 +13,8 @@ const (
 	lightUnpackBytesMax = 1 << 20
 )
 
-// Page is a copy of all data records with offsets in [From, Next). Unlike mapped bytes it cannot fault while it is used.
+// Page is a copy of the data records in [From, Next) that the read's isolation shows. Unlike mapped bytes it
+// cannot fault while it is used.
 type Page struct {
 	From, Next int64
 	Records    []byte // for NextRecord
@@ -34,13 +38,13 @@ func (f *filler) Visit(r *Record) bool {
 }
 
 // page reads from scan.From on, in the memory of buffer. With an error the page has no records.
-func (r *Reader) page(log Log, isolation Isolation, scan Scan, buffer []byte) (p Page, err error) {
+func (r *Reader) page(log *engine.Shard, scan Scan, buffer []byte) (p Page, err error) {
 	state := log.State()
 	if cap(buffer) > 4*pageBytesMax {
 		buffer = nil
 	}
 	p = Page{From: scan.From, Next: max(scan.From, state.LogStart), Records: buffer[:0],
-		LogStart: state.LogStart, Limit: isolation.Limit(state), HighWatermark: state.HighWatermark, LeaderEpoch: state.LeaderEpoch}
+		LogStart: state.LogStart, Limit: scan.Isolation.Limit(state), HighWatermark: state.HighWatermark, LeaderEpoch: state.LeaderEpoch}
 	if p.Next >= p.Limit {
 		return p, nil
 	}

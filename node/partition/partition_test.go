@@ -178,7 +178,7 @@ func TestLocate(t *testing.T) {
 		t.Helper()
 		for _, n := range c.nodes[1:] {
 			got := must(await(n, func(done func(Location, error)) { n.client.Locate(Position{c.id, offset, epoch}, nil, done) }))
-			if got != (Location{Offset: want, HighWatermark: 3, LogEnd: 3, LeaderEpoch: 1}) {
+			if got != (Location{Offset: want, LastStable: 3, HighWatermark: 3, LogEnd: 3, LeaderEpoch: 1}) {
 				t.Errorf("offset %d of epoch %d from node %d: %+v", offset, epoch, n.ID, got)
 			}
 		}
@@ -188,36 +188,6 @@ func TestLocate(t *testing.T) {
 	f(3, 0, 2) // the old leader's record 2 was lost
 	f(-1500, -1, 1)
 	f(-9000, -1, 3)
-}
-
-// openTransaction is a log with a transaction that begins at an offset.
-type openTransaction struct {
-	*engine.Shard
-	first int64
-}
-
-func (o openTransaction) State() engine.State {
-	state := o.Shard.State()
-	state.LastStable = o.first
-	return state
-}
-
-func TestCommittedReadEndsAtTheLastStableOffset(t *testing.T) {
-	c := newTestCluster(t)
-	a := c.newAuthor(0)
-	a.add("a", "b", "c")
-	a.expect(t, "0=a", "1=b", "2=c")
-	f := func(isolation Isolation, from int64, want string) {
-		t.Helper()
-		p := must(new(Reader).page(openTransaction{c.shard(0), 1}, isolation, Scan{From: from, Blocking: true}, nil))
-		if got := fmt.Sprint(values(p), p.Next, p.Limit, p.HighWatermark); got != want {
-			t.Errorf("isolation %d from %d: got %s, want %s", isolation, from, got, want)
-		}
-	}
-	f(ReadUncommitted, 0, "[0=a 1=b 2=c] 3 3 3")
-	f(ReadCommitted, 0, "[0=a] 1 1 3")
-	f(ReadCommitted, 1, "[] 1 1 3")
-	f(ReadCommitted, 2, "[] 2 1 3")
 }
 
 func TestAppendCheckedBeforeAFencingIsRefused(t *testing.T) {

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"fmt"
+	"slices"
 
 	"millrace/engine"
 	"millrace/engine/model"
@@ -15,7 +16,7 @@ type Isolation uint8
 // The isolation levels.
 const (
 	ReadUncommitted Isolation = iota // up to the high watermark
-	ReadCommitted                    // up to the last stable offset
+	ReadCommitted                    // up to the last stable offset, without the records of aborted transactions
 )
 
 // Limit returns the first offset that the level does not show.
@@ -26,18 +27,11 @@ func (i Isolation) Limit(state engine.State) int64 {
 	return state.HighWatermark
 }
 
-// Log is a local replica: an engine.Shard.
-type Log interface {
-	State() engine.State
-	Identity() uint32
-	Read(span *engine.Span, offset, upTo int64, bytesMax int) error
-	ReadLoaded(span *engine.Span, offset, upTo int64, bytesMax int) error
-}
-
 // Scan says what one step of a Reader takes.
 type Scan struct {
-	From, To int64 // To is at most an Isolation.Limit
-	BytesMax int   // of the log, rounded up to a block
+	From, To  int64 // To is at most Isolation.Limit
+	Isolation Isolation
+	BytesMax  int // of the log, rounded up to a block
 	// Blocking allows waiting for the disk. Without it, such a step fails with engine.ErrNeedsLoad.
 	Blocking bool
 	// UnpackBytesMax, if positive, ends the step with packed.ErrBudget rather than decompress more.
@@ -73,13 +67,21 @@ type step struct {
 	record  Record
 	visitor Visitor
 	next    int64
+
+	aborted []model.Aborted
+	judged  int64 // the base offset of the last transactional append
+	dropped bool  // and whether it was aborted
 }
 
 // Scan visits the first records of a range, and returns the offset to continue at. That is above From unless the range is
 // empty or there is an error.
-func (r *Reader) Scan(log Log, scan Scan, v Visitor) (next int64, err error) {
+func (r *Reader) Scan(log *engine.Shard, scan Scan, v Visitor) (next int64, err error) {
 	s := &r.step
 	defer s.span.Release()
+	// The list comes first: the shard forgets a transaction once its records are gone, but a span would keep them.
+	if s.aborted, s.judged = s.aborted[:0], -1; scan.Isolation == ReadCommitted {
+		s.aborted, scan.To = log.AppendAborted(s.aborted, scan.From, scan.To)
+	}
 	if scan.Blocking {
 		err = log.ReadLoaded(&s.span, scan.From, scan.To, scan.BytesMax)
 	} else if err = log.Read(&s.span, scan.From, scan.To, scan.BytesMax); err == nil && !s.span.Resident() {
@@ -104,6 +106,10 @@ func (r *Reader) Scan(log Log, scan Scan, v Visitor) (next int64, err error) {
 // RunGuarded implements engine.Guarded.
 func (s *step) RunGuarded() error {
 	for r := &s.record; s.records.Next(); {
+		if len(s.aborted) > 0 && s.isAborted(r.Append) {
+			s.next = s.records.Record.Offset + 1
+			continue
+		}
 		r.Record, r.StoredBytes = s.records.Record, len(s.records.Raw())
 		r.TimestampDelta = s.records.Timestamp()
 		more := s.visitor.Visit(r)
@@ -115,4 +121,17 @@ func (s *step) RunGuarded() error {
 		s.next = max(s.next, s.span.Offset, s.records.NextOffset())
 	}
 	return s.records.Err()
+}
+
+func (s *step) isAborted(h *model.AppendHeader) bool {
+	if h.Flags&model.FlagTransactional == 0 {
+		return false
+	}
+	if h.BaseOffset != s.judged {
+		s.judged = h.BaseOffset
+		s.dropped = slices.ContainsFunc(s.aborted, func(a model.Aborted) bool {
+			return a.ProducerID == h.ProducerID && a.First <= h.LastOffset && h.BaseOffset < a.Last
+		})
+	}
+	return s.dropped
 }

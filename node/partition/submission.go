@@ -15,6 +15,7 @@ const anyEpoch = -1
 // submission is a batch on its way through the local engine. It is reusable once done has run.
 type submission struct {
 	append  engine.Append
+	shard   *engine.Shard
 	records []byte
 	count   int
 	done    func(AppendResponse, error) // may run before submit returns
@@ -43,7 +44,7 @@ func (s *submission) submit(c *Client, q AppendRequest, leaderEpoch int32) {
 		h.Flags, h.MaxTimestamp = model.FlagLogAppendTime, time.Now().UnixMilli()
 	}
 	s.append = engine.Append{Loop: c.sink, Owner: s, ExpectedEpoch: p.LeaderEpoch, RequireHighWatermark: true, Header: h}
-	s.records = q.Records
+	s.shard, s.records = p.Shard, q.Records
 	err = p.Shard.Submit(&s.append, s)
 	if s.records = nil; err != nil {
 		s.done(outcomeOf(err, -1))
