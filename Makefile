@@ -178,6 +178,11 @@ bench-scale: build
 bench-mqtt: build
 	./bin/millrace bench compare --against mosquitto --rounds 4 --bytes 500MB
 
+# What an MQTT client costs beside ten times the unrelated data, as ratios.
+.PHONY: bench-mqtt-unrelated
+bench-mqtt-unrelated:
+	CGO_ENABLED=0 $(GO) test -vet=off ./cmd/broker/mqtttest -run '^$$' -bench '^BenchmarkUnrelated$$' -benchtime 1x -timeout 30m
+
 bench-full: build
 	./bin/millrace bench compare --rounds 7 --placement both --out $(OUT) --resume
 
