@@ -17,6 +17,7 @@ type mailbox struct {
 	id     string
 	kept   []*messageCopy // for the first deliveries of the queue; nil where none is needed
 	bytes  int64          // of those copies
+	owing  *subscription  // whose retained messages come next
 	cost   int32          // its own memory
 
 	changed, followed bool // since, and as of, the last save
@@ -104,11 +105,8 @@ func (d delivery) perishable() bool {
 
 // fetchRetained queues the next part of the retained messages that are owed, since later messages wait for them.
 func (m *mailbox) fetchRetained() {
-	if m.order == nil || m.waiting || m.full() || !m.atBarrier() {
-		return
-	}
-	s := m.owing()
-	if s == nil {
+	s := m.owing
+	if s == nil || m.waiting || m.full() || !m.atBarrier() {
 		return
 	}
 	m.waiting = true
@@ -123,8 +121,8 @@ func (m *mailbox) fetchRetained() {
 			}
 		}
 		if s.owed.from, m.changed = r.From, true; r.From == "" {
-			s.owed = nil
-			m.placeBarrier()
+			s.owed, m.owing = nil, s.owed.next
+			m.placeBarrier(m.owing)
 		}
 		m.office.list(m)
 		m.wake()

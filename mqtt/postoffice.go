@@ -103,7 +103,8 @@ func (o *postOffice) adopt(id string, s *session.Record) {
 		state.positions = o.advance(state)
 	}
 	m.restore(state, o.coordinator.claims, nil)
-	m.placeBarrier()
+	m.owing = m.linkOwing()
+	m.placeBarrier(m.owing)
 }
 
 // advance returns the positions of a followed state, moved up to the checkpoint.
