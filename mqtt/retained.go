@@ -266,6 +266,16 @@ func (v *retainedView) tick() {
 	v.prune()
 }
 
+// flush writes a checkpoint before the node stops, if it needs no copy that is still on its way.
+func (v *retainedView) flush(done func(status)) {
+	if v.loaded && v.copies.Len() == 0 && v.progress() != v.savedProgress {
+		v.checkpoint = nil
+		v.coordinator.write(internalKey, v.snapshot(nil).encode(), done)
+	} else {
+		done(statusRetry)
+	}
+}
+
 // prune examines the next few names, and removes those that have expired or whose topic is gone.
 func (v *retainedView) prune() {
 	for i := 0; i < retainedPartMax && !v.full(); i++ {

@@ -175,7 +175,8 @@ func (s *Server) Drain(ctx context.Context) {
 	})
 	await(func(l *loop) {
 		if co := l.coordinator; co != nil {
-			s.held.Add(1)
+			s.held.Add(2)
+			co.view.flush(func(status) { s.held.Add(-1) })
 			co.office.flush(func(status) { s.held.Add(-1) })
 			for _, g := range co.groups {
 				s.held.Add(1)

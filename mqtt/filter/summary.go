@@ -27,6 +27,13 @@ func AppendKeys[T string | []byte](dst []uint32, text T) []uint32 {
 
 // With returns a Summary that also has the given keys, which it overwrites.
 func (s Summary) With(keys []uint32) Summary {
+	var recent [4096]uint32 // most keys repeat, and dropping them here costs far less than sorting them
+	keys = slices.DeleteFunc(keys, func(key uint32) bool {
+		slot := &recent[key%uint32(len(recent))]
+		repeated := *slot == key && key != 0
+		*slot = key
+		return repeated
+	})
 	slices.Sort(keys)
 	keys = slices.DeleteFunc(slices.Compact(keys), s.has)
 	if len(keys) == 0 {

@@ -34,7 +34,7 @@ func (f *fixture) emptyLog() {
 	f.deleteRecords("mqtt", -1)
 }
 
-func TestOthersTrafficDoesNotPushOutAQueuedMessage(t *testing.T) {
+func TestQ52OthersTrafficDoesNotPushOutAQueuedMessage(t *testing.T) {
 	f := own(t, "log.retention.check.interval.ms=20")
 	topic := f.broker.CreateTopic(t, "mqtt", 1, map[string]string{"retention.bytes": "2097152", "segment.bytes": "1048576"})
 	device, idle := persistent(v5, "device"), persistent(v3, "idle")
@@ -98,7 +98,7 @@ func TestSessionEndsOnlyIfRetentionTakesWhatItsQueueHadNoRoomFor(t *testing.T) {
 	}
 }
 
-func TestConnectedSessionLearnsThatRetentionOvertookIt(t *testing.T) {
+func TestQ53ConnectedSessionLearnsThatRetentionOvertookIt(t *testing.T) {
 	f, slow := own(t), narrow(persistent(v5, "slow"))
 	c := f.connect(slow, newSession).Subscribe("a", 1)
 	f.publishRange(f.client(v3), "a", 0, 10)

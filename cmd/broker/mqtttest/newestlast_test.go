@@ -17,7 +17,7 @@ const noQueues = "millrace.mqtt.queue.messages.max=0"
 
 var queueSettings = []string{noQueues, "millrace.mqtt.queue.messages.max=700"}
 
-func TestReturningSessionEndsOnTheRetainedState(t *testing.T) {
+func TestQ51ReturningSessionEndsOnTheRetainedState(t *testing.T) {
 	for _, setting := range queueSettings {
 		t.Run(setting, func(t *testing.T) {
 			f, device := own(t, setting), persistent(v3, "device")
