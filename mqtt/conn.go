@@ -186,7 +186,7 @@ func (c *conn) sweep() {
 		c.end(c.session.Timeout(silent))
 	case silent > time.Second:
 		c.session.Trim()
-		c.queue.trim(0)
+		c.queue.Trim(0)
 	}
 	if !serving {
 		return
@@ -195,7 +195,7 @@ func (c *conn) sweep() {
 		c.write([]byte{packet.TypePingresp, 0})
 	}
 	c.session.Age(c.saved.at.Age(l.now), func() bool { return c.progress() != c.saved.progress })
-	if c.session.SaveIsDue() || c.queue.len() > 0 { // the queue may be waiting for other connections' output
+	if c.session.SaveIsDue() || c.queue.Len() > 0 { // the queue may be waiting for other connections' output
 		c.wake()
 	}
 }

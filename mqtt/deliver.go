@@ -10,7 +10,7 @@ import (
 	"millrace/mqtt/session"
 )
 
-func (c *conn) full() bool { return c.queue.len() >= queueMax || c.closed }
+func (c *conn) full() bool { return c.queue.Len() >= queueMax || c.closed }
 
 // Flow implements session.Delivery.
 func (d delivery) Flow() session.Flow {
@@ -35,19 +35,19 @@ func (c *conn) accept(d delivery, m *message) {
 	if c.loop.skipsStale(d, m) {
 		return
 	}
-	if c.session.GoesFirst(d.qos, m.name, c.queue.all()) && c.hasRoom(recordSize(m.Record)) {
+	if c.session.GoesFirst(d.qos, m.name, c.queue.All()) && c.hasRoom(recordSize(m.Record)) {
 		c.send(d, m)
 	} else if c.rights == nil || !c.withhold(d, m) {
 		d.name = session.NameHash(m.name)
-		c.queue.push(d)
+		c.queue.Push(d)
 	}
 }
 
 // drain sends queued deliveries while there is room.
 func (c *conn) drain() {
 	m, record := &c.loop.message, &c.loop.matcher.record
-	for c.queue.len() > 0 && !c.loading && c.hasRoom(0) {
-		d, found := c.queue.all()[0], false
+	for c.queue.Len() > 0 && !c.loading && c.hasRoom(0) {
+		d, found := c.queue.All()[0], false
 		if c.session.Blocks(d.qos) {
 			return
 		}
@@ -68,9 +68,9 @@ func (c *conn) drain() {
 		}
 		switch {
 		case !found:
-			c.skip(c.queue.take(0))
+			c.skip(c.queue.Take(0))
 		case c.hasRoom(recordSize(record)):
-			c.send(c.queue.take(0), m)
+			c.send(c.queue.Take(0), m)
 		default:
 			return
 		}
@@ -158,9 +158,9 @@ func (c *conn) onAck(kind byte, body []byte) packet.Reason {
 		c.session.Pubrel(id)
 		return packet.Success
 	}
-	d, ack := c.session.Acknowledge(kind, id, reason, c.queue.all())
+	d, ack := c.session.Acknowledge(kind, id, reason, c.queue.All())
 	if ack.Unqueue >= 0 {
-		c.queue.take(ack.Unqueue)
+		c.queue.Take(ack.Unqueue)
 	}
 	if ack.Finished {
 		d.settle()

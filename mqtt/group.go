@@ -8,6 +8,7 @@ import (
 	"millrace/mqtt/packet"
 	"millrace/mqtt/session"
 	"millrace/perf/fields"
+	"millrace/perf/fifo"
 )
 
 const (
@@ -36,7 +37,7 @@ type member struct {
 	number   uint64 // of the session
 	token    uint64 // of the connection; 0: offline
 	window   int
-	leased   fifo[delivery]
+	leased   fifo.Queue[delivery]
 	told     int // how many of leased the member has been sent
 	poll     func(*response)
 	polledAt time.Time
@@ -145,11 +146,11 @@ func (g *group) dissolve() {
 	g.coordinator.report()
 }
 
-func (g *group) full() bool { return g.queue.len() >= queueMax }
+func (g *group) full() bool { return g.queue.Len() >= queueMax }
 
 func (g *group) accept(d delivery, m *message) {
 	if d.qos > 0 || g.attended() && !g.loop.skipsStale(d, m) {
-		g.queue.push(d)
+		g.queue.Push(d)
 		g.wake()
 	}
 }
@@ -159,23 +160,23 @@ func (g *group) attended() bool {
 }
 
 func (g *group) run() {
-	for refused := 0; g.queue.len() > 0 && refused < len(g.members); refused++ {
+	for refused := 0; g.queue.Len() > 0 && refused < len(g.members); refused++ {
 		g.last = (g.last + 1) % len(g.members)
-		if m := g.members[g.last]; m.token != 0 && m.leased.len() < m.window {
-			m.leased.push(g.queue.take(0))
+		if m := g.members[g.last]; m.token != 0 && m.leased.Len() < m.window {
+			m.leased.Push(g.queue.Take(0))
 			refused = -1
 		}
 	}
 	for _, m := range g.members {
-		if m.poll == nil || m.told == m.leased.len() {
+		if m.poll == nil || m.told == m.leased.Len() {
 			continue
 		}
-		r := &response{Messages: make([]reference, 0, m.leased.len()-m.told)}
-		for _, d := range m.leased.all()[m.told:] {
+		r := &response{Messages: make([]reference, 0, m.leased.Len()-m.told)}
+		for _, d := range m.leased.All()[m.told:] {
 			r.Messages = append(r.Messages, reference{d.feed.at(d.offset), d.qos, d.flags&flagRetain != 0})
 		}
 		m.poll(r)
-		m.poll, m.told = nil, m.leased.len()
+		m.poll, m.told = nil, m.leased.Len()
 	}
 	g.catchUp()
 }
@@ -198,7 +199,7 @@ func (g *group) save(done func(status)) {
 	b := appendCount(nil, len(g.members))
 	for _, m := range g.members {
 		b = binary.BigEndian.AppendUint64(fields.AppendText(b, m.clientID), m.number)
-		leased = append(leased, m.leased.all()...)
+		leased = append(leased, m.leased.All()...)
 	}
 	g.changed, g.savedAt, g.savedProgress = false, g.loop.now, g.progress()
 	g.coordinator.write(internalKey+g.filter, append(b, g.snapshot(leased).encode()...), done)
@@ -213,8 +214,8 @@ func (m *member) endPoll(s status) {
 
 func (m *member) settle(positions []position) {
 	for _, p := range positions {
-		if i := slices.IndexFunc(m.leased.all(), func(d delivery) bool { return d.offset == p.Offset && d.feed.id == p.Shard }); i >= 0 {
-			if m.leased.take(i); i < m.told {
+		if i := slices.IndexFunc(m.leased.All(), func(d delivery) bool { return d.offset == p.Offset && d.feed.id == p.Shard }); i >= 0 {
+			if m.leased.Take(i); i < m.told {
 				m.told--
 			}
 		}
@@ -229,9 +230,11 @@ func (m *member) follow(s *session.Record) {
 	if m.token != 0 && m.token != s.Token {
 		m.endPoll(statusFenced)
 		// A QoS 0 message that the member was sent may have arrived, and must not arrive twice.
-		sent := slices.DeleteFunc(m.leased.all()[:m.told], func(d delivery) bool { return d.qos == 0 })
-		g.queue = fifo[delivery]{items: slices.Concat(sent, m.leased.all()[m.told:], g.queue.all())}
-		m.token, m.leased, m.told = 0, fifo[delivery]{}, 0
+		sent := slices.DeleteFunc(m.leased.All()[:m.told], func(d delivery) bool { return d.qos == 0 })
+		pending := slices.Concat(sent, m.leased.All()[m.told:], g.queue.All())
+		g.queue.Truncate(0)
+		g.queue.Push(pending...)
+		m.token, m.leased, m.told = 0, fifo.Queue[delivery]{}, 0
 		g.wake()
 	}
 	if m.number != s.Number {

@@ -94,7 +94,7 @@ func (l *loop) await(ctx context.Context, f func()) error {
 
 func (x *listing) addReaders(l *loop) {
 	for r := range l.readers {
-		info := SessionInfo{Inflight: r.unacknowledged(), Queued: r.queue.len(), Lag: r.lag()}
+		info := SessionInfo{Inflight: r.unacknowledged(), Queued: r.queue.Len(), Lag: r.lag()}
 		if info.backlog() <= x.floor {
 			continue
 		}

@@ -12,6 +12,7 @@ import (
 	"millrace/node/partition"
 	"millrace/node/rpc"
 	"millrace/node/work"
+	"millrace/perf/fifo"
 )
 
 const (
@@ -52,10 +53,10 @@ type loop struct {
 	releasing            int // closed connections in conns
 
 	// Work for the end of the turn.
-	tasks     fifo[func()]
-	woken     fifo[*reader]
+	tasks     fifo.Queue[func()]
+	woken     fifo.Queue[*reader]
 	scheduled bool
-	postponed fifo[*reader] // for the next turn
+	postponed fifo.Queue[*reader] // for the next turn
 	turnPages int
 	delivered int64 // not yet added to the metrics
 
@@ -120,7 +121,7 @@ func (l *loop) after(d time.Duration, f func()) { work.After(l, d, f) }
 
 // later runs f at the end of this turn.
 func (l *loop) later(f func()) {
-	l.tasks.push(f)
+	l.tasks.Push(f)
 	l.schedule()
 }
 
@@ -139,12 +140,12 @@ func (l *loop) schedule() {
 
 // RunOnLoop ends a turn: what has gathered becomes one append per partition and one write per connection.
 func (l *loop) RunOnLoop(*netio.Loop) {
-	for l.tasks.len()+l.woken.len() > 0 {
-		if l.tasks.len() > 0 {
-			l.tasks.take(0)()
+	for l.tasks.Len()+l.woken.Len() > 0 {
+		if l.tasks.Len() > 0 {
+			l.tasks.Take(0)()
 			continue
 		}
-		r := l.woken.take(0)
+		r := l.woken.Take(0)
 		r.woken = false
 		r.sink.run()
 	}
@@ -162,14 +163,14 @@ func (l *loop) mayScan(r *reader) bool {
 	}
 	if !r.postponed {
 		r.postponed = true
-		l.postponed.push(r)
+		l.postponed.Push(r)
 	}
 	return false
 }
 
 func (l *loop) resumeScans() {
-	for l.turnPages = 0; l.turnPages <= turnPagesMax && l.postponed.len() > 0; {
-		r := l.postponed.take(0)
+	for l.turnPages = 0; l.turnPages <= turnPagesMax && l.postponed.Len() > 0; {
+		r := l.postponed.Take(0)
 		r.postponed = false
 		r.sink.run()
 	}

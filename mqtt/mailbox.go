@@ -27,13 +27,13 @@ type mailbox struct {
 }
 
 func (m *mailbox) atLimit() bool {
-	return m.queue.len() >= m.loop.server.config.QueueMessagesMax || !m.hasRoom()
+	return m.queue.Len() >= m.loop.server.config.QueueMessagesMax || !m.hasRoom()
 }
 
 func (m *mailbox) hasRoom() bool { return m.bytes < m.loop.server.config.QueueBytesMax/sessionShare }
 
 func (m *mailbox) full() bool {
-	return m.closed || len(m.kept) < m.queue.len() || m.atLimit() || m.office.congested()
+	return m.closed || len(m.kept) < m.queue.Len() || m.atLimit() || m.office.congested()
 }
 
 // following reports whether the mailbox has all that it is owed below the tails.
@@ -41,7 +41,7 @@ func (m *mailbox) following() bool { return m.behind == 0 && m.order.Idle() }
 
 func (m *mailbox) accept(d delivery, message *message) {
 	d.flags |= flagCollected
-	m.queue.push(d)
+	m.queue.Push(d)
 	m.keep(d.feed, message.Record)
 }
 
@@ -66,7 +66,7 @@ func (m *mailbox) run() {
 	if m.followed != m.following() {
 		m.office.list(m)
 	}
-	if (!m.following() || len(m.kept) < m.queue.len()) && m.office.congested() {
+	if (!m.following() || len(m.kept) < m.queue.Len()) && m.office.congested() {
 		m.office.stall(m)
 	}
 }
@@ -74,8 +74,8 @@ func (m *mailbox) run() {
 // keepQueued copies the messages that the session was owed before it left.
 func (m *mailbox) keepQueued() {
 	l := m.loop
-	for len(m.kept) < m.queue.len() && !m.waiting && !m.closed {
-		d := m.queue.all()[len(m.kept)]
+	for len(m.kept) < m.queue.Len() && !m.waiting && !m.closed {
+		d := m.queue.All()[len(m.kept)]
 		if c := m.office.copies.byOffset[d.offset]; c != nil && d.feed == l.sessions {
 			m.bytes += int64(c.size)
 		}
@@ -117,7 +117,7 @@ func (m *mailbox) fetchRetained() {
 		}
 		for _, retained := range r.Messages {
 			if d := m.loop.deliveryOf(retained, s, flagRetain); d.qos > 0 {
-				m.queue.push(d)
+				m.queue.Push(d)
 			}
 		}
 		if s.owed.from, m.changed = r.From, true; r.From == "" {
@@ -135,7 +135,7 @@ func (m *mailbox) encode(stored []byte, followed bool) (body []byte, complete bo
 	s, _ := m.loop.parseState(stored)
 	now := m.snapshot(nil)
 	s.savedAt, s.routing, s.positions, s.subscriptions, s.followed = now.savedAt, now.routing, now.positions, now.subscriptions, followed
-	s.deliveries, complete = slices.Clone(m.queue.all()), true
+	s.deliveries, complete = slices.Clone(m.queue.All()), true
 	for i, c := range m.kept {
 		if c != nil && c.offset >= 0 {
 			s.deliveries[i].feed, s.deliveries[i].offset = m.office.coordinator.log.feed, c.offset

@@ -90,7 +90,7 @@ func (l *loop) reportBacklog() {
 	var queued, lag int64
 	for r := range l.readers {
 		if len(r.subscriptions) > 0 {
-			queued += int64(r.queue.len() + r.unacknowledged())
+			queued += int64(r.queue.Len() + r.unacknowledged())
 			lag += r.lag()
 		}
 	}

@@ -5,6 +5,7 @@ import (
 
 	"millrace/engine/model"
 	"millrace/node/partition"
+	"millrace/perf/fifo"
 )
 
 const (
@@ -53,7 +54,7 @@ type pageCache struct {
 	slots    [pagesCached]page
 	newest   int
 	fetching int
-	waiting  fifo[func()]
+	waiting  fifo.Queue[func()]
 }
 
 func (c *pageCache) find(f *feed, offset int64) *page {
@@ -98,7 +99,7 @@ func (r *reader) page(f *feed, offset int64, loading *bool) *page {
 func (l *loop) fetch(f *feed, offset int64, retry func()) {
 	c := &l.pages
 	if c.fetching >= fetchesMax {
-		c.waiting.push(retry)
+		c.waiting.Push(retry)
 		return
 	}
 	c.fetching++
@@ -117,8 +118,8 @@ func (l *loop) fetch(f *feed, offset int64, retry func()) {
 			}
 			l.after(tickInterval, retry)
 		}
-		for c.fetching--; c.fetching < fetchesMax && c.waiting.len() > 0; {
-			c.waiting.take(0)()
+		for c.fetching--; c.fetching < fetchesMax && c.waiting.Len() > 0; {
+			c.waiting.Take(0)()
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 
 	"millrace/meta/cluster"
 	"millrace/mqtt/session"
+	"millrace/perf/fifo"
 )
 
 const (
@@ -31,8 +32,8 @@ type postOffice struct {
 	copies      copies
 	open        map[string]*mailbox
 	bytes       int
-	unsaved     fifo[*mailbox]
-	stalled     fifo[*mailbox] // wait for the log, for room or for the retained view
+	unsaved     fifo.Queue[*mailbox]
+	stalled     fifo.Queue[*mailbox] // wait for the log, for room or for the retained view
 
 	bucket    int            // of the sessions that are examined next, after a failover
 	inherited []*messageCopy // held until then
@@ -67,14 +68,14 @@ func (o *postOffice) congested() bool {
 func (o *postOffice) list(m *mailbox) {
 	if !m.listed {
 		m.listed = true
-		o.unsaved.push(m)
+		o.unsaved.Push(m)
 	}
 }
 
 func (o *postOffice) stall(m *mailbox) {
 	if !m.stalled {
 		m.stalled = true
-		o.stalled.push(m)
+		o.stalled.Push(m)
 	}
 }
 
@@ -212,8 +213,8 @@ func (o *postOffice) tick() {
 	if !l.keepsQueues() || !co.view.loaded {
 		return
 	}
-	for n := o.stalled.len(); n > 0 && !o.congested(); n-- {
-		m := o.stalled.take(0)
+	for n := o.stalled.Len(); n > 0 && !o.congested(); n-- {
+		m := o.stalled.Take(0)
 		m.stalled = false
 		m.wake()
 	}
@@ -245,20 +246,20 @@ func (o *postOffice) checkpoint() {
 	co := o.coordinator
 	if o.next != nil {
 		if o.before < 0 { // mailboxes that the tails had left behind are listed by now
-			o.before = o.unsaved.len()
+			o.before = o.unsaved.Len()
 		}
 		for ; o.before > 0; o.before-- {
 			if o.debt > tickBytesMax || co.log.backlogged() {
 				return
 			}
-			m := o.unsaved.take(0)
+			m := o.unsaved.Take(0)
 			m.listed = false
 			o.save(m)
 		}
 		co.write(internalKey+tailsKey, encodePositions(o.next), nil)
 		o.tails, o.next = o.next, nil
 	}
-	if o.unsaved.len() > 0 || len(o.open) > 0 && o.outdated() {
+	if o.unsaved.Len() > 0 || len(o.open) > 0 && o.outdated() {
 		o.next, o.before = o.takeTails(), -1
 	}
 }

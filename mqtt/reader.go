@@ -7,6 +7,7 @@ import (
 	"millrace/mqtt/filter"
 	"millrace/mqtt/packet"
 	"millrace/mqtt/session"
+	"millrace/perf/fifo"
 )
 
 const (
@@ -25,7 +26,7 @@ type reader struct {
 	feeds         []*feed               // sorted; may be shared with other readers
 	cursors       []*cursor             // ordered by feed
 	order         *session.Order[*feed] // nil while it would admit everything
-	queue         fifo[delivery]
+	queue         fifo.Queue[delivery]
 	behind        int32 // cursors that are not live
 	turn          int32 // the cursor that scans first
 
@@ -89,7 +90,7 @@ func (s *subscription) queues() bool { return s.share == nil && s.options.QoS() 
 func (r *reader) wake() {
 	if !r.woken {
 		r.woken = true
-		r.loop.woken.push(r)
+		r.loop.woken.Push(r)
 		r.loop.schedule()
 	}
 }
@@ -312,9 +313,9 @@ func (r *reader) truncate(f *feed, end int64) {
 	if c := r.cursor(f); c != nil {
 		c.next, c.present = min(c.next, end), min(c.present, end)
 	}
-	for i, d := range r.queue.all() {
+	for i, d := range r.queue.All() {
 		if d.feed == f && d.offset >= end {
-			r.queue.all()[i].offset = -1
+			r.queue.All()[i].offset = -1
 		}
 	}
 	lower := func(list []position) {

@@ -60,7 +60,7 @@ func (c *conn) pollShare(s *subscription) {
 				if m.Retain && s.options&packet.RetainAsPublished != 0 {
 					flags |= flagRetain
 				}
-				c.queue.push(c.loop.deliveryOf(m, s, flags))
+				c.queue.Push(c.loop.deliveryOf(m, s, flags))
 			}
 			c.wake()
 			c.pollShare(s)
@@ -72,9 +72,9 @@ func (c *conn) pollShare(s *subscription) {
 // pile up with every new subscription.
 func (c *conn) leaveShare(s *subscription) {
 	s.share.left = true
-	for range c.queue.len() {
-		if d := c.queue.take(0); d.via != s {
-			c.queue.push(d)
+	for range c.queue.Len() {
+		if d := c.queue.Take(0); d.via != s {
+			c.queue.Push(d)
 		}
 	}
 }

@@ -29,7 +29,7 @@ func (r *reader) snapshot(sent []delivery) *state {
 	if r.order.Merging() {
 		s.routing = unsettled
 	}
-	s.deliveries = slices.DeleteFunc(slices.Concat(sent, r.queue.all()), func(d delivery) bool { return d.qos == 0 || d.shared() })
+	s.deliveries = slices.DeleteFunc(slices.Concat(sent, r.queue.All()), func(d delivery) bool { return d.qos == 0 || d.shared() })
 	for _, f := range r.feeds {
 		if p := r.position(f); p.Offset != 0 || f.id.Partition == 0 { // the others are implied; see start
 			s.positions = append(s.positions, p)
@@ -48,7 +48,7 @@ func (r *reader) restore(s *state, claims claimTimes, ends []position) {
 	for _, sub := range s.subscriptions {
 		r.add(sub)
 	}
-	r.queue.push(s.deliveries...)
+	r.queue.Push(s.deliveries...)
 	queues := s.queues()
 	r.attach(func(f *feed) position {
 		if end, ok := searchPosition(ends, f.id); ok && !queues {

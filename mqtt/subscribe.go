@@ -226,7 +226,7 @@ func (c *conn) acknowledge(kind byte, id uint16, reasons []packet.Reason) {
 
 // fetchRetained queues the next part of the retained messages that are owed, once the backlog before them is.
 func (c *conn) fetchRetained() {
-	if c.owing == nil || c.fetching || c.queue.len() >= queueMax || !c.atBarrier() {
+	if c.owing == nil || c.fetching || c.queue.Len() >= queueMax || !c.atBarrier() {
 		return
 	}
 	s := c.owing
@@ -238,7 +238,7 @@ func (c *conn) fetchRetained() {
 			return
 		}
 		for _, m := range r.Messages {
-			c.queue.push(c.loop.deliveryOf(m, s, flagRetain))
+			c.queue.Push(c.loop.deliveryOf(m, s, flagRetain))
 		}
 		if owed.from = r.From; r.From == "" && s.owed == owed && s == c.owing {
 			s.owed, c.owing = nil, owed.next
