@@ -18,12 +18,13 @@ import (
 )
 
 // realClients are Java's and librdkafka's producers and consumers on one topic. Their settings are the defaults, except that
-// the groups begin at the earliest offset.
+// the groups begin at the earliest offset. There is a producer and a member of the group for each partition: a client that talks
+// to every broker anyway would never be stuck with one that is cut off.
 //
-// Each pair is a program in testdata with the arguments BROKERS TOPIC PARTITIONS PREFIX. Four times a second it writes a record
+// Each library has a program in testdata with the arguments BROKERS TOPIC PARTITIONS PREFIX. Four times a second it writes a record
 // to each partition: PREFIX, given in hex, and a number that rises by 100, which makes the shortest recordID.value. It prints
-// "acked" or "read" with partition, offset and value in hex, or "failed" with an error. When its input ends, the producer
-// finishes and prints "flushed", and the consumer goes on.
+// "acked" or "read" with partition, offset and value in hex, or "failed" with an error. When its input ends, the producers
+// finish, it prints "flushed", and the consumers go on.
 type realClients struct {
 	*workload
 	pauses *pauses

@@ -1,40 +1,45 @@
 import java.nio.ByteBuffer;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
+import java.util.Scanner;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-/** Apache Kafka's producer and consumer under the nemesis; realclients_test.go describes the arguments and the output. */
+/** Apache Kafka's producers and consumers under the nemesis; realclients_test.go describes the arguments and the output. */
 public class Steady {
     public static void main(String[] args) throws Exception {
         String brokers = args[0], topic = args[1];
-        new Thread(() -> consume(brokers, topic)).start();
-        produce(brokers, topic, Integer.parseInt(args[2]), HexFormat.of().parseHex(args[3]));
+        Map<String, Object> config = Map.of("bootstrap.servers", brokers);
+        var producers = new ArrayList<KafkaProducer<byte[], byte[]>>();
+        for (int i = 0; i < Integer.parseInt(args[2]); i++) {
+            producers.add(new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer()));
+            new Thread(() -> consume(brokers, topic)).start();
+        }
+        produce(producers, topic, HexFormat.of().parseHex(args[3]));
     }
 
-    static void produce(String brokers, String topic, int partitions, byte[] prefix) throws Exception {
-        Thread input = new Thread(() -> new java.util.Scanner(System.in).hasNext());
+    static void produce(List<KafkaProducer<byte[], byte[]>> producers, String topic, byte[] prefix) throws Exception {
+        Thread input = new Thread(() -> new Scanner(System.in).hasNext());
         input.start();
-        Map<String, Object> config = Map.of("bootstrap.servers", brokers);
-        try (var producer = new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer())) {
-            for (int number = 100; input.isAlive(); Thread.sleep(250)) {
-                for (int partition = 0; partition < partitions; partition++, number += 100) {
-                    byte[] value = ByteBuffer.allocate(prefix.length + 4).put(prefix).putInt(number).array();
-                    producer.send(new ProducerRecord<>(topic, partition, null, value), (at, error) -> {
-                        if (error == null) {
-                            print("acked", at.partition(), at.offset(), value);
-                        } else {
-                            System.out.println("failed " + error);
-                        }
-                    });
-                }
+        for (int number = 100; input.isAlive(); Thread.sleep(250)) {
+            for (int partition = 0; partition < producers.size(); partition++, number += 100) {
+                byte[] value = ByteBuffer.allocate(prefix.length + 4).put(prefix).putInt(number).array();
+                producers.get(partition).send(new ProducerRecord<>(topic, partition, null, value), (at, error) -> {
+                    if (error == null) {
+                        print("acked", at.partition(), at.offset(), value);
+                    } else {
+                        System.out.println("failed " + error);
+                    }
+                });
             }
         }
+        producers.forEach(KafkaProducer::close);
         System.out.println("flushed");
     }
 

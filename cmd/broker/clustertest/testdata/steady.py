@@ -1,4 +1,4 @@
-"""librdkafka's producer and consumer under the nemesis; realclients_test.go describes the arguments and the output."""
+"""librdkafka's producers and consumers under the nemesis; realclients_test.go describes the arguments and the output."""
 import os
 import select
 import sys
@@ -8,7 +8,7 @@ from confluent_kafka import Consumer, KafkaError, Message, Producer
 
 
 def say(line: str) -> None:
-    os.write(sys.stdout.fileno(), f"{line}\n".encode())  # in one piece, as two threads do this
+    os.write(sys.stdout.fileno(), f"{line}\n".encode())  # in one piece, as several threads do this
 
 
 def report(event: str, error: KafkaError | None, message: Message) -> None:
@@ -16,14 +16,15 @@ def report(event: str, error: KafkaError | None, message: Message) -> None:
 
 
 def produce(brokers: str, topic: str, partitions: int, prefix: bytes) -> None:
-    producer, number = Producer({"bootstrap.servers": brokers}), 0
+    producers, number = [Producer({"bootstrap.servers": brokers}) for _ in range(partitions)], 0
     while not select.select([sys.stdin], [], [], 0.25)[0]:
-        for partition in range(partitions):
+        for partition, producer in enumerate(producers):
             number += 100
             producer.produce(topic, prefix + number.to_bytes(4, "big"), partition=partition,
                              on_delivery=lambda error, message: report("acked", error, message))
-        producer.poll(0)
-    producer.flush()
+            producer.poll(0)
+    for producer in producers:
+        producer.flush()
     say("flushed")
 
 
@@ -35,5 +36,6 @@ def consume(brokers: str, topic: str) -> None:
             report("read", message.error(), message)
 
 
-threading.Thread(target=consume, args=sys.argv[1:3]).start()
+for _ in range(int(sys.argv[3])):
+    threading.Thread(target=consume, args=sys.argv[1:3]).start()
 produce(sys.argv[1], sys.argv[2], int(sys.argv[3]), bytes.fromhex(sys.argv[4]))
