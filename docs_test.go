@@ -132,6 +132,8 @@ var formatPhrases = map[string]map[string]string{
 		"| %d | delete a topic's offsets |": "kindDeleteTopic",
 		"| %d | start generation |":         "kindPutGeneration",
 		"| %d | group of the consumer":      "kindConsumer",
+		"| %d | transactional id |":         "kindTransaction",
+		"| %d | staged offset |":            "kindStageOffset",
 	},
 	"kafka/group/consumer": {
 		"*step*: kind u8, version u8 (%d)":   "changeVersion",

@@ -164,7 +164,7 @@ type ProducerState struct {
 	ID            int64
 	Epoch         int16
 	LastSequence  int32 // -1: none
-	LastTimestamp int64 // of its last batch, milliseconds; -1: none
+	LastTimestamp int64 // of its last batch in this epoch or else its marker, milliseconds; -1: none
 	LastOffset    int64 // -1: none
 
 	CoordinatorEpoch int32 // of its last marker; -1: none
@@ -180,7 +180,7 @@ func (sh *Shard) Producers() []ProducerState {
 		st := ProducerState{ID: p.id, Epoch: p.newestEpoch(), LastSequence: -1, LastTimestamp: -1, LastOffset: -1,
 			CoordinatorEpoch: -1, TransactionStart: -1}
 		if p.marker != nil {
-			st.CoordinatorEpoch = p.marker.CoordinatorEpoch
+			st.CoordinatorEpoch, st.LastTimestamp = p.marker.CoordinatorEpoch, p.seen
 		}
 		if first, open := sh.transactions.firstOf[p.id]; open {
 			st.TransactionStart = first

@@ -173,7 +173,7 @@ func (t *timeSearch) RunGuarded() error {
 		if t.largest && t.found {
 			least = t.timestamp + 1
 		}
-		if h.Kind == model.KindData && h.LastOffset >= t.from && h.MaxTimestamp >= least {
+		if h.Kind != model.KindEmpty && h.LastOffset >= t.from && h.MaxTimestamp >= least {
 			if err := t.scanAppend(&h, least); err != nil {
 				return err
 			}

@@ -46,8 +46,15 @@ type produceRequest struct {
 	recordErrors   int         // listed so far
 	throttled      int32       // milliseconds that the client has to wait
 
+	timeout time.Duration
+
+	// Only with a transactional id; see producetxn.go.
+	transactional   bool
+	enrols          bool // the walk stopped to ask the coordinator
+	transactionalID string
+	enrolments      map[model.ShardID]*enrolment
+
 	// Only in a cluster.
-	timeout   time.Duration
 	deadline  int64
 	wait      purgatory.Wait[*engine.Shard]
 	catchesUp bool // the walk stopped for a newer cluster state
@@ -92,14 +99,14 @@ func (l *loop) produce(e *exchange) {
 	p.topics = slices.Grow(p.topics, size.topics)
 	p.throttled = e.conn.throttle(cluster.ProducerByteRate, float64(len(e.body)))
 	p.rest = wire.NewReader(e.body, e.flexible())
-	_, transactional := p.rest.NullableString()
+	id, transactional := p.rest.NullableString()
 	p.acks = p.rest.Int16()
 	p.timeout = time.Duration(p.rest.Int32()) * time.Millisecond
 	switch {
-	case transactional:
-		p.refusal = errcode.TransactionalIDAuthorizationFailed
 	case p.acks < -1 || p.acks > 1:
 		p.refusal = errcode.InvalidRequiredAcks
+	case transactional:
+		p.refusal = p.beginTransactional(id)
 	}
 	p.topicsLeft = p.rest.Array(1)
 	l.appendRest(p)

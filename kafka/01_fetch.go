@@ -56,6 +56,7 @@ type fetchRequest struct {
 	slots    []fetchSlot
 	names    []byte
 	cached   []tailcache.Batch // leased for the slots
+	aborted  []model.Aborted   // for the slots of a read_committed fetch
 	uncached bool              // the cache is bypassed
 	deadline int64             // of the long poll, 0: not set yet
 	wait     purgatory.Wait[*engine.Shard]
@@ -81,22 +82,23 @@ type fetchSlot struct {
 	leaderEpoch      int32
 	lastFetchedEpoch int32
 
-	found                node.Partition
-	atLeader             bool  // this broker led it at some attempt
-	early                bool  // the offset is above this follower's log end: refused only once the wait is over
-	readReplica          int32 // where the client is to read instead, -1: here
-	code                 int16
-	state                engine.State
-	upTo                 int64 // bound of what may be served, exclusive
-	cache                tailcache.View
-	cachedFrom, cachedTo int   // in fetchRequest.cached
-	spanOffset           int64 // where the cached batches end and the span takes over
-	span                 engine.Span
-	spanBytes            int
-	divergesEpoch        int32 // with divergesAt: where the client's log differs, -1: it does not
-	divergesAt           int64
-	recordBytes          int // sent
-	hole                 hole
+	found                  node.Partition
+	atLeader               bool  // this broker led it at some attempt
+	early                  bool  // the offset is above this follower's log end: refused only once the wait is over
+	readReplica            int32 // where the client is to read instead, -1: here
+	code                   int16
+	state                  engine.State
+	upTo                   int64 // bound of what may be served, exclusive
+	cache                  tailcache.View
+	cachedFrom, cachedTo   int   // in fetchRequest.cached
+	abortedFrom, abortedTo int   // in fetchRequest.aborted
+	spanOffset             int64 // where the cached batches end and the span takes over
+	span                   engine.Span
+	spanBytes              int
+	divergesEpoch          int32 // with divergesAt: where the client's log differs, -1: it does not
+	divergesAt             int64
+	recordBytes            int // sent
+	hole                   hole
 }
 
 // fetch starts a Fetch request.
@@ -176,6 +178,7 @@ func (f *fetchRequest) due(total int, failed bool) bool {
 
 // resolve finds each partition's shard and checks what is asked of it. failed tells whether any is in error.
 func (d *fetchReader) resolve(f *fetchRequest) (failed bool) {
+	f.aborted = f.aborted[:0]
 	for i := range f.slots {
 		s := &f.slots[i]
 		s.spanBytes, s.divergesEpoch, s.recordBytes = 0, -1, 0
@@ -185,6 +188,10 @@ func (d *fetchReader) resolve(f *fetchRequest) (failed bool) {
 		if f.rack != "" {
 			s.steer(f)
 		}
+		if s.abortedFrom = len(f.aborted); f.readCommitted && s.serves() && s.offset < s.upTo {
+			f.aborted, s.upTo = s.found.Shard.AppendAborted(f.aborted, s.offset, s.upTo)
+		}
+		s.abortedTo = len(f.aborted)
 		failed = failed || !s.serves() && !s.early
 	}
 	return failed
@@ -394,7 +401,7 @@ func (l *loop) freeFetch(f *fetchRequest) {
 		s := &f.slots[i]
 		s.known, s.found, s.cache, s.hole = nil, node.Partition{}, tailcache.View{}, hole{}
 	}
-	*f = fetchRequest{loop: l, slots: f.slots[:0], names: f.names[:0], cached: f.cached, wait: f.wait}
+	*f = fetchRequest{loop: l, slots: f.slots[:0], names: f.names[:0], cached: f.cached, aborted: f.aborted[:0], wait: f.wait}
 	if l.keeps(len(l.freeFetches), f.holds()) {
 		l.freeFetches = append(l.freeFetches, f)
 	}
@@ -404,9 +411,10 @@ func (l *loop) freeFetch(f *fetchRequest) {
 const (
 	fetchSlotBytes   = 600
 	cachedBatchBytes = 48
+	abortedBytes     = 24 // in memory; on the wire it is less
 )
 
 // holds returns about the bytes that a free request keeps.
 func (f *fetchRequest) holds() int {
-	return cap(f.slots)*fetchSlotBytes + cap(f.cached)*cachedBatchBytes + cap(f.names)
+	return cap(f.slots)*fetchSlotBytes + cap(f.cached)*cachedBatchBytes + cap(f.aborted)*abortedBytes + cap(f.names)
 }

@@ -13,7 +13,7 @@ import (
 
 // ApiVersions (18), versions 0 to 5 (KIP-35, KIP-511, KIP-584, KIP-1242).
 //
-// Of Kafka's features only group.version is announced: clients act on the others by using APIs that are not here. Every
+// Of Kafka's features only group.version and transaction.version are announced: clients act on the others by using APIs that are not here. Every
 // broker adds millrace.version. From v5 on a client that came to the wrong broker or cluster is told to bootstrap
 // again. The response header is never flexible, which the core sees to.
 
@@ -31,17 +31,20 @@ func (s *Server) apiVersions(r *call.Request) kmsg.Response {
 			return resp
 		}
 	}
-	supported := kmsg.NewApiVersionsResponseSupportedFeature()
-	supported.Name, supported.MinVersion, supported.MaxVersion = adminapi.FeatureGroups, 0, 1
-	finalized := kmsg.NewApiVersionsResponseFinalizedFeature()
-	finalized.Name, finalized.MinVersionLevel, finalized.MaxVersionLevel = adminapi.FeatureGroups, 1, 1
-	if r.Version < 4 {
-		supported.MinVersion = 1 // clients of before KIP-1022 do not take a minimum of 0
+	announce := func(name string, level int16) {
+		least := int16(0)
+		if r.Version < 4 {
+			least = 1 // clients of before KIP-1022 do not take a minimum of 0
+		}
+		resp.SupportedFeatures = append(resp.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{Name: name, MinVersion: least, MaxVersion: level})
+		resp.FinalizedFeatures = append(resp.FinalizedFeatures, kmsg.ApiVersionsResponseFinalizedFeature{Name: name, MinVersionLevel: level, MaxVersionLevel: level})
 	}
-	resp.SupportedFeatures = append(resp.SupportedFeatures, supported)
-	resp.FinalizedFeatures = append(resp.FinalizedFeatures, finalized)
+	announce(adminapi.FeatureGroups, 1)
+	if s.node.Image().Level >= cluster.LevelTransactions {
+		announce(adminapi.FeatureTransactions, 2)
+	}
 	level := int16(s.node.Image().Level)
-	resp.FinalizedFeaturesEpoch = int64(level) // it only rises, and no other feature changes
+	resp.FinalizedFeaturesEpoch = int64(level) // it only rises, and other features change only with it
 	resp.SupportedFeatures = append(resp.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{
 		Name: adminapi.FeatureLevel, MinVersion: int16(cluster.LevelAlone), MaxVersion: int16(cluster.LevelMax)})
 	resp.FinalizedFeatures = append(resp.FinalizedFeatures, kmsg.ApiVersionsResponseFinalizedFeature{

@@ -40,7 +40,7 @@ func (g *login) authenticate(e *exchange) {
 	}
 	l.server.loginSteps.Go(func() {
 		step := &loginStep{login: g, e: e}
-		step.reply, step.session, step.err = conversation.Step(l.server.loginCtx, message)
+		step.reply, step.session, step.err = conversation.Step(l.server.serving, message)
 		clear(message) // the buffer goes back to a pool
 		l.net.Post(step)
 	})

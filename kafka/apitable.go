@@ -1,6 +1,9 @@
 package kafka
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/access/acl"
@@ -11,11 +14,11 @@ import (
 // apis lists every API that is answered. An API is listed only when it is complete for its range.
 func (s *Server) apis() []api {
 	return append([]api{
-		{key: 0, name: "Produce", min: 0, max: 13, flexible: 9, class: onLoop, start: (*loop).produce, needs: onTopics(acl.Write),
+		{key: 0, name: "Produce", min: 0, max: 13, flexible: 9, class: onLoop, start: (*loop).produce, needs: onTopics(acl.Write).and(onTransaction),
 			note: "v0-v2 are advertised for the feature negotiation of old clients and closed, as Kafka 4.4 does"},
 		{key: 1, name: "Fetch", min: 4, max: 18, flexible: 12, class: onLoop, start: (*loop).fetch, needs: onTopics(acl.Read),
 			note: "from v11 also from in-sync followers (KIP-392); incremental sessions of KIP-227"},
-	}, s.workerAPIs()...)
+	}, slices.SortedFunc(slices.Values(append(s.workerAPIs(), s.transactionAPIs()...)), func(a, b api) int { return cmp.Compare(a.key, b.key) })...)
 }
 
 // workerAPIs lists the APIs whose requests are answered on a worker, by key.
@@ -34,8 +37,7 @@ func (s *Server) workerAPIs() []api {
 		metadata,
 		later(8, "OffsetCommit", 2, 10, 8, onGroup(acl.Read).and(onTopics(acl.Read)), s.groups.OffsetCommit, "v10 names topics by id"),
 		row(9, "OffsetFetch", 1, 10, 6, onEach(acl.Describe, "each group and its topics"), s.groups.OffsetFetch, "several groups from v8, topics by id in v10"),
-		row(10, "FindCoordinator", 0, 6, 3, onEach(acl.Describe, "each group"), s.groups.FindCoordinator,
-			"of groups; for a transactional id TRANSACTIONAL_ID_AUTHORIZATION_FAILED, since there are no transactions yet"),
+		row(10, "FindCoordinator", 0, 6, 3, onEach(acl.Describe, "each group or transactional id"), s.groups.FindCoordinator, ""),
 		later(11, "JoinGroup", 0, 9, 6, onGroup(acl.Read), s.groups.JoinGroup, ""),
 		later(12, "Heartbeat", 0, 4, 4, onGroup(acl.Read), s.groups.Heartbeat, ""),
 		later(13, "LeaveGroup", 0, 5, 4, onGroup(acl.Read), s.groups.LeaveGroup, ""),
@@ -48,8 +50,6 @@ func (s *Server) workerAPIs() []api {
 		admin(19, "CreateTopics", 2, 7, 5, onEach(acl.Create, "each topic, or the cluster"), s.admin.CreateTopics, ""),
 		admin(20, "DeleteTopics", 1, 6, 4, onEach(acl.Delete, "each topic, or the cluster"), s.admin.DeleteTopics, ""),
 		admin(21, "DeleteRecords", 0, 2, 2, onTopics(acl.Delete), s.admin.DeleteRecords, ""),
-		row(22, "InitProducerId", 0, 5, 2, onEach(acl.Write, "any topic, or IDEMPOTENT_WRITE on the cluster"), s.initProducerID,
-			"without a transactional id only; with one TRANSACTIONAL_ID_AUTHORIZATION_FAILED, since there are no transactions yet"),
 		row(23, "OffsetForLeaderEpoch", 2, 4, 4, onTopics(acl.Describe), s.offsetForLeaderEpoch, ""),
 		admin(29, "DescribeAcls", 0, 3, 2, onCluster(acl.Describe), s.admin.DescribeACLs, "empty without an authorizer"),
 		admin(30, "CreateAcls", 0, 3, 2, onCluster(acl.Alter), s.admin.CreateACLs, ""),
@@ -75,11 +75,29 @@ func (s *Server) workerAPIs() []api {
 		admin(60, "DescribeCluster", 0, 2, 0, noRight, s.admin.DescribeCluster, ""),
 		admin(61, "DescribeProducers", 0, 0, 0, onTopics(acl.Read), s.admin.DescribeProducers, ""),
 		admin(64, "UnregisterBroker", 0, 0, 0, onCluster(acl.Alter), s.admin.UnregisterBroker, "also leaves Raft; refused for a running broker and for the last clean replica"),
-		row(66, "ListTransactions", 0, 2, 0, onEach(acl.Describe, "each transactional id"), s.admin.ListTransactions, "always empty, since there are no transactions yet"),
 		later(68, "ConsumerGroupHeartbeat", 0, 1, 0, onGroup(acl.Read).and(onTopics(acl.Describe)), s.groups.ConsumerGroupHeartbeat, "v1 has regular expressions, of the syntax of RE2"),
 		later(69, "ConsumerGroupDescribe", 0, 1, 0, onEach(acl.Describe, "each group and its topics"), s.groups.ConsumerGroupDescribe, ""),
 		admin(74, "ListConfigResources", 0, 1, 0, onCluster(acl.DescribeConfigs), s.admin.ListConfigResources, ""),
 		admin(75, "DescribeTopicPartitions", 0, 0, 0, onTopics(acl.Describe), s.admin.DescribeTopicPartitions, ""),
+	}
+}
+
+// transactionAPIs lists the APIs of producer ids and transactions.
+func (s *Server) transactionAPIs() []api {
+	t := s.transactions
+	row := func(key int16, name string, min, max, flexible int16, needs right, handle call.Handler, note string) api {
+		return waitingRow(key, name, min, max, flexible, needs, t.Later(handle), note)
+	}
+	onIDs := onEach(acl.Describe, "each transactional id")
+	return []api{
+		row(22, "InitProducerId", 0, 5, 2, onEach(acl.Write, "the transactional id; without one, on any topic, or IDEMPOTENT_WRITE on the cluster"), t.InitProducerID, ""),
+		row(24, "AddPartitionsToTxn", 0, 5, 3, onTransaction.and(onTopics(acl.Write)), t.AddPartitions, "from v4 it needs CLUSTER_ACTION on the cluster instead"),
+		row(25, "AddOffsetsToTxn", 0, 4, 3, onTransaction.and(onEach(acl.Read, "the group")), t.AddOffsets, ""),
+		row(26, "EndTxn", 0, 5, 3, onTransaction, t.End, "v5 bumps the epoch (KIP-890)"),
+		row(27, "WriteTxnMarkers", 1, 2, 1, onEach(acl.Alter, "the cluster, or CLUSTER_ACTION"), t.WriteMarkers, "ends a hanging transaction by hand"),
+		row(28, "TxnOffsetCommit", 0, 6, 3, onEach(acl.Read, "the group and each topic").and(onTransaction), t.CommitOffsets, "v6 names topics by id"),
+		row(65, "DescribeTransactions", 0, 0, 0, onIDs, t.Describe, ""),
+		row(66, "ListTransactions", 0, 2, 0, onIDs, t.List, "patterns are of the syntax of RE2"),
 	}
 }
 
@@ -89,7 +107,7 @@ func workerRow(key int16, name string, min, max, flexible int16, needs right, ha
 		handle: handle, request: layout.Of(key), note: note}
 }
 
-// waitingRow is an API that the group coordinator answers later.
+// waitingRow is an API that a coordinator answers later.
 func waitingRow(key int16, name string, min, max, flexible int16, needs right, start func(*call.Request), note string) api {
 	a := workerRow(key, name, min, max, flexible, needs, nil, note)
 	a.waits, a.handle = true, func(r *call.Request) kmsg.Response { start(r); return call.Pending{} }

@@ -16,25 +16,26 @@ const clientIDStart = 10
 
 // conn is what the handler keeps for a connection. It belongs to the connection's loop.
 type conn struct {
-	net        *netio.Conn
-	loop       *loop
-	opened     time.Time
-	open       int         // exchanges that were started and are not finished
-	alone      int         // exchanges that run on workers and that those behind them wait for
-	queue      []*exchange // wait for their turn; netio bounds how many
-	pumping    bool
-	hurried    bool               // no more requests will be read: nothing waits
-	draining   bool               // the broker stops
-	halfClosed bool               // the peer sends no more
-	fetching   bool               // a worker makes a reply
-	waits      bool               // the one that is open waits for its group
-	stalled    []*fetchRequest    // wait until the peer has read more
-	polls      *fetchRequest      // long polls of this connection, a list by fetchRequest.connNext
-	session    *auth.Session      // nil on a broker without security, and before a login
-	login      *login             // nil without SASL
-	client     *node.ClientCounts // nil before the first request
-	quota      *quota.Client      // nil while there are no quotas
-	first      firstBatches       // only in a cluster; a worker that appends for the connection borrows it
+	net             *netio.Conn
+	loop            *loop
+	opened          time.Time
+	open            int         // exchanges that were started and are not finished
+	alone           int         // exchanges that run on workers and that those behind them wait for
+	queue           []*exchange // wait for their turn; netio bounds how many
+	pumping         bool
+	hurried         bool               // no more requests will be read: nothing waits
+	draining        bool               // the broker stops
+	halfClosed      bool               // the peer sends no more
+	fetching        bool               // a worker makes a reply
+	waits           bool               // the one that is open waits for its group
+	stalled         []*fetchRequest    // wait until the peer has read more
+	polls           *fetchRequest      // long polls of this connection, a list by fetchRequest.connNext
+	session         *auth.Session      // nil on a broker without security, and before a login
+	login           *login             // nil without SASL
+	client          *node.ClientCounts // nil before the first request
+	quota           *quota.Client      // nil while there are no quotas
+	transactionalID string             // of the last Produce that had one
+	first           firstBatches       // only in a cluster; a worker that appends for the connection borrows it
 }
 
 // exchange is a netio exchange with its parsed header. Exchanges are pooled per loop.

@@ -18,7 +18,7 @@ const (
 
 // encode makes f.reply and releases the spans.
 func (f *fetchRequest) encode(c *fetchEncoder) {
-	size := replyOverhead + len(f.names) + len(f.slots)*partitionOverhead
+	size := replyOverhead + len(f.names) + len(f.slots)*partitionOverhead + len(f.aborted)*abortedBytes
 	spare := f.smallBytes()
 	f.reply = c.pool.Get(size + spare)
 	w := replyWriter{b: f.reply.B, flexible: f.e.flexible(), splices: f.reply.Splices, spare: spare}
@@ -159,7 +159,11 @@ func (f *fetchRequest) encodePartitionHead(w *replyWriter, s *fetchSlot) {
 		w.b = wire.AppendInt64(w.b, start)
 	}
 	if f.readCommitted && s.code == errcode.None {
-		w.b = wire.AppendArrayLength(w.b, 0, w.flexible) // aborted transactions
+		aborted := f.aborted[s.abortedFrom:s.abortedTo]
+		w.b = wire.AppendArrayLength(w.b, len(aborted), w.flexible)
+		for _, a := range aborted {
+			w.b = wire.AppendNoTags(wire.AppendInt64(wire.AppendInt64(w.b, a.ProducerID), a.First), w.flexible)
+		}
 	} else {
 		w.b = wire.AppendArrayLength(w.b, -1, w.flexible)
 	}

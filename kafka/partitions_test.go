@@ -127,7 +127,7 @@ func TestD13ProducerIDsAreDistinct(t *testing.T) {
 	t.Error("ids are handed out although none can be allocated")
 }
 
-func TestD14TransactionalIDIsRefused(t *testing.T) {
+func TestD14InitProducerIDChecksItsFields(t *testing.T) {
 	h := newHandlerTest(t)
 	f := func(transactionalID *string, id int64, epoch, want int16) {
 		t.Helper()
@@ -141,7 +141,7 @@ func TestD14TransactionalIDIsRefused(t *testing.T) {
 	}
 	name, empty := "orders", ""
 	f(&name, -1, -1, errcode.TransactionalIDAuthorizationFailed)
-	f(&name, 5, 5, errcode.TransactionalIDAuthorizationFailed)
+	f(&name, 5, -1, errcode.InvalidRequest)
 	f(&empty, -1, -1, errcode.InvalidRequest)
 	f(nil, 5, -1, errcode.InvalidRequest)
 	f(nil, -1, 5, errcode.InvalidRequest)

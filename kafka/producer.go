@@ -92,7 +92,7 @@ func (c *producer) topic(p *produceRequest) {
 }
 
 // partition appends what one partition was sent. It returns false, and has done nothing, where that is too much for a
-// loop or needs a newer cluster state.
+// loop, or needs a newer cluster state or the transaction coordinator.
 func (c *producer) partition(p *produceRequest) bool {
 	s := produceSlot{partition: p.rest.Int32(), code: p.refusal, baseOffset: -1, appendTime: -1, logStart: -1}
 	records, _ := p.rest.NullableBytes()
@@ -113,7 +113,7 @@ func (c *producer) partition(p *produceRequest) bool {
 			p.catchesUp = true
 			return false
 		}
-		if s.code != errcode.None && c.server.node.Clustered() {
+		if s.code != errcode.None && (c.server.node.Clustered() || p.transactional) {
 			first.note(p.ref(t), &s, records)
 		}
 	}
@@ -142,7 +142,7 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 	if c.loop != nil {
 		c.loop.freeAppend(a)
 	}
-	if err == errNotOnLoop {
+	if p.enrols = err == engine.ErrNotEnrolled; p.enrols || err == errNotOnLoop {
 		return false
 	}
 	s.code = c.server.codeOfAppend(to.Shard, err)
@@ -174,6 +174,11 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 		p.work += int64(len(records))
 		return err
 	}
+	if batch.Transactional() {
+		if err := c.prepareTransactional(p, to, a); err != nil {
+			return err
+		}
+	}
 	if batch.Codec() == model.CodecZstd && p.e.version < 7 {
 		return errZstdVersion
 	}
@@ -186,6 +191,7 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 		TimestampBeforeMax: config.TimestampBeforeMaxMS,
 		TimestampAfterMax:  config.TimestampAfterMaxMS,
 		Yields:             c.loop == nil,
+		AllowTransactional: p.transactional,
 	}
 	if config.KeepCompressed && c.server.node.Image().Level >= cluster.LevelPacked {
 		c.limits.Pack, c.limits.BatchBytesMax = packed.Kept(config, batch.Codec()), config.MessageBytesMax
@@ -258,7 +264,7 @@ func (c *producer) charge(bytes int64) bool {
 	return c.charging.Charge(bytes)
 }
 
-// leave lets a worker append the rest of p, or lets p wait for the cluster state.
+// leave lets a worker append the rest of p, or lets p wait for the cluster state or the transaction coordinator.
 func (l *loop) leave(p *produceRequest) {
 	e := p.e
 	at := len(e.body) - len(p.rest.Rest())
@@ -268,6 +274,10 @@ func (l *loop) leave(p *produceRequest) {
 	e.conn.alone++
 	if p.catchesUp {
 		l.server.partitionCatchUp.then(func() { l.net.Post(p) })
+		return
+	}
+	if p.enrols {
+		l.server.enrolling.Go(p.enrol)
 		return
 	}
 	l.server.metrics.ProducesLeft.Add(1)
@@ -294,8 +304,8 @@ func (p *produceRequest) RunOnLoop(*netio.Loop) {
 		done, a.Next = a.Next, nil
 		p.finished(a)
 	}
-	if p.catchesUp {
-		p.catchesUp = false
+	if p.catchesUp || p.enrols { // a worker too may have stopped for the coordinator; then the loop does so next
+		p.catchesUp, p.enrols = false, false
 		c.quota.During(func() { c.loop.appendRest(p) })
 	} else {
 		c.loop.submitted(p)

@@ -21,6 +21,9 @@ type right struct {
 // noRight is for APIs that every client needs to get started.
 var noRight = right{text: "none"}
 
+// onTransaction is checked by the handler.
+var onTransaction = onEach(acl.Write, "the transactional id")
+
 // onCluster is checked by the dispatcher.
 func onCluster(op acl.Operation) right {
 	return right{op, acl.Cluster, fmt.Sprint(op, " on the cluster")}

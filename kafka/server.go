@@ -11,6 +11,7 @@ import (
 	"millrace/kafka/adminapi"
 	"millrace/kafka/fetchsession"
 	"millrace/kafka/groupapi"
+	"millrace/kafka/txnapi"
 	"millrace/kafka/wire"
 	"millrace/meta/config"
 	"millrace/netio"
@@ -23,22 +24,24 @@ const keyMax = 128
 // Server answers the Kafka protocol. It implements netio.Handler.
 // Close it after the netio server has stopped and before the engine is closed.
 type Server struct {
-	o        Options
-	node     *node.Node
-	table    [keyMax]*api
-	loops    []*loop
-	sessions *fetchsession.Cache
-	groups   *groupapi.Service
-	admin    *adminapi.Service
-	started  time.Time // origin of the loops' monotonic clock
-	ctx      context.Context
-	cancel   context.CancelFunc
-	metrics  Metrics
+	o            Options
+	node         *node.Node
+	table        [keyMax]*api
+	loops        []*loop
+	sessions     *fetchsession.Cache
+	groups       *groupapi.Service
+	transactions *txnapi.Service
+	admin        *adminapi.Service
+	started      time.Time // origin of the loops' monotonic clock
+	ctx          context.Context
+	cancel       context.CancelFunc
+	metrics      Metrics
 
-	strangers  atomic.Int32 // connections that have yet to log in
-	loginSteps sync.WaitGroup
-	loginCtx   context.Context // ends at Drain
-	stopLogins context.CancelFunc
+	strangers   atomic.Int32 // connections that have yet to log in
+	loginSteps  sync.WaitGroup
+	enrolling   sync.WaitGroup  // Produce requests that ask the transaction coordinator
+	serving     context.Context // ends at Drain
+	stopServing context.CancelFunc
 
 	partitionCatchUp, metadataCatchUp *catchUp
 
@@ -63,7 +66,7 @@ func New(o Options) (*Server, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &Server{o: o, node: o.Node, started: time.Now(), ctx: ctx, cancel: cancel,
 		sessions: fetchsession.NewCache(o.Node.Config.FetchSessionSlots)}
-	s.loginCtx, s.stopLogins = context.WithCancel(ctx)
+	s.serving, s.stopServing = context.WithCancel(ctx)
 	s.partitionCatchUp = &catchUp{server: s, waitMax: partitionCatchUpMax}
 	s.metadataCatchUp = &catchUp{server: s, waitMax: metadataCatchUpMax}
 	s.wide.free.L = &s.wide.mu
@@ -76,7 +79,10 @@ func New(o Options) (*Server, error) {
 	}
 	o.Node.OnSettings(func(r *config.Resolver) { s.slow.least.Store(int64(r.SlowRequest())) })
 	s.admin = adminapi.New(o.Node, o.LogLevels, o.Logger)
-	s.groups = groupapi.Start(ctx, groupapi.Options{Node: o.Node, Proposer: o.Proposer, Groups: o.Groups, GroupCode: o.GroupCode, Logger: o.Logger, Now: o.Now})
+	markers := txnapi.NewMarkerWriter(o.Node)
+	s.groups = groupapi.Start(ctx, groupapi.Options{Node: o.Node, Proposer: o.Proposer, Groups: o.Groups, GroupCode: o.GroupCode,
+		WriteMarkers: markers.Write, Logger: o.Logger, Now: o.Now})
+	s.transactions = txnapi.New(o.Node, s.groups, markers)
 	for _, a := range s.apis() {
 		if a.needs == (right{}) {
 			s.Close()
@@ -94,10 +100,13 @@ func New(o Options) (*Server, error) {
 // Groups returns the coordinator of consumer groups.
 func (s *Server) Groups() *groupapi.Service { return s.groups }
 
+// Transactions returns the service of transactions.
+func (s *Server) Transactions() *txnapi.Service { return s.transactions }
+
 // Drain answers who waits for a group, and whoever comes after, with NOT_COORDINATOR. Call it before the netio server
 // is stopped, which waits for answers.
 func (s *Server) Drain() {
-	s.stopLogins()
+	s.stopServing()
 	s.groups.Stop()
 }
 
@@ -109,6 +118,8 @@ func (s *Server) Close() {
 	s.partitionCatchUp.rounds.Wait()
 	s.metadataCatchUp.rounds.Wait()
 	s.node.Work.Wait()
+	s.enrolling.Wait()
+	s.transactions.Wait()
 }
 
 // OnOpen is called by netio.

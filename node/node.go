@@ -64,6 +64,8 @@ type Node struct {
 
 	mu      sync.Mutex
 	inboxes []engine.Sink
+
+	refusedTransaction atomic.Int64 // minute in which CheckTransactions last logged
 }
 
 // New returns a node whose shards match the cluster state and follow it until Close.

@@ -17,6 +17,8 @@ import (
 const (
 	// FeatureGroups is always at level 1, which has the consumer protocol (KIP-848).
 	FeatureGroups = "group.version"
+	// FeatureTransactions is at level 2 (KIP-890) from cluster.LevelTransactions on.
+	FeatureTransactions = "transaction.version"
 	// FeatureLevel is cluster.Level. It is not metadata.version, from which clients infer a release of Kafka.
 	FeatureLevel = "millrace.version"
 )
@@ -45,6 +47,7 @@ func (s *Service) updateFeatures(r *call.Request, req *kmsg.UpdateFeaturesReques
 		case r.Version >= 1 && (u.UpgradeType < upgrade || u.UpgradeType > unsafeDowngrade):
 			refusal = fmt.Sprintf("there is no upgrade type %d", u.UpgradeType)
 		case u.Feature == FeatureGroups && u.MaxVersionLevel == 1:
+		case u.Feature == FeatureTransactions && u.MaxVersionLevel == 2 && s.node.Image().Level >= cluster.LevelTransactions:
 		case u.Feature != FeatureLevel:
 			refusal = fmt.Sprintf("only %s can be updated, not %s", FeatureLevel, u.Feature)
 		case u.MaxVersionLevel < 1 || u.MaxVersionLevel > math.MaxUint8,

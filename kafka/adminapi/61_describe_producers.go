@@ -50,7 +50,7 @@ func (s *Service) producersOf(r *call.Request, topic string, partition int32) km
 		a := kmsg.NewDescribeProducersResponseTopicPartitionActiveProducer()
 		a.ProducerID, a.ProducerEpoch = p.ID, int32(p.Epoch)
 		a.LastSequence, a.LastTimestamp = p.LastSequence, p.LastTimestamp
-		a.CoordinatorEpoch, a.CurrentTxnStartOffset = -1, -1
+		a.CoordinatorEpoch, a.CurrentTxnStartOffset = p.CoordinatorEpoch, p.TransactionStart
 		answer.ActiveProducers = append(answer.ActiveProducers, a)
 	}
 	return answer

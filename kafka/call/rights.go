@@ -27,6 +27,8 @@ func (r *Request) Denial(resource acl.Resource) (code int16, message string) {
 		code = errcode.TopicAuthorizationFailed
 	case acl.Group:
 		code = errcode.GroupAuthorizationFailed
+	case acl.TransactionalID:
+		code = errcode.TransactionalIDAuthorizationFailed
 	}
 	return code, fmt.Sprintf("User:%.100s needs an ACL that allows %s on the %s", r.Session.User(), r.Operation, resource)
 }

@@ -39,6 +39,7 @@ const (
 	NotEnoughReplicasAfterAppend       int16 = 20
 	InvalidRequiredAcks                int16 = 21
 	InconsistentGroupProtocol          int16 = 23
+	InvalidGroupID                     int16 = 24
 	TopicAuthorizationFailed           int16 = 29
 	GroupAuthorizationFailed           int16 = 30
 	ClusterAuthorizationFailed         int16 = 31
@@ -56,8 +57,13 @@ const (
 	PolicyViolation                    int16 = 44
 	OutOfOrderSequence                 int16 = 45
 	InvalidProducerEpoch               int16 = 47
+	InvalidTxnState                    int16 = 48
+	InvalidProducerIDMapping           int16 = 49
+	ConcurrentTransactions             int16 = 51
+	TransactionCoordinatorFenced       int16 = 52
 	TransactionalIDAuthorizationFailed int16 = 53
 	SecurityDisabled                   int16 = 54
+	OperationNotAttempted              int16 = 55
 	KafkaStorageError                  int16 = 56
 	LogDirNotFound                     int16 = 57
 	SASLAuthenticationFailed           int16 = 58
@@ -75,7 +81,9 @@ const (
 	ElectionNotNeeded                  int16 = 84
 	NoReassignmentInProgress           int16 = 85
 	InvalidRecord                      int16 = 87
+	UnstableOffsetCommit               int16 = 88
 	ThrottlingQuotaExceeded            int16 = 89
+	ProducerFenced                     int16 = 90
 	ResourceNotFound                   int16 = 91
 	DuplicateResource                  int16 = 92
 	UnacceptableCredential             int16 = 93
@@ -83,9 +91,12 @@ const (
 	UnknownTopicID                     int16 = 100
 	BrokerIDNotRegistered              int16 = 102
 	InconsistentTopicID                int16 = 103
+	TransactionalIDNotFound            int16 = 105
 	FetchSessionTopicIDError           int16 = 106
 	MismatchedEndpointType             int16 = 114
 	UnsupportedEndpointType            int16 = 115
+	TransactionAbortable               int16 = 120
+	InvalidRegularExpression           int16 = 128
 	RebootstrapRequired                int16 = 129
 )
 
@@ -115,7 +126,7 @@ func ofWrapped(err error) int16 {
 	}
 	var wire *kerr.Error
 	switch {
-	case errors.As(err, &wire): // of the coordinator of groups
+	case errors.As(err, &wire): // of a coordinator
 		return wire.Code
 	case is(engine.ErrFencedEpoch):
 		return FencedLeaderEpoch
@@ -125,6 +136,10 @@ func ofWrapped(err error) int16 {
 		return OutOfOrderSequence
 	case is(engine.ErrInvalidProducerEpoch):
 		return InvalidProducerEpoch
+	case is(engine.ErrOpenTransaction):
+		return InvalidTxnState
+	case is(engine.ErrCoordinatorFenced):
+		return TransactionCoordinatorFenced
 	case is(engine.ErrUnknownProducer):
 		return UnknownProducerID
 	case is(engine.ErrOffsetOutOfRange):
@@ -171,6 +186,9 @@ func ofWrapped(err error) int16 {
 		return UnknownServerError
 	}
 }
+
+// AsError returns an error that Of turns into code; nil for None.
+func AsError(code int16) error { return kerr.ErrorForCode(code) }
 
 // OfConfig returns the code of a refusal of configs that are altered: INVALID_REQUEST where the request
 // cannot be meant, as in Kafka, INVALID_CONFIG where a value is at fault.

@@ -78,11 +78,11 @@ func (c *Coordinator) discard(id string) {
 	delete(c.groups, id)
 	delete(c.consumers, id)
 	for _, e := range c.waiting {
-		if e.group == id {
+		if e.isOf(id) {
 			e.lost()
 		}
 	}
-	c.waiting = slices.DeleteFunc(c.waiting, func(e effect) bool { return e.group == id })
+	c.waiting = slices.DeleteFunc(c.waiting, func(e effect) bool { return e.isOf(id) })
 	for _, e := range slices.Clone(c.timers.heap) {
 		if e != &c.expiry && e.group == id {
 			c.timers.stop(e)

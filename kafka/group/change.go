@@ -7,6 +7,7 @@ import (
 
 	"millrace/engine/model"
 	"millrace/kafka/group/consumer"
+	"millrace/kafka/txn"
 	"millrace/perf/fields"
 )
 
@@ -22,6 +23,8 @@ const (
 	kindDeleteTopic
 	kindPutGeneration
 	kindConsumer
+	kindTransaction
+	kindStageOffset
 )
 
 // ErrMalformed is for bytes that are no command or snapshot of this package.
@@ -38,6 +41,9 @@ type Change struct {
 	TopicName  string
 	Partition  int32
 	Offset     Offset
+
+	TransactionalID string // of a staged offset
+	Transaction     *txn.Change
 }
 
 // Offset is a committed offset.
@@ -69,7 +75,10 @@ type ClassicMember struct {
 
 // size is about what the change takes in a command.
 func (c *Change) size() int {
-	n := 64 + len(c.Group) + len(c.TopicName) + len(c.Offset.Metadata)
+	n := 64 + len(c.Group) + len(c.TopicName) + len(c.Offset.Metadata) + len(c.TransactionalID)
+	if c.kind == kindTransaction {
+		n += c.Transaction.Size()
+	}
 	if c.kind == kindConsumer {
 		n += len(appendConsumer(nil, c.Consumer))
 	}
@@ -97,6 +106,9 @@ func appendChange(dst []byte, c *Change) []byte {
 	if c.kind == kindDeleteTopic {
 		return append(dst, c.Topic[:]...)
 	}
+	if c.kind == kindTransaction {
+		return c.Transaction.Append(dst)
+	}
 	dst = fields.AppendText(dst, c.Group)
 	switch c.kind {
 	case kindPutClassic:
@@ -110,6 +122,9 @@ func appendChange(dst []byte, c *Change) []byte {
 		}
 		dst = appendClassic(append(dst, 1), c.Classic)
 		dst = binary.AppendVarint(dst, int64(c.Generation))
+	case kindStageOffset:
+		dst = fields.AppendText(dst, c.TransactionalID)
+		fallthrough
 	case kindPutOffset:
 		dst = append(dst, c.Topic[:]...)
 		dst = fields.AppendText(dst, c.TopicName)
@@ -200,10 +215,17 @@ func (r *reader) change() Change {
 		c.Topic = r.ID()
 		return c
 	}
+	if c.kind == kindTransaction {
+		c.Transaction = txn.ParseChange(&r.Reader)
+		return c
+	}
 	c.Group = r.Text()
 	switch c.kind {
 	case kindPutClassic:
 		c.Classic = r.classic()
+	case kindStageOffset:
+		c.TransactionalID = r.Text()
+		fallthrough
 	case kindPutOffset:
 		c.Topic, c.TopicName, c.Partition = r.ID(), r.Text(), r.Int32()
 		c.Offset = r.offset()

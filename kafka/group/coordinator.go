@@ -11,14 +11,11 @@ import (
 
 	"millrace/engine/model"
 	"millrace/kafka/group/consumer"
+	"millrace/kafka/txn"
 )
 
-// Now is the time of a call: monotonic for sessions and waits, so that a clock that is set does not end them, and
-// Unix milliseconds for what is kept.
-type Now struct {
-	Monotonic time.Duration
-	Unix      int64
-}
+// Now is the time of a call.
+type Now = txn.Now
 
 // Client is who sends a request.
 type Client struct {
@@ -38,6 +35,8 @@ type Options struct {
 	OffsetMetadataMax                    int           // offset.metadata.max.bytes
 	OffsetsRetention                     time.Duration // offsets.retention.minutes
 	OffsetsCheck                         time.Duration // offsets.retention.check.interval.ms
+	Transactions                         txn.Options
+
 	// NewID returns a text that no other member has been given.
 	NewID func() string
 	// Topics are those that exist: the same ones for the length of a call.
@@ -63,6 +62,9 @@ type Coordinator struct {
 	expiry    timer
 	aside     map[string]time.Duration // groups that were set aside, and until when (monotonic)
 
+	transactions   *txn.Coordinator
+	transactionLog transactionLog
+
 	changes []Change // not yet taken by Take
 	emitted uint64   // number of the last change
 	taken   uint64   // of the last that Take gave away
@@ -80,7 +82,11 @@ type effect struct {
 	after uint64
 	run   func()
 	lost  func() // instead, when they are not
+
+	ofTransaction bool // and of no group
 }
+
+func (e *effect) isOf(group string) bool { return e.group == group && !e.ofTransaction }
 
 // Metrics count what happened since the coordinator was made, and what there is.
 type Metrics struct {
@@ -135,6 +141,8 @@ func (c *Coordinator) load(now Now) {
 		c.loadKept(k)
 	}
 	c.timers.set(&c.expiry, now.Monotonic+c.o.OffsetsCheck, c.expireOffsets)
+	c.transactionLog = transactionLog{c: c}
+	c.transactions = txn.New(c.o.Transactions, &c.transactionLog, c.store.allTransactions(), now)
 }
 
 func (c *Coordinator) loadKept(k kept) {
@@ -156,10 +164,17 @@ func (c *Coordinator) Tick(now Now) {
 	for e := c.timers.due(now.Monotonic); e != nil; e = c.timers.due(now.Monotonic) {
 		c.fire(e)
 	}
+	c.transactions.Tick(now)
 }
 
 // Deadline returns the monotonic time at which Tick has something to do.
-func (c *Coordinator) Deadline() (at time.Duration, ok bool) { return c.timers.next() }
+func (c *Coordinator) Deadline() (at time.Duration, ok bool) {
+	at, ok = c.timers.next()
+	if other, due := c.transactions.Deadline(); due && (!ok || other < at) {
+		return other, true
+	}
+	return at, ok
+}
 
 // Take returns the changes that are to be applied next, encoded as one command appended to dst, and the number to
 // call Applied with; nil when there are none.
@@ -197,6 +212,7 @@ func (c *Coordinator) Applied(now Now, upTo uint64, result []byte) {
 		c.setAside(r.group, "change refused: "+r.reason)
 	}
 	c.applied = upTo
+	c.transactions.Tick(now)
 	n := 0
 	for ; n < len(c.waiting) && c.waiting[n].after <= upTo; n++ {
 		c.waiting[n].run()
@@ -220,6 +236,7 @@ func (c *Coordinator) Lost(now Now) {
 	for _, g := range c.groups {
 		g.refuseWaiting()
 	}
+	c.transactions.Close()
 	c.load(now)
 }
 

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"slices"
 	"strings"
 	"unicode/utf16"
 
@@ -19,6 +20,8 @@ type Commit struct {
 	Version    int16 // of the OffsetCommit request
 	Retention  int64 // milliseconds; -1: the broker's
 	Offsets    []CommitOffset
+
+	transactionalID string // the offsets are staged
 }
 
 // CommitOffset is one offset of a Commit, of a partition that exists.
@@ -35,22 +38,27 @@ type CommitOffset struct {
 func (c *Coordinator) Commit(now Now, req *Commit, done func(codes []int16)) {
 	c.now = now
 	done = once(done)
-	codes := make([]int16, len(req.Offsets))
-	fill := func(to int16) {
-		for i := range codes {
-			codes[i] = to
-		}
+	lost := func() { done(slices.Repeat([]int16{kerr.NotCoordinator.Code}, len(req.Offsets))) }
+	defer c.contain(req.Group, lost)
+	if codes, w := c.putOffsets(req); w == nil {
 		done(codes)
+	} else {
+		c.settle(w, func() { done(codes) }, lost)
 	}
-	defer c.contain(req.Group, func() { fill(kerr.NotCoordinator.Code) })
+}
+
+// putOffsets emits the offsets and returns the code of each. w is nil if the sender is refused.
+func (c *Coordinator) putOffsets(req *Commit) (codes []int16, w *written) {
 	w, err := c.committer(req)
-	if err != nil {
-		fill(code(err))
-		return
+	if codes = slices.Repeat([]int16{code(err)}, len(req.Offsets)); err != nil {
+		return codes, nil
 	}
-	expires := int64(-1)
+	kind, expires := kindPutOffset, int64(-1)
+	if req.transactionalID != "" {
+		kind = kindStageOffset
+	}
 	if req.Retention >= 0 {
-		expires = now.Unix + req.Retention
+		expires = c.now.Unix + req.Retention
 	}
 	for i := range req.Offsets {
 		o := &req.Offsets[i]
@@ -59,13 +67,13 @@ func (c *Coordinator) Commit(now Now, req *Commit, done func(codes []int16)) {
 			continue
 		}
 		c.metrics.Commits++
-		c.emit(w, Change{kind: kindPutOffset, Group: req.Group, Topic: o.Topic, TopicName: o.Name, Partition: o.Partition,
-			Offset: Offset{Offset: o.Offset, LeaderEpoch: o.LeaderEpoch, Metadata: strings.Clone(o.Metadata), Committed: now.Unix, Expires: expires}})
+		c.emit(w, Change{kind: kind, Group: req.Group, Topic: o.Topic, TopicName: o.Name, Partition: o.Partition, TransactionalID: req.transactionalID,
+			Offset: Offset{Offset: o.Offset, LeaderEpoch: o.LeaderEpoch, Metadata: strings.Clone(o.Metadata), Committed: c.now.Unix, Expires: expires}})
 	}
 	if g := c.groups[req.Group]; g != nil {
 		c.forgetUnused(g)
 	}
-	c.settle(w, func() { done(codes) }, func() { fill(kerr.NotCoordinator.Code) })
+	return codes, w
 }
 
 // longer tells whether s has more characters than most, as Java counts them: in units of UTF-16.
@@ -95,9 +103,12 @@ func (c *Coordinator) committer(req *Commit) (*written, error) {
 
 // mayCommit judges the sender. Where one partition is not its own the whole request is refused.
 func (g *consumerGroup) mayCommit(req *Commit) error {
-	check, err := g.State().CheckCommit(req.MemberID, req.InstanceID, req.Generation, false, req.Version)
+	check, err := g.State().CheckCommit(req.MemberID, req.InstanceID, req.Generation, req.transactionalID != "", req.Version)
 	for i := 0; err == nil && i < len(req.Offsets); i++ {
 		err = check.Partition(req.Offsets[i].Topic, req.Offsets[i].Partition)
+	}
+	if req.transactionalID != "" && code(err) == kerr.StaleMemberEpoch.Code { // producers know only the classic code
+		return kerr.IllegalGeneration
 	}
 	return err
 }
@@ -118,6 +129,9 @@ func (c *Coordinator) classicCommitter(req *Commit) (*classic, error) {
 	}
 	if req.Generation < 0 && g.state == empty {
 		return g, nil
+	}
+	if req.transactionalID != "" {
+		return g, g.transactionalCommitter(req)
 	}
 	if req.Generation < 0 && req.MemberID == "" && req.InstanceID == nil {
 		return nil, kerr.UnknownMemberID
@@ -237,7 +251,7 @@ func (c *Coordinator) expireOffsets() {
 // while the store does not show what the group will be. unneeded returns since when nobody needs an offset.
 func (c *Coordinator) expireIn(id string, w *written, unneeded func(*Committed) (since int64, ok bool)) (left int, known bool) {
 	defer c.contain(id, nil)
-	if w.changed > c.applied {
+	if w.changed > c.applied || c.store.hasStaged(id) {
 		return 0, false
 	}
 	kept := c.store.Offsets(id)

@@ -10,11 +10,16 @@ import (
 
 	"millrace/engine/model"
 	"millrace/kafka/group/consumer"
+	"millrace/kafka/txn"
 	"millrace/perf/fields"
 )
 
-// snapshotVersion is that of Store.Snapshot. Version 1 had no groups of the consumer protocol.
-const snapshotVersion byte = 2
+// The versions of Store.Snapshot. Version 1 had no groups of the consumer protocol. Version 3 is written only while there is a
+// transactional id, so that programs of a lower feature level get the same bytes.
+const (
+	snapshotWithoutTransactions byte = 2
+	snapshotVersion             byte = 3
+)
 
 // Store is the durable state of all groups: a machine of the cluster's Raft group. Apply, Snapshot and Restore
 // belong to one goroutine; everything else may be called from anywhere.
@@ -22,6 +27,8 @@ type Store struct {
 	mu      sync.RWMutex
 	groups  map[string]*stored
 	offsets int // of all groups
+
+	transactions map[string]*txn.State
 }
 
 // stored is what is kept of one group.
@@ -30,6 +37,7 @@ type stored struct {
 	generation int32           // the newest that has begun
 	consumer   *consumer.State // of the consumer protocol; nil: it is none of these
 	topics     map[model.TopicID]*topicOffsets
+	staged     map[Place][]staged
 }
 
 type topicOffsets struct {
@@ -38,7 +46,9 @@ type topicOffsets struct {
 }
 
 // NewStore returns an empty store.
-func NewStore() *Store { return &Store{groups: make(map[string]*stored)} }
+func NewStore() *Store {
+	return &Store{groups: map[string]*stored{}, transactions: map[string]*txn.State{}}
+}
 
 // Apply applies a command of AppendCommand; see meta.Machine. A change that contradicts its group's state is refused,
 // together with that group's later changes in the command; other groups are unaffected. The result lists the refusals for
@@ -54,7 +64,7 @@ func (s *Store) Apply(command []byte) ([]byte, error) {
 	refused := map[string]bool{}
 	for i := range changes {
 		c := &changes[i]
-		if refused[c.Group] && c.kind != kindDeleteTopic {
+		if refused[c.Group] && c.kind != kindDeleteTopic && c.kind != kindTransaction && c.kind != kindStageOffset {
 			continue
 		}
 		if err := s.applyLocked(c); err != nil {
@@ -81,32 +91,46 @@ func (s *Store) applyLocked(c *Change) error {
 			delete(s.groups, c.Group)
 		}
 	case kindPutOffset:
-		g := s.groupLocked(c.Group)
-		t := g.topics[c.Topic]
-		if t == nil {
-			t = &topicOffsets{name: c.TopicName, partitions: make(map[int32]Offset)}
-			if g.topics == nil {
-				g.topics = make(map[model.TopicID]*topicOffsets)
-			}
-			g.topics[c.Topic] = t
-		}
-		had := len(t.partitions)
-		t.partitions[c.Partition] = c.Offset
-		s.offsets += len(t.partitions) - had
+		g, place := s.groupLocked(c.Group), Place{c.Topic, c.TopicName, c.Partition}
+		s.putOffsetLocked(g, place, c.Offset)
+		overtake(g.staged[place])
+	case kindStageOffset:
+		s.stageLocked(c)
+	case kindTransaction:
+		s.applyTransactionLocked(c.Transaction)
 	case kindDeleteOffset:
 		if g := s.groups[c.Group]; g != nil {
-			s.dropLocked(c.Group, g, c.Topic, c.Partition)
+			g.dropStaged(c.Topic, c.Partition)
+			s.dropLocked(g, c.Topic, c.Partition)
+			s.forgetLocked(c.Group, g)
 		}
 	case kindDeleteTopic:
 		for id, g := range s.groups {
 			if t := g.topics[c.Topic]; t != nil {
 				s.offsets -= len(t.partitions)
 				delete(g.topics, c.Topic)
-				s.forgetLocked(id, g)
+			} else if len(g.staged) == 0 {
+				continue
 			}
+			g.dropStaged(c.Topic, -1)
+			s.forgetLocked(id, g)
 		}
 	}
 	return nil
+}
+
+func (s *Store) putOffsetLocked(g *stored, p Place, o Offset) {
+	t := g.topics[p.Topic]
+	if t == nil {
+		t = &topicOffsets{name: p.Name, partitions: make(map[int32]Offset)}
+		if g.topics == nil {
+			g.topics = make(map[model.TopicID]*topicOffsets)
+		}
+		g.topics[p.Topic] = t
+	}
+	had := len(t.partitions)
+	t.partitions[p.Partition] = o
+	s.offsets += len(t.partitions) - had
 }
 
 // applyConsumerLocked applies an operation on a group of the consumer protocol, which takes the place of a classic
@@ -146,7 +170,7 @@ func (s *Store) groupLocked(id string) *stored {
 	return g
 }
 
-func (s *Store) dropLocked(id string, g *stored, topic model.TopicID, partition int32) {
+func (s *Store) dropLocked(g *stored, topic model.TopicID, partition int32) {
 	t := g.topics[topic]
 	if t == nil {
 		return
@@ -157,12 +181,11 @@ func (s *Store) dropLocked(id string, g *stored, topic model.TopicID, partition 
 	if len(t.partitions) == 0 {
 		delete(g.topics, topic)
 	}
-	s.forgetLocked(id, g)
 }
 
 // forgetLocked drops a group of which nothing is left.
 func (s *Store) forgetLocked(id string, g *stored) {
-	if g.classic == nil && g.generation == 0 && g.consumer == nil && len(g.topics) == 0 {
+	if g.classic == nil && g.generation == 0 && g.consumer == nil && len(g.topics) == 0 && len(g.staged) == 0 {
 		delete(s.groups, id)
 	}
 }
@@ -332,11 +355,20 @@ func (s *Store) TopicsKept() []model.TopicID {
 func (s *Store) Snapshot(dst []byte) ([]byte, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	dst = append(dst, snapshotVersion)
+	version := snapshotWithoutTransactions
+	if len(s.transactions) > 0 {
+		version = snapshotVersion
+	}
+	dst = append(dst, version)
 	ids := s.idsLocked()
 	dst = binary.AppendUvarint(dst, uint64(len(ids)))
 	for _, id := range ids {
-		dst = appendStored(fields.AppendText(dst, id), s.groups[id])
+		if dst = appendStored(fields.AppendText(dst, id), s.groups[id]); version == snapshotVersion {
+			dst = appendStaged(dst, s.groups[id].staged)
+		}
+	}
+	if version == snapshotVersion {
+		dst = s.appendTransactionsLocked(dst)
 	}
 	return dst, nil
 }
@@ -393,12 +425,16 @@ func (s *Store) Restore(snapshot []byte) error {
 		groups[id] = g
 		offsets += g.count()
 	}
+	transactions := map[string]*txn.State{}
+	if version > snapshotWithoutTransactions {
+		r.transactions(transactions)
+	}
 	if err := r.End(); err != nil {
 		return fmt.Errorf("restore groups: %w: %w", ErrMalformed, err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.groups, s.offsets = groups, offsets
+	s.groups, s.offsets, s.transactions = groups, offsets, transactions
 	return nil
 }
 
@@ -428,6 +464,9 @@ func (r *reader) stored(version byte) (*stored, error) {
 			g.topics = make(map[model.TopicID]*topicOffsets)
 		}
 		g.topics[topic] = t
+	}
+	if version > snapshotWithoutTransactions {
+		g.staged = r.staged()
 	}
 	return g, nil
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // OffsetFetch (9), versions 1 to 10: v2 all topics by null and a code of the whole, v5 leader epochs, v7
-// require_stable (without an effect while there are no transactions), v8 several groups (KIP-709), v9 member id and
+// require_stable (KIP-447), v8 several groups (KIP-709), v9 member id and
 // epoch (of KIP-848 groups only), v10 topics by id.
 
 // offsetOnWire is about what an offset takes in an answer without its metadata.
@@ -27,7 +27,7 @@ func (s *Service) OffsetFetch(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.OffsetFetchRequest)
 	resp := req.ResponseKind().(*kmsg.OffsetFetchResponse)
 	code := errcode.None
-	if !s.confirmed() {
+	if !s.Confirmed() {
 		code = errcode.NotCoordinator
 	}
 	if r.Version >= 8 {
@@ -85,7 +85,7 @@ func (s *Service) OffsetFetch(r *call.Request) kmsg.Response {
 func (s *Service) offsetsOf(r *call.Request, asked *kmsg.OffsetFetchRequestGroup) []kmsg.OffsetFetchResponseGroupTopic {
 	image := s.node.Image()
 	if asked.Topics == nil {
-		list := slices.DeleteFunc(s.allOffsetsOf(image, asked.Group), func(t kmsg.OffsetFetchResponseGroupTopic) bool {
+		list := slices.DeleteFunc(s.allOffsetsOf(r, image, asked.Group), func(t kmsg.OffsetFetchResponseGroupTopic) bool {
 			return !r.Session.Rights().Allows(acl.Describe, acl.Topic, t.Topic)
 		})
 		for i := range list {
@@ -103,12 +103,9 @@ func (s *Service) offsetsOf(r *call.Request, asked *kmsg.OffsetFetchRequestGroup
 		out.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition, len(in.Partitions))
 		topic, missing := namedOrIdentified(r, image, in.Topic, in.TopicID)
 		for j, p := range in.Partitions {
-			o, found := group.Offset{}, false
 			if topic != nil {
-				o, found = s.o.Groups.Offset(asked.Group, topic.ID, p)
-			}
-			out.Partitions[j] = fetchedOffset(p, o, found)
-			if r.Version >= 10 || missing == errcode.TopicAuthorizationFailed {
+				out.Partitions[j] = s.offsetOf(r, asked.Group, group.Place{Topic: topic.ID, Name: topic.Name, Partition: p})
+			} else if out.Partitions[j] = fetchedOffset(p, group.Offset{}, false); r.Version >= 10 || missing == errcode.TopicAuthorizationFailed {
 				out.Partitions[j].ErrorCode = missing
 			}
 		}
@@ -118,7 +115,7 @@ func (s *Service) offsetsOf(r *call.Request, asked *kmsg.OffsetFetchRequestGroup
 }
 
 // allOffsetsOf returns all that is committed of topics that exist.
-func (s *Service) allOffsetsOf(image *cluster.Image, id string) []kmsg.OffsetFetchResponseGroupTopic {
+func (s *Service) allOffsetsOf(r *call.Request, image *cluster.Image, id string) []kmsg.OffsetFetchResponseGroupTopic {
 	list := []kmsg.OffsetFetchResponseGroupTopic{}
 	var last model.TopicID
 	for _, o := range s.o.Groups.Offsets(id) {
@@ -131,9 +128,20 @@ func (s *Service) allOffsetsOf(image *cluster.Image, id string) []kmsg.OffsetFet
 			list, last = append(list, out), o.Topic
 		}
 		out := &list[len(list)-1]
-		out.Partitions = append(out.Partitions, fetchedOffset(o.Partition, o.Offset, true))
+		out.Partitions = append(out.Partitions, s.offsetOf(r, id, group.Place{Topic: o.Topic, Name: o.Name, Partition: o.Partition}))
 	}
 	return list
+}
+
+// offsetOf looks for a staged offset first: the other way round, a transaction could commit in between unnoticed.
+func (s *Service) offsetOf(r *call.Request, id string, p group.Place) kmsg.OffsetFetchResponseGroupTopicPartition {
+	if r.Body.(*kmsg.OffsetFetchRequest).RequireStable && s.o.Groups.Unstable(id, p) {
+		unstable := fetchedOffset(p.Partition, group.Offset{}, false)
+		unstable.ErrorCode = errcode.UnstableOffsetCommit
+		return unstable
+	}
+	o, found := s.o.Groups.Offset(id, p.Topic, p.Partition)
+	return fetchedOffset(p.Partition, o, found)
 }
 
 func fetchedOffset(partition int32, o group.Offset, found bool) kmsg.OffsetFetchResponseGroupTopicPartition {

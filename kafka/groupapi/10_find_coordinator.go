@@ -11,16 +11,14 @@ import (
 )
 
 // FindCoordinator (10), versions 0 to 6: v1 types of keys, v4 several keys (KIP-699), v6 share groups (KIP-932).
-// There are no transactions and no share groups yet. A transactional id is refused with
-// TRANSACTIONAL_ID_AUTHORIZATION_FAILED, which every client takes as final, where "not available" would make them
-// ask again for ever; a share key is a type that is not known.
+// There are no share groups yet: a share key is a type that is not known.
 
 const (
 	coordinatorOfGroup       = 0
 	coordinatorOfTransaction = 1
 )
 
-// FindCoordinator names the Raft leader for every group. During an election the dispatcher has waited briefly for one.
+// FindCoordinator names the Raft leader for every group and transactional id. During an election the dispatcher has waited briefly for one.
 func (s *Service) FindCoordinator(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.FindCoordinatorRequest)
 	resp := req.ResponseKind().(*kmsg.FindCoordinatorResponse)
@@ -31,7 +29,7 @@ func (s *Service) FindCoordinator(r *call.Request) kmsg.Response {
 	answer := kmsg.NewFindCoordinatorResponseCoordinator()
 	answer.NodeID, answer.Port = -1, -1
 	switch kind {
-	case coordinatorOfGroup:
+	case coordinatorOfGroup, coordinatorOfTransaction:
 		answer.ErrorCode = errcode.CoordinatorNotAvailable
 		coordinator := s.node.ControllerID()
 		for _, e := range s.node.Endpoints(s.node.Image(), r.Listener) {
@@ -39,16 +37,23 @@ func (s *Service) FindCoordinator(r *call.Request) kmsg.Response {
 				answer.ErrorCode, answer.NodeID, answer.Host, answer.Port = errcode.None, e.Node, e.Host, e.Port
 			}
 		}
-	case coordinatorOfTransaction:
-		answer.ErrorCode = errcode.TransactionalIDAuthorizationFailed
-		answer.ErrorMessage = call.TextOrNull("transactions are not supported")
 	default:
 		answer.ErrorCode = errcode.InvalidRequest
 		answer.ErrorMessage = call.TextOrNull(fmt.Sprintf("coordinator type %d is not known", kind))
 	}
+	// Clients take this code as final, where "not available" would make them ask again for ever.
+	if kind == coordinatorOfTransaction {
+		if err := s.node.CheckTransactions(); err != nil {
+			answer = kmsg.FindCoordinatorResponseCoordinator{ErrorCode: errcode.TransactionalIDAuthorizationFailed,
+				ErrorMessage: call.TextOrNull(err.Error()), NodeID: -1, Port: -1}
+		}
+	}
 	answerFor := func(key string) kmsg.FindCoordinatorResponseCoordinator {
 		if kind == coordinatorOfGroup && !r.May(acl.Group, key) {
 			return kmsg.FindCoordinatorResponseCoordinator{ErrorCode: errcode.GroupAuthorizationFailed, NodeID: -1, Port: -1}
+		}
+		if kind == coordinatorOfTransaction && !r.May(acl.TransactionalID, key) {
+			return kmsg.FindCoordinatorResponseCoordinator{ErrorCode: errcode.TransactionalIDAuthorizationFailed, NodeID: -1, Port: -1}
 		}
 		return answer
 	}

@@ -24,7 +24,7 @@ func (s *Service) ListGroups(r *call.Request) {
 		}
 		r.Reply(resp)
 	}
-	if s.run(list) {
+	if s.Run(list) {
 		return
 	}
 	switch coordinator := s.node.ControllerID(); {

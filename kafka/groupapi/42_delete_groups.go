@@ -47,7 +47,7 @@ func (s *Service) DeleteGroups(r *call.Request) {
 			})
 		}
 	}
-	if !s.run(remove) {
+	if !s.Run(remove) {
 		r.Reply(resp)
 	}
 }

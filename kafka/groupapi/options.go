@@ -1,5 +1,5 @@
 // Package groupapi answers the Kafka APIs of consumer groups and committed offsets, one file for each API key. It runs
-// the pure coordinator of kafka/group on one goroutine and replicates its decisions through Raft.
+// the pure coordinator of kafka/group, and with it that of kafka/txn, on one goroutine and replicates its decisions through Raft.
 package groupapi
 
 import (
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"millrace/kafka/group"
+	"millrace/kafka/txn"
 	"millrace/node"
 )
 
@@ -28,6 +29,8 @@ type Options struct {
 	Proposer  Proposer
 	Groups    *group.Store // registered with Proposer as the machine GroupCode
 	GroupCode uint8
-	Logger    *slog.Logger
-	Now       func() time.Time
+	// WriteMarkers ends a transaction in its partitions, and fails only when ctx ends. confirmed is Service.Confirmed.
+	WriteMarkers func(ctx context.Context, m txn.Markers, term uint64, confirmed func() bool) error
+	Logger       *slog.Logger
+	Now          func() time.Time
 }

@@ -72,5 +72,5 @@ func (r *regexResolver) match(job regexJob) {
 		g.o.Logger.Warn("groups: a regular expression takes too long to match against the topics, and stands for what it did before",
 			slog.String("group", job.group), slog.String("regex", regex[:min(len(regex), 200)]), slog.Int("topics", image.TopicCount()))
 	}
-	g.run(func(c *group.Coordinator, now group.Now) { c.Resolved(now, job.group, found, givenUp) })
+	g.Run(func(c *group.Coordinator, now group.Now) { c.Resolved(now, job.group, found, givenUp) })
 }

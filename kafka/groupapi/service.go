@@ -40,6 +40,7 @@ type Service struct {
 	stop    context.CancelFunc
 	done    chan struct{} // closed when the goroutine has ended
 	regexes regexResolver
+	markers sync.WaitGroup // one goroutine for each transaction that is ending
 
 	watermarks watermarks
 }
@@ -88,9 +89,9 @@ func (s *Service) now() group.Now {
 	return group.Now{Monotonic: time.Since(s.started), Unix: s.o.Now().UnixMilli()}
 }
 
-// run lets f run on the coordinator's goroutine. It returns false, and f never runs, unless this node coordinates.
+// Run lets f run on the coordinator's goroutine. It returns false, and f never runs, unless this node coordinates.
 // What is queued is bounded by the bytes in flight of the requests that it is for.
-func (s *Service) run(f func(*group.Coordinator, group.Now)) bool {
+func (s *Service) Run(f func(*group.Coordinator, group.Now)) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.coordinatesLocked() {
@@ -121,7 +122,7 @@ func (s *Service) each(ids []string, show func(c *group.Coordinator, id string),
 		switch {
 		case len(ids) == 0:
 			end()
-		case !s.run(next):
+		case !s.Run(next):
 			turn(nil, len(ids))
 			end()
 		}
@@ -145,6 +146,7 @@ func (s *Service) Stop() {
 	s.stop()
 	<-s.done
 	s.regexes.running.Wait()
+	s.markers.Wait()
 	s.watermarks.wait()
 }
 
@@ -171,15 +173,15 @@ func (s *Service) logSetAside(id, reason string, pause time.Duration) {
 // onChange tells the coordinator of topics that came, went or grew, and of configs.
 func (s *Service) onChange(d cluster.Delta) {
 	if len(d.Topics) > 0 {
-		s.run(func(c *group.Coordinator, _ group.Now) { c.TopicsChanged() })
+		s.Run(func(c *group.Coordinator, _ group.Now) { c.TopicsChanged() })
 	}
 	if d.BrokerConfigs || d.GroupConfigs {
-		s.run(func(c *group.Coordinator, _ group.Now) { c.ConfigsChanged() })
+		s.Run(func(c *group.Coordinator, _ group.Now) { c.ConfigsChanged() })
 	}
 	for _, t := range d.Topics {
 		if t.Old != nil && t.New == nil {
 			id := t.Old.ID
-			s.run(func(c *group.Coordinator, _ group.Now) { c.DeleteTopic(id) })
+			s.Run(func(c *group.Coordinator, _ group.Now) { c.DeleteTopic(id) })
 		}
 	}
 }

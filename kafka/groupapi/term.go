@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"millrace/kafka/group"
+	"millrace/kafka/txn"
 )
 
 // serve coordinates whenever this node leads Raft. A broker alone always does, so that its offsets can be read even after
@@ -53,7 +54,9 @@ func (s *Service) coordinate(tenure context.Context, term func() uint64) {
 	topics := &groupTopics{image: s.node.Image()}
 	raft := newReplicator(tenure, s, term)
 	defer raft.stall.Stop()
-	c := group.New(s.groupOptions(topics), s.o.Groups, s.now())
+	options := s.groupOptions(topics)
+	options.Transactions = s.transactionOptions(tenure, term)
+	c := group.New(options, s.o.Groups, s.now())
 	raft.coordinator = c
 	raft.sweepTopics()
 	timer := time.NewTimer(time.Hour)
@@ -103,9 +106,23 @@ func (s *Service) groupOptions(topics *groupTopics) group.Options {
 	}
 }
 
-// confirmed reports whether this node coordinates and its store has every commit acknowledged so far. A node that was
+func (s *Service) transactionOptions(tenure context.Context, term func() uint64) txn.Options {
+	write := func(m txn.Markers, written func(txn.Now)) (cancel func()) {
+		ctx, cancel := context.WithCancel(tenure)
+		s.markers.Go(func() {
+			defer cancel()
+			if s.o.WriteMarkers(ctx, m, term(), s.Confirmed) == nil {
+				s.Run(func(_ *group.Coordinator, now group.Now) { written(now) })
+			}
+		})
+		return cancel
+	}
+	return txn.Options{TimeoutMax: s.node.Config.TransactionTimeoutMax, Expiration: s.node.Config.TransactionalIDExpiration, WriteMarkers: write}
+}
+
+// Confirmed reports whether this node coordinates and its store has every commit acknowledged so far. A node that was
 // frozen or cut off may still believe that it leads, so a quorum is asked. It blocks for a session timeout at most.
-func (s *Service) confirmed() bool {
+func (s *Service) Confirmed() bool {
 	s.mu.Lock()
 	tenure, coordinates := s.tenure, s.coordinatesLocked()
 	s.mu.Unlock()

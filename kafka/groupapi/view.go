@@ -37,7 +37,7 @@ type GroupAssigned struct {
 // waits for the coordinator's turn.
 func askGroups[T any](s *Service, f func(*group.Coordinator) T) (answer T, ok bool) {
 	got := make(chan T, 1)
-	if !s.run(func(c *group.Coordinator, _ group.Now) { got <- f(c) }) {
+	if !s.Run(func(c *group.Coordinator, _ group.Now) { got <- f(c) }) {
 		return answer, false
 	}
 	select {

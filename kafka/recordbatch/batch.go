@@ -53,6 +53,15 @@ func (b *Batch) Codec() model.Codec { return model.Codec(b.Attributes & attribut
 // LogAppendTime tells whether the batch claims that a broker set its timestamps.
 func (b *Batch) LogAppendTime() bool { return b.Attributes&attributeLogAppendTime != 0 }
 
+// PeekTransactional returns the producer of a batch that has not been validated, if it claims to be transactional.
+func PeekTransactional(src []byte) (producerID int64, epoch int16, ok bool) {
+	const producerAt = 43
+	if len(src) < HeaderSize || src[crcStart+1]&attributeTransactional == 0 {
+		return -1, -1, false
+	}
+	return int64(binary.BigEndian.Uint64(src[producerAt:])), int16(binary.BigEndian.Uint16(src[producerAt+8:])), true
+}
+
 // Transactional tells whether the batch belongs to a transaction.
 func (b *Batch) Transactional() bool { return b.Attributes&attributeTransactional != 0 }
 

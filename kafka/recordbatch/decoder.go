@@ -73,6 +73,9 @@ func (d *Decoder) Open(b *Batch, limits *Limits) error {
 	if b.Transactional() && !limits.AllowTransactional {
 		return refuse(ErrTransactional, "producer %d", b.ProducerID)
 	}
+	if b.Transactional() && (b.ProducerID < 0 || b.ProducerEpoch < 0 || b.BaseSequence < 0) {
+		return refuse(ErrInvalidRecord, "a transactional batch needs a producer id, an epoch and a sequence")
+	}
 	if limits.LogAppendTime && b.LogAppendTime() {
 		return refuse(ErrTimestamp, "clients may not set the timestamp type to log append time")
 	}

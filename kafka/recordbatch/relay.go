@@ -10,7 +10,7 @@ import (
 // what decoded appends are fetched with.
 func (d *Decoder) Relayable(h *model.AppendHeader, codec model.Codec) bool {
 	b := &d.batch
-	if b.Attributes&^attributeCodec != 0 || h.Flags != 0 || b.MaxTimestamp != h.MaxTimestamp {
+	if b.Attributes&^(attributeCodec|attributeTransactional) != 0 || h.Flags&^model.FlagTransactional != 0 || b.MaxTimestamp != h.MaxTimestamp {
 		return false
 	}
 	if d.packs() {

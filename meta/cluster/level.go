@@ -11,14 +11,15 @@ type Level uint8
 
 // The levels.
 const (
-	LevelAlone    Level = 1 // a single broker
-	LevelCluster  Level = 2 // several brokers
-	LevelPacked   Level = 3 // packed appends
-	LevelMQTT     Level = 4
-	LevelSecurity Level = 5             // users, ACLs, TLS between brokers
-	LevelEnforced Level = 6             // what the members enforce; credentials in the order of their changes; queues of MQTT sessions
-	LevelRPC            = LevelEnforced // typed calls between nodes, on one link per peer
-	LevelMax            = LevelEnforced
+	LevelAlone        Level = 1 // a single broker
+	LevelCluster      Level = 2 // several brokers
+	LevelPacked       Level = 3 // packed appends
+	LevelMQTT         Level = 4
+	LevelSecurity     Level = 5             // users, ACLs, TLS between brokers
+	LevelEnforced     Level = 6             // what the members enforce; credentials in the order of their changes; queues of MQTT sessions
+	LevelRPC                = LevelEnforced // typed calls between nodes, on one link per peer
+	LevelTransactions       = LevelEnforced
+	LevelMax                = LevelEnforced
 )
 
 // ErrLevel is wrapped by the errors of Image.Require.

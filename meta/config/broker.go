@@ -71,6 +71,10 @@ type Broker struct {
 	OffsetsRetention  time.Duration // offsets.retention.minutes
 	OffsetsCheck      time.Duration // offsets.retention.check.interval.ms
 
+	TransactionTimeoutMax     time.Duration // transaction.max.timeout.ms
+	TransactionalIDExpiration time.Duration // transactional.id.expiration.ms
+	TransactionsFlush         bool          // millrace.transactions.flush
+
 	IOBackend              string // auto, ring, posix
 	RingBytesMin           int64  // millrace.io.ring.bytes.min
 	NetLoops               int    // 0: chosen from the CPUs

@@ -134,8 +134,13 @@ func (p *brokerParser) broker() *Broker {
 		OffsetMetadataMax: int(number("offset.metadata.max.bytes")),
 		OffsetsRetention:  milliseconds(number("offsets.retention.minutes") * 60_000),
 		OffsetsCheck:      milliseconds(number("offsets.retention.check.interval.ms")),
-		QuotaWindows:      Windows{int(number("quota.window.num")), time.Duration(number("quota.window.size.seconds")) * time.Second},
-		MutationWindows:   Windows{int(number("controller.quota.window.num")), time.Duration(number("controller.quota.window.size.seconds")) * time.Second},
+
+		TransactionTimeoutMax:     milliseconds(number("transaction.max.timeout.ms")),
+		TransactionalIDExpiration: milliseconds(number("transactional.id.expiration.ms")),
+		TransactionsFlush:         p.value("millrace.transactions.flush").Bool,
+
+		QuotaWindows:    Windows{int(number("quota.window.num")), time.Duration(number("quota.window.size.seconds")) * time.Second},
+		MutationWindows: Windows{int(number("controller.quota.window.num")), time.Duration(number("controller.quota.window.size.seconds")) * time.Second},
 
 		IOBackend:              p.value("millrace.io.backend").Text,
 		RingBytesMin:           number("millrace.io.ring.bytes.min"),

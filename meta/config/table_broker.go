@@ -151,6 +151,12 @@ func brokerGroups() []*Definition {
 		ranked(High, numbered("offsets.retention.minutes", Int, "10080", 1, "",
 			"How long offsets are kept after the group lost its last member or, where it never had one, after they were committed.")),
 		ranked(High, numbered("offsets.retention.check.interval.ms", Long, "600000", 1, "", "How often it is looked for offsets that have had their time.")),
+		{Name: "transaction.max.timeout.ms", Type: Int, Default: "900000", Importance: High,
+			Doc: "The longest transaction.timeout.ms that a producer may ask for. An open transaction holds up read_committed consumers and MQTT subscribers of its partitions for that long at most."},
+		{Name: "transactional.id.expiration.ms", Type: Int, Default: "604800000", Importance: High,
+			Doc: "How long a transactional id is kept after its last transaction."},
+		{Name: "millrace.transactions.flush", Type: Bool, Default: "true", Importance: High,
+			Doc: "Whether transactional records and markers of partitions with one replica are fsynced before they are acknowledged. Without it, as in Kafka, a power cut can take records of a committed transaction."},
 	}
 	return list
 }

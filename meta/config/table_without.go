@@ -30,7 +30,7 @@ func brokerWithoutEffect() []*Definition {
 	accept("The directory of the cluster state, which is kept in one of log.dirs here.", rowsOfMetaDirectory)
 	accept("The protocols of groups. Classic and consumer groups are always available here.", rowsOfProtocols)
 	accept("Of tiered storage, which does not exist here.", rowsOfTiers)
-	accept("Of transactions, which do not exist here yet.", rowsOfTransactions)
+	accept("Of the topic of transactions and its timers. Transactions are in the cluster state here, time out to the second and are always verified; there is no two-phase commit.", rowsOfTransactions)
 	accept("Of share groups, which do not exist here yet.", rowsOfShares)
 	accept("Of groups of the streams protocol, which do not exist here yet; Kafka Streams works with groups of the classic protocol.", rowsOfStreams)
 	accept("Of the topic of offsets and the threads of its coordinator. Groups and offsets are in the cluster state here.", rowsOfOffsets)
@@ -177,7 +177,6 @@ remote.log.storage.system.enable boolean "false"
 add.partitions.to.txn.retry.backoff.max.ms int "100"
 add.partitions.to.txn.retry.backoff.ms int "20"
 transaction.abort.timed.out.transaction.cleanup.interval.ms int "10000"
-transaction.max.timeout.ms int "900000"
 transaction.partition.verification.enable boolean "true" dynamic
 transaction.remove.expired.transaction.cleanup.interval.ms int "3600000"
 transaction.state.log.load.buffer.size int "5242880"
@@ -186,7 +185,6 @@ transaction.state.log.num.partitions int "50"
 transaction.state.log.replication.factor short "3"
 transaction.state.log.segment.bytes int "104857600"
 transaction.two.phase.commit.enable boolean "false"
-transactional.id.expiration.ms int "604800000"
 `
 	rowsOfShares = `
 errors.deadletterqueue.auto.create.topics.enable boolean "false" dynamic

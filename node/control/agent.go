@@ -39,8 +39,8 @@ type Agent struct {
 	stop    context.CancelFunc
 	workers sync.WaitGroup
 
-	lease   atomic.Pointer[lease]
-	term    atomic.Pointer[term] // nil unless this node is the controller
+	lease atomic.Pointer[lease]
+	term  atomic.Pointer[term] // nil unless this node is the controller
 }
 
 // New returns the agent of a registered broker. It acts as the controller whenever its node leads Raft.

@@ -13,23 +13,25 @@ import (
 
 // needed is what brokertest.Minimal needs of each API, written down independently of the broker's table.
 var needed = map[string][]int16{
-	"":                         {17, 18, 36, 60, 16, 66}, // the last two filter their lists
-	"read topic":               {1, 8, 47, 61},
-	"write topic":              {0},
-	"create topic":             {19},
-	"delete topic":             {20, 21},
-	"alter topic":              {37},
-	"describe topic":           {2, 3, 9, 23, 75},
-	"describe_configs topic":   {32},
-	"alter_configs topic":      {33, 44},
-	"read group":               {8, 11, 12, 13, 14, 68},
-	"describe group":           {9, 10, 15, 69},
-	"delete group":             {42, 47},
-	"idempotent_write cluster": {22},
-	"describe cluster":         {29, 35, 46, 50, 55},
-	"alter cluster":            {30, 31, 34, 43, 45, 51, 57, 64},
-	"describe_configs cluster": {48, 74},
-	"alter_configs cluster":    {49},
+	"":                          {17, 18, 36, 60, 16, 66}, // the last two filter their lists
+	"read topic":                {1, 8, 28, 47, 61},
+	"write topic":               {0, 24},
+	"write transactional_id":    {24, 25, 26, 28},
+	"describe transactional_id": {65},
+	"create topic":              {19},
+	"delete topic":              {20, 21},
+	"alter topic":               {37},
+	"describe topic":            {2, 3, 9, 23, 75},
+	"describe_configs topic":    {32},
+	"alter_configs topic":       {33, 44},
+	"read group":                {8, 11, 12, 13, 14, 25, 28, 68},
+	"describe group":            {9, 10, 15, 69},
+	"delete group":              {42, 47},
+	"idempotent_write cluster":  {22},
+	"describe cluster":          {29, 35, 46, 50, 55},
+	"alter cluster":             {27, 30, 31, 34, 43, 45, 51, 57, 64},
+	"describe_configs cluster":  {48, 74},
+	"alter_configs cluster":     {49},
 }
 
 // refusedFor returns the resource type that a response says a right is missing on.
@@ -40,6 +42,8 @@ func refusedFor(response kmsg.Response) string {
 	for _, code := range codesIn(reflect.ValueOf(response)) {
 		if code >= 29 && code <= 31 {
 			return []string{"topic", "group", "cluster"}[code-29]
+		} else if code == 53 {
+			return "transactional_id"
 		}
 	}
 	return ""
@@ -61,6 +65,8 @@ func TestS32S48S59EveryAPINeedsItsRight(t *testing.T) {
 		}
 		if key == 0 {
 			span[0] = 3
+		} else if key == 24 {
+			span[1] = 3 // see TestBrokersVersionsOfAddPartitionsNeedClusterAction
 		}
 		try := func(missing string, rules ...string) {
 			f.only(rules...)
@@ -77,19 +83,43 @@ func TestS32S48S59EveryAPINeedsItsRight(t *testing.T) {
 				}
 			}
 		}
-		slices.Sort(rights) // the group's comes first, and is checked first
+		order := func(right string) int { // of the checks
+			_, resource, _ := strings.Cut(right, " ")
+			return slices.Index([]string{"transactional_id", "group", "topic"}, resource)
+		}
+		slices.SortFunc(rights, func(a, b string) int { return order(a) - order(b) })
 		if try(rights[0]); rights[0] == "" {
 			continue
 		}
 		try("", rights...)
 		for _, right := range rights {
-			others := []string{"all group", "all cluster", "all topic", "!" + right}
+			others := []string{"all group", "all cluster", "all topic", "all transactional_id", "!" + right}
 			if key == 22 {
 				others = append(others, "!write topic")
+			} else if key == 27 {
+				others = append(others, "!cluster_action cluster")
 			}
 			try(right, others...)
 		}
 	}
+}
+
+func TestBrokersVersionsOfAddPartitionsNeedClusterAction(t *testing.T) {
+	f := start(t)
+	topic, alice := f.topic("t"), f.as("alice")
+	f.only("all topic", "all transactional_id")
+	f.equal(refusedFor(minimal(alice, 24, 4, topic)), "cluster")
+	f.only("cluster_action cluster")
+	f.equal(refusedFor(minimal(alice, 24, 5, topic)), "")
+}
+
+func TestTransactionalProducerNeedsWriteOnItsID(t *testing.T) {
+	f := start(t)
+	f.only("all topic", "write transactional_id")
+	x := f.as("alice").NewTransactor(f.topic("t"))
+	f.equal(x.Produce(12, "a"), 0)
+	f.only("all topic")
+	f.equal([]int16{x.Produce(12, "b"), x.End(5, true), x.Init(1000)}, []int16{53, 53, 53})
 }
 
 // A client without rights must get the same bytes whether the topic and the group exist or not.

@@ -6,8 +6,8 @@ import (
 
 // Keys returns the APIs that Minimal can fill with content.
 func Keys() []int16 {
-	return []int16{0, 1, 2, 3, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 29, 30, 31, 32, 33, 34, 35, 36, 37, 42, 43, 44, 45, 46, 47, 48, 49,
-		50, 51, 55, 57, 60, 61, 64, 66, 68, 69, 74, 75}
+	return []int16{0, 1, 2, 3, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 42, 43, 44, 45, 46, 47, 48, 49,
+		50, 51, 55, 57, 60, 61, 64, 65, 66, 68, 69, 74, 75}
 }
 
 // Minimal returns a small valid request of the given API and version that asks about partition 0 of topic,
@@ -30,8 +30,8 @@ func Minimal(key, version int16, topic Topic) kmsg.Request {
 		req = minimalCluster(key, topic)
 	case 17, 29, 30, 31, 36, 50, 51:
 		req = minimalAccess(key, topic)
-	case 66:
-		req = kmsg.NewPtrListTransactionsRequest()
+	case 24, 25, 26, 27, 28, 65, 66:
+		req = minimalTransactions(key, topic)
 	case 18:
 		r := kmsg.NewPtrApiVersionsRequest()
 		r.ClientSoftwareName, r.ClientSoftwareVersion = "brokertest", "1.0"

@@ -320,7 +320,7 @@ func TestA14ErrorsAreEncodedInTheRequestsVersion(t *testing.T) {
 		}
 		seen++
 		bt.Want(t, what+" names the partition", e.partition, 0)
-		if version >= 13 && (key == 0 || key == 1) {
+		if version >= 13 && (key == 0 || key == 1) || version >= 6 && key == 28 {
 			bt.Want(t, what+" names the topic id", e.id, missing.ID)
 			bt.Want(t, what, e.code, bt.ErrUnknownTopicID)
 		} else {

@@ -171,28 +171,6 @@ func TestD13ProducerIDsAreDistinct(t *testing.T) {
 	take()
 }
 
-func TestD14TransactionalIDIsRefused(t *testing.T) {
-	b, c := start(t)
-	b.SkipOnKafka(t, "it has transactions")
-	if _, ok := c.Versions()[24]; ok {
-		t.Skip("transactions are advertised")
-	}
-	for version := int16(0); version <= c.Versions()[22][1]; version++ {
-		req := kmsg.NewPtrInitProducerIDRequest()
-		req.TransactionalID, req.TransactionTimeoutMillis = kmsg.StringPtr("tx"), 1000
-		req.ProducerID, req.ProducerEpoch = -1, -1
-		resp := c.Request(req, version).(*kmsg.InitProducerIDResponse)
-		if resp.ErrorCode == bt.ErrNone || resp.ProducerID != -1 {
-			t.Errorf("v%d: error %d, producer id %d", version, resp.ErrorCode, resp.ProducerID)
-		}
-	}
-	for _, key := range []int16{25, 26, 27, 28} {
-		if _, ok := c.Versions()[key]; ok {
-			t.Errorf("%s is advertised", kmsg.NameForKey(key))
-		}
-	}
-}
-
 func TestD16ManyProducerIDs(t *testing.T) {
 	b := bt.Start(t, map[string]string{"producer.id.expiration.ms": "1000"})
 	b.SkipOnKafka(t, "it looks for expired producers every ten minutes")

@@ -460,7 +460,7 @@ func TestC30SamePartitionTwice(t *testing.T) {
 	}
 }
 
-func TestC31TransactionsAreRefused(t *testing.T) {
+func TestC31TransactionalBatchNeedsItsTransaction(t *testing.T) {
 	b, c := start(t)
 	topic := b.NewTopic(t, 1, nil)
 	id, epoch := c.ProducerID()

@@ -1,0 +1,69 @@
+package group
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+
+	"millrace/kafka/txn"
+)
+
+// Each step is a word: "+a" opens transaction a, "a=5" stages an offset, "=5" commits one outside any, "a!" commits, "a?" aborts and
+// "x" deletes the offset. The store goes through a snapshot after each.
+func TestStagedOffsets(t *testing.T) {
+	f := func(steps, want string) {
+		t.Helper()
+		s := NewStore()
+		for step := range strings.FieldsSeq(steps) {
+			if _, err := s.Apply(AppendCommand(nil, []Change{stagingStep(step)})); err != nil {
+				t.Fatal(err)
+			}
+			snapshot, _ := s.Snapshot(nil)
+			s = NewStore()
+			err := s.Restore(snapshot)
+			if again, _ := s.Snapshot(nil); err != nil || !bytes.Equal(again, snapshot) {
+				t.Fatalf("%s: the snapshot after %s does not restore: %v", steps, step, err)
+			}
+		}
+		o, _ := s.Offset("g", [16]byte{}, 0)
+		if got := fmt.Sprint(o.Offset, s.Unstable("g", Place{}), s.has("g")); got != want {
+			t.Errorf("%s: offset, unstable and kept are %s, want %s", steps, got, want)
+		}
+	}
+	f("=1 +a a=2", "1 true true")
+	f("=1 +a a=4 a=3 a!", "3 false true")
+	f("+a a=2 a?", "0 false false")
+	f("+a a=2 =3 a!", "3 false true")
+	f("+a +b a=2 b=3 b! a!", "3 false true")
+	f("+a +b a=2 b=3 a! b!", "3 false true")
+	f("+a +b a=2 b=3 b? a!", "2 false true")
+	f("+a a? a=2", "0 false false")
+	f("=1 +a a=2 x a!", "0 false false")
+}
+
+func stagingStep(step string) Change {
+	phase := func(id string, p txn.Phase) Change {
+		return Change{kind: kindTransaction, Transaction: &txn.Change{Record: txn.Record{ID: id, Phase: p}, Groups: []string{"g"}}}
+	}
+	offset := Offset{Offset: int64(step[len(step)-1] - '0')}
+	switch {
+	case step == "x":
+		return Change{kind: kindDeleteOffset, Group: "g"}
+	case step[0] == '+':
+		return phase(step[1:], txn.Ongoing)
+	case step[0] == '=':
+		return Change{kind: kindPutOffset, Group: "g", Offset: offset}
+	case step[1] == '=':
+		return Change{kind: kindStageOffset, Group: "g", TransactionalID: step[:1], Offset: offset}
+	case step[1] == '!':
+		return phase(step[:1], txn.PrepareCommit)
+	}
+	return phase(step[:1], txn.PrepareAbort)
+}
+
+func TestSnapshotWithoutTransactionsKeepsItsVersion(t *testing.T) {
+	if snapshot, _ := NewStore().Snapshot(nil); snapshot[0] != 2 {
+		t.Errorf("version %d: nodes of the previous release could not read it", snapshot[0])
+	}
+}

@@ -1,0 +1,125 @@
+package kafka
+
+import (
+	"context"
+	"time"
+
+	"millrace/access/acl"
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/kafka/errcode"
+	"millrace/kafka/recordbatch"
+	"millrace/kafka/txn"
+	"millrace/kafka/wire"
+	"millrace/node"
+)
+
+// A shard opens a transaction only with a ticket. At the first batch that needs one the request leaves its loop, draws tickets for
+// all its remaining transactional batches, asks the coordinator once, and goes on. Further batches of the transaction ask nobody.
+
+const (
+	// implicitEnrolmentVersion is the first Produce that enrols its partitions itself (KIP-890). Older ones are only verified.
+	implicitEnrolmentVersion = 12
+	abortableVersion         = 11
+	enrolmentWaitMin         = time.Second
+	enrolmentWaitMax         = 5 * time.Minute
+)
+
+// enrolment is what the coordinator said of one partition.
+type enrolment struct {
+	ticket engine.Ticket
+	code   int16
+}
+
+// beginTransactional takes a request's transactional id, and returns the code that refuses it.
+func (p *produceRequest) beginTransactional(id []byte) int16 {
+	c := p.e.conn
+	if c.transactionalID != string(id) {
+		c.transactionalID = string(id)
+	}
+	if p.transactionalID, p.transactional = c.transactionalID, true; c.loop.server.node.CheckTransactions() != nil ||
+		!c.session.Authorize(acl.Write, acl.TransactionalID, p.transactionalID) {
+		return errcode.TransactionalIDAuthorizationFailed
+	}
+	return errcode.None
+}
+
+// prepareTransactional gives the append of a transactional batch what it needs, or returns the coordinator's refusal.
+func (c *producer) prepareTransactional(p *produceRequest, to node.Partition, a *engine.Append) error {
+	a.Durable = c.server.node.FlushesTransactions(to)
+	if e := p.enrolments[to.Shard.ID()]; e != nil {
+		a.Ticket = &e.ticket
+		return errcode.AsError(e.code)
+	}
+	return nil
+}
+
+// enrol runs on a goroutine of its own while p is away.
+func (p *produceRequest) enrol() {
+	s := p.e.conn.loop.server
+	defer p.e.conn.loop.net.Post(p)
+	q := txn.Enrolment{ID: p.transactionalID, VerifyOnly: p.e.version < implicitEnrolmentVersion}
+	result := txn.Result{}
+	if p.enrolments = map[model.ShardID]*enrolment{}; !p.drawTickets(&q) {
+		result.Code = errcode.InvalidProducerIDMapping
+	}
+	ctx, cancel := context.WithDeadline(s.serving, p.e.Received.Add(min(max(p.timeout, enrolmentWaitMin), enrolmentWaitMax)))
+	defer cancel()
+	var err error
+	if result.Code == errcode.None && ctx.Err() == nil {
+		result, err = s.transactions.Enrol(ctx, q)
+	}
+	if err != nil || ctx.Err() != nil {
+		result = txn.Result{Code: errcode.NotEnoughReplicas} // as in Kafka: the one retriable code that all clients know here
+	}
+	for i, code := range result.Codes(q.Partitions) {
+		if code == errcode.ProducerFenced {
+			code = errcode.InvalidProducerEpoch
+		} else if code == errcode.TransactionAbortable && p.e.version < abortableVersion {
+			code = errcode.InvalidTxnState
+		}
+		p.enrolments[q.Partitions[i]].code = code
+	}
+}
+
+// drawTickets adds the partitions of the remaining transactional batches to q, and reports whether all are of one producer.
+func (p *produceRequest) drawTickets(q *txn.Enrolment) (same bool) {
+	n := p.e.conn.loop.server.node
+	rest, lookup, ref := p.rest, n.Lookup(), p.ref(&p.topics[len(p.topics)-1])
+	same = true
+	for topics, partitions := p.topicsLeft, p.partitionsLeft; ; topics-- {
+		for range partitions {
+			index := rest.Int32()
+			records, _ := rest.NullableBytes()
+			rest.SkipTags()
+			id, epoch, transactional := recordbatch.PeekTransactional(records)
+			if !transactional {
+				continue
+			}
+			to, err := lookup.Partition(ref, index)
+			if err != nil || n.CheckWritable(to.Topic) != nil {
+				continue
+			}
+			producer := txn.Producer{ID: id, Epoch: epoch}
+			same = same && (len(q.Partitions) == 0 || producer == q.Producer)
+			e := &enrolment{ticket: to.Shard.Ticket()}
+			e.ticket.FromZero = !q.VerifyOnly
+			q.Producer, q.Partitions, p.enrolments[to.Shard.ID()] = producer, append(q.Partitions, to.Shard.ID()), e
+		}
+		if topics == 0 {
+			return same
+		}
+		rest.SkipTags()
+		partitions = p.readTopic(&rest, &ref)
+	}
+}
+
+// readTopic reads the head of a topic, and returns the number of its partitions.
+func (p *produceRequest) readTopic(r *wire.Reader, ref *node.TopicRef) int {
+	if ref.ByID {
+		copy(ref.ID[:], r.Take(len(ref.ID)))
+	} else {
+		ref.Name, _ = r.NullableString()
+	}
+	return r.Array(1)
+}

@@ -1,0 +1,86 @@
+package txn
+
+import (
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"millrace/engine/model"
+)
+
+// Enrolment makes partitions and groups part of a producer's transaction, and opens it if need be.
+type Enrolment struct {
+	ID         string
+	Producer   Producer
+	Partitions []model.ShardID
+	Groups     []string
+	// VerifyOnly adds nothing. Unless all are part of the transaction already, the code is TRANSACTION_ABORTABLE.
+	VerifyOnly bool
+}
+
+// Enrol answers when the enrolment is applied. accepted, if not nil, is called as soon as it is certain, and what it emits is
+// applied before the answer and before any decision.
+func (c *Coordinator) Enrol(now Now, q Enrolment, accepted func(), done func(Result)) {
+	c.now = now
+	e := c.ids[q.ID]
+	code := e.identify(q.Producer)
+	switch {
+	case code != 0:
+	case q.Producer != e.Producer || e.Producer.Epoch > EpochMax:
+		code = kerr.ProducerFenced.Code
+	case e.Phase.Decided() && !q.VerifyOnly:
+		c.awaitMarkers(e, done, func() { c.Enrol(c.now, q, accepted, done) })
+		return
+	}
+	if code != 0 {
+		c.reply(done, Result{Code: code})
+		return
+	}
+	r, change := Result{}, &Change{Record: e.Record}
+	open := e.Phase == Ongoing
+	change.Partitions, change.Groups = absent(q.Partitions, e.partitions, open), absent(q.Groups, e.groups, open)
+	switch {
+	case len(change.Partitions)+len(change.Groups) == 0:
+	case q.VerifyOnly:
+		r = Result{Code: kerr.TransactionAbortable.Code, Missing: change.Partitions}
+	case len(e.partitions)+len(change.Partitions) > partitionsMax || len(e.groups)+len(change.Groups) > groupsMax:
+		r.Code = kerr.TransactionAbortable.Code
+	case !c.makeRoom(0, change.Size(), e):
+		r.Code = kerr.CoordinatorNotAvailable.Code
+	default:
+		c.open(e, change)
+		r.Logged = true
+	}
+	if r.Code == 0 && accepted != nil {
+		accepted()
+	}
+	c.reply(done, r)
+}
+
+func (c *Coordinator) open(e *entry, change *Change) {
+	if e.Phase != Ongoing {
+		change.Phase, change.Started, change.Forced = Ongoing, c.now.Unix, false
+		e.deadline = c.now.Monotonic + time.Duration(e.Timeout)*time.Millisecond
+	}
+	c.emit(change)
+}
+
+// identify returns the code for a producer id that is not, and was not just, that of the transactional id. e may be nil.
+func (e *entry) identify(p Producer) int16 {
+	if e == nil || p.ID != e.Producer.ID && (p.ID != e.Previous.ID || p.ID < 0) {
+		return kerr.InvalidProducerIDMapping.Code
+	}
+	return 0
+}
+
+// absent returns, each once, the keys that are not in a set; the set counts only if valid.
+func absent[K comparable](keys []K, set map[K]struct{}, valid bool) []K {
+	seen := map[K]bool{}
+	return slices.DeleteFunc(slices.Clone(keys), func(key K) bool {
+		_, in := set[key]
+		again := seen[key]
+		seen[key] = true
+		return in && valid || again
+	})
+}

@@ -1,0 +1,59 @@
+package txn
+
+import (
+	"math"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// EpochMax is the last epoch that a producer gets. The one above is left for the marker that fences it.
+const EpochMax = math.MaxInt16 - 1
+
+// Init is a request for a producer id and a new epoch.
+type Init struct {
+	ID       string
+	Producer Producer // that the client has; ID -1: none, and it fences whoever has the transactional id
+	Timeout  int32    // milliseconds
+	SpareID  int64    // a producer id that nobody has
+}
+
+// Init aborts an open transaction, waits for its markers, and bumps the epoch. A repetition bumps nothing.
+func (c *Coordinator) Init(now Now, q Init, done func(Result)) {
+	c.now = now
+	e, named := c.ids[q.ID], q.Producer != nobody
+	next := Record{ID: q.ID, Producer: Producer{q.SpareID, 0}, Previous: nobody, Marker: nobody, Timeout: q.Timeout, Started: -1}
+	switch {
+	case q.Timeout <= 0 || time.Duration(q.Timeout)*time.Millisecond > c.o.TimeoutMax:
+		done(Result{Code: kerr.InvalidTransactionTimeout.Code})
+		return
+	case e == nil:
+		if !c.makeRoom(1, (&Change{Record: next}).Size(), nil) {
+			done(Result{Code: kerr.CoordinatorNotAvailable.Code})
+			return
+		}
+	case named && q.Producer != e.Producer && (q.Producer != e.Previous || e.Phase == Ongoing):
+		c.reply(done, Result{Code: kerr.ProducerFenced.Code})
+		return
+	case e.Phase == Ongoing:
+		c.force(e, q.Producer)
+		fallthrough
+	case e.Phase.Decided():
+		c.awaitMarkers(e, done, func() { c.Init(c.now, q, done) })
+		return
+	case named && q.Producer == e.Previous && e.Producer.Epoch <= EpochMax:
+		next.Producer, next.Previous = e.Producer, e.Previous
+	default:
+		next.Producer, next.Previous = bump(e.Producer, q.SpareID), q.Producer
+	}
+	c.emit(&Change{Record: next})
+	c.reply(done, Result{Producer: next.Producer, Logged: true})
+}
+
+// bump returns the producer's next epoch, or the spare id once the epochs are used up.
+func bump(p Producer, spareID int64) Producer {
+	if p.Epoch >= EpochMax {
+		return Producer{spareID, 0}
+	}
+	return Producer{p.ID, p.Epoch + 1}
+}

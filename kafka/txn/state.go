@@ -1,0 +1,101 @@
+package txn
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"slices"
+
+	"millrace/engine/model"
+)
+
+// Phase is where a transactional id's latest transaction stands. The numbers are stored.
+type Phase uint8
+
+// The phases, by Kafka's names.
+const (
+	Empty Phase = iota
+	Ongoing
+	PrepareCommit
+	PrepareAbort
+	CompleteCommit
+	CompleteAbort
+	phaseCount
+)
+
+func (p Phase) String() string {
+	return [...]string{"Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort"}[p]
+}
+
+// Decided reports whether the markers are still to be written.
+func (p Phase) Decided() bool { return p == PrepareCommit || p == PrepareAbort }
+
+// Producer is a producer id at an epoch.
+type Producer struct {
+	ID    int64
+	Epoch int16
+}
+
+// nobody is the producer of a request that names none.
+var nobody = Producer{-1, -1}
+
+// Record is the state of a transactional id, without its participants.
+type Record struct {
+	ID       string
+	Producer Producer
+	// Previous is what the client had before the last bump, if it may not know of that; otherwise its ID is -1.
+	Previous Producer
+	Timeout  int32 // milliseconds
+	Phase    Phase
+	// Forced says that the coordinator aborted the latest transaction: it timed out, or its producer was fenced.
+	Forced bool
+	// Marker is the producer in the markers of a decided transaction. Raises says that its epoch is above the transaction's.
+	Marker           Producer
+	Raises           bool
+	Started, Updated int64 // Unix milliseconds; Started is -1 before the first transaction
+}
+
+// State is a transactional id with the participants of its transaction.
+type State struct {
+	Record
+	partitions map[model.ShardID]struct{}
+	groups     map[string]struct{}
+}
+
+// Change replaces a transactional id's record and adds participants. Those of an earlier transaction go.
+type Change struct {
+	Record
+	Partitions []model.ShardID
+	Groups     []string
+	Delete     bool // only the ID is set
+}
+
+// Apply makes a change that is no deletion.
+func (s *State) Apply(c *Change) {
+	if c.Phase != Ongoing && !c.Phase.Decided() || s.Phase != Ongoing {
+		s.partitions, s.groups = nil, nil
+	}
+	s.Record = c.Record
+	s.partitions, s.groups = withKeys(s.partitions, c.Partitions), withKeys(s.groups, c.Groups)
+}
+
+func withKeys[K comparable](set map[K]struct{}, keys []K) map[K]struct{} {
+	if set == nil && len(keys) > 0 {
+		set = make(map[K]struct{}, len(keys))
+	}
+	for _, key := range keys {
+		set[key] = struct{}{}
+	}
+	return set
+}
+
+// Whole returns the change that makes this state of none.
+func (s *State) Whole() Change {
+	byID := func(a, b model.ShardID) int {
+		return cmp.Or(bytes.Compare(a.Topic[:], b.Topic[:]), cmp.Compare(a.Partition, b.Partition))
+	}
+	return Change{Record: s.Record, Partitions: slices.SortedFunc(maps.Keys(s.partitions), byID), Groups: s.Groups()}
+}
+
+// Groups returns the groups of the transaction, in order.
+func (s *State) Groups() []string { return slices.Sorted(maps.Keys(s.groups)) }

@@ -1,0 +1,71 @@
+package txnapi
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/access/acl"
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
+	"millrace/kafka/group"
+	"millrace/kafka/txn"
+)
+
+// InitProducerId (22), versions 0 to 5: v3 names the producer's id and epoch (KIP-360), v4 knows PRODUCER_FENCED (KIP-588).
+
+// InitProducerID hands an idempotent producer an id that nobody had before, also if it comes with one, as in Kafka. For a
+// transactional id it fences the previous producer and aborts its transaction.
+func (s *Service) InitProducerID(r *call.Request) kmsg.Response {
+	req := r.Body.(*kmsg.InitProducerIDRequest)
+	resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
+	result := s.initProducer(r, req)
+	if resp.ErrorCode = fencedFor(req, 4, result.Code); resp.ErrorCode != errcode.None {
+		result.Producer = txn.Producer{ID: -1, Epoch: -1}
+	}
+	resp.ProducerID, resp.ProducerEpoch = result.Producer.ID, result.Producer.Epoch
+	return resp
+}
+
+func (s *Service) initProducer(r *call.Request, req *kmsg.InitProducerIDRequest) txn.Result {
+	id, code := req.TransactionalID, errcode.None
+	switch {
+	case id == nil && !r.Session.Rights().AllowsAny(r.Operation, acl.Topic) && !r.Session.Authorize(acl.IdempotentWrite, acl.Cluster, acl.ClusterName):
+		code = errcode.ClusterAuthorizationFailed
+	case id != nil && !r.May(acl.TransactionalID, *id):
+		code = errcode.TransactionalIDAuthorizationFailed
+	case (req.ProducerID == -1) != (req.ProducerEpoch == -1):
+		code = errcode.InvalidRequest
+	case id != nil:
+		code = s.admit(*id)
+	}
+	if code != errcode.None {
+		return txn.Result{Code: code}
+	}
+	spare, code := s.spareID(r.Ctx)
+	if id == nil || code != errcode.None {
+		return txn.Result{Code: code, Producer: txn.Producer{ID: spare}}
+	}
+	q := txn.Init{ID: *id, Producer: txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, Timeout: req.TransactionTimeoutMillis, SpareID: spare}
+	return s.ask(r.Ctx, func(c *group.Coordinator, now group.Now, done func(txn.Result)) { c.Transactions().Init(now, q, done) })
+}
+
+// spareID returns a producer id that nobody has. Without a quorum only the rest of the current block is handed out.
+func (s *Service) spareID(ctx context.Context) (id int64, code int16) {
+	if s.node.Clustered() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, s.node.Config.Cluster.SessionTimeout)
+		defer cancel()
+		if s.node.CutOff() {
+			cancel()
+		}
+	}
+	id, err := s.node.ProducerIDs.Next(ctx)
+	if err == nil {
+		return id, errcode.None
+	}
+	if !s.node.CutOff() { // which is logged once
+		s.node.Logger.Warn("no producer id", "error", err)
+	}
+	return -1, errcode.CoordinatorLoadInProgress // clients retry this one; a timeout would end some of them
+}

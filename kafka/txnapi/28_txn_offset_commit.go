@@ -1,0 +1,76 @@
+package txnapi
+
+import (
+	"cmp"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
+	"millrace/kafka/group"
+	"millrace/kafka/txn"
+)
+
+// TxnOffsetCommit (28), versions 0 to 6: v2 leader epochs, v3 the member and its generation (KIP-447), v4 knows
+// TRANSACTION_ABORTABLE, v5 enrols the group itself (KIP-890), v6 topics by id.
+
+// CommitOffsets stages offsets until the transaction ends.
+func (s *Service) CommitOffsets(r *call.Request) kmsg.Response {
+	req := r.Body.(*kmsg.TxnOffsetCommitRequest)
+	resp := req.ResponseKind().(*kmsg.TxnOffsetCommitResponse)
+	commit := &group.Commit{Group: req.Group, MemberID: req.MemberID, InstanceID: req.InstanceID, Generation: req.Generation, Retention: -1}
+	refusal := cmp.Or(mayUseGroup(r, req.TransactionalID, req.Group), s.admit(req.TransactionalID))
+	if refusal == errcode.None && req.Group == "" {
+		refusal = errcode.InvalidGroupID
+	}
+	var at []*int16 // the codes of commit.Offsets
+	image := s.node.Image()
+	resp.Topics = make([]kmsg.TxnOffsetCommitResponseTopic, len(req.Topics))
+	for i, in := range req.Topics {
+		out, ref := &resp.Topics[i], r.Topic(in.Topic)
+		ref.ID, ref.ByID = in.TopicID, r.Version >= 6
+		topic, err := ref.Find(image)
+		out.Topic, out.TopicID, out.Partitions = in.Topic, in.TopicID, make([]kmsg.TxnOffsetCommitResponseTopicPartition, len(in.Partitions))
+		for j, p := range in.Partitions {
+			answer := &out.Partitions[j]
+			switch answer.Partition, answer.ErrorCode = p.Partition, cmp.Or(refusal, errcode.Of(err)); {
+			case answer.ErrorCode != errcode.None:
+			case topic.Partition(p.Partition) == nil:
+				answer.ErrorCode = errcode.UnknownTopicOrPartition
+			default:
+				commit.Offsets = append(commit.Offsets, group.CommitOffset{Topic: topic.ID, Name: topic.Name, Partition: p.Partition,
+					Offset: p.Offset, LeaderEpoch: p.LeaderEpoch, Metadata: *cmp.Or(p.Metadata, new(string))})
+				at = append(at, &answer.ErrorCode)
+			}
+		}
+	}
+	if len(at) > 0 {
+		s.stage(r, req, commit, at)
+	}
+	return resp
+}
+
+func (s *Service) stage(r *call.Request, req *kmsg.TxnOffsetCommitRequest, commit *group.Commit, at []*int16) {
+	q := txn.Enrolment{ID: req.TransactionalID, Producer: txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch},
+		Groups: []string{req.Group}, VerifyOnly: r.Version < 5}
+	var codes []int16
+	code := s.ask(r.Ctx, func(c *group.Coordinator, now group.Now, done func(txn.Result)) {
+		c.CommitInTransaction(now, q, commit, func(result txn.Result, each []int16) {
+			codes = each
+			done(result)
+		})
+	}).Code
+	switch {
+	case code == errcode.ProducerFenced:
+		code = errcode.InvalidProducerEpoch
+	case code == errcode.TransactionAbortable && r.Version < 4:
+		code = errcode.InvalidTxnState
+	case code == errcode.ConcurrentTransactions: // which clients do not expect of this API
+		code = errcode.CoordinatorLoadInProgress
+	}
+	for i := range at {
+		if *at[i] = code; code == errcode.None {
+			*at[i] = codes[i]
+		}
+	}
+}

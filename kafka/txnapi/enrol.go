@@ -1,0 +1,36 @@
+package txnapi
+
+import (
+	"context"
+	"fmt"
+
+	"millrace/kafka/errcode"
+	"millrace/kafka/group"
+	"millrace/kafka/txn"
+	"millrace/node/rpc"
+)
+
+var enrolMethod = rpc.Method[txn.Enrolment, txn.Result]{Name: "txn.enrol"}
+
+// Enrol asks the coordinator, wherever it is, about the partitions of a Produce request. It waits out elections and the markers of
+// the transaction before, until ctx ends.
+func (s *Service) Enrol(ctx context.Context, q txn.Enrolment) (txn.Result, error) {
+	return enrolMethod.Await(ctx, s.node.RPC, s.node.RPC.Controller, q)
+}
+
+func (s *Service) serveEnrolment(ctx context.Context, q txn.Enrolment) (txn.Result, error) {
+	r := s.enrol(ctx, q)
+	if r.Code == errcode.NotCoordinator || r.Code == errcode.ConcurrentTransactions || r.Code == errcode.CoordinatorNotAvailable {
+		return r, fmt.Errorf("%w: the transaction coordinator answers with code %d", rpc.ErrRetry, r.Code)
+	}
+	return r, nil
+}
+
+func (s *Service) enrol(ctx context.Context, q txn.Enrolment) txn.Result {
+	if code := s.admit(q.ID); code != errcode.None {
+		return txn.Result{Code: code}
+	}
+	return s.ask(ctx, func(c *group.Coordinator, now group.Now, done func(txn.Result)) {
+		c.Transactions().Enrol(now, q, nil, done)
+	})
+}

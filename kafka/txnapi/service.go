@@ -1,0 +1,83 @@
+// Package txnapi answers the Kafka APIs of transactions, one file for each API key, and makes the two calls between brokers that
+// they need: a partition's leader enrols it with the coordinator (enrol.go), and the coordinator has markers written (markers.go).
+// The pure coordinator of kafka/txn runs on the goroutine of kafka/groupapi.
+package txnapi
+
+import (
+	"context"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
+	"millrace/kafka/group"
+	"millrace/kafka/txn"
+	"millrace/node"
+)
+
+// Coordinator is the way to the coordinators of this node: a groupapi.Service.
+type Coordinator interface {
+	// Run runs f on the coordinators' goroutine. It returns false, and f never runs, unless this node coordinates.
+	Run(f func(*group.Coordinator, group.Now)) bool
+	// Confirmed asks a quorum whether this node still coordinates. It blocks.
+	Confirmed() bool
+}
+
+// Service answers the APIs. It is safe for concurrent use.
+type Service struct {
+	node        *node.Node
+	coordinator Coordinator
+	markers     *MarkerWriter
+	requests    sync.WaitGroup
+}
+
+// New returns a service, which answers other brokers from then on.
+func New(n *node.Node, c Coordinator, markers *MarkerWriter) *Service {
+	s := &Service{node: n, coordinator: c, markers: markers}
+	enrolMethod.Serve(n.RPC, s.serveEnrolment)
+	return s
+}
+
+// Wait returns when all requests are answered. The coordinator must have stopped.
+func (s *Service) Wait() { s.requests.Wait() }
+
+// Later runs a handler that waits for the coordinator on a goroutine of its own, so that it holds no worker.
+func (s *Service) Later(handle call.Handler) func(*call.Request) {
+	return func(r *call.Request) { s.requests.Go(func() { r.Reply(handle(r)) }) }
+}
+
+// admit returns the code that refuses a request for a transactional id before the coordinator is asked.
+func (s *Service) admit(id string) int16 {
+	switch {
+	case id == "":
+		return errcode.InvalidRequest
+	case s.node.CheckTransactions() != nil:
+		return errcode.TransactionalIDAuthorizationFailed
+	}
+	return errcode.None
+}
+
+// ask waits for the coordinator's result. One that rests on no change counts only if this node is confirmed as the coordinator: a
+// deposed one would fence a producer for being ahead of it.
+func (s *Service) ask(ctx context.Context, f func(c *group.Coordinator, now group.Now, done func(txn.Result))) txn.Result {
+	answer := make(chan txn.Result, 1)
+	if s.coordinator.Run(func(c *group.Coordinator, now group.Now) { f(c, now, func(r txn.Result) { answer <- r }) }) {
+		select {
+		case r := <-answer:
+			if r.Logged || s.coordinator.Confirmed() {
+				return r
+			}
+		case <-ctx.Done():
+		}
+	}
+	return txn.Result{Code: errcode.NotCoordinator}
+}
+
+// fencedFor returns a code as a request knows it, whose versions below since lack PRODUCER_FENCED.
+func fencedFor(request kmsg.Request, since int16, code int16) int16 {
+	if code == errcode.ProducerFenced && request.GetVersion() < since {
+		return errcode.InvalidProducerEpoch
+	}
+	return code
+}

@@ -1,0 +1,25 @@
+package node
+
+import (
+	"time"
+
+	"millrace/meta/cluster"
+)
+
+// CheckTransactions returns why the feature level allows no transactions, or nil. Clients show no reason for the refusal, so it
+// is logged once a minute. It does not block.
+func (n *Node) CheckTransactions() error {
+	err := n.Image().Require(cluster.LevelTransactions, "a transactional id")
+	if err != nil {
+		if minute := time.Now().Unix() / 60; n.refusedTransaction.Swap(minute) != minute {
+			n.Logger.Warn("a transactional producer was refused", "reason", err)
+		}
+	}
+	return err
+}
+
+// FlushesTransactions reports whether a partition's transactional appends are fsynced before they are acknowledged. Without another
+// replica, a power cut could otherwise take records of a transaction whose commit is durable.
+func (n *Node) FlushesTransactions(p Partition) bool {
+	return n.Config.TransactionsFlush && len(p.Topic.Partition(p.Shard.ID().Partition).Replicas) == 1
+}
