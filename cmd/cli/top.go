@@ -194,7 +194,7 @@ func (b *busiest) writeSummary(out io.Writer) {
 		escape.Fprintf(out, "NOT WELL: %s\n", o.Health)
 	}
 	if b.Cluster != nil {
-		b.Cluster.write(out)
+		b.Cluster.write(out, o.Health)
 	}
 	fixed := func(v float64) string { return strconv.FormatFloat(v, 'f', 2, 64) }
 	milliseconds := func(v float64) string { return strconv.FormatFloat(v*1000, 'f', 1, 64) + " ms" }

@@ -22,7 +22,8 @@ type clusterHealth struct {
 	} `json:"nodes"`
 }
 
-func (c *clusterHealth) write(out io.Writer) {
+// write leaves out what the node's own health has said already.
+func (c *clusterHealth) write(out io.Writer, health string) {
 	var down []string
 	for _, n := range c.Nodes {
 		if n.State != "up" {
@@ -30,12 +31,15 @@ func (c *clusterHealth) write(out io.Writer) {
 		}
 	}
 	p := c.Partitions
-	fmt.Fprintf(out, "cluster: %d of %d nodes up; partitions: %d offline, %d under-replicated, %d under min ISR\n",
-		len(c.Nodes)-len(down), len(c.Nodes), p.Offline, p.UnderReplicated, p.UnderMinISR)
+	partitions := fmt.Sprintf("%d offline, %d under-replicated, %d under min ISR", p.Offline, p.UnderReplicated, p.UnderMinISR)
+	if c.Disconnected != "" { // the counts are those of the last contact
+		partitions = "see `millrace cluster status`"
+	}
+	fmt.Fprintf(out, "cluster: %d of %d nodes up; partitions: %s\n", len(c.Nodes)-len(down), len(c.Nodes), partitions)
 	if len(down) > 0 {
 		escape.Fprintf(out, "NOT WELL: %s\n", strings.Join(down, ", "))
 	}
-	if c.Disconnected != "" {
+	if !strings.Contains(health, c.Disconnected) {
 		escape.Fprintf(out, "NOT WELL: %s\n", c.Disconnected)
 	}
 }

@@ -28,7 +28,9 @@ func (s *session) explainUnavailable(ctx context.Context, topics []topicDescript
 	}
 	for _, p := range v.partitions {
 		if row := rows[p.topicPartition]; row != nil {
-			row.Unavailable = v.whyUnavailable(p)
+			if row.Unavailable = v.whyUnavailable(p); v.controller < 0 { // it does not answer, and no other can be elected
+				row.Leader = -1
+			}
 		}
 	}
 }

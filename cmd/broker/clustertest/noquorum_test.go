@@ -74,7 +74,7 @@ func TestN65N66LoneSurvivor(t *testing.T) {
 
 	o.cli(0, "cluster status", "No controller")
 	o.cli(0, "topic describe "+shared.topic.Name, "no contact with a controller")
-	o.awaitTop(survivor, "1 of 3 nodes up", "NOT WELL: no contact with a controller")
+	o.awaitTop(survivor, "1 of 3 nodes up; partitions: see", "NOT WELL: no contact with a controller")
 }
 
 func TestOfflinePartitionIsExplained(t *testing.T) {
