@@ -15,7 +15,8 @@ import (
 // noQueues leaves all messages of offline sessions in the log, to be scanned for on their return.
 const noQueues = "millrace.mqtt.queue.messages.max=0"
 
-var queueSettings = []string{noQueues, "millrace.mqtt.queue.messages.max=700"}
+// queueSettings has a test run without queues and with the default ones.
+var queueSettings = []string{noQueues, "millrace.net.loops=2"}
 
 func TestQ51ReturningSessionEndsOnTheRetainedState(t *testing.T) {
 	for _, setting := range queueSettings {
