@@ -97,7 +97,7 @@ func (d *disk) kind(fs diskio.FS, ring diskio.Ring, backend string, number int, 
 	}
 	position, rounds := int64(0), 0
 	began, cpu := time.Now(), processorTime()
-	for time.Since(began) < d.each && d.ctx.Err() == nil {
+	for (rounds == 0 || time.Since(began) < d.each) && d.ctx.Err() == nil {
 		if position+int64(k.write) > end {
 			position = 0
 		}
