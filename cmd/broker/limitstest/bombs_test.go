@@ -222,6 +222,7 @@ func TestBombDecompression(t *testing.T) {
 // TestBombWideRequests sends requests that are valid and name very much. They are answered or closed, and what
 // they take stays within the bytes in flight.
 func TestBombWideRequests(t *testing.T) {
+	bt.Long(t)
 	b := bt.Start(t, map[string]string{"auto.create.topics.enable": "false"})
 	bystander := bt.Dial(t, b.Addr)
 	topic := b.NewTopic(t, 1, nil)
