@@ -49,7 +49,7 @@ func pings(ctx context.Context, address string, each time.Duration) (trips int, 
 	defer c.Close()
 	message := make([]byte, pingBytes)
 	began := time.Now()
-	for time.Since(began) < each && ctx.Err() == nil {
+	for (trips == 0 || time.Since(began) < each) && ctx.Err() == nil {
 		if _, err = c.Write(message); err == nil {
 			_, err = io.ReadFull(c, message)
 		}

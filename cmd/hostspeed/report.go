@@ -98,7 +98,7 @@ func (r *Report) memory(each time.Duration) {
 func (r *Report) add(what, backend, unit string, each time.Duration, f func() int64) {
 	began, cpu := time.Now(), processorTime()
 	var bytes int64
-	for time.Since(began) < each {
+	for bytes == 0 || time.Since(began) < each {
 		bytes += f()
 	}
 	seconds := time.Since(began).Seconds()
