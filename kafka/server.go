@@ -100,9 +100,6 @@ func New(o Options) (*Server, error) {
 // Groups returns the coordinator of consumer groups.
 func (s *Server) Groups() *groupapi.Service { return s.groups }
 
-// Transactions returns the service of transactions.
-func (s *Server) Transactions() *txnapi.Service { return s.transactions }
-
 // Drain answers who waits for a group, and whoever comes after, with NOT_COORDINATOR. Call it before the netio server
 // is stopped, which waits for answers.
 func (s *Server) Drain() {

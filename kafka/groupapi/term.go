@@ -117,7 +117,11 @@ func (s *Service) transactionOptions(tenure context.Context, term func() uint64)
 		})
 		return cancel
 	}
-	return txn.Options{TimeoutMax: s.node.Config.TransactionTimeoutMax, Expiration: s.node.Config.TransactionalIDExpiration, WriteMarkers: write}
+	forced := func(id, reason string) {
+		s.o.Logger.Info("transaction aborted and its producer fenced", "transactional_id", id[:min(len(id), 256)], "reason", reason)
+	}
+	return txn.Options{TimeoutMax: s.node.Config.TransactionTimeoutMax, Expiration: s.node.Config.TransactionalIDExpiration,
+		Forced: forced, WriteMarkers: write}
 }
 
 // Confirmed reports whether this node coordinates and its store has every commit acknowledged so far. A node that was

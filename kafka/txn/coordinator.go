@@ -54,6 +54,8 @@ type Markers struct {
 type Options struct {
 	TimeoutMax time.Duration // transaction.max.timeout.ms
 	Expiration time.Duration // transactional.id.expiration.ms
+	// Forced is told of each transaction that the coordinator aborts, and why.
+	Forced func(id, reason string)
 	// WriteMarkers tries until every partition has its marker or is deleted, and then has written called on the coordinator's
 	// goroutine, some time later. The returned function stops it.
 	WriteMarkers func(m Markers, written func(Now)) (cancel func())
@@ -83,15 +85,14 @@ func (r Result) Codes(partitions []model.ShardID) []int16 {
 // Coordinator holds the transactional ids. It belongs to one goroutine. Its memory runs ahead of the store; when a change is lost
 // it is closed, and another is made.
 type Coordinator struct {
-	o       Options
-	log     Log
-	now     Now
-	ids     map[string]*entry
-	byUse   list.List           // of *entry, the longest idle first
-	active  map[*entry]struct{} // those that Tick looks at
-	bytes   int
-	ticked  time.Duration
-	metrics Metrics
+	o      Options
+	log    Log
+	now    Now
+	ids    map[string]*entry
+	byUse  list.List           // of *entry, the longest idle first
+	active map[*entry]struct{} // those that Tick looks at
+	bytes  int
+	ticked time.Duration
 }
 
 // entry is a transactional id in memory.
@@ -111,9 +112,6 @@ type waiter struct {
 	resume func()
 	giveUp func(code int16)
 }
-
-// Metrics count what happened since the coordinator was made.
-type Metrics struct{ Committed, Aborted, TimedOut int64 }
 
 // New returns a coordinator of the ids that a store has, and resumes their markers.
 func New(o Options, log Log, stored []Change, now Now) *Coordinator {
@@ -248,8 +246,7 @@ func (c *Coordinator) tend(e *entry) {
 	case e.unsaved:
 		c.emit(&Change{Record: e.Record})
 	default:
-		c.metrics.TimedOut++
-		c.force(e, e.Producer)
+		c.force(e, e.Producer, "it exceeded the producer's transaction.timeout.ms")
 	}
 }
 
@@ -269,6 +266,3 @@ func (c *Coordinator) List() []Record {
 	}
 	return records
 }
-
-// Metrics returns the counts so far.
-func (c *Coordinator) Metrics() Metrics { return c.metrics }

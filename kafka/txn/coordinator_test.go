@@ -35,7 +35,7 @@ func (w *world) load() {
 	for _, s := range w.store {
 		stored = append(stored, s.Whole())
 	}
-	w.c = New(Options{TimeoutMax: time.Minute, Expiration: time.Hour, WriteMarkers: func(m Markers, written func(Now)) func() {
+	w.c = New(Options{TimeoutMax: time.Minute, Expiration: time.Hour, Forced: func(string, string) {}, WriteMarkers: func(m Markers, written func(Now)) func() {
 		w.events, w.markers = append(w.events, fmt.Sprintf("markers %v commit=%v in %d", m.Producer, m.Commit, len(m.Partitions))), append(w.markers, written)
 		return func() {}
 	}}, w, stored, w.now)

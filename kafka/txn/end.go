@@ -71,7 +71,8 @@ func (c *Coordinator) decideAndReply(e *entry, q End, done func(Result)) {
 }
 
 // force aborts an ongoing transaction and fences its producer. Only heir may go on, by an Init or an abort.
-func (c *Coordinator) force(e *entry, heir Producer) {
+func (c *Coordinator) force(e *entry, heir Producer, reason string) {
+	c.o.Forced(e.ID, reason)
 	next := e.Record
 	next.Producer.Epoch++
 	next.Phase, next.Previous, next.Marker, next.Raises, next.Forced = PrepareAbort, heir, next.Producer, true, true
@@ -80,11 +81,6 @@ func (c *Coordinator) force(e *entry, heir Producer) {
 
 // decide records a decision, and writes the markers once it is applied.
 func (c *Coordinator) decide(next Record, applied, lost func()) {
-	if next.Phase == PrepareCommit {
-		c.metrics.Committed++
-	} else {
-		c.metrics.Aborted++
-	}
 	e := c.emit(&Change{Record: next})
 	c.log.Settle(func() {
 		applied()

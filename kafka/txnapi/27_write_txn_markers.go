@@ -56,7 +56,10 @@ func (s *Service) writeMarker(ctx context.Context, r *call.Request, m kmsg.Write
 				code = errcode.RequestTimedOut
 			default:
 				q.Partitions = []model.ShardID{{Topic: topic.ID, Partition: index}}
-				code = s.markers.append(ctx, q)[0]
+				if code = s.markers.append(ctx, q)[0]; code == errcode.None {
+					s.node.Logger.Warn("a transaction was ended by hand in one partition", "topic", in.Topic, "partition", index,
+						"producer_id", m.ProducerID, "commit", m.Committed, "remote", r.Remote)
+				}
 				r.Audit(code, acl.Topic, in.Topic, fmt.Sprintf("partition %d: marker of producer %d, commit %v", index, m.ProducerID, m.Committed))
 			}
 			answer.Partitions = append(answer.Partitions, kmsg.WriteTxnMarkersResponseMarkerTopicPartition{Partition: index, ErrorCode: code})

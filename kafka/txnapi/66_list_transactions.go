@@ -37,7 +37,7 @@ func (s *Service) List(r *call.Request) kmsg.Response {
 		return resp
 	}
 	var records []txn.Record
-	records, resp.ErrorCode = s.Records(r.Ctx)
+	records, resp.ErrorCode = s.records(r.Ctx)
 	slices.Sort(req.ProducerIDFilters)
 	rights, now := r.Session.Rights(), time.Now().UnixMilli()
 	for _, t := range records {
@@ -53,8 +53,8 @@ func (s *Service) List(r *call.Request) kmsg.Response {
 	return resp
 }
 
-// Records returns the transactional ids if this node coordinates, none if another does, and otherwise a code.
-func (s *Service) Records(ctx context.Context) ([]txn.Record, int16) {
+// records returns the transactional ids if this node coordinates, none if another does, and otherwise a code.
+func (s *Service) records(ctx context.Context) ([]txn.Record, int16) {
 	switch coordinator := s.node.ControllerID(); {
 	case coordinator < 0:
 		return nil, errcode.CoordinatorNotAvailable
