@@ -15,7 +15,8 @@ func TestN62RollingUpgradeServesMQTTThroughout(t *testing.T) {
 	if released == "" {
 		t.Skip("MILLRACE_TEST_RELEASED does not name the last release: make test-upgrade")
 	}
-	c := brokertest.NewCluster(t, 3, fmt.Sprint("num.partitions=", mqttPartitions), "millrace.net.loops=2")
+	// A node that is fenced for being slow drops its clients, and the probes do not reconnect.
+	c := brokertest.NewCluster(t, 3, fmt.Sprint("num.partitions=", mqttPartitions), "millrace.net.loops=2", "broker.session.timeout.ms=60000")
 	o, l := operated{t, c}, &lab{Cluster: c, t: t}
 	for _, n := range c.Nodes {
 		n.Binary, n.Settings["millrace.mqtt.listeners"] = released, mqttAddr(n)
