@@ -74,6 +74,12 @@ func (l *loop) outranks(other uint64, preVote *raftpb.Message) bool {
 	return l.election.due != nil && l.self() < other && preVote.GetIndex() == l.lastIndex() && preVote.GetLogTerm() == term
 }
 
+// SilenceBeforeElection returns for how long, at least, the previous leader had no quorum when another is elected. That does not
+// hold if it handed over, or was reported down.
+func (n *Node) SilenceBeforeElection() time.Duration {
+	return (electionTicks - 1) * n.options.Cluster.Tick
+}
+
 func (l *loop) electionTimeout() time.Duration { return electionTicks * l.node.options.Cluster.Tick }
 
 // silence returns the time since a member's last message, which is very long if there was none.

@@ -47,10 +47,12 @@ func (t *term) Propose(ctx context.Context, machine uint8, command []byte) ([]by
 
 func (t *term) run() {
 	a, config := t.a, t.a.o.Config
-	// The previous controller lost its quorum about when it last renewed this broker's lease, so its own ends as early.
+	// The previous controller renewed its own lease only with a quorum, so that ends early: about with this broker's, unless
+	// a lossy link has left this one's much older.
 	last := a.lease.Load()
 	if b := t.client.Image().Broker(last.grantor); b != nil {
-		t.sessions.ExpireAt(b.Session(), max(last.until+config.HeartbeatInterval, a.now()+2*config.HeartbeatInterval))
+		atMost := max(config.SessionTimeout-a.o.Raft.SilenceBeforeElection(), 2*config.HeartbeatInterval)
+		t.sessions.ExpireAt(b.Session(), max(last.until+config.HeartbeatInterval, a.now()+atMost))
 	}
 	a.term.Store(t)
 	defer a.term.Store(nil)
