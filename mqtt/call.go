@@ -30,7 +30,7 @@ const (
 	opEvict operation = iota + 4 // Session.Token
 	// Served by the coordinator. All have ClientID and Session.Token.
 	opAcquire  // Session, Clean, Evicted -> Session, Claims
-	opSave     // Session.Body
+	opSave     // Session.Body, Positions to copy -> Messages
 	opRelease  // Session, Clean to discard the will
 	opRetained // Filter, From, Positions -> Messages, From
 	opTake     // Filter, Window, Wait -> Messages

@@ -173,6 +173,14 @@ func (co *coordinator) serve(q *request, reply func(*response)) {
 		done(statusRetry)
 	case q.Op == opAcquire:
 		co.acquire(q, reply)
+	case q.Op == opSave && len(q.Positions) > 0:
+		co.take(id, co.table.Save(id, q.Session), func(s status) {
+			if s == statusOK {
+				co.loop.later(func() { co.keepStalled(q, reply) })
+			} else {
+				done(s)
+			}
+		})
 	case q.Op == opSave:
 		co.take(id, co.table.Save(id, q.Session), done)
 	case q.Op == opRelease:

@@ -24,6 +24,7 @@ type copies struct {
 	byOffset    map[int64]*messageCopy
 	bySource    map[position]*messageCopy // of those made in this term
 	held        map[string][]*messageCopy // by session
+	awaited     map[*messageCopy][]func() // run when its write has ended
 	bytes       int64
 }
 
@@ -41,7 +42,8 @@ func (c *messageCopy) key() []byte {
 }
 
 func newCopies(co *coordinator) copies {
-	return copies{coordinator: co, byOffset: map[int64]*messageCopy{}, bySource: map[position]*messageCopy{}, held: map[string][]*messageCopy{}}
+	return copies{coordinator: co, byOffset: map[int64]*messageCopy{}, bySource: map[position]*messageCopy{}, held: map[string][]*messageCopy{},
+		awaited: map[*messageCopy][]func(){}}
 }
 
 // adopt takes over the copies that an earlier coordinator left. The caller holds them, until it has seen all sessions.
@@ -66,6 +68,13 @@ func loadCopy(loaded map[uint64]*messageCopy, number string, r *model.Record) {
 
 // keep makes a session hold a copy of a record.
 func (cs *copies) keep(id string, f *feed, r *model.Record) *messageCopy {
+	c := cs.take(f, r)
+	cs.held[id] = append(cs.held[id], c)
+	return c
+}
+
+// take returns a copy of a record, which the caller holds.
+func (cs *copies) take(f *feed, r *model.Record) *messageCopy {
 	source := f.at(r.Offset)
 	c := cs.bySource[source]
 	if c == nil || c.timestamp != r.TimestampDelta {
@@ -76,7 +85,6 @@ func (cs *copies) keep(id string, f *feed, r *model.Record) *messageCopy {
 		cs.write(c, value)
 	}
 	cs.hold(c)
-	cs.held[id] = append(cs.held[id], c)
 	return c
 }
 
@@ -87,6 +95,10 @@ func (cs *copies) write(c *messageCopy, value []byte) {
 		if s == statusOK && c.holders > 0 {
 			c.offset, cs.byOffset[offset] = offset, c
 		}
+		for _, done := range cs.awaited[c] {
+			done()
+		}
+		delete(cs.awaited, c)
 	}})
 }
 

@@ -35,7 +35,8 @@ type feed struct {
 	// The tail runs while it has live cursors.
 	live    int
 	next    int64
-	waiting bool // for a call or the next turn
+	waiting bool  // for a call or the next turn
+	grown   int64 // bytes since it last had the loop look for stalled clients
 
 	appender  *appender
 	summaries map[int64]*summary // by block
@@ -153,6 +154,7 @@ func (f *feed) dispatch(p *page) {
 		f.loop.route(f, record, nil)
 	}
 	f.next = p.next
+	f.noteGrowth(len(p.bytes))
 }
 
 // truncate forgets the offsets from end on, which the log has lost to an unclean election or a power failure.

@@ -32,8 +32,9 @@ func encodeState(r *reader, client *session.Client[delivery]) []byte {
 func (c *conn) save() {
 	q, covered := c.request(opSave), c.deferred.len()
 	if c.session.Persistent() {
-		q.Session.Body = encodeState(&c.reader, &c.session)
+		q.Session.Body, q.Positions = encodeState(&c.reader, &c.session), c.takeStalled()
 	}
+	asked := q.Positions
 	commitsOutput := c.session.BeginSave()
 	if commitsOutput {
 		c.out.withhold()
@@ -43,6 +44,7 @@ func (c *conn) save() {
 		if r.Status != statusOK {
 			c.end(r.Status.reason())
 		}
+		c.useCopies(asked, r.Messages)
 		c.session.EndCall()
 		c.loop.push(c.net, &c.out.withheld)
 		if covered > 0 {
@@ -117,6 +119,7 @@ func (c *conn) release() {
 func (l *loop) forget(token uint64) {
 	l.releasing--
 	delete(l.conns, token)
+	delete(l.stalls, token)
 	for _, reply := range l.evictors[token] {
 		reply(&response{})
 	}

@@ -37,6 +37,7 @@ type loop struct {
 
 	conns                map[uint64]*conn             // by token, until their sessions are released
 	evictors             map[uint64][]func(*response) // by the token whose release they wait for
+	stalls               map[uint64]stall             // by token
 	readers              map[*reader]struct{}
 	subscriptions        filter.Tree[*subscription]
 	subscribed           int64                      // entries of subscriptions
@@ -82,7 +83,7 @@ type loop struct {
 func newLoop(s *Server, n *netio.Loop) *loop {
 	l := &loop{server: s, node: s.node, net: n, now: time.Now(),
 		self:  address{Node: s.node.ID, Epoch: s.epoch, Loop: n.Index()},
-		conns: map[uint64]*conn{}, evictors: map[uint64][]func(*response){},
+		conns: map[uint64]*conn{}, evictors: map[uint64][]func(*response){}, stalls: map[uint64]stall{},
 		readers: map[*reader]struct{}{}, feeds: map[model.ShardID]*feed{}}
 	l.ticked, l.connected, l.producerID = l.now, l.now, -1
 	l.guarded = s.node.Config.Access.Authorizer
@@ -193,6 +194,9 @@ func (l *loop) tick() {
 	}
 	for _, c := range l.conns {
 		c.sweep()
+	}
+	if l.ticks%stallTicks == 0 {
+		l.findStalls()
 	}
 	for _, f := range l.feeds {
 		f.sweep()

@@ -35,18 +35,12 @@ func (f *fixture) emptyLog() {
 }
 
 func TestQ52OthersTrafficDoesNotPushOutAQueuedMessage(t *testing.T) {
-	f := own(t, "log.retention.check.interval.ms=20")
-	topic := f.broker.CreateTopic(t, "mqtt", 1, map[string]string{"retention.bytes": "2097152", "segment.bytes": "1048576"})
+	f := smallRetention(t)
 	device, idle := persistent(v5, "device"), persistent(v3, "idle")
 	f.connect(device, newSession).Subscribe("+/dev7/cmd", 1, none.WithNumber(packet.SubscriptionID, 9)...).Disconnect()
 	f.connect(idle, newSession).Subscribe("idle", 1).Disconnect()
 	f.client(v5).Publish(message("site/dev7/cmd", "open", 1, user("k", "v")...))
-	k, _ := f.kafka("mqtt")
-	bt.Eventually(t, "retention", func() bool {
-		// A retained look-up waits for the coordinator, which must not fall behind by the whole retention.
-		f.client(v3).Publish(message("noise", strings.Repeat("x", 500_000), 1), retained("r", "x")).Subscribe("r", 1).Expect("r x*")
-		return k.ListOffset(topic, 0, -2).Offset > 0
-	})
+	f.pushOut()
 	f.restart(f.broker.Stop)
 	f.nothingMore(f.connect(idle, oldSession), "idle")
 	f.nothingMore(f.connect(device, oldSession, "site/dev7/cmd open q1 0b:9 k=v"), "site/dev7/cmd")
@@ -99,7 +93,7 @@ func TestSessionEndsOnlyIfRetentionTakesWhatItsQueueHadNoRoomFor(t *testing.T) {
 }
 
 func TestQ53ConnectedSessionLearnsThatRetentionOvertookIt(t *testing.T) {
-	f, slow := own(t), narrow(persistent(v5, "slow"))
+	f, slow := own(t, noQueues), narrow(persistent(v5, "slow"))
 	c := f.connect(slow, newSession).Subscribe("a", 1)
 	f.publishRange(f.client(v3), "a", 0, 10)
 	awaitAdmin(t, f.broker, "/metrics", "mqtt_queued_messages 10\n")
