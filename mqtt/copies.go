@@ -23,7 +23,7 @@ type copies struct {
 	coordinator *coordinator
 	byOffset    map[int64]*messageCopy
 	bySource    map[position]*messageCopy // of those made in this term
-	held        map[string][]*messageCopy // by session
+	held        map[string][]*messageCopy // by session or shared group
 	awaited     map[*messageCopy][]func() // run when its write has ended
 	bytes       int64
 }

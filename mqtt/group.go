@@ -26,6 +26,9 @@ type group struct {
 	last        int      // the member that got the last message
 	starting    []func() // requests that wait for the first positions; nil once started
 
+	uncopied bool // the queue may have gained messages that need a copy
+	copying  bool
+
 	changed       bool
 	savedAt       time.Time
 	savedProgress int64
@@ -60,6 +63,7 @@ func (co *coordinator) loadGroup(filter string, value []byte) {
 	}
 	if s, _ := co.loop.parseState(r.Rest()); len(s.subscriptions) == 1 && len(g.members) > 0 {
 		g.restore(s, co.claims, nil)
+		co.office.copies.settle(g.key(), s.deliveries)
 	} else {
 		g.dissolve()
 	}
@@ -142,15 +146,20 @@ func (g *group) stop() {
 func (g *group) dissolve() {
 	g.stop()
 	delete(g.coordinator.groups, g.filter)
-	g.coordinator.write(internalKey+g.filter, nil, nil)
+	g.coordinator.write(g.key(), nil, nil)
+	g.coordinator.office.copies.settle(g.key(), nil)
 	g.coordinator.report()
 }
 
-func (g *group) full() bool { return g.queue.Len() >= queueMax }
+func (g *group) full() bool {
+	n := g.queue.Len()
+	return n >= queueMax && (n >= g.loop.server.config.QueueMessagesMax || g.attended())
+}
 
 func (g *group) accept(d delivery, m *message) {
 	if d.qos > 0 || g.attended() && !g.loop.skipsStale(d, m) {
 		g.queue.Push(d)
+		g.uncopied = true
 		g.wake()
 	}
 }
@@ -179,6 +188,7 @@ func (g *group) run() {
 		m.poll, m.told = nil, m.leased.Len()
 	}
 	g.catchUp()
+	g.keepQueued()
 }
 
 func (g *group) sweep() {
@@ -187,6 +197,12 @@ func (g *group) sweep() {
 		if now.Sub(m.polledAt) > pollDuration {
 			m.endPoll(statusOK)
 		}
+	}
+	if g.loop.ticks%checkpointTicks == 0 && g.queue.Len() > 0 { // there may be room for copies again
+		g.uncopied = true
+	}
+	if g.uncopied && g.queue.Len() > 0 {
+		g.wake()
 	}
 	age := now.Sub(g.savedAt)
 	if (g.changed && age >= session.SaveInterval || age >= session.IdleInterval && g.progress() != g.savedProgress) && !g.coordinator.backlogged() {
@@ -202,7 +218,9 @@ func (g *group) save(done func(status)) {
 		leased = append(leased, m.leased.All()...)
 	}
 	g.changed, g.savedAt, g.savedProgress = false, g.loop.now, g.progress()
-	g.coordinator.write(internalKey+g.filter, append(b, g.snapshot(leased).encode()...), done)
+	s := g.snapshot(leased)
+	g.coordinator.write(g.key(), append(b, s.encode()...), done)
+	g.coordinator.office.copies.settle(g.key(), s.deliveries)
 }
 
 func (m *member) endPoll(s status) {
@@ -234,6 +252,7 @@ func (m *member) follow(s *session.Record) {
 		pending := slices.Concat(sent, m.leased.All()[m.told:], g.queue.All())
 		g.queue.Truncate(0)
 		g.queue.Push(pending...)
+		g.uncopied = true
 		m.token, m.leased, m.told = 0, fifo.Queue[delivery]{}, 0
 		g.wake()
 	}

@@ -162,6 +162,11 @@ func (o *postOffice) follow(id string, value []byte) {
 // handOver brings an offline session up to date for a client that asks for it. One that has lost messages ends.
 func (o *postOffice) handOver(id string) {
 	co, l := o.coordinator, o.coordinator.loop
+	if s, _ := co.table.Get(id); s.Token == 0 && l.keepsQueues() {
+		for _, m := range slices.Clone(co.joined[id]) {
+			m.group.abandonIfLost()
+		}
+	}
 	s, ok := co.table.Get(id)
 	if !ok || s.Token != 0 || len(s.Body) == 0 || !l.keepsQueues() {
 		return

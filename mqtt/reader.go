@@ -261,6 +261,10 @@ func (r *reader) scanPage(c *cursor, p *page) bool {
 
 // overtaken handles records that retention deleted before the reader got to them.
 func (r *reader) overtaken(f *feed, records int64) {
+	if g, ok := r.sink.(*group); ok {
+		g.reportOvertaken(f, records)
+		return
+	}
 	f.reportOvertaken(records)
 	owed := func(s *subscription) bool {
 		topic, viaKafka := kafkaTopic(s.filter)
