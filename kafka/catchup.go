@@ -76,6 +76,7 @@ func (c *catchUp) run() {
 // catchUpOf returns what the requests of a worker API pass first, or nil.
 func (s *Server) catchUpOf(a *api) *catchUp {
 	switch {
+	case a.key == keyInitProducerID: // any node answers an idempotent producer, for which a stale ACL is fatal
 	case a.waits || a.key == keyOffsetFetch: // the coordinator is the Raft leader
 		return nil
 	case a.key == keyListOffsets || a.key == keyOffsetForLeaderEpoch:

@@ -76,7 +76,7 @@ func New(o Options) *Node {
 	n.Access = auth.New(auth.Options{Config: o.Config.Access, Image: n.Image, CatchUp: (&loginBarrier{node: n}).pass,
 		Logger: o.Logger, Audit: cmp.Or(o.Audit, o.Logger)})
 	n.RPC = rpc.New(rpc.Options{NodeID: n.ID, Image: n.Image, Controller: n.ControllerID, Peers: o.Peers, Address: n.peerAddress,
-		Timeout: o.Config.Cluster.SessionTimeout})
+		Timeout: max(o.Config.Cluster.SessionTimeout, time.Second)}) // a single broker takes any session timeout
 	n.reconciler = newReconciler(n)
 	o.Cluster.OnChange(n.onChange)
 	return n

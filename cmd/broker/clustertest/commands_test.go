@@ -173,7 +173,8 @@ func TestCommandsWithNodesDown(t *testing.T) {
 	o.fill(topic, 1, 1)
 	o.Node(3).Kill(t)
 	o.awaitOutput("cluster status", "No controller")
-	o.cli(1, "cluster status --check", "unreachable", "1 offline")
+	o.awaitOutput("cluster status", "2 offline") // node 3 could be leading the survivor's partition behind a firewall
+	o.cli(1, "cluster status --check", "unreachable")
 	o.cli(0, "topic describe "+name, "[3 1] [3] - - -")
 	o.Node(1).Restart(t)
 	o.awaitOutput("cluster status", "Node 3 is fenced")
