@@ -23,6 +23,7 @@ const (
 	phaseCount
 )
 
+// String returns the state as DescribeTransactions names it.
 func (p Phase) String() string {
 	return [...]string{"Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort"}[p]
 }
