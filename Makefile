@@ -166,7 +166,7 @@ large:
 
 # Side by side with Apache Kafka, which needs Java 17 and Maven: an eighth of the main workloads in three rounds (too few
 # for a verdict), and all of it, which takes many hours. P9 is last, since Kafka is long busy deleting its partitions.
-WORKLOADS ?= P1,P2,P3,P4,L1,L3,F1,F5,F6,P9
+WORKLOADS ?= P1,P2,P3,P4,L1,L3,F1,F5,F6,X1,P9
 bench: build
 	./bin/millrace bench compare --workloads $(WORKLOADS) --rounds 3 --bytes 500MB --warm 20s
 

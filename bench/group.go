@@ -36,7 +36,7 @@ func runGroup(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 		return nil, err
 	}
 	name := t.name // a name that no other run has
-	address, err := r.coordinator(ctx, name)
+	address, err := r.coordinator(ctx, coordinatorOfGroup, name, func(address string) error { return r.coordinates(ctx, address, name) })
 	if err != nil {
 		return nil, err
 	}
@@ -72,19 +72,19 @@ func runGroup(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	return []*Figures{f}, nil
 }
 
-// coordinator asks who coordinates a group and returns when that broker says that it does: some make a topic of their own
-// first, and load it.
-func (r *runner) coordinator(ctx context.Context, group string) (string, error) {
+// coordinator asks who coordinates a group or a transactional id, and returns when probe succeeds there: some brokers make
+// a topic of their own first, and load it.
+func (r *runner) coordinator(ctx context.Context, kind int8, key string, probe func(address string) error) (string, error) {
 	for try := 1; ; try++ {
-		address, err := r.findCoordinator(ctx, group)
+		address, err := r.findCoordinator(ctx, kind, key)
 		if err == nil {
-			err = r.coordinates(ctx, address, group)
+			err = probe(address)
 		}
 		if err == nil {
 			return address, nil
 		}
 		if try == coordinatorTries || !kerr.IsRetriable(err) {
-			return "", fmt.Errorf("find the coordinator of group %s: %w", group, err)
+			return "", fmt.Errorf("find the coordinator of %s: %w", key, err)
 		}
 		select {
 		case <-ctx.Done():
@@ -94,9 +94,9 @@ func (r *runner) coordinator(ctx context.Context, group string) (string, error) 
 	}
 }
 
-func (r *runner) findCoordinator(ctx context.Context, group string) (string, error) {
+func (r *runner) findCoordinator(ctx context.Context, kind int8, key string) (string, error) {
 	req := kmsg.NewPtrFindCoordinatorRequest()
-	req.CoordinatorKey, req.CoordinatorKeys = group, []string{group}
+	req.CoordinatorType, req.CoordinatorKey, req.CoordinatorKeys = kind, key, []string{key}
 	res, err := req.RequestWith(ctx, r.client)
 	if err != nil {
 		return "", err

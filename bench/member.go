@@ -29,10 +29,7 @@ const (
 
 // member is one connection that is a member of a group. It is used by one goroutine at a time.
 type member struct {
-	conn        *wire.Conn
-	formatter   *kmsg.RequestFormatter
-	correlation int32
-	out         []byte
+	conn *wire.Conn
 
 	group, topic string
 	sessionMs    int32
@@ -42,28 +39,7 @@ type member struct {
 }
 
 func newMember(conn *wire.Conn, group, topic string) *member {
-	return &member{conn: conn, formatter: kmsg.NewRequestFormatter(kmsg.FormatterClientID("millrace-bench")), group: group, topic: topic}
-}
-
-// ask sends a request and reads its answer.
-func (m *member) ask(req kmsg.Request) (kmsg.Response, error) {
-	m.correlation++
-	m.out = m.formatter.AppendRequest(m.out[:0], req, m.correlation)
-	if err := m.conn.Write(m.out); err != nil {
-		return nil, err
-	}
-	frame, err := m.conn.Read()
-	if err != nil {
-		return nil, err
-	}
-	res := req.ResponseKind()
-	if len(frame) < 4 || int32(binary.BigEndian.Uint32(frame)) != m.correlation {
-		return nil, fmt.Errorf("%s: the answer is that of another request", kmsg.NameForKey(req.Key()))
-	}
-	if err := res.ReadFrom(frame[4:]); err != nil {
-		return nil, fmt.Errorf("%s: %w", kmsg.NameForKey(req.Key()), err)
-	}
-	return res, nil
+	return &member{conn: conn, group: group, topic: topic}
 }
 
 // join joins with a subscription that carries the round, so that joining again is a change, and returns when all have
@@ -80,11 +56,10 @@ func (m *member) join(round int) error {
 		protocol := kmsg.NewJoinGroupRequestProtocol()
 		protocol.Name, protocol.Metadata = groupProtocol, subscription.AppendTo(nil)
 		req.Protocols = append(req.Protocols, protocol)
-		answer, err := m.ask(req)
+		res, err := wire.Call[*kmsg.JoinGroupResponse](m.conn, req)
 		if err != nil {
 			return err
 		}
-		res := answer.(*kmsg.JoinGroupResponse)
 		m.id = res.MemberID
 		if err := kerr.ErrorForCode(res.ErrorCode); errors.Is(err, kerr.MemberIDRequired) {
 			continue
@@ -117,11 +92,10 @@ func (m *member) sync() error {
 		one.MemberID, one.MemberAssignment = id, assigned.AppendTo(nil)
 		req.GroupAssignment = append(req.GroupAssignment, one)
 	}
-	answer, err := m.ask(req)
+	res, err := wire.Call[*kmsg.SyncGroupResponse](m.conn, req)
 	if err != nil {
 		return err
 	}
-	res := answer.(*kmsg.SyncGroupResponse)
 	if err := kerr.ErrorForCode(res.ErrorCode); err != nil {
 		return fmt.Errorf("sync group %s: %w", m.group, err)
 	}
@@ -137,11 +111,11 @@ func (m *member) beat() error {
 	req := kmsg.NewPtrHeartbeatRequest()
 	req.SetVersion(versionBeat)
 	req.Group, req.MemberID, req.Generation = m.group, m.id, m.generation
-	answer, err := m.ask(req)
+	res, err := wire.Call[*kmsg.HeartbeatResponse](m.conn, req)
 	if err != nil {
 		return err
 	}
-	if err := kerr.ErrorForCode(answer.(*kmsg.HeartbeatResponse).ErrorCode); err != nil {
+	if err := kerr.ErrorForCode(res.ErrorCode); err != nil {
 		return fmt.Errorf("heartbeat to group %s: %w", m.group, err)
 	}
 	return nil
@@ -158,11 +132,10 @@ func (m *member) commit(partition int32, offset int64) error {
 	one.Partition, one.Offset, one.LeaderEpoch = partition, offset, -1
 	topic.Partitions = append(topic.Partitions, one)
 	req.Topics = append(req.Topics, topic)
-	answer, err := m.ask(req)
+	res, err := wire.Call[*kmsg.OffsetCommitResponse](m.conn, req)
 	if err != nil {
 		return err
 	}
-	res := answer.(*kmsg.OffsetCommitResponse)
 	if len(res.Topics) != 1 || len(res.Topics[0].Partitions) != 1 {
 		return fmt.Errorf("commit to group %s: the answer is not of one partition", m.group)
 	}
@@ -177,7 +150,7 @@ func (m *member) leave() {
 	req := kmsg.NewPtrLeaveGroupRequest()
 	req.SetVersion(versionLeave)
 	req.Group, req.MemberID = m.group, m.id
-	_, _ = m.ask(req)
+	_, _ = wire.Call[*kmsg.LeaveGroupResponse](m.conn, req)
 }
 
 // committer is a member that commits one offset after the other.

@@ -112,7 +112,7 @@ func (s *Settings) override(names []string, given Settings) {
 	if !has("connections") && has("partitions") && s.Role != roleIdle {
 		s.Connections = max(min(s.Connections, s.Partitions), 1)
 	}
-	if !has("per-request") && s.Connections > 0 && s.Partitions > 0 {
+	if !has("per-request") && s.Role != RoleTransactions && s.Connections > 0 && s.Partitions > 0 {
 		s.PerRequest = max(min(s.PerRequest, s.Partitions/s.producers()), 1)
 	}
 	if s.Acks == 0 && !has("window") {
@@ -213,7 +213,7 @@ func (s *Settings) validateTogether(refuse func(bad bool, format string, args ..
 	refuse(s.Acks == 0 && s.Flush, "--acks 0 does not wait for the fsync that this workload is about")
 	refuse(s.Rate > 0 && producers > pacedMax, "at a fixed rate each connection has a thread to itself: --connections %d at most", pacedMax)
 	perConnection := max(s.Partitions/producers, 1)
-	refuse(s.PerRequest > perConnection, "--per-request %d is more than the %d partitions that each of %d connections has", s.PerRequest, perConnection, producers)
+	refuse(s.PerRequest > perConnection && s.Role != RoleTransactions, "--per-request %d is more than the %d partitions that each of %d connections has", s.PerRequest, perConnection, producers)
 	plain := plainBytes(s.Batch, s.Size)
 	refuse(plain > batchBytesMax, "--batch %d of --size %d makes batches of %d bytes; topics take %d at most", s.Batch, s.Size, plain, batchBytesMax)
 	refuse(plain*s.PerRequest > requestBytesMax, "--per-request %d makes requests of %d bytes; %d at most", s.PerRequest, plain*s.PerRequest, requestBytesMax)
@@ -238,6 +238,8 @@ func (s *Settings) durability() string {
 	switch {
 	case s.Role == RoleMQTT:
 		return fmt.Sprintf("what the broker promises for QoS %d", s.QoS)
+	case s.Role == RoleTransactions:
+		return "committed, fsync as the broker is set; a request is a whole transaction"
 	case s.Flush:
 		return "fsync before each acknowledgement (flush.messages=1)"
 	case s.Acks == 0:

@@ -17,6 +17,8 @@ const (
 	settleTime   = 2 * time.Second
 	idleTime     = 5 * time.Second
 
+	transactionTime = 6 * time.Second // of each part
+
 	cpuFigure = "acks=all, 1 KB x 100: CPU of all nodes, s/GB"
 )
 
@@ -67,7 +69,29 @@ func (c *cluster) produce(ctx context.Context) (*bench.Figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := bench.Options{Workload: "P1", Broker: c.node(1).Address, BrokerPID: c.node(1).PID, Given: []string{"bytes", "warmup"}, Settings: bench.Settings{Bytes: bytes}}
+	parts, err := c.runWorkload(ctx, bench.Options{Workload: "P1", Given: []string{"bytes", "warmup"}, Settings: bench.Settings{Bytes: bytes}})
+	if err != nil {
+		return nil, err
+	}
+	return parts[0], nil
+}
+
+func (c *cluster) transactions(ctx context.Context) error {
+	o := bench.Options{Workload: "X1", Given: []string{"duration"}, Settings: bench.Settings{Duration: transactionTime}}
+	parts, err := c.runWorkload(ctx, o)
+	if err == nil && c.system == kafka { // the first pass was for the JIT compiler
+		parts, err = c.runWorkload(ctx, o)
+	}
+	for _, f := range parts {
+		c.report("transactions/s, "+f.Part, f.Produced.RequestsPerSecond)
+		c.report("transactions, "+f.Part+": CPU of all nodes, us each", f.Broker.CPUMicrosPerReq)
+	}
+	return err
+}
+
+// runWorkload counts the usage of all nodes.
+func (c *cluster) runWorkload(ctx context.Context, o bench.Options) ([]*bench.Figures, error) {
+	o.Broker, o.BrokerPID = c.node(1).Address, c.node(1).PID
 	for _, n := range c.nodes[1:] {
 		o.PeerPIDs = append(o.PeerPIDs, n.PID)
 	}
@@ -75,7 +99,7 @@ func (c *cluster) produce(ctx context.Context) (*bench.Figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	return result.Parts[0], nil
+	return result.Parts, nil
 }
 
 // catchUp adds a replica rather than restarting one, so that the time to start is not counted.

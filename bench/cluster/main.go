@@ -43,6 +43,7 @@ func rows() []row {
 		{"kill", clusters, fault{"kill -9", syscall.SIGKILL, 1}.run},
 		{"freeze", clusters, fault{"freeze", syscall.SIGSTOP, 1}.run},
 		{"stop", clusters, fault{"clean stop", syscall.SIGTERM, batchRecords}.run},
+		{"transactions", all, (*cluster).transactions},
 		{"cpu", []string{single, millrace, peerTLS, kafka}, (*cluster).produceCost},
 		{"catchup", []string{millrace, peerTLS, kafka}, (*cluster).catchUp},
 		{"partitions", []string{millrace}, (*cluster).manyPartitions},

@@ -17,24 +17,7 @@ const requestTimeoutMs = 60_000
 
 var errIncomplete = errors.New("the response is incomplete")
 
-// exchange sends one request. A client library would add its own caches, retries and backoff to the figures.
-func exchange[R kmsg.Response](conn *wire.Conn, request kmsg.Request) (R, error) {
-	response := request.ResponseKind().(R)
-	if err := conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("millrace-bench")).AppendRequest(nil, request, 0)); err != nil {
-		return response, err
-	}
-	frame, err := conn.Read()
-	if err != nil {
-		return response, err
-	}
-	header := 4
-	if request.IsFlexible() {
-		header++ // no tagged fields
-	}
-	return response, response.ReadFrom(frame[min(header, len(frame)):])
-}
-
-// ask is exchange on a connection of its own.
+// ask is wire.Call on a connection of its own.
 func ask[R kmsg.Response](ctx context.Context, address string, request kmsg.Request) (response R, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeoutMs*time.Millisecond)
 	defer cancel()
@@ -42,7 +25,7 @@ func ask[R kmsg.Response](ctx context.Context, address string, request kmsg.Requ
 	if err != nil {
 		return response, err
 	}
-	return exchange[R](conn, request)
+	return wire.Call[R](conn, request)
 }
 
 func (c *cluster) metadata(ctx context.Context, at int32, topics ...string) (*kmsg.MetadataResponse, error) {
@@ -201,7 +184,7 @@ func committer(group, topic string) func(*wire.Conn) error {
 	var offset int64
 	return func(conn *wire.Conn) error {
 		offset++
-		r, err := exchange[*kmsg.OffsetCommitResponse](conn, &kmsg.OffsetCommitRequest{Version: 5, Group: group, Generation: -1,
+		r, err := wire.Call[*kmsg.OffsetCommitResponse](conn, &kmsg.OffsetCommitRequest{Version: 5, Group: group, Generation: -1,
 			Topics: []kmsg.OffsetCommitRequestTopic{{Topic: topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset}}}}})
 		if err != nil || len(r.Topics) == 0 || len(r.Topics[0].Partitions) == 0 {
 			return errors.Join(err, errIncomplete)

@@ -38,6 +38,8 @@ func MetricsOf(f *bench.Figures) []Metric {
 		unit, value := "MB/s", flow.PayloadMBPerSec
 		if f.Settings.Role == bench.RoleMQTT {
 			unit, value = "deliveries/s", f.Fetched.RecordsPerSecond
+		} else if f.Settings.Role == bench.RoleTransactions {
+			unit, value = "transactions/s", flow.RequestsPerSecond
 		} else if single || f.Produced != nil && f.Settings.Flush {
 			unit, value = "requests/s", flow.RequestsPerSecond
 		}
@@ -51,6 +53,8 @@ func MetricsOf(f *bench.Figures) []Metric {
 		switch {
 		case f.Settings.Role == bench.RoleMQTT:
 			unit, value = "us/delivery", u.CPUMicrosPerReq
+		case f.Settings.Role == bench.RoleTransactions:
+			unit, value = "us/transaction", u.CPUMicrosPerReq
 		case single, f.Produced == nil && f.Fetched == nil:
 			unit, value = "us/request", u.CPUMicrosPerReq
 		case f.Produced != nil && f.Settings.Size <= 100:

@@ -75,6 +75,8 @@ func kafkaQuorum(at seat) (properties, format []string) {
 		"node.id=" + strconv.Itoa(at.id),
 		"controller.quorum.bootstrap.servers=" + strings.Join(at.peers, ","),
 		"offsets.topic.replication.factor=" + replicas,
+		"transaction.state.log.replication.factor=" + replicas,
+		"transaction.state.log.min.isr=" + strconv.Itoa(min(2, len(at.peers))),
 	}, []string{"--initial-controllers", strings.Join(voters, ",")}
 }
 

@@ -84,6 +84,12 @@ func Stamp(b []byte, producerID int64, epoch int16, sequence int32) {
 	binary.BigEndian.PutUint32(b[atCRC:], perf.CRC32C(b[atAttributes:]))
 }
 
+// StampTransactional makes b the first batch of a producer's transaction.
+func StampTransactional(b []byte, producerID int64, epoch int16) {
+	b[atAttributes+1] |= 0x10
+	Stamp(b, producerID, epoch, 0)
+}
+
 // NextSequence is the base sequence after a batch of so many records: it wraps from 2^31-1 to 0.
 func NextSequence(sequence int32, records int) int32 {
 	return int32((uint32(sequence) + uint32(records)) & 0x7fffffff)

@@ -38,6 +38,7 @@ type Conn struct {
 	raw     net.Conn
 	in      *bufio.Reader
 	frame   []byte
+	out     []byte // of Send
 	address string
 }
 

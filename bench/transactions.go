@@ -1,0 +1,241 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/bench/wire"
+)
+
+// RoleTransactions marks the parts of X1. Each of their requests is a whole transaction.
+const RoleTransactions = "transactions"
+
+const (
+	// The first versions of KIP-890, which Apache Kafka has from 4.0 on.
+	versionTransactionalProduce = 12
+	versionEndTxn               = 5
+	versionInitProducerID       = 4
+
+	transactionTimeoutMs = 60_000
+	// transactionBackoff follows a retriable error. Real clients wait 100 ms or more, which would be all that is measured.
+	transactionBackoff = 5 * time.Millisecond
+
+	coordinatorOfGroup       = 0
+	coordinatorOfTransaction = 1
+)
+
+func transactionWorkloads() []Workload {
+	load := func(producers, partitions int) Settings {
+		return with(small(), func(s *Settings) {
+			s.Role, s.Partitions, s.Bytes, s.Duration = RoleTransactions, 10, 0, 40*time.Second
+			s.Connections, s.PerRequest, s.Batch = producers, partitions, 10/partitions
+		})
+	}
+	name := func(s Settings) string {
+		return plural(s.Connections, "producer") + ", " + plural(s.PerRequest, "partition")
+	}
+	return []Workload{
+		{ID: "X1", Summary: "transactions of 10 records of 100 B, one after the other: 1 and 100 producers, 1 and 10 partitions each", name: name,
+			accepts: []string{"connections", "size", "duration", "warmup"}, run: runTransactions, parts: []Settings{load(1, 1), load(100, 1), load(100, 10)}},
+	}
+}
+
+// runTransactions is X1. It checks that each partition ends with the records and markers of the commits.
+func runTransactions(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
+	r.phase = "preparing"
+	t, err := r.make(ctx, s.Partitions, nil)
+	if err != nil {
+		return nil, err
+	}
+	batch, err := s.content()
+	if err != nil {
+		return nil, err
+	}
+	connected, hangUp := context.WithCancel(ctx)
+	defer hangUp()
+	producers := make([]*transactor, s.Connections)
+	for i := range producers {
+		producers[i] = &transactor{id: fmt.Sprintf("%s-%d", t.name, i), content: batch, batch: slices.Clone(batch.batch), clock: r.clock}
+		if err := producers[i].connect(connected, r, t, i, s.PerRequest); err != nil {
+			return nil, err
+		}
+	}
+	m := r.measurement(s)
+	for _, p := range producers {
+		p.gate, p.latency = m.gate, newHistogram()
+	}
+	m.producers = workers(producers)
+	f, err := m.run(ctx)
+	if err != nil {
+		return nil, err
+	}
+	f.describe(r.part, s)
+	return []*Figures{f}, r.awaitCommitted(ctx, t, producers)
+}
+
+// awaitCommitted waits for the last markers, which a broker may write after it has answered.
+func (r *runner) awaitCommitted(ctx context.Context, t *topic, producers []*transactor) error {
+	want := make([]int64, t.partitions)
+	for _, p := range producers {
+		for _, to := range p.leaders {
+			for _, partition := range to.request.Topics[0].Partitions {
+				want[partition.Partition] += p.requests.Load() * int64(len(p.content.values)+1)
+			}
+		}
+	}
+	for deadline := time.Now().Add(stallMax); ; time.Sleep(pollEvery) {
+		ends, err := r.ends(ctx, t)
+		if err != nil || slices.Equal(ends, want) {
+			return err
+		}
+		if time.Now().After(deadline) {
+			return fmt.Errorf("topic %s ends at %v; the committed records and their markers end at %v", t.name, ends, want)
+		}
+	}
+}
+
+// transactor is a producer that commits one transaction after the other.
+type transactor struct {
+	tally
+	id      string
+	content *content
+	batch   []byte // a copy of the content's, stamped for each transaction
+	clock   clock
+	gate    *gate
+
+	coordinator *wire.Conn
+	leaders     []*produceTo
+	producerID  int64
+	epoch       int16
+}
+
+// produceTo is a transaction's share of one broker.
+type produceTo struct {
+	conn    *wire.Conn
+	request *kmsg.ProduceRequest
+}
+
+// connect gives the n-th producer its partitions, connections and identity.
+func (p *transactor) connect(ctx context.Context, r *runner, t *topic, n, partitions int) (err error) {
+	byAddress := map[string]*produceTo{}
+	for i := range partitions {
+		partition := (n + i) % t.partitions
+		to := byAddress[t.leaders[partition]]
+		if to == nil {
+			to = &produceTo{request: &kmsg.ProduceRequest{Version: versionTransactionalProduce, TransactionID: &p.id, Acks: -1,
+				TimeoutMillis: int32(stallMax.Milliseconds()), Topics: []kmsg.ProduceRequestTopic{{Topic: t.name}}}}
+			if to.conn, err = r.options.Dialer.Dial(ctx, t.leaders[partition]); err != nil {
+				return err
+			}
+			byAddress[t.leaders[partition]], p.leaders = to, append(p.leaders, to)
+		}
+		list := &to.request.Topics[0].Partitions
+		*list = append(*list, kmsg.ProduceRequestTopicPartition{Partition: int32(partition), Records: p.batch})
+	}
+	address, err := r.coordinator(ctx, coordinatorOfTransaction, p.id, func(address string) error { return p.initialize(ctx, r, address) })
+	if err == nil {
+		p.coordinator, err = r.options.Dialer.Dial(ctx, address)
+	}
+	return err
+}
+
+func (p *transactor) initialize(ctx context.Context, r *runner, address string) error {
+	conn, err := r.options.Dialer.Dial(ctx, address)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	res, err := wire.Call[*kmsg.InitProducerIDResponse](conn, &kmsg.InitProducerIDRequest{Version: versionInitProducerID, TransactionalID: &p.id,
+		TransactionTimeoutMillis: transactionTimeoutMs, ProducerID: -1, ProducerEpoch: -1})
+	if err != nil {
+		return err
+	}
+	p.producerID, p.epoch = res.ProducerID, res.ProducerEpoch
+	return kerr.ErrorForCode(res.ErrorCode)
+}
+
+// run commits until the gate closes.
+func (p *transactor) run(ctx context.Context) error {
+	var batches int64
+	for _, to := range p.leaders {
+		batches += int64(len(to.request.Topics[0].Partitions))
+	}
+	each := counts{requests: 1, batches: batches, records: batches * int64(len(p.content.values)), payloadBytes: batches * int64(p.content.plain)}
+	for p.gate.take(each.payloadBytes) {
+		at := p.clock.now()
+		err := p.produce(ctx)
+		if err == nil {
+			err = p.commit(ctx)
+		}
+		if err != nil {
+			return fmt.Errorf("transaction of %s, which needs a broker with KIP-890: %w", p.id, err)
+		}
+		now := p.clock.now()
+		if p.add(each, now); p.gate.measures(at) {
+			record(p.latency, now-at, 1)
+		}
+	}
+	return nil
+}
+
+// produce sends to all leaders at once. Partitions that took their batch answer a repeated request as a duplicate.
+func (p *transactor) produce(ctx context.Context) error {
+	wire.StampTransactional(p.batch, p.producerID, p.epoch)
+	for _, to := range p.leaders {
+		if err := to.conn.Send(to.request); err != nil {
+			return err
+		}
+	}
+	for _, to := range p.leaders {
+		err := to.receive()
+		for ; backedOff(ctx, err); err = to.receive() {
+			if err := to.conn.Send(to.request); err != nil {
+				return err
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (to *produceTo) receive() error {
+	res, err := wire.Receive[*kmsg.ProduceResponse](to.conn, to.request)
+	for _, topic := range res.Topics {
+		for _, partition := range topic.Partitions {
+			if err == nil {
+				err = kerr.ErrorForCode(partition.ErrorCode)
+			}
+		}
+	}
+	return err
+}
+
+func (p *transactor) commit(ctx context.Context) error {
+	for {
+		res, err := wire.Call[*kmsg.EndTxnResponse](p.coordinator,
+			&kmsg.EndTxnRequest{Version: versionEndTxn, TransactionalID: p.id, ProducerID: p.producerID, ProducerEpoch: p.epoch, Commit: true})
+		if err != nil {
+			return err
+		}
+		if err = kerr.ErrorForCode(res.ErrorCode); !backedOff(ctx, err) {
+			p.producerID, p.epoch = res.ProducerID, res.ProducerEpoch
+			return err
+		}
+	}
+}
+
+// backedOff reports whether a request is to be repeated after err, and waits before it does.
+func backedOff(ctx context.Context, err error) bool {
+	if err != kerr.ConcurrentTransactions && !kerr.IsRetriable(err) {
+		return false
+	}
+	time.Sleep(transactionBackoff)
+	return ctx.Err() == nil
+}

@@ -1,0 +1,42 @@
+package wire
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Send encodes and writes a request, at the version that it has.
+func (c *Conn) Send(request kmsg.Request) error {
+	c.out = appendHeader(c.out[:0], request.Key(), request.GetVersion())
+	if request.IsFlexible() {
+		c.out = append(c.out, 0) // no tagged fields
+	}
+	c.out = finish(request.AppendTo(c.out))
+	return c.Write(c.out)
+}
+
+// Receive reads the response to the oldest request that Send wrote.
+func Receive[R kmsg.Response](c *Conn, request kmsg.Request) (R, error) {
+	response := request.ResponseKind().(R)
+	frame, err := c.Read()
+	if err != nil {
+		return response, err
+	}
+	header := 4
+	if request.IsFlexible() {
+		header++
+	}
+	if err := response.ReadFrom(frame[min(header, len(frame)):]); err != nil {
+		return response, fmt.Errorf("%s from %s: %w", kmsg.NameForKey(request.Key()), c.address, err)
+	}
+	return response, nil
+}
+
+// Call is Send and Receive. A client library would add its own caches, retries and backoff to the figures.
+func Call[R kmsg.Response](c *Conn, request kmsg.Request) (R, error) {
+	if err := c.Send(request); err != nil {
+		return request.ResponseKind().(R), err
+	}
+	return Receive[R](c, request)
+}
