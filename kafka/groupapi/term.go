@@ -2,6 +2,7 @@ package groupapi
 
 import (
 	"context"
+	"runtime"
 	"time"
 
 	"millrace/kafka/group"
@@ -83,6 +84,8 @@ func (s *Service) coordinate(tenure context.Context, term func() uint64) {
 		select {
 		case <-tenure.Done():
 		case <-s.wake:
+			// The scheduler runs a woken goroutine ahead of those that were runnable, which would make a command of each request.
+			runtime.Gosched()
 		case <-timer.C:
 		case <-raft.stall.C:
 			raft.stalled(s.now())

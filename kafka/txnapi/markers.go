@@ -79,23 +79,29 @@ func (w *MarkerWriter) round(ctx context.Context, q markerCall) (owed []model.Sh
 	}
 	var calls sync.WaitGroup
 	var mu sync.Mutex
-	for leader, partitions := range byLeader {
-		calls.Go(func() {
-			part := q
-			part.Partitions = partitions
-			result, err := markerMethod.Await(ctx, w.node.RPC, onlyOnce(leader), part)
-			mu.Lock()
-			defer mu.Unlock()
-			for i, id := range partitions {
-				code := errcode.NotLeaderOrFollower
-				if err == nil && i < len(result.Codes) {
-					code = result.Codes[i]
-				}
-				if code != errcode.None && code != errcode.InvalidProducerEpoch { // a later epoch has ended the transaction
-					owed, fenced = append(owed, id), fenced || code == errcode.TransactionCoordinatorFenced
-				}
+	call := func(leader int32) {
+		part := q
+		part.Partitions = byLeader[leader]
+		result, err := markerMethod.Await(ctx, w.node.RPC, onlyOnce(leader), part)
+		mu.Lock()
+		defer mu.Unlock()
+		for i, id := range part.Partitions {
+			code := errcode.NotLeaderOrFollower
+			if err == nil && i < len(result.Codes) {
+				code = result.Codes[i]
 			}
-		})
+			if code != errcode.None && code != errcode.InvalidProducerEpoch { // a later epoch has ended the transaction
+				owed, fenced = append(owed, id), fenced || code == errcode.TransactionCoordinatorFenced
+			}
+		}
+	}
+	left := len(byLeader)
+	for leader := range byLeader {
+		if left--; left > 0 {
+			calls.Go(func() { call(leader) })
+		} else {
+			call(leader)
+		}
 	}
 	calls.Wait()
 	return owed, fenced
