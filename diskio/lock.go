@@ -64,6 +64,16 @@ func ShareLock(lock io.Closer, cmd *exec.Cmd) {
 	}
 }
 
+// LockOwned reports whether a living process owns the lock at path. It takes no lock itself.
+func LockOwned(path string) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	return byteLocked(f, ownerByte)
+}
+
 // acquire takes the flock. It fails at once if the owner is alive.
 func acquire(f *os.File) error {
 	began := time.Now()

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"sync"
 
+	"millrace/diskio"
 	"millrace/meta"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
@@ -23,6 +24,23 @@ func storedImage(ctx context.Context, dir string) *cluster.Image {
 		return nil
 	}
 	return o.Machines[clusterMachine].(*cluster.Machine).Image()
+}
+
+// Running reports whether a broker runs on the data directories. If its cluster state can be read, it also returns the directory
+// of that state and the brokers that are registered in it.
+func Running(ctx context.Context, dataDirs []string) (stateDir string, brokers []*cluster.Broker, running bool) {
+	for _, dir := range dataDirs {
+		if !diskio.LockOwned(filepath.Join(dir, datadir.LockName)) {
+			continue
+		}
+		running = true
+		for range 3 { // the broker may replace a file while it is read
+			if image := storedImage(ctx, dir); image != nil {
+				return dir, image.Brokers(), true
+			}
+		}
+	}
+	return "", nil, running
 }
 
 // StoredTopicConfigs returns a lookup of the configs in the data directories, which reads them at its first call. It gives nil

@@ -12,8 +12,9 @@ import (
 var commandAliases = map[string][]string{
 	"serve": {"start", "run", "server"}, "topic": {"topics"}, "group": {"groups", "consumer-groups"}, "config": {"configs"},
 	"shard": {"shards"}, "produce": {"producer", "console-producer"}, "consume": {"consumer", "console-consumer"},
-	"user": {"users"}, "acl": {"acls"}, "quota": {"quotas"},
-	"list": {"ls"}, "delete": {"rm"}, "describe": {"show"},
+	"user": {"users"}, "acl": {"acls"}, "quota": {"quotas"}, "transaction": {"transactions", "txn"},
+	"abort": {"forceTerminateTransaction"},
+	"list":  {"ls"}, "delete": {"rm"}, "describe": {"show"},
 }
 
 // flagAliases maps flags of other tools to ours. An alias applies to a command that has our flag but not theirs.
@@ -22,6 +23,7 @@ var flagAliases = map[string]string{
 	"offset": "from", "max-messages": "count", "compression-codec": "codec", "compression": "codec",
 	"request-required-acks": "acks", "override": "set", "replicas": "replication-factor", "dry-run": "validate-only",
 	"command-config": "client-config", "producer.config": "client-config", "consumer.config": "client-config",
+	"isolation": "isolation-level", "isolation.level": "isolation-level", "transactional-id-pattern": "pattern", "transactionalId": "transactional-id",
 }
 
 const propertyHint = "use --key-separator for keys, and --format json for headers, partitions and timestamps"
@@ -38,7 +40,8 @@ var flagHints = map[string]string{
 	"entity-type":        "type and name are arguments, as in `millrace config describe topic orders`",
 	"entity-name":        "type and name are arguments, as in `millrace config describe topic orders`",
 	"add-config":         "use `millrace config set topic orders NAME=VALUE`",
-	"isolation-level":    "use --read-committed",
+	"duration-filter":    "use --older-than with a unit, such as 30s",
+	"broker-id":          "leave it out: all brokers are asked",
 	"timeout-ms":         "consume stops at the end of the topic unless --follow is given",
 }
 
@@ -80,18 +83,18 @@ type rewrittenValue struct {
 
 func (v rewrittenValue) Set(text string) error { return v.Value.Set(v.rewrite(text)) }
 
-// addArgumentFlag accepts --topic or --group in place of a TOPIC or GROUP argument.
+// addArgumentFlag accepts --topic, --group or --transactional-id in place of such an argument.
 func addArgumentFlag(cmd *cobra.Command) {
 	words := strings.Fields(cmd.Use)
 	if len(words) < 2 {
 		return
 	}
 	name, flags := strings.ToLower(strings.Trim(words[1], "[.]")), cmd.Flags()
-	if name != "topic" && name != "group" || flags.Lookup(name) != nil {
+	if !slices.Contains([]string{"topic", "group", "transactional-id"}, name) || flags.Lookup(name) != nil {
 		return
 	}
 	short := name[:1]
-	if flags.ShorthandLookup(short) != nil {
+	if flags.ShorthandLookup(short) != nil || name == "transactional-id" {
 		short = ""
 	}
 	given := flags.StringArrayP(name, short, nil, "the `"+strings.ToUpper(name)+"`, in place of the argument")

@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -28,6 +30,7 @@ type consumeFlags struct {
 	follow       bool
 	beginning    bool
 	committed    bool
+	isolation    string
 	keySeparator string
 	quiet        bool
 }
@@ -61,6 +64,9 @@ committed, or else where --from says, and commits what it has printed. Without -
 			if f.beginning && cmd.Flags().Changed("from") {
 				return usagef("--from-beginning and --from both say where to begin: give one")
 			}
+			if err := f.resolveIsolation(cmd.Flags().Changed("isolation-level")); err != nil {
+				return err
+			}
 			return a.consume(cmd.Context(), args[0], &f)
 		},
 	}
@@ -73,10 +79,26 @@ committed, or else where --from says, and commits what it has printed. Without -
 	flags.Int64VarP(&f.count, "count", "n", 0, "stop after so many records; 0: no limit")
 	flags.Int32SliceVarP(&f.partitions, "partition", "p", nil, "partition to read; all if not given; repeatable")
 	flags.BoolVar(&f.follow, "follow", false, "wait for more at the end")
-	flags.BoolVar(&f.committed, "read-committed", false, "leave out records of transactions that are open or aborted")
+	flags.StringVar(&f.isolation, "isolation-level", "read_uncommitted", "read_uncommitted, or read_committed to leave out aborted records and stop at an open transaction")
+	flags.BoolVar(&f.committed, "read-committed", false, "the same as --isolation-level read_committed")
 	flags.StringVarP(&f.keySeparator, "key-separator", "K", "", `print key and separator before each value; \t is a tab`)
 	flags.BoolVarP(&f.quiet, "quiet", "q", false, "print no progress")
 	return cmd
+}
+
+// resolveIsolation sets committed from --isolation-level, in any of its usual spellings.
+func (f *consumeFlags) resolveIsolation(given bool) error {
+	switch strings.TrimPrefix(strings.NewReplacer("_", "", "-", "", " ", "", ".", "").Replace(strings.ToLower(f.isolation)), "read") {
+	case "committed":
+		f.committed = true
+	case "uncommitted":
+		if given && f.committed {
+			return usagef("--read-committed contradicts --isolation-level %s: give one", f.isolation)
+		}
+	default:
+		return usagef("--isolation-level %q is neither read_committed nor read_uncommitted", f.isolation)
+	}
+	return nil
 }
 
 // start is where --from begins.
@@ -174,6 +196,7 @@ func (a *App) consume(parent context.Context, topic string, f *consumeFlags) err
 	if err != nil {
 		return err
 	}
+	a.noteHoldUps(ctx, f.client.session(client), topic, f, ends)
 	c := a.newConsumption(topic, client, f, starts, ends)
 	assigned := map[int32]kgo.Offset{}
 	for p, at := range starts {
@@ -190,8 +213,20 @@ func (a *App) consume(parent context.Context, topic string, f *consumeFlags) err
 	return a.print(ctx, c, f)
 }
 
+// noteHoldUps tells why a read_committed consumer stops short of the end of some of its partitions.
+func (a *App) noteHoldUps(ctx context.Context, adm *session, topic string, f *consumeFlags, partitions map[int32]int64) {
+	if !f.committed || f.quiet {
+		return
+	}
+	set := kadm.TopicsSet{}
+	set.Add(topic, slices.Collect(maps.Keys(partitions))...)
+	ends, _ := adm.knownOffsets(ctx, offsetQuery{at: logEnd}, set) // reading reports what fails
+	_, open := adm.holdingUp(ctx, set, ends)
+	a.printHoldUps(&f.client, open)
+}
+
 func (a *App) newConsumption(topic string, client *kgo.Client, f *consumeFlags, starts, ends map[int32]int64) *consumption {
-	c := &consumption{topic: topic, client: client, ends: ends, follow: f.follow, left: f.count,
+	c := &consumption{topic: topic, client: client, ends: ends, follow: f.follow, committed: f.committed, left: f.count,
 		patience: newPatience(topic, f.client.timeout, starts), out: bufio.NewWriterSize(a.Out, 1<<16)}
 	c.write = c.writeLine(f.keySeparator, a.OutTerminal)
 	if f.format == "json" {
@@ -276,16 +311,17 @@ func (s start) resolve(low, high int64, timed kadm.ListedOffset) int64 {
 
 // consumption is one run of consume.
 type consumption struct {
-	topic    string
-	client   *kgo.Client
-	member   *membership     // nil: without a group
-	ends     map[int32]int64 // partitions that are not read to their end yet
-	follow   bool
-	left     int64 // records still wanted; 0 at the start: all
-	patience *patience
-	out      *bufio.Writer
-	write    func(*kgo.Record) error
-	progress *progress
+	topic     string
+	client    *kgo.Client
+	member    *membership     // nil: without a group
+	ends      map[int32]int64 // partitions that are not read to their end yet
+	follow    bool
+	committed bool  // the isolation level is read_committed
+	left      int64 // records still wanted; 0 at the start: all
+	patience  *patience
+	out       *bufio.Writer
+	write     func(*kgo.Record) error
+	progress  *progress
 }
 
 func (c *consumption) run(ctx context.Context) error {

@@ -148,6 +148,9 @@ func (a *App) consumeInGroup(parent context.Context, topic string, f *consumeFla
 		return err
 	}
 	m.starts, m.ends, err = f.bounds(ctx, f.client.session(lookup), topic, from)
+	if err == nil {
+		a.noteHoldUps(ctx, f.client.session(lookup), topic, f, m.ends)
+	}
 	lookup.Close()
 	if err != nil {
 		return err

@@ -5,11 +5,12 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// passRemoved gets on in partitions whose next records compaction has removed. A broker gives batches without records in
-// their place, which the client passes without a word: where they end the log, no record tells that it is read.
+// passRemoved gets on in partitions whose next records compaction has removed, or that are aborted and not wanted. The client
+// passes their batches without a word: where they come last, no record tells that the end is reached.
 func (c *consumption) passRemoved(parent context.Context) {
 	ctx, cancel := context.WithTimeout(parent, max(c.patience.timeout-c.patience.waited, pollInterval))
 	defer cancel()
@@ -34,8 +35,7 @@ func (c *consumption) passRemoved(parent context.Context) {
 	}
 }
 
-// removedUntil returns the offset after the batches without records that a partition has at an offset, which itself where
-// there is none.
+// removedUntil returns the offset after a fetch from at that yields no record, and otherwise at.
 func (c *consumption) removedUntil(ctx context.Context, topic kadm.TopicDetail, partition int32, at int64) int64 {
 	wanted := kmsg.NewFetchRequestTopicPartition()
 	wanted.Partition, wanted.FetchOffset, wanted.PartitionMaxBytes = partition, at, 1<<20
@@ -43,27 +43,20 @@ func (c *consumption) removedUntil(ctx context.Context, topic kadm.TopicDetail, 
 	of.Topic, of.TopicID, of.Partitions = topic.Topic, topic.ID, []kmsg.FetchRequestTopicPartition{wanted}
 	request := kmsg.NewPtrFetchRequest()
 	request.MaxBytes, request.SessionEpoch, request.Topics = 1<<20, -1, []kmsg.FetchRequestTopic{of}
+	reading := kgo.ProcessFetchPartitionOpts{KeepControlRecords: true, Offset: at, Topic: topic.Topic, Partition: partition}
+	if c.committed {
+		request.IsolationLevel, reading.IsolationLevel = 1, kgo.ReadCommitted()
+	}
 	response, err := c.client.Broker(int(topic.Partitions[partition].Leader)).Request(ctx, request)
 	if err != nil {
 		return at
 	}
 	for _, t := range response.(*kmsg.FetchResponse).Topics {
 		for _, p := range t.Partitions {
-			return afterEmpty(p.RecordBatches, at)
+			if fetched, next := kgo.ProcessFetchPartition(reading, &p, kgo.DefaultDecompressor(), nil); fetched.Err == nil && len(fetched.Records) == 0 {
+				return max(at, next)
+			}
 		}
 	}
 	return at
-}
-
-// afterEmpty returns the offset after the batches without records that b begins with, at where there is none.
-func afterEmpty(b []byte, at int64) int64 {
-	const lengthEnd = 12 // of the base offset and the length, which counts what follows
-	for {
-		var batch kmsg.RecordBatch
-		if batch.ReadFrom(b) != nil || batch.Magic != 2 || batch.NumRecords != 0 || int(batch.Length) > len(b)-lengthEnd {
-			return at
-		}
-		at = max(at, batch.FirstOffset+int64(batch.LastOffsetDelta)+1)
-		b = b[lengthEnd+int(batch.Length):]
-	}
 }

@@ -15,6 +15,7 @@ import (
 
 func (a *App) doctorCommand() *cobra.Command {
 	var flags settings.Flags
+	var client clientFlags
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "doctor [FILE]",
@@ -24,13 +25,16 @@ clock. Of several data directories each is checked. Nothing is changed. The exit
 
 For a cluster, each node is checked too: reachable, same secret, same cluster, round trip, advertised host and
 min.insync.replicas. The addresses come from --cluster, the settings or the data directory of a member. With --config
-or --set, a node's settings and certificates are checked before its first start.`,
+or --set, a node's settings and certificates are checked before its first start.
+
+Old and hanging transactions are looked for at the broker that runs on the data directory, or at the one that --broker or
+--client-config names.`,
 		Example: `  millrace doctor --data-dir ./data
   millrace doctor --cluster a:9093,b:9093,c:9093 --cluster-secret cluster.secret
   millrace doctor --config /etc/millrace/broker.properties`,
 		Args: configArgument,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := refuseEmpty(cmd, "data-dir", "config", "cluster-secret"); err != nil {
+			if err := refuseEmpty(cmd, "data-dir", "config", "cluster-secret", "client-config"); err != nil {
 				return err
 			}
 			configured := flags.ConfigFile != "" || len(flags.Set) > 0
@@ -45,6 +49,7 @@ or --set, a node's settings and certificates are checked before its first start.
 			host.Disk.Backend, host.Disk.RingBytesMin = loaded.IOBackend, loaded.RingBytesMin
 			findings := slices.Concat(doctor.Check(host), doctor.Settings(loaded), doctor.Peers(cmd.Context(), loaded, configured))
 			findings = append(findings, doctor.Packing(loaded.DataDirs, broker.StoredTopicConfigs(cmd.Context(), loaded))...)
+			findings = append(findings, checkTransactions(cmd.Context(), &client, loaded)...)
 			if err := a.printFindings(findings, asJSON); err != nil {
 				return err
 			}
@@ -61,6 +66,8 @@ or --set, a node's settings and certificates are checked before its first start.
 	cmd.Flags().StringArrayVarP(&flags.Set, "set", "s", nil, "KEY=VALUE of a setting; repeatable")
 	cmd.Flags().StringArrayVar(&flags.Cluster, "cluster", nil, "peer addresses to check, as `HOST:PORT,...`")
 	cmd.Flags().StringVar(&flags.ClusterSecret, "cluster-secret", "", "`FILE` with the secret that all nodes share")
+	client.add(cmd)
+	cmd.Flags().Lookup("broker").DefValue = "the one that runs on the data directory"
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }

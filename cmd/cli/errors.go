@@ -125,7 +125,7 @@ func flagError(cmd *cobra.Command, err error) error {
 		expected = "a whole number up to 2147483647"
 	case "int", "int64", "uint64":
 		expected = "a whole number"
-	case "int32Slice":
+	case "int32Slice", "int64Slice":
 		expected = "a whole number, or several with commas between"
 	case "duration":
 		expected = "a duration like 500ms, 10s, 5m, 7d or PT1H30M"

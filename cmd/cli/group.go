@@ -163,10 +163,10 @@ func partitionsOf(set kadm.TopicsSet) []topicPartition {
 	return list
 }
 
-func sortPartitions(list []topicPartition) {
-	slices.SortFunc(list, func(a, b topicPartition) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
+func sortPartitions(list []topicPartition) { slices.SortFunc(list, comparePartitions) }
+
+func comparePartitions(a, b topicPartition) int {
+	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 }
 
 func deref(s *string) string {

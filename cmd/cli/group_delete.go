@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -102,7 +104,7 @@ func (a *App) groupDeleteOffsetsCommand() *cobra.Command {
 				return usagef("say which: --topic TOPIC or --topic TOPIC:P,P")
 			}
 			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
-				set, err := groupPartitions(ctx, adm, group, wanted)
+				set, err := groupPartitions(ctx, adm, wanted)
 				if err != nil {
 					return err
 				}
@@ -156,31 +158,14 @@ func parseGroupTopics(texts []string) (map[string][]int32, error) {
 }
 
 // groupPartitions resolves the wanted topics to partitions that are there.
-func groupPartitions(ctx context.Context, adm *session, group string, wanted map[string][]int32) (kadm.TopicsSet, error) {
-	names := make([]string, 0, len(wanted))
-	for name := range wanted {
-		names = append(names, name)
-	}
-	list, err := topics(ctx, adm, names...)
-	if err != nil {
-		return nil, explainGroup(group, err)
-	}
+func groupPartitions(ctx context.Context, adm *session, wanted map[string][]int32) (kadm.TopicsSet, error) {
 	set := kadm.TopicsSet{}
-	for _, t := range list {
-		if t.Err != nil {
-			return nil, explain(t.Topic, t.Err)
+	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+		one, err := topicPartitions(ctx, adm, []string{name}, wanted[name])
+		if err != nil {
+			return nil, err
 		}
-		for _, p := range wanted[t.Topic] {
-			if _, ok := t.Partitions[p]; !ok {
-				return nil, fmt.Errorf("topic %s has no partition %d: it has %s, numbered from 0", t.Topic, p, count(int64(len(t.Partitions)), "partition"))
-			}
-			set.Add(t.Topic, p)
-		}
-		if len(wanted[t.Topic]) == 0 {
-			for p := range t.Partitions {
-				set.Add(t.Topic, p)
-			}
-		}
+		set.Merge(one)
 	}
 	return set, nil
 }

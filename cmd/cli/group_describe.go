@@ -22,6 +22,9 @@ type groupLagRow struct {
 	InstanceID string `json:"instance_id,omitempty"`
 	ClientID   string `json:"client_id,omitempty"`
 	Host       string `json:"host,omitempty"`
+	// These two are set where an open transaction holds up read_committed consumers.
+	LastStable *int64           `json:"last_stable_offset,omitempty"`
+	HeldBy     *openTransaction `json:"held_by,omitempty"`
 }
 
 type groupDescription struct {
@@ -60,6 +63,9 @@ func (a *App) groupDescribeCommand() *cobra.Command {
 					err = a.printJSON(descriptions)
 				case len(descriptions) > 0:
 					err = a.table(func(w *tabwriter.Writer) { writeGroups(w, descriptions, members, state) })
+					if !members && !state {
+						a.printGroupHoldUps(&flags, descriptions)
+					}
 				}
 				if err == nil && failed {
 					err = errQuiet
@@ -106,11 +112,18 @@ func describeGroup(ctx context.Context, adm *session, name string) (groupDescrip
 	if err != nil {
 		return d, explainGroup(name, err)
 	}
+	stable, open := adm.holdingUp(ctx, set, ends)
 	for _, tp := range partitionsOf(set) {
 		m := owners[tp]
 		row := groupLagRow{topicPartition: tp, MemberID: m.ID, InstanceID: m.InstanceID, ClientID: m.ClientID, Host: m.Host}
 		if end, ok := ends[tp]; ok && end.Err == nil {
 			row.End = &end.Offset
+		}
+		if offset, ok := stable[tp]; ok {
+			row.LastStable = &offset
+		}
+		if len(open) > 0 && open[0].topicPartition == tp {
+			row.HeldBy, open = &open[0], open[1:]
 		}
 		if c, ok := commits.Lookup(tp.Topic, tp.Partition); ok && c.Err == nil && c.At >= 0 {
 			row.Current = &c.At
@@ -122,6 +135,18 @@ func describeGroup(ctx context.Context, adm *session, name string) (groupDescrip
 		d.Partitions = append(d.Partitions, row)
 	}
 	return d, nil
+}
+
+func (a *App) printGroupHoldUps(f *clientFlags, groups []groupDescription) {
+	var open []openTransaction
+	for _, g := range groups {
+		for _, r := range g.Partitions {
+			if r.HeldBy != nil {
+				open = append(open, *r.HeldBy)
+			}
+		}
+	}
+	a.printHoldUps(f, firstOfEachPartition(open))
 }
 
 func writeGroups(w *tabwriter.Writer, groups []groupDescription, members, state bool) {

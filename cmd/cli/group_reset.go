@@ -227,7 +227,7 @@ func (f *resetFlags) scope(ctx context.Context, adm *session, group string, comm
 		if err != nil {
 			return nil, err
 		}
-		return groupPartitions(ctx, adm, group, wanted)
+		return groupPartitions(ctx, adm, wanted)
 	}
 	return set, nil
 }

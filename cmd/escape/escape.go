@@ -49,6 +49,17 @@ func Text(s string) string {
 	return replace(s, func(r rune, _ string) bool { return isControl(r) && r != '\n' && r != '\t' })
 }
 
+// Word returns s as Line does, quoted where a shell would not take it as one word.
+func Word(s string) string {
+	plain := func(r rune) bool {
+		return r < utf8.RuneSelf && (unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune("._-:,/@+", r))
+	}
+	if s = Line(s); s != "" && strings.TrimFunc(s, plain) == "" {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
+
 // isControl reports whether r commands a terminal, reorders text or is invisible. Joiners are part of ordinary words and
 // emoji.
 func isControl(r rune) bool {

@@ -1,0 +1,31 @@
+package brokertest
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// HangTransaction leaves a transaction of one record open in partition 0, of which the coordinator knows nothing: it restarts the
+// broker on a cluster state from before the transaction. Connections are lost.
+func (b *Broker) HangTransaction(t testing.TB, topic Topic) {
+	t.Helper()
+	x, state, saved := Dial(t, b.Addr).NewTransactor(topic), filepath.Join(b.DataDir, "meta"), t.TempDir()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	b.Stop(t)
+	must(os.CopyFS(saved, os.DirFS(state)))
+	b.Restart(t)
+	if x.Conn = Dial(t, b.Addr); x.Produce(12, "hanging") != ErrNone {
+		t.Fatal("the transaction did not begin")
+	}
+	b.Stop(t)
+	must(os.RemoveAll(state))
+	must(os.RemoveAll(state + ".copy"))
+	must(os.CopyFS(state, os.DirFS(saved)))
+	b.Restart(t)
+}

@@ -1,0 +1,278 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/cmd/escape"
+)
+
+// transactionStates are what a transactional id can be, as Apache Kafka 4.4 lists them.
+const transactionStates = "Empty Ongoing PrepareCommit PrepareAbort CompleteCommit CompleteAbort Dead PrepareEpochFence"
+
+// endingStates are those of a transaction that is decided and whose markers are being written.
+const endingStates = "PrepareCommit PrepareAbort PrepareEpochFence"
+
+func (a *App) transactionCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "transaction",
+		Short: "List, describe and abort transactions, and find hanging ones",
+		Long: `List, describe and abort transactions, and find hanging ones. An open transaction holds up the read_committed
+consumers of its partitions. It is hanging if a partition has it open and the coordinator does not.
+
+Control characters and invalid UTF-8 in a transactional id are printed as escapes such as \x1b, and these commands
+accept an id in that form.`,
+		Args: noArgs,
+		RunE: func(*cobra.Command, []string) error {
+			return usagef("name what to do: list, describe, find-hanging or abort")
+		},
+	}
+	cmd.AddCommand(a.transactionListCommand(), a.transactionDescribeCommand(), a.findHangingCommand(), a.transactionAbortCommand())
+	return cmd
+}
+
+// transactionView is a transactional id as its coordinator knows it.
+type transactionView struct {
+	ID            string           `json:"transactional_id"`
+	State         string           `json:"state"`
+	Coordinator   int32            `json:"coordinator"`
+	ProducerID    int64            `json:"producer_id"`
+	ProducerEpoch int16            `json:"producer_epoch"`
+	TimeoutMillis int32            `json:"timeout_ms"`
+	AgeMillis     *int64           `json:"age_ms"` // null unless a transaction is open or ending
+	Partitions    []topicPartition `json:"partitions"`
+}
+
+func (t *transactionView) ending() bool {
+	return slices.Contains(strings.Fields(endingStates), t.State)
+}
+
+func transactionViewOf(d kadm.DescribedTransaction) transactionView {
+	t := transactionView{ID: escape.ID(d.TxnID), State: d.State, Coordinator: d.Coordinator, ProducerID: d.ProducerID,
+		ProducerEpoch: d.ProducerEpoch, TimeoutMillis: d.TimeoutMillis, Partitions: partitionsOf(d.Topics)}
+	if t.State == "Ongoing" || t.ending() {
+		age := max(time.Now().UnixMilli()-d.StartTimestamp, 0)
+		t.AgeMillis = &age
+	}
+	return t
+}
+
+// millisText writes a duration that may not be known.
+func millisText(millis *int64) string {
+	if millis == nil {
+		return "-"
+	}
+	d := time.Duration(*millis) * time.Millisecond
+	if d >= 10*time.Second {
+		d = d.Round(time.Second)
+	}
+	return d.String()
+}
+
+// explainTransaction names the transactional id in an error of a broker and, where there is one, the way out.
+func explainTransaction(id string, err error) error {
+	id, hint := escape.Label(id), ""
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, kerr.TransactionalIDNotFound):
+		hint = "there is no such transactional id; see `millrace transaction list`"
+	case errors.Is(err, kerr.CoordinatorNotAvailable), errors.Is(err, kerr.NotCoordinator), errors.Is(err, kerr.CoordinatorLoadInProgress):
+		hint = "the transaction coordinator is not ready; try again"
+	default:
+		return fmt.Errorf("transaction %s: %w", id, err)
+	}
+	return &hinted{text: fmt.Sprintf("transaction %s: %s; %s", id, brief(err), hint), err: err}
+}
+
+// transaction asks the coordinator about one transactional id.
+func (s *session) transaction(ctx context.Context, id string) (transactionView, error) {
+	described, err := s.DescribeTransactions(ctx, id)
+	d, ok := described[id]
+	if err = cmp.Or(err, d.Err); err == nil && !ok {
+		err = errors.New("the broker did not answer for it")
+	}
+	return transactionViewOf(d), explainTransaction(id, err)
+}
+
+// transactions describes the transactional ids that pass the filters, in order. A broker that does not answer may be a
+// coordinator, and is reported in a *kadm.ShardErrors beside what the others have.
+func (s *session) transactions(ctx context.Context, filters *kmsg.ListTransactionsRequest) ([]transactionView, error) {
+	shards := s.raw.RequestSharded(ctx, filters)
+	silent := &kadm.ShardErrors{Name: "ListTransactions"}
+	var ids []string
+	for _, shard := range shards {
+		err := shard.Err
+		if resp, ok := shard.Resp.(*kmsg.ListTransactionsResponse); err == nil && ok {
+			err = kerr.ErrorForCode(resp.ErrorCode)
+			for _, t := range resp.TransactionStates {
+				ids = append(ids, t.TransactionalID)
+			}
+		}
+		if err != nil {
+			silent.Errs = append(silent.Errs, kadm.ShardError{Req: shard.Req, Err: err, Broker: shard.Meta})
+		}
+	}
+	views := []transactionView{}
+	slices.Sort(ids)
+	for some := range slices.Chunk(slices.Compact(ids), 1000) {
+		described, err := s.DescribeTransactions(ctx, some...)
+		if err != nil {
+			return nil, fmt.Errorf("describe transactions: %v", err) // not partial, whoever failed
+		}
+		for _, d := range described.Sorted() {
+			if d.Err == nil {
+				views = append(views, transactionViewOf(d))
+			} else if !errors.Is(d.Err, kerr.TransactionalIDNotFound) { // it has just expired
+				return nil, explainTransaction(d.TxnID, d.Err)
+			}
+		}
+	}
+	if silent.AllFailed = len(silent.Errs) == len(shards); len(silent.Errs) > 0 {
+		return views, silent
+	}
+	return views, nil
+}
+
+func (a *App) transactionListCommand() *cobra.Command {
+	var (
+		flags   clientFlags
+		filters = kmsg.NewPtrListTransactionsRequest()
+		older   time.Duration
+		pattern string
+		asJSON  bool
+	)
+	cmd := &cobra.Command{
+		Use:     "list",
+		Short:   "List transactional ids, with the age of their open transactions",
+		Example: "  millrace transaction list --older-than 1m\n  millrace transaction list --state Ongoing --pattern 'billing-.*'",
+		Args:    noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := cmp.Or(refuseEmpty(cmd, "pattern"), completeFilters(filters, pattern, older, cmd.Flags().Changed("older-than"))); err != nil {
+				return err
+			}
+			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
+				list, err := adm.transactions(ctx, filters)
+				if err := a.partial(err); err != nil {
+					return err
+				}
+				// One may have ended, and the next begun, since it was listed.
+				list = slices.DeleteFunc(list, func(t transactionView) bool {
+					return filters.StateFilters != nil && !slices.Contains(filters.StateFilters, t.State) ||
+						filters.DurationFilterMillis >= 0 && t.AgeMillis == nil
+				})
+				return a.printTransactions(list, asJSON, func(t transactionView) string { return fmt.Sprint(len(t.Partitions)) })
+			})
+		},
+	}
+	flags.add(cmd)
+	cmd.Flags().StringSliceVar(&filters.StateFilters, "state", nil, "list only ids in this state, such as Ongoing; repeatable")
+	cmd.Flags().Int64SliceVar(&filters.ProducerIDFilters, "producer-id", nil, "list only the id that has this producer id; repeatable")
+	cmd.Flags().DurationVar(&older, "older-than", 0, "list only transactions that have been open for longer")
+	cmd.Flags().StringVar(&pattern, "pattern", "", "list only ids that this regular expression matches in full")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+// completeFilters checks the filters of list, and spells them as brokers want them.
+func completeFilters(filters *kmsg.ListTransactionsRequest, pattern string, older time.Duration, byAge bool) error {
+	if err := oneOf("state", filters.StateFilters, transactionStates); err != nil {
+		return err
+	}
+	known := strings.Fields(transactionStates)
+	for i, state := range filters.StateFilters {
+		filters.StateFilters[i] = known[slices.IndexFunc(known, func(k string) bool { return strings.EqualFold(k, state) })]
+	}
+	if _, err := regexp.Compile(pattern); err != nil {
+		return usagef("--pattern %q is not a regular expression such as 'billing-.*': %w", pattern, err)
+	}
+	if pattern != "" {
+		filters.TransactionalIDPattern = &pattern
+	}
+	if older < 0 {
+		return usagef("--older-than %v must be 0 or more", older)
+	}
+	if byAge {
+		filters.DurationFilterMillis = older.Milliseconds()
+	}
+	if byAge && filters.StateFilters == nil { // brokers count from the start of the last transaction, also if it is over
+		filters.StateFilters = strings.Fields("Ongoing " + endingStates)
+	}
+	return nil
+}
+
+func (a *App) printTransactions(list []transactionView, asJSON bool, partitions func(transactionView) string) error {
+	if asJSON {
+		return a.printJSON(list)
+	}
+	return a.table(func(w *tabwriter.Writer) {
+		fmt.Fprintln(w, "TRANSACTIONAL-ID\tSTATE\tAGE\tTIMEOUT\tPRODUCER\tEPOCH\tCOORDINATOR\tPARTITIONS")
+		for _, t := range list {
+			timeout := int64(t.TimeoutMillis)
+			escape.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%d\t%s\n", t.ID, t.State, millisText(t.AgeMillis), millisText(&timeout),
+				t.ProducerID, t.ProducerEpoch, t.Coordinator, partitions(t))
+		}
+	})
+}
+
+// partitionsText writes sorted partitions as "orders:0,1 payments:2".
+func partitionsText(list []topicPartition) string {
+	var text strings.Builder
+	for i, tp := range list {
+		if i > 0 && list[i-1].Topic == tp.Topic {
+			fmt.Fprintf(&text, ",%d", tp.Partition)
+		} else {
+			fmt.Fprintf(&text, " %s:%d", tp.Topic, tp.Partition)
+		}
+	}
+	return dash(strings.TrimSpace(text.String()))
+}
+
+func (a *App) transactionDescribeCommand() *cobra.Command {
+	var (
+		flags  clientFlags
+		asJSON bool
+	)
+	cmd := &cobra.Command{
+		Use:   "describe TRANSACTIONAL-ID...",
+		Short: "Show the state, age, timeout and partitions of transactions",
+		Args: func(cmd *cobra.Command, ids []string) error {
+			if len(ids) == 0 || slices.Contains(ids, "") {
+				return usagef("name a transactional id: %s TRANSACTIONAL-ID...; `millrace transaction list` shows them", cmd.CommandPath())
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, ids []string) error {
+			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) (failed error) {
+				list := []transactionView{}
+				for _, id := range ids {
+					if t, err := adm.transaction(ctx, escape.ParseID(id)); err == nil {
+						list = append(list, t)
+					} else {
+						failed = errQuiet
+						printError(a.Err, err)
+					}
+				}
+				if len(list) == 0 && !asJSON {
+					return failed
+				}
+				return cmp.Or(a.printTransactions(list, asJSON, func(t transactionView) string { return partitionsText(t.Partitions) }), failed)
+			})
+		},
+	}
+	flags.add(cmd)
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}

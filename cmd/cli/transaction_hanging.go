@@ -1,0 +1,193 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"millrace/cmd/escape"
+)
+
+// hangingRow is a hanging transaction with the command that ends it.
+type hangingRow struct {
+	openTransaction
+	Command string `json:"command"`
+}
+
+func (a *App) findHangingCommand() *cobra.Command {
+	var (
+		flags      clientFlags
+		partitions []int32
+		asJSON     bool
+	)
+	cmd := &cobra.Command{
+		Use:   "find-hanging [TOPIC...]",
+		Short: "Find transactions that a partition has open and the coordinator does not",
+		Long: `Find transactions that a partition has open and the coordinator does not, in all topics or in those named, and print
+the command that ends each. Live transactions are not listed, however old: see "transaction list --older-than".
+
+The exit code is 1 if one is found or a partition could not be checked. It needs READ on the topics and DESCRIBE on all
+transactional ids.`,
+		RunE: func(cmd *cobra.Command, names []string) error {
+			if len(partitions) > 0 && len(names) != 1 {
+				return usagef("--partition needs one topic: %s TOPIC --partition N", cmd.CommandPath())
+			}
+			if err := checkPartitions(partitions); err != nil {
+				return err
+			}
+			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
+				set, err := topicPartitions(ctx, adm, names, partitions)
+				if err != nil {
+					return err
+				}
+				scan, err := adm.openTransactions(ctx, set)
+				if err != nil {
+					return err
+				}
+				rows := []hangingRow{}
+				for _, o := range scan.open {
+					if o.Hanging {
+						rows = append(rows, hangingRow{o, flags.abortCommand(o)})
+					}
+				}
+				if asJSON {
+					err = a.printJSON(rows)
+				} else {
+					err = a.printHanging(rows, len(partitionsOf(set))-len(scan.unread))
+				}
+				if err = cmp.Or(err, scan.fault()); err == nil && len(rows) > 0 {
+					return errQuiet
+				}
+				return err
+			})
+		},
+	}
+	flags.add(cmd)
+	cmd.Flags().Int32SliceVarP(&partitions, "partition", "p", nil, "partition to check; all if not given; repeatable")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+func (a *App) printHanging(rows []hangingRow, checked int) error {
+	if len(rows) == 0 {
+		_, err := fmt.Fprintf(a.Out, "no hanging transaction in %s\n", count(int64(checked), "partition"))
+		return err
+	}
+	return a.table(func(w *tabwriter.Writer) {
+		fmt.Fprintln(w, "TOPIC\tPARTITION\tSTART-OFFSET\tPRODUCER\tEPOCH\tLAST-RECORD\tTRANSACTIONAL-ID\tSTATE")
+		for _, r := range rows {
+			t, last := cmp.Or(r.Transaction, &transactionView{}), "-"
+			if r.LastTimestamp >= 0 {
+				last = time.UnixMilli(r.LastTimestamp).UTC().Format(time.RFC3339)
+			}
+			escape.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\n", r.Topic, r.Partition, r.StartOffset, r.ProducerID, r.ProducerEpoch, last, dash(t.ID), dash(t.State))
+		}
+		fmt.Fprintln(w, "\nTo abort, which hides their records from read_committed consumers for good:")
+		for _, r := range rows {
+			fmt.Fprintf(w, "  %s\n", escape.Line(r.Command))
+		}
+		if slices.ContainsFunc(rows, func(r hangingRow) bool { return r.Transaction != nil && r.Transaction.State == "CompleteCommit" }) {
+			fmt.Fprintln(w, "\nWhere the state is CompleteCommit, the transaction may be committed in its other partitions.")
+		}
+	})
+}
+
+// abortCommand returns the command line that ends a transaction, on the cluster that this command talks to.
+func (f *clientFlags) abortCommand(o openTransaction) string {
+	line := "millrace transaction abort "
+	if o.Hanging {
+		line += fmt.Sprintf("--topic %s --partition %d --start-offset %d", escape.Word(o.Topic), o.Partition, o.StartOffset)
+	} else {
+		line += "--transactional-id " + escape.Word(o.Transaction.ID)
+	}
+	if f.given("broker") {
+		line += " --broker " + escape.Word(strings.Join(f.brokers, ","))
+	}
+	if f.given("client-config") {
+		line += " --client-config " + escape.Word(f.configFile)
+	} else if f.dataDir != "" {
+		line += " --client-config FILE"
+	}
+	return line
+}
+
+// holdUp is one transaction with the partitions that it holds up.
+type holdUp struct {
+	openTransaction // in the first of them
+	partitions      []topicPartition
+}
+
+// holdUps gathers the partitions of each live transaction. A hanging one is ended in each partition by itself.
+func holdUps(open []openTransaction) (list []holdUp) {
+	live := map[int64]int{}
+	for _, o := range open {
+		if i, ok := live[o.ProducerID]; ok && o.live() {
+			list[i].partitions = append(list[i].partitions, o.topicPartition)
+			continue
+		}
+		if o.live() {
+			live[o.ProducerID] = len(list)
+		}
+		list = append(list, holdUp{o, []topicPartition{o.topicPartition}})
+	}
+	return list
+}
+
+// olderThan reports whether it hangs or has been open for longer.
+func (h *holdUp) olderThan(age time.Duration) bool {
+	return !h.live() || *h.Transaction.AgeMillis > age.Milliseconds()
+}
+
+// words says what it is, and what ends it.
+func (h *holdUp) words(f *clientFlags) (what, wayOut string) {
+	t := h.Transaction
+	switch {
+	case h.Hanging:
+		return fmt.Sprintf("a hanging transaction of producer %d, from offset %d", h.ProducerID, h.StartOffset), f.abortCommand(h.openTransaction)
+	case !h.live():
+		return fmt.Sprintf("an open transaction from offset %d", h.StartOffset), "millrace transaction find-hanging"
+	case t.ending():
+		return fmt.Sprintf("transaction %s, begun %s ago, whose end waits for a partition to take writes", t.ID, millisText(t.AgeMillis)), "millrace cluster status"
+	}
+	timeout := int64(t.TimeoutMillis)
+	return fmt.Sprintf("transaction %s, open for %s of its timeout of %s", t.ID, millisText(t.AgeMillis), millisText(&timeout)), f.abortCommand(h.openTransaction)
+}
+
+// holdingUp returns, for each partition whose last stable offset is below the given end, that offset, and the oldest open
+// transaction as far as this user may see it.
+func (s *session) holdingUp(ctx context.Context, set kadm.TopicsSet, ends map[topicPartition]kadm.ListedOffset) (map[topicPartition]int64, []openTransaction) {
+	listed, _ := s.knownOffsets(ctx, offsetQuery{at: logEnd, committed: true}, set) // what is not known is left out
+	stable, held := map[topicPartition]int64{}, kadm.TopicsSet{}
+	for tp, o := range listed {
+		if o.Err == nil && o.Offset < ends[tp].Offset { // the end was read first, so new records make no difference
+			stable[tp] = o.Offset
+			held.Add(tp.Topic, tp.Partition)
+		}
+	}
+	scan, _ := s.openTransactions(ctx, held) // after an error some are neither live nor hanging
+	for tp := range scan.unread {            // DescribeProducers needs READ, which a monitoring user may lack
+		scan.open = append(scan.open, openTransaction{topicPartition: tp, StartOffset: stable[tp], ProducerID: -1, ProducerEpoch: -1, LastTimestamp: -1})
+	}
+	return stable, firstOfEachPartition(scan.open)
+}
+
+func firstOfEachPartition(open []openTransaction) []openTransaction {
+	slices.SortStableFunc(open, func(a, b openTransaction) int { return comparePartitions(a.topicPartition, b.topicPartition) })
+	return slices.CompactFunc(open, func(a, b openTransaction) bool { return a.topicPartition == b.topicPartition })
+}
+
+// printHoldUps names the transactions that hold consumers up. Those of the last second are the normal course of things.
+func (a *App) printHoldUps(f *clientFlags, open []openTransaction) {
+	for _, h := range holdUps(open) {
+		if what, wayOut := h.words(f); h.olderThan(time.Second) {
+			escape.Fprintf(a.Err, "millrace: read_committed consumers of %s are held up by %s; if it does not end: %s\n", partitionsText(h.partitions), what, wayOut)
+		}
+	}
+}
