@@ -100,8 +100,8 @@ fuzz:
 		done; \
 	done
 
-# Power cuts, kills and flipped bits on a simulated disk: CUTS in all, or as many as TORTURE_SECONDS allow, half of
-# them under the engine alone and half under a whole broker's stores, in processes of 300.
+# Power cuts, kills and flipped bits on a simulated disk: CUTS in all, or as many as TORTURE_SECONDS allow, a third
+# each under the engine alone, under a whole broker's stores and under transactions, in processes of 300.
 # Then every file of a small directory is damaged, at every SWEEP-th byte.
 # With CLUSTER=3 or more: that many real nodes under random faults for TORTURE_SECONDS. A failure leaves logs in tmp/torture.
 torture:
@@ -113,8 +113,8 @@ else
 	@set -e; dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; end=$$(($$(date +%s) + $(TORTURE_SECONDS))); \
 	$(GO) test -c -o "$$dir/broker" ./cmd/broker; $(GO) test -c -o "$$dir/engine" ./engine; \
 	run() { (cd $$1; MILLRACE_TEST_CUTS=300 "$$dir/$$2" -test.run "^$$3\$$" -test.v >"$$dir/log" 2>&1) || { cat "$$dir/log"; exit 1; }; grep 'power cuts' "$$dir/log"; }; \
-	left=$$(($(CUTS) / 600)); while [ $$left -gt 0 ] && [ $$(date +%s) -lt $$end ]; do left=$$((left - 1)); \
-		run engine engine TestHistory; run cmd/broker broker TestPowerCuts; \
+	left=$$(($(CUTS) / 900)); while [ $$left -gt 0 ] && [ $$(date +%s) -lt $$end ]; do left=$$((left - 1)); \
+		run engine engine TestHistory; run cmd/broker broker TestPowerCuts; run cmd/broker broker 'TestT11.*'; \
 	done; cd cmd/broker; MILLRACE_TEST_SWEEP=$(SWEEP) "$$dir/broker" -test.run '^TestOfflineDamage$$' -test.v -test.timeout 4h
 	$(MAKE) simulate
 endif

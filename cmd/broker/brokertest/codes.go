@@ -10,6 +10,7 @@ const (
 	ErrNotLeader               = 6
 	ErrMessageTooLarge         = 10
 	ErrMetadataTooLarge        = 12
+	ErrNetwork                 = 13
 	ErrNotCoordinator          = 16
 	ErrInvalidTopic            = 17
 	ErrRecordListTooLarge      = 18

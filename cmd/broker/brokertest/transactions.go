@@ -1,6 +1,9 @@
 package brokertest
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -29,14 +32,16 @@ func minimalTransactions(key int16, topic Topic) kmsg.Request {
 	return kmsg.NewPtrListTransactionsRequest()
 }
 
-// Transactor is a transactional producer that sends raw requests, for partition 0 of one topic.
+// Transactor is a transactional producer that sends raw requests for one topic. A copy goes on independently, as a zombie does.
 type Transactor struct {
 	Conn       *Conn
 	Topic      Topic
 	ID         string
 	ProducerID int64
 	Epoch      int16
-	Sequence   int32 // of the next batch
+	Sequences  [64]int32 // of the next batch, by partition
+	// MayBreak makes a request without a response return ErrNetwork, instead of failing the test.
+	MayBreak bool
 }
 
 // NewTransactor returns a producer that has a fresh transactional id and a timeout of a minute.
@@ -49,59 +54,168 @@ func (c *Conn) NewTransactor(topic Topic) *Transactor {
 	return x
 }
 
+// Try is Request on a connection that may break. It returns nil then.
+func (c *Conn) Try(req kmsg.Request, version int16) kmsg.Response {
+	frame, correlation := c.Frame(req, version)
+	if c.TrySendFrame(frame) != nil {
+		return nil
+	}
+	resp, _ := c.TryReceive(req, correlation, Patience)
+	return resp
+}
+
+// ask returns the code that read finds in the response.
+func ask[R kmsg.Response](x *Transactor, req kmsg.Request, version int16, read func(R) int16) int16 {
+	if !x.MayBreak {
+		return read(x.Conn.Request(req, version).(R))
+	}
+	if resp := x.Conn.Try(req, version); resp != nil {
+		return read(resp.(R))
+	}
+	return ErrNetwork
+}
+
+func (x *Transactor) become(id int64, epoch int16) {
+	x.ProducerID, x.Epoch = id, epoch
+	clear(x.Sequences[:])
+}
+
 // Init takes the transactional id over.
-func (x *Transactor) Init(timeoutMillis int32) int16 {
-	req := &kmsg.InitProducerIDRequest{TransactionalID: &x.ID, TransactionTimeoutMillis: timeoutMillis, ProducerID: -1, ProducerEpoch: -1}
-	resp := x.Conn.Request(req, 5).(*kmsg.InitProducerIDResponse)
-	if resp.ErrorCode == ErrNone {
-		x.ProducerID, x.Epoch, x.Sequence = resp.ProducerID, resp.ProducerEpoch, 0
-	}
-	return resp.ErrorCode
+func (x *Transactor) Init(timeoutMillis int32) int16 { return x.init(5, timeoutMillis, -1, -1) }
+
+// Bump is an InitProducerId that names the producer's id and epoch.
+func (x *Transactor) Bump(version int16) int16 { return x.init(version, 60_000, x.ProducerID, x.Epoch) }
+
+func (x *Transactor) init(version int16, timeoutMillis int32, id int64, epoch int16) int16 {
+	req := &kmsg.InitProducerIDRequest{TransactionalID: &x.ID, TransactionTimeoutMillis: timeoutMillis, ProducerID: id, ProducerEpoch: epoch}
+	return ask(x, req, version, func(resp *kmsg.InitProducerIDResponse) int16 {
+		if resp.ErrorCode == ErrNone {
+			x.become(resp.ProducerID, resp.ProducerEpoch)
+		}
+		return resp.ErrorCode
+	})
 }
 
-// Add enrols the partition, as clients do whose Produce is older than v12.
-func (x *Transactor) Add() int16 {
+func orFirst(partitions []int32) []int32 {
+	if len(partitions) == 0 {
+		return []int32{0}
+	}
+	return partitions
+}
+
+// AddRequest builds an AddPartitionsToTxn of any version. Here and below, no partitions means partition 0.
+func (x *Transactor) AddRequest(partitions ...int32) *kmsg.AddPartitionsToTxnRequest {
 	req := minimalTransactions(24, x.Topic).(*kmsg.AddPartitionsToTxnRequest)
-	req.TransactionalID, req.ProducerID, req.ProducerEpoch = x.ID, x.ProducerID, x.Epoch
-	return x.Conn.Request(req, 3).(*kmsg.AddPartitionsToTxnResponse).Topics[0].Partitions[0].ErrorCode
+	req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Topics[0].Partitions = x.ID, x.ProducerID, x.Epoch, orFirst(partitions)
+	t := &req.Transactions[0]
+	t.TransactionalID, t.ProducerID, t.ProducerEpoch, t.Topics[0].Partitions = x.ID, x.ProducerID, x.Epoch, orFirst(partitions)
+	return req
 }
 
-// Produce sends one record.
-func (x *Transactor) Produce(version int16, value string) int16 {
-	batch := BatchOf(value).Idempotent(x.ProducerID, x.Epoch, x.Sequence)
-	batch.Attributes |= TransactionalBit
-	req := ProduceRequest(version, -1, x.Topic, Part{Records: batch.Encode()})
-	req.TransactionID = &x.ID
-	code := x.Conn.Request(req, version).(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode
-	if code == ErrNone {
-		x.Sequence++
+// Add enrols partitions, as clients do whose Produce is older than v12.
+func (x *Transactor) Add(partitions ...int32) int16 {
+	return ask(x, x.AddRequest(partitions...), 3, func(resp *kmsg.AddPartitionsToTxnResponse) int16 { return resp.Topics[0].Partitions[0].ErrorCode })
+}
+
+// AddGroup enrols a group, as clients do whose TxnOffsetCommit is older than v5.
+func (x *Transactor) AddGroup(version int16, group string) int16 {
+	req := &kmsg.AddOffsetsToTxnRequest{TransactionalID: x.ID, ProducerID: x.ProducerID, ProducerEpoch: x.Epoch, Group: group}
+	return ask(x, req, version, func(resp *kmsg.AddOffsetsToTxnResponse) int16 { return resp.ErrorCode })
+}
+
+// ProduceRequest builds the next batch of each partition, of one record whose key is its value.
+func (x *Transactor) ProduceRequest(value string, partitions ...int32) *kmsg.ProduceRequest {
+	var parts []Part
+	for _, p := range orFirst(partitions) {
+		batch := NewBatch(Record{Key: []byte(value), Value: []byte(value), Timestamp: Now()}).Idempotent(x.ProducerID, x.Epoch, x.Sequences[p])
+		batch.Attributes |= TransactionalBit
+		parts = append(parts, Part{p, batch.Encode()})
 	}
-	return code
+	req := ProduceRequest(12, -1, x.Topic, parts...)
+	req.TransactionID, req.Topics[0].TopicID = &x.ID, x.Topic.ID
+	return req
 }
 
-// Stage commits an offset of a group inside the transaction, as no member.
-func (x *Transactor) Stage(version int16, group string, offset int64) int16 {
+// Produce sends one record to each partition and returns the first error. After one, the next call repeats all sequences.
+func (x *Transactor) Produce(version int16, value string, partitions ...int32) int16 {
+	return ask(x, x.ProduceRequest(value, partitions...), version, func(resp *kmsg.ProduceResponse) (code int16) {
+		for _, p := range resp.Topics[0].Partitions {
+			code = cmp.Or(code, p.ErrorCode)
+		}
+		for _, p := range orFirst(partitions) {
+			if code == ErrNone {
+				x.Sequences[p]++
+			}
+		}
+		return code
+	})
+}
+
+// StageRequest builds a TxnOffsetCommit of partition 0, from no member.
+func (x *Transactor) StageRequest(group string, offset int64) *kmsg.TxnOffsetCommitRequest {
 	req := minimalTransactions(28, x.Topic).(*kmsg.TxnOffsetCommitRequest)
 	req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Group = x.ID, x.ProducerID, x.Epoch, group
 	req.Topics[0].Partitions[0].Offset = offset
-	return x.Conn.Request(req, version).(*kmsg.TxnOffsetCommitResponse).Topics[0].Partitions[0].ErrorCode
+	return req
+}
+
+// Stage commits an offset of a group inside the transaction.
+func (x *Transactor) Stage(version int16, group string, offset int64) int16 {
+	return ask(x, x.StageRequest(group, offset), version, func(resp *kmsg.TxnOffsetCommitResponse) int16 { return resp.Topics[0].Partitions[0].ErrorCode })
 }
 
 // End commits or aborts, and from v5 on takes the new epoch.
 func (x *Transactor) End(version int16, commit bool) int16 {
 	req := &kmsg.EndTxnRequest{TransactionalID: x.ID, ProducerID: x.ProducerID, ProducerEpoch: x.Epoch, Commit: commit}
-	resp := x.Conn.Request(req, version).(*kmsg.EndTxnResponse)
-	if resp.ErrorCode == ErrNone && version >= 5 {
-		x.ProducerID, x.Epoch, x.Sequence = resp.ProducerID, resp.ProducerEpoch, 0
-	}
-	return resp.ErrorCode
+	return ask(x, req, version, func(resp *kmsg.EndTxnResponse) int16 {
+		if resp.ErrorCode == ErrNone && version >= 5 {
+			x.become(resp.ProducerID, resp.ProducerEpoch)
+		}
+		return resp.ErrorCode
+	})
+}
+
+// Describe returns what the coordinator says of the transactional id.
+func (x *Transactor) Describe() kmsg.DescribeTransactionsResponseTransactionState {
+	x.Conn.t.Helper()
+	resp := x.Conn.Request(&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{x.ID}}, 0)
+	return resp.(*kmsg.DescribeTransactionsResponse).TransactionStates[0]
 }
 
 // AwaitState waits until DescribeTransactions names a state.
 func (x *Transactor) AwaitState(state string) {
 	x.Conn.t.Helper()
-	Eventually(x.Conn.t, "the transaction is "+state, func() bool {
-		resp := x.Conn.Request(&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{x.ID}}, 0)
-		return resp.(*kmsg.DescribeTransactionsResponse).TransactionStates[0].State == state
-	})
+	Eventually(x.Conn.t, "the transaction is "+state, func() bool { return x.Describe().State == state })
 }
+
+// CommittedFetch builds a Fetch v12 with read_committed that does not wait.
+func CommittedFetch(topic Topic, from ...FetchFrom) *kmsg.FetchRequest {
+	req := FetchRequest(12, 0, topic, from...)
+	req.IsolationLevel = 1
+	return req
+}
+
+// Delivered returns the records that a client with read_committed delivers of a fetch from an offset, and where it goes on.
+func Delivered(p kmsg.FetchResponseTopicPartition, from int64) (records []Record, next int64, err error) {
+	batches, err := DecodeBatches(p.RecordBatches)
+	aborted, skipping := slices.Clone(p.AbortedTransactions), map[int64]bool{}
+	next = from
+	for _, b := range batches {
+		next = b.BaseOffset + int64(b.LastOffsetDelta) + 1
+		aborted = slices.DeleteFunc(aborted, func(a kmsg.FetchResponseTopicPartitionAbortedTransaction) bool {
+			skipping[a.ProducerID] = skipping[a.ProducerID] || a.FirstOffset < next
+			return a.FirstOffset < next
+		})
+		for _, r := range b.Records {
+			if b.Attributes&ControlBit != 0 {
+				skipping[b.ProducerID] = skipping[b.ProducerID] && b.Commits()
+			} else if r.Offset >= from && (b.Attributes&TransactionalBit == 0 || !skipping[b.ProducerID]) {
+				records = append(records, r)
+			}
+		}
+	}
+	return records, next, err
+}
+
+// Commits reports whether a marker is that of a commit.
+func (b *Batch) Commits() bool { return b.Records[0].Key[3] == 1 }
