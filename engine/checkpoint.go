@@ -75,6 +75,17 @@ func (c *captured) write(b *indexstore.Batch) {
 	writeStates(b, id, c.states)
 }
 
+// committed tells the states that asked for it.
+func (c *captured) committed() {
+	for _, state := range c.states {
+		if state.committed != nil {
+			c.shard.mu.Lock()
+			state.committed()
+			c.shard.mu.Unlock()
+		}
+	}
+}
+
 // giveBack undoes a capture that was not committed.
 func (c *captured) giveBack() {
 	sh := c.shard
@@ -156,6 +167,7 @@ func (k *checkpointer) commit(taken []captured) error {
 			continue
 		}
 		c.shard.checkpoint.bytes.Add(-c.bytes)
+		c.committed()
 		if c.shard.fileStale.Swap(false) {
 			if err := c.shard.writeShardFile(c.shard.logStart.Load(), false); err != nil {
 				s.log.Warn("shard file cannot be written", "shard", c.shard.id.String(), "err", err)

@@ -147,7 +147,10 @@ func (c *compactionScheduler) clean(p *compactionPlan) error {
 	if err := c.record(p); err != nil {
 		return err
 	}
-	job := p.job()
+	job, err := p.job()
+	if err != nil {
+		return err
+	}
 	result, err := c.compact(p, job)
 	if err != nil {
 		if !p.stands(job) {

@@ -62,7 +62,7 @@ func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 }
 
 // job says all that the plan's compaction has to know.
-func (p *compactionPlan) job() *compact.Job {
+func (p *compactionPlan) job() (*compact.Job, error) {
 	sh := p.shard
 	store, config := sh.store, sh.config.Load()
 	job := &compact.Job{
@@ -76,17 +76,18 @@ func (p *compactionPlan) job() *compact.Job {
 	end := p.segments[len(p.segments)-1].next.Load()
 	job.Last = sh.lastAppends(end)
 	sh.mu.Lock()
-	defer sh.mu.Unlock()
 	// Earlier compactions removed these aborted records. Their ranges stayed until now for readers that still held them.
 	sh.transactions.trim(min(p.from, sh.Cleaned()))
-	job.Aborted = sh.transactions.appendAborted(nil, 0, end)
 	job.TombstoneBound = sh.tombstoneBound.Load()
 	if job.TombstoneBound != Unreplicated || sh.replicatedEnd != Unreplicated {
 		for _, e := range sh.epochsLocked().epochList {
 			job.EpochStarts = append(job.EpochStarts, e.Start)
 		}
 	}
-	return job
+	sh.mu.Unlock()
+	var err error
+	job.Aborted, err = sh.transactions.allAborted(end)
+	return job, err
 }
 
 // stands tells whether what is left to do of a job is part of the log as it was.

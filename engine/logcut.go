@@ -80,7 +80,7 @@ func (r *shardRecovery) forgetStates() error {
 		return nil
 	}
 	b := index.NewBatch()
-	for _, kind := range append(stateKeys(), ondisk.KeyCheckpoint) {
+	for _, kind := range append(stateKeys(), ondisk.KeyArchive, ondisk.KeyCheckpoint) {
 		b.DeleteKind(kind, sh.id)
 	}
 	return index.Commit(b, false)

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 
 	"millrace/engine/indexstore"
@@ -65,6 +66,8 @@ type notedAppend struct {
 type stateCheckpoint struct {
 	shared  *ondisk.CheckpointValue
 	entries []indexstore.StateEntry // applied in order
+	// committed, if not nil, is called with Shard.mu held once the entries are in the index store.
+	committed func()
 }
 
 // logStates holds a shard's states in the order of stateKinds.
@@ -144,7 +147,7 @@ func (l logStates) checkpoint(shared *ondisk.CheckpointValue) (parts []stateChec
 func writeStates(b *indexstore.Batch, id model.ShardID, parts []stateCheckpoint) {
 	for i, kind := range stateKinds() {
 		for _, e := range parts[i].entries {
-			b.SetState(kind.key, id, e)
+			b.SetState(cmp.Or(e.Kind, kind.key), id, e)
 		}
 	}
 }

@@ -82,6 +82,7 @@ type Options struct {
 	// first of them. Defaults 64 MiB and 1 minute.
 	CheckpointBytes    int64
 	CheckpointInterval time.Duration
+	archiveBlock       int // see archiveBlockDefault
 	// CheckClock has Open refuse with ErrClock where Now is more than a day before the newest append, or more than a year
 	// after it: what goes by age would go by a clock that is wrong.
 	CheckClock bool
@@ -138,6 +139,7 @@ func (o *Options) EnsureDefaults() {
 	fill(&o.DirtyBytesMax, dirtyBytesDefault)
 	fill(&o.ReserveBytes, reserveBytesDefault)
 	fill(&o.ProducersMax, producersMaxDefault)
+	fill(&o.archiveBlock, archiveBlockDefault)
 	fill(&o.CheckpointBytes, checkpointBytesDef)
 	fill(&o.CheckpointInterval, checkpointIntervalDef)
 	fill(&o.RetentionCheckInterval, retentionIntervalDef)

@@ -184,7 +184,8 @@ func (h *transactionHistory) check() {
 
 // consume returns the offsets that a Kafka client with read_committed delivers.
 func (h *transactionHistory) consume(from, upTo int64) map[int64]bool {
-	aborted, _ := h.AppendAborted(nil, from, upTo)
+	aborted, _, err := h.AppendAborted(nil, from, upTo, true)
+	h.must(err)
 	skipping, seen := map[int64]bool{}, map[int64]bool{}
 	for _, a := range h.headers(from) {
 		aborted = slices.DeleteFunc(aborted, func(x model.Aborted) bool {

@@ -31,7 +31,7 @@ type transactionTable struct {
 	open    []transaction   // by first offset
 	firstOf map[int64]int64 // of each open one, by producer
 	ending  []transaction   // by marker, which is not yet below the high watermark
-	ended   []transaction   // by marker: all aborted ones, and anchors
+	ended   []transaction   // by marker: aborted ones and anchors, as far as they are not archived
 
 	// forgottenEnd is the offset after the last marker of a transaction that is in none of the lists.
 	forgottenEnd int64
@@ -147,9 +147,10 @@ func (t *transactionTable) replayStart(end int64) int64 {
 	return 0
 }
 
-// appendAborted adds the aborted transactions that overlap the offsets [from, upTo), in the order of their markers.
-func (t *transactionTable) appendAborted(dst []model.Aborted, from, upTo int64) []model.Aborted {
-	for _, list := range [...][]transaction{t.ended, t.ending} {
+// appendAborted adds the aborted transactions that overlap the offsets [from, upTo), in the order of their markers,
+// which is also that of the lists.
+func appendAborted(dst []model.Aborted, from, upTo int64, lists ...[]transaction) []model.Aborted {
+	for _, list := range lists {
 		for _, x := range list[fromMarker(list, from):] {
 			if x.aborted && x.first < upTo {
 				dst = append(dst, model.Aborted{ProducerID: x.producer, First: x.first, Last: x.marker})

@@ -67,7 +67,8 @@ func expect(t *testing.T, want error) func(*Append, error) *Append {
 func (r *testReplica) wantStable(stable int64, aborted string) {
 	r.t.Helper()
 	state := r.State()
-	list, _ := r.AppendAborted(nil, 0, state.LastStable)
+	list, _, err := r.AppendAborted(nil, 0, state.LastStable, true)
+	r.must(err)
 	if got := fmt.Sprint(list); state.LastStable != stable || got != aborted {
 		r.t.Fatalf("last stable offset %d and aborted %s, want %d and %s", state.LastStable, got, stable, aborted)
 	}
@@ -180,7 +181,7 @@ func TestLongListOfAbortedTransactionsShortensTheRange(t *testing.T) {
 		expect(t, nil)(r.send(sent{producer: 1, sequence: int32(r.State().LogEnd / 2), ticket: new(r.Ticket())}))
 		expect(t, nil)(r.end(markerOf(1, 0, false, false)))
 	}
-	if list, end := r.AppendAborted(nil, 0, 600); len(list) != 257 || end != 513 {
+	if list, end, err := r.AppendAborted(nil, 0, 600, true); err != nil || len(list) != 257 || end != 513 {
 		t.Errorf("%d transactions up to offset %d", len(list), end)
 	}
 }

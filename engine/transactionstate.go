@@ -14,7 +14,7 @@ import (
 )
 
 // keyTransaction is the kind of the index store keys of transactions. After the shard comes the marker's offset (u64) of an
-// ended one, or nothing for the entry that holds the open and ending ones.
+// ended one, or nothing for the entry that holds the open and ending ones and the bounds of the archive.
 const keyTransaction = 't'
 
 // transactionLog is the logState that keeps a transactionTable in step with the log. Its checkpoints include pending appends,
@@ -26,16 +26,21 @@ type transactionLog struct {
 	// mu lets readers at the table without Shard.mu, which is held while records are encoded. Changes need both.
 	mu sync.Mutex
 	transactionTable
+	archive archive
 
+	shard   *Shard
 	changed bool    // since the last checkpoint
-	saved   int     // of ended, the first so many are in the index store
+	saved   int     // of ended, at least the first so many are in the index store
 	deleted []int64 // markers of those that must leave it
+
+	staleBlocks bool // the index store has blocks outside the archive
+	cutting     bool // a truncation is prepared, so nothing is archived
 }
 
 func openTransactions(sh *Shard) logState {
 	l := &sh.transactions
-	l.change(func() { l.transactionTable, l.saved, l.deleted = transactionTable{}, 0, nil })
-	l.changed = false
+	l.change(func() { l.transactionTable, l.archive = transactionTable{}, archive{cuts: l.archive.cuts + 1} })
+	l.shard, l.changed, l.saved, l.deleted, l.staleBlocks, l.cutting = sh, false, 0, nil, false, false
 	return l
 }
 
@@ -87,6 +92,11 @@ func (l *transactionLog) delete(list []transaction) {
 
 // cut reads the log only if it takes markers from below the high watermark, as after an unclean election.
 func (l *transactionLog) cut(c *logCut) func() {
+	l.cutting = true
+	if err := l.unarchive(c.end); err != nil {
+		c.err, l.cutting = err, false
+		return nil
+	}
 	var replayed transactionTable
 	if c.end < l.forgottenEnd {
 		from := l.replayStart(c.end)
@@ -99,14 +109,18 @@ func (l *transactionLog) cut(c *logCut) func() {
 			}
 		}
 	}
-	return func() { l.takeBack(c.end, replayed.open) }
+	return func() {
+		l.takeBack(c.end, replayed.open)
+		l.cutting = false
+	}
 }
 
 // trim forgets the transactions that ended below start, because their records were deleted or compacted away.
 func (l *transactionLog) trim(start int64) {
+	l.trimArchive(start)
 	if n := fromMarker(l.ended, start); n > 0 {
 		l.change(func() {
-			l.delete(l.ended[:min(n, l.saved)])
+			l.delete(l.ended[:n])
 			l.forgottenEnd = max(l.forgottenEnd, l.ended[n-1].marker+1)
 			l.ended, l.saved = slices.Clone(l.ended[n:]), max(l.saved-n, 0)
 		})
@@ -117,25 +131,34 @@ func (l *transactionLog) checkpoint(c *stateCheckpoint) func() {
 	if !l.changed {
 		return nil
 	}
-	key := func(marker int64) []byte { return binary.BigEndian.AppendUint64(nil, uint64(marker)) }
 	for _, marker := range l.deleted {
-		c.entries = append(c.entries, indexstore.StateEntry{Key: key(marker)})
+		c.entries = append(c.entries, indexstore.StateEntry{Key: markerKey(marker)})
 	}
-	unsaved := int64(math.MaxInt64)
-	for _, x := range l.ended[l.saved:] {
-		unsaved = min(unsaved, x.marker)
-		c.entries = append(c.entries, indexstore.StateEntry{Key: key(x.marker), Value: x.append([]byte{ondisk.ValueVersion})})
+	after, moved := l.archiveOldest(c)
+	for _, x := range l.ended[max(l.saved, moved):] {
+		c.entries = append(c.entries, indexstore.StateEntry{Key: markerKey(x.marker), Value: x.append([]byte{ondisk.ValueVersion})})
 	}
-	head := binary.BigEndian.AppendUint64([]byte{ondisk.ValueVersion}, uint64(l.forgottenEnd))
+	head := []byte{ondisk.ValueVersion}
+	for _, offset := range [...]int64{l.forgottenEnd, after.start, after.end} {
+		head = binary.BigEndian.AppendUint64(head, uint64(offset))
+	}
 	for _, x := range slices.Concat(l.open, l.ending) {
 		head = x.append(head)
 	}
 	c.entries = append(c.entries, indexstore.StateEntry{Value: head})
-	deleted := l.deleted
-	l.changed, l.saved, l.deleted = false, len(l.ended), nil
-	return func() {
-		l.changed, l.saved, l.deleted = true, min(l.saved, fromMarker(l.ended, unsaved)), append(l.deleted, deleted...)
+	deleted, staleBlocks := l.deleted, l.staleBlocks || moved > 0
+	l.changed, l.saved, l.deleted, l.staleBlocks = false, len(l.ended), nil, false
+	retry := func() {
+		l.changed, l.saved, l.deleted, l.staleBlocks = true, 0, append(l.deleted, deleted...), l.staleBlocks || staleBlocks
 	}
+	if moved > 0 {
+		c.committed = func() {
+			if !l.archived(after) {
+				retry()
+			}
+		}
+	}
+	return retry
 }
 
 // load relies on the order of the keys, which is that of the markers.
@@ -155,7 +178,8 @@ func (l *transactionLog) load(c *stateCheckpoint) (err error) {
 }
 
 func (l *transactionLog) loadEntry(e indexstore.StateEntry) error {
-	isHead := len(e.Key) == 0 && len(e.Value) >= 9 && (len(e.Value)-9)%transactionSize == 0
+	const headSize = 1 + 3*8
+	isHead := len(e.Key) == 0 && len(e.Value) >= headSize && (len(e.Value)-headSize)%transactionSize == 0
 	if !isHead && (len(e.Key) != 8 || len(e.Value) != 1+transactionSize) || e.Value[0] != ondisk.ValueVersion {
 		return fmt.Errorf("transaction: %w", ErrCorrupt)
 	}
@@ -163,8 +187,10 @@ func (l *transactionLog) loadEntry(e indexstore.StateEntry) error {
 		l.ended = append(l.ended, parseTransaction(e.Value[1:]))
 		return nil
 	}
-	l.forgottenEnd = int64(binary.BigEndian.Uint64(e.Value[1:]))
-	for b := range slices.Chunk(e.Value[9:], transactionSize) {
+	for i, offset := range [...]*int64{&l.forgottenEnd, &l.archive.start, &l.archive.end} {
+		*offset = int64(binary.BigEndian.Uint64(e.Value[1+8*i:]))
+	}
+	for b := range slices.Chunk(e.Value[headSize:], transactionSize) {
 		if x := parseTransaction(b); x.marker == 0 {
 			l.reopen(x)
 		} else {
@@ -175,7 +201,11 @@ func (l *transactionLog) loadEntry(e indexstore.StateEntry) error {
 }
 
 func (l *transactionLog) inspect() (lines []string) {
-	for _, a := range l.appendAborted(nil, 0, math.MaxInt64) {
+	aborted, err := l.allAborted(math.MaxInt64)
+	if err != nil {
+		lines = append(lines, err.Error())
+	}
+	for _, a := range aborted {
 		lines = append(lines, fmt.Sprintf("producer %d: aborted at offsets %d-%d", a.ProducerID, a.First, a.Last))
 	}
 	for _, x := range l.open {
@@ -204,18 +234,4 @@ func byteOf(b bool) byte {
 		return 1
 	}
 	return 0
-}
-
-// AppendAborted adds the aborted transactions that overlap the offsets [from, upTo) to dst, in the order of their markers. upTo must
-// not be above the last stable offset. Where more than abortedMax end in the range, it is shortened to [from, end), which is not
-// empty; a reader must not go beyond. AppendAborted does not block, and allocates only to grow dst.
-func (sh *Shard) AppendAborted(dst []model.Aborted, from, upTo int64) (_ []model.Aborted, end int64) {
-	const abortedMax = 256
-	l := &sh.transactions
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if i := fromMarker(l.ended, from) + abortedMax; i < len(l.ended) {
-		upTo = min(upTo, l.ended[i].marker)
-	}
-	return l.appendAborted(dst, from, upTo), upTo
 }

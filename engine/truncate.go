@@ -179,5 +179,6 @@ func (sh *Shard) commitCut(b *indexstore.Batch, cut int64, gone []*segment) erro
 		checkpoint.giveBack()
 		return fmt.Errorf("%w: %w", ErrStorage, err)
 	}
+	checkpoint.committed()
 	return nil
 }

@@ -178,7 +178,6 @@ func (f *fetchRequest) due(total int, failed bool) bool {
 
 // resolve finds each partition's shard and checks what is asked of it. failed tells whether any is in error.
 func (d *fetchReader) resolve(f *fetchRequest) (failed bool) {
-	f.aborted = f.aborted[:0]
 	for i := range f.slots {
 		s := &f.slots[i]
 		s.spanBytes, s.divergesEpoch, s.recordBytes = 0, -1, 0
@@ -188,10 +187,6 @@ func (d *fetchReader) resolve(f *fetchRequest) (failed bool) {
 		if f.rack != "" {
 			s.steer(f)
 		}
-		if s.abortedFrom = len(f.aborted); f.readCommitted && s.serves() && s.offset < s.upTo {
-			f.aborted, s.upTo = s.found.Shard.AppendAborted(f.aborted, s.offset, s.upTo)
-		}
-		s.abortedTo = len(f.aborted)
 		failed = failed || !s.serves() && !s.early
 	}
 	return failed
@@ -257,14 +252,22 @@ func (s *fetchSlot) checkDivergence() {
 // block it touches neither disk nor pages that are not resident, and tells when that is not enough.
 func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 	left := f.maxBytes
+	f.aborted = f.aborted[:0]
 	for i := range f.slots {
 		f.giveWayAt(i)
 		s := &f.slots[i]
-		if !s.serves() || s.offset >= s.upTo || (left <= 0 && total > 0) {
+		if s.abortedFrom, s.abortedTo = 0, 0; !s.serves() || s.offset >= s.upTo || (left <= 0 && total > 0) {
 			continue
 		}
 		if block && total > 0 && s.found.Shard.Store().ShortOfFiles() {
 			continue // as if the reply were full: the next fetch gets it
+		}
+		if err := f.listAborted(s, block); errors.Is(err, engine.ErrNeedsLoad) {
+			f.releaseSpans()
+			return 0, true
+		} else if err != nil {
+			s.code = f.loop.server.readFailed(f.place(s), err)
+			continue
 		}
 		limit := max(min(s.maxBytes, left), 1)
 		cached, full := f.planCached(s, limit, left == f.maxBytes)
@@ -292,6 +295,16 @@ func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 	}
 	f.planned = min(total, max(f.maxBytes, 1))
 	return f.planned, false
+}
+
+// listAborted comes before the records: a shard forgets a transaction once those are gone, but a lease would keep them.
+func (f *fetchRequest) listAborted(s *fetchSlot, block bool) (err error) {
+	if f.readCommitted {
+		s.abortedFrom = len(f.aborted)
+		f.aborted, s.upTo, err = s.found.Shard.AppendAborted(f.aborted, s.offset, s.upTo, block)
+		s.abortedTo = len(f.aborted)
+	}
+	return err
 }
 
 func (f *fetchRequest) read(s *fetchSlot, limit int, block bool) error {

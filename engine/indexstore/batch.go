@@ -1,6 +1,7 @@
 package indexstore
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 
@@ -85,11 +86,16 @@ func (b *Batch) SetIndexEntry(s SegmentID, e *ondisk.IndexEntry) {
 // SetState stores or deletes an item of derived state.
 func (b *Batch) SetState(kind byte, id model.ShardID, e StateEntry) {
 	key := append(ondisk.AppendShardKey(b.key, kind, id), e.Key...)
-	if e.Value == nil {
+	switch {
+	case e.UpTo != nil:
+		if bytes.Compare(e.Key, e.UpTo) < 0 {
+			b.raw.DeleteRange(key, append(ondisk.AppendShardKey(nil, kind, id), e.UpTo...), nil)
+		}
+	case e.Value == nil:
 		b.raw.Delete(key, nil)
-		return
+	default:
+		b.set(key, append(b.value, e.Value...))
 	}
-	b.set(key, append(b.value, e.Value...))
 }
 
 // DeleteSegment deletes a segment and its index entries.

@@ -23,7 +23,7 @@ type ShardRecord struct {
 
 // Load reads the records of all shards. An undecodable value marks its shard as damaged and is not an error.
 func (x *Store) Load() (map[model.ShardID]*ShardRecord, error) {
-	return x.catalogue(slices.DeleteFunc(slices.Clone(x.kinds), func(kind byte) bool { return kind == ondisk.KeyIndex })...)
+	return x.catalogue(slices.DeleteFunc(slices.Clone(x.kinds), func(kind byte) bool { return kind == ondisk.KeyIndex || kind == ondisk.KeyArchive })...)
 }
 
 // catalogue reads the keys of some kinds.
@@ -84,7 +84,7 @@ func (k *ShardRecord) Decode(kind byte, rest, value []byte) error {
 		k.MovedTo = string(value[1:])
 	case ondisk.KeyDropped:
 		k.Dropped = true
-	case ondisk.KeyIndex: // loaded on demand
+	case ondisk.KeyIndex, ondisk.KeyArchive: // loaded on demand
 	default:
 		if k.States == nil {
 			k.States = make(map[byte][]StateEntry)
@@ -103,6 +103,14 @@ func (k *ShardRecord) Distrust() {
 type StateEntry struct {
 	Key   []byte // the part after the shard
 	Value []byte // nil deletes the key
+	UpTo  []byte // if not nil, the keys in [Key, UpTo) are deleted
+	Kind  byte   // of the key, if that is not its owner's usual one
+}
+
+// ScanState visits the values of a shard's keys of one kind in [from, upTo).
+func (x *Store) ScanState(kind byte, id model.ShardID, from, upTo []byte, visit func(value []byte) error) error {
+	return x.scan(append(ondisk.AppendShardKey(nil, kind, id), from...), append(ondisk.AppendShardKey(nil, kind, id), upTo...),
+		func(_, value []byte) error { return visit(value) })
 }
 
 // CopyShard durably copies a shard's entries to another store, with the given log start, and returns its record.

@@ -19,6 +19,7 @@ const (
 	KeyCheckpoint = 'k' // recovery checkpoint
 	KeySegment    = 's' // + number u64: a segment whose file is durable
 	KeyIndex      = 'i' // + number u64, generation u32, offset u64
+	KeyArchive    = 'a' // + offset u64 of the last marker: a block of ended transactions
 	KeyCleaned    = 'd' // how far compaction came
 	KeyMoved      = 'm' // the directory that the shard was moved to
 	KeyDropped    = 'x' // deleted just before a stop: the next start removes the files and the other keys
@@ -26,7 +27,7 @@ const (
 
 // ShardKinds returns all kinds of keys that belong to shards, given those of derived state.
 func ShardKinds(stateKeys []byte) []byte {
-	return append(slices.Clone(stateKeys), KeyStart, KeyCheckpoint, KeySegment, KeyIndex, KeyCleaned, KeyMoved, KeyDropped)
+	return append(slices.Clone(stateKeys), KeyStart, KeyCheckpoint, KeySegment, KeyIndex, KeyArchive, KeyCleaned, KeyMoved, KeyDropped)
 }
 
 // ShardKeySize is the length of a key's kind and shard.

@@ -80,7 +80,9 @@ func (r *Reader) Scan(log *engine.Shard, scan Scan, v Visitor) (next int64, err 
 	defer s.span.Release()
 	// The list comes first: the shard forgets a transaction once its records are gone, but a span would keep them.
 	if s.aborted, s.judged = s.aborted[:0], -1; scan.Isolation == ReadCommitted {
-		s.aborted, scan.To = log.AppendAborted(s.aborted, scan.From, scan.To)
+		if s.aborted, scan.To, err = log.AppendAborted(s.aborted, scan.From, scan.To, scan.Blocking); err != nil {
+			return scan.From, err
+		}
 	}
 	if scan.Blocking {
 		err = log.ReadLoaded(&s.span, scan.From, scan.To, scan.BytesMax)

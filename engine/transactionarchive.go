@@ -1,0 +1,172 @@
+package engine
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"millrace/engine/indexstore"
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+)
+
+// A shard keeps its newest ended transactions in memory. Checkpoints move older ones to the index store in blocks, from where readers
+// that are far behind get them.
+
+const (
+	// archiveBlockDefault is the number of transactions in a block. After a checkpoint memory holds fewer than twice as many.
+	archiveBlockDefault = 512
+	// abortedPerRead bounds the aborted transactions that end in the range of one read.
+	abortedPerRead = 256
+)
+
+// archive says which ended transactions are only in the index store: those with markers in [start, end). Its blocks may have others.
+type archive struct {
+	start, end int64
+	cuts       int // so far; a block that was read or written across one may be void
+}
+
+func (a archive) holdsFrom(offset int64) bool { return max(a.start, offset) < a.end }
+
+func markerKey(marker int64) []byte { return binary.BigEndian.AppendUint64(nil, uint64(marker)) }
+
+var errEnoughBlocks = errors.New("enough blocks are read")
+
+// readArchive returns the archived transactions from the block that holds offset on, until more reports false. It blocks.
+func (l *transactionLog) readArchive(a archive, offset int64, more func([]transaction) bool) (list []transaction, err error) {
+	sh := l.shard
+	err = sh.store.index.ScanState(ondisk.KeyArchive, sh.id, markerKey(max(a.start, offset)), markerKey(a.end), func(value []byte) error {
+		if len(value) <= 1 || value[0] != ondisk.ValueVersion || (len(value)-1)%transactionSize != 0 {
+			return ErrCorrupt
+		}
+		for b := range slices.Chunk(value[1:], transactionSize) {
+			list = append(list, parseTransaction(b))
+		}
+		if !more(list) {
+			return errEnoughBlocks
+		}
+		return nil
+	})
+	if err == nil && (len(list) == 0 || list[len(list)-1].marker+1 != a.end) {
+		err = ErrCorrupt // to go on would show aborted records
+	}
+	if err != nil && err != errEnoughBlocks {
+		return nil, fmt.Errorf("%w: aborted transactions of %s from offset %d: %w", ErrStorage, sh.id, offset, err)
+	}
+	return list, nil
+}
+
+// archiveOldest adds to a checkpoint the blocks that are due. It returns the archive that results, and how many transactions enter it.
+func (l *transactionLog) archiveOldest(c *stateCheckpoint) (after archive, moved int) {
+	if after = l.archive; l.staleBlocks {
+		c.entries = append(c.entries, indexstore.StateEntry{Kind: ondisk.KeyArchive, Key: markerKey(0), UpTo: markerKey(after.start)},
+			indexstore.StateEntry{Kind: ondisk.KeyArchive, Key: markerKey(after.end), UpTo: markerKey(math.MaxInt64)})
+	}
+	for size := l.shard.store.opts.archiveBlock; !l.cutting && len(l.ended)-moved >= 2*size; moved += size {
+		value, last := []byte{ondisk.ValueVersion}, l.ended[moved+size-1].marker
+		for _, x := range l.ended[moved : moved+size] {
+			value = x.append(value)
+		}
+		c.entries, after.end = append(c.entries, indexstore.StateEntry{Kind: ondisk.KeyArchive, Key: markerKey(last), Value: value}), last+1
+	}
+	if moved > 0 {
+		c.entries = append(c.entries, indexstore.StateEntry{Key: markerKey(0), UpTo: markerKey(after.end)})
+	}
+	return after, moved
+}
+
+// archived frees the memory of what a committed checkpoint has moved, and reports whether that still counts.
+func (l *transactionLog) archived(after archive) bool {
+	if after.cuts != l.archive.cuts {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	n := fromMarker(l.ended, after.end)
+	l.ended, l.saved, l.archive.end = slices.Clone(l.ended[n:]), max(l.saved-n, 0), after.end
+	return true
+}
+
+// unarchive prepares a truncation at end. If that reaches into the archive, as one far below the high watermark may, all of it
+// returns to memory until the next checkpoint. It releases Shard.mu while it reads.
+func (l *transactionLog) unarchive(end int64) (err error) {
+	l.mu.Lock()
+	l.archive.cuts++
+	l.mu.Unlock()
+	var list []transaction
+	if a := l.archive; end < a.end && a.holdsFrom(0) {
+		l.shard.mu.Unlock()
+		list, err = l.readArchive(a, a.start, func([]transaction) bool { return true })
+		if l.shard.mu.Lock(); err != nil {
+			return err
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if end < l.archive.end {
+		l.ended, l.saved = slices.Concat(list[fromMarker(list, l.archive.start):], l.ended), 0
+		l.archive.end, l.changed, l.staleBlocks = 0, true, true
+	}
+	l.archive.start = min(l.archive.start, end)
+	return nil
+}
+
+// trimArchive forgets the archived transactions that ended below start.
+func (l *transactionLog) trimArchive(start int64) {
+	if start <= l.archive.start {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.archive.holdsFrom(0) {
+		l.forgottenEnd, l.changed, l.staleBlocks = max(l.forgottenEnd, min(start, l.archive.end)), true, true
+	}
+	l.archive.start = start
+}
+
+// AppendAborted adds the aborted transactions that overlap the offsets [from, upTo) to dst, in the order of their markers. upTo must
+// not be above the last stable offset. Where more than abortedPerRead end in the range, it is shortened to [from, end), which is
+// not empty; a reader must not go beyond. Without block it allocates only to grow dst, and may fail with ErrNeedsLoad.
+func (sh *Shard) AppendAborted(dst []model.Aborted, from, upTo int64, block bool) (_ []model.Aborted, end int64, err error) {
+	return sh.transactions.aborted(dst, from, upTo, abortedPerRead, block)
+}
+
+// allAborted returns the aborted transactions that begin below upTo. It blocks.
+func (l *transactionLog) allAborted(upTo int64) ([]model.Aborted, error) {
+	list, _, err := l.aborted(nil, 0, upTo, math.MaxInt32, true)
+	return list, err
+}
+
+func (l *transactionLog) aborted(dst []model.Aborted, from, upTo int64, most int, block bool) ([]model.Aborted, int64, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var older []transaction
+	for read := (archive{}); l.archive != read && l.archive.holdsFrom(from); {
+		if !block {
+			return dst, upTo, ErrNeedsLoad
+		}
+		read = l.archive
+		l.mu.Unlock()
+		list, err := l.readArchive(read, from, func(list []transaction) bool {
+			return list[len(list)-1].stableAfter < shortened(list, max(from, read.start), upTo, most)
+		})
+		if l.mu.Lock(); err != nil && l.archive == read {
+			return dst, upTo, err
+		}
+		if l.archive == read {
+			older = list[fromMarker(list, read.start):]
+		}
+	}
+	upTo = shortened(l.ended, from, shortened(older, from, upTo, most), most)
+	return appendAborted(dst, from, upTo, older, l.ended, l.ending), upTo, nil
+}
+
+// shortened lowers upTo until at most so many transactions of a list end in [from, upTo).
+func shortened(list []transaction, from, upTo int64, most int) int64 {
+	if i := fromMarker(list, from) + most; i < len(list) {
+		return min(upTo, list[i].marker)
+	}
+	return upTo
+}
