@@ -179,7 +179,7 @@ func (c *conn) sweep() {
 		return
 	case serving && c.net.WaitsForMemory():
 		c.heard = l.instant()
-		l.server.warn("large MQTT packets wait for memory that half-received ones hold; senders that stall are disconnected")
+		l.server.warn("large MQTT packets wait for memory that half-received ones hold; slow senders take turns, and those that stall are disconnected")
 	case serving && c.waitsForServer():
 		c.heard = l.instant()
 	case c.session.Timeout(silent) != packet.Success:

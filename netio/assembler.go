@@ -117,14 +117,25 @@ func (a *assembler) widen(pool *perf.Pool, n int) {
 		if n > bodyBytesMiddle {
 			capacity = a.size // the last copy: growing further in steps would leave the frame's size behind as garbage
 		}
-		wider := pool.Reserve(capacity)
-		if a.body != nil {
-			wider.B = append(wider.B, a.body.B...)
-			a.body.Release()
-		}
-		a.body = wider
+		a.move(pool.Reserve(capacity))
 	}
 	a.room = n
+}
+
+// shrink gives up the room that is not filled. A mapping stays, since its untouched pages cost nothing.
+func (a *assembler) shrink(pool *perf.Pool) {
+	a.room = a.received()
+	if capacity := cap(a.body.B); capacity <= perf.PooledBytesMax && a.room <= capacity/2 {
+		a.move(pool.Get(a.room))
+	}
+}
+
+func (a *assembler) move(to *perf.Buffer) {
+	if a.body != nil {
+		to.B = append(to.B, a.body.B...)
+		a.body.Release()
+	}
+	a.body = to
 }
 
 func (a *assembler) complete() (frame []byte, owned *perf.Buffer) {

@@ -30,9 +30,9 @@ type Conn struct {
 	// Inbound. Bytes wait in three places: the kernel, stash (read, not looked at) and asm (part of a frame).
 	asm         assembler
 	stash       *perf.Buffer
-	stashOffset int
+	stashOffset int32
+	readCharge  int32 // granted for the next read; at most chunkBytes
 	bodyCharge  int64 // bytes in flight for asm
-	readCharge  int64 // granted for the next read
 
 	// Outbound: exchanges in the order of their requests, first those whose replies are being sent, then
 	// those from the first unfinished one on.
@@ -44,6 +44,7 @@ type Conn struct {
 	takenBytes    int64 // of replies, by the socket, since the connection was opened
 
 	frameBegan Instant // when the first bytes of the frame in asm were read; zero: there are none
+	admittedAt Instant // when the budget last let a frame go on that had to wait
 
 	idle, slow, receiving ageNode
 	wait                  waitNode
@@ -87,7 +88,7 @@ type admission uint8
 const (
 	admissionNone    admission = iota
 	admissionWaiting           // in one of the budget's lines
-	admissionGranted           // the frame in asm was admitted above the soft limit and needs no more; see Conn.onDeadline
+	admissionGranted           // the frame in asm was admitted above the soft limit and needs no more
 )
 
 // pause is why a connection is not read.

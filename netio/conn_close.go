@@ -106,7 +106,7 @@ func (c *Conn) dropInbound() {
 	l := c.loop
 	l.receiving.remove(&c.receiving)
 	l.server.budget.leave(c)
-	l.server.budget.release(c.bodyCharge + c.readCharge)
+	l.server.budget.release(c.bodyCharge + int64(c.readCharge))
 	c.bodyCharge, c.readCharge, c.admission = 0, 0, admissionNone
 	c.asm.reset()
 	if c.stash != nil {

@@ -172,14 +172,9 @@ func (c *Conn) readDirect(t *turn) bool {
 // noteProgress restarts the stall timer if the last n bytes began the frame in asm or took it past a multiple of progressBytes.
 func (c *Conn) noteProgress(n int, now time.Time) {
 	received := c.asm.received()
-	if !c.onDeadline() && (n >= received || n > received%progressBytes) {
+	if n >= received || n > received%progressBytes {
 		c.loop.receiving.touch(&c.receiving, c, now)
 	}
-}
-
-// onDeadline reports whether the frame in asm must arrive whole within SlowTimeout, as it holds the budget's reserve.
-func (c *Conn) onDeadline() bool {
-	return c.admission == admissionGranted && c.loop.server.options.StallTimeout == 0
 }
 
 // readChunk reads into the loop's chunk and takes the frames out of it.
@@ -203,15 +198,15 @@ func (c *Conn) readChunk(t *turn) bool {
 			c.charge(int64(len(rest)))
 		}
 	}
-	l.server.budget.release(c.readCharge)
+	l.server.budget.release(int64(c.readCharge))
 	c.readCharge = 0
 	return ok
 }
 
 // charge counts n bytes that were read, first against what was reserved for the read.
 func (c *Conn) charge(n int64) {
-	reserved := min(n, c.readCharge)
-	c.readCharge -= reserved
+	reserved := min(n, int64(c.readCharge))
+	c.readCharge -= int32(reserved)
 	if n > reserved {
 		c.loop.server.budget.add(n - reserved)
 	}
@@ -235,7 +230,7 @@ func (c *Conn) feedStash(t *turn) {
 	if c.stash == nil {
 		return // closed meanwhile
 	}
-	c.stashOffset += len(chunk) - len(rest)
+	c.stashOffset += int32(len(chunk) - len(rest))
 	if len(rest) == 0 || c.phase != phaseServing {
 		c.dropStash()
 	}
@@ -303,6 +298,9 @@ func (c *Conn) deliver(frame []byte, owned *perf.Buffer, t *turn) {
 		c.charge(x.charge - c.bodyCharge)
 		c.bodyCharge, c.admission = 0, admissionNone
 		l.receiving.remove(&c.receiving)
+		if c.wait.permitBytes > 0 {
+			l.server.budget.leave(c)
+		}
 	} else {
 		c.charge(x.charge)
 	}

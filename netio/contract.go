@@ -34,12 +34,12 @@ type Options struct {
 	Loops     int // event loops; default: GOMAXPROCS less one, at least one
 
 	FrameBytesMax    int   // a longer frame costs its sender the connection; default 100 MiB
-	InflightBytesMax int64 // bytes of frames being received or answered, all connections; default 256 MiB
+	InflightBytesMax int64 // bytes of frames being received or answered, all connections, and a quarter more for parked frames; default 256 MiB
 	// SmallFrameBytes is the size up to which frames are read even beyond InflightBytesMax, at a cost of about as much for
 	// each connection. It is for handlers that keep no frame; default 0.
 	SmallFrameBytes int
 	// StallTimeout closes a connection whose half-received frame grows by less than 4 KiB in that time while others wait for
-	// memory. Default: SlowTimeout, within which a frame that had to wait must also arrive whole.
+	// memory. Default: SlowTimeout, within which a slow frame must also arrive whole if there is no room to park it.
 	StallTimeout     time.Duration
 	OutboundBytesMax int64 // unsent reply bytes of one connection beyond which no more requests are read from it; default 4 MiB (one reply may exceed it)
 

@@ -18,6 +18,7 @@
 // whose room follows the bytes that arrived.
 //
 // What a server holds is bounded by InflightBytesMax for everything inbound (frames being received, frames
-// being answered, what the handler charges; see budget for why waiting cannot lock up), by OutboundBytesMax
-// and one reply for each connection outbound, and by 1,024 exchanges a connection.
+// being answered, what the handler charges; see budget for why waiting cannot lock up) and a quarter of it
+// for the parked frames of slow senders (slowsender.go), by OutboundBytesMax and one reply for each connection
+// outbound, and by 1,024 exchanges a connection.
 package netio

@@ -49,7 +49,7 @@ type Loop struct {
 	idle      ageList // all connections, by last complete request or answer
 	slow      ageList // with replies that the socket did not take, by last progress
 	lingering ageList // closing, by when that began; a place of Conn.slow
-	receiving ageList // with a frame half received, by last bytes or by the budget's grant
+	receiving ageList // with a frame half received, by last progress
 
 	handshakes          handshakes
 	cipherIn, cipherOut []byte // shared by the TLS connections; made for the first

@@ -29,6 +29,7 @@ func (o *Options) EnsureDefaults() {
 	setDefault(&o.ConnectionsMaxPerAddress, math.MaxInt32)
 	setDefault(&o.IdleTimeout, 10*time.Minute)
 	setDefault(&o.SlowTimeout, 60*time.Second)
+	setDefault(&o.StallTimeout, o.SlowTimeout)
 	setDefault(&o.DrainTimeout, 5*time.Second)
 	setDefault(&o.DrainStallTimeout, 250*time.Millisecond)
 	setDefault(&o.HandshakeTimeout, 10*time.Second)

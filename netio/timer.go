@@ -1,7 +1,6 @@
 package netio
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -86,6 +85,8 @@ func (l *Loop) onTimer() {
 			t.sweep = now.Add(min(t.period, lingerPoll))
 		} else if l.handshakes.queued.first != nil {
 			t.sweep = now.Add(min(t.period, handshakePoll))
+		} else if l.receiving.first != nil {
+			t.sweep = now.Add(min(t.period, slowSenderPoll))
 		} else if l.count > 0 {
 			t.sweep = now.Add(t.period)
 		}
@@ -125,7 +126,7 @@ func earlier(a, b time.Time) time.Time {
 
 // sweep closes the connections that overstayed.
 func (l *Loop) sweep(now time.Time) {
-	o, m := &l.server.options, &l.server.metrics
+	o := &l.server.options
 	l.busy.Store(l.idle.countYounger(now, l.timer.period))
 	for c := l.idle.expired(now, o.IdleTimeout); c != nil; c = l.idle.expired(now, o.IdleTimeout) {
 		if c.owed() {
@@ -144,14 +145,6 @@ func (l *Loop) sweep(now time.Time) {
 	if l.draining {
 		l.closeStalled(now)
 	}
-	stall := cmp.Or(o.StallTimeout, o.SlowTimeout)
-	for c := l.receiving.expired(now, stall); c != nil; c = l.receiving.expired(now, stall) {
-		// Only a peer that could send and does not, while memory is short, is at fault.
-		if c.admission == admissionWaiting || c.socket.readable || c.paused != pauseNone || !c.onDeadline() && m.ConnectionsWaiting.Load() == 0 {
-			l.receiving.touch(&c.receiving, c, now)
-			continue
-		}
-		l.logClose(c, "stalled frame while memory is short")
-		l.reset(c, CauseStalled)
-	}
+	l.sweepStalledFrames(now)
+	l.sweepSlowFrames(now)
 }

@@ -25,6 +25,5 @@ func TestHalfSentPacketsHoldUpNobody(t *testing.T) {
 	for _, c := range senders {
 		f.equal(c.Next().First, packet.TypePuback)
 	}
-	// A large one waits until stalled senders are disconnected.
 	f.client(v5).Publish(large)
 }
