@@ -124,6 +124,27 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "The cluster state of {{ $labels.instance }} differs from another voter's"}
 
+  - name: millrace-transactions
+    rules:
+      # Raise the age if transactions are meant to last longer, as with long checkpoint intervals of Flink.
+      - alert: MillraceTransactionOld
+        expr: millrace_transactions_held_oldest_seconds > 300
+        labels: {severity: warning}
+        annotations: {summary: "A transaction has held up read_committed consumers on {{ $labels.instance }} for {{ $value | humanizeDuration }}"}
+      - alert: MillraceTransactionHanging
+        expr: millrace_transactions_overdue_partitions > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $value }} partitions on {{ $labels.instance }} have a transaction open beyond transaction.max.timeout.ms"}
+      - alert: MillraceTransactionCannotEnd
+        expr: millrace_transactions_oldest_owed_seconds > 60
+        labels: {severity: critical}
+        annotations: {summary: "A decided transaction has waited {{ $value | humanizeDuration }} for a partition to take its marker"}
+      - alert: MillraceTransactionsTimingOut
+        expr: increase(millrace_transactions_ended_total{outcome="timeout"}[15m]) > 5
+        labels: {severity: warning}
+        annotations: {summary: "Transactions keep timing out"}
+
   - name: millrace-mqtt
     rules:
       - alert: MillraceMQTTBacklogGrowing

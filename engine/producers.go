@@ -25,6 +25,7 @@ type producerState struct {
 	epoch      int16
 	dirty      bool  // changed since the last checkpoint
 	seen       int64 // when it last wrote, milliseconds
+	opened     int64 // when its latest transaction began, milliseconds; 0: not known, since it is not in checkpoints
 	batches    []producerBatch
 	marker     *lastMarker // nil: it has had none
 	prev, next *producerState
@@ -155,6 +156,13 @@ func (t *producerTable) apply(h *model.AppendHeader, stored []byte, now int64, u
 	} else {
 		t.unlink(p)
 		t.link(p)
+	}
+	if h.Flags&model.FlagTransactional != 0 && h.Kind == model.KindData && t.transactions != nil {
+		if first, open := t.transactions.firstOf[p.id]; !open || first == h.BaseOffset {
+			p.opened = now
+		} else if p.opened == 0 {
+			p.opened = p.seen
+		}
 	}
 	p.seen = now
 	t.mark(p)

@@ -11,7 +11,7 @@
  *   troubled_topics: TroubledTopic[], nodes: ClusterNode[]}} Cluster
  * @typedef {{partition: number, leader: number, leader_epoch: number, replicas: number[], isr: number[], elr?: number[],
  *   adding?: number[], removing?: number[], condition: string, source: number, damaged: boolean, followers?: Lag[],
- *   log_start_offset: number, high_watermark: number, bytes: number}} Partition
+ *   log_start_offset: number, high_watermark: number, last_stable_offset: number, bytes: number}} Partition
  */
 
 /**
@@ -76,6 +76,7 @@ export function partitionColumns(kit, topic) {
     { title: "In sync", text: (p) => (p.isr.join(", ") || "none") + aside("eligible", p.elr) },
     { title: "Lag", text: (p) => p.followers ? p.followers.filter((f) => f.lag).map((f) => `node ${f.node_id}: ${lagText(kit, f)}`).join("; ") || "0" : unknown },
     figure("Start", (p) => kit.whole(p.log_start_offset)),
+    figure("Last stable", (p) => kit.whole(p.last_stable_offset)),
     figure("End", (p) => kit.whole(p.high_watermark)),
     figure("Size", (p) => kit.bytes(p.bytes)),
   ];

@@ -23,6 +23,9 @@ var sessionJS []byte
 //go:embed mqtt.js
 var mqttJS []byte
 
+//go:embed transactions.js
+var transactionsJS []byte
+
 //go:embed page.svg
 var pageIcon []byte
 
@@ -35,13 +38,14 @@ type pageFile struct {
 // pageFiles returns the page's files by the pattern of their path.
 func pageFiles() map[string]pageFile {
 	return map[string]pageFile{
-		"/{$}":        {"text/html; charset=utf-8", pageHTML},
-		"/page.css":   {"text/css; charset=utf-8", pageCSS},
-		"/page.js":    {"text/javascript; charset=utf-8", pageJS},
-		"/cluster.js": {"text/javascript; charset=utf-8", clusterJS},
-		"/session.js": {"text/javascript; charset=utf-8", sessionJS},
-		"/mqtt.js":    {"text/javascript; charset=utf-8", mqttJS},
-		"/page.svg":   {"image/svg+xml", pageIcon},
+		"/{$}":             {"text/html; charset=utf-8", pageHTML},
+		"/page.css":        {"text/css; charset=utf-8", pageCSS},
+		"/page.js":         {"text/javascript; charset=utf-8", pageJS},
+		"/cluster.js":      {"text/javascript; charset=utf-8", clusterJS},
+		"/session.js":      {"text/javascript; charset=utf-8", sessionJS},
+		"/mqtt.js":         {"text/javascript; charset=utf-8", mqttJS},
+		"/transactions.js": {"text/javascript; charset=utf-8", transactionsJS},
+		"/page.svg":        {"image/svg+xml", pageIcon},
 	}
 }
 

@@ -3,6 +3,7 @@
 import { atLeast, clusterFaults, clusterView, partitionColumns } from "./cluster.js";
 import { mqttView } from "./mqtt.js";
 import { showLogin, showSession } from "./session.js";
+import { transactionFaults, transactionsView } from "./transactions.js";
 
 const $ = (id) => document.getElementById(id);
 const period = 2000; // ms between looks
@@ -323,11 +324,12 @@ function overviewView() {
     async update() {
       const all = session.describe_cluster;
       now.hidden = broker.hidden = tiles[3].parentElement.hidden = !all;
-      const [o, points, topics, cluster] = await Promise.all([ask("overview"), all ? past.load() : [], ask("topics", { sort: "rate", limit: 5 }), all && ask("cluster")]);
+      const [o, points, topics, cluster, open] = await Promise.all([ask("overview"), all ? past.load() : [], ask("topics", { sort: "rate", limit: 5 }), all && ask("cluster"),
+        all && ask("transactions", { limit: 1 })]);
       [whole(o.topics), whole(o.partitions), whole(o.groups), whole(o.connections), ago(o.started, o.now)].forEach((v, i) => setText(tiles[i], v));
       setText(which, `Cluster ${o.cluster_id}, version ${o.version}`);
       setText($("where"), "node " + o.node_id);
-      const faults = [o.health, ...(all ? clusterFaults(cluster) : []), o.damaged_shards > 0 ? whole(o.damaged_shards) + " partitions are damaged and not served" : ""].filter(Boolean);
+      const faults = [o.health, ...(all ? [...clusterFaults(cluster), ...transactionFaults(open)] : []), o.damaged_shards > 0 ? whole(o.damaged_shards) + " partitions are damaged and not served" : ""].filter(Boolean);
       health.replaceChildren(...faults.map((f) => h("p", { class: "bad" }, visible(f))));
       charts.forEach((c) => c.update(points, new Date(o.now).getTime()));
       disks.update(o.disks); bounded.update(o.bounded); brokers.update(o.brokers);
@@ -465,19 +467,27 @@ function wholeContent(name, c) {
   return [h("h3", {}, `${name} (${json !== null ? "JSON, " : kind}${size})`), h("pre", { tabindex: "0" }, c.text !== undefined ? visible(json ?? c.text) : c.base64 ?? "")];
 }
 
+// shownRecord is the key and the value in a record's line, marked where read_committed consumers do not get it.
+function shownRecord(r) {
+  if (r.control && r.transaction) return [h("span", { class: "null" }, r.transaction + " marker"), h("span", { class: "null" }, "producer " + r.producer_id)];
+  const value = shownContent(r.value), mark = { open: "open transaction", aborted: "aborted" }[r.transaction];
+  if (mark) value.prepend(h("b", { class: "mark " + r.transaction }, mark));
+  return [shownContent(r.key), value];
+}
+
 function recordElement(topic, partition, r) {
   const body = h("div");
   function fill(r) {
     const cut = r.key.cut || r.value.cut;
     body.replaceChildren(...wholeContent("Key", r.key), ...wholeContent("Value", r.value), ...r.headers.flatMap((e) => wholeContent("Header " + (visible(e.key.text ?? "") || "base64 " + (e.key.base64 ?? "")), e.value)),
-      h("p", { class: "soft" }, `Leader epoch ${r.leader_epoch}` + (r.producer_id >= 0 ? `, producer ${r.producer_id}` : "") + (r.control ? ", control record" : "") + (r.headers_left ? `, ${r.headers_left} more headers` : "")),
+      h("p", { class: "soft" }, `Leader epoch ${r.leader_epoch}` + (r.producer_id >= 0 ? `, producer ${r.producer_id}` : "") + (r.control ? ", control record" : r.transaction ? ", transaction " + r.transaction : "") + (r.headers_left ? `, ${r.headers_left} more headers` : "")),
       ...(cut ? [h("button", { type: "button", onclick: more }, "All of it")] : []));
   }
   async function more() {
     try { fill((await ask("records", { topic, partition, offset: r.offset, whole: true })).records[0]); } catch (e) { say(e.message); }
   }
   return h("details", { ontoggle: (e) => { if (e.target.open && !body.firstChild) fill(r); } },
-    h("summary", {}, h("span", {}, whole(r.offset)), h("span", { class: "soft" }, time(r.timestamp)), shownContent(r.key), shownContent(r.value)), body);
+    h("summary", {}, h("span", {}, whole(r.offset)), h("span", { class: "soft" }, time(r.timestamp)), ...shownRecord(r)), body);
 }
 
 function recordsView(given) {
@@ -535,6 +545,7 @@ const views = {
   groups: listView("groups", "Groups", groupColumns, (g) => g.id, ["id", "lag", "rate"]),
   clients: listView("clients", "Clients", clientColumns, (c) => c.id, ["id", "rate", "requests"]),
   topic: withPacking(topicView), group: groupView, records: recordsView, cluster: () => clusterView(kit), mqtt: () => mqttView(kit),
+  transactions: () => transactionsView(kit),
 };
 let view = null, paused = false, asking = false;
 

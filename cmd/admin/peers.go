@@ -33,6 +33,7 @@ func AnswerPeers(source Source) {
 	answerSurvey(v, queryTopics, v.ledTopics)
 	answerSurvey(v, queryPacking, v.ledFootprints)
 	answerSurvey(v, queryReplicas, v.ownReplicas)
+	answerSurvey(v, queryHeld, v.ownHeldShards)
 	answerSurvey(v, queryMQTTTotals, v.ownMQTTTotals)
 	answerSurvey(v, queryMQTTSessions, v.ownMQTTSessions)
 	queryRecords.Answer(v.RPC, func(ctx context.Context, query url.Values) (relayed, error) {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -78,6 +79,7 @@ type record struct {
 	LeaderEpoch int32          `json:"leader_epoch"`
 	ProducerID  int64          `json:"producer_id"` // -1: none
 	Control     bool           `json:"control,omitempty"`
+	Transaction string         `json:"transaction,omitempty"` // "open", "aborted" or "committed"; of a marker "commit" or "abort"
 }
 
 type recordsAnswer struct {
@@ -165,7 +167,10 @@ func (v *view) ownRecords(p *parameters) (any, error) {
 	}
 	out := &recordsAnswer{Topic: t.Name, Partition: int32(number), Source: v.ID, LogStart: state.LogStart, HighWatermark: state.HighWatermark, From: from, Records: []record{}}
 	scan := &recordScan{answer: out, search: []byte(p.text("search")), limit: int(limit), most: most, reader: partition.Reader{Pool: v.Pool}}
-	if err := scan.fill(p.ctx, sh); err != nil {
+	if err = scan.fill(p.ctx, sh); err == nil {
+		err = markTransactions(sh, out)
+	}
+	if err != nil {
 		if errors.Is(err, engine.ErrOffsetOutOfRange) || errors.Is(err, engine.ErrShardDeleted) {
 			return nil, refusef(http.StatusGone, "the records were deleted meanwhile")
 		}
@@ -227,6 +232,15 @@ func holds(r *model.Record, search []byte) bool {
 func recordOf(r *partition.Record, most int) record {
 	out := record{Offset: r.Offset, Timestamp: r.TimestampDelta, Key: contentOf(r.Key, most), Value: contentOf(r.Value, most),
 		Headers: []recordHeader{}, LeaderEpoch: r.Append.LeaderEpoch, ProducerID: r.Append.ProducerID, Control: r.Append.Kind == model.KindControl}
+	switch {
+	case r.Append.Flags&model.FlagTransactional == 0:
+	case !out.Control:
+		out.Transaction = committed // unless markTransactions finds otherwise
+	case model.Commits(r.Key):
+		out.Transaction = "commit"
+	default:
+		out.Transaction = "abort"
+	}
 	var h model.Header
 	headers := model.ReadHeaders(r.Headers)
 	for len(out.Headers) < headersShownMax && headers.Next(&h) {
@@ -234,4 +248,36 @@ func recordOf(r *partition.Record, most int) record {
 	}
 	out.HeadersLeft = headers.Count()
 	return out
+}
+
+const committed = "committed"
+
+// markTransactions marks the records of open and of aborted transactions. The open ones are read first, so that one which is
+// aborted in between is not taken for committed.
+func markTransactions(sh *engine.Shard, a *recordsAnswer) (err error) {
+	firstOpen := map[int64]int64{}
+	for _, o := range sh.OpenTransactions() {
+		firstOpen[o.ProducerID] = o.First
+	}
+	var aborted []model.Aborted
+	var known int64 // aborted covers the offsets below
+	for i := range a.Records {
+		r := &a.Records[i]
+		if r.Transaction != committed {
+			continue
+		}
+		if r.Offset >= known {
+			if aborted, known, err = sh.AppendAborted(aborted[:0], r.Offset, a.Next, true); err != nil {
+				return err
+			}
+		}
+		if first, ok := firstOpen[r.ProducerID]; ok && first <= r.Offset {
+			r.Transaction = "open"
+		} else if slices.ContainsFunc(aborted, func(x model.Aborted) bool {
+			return x.ProducerID == r.ProducerID && x.First <= r.Offset && r.Offset < x.Last
+		}) {
+			r.Transaction = "aborted"
+		}
+	}
+	return nil
 }

@@ -15,6 +15,7 @@ const noSource = -1
 type replicaFigures struct {
 	LogStart      int64         `json:"log_start_offset"`
 	HighWatermark int64         `json:"high_watermark"`
+	LastStable    int64         `json:"last_stable_offset"`
 	LogEnd        int64         `json:"log_end_offset"`
 	Bytes         int64         `json:"bytes"`
 	Damaged       bool          `json:"damaged"`
@@ -64,7 +65,7 @@ func (v *view) ownReplicas(r partitionRange) map[int32]replicaFigures {
 		id := model.ShardID{Topic: r.Topic, Partition: r.From + i}
 		if shard := v.Dirs.Shard(id); shard != nil {
 			s := shard.State()
-			own[id.Partition] = replicaFigures{s.LogStart, s.HighWatermark, s.LogEnd, shard.Size(), s.Quarantined, followerLags(v.Node, id)}
+			own[id.Partition] = replicaFigures{s.LogStart, s.HighWatermark, s.LastStable, s.LogEnd, shard.Size(), s.Quarantined, followerLags(v.Node, id)}
 		}
 	}
 	return own
@@ -99,6 +100,9 @@ func (v *view) partitionRows(t *cluster.Topic, from, to int64) []partitionRow {
 			if figures, ok := answers[id][i]; ok && (id == p.Leader || figures.HighWatermark >= row.HighWatermark) {
 				row.Source, row.replicaFigures = id, figures
 			}
+		}
+		if v.Image().Level < cluster.LevelTransactions { // an older node reports none
+			row.LastStable = row.HighWatermark
 		}
 		rows = append(rows, row)
 	}

@@ -42,6 +42,7 @@ func (s *Server) routes() []route {
 		{"GET /api/history", onCluster(acl.Describe), s.read((*view).chartHistory, "after")},
 		{"GET /api/clients", onCluster(acl.Describe), s.read((*view).clients, "filter", "sort", "limit")},
 		{"GET /api/mqtt", onCluster(acl.Describe), s.read((*view).mqtt, "prefix", "limit")},
+		{"GET /api/transactions", onCluster(acl.Describe), s.read((*view).transactions, "filter", "limit")},
 		{"GET /api/topic", onTopic(acl.Describe, "name"), s.read((*view).topic, "name", "from", "limit")},
 		{"GET /api/group", onGroup(acl.Describe), s.read((*view).group, "id")},
 		{"GET /api/records", onTopic(acl.Read, "topic"), s.read((*view).records, "topic", "partition", "offset", "time", "limit", "search", "whole")},

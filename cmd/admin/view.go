@@ -47,6 +47,8 @@ type view struct {
 	groupBoard   board[GroupRow]
 	clientBoard  board[ClientRow]
 	mqttBoard    board[MQTTState]
+
+	transactionBoard board[transactionState]
 }
 
 // engine adds up a figure of the stores of all directories.

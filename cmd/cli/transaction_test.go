@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -72,7 +73,12 @@ func (o operator) paste(out, want string) {
 }
 
 func transactional(t *testing.T, address, id string) *kgo.Client {
-	c, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.TransactionalID(id), kgo.TransactionTimeout(10*time.Minute),
+	return transactionalAs(t, clientFlags{brokers: []string{address}}, id)
+}
+
+func transactionalAs(t *testing.T, flags clientFlags, id string) *kgo.Client {
+	flags.timeout = 2 * time.Minute
+	c, err := flags.client(t.Context(), kgo.TransactionalID(id), kgo.TransactionTimeout(10*time.Minute),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
 	if err != nil {
 		t.Fatal(err)
@@ -227,6 +233,30 @@ func TestConsumeEndsAfterAbortedRecords(t *testing.T) {
 	o := operator{t, []string{"--broker", b.Addr}}
 	bt.Want(t, "output", o.want(0, "", "consume", topic.Name, "--read-committed", "--quiet"), "")
 	open.AwaitState("Ongoing")
+}
+
+// A list leaves out the ids that a user may not describe, which must not make their transactions look hanging.
+func TestHiddenTransactionIsNotTakenForHanging(t *testing.T) {
+	bt.Long(t)
+	s := newSecured(t)
+	defer s.serve().end(syscall.SIGTERM)
+	s.write("anna.properties", s.read("client.properties"), "sasl.username=anna", "sasl.password=secret")
+	s.want(0, "", "secret\n", "user create anna @admin")
+	s.want(0, "", "", "topic create orders --partitions 1 @admin")
+	s.want(0, "", "", "acl allow --user anna --topic orders --operation read @admin")
+	s.want(0, "", "", "acl allow --user anna --cluster --operation alter @admin")
+	mustSucceed(t, begin(transactionalAs(t, clientFlags{configFile: s.dir + "/admin.properties"}, "billing"), "orders", "pending", 0))
+	const byHand = "transaction abort --topic orders --partition 0 --start-offset 0 @anna"
+	s.want(1, "may not describe all transactional ids", "", "transaction find-hanging @anna")
+	s.want(1, "may not describe all transactional ids", "", byHand)
+	s.want(1, "acl allow", "", "transaction describe billing @anna")
+	s.want(0, "held up by an open transaction from offset 0", "", "consume orders --read-committed @anna")
+	operator{T: t}.await("transactions: 1 open", "doctor", "--data-dir", s.dir+"/data")
+	s.want(0, "", "", "acl allow --user anna --transactional-id * --operation describe @admin")
+	s.want(0, "no hanging transaction", "", "transaction find-hanging @anna")
+	s.want(1, "would tear it.*--client-config", "", byHand)
+	s.want(1, "transaction billing: .*acl allow", "", "transaction abort billing @anna")
+	s.want(0, "aborted transaction billing", "", "transaction abort billing @admin")
 }
 
 func TestDoctorWarnsOfOldTransactions(t *testing.T) {

@@ -39,8 +39,11 @@ func ParseMarker(stored []byte) (Marker, error) {
 	if len(r.Key) < markerKeyBytes || len(r.Value) < markerValueBytes || binary.BigEndian.Uint16(r.Key[2:]) > 1 {
 		return Marker{}, fmt.Errorf("%w: control record is no transaction marker", ErrMalformed)
 	}
-	return Marker{Commit: r.Key[3] == 1, CoordinatorEpoch: int32(binary.BigEndian.Uint32(r.Value[2:]))}, nil
+	return Marker{Commit: Commits(r.Key), CoordinatorEpoch: int32(binary.BigEndian.Uint32(r.Value[2:]))}, nil
 }
+
+// Commits reports whether a marker's key is that of a commit.
+func Commits(key []byte) bool { return len(key) >= markerKeyBytes && key[3] == 1 }
 
 // Aborted is the range of an aborted transaction: readers of committed records skip the producer's transactional
 // appends from First up to the marker at Last.

@@ -56,6 +56,7 @@ func Start(ctx context.Context, o Options) *Service {
 		watermarksQuery.Answer(o.Node.RPC, s.localWatermarks)
 		answerView(s, summariesQuery, summariesOf)
 		answerView(s, membersQuery, membersOf)
+		answerView(s, transactionsQuery, unfinishedOf)
 	} else {
 		s.tenure = s.running
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/kafka/group"
+	"millrace/kafka/txn"
 	"millrace/node/rpc"
 )
 
@@ -83,6 +84,7 @@ func show[T any](s *Service, query string, read view[T], id string) (answer T, c
 	}
 	o := s.groupOptions(&groupTopics{image: s.node.Image()})
 	o.Resolve, o.SetAside = func(string, []string) {}, func(string, string, time.Duration) {}
+	o.Transactions.WriteMarkers = func(txn.Markers, func(txn.Now)) func() { return nil }
 	return read(group.New(o, s.o.Groups, s.now()), id), false
 }
 

@@ -93,6 +93,7 @@ type Coordinator struct {
 	active map[*entry]struct{} // those that Tick looks at
 	bytes  int
 	ticked time.Duration
+	ends   Ends
 }
 
 // entry is a transactional id in memory.
@@ -246,6 +247,7 @@ func (c *Coordinator) tend(e *entry) {
 	case e.unsaved:
 		c.emit(&Change{Record: e.Record})
 	default:
+		c.ends.Timeout++
 		c.force(e, e.Producer, "it exceeded the producer's transaction.timeout.ms")
 	}
 }

@@ -59,6 +59,9 @@ func (c *Coordinator) decideAndReply(e *entry, q End, done func(Result)) {
 	next := e.Record
 	if next.Phase, next.Marker, next.Raises = PrepareAbort, e.Producer, q.Raises; q.Commit {
 		next.Phase = PrepareCommit
+		c.ends.Commit++
+	} else {
+		c.ends.Abort++
 	}
 	if q.Raises {
 		next.Marker.Epoch++

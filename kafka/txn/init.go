@@ -36,6 +36,7 @@ func (c *Coordinator) Init(now Now, q Init, done func(Result)) {
 		c.reply(done, Result{Code: kerr.ProducerFenced.Code})
 		return
 	case e.Phase == Ongoing:
+		c.ends.Fenced++
 		c.force(e, q.Producer, "a producer with this transactional id has started")
 		fallthrough
 	case e.Phase.Decided():

@@ -92,11 +92,12 @@ func withKeys[K comparable](set map[K]struct{}, keys []K) map[K]struct{} {
 
 // Whole returns the change that makes this state of none.
 func (s *State) Whole() Change {
-	byID := func(a, b model.ShardID) int {
-		return cmp.Or(bytes.Compare(a.Topic[:], b.Topic[:]), cmp.Compare(a.Partition, b.Partition))
-	}
-	return Change{Record: s.Record, Partitions: slices.SortedFunc(maps.Keys(s.partitions), byID), Groups: s.Groups()}
+	return Change{Record: s.Record, Partitions: slices.SortedFunc(maps.Keys(s.partitions), compareShards), Groups: s.Groups()}
 }
 
 // Groups returns the groups of the transaction, in order.
 func (s *State) Groups() []string { return slices.Sorted(maps.Keys(s.groups)) }
+
+func compareShards(a, b model.ShardID) int {
+	return cmp.Or(bytes.Compare(a.Topic[:], b.Topic[:]), cmp.Compare(a.Partition, b.Partition))
+}

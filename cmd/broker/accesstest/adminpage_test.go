@@ -80,7 +80,7 @@ func (f *fixture) awaitAudit(words ...string) {
 var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /{$}": {"nothing", ""}, "GET /page.css": {"nothing", ""}, "GET /page.svg": {"nothing", ""},
 	"GET /page.js": {"nothing", ""}, "GET /cluster.js": {"nothing", ""}, "GET /session.js": {"nothing", ""},
-	"GET /mqtt.js": {"nothing", ""}, "GET /healthz": {"nothing", ""}, "GET /readyz": {"nothing", ""},
+	"GET /transactions.js": {"nothing", ""}, "GET /mqtt.js": {"nothing", ""}, "GET /healthz": {"nothing", ""}, "GET /readyz": {"nothing", ""},
 
 	"POST /api/login":            {"nothing", ` {"user":"bob","password":"` + password + `"}`},
 	"POST /api/logout":           {"nothing", " {}"},
@@ -99,6 +99,7 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /api/groups":            {"login", ""},
 	"GET /api/cluster":           {"describe cluster", ""},
 	"GET /api/history":           {"describe cluster", ""},
+	"GET /api/transactions":      {"describe cluster", ""},
 	"GET /api/mqtt":              {"describe cluster", ""},
 	"GET /api/clients":           {"describe cluster", ""},
 	"GET /api/topic":             {"describe topic t", "?name=t"},
@@ -183,6 +184,17 @@ func TestAdminSumsLeaveOutHiddenTopics(t *testing.T) {
 	f.wantWeb(alice, "GET /api/mqtt", `200.*"filters_hidden":true`)
 	f.only("describe cluster", "read topic mqtt.sessions")
 	f.wantWeb(alice, "GET /api/mqtt", `200.*"filters_hidden":false`)
+}
+
+func TestAdminLeavesOutHiddenTransactions(t *testing.T) {
+	f := start(t)
+	x := f.root.NewTransactor(f.topic("t"))
+	brokertest.Want(t, "produce", x.Produce(12, "open"), brokertest.ErrNone)
+	f.only("describe cluster")
+	f.wantWeb(basic("alice"), "GET /api/transactions", `200 {"total":0,`)
+	f.only("describe cluster", "describe transactional_id "+x.ID)
+	f.wantWeb(basic("alice"), "GET /api/transactions", `200 {"total":1,.*"held":\[\]`)
+	f.wantWeb(basic("admin"), "GET /api/transactions", `200.*"topic":"t"`)
 }
 
 func TestAdminLoginEndsAtOnce(t *testing.T) {

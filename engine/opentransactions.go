@@ -1,0 +1,34 @@
+package engine
+
+import (
+	"cmp"
+	"math"
+	"time"
+)
+
+// OpenTransaction is a transaction that has records in a shard and no marker.
+type OpenTransaction struct {
+	ProducerID    int64
+	ProducerEpoch int16
+	First         int64 // offset
+	// Age is by the broker's clock, never by a record's timestamp. After a restart it may count from a later batch than the first.
+	Age time.Duration
+}
+
+// OpenTransactions lists the open transactions by first offset. It takes no lock where there are none.
+func (sh *Shard) OpenTransactions() (list []OpenTransaction) {
+	if sh.transactions.stable.Load() == math.MaxInt64 {
+		return nil
+	}
+	now := sh.store.opts.Now().UnixMilli()
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	for _, x := range sh.transactions.open {
+		open := OpenTransaction{ProducerID: x.producer, ProducerEpoch: x.epoch, First: x.first}
+		if p := sh.producers.byID[x.producer]; p != nil {
+			open.Age = time.Duration(max(now-cmp.Or(p.opened, p.seen), 0)) * time.Millisecond
+		}
+		list = append(list, open)
+	}
+	return list
+}
