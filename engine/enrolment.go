@@ -56,11 +56,18 @@ type Marker struct {
 	// Overrides skips the check of the coordinator epoch, for a coordinator that knows itself to be the current one.
 	Overrides bool
 	Timestamp int64
+	Hanging   *Hanging // nil: whatever is open ends
+}
+
+// Hanging restricts a marker to the transaction that was found hanging, as long as its producer has not taken it up again.
+type Hanging struct {
+	First    int64 // offset
+	IdleFrom int64 // the log end offset before the coordinator was asked
 }
 
 // SubmitMarker is Submit for a marker; it sets a's header, and a completes below the high watermark. A marker is appended even where
 // nothing is open, because it voids tickets. Only the repetition of one that Raises completes as a duplicate. Further error:
-// ErrCoordinatorFenced.
+// ErrCoordinatorFenced, and for a Hanging that no longer holds ErrOpenTransaction.
 func (sh *Shard) SubmitMarker(a *Append, m *Marker) error {
 	a.RequireHighWatermark = true
 	a.Header = model.AppendHeader{Kind: model.KindControl, Flags: model.FlagControl | model.FlagTransactional,
@@ -81,6 +88,12 @@ func (m *Marker) EncodeAppend(b *model.Builder, offset int64) error {
 // checkMarkerLocked returns the append that a marker repeats, or why it is refused.
 func (sh *Shard) checkMarkerLocked(m *Marker) (*producerBatch, error) {
 	p := sh.producers.byID[m.ProducerID]
+	if h := m.Hanging; h != nil {
+		first, open := sh.transactions.firstOf[m.ProducerID]
+		if !open || first != h.First || p != nil && len(p.batches) > 0 && p.batches[len(p.batches)-1].lastOffset >= h.IdleFrom {
+			return nil, fmt.Errorf("%w: that of producer %d from offset %d does not hang", ErrOpenTransaction, m.ProducerID, h.First)
+		}
+	}
 	if p != nil && p.marker != nil {
 		last := p.marker
 		if m.CoordinatorEpoch < last.CoordinatorEpoch && !m.Overrides {

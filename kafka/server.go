@@ -82,7 +82,7 @@ func New(o Options) (*Server, error) {
 	markers := txnapi.NewMarkerWriter(o.Node)
 	s.groups = groupapi.Start(ctx, groupapi.Options{Node: o.Node, Proposer: o.Proposer, Groups: o.Groups, GroupCode: o.GroupCode,
 		WriteMarkers: markers.Write, Logger: o.Logger, Now: o.Now})
-	s.transactions = txnapi.New(o.Node, s.groups, markers)
+	s.transactions = txnapi.New(s.serving, o.Node, s.groups, markers)
 	for _, a := range s.apis() {
 		if a.needs == (right{}) {
 			s.Close()

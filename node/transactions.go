@@ -3,6 +3,7 @@ package node
 import (
 	"time"
 
+	"millrace/engine"
 	"millrace/meta/cluster"
 )
 
@@ -22,4 +23,20 @@ func (n *Node) CheckTransactions() error {
 // replica, a power cut could otherwise take records of a transaction whose commit is durable.
 func (n *Node) FlushesTransactions(p Partition) bool {
 	return n.Config.TransactionsFlush && len(p.Topic.Partition(p.Shard.ID().Partition).Replicas) == 1
+}
+
+// OpenTransactions yields the partitions led here that have open transactions, with those.
+func (n *Node) OpenTransactions(yield func(*engine.Shard, []engine.OpenTransaction) bool) {
+	for t := range n.Image().Topics {
+		for i := range t.Partitions {
+			if t.Partitions[i].Leader != n.ID {
+				continue
+			}
+			if shard := n.Replica(t.ID, int32(i)); shard != nil {
+				if open := shard.OpenTransactions(); open != nil && !yield(shard, open) {
+					return
+				}
+			}
+		}
+	}
 }

@@ -32,18 +32,9 @@ type heldShard struct {
 
 // ledHeldShards covers the partitions that this node leads.
 func ledHeldShards(n *node.Node) (list []heldShard) {
-	for t := range n.Image().Topics {
-		for i := range t.Partitions {
-			if t.Partitions[i].Leader != n.ID {
-				continue
-			}
-			if shard := n.Replica(t.ID, int32(i)); shard != nil {
-				if open := shard.OpenTransactions(); open != nil {
-					s := shard.State()
-					list = append(list, heldShard{shard.ID(), s.LastStable, s.HighWatermark, open})
-				}
-			}
-		}
+	for shard, open := range n.OpenTransactions {
+		s := shard.State()
+		list = append(list, heldShard{shard.ID(), s.LastStable, s.HighWatermark, open})
 	}
 	return list
 }

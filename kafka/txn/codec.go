@@ -22,7 +22,10 @@ func (c *Change) Append(dst []byte) []byte {
 	if dst = fields.AppendBool(fields.AppendText(dst, c.ID), c.Delete); c.Delete {
 		return dst
 	}
-	dst = fields.AppendBool(fields.AppendBool(append(dst, byte(c.Phase)), c.Forced), c.Raises)
+	dst = append(dst, byte(c.Phase))
+	for _, flag := range [...]bool{c.Forced, c.Committed, c.Raises} {
+		dst = fields.AppendBool(dst, flag)
+	}
 	for _, p := range [...]Producer{c.Producer, c.Previous, c.Marker} {
 		dst = binary.AppendVarint(binary.AppendVarint(dst, p.ID), int64(p.Epoch))
 	}
@@ -46,7 +49,7 @@ func ParseChange(r *fields.Reader) *Change {
 	if c.Delete {
 		return c
 	}
-	if c.Phase, c.Forced, c.Raises = Phase(r.Byte()), r.Bool(), r.Bool(); c.Phase >= phaseCount {
+	if c.Phase, c.Forced, c.Committed, c.Raises = Phase(r.Byte()), r.Bool(), r.Bool(), r.Bool(); c.Phase >= phaseCount {
 		r.Fail(fmt.Errorf("a transaction in phase %d", c.Phase))
 	}
 	for _, p := range [...]*Producer{&c.Producer, &c.Previous, &c.Marker} {

@@ -57,7 +57,7 @@ func completion(commit bool) Phase {
 
 func (c *Coordinator) decideAndReply(e *entry, q End, done func(Result)) {
 	next := e.Record
-	if next.Phase, next.Marker, next.Raises = PrepareAbort, e.Producer, q.Raises; q.Commit {
+	if next.Phase, next.Marker, next.Committed, next.Raises = PrepareAbort, e.Producer, q.Commit, q.Raises; q.Commit {
 		next.Phase = PrepareCommit
 		c.ends.Commit++
 	} else {
@@ -78,7 +78,8 @@ func (c *Coordinator) force(e *entry, heir Producer, reason string) {
 	c.o.Forced(e.ID, reason)
 	next := e.Record
 	next.Producer.Epoch++
-	next.Phase, next.Previous, next.Marker, next.Raises, next.Forced = PrepareAbort, heir, next.Producer, true, true
+	next.Phase, next.Previous, next.Forced = PrepareAbort, heir, true
+	next.Marker, next.Committed, next.Raises = next.Producer, false, true
 	c.decide(next, func() {}, func() {})
 }
 

@@ -47,6 +47,9 @@ func (c *Coordinator) Init(now Now, q Init, done func(Result)) {
 	default:
 		next.Producer, next.Previous = bump(e.Producer, q.SpareID), q.Producer
 	}
+	if e != nil {
+		next.Marker, next.Committed, next.Raises = e.Marker, e.Committed, e.Raises // for Judge
+	}
 	c.emit(&Change{Record: next})
 	c.reply(done, Result{Producer: next.Producer, Logged: true})
 }

@@ -50,10 +50,10 @@ type Record struct {
 	Phase    Phase
 	// Forced says that the coordinator aborted the latest transaction: it timed out, or its producer was fenced.
 	Forced bool
-	// Marker is the producer in the markers of a decided transaction. Raises says that its epoch is above the transaction's.
-	Marker           Producer
-	Raises           bool
-	Started, Updated int64 // Unix milliseconds; Started is -1 before the first transaction
+	// Marker is the producer in the markers of the latest decision. Raises says that its epoch is above the transaction's.
+	Marker            Producer
+	Committed, Raises bool
+	Started, Updated  int64 // Unix milliseconds; Started is -1 before the first transaction
 }
 
 // State is a transactional id with the participants of its transaction.

@@ -21,7 +21,7 @@ func (s *Service) Enrol(ctx context.Context, q txn.Enrolment) (txn.Result, error
 func (s *Service) serveEnrolment(ctx context.Context, q txn.Enrolment) (txn.Result, error) {
 	r := s.enrol(ctx, q)
 	if r.Code == errcode.NotCoordinator || r.Code == errcode.ConcurrentTransactions || r.Code == errcode.CoordinatorNotAvailable {
-		return r, fmt.Errorf("%w: the transaction coordinator answers with code %d", rpc.ErrRetry, r.Code)
+		return r, askAgain(r)
 	}
 	return r, nil
 }
@@ -33,4 +33,8 @@ func (s *Service) enrol(ctx context.Context, q txn.Enrolment) txn.Result {
 	return s.ask(ctx, func(c *group.Coordinator, now group.Now, done func(txn.Result)) {
 		c.Transactions().Enrol(now, q, nil, done)
 	})
+}
+
+func askAgain(r txn.Result) error {
+	return fmt.Errorf("%w: the transaction coordinator answers with code %d", rpc.ErrRetry, r.Code)
 }

@@ -23,6 +23,8 @@ type markerCall struct {
 	txn.Markers
 	CoordinatorEpoch int32
 	Overrides        bool // see engine.Marker
+
+	hanging *engine.Hanging // only for a partition led here
 }
 
 // markerResult has the code of each partition.
@@ -122,7 +124,7 @@ func onlyOnce(nodeID int32) rpc.Target {
 // append writes a marker to each partition, here, and returns their codes.
 func (w *MarkerWriter) append(ctx context.Context, q markerCall) []int16 {
 	marker := &engine.Marker{Marker: model.Marker{Commit: q.Commit, CoordinatorEpoch: q.CoordinatorEpoch}, ProducerID: q.Producer.ID,
-		ProducerEpoch: q.Producer.Epoch, Raises: q.Raises, Overrides: q.Overrides, Timestamp: time.Now().UnixMilli()}
+		ProducerEpoch: q.Producer.Epoch, Raises: q.Raises, Overrides: q.Overrides, Hanging: q.hanging, Timestamp: time.Now().UnixMilli()}
 	codes, done := make([]int16, len(q.Partitions)), make(markerOwner, len(q.Partitions))
 	waiting, lookup := map[int32]*engine.Shard{}, w.node.Lookup()
 	for i, id := range q.Partitions {

@@ -1,5 +1,6 @@
-// Package txnapi answers the Kafka APIs of transactions, one file for each API key, and makes the two calls between brokers that
-// they need: a partition's leader enrols it with the coordinator (enrol.go), and the coordinator has markers written (markers.go).
+// Package txnapi answers the Kafka APIs of transactions, one file for each API key, and makes the calls between brokers that
+// they need: a partition's leader enrols it with the coordinator (enrol.go) and asks about transactions that seem to hang (rescue.go),
+// and the coordinator has markers written (markers.go).
 // The pure coordinator of kafka/txn runs on the goroutine of kafka/groupapi.
 package txnapi
 
@@ -32,14 +33,16 @@ type Service struct {
 	requests    sync.WaitGroup
 }
 
-// New returns a service, which answers other brokers from then on.
-func New(n *node.Node, c Coordinator, markers *MarkerWriter) *Service {
+// New returns a service, which answers other brokers from then on, and ends hanging transactions until ctx ends.
+func New(ctx context.Context, n *node.Node, c Coordinator, markers *MarkerWriter) *Service {
 	s := &Service{node: n, coordinator: c, markers: markers}
 	enrolMethod.Serve(n.RPC, s.serveEnrolment)
+	judgeMethod.Serve(n.RPC, s.serveJudge)
+	s.requests.Go(func() { s.rescue(ctx) })
 	return s
 }
 
-// Wait returns when all requests are answered. The coordinator must have stopped.
+// Wait returns when all requests are answered. The coordinator must have stopped, and the context of New ended.
 func (s *Service) Wait() { s.requests.Wait() }
 
 // Later runs a handler that waits for the coordinator on a goroutine of its own, so that it holds no worker.

@@ -1,0 +1,49 @@
+package txn
+
+import "millrace/engine/model"
+
+// Suspect is a transaction that has long been open in a partition.
+type Suspect struct {
+	Producer  Producer
+	Partition model.ShardID
+}
+
+// Judge returns for each suspect the marker that ends it, without partitions, or nil if the coordinator will see to it. A transaction
+// hangs when a log has lost its marker or the cluster state its enrolment. It gets the producer's last decision if that was about it,
+// and otherwise an abort that fences its epoch, so that no later part of it can commit alone. done is called once all that the
+// verdicts rest on is applied. Judge looks at every transactional id.
+func (c *Coordinator) Judge(suspects []Suspect, done func([]*Markers, Result)) {
+	owners := make(map[int64]*entry, len(suspects))
+	for _, s := range suspects {
+		owners[s.Producer.ID] = nil
+	}
+	for _, e := range c.ids {
+		for _, id := range [...]int64{e.Producer.ID, e.Marker.ID} {
+			if _, asked := owners[id]; asked {
+				owners[id] = e
+			}
+		}
+	}
+	verdicts := make([]*Markers, len(suspects))
+	for i, s := range suspects {
+		verdicts[i] = owners[s.Producer.ID].judge(s)
+	}
+	c.reply(func(r Result) { done(verdicts, r) }, Result{})
+}
+
+// judge is for an entry that may be nil.
+func (e *entry) judge(s Suspect) *Markers {
+	fence := &Markers{Producer: Producer{s.Producer.ID, s.Producer.Epoch + 1}, Raises: true}
+	if e == nil {
+		return fence
+	}
+	_, listed := e.partitions[s.Partition]
+	decided := e.Marker == s.Producer && !e.Raises || e.Marker == fence.Producer && e.Raises
+	switch {
+	case listed && e.Phase.Decided(), e.Phase == Ongoing && e.Producer == s.Producer && (listed || !decided):
+		return nil
+	case decided:
+		return &Markers{Producer: e.Marker, Commit: e.Committed, Raises: e.Raises}
+	}
+	return fence
+}

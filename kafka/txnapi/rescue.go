@@ -1,0 +1,116 @@
+package txnapi
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/kafka/errcode"
+	"millrace/kafka/group"
+	"millrace/kafka/txn"
+	"millrace/node/rpc"
+)
+
+// An unclean election can lose a marker, and a recovery of the cluster state an enrolment. Nothing would end such a transaction, so
+// leaders ask the coordinator about those that stay open from one round to the next.
+
+const (
+	rescueIntervalMin = time.Second
+	rescueIntervalMax = time.Minute
+	suspectsPerCall   = 10_000
+)
+
+type judgeCall struct{ Suspects []txn.Suspect }
+
+// judgeResult lists the suspects that hang, by their index.
+type judgeResult struct{ Hanging map[int]txn.Markers }
+
+var judgeMethod = rpc.Method[judgeCall, judgeResult]{Name: "txn.judge"}
+
+// sighting is a transaction that is open in a partition led here.
+type sighting struct {
+	txn.Suspect
+	first int64
+}
+
+// rescue ends hanging transactions until ctx ends.
+func (s *Service) rescue(ctx context.Context) {
+	interval := min(max(s.node.Config.TransactionTimeoutMax, rescueIntervalMin), rescueIntervalMax)
+	var before map[sighting]int64
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(interval):
+		}
+		var old []sighting
+		logEnds := s.sightings()
+		for x := range logEnds {
+			if _, again := before[x]; again {
+				old = append(old, x)
+			}
+		}
+		round, cancel := context.WithTimeout(ctx, rescueIntervalMax)
+		for some := range slices.Chunk(old, suspectsPerCall) {
+			s.rescueSome(round, some, logEnds)
+		}
+		cancel()
+		before = logEnds
+	}
+}
+
+// sightings returns the open transactions, each with its partition's log end offset.
+func (s *Service) sightings() map[sighting]int64 {
+	found := map[sighting]int64{}
+	for shard, list := range s.node.OpenTransactions {
+		end := shard.State().LogEnd
+		for _, x := range list {
+			found[sighting{txn.Suspect{Producer: txn.Producer{ID: x.ProducerID, Epoch: x.ProducerEpoch}, Partition: shard.ID()}, x.First}] = end
+		}
+	}
+	return found
+}
+
+// rescueSome leaves what fails to the next round.
+func (s *Service) rescueSome(ctx context.Context, old []sighting, logEnds map[sighting]int64) {
+	var q judgeCall
+	for _, x := range old {
+		q.Suspects = append(q.Suspects, x.Suspect)
+	}
+	result, err := judgeMethod.Await(ctx, s.node.RPC, s.node.RPC.Controller, q)
+	for i, x := range old {
+		m, hangs := result.Hanging[i]
+		topic, _ := s.node.Image().Partition(x.Partition)
+		if err != nil || !hangs || topic == nil {
+			continue
+		}
+		m.Partitions = []model.ShardID{x.Partition}
+		call := markerCall{Markers: m, Overrides: true, hanging: &engine.Hanging{First: x.first, IdleFrom: logEnds[x]}}
+		if s.markers.append(ctx, call)[0] == errcode.None {
+			s.node.Logger.Warn("a hanging transaction was ended in one partition: its marker or its enrolment had been lost", "topic", topic.Name,
+				"partition", x.Partition.Partition, "producer_id", x.Producer.ID, "first_offset", x.first, "commit", m.Commit)
+		}
+	}
+}
+
+func (s *Service) serveJudge(ctx context.Context, q judgeCall) (judgeResult, error) {
+	verdicts := make(chan []*txn.Markers, 1)
+	r := s.ask(ctx, func(c *group.Coordinator, _ group.Now, done func(txn.Result)) {
+		c.Transactions().Judge(q.Suspects, func(list []*txn.Markers, r txn.Result) {
+			verdicts <- list
+			done(r)
+		})
+	})
+	if r.Code != errcode.None {
+		return judgeResult{}, askAgain(r)
+	}
+	result := judgeResult{map[int]txn.Markers{}}
+	for i, m := range <-verdicts {
+		if m != nil {
+			result.Hanging[i] = *m
+		}
+	}
+	return result, nil
+}
