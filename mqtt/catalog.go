@@ -213,7 +213,8 @@ func (s *Server) createTopics(ctx context.Context) error {
 // place turns a message into a record, valid until the next call, and chooses its partition. spread does that for a
 // record without a key. The loop must be ready.
 func (l *loop) place(p *packet.Publish, spread uint64, r *model.Record) (*feed, packet.Reason) {
-	*r = model.Record{Key: p.Name, Value: p.Payload, TimestampDelta: l.now.UnixMilli()}
+	*r = model.Record{}
+	r.Key, r.Value, r.TimestampDelta = p.Name, p.Payload, l.now.UnixMilli()
 	topic := l.fallback
 	if rest, ok := bytes.CutPrefix(p.Name, []byte(kafkaPrefix)); ok {
 		rest, r.Key, _ = bytes.Cut(rest, []byte("/"))

@@ -94,12 +94,13 @@ func (c *conn) send(d delivery, m *message) {
 	if c.rights != nil && c.withhold(d, m) {
 		return
 	}
-	if d.Flow().Expired(m.expires, l.now) {
+	if m.expires != 0 && d.Flow().Expired(m.expires, l.now) {
 		l.server.metrics.skippedExpired.Add(1)
 		c.skip(d)
 		return
 	}
-	p := packet.Publish{Name: m.name, Payload: m.Value, QoS: d.qos, Retain: d.flags&flagRetain != 0, Duplicate: d.id != 0}
+	var p packet.Publish // a literal would be built aside and copied
+	p.Name, p.Payload, p.QoS, p.Retain, p.Duplicate = m.name, m.Value, d.qos, d.flags&flagRetain != 0, d.id != 0
 	if s.Version == packet.V5 {
 		p.Properties = l.propertiesOf(d, m, c)
 	}

@@ -99,8 +99,18 @@ func (l *loop) matching(name []byte, only *reader) []*subscription {
 }
 
 func (s *subscription) wants(m *message) bool {
+	if s.options&packet.NoLocal != 0 && m.publisher == s.reader.number {
+		return false
+	}
+	// With one topic, a partition's number is its index. The search and its copies would add a tenth to a delivery.
+	if i := int(m.feed.id.Partition); i < len(s.since) && s.since[i].Shard == m.feed.id {
+		return m.Offset >= s.since[i].Offset
+	}
+	if len(s.since) == 0 {
+		return true
+	}
 	since, _ := searchPosition(s.since, m.feed.id)
-	return m.Offset >= since.Offset && (s.options&packet.NoLocal == 0 || m.publisher != s.reader.number)
+	return m.Offset >= since.Offset
 }
 
 func (r *reader) offer(m *message, scanning bool) {

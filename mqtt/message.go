@@ -25,8 +25,17 @@ func (m *message) load(f *feed, r *model.Record) {
 	m.Record, m.feed, m.name = r, f, r.Key
 	m.retain, m.expires, m.viaKafka, m.mapped = false, 0, false, false
 	m.origin.parse(r.ProtocolData)
+	if len(r.Headers) > 0 {
+		m.loadHeaders()
+	}
+	if !packet.IsName(m.name) || isReserved(m.name) {
+		m.name = nil
+	}
+}
+
+func (m *message) loadHeaders() {
 	var h model.Header
-	for headers, named := model.ReadHeaders(r.Headers), false; headers.Next(&h); {
+	for headers, named := model.ReadHeaders(m.Headers), false; headers.Next(&h); {
 		switch id := meaning(&h); {
 		case id == meansRetain:
 			m.retain = true
@@ -35,9 +44,6 @@ func (m *message) load(f *feed, r *model.Record) {
 		case id == packet.MessageExpiry && m.expires == 0:
 			m.expires = parseTime(h.Value)
 		}
-	}
-	if !packet.IsName(m.name) || isReserved(m.name) {
-		m.name = nil
 	}
 }
 

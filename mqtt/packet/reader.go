@@ -66,6 +66,12 @@ func IsText(b []byte) bool {
 	if len(b) > FieldBytesMax {
 		return false
 	}
+	const ones = 0x0101010101010101
+	for ; len(b) >= 8; b = b[8:] { // eight printable ASCII characters at a time
+		if w := binary.LittleEndian.Uint64(b); (w|(w-' '*ones)|(w+ones))&(0x80*ones) != 0 {
+			break
+		}
+	}
 	for i := 0; i < len(b); {
 		if b[i]-' ' < 0x7F-' ' {
 			i++
