@@ -131,7 +131,7 @@ test-rules:
 # A real broker of each backend under producers, groups and changes of topics, ended CRASH_ROUNDS times by SIGKILL, after
 # SIGSTOP, while it starts, and cleanly; and power cuts on ext4 and XFS on a loop device, which needs root. Each of the
 # four ends after a quarter of CRASH_SECONDS, if not before.
-crash: crash-mqtt
+crash: crash-mqtt crash-transactions
 	MILLRACE_TEST_CRASH_ROUNDS=$(CRASH_ROUNDS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 24h -run '^(TestCrashes|TestDevicePowerCuts)$$' ./cmd/broker/storagetest
 
 # MQTT and Kafka clients on the same names under kills, stops, freezes and network cuts, on one node and on three.
@@ -139,6 +139,13 @@ crash: crash-mqtt
 crash-mqtt:
 	MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/crash CGO_ENABLED=0 \
 		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestMQTTFaults' $(CLUSTERTEST)
+
+# The checkers of transactions under KILLS times SIGKILL of one broker, and as many among three nodes.
+KILLS ?= 500
+.PHONY: crash-transactions
+crash-transactions:
+	MILLRACE_TEST_KILLS=$(KILLS) MILLRACE_TEST_LOGS=$(CURDIR)/tmp/crash CGO_ENABLED=0 \
+		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestT10' $(CLUSTERTEST)
 
 # Rolling upgrades under load: from RELEASED, the last release; from PREVIOUS, a commit at feature level 2; and to a build
 # with one more level and back.

@@ -68,6 +68,12 @@ func (h *history) count(what string, n int) {
 	h.counts[what] += n
 }
 
+func (h *history) counted() map[string]int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return maps.Clone(h.counts)
+}
+
 func (h *history) report(kind, format string, args ...any) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

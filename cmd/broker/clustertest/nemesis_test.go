@@ -65,10 +65,11 @@ type nemesis struct {
 	deadline time.Time // zero: one round
 	repairs  []func()  // what undone faults leave to do once no fault is left
 
-	load     *workload
-	removing []*workload
-	clients  *realClients // or nil
-	pauses   *pauses
+	load         *workload
+	transactions *transactionLoad
+	removing     []*workload
+	clients      *realClients // or nil
+	pauses       *pauses
 
 	rounds, injected int
 	kinds, counts    map[string]int // of faults; of what the workloads did
@@ -82,7 +83,7 @@ func newNemesis(l *lab) *nemesis {
 
 // prepare chooses the faults and sets the nodes up for them.
 func (m *nemesis) prepare() {
-	m.set("group.initial.rebalance.delay.ms", "0")
+	m.allowShortSessions()
 	disks := m.addDisks()
 	faults := slices.Concat(m.processFaults(), m.fileFaults(), m.networkFaults(), m.diskFaults(disks), m.clockFaults())
 	if m.full {
@@ -126,6 +127,8 @@ func (m *nemesis) round() {
 		m.removing = []*workload{m.startTrimmed(), m.startCompacted()}
 	}
 	own := append([]*workload{m.load}, m.removing...)
+	m.transactions = m.startTransactions()
+	defer m.transactions.close()
 	for _, w := range own {
 		defer w.close()
 	}
@@ -140,8 +143,12 @@ func (m *nemesis) round() {
 			m.judgePauses(names, undone)
 		}
 	}
+	m.transactions.verify()
 	for _, w := range own {
 		m.retire(w)
+	}
+	for _, w := range m.transactions.workloads() {
+		m.discard(w)
 	}
 	for _, n := range m.Nodes {
 		if n.CheckLog(m.t); m.t.Failed() {
@@ -153,7 +160,7 @@ func (m *nemesis) round() {
 }
 
 func (m *nemesis) workloads() []*workload {
-	all := append([]*workload{m.load}, m.removing...)
+	all := slices.Concat([]*workload{m.load}, m.removing, m.transactions.workloads())
 	if m.clients != nil {
 		all = append(all, m.clients.workload)
 	}
@@ -163,6 +170,10 @@ func (m *nemesis) workloads() []*workload {
 // retire verifies a workload and deletes its topic.
 func (m *nemesis) retire(w *workload) {
 	w.verify()
+	m.discard(w)
+}
+
+func (m *nemesis) discard(w *workload) {
 	w.close()
 	for what, count := range w.counts {
 		m.counts[what] += count
@@ -247,6 +258,7 @@ func (m *nemesis) awaitRecovery(dataLost bool) {
 	for _, w := range append([]*workload{m.load}, m.removing...) {
 		w.awaitProgress()
 	}
+	m.transactions.ledger.awaitCommits()
 	m.unaware.Clear()
 	m.t.Logf("  in sync after %v, checked after %v", inSync.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
 }

@@ -2,154 +2,176 @@ package clustertest
 
 import (
 	"context"
-	"fmt"
 	"math/rand/v2"
-	"os"
-	"strings"
-	"sync"
-	"sync/atomic"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"millrace/cmd/broker/brokertest"
 )
 
-const ledgerPartitions = 4
+func TestT10T12T13T14TransactionsUnderKillsOfOneBroker(t *testing.T)  { killUnderTransactions(t, 1) }
+func TestT10T12T13T14TransactionsUnderKillsOfThreeNodes(t *testing.T) { killUnderTransactions(t, 3) }
 
-// ledger runs transactions that write their name to every partition, and keeps what their producers were told.
-type ledger struct {
-	operated
-	stop      atomic.Bool
-	commits   atomic.Int64
-	mu        sync.Mutex
-	committed map[string]bool // false: aborted. Those of unknown outcome are missing
-}
-
-func (l *ledger) client(options ...kgo.Opt) *kgo.Client {
-	soon := func(int) time.Duration { return 20 * time.Millisecond }
-	c, err := kgo.NewClient(append(options, kgo.SeedBrokers(l.Addrs()...), kgo.MetadataMinAge(50*time.Millisecond), kgo.RetryBackoffFn(soon))...)
-	if err != nil {
-		panic(err)
+// killUnderTransactions sends MILLRACE_TEST_KILLS times SIGKILL, at least every other time to the coordinator.
+func killUnderTransactions(t *testing.T, nodes int) {
+	t.Parallel()
+	l := &lab{Cluster: brokertest.NewCluster(t, nodes), t: t}
+	l.allowShortSessions()
+	if n := l.Nodes[0]; nodes == 1 {
+		n.PeerAddr, n.List = "", ""
+		l.Start(t)
+	} else {
+		l.start()
 	}
-	return c
-}
-
-// produce starts a new client after any error, which fences the old one and ends its transaction.
-func (l *ledger) produce(id int) {
-	versions := kversion.Stable()
-	if id%2 == 1 {
-		versions = kversion.V3_5_0() // before KIP-890
-	}
-	for serial := 0; !l.stop.Load(); {
-		c := l.client(kgo.TransactionalID(fmt.Sprint("ledger", id)), kgo.MaxVersions(versions), kgo.TransactionTimeout(5*time.Second),
-			kgo.DefaultProduceTopic("ledger"), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
-		for ok := true; ok && !l.stop.Load(); time.Sleep(5 * time.Millisecond) {
-			serial++
-			ok = l.transact(c, fmt.Sprintf("%d-%07d", id, serial), serial%3 != 0)
+	w := l.startTransactions()
+	defer w.close()
+	var pauses []time.Duration
+	kills := 0
+	for round := 0; kills < int(brokertest.Number(t, "MILLRACE_TEST_KILLS", 4)); round++ {
+		if round%10 == 0 { // a new coordinator restarts the sessions of dead workers, so their groups need a break
+			w.chain.awaitOutput()
 		}
-		c.Close()
-	}
-}
-
-func (l *ledger) transact(c *kgo.Client, name string, commit bool) bool {
-	ctx, cancel := context.WithTimeout(l.Context(), 10*time.Second)
-	defer cancel()
-	defer context.AfterFunc(ctx, c.Close)() // an idempotent produce outlasts its context
-	var records []*kgo.Record
-	for p := range int32(ledgerPartitions) {
-		records = append(records, &kgo.Record{Partition: p, Value: []byte(name)})
-	}
-	if c.BeginTransaction() != nil {
-		return false
-	}
-	produced := c.ProduceSync(ctx, records...).FirstErr() == nil
-	ended := produced && c.EndTransaction(ctx, kgo.TransactionEndTry(commit)) == nil
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if ended || !produced || !commit {
-		l.committed[name] = ended && commit
-	}
-	if ended && commit {
-		l.commits.Add(1)
-	}
-	return ended
-}
-
-// read returns how often each transaction was seen, once every partition has shown the record "end".
-func (l *ledger) read() map[string]int {
-	c := l.client(kgo.ConsumeTopics("ledger"), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxPartitionBytes(2000), kgo.FetchMaxWait(100*time.Millisecond))
-	defer c.Close()
-	seen, last := map[string]int{}, map[string]string{}
-	for seen["end"] < ledgerPartitions && l.Context().Err() == nil {
-		c.PollFetches(l.Context()).EachRecord(func(r *kgo.Record) {
-			name := string(r.Value)
-			producer, _, _ := strings.Cut(name, "-")
-			key := fmt.Sprint(producer, "/", r.Partition)
-			if name <= last[key] {
-				l.Errorf("partition %d: %s follows %s", r.Partition, name, last[key])
-			}
-			seen[name], last[key] = seen[name]+1, name
-		})
-	}
-	return seen
-}
-
-// MILLRACE_TEST_KILLS sets the number of kills.
-func TestT10TransactionsAreAtomicUnderKills(t *testing.T) {
-	l, kills := &ledger{operated: operate(t), committed: map[string]bool{}}, 4
-	fmt.Sscan(os.Getenv("MILLRACE_TEST_KILLS"), &kills)
-	l.awaitOutput("cluster status", "voters [1 2 3]")
-	l.cli(0, fmt.Sprintf("topic create ledger -p %d -r 3 -c min.insync.replicas=2", ledgerPartitions))
-	var running sync.WaitGroup
-	defer running.Wait()
-	defer l.stop.Store(true)
-	for id := range 4 {
-		running.Go(func() { l.produce(id) })
-	}
-	live := make(chan map[string]int, 1)
-	go func() { live <- l.read() }()
-	progress := func() {
-		goal := l.commits.Load() + 10
-		brokertest.Eventually(t, "transactions commit", func() bool { return l.commits.Load() >= goal })
-	}
-	for i := range kills {
-		progress()
-		victim := l.Nodes[rand.IntN(3)]
-		if i%2 == 0 {
-			victim = l.Controller(t, victim)
+		w.ledger.awaitCommits()
+		time.Sleep(rand.N(300 * time.Millisecond))
+		victim := l.Controller(t, l.Nodes[0])
+		coordinator := victim
+		if round%2 == 1 {
+			victim = l.Nodes[rand.IntN(nodes)]
 		}
+		killed := time.Now()
 		victim.Kill(t)
-		progress()
-		victim.Restart(t)
-		l.awaitOutput("cluster status", " 0 offline, 0 under-replicated")
+		if kills++; nodes == 1 {
+			victim.Spawn(t)
+		}
+		if next := w.ledger.awaitCommits(); victim == coordinator {
+			pauses = append(pauses, next.Sub(killed).Round(time.Millisecond))
+		}
+		if round%8 == 2 { // once more, while it starts
+			if victim.Alive() {
+				victim.Kill(t)
+				kills++
+			}
+			victim.Spawn(t)
+			time.Sleep(rand.N(100 * time.Millisecond))
+			victim.Kill(t)
+			kills++
+		}
+		l.Start(t)
+		for _, topic := range w.workloads() {
+			topic.failOnAnomaly()
+			topic.awaitInSync()
+		}
 	}
-	l.stop.Store(true)
-	running.Wait()
-	l.verify(live)
+	w.verify()
+	slices.Sort(pauses)
+	t.Logf("%d kills; from %d of the coordinator to the commit of a new transaction: median %v, 90th percentile %v, longest %v",
+		kills, len(pauses), pauses[len(pauses)/2], pauses[len(pauses)*9/10], pauses[len(pauses)-1])
 }
 
-// verify also waits out the transactions that were left open.
-func (l *ledger) verify(live chan map[string]int) {
-	c := l.client(kgo.DefaultProduceTopic("ledger"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	defer c.Close()
-	for p := range int32(ledgerPartitions) {
-		l.is("end", c.ProduceSync(l.Context(), &kgo.Record{Partition: p, Value: []byte("end")}).FirstErr(), nil)
+// allowShortSessions lets the groups of the chain soon do without a worker.
+func (l *lab) allowShortSessions() {
+	for name, value := range brokertest.ConsumerSettings() {
+		l.set(name, value)
 	}
-	brokertest.Eventually(l, "the reader gets past all transactions", func() bool { return len(live) > 0 })
-	for _, seen := range []map[string]int{<-live, l.read()} {
-		for name, n := range seen {
-			if committed, known := l.committed[name]; n != ledgerPartitions || known && !committed {
-				l.Errorf("%s was seen %d times; known %v, committed %v", name, n, known, committed)
+}
+
+// transactionLoad is all checkers of transactions at once.
+type transactionLoad struct {
+	ledger *ledger
+	chain  *chain
+}
+
+func (l *lab) startTransactions() *transactionLoad {
+	w := &transactionLoad{l.startLedger(), l.startChain()}
+	for _, old := range []bool{false, true} {
+		w.ledger.startRaw(rawProducer{old: old, late: true})
+		w.ledger.startRaw(rawProducer{old: old})
+	}
+	return w
+}
+
+func (w *transactionLoad) workloads() []*workload {
+	return append([]*workload{w.ledger.workload}, w.chain.topics...)
+}
+
+func (w *transactionLoad) close() {
+	for _, topic := range w.workloads() {
+		topic.close()
+	}
+}
+
+// verify stops the producers, once each kind of disturbance has happened. All nodes must be up.
+func (w *transactionLoad) verify() {
+	w.ledger.awaitCounts(framesDelayed, framesRepeated, zombiesFenced, leftOpen)
+	w.chain.awaitCounts(workersKilled, workersFrozen)
+	w.ledger.stopProducing()
+	w.chain.stopProducing()
+	w.ledger.verify()
+	w.chain.verify()
+	w.ledger.l.t.Logf("no anomaly in transactions: %v, %v", w.ledger.counted(), w.chain.counted())
+}
+
+// transactional returns the options of a producer, of the generation before KIP-890 if old. Such a one must not repeat a request
+// that is still under way, since its protocol cannot tell the late copy from the next transaction's.
+func (w *workload) transactional(id string, old bool, more ...kgo.Opt) []kgo.Opt {
+	options := w.options(kgo.TransactionalID(id), kgo.TransactionTimeout(5*time.Second), kgo.DefaultProduceTopic(w.topic.Name),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.MetadataMinAge(50*time.Millisecond),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }))
+	if old {
+		options = append(options, kgo.MaxVersions(kversion.V3_5_0()), kgo.RequestTimeoutOverhead(2*transactionPatience))
+	}
+	return append(options, more...)
+}
+
+// transactionPatience is how long a client tries to finish a transaction, before another takes its place.
+const transactionPatience = 10 * time.Second
+
+// produceAll is ProduceSync that ends with its context, which an idempotent producer's does not.
+func produceAll(ctx context.Context, c *kgo.Client, records []*kgo.Record) bool {
+	results := make(chan error, len(records))
+	for _, r := range records {
+		c.Produce(ctx, r, func(_ *kgo.Record, err error) { results <- err })
+	}
+	for range records {
+		select {
+		case err := <-results:
+			if err != nil {
+				return false
 			}
-		}
-		for name, committed := range l.committed {
-			if committed && seen[name] == 0 {
-				l.Errorf("%s is lost", name)
-			}
+		case <-ctx.Done():
+			return false
 		}
 	}
-	l.Logf("%d transactions committed, %d of known outcome", l.commits.Load(), len(l.committed))
+	return true
+}
+
+// readCommitted passes each record of the topic to a function, in small fetches.
+func (w *workload) readCommitted(each func(*kgo.Record)) {
+	c := w.client(kgo.ConsumeTopics(w.topic.Name), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxPartitionBytes(8000), kgo.FetchMaxWait(time.Second/2))
+	repeatUntilDone(w.whileOpen, &w.reading, 20*time.Millisecond, func() { c.PollFetches(w.whileOpen).EachRecord(each) })
+}
+
+func (w *workload) awaitCounts(kinds ...string) {
+	for _, kind := range kinds {
+		w.await("there are "+kind, func() bool { return w.counted()[kind] > 0 })
+	}
+}
+
+// committedOffset returns what a group has committed for a partition of the topic, once no transaction has one staged.
+func (w *workload) committedOffset(group string, partition int32) (offset int64) {
+	w.await("the offset of "+group+" is stable", func() bool {
+		req := &kmsg.OffsetFetchRequest{Group: group, RequireStable: true, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: w.topic.Name, Partitions: []int32{partition}}}}
+		resp := w.l.Controller(w.l.t, w.l.Nodes[0]).Request(w.l.t, req, 7).(*kmsg.OffsetFetchResponse)
+		if resp.ErrorCode != 0 {
+			return false
+		}
+		offset = resp.Topics[0].Partitions[0].Offset
+		return resp.Topics[0].Partitions[0].ErrorCode == 0
+	})
+	return offset
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -40,7 +41,7 @@ type workload struct {
 	close                     func()
 }
 
-// newWorkload creates a topic in which each node leads one or two partitions.
+// newWorkload creates a topic in which each node leads one or two partitions. A single broker has as many as three nodes.
 func (l *lab) newWorkload(led int, configs map[string]string) *workload {
 	w := &workload{history: newHistory(), l: l, consumed: map[string][]atomic.Int64{}}
 	w.postpone = l.postpone
@@ -51,6 +52,9 @@ func (l *lab) newWorkload(led int, configs map[string]string) *workload {
 	}
 	all := map[string]string{"min.insync.replicas": "2", "segment.bytes": "1048576", "millrace.keep.compressed": "true",
 		"file.delete.delay.ms": "0", "message.timestamp.after.max.ms": "86400000"}
+	if nodes == 1 {
+		w.replicas, all["min.insync.replicas"] = slices.Repeat([][]int32{{1}}, 3*led), "1"
+	}
 	maps.Copy(all, configs)
 	w.topic = l.NewTopic(l.t, all, w.replicas...)
 	ctx, cancel := context.WithCancel(l.t.Context())
@@ -83,12 +87,17 @@ func (l *lab) startWorkload() *workload {
 	return w
 }
 
-func (w *workload) client(options ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(append([]kgo.Opt{
+func (w *workload) options(more ...kgo.Opt) []kgo.Opt {
+	return append([]kgo.Opt{
 		kgo.SeedBrokers(w.l.Addrs()...), kgo.MetadataMinAge(200 * time.Millisecond), kgo.RequestTimeoutOverhead(time.Second),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
 		kgo.AlwaysRetryEOF(), // or a node that is killed before its first response is taken for one that wants SASL
-	}, options...)...)
+	}, more...)
+}
+
+// client returns one that is closed with the workload.
+func (w *workload) client(options ...kgo.Opt) *kgo.Client {
+	client, err := kgo.NewClient(w.options(options...)...)
 	w.l.check(err)
 	w.clients = append(w.clients, client)
 	return client
