@@ -74,7 +74,7 @@ func (r *testReplica) wantStable(stable int64, aborted string) {
 	}
 }
 
-func TestLateBatchOpensNoTransaction(t *testing.T) {
+func TestT43LateBatchOpensNoTransaction(t *testing.T) {
 	r, ok := newLeader(t, ShardConfig{}), expect(t, nil)
 	expect(t, ErrNotEnrolled)(r.send(sent{producer: 1}))
 	early, others := r.Ticket(), r.Ticket()
@@ -122,7 +122,17 @@ func TestEpochsAndSequencesAcrossMarkers(t *testing.T) {
 	}
 }
 
-func TestOpenTransactionPinsItsProducer(t *testing.T) {
+func TestT44RepeatedMarkerSucceedsAndEndsNothing(t *testing.T) {
+	r, ok := newLeader(t, ShardConfig{}), expect(t, nil)
+	ok(r.send(sent{producer: 1, ticket: new(r.Ticket())}))
+	ok(r.end(markerOf(1, 1, true, true)))
+	ok(r.end(markerOf(1, 1, true, true)))
+	ok(r.send(sent{producer: 1, epoch: 1, ticket: new(r.Ticket())}))
+	ok(r.end(markerOf(1, 1, true, true)))
+	r.wantStable(2, "[]")
+}
+
+func TestT45OpenTransactionPinsItsProducer(t *testing.T) {
 	r, ok := newLeader(t, ShardConfig{}), expect(t, nil)
 	r.producers.max = 2
 	ok(r.send(sent{producer: 1, ticket: new(r.Ticket())}))
@@ -146,19 +156,57 @@ func TestLastStableOffsetWaitsForTheReplicatedMarker(t *testing.T) {
 	r.wantStable(3, "[{1 1 2}]")
 }
 
-func TestCompactionRemovesAbortedRecordsAndThenMarkers(t *testing.T) {
-	r, ok := newLeader(t, ShardConfig{CleanupCompact: true}), expect(t, nil)
-	f := func(want string) {
-		t.Helper()
-		r.compact()
-		var offsets []int64
-		for _, h := range r.headers(0) {
-			offsets = append(offsets, h.BaseOffset)
-		}
-		if got := fmt.Sprint(offsets); got != want {
-			t.Fatalf("offsets %s, want %s", got, want)
+// compactsTo compacts, and checks the offsets that are left.
+func (r *testReplica) compactsTo(want string) {
+	r.t.Helper()
+	r.compact()
+	var offsets []int64
+	for _, h := range r.headers(0) {
+		offsets = append(offsets, h.BaseOffset)
+	}
+	if got := fmt.Sprint(offsets); got != want {
+		r.t.Fatalf("offsets %s, want %s", got, want)
+	}
+}
+
+func TestT46CompactionMakesNoAbortedRecordCommitted(t *testing.T) {
+	r, ok := newLeader(t, ShardConfig{CleanupCompact: true, SegmentBytes: 1}), expect(t, nil) // each append is a group of its own
+	r.SetTombstoneBound(Unreplicated)
+	for epoch, key := range []string{"a", "b", "a"} {
+		ok(r.send(sent{producer: 1, epoch: int16(epoch), key: key, ticket: new(r.Ticket())}))
+		ok(r.end(markerOf(1, int16(epoch)+1, epoch < 2, true)))
+	}
+	r.compactsTo("[0 1 2 3 5]")
+	r.wantStable(6, "[{1 4 5}]")
+	for _, want := range []string{"[0 1 2 3 5 6]", "[0 1 2 3 7]", "[0 1 2 3 8]"} {
+		r.put("z=1")
+		r.compactsTo(want)
+	}
+}
+
+func TestT47TruncatedMarkerReopensItsTransaction(t *testing.T) {
+	for _, commit := range []bool{true, false} {
+		for _, replicated := range []int64{0, Unreplicated} { // the latter as before an unclean election
+			r, ok := newReplica(t, 1, ShardConfig{}), expect(t, nil)
+			r.Lead(0, replicated)
+			for epoch := range int16(2) {
+				ok(r.send(sent{producer: 1, epoch: epoch, ticket: new(r.Ticket())}))
+				ok(r.end(markerOf(1, epoch+1, commit || epoch == 0, true)))
+			}
+			r.Follow(1)
+			r.must(r.Truncate(3))
+			r.Lead(2, Unreplicated)
+			r.wantStable(2, "[]")
+			ok(r.send(sent{producer: 1, epoch: 1, sequence: 1}))
+			ok(r.end(markerOf(1, 2, false, true)))
+			r.wantStable(5, "[{1 2 4}]")
 		}
 	}
+}
+
+func TestT48MarkersStayUntilEveryReplicaHasCompacted(t *testing.T) {
+	r, ok := newLeader(t, ShardConfig{CleanupCompact: true}), expect(t, nil)
+	f := r.compactsTo
 	ok(r.send(sent{producer: 1, key: "a", ticket: new(r.Ticket())}))
 	ok(r.end(markerOf(1, 1, true, true)))
 	ok(r.send(sent{producer: 1, epoch: 1, key: "a", ticket: new(r.Ticket())}))

@@ -9,10 +9,12 @@ import (
 	bt "millrace/cmd/broker/brokertest"
 )
 
-func newTransactor(t *testing.T) *bt.Transactor {
+func newTransactor(t *testing.T) *bt.Transactor { return newWideTransactor(t, 1) }
+
+func newWideTransactor(t *testing.T, partitions int32) *bt.Transactor {
 	b, c := start(t)
 	b.SkipOnKafka(t, "it answers CONCURRENT_TRANSACTIONS rather than wait")
-	return c.NewTransactor(b.NewTopic(t, 1, nil))
+	return c.NewTransactor(b.NewTopic(t, partitions, nil))
 }
 
 func codes(t *testing.T, what string, want string, got ...int16) {
@@ -20,11 +22,16 @@ func codes(t *testing.T, what string, want string, got ...int16) {
 	bt.Want(t, what, fmt.Sprint(got), want)
 }
 
+// completed commits and waits for the markers, which EndTxn does only for a while.
+func completed(x *bt.Transactor, version int16) int16 {
+	code := x.End(version, true)
+	x.AwaitState("CompleteCommit")
+	return code
+}
+
 // committed describes what a read_committed fetch from the start gets.
 func committed(t *testing.T, x *bt.Transactor) string {
-	req := bt.FetchRequest(12, 0, x.Topic, bt.FetchFrom{})
-	req.IsolationLevel = 1
-	p := x.Conn.FetchParts(req)[0]
+	p := x.Conn.FetchParts(bt.CommittedFetch(x.Topic, bt.FetchFrom{}))[0]
 	batches, err := bt.DecodeBatches(p.RecordBatches)
 	if err != nil {
 		t.Fatal(err)
@@ -53,11 +60,10 @@ func TestT01T02ReadCommittedSeesOnlyEndedTransactions(t *testing.T) {
 func TestT03LateBatchJoinsNoTransaction(t *testing.T) {
 	x := newTransactor(t)
 	codes(t, "not enrolled", "[48 120]", x.Produce(9, "a"), x.Produce(11, "a"))
-	codes(t, "enrolled, and after the end", "[0 0 0 48]", x.Add(), x.Produce(9, "a"), x.End(3, true), x.Produce(9, "late"))
+	codes(t, "enrolled, and after the end", "[0 0 0 48]", x.Add(), x.Produce(9, "a"), completed(x, 3), x.Produce(9, "late"))
 	codes(t, "with a bump", "[0]", x.Produce(12, "b"))
 	late := *x
-	codes(t, "with a bump", "[0 47 0]", x.End(5, true), late.Produce(12, "late"), late.End(5, true))
-	x.AwaitState("CompleteCommit")
+	codes(t, "with a bump", "[0 47 0]", completed(x, 5), late.Produce(12, "late"), late.End(5, true))
 	bt.Want(t, "log", committed(t, x), "4 batches, stable 4, high 4, aborted from []")
 }
 
@@ -69,7 +75,9 @@ func TestT04T05ZombiesAreFenced(t *testing.T) {
 	codes(t, "zombie", "[47 90 47 90 47]", zombie.Produce(12, "b"), zombie.Add(), zombie.Stage(5, "g", 1), zombie.End(5, true), zombie.End(1, true))
 	codes(t, "until the timeout", "[0]", x.Add())
 	x.AwaitState("CompleteAbort")
-	codes(t, "after the timeout", "[47 90 0]", x.Produce(12, "c"), x.End(5, true), x.End(5, false))
+	codes(t, "after the timeout", "[47 47 90 90 90 47]", x.Produce(12, "c"), x.Stage(5, "g", 1), x.Add(), x.End(5, true), x.End(4, true), x.End(1, true))
+	again := *x
+	codes(t, "abort, or a bump with its epoch", "[0 0 3 3]", x.End(5, false), again.Bump(5), x.Epoch, again.Epoch)
 	bt.Want(t, "log", committed(t, x), "3 batches, stable 3, high 3, aborted from [0]")
 }
 
@@ -96,8 +104,7 @@ func TestT07T08ToolsFindAndEndATransaction(t *testing.T) {
 		return len(x.Conn.Request(req, 2).(*kmsg.ListTransactionsResponse).TransactionStates)
 	}
 	bt.Want(t, "listed", fmt.Sprint(listed(x.ID), listed(x.ID, "Ongoing"), listed(x.ID, "Empty"), listed(x.ID[1:])), "1 1 0 0")
-	producer := x.Conn.Request(bt.Minimal(61, 0, x.Topic), 0).(*kmsg.DescribeProducersResponse).Topics[0].Partitions[0].ActiveProducers[0]
-	bt.Want(t, "start", producer.CurrentTxnStartOffset, 0)
+	bt.Want(t, "start", producers(x)[0].CurrentTxnStartOffset, 0)
 
 	abort := &kmsg.WriteTxnMarkersRequest{Markers: []kmsg.WriteTxnMarkersRequestMarker{{ProducerID: x.ProducerID, CoordinatorEpoch: 1 << 30,
 		Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: x.Topic.Name, Partitions: []int32{0}}}}}}
