@@ -7,7 +7,7 @@ import (
 	"millrace/engine/model"
 )
 
-func TestF27VerdictOnAnOldTransaction(t *testing.T) {
+func TestT50VerdictOnAnOldTransaction(t *testing.T) {
 	first, second := Producer{101, 0}, Producer{101, 1}
 	begun := func() *world { return newWorld(t).init(nobody).enrol(first, 0) }
 	f := func(what string, w *world, partition int32, want string) {
