@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -113,6 +114,11 @@ func (w *transactionLoad) verify() {
 	w.chain.stopProducing()
 	w.ledger.verify()
 	w.chain.verify()
+	for _, n := range w.ledger.l.Nodes { // that is for unclean elections, and would hide a fault here
+		if strings.Contains(n.Log(), "a hanging transaction was ended in one partition: its marker or its enrolment had been lost") {
+			w.ledger.l.t.Errorf("node %d had to end a hanging transaction", n.ID)
+		}
+	}
 	w.ledger.l.t.Logf("no anomaly in transactions: %v, %v", w.ledger.counted(), w.chain.counted())
 }
 

@@ -2,7 +2,12 @@ package clustertest
 
 import (
 	"os"
+	"regexp"
+	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/cmd/broker/brokertest"
 )
@@ -39,7 +44,38 @@ func TestN62RollingUpgradeFromTheLastRelease(t *testing.T) {
 			roll(released, o.Node(1))
 			roll("", o.Node(3))
 			roll("", o.Node(1))
+			o.upgradeToTransactions()
 			verify()
 		})
 	}
+}
+
+// upgradeToTransactions needs all nodes at this release, and the feature level of the last.
+func (o operated) upgradeToTransactions() {
+	for _, n := range o.Nodes {
+		find := &kmsg.FindCoordinatorRequest{CoordinatorType: 1, CoordinatorKey: "a"}
+		refusal := n.Request(o, find, 3).(*kmsg.FindCoordinatorResponse)
+		o.is("FindCoordinator", refusal.ErrorCode, kerr.TransactionalIDAuthorizationFailed.Code)
+		o.is("the refusal names the command", strings.Contains(*refusal.ErrorMessage, "cluster upgrade"), true)
+		x := &brokertest.Transactor{Conn: brokertest.Dial(o, n.Addr), Topic: brokertest.Topic{Name: "orders"}, ID: "a"}
+		for _, code := range []int16{x.Init(1000), x.Add(), x.Produce(12, "refused"), x.Stage(5, "g", 1), x.End(5, true)} {
+			o.is("a transactional request", code, refusal.ErrorCode)
+		}
+		brokertest.Eventually(o, "the log names the command", func() bool {
+			return regexp.MustCompile(`a transactional producer was refused.*cluster upgrade`).MatchString(n.Log())
+		})
+	}
+	o.cli(0, "cluster upgrade", "raised the feature level")
+	d := (&lab{Cluster: o.Cluster, t: o.T}).startLedger()
+	defer d.close()
+	for _, n := range o.Nodes {
+		d.awaitCommits()
+		n.Stop(o)
+		n.Restart(o)
+		d.awaitInSync()
+	}
+	d.awaitCommits()
+	d.stopProducing()
+	d.verify()
+	o.Log(d.counted())
 }
