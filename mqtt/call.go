@@ -34,7 +34,7 @@ const (
 	opRelease  // Session, Clean to discard the will
 	opRetained // Filter, From, Positions -> Messages, From
 	opTake     // Filter, Window, Wait -> Messages
-	opSettle   // Filter, Positions
+	opSettle   // Filter, Positions, Missed
 	opLeave    // Filter
 )
 
@@ -65,6 +65,7 @@ type request struct {
 	Filter    string
 	From      string
 	Positions []position
+	Missed    []position // those of Positions that were deleted before they could be sent
 	Window    int
 }
 

@@ -66,6 +66,14 @@ func loadCopy(loaded map[uint64]*messageCopy, number string, r *model.Record) {
 	}
 }
 
+// usage returns the number and size of the copies that a session or shared group holds.
+func (cs *copies) usage(id string) (count int, bytes int64) {
+	for _, c := range cs.held[id] {
+		bytes += int64(c.size)
+	}
+	return len(cs.held[id]), bytes
+}
+
 // keep makes a session hold a copy of a record.
 func (cs *copies) keep(id string, f *feed, r *model.Record) *messageCopy {
 	c := cs.take(f, r)

@@ -9,8 +9,8 @@
 // each session, offline sessions and wills (coordinator.go), retained messages (retained.go) and shared subscriptions
 // (group.go). It hands out offsets rather than messages, and a new leader rebuilds it from the logs. It also reads for
 // offline sessions (mailbox.go, postoffice.go), and copies their messages out of retention's reach (copies.go), as it
-// does for clients that have stopped acknowledging and for shared groups without a connected member (stall.go, groupcopies.go,
-// rescue.go).
+// does for clients that have stopped acknowledging and for the shared groups that wait for such members or have none
+// (stall.go, groupcopies.go, rescue.go).
 //
 // The rules of sessions are in the pure package session. A conn runs a session.Client (conn.go, with connect.go,
 // deliver.go and holder.go), and the coordinator a session.Registry.

@@ -44,6 +44,10 @@ type member struct {
 	told     int // how many of leased the member has been sent
 	poll     func(*response)
 	polledAt time.Time
+
+	oldest  position           // the first lease, as of the last look for stalls
+	stalled bool               // two looks found the same
+	copies  map[position]int64 // of leases, which keep the position that the member knows
 }
 
 func (co *coordinator) newGroup(filter string) *group {
@@ -80,7 +84,7 @@ func (co *coordinator) serveGroup(q *request, s *session.Record, reply func(*res
 	switch {
 	case q.Op != opTake:
 		if m != nil {
-			if m.settle(q.Positions); q.Op == opLeave {
+			if m.settle(q.Positions, q.Missed); q.Op == opLeave {
 				m.follow(&session.Record{})
 			}
 		}
@@ -153,7 +157,7 @@ func (g *group) dissolve() {
 
 func (g *group) full() bool {
 	n := g.queue.Len()
-	return n >= queueMax && (n >= g.loop.server.config.QueueMessagesMax || g.attended())
+	return n >= queueMax && (n >= g.loop.server.config.QueueMessagesMax || g.consuming())
 }
 
 func (g *group) accept(d delivery, m *message) {
@@ -173,6 +177,7 @@ func (g *group) run() {
 		g.last = (g.last + 1) % len(g.members)
 		if m := g.members[g.last]; m.token != 0 && m.leased.Len() < m.window {
 			m.leased.Push(g.queue.Take(0))
+			g.uncopied = g.uncopied || m.stalled
 			refused = -1
 		}
 	}
@@ -198,10 +203,10 @@ func (g *group) sweep() {
 			m.endPoll(statusOK)
 		}
 	}
-	if g.loop.ticks%checkpointTicks == 0 && g.queue.Len() > 0 { // there may be room for copies again
+	if g.loop.ticks%checkpointTicks == 0 { // there may be room for copies again
 		g.uncopied = true
 	}
-	if g.uncopied && g.queue.Len() > 0 {
+	if g.uncopied && (g.queue.Len() > 0 || g.hasStalledMember()) {
 		g.wake()
 	}
 	age := now.Sub(g.savedAt)
@@ -215,7 +220,7 @@ func (g *group) save(done func(status)) {
 	b := appendCount(nil, len(g.members))
 	for _, m := range g.members {
 		b = binary.BigEndian.AppendUint64(fields.AppendText(b, m.clientID), m.number)
-		leased = append(leased, m.leased.All()...)
+		leased = append(leased, m.leases()...)
 	}
 	g.changed, g.savedAt, g.savedProgress = false, g.loop.now, g.progress()
 	s := g.snapshot(leased)
@@ -230,13 +235,21 @@ func (m *member) endPoll(s status) {
 	}
 }
 
-func (m *member) settle(positions []position) {
+// settle ends leases. Those whose record the member missed return to the queue, if the group has a copy.
+func (m *member) settle(positions, missed []position) {
 	for _, p := range positions {
-		if i := slices.IndexFunc(m.leased.All(), func(d delivery) bool { return d.offset == p.Offset && d.feed.id == p.Shard }); i >= 0 {
-			if m.leased.Take(i); i < m.told {
-				m.told--
-			}
+		i := slices.IndexFunc(m.leased.All(), func(d delivery) bool { return d.offset == p.Offset && d.feed.id == p.Shard })
+		if i < 0 {
+			continue
 		}
+		d := m.leased.Take(i)
+		if m.stalled = false; i < m.told {
+			m.told--
+		}
+		if slices.Contains(missed, p) {
+			m.requeue(d)
+		}
+		delete(m.copies, d.feed.at(d.offset))
 	}
 	m.group.changed = true
 	m.group.wake()
@@ -248,12 +261,14 @@ func (m *member) follow(s *session.Record) {
 	if m.token != 0 && m.token != s.Token {
 		m.endPoll(statusFenced)
 		// A QoS 0 message that the member was sent may have arrived, and must not arrive twice.
-		sent := slices.DeleteFunc(m.leased.All()[:m.told], func(d delivery) bool { return d.qos == 0 })
-		pending := slices.Concat(sent, m.leased.All()[m.told:], g.queue.All())
+		leases := m.leases()
+		sent := slices.DeleteFunc(leases[:m.told], func(d delivery) bool { return d.qos == 0 })
+		pending := slices.Concat(sent, leases[m.told:], g.queue.All())
 		g.queue.Truncate(0)
 		g.queue.Push(pending...)
 		g.uncopied = true
 		m.token, m.leased, m.told = 0, fifo.Queue[delivery]{}, 0
+		m.oldest, m.stalled, m.copies = position{}, false, nil
 		g.wake()
 	}
 	if m.number != s.Number {

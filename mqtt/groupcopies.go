@@ -7,20 +7,74 @@ import (
 )
 
 // A shared group without a connected member is like an offline session: its queue is copied out of retention's reach,
-// within the same bounds, and beyond them its members learn of the loss.
+// within the same bounds, and beyond them its members learn of the loss. A member that has stopped acknowledging, as behind
+// a dead link, does not count as connected for that, and its leases are copied too.
 
 // key names the group in mqtt.sessions and in copies.held.
 func (g *group) key() string { return internalKey + g.filter }
 
-// keepQueued has the queue copied if nobody is there to take it.
+// consuming reports whether a member takes messages.
+func (g *group) consuming() bool {
+	return slices.ContainsFunc(g.members, func(m *member) bool { return m.token != 0 && !m.stalled })
+}
+
+func (g *group) hasStalledMember() bool {
+	return slices.ContainsFunc(g.members, func(m *member) bool { return m.stalled })
+}
+
+func (g *group) findStalls() {
+	for _, m := range g.members {
+		var oldest position
+		if leases := m.leased.All(); len(leases) > 0 {
+			if oldest = leases[0].feed.at(leases[0].offset); oldest == m.oldest && !m.stalled {
+				m.stalled, g.uncopied = true, true
+				g.wake()
+			}
+		}
+		m.oldest = oldest
+	}
+}
+
+// leases returns the member's leases as the group keeps them: by their copies, where they have one.
+func (m *member) leases() []delivery {
+	list := slices.Clone(m.leased.All())
+	m.group.loop.redirect(list, m.copies)
+	return list
+}
+
+// requeue takes back a lease whose record was deleted before the member could send it.
+func (m *member) requeue(d delivery) {
+	g := m.group
+	if offset, ok := m.copies[d.feed.at(d.offset)]; ok {
+		d.feed, d.offset = g.loop.sessions, offset
+		g.queue.Push(d)
+	} else if d.feed.topic != nil {
+		g.reportOvertaken(d.feed, 1)
+	}
+}
+
+// exposedMessages returns the positions of the messages that nobody is about to deliver.
+func (g *group) exposedMessages() []position {
+	var waiting []delivery
+	for _, m := range g.members {
+		if m.stalled {
+			waiting = append(waiting, m.leases()...)
+		}
+	}
+	if !g.consuming() {
+		waiting = append(waiting, g.queue.All()...)
+	}
+	return g.exposed(waiting)
+}
+
+// keepQueued has those messages copied.
 func (g *group) keepQueued() {
 	co := g.coordinator
-	if !g.uncopied || g.copying || len(g.members) == 0 || g.attended() || !g.loop.keepsQueues() || co.office.congested() {
+	if !g.uncopied || g.copying || len(g.members) == 0 || !g.loop.keepsQueues() || co.office.congested() {
 		return
 	}
-	g.uncopied = false
-	wanted := g.exposed(nil)
-	if len(wanted) == 0 {
+	wanted := g.exposedMessages()
+	if g.uncopied = false; len(wanted) == 0 {
 		return
 	}
 	g.copying = true
@@ -30,12 +84,26 @@ func (g *group) keepQueued() {
 			return
 		}
 		if len(made) > 0 {
-			g.loop.redirect(g.queue.All(), made.offsets())
+			g.useCopies(made.offsets())
 			co.office.copies.assign(g.key(), made)
 			g.save(nil)
 		}
 		g.wake()
 	})
+}
+
+func (g *group) useCopies(copies map[position]int64) {
+	g.loop.redirect(g.queue.All(), copies)
+	for _, m := range g.members {
+		for _, d := range m.leased.All() {
+			if offset, ok := copies[d.feed.at(d.offset)]; ok {
+				if m.copies == nil {
+					m.copies = map[position]int64{}
+				}
+				m.copies[d.feed.at(d.offset)] = offset
+			}
+		}
+	}
 }
 
 // lost returns a feed in which retention has deleted a queued message, or records that a full queue had no room for, and
@@ -66,7 +134,7 @@ func (g *group) abandonIfLost() {
 	g.reportOvertaken(f, records)
 	for _, m := range slices.Clone(g.members) {
 		if s, ok := co.table.Get(m.clientID); ok && s.Token == 0 && g.owes(&s) {
-			co.office.end(m.clientID, s)
+			co.office.end(m.clientID, s, g.key())
 		}
 	}
 }

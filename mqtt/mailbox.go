@@ -151,7 +151,7 @@ func (m *mailbox) abandon() {
 	o.close(m)
 	m.loop.later(func() {
 		if s, ok := o.coordinator.table.Get(m.id); ok && !o.coordinator.closed && s.Number == m.number && s.Token == 0 {
-			o.end(m.id, s)
+			o.end(m.id, s, m.id)
 		}
 	})
 }

@@ -122,11 +122,17 @@ func (f *feed) reportOvertaken(records int64) {
 		"topic", f.topic.Name, "partition", f.id.Partition, "records", records)
 }
 
-func (l *loop) reportAbandoned(id string) {
+// reportAbandoned advises raising a bound of the copies only if count or bytes has reached it.
+func (l *loop) reportAbandoned(id string, count int, bytes int64) {
 	clientID, _ := splitSessionKey(id)
+	message := "MQTT session ended, because retention deleted records that it may have been owed: raise the topic's retention"
+	if count >= l.server.config.QueueMessagesMax {
+		message += " or millrace.mqtt.queue.messages.max"
+	} else if bytes >= l.server.config.QueueBytesMax {
+		message += " or millrace.mqtt.queue.bytes.max"
+	}
 	l.server.metrics.abandoned.Add(1)
-	l.server.warn("MQTT session ended, because retention deleted records that it may have been owed: raise the topic's retention, "+
-		"millrace.mqtt.queue.messages.max or millrace.mqtt.queue.bytes.max", "client_id", clientID)
+	l.server.warn(message, "client_id", clientID)
 }
 
 var reasonNames = map[packet.Reason]string{

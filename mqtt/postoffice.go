@@ -182,7 +182,7 @@ func (o *postOffice) handOver(id string) {
 	state, _ := l.parseState(s.Body)
 	if f, records := state.lost(l, co.claims); f != nil {
 		f.reportOvertaken(records)
-		o.end(id, s)
+		o.end(id, s, id)
 	}
 }
 
@@ -202,9 +202,11 @@ func (s *state) lost(l *loop, claims claimTimes) (*feed, int64) {
 	return nil, 0
 }
 
-// end ends an offline session, so that its client learns of the loss from CONNACK.
-func (o *postOffice) end(id string, s session.Record) {
-	o.coordinator.loop.reportAbandoned(id)
+// end ends an offline session, so that its client learns of the loss from CONNACK. holder names who lacked the copies: the
+// session or its group.
+func (o *postOffice) end(id string, s session.Record, holder string) {
+	count, bytes := o.copies.usage(holder)
+	o.coordinator.loop.reportAbandoned(id, count, max(bytes*sessionShare, o.copies.bytes))
 	s.Expiry, s.Body = 0, nil
 	if m := o.open[id]; m != nil {
 		o.close(m)

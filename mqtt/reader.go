@@ -277,7 +277,9 @@ func (r *reader) overtaken(f *feed, records int64) {
 
 // missed handles a delivery whose record retention has deleted.
 func (r *reader) missed(d delivery) {
-	if d.feed.reportOvertaken(1); d.qos > 0 && !d.shared() && d.perishable() {
+	if d.shared() && r.loop.keepsQueues() { // the group may have a copy
+		d.via.share.missed = append(d.via.share.missed, d.feed.at(d.offset))
+	} else if d.feed.reportOvertaken(1); d.qos > 0 && !d.shared() && d.perishable() {
 		r.abandonSession()
 	}
 }

@@ -1,7 +1,5 @@
 package mqtt
 
-import "slices"
-
 // rescue copies the records of deliveries out of retention's reach, for a receiver that has no mailbox. It is a reader
 // only to share the loop's page cache.
 type rescue struct {
@@ -23,12 +21,10 @@ type rescued map[position]*messageCopy
 // done runs when they are committed, and must pass them to copies.assign or copies.discard.
 func (o *postOffice) rescue(id string, wanted []position, done func(rescued)) {
 	l := o.coordinator.loop
-	r := &rescue{office: o, wanted: wanted, made: rescued{}, count: len(o.copies.held[id])}
+	r := &rescue{office: o, wanted: wanted, made: rescued{}}
 	r.loop, r.sink = l, r
 	r.writes = countdown{left: 1, then: func() { l.later(func() { done(r.made) }) }}
-	for _, c := range o.copies.held[id] {
-		r.bytes += int64(c.size)
-	}
+	r.count, r.bytes = o.copies.usage(id)
 	if r.run(); !r.over {
 		l.after(locateTimeout, r.stop) // a partition without a leader must not hold up the session
 	}
@@ -120,9 +116,9 @@ func (r *reader) exposes(d delivery) bool {
 	return c == nil || c.located
 }
 
-// exposed returns the positions of the exposed deliveries among those sent and the queue.
-func (r *reader) exposed(sent []delivery) (list []position) {
-	for _, d := range slices.Concat(sent, r.queue.All()) {
+// exposed returns the positions of the exposed deliveries among those given.
+func (r *reader) exposed(deliveries []delivery) (list []position) {
+	for _, d := range deliveries {
 		if r.exposes(d) {
 			list = append(list, d.feed.at(d.offset))
 		}

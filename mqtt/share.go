@@ -10,6 +10,7 @@ import (
 // part of the session.
 type membership struct {
 	settled  []position // not yet reported
+	missed   []position // those of them that retention had deleted
 	granted  shareGrant
 	settling bool
 	left     bool
@@ -37,6 +38,7 @@ func (c *conn) shareRequest(op operation, s *subscription) *request {
 	q.Filter, q.Window = s.filter, min(int(c.session.Window), queueMax/2)
 	if op != opTake {
 		q.Positions, s.share.settled = s.share.settled, nil
+		q.Missed, s.share.missed = s.share.missed, nil
 	}
 	return q
 }

@@ -38,6 +38,11 @@ func (l *loop) findStalls() {
 	if !l.keepsQueues() || l.server.config.QueueMessagesMax == 0 {
 		return
 	}
+	if co := l.coordinator; co != nil {
+		for _, g := range co.groups {
+			g.findStalls()
+		}
+	}
 	for token, c := range l.conns {
 		oldest, ok := c.oldestExposed()
 		switch s := l.stalls[token]; {
@@ -75,7 +80,7 @@ func (c *conn) takeStalled() []position {
 	}
 	s.due = false
 	c.loop.stalls[c.token] = s
-	return c.exposed(c.session.Inflight())
+	return c.exposed(slices.Concat(c.session.Inflight(), c.queue.All()))
 }
 
 // useCopies takes the answer to a save. It must precede the next save and the release, which would drop the copies.

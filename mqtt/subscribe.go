@@ -257,7 +257,7 @@ func (l *loop) deliveryOf(m reference, via *subscription, flags byte) delivery {
 func (c *conn) abandon() {
 	if c.session.Persistent() {
 		c.session.Expiry = 0
-		c.loop.reportAbandoned(c.clientID)
+		c.loop.reportAbandoned(c.clientID, len(c.session.Inflight())+c.queue.Len(), 0)
 		c.loop.later(func() { c.end(packet.QuotaExceeded) })
 	}
 }

@@ -48,3 +48,16 @@ func TestStalledClientGoesOnFromItsCopies(t *testing.T) {
 	f.expectRange(slow.Ack(packet.TypePuback, first.ID), "a", 1, 5)
 	f.awaitCopies(0)
 }
+
+func TestEndedSessionIsNotBlamedOnBoundsThatItDidNotReach(t *testing.T) {
+	f := own(t)
+	slow := f.connect(narrow(persistent(v5, "slow")), newSession).Subscribe("a", 1)
+	f.publishRange(f.client(v3), "a", 0, 300)
+	f.awaitCopies(1 + 256) // all that a connected client gets
+	f.publishRange(f.client(v3), "a", 300, 301)
+	f.emptyLog()
+	for p := slow.Expect("a 0 q1"); p.First != packet.TypeDisconnect && p.First != 0; p = slow.Next() {
+		slow.Write(packet.AppendAck(nil, v5, packet.TypePuback, p.ID, packet.Success)) // fails once the broker has closed
+	}
+	bt.Eventually(t, "the log", func() bool { return strings.Contains(f.broker.Log(), `owed: raise the topic's retention"`) })
+}

@@ -88,6 +88,8 @@ func TestSessionEndsOnlyIfRetentionTakesWhatItsQueueHadNoRoomFor(t *testing.T) {
 			f.connect(late, newSession).Ping()
 			f.equal(metric(t, f.broker, "millrace_mqtt_abandoned_sessions_total"), 1)
 			bt.Eventually(t, "the log names the client", func() bool { return strings.Contains(f.broker.Log(), `"client_id":"late"`) })
+			setting, _, _ := strings.Cut(limit, "=")
+			f.equal(strings.Contains(f.broker.Log(), "raise the topic's retention or "+setting+`"`), true)
 		})
 	}
 }
