@@ -36,6 +36,7 @@ const (
 	opTake     // Filter, Window, Wait -> Messages
 	opSettle   // Filter, Positions, Missed
 	opLeave    // Filter
+	opAmend    // Session.Body is an amendment; from feature level 6
 )
 
 type status uint8

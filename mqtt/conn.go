@@ -23,9 +23,10 @@ type conn struct {
 	clientID string
 	user     *auth.Session // nil without security
 	rights   *rights
-	meter    *meter    // nil until there is a quota
-	deferred *deferral // nil until a QoS 2 message waits for a save
-	settled  func()    // runs once all earlier packets are answered
+	meter    *meter             // nil until there is a quota
+	deferred *deferral          // nil until a QoS 2 message waits for a save
+	index    *subscriptionIndex // nil until there are many
+	settled  func()             // runs once all earlier packets are answered
 
 	heard netio.Instant // of the last packet, or of the close
 	saved checkpoint

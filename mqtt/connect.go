@@ -134,6 +134,7 @@ func (h *handshake) resume(s *session.Record, claims claimTimes) {
 				c.pollShare(s)
 			}
 		}
+		c.indexIfMany()
 		c.noteFeatures()
 		c.proceed()
 	})

@@ -12,7 +12,7 @@ import (
 
 const (
 	// internalKey begins the keys of mqtt.sessions that are no client ids. Alone it is the retained view; followed by a
-	// filter, a shared group. See also claimsKey, tailsKey and copyKey.
+	// filter, a shared group. See also claimsKey, tailsKey, copyKey and amendKey.
 	internalKey   = "\x00"
 	tableBytesMax = 1 << 30
 	tableBuckets  = 1 << 15
@@ -38,8 +38,11 @@ type coordinator struct {
 	office  postOffice
 	claims  claimTimes
 	census  census
-	loaded  bool
-	closed  bool
+
+	amendments map[string]amendments // by client id
+
+	loaded bool
+	closed bool
 }
 
 // placeCoordinator starts or ends the coordinator as the leadership of mqtt.sessions requires.
@@ -57,7 +60,7 @@ func (l *loop) placeCoordinator() {
 		co := &coordinator{loop: l, log: newAppender(l.sessions, epoch, false), groups: map[string]*group{}, joined: map[string][]*member{}}
 		co.table = session.Registry{Table: session.NewTable(tableBuckets), SessionsMax: l.server.config.SessionsMax, BytesMax: tableBytesMax,
 			Clustered: l.node.Clustered(), Alive: l.alive}
-		l.coordinator = co
+		l.coordinator, co.amendments = co, map[string]amendments{}
 		co.view.init(co)
 		co.office.init(co)
 		co.prepareWills(co.load)
@@ -71,7 +74,9 @@ func (co *coordinator) load() {
 		case !bytes.Equal(r.ProtocolData, stateMark):
 			co.loop.server.warn("ignoring records that the MQTT server did not write", "topic", SessionsTopic, "offset", r.Offset)
 		case !reserved:
-			co.table.Put(key, r.Value)
+			co.loadSession(key, r.Value)
+		case strings.HasPrefix(key, amendKey):
+			co.loadAmendment(key[len(amendKey):], r.Value)
 		case strings.HasPrefix(key, copyKey):
 			loadCopy(copies, key[len(copyKey):], r)
 		case r.Value == nil:
@@ -89,6 +94,11 @@ func (co *coordinator) load() {
 		delete(internal, claimsKey)
 		for filter, value := range internal {
 			co.loadGroup(filter, value)
+		}
+		for id, a := range co.amendments {
+			if len(a.pending) == 0 {
+				co.dropAmendments(id)
+			}
 		}
 		co.report()
 		co.loop.server.options.Logger.Info("coordinating MQTT sessions", "sessions", co.table.Len(), "shared_groups", len(co.groups))
@@ -145,6 +155,7 @@ func (co *coordinator) store(id string, s session.Record, done func(status)) {
 	co.report()
 	if s.Logged() {
 		co.write(id, value, done)
+		co.dropAmendments(id)
 	}
 	if co.office.follow(id, value); !s.Logged() && done != nil {
 		done(statusOK)
@@ -183,7 +194,10 @@ func (co *coordinator) serve(q *request, reply func(*response)) {
 		})
 	case q.Op == opSave:
 		co.take(id, co.table.Save(id, q.Session), done)
+	case q.Op == opAmend:
+		co.amend(id, q.Session, done)
 	case q.Op == opRelease:
+		co.mergeAmendments(id)
 		co.take(id, co.table.Release(co.loop.now.UnixMilli(), id, q.Session, q.Clean, q.Repeated), done)
 	default:
 		switch d := co.table.Check(id, q.Session.Token); {
@@ -198,7 +212,7 @@ func (co *coordinator) serve(q *request, reply func(*response)) {
 }
 
 func (co *coordinator) acquire(q *request, reply func(*response)) {
-	if !q.Clean {
+	if co.mergeAmendments(q.ClientID); !q.Clean {
 		co.office.handOver(q.ClientID)
 	}
 	d := co.table.Acquire(co.loop.now.UnixMilli(), q.ClientID, q.Session, q.Clean, q.Evicted)
@@ -228,7 +242,10 @@ func (co *coordinator) tick() {
 		co.table.NodesChanged()
 	}
 	co.table.Tend(l.now.UnixMilli(), func() bool { return l.stagedBytes < stagedBytesMax/4 },
-		func(id string, d session.Decision) { co.take(id, d, nil) })
+		func(id string, d session.Decision) {
+			d.Record.Body = co.amended(id, d.Record.Body)
+			co.take(id, d, nil)
+		})
 	co.view.tick()
 	co.office.tick()
 	co.census.tick(l, &co.table.Table)

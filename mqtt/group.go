@@ -121,7 +121,7 @@ func (g *group) start(ends []position) {
 	requests := g.starting
 	if g.starting = nil; !g.coordinator.closed {
 		g.add(g.subscription())
-		g.attachAt(ends, nil)
+		g.attachAt(ends, g.subscriptions)
 	}
 	for _, serve := range requests {
 		serve()

@@ -3,8 +3,8 @@ package mqtt
 import (
 	"time"
 
+	"millrace/meta/cluster"
 	"millrace/mqtt/packet"
-	"millrace/mqtt/session"
 	"millrace/netio"
 )
 
@@ -23,19 +23,25 @@ func (c *conn) request(op operation) *request {
 	return &request{Op: op, ClientID: sessionKey(c.clientID, c.user.User()), Session: c.session.Claim(c.token)}
 }
 
-func encodeState(r *reader, client *session.Client[delivery]) []byte {
-	s, p := r.snapshot(client.Inflight()), client.Progress()
+func (c *conn) encodeState(subscriptions []*subscription) []byte {
+	s, p := c.snapshotWith(subscriptions, c.session.Inflight()), c.session.Progress()
 	s.lastID, s.serial, s.received = p.LastID, p.Serial, p.Received
 	return s.encode()
 }
 
 func (c *conn) save() {
 	q, covered := c.request(opSave), c.deferred.len()
+	commitsOutput := c.session.BeginSave()
 	if c.session.Persistent() {
-		q.Session.Body, q.Positions = encodeState(&c.reader, &c.session), c.takeStalled()
+		// Saves that nothing waits for are rare, and let the coordinator release the copies that are delivered.
+		if q.Positions = c.takeStalled(); commitsOutput && len(q.Positions) == 0 && c.index != nil && c.index.tracking {
+			q.Op, q.Session.Body = opAmend, c.encodeAmendment()
+		} else {
+			q.Session.Body = c.encodeState(c.subscriptions)
+		}
+		c.index.track(c.loop.image.Level >= cluster.LevelEnforced)
 	}
 	asked := q.Positions
-	commitsOutput := c.session.BeginSave()
 	if commitsOutput {
 		c.out.withhold()
 	}
@@ -99,7 +105,7 @@ func (c *conn) release() {
 	q, handback := c.request(opRelease), c.session.Release()
 	q.Clean = handback.DiscardWill
 	if handback.SaveState {
-		q.Session.Body = encodeState(&c.reader, &c.session)
+		q.Session.Body = c.encodeState(c.subscriptions)
 	}
 	for _, s := range c.shares {
 		s.share.left = true

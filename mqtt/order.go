@@ -67,15 +67,15 @@ func (r *reader) backlog(yield func(*feed, int64) bool) {
 
 // linkOwing chains the subscriptions that wait for retained messages, and returns the one that has waited longest, or nil.
 // A search for each in turn would hold up the loop for seconds after one SUBSCRIBE with thousands of filters.
-func (r *reader) linkOwing() (oldest *subscription) {
+func linkOwing(subscriptions []*subscription) (oldest *subscription) {
 	var owing []*subscription
-	for _, s := range r.subscriptions {
+	for _, s := range subscriptions {
 		if s.owed != nil {
 			owing = append(owing, s)
 		}
 	}
 	slices.SortStableFunc(owing, func(a, b *subscription) int { return cmp.Compare(a.owed.serial, b.owed.serial) })
-	for _, s := range slices.Backward(owing) {
+	for _, s := range slices.Backward(slices.Compact(owing)) { // a SUBSCRIBE may name a filter twice
 		s.owed.next, oldest = oldest, s
 	}
 	return oldest

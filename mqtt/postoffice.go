@@ -104,7 +104,7 @@ func (o *postOffice) adopt(id string, s *session.Record) {
 		state.positions = o.advance(state)
 	}
 	m.restore(state, o.coordinator.claims, nil)
-	m.owing = m.linkOwing()
+	m.owing = linkOwing(m.subscriptions)
 	m.placeBarrier(m.owing)
 }
 

@@ -84,6 +84,11 @@ type subscription struct {
 	options packet.Options
 }
 
+// isPlain reports whether the subscription reads the open topics for its own reader.
+func (s *subscription) isPlain() bool {
+	return s.share == nil && !strings.HasPrefix(s.filter, kafkaPrefix)
+}
+
 // queues reports whether the subscription is owed the messages that are published while its client is away.
 func (s *subscription) queues() bool { return s.share == nil && s.options.QoS() > 0 }
 
@@ -190,6 +195,9 @@ func (r *reader) attachAt(ends []position, added []*subscription) {
 	}
 	for _, s := range added {
 		s.since = since
+	}
+	if !slices.ContainsFunc(r.loop.feedsOf(added, false), func(f *feed) bool { return !hasFeed(r.feeds, f) }) && len(r.feeds) > 0 {
+		return
 	}
 	r.attach(func(f *feed) position {
 		if end, ok := searchPosition(ends, f.id); ok {
@@ -330,6 +338,9 @@ func (r *reader) truncate(f *feed, end int64) {
 				list[i].Offset = min(p.Offset, end)
 			}
 		}
+	}
+	if c, ok := r.sink.(*conn); ok {
+		c.index.track(false)
 	}
 	for _, s := range r.subscriptions {
 		if lower(s.since); s.owed != nil {

@@ -103,6 +103,7 @@ func (c *conn) useCopies(asked []position, answer []reference) {
 func (co *coordinator) keepStalled(q *request, reply func(*response)) {
 	l, id := co.loop, q.ClientID
 	co.office.rescue(id, q.Positions, func(made rescued) {
+		co.mergeAmendments(id)
 		d := co.table.Check(id, q.Session.Token)
 		if co.closed {
 			d.Status = session.Retry

@@ -24,8 +24,11 @@ type state struct {
 }
 
 // snapshot returns the reader's state, with the given deliveries ahead of its queue.
-func (r *reader) snapshot(sent []delivery) *state {
-	s := &state{savedAt: r.loop.now.UnixMilli(), subscriptions: r.subscriptions, routing: r.routing()}
+func (r *reader) snapshot(sent []delivery) *state { return r.snapshotWith(r.subscriptions, sent) }
+
+// snapshotWith is snapshot with only some of the reader's subscriptions.
+func (r *reader) snapshotWith(subscriptions []*subscription, sent []delivery) *state {
+	s := &state{savedAt: r.loop.now.UnixMilli(), subscriptions: subscriptions, routing: r.routing()}
 	if r.order.Merging() {
 		s.routing = unsettled
 	}
@@ -35,7 +38,7 @@ func (r *reader) snapshot(sent []delivery) *state {
 			s.positions = append(s.positions, p)
 		}
 	}
-	for _, sub := range r.subscriptions {
+	for _, sub := range subscriptions {
 		if r.reached(sub.since) {
 			sub.since = nil
 		}

@@ -16,7 +16,7 @@ const (
 	levelBytes      = 16        // what such a level counts towards those bytes
 )
 
-// features sums up a connection's subscriptions for the hot paths.
+// features sums up a connection's subscriptions for the hot paths. noLocal and hasIDs may outlast the last that needs them.
 type features struct {
 	shares   []*subscription
 	owing    *subscription // whose retained messages come next
@@ -26,14 +26,25 @@ type features struct {
 }
 
 func (c *conn) noteFeatures() {
-	c.features = features{fetching: c.fetching, owing: c.linkOwing()}
+	c.features = features{fetching: c.fetching}
 	for _, s := range c.subscriptions {
-		c.noLocal = c.noLocal || s.options&packet.NoLocal != 0
-		c.hasIDs = c.hasIDs || s.id != 0
 		if s.share != nil {
 			c.shares = append(c.shares, s)
 		}
 	}
+	c.addFeatures(c.subscriptions)
+}
+
+// addFeatures notes the options of new or updated subscriptions.
+func (c *conn) addFeatures(changed []*subscription) {
+	for _, s := range changed {
+		c.noLocal = c.noLocal || s.options&packet.NoLocal != 0
+		c.hasIDs = c.hasIDs || s.id != 0
+	}
+	if c.owing != nil {
+		changed = c.subscriptions
+	}
+	c.owing = linkOwing(changed)
 	c.placeBarrier(c.owing)
 }
 
@@ -44,20 +55,6 @@ func newSubscription(filter string, options packet.Options, id uint32) *subscrip
 		s.share, s.options = new(membership), options&^3|packet.Options(min(options.QoS(), 1))
 	}
 	return s
-}
-
-// heldOf returns the subscription, or nil, that a list has for each filter of a packet, in one pass over both.
-func heldOf(list []*subscription, p *packet.Subscribe) map[string]*subscription {
-	held := map[string]*subscription{}
-	for text := range p.Filters {
-		held[string(text)] = nil
-	}
-	for _, s := range list {
-		if _, named := held[s.filter]; named {
-			held[s.filter] = s
-		}
-	}
-	return held
 }
 
 func (c *conn) onSubscribe(kind byte, body []byte) packet.Reason {
@@ -108,12 +105,9 @@ func filterCost(text string) int {
 }
 
 // admit returns the requested subscriptions, and for each the granted QoS or the reason to refuse it.
-func (c *conn) admit(p *packet.Subscribe, held map[string]*subscription) (requested []*subscription, reasons []packet.Reason) {
+func (c *conn) admit(p *packet.Subscribe) (requested []*subscription, reasons []packet.Reason) {
 	id, _ := p.Properties.Number(packet.SubscriptionID)
-	count, cost, most := len(c.subscriptions), 0, c.loop.server.config.FiltersMax
-	for _, s := range c.subscriptions {
-		cost += filterCost(s.filter)
-	}
+	count, cost, most := len(c.subscriptions), c.filtersCost(), c.loop.server.config.FiltersMax
 	for text, options := range p.Filters {
 		s := newSubscription(string(text), options, id)
 		if c.session.Bridge && s.share == nil {
@@ -123,7 +117,7 @@ func (c *conn) admit(p *packet.Subscribe, held map[string]*subscription) (reques
 		if reason == packet.Success && !c.rights.maySubscribe(c.loop, s) {
 			reason = packet.NotAuthorized
 		}
-		if reason == packet.Success && held[s.filter] == nil {
+		if reason == packet.Success && c.findSubscription(s.filter) == nil {
 			if count >= most || cost+filterCost(s.filter) > max(filterBytesMin, most*filterBytesEach) {
 				reason = packet.QuotaExceeded
 				c.loop.server.warnOfFilters(c.clientID, count+1)
@@ -139,22 +133,22 @@ func (c *conn) admit(p *packet.Subscribe, held map[string]*subscription) (reques
 func (c *conn) subscribe(p *packet.Subscribe) {
 	l := c.loop
 	l.sync()
-	held := heldOf(c.subscriptions, p)
-	requested, reasons := c.admit(p, held)
+	requested, reasons := c.admit(p)
 	var ends []position
 	all := &countdown{left: 1, then: func() {
 		if c.closed {
 			return
 		}
-		var added []*subscription
-		serial := l.subscribes
+		var changed []*subscription
+		serial, count := l.subscribes, len(c.subscriptions)
 		for i, s := range requested {
-			if reasons[i] < packet.Unspecified && c.install(s, held[s.filter], ends) {
-				added, held[s.filter] = append(added, s), s
+			if reasons[i] < packet.Unspecified {
+				changed = append(changed, c.install(s, ends))
 			}
 		}
-		c.attachAt(ends, added)
-		c.lowerBarriers(serial, ends)
+		c.attachAt(ends, c.subscriptions[count:])
+		c.lowerBarriers(changed, serial, ends)
+		c.addFeatures(changed)
 		c.acknowledge(packet.TypeSuback, p.ID, reasons)
 	}}
 	for i, s := range requested {
@@ -177,13 +171,15 @@ func (c *conn) subscribe(p *packet.Subscribe) {
 	})
 }
 
-// install adds a subscription or updates the old one with the same filter, and reports whether it is new.
-func (c *conn) install(s, old *subscription, ends []position) bool {
+// install adds a subscription or updates the old one with the same filter, and returns the one that the connection has.
+func (c *conn) install(s *subscription, ends []position) *subscription {
+	old := c.findSubscription(s.filter)
 	if old != nil {
 		old.options, old.id = s.options, s.id
 		delete(c.loop.statistics.told, old)
 		s = old
-	} else if c.add(s); s.share != nil {
+	} else if c.addSubscription(s); s.share != nil {
+		c.shares = append(c.shares, s)
 		c.pollShare(s)
 	}
 	_, viaKafka := kafkaTopic(s.filter)
@@ -191,16 +187,17 @@ func (c *conn) install(s, old *subscription, ends []position) bool {
 		c.loop.subscribes++
 		s.owed = &owedRetained{before: ends, serial: c.loop.subscribes}
 	}
-	return old == nil
+	c.noteChange(s)
+	return s
 }
 
 func (c *conn) unsubscribe(p *packet.Subscribe) {
 	var reasons []packet.Reason
 	all := &countdown{left: 1, then: func() { c.acknowledge(packet.TypeUnsuback, p.ID, reasons) }}
-	held := heldOf(c.subscriptions, p)
+	plain := true // the removed subscriptions leave the feeds and features as they are
 	for text := range p.Filters {
-		s := held[string(text)]
-		if delete(held, string(text)); s == nil {
+		s := c.findSubscription(string(text))
+		if s == nil {
 			reasons = append(reasons, packet.NoSubscription)
 			continue
 		}
@@ -210,15 +207,18 @@ func (c *conn) unsubscribe(p *packet.Subscribe) {
 			all.left++
 			c.loop.ask(c.shareRequest(opLeave, s), nil, func(*response) { all.done() })
 		}
-		c.remove(slices.Index(c.subscriptions, s))
+		c.removeSubscription(s)
+		c.noteChange(s)
+		plain = plain && s.isPlain() && s.owed == nil
 	}
-	c.attachAt(nil, nil)
-	c.noteFeatures()
+	if !plain || !slices.ContainsFunc(c.subscriptions, (*subscription).isPlain) {
+		c.attach(func(f *feed) position { return f.since(c.loop.now.UnixMilli()) })
+		c.noteFeatures()
+	}
 	all.done()
 }
 
 func (c *conn) acknowledge(kind byte, id uint16, reasons []packet.Reason) {
-	c.noteFeatures()
 	c.session.Gate()
 	c.write(packet.AppendSuback(nil, c.session.Version, kind, id, reasons))
 	c.proceed()
@@ -240,6 +240,7 @@ func (c *conn) fetchRetained() {
 		for _, m := range r.Messages {
 			c.queue.Push(c.loop.deliveryOf(m, s, flagRetain))
 		}
+		c.noteChange(s)
 		if owed.from = r.From; r.From == "" && s.owed == owed && s == c.owing {
 			s.owed, c.owing = nil, owed.next
 			c.session.Touch()

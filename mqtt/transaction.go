@@ -41,14 +41,14 @@ func firstOpen(at partition.Location) int64 {
 // lowerBarriers applies to the retained messages that are owed under a serial above after. It takes their snapshot ahead of
 // the open transactions in topics that do not claim their names: the subscriber would otherwise get nothing, from any
 // partition, until those have ended.
-func (r *reader) lowerBarriers(after uint64, ends []position) {
+func (r *reader) lowerBarriers(subscriptions []*subscription, after uint64, ends []position) {
 	l := r.loop
 	if !slices.ContainsFunc(ends, func(p position) bool { return l.feed(p.Shard).openAt < p.Offset }) {
 		return
 	}
 	var lowered []position
 	var topics []string
-	for _, s := range r.subscriptions {
+	for _, s := range subscriptions {
 		if s.owed == nil || s.owed.serial <= after {
 			continue
 		}
