@@ -7,6 +7,7 @@ import (
 	"millrace/meta/cluster"
 	"millrace/mqtt/packet"
 	"millrace/mqtt/session"
+	"millrace/mqtt/sys"
 	"millrace/netio"
 	"millrace/node/auth"
 )
@@ -141,6 +142,7 @@ func (c *conn) write(b []byte) {
 	if !c.closed && len(b) > 0 && c.session.Fits(b) {
 		out := c.out.reserve(&c.reader, len(b))
 		out.B = append(out.B, b...)
+		c.loop.statistics.counted[sys.PacketsSent]++
 	}
 }
 

@@ -124,7 +124,7 @@ func (h *handshake) resume(s *session.Record, claims claimTimes) {
 		}
 		c.session.Resume(session.Progress{LastID: state.lastID, Serial: state.serial, Received: state.received})
 		c.number, c.heard, c.saved.at = s.Number, l.instant(), l.instant()
-		l.server.metrics.clients.Add(1)
+		l.countConnect()
 		c.write(packet.AppendConnack(nil, c.session.Version, s.Number != c.token && err == nil, packet.Success, h.connack))
 		l.push(c.net, &c.out.pending)
 		c.restore(state, claims, ends)

@@ -8,6 +8,7 @@ import (
 	"millrace/mqtt/filter"
 	"millrace/mqtt/packet"
 	"millrace/mqtt/session"
+	"millrace/mqtt/sys"
 )
 
 func (c *conn) full() bool { return c.queue.Len() >= queueMax || c.closed }
@@ -125,6 +126,7 @@ func (c *conn) send(d delivery, m *message) {
 	out := c.out.reserve(&c.reader, size+aliasBytes)
 	out.B = p.Append(out.B, s.Version)
 	l.delivered++
+	l.statistics.counted[sys.PayloadSent] += int64(len(p.Payload))
 	c.charge(cluster.ConsumerByteRate, size)
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"millrace/meta/cluster"
 	"millrace/mqtt/packet"
+	"millrace/mqtt/sys"
 	"millrace/netio"
 	"millrace/perf"
 )
@@ -45,7 +46,7 @@ type Metrics struct {
 }
 
 type counters struct {
-	clients, subscriptions                           atomic.Int64
+	clients, clientsMax, subscriptions               atomic.Int64
 	queued, lag                                      [loopsMax]atomic.Int64
 	sessions, offline, groups, retained, queuedBytes atomic.Int64
 	published, refused, delivered, scanned           perf.Counter
@@ -53,6 +54,7 @@ type counters struct {
 	overtaken, abandoned, unnamed, retainedOverflow  atomic.Int64
 	throttled                                        [cluster.ConnectionCreationRate]atomic.Int64 // by quota
 	disconnects                                      [256]atomic.Int64
+	totals                                           [len(sys.Totals{})]atomic.Int64 // the sums of statistics.counted
 	offlineBacklog                                   atomic.Pointer[OfflineBacklog]
 }
 

@@ -6,12 +6,14 @@ import (
 	"millrace/engine/model"
 	"millrace/mqtt/packet"
 	"millrace/mqtt/session"
+	"millrace/mqtt/sys"
 )
 
 func (c *conn) onPublish(first byte, body []byte) packet.Reason {
 	l := c.loop
 	var p packet.Publish
 	fault := p.Parse(c.session.Version, first, body)
+	l.statistics.counted[sys.PayloadReceived] += int64(len(p.Payload))
 	if fault == packet.Success {
 		fault = c.session.Aliases.Resolve(&p, l.server.config.AliasMax)
 	}

@@ -18,10 +18,17 @@ type statistics struct {
 	due     time.Time
 	told    map[*subscription][]string // the values that each was sent, by figure
 	matches []*subscription
+	counted sys.Totals // since the last tick; plain numbers, so that counting costs a message no atomic operation
 }
 
 // tick sends all figures to new subscriptions, and once an interval those that changed to the others.
 func (t *statistics) tick(l *loop) {
+	for i, n := range t.counted {
+		if n > 0 {
+			l.server.metrics.totals[i].Add(n)
+		}
+	}
+	clear(t.counted[:])
 	if t.names == nil {
 		for _, f := range t.meter.Figures() {
 			t.names = append(t.names, []byte(f.Name))
@@ -92,12 +99,25 @@ func (c *conn) sendFigure(s *subscription, f sys.Figure, first bool) bool {
 
 func (s *Server) sample(now time.Time) sys.Sample {
 	m, net := s.Metrics(), s.net.Metrics()
-	sample := sys.Sample{Version: s.options.Version, Uptime: now.Sub(s.began), Connected: m.Clients, Subscriptions: m.Subscriptions,
-		Sessions: m.Sessions, OfflineSessions: m.OfflineSessions, Retained: m.Retained}
-	sample.Totals = [...]int64{
-		sys.BytesReceived: net.BytesIn.Load(), sys.BytesSent: net.BytesOut.Load(), sys.PacketsReceived: net.FramesIn.Load(),
+	sample := sys.Sample{Version: s.options.Version, Uptime: now.Sub(s.began), Connected: m.Clients,
+		ConnectedMax: s.metrics.clientsMax.Load(), Sockets: net.ConnectionsOpen.Load(), Subscriptions: m.Subscriptions,
+		Sessions: m.Sessions, OfflineSessions: m.OfflineSessions, Retained: m.Retained, SharedGroups: m.SharedGroups}
+	sample.Totals = sys.Totals{
+		sys.BytesReceived: net.BytesIn.Load(), sys.BytesSent: net.BytesOut.Load(), sys.SocketsOpened: net.ConnectionsTotal.Load(),
+		sys.PacketsReceived: net.FramesIn.Load(), sys.PacketsSent: m.Delivered,
 		sys.PublishReceived: m.Published + m.Refused, sys.PublishSent: m.Delivered,
 		sys.PublishDropped: m.SkippedStale + m.SkippedExpired + m.SkippedTooLarge,
 	}
+	for i := range sample.Totals {
+		sample.Totals[i] += s.metrics.totals[i].Load()
+	}
 	return sample
+}
+
+func (l *loop) countConnect() {
+	m := &l.server.metrics
+	l.statistics.counted[sys.Connections]++
+	for n, most := m.clients.Add(1), m.clientsMax.Load(); n > most && !m.clientsMax.CompareAndSwap(most, n); {
+		most = m.clientsMax.Load()
+	}
 }

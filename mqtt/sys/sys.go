@@ -12,21 +12,29 @@ type Sample struct {
 	Version string
 	Uptime  time.Duration
 
-	Connected, Subscriptions int64
+	Connected, ConnectedMax, Sockets, Subscriptions int64
 	// Only the coordinator knows these; Sessions is 0 elsewhere.
-	Sessions, OfflineSessions, Retained int64
+	Sessions, OfflineSessions, Retained, SharedGroups int64
 
-	Totals [totalCount]int64
+	Totals Totals
 }
 
-// The totals since the start, as indexes of Sample.Totals.
+// Totals are counts since the start.
+type Totals [totalCount]int64
+
+// The indexes of Totals.
 const (
 	BytesReceived = iota
 	BytesSent
 	PacketsReceived
+	PacketsSent
 	PublishReceived
 	PublishSent
 	PublishDropped
+	PayloadReceived
+	PayloadSent
+	Connections // accepted with CONNACK
+	SocketsOpened
 	totalCount
 )
 
@@ -40,9 +48,14 @@ var (
 		BytesReceived:   {"bytes/received", "bytes/received"},
 		BytesSent:       {"bytes/sent", "bytes/sent"},
 		PacketsReceived: {"messages/received", "messages/received"},
+		PacketsSent:     {"messages/sent", "messages/sent"},
 		PublishReceived: {"publish/messages/received", "publish/received"},
 		PublishSent:     {"publish/messages/sent", "publish/sent"},
 		PublishDropped:  {"publish/messages/dropped", "publish/dropped"},
+		PayloadReceived: {total: "publish/bytes/received"},
+		PayloadSent:     {total: "publish/bytes/sent"},
+		Connections:     {load: "connections"},
+		SocketsOpened:   {load: "sockets"},
 	}
 	windowMinutes = [...]int{1, 5, 15}
 )
@@ -83,11 +96,21 @@ func (m *Meter) Figures() (figures []Figure) {
 	add("uptime", number(int64(s.Uptime.Seconds()))+" seconds")
 	add("clients/connected", number(s.Connected))
 	add("clients/disconnected", ofCoordinator(s.OfflineSessions))
+	add("clients/active", number(s.Connected))
+	add("clients/inactive", ofCoordinator(s.OfflineSessions))
+	add("clients/maximum", number(s.ConnectedMax))
 	add("clients/total", ofCoordinator(s.Sessions))
+	add("connections/socket/count", number(s.Sockets))
 	add("subscriptions/count", number(s.Subscriptions))
+	add("shared_subscriptions/count", ofCoordinator(s.SharedGroups))
 	add("retained messages/count", ofCoordinator(s.Retained))
 	for i, names := range totalNames {
-		add(names.total, number(s.Totals[i]))
+		if names.total != "" {
+			add(names.total, number(s.Totals[i]))
+		}
+		if names.load == "" {
+			continue
+		}
 		for w, window := range windowMinutes {
 			add("load/"+names.load+"/"+strconv.Itoa(window)+"min", strconv.FormatFloat(m.load[i][w], 'f', 2, 64))
 		}

@@ -1,9 +1,11 @@
 package mqtttest
 
 import (
+	"strconv"
 	"testing"
 
 	bt "millrace/cmd/broker/brokertest"
+	"millrace/mqtt/packet"
 )
 
 func TestSysFigures(t *testing.T) {
@@ -22,6 +24,32 @@ func TestSysFigures(t *testing.T) {
 	if !testing.Short() {
 		c.Expect(received + " 2 q0") // after the interval, only what changed
 	}
+}
+
+func TestSysFiguresCountPacketsAndPayloads(t *testing.T) {
+	f := own(t)
+	f.client(v3).Disconnect()
+	first, second := f.client(v3).Subscribe("a", 0), f.client(v3).Subscribe("a", 0)
+	f.client(v3).Publish(message("a", "12345", 1)).Disconnect()
+	first.Expect("a 12345 q0")
+	second.Expect("a 12345 q0")
+	sent := 9 // four CONNACKs, two SUBACKs, a PUBACK and two deliveries
+	look := func(name string) string {
+		const prefix = "$SYS/broker/"
+		value := string(first.Subscribe(prefix+name, 0).Expect(prefix + name + " *").Payload)
+		first.Send(bt.MQTTFrame(packet.TypeUnsubscribe, packet.AppendField([]byte{0, 1}, prefix+name)...))
+		for sent += 3; first.Next().First&0xF0 == packet.TypePublish; { // a periodic update
+			sent++
+		}
+		return value
+	}
+	for name, want := range map[string]string{"publish/bytes/received": "5", "publish/bytes/sent": "10", "clients/maximum": "3", "clients/active": "2"} {
+		bt.Eventually(t, name, func() bool { return look(name) == want })
+	}
+	bt.Eventually(t, "messages/sent", func() bool {
+		want := strconv.Itoa(sent + 1) // with the SUBACK of this look
+		return look("messages/sent") == want
+	})
 }
 
 func TestSysFiguresNeedARight(t *testing.T) {
