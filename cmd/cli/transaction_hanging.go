@@ -89,12 +89,10 @@ func (a *App) printHanging(rows []hangingRow, checked int) error {
 			}
 			escape.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%s\t%s\t%s\n", r.Topic, r.Partition, r.StartOffset, r.ProducerID, r.ProducerEpoch, last, dash(t.ID), dash(t.State))
 		}
-		fmt.Fprintln(w, "\nTo abort, which hides their records from read_committed consumers for good:")
+		fmt.Fprintln(w, "\nA millrace broker ends these by itself within about two minutes, and keeps a commit that it still knows of.")
+		fmt.Fprintln(w, "To abort at once, which hides their records from read_committed consumers for good:")
 		for _, r := range rows {
 			fmt.Fprintf(w, "  %s\n", escape.Line(r.Command))
-		}
-		if slices.ContainsFunc(rows, func(r hangingRow) bool { return r.Transaction != nil && r.Transaction.State == "CompleteCommit" }) {
-			fmt.Fprintln(w, "\nWhere the state is CompleteCommit, the transaction may be committed in its other partitions.")
 		}
 	})
 }
@@ -150,7 +148,7 @@ func (h *holdUp) words(f *clientFlags) (what, wayOut string) {
 	t := h.Transaction
 	switch {
 	case h.Hanging:
-		return fmt.Sprintf("a hanging transaction of producer %d, from offset %d", h.ProducerID, h.StartOffset), f.abortCommand(h.openTransaction)
+		return fmt.Sprintf("a hanging transaction of producer %d from offset %d, which the broker should end within two minutes", h.ProducerID, h.StartOffset), f.abortCommand(h.openTransaction)
 	case !h.live():
 		return fmt.Sprintf("an open transaction from offset %d", h.StartOffset), "millrace transaction find-hanging"
 	case t.ending():
