@@ -121,9 +121,11 @@ func (b *Broker) restrictState() {
 func (b *Broker) createBootstrapUsers(ctx context.Context) error {
 	command := cluster.AlterUsers{Bootstrap: true}
 	for name, credential := range b.config.BootstrapUsers() {
-		change := cluster.UserChange{Name: name}
-		change.Set = append(change.Set, credential)
-		command.Changes = append(command.Changes, change)
+		i := slices.IndexFunc(command.Changes, func(c cluster.UserChange) bool { return c.Name == name })
+		if i < 0 {
+			i, command.Changes = len(command.Changes), append(command.Changes, cluster.UserChange{Name: name})
+		}
+		command.Changes[i].Set = append(command.Changes[i].Set, credential)
 	}
 	if len(command.Changes) == 0 || len(b.node.Image().Users()) > 0 {
 		return nil
@@ -154,7 +156,7 @@ func (b *Broker) warnOfAccess() {
 	}
 	for _, l := range b.config.Listeners {
 		mechanisms := access.Logins[l.Name].Mechanisms
-		if len(image.Users()) == 0 && slices.ContainsFunc(mechanisms, func(m string) bool { return m != sasl.OAuthBearer }) {
+		if len(image.Users())+len(access.Logins[l.Name].Passwords) == 0 && slices.ContainsFunc(mechanisms, func(m string) bool { return m != sasl.OAuthBearer }) {
 			b.log.Warn("there is no user yet: run `millrace user create NAME --data-dir DIR` on this host", "listener", l.Name, "dir", b.config.DataDir)
 		}
 		readable := slices.ContainsFunc(mechanisms, func(m string) bool { return !strings.HasPrefix(m, "SCRAM") })

@@ -24,7 +24,7 @@ func (b *Broker) applyMembership() error {
 			return err
 		}
 		b.config = member
-	case !c.Enabled && (c.Listener != nil || c.SecretFile != ""):
+	case !c.Enabled && (c.Listener != nil || c.HasSecret()):
 		return errors.New("a peer listener or a cluster secret is set, but this broker is in no cluster: " +
 			"add --cluster HOST:PORT,... or remove the setting")
 	}

@@ -37,7 +37,7 @@ Old and hanging transactions are looked for at the broker that runs on the data 
 			if err := refuseEmpty(cmd, "data-dir", "config", "cluster-secret", "client-config"); err != nil {
 				return err
 			}
-			configured := flags.ConfigFile != "" || len(flags.Set) > 0
+			configured := flags.ConfigFile != "" || len(flags.Set) > 0 || flags.KafkaEnv || flags.Container
 			if configured && !cmd.Flags().Changed("data-dir") {
 				flags.DataDir = "" // the settings name it
 			}
@@ -69,6 +69,7 @@ Old and hanging transactions are looked for at the broker that runs on the data 
 	client.add(cmd)
 	cmd.Flags().Lookup("broker").DefValue = "the one that runs on the data directory"
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	addImageFlags(cmd, &flags)
 	return cmd
 }
 

@@ -41,7 +41,7 @@ second or more after the first ends the process at once. SIGHUP reads the settin
 and which others changed is logged. SIGQUIT logs the stacks of all goroutines, and the broker keeps running.
 
 Settings carry Kafka's names; those of millrace alone begin with millrace. They come from the command line
-(--set and the short forms), the environment (MILLRACE_LOG_RETENTION_MS is log.retention.ms) and a properties
+(--set and the short forms), the environment (MILLRACE_LOG_RETENTION_MS is log.retention.ms; with --kafka-env, so is KAFKA_LOG_RETENTION_MS) and a properties
 file (FILE or --config), in this order of precedence. --print-config lists them all; docs/configuration.md explains them. Those that are defaults of topics' configs,
 as log.retention.ms of retention.ms, stand in the same places; topic create --config sets them for one topic.`,
 		Example: `  millrace serve --data-dir ./data
@@ -73,17 +73,18 @@ as log.retention.ms of retention.ms, stand in the same places; topic create --co
 	f.StringVarP(&flags.ConfigFile, "config", "c", "", "properties file with settings")
 	f.StringArrayVarP(&flags.Set, "set", "s", nil, "KEY=VALUE of a setting; repeatable")
 	f.StringVarP(&flags.DataDir, "data-dir", "d", "", "directory that all data is kept in, or several separated by commas (log.dirs)")
-	f.StringVarP(&flags.Listen, "listen", "l", "", "HOST:PORT to listen on (listeners)")
+	f.StringVarP(&flags.Listen, "listen", "l", "", "HOST:PORT to listen on; a sole listener of the file keeps its protocol (listeners)")
 	f.StringVarP(&flags.Advertise, "advertise", "a", "", "HOST:PORT that clients are told to connect to (advertised.listeners)")
 	f.StringArrayVar(&flags.MQTT, "mqtt", nil, "`HOST:PORT` to serve MQTT on, also after mqtts://, ws:// or wss://; repeatable (millrace.mqtt.listeners)")
 	f.StringVar(&flags.NodeID, "node-id", "", "number of this broker in its cluster (node.id)")
 	f.StringArrayVar(&flags.Cluster, "cluster", nil, "peer addresses of the cluster to found or join, as `HOST:PORT,...` (controller.quorum.bootstrap.servers)")
 	f.StringVar(&flags.PeerListen, "peer-listen", "", "HOST:PORT to listen on for the other nodes (millrace.cluster.listen)")
 	f.StringVar(&flags.ClusterSecret, "cluster-secret", "", "`FILE` with the secret that all nodes share (millrace.cluster.secret.file)")
+	addImageFlags(cmd, &flags)
 	f.BoolVar(&print, "print-config", false, "print every setting with value, source, effect and meaning, and end")
 	f.BoolVar(&asJSON, "json", false, "print JSON (with --print-config)")
 	f.BoolVar(&ephemeral, "ephemeral", false, "for tests: use a free port and a temporary directory, print the address when ready, and stop with the parent process")
-	for _, other := range []string{"data-dir", "print-config", "json"} {
+	for _, other := range []string{"data-dir", "container", "print-config", "json"} {
 		cmd.MarkFlagsMutuallyExclusive("ephemeral", other)
 	}
 	return cmd

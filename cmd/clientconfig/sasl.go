@@ -9,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strings"
 	"time"
 
@@ -18,12 +17,13 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	access "millrace/access/sasl"
 	"millrace/meta/config"
 	"millrace/perf/textfile"
 )
 
 func (c *Config) loadSASL(file config.Settings) (m sasl.Mechanism, _ error) {
-	jaas := jaasOptions(file["sasl.jaas.config"].Value)
+	jaas := access.JAASOptions(file["sasl.jaas.config"].Value)
 	user, password := cmp.Or(jaas["username"], file["sasl.username"].Value), cmp.Or(jaas["password"], file["sasl.password"].Value)
 	switch name := strings.ToUpper(cmp.Or(file["sasl.mechanism"].Value, file["sasl.mechanisms"].Value)); name {
 	case "PLAIN":
@@ -42,15 +42,6 @@ func (c *Config) loadSASL(file config.Settings) (m sasl.Mechanism, _ error) {
 	}
 	c.User, c.Password = user, config.Secret(password)
 	return m, nil
-}
-
-// jaasOptions returns the NAME=VALUE options of a login module. Values may be quoted, with backslash escapes.
-func jaasOptions(text string) map[string]string {
-	options, escaped := map[string]string{}, regexp.MustCompile(`\\(.)`)
-	for _, m := range regexp.MustCompile(`([\w.]+)\s*=\s*(?:"((?:\\.|[^"\\])*)"|'((?:\\.|[^'\\])*)'|([^\s;"']+))`).FindAllStringSubmatch(text, -1) {
-		options[m[1]] = escaped.ReplaceAllString(m[2]+m[3], "$1") + m[4]
-	}
-	return options
 }
 
 // loadOAuth takes each token from a file or from a client credentials grant (KIP-768).

@@ -41,7 +41,7 @@ func Peers(ctx context.Context, settings *config.Broker, configured bool) []Find
 	if addresses = append(addresses, settings.Cluster.Addresses...); len(addresses) == 0 {
 		return replicaShortage(settings, 1)
 	}
-	secret, err := peer.ReadSecret(settings.Cluster.SecretFile)
+	secret, err := membership.Secret(settings.Cluster)
 	if err != nil {
 		return []Finding{{Check: "cluster secret", Level: Serious, Found: "unusable", Says: err.Error()}}
 	}

@@ -19,9 +19,6 @@ func parseEnviron(environ []string) (config.Settings, error) {
 	found := config.Settings{}
 	for _, pair := range slices.Sorted(slices.Values(environ)) {
 		variable, value, _ := strings.Cut(pair, "=")
-		if variable == "KAFKA_OPTS" && strings.Contains(value, "-D"+config.JAASFile+"=") {
-			found[config.JAASFile] = config.Setting{Origin: "environment " + variable, Lenient: true}
-		}
 		rest, ok := strings.CutPrefix(variable, environPrefix)
 		if !ok || rest == "" || rest == "CLIENT_CONFIG" {
 			continue
@@ -48,7 +45,7 @@ func known(name string) bool {
 }
 
 // foreign reports whether NAME=VALUE is one of the variables that Kubernetes sets for every Service, whose name may begin
-// with millrace, or an option of the project's tests.
+// with millrace or kafka, or an option of the project's tests.
 func foreign(pair string) bool {
 	return regexp.MustCompile(`^MILLRACE_(TEST|CLIENTS)_|^\w+_(` +
 		`SERVICE_(HOST|PORT(_\w+)?)=|PORT=(tcp|udp|sctp)://|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?=)`).MatchString(pair)

@@ -27,6 +27,9 @@ type Flags struct {
 	Cluster       []string // lists of HOST:PORT, short for controller.quorum.bootstrap.servers
 	PeerListen    string   // HOST:PORT, short for millrace.cluster.listen
 	ClusterSecret string   // short for millrace.cluster.secret.file
+
+	KafkaEnv  bool // read the variables of Kafka's container images
+	Container bool // also their mounted file, and add the defaults of our image
 }
 
 // Load reads all sources and parses what they say. It reports every fault at once.
@@ -39,10 +42,13 @@ func Load(flags Flags, environ []string) (*config.Broker, error) {
 }
 
 // Merge reads all sources and returns each setting with the value and origin that count: command line over
-// environment over file. Whether a name exists and a value fits is not checked here.
+// MILLRACE_* over KAFKA_* over file. Whether a name exists and a value fits is not checked here.
 func Merge(flags Flags, environ []string) (config.Settings, error) {
 	var faults []error
 	merged := config.Settings{}
+	if flags.Container && flags.ConfigFile == "" {
+		flags.ConfigFile = mountedFile()
+	}
 	if flags.ConfigFile != "" {
 		text, err := textfile.Read(flags.ConfigFile, fileBytesMax)
 		if errors.Is(err, fs.ErrPermission) {
@@ -56,12 +62,24 @@ func Merge(flags Flags, environ []string) (config.Settings, error) {
 		faults = append(faults, err, resolveFiles(fromFile))
 		maps.Copy(merged, fromFile)
 	}
+	if flags.KafkaEnv || flags.Container {
+		fromKafka, err := parseKafkaEnviron(environ)
+		faults = append(faults, err)
+		maps.Copy(merged, fromKafka)
+	} else {
+		maps.Copy(merged, noticeKafkaEnviron(environ))
+	}
 	fromEnviron, err := parseEnviron(environ)
 	faults = append(faults, err, resolveFiles(fromEnviron))
 	maps.Copy(merged, fromEnviron)
-	fromFlags, err := flags.parse()
+	listener, _ := soleListener(merged)
+	fromFlags, err := flags.parse(listener)
+	moveAdvertised(merged, flags.Listen)
 	faults = append(faults, err, resolveFiles(fromFlags))
 	maps.Copy(merged, fromFlags)
+	if bindAdvertised(merged); flags.Container {
+		addContainerDefaults(merged)
+	}
 	faults = append(faults, resolveProviders(merged, environ), resolveOverrides(merged))
 	if err := errors.Join(faults...); err != nil {
 		return nil, err
@@ -69,7 +87,8 @@ func Merge(flags Flags, environ []string) (config.Settings, error) {
 	return merged, nil
 }
 
-func (f *Flags) parse() (config.Settings, error) {
+// parse gives the addresses that name no listener to the one of that name.
+func (f *Flags) parse(listener string) (config.Settings, error) {
 	var faults []error
 	found := config.Settings{}
 	put := func(name, value, origin string) {
@@ -96,11 +115,19 @@ func (f *Flags) parse() (config.Settings, error) {
 	if slices.ContainsFunc(f.Cluster, func(list string) bool { return strings.Trim(list, ",;\"' \t\r\n") == "" }) {
 		faults = append(faults, errors.New("--cluster names no address (a variable that is not set?); give it HOST:PORT,... or leave it out"))
 	}
-	if f.Listen != "" {
-		short("listeners", plaintext(f.Listen), "--listen")
+	if slices.ContainsFunc(f.Set, func(pair string) bool {
+		return strings.HasPrefix(pair, "advertised.listeners=") && !strings.Contains(strings.ToUpper(pair), listener+"://")
+	}) {
+		listener = plaintextName // the command line replaces that listener altogether
 	}
-	if f.Advertise != "" {
-		short("advertised.listeners", plaintext(f.Advertise), "--advertise")
+	if f.Listen != "" {
+		short("listeners", named(listener, f.Listen), "--listen")
+	}
+	if own, _ := soleListener(found); f.Advertise != "" {
+		if f.Listen != "" {
+			listener = own
+		}
+		short("advertised.listeners", named(listener, f.Advertise), "--advertise")
 	}
 	for _, pair := range f.Set {
 		name, value, ok := strings.Cut(pair, "=")
@@ -112,17 +139,4 @@ func (f *Flags) parse() (config.Settings, error) {
 		put(name, strings.TrimSpace(value), "--set")
 	}
 	return found, errors.Join(faults...)
-}
-
-// plaintext makes a listener of each HOST:PORT that does not name a protocol itself.
-func plaintext(addresses string) string {
-	parts := strings.Split(addresses, ",")
-	for i, part := range parts {
-		part = strings.TrimSpace(part)
-		if !strings.Contains(part, "://") {
-			part = "PLAINTEXT://" + part
-		}
-		parts[i] = part
-	}
-	return strings.Join(parts, ",")
 }

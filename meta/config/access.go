@@ -40,6 +40,7 @@ type Login struct {
 	Mechanisms    []string                 // empty: no SASL
 	Lifetimes     map[string]time.Duration // by mechanism; 0: unlimited
 	FrameBytesMax int                      // before the login
+	Passwords     map[string]Secret        // of the PLAIN users in sasl.jaas.config
 	MappingRules  principal.Rules
 	OAuth         *OAuth // nil without OAUTHBEARER
 }
@@ -126,6 +127,12 @@ func (p *brokerParser) login(l Listener) (login Login) {
 			p.fault(name, fmt.Sprintf("mechanism %s of listener %s is not supported: %s", m, l.Name, choices))
 		}
 		login.Lifetimes[m] = milliseconds(p.value(p.loginSetting(l, m, "connections.max.reauth.ms")).Number)
+	}
+	if slices.Contains(login.Mechanisms, sasl.Plain) {
+		login.Passwords = map[string]Secret{}
+		for user, password := range sasl.JAASUsers(p.value(p.loginSetting(l, sasl.Plain, "sasl.jaas.config")).Text) {
+			login.Passwords[user] = Secret(password)
+		}
 	}
 	if slices.Contains(login.Mechanisms, sasl.OAuthBearer) {
 		login.OAuth = p.oauth(l)

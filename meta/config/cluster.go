@@ -28,6 +28,7 @@ type Cluster struct {
 	// Listener is the explicit peer listener or nil. AdvertisedHost is empty if it binds every address and is not advertised.
 	Listener   *Listener
 	SecretFile string
+	Secret     Secret // in place of the file
 	// PreviousSecretFile names the secret that is being replaced.
 	PreviousSecretFile string
 	Voters             int
@@ -41,6 +42,9 @@ type Cluster struct {
 	RackAwareSelector   bool
 	ControlledShutdown  bool
 }
+
+// HasSecret reports whether the node has a cluster secret.
+func (c Cluster) HasSecret() bool { return c.SecretFile != "" || c.Secret != "" }
 
 // AsMember returns the settings for a node whose data directory belongs to a cluster, with or without a list of addresses:
 // the cluster's defaults and checks apply, and the peer listener is not among Listeners.
@@ -94,6 +98,7 @@ func (p *brokerParser) cluster(listener *Listener) Cluster {
 		Enabled:              p.clustered,
 		Listener:             listener,
 		SecretFile:           p.value(secretFile).Text,
+		Secret:               Secret(p.value(secretValue).Text),
 		PreviousSecretFile:   p.value(previousSecretFile).Text,
 		Voters:               int(p.value("millrace.meta.voters").Number),
 		HeartbeatInterval:    duration(heartbeatInterval, time.Millisecond),
@@ -111,7 +116,10 @@ func (p *brokerParser) cluster(listener *Listener) Cluster {
 		p.fault(sessionTimeout, fmt.Sprintf("is %d and must be at least twice %s (%d), or one late heartbeat fences a healthy node",
 			c.SessionTimeout.Milliseconds(), heartbeatInterval, c.HeartbeatInterval.Milliseconds()))
 	}
-	if c.PreviousSecretFile != "" && c.SecretFile == "" {
+	if c.Secret != "" && c.SecretFile != "" {
+		p.fault(secretValue, secretFile+" is set too: remove one of them")
+	}
+	if c.PreviousSecretFile != "" && !c.HasSecret() {
 		p.fault(previousSecretFile, "is set without "+secretFile+": name the new secret there, or remove this setting")
 	}
 	if c.Enabled && !p.value("millrace.meta.fsync").Bool {

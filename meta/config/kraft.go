@@ -11,16 +11,19 @@ const (
 	processRoles        = "process.roles"
 	controllerListeners = "controller.listener.names"
 	secretFile          = "millrace.cluster.secret.file"
+	secretValue         = "millrace.cluster.secret"
 )
 
 func (p *brokerParser) controllerListenerNames() []string {
 	return slices.Collect(splitList(strings.ToUpper(p.value(controllerListeners).Text)))
 }
 
+func (p *brokerParser) hasSecret() bool { return p.isSet(secretFile) || p.isSet(secretValue) }
+
 // standsAlone reports whether a KRaft node is its own whole quorum at an address where, without a secret, no node could join it.
 func (p *brokerParser) standsAlone() bool {
 	addresses := p.peerAddresses()
-	if len(addresses) != 1 || p.isSet(secretFile) || !slices.Contains(p.value(processRoles).List, "controller") {
+	if len(addresses) != 1 || p.hasSecret() || !slices.Contains(p.value(processRoles).List, "controller") {
 		return false
 	}
 	host, port, _ := splitHostPort(addresses[0])
@@ -78,7 +81,7 @@ func (p *brokerParser) fitControllerListeners(bound []endpoint, advertised map[s
 
 // controllerHost narrows a wildcard to the node's loopback address in the quorum, if only loopback peers would be accepted.
 func (p *brokerParser) controllerHost(e endpoint) string {
-	if isWildcard(e.host) && !p.isSet(secretFile) {
+	if isWildcard(e.host) && !p.hasSecret() {
 		for _, address := range p.peerAddresses() {
 			if host, port, _ := net.SplitHostPort(address); IsLoopback(host) && port == strconv.Itoa(e.port) {
 				return host

@@ -166,7 +166,8 @@ func (p *brokerParser) listeners() (listeners []Listener, peer *Listener) {
 		listeners = append(listeners, l)
 	}
 	for name := range advertised {
-		p.fault("advertised.listeners", fmt.Sprintf("listener %s is advertised but not in listeners", name))
+		p.fault("advertised.listeners", fmt.Sprintf("listener %s is advertised but not in listeners: add it there, or leave it out here; "+
+			"--listen replaces all listeners, and takes them as %[1]s://HOST:PORT,...", name))
 	}
 	return listeners, peer
 }

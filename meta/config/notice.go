@@ -37,18 +37,15 @@ func (b *Broker) ReplicaShortage(brokers int) string {
 		"restart with default.replication.factor=%[2]d, or create each topic with replication factor %[2]d", b.DefaultReplicationFactor, brokers)
 }
 
-// JAASFile is the property of Java that names a file of login modules.
-const JAASFile = "java.security.auth.login.config"
-
 // whyIgnored returns the notice for a name that is not in the table, or nothing if the name must stop the start.
 func whyIgnored(name string, s Setting) string {
 	switch {
+	case s.Ignored != "":
+		return "ignored: " + s.Ignored
 	case name == "zookeeper.connect":
 		return "ignored: no ZooKeeper is needed; brokers that shared one form a cluster through " + bootstrapServers + " (--cluster)"
 	case strings.HasPrefix(name, "zookeeper."):
 		return "ignored: no ZooKeeper is needed"
-	case name == JAASFile && s.Lenient:
-		return "ignored: JAAS files are not read, so their users cannot log in; create them with `millrace user create`"
 	case !s.Lenient || protects(name):
 		return ""
 	}

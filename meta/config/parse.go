@@ -6,6 +6,7 @@ import (
 	"math"
 	"path"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -169,7 +170,7 @@ func (p *brokerParser) compare(b *Broker) {
 		listener, _ := ofListener(name)
 		switch reason := b.unfit(name, p.values[name].Text); {
 		case reason == "":
-		case listener != "" && p.settings[name].Lenient && !protects(name):
+		case listener != "" && p.settings[name].Lenient && (!protects(name) || slices.Contains(p.controllerListenerNames(), strings.ToUpper(listener))):
 			p.notice(name, "ignored: "+reason)
 		default:
 			p.fault(name, reason)

@@ -2,10 +2,8 @@ package config
 
 import (
 	"errors"
-	"fmt"
 	"math"
 	"net/url"
-	"regexp"
 	"strings"
 
 	"millrace/access/principal"
@@ -76,8 +74,8 @@ func listenerLogins() []*Definition {
 		{Name: GroupsClaim, Type: String, Null: true,
 			Doc: "The claim that lists a token's groups, to which the ACLs of Group:NAME apply. Dots lead into nested claims, as in realm_access.roles."},
 		limited(oauth+"clock.skew.seconds", Int, "30", 0, math.MaxInt32, "The tolerance for the times in a token."),
-		{Name: "sasl.jaas.config", Type: Password, Null: true, Sensitive: true, Standing: NoMeaning, Importance: Low, Check: checkJAAS,
-			Doc: "Login modules are built in, and a value that defines users is refused. Accepted, and changes nothing."},
+		{Name: "sasl.jaas.config", Type: Password, Null: true, Sensitive: true, Check: checkJAAS,
+			Doc: `Each user_NAME="PASSWORD" in it can log in to a Kafka listener by PLAIN, in place of a stored user of that name. Login modules are built in, so the rest is ignored.`},
 		{Name: "sasl.server.callback.handler.class", Type: Class, Null: true, Standing: NoMeaning, Importance: Low, Check: handler, Valid: handlerValid,
 			Doc: "Tokens are always validated, and other classes cannot be loaded. Accepted, and changes nothing."},
 	}
@@ -145,13 +143,10 @@ func checkKeysURL(v Parsed) error {
 }
 
 func checkJAAS(v Parsed) error {
-	var commands []string
-	unquoted := regexp.MustCompile(`"(\\.|[^"\\])*"|'[^']*'`).ReplaceAllString(v.Text, " ") // passwords stay out of the message
-	for _, m := range regexp.MustCompile(`\suser_([^\s=]+)\s*=`).FindAllStringSubmatch(unquoted, -1) {
-		commands = append(commands, "`millrace user create "+m[1]+"`")
-	}
-	if len(commands) > 0 {
-		return fmt.Errorf("users are stored in the cluster, not in settings: leave it out and run %s", strings.Join(commands, ", "))
+	for name, password := range sasl.JAASUsers(v.Text) {
+		if password == "" || scram.CheckName(name) != nil {
+			return errors.New(`expected a name and a password in each user_NAME="PASSWORD"`)
+		}
 	}
 	return nil
 }

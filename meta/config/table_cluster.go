@@ -48,6 +48,8 @@ func brokerCluster() []*Definition {
 			Doc: "The address to listen on for the other nodes of the cluster (--peer-listen). Equivalent to an entry named PEER in listeners."},
 		{Name: secretFile, Type: String, Null: true, Importance: High,
 			Doc: "The file with the secret that all nodes of the cluster share (--cluster-secret). 'millrace cluster secret FILE' creates one. Required unless every peer address is loopback."},
+		{Name: secretValue, Type: Password, Null: true, Sensitive: true,
+			Doc: "The secret itself, in place of its file: 16 or more random characters. For containers, as MILLRACE_CLUSTER_SECRET."},
 		{Name: previousSecretFile, Type: String, Null: true,
 			Doc: "The file with the old secret while the nodes are restarted one by one with a new one. The node accepts both. Remove it once all nodes have the new secret."},
 		{Name: "millrace.meta.voters", Type: Int, Default: "3", Check: voters, Valid: "[3, 5]",

@@ -56,9 +56,14 @@ func readSecret(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	return ParseSecret(path, text)
+}
+
+// ParseSecret returns the secret in a text, whose origin an error names.
+func ParseSecret(origin string, text []byte) ([]byte, error) {
 	secret := bytes.Join(bytes.Fields(text), nil)
 	if len(secret) < secretBytesMin {
-		return nil, fmt.Errorf("%s is too short: it has %d characters and needs at least %d", path, len(secret), secretBytesMin)
+		return nil, fmt.Errorf("%s is too short: it has %d characters and needs at least %d", origin, len(secret), secretBytesMin)
 	}
 	return secret, nil
 }

@@ -2,7 +2,9 @@ package auth
 
 import (
 	"context"
+	"crypto/hmac"
 	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"time"
@@ -72,7 +74,16 @@ func (c *Conversation) plain(ctx context.Context, message []byte) (*Session, err
 	if err != nil {
 		return nil, c.fail(ctx, err)
 	}
-	return c.service.LoginPassword(ctx, c.from, user, password)
+	configured, ok := c.service.o.Config.Logins[c.from.Listener].Passwords[user]
+	if !ok {
+		return c.service.LoginPassword(ctx, c.from, user, password)
+	}
+	return c.service.try(ctx, attempt{from: c.from, mechanism: c.mechanism, user: user, check: func() (*Session, error) {
+		if want, got := sha256.Sum256([]byte(configured.Reveal())), sha256.Sum256([]byte(password)); !hmac.Equal(want[:], got[:]) {
+			return nil, ErrCredentials
+		}
+		return c.service.Assume(user, c.from), nil
+	}})
 }
 
 func (c *Conversation) challenge(ctx context.Context, message []byte) (reply []byte, err error) {

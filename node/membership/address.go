@@ -96,8 +96,9 @@ func isLocal(ctx context.Context, address string) bool {
 // checkReachable refuses settings that work on one machine only, given a peer on another.
 func checkReachable(s *config.Broker, remote string) error {
 	var remedies []string
-	if s.Cluster.SecretFile == "" {
-		remedies = append(remedies, "it needs the cluster's secret: add --cluster-secret FILE (`millrace cluster secret FILE` creates one)")
+	if !s.Cluster.HasSecret() {
+		remedies = append(remedies, "it needs the cluster's secret: add --cluster-secret FILE (`millrace cluster secret FILE` creates one), "+
+			"or in a compose file the same line for every node: `MILLRACE_CLUSTER_SECRET: SECRET`, made by `openssl rand -hex 32`")
 	}
 	if !slices.ContainsFunc(s.Listeners, func(l config.Listener) bool { return !config.IsLoopback(l.AdvertisedHost) }) {
 		l := s.Listeners[0]

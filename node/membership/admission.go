@@ -4,18 +4,31 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 
 	"millrace/access/audit"
 	"millrace/meta"
 	"millrace/meta/config"
+	"millrace/netio/peer"
 )
 
 const secretAdvice = "give every node the same --cluster-secret FILE (`millrace cluster secret FILE` creates one)"
 
+// Secret returns a node's cluster secret, or nil.
+func Secret(c config.Cluster) ([]byte, error) {
+	if c.Secret == "" {
+		return peer.ReadSecret(c.SecretFile)
+	}
+	if _, err := os.Stat(c.Secret.Reveal()); err == nil {
+		return nil, errors.New("millrace.cluster.secret is the secret itself, but names a file: use millrace.cluster.secret.file (MILLRACE_CLUSTER_SECRET_FILE)")
+	}
+	return peer.ParseSecret("millrace.cluster.secret", []byte(c.Secret.Reveal()))
+}
+
 // LacksSecret reports whether a node enforces logins or ACLs on clients, but has no secret to tell other nodes by.
 func LacksSecret(s *config.Broker) bool {
-	return s.Cluster.SecretFile == "" && s.Protection().Secured()
+	return !s.Cluster.HasSecret() && s.Protection().Secured()
 }
 
 // guard puts a localGate before the peer port if the node lacks a secret.

@@ -75,7 +75,7 @@ func Start(ctx context.Context, o Options) (*Agent, error) {
 	if a.record, err = readRecord(a.recordPath()); err != nil {
 		return nil, err
 	}
-	secret, err := peer.ReadSecret(o.Settings.Cluster.SecretFile)
+	secret, err := Secret(o.Settings.Cluster)
 	if err != nil {
 		return nil, err
 	}

@@ -76,7 +76,7 @@ func TestUnsafeSettingsRefuseTheStart(t *testing.T) {
 	f("no mechanism", "sasl.enabled.mechanisms=")
 	f("semicolons", "super.users=User:a,User:b")
 	f("millrace secure", "millrace.bootstrap.users=admin:"+password)
-	f("millrace user create anna", `listener.name.plaintext.plain.sasl.jaas.config=M required user_anna="`+password+`";`)
+	f("a name and a password", `listener.name.plaintext.plain.sasl.jaas.config=M required user_="`+password+`";`)
 }
 
 // MILLRACE_TEST_STORM_SECONDS sets the duration.
@@ -151,4 +151,18 @@ func TestNoRequestSilencesTheAuditLog(t *testing.T) {
 	for _, line := range []string{`"denied".*User:alice.*logger audit`, `"changed".*User:alice.*logger root=FATAL`} {
 		f.equal(regexp.MustCompile(line).MatchString(f.broker.Log()), true)
 	}
+}
+
+func TestUsersOfJAASSettingsLogInByPlain(t *testing.T) {
+	f := start(t, `sasl.jaas.config=M required user_anna="configured" user_bob="replaced";`)
+	for login, want := range map[[2]string]int16{{"anna", "configured"}: 0, {"anna", "configure"}: 58, {"anna", "replaced"}: 58,
+		{"bob", "replaced"}: 0, {"bob", password}: 58, {"alice", password}: 0} {
+		if got := logIn(f.dial(), login[0], login[1]).ErrorCode; got != want {
+			t.Errorf("%q: error %d, want %d", login, got, want)
+		}
+	}
+	c := f.dial()
+	logIn(c, "anna", "configured")
+	f.equal(c.Request(createTopics("t"), 7).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode, int16(29))
+	f.equal(strings.Contains(f.broker.Log(), "replaced"), false)
 }

@@ -1,0 +1,55 @@
+package sasl
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+const jaasQuoted = `"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'`
+
+// JAASOptions returns the NAME=VALUE options of login modules. Values may be quoted, with backslash escapes.
+func JAASOptions(text string) map[string]string {
+	options, escaped := map[string]string{}, regexp.MustCompile(`\\(.)`)
+	for _, m := range regexp.MustCompile(`([^\s=;"']+)\s*=\s*(?:(`+jaasQuoted+`)|([^\s;"']+))`).FindAllStringSubmatch(withoutComments(text), -1) {
+		if options[m[1]] = m[3]; m[2] != "" {
+			options[m[1]] = escaped.ReplaceAllString(m[2][1:len(m[2])-1], "$1")
+		}
+	}
+	return options
+}
+
+// JAASUsers returns the passwords that a PlainLoginModule defines as user_NAME="PASSWORD".
+func JAASUsers(text string) map[string]string {
+	users := map[string]string{}
+	for option, password := range JAASOptions(text) {
+		if name, ok := strings.CutPrefix(option, "user_"); ok {
+			users[name] = password
+		}
+	}
+	return users
+}
+
+// JAASSections returns the login modules of a JAAS file by the name of their section. Its error quotes nothing of the file.
+func JAASSections(text string) (map[string]string, error) {
+	sections := map[string]string{}
+	section := regexp.MustCompile(`^\s*"?([^\s{}"]+)"?\s*\{((?:` + jaasQuoted + `|[^{}"'])*)\}\s*;?`)
+	for rest := withoutComments(text); strings.TrimSpace(rest) != ""; {
+		m := section.FindStringSubmatch(rest)
+		if m == nil {
+			return nil, fmt.Errorf("section %d is not NAME { MODULE required OPTION=\"VALUE\"; };", len(sections)+1)
+		}
+		sections[m[1]], rest = m[2], rest[len(m[0]):]
+	}
+	return sections, nil
+}
+
+// withoutComments leaves a // alone that follows a colon, as in a URL without quotes.
+func withoutComments(text string) string {
+	return regexp.MustCompile(jaasQuoted+`|://|//[^\n]*|(?s:/\*.*?\*/)`).ReplaceAllStringFunc(text, func(token string) string {
+		if token[0] == '/' {
+			return " "
+		}
+		return token
+	})
+}

@@ -1,0 +1,84 @@
+package cli
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"millrace/cmd/settings"
+	"millrace/meta/config"
+)
+
+const healthTimeout = 5 * time.Second
+
+func (a *App) healthCommand() *cobra.Command {
+	var flags settings.Flags
+	cmd := &cobra.Command{
+		Use:   "health [FILE]",
+		Short: "Tell whether the broker on this host is ready",
+		Long: `Ask /readyz of the broker that runs here with the given settings, and exit with 1 unless it is ready. This is the health
+check of the container image, which has no shell. Without an admin endpoint, the first listener must take a connection.`,
+		Example: "  millrace health --config /etc/millrace/broker.properties\n  millrace health --container",
+		Args:    configArgument,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			loaded, err := a.loadSettings(flags)
+			if err != nil {
+				return usagef("settings:%s", listed(err))
+			}
+			ctx, cancel := context.WithTimeout(cmd.Context(), healthTimeout)
+			defer cancel()
+			if err := askReady(ctx, loaded); err != nil {
+				return fmt.Errorf("not ready: %w", err)
+			}
+			_, err = fmt.Fprintln(a.Out, "ready")
+			return err
+		},
+	}
+	cmd.Flags().StringVarP(&flags.ConfigFile, "config", "c", "", "properties file with the broker's settings")
+	cmd.Flags().StringArrayVarP(&flags.Set, "set", "s", nil, "KEY=VALUE of a setting; repeatable")
+	addImageFlags(cmd, &flags)
+	return cmd
+}
+
+func addImageFlags(cmd *cobra.Command, flags *settings.Flags) {
+	cmd.Flags().BoolVar(&flags.KafkaEnv, "kafka-env", false, "read KAFKA_* and KAFKA_CFG_* variables, as Kafka's container images do")
+	cmd.Flags().BoolVar(&flags.Container, "container", false, "--kafka-env with the defaults of the container image: data in a volume, port 9092 on every address")
+}
+
+func askReady(ctx context.Context, b *config.Broker) error {
+	if b.AdminListen == "" {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(b.Listeners[0].Host, strconv.Itoa(b.Listeners[0].Port)))
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	}
+	scheme := "http://"
+	if b.AdminTLS {
+		scheme = "https://"
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+b.AdminListen+"/readyz", nil)
+	if err != nil {
+		return err
+	}
+	// The certificate names the broker as clients know it, and nothing secret is sent.
+	response, err := (&http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}).RoundTrip(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if response.StatusCode == http.StatusOK {
+		return nil
+	}
+	reason, _ := io.ReadAll(io.LimitReader(response.Body, 4096))
+	return errors.New(response.Status + ": " + strings.TrimSpace(string(reason)))
+}

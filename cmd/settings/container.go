@@ -1,0 +1,51 @@
+package settings
+
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"millrace/meta/config"
+)
+
+const originContainer = "default of --container"
+
+// mountedFile returns the properties file that is mounted where one of Kafka's images would read it, or nothing.
+func mountedFile() string {
+	for _, dir := range []string{"/mnt/shared/config", "/bitnami/kafka/config", "/opt/bitnami/kafka/config"} {
+		if _, err := os.Stat(dir + "/server.properties"); !os.IsNotExist(err) {
+			return dir + "/server.properties"
+		}
+	}
+	return ""
+}
+
+// addContainerDefaults fills in what no source has set.
+func addContainerDefaults(merged config.Settings) {
+	unset := func(name string) bool {
+		_, set := merged[name]
+		return !set
+	}
+	if unset("log.dirs") && unset("log.dir") {
+		merged["log.dirs"] = config.Setting{Value: volumeDir(), Origin: originContainer}
+	}
+	if unset("listeners") {
+		merged["listeners"] = config.Setting{Value: "PLAINTEXT://0.0.0.0:9092", Origin: originContainer}
+		if unset("advertised.listeners") && unset("controller.quorum.bootstrap.servers") && unset("controller.quorum.voters") {
+			merged["advertised.listeners"] = config.Setting{Value: "PLAINTEXT://localhost:9092", Origin: originContainer}
+		}
+	}
+}
+
+// volumeDir keeps the data in a volume that was mounted for one of Kafka's images: anywhere else it would go with the container.
+func volumeDir() string {
+	for _, dir := range [][]string{{"/bitnami/kafka/data", "/bitnami/kafka", "/bitnami"}, {"/var/lib/kafka/data", "/var/lib/kafka"}} {
+		for _, volume := range dir {
+			var s unix.Statx_t
+			if unix.Statx(unix.AT_FDCWD, volume, 0, 0, &s) == nil && s.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 {
+				return dir[0]
+			}
+		}
+	}
+	return "/data"
+}

@@ -1,0 +1,156 @@
+package settings
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"millrace/access/sasl"
+	"millrace/meta/config"
+	"millrace/perf/textfile"
+)
+
+// The container images of Apache Kafka and Confluent take the setting a.b as KAFKA_A_B, that of Bitnami as KAFKA_CFG_A_B.
+
+const (
+	kafkaPrefix   = "KAFKA_"
+	bitnamiPrefix = "KAFKA_CFG_"
+	secretsDir    = "/etc/kafka/secrets"
+)
+
+// variables are those of the environment that begin with KAFKA_. What has been interpreted is taken out.
+type variables map[string]string
+
+func kafkaVariables(environ []string) variables {
+	found := variables{}
+	for _, pair := range environ {
+		if name, value, _ := strings.Cut(pair, "="); strings.HasPrefix(name, kafkaPrefix) && !foreign(pair) {
+			found[name] = strings.TrimSpace(value)
+		}
+	}
+	return found
+}
+
+// take removes a variable, and returns it as a setting.
+func (v variables) take(name string) config.Setting {
+	defer delete(v, name)
+	return config.Setting{Value: v[name], Origin: "environment " + name, Lenient: true}
+}
+
+// settingName reads _ as a dot, __ as an underscore and ___ as a hyphen.
+func settingName(variable string) string {
+	rest, ok := strings.CutPrefix(variable, bitnamiPrefix)
+	if !ok {
+		rest = strings.TrimPrefix(variable, kafkaPrefix)
+	}
+	name := strings.NewReplacer("___", "-", "__", "_", "_", ".").Replace(strings.ToLower(rest))
+	return strings.NewReplacer(".scram.sha.256.", ".scram-sha-256.", ".scram.sha.512.", ".scram-sha-512.").Replace(name)
+}
+
+// isForLauncher reports whether a variable steers Java, logging or an image's scripts, or is a login between Kafka's own nodes.
+func isForLauncher(variable string) bool {
+	return regexp.MustCompile(`^KAFKA_((\w+_)?OPTS|(JMX|LOG4J|TOOLS_LOG4J|ZOOKEEPER_TLS)_\w+|(INTER_BROKER|CONTROLLER|ZOOKEEPER)_(USER|PASSWORD)(_FILE)?|` +
+		`VERSION|HOME|DEBUG|ENABLE_KRAFT|EXTRA_FLAGS|CLIENT_LISTENER_NAME|INITIAL_CONTROLLERS|SECURITY_PROTOCOL)$`).MatchString(variable)
+}
+
+// noticeKafkaEnviron is for a start that does not read these variables. Those of clients, such as KAFKA_BROKERS, draw no notice.
+func noticeKafkaEnviron(environ []string) config.Settings {
+	v := kafkaVariables(environ)
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(v)), func(name string) bool {
+		return config.BrokerDefinition(settingName(name)) == nil && !(name == "KAFKA_OPTS" && jaasPath(v[name]) != "")
+	})
+	if len(names) == 0 {
+		return nil
+	}
+	return config.Settings{kafkaPrefix + "*": {Origin: "environment " + strings.Join(names, ", "), Ignored: "these variables are read only with --kafka-env"}}
+}
+
+// parseKafkaEnviron reads the variables as those images do.
+func parseKafkaEnviron(environ []string) (config.Settings, error) {
+	v, found := kafkaVariables(environ), config.Settings{}
+	jaas, jaasFault := readJAAS(v.take("KAFKA_OPTS"))
+	implied, bitnamiFault := v.takeBitnami()
+	maps.Copy(implied, jaas)
+	stores := v.takeStores()
+	for _, name := range slices.Sorted(maps.Keys(v)) {
+		s, setting := v.take(name), settingName(name)
+		switch isBitnami := strings.HasPrefix(name, bitnamiPrefix); {
+		case isForLauncher(name), isBitnami && s.Value == "":
+		case setting == "kraft.cluster.id", setting == "cluster.id":
+		case isBitnami || found[setting].Origin == "":
+			found[setting] = s
+		}
+	}
+	for name, s := range stores {
+		delete(found, strings.TrimSuffix(name, ".file"))
+		found[name] = s
+	}
+	for name, s := range implied {
+		if _, set := found[strings.TrimSuffix(name, ".file")]; !set {
+			found[name] = s
+		}
+	}
+	return found, errors.Join(jaasFault, bitnamiFault, resolveFiles(found))
+}
+
+// takeStores reads the names of keystores and their password files, which are mounted in secretsDir.
+func (v variables) takeStores() config.Settings {
+	found := config.Settings{}
+	for variable, name := range map[string]string{
+		"KEYSTORE_FILENAME": "keystore.location", "KEYSTORE_CREDENTIALS": "keystore.password.file", "KEY_CREDENTIALS": "key.password.file",
+		"TRUSTSTORE_FILENAME": "truststore.location", "TRUSTSTORE_CREDENTIALS": "truststore.password.file",
+	} {
+		if s := v.take("KAFKA_SSL_" + variable); s.Value != "" {
+			if !filepath.IsAbs(s.Value) {
+				s.Value = filepath.Join(secretsDir, s.Value)
+			}
+			found["ssl."+name] = s
+		}
+	}
+	return found
+}
+
+func jaasPath(javaOptions string) string {
+	m := regexp.MustCompile(`-Djava\.security\.auth\.login\.config==?["']?(?:file:)?([^\s"']+)`).FindStringSubmatch(javaOptions)
+	if m == nil {
+		return ""
+	}
+	return m[1]
+}
+
+// readJAAS turns the sections KafkaServer and LISTENER.KafkaServer of a JAAS file into sasl.jaas.config.
+func readJAAS(javaOptions config.Setting) (config.Settings, error) {
+	path := jaasPath(javaOptions.Value)
+	if path == "" {
+		return nil, nil
+	}
+	text, err := textfile.Read(path, valueFileBytesMax)
+	sections, fault := sasl.JAASSections(string(text))
+	if err = cmp.Or(err, fault); err != nil {
+		return nil, fmt.Errorf("%s: JAAS file %s: %w", javaOptions.Origin, path, err)
+	}
+	found := config.Settings{}
+	for section, modules := range sections {
+		s := config.Setting{Value: strings.TrimSpace(modules), Origin: "file " + path, Lenient: true}
+		if listener, ok := strings.CutSuffix(section, ".KafkaServer"); ok {
+			found["listener.name."+strings.ToLower(listener)+".sasl.jaas.config"] = s
+		} else if section == "KafkaServer" {
+			found["sasl.jaas.config"] = s
+		}
+	}
+	return found, nil
+}
+
+// bindAdvertised binds every address at the ports that KAFKA_ADVERTISED_LISTENERS names, if nothing says where to listen.
+func bindAdvertised(merged config.Settings) {
+	s := merged["advertised.listeners"]
+	if _, set := merged["listeners"]; !set && s.Origin == "environment KAFKA_ADVERTISED_LISTENERS" && s.Value != "" {
+		s.Value = regexp.MustCompile(`://(\[[^\]]*\]|[^:,]*):`).ReplaceAllString(s.Value, "://0.0.0.0:")
+		merged["listeners"] = s
+	}
+}
