@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds archives, packages and checksums in dist/. `make dist` runs it and sets the variables.
+# Builds archives, packages, the container image and checksums in dist/. `make dist` runs it and sets the variables.
 set -eu
 umask 022
 : "${GO:?}" "${VERSION:?}" "${ARCHS:?}" "${NFPM:?}"
@@ -49,6 +49,8 @@ for ARCH in $ARCHS; do
   for format in deb rpm; do
     (cd "$work" && ./nfpm package --config "$src/packaging/nfpm.yaml" --packager "$format" --target "$src/dist")
   done
+  set -- "$@" "$ARCH=$work/$ARCH"
 done
+packaging/image.sh "dist/millrace-$RELEASE-oci.tar" "$work/stage/share/doc/millrace/THIRD-PARTY-LICENSES" "$@"
 cd dist
 sha256sum millrace* | tee SHA256SUMS

@@ -49,8 +49,8 @@ if [[ $$ = 1 && ${1:-} = --boot ]]; then
   exec env -i container=test setpriv --bounding-set -sys_time,-sys_module,-sys_boot /usr/lib/systemd/systemd --unit=checks.service --log-target=null
 fi
 
-for tool in git dpkg rpm systemctl unshare setpriv; do
-  command -v "$tool" >/dev/null || { echo "$tool is missing: apt-get install git rpm systemd util-linux" >&2; exit 1; }
+for tool in git dpkg rpm jq ip systemctl unshare setpriv; do
+  command -v "$tool" >/dev/null || { echo "$tool is missing: apt-get install git rpm jq iproute2 systemd util-linux" >&2; exit 1; }
 done
 cgroups=$(findmnt -fn -t cgroup2 -o TARGET || true)
 [[ $EUID = 0 && -w $cgroups ]] || { echo "this test needs root and a writable cgroup2 mount" >&2; exit 1; }
@@ -76,4 +76,5 @@ if ! grep -qx 'ok: all' "$work/output"; then
   exit 1
 fi
 grep '^ok: ' "$work/output"
+"$here/image.sh" "$work"/clone/dist/*-oci.tar
 echo "passed in $SECONDS s"

@@ -1,0 +1,15 @@
+# docker compose -f packaging/compose/one-node.yaml up
+# Clients connect to localhost:9092 from the host, and to millrace:19092 from other containers.
+services:
+  millrace:
+    image: ${IMAGE:-millrace}
+    hostname: millrace
+    stop_grace_period: 60s
+    ports: ["127.0.0.1:9092:9092"]
+    volumes: ["data:/data"]
+    environment:
+      MILLRACE_LISTENERS: INSIDE://:19092,HOST://:9092
+      MILLRACE_ADVERTISED_LISTENERS: INSIDE://millrace:19092,HOST://localhost:9092
+      MILLRACE_LISTENER_SECURITY_PROTOCOL_MAP: INSIDE:PLAINTEXT,HOST:PLAINTEXT
+volumes:
+  data:
