@@ -302,6 +302,9 @@ func (c *comparison) warmUp(ctx context.Context, p *peer.Process) error {
 		ids = append(ids, "T1", "T2")
 	}
 	each := max(c.Plan.Warm/time.Duration(len(ids)), bench.DurationMin)
+	if slices.Contains(c.Plan.Workloads, "X1") { // its three parts take as long again
+		ids = append(ids, "X1")
+	}
 	for _, id := range ids {
 		o := c.options(id, p)
 		o.Scale, o.Histograms = 0, false
