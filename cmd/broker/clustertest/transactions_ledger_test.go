@@ -55,7 +55,9 @@ type ledgerView struct {
 }
 
 func (l *lab) startLedger() *ledger {
-	d := &ledger{workload: l.newWorkload(2, nil), entries: map[string]*ledgerEntry{}}
+	// Keys are unique, so compaction may remove only aborted records and markers.
+	configs := map[string]string{"cleanup.policy": "compact", "segment.ms": "3000", "min.cleanable.dirty.ratio": "0", "delete.retention.ms": "0"}
+	d := &ledger{workload: l.newWorkload(2, configs), entries: map[string]*ledgerEntry{}}
 	d.live = d.newView("the live reader")
 	d.readCommitted(func(r *kgo.Record) { d.see(d.live, r.Partition, r.Offset, r.Value) })
 	d.startClients(false)
@@ -112,7 +114,7 @@ func (d *ledger) transact(c *kgo.Client, e *ledgerEntry, commit bool) bool {
 	defer cancel()
 	var records []*kgo.Record
 	for _, p := range e.partitions {
-		records = append(records, &kgo.Record{Partition: p, Value: []byte(e.name())})
+		records = append(records, &kgo.Record{Partition: p, Key: []byte(e.name()), Value: []byte(e.name())})
 	}
 	begun := time.Now()
 	if c.BeginTransaction() != nil || !produceAll(ctx, c, records) {

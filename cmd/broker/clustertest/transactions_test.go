@@ -23,6 +23,7 @@ func killUnderTransactions(t *testing.T, nodes int) {
 	t.Parallel()
 	l := &lab{Cluster: brokertest.NewCluster(t, nodes), t: t}
 	l.allowShortSessions()
+	l.set("log.cleaner.backoff.ms", "200")
 	if n := l.Nodes[0]; nodes == 1 {
 		n.PeerAddr, n.List = "", ""
 		l.Start(t)
@@ -116,7 +117,7 @@ func (w *transactionLoad) verify() {
 	w.chain.verify()
 	for _, n := range w.ledger.l.Nodes { // that is for unclean elections, and would hide a fault here
 		if strings.Contains(n.Log(), "a hanging transaction was ended in one partition: its marker or its enrolment had been lost") {
-			w.ledger.l.t.Errorf("node %d had to end a hanging transaction", n.ID)
+			w.ledger.l.t.Fatalf("node %d had to end a hanging transaction", n.ID)
 		}
 	}
 	w.ledger.l.t.Logf("no anomaly in transactions: %v, %v", w.ledger.counted(), w.chain.counted())
