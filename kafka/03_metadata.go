@@ -138,7 +138,7 @@ func (s *Server) autoCreate(r *call.Request, names []string) map[string]int16 {
 
 // logRefusedTopic logs the reason that a Metadata response has no field for. Clients retry, so it logs once a minute.
 func (s *Server) logRefusedTopic(name, reason string) {
-	if minute := s.o.Now().Unix() / 60; s.refusalMinute.Swap(minute) != minute {
+	if s.refusedTopics.due(s.o.Now()) {
 		s.o.Logger.Warn("automatic creation of a topic was refused", "topic", name, "reason", reason)
 	}
 }

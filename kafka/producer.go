@@ -36,13 +36,15 @@ var errNotOnLoop = errors.New("batch is too much work for an event loop, or wait
 
 // producer appends what Produce requests bring. A loop has one, and each worker that appends takes one.
 type producer struct {
-	server   *Server
-	loop     *loop // nil on a worker
-	lookup   *node.Lookup
-	decoder  *recordbatch.Decoder
-	batch    recordbatch.Batch
-	limits   recordbatch.Limits
-	charging *exchange // whose request the decoder works for
+	server    *Server
+	loop      *loop // nil on a worker
+	lookup    *node.Lookup
+	decoder   *recordbatch.Decoder
+	batch     recordbatch.Batch
+	limits    recordbatch.Limits
+	charging  *exchange // whose request the decoder works for
+	charged   int64     // what the decoder holds of the bytes in flight
+	overdraft int64     // and beyond them
 }
 
 func newProducer(s *Server, l *loop) *producer {
@@ -146,7 +148,9 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 		return false
 	}
 	s.code = c.server.codeOfAppend(to.Shard, err)
-	s.message = err.Error()
+	if s.message = err.Error(); s.code == errcode.MessageTooLarge && c.server.largeBatches.due(c.server.o.Now()) {
+		c.server.o.Logger.Warn("batch refused", "topic", to.Topic.Name, "err", s.message) // few clients show the message
+	}
 	return true
 }
 
@@ -182,16 +186,21 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 	if batch.Codec() == model.CodecZstd && p.e.version < 7 {
 		return errZstdVersion
 	}
+	decoded := c.server.node.Config.DecodedLimit(config)
 	c.limits = recordbatch.Limits{
 		Now:                c.server.o.Now().UnixMilli(),
 		RecordBytesMax:     int64(config.DecompressedMessageBytesMax),
-		DecodedBytesMax:    c.server.node.Config.ProduceDecodedBytesMax,
+		DecodedBytesMax:    decoded.Bytes,
+		DecodedSetting:     decoded.Setting,
 		KeyRequired:        config.CleanupCompact,
 		LogAppendTime:      config.LogAppendTime,
 		TimestampBeforeMax: config.TimestampBeforeMaxMS,
 		TimestampAfterMax:  config.TimestampAfterMaxMS,
 		Yields:             c.loop == nil,
 		AllowTransactional: p.transactional,
+	}
+	if decoded.Bytes > c.server.node.Config.ProduceDecodedBytesMax {
+		c.limits.PlainBytesMax = decoded.Bytes
 	}
 	if config.KeepCompressed && c.server.node.Image().Level >= cluster.LevelPacked {
 		c.limits.Pack, c.limits.BatchBytesMax = packed.Kept(config, batch.Codec()), config.MessageBytesMax
@@ -257,11 +266,31 @@ func (c *producer) open(p *produceRequest, s *produceSlot) error {
 
 // charge counts what the decoder takes against the bytes in flight while it has it.
 func (c *producer) charge(bytes int64) bool {
-	if bytes < 0 {
-		c.charging.Uncharge(-bytes)
-		return true
+	switch {
+	case bytes < 0:
+		repaid := min(-bytes, c.overdraft)
+		c.overdraft -= repaid
+		c.charged -= -bytes - repaid
+		c.charging.Uncharge(-bytes - repaid)
+	case c.charging.Charge(bytes):
+		c.charged += bytes
+	case c.mayOverdraw(bytes):
+		c.overdraft += bytes
+	default:
+		return false
 	}
-	return c.charging.Charge(bytes)
+	return true
+}
+
+// mayOverdraw lets a batch that is within the limits, but would hardly fit into an empty queue beside its frame, go
+// beyond the queue: a retry would fail again. That is one batch of one request at a time.
+func (c *producer) mayOverdraw(bytes int64) bool {
+	e, queue := c.charging, c.server.node.Config.QueuedRequestBytesMax
+	if e.overdrawn || c.loop != nil || int64(len(e.Frame))+c.charged+bytes <= queue-queue/8 {
+		return c.overdraft > 0
+	}
+	e.overdrawn = c.server.overdrawn.CompareAndSwap(false, true)
+	return e.overdrawn
 }
 
 // leave lets a worker append the rest of p, or lets p wait for the cluster state or the transaction coordinator.

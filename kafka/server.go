@@ -54,7 +54,15 @@ type Server struct {
 	damage        damageLog
 	slow          slowLog
 
-	refusalMinute atomic.Int64 // of the last logRefusedTopic
+	refusedTopics, largeBatches, largeRequests oncePerMinute
+}
+
+// oncePerMinute limits a log line about something that clients retry.
+type oncePerMinute struct{ minute atomic.Int64 }
+
+func (o *oncePerMinute) due(now time.Time) bool {
+	minute := now.Unix() / 60
+	return o.minute.Swap(minute) != minute
 }
 
 // New returns a server for o.Loops event loops.
@@ -152,6 +160,23 @@ func (s *Server) OnDrain(c *netio.Conn) {
 func (s *Server) OnClose(c *netio.Conn) {
 	if st, ok := c.State.(*conn); ok {
 		st.closed()
+	}
+}
+
+// OnFault names the setting for which a request is not read: its client sees only a closed connection.
+func (s *Server) OnFault(c *netio.Conn, cause netio.Cause) {
+	setting, limit := "socket.request.max.bytes", int64(s.node.Config.RequestBytesMax)
+	switch {
+	case cause == netio.CauseFrameNeverFit:
+		setting, limit = "seven eighths of queued.max.request.bytes", s.node.Config.QueuedRequestBytesMax/8*7
+	case cause != netio.CauseFrameTooLarge:
+		return
+	case c.FrameBytesMax() > 0:
+		setting, limit = "sasl.server.max.receive.size, or less while many clients log in", int64(c.FrameBytesMax())
+	}
+	if s.largeRequests.due(s.o.Now()) {
+		s.o.Logger.Warn("request too large or of another protocol, closing connection", "limit", setting, "bytes_max", limit,
+			"remote", c.RemoteAddress(), "listener", c.Listener())
 	}
 }
 

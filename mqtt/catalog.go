@@ -36,6 +36,7 @@ const (
 type catalog struct {
 	image    *cluster.Image
 	settings *config.Resolver
+	limits   config.MQTT // the server's, with the packet size that the topics call for
 	claims   filter.Tree[*cluster.Topic]
 	claimed  []*cluster.Topic // scratch
 	open     []*feed          // the partitions whose keys are topic names, sorted; readers share it
@@ -116,7 +117,11 @@ func (l *loop) listTopics() {
 		}
 	}
 	l.claims, l.open = filter.Tree[*cluster.Topic]{}, nil
+	largest := l.settings.Topic(nil).MessageBytesMax
 	for t := range l.image.Topics {
+		if own, err := strconv.Atoi(t.Configs["max.message.bytes"]); err == nil {
+			largest = max(largest, own)
+		}
 		if isOpen(t) {
 			l.open = l.appendFeeds(l.open, t)
 			for claim := range config.MQTTClaims(t.Configs) {
@@ -124,6 +129,8 @@ func (l *loop) listTopics() {
 			}
 		}
 	}
+	l.limits.PacketBytesMax = l.node.Config.MQTTPacketLimit(largest)
+	l.server.net.RaiseFrameBytesMax(l.limits.PacketBytesMax)
 	slices.SortFunc(l.open, compareFeeds)
 	table := func(name string) *feed {
 		if t := l.image.TopicByName([]byte(name)); t != nil && l.settings.Topic(t.Configs).CleanupCompact {

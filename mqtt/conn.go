@@ -58,7 +58,7 @@ func (c *conn) onPacket(first byte, body []byte, now time.Time) {
 }
 
 func (c *conn) dispatch(first byte, body []byte) packet.Reason {
-	limits := &c.loop.server.config
+	limits := &c.loop.limits
 	switch isNew := c.session.Phase() == session.New; {
 	case packet.Size(len(body)) > limits.PacketBytesMax:
 		return packet.TooLarge

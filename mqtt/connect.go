@@ -33,7 +33,7 @@ func shakeHands(c *conn, first byte, body []byte) (refusal packet.Reason) {
 		return refusal
 	}
 	h := &handshake{conn: c, cleanStart: p.CleanStart}
-	c.clientID, h.connack, refusal = c.session.Negotiate(&p, &l.server.config, newClientID)
+	c.clientID, h.connack, refusal = c.session.Negotiate(&p, &l.limits, newClientID)
 	if refusal != packet.Success {
 		return refusal
 	}

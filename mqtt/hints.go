@@ -8,7 +8,7 @@ import (
 )
 
 var hints = map[packet.Reason]string{
-	packet.TooLarge:      "it exceeds millrace.mqtt.packet.bytes.max, or its answer exceeds the client's Maximum Packet Size",
+	packet.TooLarge:      "it exceeds millrace.mqtt.packet.bytes.max (unless set, that follows max.message.bytes up to socket.request.max.bytes), or its answer exceeds the client's Maximum Packet Size",
 	packet.QuotaExceeded: "the message exceeds max.message.bytes of its Kafka topic, or too many messages are waiting to be appended",
 	packet.InvalidName:   "in $kafka/TOPIC/KEY the topic must exist, and a compacted one needs a key",
 }

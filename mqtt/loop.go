@@ -86,6 +86,7 @@ func newLoop(s *Server, n *netio.Loop) *loop {
 		conns: map[uint64]*conn{}, evictors: map[uint64][]func(*response){}, stalls: map[uint64]stall{},
 		readers: map[*reader]struct{}{}, feeds: map[model.ShardID]*feed{}}
 	l.ticked, l.connected, l.producerID = l.now, l.now, -1
+	l.limits = s.config
 	l.guarded = s.node.Config.Access.Authorizer
 	l.partitions, l.toCoordinator = s.options.Partitions.NewClient(l, n, l.onAdvance), l.findCoordinator
 	return l

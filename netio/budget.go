@@ -16,10 +16,12 @@ import (
 //
 // Frames that arrive slowly would keep their bytes for long; slowsender.go keeps them out of the others' way.
 type budget struct {
-	hard, soft   int64
-	frameFitsMax int64    // the longest frame that is certain to be admitted some time
-	overdraft    int64    // what a connection may hold without asking; see Options.SmallFrameBytes
-	metrics      *Metrics // InflightBytes is the amount in use, ConnectionsWaiting the length of all lines
+	soft          int64
+	hard          atomic.Int64
+	frameBytesMax atomic.Int64 // the longest frame that is allowed
+	frameFitsMax  atomic.Int64 // the longest frame that is certain to be admitted some time
+	overdraft     int64        // what a connection may hold without asking; see Options.SmallFrameBytes
+	metrics       *Metrics     // InflightBytes is the amount in use, ConnectionsWaiting the length of all lines
 
 	queued atomic.Int64 // the length of begun and fresh
 
@@ -51,11 +53,29 @@ const unaskedBytesMax = 2 * directBytesMin
 func newBudget(bytesMax int64, frameBytesMax, loops int, metrics *Metrics) *budget {
 	slack := int64(loops) * unaskedBytesMax
 	kept := min(int64(frameBytesMax)+slack, bytesMax-bytesMax/8)
-	return &budget{hard: bytesMax, soft: bytesMax - kept, frameFitsMax: kept - slack, metrics: metrics}
+	b := &budget{soft: bytesMax - kept, metrics: metrics}
+	b.hard.Store(bytesMax)
+	b.frameBytesMax.Store(int64(frameBytesMax))
+	b.frameFitsMax.Store(kept - slack)
+	return b
+}
+
+// RaiseFrameBytesMax raises Options.FrameBytesMax to n, and Options.InflightBytesMax by as much. Neither is ever lowered,
+// since a frame that was announced must find room. Any goroutine may call it.
+func (s *Server) RaiseFrameBytesMax(n int) {
+	b := s.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if more := int64(n) - b.frameBytesMax.Load(); more > 0 {
+		b.hard.Add(more)
+		b.frameFitsMax.Add(more)
+		b.frameBytesMax.Add(more)
+		b.admit()
+	}
 }
 
 // canFit tells whether a frame of size bytes can be admitted at all.
-func (b *budget) canFit(size int64) bool { return size <= b.frameFitsMax }
+func (b *budget) canFit(size int64) bool { return size <= b.frameFitsMax.Load() }
 
 // add takes n bytes that are already here, so that there is no choice.
 func (b *budget) add(n int64) { b.metrics.InflightBytes.Add(n) }
@@ -107,7 +127,7 @@ func (b *budget) queue(c *Conn, need int64, begun bool) {
 // admit grants in order what fits.
 func (b *budget) admit() {
 	// What those in line have overdrawn comes back only once they are admitted, so it must not keep them out.
-	hard := b.hard + b.overdraft*b.queued.Load()
+	hard := b.hard.Load() + b.overdraft*b.queued.Load()
 	for c := b.begun.first; c != nil && b.metrics.InflightBytes.TryAdd(int64(c.wait.need), hard); c = b.begun.first {
 		b.grant(c)
 	}

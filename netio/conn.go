@@ -123,6 +123,9 @@ func (c *Conn) RemoteIP() netip.Addr { return c.address.Addr() }
 // SetFrameBytesMax lowers Options.FrameBytesMax for the frames whose head is not read yet; 0 restores it.
 func (c *Conn) SetFrameBytesMax(n int) { c.frameBytesMax = int32(n) }
 
+// FrameBytesMax returns what SetFrameBytesMax was given last.
+func (c *Conn) FrameBytesMax() int { return int(c.frameBytesMax) }
+
 // Closed tells whether the connection is closed or about to be: replies given from now on are not sent.
 func (c *Conn) Closed() bool { return c.phase >= phaseFlushing }
 

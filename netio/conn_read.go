@@ -320,7 +320,7 @@ func (c *Conn) deliver(frame []byte, owned *perf.Buffer, t *turn) {
 func (c *Conn) checkSize(size int) Cause {
 	s := c.loop.server
 	switch {
-	case size > s.options.FrameBytesMax, c.frameBytesMax > 0 && size > int(c.frameBytesMax):
+	case int64(size) > s.budget.frameBytesMax.Load(), c.frameBytesMax > 0 && size > int(c.frameBytesMax):
 		return CauseFrameTooLarge
 	case !s.budget.canFit(int64(size)):
 		return CauseFrameNeverFit

@@ -65,7 +65,7 @@ func (x *Exchange) Discard(n int) { x.owned.Discard(n) }
 // nothing, when they do not fit; the handler then does without or answers with an error.
 func (x *Exchange) Charge(n int64) bool {
 	x.mustBeOpen()
-	if n < 0 || !x.Conn.loop.server.budget.take(n, x.Conn.loop.server.budget.hard) {
+	if n < 0 || !x.Conn.loop.server.budget.take(n, x.Conn.loop.server.budget.hard.Load()) {
 		return false
 	}
 	x.charge += n

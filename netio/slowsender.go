@@ -97,7 +97,7 @@ func (b *budget) takePermit(c *Conn, size int64) bool {
 func (b *budget) park(c *Conn, size, received int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.parkedBytes+received > b.hard/4 {
+	if b.parkedBytes+received > b.hard.Load()/4 {
 		return false
 	}
 	b.parkedBytes += received

@@ -11,7 +11,9 @@ import (
 const (
 	scratchStepMin  = 64 << 10
 	scratchGuessMax = 4 << 20
-	copyBytes       = 256 << 10
+	// scratchLeapBytes is a step on the way to a limit that is far above it.
+	scratchLeapBytes = 64 << 20
+	copyBytes        = 256 << 10
 )
 
 // Memory says where an Unpacker gets its buffer. All fields are optional.
@@ -84,7 +86,11 @@ func (s *scratch) stretch(size int) error {
 	if s.buffer != nil && cap(s.buffer.B) >= size {
 		return nil
 	}
-	if size > scratchGuessMax && s.max > int64(size) && s.grow(int(s.max)) == nil {
+	leap := s.max
+	if size <= scratchLeapBytes && leap > 2*scratchLeapBytes {
+		leap = scratchLeapBytes
+	}
+	if size > scratchGuessMax && leap > int64(size) && s.grow(int(leap)) == nil {
 		return nil
 	}
 	return s.grow(int(min(int64(size), s.max)))

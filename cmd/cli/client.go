@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -127,6 +128,20 @@ func (f *clientFlags) client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client,
 	return client, nil
 }
 
+// consumer is client for batches of any size. Such a client takes a TLS alert for the length of a long response, so a
+// connection that ends early is explained by an ordinary one.
+func (f *clientFlags) consumer(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
+	client, err := f.client(ctx, append(slices.Clip(opts), kgo.BrokerMaxReadBytes(requestBytesMax))...)
+	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) {
+		if plain, why := f.client(ctx); why != nil {
+			err = why
+		} else {
+			plain.Close()
+		}
+	}
+	return client, err
+}
+
 // admin runs do with an admin client and explains its error.
 func (f *clientFlags) admin(parent context.Context, do func(ctx context.Context, adm *session) error) error {
 	ctx, stop := interruptible(parent)
@@ -183,7 +198,7 @@ func explain(topic string, err error) error {
 	case errors.Is(err, kerr.KafkaStorageError):
 		hint = "the broker's disk is full or has failed, or it has closed a damaged partition; its log says which, and `millrace doctor` and `millrace inspect` on its host check both"
 	case errors.Is(err, kerr.MessageTooLarge):
-		hint = fmt.Sprintf("a record or batch is larger than --batch-bytes or than the broker takes; make batches smaller with --batch-bytes, or allow larger ones with `millrace topic alter %s --config max.message.bytes=N`", topic)
+		hint = fmt.Sprintf("a record or batch is larger than --batch-bytes or than the broker takes; make batches smaller with --batch-bytes, or allow larger ones with `millrace topic alter %s --config max.message.bytes=N`; the broker's log names the limit", topic)
 	case errors.Is(err, kerr.InvalidRecord):
 		hint = "a topic whose cleanup.policy is compact wants a key in each record (--key, --key-separator), and no topic takes one larger than its max.decompressed.message.bytes"
 	case errors.Is(err, kerr.InvalidTimestamp):

@@ -178,6 +178,9 @@ func (a *App) consume(parent context.Context, topic string, f *consumeFlags) err
 	if err != nil {
 		return err
 	}
+	if from.kind == fromTime {
+		a.warnOfSeconds("from", from.number)
+	}
 	opts := []kgo.Opt{kgo.KeepControlRecords(), kgo.KeepRetryableFetchErrors(), kgo.FetchMaxWait(500 * time.Millisecond)}
 	if f.committed {
 		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
@@ -187,7 +190,7 @@ func (a *App) consume(parent context.Context, topic string, f *consumeFlags) err
 	}
 	ctx, stop := interruptible(parent)
 	defer stop()
-	client, err := f.client.client(ctx, append(opts, kgo.ConsumeResetOffset(kgo.NoResetOffset()))...)
+	client, err := f.client.consumer(ctx, append(opts, kgo.ConsumeResetOffset(kgo.NoResetOffset()))...)
 	if err != nil {
 		return err
 	}

@@ -143,7 +143,7 @@ func (a *App) consumeInGroup(parent context.Context, topic string, f *consumeFla
 	ctx, stop := interruptible(parent)
 	defer stop()
 	m := &membership{group: f.group.id, topic: topic, owned: map[int32]int64{}, printed: map[int32]*kgo.Record{}}
-	lookup, err := f.client.client(ctx)
+	lookup, err := f.client.consumer(ctx)
 	if err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func (a *App) consumeInGroup(parent context.Context, topic string, f *consumeFla
 		return err
 	}
 	// The client outlives an interrupt: what was printed is committed, and the group is left.
-	client, err := f.client.client(ctx, append(opts, f.group.options(context.WithoutCancel(ctx), topic, from, m)...)...)
+	client, err := f.client.consumer(ctx, append(opts, f.group.options(context.WithoutCancel(ctx), topic, from, m)...)...)
 	if err != nil {
 		return err
 	}

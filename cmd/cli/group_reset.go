@@ -54,6 +54,9 @@ committed is shown beside what is. An offset outside of the log moves to the log
 			if err := f.check(cmd, escape.ParseID(args[0])); err != nil {
 				return err
 			}
+			if f.target == "to-datetime" {
+				a.warnOfSeconds(f.target, f.fromMilli)
+			}
 			return f.client.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
 				return a.resetOffsets(ctx, adm, escape.ParseID(args[0]), &f)
 			})

@@ -11,8 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// lineBytesMax bounds one input line: brokers take a record of about 1 MiB by default, and an input without
-// line ends must not fill the memory.
+// lineBytesMax bounds one input line unless batches may be larger: an input without line ends must not fill the memory.
 const lineBytesMax = 64 << 20
 
 // lineReader makes a record of each line: the value, or key, separator and value. The line end, LF or CR LF,
@@ -22,6 +21,7 @@ type lineReader struct {
 	in        *bufio.Reader
 	separator []byte // nil: no keys
 	raw       bool
+	bytesMax  int
 	warn      func(string) // may be nil
 	n         int          // lines read
 	blanks    int          // empty lines read ahead
@@ -29,7 +29,7 @@ type lineReader struct {
 }
 
 func newLineReader(in io.Reader, separator string) *lineReader {
-	r := &lineReader{in: bufio.NewReaderSize(in, 1<<18)}
+	r := &lineReader{in: bufio.NewReaderSize(in, 1<<18), bytesMax: lineBytesMax}
 	if separator != "" {
 		r.separator = []byte(separator)
 	}
@@ -105,8 +105,8 @@ func (r *lineReader) line() ([]byte, error) {
 		line = append(line, part...)
 		switch {
 		case errors.Is(err, bufio.ErrBufferFull):
-			if len(line) > lineBytesMax {
-				return nil, fmt.Errorf("input line %d is longer than %d bytes", r.n+1, lineBytesMax)
+			if len(line) > r.bytesMax {
+				return nil, fmt.Errorf("input line %d is longer than %d bytes: a record must fit the topic's max.message.bytes and --batch-bytes", r.n+1, r.bytesMax)
 			}
 			continue
 		case err != nil && err != io.EOF:

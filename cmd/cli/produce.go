@@ -16,8 +16,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// batchBytesMin is the smallest limit of a batch that the client accepts.
-const batchBytesMin = 512
+const (
+	// batchBytesMin is the smallest limit of a batch that the client accepts.
+	batchBytesMin = 512
+	// messageBytesDefault is max.message.bytes where nobody has raised it.
+	messageBytesDefault = 1_048_588
+	// requestBytesMax is the largest request and response that the client can handle.
+	requestBytesMax    = 1 << 30
+	requestOverheadMax = 1 << 10
+	// bufferedBytesMax is the most that several records take while they wait. It keeps a request with many partitions
+	// below the default of socket.request.max.bytes.
+	bufferedBytesMax = 96_000_000
+)
 
 var errInputInterrupted = errors.New("interrupted")
 
@@ -52,6 +62,7 @@ With --format lines each line is the value of a record; with --key-separator wha
 With --format json each JSON object is a record, as consume --format json writes it:
   {"key":"k","value":"v","headers":[{"key":"h","value":"x"}],"partition":0,"timestamp":1700000000000}
 Bytes that are not UTF-8 are given in base64 as key_base64, value_base64. null is a null key or value.
+A timestamp is in milliseconds; one that looks like seconds is written as it is, with a warning.
 
 A file is checked completely before anything is written; of a pipe, the beginning is. Empty lines at the end are not
 records. After a failure, the error says how many records were written and which --skip continues from there.`,
@@ -75,7 +86,7 @@ records. After a failure, the error says how many records were written and which
 	flags.StringVarP(&f.codec, "codec", "z", "none", "none, gzip, snappy, lz4 or zstd")
 	flags.BoolVar(&f.notIdempotent, "no-idempotence", false, "do not number batches; a retry may then write a record twice")
 	flags.DurationVar(&f.linger, "linger", 5*time.Millisecond, "how long a batch waits for more records")
-	flags.Int32Var(&f.batchBytes, "batch-bytes", 1_000_000, "largest batch in bytes")
+	flags.Int32Var(&f.batchBytes, "batch-bytes", 1_000_000, "largest batch in bytes, before compression; unless given, it follows a raised max.message.bytes of the topic")
 	flags.Uint64Var(&f.skip, "skip", 0, "skip this many records of the input, to continue after a failure")
 	flags.BoolVar(&f.raw, "raw", false, "keep a byte order mark and empty lines at the end, and do not convert UTF-16")
 	flags.BoolVarP(&f.quiet, "quiet", "q", false, "print neither progress nor totals")
@@ -137,7 +148,7 @@ func (f *produceFlags) options() ([]kgo.Opt, error) {
 		return nil, usagef("--codec %q is none of none, gzip, snappy, lz4, zstd", f.codec)
 	}
 	opts := []kgo.Opt{
-		kgo.ProducerBatchCompression(codec), kgo.ProducerLinger(f.linger),
+		kgo.ProducerBatchCompression(codec), kgo.ProducerLinger(f.linger), kgo.BrokerMaxWriteBytes(requestBytesMax),
 		kgo.UnknownTopicRetries(1), kgo.AllowAutoTopicCreation(),
 		// A retry waits for new metadata, and records are given up only between two tries.
 		kgo.MetadataMinAge(250 * time.Millisecond),
@@ -233,6 +244,7 @@ func (a *App) produce(parent context.Context, topic string, f *produceFlags) err
 	if err := f.checkFormat(); err != nil {
 		return err
 	}
+	a.warnOfSeconds("timestamp", t.timestamp.UnixMilli())
 	ctx, stop := interruptible(parent)
 	defer stop()
 	complaint, beyond := &complaint{}, &atomic.Pointer[error]{}
@@ -250,11 +262,7 @@ func (a *App) produce(parent context.Context, topic string, f *produceFlags) err
 		}
 	}
 	limits := &topicLimits{session: f.client.session(client), topic: topic, batchBytes: int(f.batchBytes), compressed: f.codec != "none"}
-	limits.loadConfigs(ctx)
-	if !limits.compressed && limits.messageBytes > 0 {
-		// Small records must not add up to a batch that the topic refuses. The client counts a length prefix too.
-		batchBytes = int32(min(limits.batchBytes, max(limits.messageBytes+4, batchBytesMin)))
-	}
+	batchBytes = limits.sizeBatches(ctx, f.client.cmd.Flags().Changed("batch-bytes"))
 	typed := a.InTerminal && f.file == "-"
 	if typed && !f.quiet {
 		fmt.Fprintln(a.Err, "Type one record a line; Ctrl-D ends.")
@@ -316,6 +324,9 @@ func (p *production) run(ctx context.Context, in *input) error {
 	var watching sync.WaitGroup
 	watching.Go(func() { p.watch(sending, giveUp) })
 	readErr := in.feed(reading, func(r *kgo.Record) {
+		if p.client.BufferedProduceBytes()+int64(payloadBytes(r)) > bufferedBytesMax {
+			_ = p.client.Flush(sending) // the records report what failed
+		}
 		index := p.sent
 		p.sent++
 		p.client.Produce(sending, r, func(r *kgo.Record, err error) {

@@ -32,6 +32,8 @@ type input struct {
 	template *template
 	limits   *topicLimits
 	warn     func(string)
+
+	warnedOfSeconds bool
 }
 
 // each passes the records after --skip to yield, until the end of the input, a fault or the end of ctx.
@@ -48,6 +50,10 @@ func (in *input) each(ctx context.Context, text io.Reader, yield func(*kgo.Recor
 			return err
 		case n < in.flags.skip:
 			continue
+		}
+		if text := secondsWarning(r.Timestamp); text != "" && !in.warnedOfSeconds {
+			in.warnedOfSeconds = true
+			in.warn(reader.place() + ": " + text + "; retention may delete such records at once")
 		}
 		in.template.apply(in.limits.topic, r)
 		if err := in.limits.check(ctx, r); err != nil {
@@ -66,7 +72,7 @@ func (in *input) reader(text io.Reader) recordReader {
 		return newJSONReader(text)
 	}
 	lines := newLineReader(text, in.flags.keySeparator)
-	lines.raw, lines.warn = in.flags.raw, in.warn
+	lines.raw, lines.warn, lines.bytesMax = in.flags.raw, in.warn, max(lineBytesMax, in.limits.batchBytes)
 	return lines
 }
 
@@ -106,7 +112,7 @@ func (in *input) feed(ctx context.Context, send func(*kgo.Record)) error {
 		text = pipe
 	}
 	// A read may block forever, so this goroutine is not waited for once ctx has ended.
-	records := make(chan *kgo.Record, 1024)
+	records := make(chan *kgo.Record, min(1024, requestBytesMax/in.limits.batchBytes))
 	var readErr error // valid once records is closed
 	go func() {
 		defer close(records)
@@ -143,6 +149,7 @@ type topicLimits struct {
 	session    *session
 	topic      string
 	batchBytes int
+	follows    bool // batchBytes is the topic's limit
 	compressed bool
 
 	partitions   int // 0: not asked yet; -1: unknown
@@ -168,9 +175,9 @@ func (l *topicLimits) fault(r *kgo.Record) error {
 		return noPartition(l.topic, r.Partition, l.partitions)
 	case l.compacted && r.Key == nil:
 		return fmt.Errorf("topic %s is compacted, so each record needs a key (--key, --key-separator)", l.topic)
-	case bytes+batchOverheadMin > l.batchBytes:
-		return fmt.Errorf("a record of %d bytes does not fit in --batch-bytes %d", bytes, l.batchBytes)
-	case !l.compressed && l.messageBytes > 0 && bytes+batchOverheadMin > l.messageBytes:
+	case bytes+batchOverheadMin > l.batchBytes && (!l.follows || bytes+batchOverheadMin <= l.messageBytes):
+		return fmt.Errorf("a record of %d bytes does not fit in --batch-bytes %d; unless given, that follows a raised max.message.bytes of the topic", bytes, l.batchBytes)
+	case l.messageBytes > 0 && bytes+batchOverheadMin > l.messageBytes && (!l.compressed || bytes+batchOverheadMin > l.batchBytes):
 		return fmt.Errorf("a record of %d bytes does not fit in the topic's limit of %d: raise it with `millrace topic alter %s --config max.message.bytes=N`", bytes, l.messageBytes, l.topic)
 	}
 	return nil
@@ -184,10 +191,32 @@ func (l *topicLimits) loadPartitions(ctx context.Context) {
 	}
 }
 
+// sizeBatches returns the client's limit of a batch. Without --batch-bytes, that follows a higher limit of the topic
+// or, if the topic is yet to be created, of the broker.
+func (l *topicLimits) sizeBatches(ctx context.Context, given bool) int32 {
+	const lengthPrefix = 4 // which the client counts too
+	l.loadConfigs(ctx)
+	if !given && l.messageBytes == 0 {
+		if cluster, err := l.session.brokers(ctx); err == nil && len(cluster.Brokers) > 0 {
+			l.describe(ctx, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(cluster.Brokers[0].NodeID)), "message.max.bytes")
+		}
+	}
+	if l.follows = !given && l.messageBytes > messageBytesDefault; l.follows {
+		l.batchBytes = min(l.messageBytes, requestBytesMax-requestOverheadMax)
+		return int32(l.batchBytes + lengthPrefix)
+	}
+	if !l.compressed && l.messageBytes > 0 { // small records must not add up to a batch that the topic refuses
+		return int32(min(l.batchBytes, max(l.messageBytes+lengthPrefix, batchBytesMin)))
+	}
+	return int32(l.batchBytes)
+}
+
 func (l *topicLimits) loadConfigs(ctx context.Context) {
-	req := kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: l.topic, ConfigNames: []string{"cleanup.policy", "max.message.bytes"},
-	}}}
+	l.describe(ctx, kmsg.ConfigResourceTypeTopic, l.topic, "cleanup.policy", "max.message.bytes")
+}
+
+func (l *topicLimits) describe(ctx context.Context, kind kmsg.ConfigResourceType, name string, configs ...string) {
+	req := kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name, ConfigNames: configs}}}
 	resp, err := req.RequestWith(ctx, l.session)
 	if err != nil || len(resp.Resources) != 1 {
 		return
@@ -196,7 +225,7 @@ func (l *topicLimits) loadConfigs(ctx context.Context) {
 		switch c.Name {
 		case "cleanup.policy":
 			l.compacted = strings.Contains(deref(c.Value), "compact")
-		case "max.message.bytes":
+		case "max.message.bytes", "message.max.bytes":
 			l.messageBytes, _ = strconv.Atoi(deref(c.Value))
 		}
 	}

@@ -52,6 +52,9 @@ func (a *App) topicDeleteRecordsCommand() *cobra.Command {
 			if err := checkPartitions(partitions); err != nil {
 				return err
 			}
+			if place.kind == fromTime {
+				a.warnOfSeconds("before", place.number)
+			}
 			return client.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
 				rows, err := deleteRecords(ctx, adm, args[0], place, partitions)
 				if err != nil {

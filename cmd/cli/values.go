@@ -28,6 +28,24 @@ func parseTime(text string) (time.Time, error) {
 	return time.Time{}, fmt.Errorf("%q is neither milliseconds since 1970 nor a time like 2026-01-31T12:00:00Z", text)
 }
 
+// secondsWarning returns a warning if t, given in milliseconds, is more likely to have been meant in seconds; else "".
+// The range is 1973 to 5138 in seconds, and ends in 1973 in milliseconds.
+func secondsWarning(t time.Time) string {
+	n := t.UnixMilli()
+	if n < 1e8 || n >= 1e11 {
+		return ""
+	}
+	return fmt.Sprintf("timestamps are milliseconds, so %d is %s; if %s was meant, write %d000",
+		n, t.UTC().Format(time.DateOnly), time.Unix(n, 0).UTC().Format(time.RFC3339), n)
+}
+
+// warnOfSeconds prints the secondsWarning for the value of a flag.
+func (a *App) warnOfSeconds(flag string, milliseconds int64) {
+	if text := secondsWarning(time.UnixMilli(milliseconds)); text != "" {
+		fmt.Fprintf(a.Err, "warning: --%s: %s\n", flag, text)
+	}
+}
+
 // goDuration rewrites ISO 8601 (P1DT2H30M) and days (7d, 1d12h) for time.ParseDuration. Other text is unchanged.
 func goDuration(text string) string {
 	for _, form := range []string{`^p(?:(\d{1,9})d)?(?:t((?:\d+h)?(?:\d+m)?(?:[\d.]+s)?))?$`, `^(\d{1,9})d(\d.*)?$`} {

@@ -60,7 +60,7 @@ func (r BadRecord) Refusal() error {
 	case faultOffsetDelta:
 		e.Message = fmt.Sprintf("its offset delta is %d", w.badValue)
 	case faultSize:
-		e.Message = fmt.Sprintf("it has %d bytes, %d are allowed", w.badBytes, w.sizeMax)
+		e.Message = fmt.Sprintf("it has %d bytes, %d are allowed by max.decompressed.message.bytes", w.badBytes, w.sizeMax)
 	case faultNoKey:
 		e.Message = "a compacted topic takes no record without a key"
 	case faultTimestampOverflow:

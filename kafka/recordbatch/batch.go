@@ -98,7 +98,7 @@ func (b *Batch) ParseProduced(src []byte, bytesMax int) error {
 		return refuse(ErrInvalidRecord, "the base offset is %d instead of 0", int64(base))
 	}
 	if n > bytesMax {
-		return refuse(ErrTooLarge, "the batch has %d bytes, %d are allowed", n, bytesMax)
+		return refuse(ErrTooLarge, "the batch has %d bytes, %d are allowed by max.message.bytes", n, bytesMax)
 	}
 	if err := b.parse(src[:n]); err != nil {
 		return err

@@ -17,6 +17,10 @@ type Limits struct {
 	// uncompressed.
 	DecodedBytesMax int64
 	RecordBytesMax  int64
+	// DecodedSetting is what a refusal names as the source of DecodedBytesMax.
+	DecodedSetting string
+	// PlainBytesMax is the size up to which decompressed records may take more when they are stored, as uncompressed ones may.
+	PlainBytesMax int64
 	// UnpackBytesMax, if not 0, ends decompression earlier than DecodedBytesMax, for an event loop.
 	UnpackBytesMax int64
 	// Pack is how the batch is stored; the zero value stores it decoded. BatchBytesMax bounds it after a change of codec.
@@ -86,16 +90,16 @@ func (d *Decoder) Open(b *Batch, limits *Limits) error {
 	}
 	if int64(b.Count)*recordSizeMin > limits.DecodedBytesMax {
 		d.Close()
-		return refuse(ErrTooLarge, "%d records do not fit %d decompressed bytes", b.Count, limits.DecodedBytesMax)
+		return refuse(ErrTooLarge, "%d records do not fit %d decompressed bytes (%s)", b.Count, limits.DecodedBytesMax, limits.DecodedSetting)
 	}
 	if err := d.decompress(); err != nil {
 		d.Close()
 		return err
 	}
 	// Small records are larger when they are stored, so that the limit holds for that form, too.
-	if int64(d.decodedSizeBound()) > limits.DecodedBytesMax+model.HeaderSize+model.BlockHeaderSize {
+	if int64(len(d.records)) > limits.PlainBytesMax && int64(d.decodedSizeBound()) > limits.DecodedBytesMax+model.HeaderSize+model.BlockHeaderSize {
 		d.Close()
-		return refuse(ErrTooLarge, "%d records take more than %d bytes", b.Count, limits.DecodedBytesMax)
+		return refuse(ErrTooLarge, "%d records take more than %d bytes (%s)", b.Count, limits.DecodedBytesMax, limits.DecodedSetting)
 	}
 	if int64(b.Count)*recordSizeMin > int64(len(d.records)) {
 		err := refuse(ErrInvalidRecord, "%d records in %d decompressed bytes", b.Count, len(d.records))
@@ -112,9 +116,9 @@ func (d *Decoder) decompress() (err error) {
 	d.records, d.form, err = d.unpacker.Unpack(codec, d.batch.Records, most)
 	switch {
 	case errors.Is(err, packed.ErrTooLarge):
-		return refuse(ErrTooLarge, "more than %d decompressed bytes", most)
+		return refuse(ErrTooLarge, "more than %d decompressed bytes (%s)", most, d.limits.DecodedSetting)
 	case errors.Is(err, packed.ErrMemory):
-		return refuse(ErrMemory, "%d bytes of %s", len(d.batch.Records), codec)
+		return refuse(ErrMemory, "%d bytes of %s (queued.max.request.bytes)", len(d.batch.Records), codec)
 	case err != nil:
 		return refuse(ErrInvalidRecord, "%s: %v", codec, err)
 	case d.form == packed.Legacy && !d.packs():

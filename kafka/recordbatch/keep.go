@@ -44,7 +44,7 @@ func (d *Decoder) compress() (err error) {
 	k, method, size := &d.kept, d.limits.Pack, len(d.records)
 	if d.charge != nil {
 		if !d.charge(int64(size)) {
-			return refuse(ErrMemory, "%d bytes to compress into", size)
+			return refuse(ErrMemory, "%d bytes to compress into (queued.max.request.bytes)", size)
 		}
 		k.charged = int64(size)
 	}

@@ -86,12 +86,14 @@ func (p *brokerParser) fitRequestQueue() {
 		largest = decoded
 	}
 	needed := p.value(largest).Number
+	roomy := max(needed, p.value(request).Number*5/4) // one request may take only seven eighths of the queue
 	switch {
+	case !p.isSet(name) && given < roomy:
+		needed = roomy
 	case given >= needed:
 		return
-	case !p.isSet(name):
 	case given <= 0:
-		needed = max(needed, BrokerDefinition(name).defaultValue().Number)
+		needed = max(roomy, BrokerDefinition(name).defaultValue().Number)
 		p.notice(name, fmt.Sprintf("counts as %d: the queue is always bounded, and backpressure holds further requests", needed))
 	case given >= p.value(request).Number && !p.isSet(decoded):
 		p.notice(name, fmt.Sprintf("counts as %d, the value of %s", needed, decoded))

@@ -84,7 +84,8 @@ type Broker struct {
 	AdminListenSet         bool
 	AdminToken             string `json:"-"` // empty: the admin endpoint asks for none
 	AdminWrite             bool
-	ProduceDecodedBytesMax int64 // millrace.produce.decoded.bytes.max
+	ProduceDecodedBytesMax int64 // millrace.produce.decoded.bytes.max; see DecodedLimit
+	ProduceDecodedSet      bool
 	CacheBytes             int64 // millrace.cache.bytes
 	OutboundBytesMax       int64 // millrace.net.outbound.bytes.max
 	SlowReader             time.Duration

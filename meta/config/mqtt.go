@@ -22,7 +22,8 @@ type MQTT struct {
 	Listeners        []MQTTListener
 	Login            bool // the broker is secured: passwords are checked, and clients need one or a certificate
 	AllowAnonymous   bool // despite Login
-	PacketBytesMax   int
+	PacketBytesMax   int  // see Broker.MQTTPacketLimit
+	PacketBytesSet   bool
 	ReceiveMax       uint16
 	InflightMax      uint16
 	AliasMax         uint16
@@ -102,7 +103,7 @@ func (p *brokerParser) mqtt() MQTT {
 		AliasMax: uint16(number("alias.max")), KeepAliveMax: uint16(number("keep.alive.max")), SessionExpiryMax: uint32(number("session.expiry.max")),
 		FiltersMax: int(number("filters.max")), SessionsMax: int(number("sessions.max")), RetainedBytesMax: number("retained.index.bytes.max"),
 		QueueMessagesMax: int(number("queue.messages.max")), QueueBytesMax: number("queue.bytes.max"),
-		InflightMax: uint16(number("inflight.max")),
+		InflightMax: uint16(number("inflight.max")), PacketBytesSet: p.isSet("millrace.mqtt.packet.bytes.max"),
 	}
 }
 
@@ -116,8 +117,8 @@ func brokerMQTT() []*Definition {
 			Doc: "The addresses on which to serve MQTT (--mqtt), over TCP or, with ws://, over WebSocket. mqtts:// and wss:// add TLS, as the listeners MQTTS and WSS. Empty for none."},
 		{Name: "millrace.mqtt.allow.anonymous", Type: Bool, Default: "false",
 			Doc: "Whether a broker with logins or ACLs admits MQTT clients without a password or certificate, as User:ANONYMOUS."},
-		limited("millrace.mqtt.packet.bytes.max", Int, strconv.Itoa(MQTTPacketBytesDefault), 16, 64<<20,
-			"The largest packet that an MQTT client may send. A message must also fit max.message.bytes of its Kafka topic; the topic mqtt is created with room for a value above the default."),
+		limited("millrace.mqtt.packet.bytes.max", Int, strconv.Itoa(MQTTPacketBytesDefault), 16, mqttPacketBytesMax,
+			"The largest packet that an MQTT client may send. Unless set, it follows the highest max.message.bytes that was raised for the broker or a topic, up to socket.request.max.bytes. A message must also fit max.message.bytes of its Kafka topic; the topic mqtt is created with room for a value above the default."),
 		limited("millrace.mqtt.receive.max", Int, "1000", 1, math.MaxUint16,
 			"The Receive Maximum announced to MQTT 5 clients. One with more unreleased QoS 2 messages is disconnected."),
 		limited("millrace.mqtt.inflight.max", Int, "1024", 1, 1024,

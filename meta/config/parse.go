@@ -149,6 +149,7 @@ func (p *brokerParser) broker() *Broker {
 		AdminToken:             p.value("millrace.admin.token").Text,
 		AdminWrite:             p.value("millrace.admin.write").Bool,
 		ProduceDecodedBytesMax: number("millrace.produce.decoded.bytes.max"),
+		ProduceDecodedSet:      p.isSet("millrace.produce.decoded.bytes.max"),
 		CacheBytes:             number("millrace.cache.bytes"),
 		OutboundBytesMax:       number("millrace.net.outbound.bytes.max"),
 		SlowReader:             milliseconds(number("millrace.net.slow.reader.ms")),

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -130,9 +131,9 @@ func topicMessages() []*Definition {
 	timestamp, timestampValid := oneOf("CreateTime", "LogAppendTime")
 	decompressed, decompressedValid := between(1, 2147483639)
 	return []*Definition{
-		numbered("max.message.bytes", Int, "1048588", 0, "message.max.bytes",
+		numbered("max.message.bytes", Int, strconv.Itoa(messageBytesDefault), 0, "message.max.bytes",
 			"The largest batch that a producer may send, as it is on the wire (compressed where it is compressed)."),
-		checked(&Definition{Name: "max.decompressed.message.bytes", Type: Int, Default: "2147483639",
+		checked(&Definition{Name: "max.decompressed.message.bytes", Type: Int, Default: strconv.Itoa(decompressedBytesDefault),
 			Synonyms: same("max.decompressed.message.bytes"),
 			Doc:      "The largest record after decompression; a larger one is refused as invalid. millrace.produce.decoded.bytes.max bounds the whole batch besides."},
 			decompressed, decompressedValid),
