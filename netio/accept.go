@@ -17,6 +17,7 @@ import (
 const (
 	acceptBatchMax    = 64 // accepted by one event before connections have their turn
 	acceptPause       = 100 * time.Millisecond
+	proxiedPause      = 10 * time.Millisecond
 	keepAliveIdleSec  = 60
 	keepAliveEverySec = 15
 	keepAliveProbes   = 4
@@ -102,6 +103,10 @@ func (a *acceptor) accept() {
 		if a.held() {
 			return
 		}
+		if a.listener.Proxies != nil && len(s.loops[0].proxied.byFD) >= proxiedMax {
+			a.pause(proxiedPause)
+			return
+		}
 		fd, sa, err := unix.Accept4(a.fd, unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC)
 		switch err {
 		case nil:
@@ -119,16 +124,25 @@ func (a *acceptor) accept() {
 		a.rate.take()
 		s.rate.take()
 		c := &Conn{socket: socket{fd: fd}, listener: a.listener, asm: assembler{framing: a.listener.Framing}, address: addressOf(sa)}
-		if !s.entered(c) {
-			_ = unix.Close(fd)
-			continue
-		}
-		c.loop = s.leastLoaded()
-		if c.loop.index == 0 {
-			c.loop.openConn(c)
+		if a.listener.expectsHeaderFrom(c.address.Addr()) {
+			s.loops[0].awaitHeader(c)
 		} else {
-			c.loop.Post((*openTask)(c))
+			s.admit(c)
 		}
+	}
+}
+
+// admit gives c to a loop, or closes it where a limit forbids it. On loop 0.
+func (s *Server) admit(c *Conn) {
+	if !s.entered(c) {
+		_ = unix.Close(c.socket.fd)
+		return
+	}
+	c.loop = s.leastLoaded()
+	if c.loop.index == 0 {
+		c.loop.openConn(c)
+	} else {
+		c.loop.Post((*openTask)(c))
 	}
 }
 

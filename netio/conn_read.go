@@ -217,6 +217,8 @@ func (c *Conn) read(p []byte) (int, bool) {
 	n, err := c.socket.read(p)
 	if err == errTLSClient {
 		c.failTLS(err)
+	} else if err == errProxyUnexpected {
+		c.refuseHeader()
 	} else if err != nil {
 		c.loop.close(c, CauseIO)
 	}

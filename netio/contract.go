@@ -3,6 +3,7 @@ package netio
 import (
 	"crypto/tls"
 	"log/slog"
+	"net/netip"
 	"time"
 
 	"millrace/perf"
@@ -21,6 +22,12 @@ type Listener struct {
 	// WebSocket, if set, makes the bytes travel in WebSocket messages (RFC 6455) and lists the subprotocols, best first.
 	// The handler learns of a connection before its upgrade, so its own deadline for a first frame covers that.
 	WebSocket []string
+	// Proxies are the addresses whose connections must begin with a header of the PROXY protocol, version 1 or 2, within
+	// Options.HandshakeTimeout. The client's address in it replaces the proxy's, for the limits and for the handler. Other
+	// addresses are served as they are, and closed if they send a header.
+	Proxies []netip.Prefix
+	// ProxiesSetting is what the log names as the source of Proxies.
+	ProxiesSetting string
 	// ReadToEnd delivers all frames that arrived before a reset, and discards the replies, which must not be spliced. It
 	// is for protocols whose clients send and close without waiting for an answer.
 	ReadToEnd bool

@@ -12,6 +12,8 @@
 // registered once, edge-triggered. An event only sets a flag; Loop.pump then moves the connection as far
 // as it may go: send, take requests, send again, close. Not reading is all that pausing takes.
 //
+// A connection from a proxy is admitted only once its PROXY header has named the client (proxy.go).
+//
 // Bytes go from the socket (socket.go) through the assembler to the handler.
 // The assembler cuts bytes into frames without knowing where they come from. Small frames are handed out in
 // place from the loop's chunk; a frame that lacks 16 KiB or more is read straight into a leased buffer

@@ -61,6 +61,7 @@ type Loop struct {
 	draining      bool
 	stopping      bool
 	acceptors     []*acceptor // on loop 0 only
+	proxied       proxied     // on loop 0 only
 
 	mu      sync.Mutex
 	posted  []Task
@@ -185,6 +186,8 @@ func (l *Loop) onEvent(fd int, event netpoll.IOEvent, _ netpoll.IOFlags) error {
 		l.onWake()
 	case fd == l.timer.fd:
 		l.onTimer()
+	case l.proxied.byFD[fd] != nil:
+		l.readHeader(l.proxied.byFD[fd])
 	default:
 		for _, a := range l.acceptors {
 			if a.fd == fd {

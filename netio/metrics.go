@@ -22,6 +22,7 @@ const (
 	CauseHandler                        // Conn.Close or Exchange.Close
 	CauseStop                           // Server.Stop
 	CauseTLS                            // a failed or late handshake, or TLS on one side only
+	CauseProxy                          // a PROXY header that is missing, late, malformed or unexpected
 	causes
 )
 
@@ -48,6 +49,8 @@ func (c Cause) String() string {
 		return "handler"
 	case CauseTLS:
 		return "tls"
+	case CauseProxy:
+		return "proxy"
 	case CauseStop:
 		return "stop"
 	}

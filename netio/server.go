@@ -25,8 +25,9 @@ type Server struct {
 	byAddress addressRates
 	refusal   time.Time // when one was logged last; on loop 0
 
-	handshakeCPU chan struct{} // a token for each handshake that computes: half of the CPUs at most
-	tlsFailures  failureLog
+	handshakeCPU  chan struct{} // a token for each handshake that computes: half of the CPUs at most
+	tlsFailures   failureLog
+	proxyFailures failureLog
 
 	running  sync.WaitGroup // goroutines of the loops and of handshakes
 	stopOnce sync.Once
@@ -191,6 +192,9 @@ func (s *Server) stop(ctx context.Context) error {
 			a.close()
 		}
 		l.acceptors = nil
+		for _, c := range l.proxied.byFD {
+			l.dropProxied(c, nil)
+		}
 		closed.Done()
 	}))
 	closed.Wait() // from here on no connection is added

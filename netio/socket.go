@@ -82,6 +82,8 @@ func (s *socket) readKernel(p []byte) (int, error) {
 			if !s.heard {
 				if s.heard = true; isClientHello(p[:n]) {
 					return 0, errTLSClient
+				} else if isProxyHeader(p[:n]) {
+					return 0, errProxyUnexpected
 				}
 			}
 			// A short read has drained the socket, and later bytes bring another edge. A FIN that was already

@@ -87,7 +87,7 @@ func (l *Loop) onTimer() {
 			t.sweep = now.Add(min(t.period, handshakePoll))
 		} else if l.receiving.first != nil {
 			t.sweep = now.Add(min(t.period, slowSenderPoll))
-		} else if l.count > 0 {
+		} else if l.count > 0 || l.proxied.ages.first != nil {
 			t.sweep = now.Add(t.period)
 		}
 	}
@@ -142,6 +142,7 @@ func (l *Loop) sweep(now time.Time) {
 	}
 	l.sweepLingering(now)
 	l.sweepHandshakes(now)
+	l.sweepProxied(now)
 	if l.draining {
 		l.closeStalled(now)
 	}

@@ -66,7 +66,9 @@ func (h *handshake) pump() {
 	default:
 		err = h.step()
 	}
-	if err != nil {
+	if err == errProxyUnexpected {
+		h.conn.refuseHeader()
+	} else if err != nil {
 		h.conn.failTLS(err)
 	}
 }
@@ -77,6 +79,8 @@ func (h *handshake) awaitHello() error {
 	switch {
 	case err != nil:
 		return err
+	case isProxyHeader(start):
+		return errProxyUnexpected
 	case len(start) > 0 && start[0] != recordHandshake:
 		return errPlaintextClient
 	case c.socket.peer != peerSending && c.socket.shut():

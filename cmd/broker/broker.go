@@ -265,7 +265,7 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 // serve lets clients in.
 func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 	network := netio.Options{
-		Listeners: netListeners(b.config, endpoints), Loops: b.config.NetLoops,
+		Listeners: b.netListeners(endpoints), Loops: b.config.NetLoops, HandshakeTimeout: b.node.Settings().HandshakeTimeout(),
 		FrameBytesMax: b.config.RequestBytesMax, InflightBytesMax: b.config.QueuedRequestBytesMax,
 		OutboundBytesMax: b.config.OutboundBytesMax, ConnectionsMax: b.config.ConnectionsMax,
 		ConnectionsMaxPerAddress: cmp.Or(b.config.ConnectionsMaxPerAddress, -1), ConnectionsMaxOverrides: b.config.ConnectionsMaxOverrides,

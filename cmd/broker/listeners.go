@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
+	"slices"
 	"strconv"
 	"syscall"
 
@@ -59,16 +61,27 @@ func freePort(l *config.Listener) (int, error) {
 	return probe.Addr().(*net.TCPAddr).Port, nil
 }
 
-func netListeners(settings *config.Broker, endpoints []cluster.Endpoint) []netio.Listener {
+func (b *Broker) netListeners(endpoints []cluster.Endpoint) []netio.Listener {
 	var listeners []netio.Listener
-	for i, l := range settings.Listeners {
+	for i, l := range b.config.Listeners {
 		port := l.Port
 		if port == 0 && l.AdvertisedPort == 0 {
 			port = int(endpoints[i].Port)
 		}
-		listeners = append(listeners, netio.Listener{Name: l.Name, Address: net.JoinHostPort(l.Host, strconv.Itoa(port))})
+		listeners = append(listeners, b.netListener(l.Name, l.Host, port))
 	}
 	return listeners
+}
+
+// netListener returns a listener with what Kafka's and MQTT's have in common.
+func (b *Broker) netListener(name, host string, port int) netio.Listener {
+	l := netio.Listener{Name: name, Address: net.JoinHostPort(host, strconv.Itoa(port))}
+	l.Proxies, l.ProxiesSetting = b.config.Proxies(name)
+	if slices.ContainsFunc(l.Proxies, func(p netip.Prefix) bool { return p.Bits() == 0 }) {
+		b.log.Warn("whoever reaches the port can claim any address in a PROXY header: list only the load balancers",
+			"setting", l.ProxiesSetting, "address", l.Address)
+	}
+	return l
 }
 
 // listenHint adds the commands to the remedy of a port in use.

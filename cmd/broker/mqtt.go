@@ -2,20 +2,19 @@ package broker
 
 import (
 	"fmt"
-	"net"
 	"strconv"
 
 	"millrace/cmd/logs"
 	"millrace/meta/config"
 	"millrace/mqtt"
-	"millrace/netio"
 )
 
 // serveMQTT opens the MQTT listeners. A cluster member without any may still coordinate the sessions.
 func (b *Broker) serveMQTT() (err error) {
 	o := mqtt.Options{Node: b.node, Partitions: b.partitions, Beside: b.net, Pool: b.pool, Logger: logs.For(b.log, "mqtt"), Version: b.program.Version}
 	for i, l := range b.config.MQTT.Listeners {
-		listener := netio.Listener{Name: fmt.Sprint(l.Name(), i+1), Address: net.JoinHostPort(l.Host, strconv.Itoa(l.Port))}
+		listener := b.netListener(l.Name(), l.Host, l.Port)
+		listener.Name += strconv.Itoa(i + 1)
 		if l.UsesWebSocket() {
 			listener.WebSocket = []string{"mqtt", "mqttv3.1"}
 		}

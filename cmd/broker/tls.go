@@ -56,7 +56,6 @@ func (b *Broker) openTLS(network *netio.Options, listeners []config.Listener) er
 			network.Listeners[i].TLS = server.Config()
 		}
 	}
-	network.HandshakeTimeout = settings.HandshakeTimeout()
 	b.watchCertificates()
 	return nil
 }

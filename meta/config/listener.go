@@ -204,6 +204,12 @@ func (b *Broker) AllListeners() []Listener {
 func (b *Broker) listenersFor(name string) []Listener {
 	if _, setting := ofListener(name); strings.HasPrefix(setting, "ssl.") {
 		return b.AllListeners()
+	} else if setting == proxyAddresses {
+		list := slices.Clone(b.Listeners)
+		for _, l := range b.MQTT.Listeners {
+			list = append(list, Listener{Name: l.Name()})
+		}
+		return list
 	}
 	return b.Listeners
 }

@@ -109,6 +109,7 @@ func brokerNetwork() []*Definition {
 			"The largest request; a larger one closes its connection.")),
 		{Name: "queued.max.request.bytes", Type: Long, Default: "268435456",
 			Doc: "How many bytes of requests may be in the broker at once, of all connections. Beyond it no more is read from sockets until some are answered. The paused requests of slow senders may take a quarter more. 0 or less means the default, which grows to fit socket.request.max.bytes."},
+		proxyDefinition(),
 		limited("fetch.max.bytes", Int, "57671680", 1024, math.MaxInt32, "The most bytes that one fetch is answered with, whatever the client asks for."),
 		limited("max.request.partition.size.limit", Int, "2000", 1, math.MaxInt32,
 			"How many partitions one DescribeTopicPartitions answers; it says where the next goes on."),

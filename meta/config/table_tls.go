@@ -63,7 +63,7 @@ func brokerTLS() []*Definition {
 	}
 	check, valid := atLeast(1)
 	return append(list, &Definition{Name: "millrace.tls.handshake.ms", Type: Int, Default: "10000", Check: check, Valid: valid, Importance: Low,
-		Doc: "How long a client may take from connecting to the end of its TLS handshake."})
+		Doc: "How long a client may take from connecting to the end of its TLS handshake, and a load balancer for its PROXY header."})
 }
 
 const rowsOfJavaTLS = `

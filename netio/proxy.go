@@ -1,0 +1,112 @@
+package netio
+
+import (
+	"errors"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/panjf2000/gnet/v2/pkg/netpoll"
+)
+
+const (
+	// proxiedMax bounds the connections whose header is awaited. While there are that many, further ones wait in the
+	// kernel's backlog, and a header has only proxyGrace to arrive.
+	proxiedMax = 256
+	proxyGrace = time.Second
+)
+
+var (
+	errProxyLate       = errors.New("the PROXY header did not arrive in time")
+	errProxyUnexpected = errors.New("a PROXY header came from an address that is not listed")
+)
+
+// proxied are the connections from proxies whose header is incomplete. They stay on loop 0 and count for no limit, so that
+// each is admitted once, under its client's address. What has arrived of a header stays in the kernel.
+type proxied struct {
+	byFD map[int]*Conn
+	ages ageList // by accept; a place of Conn.idle
+}
+
+func (n *Listener) expectsHeaderFrom(a netip.Addr) bool {
+	return slices.ContainsFunc(n.Proxies, func(p netip.Prefix) bool { return p.Contains(a) })
+}
+
+// awaitHeader takes a connection that a proxy has opened. On loop 0, as is all that follows.
+func (l *Loop) awaitHeader(c *Conn) {
+	if err := l.poller.AddRead(&netpoll.PollAttachment{FD: c.socket.fd}, true); err != nil {
+		l.server.options.Logger.Warn("connection not registered", "error", err)
+		c.socket.close()
+		return
+	}
+	if l.proxied.byFD == nil {
+		l.proxied.byFD = map[int]*Conn{}
+	}
+	l.proxied.byFD[c.socket.fd] = c
+	l.proxied.ages.touch(&c.idle, c, l.now())
+	l.timer.sweepBy(l.timer.period)
+	l.readHeader(c)
+}
+
+// readHeader admits c if its header is whole, and leaves what follows the header unread.
+func (l *Loop) readHeader(c *Conn) {
+	shut := c.socket.shut() // before the look, which then sees all that will ever come
+	start, err := c.socket.peek(l.chunk[:proxyV2BytesMax])
+	client, n, fault := parseProxyHeader(start)
+	switch {
+	case fault != nil:
+		l.dropProxied(c, fault)
+	case err != nil, n == 0 && shut:
+		l.dropProxied(c, nil) // health checks end like this
+	case n > 0:
+		c.socket.heard = true // this header is expected
+		if taken, _ := c.socket.readKernel(l.chunk[:n]); taken != n {
+			l.dropProxied(c, nil)
+			return
+		}
+		l.forgetProxied(c)
+		_ = l.poller.Delete(c.socket.fd) // it cannot fail for a descriptor that is registered
+		if c.socket = (socket{fd: c.socket.fd}); client.IsValid() {
+			c.address = client
+		}
+		l.server.admit(c)
+	}
+}
+
+func (l *Loop) forgetProxied(c *Conn) {
+	delete(l.proxied.byFD, c.socket.fd)
+	l.proxied.ages.remove(&c.idle)
+}
+
+// dropProxied closes a connection that was never admitted. A fault is counted and logged.
+func (l *Loop) dropProxied(c *Conn, fault error) {
+	if fault != nil {
+		l.server.metrics.closed[CauseProxy].Add(1)
+		l.logProxyFault(c, fault)
+	}
+	l.forgetProxied(c)
+	c.socket.close()
+}
+
+func (l *Loop) sweepProxied(now time.Time) {
+	timeout := l.server.options.HandshakeTimeout
+	if len(l.proxied.byFD) >= proxiedMax {
+		timeout = min(timeout, proxyGrace)
+	}
+	for c := l.proxied.ages.expired(now, timeout); c != nil; c = l.proxied.ages.expired(now, timeout) {
+		l.dropProxied(c, errProxyLate)
+	}
+}
+
+// refuseHeader closes a connection that begins with a header which nobody asked for. On its own loop.
+func (c *Conn) refuseHeader() {
+	c.loop.logProxyFault(c, errProxyUnexpected)
+	c.loop.close(c, CauseProxy)
+}
+
+func (l *Loop) logProxyFault(c *Conn, fault error) {
+	if l.server.proxyFailures.isNew(c.listener.Name+fault.Error(), l.now()) {
+		l.server.options.Logger.Warn("PROXY protocol: connection closed", "err", fault, "listener", c.listener.Name,
+			"remote", c.RemoteAddress(), "setting", c.listener.ProxiesSetting)
+	}
+}
