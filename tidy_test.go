@@ -75,6 +75,7 @@ var rooms = []room{
 	{dir: "kafka/call", may: []string{"access/acl", "node", "engine/.", "meta/cluster", "kafka/errcode"}, packages: kmsg},
 	{dir: "kafka/adminapi", may: []string{"access", "packed", "perf", "node", "engine", "meta", "kafka/call", "kafka/errcode"}, packages: kmsg},
 	{dir: "kafka/groupapi", may: []string{"access/acl", "node", "engine/model", "meta", "kafka/call", "kafka/errcode", "kafka/group", "kafka/txn"}, packages: kmsg},
+	{dir: "kafka/offsetstopic", may: []string{"node", "engine/model", "meta", "kafka/group", "kafka/wire"}, packages: kmsg},
 	{dir: "kafka/txnapi", may: []string{"access/acl", "node", "engine", "kafka/call", "kafka/errcode", "kafka/group", "kafka/txn"}, packages: kmsg},
 	{dir: "kafka/txn", may: []string{"engine/model", "perf/fields"}, packages: kmsg, pure: true},
 	{dir: "kafka/wire", pure: true},

@@ -208,6 +208,9 @@ func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 		s.code = errcode.Of(err)
 		return
 	}
+	if node.IsInternal(s.found.Topic) {
+		f.loop.server.explainEmptyOffsetsTopic()
+	}
 	if s.cache = (tailcache.View{}); !f.uncached && f.e.version >= cachedFetchVersion {
 		s.cache = s.found.Shard.ConsumerCache().View()
 	}

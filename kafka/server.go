@@ -54,7 +54,7 @@ type Server struct {
 	damage        damageLog
 	slow          slowLog
 
-	refusedTopics, largeBatches, largeRequests oncePerMinute
+	refusedTopics, largeBatches, largeRequests, offsetsFetches oncePerMinute
 }
 
 // oncePerMinute limits a log line about something that clients retry.
@@ -200,6 +200,13 @@ func (a *api) admits(version int16) bool {
 		return version >= 3 && version <= a.max
 	}
 	return version >= a.min && version <= a.max
+}
+
+// explainEmptyOffsetsTopic tells the operator why a lag monitor sees nothing.
+func (s *Server) explainEmptyOffsetsTopic() {
+	if s.offsetsFetches.due(s.o.Now()) && !s.node.Settings().FillsOffsetsTopic() {
+		s.o.Logger.Warn("a client fetches " + node.OffsetsTopic + ", which gets no records unless " + config.FillOffsetsTopic + "=true")
+	}
 }
 
 // logRefused logs that a connection was closed for what it sent, at most once a second.

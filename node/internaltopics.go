@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 
 	"millrace/access/acl"
@@ -9,7 +10,7 @@ import (
 )
 
 // OffsetsTopic is where Kafka keeps committed offsets. Here they are part of the cluster state, and a client that asks for
-// the topic gets an empty, read-only stand-in.
+// the topic gets a read-only stand-in, which is empty unless config.FillOffsetsTopic is on.
 const OffsetsTopic = "__consumer_offsets"
 
 // internalIDPrefix begins the id of the stand-in. The name cannot identify it, because users may own a topic of that name.
@@ -18,6 +19,29 @@ const internalIDPrefix = "internal"
 // IsInternal reports whether t is the stand-in for OffsetsTopic.
 func IsInternal(t *cluster.Topic) bool {
 	return t.Name == OffsetsTopic && string(t.ID[:len(internalIDPrefix)]) == internalIDPrefix
+}
+
+// CheckOffsetsTopic returns why config.FillOffsetsTopic cannot take effect. Below its feature level the topic's leader
+// might run a program that does not fill it.
+func CheckOffsetsTopic(image *cluster.Image) error {
+	return cmp.Or(checkOffsetsTopicName(image), image.Require(cluster.LevelOffsetsTopic, config.FillOffsetsTopic))
+}
+
+// CheckStaticOffsetsTopic refuses config.FillOffsetsTopic among a broker's own settings while the name is taken. It does not ask
+// for the feature level, so that a node can be upgraded with the setting.
+func CheckStaticOffsetsTopic(image *cluster.Image, static *config.Broker) error {
+	if !config.NewResolver(static, nil, nil).FillsOffsetsTopic() {
+		return nil
+	}
+	return checkOffsetsTopicName(image)
+}
+
+func checkOffsetsTopicName(image *cluster.Image) error {
+	if t := image.TopicByName([]byte(OffsetsTopic)); t != nil && !IsInternal(t) {
+		return fmt.Errorf("%s is refused: %s is an ordinary topic here, whose records stay untouched; leave the setting out, or first delete that topic",
+			config.FillOffsetsTopic, OffsetsTopic)
+	}
+	return nil
 }
 
 // CheckWritable refuses producers the topics that the broker keeps for itself. Without MQTT, its names are anybody's.

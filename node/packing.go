@@ -16,6 +16,9 @@ func (n *Node) CheckLevel(configs map[string]string) error {
 	if _, set := configs[config.MQTTTopics]; set && n.Image().Level < cluster.LevelMQTT {
 		return n.Image().Require(cluster.LevelMQTT, config.MQTTTopics)
 	}
+	if _, set := configs[config.FillOffsetsTopic]; set && n.Image().Level < cluster.LevelOffsetsTopic {
+		return n.Image().Require(cluster.LevelOffsetsTopic, config.FillOffsetsTopic)
+	}
 	if _, set := configs[config.KeepCompressed]; !set {
 		return nil
 	}

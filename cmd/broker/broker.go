@@ -19,6 +19,7 @@ import (
 	"millrace/engine/tailcache"
 	"millrace/kafka"
 	"millrace/kafka/group"
+	"millrace/kafka/offsetstopic"
 	"millrace/meta"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
@@ -67,6 +68,7 @@ type Broker struct {
 	node       *node.Node
 	kafka      *kafka.Server
 	partitions *partition.Service
+	offsets    *offsetstopic.Service
 	mqtt       *mqtt.Server
 	net        *netio.Server
 
@@ -240,7 +242,7 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 			b.log.Info("leader epochs raised after an unclean stop", "partitions", raised.Partitions)
 		}
 	}
-	if err := node.CheckStaticPacking(b.machine.Image(), b.config); err != nil {
+	if err := checkStatic(b.machine.Image(), b.config); err != nil {
 		return err
 	}
 	b.node = node.New(node.Options{Config: b.config, Advertised: endpoints, Dirs: &b.dirs, Cluster: b.machine,
@@ -293,6 +295,7 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 	b.node.OnSettings(b.limitConnections)
 	b.machine.OnChange(b.limitAddresses)
 	b.partitions = partition.Start(partition.Options{Node: b.node, Pool: b.pool, Logger: logs.For(b.log, "mqtt"), Fences: mqtt.CoordinatorChanged})
+	b.offsets = offsetstopic.Start(offsetstopic.Options{Node: b.node, Groups: b.groups, Partitions: b.partitions, Logger: logs.For(b.log, "kafka")})
 	if err := b.serveMQTT(); err != nil {
 		return err
 	}
@@ -378,6 +381,7 @@ func (b *Broker) Close(ctx context.Context) error {
 		b.mqtt.Close(ctx)
 	}
 	if b.partitions != nil {
+		b.offsets.Close()
 		b.partitions.Close()
 	}
 	if b.kafka != nil {

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"strings"
@@ -17,7 +18,7 @@ import (
 func (b *Broker) Reread(again *config.Broker) error {
 	now, waiting, err := b.config.Reread(again)
 	if err == nil {
-		err = node.CheckStaticPacking(b.node.Image(), now)
+		err = checkStatic(b.node.Image(), now)
 	}
 	if err != nil {
 		return err
@@ -29,6 +30,11 @@ func (b *Broker) Reread(again *config.Broker) error {
 		b.log.Warn("settings that changed wait for the next start", "settings", strings.Join(waiting, ","))
 	}
 	return nil
+}
+
+// checkStatic refuses a broker's own settings that the cluster state rules out.
+func checkStatic(image *cluster.Image, static *config.Broker) error {
+	return cmp.Or(node.CheckStaticPacking(image, static), node.CheckStaticOffsetsTopic(image, static))
 }
 
 func (b *Broker) setLogLevels(r *config.Resolver) {

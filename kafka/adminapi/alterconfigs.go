@@ -192,6 +192,9 @@ func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.
 	if err == nil {
 		err = s.node.CheckLevel(configs)
 	}
+	if on := configs[config.FillOffsetsTopic]; err == nil && on != current[config.FillOffsetsTopic] && strings.EqualFold(strings.TrimSpace(on), "true") {
+		err = node.CheckOffsetsTopic(image)
+	}
 	if err == nil && scope == config.ScopeTopic {
 		err = cmp.Or(node.CheckClaims(a.name, configs), s.node.Settings().CheckTopic(configs))
 	}

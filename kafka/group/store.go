@@ -29,6 +29,7 @@ type Store struct {
 	offsets int // of all groups
 
 	transactions map[string]*txn.State
+	watch        *Watch // nil: none
 }
 
 // stored is what is kept of one group.
@@ -76,6 +77,9 @@ func (s *Store) Apply(command []byte) ([]byte, error) {
 }
 
 func (s *Store) applyLocked(c *Change) error {
+	if c.kind != kindDeleteTopic && c.kind != kindTransaction {
+		s.watch.note(c.Group)
+	}
 	switch c.kind {
 	case kindPutClassic:
 		g := s.groupLocked(c.Group)
@@ -109,6 +113,7 @@ func (s *Store) applyLocked(c *Change) error {
 			if t := g.topics[c.Topic]; t != nil {
 				s.offsets -= len(t.partitions)
 				delete(g.topics, c.Topic)
+				s.watch.note(id)
 			} else if len(g.staged) == 0 {
 				continue
 			}
@@ -435,6 +440,7 @@ func (s *Store) Restore(snapshot []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.groups, s.offsets, s.transactions = groups, offsets, transactions
+	s.watch.noteAll()
 	return nil
 }
 

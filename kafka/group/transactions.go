@@ -39,6 +39,7 @@ func (s *Store) applyTransactionLocked(c *txn.Change) {
 		if g := s.groups[id]; g != nil {
 			s.endStagedLocked(g, c.ID, c.Phase == txn.PrepareCommit)
 			s.forgetLocked(id, g)
+			s.watch.note(id)
 		}
 	}
 }

@@ -19,6 +19,7 @@ const (
 	LevelEnforced     Level = 6             // what the members enforce; credentials in the order of their changes; queues of MQTT sessions
 	LevelRPC                = LevelEnforced // typed calls between nodes, on one link per peer
 	LevelTransactions       = LevelEnforced
+	LevelOffsetsTopic       = LevelEnforced
 	LevelMax                = LevelEnforced
 )
 

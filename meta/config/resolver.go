@@ -121,6 +121,12 @@ func (r *Resolver) SlowRequest() time.Duration {
 	return milliseconds(r.broker("millrace.log.slow.request.ms").Number)
 }
 
+// FillOffsetsTopic is the setting by which __consumer_offsets gets its records.
+const FillOffsetsTopic = "millrace.offsets.topic.enable"
+
+// FillsOffsetsTopic returns the value of FillOffsetsTopic.
+func (r *Resolver) FillsOffsetsTopic() bool { return r.broker(FillOffsetsTopic).Bool }
+
 // ConnectionsMax returns how many connections there may be, how many of an address, and exceptions by address.
 func (r *Resolver) ConnectionsMax() (all, perAddress int, overrides map[string]int) {
 	overrides, _ = parseOverrides(r.broker("max.connections.per.ip.overrides").Text) // it was checked

@@ -189,6 +189,8 @@ func brokerOwn() []*Definition {
 			Doc: "Whether the admin endpoint may change topics, their configs and records, and configs of brokers, and delete groups. Without it the admin endpoint only reads."},
 		limited("millrace.produce.decoded.bytes.max", Long, "67108864", 1<<20, math.MaxInt32,
 			"How large one produced batch may get when it is decompressed; a larger one is answered with MESSAGE_TOO_LARGE. Unless set, it follows a higher max.message.bytes or max.decompressed.message.bytes that the topic was given, up to queued.max.request.bytes. It counts against queued.max.request.bytes while it is decoded."),
+		{Name: FillOffsetsTopic, Type: Bool, Default: "false", Dynamic: true,
+			Doc: "Whether committed offsets and the state of groups are copied to __consumer_offsets in Kafka's format, for lag monitors such as Burrow. Give all nodes the same value. It needs feature level 6, and is refused while an ordinary topic has that name."},
 		limited("millrace.cache.bytes", Long, "67108864", 0, 1<<36,
 			"Memory for the newest batches, from which consumers and followers that keep up are served. Only partitions with such readers use it, and a batch stays for 20 seconds at most. 0 turns the cache off."),
 		limited("millrace.net.outbound.bytes.max", Long, "4194304", 64<<10, math.MaxInt32,

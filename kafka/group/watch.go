@@ -1,0 +1,78 @@
+package group
+
+import "millrace/kafka/group/consumer"
+
+// Watch collects which groups of a Store have changed, for a reader that copies their state elsewhere. Changes of one
+// group merge, so applying never waits for the reader.
+type Watch struct {
+	store  *Store
+	notify func()
+
+	// Guarded by the store's mutex.
+	changed map[string]struct{}
+	all     bool // any group may have changed
+}
+
+// watchedGroupsMax bounds the ids that a Watch remembers: groups may come and go while its reader is stuck.
+const watchedGroupsMax = 1 << 16
+
+// Watch returns the store's one watch, for which all groups count as changed. notify is called under the store's lock when
+// there is something to Take again; it must not block.
+func (s *Store) Watch(notify func()) *Watch {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.watch = &Watch{store: s, notify: notify, all: true}
+	return s.watch
+}
+
+// Close ends the watch.
+func (w *Watch) Close() {
+	w.store.mu.Lock()
+	defer w.store.mu.Unlock()
+	w.store.watch = nil
+}
+
+// Take returns the groups that changed since the last call, or that any group may have, also one that no longer exists.
+func (w *Watch) Take() (changed map[string]struct{}, all bool) {
+	w.store.mu.Lock()
+	defer w.store.mu.Unlock()
+	changed, all = w.changed, w.all
+	w.changed, w.all = nil, false
+	return changed, all
+}
+
+// note may be called on a nil Watch, as may noteAll.
+func (w *Watch) note(id string) {
+	switch {
+	case w == nil || w.all:
+	case len(w.changed) == watchedGroupsMax:
+		w.noteAll()
+	case w.changed == nil:
+		w.changed = map[string]struct{}{id: {}}
+		w.notify()
+	default:
+		w.changed[id] = struct{}{}
+	}
+}
+
+func (w *Watch) noteAll() {
+	if w != nil {
+		w.changed, w.all = nil, true
+		w.notify()
+	}
+}
+
+// Membership returns a group's last generation, or the changes that add up to its state in the consumer protocol. It has
+// neither if it never had members. The results must not be changed.
+func (s *Store) Membership(id string) (*Classic, []consumer.Change) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	switch g := s.groups[id]; {
+	case g == nil:
+		return nil, nil
+	case g.consumer != nil:
+		return nil, g.consumer.Changes()
+	default:
+		return g.classic, nil
+	}
+}
