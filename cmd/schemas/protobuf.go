@@ -1,0 +1,218 @@
+package schemas
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/bufbuild/protocompile"
+	"github.com/bufbuild/protocompile/ast"
+	"github.com/bufbuild/protocompile/linker"
+	"github.com/bufbuild/protocompile/parser"
+	"github.com/bufbuild/protocompile/reporter"
+	"github.com/bufbuild/protocompile/walk"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/dynamicpb"
+)
+
+const (
+	rootFile      = "(schema)"
+	nameBytesMax  = 512 // of a full name, which repeats those around it
+	nestingMax    = 100
+	messageValues = 4 // what a message costs beyond its fields, in values
+)
+
+// commonImports are files that registries supply themselves, so that schemas import them without a reference. Only the
+// numbers and types of their fields matter here.
+func commonImports() map[string]string {
+	const head = `syntax = "proto3"; `
+	const google = head + "package google.type; "
+	return map[string]string{
+		"confluent/type/decimal.proto": head + "package confluent.type; message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }",
+		"confluent/meta.proto": head + `package confluent; import "google/protobuf/descriptor.proto";
+			message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; }
+			extend google.protobuf.FileOptions { Meta file_meta = 1088; }
+			extend google.protobuf.MessageOptions { Meta message_meta = 1088; }
+			extend google.protobuf.FieldOptions { Meta field_meta = 1088; }
+			extend google.protobuf.EnumOptions { Meta enum_meta = 1088; }
+			extend google.protobuf.EnumValueOptions { Meta enum_value_meta = 1088; }`,
+		"google/type/date.proto":      google + "message Date { int32 year = 1; int32 month = 2; int32 day = 3; }",
+		"google/type/timeofday.proto": google + "message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }",
+		"google/type/money.proto":     google + "message Money { string currency_code = 1; int64 units = 2; int32 nanos = 3; }",
+	}
+}
+
+type protobufDecoder struct {
+	file  linker.File
+	types anyTypes
+}
+
+// anyTypes resolves the content of an Any, but no extension, which measure would not see.
+type anyTypes struct {
+	protoregistry.MessageTypeResolver
+	protoregistry.ExtensionTypeResolver
+}
+
+func compileProtobuf(ctx context.Context, sources []source) (decoder, error) {
+	texts := commonImports()
+	sources[len(sources)-1].name = rootFile
+	for _, s := range sources {
+		if err := checkShape(s); err != nil {
+			return nil, err
+		}
+		texts[s.name] = s.text
+	}
+	// The accessor keeps imports away from the file system.
+	resolver := protocompile.WithStandardImports(&protocompile.SourceResolver{Accessor: protocompile.SourceAccessorFromMap(texts)})
+	files, err := (&protocompile.Compiler{Resolver: resolver, MaxParallelism: 1}).Compile(ctx, rootFile)
+	if err != nil {
+		return nil, err
+	}
+	d := &protobufDecoder{files[0], anyTypes{linker.ResolverFromFile(files[0]), new(protoregistry.Types)}}
+	return d.decode, nil
+}
+
+// checkShape comes before linking, which recurses and keeps the full name of everything.
+func checkShape(s source) error {
+	faults := reporter.NewHandler(nil)
+	tree, err := parser.Parse(s.name, strings.NewReader(s.text), faults)
+	if err != nil {
+		return err
+	}
+	depth := 0
+	enter := ast.WithBefore(func(ast.Node) error {
+		if depth++; depth > 2*nestingMax {
+			return errors.New("it is nested too deep")
+		}
+		return nil
+	})
+	if err := ast.Walk(tree, &ast.SimpleVisitor{}, enter, ast.WithAfter(func(ast.Node) error { depth--; return nil })); err != nil {
+		return err
+	}
+	parsed, err := parser.ResultFromAST(tree, false, faults)
+	if err != nil {
+		return err
+	}
+	return walk.DescriptorProtos(parsed.FileDescriptorProto(), func(name protoreflect.FullName, _ proto.Message) error {
+		if len(name) > nameBytesMax {
+			return fmt.Errorf("it has a full name of more than %d bytes", nameBytesMax)
+		}
+		return nil
+	})
+}
+
+func (d *protobufDecoder) decode(payload []byte, left *budget) ([]byte, error) {
+	kind, payload, err := d.messageOf(payload)
+	if err != nil {
+		return nil, err
+	}
+	if err := d.measure(left, kind, payload, 0); err != nil {
+		return nil, err
+	}
+	message := dynamicpb.NewMessage(kind)
+	if err := (proto.UnmarshalOptions{AllowPartial: true, Resolver: d.types}).Unmarshal(payload, message); err != nil {
+		return nil, err
+	}
+	text, err := protojson.MarshalOptions{AllowPartial: true, UseProtoNames: true, Resolver: d.types}.Marshal(message)
+	if err != nil {
+		return nil, err
+	}
+	return compactJSON(text) // protojson varies its spaces on purpose
+}
+
+// messageOf reads the path to the message's type within the file: a count and as many indexes. No index means the first.
+func (d *protobufDecoder) messageOf(payload []byte) (kind protoreflect.MessageDescriptor, rest []byte, _ error) {
+	errIndex := errors.New("the message index names no message of the schema")
+	count, n := binary.Varint(payload)
+	if n <= 0 || count < 0 {
+		return nil, nil, errIndex
+	}
+	rest = payload[n:]
+	for i, among := int64(0), d.file.Messages(); i < max(count, 1); i, among = i+1, kind.Messages() {
+		var index int64
+		if count > 0 {
+			if index, n = binary.Varint(rest); n <= 0 {
+				return nil, nil, errIndex
+			}
+			rest = rest[n:]
+		}
+		if index < 0 || index >= int64(among.Len()) {
+			return nil, nil, errIndex
+		}
+		kind = among.Get(int(index))
+	}
+	return kind, rest, nil
+}
+
+// measure charges what a message would expand to, without building it.
+func (d *protobufDecoder) measure(left *budget, kind protoreflect.MessageDescriptor, b []byte, depth int) error {
+	if depth > nestingMax {
+		return fmt.Errorf("messages are nested more than %d deep", nestingMax)
+	}
+	isAny := kind.FullName() == "google.protobuf.Any"
+	var typeURL, packed []byte
+	err := left.charge(messageValues*valueBytes + kind.Fields().Len())
+	for len(b) > 0 && err == nil {
+		number, wire, n := protowire.ConsumeField(b)
+		if n < 0 {
+			return protowire.ParseError(n)
+		}
+		_, _, tagBytes := protowire.ConsumeTag(b)
+		value := b[tagBytes:n]
+		switch b = b[n:]; wire {
+		case protowire.BytesType:
+			if value, _ = protowire.ConsumeBytes(value); isAny && number == 1 {
+				typeURL = value
+			} else if isAny && number == 2 {
+				packed = value
+			}
+		case protowire.StartGroupType:
+			value, _ = protowire.ConsumeGroup(number, value)
+		}
+		switch field := kind.Fields().ByNumber(number); {
+		case field == nil:
+		case field.Message() == nil:
+			err = left.charge(len(field.Name()) + scalarBytes(field, value))
+		case wire == protowire.BytesType || wire == protowire.StartGroupType:
+			if err = left.charge(len(field.Name())); err == nil {
+				err = d.measure(left, field.Message(), value, depth+1)
+			}
+		}
+	}
+	if err != nil || len(typeURL) == 0 {
+		return err
+	}
+	content, err := d.types.FindMessageByURL(string(typeURL))
+	if err != nil {
+		return fmt.Errorf("an Any holds %.100q, which the schema does not import", typeURL)
+	}
+	return d.measure(left, content.Descriptor(), packed, depth+1)
+}
+
+// scalarBytes estimates what one value, or a packed run of them, expands to.
+func scalarBytes(field protoreflect.FieldDescriptor, value []byte) (size int) {
+	switch field.Kind() {
+	case protoreflect.StringKind, protoreflect.BytesKind:
+		return valueBytes + len(value)
+	case protoreflect.DoubleKind, protoreflect.Fixed64Kind, protoreflect.Sfixed64Kind:
+		return valueBytes * len(value) / 8
+	case protoreflect.FloatKind, protoreflect.Fixed32Kind, protoreflect.Sfixed32Kind:
+		return valueBytes * len(value) / 4
+	}
+	for number, n := protowire.ConsumeVarint(value); n > 0 && size <= expandedBytesMax; number, n = protowire.ConsumeVarint(value) {
+		if size, value = size+valueBytes, value[n:]; field.Enum() != nil {
+			symbols := field.Enum().Values()
+			size += symbols.Len() / 16 // they are searched one by one
+			if symbol := symbols.ByNumber(protoreflect.EnumNumber(number)); symbol != nil {
+				size += len(symbol.Name())
+			}
+		}
+	}
+	return size
+}
