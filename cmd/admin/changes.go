@@ -48,23 +48,34 @@ func readJSON(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 }
 
 func (s *Server) change(c change) handler {
+	return s.write(func(v *view, r *request) (any, error) {
+		request, err := c(v, r.body)
+		if err != nil {
+			return nil, err
+		}
+		return struct{}{}, v.do(r.Context(), authorOf(r), request)
+	})
+}
+
+// write returns the handler of a POST.
+func (s *Server) write(act func(*view, *request) (any, error)) handler {
 	return func(w http.ResponseWriter, r *request) {
-		body, err := s.carryOut(c, r)
+		body, err := s.carryOut(act, r)
 		reply(w, body, err)
 	}
 }
 
-func (s *Server) carryOut(c change, r *request) ([]byte, error) {
+func (s *Server) carryOut(act func(*view, *request) (any, error), r *request) ([]byte, error) {
 	v, free, err := s.place()
 	if err != nil {
 		return nil, err
 	}
 	defer free()
-	request, err := c(v, r.body)
+	answer, err := act(v, r)
 	if err != nil {
 		return nil, err
 	}
-	return []byte("{}"), v.do(r.Context(), authorOf(r), request)
+	return json.Marshal(answer)
 }
 
 // refusal is the first error of a response.
@@ -89,6 +100,10 @@ func refusal(response kmsg.Response) error {
 			}
 		}
 	}
+	return refusalOf(code, message)
+}
+
+func refusalOf(code int16, message *string) error {
 	err := kerr.TypedErrorForCode(code)
 	switch {
 	case err == nil:

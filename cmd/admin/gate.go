@@ -47,7 +47,7 @@ func gate(o *Options, next http.Handler) http.Handler {
 			w.Header().Set("Allow", "GET, HEAD")
 			fail(w, http.StatusMethodNotAllowed, "this endpoint only reads, unless millrace.admin.write is set: GET and HEAD")
 			return
-		case len(r.URL.RawQuery) > queryBytesMax:
+		case len(r.URL.RawQuery) > queryBytesMax && (r.URL.Path != browsePath || len(r.URL.RawQuery) > queryBytesMax+cursorBytesMax):
 			fail(w, http.StatusRequestURITooLong, "the query is longer than 4096 bytes")
 			return
 		case path.Clean(r.URL.Path) != strings.TrimSuffix(r.URL.Path, "/") && r.URL.Path != "/":

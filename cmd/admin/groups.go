@@ -131,7 +131,7 @@ func (v *view) group(p *parameters) (any, error) {
 	if !found {
 		return nil, refusef(http.StatusNotFound, "there is no group %q", id)
 	}
-	out.Denied = p.denied(acl.Group, id, acl.Delete)
+	out.Denied = p.denied(acl.Group, id, acl.Read, acl.Delete)
 	room := listBytesMax
 	for _, m := range v.Kafka.Groups().GroupMembers(id) {
 		member := memberOf(&m)

@@ -26,6 +26,12 @@ var mqttJS []byte
 //go:embed transactions.js
 var transactionsJS []byte
 
+//go:embed records.js
+var recordsJS []byte
+
+//go:embed reset.js
+var resetJS []byte
+
 //go:embed page.svg
 var pageIcon []byte
 
@@ -45,6 +51,8 @@ func pageFiles() map[string]pageFile {
 		"/session.js":      {"text/javascript; charset=utf-8", sessionJS},
 		"/mqtt.js":         {"text/javascript; charset=utf-8", mqttJS},
 		"/transactions.js": {"text/javascript; charset=utf-8", transactionsJS},
+		"/records.js":      {"text/javascript; charset=utf-8", recordsJS},
+		"/reset.js":        {"text/javascript; charset=utf-8", resetJS},
 		"/page.svg":        {"image/svg+xml", pageIcon},
 	}
 }

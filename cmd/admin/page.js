@@ -2,6 +2,8 @@
 
 import { atLeast, clusterFaults, clusterView, partitionColumns } from "./cluster.js";
 import { mqttView } from "./mqtt.js";
+import { recordsView } from "./records.js";
+import { resetForm } from "./reset.js";
 import { showLogin, showSession } from "./session.js";
 import { transactionFaults, transactionsView } from "./transactions.js";
 
@@ -56,22 +58,6 @@ function time(ms) {
 function ago(from, to) {
   const s = Math.max(0, (new Date(to) - new Date(from)) / 1000);
   return s < 120 ? s.toFixed(0) + " s" : s < 7200 ? (s / 60).toFixed(0) + " min" : s < 172800 ? (s / 3600).toFixed(0) + " h" : (s / 86400).toFixed(0) + " days";
-}
-
-// indent lays JSON out without touching its numbers and strings; null where the text is not JSON.
-function indent(text) {
-  try { if (typeof JSON.parse(text) !== "object") return null; } catch { return null; }
-  let out = "", depth = 0;
-  for (const [token] of text.matchAll(/"(?:[^"\\]|\\.)*"|[{}\[\],:]|[^\s{}\[\],:"]+/g)) {
-    const line = () => "\n" + "  ".repeat(Math.min(depth, 40));
-    if (token === "}" || token === "]") { depth--; out += /[{\[]$/.test(out) ? token : line() + token; continue; }
-    if (/[{\[]$/.test(out)) out += line();
-    out += token;
-    if (token === "{" || token === "[") depth++;
-    if (token === ",") out += line();
-    if (token === ":") out += " ";
-  }
-  return out;
 }
 
 // -- Asking the broker
@@ -262,7 +248,7 @@ function go(path, parameters) {
 }
 const here = (name, parameters) => history.replaceState(null, "", go(name, parameters));
 
-const kit = { h, table, ask, go, setText, visible, whole, bytes, seconds, time, refresh };
+const kit = { h, table, ask, go, setText, visible, whole, bytes, seconds, time, refresh, here, field, Refused, say: (text) => say(text), mayWrite: () => session.write };
 
 const topicColumns = [
   { title: "Topic", text: (t) => visible(t.name), link: (t) => go("topic", { name: t.name }), sort: "name", ascending: true },
@@ -402,10 +388,18 @@ function topicChanges(name) {
     ["DELETE", changeForm("Delete topic", [again], () => { check(); return ["topic/delete", { name }]; }, () => { location.hash = "#/topics"; })]);
 }
 
+const configSources = { DYNAMIC_TOPIC_CONFIG: "this topic", DYNAMIC_BROKER_CONFIG: "this broker", DYNAMIC_DEFAULT_BROKER_CONFIG: "all brokers",
+  STATIC_BROKER_CONFIG: "the broker's settings", DEFAULT_CONFIG: "default" };
+
 function topicView(given) {
   const name = given.get("name") ?? "", page = 200;
   let from = 0;
-  const sum = table("Sums", topicColumns.slice(1), () => 1), configs = table("Configs", [{ title: "Config", text: (c) => c[0] }, { title: "Value", text: (c) => visible(c[1]) }], (c) => c[0]);
+  const sum = table("Sums", topicColumns.slice(1), () => 1), configs = table("Configs", [
+    { title: "Config", text: (c) => c.name }, { title: "Value", text: (c) => c.value ?? "–" },
+    { title: "Source", text: (c) => (configSources[c.source] ?? c.source) + (c.setting === c.name ? "" : ": " + c.setting) },
+  ], (c) => c.name);
+  const readers = table("Groups", [...groupColumns.slice(0, 2), groupColumns[3], { title: "Partitions", number: true, text: (g) => whole(g.offsets) }, groupColumns[4]], (g) => g.id);
+  const moreReaders = h("p", { class: "soft" });
   const rows = table("Partitions", partitionColumns(kit, name), (p) => p.partition);
   const turn = (by) => () => { from += by; refresh(); };
   const back = h("button", { type: "button", onclick: turn(-page) }, "Before"), on = h("button", { type: "button", onclick: turn(page) }, "Further"), created = h("p", { class: "soft" });
@@ -413,14 +407,19 @@ function topicView(given) {
   const records = h("p", {}, h("a", { href: go("records", { topic: name }) }, "Records"));
   return {
     title: "Topic " + visible(name),
-    elements: [created, records, sum.element, h("h2", {}, "Partitions"), pages, rows.element, h("h2", {}, "Its own configs"), configs.element, changes.element],
+    elements: [created, records, sum.element, h("h2", {}, "Partitions"), pages, rows.element, h("h2", {}, "Groups that read it"), readers.element, moreReaders,
+      h("h2", {}, "Configs in force"), configs.element, changes.element],
     async update() {
       const t = await ask("topic", { name, from, limit: page }), denied = t.denied ?? [];
       changes.show(denied);
       records.hidden = denied.includes("READ");
       setText(created, `Created ${time(t.created)}, id ${t.id}`);
-      sum.update([t]); rows.update(t.rows); configs.update(t.configs, denied.includes("DESCRIBE_CONFIGS") ? "You lack DESCRIBE_CONFIGS on this topic." : "None: the broker's defaults hold.");
+      sum.update([t]); rows.update(t.rows);
       pages.hidden = t.partitions <= page; back.disabled = from === 0; on.disabled = from + page >= t.partitions;
+      const groups = await ask("topic/groups", { name });
+      readers.update(groups.rows, "No group has committed offsets in it.");
+      setText(moreReaders, groups.total > groups.rows.length ? whole(groups.total - groups.rows.length) + " more with less lag are not shown." : "");
+      configs.update(denied.includes("DESCRIBE_CONFIGS") ? [] : (await ask("topic/configs", { name })).rows, "You lack DESCRIBE_CONFIGS on this topic.");
     },
   };
 }
@@ -436,103 +435,18 @@ function groupView(given) {
     { title: "Committed", number: true, text: (o) => whole(o.offset) }, { title: "Lag", number: true, text: (o) => whole(o.lag) },
   ], (o) => o.topic + " " + o.partition);
   const left = h("p", { class: "soft" }), away = h("p", { class: "soft" }), [again, check] = named("group", id);
-  const changes = changesOf(["DELETE", changeForm("Delete group", [again], () => { check(); return ["group/delete", { id }]; }, () => { location.hash = "#/groups"; })]);
+  const reset = resetForm(kit, id);
+  const changes = changesOf(["READ", reset.element], ["DELETE", changeForm("Delete group", [again], () => { check(); return ["group/delete", { id }]; }, () => { location.hash = "#/groups"; })]);
   return {
     title: "Group " + visible(id),
     elements: [sum.element, h("h2", {}, "Members"), members.element, away, h("h2", {}, "Committed offsets"), offsets.element, left, changes.element],
     async update() {
       const g = await ask("group", { id });
       changes.show(g.denied);
+      reset.suggest([...new Set(g.offset_list.map((o) => o.topic))]);
       sum.update([g]); members.update(g.member_list); offsets.update(g.offset_list);
       setText(away, g.members_left ? whole(g.members_left) + " more are not shown." : "");
       setText(left, g.offsets_left ? whole(g.offsets_left) + " more are not shown." : "");
-    },
-  };
-}
-
-// -- Records
-
-// shownContent is one line for a key or a value.
-function shownContent(c, cls) {
-  if (c.bytes < 0) return h("span", { class: "null" }, "null");
-  const text = c.text !== undefined ? visible(c.text.slice(0, 300)) : "base64 " + (c.base64 ?? "").slice(0, 100);
-  return h("span", cls ? { class: cls } : {}, c.bytes === 0 ? h("span", { class: "null" }, "empty") : text);
-}
-
-// wholeContent is all of a key or a value that is there, JSON laid out.
-function wholeContent(name, c) {
-  if (c.bytes < 0) return [h("h3", {}, name + ": null")];
-  const kind = c.text === undefined ? "base64, " : "", size = whole(c.bytes) + (c.bytes === 1 ? " byte" : " bytes") + (c.cut ? ", cut" : "");
-  const json = c.text !== undefined && !c.cut ? indent(c.text) : null;
-  return [h("h3", {}, `${name} (${json !== null ? "JSON, " : kind}${size})`), h("pre", { tabindex: "0" }, c.text !== undefined ? visible(json ?? c.text) : c.base64 ?? "")];
-}
-
-// shownRecord is the key and the value in a record's line, marked where read_committed consumers do not get it.
-function shownRecord(r) {
-  if (r.control && r.transaction) return [h("span", { class: "null" }, r.transaction + " marker"), h("span", { class: "null" }, "producer " + r.producer_id)];
-  const value = shownContent(r.value), mark = { open: "open transaction", aborted: "aborted" }[r.transaction];
-  if (mark) value.prepend(h("b", { class: "mark " + r.transaction }, mark));
-  return [shownContent(r.key), value];
-}
-
-function recordElement(topic, partition, r) {
-  const body = h("div");
-  function fill(r) {
-    const cut = r.key.cut || r.value.cut;
-    body.replaceChildren(...wholeContent("Key", r.key), ...wholeContent("Value", r.value), ...r.headers.flatMap((e) => wholeContent("Header " + (visible(e.key.text ?? "") || "base64 " + (e.key.base64 ?? "")), e.value)),
-      h("p", { class: "soft" }, `Leader epoch ${r.leader_epoch}` + (r.producer_id >= 0 ? `, producer ${r.producer_id}` : "") + (r.control ? ", control record" : r.transaction ? ", transaction " + r.transaction : "") + (r.headers_left ? `, ${r.headers_left} more headers` : "")),
-      ...(cut ? [h("button", { type: "button", onclick: more }, "All of it")] : []));
-  }
-  async function more() {
-    try { fill((await ask("records", { topic, partition, offset: r.offset, whole: true })).records[0]); } catch (e) { say(e.message); }
-  }
-  return h("details", { ontoggle: (e) => { if (e.target.open && !body.firstChild) fill(r); } },
-    h("summary", {}, h("span", {}, whole(r.offset)), h("span", { class: "soft" }, time(r.timestamp)), ...shownRecord(r)), body);
-}
-
-function recordsView(given) {
-  const topic = given.get("topic") ?? "", many = 50, start = (n) => given.get(n) ?? "";
-  const partition = h("input", { type: "number", min: "0", value: start("partition") || "0", id: "partition" });
-  const from = h("select", { id: "from" }, ...["newest", "oldest", "offset", "time"].map((n) => h("option", { value: n }, n)));
-  const at = h("input", { id: "at" }), search = h("input", { type: "search", value: start("search"), id: "search" }), follow = h("input", { type: "checkbox", id: "follow" });
-  const list = h("div", { class: "records" }), told = h("p", { class: "soft", role: "status" });
-  const newer = h("button", { type: "button", onclick: () => load({ offset: next }) }, "Newer"), older = h("button", { type: "button", onclick: () => load({ offset: Math.max(first - many, low) }) }, "Older");
-  let next = 0, first = 0, low = 0;
-  from.value = given.has("offset") ? "offset" : given.has("time") ? "time" : "newest";
-  function kind() {
-    at.hidden = from.value !== "offset" && from.value !== "time";
-    at.type = from.value === "time" ? "datetime-local" : "number";
-    if (from.value === "time") at.step = "0.001";
-  }
-  kind();
-  at.value = from.value === "offset" ? start("offset") : from.value === "time" ? time(Number(start("time"))).replace(" ", "T") : "";
-  from.addEventListener("change", () => { kind(); if (!at.hidden) at.focus(); });
-  const place = () => ({ newest: { offset: search.value ? "" : -many }, oldest: {}, offset: { offset: at.value }, time: { time: at.value && new Date(at.value).getTime() } })[from.value];
-  async function load(where) {
-    told.textContent = "Looking…";
-    try {
-      const a = await ask("records", { topic, partition: partition.value, search: search.value, limit: many, ...where });
-      here("records", { topic, partition: partition.value, search: search.value, ...(where.offset < 0 ? {} : where) });
-      next = a.next; first = a.records.length && search.value ? a.records[0].offset : a.from; low = a.log_start_offset;
-      list.replaceChildren(...a.records.map((r) => recordElement(topic, a.partition, r)));
-      setText(told, `${whole(a.records.length)} records from offset ${whole(a.from)} on` + (search.value ? `, ${whole(a.scanned)} looked at` : "") +
-        (a.end ? ", up to the end" : search.value && a.records.length < many ? "; the search stopped here: Newer goes on" : "") + `. The log has offsets ${whole(a.log_start_offset)} to ${whole(a.high_watermark)}.`);
-      newer.disabled = a.end; older.disabled = a.from <= a.log_start_offset;
-      say("");
-    } catch (e) {
-      list.replaceChildren(); setText(told, ""); say(e.message);
-    }
-  }
-  return {
-    title: "Records of " + visible(topic),
-    elements: [h("p", {}, h("a", { href: go("topic", { name: topic }) }, "Topic")),
-      h("form", { onsubmit: (e) => { e.preventDefault(); load(place()); } }, field("Partition", partition), field("From", from), field("", at), field("Search in keys, values, headers", search),
-        h("button", {}, "Show"), older, newer, h("label", { class: "inline" }, follow, "Follow")), told, list],
-    start: () => load(place()),
-    async update() {
-      if (!follow.checked || list.querySelector("details[open]")) return;
-      from.value = "newest"; kind();
-      await load({ offset: -many, search: "" });
     },
   };
 }
@@ -544,7 +458,7 @@ const views = {
   topics: withPacking(listView("topics", "Topics", topicColumns, (t) => t.id, ["name", "rate", "size", "offsets"], [newTopicForm])),
   groups: listView("groups", "Groups", groupColumns, (g) => g.id, ["id", "lag", "rate"]),
   clients: listView("clients", "Clients", clientColumns, (c) => c.id, ["id", "rate", "requests"]),
-  topic: withPacking(topicView), group: groupView, records: recordsView, cluster: () => clusterView(kit), mqtt: () => mqttView(kit),
+  topic: withPacking(topicView), group: groupView, records: (given) => recordsView(kit, given), cluster: () => clusterView(kit), mqtt: () => mqttView(kit),
   transactions: () => transactionsView(kit),
 };
 let view = null, paused = false, asking = false;

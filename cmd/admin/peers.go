@@ -23,6 +23,7 @@ const (
 	queryReplicas = "admin.replicas"
 
 	queryRecords rpc.Query[url.Values, relayed]   = "admin.records"
+	queryBrowse  rpc.Query[browseQuery, relayed]  = "admin.browse"
 	queryChange  rpc.Query[routedChange, relayed] = "admin.change"
 )
 
@@ -41,8 +42,9 @@ func AnswerPeers(source Source) {
 		answer, err := v.ownRecords(p)
 		return relay(answer, cmp.Or(p.fault, err))
 	})
+	queryBrowse.Answer(v.RPC, func(ctx context.Context, q browseQuery) (relayed, error) { return relay(v.ownRun(ctx, q), nil) })
 	queryChange.Answer(v.RPC, func(ctx context.Context, c routedChange) (relayed, error) {
-		return relay(nil, c.apply(ctx, v))
+		return relay(c.apply(ctx, v))
 	})
 }
 
@@ -97,6 +99,9 @@ func relay(answer any, err error) (r relayed, _ error) {
 
 func forward[Q any](ctx context.Context, v *view, nodeID int32, name rpc.Query[Q, relayed], query Q) (json.RawMessage, error) {
 	r, err := name.Ask(ctx, v.RPC, nodeID, query)
+	if err != nil && string(name) == string(queryChange) {
+		return nil, refusef(http.StatusServiceUnavailable, "%v; the change may have been made, so look before you repeat it", err)
+	}
 	if err != nil {
 		return nil, refusef(http.StatusServiceUnavailable, "%v", err)
 	}

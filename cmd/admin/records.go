@@ -2,7 +2,6 @@ package admin
 
 import (
 	"bytes"
-	"context"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -36,6 +35,8 @@ type content struct {
 	Text   *string `json:"text,omitempty"`
 	Base64 *string `json:"base64,omitempty"`
 	Cut    bool    `json:"cut,omitempty"` // only its beginning is here
+
+	Decoded *decoded `json:"decoded,omitempty"` // where it names a schema, and there is a registry
 }
 
 func contentOf(b []byte, most int) content {
@@ -70,6 +71,7 @@ type recordHeader struct {
 }
 
 type record struct {
+	Partition   int32          `json:"partition"`
 	Offset      int64          `json:"offset"`
 	Timestamp   int64          `json:"timestamp"` // Unix milliseconds
 	Key         content        `json:"key"`
@@ -97,11 +99,11 @@ type recordsAnswer struct {
 
 // recordScan is one look at a partition.
 type recordScan struct {
-	answer      *recordsAnswer
-	search      []byte
-	limit, most int // records, and bytes of a field
-	read, shown int // bytes so far
-	reader      partition.Reader
+	*sieve
+	answer *recordsAnswer
+	limit  int // records
+	shown  int // bytes so far
+	reader partition.Reader
 }
 
 func (s *recordScan) full() bool {
@@ -110,12 +112,9 @@ func (s *recordScan) full() bool {
 
 // Visit implements partition.Visitor.
 func (s *recordScan) Visit(r *partition.Record) bool {
-	s.answer.Scanned++
-	s.read += r.StoredBytes
-	if len(s.search) == 0 || holds(&r.Record, s.search) {
-		out := recordOf(r, s.most)
+	if out, found := s.sift(s.answer.Partition, r); found {
 		s.answer.Records = append(s.answer.Records, out)
-		s.shown += min(len(r.Key), s.most) + min(len(r.Value), s.most) + 512*len(out.Headers)
+		s.shown += out.size()
 	}
 	return !s.full()
 }
@@ -148,13 +147,8 @@ func (v *view) ownRecords(p *parameters) (any, error) {
 	if p.choice("whole", "false", "true") == "true" {
 		most, limit = wholeBytesMax, 1
 	}
-	lookup := v.Lookup()
-	found, err := lookup.Partition(node.TopicRef{Session: v.Access.Internal(), ID: t.ID, ByID: true}, int32(number))
-	sh := found.Shard
-	if errors.Is(err, node.ErrNotLeader) && v.Clustered() {
-		sh = v.Replica(t.ID, int32(number)) // what is below a follower's high watermark is committed too
-	}
-	if p.fault == nil && (sh == nil || sh.State().Quarantined) {
+	sh := v.readable(t.ID, int32(number))
+	if p.fault == nil && sh == nil {
 		return nil, refusef(http.StatusNotFound, "partition %d of topic %q is not served here", number, t.Name)
 	}
 	if p.fault != nil {
@@ -166,9 +160,11 @@ func (v *view) ownRecords(p *parameters) (any, error) {
 		return nil, err
 	}
 	out := &recordsAnswer{Topic: t.Name, Partition: int32(number), Source: v.ID, LogStart: state.LogStart, HighWatermark: state.HighWatermark, From: from, Records: []record{}}
-	scan := &recordScan{answer: out, search: []byte(p.text("search")), limit: int(limit), most: most, reader: partition.Reader{Pool: v.Pool}}
-	if err = scan.fill(p.ctx, sh); err == nil {
-		err = markTransactions(sh, out)
+	ctx, cancel := withDecodeTimeout(p.ctx)
+	defer cancel()
+	scan := &recordScan{sieve: v.newSieve(ctx, p.text("search"), most), answer: out, limit: int(limit), reader: partition.Reader{Pool: v.Pool}}
+	if err = scan.fill(sh); err == nil {
+		err = markTransactions(sh, out.Records, out.Next)
 	}
 	if err != nil {
 		if errors.Is(err, engine.ErrOffsetOutOfRange) || errors.Is(err, engine.ErrShardDeleted) {
@@ -177,6 +173,20 @@ func (v *view) ownRecords(p *parameters) (any, error) {
 		return nil, err
 	}
 	return out, nil
+}
+
+// readable returns this node's replica of a partition, or nil if it has no sound one.
+func (v *view) readable(topic model.TopicID, number int32) *engine.Shard {
+	lookup := v.Lookup()
+	found, err := lookup.Partition(node.TopicRef{Session: v.Access.Internal(), ID: topic, ByID: true}, number)
+	sh := found.Shard
+	if errors.Is(err, node.ErrNotLeader) && v.Clustered() {
+		sh = v.Replica(topic, number) // what is below a follower's high watermark is committed too
+	}
+	if sh == nil || sh.State().Quarantined {
+		return nil
+	}
+	return sh
 }
 
 // startOf returns the offset to begin at, within the log.
@@ -192,7 +202,12 @@ func (v *view) startOf(p *parameters, sh *engine.Shard, state engine.State) (int
 	if p.has("offset") {
 		return 0, refusef(http.StatusBadRequest, "offset and time are two places to begin at: give one")
 	}
-	offset, _, _, found, err := sh.OffsetForTimestamp(p.number("time", 0, math.MinInt64, math.MaxInt64))
+	return offsetAt(sh, state, p.number("time", 0, math.MinInt64, math.MaxInt64))
+}
+
+// offsetAt returns the offset of the first record that is not older than a time, or the high watermark.
+func offsetAt(sh *engine.Shard, state engine.State, unixMilli int64) (int64, error) {
+	offset, _, _, found, err := sh.OffsetForTimestamp(unixMilli)
 	if err != nil || !found {
 		return state.HighWatermark, err
 	}
@@ -200,19 +215,27 @@ func (v *view) startOf(p *parameters, sh *engine.Shard, state engine.State) (int
 }
 
 // fill takes records until one of the bounds is reached.
-func (s *recordScan) fill(ctx context.Context, sh *engine.Shard) error {
+func (s *recordScan) fill(sh *engine.Shard) (err error) {
 	a, deadline := s.answer, time.Now().Add(searchTimeMax)
-	for a.Next = a.From; a.Next < a.HighWatermark && !s.full() && ctx.Err() == nil && time.Now().Before(deadline); {
-		next, err := s.reader.Scan(sh, partition.Scan{From: a.Next, To: a.HighWatermark, BytesMax: readBytes, Blocking: true}, s)
-		if err == nil && next <= a.Next {
-			err = errors.New("the read made no progress")
-		}
-		if a.Next = next; err != nil {
-			return fmt.Errorf("topic %s partition %d offset %d: %w", a.Topic, a.Partition, a.Next, err)
+	for a.Next = a.From; a.Next < a.HighWatermark && !s.full() && s.ctx.Err() == nil && time.Now().Before(deadline); {
+		if a.Next, err = scanOnce(&s.reader, sh, a.Next, a.HighWatermark, s); err != nil {
+			return fmt.Errorf("topic %s partition %d %w", a.Topic, a.Partition, err)
 		}
 	}
-	a.End = a.Next >= a.HighWatermark
+	a.Scanned, a.End = s.scanned, a.Next >= a.HighWatermark
 	return nil
+}
+
+// scanOnce visits the first records of a range that is not empty, and returns the offset behind them.
+func scanOnce(r *partition.Reader, sh *engine.Shard, from, to int64, v partition.Visitor) (int64, error) {
+	next, err := r.Scan(sh, partition.Scan{From: from, To: to, BytesMax: readBytes, Blocking: true}, v)
+	if err == nil && next <= from {
+		err = errors.New("the read made no progress")
+	}
+	if err != nil {
+		err = fmt.Errorf("offset %d: %w", next, err)
+	}
+	return next, err
 }
 
 // holds tells whether a record has some bytes in its key, value or headers.
@@ -253,21 +276,24 @@ func recordOf(r *partition.Record, most int) record {
 const committed = "committed"
 
 // markTransactions marks the records of open and of aborted transactions. The open ones are read first, so that one which is
-// aborted in between is not taken for committed.
-func markTransactions(sh *engine.Shard, a *recordsAnswer) (err error) {
+// aborted in between is not taken for committed. The records ascend, and are below end.
+func markTransactions(sh *engine.Shard, records []record, end int64) (err error) {
+	if len(records) == 0 {
+		return nil
+	}
 	firstOpen := map[int64]int64{}
 	for _, o := range sh.OpenTransactions() {
 		firstOpen[o.ProducerID] = o.First
 	}
 	var aborted []model.Aborted
 	var known int64 // aborted covers the offsets below
-	for i := range a.Records {
-		r := &a.Records[i]
+	for i := range records {
+		r := &records[i]
 		if r.Transaction != committed {
 			continue
 		}
 		if r.Offset >= known {
-			if aborted, known, err = sh.AppendAborted(aborted[:0], r.Offset, a.Next, true); err != nil {
+			if aborted, known, err = sh.AppendAborted(aborted[:0], r.Offset, end, true); err != nil {
 				return err
 			}
 		}

@@ -75,10 +75,18 @@ func (n need) authorize(r *request) error {
 		return nil
 	}
 	name, err := n.nameIn(r)
-	if err != nil || r.session.Authorize(n.op, n.resource, name) {
+	if err != nil {
 		return err
 	}
-	return refusef(http.StatusForbidden, "user %q lacks %v on %v %q: an operator can grant it with `millrace acl allow`", r.session.User(), n.op, n.resource, name)
+	return r.require(n.op, n.resource, name)
+}
+
+// require refuses, and audits that, unless the caller has a right.
+func (c caller) require(op acl.Operation, resource acl.Resource, name string) error {
+	if c.session.Authorize(op, resource, name) {
+		return nil
+	}
+	return refusef(http.StatusForbidden, "user %q lacks %v on %v %q: an operator can grant it with `millrace acl allow`", c.session.User(), op, resource, name)
 }
 
 func (n need) nameIn(r *request) (string, error) {

@@ -46,6 +46,10 @@ func (s *Server) routes() []route {
 		{"GET /api/topic", onTopic(acl.Describe, "name"), s.read((*view).topic, "name", "from", "limit")},
 		{"GET /api/group", onGroup(acl.Describe), s.read((*view).group, "id")},
 		{"GET /api/records", onTopic(acl.Read, "topic"), s.read((*view).records, "topic", "partition", "offset", "time", "limit", "search", "whole")},
+		{"GET " + browsePath, onTopic(acl.Read, "topic"), s.read((*view).browse, "topic", "partitions", "order", "time", "offset", "search", "limit", "cursor")},
+		{"GET /api/topic/configs", onTopic(acl.DescribeConfigs, "name"), s.read((*view).topicConfigs, "name")},
+		{"GET /api/topic/groups", onTopic(acl.Describe, "name"), s.read((*view).topicGroups, "name", "filter", "limit")},
+		{"GET /api/group/reset", onGroup(acl.Read), s.read((*view).previewReset, "id", "topic", "partitions", "to", "value")},
 
 		{"POST /api/topic/create", onTopic(acl.Create, "name"), s.change(createTopic)},
 		{"POST /api/topic/partitions", onTopic(acl.Alter, "name"), s.change(addPartitions)},
@@ -54,6 +58,8 @@ func (s *Server) routes() []route {
 		{"POST /api/topic/delete", onTopic(acl.Delete, "name"), s.change(deleteTopic)},
 		{"POST /api/records/delete", onTopic(acl.Delete, "name"), s.change(deleteRecords)},
 		{"POST /api/group/delete", onGroup(acl.Delete), s.change(deleteGroup)},
+		{"POST /api/records/produce", onTopic(acl.Write, "name"), s.write(produce)},
+		{"POST /api/group/reset", onGroup(acl.Read), s.write(resetOffsets)},
 
 		{"/api/", anyUser, notFound("there is no such path; docs/admin-api.md lists them")},
 		{"/", anyUser, notFound("there is no such path: /, /metrics, /healthz, /readyz, /debug/pprof/ and /api/ are here")},

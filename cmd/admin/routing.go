@@ -34,21 +34,38 @@ func (a author) session(access *auth.Service) *auth.Session {
 	return access.Assume(escape.ParseID(a.User), a.From)
 }
 
-// routedChange is a deletion that only one node can do: the leader of the partitions, or the coordinator of the group.
+// routedChange is a change that only one node can do: the leader of the partitions, or the coordinator of the group.
 type routedChange struct {
 	By      author
 	Records *kmsg.DeleteRecordsRequestTopic
 	Group   *string // escaped, because JSON cannot carry arbitrary bytes
+	Produce *newRecord
+	Reset   *newOffsets
 }
 
-func (c routedChange) apply(ctx context.Context, v *view) error {
+func (c routedChange) apply(ctx context.Context, v *view) (any, error) {
 	switch {
+	case c.Produce != nil:
+		return v.appendHere(ctx, c.By, c.Produce)
+	case c.Reset != nil:
+		return struct{}{}, v.commitHere(ctx, c.By, c.Reset)
 	case c.Records != nil:
-		return v.doHere(ctx, c.By, &kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{*c.Records}, TimeoutMillis: changeTimeout})
+		return nil, v.doHere(ctx, c.By, &kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{*c.Records}, TimeoutMillis: changeTimeout})
 	case c.Group != nil:
-		return v.doHere(ctx, c.By, &kmsg.DeleteGroupsRequest{Groups: []string{escape.ParseID(*c.Group)}})
+		return nil, v.doHere(ctx, c.By, &kmsg.DeleteGroupsRequest{Groups: []string{escape.ParseID(*c.Group)}})
 	}
-	return errors.New("this release does not know the change")
+	return nil, errors.New("this release does not know the change")
+}
+
+// route has a node apply a change.
+func (v *view) route(ctx context.Context, nodeID int32, c routedChange) (any, error) {
+	if err := v.Disconnected(); err != nil {
+		return nil, refusef(http.StatusServiceUnavailable, "%v", err)
+	}
+	if nodeID == v.ID {
+		return c.apply(ctx, v)
+	}
+	return forward(ctx, v, nodeID, queryChange, c)
 }
 
 func (v *view) doHere(ctx context.Context, by author, request kmsg.Request) error {

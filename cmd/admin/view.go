@@ -14,6 +14,7 @@ import (
 	"millrace/access/acl"
 	"millrace/access/certs"
 	"millrace/cmd/escape"
+	"millrace/cmd/schemas"
 	"millrace/engine"
 	"millrace/kafka"
 	"millrace/meta/cluster"
@@ -32,7 +33,8 @@ type Source struct {
 	Net     *netio.Metrics
 	TLS     *certs.Server // of the endpoint, with dynamic configs applied; nil for plain HTTP
 	Pool    *perf.Pool
-	Healthy func() error // what is wrong, nil: nothing
+	Schemas *schemas.Registry // nil: none
+	Healthy func() error      // what is wrong, nil: nothing
 	Version string
 	Started time.Time
 }
@@ -239,7 +241,7 @@ func (v *view) topic(p *parameters) (any, error) {
 			out.TopicRow = row
 		}
 	}
-	out.Denied = p.denied(acl.Topic, t.Name, acl.Read, acl.Alter, acl.Delete, acl.DescribeConfigs, acl.AlterConfigs)
+	out.Denied = p.denied(acl.Topic, t.Name, acl.Read, acl.Write, acl.Alter, acl.Delete, acl.DescribeConfigs, acl.AlterConfigs)
 	if p.session.Rights().Allows(acl.DescribeConfigs, acl.Topic, t.Name) {
 		for _, name := range slices.Sorted(maps.Keys(t.Configs)) {
 			out.Configs = append(out.Configs, [2]string{name, t.Configs[name]})

@@ -13,6 +13,7 @@ import (
 	"millrace/cmd/admin"
 	"millrace/cmd/doctor"
 	"millrace/cmd/logs"
+	"millrace/cmd/schemas"
 	"millrace/meta/config"
 )
 
@@ -47,6 +48,7 @@ func (b *Broker) openAdmin() error {
 func (b *Broker) showAdmin() error {
 	source := admin.Source{
 		Node: b.node, Kafka: b.kafka, MQTT: b.mqtt, Net: b.net.Metrics(), Pool: b.pool, Version: b.program.Version, Started: time.Now(),
+		Schemas: schemas.New(b.config.SchemaRegistryURL, b.config.SchemaRegistryUserInfo),
 		TLS:     b.certificates.servers[config.AdminListener],
 		Healthy: func() error { return errors.Join(b.Impaired(), b.meta.Failed(), b.node.Disconnected()) },
 	}

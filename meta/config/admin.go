@@ -1,6 +1,8 @@
 package config
 
 import (
+	"errors"
+	"net/url"
 	"slices"
 	"strings"
 )
@@ -38,6 +40,7 @@ func checkAdminAddress(v Parsed) error {
 // admin runs after access. The endpoint shows records, so it needs a login as soon as any listener does.
 func (p *brokerParser) admin(b *Broker) {
 	b.AdminListen, b.AdminTLS = splitAdminAddress(p.value(adminListen).Text)
+	p.schemaRegistry(b)
 	b.AdminLogin = b.Access.Authorizer || p.value(bootstrapUsers).Text != ""
 	for name, login := range b.Access.Logins {
 		b.AdminLogin = b.AdminLogin || name != "" && !login.Open
@@ -60,4 +63,32 @@ func (p *brokerParser) admin(b *Broker) {
 	case !hasToken:
 		p.fault(adminListen, "is reached from other hosts, and shows records: set millrace.admin.token to a secret, or listen on 127.0.0.1")
 	}
+}
+
+// The settings of the schema registry by which the admin page decodes records.
+const (
+	schemaRegistryURL      = "millrace.schema.registry.url"
+	schemaRegistryUserInfo = "millrace.schema.registry.user.info"
+)
+
+func (p *brokerParser) schemaRegistry(b *Broker) {
+	b.SchemaRegistryURL, b.SchemaRegistryUserInfo = p.value(schemaRegistryURL).Text, p.value(schemaRegistryUserInfo).Text
+	if err := CheckSchemaRegistry(b.SchemaRegistryURL, b.SchemaRegistryUserInfo, schemaRegistryUserInfo); err != nil {
+		p.fault(schemaRegistryURL, err.Error())
+	}
+}
+
+// CheckSchemaRegistry looks at a registry's address, which may be empty, and at the login that is given under the name
+// userInfoName. Its errors quote neither, since either may hold a password.
+func CheckSchemaRegistry(address, userInfo, userInfoName string) error {
+	switch u, err := url.Parse(address); {
+	case address == "":
+	case strings.Contains(address, "@"):
+		return errors.New("must not hold a login: put USER:PASSWORD into " + userInfoName)
+	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || strings.ContainsAny(address, "?#,"):
+		return errors.New("must be one address such as http://HOST:8081 or https://HOST/PATH")
+	case userInfo != "" && !strings.Contains(userInfo, ":"):
+		return errors.New("needs its login in " + userInfoName + " as USER:PASSWORD")
+	}
+	return nil
 }

@@ -86,8 +86,10 @@ type Broker struct {
 	AdminWrite             bool
 	ProduceDecodedBytesMax int64 // millrace.produce.decoded.bytes.max; see DecodedLimit
 	ProduceDecodedSet      bool
-	CacheBytes             int64 // millrace.cache.bytes
-	OutboundBytesMax       int64 // millrace.net.outbound.bytes.max
+	CacheBytes             int64  // millrace.cache.bytes
+	OutboundBytesMax       int64  // millrace.net.outbound.bytes.max
+	SchemaRegistryURL      string // empty: none
+	SchemaRegistryUserInfo string `json:"-"`
 	SlowReader             time.Duration
 	MetaFsync              bool
 	ClockCheck             bool

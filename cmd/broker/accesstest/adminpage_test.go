@@ -80,6 +80,7 @@ func (f *fixture) awaitAudit(words ...string) {
 var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /{$}": {"nothing", ""}, "GET /page.css": {"nothing", ""}, "GET /page.svg": {"nothing", ""},
 	"GET /page.js": {"nothing", ""}, "GET /cluster.js": {"nothing", ""}, "GET /session.js": {"nothing", ""},
+	"GET /records.js": {"nothing", ""}, "GET /reset.js": {"nothing", ""},
 	"GET /transactions.js": {"nothing", ""}, "GET /mqtt.js": {"nothing", ""}, "GET /healthz": {"nothing", ""}, "GET /readyz": {"nothing", ""},
 
 	"POST /api/login":            {"nothing", ` {"user":"bob","password":"` + password + `"}`},
@@ -105,6 +106,12 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /api/topic":             {"describe topic t", "?name=t"},
 	"GET /api/group":             {"describe group g", "?id=g"},
 	"GET /api/records":           {"read topic t", "?topic=t"},
+	"GET /api/topic/records":     {"read topic t", "?topic=t"},
+	"GET /api/topic/configs":     {"describe_configs topic t", "?name=t"},
+	"GET /api/topic/groups":      {"describe topic t", "?name=t"},
+	"GET /api/group/reset":       {"read group g,read topic t", "?id=g&topic=t&to=latest"},
+	"POST /api/group/reset":      {"read group g,read topic t", ` {"id":"g","topic":"t","offsets":{"0":1}}`},
+	"POST /api/records/produce":  {"write topic t", ` {"name":"t","partition":0,"value":"confidential"}`},
 	"POST /api/topic/create":     {"create topic new", ` {"name":"new"}`},
 	"POST /api/topic/partitions": {"alter topic t", ` {"name":"t","count":2}`},
 	"POST /api/topic/configs":    {"alter_configs topic t", ` {"name":"t","set":{"retention.ms":"-1"}}`},
@@ -116,10 +123,11 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 
 func TestS59EveryAdminRouteNeedsItsRight(t *testing.T) {
 	f := start(t, adminWrite, adminToken)
-	hidden := f.topic("hidden")
-	f.commit("g", f.topic("t"))
+	hidden, shown := f.topic("hidden"), f.topic("t")
+	f.commit("g", shown)
 	f.commit("g", hidden)
 	f.commit("hidden", hidden)
+	f.commit("hidden", shown)
 	alice, everything := f.cookie("alice", password), []string{"all topic", "all group", "all cluster"}
 	f.equal(len(admin.Routes()), len(adminRoutes))
 	for _, pattern := range admin.Routes() {
@@ -144,9 +152,11 @@ func TestS59EveryAdminRouteNeedsItsRight(t *testing.T) {
 			f.wantWeb(basic("admin"), line, "200")
 		default:
 			f.wantWeb(alice, line, "403")
-			f.only(append(everything, "!"+route.needs)...)
-			f.wantWeb(basic("alice"), line, "403")
-			f.only(route.needs)
+			for right := range strings.SplitSeq(route.needs, ",") {
+				f.only(append(everything, "!"+right)...)
+				f.wantWeb(basic("alice"), line, "403")
+			}
+			f.only(strings.Split(route.needs, ",")...)
 			got = f.wantWeb(alice, line, "200")
 		}
 		if strings.Contains(got, `"hidden"`) || strings.Contains(got, f.broker.DataDir) {
@@ -157,6 +167,9 @@ func TestS59EveryAdminRouteNeedsItsRight(t *testing.T) {
 	}
 	f.awaitAudit("changed", "User:alice", "127.0.0.1", "HTTP", "DeleteTopics", "new")
 	f.awaitAudit("denied", "User:alice", "HTTP", "READ")
+	f.awaitAudit("changed", "User:alice", "HTTP", "Produce", "partition 0 offset 2")
+	f.awaitAudit("changed", "User:alice", "HTTP", "OffsetCommit", "t 0=1")
+	f.equal(strings.Contains(f.broker.Log(), "confidential"), false)
 }
 
 func TestAdminSumsLeaveOutHiddenTopics(t *testing.T) {

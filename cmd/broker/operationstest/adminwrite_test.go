@@ -149,7 +149,7 @@ func TestPageWrites(t *testing.T) {
 	browser.show("http://"+b.AdminAddr+"/#/topic?name=made-here", 400, 900, "light")
 	into("document.getElementById('config')", "retention.ms", false)
 	into("document.getElementById('value')", "86400000", true)
-	browser.await("the config", "document.getElementById('main').innerText.includes('86400000')")
+	browser.await("the config", `/86400000\s+this topic/.test(document.getElementById('main').innerText)`)
 	bt.Want(t, "retention.ms", *c.TopicConfig(t, "made-here", "retention.ms").Value, "86400000")
 	if wide := browser.eval("document.documentElement.scrollWidth > window.innerWidth"); wide != "false" {
 		t.Error("the forms are wider than the window")
@@ -163,7 +163,7 @@ func TestPageWrites(t *testing.T) {
 	bt.Want(t, "it is there", c.TopicExists("made-here"), false)
 	for _, fault := range browser.reported() {
 		// A refresh of the topic's page may cross its deletion.
-		gone := strings.Contains(fault, "status of 404") && strings.Contains(fault, "/api/topic?name=made-here")
+		gone := strings.Contains(fault, "status of 404") && strings.Contains(fault, "?name=made-here")
 		if !strings.Contains(fault, "status of 400") && !gone {
 			t.Errorf("the browser reports: %s", fault)
 		}

@@ -64,7 +64,7 @@ func TestPageWithKeys(t *testing.T) {
 	browser.await("the topic", "document.getElementById('main').innerText.includes('retention.ms')")
 	tabTo("partition 1", "e => e.textContent === '1' && e.tagName === 'A'")
 	enter()
-	browser.await("the records", "document.querySelector('summary')")
+	browser.await("the records", "document.querySelector('.records summary')")
 	tabTo("the record", "e => e.tagName === 'SUMMARY'")
 	enter()
 	browser.await("the record's value", "document.querySelector('details[open] pre')?.textContent.includes('<img src=x')")
@@ -74,7 +74,7 @@ func TestPageWithKeys(t *testing.T) {
 		browser.press(string(r), "", 0, string(r))
 	}
 	enter()
-	browser.await("what was found", "document.getElementById('main').innerText.includes('1 records from offset 0 on, 1 looked at')")
+	browser.await("what was found", "document.getElementById('main').innerText.includes('1 record found, 1 looked at')")
 	browser.show("http://"+b.AdminAddr+"/#/groups", 1280, 1000, "light")
 	browser.await("the groups", "[...document.querySelectorAll('#main a')].some(e => e.textContent.startsWith('group '))")
 	tabTo("the group", "e => e.textContent.startsWith('group ')")

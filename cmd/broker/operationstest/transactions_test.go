@@ -113,7 +113,7 @@ func TestPageShowsTransactions(t *testing.T) {
 	withTransactions(t, bt.Dial(t, b.Addr), orders)
 	for _, view := range []struct{ path, text string }{
 		{"transactions", `Hanging.*--topic payments --partition 0 --start-offset 0.*<b>billing\\xff\s+Ongoing.*orders\s+0\s+<b>billing\\xff\s+4\s+2`},
-		{"records?topic=orders", `paid.*commit marker.*aborted\s*refused.*abort marker.*open transaction\s*pending.*plain`},
+		{"records?topic=orders&order=oldest", `paid.*commit marker.*aborted\s*refused.*abort marker.*open transaction\s*pending.*plain`},
 		{"topic?name=orders", `Last stable.*\s0\s+4\s+6\s`},
 		{"", `Hanging transactions hold up read_committed consumers: 1`},
 	} {

@@ -1,0 +1,269 @@
+package admin
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/base64"
+	"encoding/binary"
+	"encoding/json"
+	"maps"
+	"math"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"millrace/engine/model"
+	"millrace/meta/cluster"
+)
+
+// A look at the records of a whole topic merges its partitions by timestamp. It keeps no state: the cursor has the position in
+// each partition. Each node merges the partitions that it leads (merge.go), and the node that was asked merges those runs.
+
+const (
+	browsePath = "/api/topic/records"
+	// cursorBytesMax is room in the query for the positions of listMax partitions.
+	cursorBytesMax = 10 << 10
+	// unplaced is the position of a partition in which no look has begun.
+	unplaced = -1
+)
+
+// browseQuery asks a node for the next records of some partitions.
+type browseQuery struct {
+	Topic  model.TopicID
+	Newest bool // backwards
+	Search string
+	Limit  int
+	// Positions are the next offset to read, or backwards the offset behind it. An unplaced partition begins at Time or
+	// Offset, or else with its first record in the order.
+	Positions    map[int32]int64
+	Time, Offset *int64
+}
+
+// before reports whether a timestamp comes strictly earlier in the order.
+func (q *browseQuery) before(a, b int64) bool { return a != b && a > b == q.Newest }
+
+// positionOf returns the position from which a record is read next.
+func (q *browseQuery) positionOf(r *record) int64 {
+	if q.Newest {
+		return r.Offset + 1
+	}
+	return r.Offset
+}
+
+// run is a node's answer to a browseQuery.
+type run struct {
+	Records            []record
+	Positions          map[int32]int64 // behind Records
+	Frontier           *int64          // the timestamp at which it stopped; nil if nothing is left
+	Scanned, Undecoded int64
+	Remaining          int64
+	Failed             map[int32]string
+}
+
+type unreadPartition struct {
+	Partition int32  `json:"partition"`
+	Reason    string `json:"reason"`
+}
+
+type browseAnswer struct {
+	Records        []record          `json:"records"`
+	Cursor         string            `json:"cursor"`
+	End            bool              `json:"end"`
+	Scanned        int64             `json:"scanned"`
+	Undecoded      int64             `json:"undecoded"` // of Scanned: searched as raw bytes only
+	Remaining      int64             `json:"remaining"` // offsets behind the cursor
+	Unavailable    []unreadPartition `json:"unavailable"`
+	PartitionsLeft int               `json:"partitions_left"` // beyond listMax
+}
+
+// partitionsOf reads the parameter partitions, N or FIRST-LAST, as a half-open range. Without it, that is the first listMax.
+func partitionsOf(p *parameters, t *cluster.Topic) (from, to int32, left int, err error) {
+	if !p.has("partitions") {
+		n := min(len(t.Partitions), listMax)
+		return 0, int32(n), len(t.Partitions) - n, nil
+	}
+	a, b, isRange := strings.Cut(p.text("partitions"), "-")
+	if !isRange {
+		b = a
+	}
+	first, err1 := strconv.Atoi(a)
+	last, err2 := strconv.Atoi(b)
+	if err1 != nil || err2 != nil || last < first || last-first >= listMax {
+		return 0, 0, 0, refusef(http.StatusBadRequest, "partitions=%q is neither a number nor FIRST-LAST of at most %d", p.text("partitions"), listMax)
+	}
+	if last >= len(t.Partitions) {
+		return 0, 0, 0, refusef(http.StatusNotFound, "topic %q has the partitions 0 to %d, not %d", t.Name, len(t.Partitions)-1, last)
+	}
+	return int32(first), int32(last + 1), 0, nil
+}
+
+func (v *view) browse(p *parameters) (any, error) {
+	t, err := v.topicNamed(p.text("topic"))
+	if err != nil {
+		return nil, err
+	}
+	from, to, left, err := partitionsOf(p, t)
+	if err != nil {
+		return nil, err
+	}
+	order := p.choice("order", "newest", "oldest", "tail")
+	q := browseQuery{Topic: t.ID, Newest: order == "newest", Search: p.text("search"), Limit: int(p.number("limit", 50, 1, recordsMax))}
+	switch {
+	case p.has("time") && p.has("offset"), order == "tail" && (p.has("time") || p.has("offset")):
+		return nil, refusef(http.StatusBadRequest, "offset, time and order=tail are three places to begin at: give one")
+	case p.has("time"):
+		q.Time = new(p.number("time", 0, 0, math.MaxInt64-1))
+	case p.has("offset"):
+		q.Offset = new(p.number("offset", 0, 0, math.MaxInt64-1))
+	case order == "tail":
+		q.Offset = new(int64(math.MaxInt64))
+	}
+	// A cursor fits one topic, order and first partition.
+	stamp := binary.BigEndian.AppendUint32(append(slices.Clone(t.ID[:4]), order[0]), uint32(from))
+	if q.Positions, err = parseCursor(p.text("cursor"), stamp, from, to); err != nil || p.fault != nil {
+		return nil, err
+	}
+	out := q.join(v.runs(p.ctx, t, q, from, to))
+	for i := from; i < to; i++ {
+		stamp = binary.AppendVarint(stamp, q.Positions[i])
+	}
+	out.Cursor, out.PartitionsLeft = base64.RawURLEncoding.EncodeToString(stamp), left
+	return out, nil
+}
+
+func parseCursor(text string, stamp []byte, from, to int32) (map[int32]int64, error) {
+	raw, err := base64.RawURLEncoding.DecodeString(text)
+	raw, ok := bytes.CutPrefix(raw, stamp)
+	positions := map[int32]int64{}
+	for i := from; i < to; i++ {
+		position, n := binary.Varint(raw) // 0 for a partition that was added since: all its records are new
+		if text == "" {
+			position = unplaced
+		}
+		positions[i], raw, ok = position, raw[max(n, 0):], ok && position >= unplaced
+	}
+	if text != "" && (err != nil || !ok || len(raw) > 0) {
+		return nil, refusef(http.StatusBadRequest, "the cursor is not one of this topic, order and partitions: begin again without it")
+	}
+	return positions, nil
+}
+
+// runs asks the leaders, and for a partition whose leader fails the replica that is furthest.
+func (v *view) runs(ctx context.Context, t *cluster.Topic, q browseQuery, from, to int32) []*run {
+	sources := map[int32]int32{}
+	for i := from; i < to; i++ {
+		sources[i] = t.Partitions[i].Leader
+	}
+	runs := v.askSources(ctx, q, sources)
+	if !v.Clustered() || !slices.ContainsFunc(runs, func(r *run) bool { return len(r.Failed) > 0 }) {
+		return runs
+	}
+	rows, others := v.partitionRows(t, int64(from), int64(to)), map[int32]int32{}
+	for _, r := range runs {
+		for i := range r.Failed {
+			if source := rows[i-from].Source; source != noSource && source != sources[i] {
+				others[i] = source
+				delete(r.Failed, i)
+			}
+		}
+	}
+	return append(runs, v.askSources(ctx, q, others)...)
+}
+
+func (v *view) askSources(ctx context.Context, q browseQuery, sources map[int32]int32) (runs []*run) {
+	shares := map[int32]map[int32]int64{}
+	for i, source := range sources {
+		if shares[source] == nil {
+			shares[source] = map[int32]int64{}
+		}
+		shares[source][i] = q.Positions[i]
+	}
+	var asking sync.WaitGroup
+	for _, source := range slices.Sorted(maps.Keys(shares)) {
+		r, share := &run{}, q
+		runs, share.Positions = append(runs, r), shares[source]
+		asking.Go(func() {
+			if err := v.askSource(ctx, source, share, r); err != nil {
+				*r = run{Failed: map[int32]string{}}
+				for i := range share.Positions {
+					r.Failed[i] = err.Error()
+				}
+			}
+		})
+	}
+	asking.Wait()
+	return runs
+}
+
+func (v *view) askSource(ctx context.Context, source int32, q browseQuery, into *run) error {
+	switch source {
+	case cluster.NoLeader:
+		return refusef(http.StatusServiceUnavailable, "it has no leader, and no replica responds")
+	case v.ID:
+		*into = v.ownRun(ctx, q)
+		return nil
+	}
+	body, err := forward(ctx, v, source, queryBrowse, q)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(body, into)
+}
+
+// join merges runs as far as none of them may have stopped short of an earlier record, and moves the positions there.
+func (q *browseQuery) join(runs []*run) *browseAnswer {
+	out := &browseAnswer{Records: []record{}, Unavailable: []unreadPartition{}}
+	for shown := 0; len(out.Records) < q.Limit && shown <= answerBytesMax; {
+		r := first(q, runs)
+		if r == nil || len(r.Records) == 0 {
+			break
+		}
+		out.Records, shown, r.Records = append(out.Records, r.Records[0]), shown+r.Records[0].size(), r.Records[1:]
+	}
+	for _, r := range runs {
+		for _, unshown := range slices.Backward(r.Records) { // the next look finds them again
+			back := q.positionOf(&unshown)
+			r.Remaining += max(back-r.Positions[unshown.Partition], r.Positions[unshown.Partition]-back)
+			r.Positions[unshown.Partition] = back
+		}
+		maps.Copy(q.Positions, r.Positions)
+		out.Scanned, out.Undecoded, out.Remaining = out.Scanned+r.Scanned, out.Undecoded+r.Undecoded, out.Remaining+r.Remaining
+		for i, reason := range r.Failed {
+			out.Unavailable = append(out.Unavailable, unreadPartition{i, reason})
+		}
+	}
+	slices.SortFunc(out.Unavailable, func(a, b unreadPartition) int { return cmp.Compare(a.Partition, b.Partition) })
+	out.End = out.Remaining == 0
+	return out
+}
+
+func (r *run) head() (timestamp int64, isRecord, more bool) {
+	switch {
+	case len(r.Records) > 0:
+		return r.Records[0].Timestamp, true, true
+	case r.Frontier != nil:
+		return *r.Frontier, false, true
+	}
+	return 0, false, false
+}
+
+// stream is one input of a merge. Its head is its next record or, where it has none at hand, the time up to which it has looked.
+type stream interface {
+	head() (timestamp int64, isRecord, more bool)
+}
+
+// first returns the stream whose head comes first, or the zero value if all have ended. Of equal heads a record wins.
+func first[S stream](q *browseQuery, streams []S) (best S) {
+	var earliest int64
+	var found, bestIsRecord bool
+	for _, s := range streams {
+		timestamp, isRecord, more := s.head()
+		if more && (!found || q.before(timestamp, earliest) || timestamp == earliest && isRecord && !bestIsRecord) {
+			best, earliest, found, bestIsRecord = s, timestamp, true, isRecord
+		}
+	}
+	return best
+}

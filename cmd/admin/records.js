@@ -1,0 +1,287 @@
+// The admin page's view of a topic's records, and its form for producing one. Values become text nodes only.
+
+/**
+ * @typedef {{schema_id: number, format?: string, json?: string, cut?: boolean, error?: string}} Decoded
+ * @typedef {{bytes: number, text?: string, base64?: string, cut?: boolean, decoded?: Decoded}} Content
+ * @typedef {{partition: number, offset: number, timestamp: number, key: Content, value: Content, headers: {key: Content, value: Content}[],
+ *   headers_left?: number, leader_epoch: number, producer_id: number, control?: boolean, transaction?: string}} Stored
+ * @typedef {{records: Stored[], cursor: string, end: boolean, scanned: number, undecoded: number, remaining: number,
+ *   unavailable: {partition: number, reason: string}[], partitions_left: number}} Look
+ * @typedef {Omit<import("./cluster.js").Kit, "ask"> & {
+ *   ask: (path: string, parameters?: object, body?: object) => Promise<any>, time: (ms: number) => string, say: (text: string) => void,
+ *   here: (view: string, parameters: object) => void, field: (label: string, input: HTMLElement) => HTMLElement, mayWrite: () => boolean,
+ *   Refused: ErrorConstructor}} Kit
+ */
+
+const pageSize = 50, tailSize = 500;
+const looksMax = 16; // of a search, until the user asks for more
+const rowsMax = 1000; // in the list: the earliest to arrive give way
+const colouredMax = 20000; // tokens of one JSON text
+
+/** @type {Record<string, string>} */
+const formats = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema" };
+
+/** @type {(kit: Kit, attributes: object, name?: string) => HTMLInputElement} */
+export const input = (kit, attributes, name = "input") => /** @type {HTMLInputElement} */ (kit.h(name, attributes));
+
+/** @type {(kit: Kit, id: string, options: Record<string, string>) => HTMLSelectElement} */
+export const select = ({ h }, id, options) =>
+  /** @type {HTMLSelectElement} */ (h("select", { id }, ...Object.entries(options).map(([value, text]) => h("option", { value }, text))));
+
+/**
+ * Makes an input fit a kind of place: a time, nothing, or else a number. Returns what reads it.
+ * @param {HTMLInputElement} at
+ * @param {string} kind
+ */
+export function placeInput(at, kind) {
+  const type = kind === "time" ? "datetime-local" : "number";
+  if (at.type !== type) Object.assign(at, { value: "", type });
+  Object.assign(at, { step: kind === "time" ? "0.001" : "1", required: kind !== "" });
+  /** @type {HTMLElement} */ (at.parentElement).hidden = kind === "";
+  return () => kind === "" ? "" : kind === "time" ? String(new Date(at.value).getTime()) : at.value;
+}
+
+/**
+ * Lays JSON out from its tokens, so that numbers and the order of keys stay as they are.
+ * @param {Kit} kit
+ * @param {string} text
+ * @returns {?(Node | string)[]} null where the text is not JSON
+ */
+function layOut({ h, visible }, text) {
+  try { JSON.parse(text); } catch { return null; }
+  const tokens = text.match(/"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s{}[\],:"]+/g) ?? [], out = [];
+  let plain = "", depth = 0;
+  const line = () => "\n" + "  ".repeat(Math.min(depth, 40));
+  for (const [i, token] of tokens.entries()) {
+    const opened = tokens[i - 1] === "{" || tokens[i - 1] === "[";
+    if (token === "}" || token === "]") { depth--; plain += opened ? token : line() + token; continue; }
+    if (opened) plain += line();
+    if (token === "{" || token === "[") { depth++; plain += token; }
+    else if (token === ",") plain += token + line();
+    else if (token === ":") plain += ": ";
+    else if (i > colouredMax) plain += visible(token);
+    else { out.push(plain, h("span", { class: tokens[i + 1] === ":" ? "key" : token[0] === '"' ? "string" : "literal" }, visible(token))); plain = ""; }
+  }
+  return [...out, plain];
+}
+
+/** @type {(kit: Kit, c: Content) => HTMLElement} one line for a key or a value */
+function shortContent({ h, visible }, c) {
+  if (c.bytes <= 0) return h("span", {}, h("span", { class: "null" }, c.bytes < 0 ? "null" : "empty"));
+  const text = c.decoded?.json ?? c.text, line = h("span", {}, text === undefined ? "base64 " + c.base64?.slice(0, 100) : visible(text.slice(0, 300)));
+  if (c.decoded) line.prepend(c.decoded.error ? h("b", { class: "mark aborted" }, "undecoded") : h("b", { class: "mark format" }, formats[c.decoded.format ?? ""]));
+  return line;
+}
+
+/** @type {(kit: Kit, name: string, c: Content) => HTMLElement[]} all of a key or a value that is there */
+function wholeContent(kit, name, c) {
+  const { h, visible } = kit, d = c.decoded;
+  if (c.bytes < 0) return [h("h3", {}, name + ": null")];
+  /** @type {(json: ?(Node | string)[], text: string) => HTMLElement} */
+  const block = (json, text) => h("pre", { tabindex: "0" }, ...json ?? [visible(text)]);
+  const json = c.text !== undefined && !c.cut ? layOut(kit, c.text) : null, raw = block(json, c.text ?? c.base64 ?? "");
+  const size = `${json ? "JSON, " : c.text === undefined ? "base64, " : ""}${kit.whole(c.bytes)} ${c.bytes === 1 ? "byte" : "bytes"}${c.cut ? ", cut" : ""}`;
+  if (d?.json) {
+    return [h("h3", {}, `${name} (${formats[d.format ?? ""]}, schema ${d.schema_id}${d.cut ? ", cut" : ""})`), block(layOut(kit, d.json), d.json),
+      h("details", { class: "raw" }, h("summary", {}, `As stored (${size})`), raw)];
+  }
+  return [h("h3", {}, `${name} (${size})`), ...(d ? [h("p", { class: "bad" }, visible(`Not decoded by schema ${d.schema_id}: ${d.error}`))] : []), raw];
+}
+
+/** @type {(kit: Kit, r: Stored) => HTMLElement[]} the key and the value in a record's line, marked where read_committed consumers do not get it */
+function shortRecord(kit, r) {
+  if (r.control && r.transaction) return [r.transaction + " marker", "producer " + r.producer_id].map((text) => kit.h("span", { class: "null" }, text));
+  const value = shortContent(kit, r.value);
+  if (r.transaction === "open" || r.transaction === "aborted") value.prepend(kit.h("b", { class: "mark " + r.transaction }, r.transaction === "open" ? "open transaction" : "aborted"));
+  return [shortContent(kit, r.key), value];
+}
+
+/** @type {(kit: Kit, topic: string, r: Stored) => HTMLElement} */
+function recordElement(kit, topic, r) {
+  const { h } = kit, body = h("div");
+  /** @param {Stored} r */
+  const fill = (r) => body.replaceChildren(...wholeContent(kit, "Key", r.key), ...wholeContent(kit, "Value", r.value),
+    ...r.headers.flatMap((e) => wholeContent(kit, "Header " + (e.key.text === undefined ? "base64 " + e.key.base64 : kit.visible(e.key.text)), e.value)),
+    h("p", { class: "soft" }, `Leader epoch ${r.leader_epoch}` + (r.producer_id >= 0 ? `, producer ${r.producer_id}` : "") +
+      (r.control ? ", control record" : r.transaction ? ", transaction " + r.transaction : "") + (r.headers_left ? `, ${r.headers_left} more headers` : "")));
+  async function all() {
+    try {
+      const [found] = (await kit.ask("records", { topic, partition: r.partition, offset: r.offset, whole: true })).records;
+      if (found?.offset === r.offset) fill({ ...found, partition: r.partition }); else kit.say("The record was deleted meanwhile.");
+    } catch (e) { kit.say(/** @type {Error} */ (e).message); }
+  }
+  function opened() {
+    if (body.firstChild) return;
+    fill(r);
+    if (![r.key, r.value].some((c) => c.cut || c.decoded?.cut)) return;
+    if (r.key.bytes + r.value.bytes <= 256 << 10) all(); else body.append(h("button", { type: "button", onclick: all }, "All of it"));
+  }
+  return h("details", { ontoggle: opened },
+    h("summary", {}, h("span", {}, String(r.partition)), h("span", {}, kit.whole(r.offset)), h("span", { class: "soft" }, kit.time(r.timestamp)), ...shortRecord(kit, r)), body);
+}
+
+/**
+ * The rows on the page. A marker that arrives settles the open records before it.
+ * @param {Kit} kit
+ * @param {string} topic
+ */
+function recordList(kit, topic) {
+  const element = kit.h("div", { class: "records" });
+  /** @type {{record: Stored, row: HTMLElement}[]} */
+  let rows = [];
+  /** @param {Stored} marker */
+  function settle(marker) {
+    for (const shown of rows) {
+      const r = shown.record;
+      if (r.transaction !== "open" || r.partition !== marker.partition || r.producer_id !== marker.producer_id || r.offset > marker.offset) continue;
+      r.transaction = marker.transaction === "abort" ? "aborted" : "committed";
+      shown.row.replaceWith(shown.row = recordElement(kit, topic, r));
+    }
+  }
+  return {
+    element,
+    clear() { rows = []; element.replaceChildren(); },
+    /** @type {(records: Stored[], onTop: boolean) => void} */
+    add(records, onTop) {
+      for (const record of records) {
+        if (record.control && record.transaction) settle(record);
+        const row = recordElement(kit, topic, record);
+        rows.push({ record, row });
+        if (onTop) element.prepend(row); else element.append(row);
+      }
+      for (const { row } of rows.splice(0, rows.length - rowsMax)) row.remove();
+    },
+  };
+}
+
+/** @typedef {{query: Record<string, string>, look?: Look, found: number, scanned: number, undecoded: number, passed: number, busy: boolean, stopped: boolean}} Walk */
+
+/** @type {(kit: Kit, walk: Walk, look: Look) => string} */
+function describe({ whole }, { query, found, scanned, undecoded, busy }, look) {
+  const left = `${whole(look.remaining)} offsets`;
+  return `${whole(found)} ${found === 1 ? "record" : "records"}` + (query.search ? ` found, ${whole(scanned)} looked at` : "") +
+    (query.order === "tail" ? (look.end ? "; waiting for more." : `; ${left} behind.`) : look.end ? "; that is all." : busy ? `; ${left} to go…` : `; ${left} are left.`) +
+    (query.search && undecoded ? ` ${whole(undecoded)} could not be decoded, and were searched as stored.` : "") +
+    (look.partitions_left ? ` The last ${whole(look.partitions_left)} partitions are left out: name them under Partitions.` : "");
+}
+
+/** @type {(kit: Kit, given: URLSearchParams) => {fields: HTMLElement[], query: () => Record<string, string>}} */
+function queryFields(kit, given) {
+  const order = select(kit, "order", { newest: "newest first", oldest: "oldest first", tail: "live tail" });
+  const from = select(kit, "from", { "": "the first", time: "a time", offset: "an offset" }), at = input(kit, { id: "at", min: "0" });
+  const partitions = input(kit, { id: "partition", placeholder: "all", size: "8", pattern: "\\d+(-\\d+)?", title: "N or FIRST-LAST", value: given.get("partitions") ?? given.get("partition") ?? "" });
+  const search = input(kit, { type: "search", id: "search", value: given.get("search") ?? "" });
+  const fields = [kit.field("Order", order), kit.field("From", from), kit.field("At", at), kit.field("Partitions", partitions), kit.field("Search in keys, values, headers", search)];
+  from.value = ["offset", "time"].find((kind) => given.has(kind)) ?? "";
+  order.value = given.get("order") ?? (from.value ? "oldest" : "newest");
+  function fit() {
+    if ((fields[1].hidden = order.value === "tail")) from.value = "";
+    from.options[0].text = order.value === "newest" ? "the end" : "the start";
+    return placeInput(at, from.value);
+  }
+  order.onchange = from.onchange = fit;
+  fit();
+  at.value = from.value === "time" ? kit.time(Number(given.get("time"))).replace(" ", "T") : given.get("offset") ?? "";
+  return { fields, query: () => ({ order: order.value, partitions: partitions.value, search: search.value, ...(from.value ? { [from.value]: fit()() } : {}) }) };
+}
+
+/** @type {(kit: Kit, given: URLSearchParams) => object} */
+export function recordsView(kit, given) {
+  const { h } = kit, topic = given.get("topic") ?? "", list = recordList(kit, topic), { fields, query } = queryFields(kit, given);
+  const told = h("span", { id: "told", role: "status" }), faults = h("p", { class: "bad", hidden: true }), progress = h("progress", { hidden: true, "aria-label": "Search" });
+  const stop = h("button", { type: "button", id: "stop", hidden: true, onclick: () => { walk.stopped = true; } }, "Stop");
+  const more = h("button", { type: "button", id: "more", hidden: true, onclick: () => goOn(walk) }, "More");
+  const producer = produceForm(kit, topic, () => { if (walk.query.order === "newest") begin(walk.query); });
+  /** @type {Walk} */
+  let walk;
+  /** @param {Walk} w */
+  function show(w) {
+    const tail = w.query.order === "tail", look = w.look;
+    progress.hidden = tail || !w.query.search;
+    stop.hidden = tail || !w.busy;
+    more.hidden = tail || w.busy || !look || look.end && !look.unavailable.length;
+    kit.setText(more, w.query.search ? "Search further" : "More");
+    progress.setAttribute("value", String(!look ? 0 : look.end ? 1 : w.passed / (w.passed + look.remaining)));
+    kit.setText(told, look ? describe(kit, w, look) : w.busy ? "Looking…" : "");
+    faults.hidden = !look?.unavailable.length;
+    kit.setText(faults, kit.visible(look?.unavailable.slice(0, 5).map((u) => `Partition ${u.partition} is left out: ${u.reason}.`).join(" ") ?? "") +
+      (look && look.unavailable.length > 5 ? ` So are ${look.unavailable.length - 5} more.` : ""));
+  }
+  /** @param {Walk} w */
+  async function step(w, limit = tailSize) {
+    /** @type {Look} */
+    const look = await kit.ask("topic/records", { topic, ...w.query, limit, cursor: w.look?.cursor });
+    if (w !== walk) return;
+    // A look reads ahead, and the next reads that again: the offsets that are left tell what is done.
+    const passed = w.look ? Math.max(w.look.remaining - look.remaining, 0) : look.scanned;
+    Object.assign(w, { look, found: w.found + look.records.length, passed: w.passed + passed, undecoded: w.undecoded + look.undecoded,
+      scanned: w.scanned + (w.query.order === "tail" ? look.scanned : Math.min(passed, look.scanned)) });
+    list.add(look.records, w.query.order === "tail");
+    show(w);
+  }
+  /** @param {Walk} w looks until a page is full, within bounds */
+  async function goOn(w) {
+    const wanted = w.found + pageSize;
+    Object.assign(w, { busy: true, stopped: false });
+    show(w);
+    kit.say("");
+    try {
+      let looks = 0;
+      do await step(w, wanted - w.found);
+      while (++looks < looksMax && w === walk && !w.stopped && list.element.isConnected && w.found < wanted && !w.look?.end);
+    } catch (e) { if (w === walk && list.element.isConnected) kit.say(/** @type {Error} */ (e).message); }
+    w.busy = false;
+    if (w === walk) show(w);
+  }
+  /** @param {Record<string, string>} query */
+  function begin(query) {
+    kit.here("records", { topic, ...query });
+    list.clear();
+    goOn(walk = { query, found: 0, scanned: 0, undecoded: 0, passed: 0, busy: false, stopped: false });
+  }
+  return {
+    title: "Records of " + kit.visible(topic),
+    elements: [h("p", {}, h("a", { href: kit.go("topic", { name: topic }) }, "Topic")), producer.element,
+      h("form", { id: "browse", onsubmit: (/** @type {Event} */ e) => { e.preventDefault(); begin(query()); } }, ...fields, h("button", {}, "Show")),
+      h("p", { class: "progress soft" }, progress, told, stop), faults,
+      h("div", { class: "heads", "aria-hidden": "true" }, ...["Partition", "Offset", "Time", "Key", "Value"].map((title) => h("span", {}, title))), list.element, more],
+    start: () => begin(query()),
+    async update() {
+      if (walk.query.order === "tail" && !walk.busy) await step(walk);
+      await producer.offer();
+    },
+  };
+}
+
+/** @type {(kit: Kit, topic: string, done: () => void) => {element: HTMLElement, offer: () => Promise<void>}} */
+function produceForm(kit, topic, done) {
+  const { h, field } = kit, told = h("span", { id: "produced", class: "soft", role: "status" }), send = input(kit, {}, "button");
+  const key = input(kit, { id: "new-key", placeholder: "null" }), partition = input(kit, { id: "new-partition", type: "number", min: "0", placeholder: "by key" });
+  const value = input(kit, { id: "new-value", rows: "4" }, "textarea"), headers = input(kit, { id: "new-headers", rows: "2" }, "textarea");
+  const kind = select(kit, "new-kind", { value: "text", value_base64: "base64", "": "null (tombstone)" });
+  kind.onchange = () => { value.disabled = !kind.value; };
+  send.append("Produce");
+  /** @param {string} line */
+  function header(line) {
+    const at = line.indexOf("=");
+    if (at < 0) throw new kit.Refused("This header is not NAME=VALUE: " + line);
+    return { key: line.slice(0, at), value: line.slice(at + 1) };
+  }
+  /** @param {Event} e */
+  async function onsubmit(e) {
+    e.preventDefault();
+    send.disabled = true;
+    kit.setText(told, "");
+    try {
+      const stored = await kit.ask("records/produce", {}, { name: topic, key: key.value || null, partition: partition.value ? Number(partition.value) : null,
+        ...(kind.value ? { [kind.value]: value.value } : {}), headers: headers.value.split("\n").filter(Boolean).map(header) });
+      kit.say("");
+      kit.setText(told, `Stored in partition ${stored.partition} at offset ${kit.whole(stored.offset)}.`);
+      done();
+    } catch (e) { kit.say(/** @type {Error} */ (e).message); }
+    send.disabled = false;
+  }
+  const element = h("details", { class: "produce", hidden: true }, h("summary", {}, "Produce a record"),
+    h("form", { id: "produce", onsubmit }, field("Key", key), field("Partition", partition), field("Value is", kind), field("Value", value), field("Headers, NAME=VALUE on each line", headers), send, told));
+  return { element, async offer() { element.hidden = !kit.mayWrite() || ((await kit.ask("topic", { name: topic, limit: 1 })).denied ?? []).includes("WRITE"); } };
+}

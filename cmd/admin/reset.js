@@ -1,0 +1,62 @@
+// The admin page's form that resets a group's offsets. It commits exactly the offsets that its preview has shown.
+
+import { input, placeInput, select } from "./records.js";
+
+/** @typedef {{partition: number, current: ?number, offset: number, lag: number}} Move */
+
+/**
+ * @param {import("./records.js").Kit} kit
+ * @param {string} id
+ * @returns {{element: HTMLElement, suggest: (topics: string[]) => void}}
+ */
+export function resetForm(kit, id) {
+  const { h, field, whole } = kit, known = h("datalist", { id: "reset-topics" }), told = h("p", { id: "reset-told", class: "soft", role: "status" });
+  const topic = input(kit, { id: "reset-topic", list: known.id, required: true }), partitions = input(kit, { id: "reset-partitions", placeholder: "all", size: "8" });
+  const to = select(kit, "reset-to", { earliest: "the start", latest: "the end", time: "a time", offset: "an offset", shift: "a shift by" }), at = input(kit, { id: "reset-at" });
+  /** @type {import("./cluster.js").Column<Move>[]} */
+  const columns = [
+    { title: "Partition", text: (m) => String(m.partition) },
+    { title: "Committed", number: true, text: (m) => m.current === null ? "none" : whole(m.current) },
+    { title: "New offset", number: true, text: (m) => whole(m.offset) },
+    { title: "Change", number: true, text: (m) => m.current === null ? "–" : (m.offset > m.current ? "+" : "") + whole(m.offset - m.current) },
+    { title: "New lag", number: true, text: (m) => whole(m.lag) },
+  ];
+  const moves = kit.table("Preview", columns, (m) => m.partition), apply = h("button", { type: "button", id: "reset-apply" }, "Reset offsets");
+  const fit = () => placeInput(at, to.value === "earliest" || to.value === "latest" ? "" : to.value);
+  let edits = 0;
+  function clear(text = "") {
+    edits++;
+    moves.update([], "");
+    apply.hidden = true;
+    kit.setText(told, text);
+  }
+  /** @param {() => Promise<void>} action */
+  const reporting = (action) => action().then(() => kit.say(""), (e) => kit.say(e.message));
+  async function preview() {
+    clear();
+    const asked = edits, name = topic.value;
+    /** @type {{rows: Move[], members: number, partitions_left: number}} */
+    const { rows, members, partitions_left } = await kit.ask("group/reset", { id, topic: name, partitions: partitions.value, to: to.value, value: fit()() });
+    if (asked !== edits) return;
+    moves.update(rows, "The group has no offsets there to shift.");
+    kit.setText(told, (members ? "The group has members: stop them, and preview again." : "Nothing has changed yet.") +
+      (partitions_left ? ` The last ${whole(partitions_left)} partitions are left out: name them under Partitions.` : ""));
+    apply.hidden = members > 0 || rows.length === 0;
+    apply.onclick = () => reporting(async () => {
+      await kit.ask("group/reset", {}, { id, topic: name, offsets: Object.fromEntries(rows.map((m) => [m.partition, m.offset])) });
+      clear("The offsets are reset.");
+    });
+  }
+  const form = h("form", { id: "reset", oninput: () => { fit(); clear(); }, onsubmit: (/** @type {Event} */ e) => { e.preventDefault(); reporting(preview); } },
+    field("Reset offsets in topic", topic), known, field("Partitions", partitions), field("To", to), field("Value", at), h("button", {}, "Preview"));
+  fit();
+  clear();
+  return {
+    element: h("div", { class: "reset" }, form, moves.element, told, apply),
+    suggest(topics) {
+      if (known.children.length === topics.length) return;
+      known.replaceChildren(...topics.map((value) => h("option", { value })));
+      topic.value ||= topics[0] ?? "";
+    },
+  };
+}

@@ -1,0 +1,85 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/access/acl"
+	"millrace/engine/model"
+)
+
+type configRow struct {
+	Name    string  `json:"name"`
+	Value   *string `json:"value"`
+	Source  string  `json:"source"`  // as Kafka's tools name it
+	Setting string  `json:"setting"` // the name under which the source has the value
+}
+
+// topicConfigs lists the configs in force, as DescribeConfigs does: those that somebody has set come first.
+func (v *view) topicConfigs(p *parameters) (any, error) {
+	t, err := v.topicNamed(p.text("name"))
+	if err != nil {
+		return nil, err
+	}
+	response, err := v.Kafka.DoAs(p.ctx, v.Access.Internal(), &kmsg.DescribeConfigsRequest{IncludeSynonyms: true,
+		Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.Name}}})
+	described, ok := response.(*kmsg.DescribeConfigsResponse)
+	if !ok {
+		return nil, fmt.Errorf("the broker did not answer: %v", err)
+	}
+	resource := described.Resources[0]
+	slices.SortFunc(resource.Configs, func(a, b kmsg.DescribeConfigsResponseResourceConfig) int {
+		return cmp.Or(cmp.Compare(a.Source, b.Source), strings.Compare(a.Name, b.Name))
+	})
+	rows := []configRow{}
+	for _, c := range resource.Configs {
+		row := configRow{c.Name, c.Value, c.Source.String(), c.Name}
+		if len(c.ConfigSynonyms) > 0 {
+			row.Setting = c.ConfigSynonyms[0].Name
+		}
+		rows = append(rows, row)
+	}
+	return List[configRow]{len(rows), len(rows), rows}, refusalOf(resource.ErrorCode, resource.ErrorMessage)
+}
+
+// readerRow is a group with its figures in one topic.
+type readerRow struct {
+	ID      string `json:"id"`
+	State   string `json:"state"`
+	Members int    `json:"members"`
+	Offsets int    `json:"offsets"`
+	Lag     int64  `json:"lag"`
+}
+
+// topicGroups lists the groups that have committed offsets in a topic, by falling lag.
+func (v *view) topicGroups(p *parameters) (any, error) {
+	t, err := v.topicNamed(p.text("name"))
+	if err != nil {
+		return nil, err
+	}
+	var rows []readerRow
+	for _, g := range visible(p.caller, acl.Group, v.groupRows(), groupID) {
+		row := readerRow{ID: g.ID, State: g.State, Members: g.Members}
+		v.Kafka.Groups().GroupStore().EachOffset(groupID(&g), func(topic model.TopicID, _ int32, _ int64) {
+			if topic == t.ID {
+				row.Offsets++
+			}
+		})
+		if row.Offsets == 0 {
+			continue
+		}
+		for _, l := range v.Kafka.Groups().GroupLagsOf(groupID(&g)) {
+			if l.Topic == t.Name {
+				row.Lag += l.Records
+			}
+		}
+		rows = append(rows, row)
+	}
+	return listed(p, rows, func(r *readerRow) string { return r.ID }, func(a, b *readerRow) int {
+		return cmp.Or(cmp.Compare(b.Lag, a.Lag), strings.Compare(a.ID, b.ID))
+	}), nil
+}
