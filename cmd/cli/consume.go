@@ -33,6 +33,7 @@ type consumeFlags struct {
 	isolation    string
 	keySeparator string
 	quiet        bool
+	registry     registryFlags
 }
 
 func (a *App) consumeCommand() *cobra.Command {
@@ -49,6 +50,11 @@ or file gets keys and values byte for byte.
 With --group the records are those of the partitions that the group gives this member: it begins where the group has
 committed, or else where --from says, and commits what it has printed. Without --follow it ends when what it owns is read.
 
+With --schema-registry, keys and values in Confluent's wire format (Avro, Protobuf, JSON Schema) are printed as JSON:
+in their place with --format lines, and beside them in key_decoded and value_decoded with --format json. One that
+cannot be decoded is printed as it is, with the reason on standard error or in key_error and value_error.
+` + registryLoginVariable + `=USER:PASSWORD in the environment is the login.
+
 --from says where to begin in each partition:
   start             the oldest record (the default); also earliest, beginning
   end               what comes after now; also latest
@@ -58,6 +64,7 @@ committed, or else where --from says, and commits what it has printed. Without -
 		Example: `  millrace consume greetings
   millrace consume orders --from time:2026-01-31T12:00:00Z --format json --count 10
   millrace consume orders --follow --from end
+  millrace consume orders --schema-registry http://localhost:8081
   millrace consume orders --group billing --follow`,
 		Args: oneTopic,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -67,11 +74,15 @@ committed, or else where --from says, and commits what it has printed. Without -
 			if err := f.resolveIsolation(cmd.Flags().Changed("isolation-level")); err != nil {
 				return err
 			}
+			if err := f.registry.open(a.Environ); err != nil {
+				return err
+			}
 			return a.consume(cmd.Context(), args[0], &f)
 		},
 	}
 	f.client.add(cmd)
 	f.group.add(cmd)
+	f.registry.add(cmd)
 	flags := cmd.Flags()
 	flags.StringVarP(&f.format, "format", "f", "lines", "lines or json")
 	flags.StringVarP(&f.from, "from", "o", "start", "start, end, an offset, -N before the end, or time:T")
@@ -231,6 +242,7 @@ func (a *App) noteHoldUps(ctx context.Context, adm *session, topic string, f *co
 func (a *App) newConsumption(topic string, client *kgo.Client, f *consumeFlags, starts, ends map[int32]int64) *consumption {
 	c := &consumption{topic: topic, client: client, ends: ends, follow: f.follow, committed: f.committed, left: f.count,
 		patience: newPatience(topic, f.client.timeout, starts), out: bufio.NewWriterSize(a.Out, 1<<16)}
+	c.decoder = &recordDecoder{registry: f.registry.client, warnings: a.Err, warned: map[int32]bool{}}
 	c.write = c.writeLine(f.keySeparator, a.OutTerminal)
 	if f.format == "json" {
 		c.write = c.writeJSON(a.OutTerminal)
@@ -323,7 +335,8 @@ type consumption struct {
 	left      int64 // records still wanted; 0 at the start: all
 	patience  *patience
 	out       *bufio.Writer
-	write     func(*kgo.Record) error
+	write     func(context.Context, *kgo.Record) error
+	decoder   *recordDecoder
 	progress  *progress
 }
 
@@ -351,7 +364,7 @@ func (c *consumption) run(ctx context.Context) error {
 			}
 		}
 		for iter := fetches.RecordIter(); !iter.Done(); {
-			done, err := c.take(iter.Next())
+			done, err := c.take(ctx, iter.Next())
 			if err != nil || done {
 				return err
 			}
@@ -392,7 +405,7 @@ func (c *consumption) fault(fetches kgo.Fetches) error {
 }
 
 // take prints one record. It returns true when no more is wanted.
-func (c *consumption) take(r *kgo.Record) (done bool, err error) {
+func (c *consumption) take(ctx context.Context, r *kgo.Record) (done bool, err error) {
 	c.patience.advance(r.Partition, r.Offset+1)
 	end, unfinished := c.ends[r.Partition]
 	beyond := !c.follow && (!unfinished || r.Offset >= end)
@@ -402,7 +415,7 @@ func (c *consumption) take(r *kgo.Record) (done bool, err error) {
 	if beyond || r.Attrs.IsControl() {
 		return false, nil
 	}
-	if err := c.write(r); err != nil {
+	if err := c.write(ctx, r); err != nil {
 		return true, err
 	}
 	c.progress.add(len(r.Key) + len(r.Value))
@@ -417,26 +430,26 @@ func (c *consumption) take(r *kgo.Record) (done bool, err error) {
 }
 
 // writeLine prints payloads byte for byte, except to a terminal, which would obey their control characters.
-func (c *consumption) writeLine(separator string, terminal bool) func(*kgo.Record) error {
+func (c *consumption) writeLine(separator string, terminal bool) func(context.Context, *kgo.Record) error {
 	write := c.out.Write
 	if terminal {
 		write = func(b []byte) (int, error) { return c.out.WriteString(escape.Text(string(b))) }
 	}
-	return func(r *kgo.Record) error {
+	return func(ctx context.Context, r *kgo.Record) error {
 		if separator != "" {
-			write(r.Key)
+			write(c.decoder.text(ctx, r, r.Key))
 			c.out.WriteString(separator)
 		}
-		write(r.Value)
+		write(c.decoder.text(ctx, r, r.Value))
 		return c.out.WriteByte('\n') // carries the error of the writes before
 	}
 }
 
-func (c *consumption) writeJSON(terminal bool) func(*kgo.Record) error {
+func (c *consumption) writeJSON(terminal bool) func(context.Context, *kgo.Record) error {
 	encoder := json.NewEncoder(c.out)
 	if terminal {
 		encoder = json.NewEncoder(escape.JSON(c.out))
 	}
 	encoder.SetEscapeHTML(false)
-	return func(r *kgo.Record) error { return encoder.Encode(newJSONRecord(r)) }
+	return func(ctx context.Context, r *kgo.Record) error { return encoder.Encode(c.decoder.jsonRecord(ctx, r)) }
 }

@@ -28,6 +28,14 @@ type jsonRecord struct {
 	Value         optional     `json:"value,omitzero"`
 	ValueBase64   *string      `json:"value_base64,omitempty"`
 	Headers       []jsonHeader `json:"headers,omitempty"`
+
+	// From consume --schema-registry. produce reads over them.
+	KeySchemaID   int32           `json:"key_schema_id,omitempty"`
+	KeyDecoded    json.RawMessage `json:"key_decoded,omitempty"`
+	KeyError      string          `json:"key_error,omitempty"`
+	ValueSchemaID int32           `json:"value_schema_id,omitempty"`
+	ValueDecoded  json.RawMessage `json:"value_decoded,omitempty"`
+	ValueError    string          `json:"value_error,omitempty"`
 }
 
 type jsonHeader struct {

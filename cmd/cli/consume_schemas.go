@@ -1,0 +1,86 @@
+package cli
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"millrace/cmd/escape"
+	"millrace/cmd/schemas"
+	"millrace/meta/config"
+)
+
+// registryLoginVariable is no flag, because ps shows those to every user. It is the broker's setting of the same meaning.
+const registryLoginVariable = "MILLRACE_SCHEMA_REGISTRY_USER_INFO"
+
+// warningsMax is how many schemas are named for values that cannot be decoded.
+const warningsMax = 20
+
+// registryFlags name the schema registry of consume.
+type registryFlags struct {
+	address string
+	client  *schemas.Registry // after open; nil: none
+}
+
+func (f *registryFlags) add(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.address, "schema-registry", "", "URL of a schema registry: print Avro, Protobuf and JSON Schema records as JSON")
+}
+
+func (f *registryFlags) open(environ []string) error {
+	login := ""
+	for _, variable := range environ {
+		if value, ok := strings.CutPrefix(variable, registryLoginVariable+"="); ok {
+			login = value
+		}
+	}
+	if err := config.CheckSchemaRegistry(f.address, login, registryLoginVariable); err != nil {
+		return usagef("--schema-registry %w", err)
+	}
+	f.client = schemas.New(f.address, login)
+	return nil
+}
+
+// recordDecoder prints records by their schemas. Without a registry it changes nothing.
+type recordDecoder struct {
+	registry *schemas.Registry
+	warnings io.Writer
+	warned   map[int32]bool // by schema id
+}
+
+// text returns the key or value of r as JSON, or else as it is.
+func (d *recordDecoder) text(ctx context.Context, r *kgo.Record, raw []byte) []byte {
+	// An interrupt must not turn the records that are still printed, and committed, into raw bytes.
+	switch decoded := d.registry.Decode(context.WithoutCancel(ctx), raw); {
+	case decoded == nil:
+	case decoded.Err == nil:
+		return decoded.JSON
+	case !d.warned[decoded.SchemaID] && len(d.warned) < warningsMax:
+		d.warned[decoded.SchemaID] = true
+		fmt.Fprintf(d.warnings, "partition %d offset %d is printed undecoded, and later records of schema %d may be: %s\n",
+			r.Partition, r.Offset, decoded.SchemaID, escape.Text(decoded.Err.Error()))
+	}
+	return raw
+}
+
+func (d *recordDecoder) jsonRecord(ctx context.Context, r *kgo.Record) jsonRecord {
+	j := newJSONRecord(r)
+	j.KeySchemaID, j.KeyDecoded, j.KeyError = d.fields(ctx, r.Key)
+	j.ValueSchemaID, j.ValueDecoded, j.ValueError = d.fields(ctx, r.Value)
+	return j
+}
+
+func (d *recordDecoder) fields(ctx context.Context, raw []byte) (schemaID int32, text json.RawMessage, failure string) {
+	switch decoded := d.registry.Decode(context.WithoutCancel(ctx), raw); {
+	case decoded == nil:
+		return 0, nil, ""
+	case decoded.Err != nil:
+		return decoded.SchemaID, nil, decoded.Err.Error()
+	default:
+		return decoded.SchemaID, decoded.JSON, ""
+	}
+}

@@ -1,0 +1,45 @@
+package cli
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"millrace/cmd/broker/brokertest"
+	"millrace/cmd/schemas/schemastest"
+)
+
+func TestConsumeDecodesBySchemas(t *testing.T) {
+	registry, b := schemastest.Start(t), brokertest.Start(t, nil)
+	topic := b.NewTopic(t, 1, nil)
+	const unknown = "\x00\x00\x00\x00\x63x"
+	batch := brokertest.BatchOf(registry.Add("v", "AVRO", `{"type":"record","name":"R","fields":[{"name":"n","type":"long"}]}`)+"\x0e", "plain", unknown, unknown)
+	batch.Records[0].Key = []byte(registry.Add("k", "AVRO", `"string"`) + "\x02k")
+	brokertest.Dial(t, b.Addr).MustProduce(topic, 0, batch)
+	consume := func(args ...string) (string, string) {
+		t.Helper()
+		var out, errOut bytes.Buffer
+		a := &App{Args: append([]string{"consume", topic.Name, "--broker", b.Addr, "--schema-registry", registry.URL}, args...),
+			Environ: []string{registryLoginVariable + "=" + schemastest.UserInfo}, Out: &out, Err: &errOut, Context: t.Context()}
+		if code := a.Run(); code != 0 {
+			t.Fatalf("code %d: %s", code, &errOut)
+		}
+		return out.String(), errOut.String()
+	}
+	out, warnings := consume("-K", "=")
+	if out != `"k"={"n":7}`+"\n=plain\n="+unknown+"\n="+unknown+"\n" || strings.Count(warnings, "404") != 1 {
+		t.Errorf("lines: %q, with %q", out, warnings)
+	}
+	out, _ = consume("--format", "json")
+	if !strings.Contains(out, `"key_decoded":"k","value_schema_id":1,"value_decoded":{"n":7}`) || strings.Count(out, `"value_error"`) != 2 {
+		t.Errorf("json: %s", out)
+	}
+	if code, _, errOut := run(t, out, "produce", topic.Name, "--broker", b.Addr, "--format", "json"); code != 0 {
+		t.Errorf("produce does not take what consume prints: %s", errOut)
+	}
+	for _, address := range []string{"localhost:8081", "file:///schemas", "http://user:secret@localhost", "http://a,http://b"} {
+		if code, _, errOut := run(t, "", "consume", topic.Name, "--broker", b.Addr, "--schema-registry", address); code != 2 || strings.Contains(errOut, "secret") {
+			t.Errorf("%s: code %d, %s", address, code, errOut)
+		}
+	}
+}
