@@ -32,3 +32,15 @@ func (sh *Shard) OpenTransactions() (list []OpenTransaction) {
 	}
 	return list
 }
+
+// TransactionOf returns a producer's open transaction, without its age.
+func (sh *Shard) TransactionOf(producer int64) (_ OpenTransaction, open bool) {
+	l := &sh.transactions
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	i, open := l.find(producer)
+	if !open {
+		return OpenTransaction{}, false
+	}
+	return OpenTransaction{ProducerID: producer, ProducerEpoch: l.open[i].epoch, First: l.open[i].first}, true
+}

@@ -89,6 +89,7 @@ type Coordinator struct {
 	log    Log
 	now    Now
 	ids    map[string]*entry
+	owners map[int64]*entry    // by the ids of Producer and Marker
 	byUse  list.List           // of *entry, the longest idle first
 	active map[*entry]struct{} // those that Tick looks at
 	bytes  int
@@ -116,7 +117,7 @@ type waiter struct {
 
 // New returns a coordinator of the ids that a store has, and resumes their markers.
 func New(o Options, log Log, stored []Change, now Now) *Coordinator {
-	c := &Coordinator{o: o, log: log, now: now, ids: map[string]*entry{}, active: map[*entry]struct{}{}}
+	c := &Coordinator{o: o, log: log, now: now, ids: map[string]*entry{}, owners: map[int64]*entry{}, active: map[*entry]struct{}{}}
 	slices.SortStableFunc(stored, func(a, b Change) int { return cmp.Compare(a.Updated, b.Updated) })
 	for i := range stored {
 		e := c.apply(&stored[i])
@@ -148,6 +149,9 @@ func (c *Coordinator) apply(change *Change) *entry {
 	if e == nil {
 		e = &entry{}
 		e.use, c.ids[change.ID] = c.byUse.PushBack(e), e
+	} else {
+		delete(c.owners, e.Producer.ID)
+		delete(c.owners, e.Marker.ID)
 	}
 	c.bytes -= e.bytes
 	if change.Delete {
@@ -161,6 +165,9 @@ func (c *Coordinator) apply(change *Change) *entry {
 		e.bytes = header
 	}
 	e.Apply(change)
+	if c.owners[e.Producer.ID] = e; e.Marker != nobody {
+		c.owners[e.Marker.ID] = e
+	}
 	e.bytes += change.Size() - header
 	c.bytes += e.bytes
 	c.byUse.MoveToBack(e.use)

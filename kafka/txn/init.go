@@ -37,7 +37,7 @@ func (c *Coordinator) Init(now Now, q Init, done func(Result)) {
 		return
 	case e.Phase == Ongoing:
 		c.ends.Fenced++
-		c.force(e, q.Producer, "a producer with this transactional id has started")
+		c.force(e, q.Producer, "a new producer or an operator has taken this transactional id over")
 		fallthrough
 	case e.Phase.Decided():
 		c.awaitMarkers(e, done, func() { c.Init(c.now, q, done) })

@@ -11,22 +11,11 @@ type Suspect struct {
 // Judge returns for each suspect the marker that ends it, without partitions, or nil if the coordinator will see to it. A transaction
 // hangs when a log has lost its marker or the cluster state its enrolment. It gets the producer's last decision if that was about it,
 // and otherwise an abort that fences its epoch, so that no later part of it can commit alone. done is called once all that the
-// verdicts rest on is applied. Judge looks at every transactional id.
+// verdicts rest on is applied.
 func (c *Coordinator) Judge(suspects []Suspect, done func([]*Markers, Result)) {
-	owners := make(map[int64]*entry, len(suspects))
-	for _, s := range suspects {
-		owners[s.Producer.ID] = nil
-	}
-	for _, e := range c.ids {
-		for _, id := range [...]int64{e.Producer.ID, e.Marker.ID} {
-			if _, asked := owners[id]; asked {
-				owners[id] = e
-			}
-		}
-	}
 	verdicts := make([]*Markers, len(suspects))
 	for i, s := range suspects {
-		verdicts[i] = owners[s.Producer.ID].judge(s)
+		verdicts[i] = c.owners[s.Producer.ID].judge(s)
 	}
 	c.reply(func(r Result) { done(verdicts, r) }, Result{})
 }

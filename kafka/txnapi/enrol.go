@@ -15,7 +15,11 @@ var enrolMethod = rpc.Method[txn.Enrolment, txn.Result]{Name: "txn.enrol"}
 // Enrol asks the coordinator, wherever it is, about the partitions of a Produce request. It waits out elections and the markers of
 // the transaction before, until ctx ends.
 func (s *Service) Enrol(ctx context.Context, q txn.Enrolment) (txn.Result, error) {
-	return enrolMethod.Await(ctx, s.node.RPC, s.node.RPC.Controller, q)
+	r, err := enrolMethod.Await(ctx, s.node.RPC, s.node.RPC.Controller, q)
+	if err == nil && r.Code == errcode.None {
+		s.rescueEarlier(ctx, q)
+	}
+	return r, err
 }
 
 func (s *Service) serveEnrolment(ctx context.Context, q txn.Enrolment) (txn.Result, error) {

@@ -2,6 +2,7 @@ package txnapi
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -14,7 +15,8 @@ import (
 )
 
 // An unclean election can lose a marker, and a recovery of the cluster state an enrolment. Nothing would end such a transaction, so
-// leaders ask the coordinator about those that stay open from one round to the next.
+// leaders ask the coordinator about those that stay open from one round to the next, about all after a change of the cluster state,
+// and about one that stands in the way of its producer's next.
 
 const (
 	rescueIntervalMin = time.Second
@@ -38,27 +40,54 @@ type sighting struct {
 // rescue ends hanging transactions until ctx ends.
 func (s *Service) rescue(ctx context.Context) {
 	interval := min(max(s.node.Config.TransactionTimeoutMax, rescueIntervalMin), rescueIntervalMax)
+	ticker := time.NewTicker(rescueIntervalMin)
+	defer ticker.Stop()
 	var before map[sighting]int64
-	for {
+	var versions [2]uint64 // at the last two ticks, since a shard takes its role a little after the change
+	for due := time.Now().Add(interval); ; {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(interval):
+		case <-ticker.C:
 		}
-		var old []sighting
+		version := s.node.Image().Version
+		changed, isRound := s.node.Clustered() && version != versions[0], time.Now().After(due)
+		if versions = [2]uint64{versions[1], version}; !changed && !isRound {
+			continue
+		}
 		logEnds := s.sightings()
-		for x := range logEnds {
-			if _, again := before[x]; again {
-				old = append(old, x)
-			}
-		}
+		suspects := slices.DeleteFunc(slices.Collect(maps.Keys(logEnds)), func(x sighting) bool {
+			_, again := before[x]
+			return !again && !changed
+		})
 		round, cancel := context.WithTimeout(ctx, rescueIntervalMax)
-		for some := range slices.Chunk(old, suspectsPerCall) {
+		for some := range slices.Chunk(suspects, suspectsPerCall) {
 			s.rescueSome(round, some, logEnds)
 		}
-		cancel()
-		before = logEnds
+		if cancel(); isRound {
+			before, due = logEnds, time.Now().Add(interval)
+		}
 	}
+}
+
+// rescueEarlier ends what a producer has open from an earlier epoch in the partitions of an accepted enrolment. The marker of
+// the new transaction would end that too, perhaps the other way.
+func (s *Service) rescueEarlier(ctx context.Context, q txn.Enrolment) {
+	logEnds := map[sighting]int64{}
+	for _, id := range q.Partitions {
+		if shard := s.node.Replica(id.Topic, id.Partition); shard != nil {
+			if x, open := shard.TransactionOf(q.Producer.ID); open && x.ProducerEpoch < q.Producer.Epoch {
+				logEnds[sightingOf(shard, x)] = shard.State().LogEnd
+			}
+		}
+	}
+	if len(logEnds) > 0 {
+		s.rescueSome(ctx, slices.Collect(maps.Keys(logEnds)), logEnds)
+	}
+}
+
+func sightingOf(shard *engine.Shard, x engine.OpenTransaction) sighting {
+	return sighting{txn.Suspect{Producer: txn.Producer{ID: x.ProducerID, Epoch: x.ProducerEpoch}, Partition: shard.ID()}, x.First}
 }
 
 // sightings returns the open transactions, each with its partition's log end offset.
@@ -67,7 +96,7 @@ func (s *Service) sightings() map[sighting]int64 {
 	for shard, list := range s.node.OpenTransactions {
 		end := shard.State().LogEnd
 		for _, x := range list {
-			found[sighting{txn.Suspect{Producer: txn.Producer{ID: x.ProducerID, Epoch: x.ProducerEpoch}, Partition: shard.ID()}, x.First}] = end
+			found[sightingOf(shard, x)] = end
 		}
 	}
 	return found

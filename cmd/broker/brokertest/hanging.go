@@ -7,8 +7,8 @@ import (
 )
 
 // HangTransaction leaves a transaction of one record open in partition 0, of which the coordinator knows nothing: it restarts the
-// broker on a cluster state from before the transaction. Connections are lost.
-func (b *Broker) HangTransaction(t testing.TB, topic Topic) {
+// broker on a cluster state from before the transaction. Connections are lost, also that of the producer.
+func (b *Broker) HangTransaction(t testing.TB, topic Topic) *Transactor {
 	t.Helper()
 	x, state, saved := Dial(t, b.Addr).NewTransactor(topic), filepath.Join(b.DataDir, "meta"), t.TempDir()
 	must := func(err error) {
@@ -28,4 +28,5 @@ func (b *Broker) HangTransaction(t testing.TB, topic Topic) {
 	must(os.RemoveAll(state + ".copy"))
 	must(os.CopyFS(state, os.DirFS(saved)))
 	b.Restart(t)
+	return x
 }

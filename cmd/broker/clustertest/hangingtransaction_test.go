@@ -29,7 +29,6 @@ func TestT50MarkerLostInAnUncleanElectionIsWrittenAgain(t *testing.T) {
 	anywhere("the markers are written", func() int16 { return x.Init(600_000) }, leader, third)
 
 	leader.Kill(t)
-	follower.Settings["transaction.max.timeout.ms"] = "1000"
 	follower.Restart(t)
 	bt.Eventually(t, "the rescue is logged", func() bool { return strings.Contains(follower.Log(), "a hanging transaction was ended") })
 	p := bt.Dial(t, follower.Addr).FetchParts(bt.CommittedFetch(topic, bt.FetchFrom{}))[0]

@@ -24,3 +24,14 @@ func TestT50OnlyTheHangingTransactionIsAborted(t *testing.T) {
 	live.AwaitState("CompleteCommit")
 	bt.Want(t, "live", committed(t, live), "3 batches, stable 3, high 3, aborted from []")
 }
+
+func TestT50NextTransactionDoesNotEndTheHangingOne(t *testing.T) {
+	b := bt.Start(t, nil)
+	b.SkipOnKafka(t, "its cluster state is replaced")
+	topic := b.NewTopic(t, 1, nil)
+	x := b.HangTransaction(t, topic)
+	x.Conn = bt.Dial(t, b.Addr)
+	codes(t, "the next", "[0 0 0]", x.Init(60_000), x.Produce(12, "next"), x.End(5, true))
+	x.AwaitState("CompleteCommit")
+	bt.Want(t, "afterwards", committed(t, x), "4 batches, stable 4, high 4, aborted from [0]")
+}
