@@ -32,7 +32,7 @@ const transactionColumns = (kit) => [
   { title: "Age", number: true, text: (t) => age(t.age_seconds) },
   { title: "Timeout", number: true, text: (t) => t.timeout_ms ? age(t.timeout_ms / 1000) : "–" },
   { title: "Partitions", number: true, text: (t) => kit.whole(t.held.length + t.held_left) },
-  { title: "To abort it", text: (t) => t.command || "–" },
+  { title: "To abort it", text: (t) => t.transactional_id ? t.command || "–" : `if the broker has not ended it in two minutes: ${t.command}` },
 ];
 
 /** @type {(kit: Kit) => import("./cluster.js").Column<Held & {by: Transaction}>[]} */

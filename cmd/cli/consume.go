@@ -59,7 +59,7 @@ cannot be decoded is printed as it is, with the reason on standard error or in k
   start             the oldest record (the default); also earliest, beginning
   end               what comes after now; also latest
   N                 offset N
-  -N                N records before the end
+  -N                N offsets before the end; the end of a transaction takes one too
   time:T            the first record at or after T: milliseconds since 1970 or ISO 8601, UTC if it has no zone`,
 		Example: `  millrace consume greetings
   millrace consume orders --from time:2026-01-31T12:00:00Z --format json --count 10
@@ -300,6 +300,9 @@ func (f *consumeFlags) bounds(ctx context.Context, adm *session, topic string, f
 		p, low, high := tp.Partition, first[tp], last[tp]
 		ends[p] = high.Offset
 		starts[p] = from.resolve(low.Offset, high.Offset, timed[tp])
+		if from.kind == fromOffset && f.committed && starts[p] > high.Offset {
+			return nil, nil, fmt.Errorf("topic %s partition %d has committed records up to offset %d, not %d; `millrace transaction list` shows what is open", topic, p, high.Offset, starts[p])
+		}
 		if from.kind == fromOffset && (starts[p] < low.Offset || starts[p] > high.Offset) {
 			return nil, nil, fmt.Errorf("topic %s partition %d has offsets %d to %d, not %d; start and end stand for its bounds, --partition leaves others out", topic, p, low.Offset, high.Offset, starts[p])
 		}
@@ -412,16 +415,18 @@ func (c *consumption) take(ctx context.Context, r *kgo.Record) (done bool, err e
 	if !c.follow && unfinished && r.Offset >= end-1 {
 		delete(c.ends, r.Partition)
 	}
-	if beyond || r.Attrs.IsControl() {
+	if beyond {
+		return false, nil
+	}
+	if r.Attrs.IsControl() {
+		c.member.passed(r)
 		return false, nil
 	}
 	if err := c.write(ctx, r); err != nil {
 		return true, err
 	}
 	c.progress.add(len(r.Key) + len(r.Value))
-	if c.member != nil {
-		c.member.printed[r.Partition] = r
-	}
+	c.member.passed(r)
 	if c.left > 0 {
 		c.left--
 		return c.left == 0, nil

@@ -125,6 +125,13 @@ func (m *membership) join(c *consumption) (started bool, err error) {
 	return m.started, m.err
 }
 
+// passed notes a record that was printed, or a marker, which would otherwise count as lag. m may be nil.
+func (m *membership) passed(r *kgo.Record) {
+	if m != nil {
+		m.printed[r.Partition] = r
+	}
+}
+
 // commit keeps what was printed.
 func (m *membership) commit(ctx context.Context, client *kgo.Client) error {
 	if len(m.printed) == 0 {

@@ -86,6 +86,9 @@ func transactionFindings(flags *clientFlags, scan transactionScan) (found []doct
 	troubled := slices.DeleteFunc(slices.Clone(all), func(h holdUp) bool { return !h.olderThan(transactionOld) })
 	for _, h := range troubled[:min(len(troubled), transactionFindingsMax)] {
 		what, wayOut := h.words(flags)
+		if h.Hanging {
+			wayOut = "wait, since the broker may restore a lost commit; only then: " + wayOut
+		}
 		found = append(found, doctor.Finding{Check: "transactions", Level: doctor.Warning, Found: what, Repair: wayOut,
 			Says: "it holds up the read_committed consumers and MQTT subscribers of " + partitionsText(h.partitions)})
 	}

@@ -89,6 +89,8 @@ func explainTransaction(id string, err error) error {
 		return nil
 	case errors.Is(err, kerr.TransactionalIDNotFound):
 		hint = "there is no such transactional id; see `millrace transaction list`"
+	case strings.Contains(err.Error(), kerr.TransactionalIDAuthorizationFailed.Message): // kadm does not always wrap the code
+		err, hint = kerr.TransactionalIDAuthorizationFailed, "either the data is of an earlier release and needs `millrace cluster upgrade`, or "+rightHint
 	case errors.Is(err, kerr.CoordinatorNotAvailable), errors.Is(err, kerr.NotCoordinator), errors.Is(err, kerr.CoordinatorLoadInProgress):
 		hint = "the transaction coordinator is not ready; try again"
 	default:

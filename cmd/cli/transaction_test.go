@@ -215,7 +215,7 @@ func TestHangingTransactionIsFoundAndAborted(t *testing.T) {
 	o.want(0, "held up by a hanging transaction", "consume", topic.Name, "--read-committed")
 	o.want(1, `"hanging": true`, "transaction", "find-hanging", "--json")
 	_, out := operator{T: t}.run("doctor", "--data-dir", b.DataDir) // its exit code is the host's
-	if want := "repair: millrace transaction abort --topic " + topic.Name + " --partition 0 --start-offset 0 --broker " + b.Addr; !strings.Contains(out, want) {
+	if want := "only then: millrace transaction abort --topic " + topic.Name + " --partition 0 --start-offset 0 --broker " + b.Addr; !strings.Contains(out, want) {
 		t.Errorf("doctor does not say %q:\n%s", want, out)
 	}
 	o.paste(o.want(1, topic.Name, "transaction", "find-hanging"), "aborted the transaction of producer")
@@ -271,4 +271,14 @@ func TestDoctorWarnsOfOldTransactions(t *testing.T) {
 	if found := transactionFindings(&clientFlags{}, scan); !slices.Equal(found, []doctor.Finding{want}) {
 		t.Errorf("%+v", found)
 	}
+}
+
+func TestGroupOfConsumeCommitsPastMarkers(t *testing.T) {
+	b := bt.Start(t, map[string]string{"group.initial.rebalance.delay.ms": "0"})
+	topic, conn := b.NewTopic(t, 1, nil), bt.Dial(t, b.Addr)
+	x := conn.NewTransactor(topic)
+	bt.Want(t, "codes", x.Produce(12, "committed")|x.End(5, true)|x.Produce(12, "aborted")|x.End(5, false), bt.ErrNone)
+	x.AwaitState("CompleteAbort")
+	operator{t, []string{"--broker", b.Addr}}.want(0, "committed", "consume", topic.Name, "--read-committed", "--group", "g")
+	bt.Want(t, "offset", conn.Committed("g", topic).Offset, 4)
 }
