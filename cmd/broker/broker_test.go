@@ -276,7 +276,7 @@ func TestResolvePorts(t *testing.T) {
 	if endpoints[0].Port == 0 || endpoints[1].Port != 9093 || endpoints[1].Host != "b.example.org" || endpoints[2].Port != 19094 {
 		t.Errorf("%+v", endpoints)
 	}
-	listeners := netListeners(settings, endpoints)
+	listeners := (&Broker{config: settings}).netListeners(endpoints)
 	if want := net.JoinHostPort("127.0.0.1", fmt.Sprint(endpoints[0].Port)); listeners[0].Address != want {
 		t.Errorf("%+v, want %s", listeners[0], want)
 	}
