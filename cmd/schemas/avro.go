@@ -115,7 +115,7 @@ func (d *avroDecoder) convert(value any, schema *avro.SchemaNode) (any, error) {
 	case *big.Rat:
 		digits, _ := v.FloatPrec()
 		number := json.Number(v.FloatString(max(digits, schema.Scale)))
-		value, size = number, size+len(number)
+		value, size = number, size+len(number)*(1+len(number)/256) // the conversion takes more than linear time
 	case time.Time:
 		value = v.Format(timeLayout(schema.LogicalType))
 	case time.Duration:

@@ -2,6 +2,7 @@ package schemas
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/binary"
 	"fmt"
 	"net/http"
@@ -68,6 +69,9 @@ func TestDecode(t *testing.T) {
 	f(p+"\x00\x08\x07"+field(2, field(1, "Oslo"))+field(3, "\x08\x01")+field(4, field(1, "x/geo.Place")+field(2, field(1, "Rom"))),
 		`PROTOBUF {"order_id":"7","to":{"city":"Oslo"},"at":"1970-01-01T00:00:01Z","more":{"@type":"x/geo.Place","city":"Rom"}}`)
 	f(p+"\x04\x02\x00"+field(1, "\x01\x02"), `PROTOBUF {"n":[1,2]}`)
+	// message M { optional int32 n = 1; optional int32 o = 2; }
+	descriptor := field(4, field(1, "M")+field(2, field(1, "n")+"\x18\x01\x20\x01\x28\x05")+field(2, field(1, "o")+"\x18\x02\x20\x01\x28\x05"))
+	f(mock.Add("serialized", Protobuf, base64.StdEncoding.EncodeToString([]byte(descriptor)))+"\x00\x08\x07", `PROTOBUF {"n":7}`)
 	for _, index := range []string{"", "\x01", "\x02", "\x02\x04", "\x02\x01", "\x7e\x00\x00"} {
 		f(p+index, "error: the message index names no message of the schema")
 	}
@@ -103,7 +107,7 @@ func TestHostileInputCostsLittle(t *testing.T) {
 		got := outcome(t.Context(), r, data)
 		runtime.ReadMemStats(&after)
 		allocated := (after.TotalAlloc - before.TotalAlloc) >> 20
-		if t.Logf("%s: %d MiB", name, allocated); !strings.HasPrefix(got, "error: ") || !strings.Contains(got, want) || len(got) > 500 || allocated > 512 {
+		if t.Logf("%s: %d MiB", name, allocated); !strings.HasPrefix(got, "error: ") || !strings.Contains(got, want) || len(got) > 500 || allocated > 256 {
 			t.Errorf("%s: %.600s after allocating %d MiB, want an error with %q", name, got, allocated, want)
 		}
 	}
@@ -133,9 +137,10 @@ func TestHostileInputCostsLittle(t *testing.T) {
 	f("deep messages", tree+deep, "nested")
 	f("a cut message", tree+"\x0a\x7f", "")
 	f("a large value", tree+strings.Repeat("x", encodedBytesMax), "larger than")
-	f("an import of a file", mock.Add("", Protobuf, proto3+`import "decode_test.go";`), "does not exist")
-	f("deep types", mock.Add("", Protobuf, proto3+strings.Repeat("message M{", 20_000)+strings.Repeat("}", 20_000)), "")
-	f("deep options", mock.Add("", Protobuf, proto3+"option (a) = "+strings.Repeat("{a", 20_000)+":1"+strings.Repeat("}", 20_000)+";"), "")
+	f("an import of a file", mock.Add("", Protobuf, proto3+`import "decode_test.go";`), "not among its references")
+	f("deep types", mock.Add("", Protobuf, proto3+strings.Repeat("message M{", 1000)+strings.Repeat("}", 1000)), "nested too deep")
+	f("deep options", mock.Add("", Protobuf, proto3+"option (a) = "+strings.Repeat("{a", 1000)+"{}"+strings.Repeat("}", 1000)+";"), "nested too deep")
+	f("a message field without a type", mock.Add("", Protobuf, base64.StdEncoding.EncodeToString([]byte(field(4, field(1, "M")+field(2, field(1, "m")+"\x18\x01\x20\x01\x28\x0b")))))+"\x00\x0a\x02\x08\x01", "")
 	f("deep JSON", mock.Add("", JSON, "{}")+strings.Repeat("[", 1<<20), "depth")
 	f("another format", mock.Add("", "XML", "<a/>"), "none of")
 }

@@ -2,6 +2,7 @@ package schemas
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
 )
 
@@ -60,22 +62,47 @@ type anyTypes struct {
 }
 
 func compileProtobuf(ctx context.Context, sources []source) (decoder, error) {
-	texts := commonImports()
 	sources[len(sources)-1].name = rootFile
+	texts, serialized := commonImports(), map[string]*descriptorpb.FileDescriptorProto{}
 	for _, s := range sources {
-		if err := checkShape(s); err != nil {
+		var err error
+		if file := descriptorIn(s); file != nil {
+			serialized[s.name], err = file, prepareNames(file)
+		} else {
+			texts[s.name], err = s.text, checkShape(s)
+		}
+		if err != nil {
 			return nil, err
 		}
-		texts[s.name] = s.text
 	}
-	// The accessor keeps imports away from the file system.
-	resolver := protocompile.WithStandardImports(&protocompile.SourceResolver{Accessor: protocompile.SourceAccessorFromMap(texts)})
+	// Imports never reach the file system.
+	resolver := protocompile.WithStandardImports(protocompile.ResolverFunc(func(name string) (protocompile.SearchResult, error) {
+		if file := serialized[name]; file != nil {
+			return protocompile.SearchResult{Proto: file}, nil
+		}
+		if text, ok := texts[name]; ok {
+			return protocompile.SearchResult{Source: strings.NewReader(text)}, nil
+		}
+		return protocompile.SearchResult{}, fmt.Errorf("the import %q is not among its references", name)
+	}))
 	files, err := (&protocompile.Compiler{Resolver: resolver, MaxParallelism: 1}).Compile(ctx, rootFile)
 	if err != nil {
 		return nil, err
 	}
 	d := &protobufDecoder{files[0], anyTypes{linker.ResolverFromFile(files[0]), new(protoregistry.Types)}}
 	return d.decode, nil
+}
+
+// descriptorIn returns nil for source text. Some serializers register a file descriptor in base64, and some registries hand it
+// out that way.
+func descriptorIn(s source) *descriptorpb.FileDescriptorProto {
+	file := new(descriptorpb.FileDescriptorProto)
+	raw, err := base64.StdEncoding.DecodeString(s.text)
+	if err != nil || (proto.UnmarshalOptions{RecursionLimit: nestingMax}).Unmarshal(raw, file) != nil {
+		return nil
+	}
+	file.Name = &s.name
+	return file
 }
 
 // checkShape comes before linking, which recurses and keeps the full name of everything.
@@ -99,7 +126,14 @@ func checkShape(s source) error {
 	if err != nil {
 		return err
 	}
-	return walk.DescriptorProtos(parsed.FileDescriptorProto(), func(name protoreflect.FullName, _ proto.Message) error {
+	return prepareNames(parsed.FileDescriptorProto())
+}
+
+func prepareNames(file *descriptorpb.FileDescriptorProto) error {
+	return walk.DescriptorProtos(file, func(name protoreflect.FullName, d proto.Message) error {
+		if field, ok := d.(*descriptorpb.FieldDescriptorProto); ok && field.JsonName == nil {
+			field.JsonName = field.Name // generated code leaves it out, and the linker wants them to differ
+		}
 		if len(name) > nameBytesMax {
 			return fmt.Errorf("it has a full name of more than %d bytes", nameBytesMax)
 		}
