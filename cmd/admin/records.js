@@ -161,7 +161,7 @@ function describe({ whole }, { query, found, scanned, undecoded, busy }, look) {
   const left = `${whole(look.remaining)} offsets`;
   return `${whole(found)} ${found === 1 ? "record" : "records"}` + (query.search ? ` found, ${whole(scanned)} looked at` : "") +
     (query.order === "tail" ? (look.end ? "; waiting for more." : `; ${left} behind.`) : look.end ? "; that is all." : busy ? `; ${left} to go…` : `; ${left} are left.`) +
-    (query.search && undecoded ? ` ${whole(undecoded)} could not be decoded, and were searched as stored.` : "") +
+    (query.search && undecoded ? ` ${whole(undecoded)} could not be decoded: the search saw only the stored bytes.` : "") +
     (look.partitions_left ? ` The last ${whole(look.partitions_left)} partitions are left out: name them under Partitions.` : "");
 }
 
