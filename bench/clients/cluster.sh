@@ -93,13 +93,14 @@ fi
 for suite; do
   case $suite in
   kgo) net=127.0.83 part=gotests start="start_three --set millrace.keep.compressed=true" ;;
-  librdkafka) net=127.0.84 part=librdkafka start=start_three ;;
-  consumer) net=127.0.85 part=librdkafka start=start_three ;;
+  librdkafka) net=127.0.84 part="librdkafka java" start=start_three ;;
+  consumer) net=127.0.85 part="librdkafka java" start=start_three ;;
   noautocreate) net=127.0.86 part=librdkafka start="start_three --set auto.create.topics.enable=false" ;;
   acls) net=127.0.88 part=librdkafka start=start_acls ;;
   sarama) net=127.0.87 part=sarama start=start_sarama ;;
   *) die "no suite $suite; choose from kgo, librdkafka, consumer, noautocreate, acls and sarama" ;;
   esac
+  # shellcheck disable=SC2086 # several parts
   setup/setup.sh $part
   dir=$work/$suite
   mkdir "$dir"

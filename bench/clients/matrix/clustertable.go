@@ -11,20 +11,20 @@ import (
 
 const clusterIntro = `## On a cluster
 
-    make test-clients-cluster    # about 10 minutes on two cores; needs curl; writes this section
+    make test-clients-cluster    # over 10 minutes on two cores; needs curl; writes this section
     MILLRACE=$PWD/bin/millrace MATCH=0101 VERBOSE=1 bench/clients/cluster.sh librdkafka
 
 | suite | nodes | contents |
 |---|--:|---|
 | kgo | 3 | franz-go's tests with replication factor 3, 50,000 records and millrace.keep.compressed=true |
-| librdkafka | 3 | the tests above with default.replication.factor=3, those that need three replicas, and parts of the admin test (0081). Fetching from a follower (0101) needs RapidJSON's headers; the assertions that it only logs count as failures |
+| librdkafka | 3 | the tests above with default.replication.factor=3, those that need three replicas, and parts of the admin test (0081). Fetching from a follower (0101) and reading a Java producer's transactions (0098) need RapidJSON's headers; the assertions that 0101 only logs count as failures |
 | consumer | 3 | the same with the consumer group protocol and idempotent producers |
 | noautocreate | 3 | librdkafka's tests that need auto.create.topics.enable=false: topics created late, deleted and recreated |
 | acls | 3 | librdkafka's tests of ACLs and SCRAM users, with an authorizer; some call Apache Kafka's AclCommand |
 | sarama | 5 | sarama 1.62.0's functional tests (Go), through toxiproxy on ports 29091 to 29095 |
 
 Apache Kafka was not run for comparison. librdkafka's tests of TLS and SASL logins are neither run nor counted. sarama has no functional tests of TLS, SASL or ACLs.
-On a busy host, the runner of 0018 can crash in its own rebalance callback while the consumer closes; 0001 with idempotent producers is flaky as on one node.
+On a busy host, the runner of 0018 can crash in its own rebalance callback while the consumer closes; 0001 with idempotent producers is flaky as on one node, and so is 0103, which allows one call inside the client only 1 ms.
 
 `
 

@@ -41,12 +41,14 @@ func (l librdkafka) clusterTests() []test {
 			0081/DeleteGroups 0081/DeleteConsumerGroupOffsets 0081/ListOffsets 0081/AlterConsumerGroupOffsets
 			0081/ListConsumerGroupOffsets`),
 		l.tests(),
-		l.list("transactions", "0098"),
+		l.list("transactions", javaProducerTest),
 		l.list("the broker's Kerberos settings", "0081/AlterConfigs 0081/IncrementalAlterConfigs"))
 }
 
-// aclCommandTests call kafka-acls.sh.
-const aclCommandTests = "0109 0115 0119"
+const (
+	aclCommandTests  = "0109 0115 0119" // call kafka-acls.sh
+	javaProducerTest = "0098"
+)
 
 // aclTests lists the tests for a cluster with an authorizer.
 func (l librdkafka) aclTests() []test {
@@ -69,7 +71,7 @@ func (l librdkafka) run(name string) (outcome, reason string) {
 	}
 	conf := filepath.Join(dir, l.addr+".conf") // runs against different brokers may overlap
 	settings := "bootstrap.servers=" + l.addr + "\nbroker.address.family=v4\ntest.topic.prefix=rdk\ntest.topic.random=true\n"
-	if slices.Contains(strings.Fields(aclCommandTests), name) {
+	if slices.Contains(strings.Fields(aclCommandTests), name) || name == javaProducerTest {
 		settings += "test.timeout.multiplier=10\n" // each call starts a JVM
 	}
 	if err := os.WriteFile(conf, []byte(settings), 0o644); err != nil {
@@ -88,11 +90,12 @@ func (l librdkafka) run(name string) (outcome, reason string) {
 		"TESTS=" + number, "RDKAFKA_TEST_CONF=" + conf, "TEST_KAFKA_VERSION=4.3.0", "TEST_LEVEL=2",
 		"TEST_CONSUMER_GROUP_PROTOCOL=" + l.protocol, "TEST_SCENARIO=" + l.scenario, "LD_LIBRARY_PATH=../src:../src-cpp",
 		"KAFKA_PATH=" + tools, "KAFKA_CLASSPATH=" + filepath.Join(e2e.Cache(), "java", "lib", "*"),
+		"KAFKA_JARS=" + filepath.Join(e2e.Cache(), "java", "lib"),
 	}
 	if subtest != "" {
 		env = append(env, "SUBTESTS=do_test_"+subtest+":")
 	}
-	out, err := process(600*time.Second, dir, env, "./test-runner", args...)
+	out, err := process(20*time.Minute, dir, env, "./test-runner", args...)
 	// 0101 only logs its failed assertions, and passes even if no record came from a follower.
 	logged := regexp.MustCompile(`rxbytes was not highest|expecting (rxbytes|three replicas|message value)|message consumed out of order`).FindString(out)
 	switch {

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -39,7 +40,7 @@ func createUsers(addr string) error {
 
 func needsSASL(string) string { return "sasl" }
 
-// confluentGoTests lists confluent-kafka-go's tests of logins, users and ACLs. The rest would repeat librdkafka's.
+// confluentGoTests lists confluent-kafka-go's tests of logins, users, ACLs and transactions. The rest would repeat librdkafka's.
 func confluentGoTests() []test {
 	var names []string
 	for name := range strings.FieldsSeq(`ACLs Client_UserScramCredentials Client_DescribeTopics Client_DescribeCluster
@@ -47,6 +48,11 @@ func confluentGoTests() []test {
 		names = append(names, "TestIntegration/TestAdmin"+name)
 	}
 	dir := filepath.Join(e2e.Cache(), "confluent")
+	binary := filepath.Join(dir, "kafka.test")
+	// The tests of transactions find their broker only in this file. Without it they skip themselves.
+	_ = os.WriteFile(filepath.Join(dir, "testconf.json"), []byte(`{"Brokers": "localhost:9092"}`), 0o644)
+	transactional := goTests(binary, dir, nil, 300*time.Second, []string{"TestTransactionalProducer", "TestTransactionalSendOffsets"},
+		func(string) string { return "transactions" })
 	// The flag stands for a broker on localhost:9092 with SASL on 9093.
-	return goTests(filepath.Join(dir, "kafka.test"), dir, nil, 300*time.Second, names, needsSASL, "-docker.exists")
+	return append(goTests(binary, dir, nil, 300*time.Second, names, needsSASL, "-docker.exists"), transactional...)
 }

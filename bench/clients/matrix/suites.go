@@ -182,8 +182,16 @@ func kafkaGoTests(addr string) []test {
 		return ""
 	}
 	names := append(strings.Fields(string(listed)), saslPart)
+	var tests []test
 	env := []string{"KAFKA_SKIP_NETTEST=1", "KAFKA_VERSION=4.0.0"}
-	return append(goTests(binary, dir, env, 120*time.Second, names, needs),
+	for _, name := range names {
+		own := env
+		if needs(name) == "transactions" { // these skip themselves from Kafka 3 on
+			own = []string{env[0], "KAFKA_VERSION=2.8.0"}
+		}
+		tests = append(tests, goTests(binary, dir, own, 120*time.Second, []string{name}, needs)...)
+	}
+	return append(tests,
 		goTests(filepath.Join(e2e.Cache(), "gotests", "kafkago-sasl.test"), dir, env, 120*time.Second, []string{"TestSASL"}, needsSASL)...)
 }
 
