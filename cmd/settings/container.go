@@ -10,11 +10,12 @@ import (
 
 const originContainer = "default of --container"
 
-// mountedFile returns the properties file that is mounted where one of Kafka's images would read it, or nothing.
-func mountedFile() string {
-	for _, dir := range []string{"/mnt/shared/config", "/bitnami/kafka/config", "/opt/bitnami/kafka/config"} {
-		if _, err := os.Stat(dir + "/server.properties"); !os.IsNotExist(err) {
-			return dir + "/server.properties"
+// mountedFile returns the path of a file that is mounted where one of Kafka's images has its own, or nothing.
+func mountedFile(name string) string {
+	for _, dir := range []string{"/mnt/shared/config", "/opt/kafka/config", "/etc/kafka",
+		"/bitnami/kafka/config", "/bitnami/kafka/config/kraft", "/opt/bitnami/kafka/config", "/opt/bitnami/kafka/config/kraft"} {
+		if _, err := os.Stat(dir + "/" + name); !os.IsNotExist(err) {
+			return dir + "/" + name
 		}
 	}
 	return ""

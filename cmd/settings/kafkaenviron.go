@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"millrace/access/sasl"
@@ -67,13 +68,17 @@ func noticeKafkaEnviron(environ []string) config.Settings {
 	if len(names) == 0 {
 		return nil
 	}
-	return config.Settings{kafkaPrefix + "*": {Origin: "environment " + strings.Join(names, ", "), Ignored: "these variables are read only with --kafka-env"}}
+	return config.Settings{kafkaPrefix + "*": {Origin: "environment " + strings.Join(names, ", "), Remark: "ignored: these variables are read only with --kafka-env"}}
 }
 
 // parseKafkaEnviron reads the variables as those images do.
-func parseKafkaEnviron(environ []string) (config.Settings, error) {
+func parseKafkaEnviron(environ []string, inContainer bool) (config.Settings, error) {
 	v, found := kafkaVariables(environ), config.Settings{}
-	jaas, jaasFault := readJAAS(v.take("KAFKA_OPTS"))
+	path := jaasPath(v.take("KAFKA_OPTS").Value)
+	if path == "" && inContainer {
+		path = mountedFile("kafka_jaas.conf")
+	}
+	jaas, jaasFault := readJAAS(path)
 	implied, bitnamiFault := v.takeBitnami()
 	maps.Copy(implied, jaas)
 	stores := v.takeStores()
@@ -124,15 +129,14 @@ func jaasPath(javaOptions string) string {
 }
 
 // readJAAS turns the sections KafkaServer and LISTENER.KafkaServer of a JAAS file into sasl.jaas.config.
-func readJAAS(javaOptions config.Setting) (config.Settings, error) {
-	path := jaasPath(javaOptions.Value)
+func readJAAS(path string) (config.Settings, error) {
 	if path == "" {
 		return nil, nil
 	}
 	text, err := textfile.Read(path, valueFileBytesMax)
 	sections, fault := sasl.JAASSections(string(text))
 	if err = cmp.Or(err, fault); err != nil {
-		return nil, fmt.Errorf("%s: JAAS file %s: %w", javaOptions.Origin, path, err)
+		return nil, fmt.Errorf("JAAS file %s: %w", path, err)
 	}
 	found := config.Settings{}
 	for section, modules := range sections {
@@ -153,4 +157,24 @@ func bindAdvertised(merged config.Settings) {
 		s.Value = regexp.MustCompile(`://(\[[^\]]*\]|[^:,]*):`).ReplaceAllString(s.Value, "://0.0.0.0:")
 		merged["listeners"] = s
 	}
+}
+
+// checkKafkaEnviron refuses what would start, but as something else than its environment asks for.
+func checkKafkaEnviron(merged config.Settings, environ []string) error {
+	forbidsPlaintext := slices.ContainsFunc(environ, regexp.MustCompile(`^ALLOW_PLAINTEXT_LISTENER=(?i:no|false|0)$`).MatchString)
+	if forbidsPlaintext && slices.ContainsFunc(clientListeners(merged), isPlaintext) {
+		return errors.New("ALLOW_PLAINTEXT_LISTENER forbids a listener without TLS or SASL: secure each of listeners, or remove the variable")
+	}
+	if merged["zookeeper.connect"].Value == "" || merged["controller.quorum.bootstrap.servers"].Value+merged["controller.quorum.voters"].Value != "" {
+		return nil
+	}
+	replicates := slices.ContainsFunc([]string{"offsets.topic.replication.factor", "default.replication.factor"}, func(name string) bool {
+		n, _ := strconv.Atoi(merged[name].Value)
+		return n > 1
+	})
+	if replicates || merged["millrace.cluster.secret"].Value != "" {
+		return errors.New("brokers do not find each other through ZooKeeper, so each would run alone: give all the same " +
+			"KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=HOST1:9093,HOST2:9093,... and MILLRACE_CLUSTER_SECRET, or remove KAFKA_ZOOKEEPER_CONNECT for a single broker")
+	}
+	return nil
 }

@@ -79,13 +79,21 @@ func TestKafkaVariablesAreNotIgnoredInSilence(t *testing.T) {
 	f(false, "[]", append(noSettings, "KAFKA_BROKERS=a:1")...)
 	f(false, "(environment KAFKA_CFG_NODE_ID, KAFKA_OPTS): ignored: these variables are read only with --kafka-env",
 		"KAFKA_CFG_NODE_ID=1", "KAFKA_OPTS=-Djava.security.auth.login.config=a")
+	f(true, "[]", "KAFKA_SECURITY_INTER_BROKER_PROTOCOL=SASL_SSL", "KAFKA_AUTHORIZER_CLASS_NAME=kafka.security.authorizer.AclAuthorizer")
 	f(true, "did you mean num.partitions", "KAFKA_NUM_PARTITION=3")
 	f(true, "ignored: there is no listener quorum", "KAFKA_CONTROLLER_LISTENER_NAMES=QUORUM", "KAFKA_LISTENER_NAME_QUORUM_SASL_ENABLED_MECHANISMS=PLAIN")
 	f(true, "refused", "KAFKA_SSL_CLIENT_AUT=required")
 	f(true, "refused", "KAFKA_AUTHORIZER_CLASS_NAME=com.example.Authorizer")
 	f(true, "GSSAPI", "KAFKA_LISTENERS=SASL_PLAINTEXT://:1", "KAFKA_SASL_ENABLED_MECHANISMS=GSSAPI")
-	f(true, "refused: environment KAFKA_OPTS: JAAS file", "KAFKA_OPTS=-Djava.security.auth.login.config=DIR/broken.conf")
+	f(true, "refused: JAAS file", "KAFKA_OPTS=-Djava.security.auth.login.config=DIR/broken.conf")
 	f(true, "2 names and KAFKA_CLIENT_PASSWORDS 1", "KAFKA_CLIENT_USERS=a,b", "KAFKA_CLIENT_PASSWORDS=hunter2")
+	f(true, "forbids a listener", "ALLOW_PLAINTEXT_LISTENER=no", "KAFKA_CFG_LISTENERS=A://:1", "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=A:PLAINTEXT")
+	f(true, "[]", "ALLOW_PLAINTEXT_LISTENER=no", "KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:1")
+	f(true, "each would run alone", "KAFKA_ZOOKEEPER_CONNECT=z:2181", "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=3")
+	quorum := []string{"KAFKA_CONTROLLER_QUORUM_VOTERS=1@a:2,2@b:2", "KAFKA_LISTENERS=PLAINTEXT://:1,Q://:2", "KAFKA_CONTROLLER_LISTENER_NAMES=Q",
+		"KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT,Q:SASL_SSL"}
+	f(true, "MILLRACE_CLUSTER_SECRET", quorum...)
+	f(true, "[]", append(quorum, "MILLRACE_CLUSTER_SECRET=hunter2hunter2hunter2")...)
 	f(true, "neither JKS nor PEM", "KAFKA_TLS_TYPE=P12")
 }
 
@@ -119,4 +127,19 @@ func TestListenMovesTheSoleListener(t *testing.T) {
 	f(settings.Flags{Listen: "PLAINTEXT://h:2", Advertise: "b:3"}, "SSL://:1", "SSL://a:1", "PLAINTEXT://h:2 PLAINTEXT://b:3")
 	f(settings.Flags{Listen: "SSL://:1,h:2"}, "SSL://:1", "SSL://a:1", "SSL://:1,PLAINTEXT://h:2 SSL://a:1")
 	f(settings.Flags{Listen: "h:2"}, "PLAINTEXT://:1", "PLAINTEXT://a:1", "PLAINTEXT://h:2 PLAINTEXT://a:1")
+}
+
+func TestListenWithANameWarnsOfTheAdvertisedPort(t *testing.T) {
+	b, err := settings.Load(settings.Flags{Listen: "SASL_PLAINTEXT://h:2"},
+		[]string{"MILLRACE_LISTENERS=SASL_PLAINTEXT://:1", "MILLRACE_ADVERTISED_LISTENERS=SASL_PLAINTEXT://a:1"})
+	if err != nil || b.Listeners[0].AdvertisedPort != 1 || !strings.Contains(fmt.Sprint(b.Notices), "still told port 1: add --advertise") {
+		t.Errorf("%v, %v", b, err)
+	}
+}
+
+func TestListenDoesNotOpenSeveralSecuredListeners(t *testing.T) {
+	_, err := settings.Merge(settings.Flags{Listen: "h:3"}, []string{"MILLRACE_LISTENERS=SSL://:1,SASL_PLAINTEXT://:2"})
+	if !strings.Contains(fmt.Sprint(err), "as in --listen SSL://h:3") {
+		t.Error(err)
+	}
 }

@@ -38,7 +38,7 @@ func TestValuesThatKafkaStartsWith(t *testing.T) {
 	}
 	const queue = "queued.max.request.bytes="
 	f(queue+"-1", queue+"268435456", "always bounded")
-	f("socket.request.max.bytes=500000000", queue+"500000000", "")
+	f("socket.request.max.bytes=500000000", queue+"625000000", "")
 	f("socket.request.max.bytes=2000 "+queue+"4000", queue+"67108864", "counts as")
 	f("broker.id=-1 node.id=4", "broker.id=", "")
 	f("max.connections=0", "max.connections=0", "no client")

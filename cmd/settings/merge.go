@@ -47,7 +47,7 @@ func Merge(flags Flags, environ []string) (config.Settings, error) {
 	var faults []error
 	merged := config.Settings{}
 	if flags.Container && flags.ConfigFile == "" {
-		flags.ConfigFile = mountedFile()
+		flags.ConfigFile = mountedFile("server.properties")
 	}
 	if flags.ConfigFile != "" {
 		text, err := textfile.Read(flags.ConfigFile, fileBytesMax)
@@ -63,7 +63,7 @@ func Merge(flags Flags, environ []string) (config.Settings, error) {
 		maps.Copy(merged, fromFile)
 	}
 	if flags.KafkaEnv || flags.Container {
-		fromKafka, err := parseKafkaEnviron(environ)
+		fromKafka, err := parseKafkaEnviron(environ, flags.Container)
 		faults = append(faults, err)
 		maps.Copy(merged, fromKafka)
 	} else {
@@ -72,13 +72,19 @@ func Merge(flags Flags, environ []string) (config.Settings, error) {
 	fromEnviron, err := parseEnviron(environ)
 	faults = append(faults, err, resolveFiles(fromEnviron))
 	maps.Copy(merged, fromEnviron)
-	listener, _ := soleListener(merged)
-	fromFlags, err := flags.parse(listener)
-	moveAdvertised(merged, flags.Listen)
+	faults = append(faults, checkListen(merged, flags.Listen))
+	sole, _ := soleListener(merged)
+	fromFlags, err := flags.parse(sole)
+	if _, replaced := fromFlags["advertised.listeners"]; !replaced {
+		moveAdvertised(merged, flags.Listen)
+	}
 	faults = append(faults, err, resolveFiles(fromFlags))
 	maps.Copy(merged, fromFlags)
 	if bindAdvertised(merged); flags.Container {
 		addContainerDefaults(merged)
+	}
+	if flags.KafkaEnv || flags.Container {
+		faults = append(faults, checkKafkaEnviron(merged, environ))
 	}
 	faults = append(faults, resolveProviders(merged, environ), resolveOverrides(merged))
 	if err := errors.Join(faults...); err != nil {
@@ -88,7 +94,7 @@ func Merge(flags Flags, environ []string) (config.Settings, error) {
 }
 
 // parse gives the addresses that name no listener to the one of that name.
-func (f *Flags) parse(listener string) (config.Settings, error) {
+func (f *Flags) parse(sole string) (config.Settings, error) {
 	var faults []error
 	found := config.Settings{}
 	put := func(name, value, origin string) {
@@ -116,18 +122,18 @@ func (f *Flags) parse(listener string) (config.Settings, error) {
 		faults = append(faults, errors.New("--cluster names no address (a variable that is not set?); give it HOST:PORT,... or leave it out"))
 	}
 	if slices.ContainsFunc(f.Set, func(pair string) bool {
-		return strings.HasPrefix(pair, "advertised.listeners=") && !strings.Contains(strings.ToUpper(pair), listener+"://")
+		return strings.HasPrefix(pair, "advertised.listeners=") && !strings.Contains(strings.ToUpper(pair), sole+"://")
 	}) {
-		listener = plaintextName // the command line replaces that listener altogether
+		sole = plaintextName // the command line replaces that listener altogether
 	}
 	if f.Listen != "" {
-		short("listeners", named(listener, f.Listen), "--listen")
+		short("listeners", named(sole, f.Listen), "--listen")
 	}
 	if own, _ := soleListener(found); f.Advertise != "" {
 		if f.Listen != "" {
-			listener = own
+			sole = own
 		}
-		short("advertised.listeners", named(listener, f.Advertise), "--advertise")
+		short("advertised.listeners", named(sole, f.Advertise), "--advertise")
 	}
 	for _, pair := range f.Set {
 		name, value, ok := strings.Cut(pair, "=")

@@ -24,6 +24,8 @@ func (p *brokerParser) adapt(name string) {
 		ignored = "ignored: it must be at least 1" // earlier releases, in which it had no effect, start with it
 	case name == "replica.selector.class" && text != rackAwareSelector && s.Lenient:
 		ignored = "ignored: Java classes cannot be loaded, so consumers read from leaders; " + rackAwareSelector + " is built in"
+	case name == "authorizer.class.name" && text == "kafka.security.authorizer.AclAuthorizer": // the same rules, with ZooKeeper
+		s.Value = StandardAuthorizer
 	case name == "group.consumer.migration.policy":
 		s.Value = strings.ToLower(text)
 	case name == "group.consumer.assignors":

@@ -125,8 +125,8 @@ type Setting struct {
 	Origin string
 	// Lenient makes an unknown name a Notice rather than a fault, for sources that other programs also write to.
 	Lenient bool
-	// Ignored, if not empty, is why this entry is only a Notice.
-	Ignored string
+	// Remark, if not empty, makes this entry no setting, but a Notice with that text.
+	Remark string
 	// Replaces is the origin of a different value earlier in the same file.
 	Replaces string
 	// File is where the value was read from, if that can be read again.

@@ -200,8 +200,8 @@ func (p *brokerParser) takePeerListener(bound []endpoint, advertised map[string]
 		p.fault("listeners", "has only the peer listener "+e.name+", but every node is also a broker: add PLAINTEXT://HOST:PORT, or retire this controller and list the brokers as the quorum")
 	case slices.ContainsFunc(clients, e.conflicts):
 		p.fault("listeners", fmt.Sprintf("port %d cannot serve both clients and peers: give --listen and --peer-listen different ports", e.port))
-	case protocol != "" && protocol != plaintext:
-		p.fault("listeners", fmt.Sprintf("peer listener %s cannot speak %s: map it to PLAINTEXT and use --cluster-secret, which turns on mutual TLS between the nodes", e.name, protocol))
+	case protocol != "" && protocol != plaintext && !p.hasSecret():
+		p.fault("listeners", fmt.Sprintf("peer listener %s cannot speak %s: give every node --cluster-secret FILE or MILLRACE_CLUSTER_SECRET, which turns on mutual TLS between them instead", e.name, protocol))
 	}
 	a, ok := advertised[e.name]
 	delete(advertised, e.name)

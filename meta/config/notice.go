@@ -40,8 +40,8 @@ func (b *Broker) ReplicaShortage(brokers int) string {
 // whyIgnored returns the notice for a name that is not in the table, or nothing if the name must stop the start.
 func whyIgnored(name string, s Setting) string {
 	switch {
-	case s.Ignored != "":
-		return "ignored: " + s.Ignored
+	case s.Remark != "":
+		return s.Remark
 	case name == "zookeeper.connect":
 		return "ignored: no ZooKeeper is needed; brokers that shared one form a cluster through " + bootstrapServers + " (--cluster)"
 	case strings.HasPrefix(name, "zookeeper."):

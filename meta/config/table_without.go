@@ -112,12 +112,12 @@ sasl.oauthbearer.token.endpoint.url string none
 	rowsOfUsers = `
 delegation.token.secret.key password none hidden
 principal.builder.class class "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder" dynamic
-security.inter.broker.protocol string "PLAINTEXT"
 security.providers string none
 `
 	rowsOfPeerLogins = `
 sasl.mechanism.controller.protocol string "GSSAPI"
 sasl.mechanism.inter.broker.protocol string "GSSAPI" dynamic
+security.inter.broker.protocol string "PLAINTEXT"
 `
 	rowsOfTokens = `
 delegation.token.expiry.check.interval.ms long "3600000"
