@@ -90,7 +90,6 @@ func (p *brokerParser) fault(name, reason string) {
 
 func (p *brokerParser) broker() *Broker {
 	number := func(name string) int64 { return p.value(name).Number }
-	overrides, _ := parseOverrides(p.value("max.connections.per.ip.overrides").Text)
 	dirs := p.dataDirs()
 	listeners, peerListener := p.listeners()
 	b := &Broker{
@@ -120,7 +119,6 @@ func (p *brokerParser) broker() *Broker {
 		ConnectionsMaxIdle:       milliseconds(number("connections.max.idle.ms")),
 		ConnectionsMax:           int(number("max.connections")),
 		ConnectionsMaxPerAddress: int(number("max.connections.per.ip")),
-		ConnectionsMaxOverrides:  overrides,
 
 		RetentionCheckInterval: milliseconds(number("log.retention.check.interval.ms")),
 
@@ -158,6 +156,7 @@ func (p *brokerParser) broker() *Broker {
 		LogLevels:              logLevels(p.value("millrace.log.level").Text),
 		LogFormat:              p.value("millrace.log.format").Text,
 	}
+	b.ConnectionsMaxOverrides, _ = parseOverrides(p.value("max.connections.per.ip.overrides").Text)
 	b.Access = p.access(slices.Concat(b.Listeners, b.MQTT.tlsListeners()))
 	p.admin(b)
 	p.secureMQTT(b)

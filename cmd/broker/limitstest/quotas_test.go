@@ -66,8 +66,11 @@ func TestQuotas(t *testing.T) {
 	t.Run("producer_byte_rate without acknowledgement", func(t *testing.T) {
 		t.Parallel()
 		c := dial(t, "producer_byte_rate", 100_000)
+		own, observer := b.NewTopic(t, 1, nil), bt.Dial(t, b.Addr)
 		began := time.Now()
-		c.Send(bt.ProduceRequest(9, 0, topic, bt.Part{Partition: 0, Records: large.Encode()}), 9)
+		c.Send(bt.ProduceRequest(9, 0, own, bt.Part{Partition: 0, Records: large.Encode()}), 9)
+		// A request that is read together with this one is still served.
+		bt.Eventually(t, "the record is written", func() bool { return observer.LogEnd(own, 0) == 1 })
 		throttledSince(t, began, c, 1000)
 	})
 	t.Run("consumer_byte_rate", func(t *testing.T) {
