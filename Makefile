@@ -140,11 +140,12 @@ crash-mqtt:
 	MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/crash CGO_ENABLED=0 \
 		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestMQTTFaults' $(CLUSTERTEST)
 
-# The checkers of transactions under KILLS times SIGKILL of one broker, and as many among three nodes.
+# The checkers of transactions under KILLS times SIGKILL of one broker, and as many among three nodes, or as many as a
+# quarter of CRASH_SECONDS allows.
 KILLS ?= 500
 .PHONY: crash-transactions
 crash-transactions:
-	MILLRACE_TEST_KILLS=$(KILLS) MILLRACE_TEST_LOGS=$(CURDIR)/tmp/crash CGO_ENABLED=0 \
+	MILLRACE_TEST_KILLS=$(KILLS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/crash CGO_ENABLED=0 \
 		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestT10' $(CLUSTERTEST)
 
 # Rolling upgrades under load: from RELEASED, the last release; from PREVIOUS, a commit at feature level 2; and to a build

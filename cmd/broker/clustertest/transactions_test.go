@@ -18,7 +18,8 @@ import (
 func TestT10T12T13T14TransactionsUnderKillsOfOneBroker(t *testing.T)  { killUnderTransactions(t, 1) }
 func TestT10T12T13T14TransactionsUnderKillsOfThreeNodes(t *testing.T) { killUnderTransactions(t, 3) }
 
-// killUnderTransactions sends MILLRACE_TEST_KILLS times SIGKILL, at least every other time to the coordinator.
+// killUnderTransactions sends MILLRACE_TEST_KILLS times SIGKILL, or as often as MILLRACE_TEST_TIME allows. At least every other one
+// is for the coordinator.
 func killUnderTransactions(t *testing.T, nodes int) {
 	t.Parallel()
 	l := &lab{Cluster: brokertest.NewCluster(t, nodes), t: t}
@@ -33,8 +34,8 @@ func killUnderTransactions(t *testing.T, nodes int) {
 	w := l.startTransactions()
 	defer w.close()
 	var pauses []time.Duration
-	kills := 0
-	for round := 0; kills < int(brokertest.Number(t, "MILLRACE_TEST_KILLS", 4)); round++ {
+	kills, began, limit := 0, time.Now(), brokertest.TimeLimit(t)
+	for round := 0; round == 0 || kills < int(brokertest.Number(t, "MILLRACE_TEST_KILLS", 4)) && (limit == 0 || time.Since(began) < limit); round++ {
 		if round%10 == 0 { // a new coordinator restarts the sessions of dead workers, so their groups need a break
 			w.chain.awaitOutput()
 		}
