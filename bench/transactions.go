@@ -1,7 +1,10 @@
 package bench
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -16,10 +19,11 @@ import (
 const RoleTransactions = "transactions"
 
 const (
-	// The first versions of KIP-890, which Apache Kafka has from 4.0 on.
+	// Produce and EndTxn are the first versions of KIP-890, which Apache Kafka has from 4.0 on.
 	versionTransactionalProduce = 12
 	versionEndTxn               = 5
 	versionInitProducerID       = 4
+	versionFetch                = 11
 
 	transactionTimeoutMs = 60_000
 	// transactionBackoff follows a retriable error. Real clients wait 100 ms or more, which would be all that is measured.
@@ -75,7 +79,43 @@ func runTransactions(ctx context.Context, r *runner, s Settings) ([]*Figures, er
 		return nil, err
 	}
 	f.describe(r.part, s)
-	return []*Figures{f}, r.awaitCommitted(ctx, t, producers)
+	if err = r.awaitCommitted(ctx, t, producers); err == nil {
+		f.Verified, err = r.readCommitted(connected, t, batch)
+	}
+	return []*Figures{f}, err
+}
+
+// readCommitted checks the first megabyte of each partition, and returns the number of its records.
+func (r *runner) readCommitted(ctx context.Context, t *topic, want *content) (records int64, err error) {
+	for partition, leader := range t.leaders {
+		conn, err := r.options.Dialer.Dial(ctx, leader)
+		if err != nil {
+			return 0, err
+		}
+		res, err := wire.Call[*kmsg.FetchResponse](conn, &kmsg.FetchRequest{Version: versionFetch, ReplicaID: -1, MaxBytes: mb, IsolationLevel: 1, SessionEpoch: -1,
+			Topics: []kmsg.FetchRequestTopic{{Topic: t.name, Partitions: []kmsg.FetchRequestTopicPartition{{Partition: int32(partition), CurrentLeaderEpoch: -1, PartitionMaxBytes: mb}}}}})
+		if err != nil || len(res.Topics) != 1 || len(res.Topics[0].Partitions) != 1 {
+			return 0, fmt.Errorf("read partition %d back: %w", partition, cmp.Or(err, errors.New("the answer is not of that partition")))
+		}
+		got := res.Topics[0].Partitions[0]
+		if got.ErrorCode != 0 || len(got.AbortedTransactions) > 0 {
+			return 0, fmt.Errorf("read partition %d back: error %d, %d aborted transactions", partition, got.ErrorCode, len(got.AbortedTransactions))
+		}
+		for rest, size := got.RecordBatches, 1; size > 0; rest = rest[size:] {
+			var h wire.Header
+			var body []byte
+			if h, body, size, err = wire.ParseBatch(rest); err != nil {
+				return 0, err
+			}
+			if size == 0 || h.Control {
+				continue
+			}
+			if records += int64(h.Count); !bytes.Equal(body, want.batch[wire.HeaderBytes:]) {
+				return 0, fmt.Errorf("partition %d has other records at offset %d than were produced", partition, h.BaseOffset)
+			}
+		}
+	}
+	return records, nil
 }
 
 // awaitCommitted waits for the last markers, which a broker may write after it has answered.

@@ -151,7 +151,7 @@ func TestBenchRun(t *testing.T) {
 	if p := f("G1", 1, append(rated, "--connections", "5", "--partitions", "6")...)[0]; len(p.Extras) != 4 || p.Extras[1].Value <= 0 || p.Extras[3].Value <= 0 || p.Fetched != nil {
 		t.Errorf("G1: %+v", p)
 	}
-	for _, p := range f("X1", 2, "--duration", "100ms", "--warmup", "0s", "--connections", "3") {
+	for _, p := range f("X1", 2, "--duration", "300ms", "--warmup", "0s", "--connections", "3") {
 		if p.Produced.Records != 10*p.Produced.Requests {
 			t.Errorf("X1 %s: %+v", p.Part, p.Produced)
 		}
