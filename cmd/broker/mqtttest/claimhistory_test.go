@@ -12,9 +12,10 @@ import (
 
 func TestClaimSendsNoHistoryToOfflineSessions(t *testing.T) {
 	f := own(t)
+	f.broker.CreateTopic(t, "commands", 1, nil)
+	f.restart(f.broker.Stop) // a loop that sees creation and claim in one step takes the topic for one that was created with it
 	f.connect(persistent(v3, "device"), newSession).Subscribe("cmd/#", 1).Disconnect()
 	online := f.client(v3).Subscribe("cmd/#", 1)
-	f.broker.CreateTopic(t, "commands", 1, nil)
 	old := record("cmd/x", "old")
 	old.Timestamp -= time.Minute.Milliseconds()
 	f.produce("commands", old)
