@@ -101,17 +101,19 @@ func (r *runner) readCommitted(ctx context.Context, t *topic, want *content) (re
 		if got.ErrorCode != 0 || len(got.AbortedTransactions) > 0 {
 			return 0, fmt.Errorf("read partition %d back: error %d, %d aborted transactions", partition, got.ErrorCode, len(got.AbortedTransactions))
 		}
+		next := 0
 		for rest, size := got.RecordBatches, 1; size > 0; rest = rest[size:] {
 			var h wire.Header
 			var body []byte
 			if h, body, size, err = wire.ParseBatch(rest); err != nil {
 				return 0, err
 			}
-			if size == 0 || h.Control {
-				continue
-			}
-			if records += int64(h.Count); !bytes.Equal(body, want.batch[wire.HeaderBytes:]) {
-				return 0, fmt.Errorf("partition %d has other records at offset %d than were produced", partition, h.BaseOffset)
+			// A broker may split a batch, but the records of each stay together.
+			for list := wire.NewRecords(body); size > 0 && !h.Control && list.Rest() > 0; records++ {
+				if _, value, err := list.Next(); err != nil || !bytes.Equal(value, want.values[next%len(want.values)]) {
+					return 0, fmt.Errorf("partition %d has other records from offset %d than were produced", partition, h.BaseOffset)
+				}
+				next++
 			}
 		}
 	}
