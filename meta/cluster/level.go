@@ -20,7 +20,13 @@ const (
 	LevelRPC                = LevelEnforced // typed calls between nodes, on one link per peer
 	LevelTransactions       = LevelEnforced
 	LevelOffsetsTopic       = LevelEnforced
-	LevelMax                = LevelEnforced
+
+	LevelShareGroups   Level = 7
+	LevelStreamsGroups Level = 8
+	LevelTiering       Level = 9
+	LevelMirror        Level = 10
+
+	LevelMax = LevelMirror
 )
 
 // ErrLevel is wrapped by the errors of Image.Require.
