@@ -6,6 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/group/reconcile"
 )
 
 // JoinGroup answers a JoinGroup of the classic protocol to this group, which must have members: an empty
@@ -55,10 +57,10 @@ func (g *Group) JoinGroup(now time.Time, client Client, req *kmsg.JoinGroupReque
 		g.updateTarget(now)
 		g.reconcile(g.state.members[id], epochJoin, g.ownedTopics(e), changed, now)
 		m = g.state.members[id]
-		g.stopTimer(id, timerJoin)
-		g.stopTimer(id, timerRevoke)
+		g.timers.Stop(id, reconcile.Join)
+		g.timers.Stop(id, reconcile.Revoke)
 		g.startSession(m, now)
-		g.startTimer(id, timerSync, now.Add(m.RebalanceTimeout))
+		g.timers.Start(id, reconcile.Sync, now.Add(m.RebalanceTimeout))
 		resp.Generation, o = m.Epoch, g.finish()
 	}
 	if replaced != "" && replaced != id {
@@ -235,16 +237,16 @@ func (g *Group) SyncGroup(now time.Time, req *kmsg.SyncGroupRequest) (*kmsg.Sync
 	}
 	// Who gives up partitions has rejoined already and finishes that first.
 	if g.state.targetEpoch > m.Epoch && m.State != UnrevokedPartitions {
-		g.startTimerIfAbsent(m.MemberID, timerJoin, now.Add(m.RebalanceTimeout))
+		g.timers.StartIfStopped(m.MemberID, reconcile.Join, now.Add(m.RebalanceTimeout))
 		return nil, refuse(kerr.RebalanceInProgress, "A new rebalance is triggered in group %s and member %s should rejoin to catch up.", g.id, m.MemberID)
 	}
 	e, err := parseMetadata(first.Metadata)
 	g.must(err) // it was read when the member joined
-	g.stopTimer(m.MemberID, timerSync)
+	g.timers.Stop(m.MemberID, reconcile.Sync)
 	g.startSession(m, now)
 	resp := kmsg.NewPtrSyncGroupResponse()
 	resp.Version, resp.ProtocolType, resp.Protocol = req.Version, req.ProtocolType, req.Protocol
-	resp.MemberAssignment = appendAssignment(e.version, m.Assigned.lists(), g.opts.Topics)
+	resp.MemberAssignment = appendAssignment(e.version, m.Assigned.Lists(), g.opts.Topics)
 	return resp, nil
 }
 
@@ -263,7 +265,7 @@ func (g *Group) ClassicHeartbeat(now time.Time, memberID string, instanceID *str
 	}
 	g.startSession(m, now)
 	if m.Epoch < g.state.targetEpoch || m.State == UnrevokedPartitions || m.State == UnreleasedPartitions && !g.state.waitsForOthers(m) {
-		g.startTimerIfAbsent(m.MemberID, timerJoin, now.Add(m.RebalanceTimeout))
+		g.timers.StartIfStopped(m.MemberID, reconcile.Join, now.Add(m.RebalanceTimeout))
 		return g.finish(), refuse(kerr.RebalanceInProgress, "Member %s should rejoin.", memberID)
 	}
 	return g.finish(), nil

@@ -8,6 +8,7 @@ import (
 
 	"millrace/engine/model"
 	"millrace/kafka/group/assignor"
+	"millrace/kafka/group/reconcile"
 	"millrace/perf/fields"
 )
 
@@ -136,7 +137,7 @@ func (r *reader) change(kind byte) Change {
 		return TargetAssignment{MemberID: r.Text(), Partitions: r.assignment()}
 	case kindCurrentAssignment:
 		return CurrentAssignment{MemberID: r.Text(), Progress: Progress{Epoch: r.Int32(), PreviousEpoch: r.Int32(),
-			State: min(MemberState(r.Byte()), Unknown), Assigned: r.owned(), Pending: r.owned()}}
+			State: min(reconcile.State(r.Byte()), Unknown), Assigned: r.owned(), Pending: r.owned()}}
 	case kindPutRegex:
 		return PutRegex{Regex: r.Text(), Topics: r.strings()}
 	case kindDeleteRegex:
@@ -180,7 +181,7 @@ func appendOwned(dst []byte, o Owned) []byte {
 	for _, id := range sortedIDs(o) {
 		dst = append(dst, id[:]...)
 		dst = binary.AppendUvarint(dst, uint64(len(o[id])))
-		Owned{id: o[id]}.each(func(_ model.TopicID, partition, epoch int32) {
+		each(Owned{id: o[id]}, func(_ model.TopicID, partition, epoch int32) {
 			dst = binary.AppendVarint(dst, int64(partition))
 			dst = binary.AppendVarint(dst, int64(epoch))
 		})
@@ -227,7 +228,7 @@ func (r *reader) owned() Owned {
 			if partition <= last {
 				r.Fail(fmt.Errorf("partitions out of order: %w", errMalformed))
 			}
-			o.put(id, partition, epoch)
+			o.Put(id, partition, epoch)
 			last = partition
 		}
 	}

@@ -17,7 +17,7 @@ func (g *Group) Describe() kmsg.ConsumerGroupDescribeResponseGroup {
 		r.MemberID, r.MemberEpoch, r.ClientID, r.ClientHost = id, m.Epoch, m.ClientID, m.ClientHost
 		r.InstanceID, r.RackID, r.SubscribedTopicRegex = optional(m.InstanceID), optional(m.RackID), kmsg.StringPtr(m.Regex) // not null, as in Kafka
 		r.SubscribedTopics = m.Topics
-		r.Assignment = g.described(m.all().lists())
+		r.Assignment = g.described(m.Held().Lists())
 		r.TargetAssignment = g.described(g.state.target[id])
 		r.MemberType = 1
 		if m.Classic != nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"millrace/kafka/group/assignor"
+	"millrace/kafka/group/reconcile"
 )
 
 // Group is one consumer group: a State with its timers.
@@ -14,9 +15,8 @@ type Group struct {
 	id     string
 	opts   Options
 	state  *State
-	timers map[string]*timers // by member
-	views  map[string]view    // by member; only of those with a regular expression and limited rights
-	next   time.Time          // no timer ends before it; zero: no timer runs
+	timers reconcile.Timers
+	views  map[string]view // by member; only of those with a regular expression and limited rights
 
 	refreshAt   time.Time // when the topics of the subscriptions are looked at again; zero: at the next heartbeat
 	regexAt     time.Time // when the expressions were resolved last
@@ -40,7 +40,7 @@ type Outcome struct {
 // copied. Every member has a new session from now on, and those who must revoke partitions have their
 // rebalance timeout for it.
 func New(id string, opts Options, stored *State, now time.Time) *Group {
-	g := &Group{id: id, opts: opts, state: &State{}, timers: map[string]*timers{}}
+	g := &Group{id: id, opts: opts, state: &State{}}
 	if stored != nil {
 		for _, c := range stored.Changes() {
 			g.must(g.state.Apply(c))
@@ -49,7 +49,7 @@ func New(id string, opts Options, stored *State, now time.Time) *Group {
 	for id, m := range g.state.members {
 		g.startSession(m, now)
 		if m.State == UnrevokedPartitions && m.Classic == nil {
-			g.startTimer(id, timerRevoke, now.Add(m.RebalanceTimeout))
+			g.timers.Start(id, reconcile.Revoke, now.Add(m.RebalanceTimeout))
 		}
 	}
 	return g
@@ -97,7 +97,7 @@ func (g *Group) Phase() string {
 		return PhaseAssigning
 	}
 	for _, m := range s.members {
-		if !m.reconciled(s.targetEpoch) {
+		if !m.Reconciled(s.targetEpoch) {
 			return PhaseReconciling
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/engine/model"
+	"millrace/kafka/group/reconcile"
 )
 
 // CheckHeartbeat refuses a ConsumerGroupHeartbeat that no group could answer. Heartbeat does it too; callers
@@ -97,8 +98,8 @@ func (g *Group) Heartbeat(now time.Time, client Client, req *kmsg.ConsumerGroupH
 	g.updateTarget(now)
 	g.reconcile(g.state.members[m.MemberID], req.MemberEpoch, owned, changed, now)
 	m = g.state.members[m.MemberID]
-	g.stopTimer(m.MemberID, timerJoin)
-	g.stopTimer(m.MemberID, timerSync)
+	g.timers.Stop(m.MemberID, reconcile.Join)
+	g.timers.Stop(m.MemberID, reconcile.Sync)
 	g.startSession(m, now)
 
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
@@ -106,7 +107,7 @@ func (g *Group) Heartbeat(now time.Time, client Client, req *kmsg.ConsumerGroupH
 	resp.MemberID, resp.MemberEpoch = kmsg.StringPtr(m.MemberID), m.Epoch
 	resp.HeartbeatIntervalMillis = int32(g.opts.Config.HeartbeatInterval.Milliseconds())
 	full := req.RebalanceTimeoutMillis != -1 && (req.SubscribedTopicNames != nil || req.SubscribedTopicRegex != nil) && req.Topics != nil
-	if req.MemberEpoch == epochJoin || full || !before.same(m.Assigned) {
+	if req.MemberEpoch == epochJoin || full || !before.Same(m.Assigned) {
 		resp.Assignment = responseAssignment(m.Assigned)
 	}
 	o := g.finish()
@@ -130,7 +131,7 @@ func reportedTopics(topics []kmsg.ConsumerGroupHeartbeatRequestTopic) reported {
 func responseAssignment(o Owned) *kmsg.ConsumerGroupHeartbeatResponseAssignment {
 	a := kmsg.NewConsumerGroupHeartbeatResponseAssignment()
 	a.Topics = []kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{}
-	o.each(func(topic model.TopicID, partition, _ int32) {
+	each(o, func(topic model.TopicID, partition, _ int32) {
 		if n := len(a.Topics); n == 0 || a.Topics[n-1].TopicID != topic {
 			t := kmsg.NewConsumerGroupHeartbeatResponseAssignmentTopic()
 			t.TopicID = topic
@@ -226,19 +227,11 @@ func checkInstance(holder *Member, memberID string) error {
 	return nil
 }
 
-// checkEpoch refuses a member that is not where the group knows it to be. The previous epoch is good where
-// the reply with the new one may have been lost. Unlike in Apache Kafka, the member may then still own what that reply
-// revoked: fencing it would make it drop its partitions without a commit.
 func checkEpoch(m *Member, epoch int32, owned reported) error {
-	switch {
-	case epoch == epochJoin || epoch == m.Epoch:
-		return nil
-	case epoch > m.Epoch:
-		return refuse(kerr.FencedMemberEpoch, "The consumer group member has a greater member epoch (%d) than the one known by the group coordinator (%d). The member must abandon all its partitions and rejoin.", epoch, m.Epoch)
-	case epoch == m.PreviousEpoch && owned.within(m.all()):
-		return nil
+	if err := m.CheckEpoch(epoch, owned); err != nil {
+		return refuse(kerr.FencedMemberEpoch, "The consumer group %v. The member must abandon all its partitions and rejoin.", err)
 	}
-	return refuse(kerr.FencedMemberEpoch, "The consumer group member has a smaller member epoch (%d) than the one known by the group coordinator (%d). The member must abandon all its partitions and rejoin.", epoch, m.Epoch)
+	return nil
 }
 
 // admit puts a member in the place of the one it replaces and returns what it is assigned.
@@ -246,7 +239,7 @@ func (g *Group) admit(m *Member, replaced string) Owned {
 	if replaced != "" {
 		target := g.state.target[replaced]
 		g.emit(DeleteMember{MemberID: replaced})
-		delete(g.timers, replaced)
+		g.timers.Forget(replaced)
 		g.emit(PutMember{m.Subscription})
 		g.emit(TargetAssignment{MemberID: m.MemberID, Partitions: target})
 		g.emit(CurrentAssignment{MemberID: m.MemberID, Progress: m.Progress})

@@ -5,6 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/group/reconcile"
 )
 
 // leave answers a heartbeat with epoch -1 or -2. A static member that goes with -2 keeps its place until its
@@ -33,10 +35,10 @@ func (g *Group) leave(now time.Time, req *kmsg.ConsumerGroupHeartbeatRequest) (*
 	}
 	away := m.Progress
 	away.Epoch, away.Pending = epochLeaveStatic, Owned{}
-	if !away.equal(&m.Progress) {
+	if !away.Equal(&m.Progress) {
 		g.emit(CurrentAssignment{MemberID: m.MemberID, Progress: away})
 	}
-	g.stopTimer(m.MemberID, timerRevoke)
+	g.timers.Stop(m.MemberID, reconcile.Revoke)
 	return resp, g.finish(), nil
 }
 
@@ -55,7 +57,7 @@ func (g *Group) remove(list []*Member, now time.Time) Outcome {
 	}
 	for _, id := range removed {
 		g.emit(DeleteMember{MemberID: id})
-		delete(g.timers, id)
+		g.timers.Forget(id)
 	}
 	g.dropRegexes(g.usedRegexes())
 	g.emit(GroupEpoch{Epoch: g.state.epoch + 1, MetadataHash: g.hashTopics()})

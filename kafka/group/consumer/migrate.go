@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"millrace/engine/model"
+	"millrace/kafka/group/reconcile"
 )
 
 // ClassicGroup is what a classic group of consumers and a consumer group can tell each other.
@@ -71,11 +72,11 @@ func FromClassic(id string, opts Options, c ClassicGroup, now time.Time) (*Group
 				}
 				if !taken[topic][p] {
 					taken[topic][p] = true
-					owned.put(topic, p, epoch)
+					owned.Put(topic, p, epoch)
 				}
 			}
 		}
-		g.emit(TargetAssignment{MemberID: m.MemberID, Partitions: owned.lists()})
+		g.emit(TargetAssignment{MemberID: m.MemberID, Partitions: owned.Lists()})
 		g.emit(CurrentAssignment{MemberID: m.MemberID, Progress: Progress{Epoch: epoch, PreviousEpoch: epoch, Assigned: owned, Pending: Owned{}}})
 		g.startSession(g.state.members[m.MemberID], now)
 	}
@@ -149,7 +150,7 @@ func (g *Group) classicGroup(gone map[string]bool, rebalance bool) *ClassicGroup
 			SessionTimeout: m.Classic.SessionTimeout, RebalanceTimeout: m.RebalanceTimeout, Protocols: m.Classic.Protocols}
 		e, err := parseMetadata(cm.metadata(c.Protocol))
 		g.must(err) // it was read when the member joined
-		owned := m.all().lists()
+		owned := m.Held().Lists()
 		if !equalAssignments(owned, g.state.target[m.MemberID]) {
 			c.Rebalance = true
 		}
@@ -189,8 +190,7 @@ func selectProtocol(members []*Member) string {
 // end deletes the group in favour of a classic one.
 func (g *Group) end(c *ClassicGroup) Outcome {
 	g.emit(DeleteGroup{})
-	clear(g.timers)
-	g.next = time.Time{}
+	g.timers = reconcile.Timers{}
 	o := g.finish()
 	o.Classic = c
 	return o

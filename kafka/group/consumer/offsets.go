@@ -46,11 +46,9 @@ func (c CommitCheck) Partition(topic model.TopicID, partition int32) error {
 	if c.member == nil {
 		return nil
 	}
-	since, ok := c.member.Assigned.Has(topic, partition)
+	since, ok := c.member.Since(topic, partition)
 	if !ok {
-		if since, ok = c.member.Pending.Has(topic, partition); !ok {
-			return c.member.stale("Partition %v-%d is not assigned or pending revocation for member.", topic, partition)
-		}
+		return c.member.stale("Partition %v-%d is not assigned or pending revocation for member.", topic, partition)
 	}
 	if c.epoch < since {
 		return c.member.stale("Received epoch %d is older than the assignment epoch %d of the partition.", c.epoch, since)

@@ -85,10 +85,3 @@ func appendAssignment(version int16, partitions assignor.Assignment, topics Topi
 	}
 	return a.AppendTo(nil)
 }
-
-// lists are the partitions of an Owned without their epochs.
-func (o Owned) lists() assignor.Assignment {
-	a := assignor.Assignment{}
-	o.each(func(topic model.TopicID, partition, _ int32) { a[topic] = append(a[topic], partition) })
-	return a
-}

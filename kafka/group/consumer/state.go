@@ -128,7 +128,7 @@ func (s *State) Changes() []Change {
 func (s *State) Equal(o *State) bool {
 	return s.epoch == o.epoch && s.metadataHash == o.metadataHash && s.targetEpoch == o.targetEpoch && s.targetMillis == o.targetMillis &&
 		maps.EqualFunc(s.members, o.members, func(a, b *Member) bool {
-			return a.Subscription.equal(&b.Subscription) && a.Progress.equal(&b.Progress)
+			return a.Subscription.equal(&b.Subscription) && a.Progress.Equal(&b.Progress)
 		}) &&
 		maps.Equal(s.statics, o.statics) && maps.EqualFunc(s.target, o.target, equalAssignments) &&
 		maps.EqualFunc(s.owners, o.owners, func(a, b map[int32]string) bool { return maps.Equal(a, b) }) &&
@@ -195,11 +195,11 @@ func (c CurrentAssignment) apply(s *State) error {
 			err = fmt.Errorf("assign %v-%d of member %q to member %q: %w", topic, partition, owner, c.MemberID, errTwoOwners)
 		}
 	}
-	c.Assigned.all(check)
-	c.Pending.all(check)
+	c.Assigned.All(check)
+	c.Pending.All(check)
 	if err != nil {
 		// Again in sorted order, so that every node names the same partition.
-		c.all().each(check)
+		each(c.Held(), check)
 		return err
 	}
 	s.release(m)
@@ -211,8 +211,8 @@ func (c CurrentAssignment) apply(s *State) error {
 		}
 		s.owners[topic][partition] = c.MemberID
 	}
-	c.Assigned.all(claim)
-	c.Pending.all(claim)
+	c.Assigned.All(claim)
+	c.Pending.All(claim)
 	return nil
 }
 
