@@ -8,6 +8,7 @@ import (
 	"millrace/access/acl"
 	"millrace/cmd/escape"
 	"millrace/engine/model"
+	"millrace/kafka/group"
 	"millrace/kafka/groupapi"
 )
 
@@ -154,7 +155,7 @@ func (v *view) group(p *parameters) (any, error) {
 }
 
 // sizeOf returns about how many bytes a member takes.
-func sizeOf(m *groupapi.GroupMember) int {
+func sizeOf(m *group.Member) int {
 	n := len(m.ID) + len(m.InstanceID) + len(m.ClientID) + len(m.Host)
 	for _, a := range m.Assigned {
 		n += len(a.Topic) + 8*len(a.Partitions)
@@ -162,7 +163,7 @@ func sizeOf(m *groupapi.GroupMember) int {
 	return n
 }
 
-func memberOf(m *groupapi.GroupMember) groupMember {
+func memberOf(m *group.Member) groupMember {
 	row := groupMember{ID: escape.ID(m.ID), InstanceID: escape.ID(m.InstanceID), ClientID: escape.ID(m.ClientID), Host: m.Host, Assigned: []groupAssigned{}}
 	for _, a := range m.Assigned {
 		row.Assigned = append(row.Assigned, groupAssigned{escape.ID(a.Topic), a.Partitions})

@@ -5,8 +5,6 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"millrace/kafka/group/consumer"
 )
 
 // stateSetAside is the state that metrics and summaries show for a group that is set aside. Clients see it as empty.
@@ -39,8 +37,8 @@ func once[T any](f func(T)) func(T) {
 // setAside replaces a group whose state cannot be trusted by an empty one with the same offsets. Nobody may join for one
 // session timeout, so that the former members learn of their removal before their partitions are assigned again.
 //
-// The empty group is of the consumer protocol whatever it was before: that type answers members of both protocols with
-// UNKNOWN_MEMBER_ID, which makes them rejoin, and it becomes what the next member asks for.
+// A managed group keeps its kind. A classic one becomes one of the consumer protocol: that type answers members of both protocols
+// with UNKNOWN_MEMBER_ID, which makes them rejoin, and it becomes what the next member asks for.
 func (c *Coordinator) setAside(id, reason string) {
 	if c.o.SetAside == nil {
 		panic(fmt.Sprintf("group %q: %s", id, reason))
@@ -49,11 +47,19 @@ func (c *Coordinator) setAside(id, reason string) {
 	c.o.SetAside(id, reason, pause)
 	maps.DeleteFunc(c.aside, func(id string, _ time.Duration) bool { return !c.isAside(id) })
 	c.aside[id] = c.now.Monotonic + pause
+	change, epoch := c.store.epoch(id)
+	if g := c.groups[id]; g != nil {
+		change = g.log().operation
+	}
 	c.discard(id)
 
-	changes := append([]consumer.Change{consumer.DeleteGroup{}}, consumer.EmptyState(c.store.epoch(id)+1).Changes()...)
-	c.loadConsumer(id, changes)
-	c.conclude(c.consumers[id], consumer.Outcome{Changes: changes}, "")
+	k, ok := kindOf(change)
+	if !ok {
+		k = consumerKind()
+	}
+	steps := append([]step{k.end}, k.empty(epoch+1)...)
+	k.load(c, id, steps)
+	c.groups[id].(interface{ base() *managed }).base().record(c, steps, max(epoch+1, 1))
 }
 
 func (c *Coordinator) isAside(id string) bool {
@@ -61,12 +67,13 @@ func (c *Coordinator) isAside(id string) bool {
 	return ok && c.now.Monotonic < until
 }
 
-// shownState is a group's state for operators.
-func (c *Coordinator) shownState(g *consumerGroup) string {
-	if c.isAside(g.ID()) {
-		return stateSetAside
+// shown is a group's summary for operators.
+func (c *Coordinator) shown(g anyGroup) Summary {
+	s := g.summary()
+	if s.Type != typeClassic && c.isAside(s.ID) {
+		s.State = stateSetAside
 	}
-	return g.Phase()
+	return s
 }
 
 // discard drops a group from memory and refuses its waiting requests. The group may be halfway through an operation, so its
@@ -76,7 +83,6 @@ func (c *Coordinator) discard(id string) {
 		g.refuseWaiting()
 	}
 	delete(c.groups, id)
-	delete(c.consumers, id)
 	for _, e := range c.waiting {
 		if e.isOf(id) {
 			e.lost()
@@ -95,15 +101,7 @@ func (c *Coordinator) discard(id string) {
 func (c *Coordinator) recount() {
 	c.members, c.metadataBytes = 0, 0
 	for _, g := range c.groups {
-		c.members += len(g.members) + len(g.pending)
-		for _, m := range g.members {
-			c.metadataBytes += m.bytes()
-		}
-	}
-	for _, g := range c.consumers {
-		c.members += len(g.sizes)
-		for _, size := range g.sizes {
-			c.metadataBytes += size
-		}
+		members, bytes := g.usage()
+		c.members, c.metadataBytes = c.members+members, c.metadataBytes+bytes
 	}
 }

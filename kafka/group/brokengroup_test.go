@@ -14,7 +14,7 @@ import (
 )
 
 func operation(group string, changes ...consumer.Change) Change {
-	return Change{kind: kindConsumer, Group: group, Consumer: changes}
+	return Change{kind: kindConsumer, Group: group, steps: stepsOf(changes)}
 }
 
 func TestRefusedChangeIsAResult(t *testing.T) {
@@ -137,7 +137,7 @@ func (b *breakable) recovers(pending int) {
 	b.beat("new", 0)
 	b.expect("join after the pause", 0)
 	b.kept("after the pause", "g", 't', true)
-	if !b.store.groups["g"].consumer.Equal(b.c.consumers["g"].State()) || !slices.Equal(b.aside, []string{"g"}) {
+	if !b.store.groups["g"].managed.rules().(*consumer.State).Equal(b.c.consumer("g").State()) || !slices.Equal(b.aside, []string{"g"}) {
 		b.Fatalf("memory and store differ, or the wrong groups were set aside: %q", b.aside)
 	}
 }
@@ -147,7 +147,7 @@ func TestPanicCostsOneGroup(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := newBreakable(t, false)
 			b.beat("waits", 0)
-			b.c.consumers["g"].Group = nil // any use of the rules panics
+			b.c.consumer("g").Group = nil // any use of the rules panics
 			call(b)
 			b.recovers(1 + requests)
 		})
@@ -173,14 +173,14 @@ func TestPanicCostsOneGroup(t *testing.T) {
 	})
 	t.Run("offset expiry", func(t *testing.T) {
 		b := newBreakable(t, false)
-		b.c.consumers["g"].Group = nil
+		b.c.consumer("g").Group = nil
 		b.pass(time.Second)
 		b.recovers(0)
 	})
 	t.Run("classic group", func(t *testing.T) {
 		b := newBreakable(t, true)
 		b.joinClassic()
-		b.c.groups["g"].byID = nil // the next join panics with its member half added
+		b.c.classic("g").byID = nil // the next join panics with its member half added
 		b.joinClassic()
 		b.recovers(2)
 	})
@@ -188,7 +188,7 @@ func TestPanicCostsOneGroup(t *testing.T) {
 
 func TestRefusalCostsOneGroup(t *testing.T) {
 	b := newBreakable(t, false)
-	b.c.emit(&b.c.consumers["g"].written, operation("g", consumer.DeleteMember{MemberID: "nobody"}))
+	b.c.emit(&b.c.consumer("g").written, operation("g", consumer.DeleteMember{MemberID: "nobody"}))
 	b.beat("waits", 0)
 	b.recovers(1)
 }
@@ -197,7 +197,7 @@ func TestUnreadableChangeStaysOutOfTheLog(t *testing.T) {
 	b := newBreakable(t, false)
 	b.c.schedule("g", &timer{}, b.now.Monotonic, func() {
 		negative := consumer.Progress{Assigned: consumer.Owned{historyTopic: {-1: 1}}}
-		b.c.emit(&b.c.consumers["g"].written, operation("g", consumer.CurrentAssignment{MemberID: "a", Progress: negative}))
+		b.c.emit(&b.c.consumer("g").written, operation("g", consumer.CurrentAssignment{MemberID: "a", Progress: negative}))
 	})
 	b.c.Tick(b.now)
 	b.recovers(0)

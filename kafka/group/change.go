@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"millrace/engine/model"
-	"millrace/kafka/group/consumer"
 	"millrace/kafka/txn"
 	"millrace/perf/fields"
 )
@@ -34,9 +33,9 @@ var ErrMalformed = errors.New("malformed group state")
 type Change struct {
 	kind       byte
 	Group      string
-	Classic    *Classic // put; of a group of the consumer protocol: what it becomes, nil where it stays one
-	Generation int32    // put: it has begun
-	Consumer   []consumer.Change
+	Classic    *Classic      // put; of a group of the consumer protocol: what it becomes, nil where it stays one
+	Generation int32         // put: it has begun
+	steps      []step        // of an operation on a managed group
 	Topic      model.TopicID // of an offset, or of a deleted topic
 	TopicName  string
 	Partition  int32
@@ -79,8 +78,8 @@ func (c *Change) size() int {
 	if c.kind == kindTransaction {
 		n += c.Transaction.Size()
 	}
-	if c.kind == kindConsumer {
-		n += len(appendConsumer(nil, c.Consumer))
+	if c.steps != nil {
+		n += len(appendSteps(nil, c.steps))
 	}
 	if c.Classic != nil {
 		for i := range c.Classic.Members {
@@ -116,7 +115,7 @@ func appendChange(dst []byte, c *Change) []byte {
 	case kindPutGeneration:
 		dst = binary.AppendVarint(dst, int64(c.Generation))
 	case kindConsumer:
-		dst = appendConsumer(dst, c.Consumer)
+		dst = appendSteps(dst, c.steps)
 		if c.Classic == nil {
 			return append(dst, 0)
 		}
@@ -133,6 +132,9 @@ func appendChange(dst []byte, c *Change) []byte {
 	case kindDeleteOffset:
 		dst = append(dst, c.Topic[:]...)
 		dst = binary.AppendVarint(dst, int64(c.Partition))
+	case kindDeleteGroup:
+	default:
+		dst = appendSteps(dst, c.steps)
 	}
 	return dst
 }
@@ -168,8 +170,8 @@ func parseRefusals(result []byte) (list []refusal) {
 	return list
 }
 
-// appendConsumer appends the changes of one operation on a group of the consumer protocol, with their number.
-func appendConsumer(dst []byte, changes []consumer.Change) []byte {
+// appendSteps appends the steps of one operation on a managed group, with their number.
+func appendSteps(dst []byte, changes []step) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(changes)))
 	for _, c := range changes {
 		dst = c.Append(dst)
@@ -235,20 +237,25 @@ func (r *reader) change() Change {
 		c.Generation = r.Int32()
 	case kindDeleteGroup:
 	case kindConsumer:
-		c.Consumer = r.consumer()
+		c.steps = r.steps(c.kind)
 		if r.Byte() == 1 {
 			c.Classic, c.Generation = r.classic(), r.Int32()
 		}
 	default:
-		r.Fail(fmt.Errorf("a change of kind %d", c.kind))
+		c.steps = r.steps(c.kind)
 	}
 	return c
 }
 
-func (r *reader) consumer() []consumer.Change {
-	changes := make([]consumer.Change, r.Count(2))
+func (r *reader) steps(change byte) []step {
+	k, ok := kindOf(change)
+	if !ok {
+		r.Fail(fmt.Errorf("a change of kind %d", change))
+		return nil
+	}
+	changes := make([]step, r.Count(2))
 	for i := range changes {
-		c, n, err := consumer.ParseChange(r.Rest())
+		c, n, err := k.parse(r.Rest())
 		if err != nil {
 			r.Fail(err)
 			return nil

@@ -143,8 +143,27 @@ func (c *Coordinator) dropMember(g *classic, m *member) {
 	c.metadataBytes -= m.bytes()
 }
 
-// forget drops a group that is empty and of which nothing is kept.
-func (c *Coordinator) forget(g *classic) {
+func (c *Coordinator) classic(id string) *classic { return groupAs[*classic](c, id) }
+
+// IsEmpty implements anyGroup.
+func (g *classic) IsEmpty() bool { return g.state == empty }
+
+func (g *classic) yields() bool { return len(g.members) == 0 }
+
+func (g *classic) expendable(*Coordinator) bool { return g.state == empty && len(g.pending) == 0 }
+
+func (g *classic) usage() (members, bytes int) {
+	for _, m := range g.members {
+		bytes += m.bytes()
+	}
+	return len(g.members) + len(g.pending), bytes
+}
+
+// A classic group's members watch the topics themselves, and bring their own timeouts.
+func (g *classic) topicsChanged(*Coordinator)  {}
+func (g *classic) configsChanged(*Coordinator) {}
+
+func (g *classic) drop(c *Coordinator) {
 	for id := range g.pending {
 		c.dropPending(g, id)
 	}

@@ -2,8 +2,6 @@ package group
 
 import (
 	"errors"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -52,15 +50,14 @@ type Options struct {
 
 // Coordinator holds the groups. It belongs to one goroutine.
 type Coordinator struct {
-	o         Options
-	store     *Store
-	groups    map[string]*classic       // an id is here
-	consumers map[string]*consumerGroup // or there
-	started   time.Time                 // of the monotonic clock, as groups of the consumer protocol see it
-	timers    timers
-	now       Now
-	expiry    timer
-	aside     map[string]time.Duration // groups that were set aside, and until when (monotonic)
+	o       Options
+	store   *Store
+	groups  map[string]anyGroup
+	started time.Time // of the monotonic clock, as managed groups see it
+	timers  timers
+	now     Now
+	expiry  timer
+	aside   map[string]time.Duration // groups that were set aside, and until when (monotonic)
 
 	transactions   *txn.Coordinator
 	transactionLog transactionLog
@@ -107,9 +104,12 @@ type GroupState struct{ Type, State string }
 
 // written is the part of a group that knows of its changes.
 type written struct {
-	group   string
-	changed uint64 // number of the last change that was emitted
+	group     string
+	changed   uint64 // number of the last change that was emitted
+	operation byte   // the kind of change that carries its operations; 0 for a classic group
 }
+
+func (w *written) log() *written { return w }
 
 // Bounds on what clients can make a coordinator keep.
 const (
@@ -129,8 +129,7 @@ func New(o Options, store *Store, now Now) *Coordinator {
 // load makes the memory anew from the store.
 func (c *Coordinator) load(now Now) {
 	c.now = now
-	c.groups = make(map[string]*classic)
-	c.consumers = make(map[string]*consumerGroup)
+	c.groups = make(map[string]anyGroup)
 	c.started = time.UnixMilli(now.Unix).Add(-now.Monotonic)
 	c.timers = timers{}
 	c.expiry = timer{}
@@ -147,8 +146,8 @@ func (c *Coordinator) load(now Now) {
 
 func (c *Coordinator) loadKept(k kept) {
 	defer c.contain(k.id, nil)
-	if k.consumer != nil {
-		c.loadConsumer(k.id, k.consumer)
+	if managed, ok := kindOf(k.kind); ok {
+		managed.load(c, k.id, k.steps)
 		return
 	}
 	g := c.newGroup(k.id)
@@ -242,8 +241,8 @@ func (c *Coordinator) Lost(now Now) {
 
 // emit adds a change of a group.
 func (c *Coordinator) emit(of *written, change Change) {
-	if change.kind == kindConsumer {
-		// This kind has values that encode but do not decode. In the log one would stop every node; here it costs its group.
+	if change.steps != nil {
+		// Steps have values that encode but do not decode. In the log one would stop every node; here it costs its group.
 		if _, err := parseCommand(AppendCommand(nil, []Change{change})); err != nil {
 			panic(err)
 		}
@@ -286,42 +285,32 @@ func (c *Coordinator) Metrics() Metrics {
 	for s := state(0); s < stateCount; s++ {
 		m.States[GroupState{typeClassic, s.String()}] = 0
 	}
+	for _, k := range kinds() {
+		for _, state := range append(k.states, stateSetAside) {
+			m.States[GroupState{k.name, state}] = 0
+		}
+	}
 	for _, g := range c.groups {
-		m.States[GroupState{typeClassic, g.state.String()}]++
-	}
-	for _, phase := range append(consumer.Phases(), stateSetAside) {
-		m.States[GroupState{typeConsumer, phase}] = 0
-	}
-	for _, g := range c.consumers {
-		m.States[GroupState{typeConsumer, c.shownState(g)}]++
+		s := c.shown(g)
+		m.States[GroupState{s.Type, s.State}]++
 	}
 	return m
 }
 
-// Summary is what a list shows of a group.
-type Summary struct {
-	ID, Type, State string
-	Members         int
-}
+// TopicsChanged tells that topics came, went or grew.
+func (c *Coordinator) TopicsChanged() { c.tellAll(anyGroup.topicsChanged) }
 
-// Summaries lists the groups by id.
-func (c *Coordinator) Summaries() []Summary {
-	list := make([]Summary, 0, c.groupCount())
+// ConfigsChanged tells that the configs of groups may be others.
+func (c *Coordinator) ConfigsChanged() { c.tellAll(anyGroup.configsChanged) }
+
+func (c *Coordinator) tellAll(news func(anyGroup, *Coordinator)) {
 	for id, g := range c.groups {
-		list = append(list, Summary{id, typeClassic, g.state.String(), len(g.members)})
+		func() {
+			defer c.contain(id, nil)
+			news(g, c)
+		}()
 	}
-	for id, g := range c.consumers {
-		list = append(list, Summary{id, typeConsumer, c.shownState(g), g.MemberCount()})
-	}
-	slices.SortFunc(list, func(a, b Summary) int { return strings.Compare(a.ID, b.ID) })
-	return list
 }
-
-// The types of groups, as ListGroups names them.
-const (
-	typeClassic  = "classic"
-	typeConsumer = "consumer"
-)
 
 // code returns the number of a protocol error, 0 for nil.
 func code(err error) int16 {

@@ -6,8 +6,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"millrace/kafka/group/consumer"
 )
 
 // Describe fills in a group of a DescribeGroups response, in a version of the request.
@@ -15,7 +13,7 @@ func (c *Coordinator) Describe(id string, version int16) (out kmsg.DescribeGroup
 	out = kmsg.NewDescribeGroupsResponseGroup()
 	out.Group = id
 	defer c.contain(id, func() { out.ErrorCode, out.Members = kerr.NotCoordinator.Code, nil })
-	g := c.groups[id]
+	g := c.classic(id)
 	switch {
 	case id == "" && version < 6:
 		out.ErrorCode = kerr.InvalidGroupID.Code
@@ -23,11 +21,7 @@ func (c *Coordinator) Describe(id string, version int16) (out kmsg.DescribeGroup
 	case g == nil:
 		out.State = "Dead"
 		if version >= 6 {
-			out.ErrorCode = kerr.GroupIDNotFound.Code
-			out.ErrorMessage = kmsg.StringPtr("Group " + id + " not found.")
-			if c.consumers[id] != nil {
-				out.ErrorMessage = kmsg.StringPtr("Group " + id + " is not a classic group.")
-			}
+			out.ErrorCode, out.ErrorMessage = errorFields(c.notFound(id, typeClassic))
 		}
 		return out
 	}
@@ -56,19 +50,70 @@ func (c *Coordinator) List(states, types []string) []kmsg.ListGroupsResponseGrou
 		return len(list) == 0 || slices.ContainsFunc(list, func(s string) bool { return strings.EqualFold(strings.TrimSpace(s), name) })
 	}
 	list := []kmsg.ListGroupsResponseGroup{}
-	add := func(id, protocolType, state, kind string) {
-		if has(states, state) && has(types, kind) {
+	for id, g := range c.groups {
+		if s := g.summary(); has(states, s.State) && has(types, s.Type) {
 			out := kmsg.NewListGroupsResponseGroup()
-			out.Group, out.ProtocolType, out.GroupState, out.GroupType = id, protocolType, state, kind
+			out.Group, out.ProtocolType, out.GroupState, out.GroupType = id, g.protocolName(), s.State, s.Type
 			list = append(list, out)
 		}
 	}
-	for id, g := range c.groups {
-		add(id, g.protocolType, g.state.String(), typeClassic)
-	}
-	for id, g := range c.consumers {
-		add(id, consumer.ProtocolType, g.Phase(), typeConsumer)
-	}
 	slices.SortFunc(list, func(a, b kmsg.ListGroupsResponseGroup) int { return strings.Compare(a.Group, b.Group) })
+	return list
+}
+
+// Summary is what a list shows of a group.
+type Summary struct {
+	ID, Type, State string
+	Members         int
+}
+
+// Summaries lists the groups by id.
+func (c *Coordinator) Summaries() []Summary {
+	list := make([]Summary, 0, len(c.groups))
+	for _, g := range c.groups {
+		list = append(list, c.shown(g))
+	}
+	slices.SortFunc(list, func(a, b Summary) int { return strings.Compare(a.ID, b.ID) })
+	return list
+}
+
+// Member is one member of a group of any kind, for operators.
+type Member struct {
+	ID, InstanceID, ClientID, Host string
+	Assigned                       []Assigned
+}
+
+// Assigned is what a member has of one topic.
+type Assigned struct {
+	Topic      string
+	Partitions []int32
+}
+
+// Members lists the members of a group, in no order.
+func (c *Coordinator) Members(id string) []Member {
+	defer c.contain(id, nil)
+	if g := c.groups[id]; g != nil {
+		return g.memberViews()
+	}
+	return nil
+}
+
+func (g *classic) summary() Summary {
+	return Summary{g.id, typeClassic, g.state.String(), len(g.members)}
+}
+
+func (g *classic) protocolName() string { return g.protocolType }
+
+func (g *classic) memberViews() (list []Member) {
+	for _, m := range g.members {
+		out := Member{ID: m.id, InstanceID: m.instance, ClientID: m.clientID, Host: m.host}
+		var assigned kmsg.ConsumerMemberAssignment
+		if g.state == stable && assigned.ReadFrom(m.assignment) == nil { // the members' own affair: it may hold anything
+			for _, t := range assigned.Topics {
+				out.Assigned = append(out.Assigned, Assigned{t.Topic, t.Partitions})
+			}
+		}
+		list = append(list, out)
+	}
 	return list
 }

@@ -44,10 +44,10 @@ type world struct {
 	fault      string
 }
 
-type step uint8
+type historyStep uint8
 
 const (
-	out step = iota
+	out historyStep = iota
 	waits
 	holds
 )
@@ -63,7 +63,7 @@ type client struct {
 	generation int32
 	leads      bool
 	divided    int32 // partitions that it last divided
-	step       step
+	step       historyStep
 	owned      []int32
 	gone       bool
 	paused     int
@@ -228,7 +228,7 @@ func (cl *client) commit() {
 		req.Offsets = append(req.Offsets, CommitOffset{Topic: historyTopic, Name: "t", Partition: p, Offset: w.last, LeaderEpoch: -1})
 	}
 	current := int32(-1)
-	if g := w.c.groups["g"]; g != nil {
+	if g := w.c.classic("g"); g != nil {
 		current = g.generation
 	}
 	w.c.Commit(w.now, req, func(codes []int16) {
@@ -425,7 +425,7 @@ func (w *world) run() {
 	for _, cl := range w.clients {
 		held += fmt.Sprintf("\n%s: step %d, generation %d, leads %v, owns %v", cl.owner(), cl.step, cl.generation, cl.leads, cl.owned)
 	}
-	w.fail("not all of %d partitions are owned in the end: %+v%s", w.partitions, w.c.groups["g"], held)
+	w.fail("not all of %d partitions are owned in the end: %+v%s", w.partitions, w.c.classic("g"), held)
 }
 
 func TestHistories(t *testing.T) {

@@ -27,7 +27,7 @@ func (c *Coordinator) Join(now Now, req *kmsg.JoinGroupRequest, client Client, r
 	j := &joining{req: req, client: client, reply: reply}
 	defer c.contain(req.Group, j.lost)
 	session := time.Duration(req.SessionTimeoutMillis) * time.Millisecond
-	g, other := c.groups[req.Group], c.consumers[req.Group]
+	g, mixed, old := c.classic(req.Group), c.consumer(req.Group), c.groups[req.Group]
 	switch {
 	case req.Group == "":
 		j.refuse(kerr.InvalidGroupID)
@@ -38,22 +38,25 @@ func (c *Coordinator) Join(now Now, req *kmsg.JoinGroupRequest, client Client, r
 	case c.isAside(req.Group) && req.MemberID == "":
 		j.refuse(kerr.CoordinatorNotAvailable)
 		return
-	case other != nil && !other.IsEmpty() && c.admitsClassic(other, j):
-		c.joinConsumer(other, j)
+	case mixed != nil && !mixed.IsEmpty() && c.hasRoom(mixed.sizes, req.MemberID, j.size()):
+		c.joinConsumer(mixed, j)
+		return
+	case g == nil && mixed == nil && old != nil && !old.yields():
+		j.refuse(kerr.InconsistentGroupProtocol)
 		return
 	case g == nil && req.MemberID != "":
 		j.refuse(kerr.UnknownMemberID)
 		return
-	case other != nil && !other.IsEmpty() || !c.admits(g, j):
+	case mixed != nil && !mixed.IsEmpty() || !c.admits(g, j):
 		c.metrics.Refused++
 		j.refuse(kerr.GroupMaxSizeReached)
 		return
-	case other != nil && (req.ProtocolType == "" || len(req.Protocols) == 0):
+	case g == nil && old != nil && (req.ProtocolType == "" || len(req.Protocols) == 0):
 		j.refuse(kerr.InconsistentGroupProtocol)
 		return
 	}
-	if other != nil {
-		c.endConsumer(other)
+	if g == nil && old != nil {
+		c.vacate(old)
 	}
 	if g == nil {
 		g = c.newGroup(req.Group)
@@ -76,7 +79,7 @@ func (c *Coordinator) Join(now Now, req *kmsg.JoinGroupRequest, client Client, r
 // forgetUnused drops a group that only a refused request has made.
 func (c *Coordinator) forgetUnused(g *classic) {
 	if g.generation == 0 && len(g.members) == 0 && len(g.pending) == 0 && g.state == empty && g.changed == 0 && !c.store.has(g.id) {
-		c.forget(g)
+		g.drop(c)
 	}
 }
 
@@ -102,7 +105,7 @@ func (c *Coordinator) admits(g *classic, j *joining) bool {
 		return false
 	}
 	if g == nil {
-		return c.groupCount() < groupsMax
+		return len(c.groups) < groupsMax
 	}
 	waits := g.pending[j.req.MemberID] != nil // has its place already
 	return waits || len(g.pending) < c.o.MembersMax && (g.state == empty || len(g.members) < c.o.MembersMax)

@@ -40,12 +40,12 @@ func (c *Coordinator) dissolve(g *classic) {
 		c.metadataBytes -= m.bytes()
 	}
 	g.members = nil
-	c.forget(g)
+	g.drop(c)
 }
 
 // downgrade makes a classic group of what is left of one of the consumer protocol, with one change.
 func (c *Coordinator) downgrade(old *consumerGroup, o consumer.Outcome) *written {
-	c.dropConsumer(old)
+	old.drop(c)
 	d := o.Classic
 	g := c.newGroup(old.ID())
 	g.protocolType, g.protocol, g.generation, g.leader = consumer.ProtocolType, d.Protocol, d.Generation, d.Leader
@@ -67,30 +67,16 @@ func (c *Coordinator) downgrade(old *consumerGroup, o consumer.Outcome) *written
 	if d.Rebalance {
 		begun++
 	}
-	c.emit(&g.written, Change{kind: kindConsumer, Group: g.id, Consumer: o.Changes, Classic: g.durable(), Generation: begun})
+	c.emit(&g.written, Change{kind: kindConsumer, Group: g.id, steps: stepsOf(o.Changes), Classic: g.durable(), Generation: begun})
 	if d.Rebalance {
 		c.rebalance(g)
 	}
 	return &g.written
 }
 
-// endConsumer ends an empty group of the consumer protocol, in whose place another one comes. Its offsets stay.
-func (c *Coordinator) endConsumer(g *consumerGroup) {
-	if changes := g.Delete(); len(changes) > 0 {
-		c.emit(&g.written, Change{kind: kindConsumer, Group: g.ID(), Consumer: changes})
-	}
-	c.dropConsumer(g)
-}
-
-// admitsClassic tells whether there is room for a classic member that joins a group of the consumer protocol.
-func (c *Coordinator) admitsClassic(g *consumerGroup, j *joining) bool {
-	had, known := g.sizes[j.req.MemberID]
-	return (known || c.members < membersMax) && c.metadataBytes-had+j.size() <= metadataBytesMax
-}
-
 // joinConsumer answers a Join of a classic member to a group of the consumer protocol.
 func (c *Coordinator) joinConsumer(g *consumerGroup, j *joining) {
-	resp, o, err := g.JoinGroup(c.consumerTime(), consumer.Client(j.client), j.req)
+	resp, o, err := g.JoinGroup(c.rulesTime(), consumer.Client(j.client), j.req)
 	if err != nil {
 		failed := failedJoin(resp.MemberID, 0)
 		failed.ErrorCode, _ = consumer.CodeOf(err)
@@ -103,7 +89,7 @@ func (c *Coordinator) joinConsumer(g *consumerGroup, j *joining) {
 
 // syncConsumer answers a Sync of a classic member of a group of the consumer protocol.
 func (c *Coordinator) syncConsumer(g *consumerGroup, req *kmsg.SyncGroupRequest, reply Reply) {
-	resp, err := g.SyncGroup(c.consumerTime(), req)
+	resp, err := g.SyncGroup(c.rulesTime(), req)
 	c.arm(g)
 	if err != nil {
 		code, _ := consumer.CodeOf(err)
@@ -115,7 +101,7 @@ func (c *Coordinator) syncConsumer(g *consumerGroup, req *kmsg.SyncGroupRequest,
 
 // heartbeatConsumer answers a Heartbeat of a classic member of a group of the consumer protocol.
 func (c *Coordinator) heartbeatConsumer(g *consumerGroup, req *kmsg.HeartbeatRequest, reply func(code int16)) {
-	o, err := g.ClassicHeartbeat(c.consumerTime(), req.MemberID, req.InstanceID, req.Generation)
+	o, err := g.ClassicHeartbeat(c.rulesTime(), req.MemberID, req.InstanceID, req.Generation)
 	code, _ := consumer.CodeOf(err)
 	w := c.conclude(g, o, "")
 	c.settle(w, func() { reply(code) }, func() { reply(kerr.NotCoordinator.Code) })
@@ -131,7 +117,7 @@ func (c *Coordinator) leaveConsumer(g *consumerGroup, req *kmsg.LeaveGroupReques
 		list = []kmsg.LeaveGroupRequestMember{one}
 	}
 	r := kmsg.NewPtrLeaveGroupResponse()
-	members, o := g.LeaveGroup(c.consumerTime(), list)
+	members, o := g.LeaveGroup(c.rulesTime(), list)
 	if req.Version < 3 {
 		r.ErrorCode = members[0].ErrorCode
 	} else {

@@ -136,11 +136,11 @@ func (w *mixed) check() {
 }
 
 func (w *mixed) member(cl *mixedClient) bool {
-	if g := w.c.consumers["g"]; g != nil {
+	if g := w.c.consumer("g"); g != nil {
 		_, ok := g.State().Member(cl.id)
 		return ok
 	}
-	if g := w.c.groups["g"]; g != nil {
+	if g := w.c.classic("g"); g != nil {
 		return g.byID[cl.id] != nil && g.generation == cl.epoch
 	}
 	return false
@@ -305,7 +305,7 @@ func (cl *mixedClient) heartbeat() {
 
 // grown tells whether the leader of a classic group sees that the topic has grown since it divided it.
 func (cl *mixedClient) grown() bool {
-	g := cl.w.c.groups["g"]
+	g := cl.w.c.classic("g")
 	if g == nil || g.leader != cl.id {
 		return false
 	}
@@ -401,10 +401,10 @@ func (w *mixed) turn() {
 	w.c.Tick(w.now)
 	w.replicate()
 	w.check()
-	if w.c.groups["g"] != nil && w.c.consumers["g"] != nil {
+	if w.c.classic("g") != nil && w.c.consumer("g") != nil {
 		w.fail("the group is of both protocols")
 	}
-	if modern := w.c.consumers["g"] != nil; modern != w.modern {
+	if modern := w.c.consumer("g") != nil; modern != w.modern {
 		w.modern = modern
 		w.moved++
 	}
@@ -447,8 +447,8 @@ func (w *mixed) run() {
 // compare holds the group in memory against what is kept of it.
 func (w *mixed) compare() {
 	for _, k := range w.store.all() {
-		g := w.c.consumers[k.id]
-		if (k.consumer != nil) != (g != nil) {
+		g := w.c.consumer(k.id)
+		if (k.steps != nil) != (g != nil) {
 			w.fail("in memory the group is %v, kept is %v", g, k)
 			return
 		}
@@ -456,8 +456,8 @@ func (w *mixed) compare() {
 			continue
 		}
 		kept := &consumer.State{}
-		for _, c := range k.consumer {
-			if err := kept.Apply(c); err != nil {
+		for _, c := range k.steps {
+			if err := kept.Apply(c.(consumer.Change)); err != nil {
 				w.fail("kept: %v", err)
 			}
 		}
@@ -467,10 +467,12 @@ func (w *mixed) compare() {
 	}
 	members := 0
 	for _, g := range w.c.groups {
-		members += len(g.members) + len(g.pending)
-	}
-	for _, g := range w.c.consumers {
-		members += g.State().Members()
+		switch g := g.(type) {
+		case *classic:
+			members += len(g.members) + len(g.pending)
+		case *consumerGroup:
+			members += g.State().Members()
+		}
 	}
 	if members != w.c.members {
 		w.fail("%d members are counted, %d are there", w.c.members, members)

@@ -70,7 +70,7 @@ func (c *Coordinator) putOffsets(req *Commit) (codes []int16, w *written) {
 		c.emit(w, Change{kind: kind, Group: req.Group, Topic: o.Topic, TopicName: o.Name, Partition: o.Partition, TransactionalID: req.transactionalID,
 			Offset: Offset{Offset: o.Offset, LeaderEpoch: o.LeaderEpoch, Metadata: strings.Clone(o.Metadata), Committed: c.now.Unix, Expires: expires}})
 	}
-	if g := c.groups[req.Group]; g != nil {
+	if g := c.classic(req.Group); g != nil {
 		c.forgetUnused(g)
 	}
 	return codes, w
@@ -91,18 +91,22 @@ func longer(s string, most int) bool {
 // committer returns where the changes are counted of the group that a commit is for, when its sender may commit
 // there.
 func (c *Coordinator) committer(req *Commit) (*written, error) {
-	if g := c.consumers[req.Group]; g != nil {
-		return &g.written, g.mayCommit(req)
+	switch g := c.groups[req.Group]; {
+	case g != nil:
+		return g.log(), g.mayCommit(c, req)
+	case req.Generation >= 0 && req.Version >= 9:
+		return nil, kerr.GroupIDNotFound
+	case req.Generation >= 0:
+		return nil, kerr.IllegalGeneration
+	case len(c.groups) >= groupsMax:
+		c.metrics.Refused++
+		return nil, kerr.GroupMaxSizeReached
 	}
-	g, err := c.classicCommitter(req)
-	if err != nil {
-		return nil, err
-	}
-	return &g.written, nil
+	return c.newGroup(req.Group).log(), nil
 }
 
-// mayCommit judges the sender. Where one partition is not its own the whole request is refused.
-func (g *consumerGroup) mayCommit(req *Commit) error {
+// mayCommit refuses the whole request where one partition is not the sender's own.
+func (g *consumerGroup) mayCommit(_ *Coordinator, req *Commit) error {
 	check, err := g.State().CheckCommit(req.MemberID, req.InstanceID, req.Generation, req.transactionalID != "", req.Version)
 	for i := 0; err == nil && i < len(req.Offsets); i++ {
 		err = check.Partition(req.Offsets[i].Topic, req.Offsets[i].Partition)
@@ -113,42 +117,29 @@ func (g *consumerGroup) mayCommit(req *Commit) error {
 	return err
 }
 
-func (c *Coordinator) classicCommitter(req *Commit) (*classic, error) {
-	g := c.groups[req.Group]
-	if g == nil {
-		switch {
-		case req.Generation >= 0 && req.Version >= 9:
-			return nil, kerr.GroupIDNotFound
-		case req.Generation >= 0:
-			return nil, kerr.IllegalGeneration
-		case c.groupCount() >= groupsMax:
-			c.metrics.Refused++
-			return nil, kerr.GroupMaxSizeReached
-		}
-		return c.newGroup(req.Group), nil
-	}
+func (g *classic) mayCommit(c *Coordinator, req *Commit) error {
 	if req.Generation < 0 && g.state == empty {
-		return g, nil
+		return nil
 	}
 	if req.transactionalID != "" {
-		return g, g.transactionalCommitter(req)
+		return g.transactionalCommitter(req)
 	}
 	if req.Generation < 0 && req.MemberID == "" && req.InstanceID == nil {
-		return nil, kerr.UnknownMemberID
+		return kerr.UnknownMemberID
 	}
 	m, err := g.validate(req.MemberID, req.InstanceID)
 	switch {
 	case err != nil:
-		return nil, err
+		return err
 	case req.Generation != g.generation:
-		return nil, kerr.IllegalGeneration
+		return kerr.IllegalGeneration
 	case g.state == completing:
-		return nil, kerr.RebalanceInProgress
+		return kerr.RebalanceInProgress
 	}
 	if m.join == nil && m.sync == nil {
 		c.armSession(g, m, m.sessionTimeout)
 	}
-	return g, nil
+	return nil
 }
 
 // Place names a committed offset.
@@ -170,26 +161,21 @@ func (c *Coordinator) DeleteOffsets(now Now, group string, places []Place, done 
 	})
 	lost := func() { answer(kerr.NotCoordinator) }
 	defer c.contain(group, lost)
-	var w *written
-	var reads func(topic string) bool
-	g, other := c.groups[group], c.consumers[group]
+	g := c.groups[group]
 	switch {
 	case group == "":
 		answer(kerr.InvalidGroupID)
 		return
-	case other != nil:
-		w, reads = &other.written, other.State().Subscribed
 	case g == nil:
 		answer(kerr.GroupIDNotFound)
 		return
-	case g.state != empty && g.protocolType != consumer.ProtocolType:
-		answer(kerr.NonEmptyGroup)
-		return
-	default:
-		w, reads = &g.written, func(topic string) bool {
-			return g.state != empty && (g.subscribed == nil || g.subscribed[topic])
-		}
 	}
+	reads, err := g.reads()
+	if err != nil {
+		answer(err)
+		return
+	}
+	w := g.log()
 	codes = make([]int16, len(places))
 	for i, p := range places {
 		if reads(p.Name) {
@@ -201,27 +187,29 @@ func (c *Coordinator) DeleteOffsets(now Now, group string, places []Place, done 
 	c.settle(w, func() { answer(nil) }, lost)
 }
 
+func (g *classic) reads() (func(string) bool, error) {
+	if g.state != empty && g.protocolType != consumer.ProtocolType {
+		return nil, kerr.NonEmptyGroup
+	}
+	return func(topic string) bool { return g.state != empty && (g.subscribed == nil || g.subscribed[topic]) }, nil
+}
+
 // DeleteGroup forgets a group without members, with its offsets. done gets why not.
 func (c *Coordinator) DeleteGroup(now Now, group string, done func(err error)) {
 	c.now = now
 	done = once(done)
 	defer c.contain(group, func() { done(kerr.NotCoordinator) })
-	g, other := c.groups[group], c.consumers[group]
-	var w *written
+	g := c.groups[group]
 	switch {
-	case g == nil && other == nil:
+	case g == nil:
 		done(kerr.GroupIDNotFound)
 		return
-	case g != nil && g.state != empty, other != nil && !other.IsEmpty():
+	case !g.IsEmpty():
 		done(kerr.NonEmptyGroup)
 		return
-	case g != nil:
-		c.forget(g)
-		w = &g.written
-	default:
-		c.dropConsumer(other)
-		w = &other.written
 	}
+	g.drop(c)
+	w := g.log()
 	c.emit(w, Change{kind: kindDeleteGroup, Group: group})
 	c.settle(w, func() { done(nil) }, func() { done(kerr.NotCoordinator) })
 }
@@ -230,19 +218,12 @@ func (c *Coordinator) DeleteGroup(now Now, group string, done func(err error)) {
 func (c *Coordinator) expireOffsets() {
 	c.timers.set(&c.expiry, c.now.Monotonic+c.o.OffsetsCheck, c.expireOffsets)
 	for id, g := range c.groups {
-		left, known := c.expireIn(id, &g.written, g.unneeded)
-		if known && left == 0 && g.state == empty && len(g.pending) == 0 {
+		left, known := c.expireIn(id, g.log(), g.unneeded)
+		if known && left == 0 && g.expendable(c) {
 			if c.store.has(id) {
-				c.emit(&g.written, Change{kind: kindDeleteGroup, Group: id})
+				c.emit(g.log(), Change{kind: kindDeleteGroup, Group: id})
 			}
-			c.forget(g)
-		}
-	}
-	for id, g := range c.consumers {
-		left, known := c.expireIn(id, &g.written, g.unneeded)
-		if known && left == 0 && g.IsEmpty() && !c.isAside(id) {
-			c.emit(&g.written, Change{kind: kindDeleteGroup, Group: id})
-			c.dropConsumer(g)
+			g.drop(c)
 		}
 	}
 }

@@ -40,7 +40,7 @@ func (c *Coordinator) Heartbeat(now Now, req *kmsg.HeartbeatRequest, reply Reply
 		reply(r)
 	}
 	defer c.contain(req.Group, func() { answer(kerr.NotCoordinator.Code) })
-	if other := c.consumers[req.Group]; other != nil {
+	if other := c.consumer(req.Group); other != nil {
 		c.heartbeatConsumer(other, req, answer)
 		return
 	}
@@ -51,7 +51,7 @@ func (c *Coordinator) heartbeat(req *kmsg.HeartbeatRequest) error {
 	if req.Group == "" {
 		return kerr.InvalidGroupID
 	}
-	g := c.groups[req.Group]
+	g := c.classic(req.Group)
 	if g == nil {
 		return kerr.UnknownMemberID
 	}
@@ -82,11 +82,11 @@ func (c *Coordinator) Leave(now Now, req *kmsg.LeaveGroupRequest, reply Reply) {
 		reply(r)
 		return
 	}
-	if other := c.consumers[req.Group]; other != nil {
+	if other := c.consumer(req.Group); other != nil {
 		c.leaveConsumer(other, req, reply)
 		return
 	}
-	g := c.groups[req.Group]
+	g := c.classic(req.Group)
 	if req.Version < 3 {
 		r.ErrorCode = code(c.leave(g, req.MemberID, nil))
 		reply(r)

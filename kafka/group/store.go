@@ -3,22 +3,12 @@ package group
 import (
 	"bytes"
 	"cmp"
-	"encoding/binary"
-	"fmt"
+	"errors"
 	"slices"
 	"sync"
 
 	"millrace/engine/model"
-	"millrace/kafka/group/consumer"
 	"millrace/kafka/txn"
-	"millrace/perf/fields"
-)
-
-// The versions of Store.Snapshot. Version 1 had no groups of the consumer protocol. Version 3 is written only while there is a
-// transactional id, so that programs of a lower feature level get the same bytes.
-const (
-	snapshotWithoutTransactions byte = 2
-	snapshotVersion             byte = 3
 )
 
 // Store is the durable state of all groups: a machine of the cluster's Raft group. Apply, Snapshot and Restore
@@ -34,9 +24,10 @@ type Store struct {
 
 // stored is what is kept of one group.
 type stored struct {
-	classic    *Classic        // nil: no generation ever got its assignment
-	generation int32           // the newest that has begun
-	consumer   *consumer.State // of the consumer protocol; nil: it is none of these
+	classic    *Classic // nil: no generation ever got its assignment
+	generation int32    // the newest that has begun
+	managed    durable  // nil: it is not a managed group
+	kind       byte     // of the changes that made managed
 	topics     map[model.TopicID]*topicOffsets
 	staged     map[Place][]staged
 }
@@ -87,8 +78,6 @@ func (s *Store) applyLocked(c *Change) error {
 	case kindPutGeneration:
 		g := s.groupLocked(c.Group)
 		g.generation = max(g.generation, c.Generation)
-	case kindConsumer:
-		return s.applyConsumerLocked(c)
 	case kindDeleteGroup:
 		if g := s.groups[c.Group]; g != nil {
 			s.offsets -= g.count()
@@ -120,6 +109,8 @@ func (s *Store) applyLocked(c *Change) error {
 			g.dropStaged(c.Topic, -1)
 			s.forgetLocked(id, g)
 		}
+	default:
+		return s.operateLocked(c)
 	}
 	return nil
 }
@@ -138,32 +129,43 @@ func (s *Store) putOffsetLocked(g *stored, p Place, o Offset) {
 	s.offsets += len(t.partitions) - had
 }
 
-// applyConsumerLocked applies an operation on a group of the consumer protocol, which takes the place of a classic
-// one, and may give way to one. The offsets stay.
+// operateLocked applies an operation on a managed group, which takes the place of a group of another kind, and may give way
+// to a classic one. The offsets stay.
 //
 // An operation that is refused halfway leaves the group without members: half an operation is unusable, and a rollback
 // would cost every operation a copy of the group.
-func (s *Store) applyConsumerLocked(c *Change) error {
+func (s *Store) operateLocked(c *Change) error {
 	g := s.groupLocked(c.Group)
 	defer s.forgetLocked(c.Group, g)
-	state := g.consumer
-	if state == nil {
-		state = &consumer.State{}
+	k, _ := kindOf(c.kind)
+	state := g.managed
+	if g.kind != c.kind {
+		state = k.newState()
 	}
 	epoch := state.Epoch()
-	for i, change := range c.Consumer {
-		if err := state.Apply(change); err != nil {
-			if i > 0 && g.consumer != nil {
-				g.consumer = consumer.EmptyState(epoch + 1)
-			}
-			return err
+	if n, err := applySteps(state, c.steps); err != nil {
+		if n > 0 && g.kind == c.kind {
+			g.managed = k.newState()
+			_, emptyErr := applySteps(g.managed, k.empty(epoch+1))
+			return errors.Join(err, emptyErr)
+		}
+		return err
+	}
+	g.managed, g.kind, g.classic, g.generation = state, c.kind, c.Classic, c.Generation
+	if !state.Exists() {
+		g.managed, g.kind = nil, 0
+	}
+	return nil
+}
+
+// applySteps returns how many steps were applied before one was refused.
+func applySteps(state durable, steps []step) (int, error) {
+	for i, s := range steps {
+		if err := state.apply(s); err != nil {
+			return i, err
 		}
 	}
-	if !state.Exists() {
-		state = nil
-	}
-	g.consumer, g.classic, g.generation = state, c.Classic, c.Generation
-	return nil
+	return len(steps), nil
 }
 
 func (s *Store) groupLocked(id string) *stored {
@@ -190,7 +192,7 @@ func (s *Store) dropLocked(g *stored, topic model.TopicID, partition int32) {
 
 // forgetLocked drops a group of which nothing is left.
 func (s *Store) forgetLocked(id string, g *stored) {
-	if g.classic == nil && g.generation == 0 && g.consumer == nil && len(g.topics) == 0 && len(g.staged) == 0 {
+	if g.classic == nil && g.generation == 0 && g.managed == nil && len(g.topics) == 0 && len(g.staged) == 0 {
 		delete(s.groups, id)
 	}
 }
@@ -280,17 +282,17 @@ func (s *Store) has(group string) bool {
 	return s.groups[group] != nil
 }
 
-// epoch returns a group's epoch or generation, 0 if it has neither.
-func (s *Store) epoch(group string) int32 {
+// epoch returns the kind of a managed group, and a group's epoch or generation; 0 for what it has not.
+func (s *Store) epoch(group string) (kind byte, epoch int32) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	switch g := s.groups[group]; {
 	case g == nil:
-		return 0
-	case g.consumer != nil:
-		return g.consumer.Epoch()
+		return 0, 0
+	case g.managed != nil:
+		return g.kind, g.managed.Epoch()
 	default:
-		return g.generation
+		return 0, g.generation
 	}
 }
 
@@ -298,8 +300,9 @@ func (s *Store) epoch(group string) int32 {
 type kept struct {
 	id         string
 	generation int32
-	classic    *Classic          // may be nil; not to be changed
-	consumer   []consumer.Change // of the consumer protocol, else nil
+	classic    *Classic // may be nil; not to be changed
+	kind       byte     // of a managed group, else 0
+	steps      []step
 }
 
 // all returns what is kept of every group but for the offsets, by id.
@@ -311,20 +314,27 @@ func (s *Store) all() []kept {
 	for i, id := range ids {
 		g := s.groups[id]
 		list[i] = kept{id: id, generation: g.generation, classic: g.classic}
-		if g.consumer != nil {
-			list[i].consumer = g.consumer.Changes()
+		if g.managed != nil {
+			list[i].kind, list[i].steps = g.kind, g.managed.steps()
 		}
 	}
 	return list
 }
 
-// CheckFetch judges who fetches offsets of a group: see consumer.State. Groups of the classic protocol, and those
-// that do not exist, take anybody.
+// fetchChecker is a rulesState that judges who fetches its group's offsets.
+type fetchChecker interface {
+	CheckFetch(memberID *string, epoch int32) error
+}
+
+// CheckFetch judges who fetches offsets of a group, if its state is a fetchChecker. Other groups, and those that do not exist,
+// take anybody.
 func (s *Store) CheckFetch(group string, memberID *string, epoch int32) error {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if g := s.groups[group]; g != nil && g.consumer != nil {
-		return g.consumer.CheckFetch(memberID, epoch)
+	if g := s.groups[group]; g != nil && g.managed != nil {
+		if checker, ok := g.managed.rules().(fetchChecker); ok {
+			return checker.CheckFetch(memberID, epoch)
+		}
 	}
 	return nil
 }
@@ -354,125 +364,4 @@ func (s *Store) TopicsKept() []model.TopicID {
 	}
 	slices.SortFunc(list, func(a, b model.TopicID) int { return bytes.Compare(a[:], b[:]) })
 	return list
-}
-
-// Snapshot appends the whole state to dst: the same state gives the same bytes.
-func (s *Store) Snapshot(dst []byte) ([]byte, error) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	version := snapshotWithoutTransactions
-	if len(s.transactions) > 0 {
-		version = snapshotVersion
-	}
-	dst = append(dst, version)
-	ids := s.idsLocked()
-	dst = binary.AppendUvarint(dst, uint64(len(ids)))
-	for _, id := range ids {
-		if dst = appendStored(fields.AppendText(dst, id), s.groups[id]); version == snapshotVersion {
-			dst = appendStaged(dst, s.groups[id].staged)
-		}
-	}
-	if version == snapshotVersion {
-		dst = s.appendTransactionsLocked(dst)
-	}
-	return dst, nil
-}
-
-func appendStored(dst []byte, g *stored) []byte {
-	dst = binary.AppendVarint(dst, int64(g.generation))
-	if g.classic == nil {
-		dst = append(dst, 0)
-	} else {
-		dst = appendClassic(append(dst, 1), g.classic)
-	}
-	var changes []consumer.Change
-	if g.consumer != nil {
-		changes = g.consumer.Changes()
-	}
-	dst = appendConsumer(dst, changes)
-	topics := make([]model.TopicID, 0, len(g.topics))
-	for id := range g.topics {
-		topics = append(topics, id)
-	}
-	slices.SortFunc(topics, func(a, b model.TopicID) int { return bytes.Compare(a[:], b[:]) })
-	dst = binary.AppendUvarint(dst, uint64(len(topics)))
-	for _, id := range topics {
-		t := g.topics[id]
-		dst = fields.AppendText(append(dst, id[:]...), t.name)
-		partitions := make([]int32, 0, len(t.partitions))
-		for p := range t.partitions {
-			partitions = append(partitions, p)
-		}
-		slices.Sort(partitions)
-		dst = binary.AppendUvarint(dst, uint64(len(partitions)))
-		for _, p := range partitions {
-			o := t.partitions[p]
-			dst = appendOffset(binary.AppendVarint(dst, int64(p)), &o)
-		}
-	}
-	return dst
-}
-
-// Restore replaces the state by that of a snapshot.
-func (s *Store) Restore(snapshot []byte) error {
-	r := reader{fields.New(snapshot)}
-	version := r.Byte()
-	if r.Err() == nil && (version < 1 || version > snapshotVersion) {
-		return fmt.Errorf("restore groups: version %d (this program knows 1 to %d): it was written by a newer one", version, snapshotVersion)
-	}
-	groups, offsets := make(map[string]*stored), 0
-	for range r.Count(4) {
-		id := r.Text()
-		g, err := r.stored(version)
-		if err != nil {
-			return fmt.Errorf("restore group %q: %w", id, err)
-		}
-		groups[id] = g
-		offsets += g.count()
-	}
-	transactions := map[string]*txn.State{}
-	if version > snapshotWithoutTransactions {
-		r.transactions(transactions)
-	}
-	if err := r.End(); err != nil {
-		return fmt.Errorf("restore groups: %w: %w", ErrMalformed, err)
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.groups, s.offsets, s.transactions = groups, offsets, transactions
-	s.watch.noteAll()
-	return nil
-}
-
-func (r *reader) stored(version byte) (*stored, error) {
-	g := &stored{generation: r.Int32()}
-	if r.Byte() == 1 {
-		g.classic = r.classic()
-	}
-	if version >= 2 {
-		for _, c := range r.consumer() {
-			if g.consumer == nil {
-				g.consumer = &consumer.State{}
-			}
-			if err := g.consumer.Apply(c); err != nil {
-				return nil, err
-			}
-		}
-	}
-	for range r.Count(len(model.TopicID{}) + 2) {
-		topic := r.ID()
-		t := &topicOffsets{name: r.Text(), partitions: make(map[int32]Offset)}
-		for range r.Count(6) {
-			p := r.Int32()
-			t.partitions[p] = r.offset()
-		}
-		if g.topics == nil {
-			g.topics = make(map[model.TopicID]*topicOffsets)
-		}
-		g.topics[topic] = t
-	}
-	if version > snapshotWithoutTransactions {
-		g.staged = r.staged()
-	}
-	return g, nil
 }

@@ -21,9 +21,9 @@ func someChanges() []Change {
 		{kind: kindDeleteGroup, Group: "h"},
 		{kind: kindDeleteTopic, Topic: model.TopicID{9}},
 		{kind: kindPutGeneration, Group: "g", Generation: 4},
-		{kind: kindConsumer, Group: "c", Consumer: []consumer.Change{consumer.GroupEpoch{Epoch: 2, MetadataHash: 3},
+		{kind: kindConsumer, Group: "c", steps: []step{consumer.GroupEpoch{Epoch: 2, MetadataHash: 3},
 			consumer.PutMember{Subscription: consumer.Subscription{MemberID: "m", Topics: []string{"t"}}}}},
-		{kind: kindConsumer, Group: "d", Consumer: []consumer.Change{consumer.DeleteGroup{}}, Generation: 6,
+		{kind: kindConsumer, Group: "d", steps: []step{consumer.DeleteGroup{}}, Generation: 6,
 			Classic: &Classic{ProtocolType: "consumer", Generation: 5}},
 	}
 }
@@ -134,7 +134,7 @@ func TestOlderSnapshot(t *testing.T) {
 	if err := s.Restore([]byte("\x01\x01\x01g\x08\x00\x00")); err != nil {
 		t.Fatal(err)
 	}
-	if kept := s.all(); len(kept) != 1 || kept[0].id != "g" || kept[0].generation != 4 || kept[0].consumer != nil {
+	if kept := s.all(); len(kept) != 1 || kept[0].id != "g" || kept[0].generation != 4 || kept[0].steps != nil {
 		t.Errorf("restored %+v", kept)
 	}
 	if err := s.Restore([]byte{3, 0}); err == nil {

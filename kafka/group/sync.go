@@ -12,12 +12,12 @@ func (c *Coordinator) Sync(now Now, req *kmsg.SyncGroupRequest, reply Reply) {
 	reply = once(reply)
 	refuse := func(err error) { reply(failedSync(code(err))) }
 	defer c.contain(req.Group, func() { refuse(kerr.NotCoordinator) })
-	g := c.groups[req.Group]
+	g := c.classic(req.Group)
 	if req.Group == "" {
 		refuse(kerr.InvalidGroupID)
 		return
 	}
-	if other := c.consumers[req.Group]; other != nil {
+	if other := c.consumer(req.Group); other != nil {
 		c.syncConsumer(other, req, reply)
 		return
 	}

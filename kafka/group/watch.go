@@ -63,15 +63,15 @@ func (w *Watch) noteAll() {
 }
 
 // Membership returns a group's last generation, or the changes that add up to its state in the consumer protocol. It has
-// neither if it never had members. The results must not be changed.
+// neither if it never had members, or is of another kind. The results must not be changed.
 func (s *Store) Membership(id string) (*Classic, []consumer.Change) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	switch g := s.groups[id]; {
 	case g == nil:
 		return nil, nil
-	case g.consumer != nil:
-		return nil, g.consumer.Changes()
+	case g.kind == kindConsumer:
+		return nil, g.managed.rules().(*consumer.State).Changes()
 	default:
 		return g.classic, nil
 	}

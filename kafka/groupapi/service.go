@@ -55,7 +55,7 @@ func Start(ctx context.Context, o Options) *Service {
 		s.watermarks.reports = make(map[int32]*watermarkReport)
 		watermarksQuery.Answer(o.Node.RPC, s.localWatermarks)
 		answerView(s, summariesQuery, summariesOf)
-		answerView(s, membersQuery, membersOf)
+		answerView(s, membersQuery, (*group.Coordinator).Members)
 		answerView(s, transactionsQuery, unfinishedOf)
 	} else {
 		s.tenure = s.running

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/kafka/group"
 	"millrace/kafka/txn"
@@ -21,18 +20,6 @@ const (
 	// viewWait bounds the wait for another node, so that the admin page works while one is frozen.
 	viewWait = 150 * time.Millisecond
 )
-
-// GroupMember is one member of a group, for those who watch.
-type GroupMember struct {
-	ID, InstanceID, ClientID, Host string
-	Assigned                       []GroupAssigned
-}
-
-// GroupAssigned is what a member has of one topic.
-type GroupAssigned struct {
-	Topic      string
-	Partitions []int32
-}
 
 // askGroups returns what f says on the coordinator's goroutine, and whether this broker coordinates groups now. It
 // waits for the coordinator's turn.
@@ -112,36 +99,9 @@ func summariesOf(c *group.Coordinator, _ string) (list []summary) {
 	return list
 }
 
-// GroupMembers lists the members of a group of either protocol by id, from the same source as GroupSummaries.
-func (s *Service) GroupMembers(id string) []GroupMember {
-	list, _ := show(s, membersQuery, membersOf, id)
-	slices.SortFunc(list, func(a, b GroupMember) int { return strings.Compare(a.ID, b.ID) })
-	return list
-}
-
-func membersOf(c *group.Coordinator, id string) (list []GroupMember) {
-	for _, m := range c.ConsumerDescribe(id).Members {
-		out := GroupMember{ID: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost}
-		if m.InstanceID != nil {
-			out.InstanceID = *m.InstanceID
-		}
-		for _, t := range m.Assignment.TopicPartitions {
-			out.Assigned = append(out.Assigned, GroupAssigned{t.Topic, t.Partitions})
-		}
-		list = append(list, out)
-	}
-	for _, m := range c.Describe(id, 6).Members {
-		out := GroupMember{ID: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost}
-		if m.InstanceID != nil {
-			out.InstanceID = *m.InstanceID
-		}
-		var assigned kmsg.ConsumerMemberAssignment
-		if assigned.ReadFrom(m.MemberAssignment) == nil { // the members' own affair: it may hold anything
-			for _, t := range assigned.Topics {
-				out.Assigned = append(out.Assigned, GroupAssigned{t.Topic, t.Partitions})
-			}
-		}
-		list = append(list, out)
-	}
+// GroupMembers lists the members of a group of any kind by id, from the same source as GroupSummaries.
+func (s *Service) GroupMembers(id string) []group.Member {
+	list, _ := show(s, membersQuery, (*group.Coordinator).Members, id)
+	slices.SortFunc(list, func(a, b group.Member) int { return strings.Compare(a.ID, b.ID) })
 	return list
 }
