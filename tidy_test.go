@@ -35,6 +35,8 @@ var rooms = []room{
 	{dir: "diskio", may: []string{"perf"}, packages: []string{"golang.org/x/sys"}},
 	{dir: "diskio/disktest", may: []string{"diskio", "perf"}, packages: []string{pebble + "/vfs", "golang.org/x/sys"}},
 	{dir: "diskio/lsm", may: []string{"diskio/."}, packages: []string{pebble}},
+	{dir: "objstore", may: []string{"perf/textfile"}, packages: []string{"github.com/minio/minio-go/v7"}},
+	{dir: "objstore/objstoretest", may: []string{"objstore"}},
 	{dir: "netio", may: []string{"perf"}, packages: []string{"github.com/panjf2000/gnet/v2", "golang.org/x/sys"}},
 	{dir: "access/certs", may: []string{"meta/config", "perf/textfile"}, packages: []string{"software.sslmate.com/src/go-pkcs12", "github.com/youmark/pkcs8",
 		"github.com/pavlo-v-chernykh/keystore-go", "golang.org/x/text"}},
@@ -95,11 +97,11 @@ var rooms = []room{
 	{dir: "mqtt/session", may: []string{"engine/model", "meta/config", "mqtt/filter", "mqtt/packet", "perf/fields", "perf/fifo"}, pure: true},
 	{dir: "bench", may: []string{"perf", "bench/profile"}, packages: append([]string{"github.com/HdrHistogram/hdrhistogram-go", "golang.org/x/perf", "github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"}, clients...)},
 	{dir: "bench/profile", may: []string{"bench/proc"}, packages: []string{"golang.org/x/exp/trace"}},
-	{dir: "cmd", may: []string{"packed", "access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "mqtt", "bench", "cmd/schemas"}, packages: append([]string{
+	{dir: "cmd", may: []string{"objstore/.", "packed", "access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "mqtt", "bench", "cmd/schemas"}, packages: append([]string{
 		"github.com/spf13/cobra", "github.com/spf13/pflag", "github.com/coreos/go-systemd", "github.com/prometheus", "golang.org/x/sys", "golang.org/x/term", "golang.org/x/text"}, clients...)},
 	{dir: "cmd/schemas", packages: []string{"github.com/twmb/avro", "github.com/bufbuild/protocompile", "google.golang.org/protobuf"}},
 	{dir: "cmd/cli/placement", pure: true},
-	{dir: "cmd/broker/brokertest", may: []string{"access", "packed", "perf", "diskio", "netio", "engine", "meta", "node", "kafka", "mqtt", "cmd"}, packages: append(codecs(), clients...)},
+	{dir: "cmd/broker/brokertest", may: []string{"objstore", "access", "packed", "perf", "diskio", "netio", "engine", "meta", "node", "kafka", "mqtt", "cmd"}, packages: append(codecs(), clients...)},
 	{dir: "packaging/roots", packages: []string{"golang.org/x/crypto/x509roots/fallback"}},
 	{dir: "", packages: nil},
 }
@@ -113,7 +115,7 @@ var (
 	testPackages = []string{"go.uber.org/goleak", "github.com/gorilla/websocket", "github.com/cockroachdb/datadriven", "github.com/anishathalye/porcupine", "go.yaml.in/yaml/v3",
 		"github.com/eclipse/paho.golang", "github.com/eclipse/paho.mqtt.golang", "golang.org/x/net/dns/dnsmessage",
 		"github.com/twmb/franz-go", pebble, "github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"}
-	testMay = []string{"access/certs/certstest", "diskio", "perf"}
+	testMay = []string{"access/certs/certstest", "objstore", "diskio", "perf"}
 	// impure is what a package that only decides must do without.
 	impure = []string{"os", "net/http", "net/rpc", "syscall", "io/fs", "database", "golang.org/x/sys"}
 )

@@ -1,0 +1,204 @@
+package objstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"iter"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	// incoming holds files until they are whole. Names that begin with a dot are not objects.
+	incoming = ".incoming"
+	// abandonedAfter is when an unchanged file in incoming is taken for what a crash left. Other nodes may share the directory.
+	abandonedAfter = time.Hour
+)
+
+// Dir is a Store whose objects are the files below a directory. It never creates that directory, which may be a mount that is missing.
+type Dir string
+
+// Put implements Store.
+func (d Dir) Put(ctx context.Context, name string, body io.ReaderAt, size int64) error {
+	return d.do(ctx, OpPut, name, func(file string) error {
+		staged, err := d.stage(body, size)
+		if err != nil {
+			return err
+		}
+		defer os.Remove(staged)
+		for attempt := 0; ; attempt++ {
+			if err = os.MkdirAll(filepath.Dir(file), 0o750); err == nil {
+				err = os.Rename(staged, file)
+			}
+			// A Delete removes directories that it leaves empty.
+			if raced := errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrExist); !raced || attempt == 100 {
+				break
+			}
+		}
+		for dir := name; err == nil && dir != "."; {
+			dir = path.Dir(dir)
+			err = d.unlessGone(syncDir(d.file(dir))) // the object may be deleted already
+		}
+		return err
+	})
+}
+
+// stage writes a durable file into incoming.
+func (d Dir) stage(body io.ReaderAt, size int64) (string, error) {
+	dir := d.file(incoming)
+	if err := os.Mkdir(dir, 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
+		return "", err
+	}
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > abandonedAfter {
+			_ = os.Remove(filepath.Join(dir, e.Name())) // the next Put tries again
+		}
+	}
+	f, err := os.CreateTemp(dir, "")
+	if err != nil {
+		return "", err
+	}
+	if _, err = io.CopyN(f, io.NewSectionReader(body, 0, size), size); err == nil {
+		err = f.Sync()
+	}
+	if err = errors.Join(err, f.Close()); err != nil {
+		_ = os.Remove(f.Name())
+	}
+	return f.Name(), err
+}
+
+func syncDir(dir string) error {
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
+// GetRange implements Store.
+func (d Dir) GetRange(ctx context.Context, name string, position int64, dst []byte) (n int, err error) {
+	err = d.do(ctx, OpGet, name, func(file string) error {
+		f, err := os.Open(file)
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		if position == Tail {
+			info, err := f.Stat()
+			if err != nil {
+				return err
+			}
+			position = max(0, info.Size()-int64(len(dst)))
+		}
+		if n, err = f.ReadAt(dst, position); err == io.EOF {
+			return nil
+		}
+		return err
+	})
+	return n, err
+}
+
+// List implements Store.
+func (d Dir) List(ctx context.Context, prefix, after string) iter.Seq2[Object, error] {
+	return func(yield func(Object, error) bool) {
+		err := d.do(ctx, OpList, prefix, func(string) error {
+			_, err := d.walk(prefix, after, yield)
+			return err
+		})
+		if err != nil {
+			yield(Object{}, err)
+		}
+	}
+}
+
+func (d Dir) walk(prefix, after string, yield func(Object, error) bool) (more bool, err error) {
+	entries, err := os.ReadDir(d.file(prefix))
+	if err != nil {
+		return true, d.unlessGone(err)
+	}
+	key := func(e fs.DirEntry) string {
+		if e.IsDir() {
+			return e.Name() + "/"
+		}
+		return e.Name()
+	}
+	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return strings.Compare(key(a), key(b)) })
+	for _, e := range entries {
+		switch name := prefix + key(e); {
+		case strings.HasPrefix(e.Name(), ".") || e.Name() == "lost+found":
+		case e.IsDir() && (name > after || strings.HasPrefix(after, name)):
+			if more, err := d.walk(name, after, yield); !more || err != nil {
+				return more, err
+			}
+		case !e.IsDir() && name > after:
+			info, err := e.Info()
+			if err == nil && !yield(Object{Name: name, Size: info.Size(), Modified: info.ModTime()}, nil) {
+				return false, nil
+			}
+			if err = d.unlessGone(err); err != nil {
+				return false, err
+			}
+		}
+	}
+	return true, nil
+}
+
+// Delete implements Store.
+func (d Dir) Delete(ctx context.Context, name string) error {
+	return d.do(ctx, OpDelete, name, func(file string) error {
+		if err := os.Remove(file); err != nil {
+			return d.unlessGone(err)
+		}
+		for dir := path.Dir(name); dir != "." && os.Remove(d.file(dir)) == nil; {
+			dir = path.Dir(dir)
+		}
+		return nil
+	})
+}
+
+func (d Dir) file(name string) string { return filepath.Join(string(d), name) }
+
+func (d Dir) exists() bool {
+	_, err := os.Stat(string(d))
+	return err == nil
+}
+
+// unlessGone drops the error about a missing file, if the store itself is there.
+func (d Dir) unlessGone(err error) error {
+	if errors.Is(err, fs.ErrNotExist) && d.exists() {
+		return nil
+	}
+	return err
+}
+
+// do runs a request and classifies its error.
+func (d Dir) do(ctx context.Context, op Op, name string, request func(file string) error) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if name != "" && !filepath.IsLocal(name) {
+		return fmt.Errorf("%s %q: %w: the name leads out of %s", op, name, ErrDenied, d)
+	}
+	err := request(d.file(name))
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, fs.ErrPermission):
+		err = fmt.Errorf("%w: %v", ErrDenied, err)
+	case errors.Is(err, fs.ErrNotExist) && !d.exists():
+		err = fmt.Errorf("%w: the directory %s does not exist; create or mount it", ErrUnavailable, d)
+	case errors.Is(err, fs.ErrNotExist) && op == OpGet:
+		err = ErrMissing
+	default:
+		err = fmt.Errorf("%w: %v", ErrUnavailable, err)
+	}
+	return fmt.Errorf("%s file://%s: %w", op, d.file(name), err)
+}

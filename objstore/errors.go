@@ -1,0 +1,28 @@
+package objstore
+
+import "errors"
+
+// The classes of failure.
+var (
+	// ErrMissing says that the store is there and the object is not.
+	ErrMissing = errors.New("no such object")
+	// ErrThrottled asks for fewer requests.
+	ErrThrottled = errors.New("the store is throttling")
+	// ErrUnavailable may pass by itself. It includes a missing bucket, and requests whose outcome is unknown.
+	ErrUnavailable = errors.New("the store is unavailable")
+	// ErrDenied lasts until somebody corrects a key, a permission, the region, a clock or a certificate.
+	ErrDenied = errors.New("access to the store failed")
+	// ErrFenced is returned for Put and Delete by a store that this node may only read.
+	ErrFenced = errors.New("this node does not write to the store")
+)
+
+// Op is a kind of request.
+type Op string
+
+// The kinds, by their names in S3.
+const (
+	OpPut    Op = "PUT"
+	OpGet    Op = "GET"
+	OpList   Op = "LIST"
+	OpDelete Op = "DELETE"
+)

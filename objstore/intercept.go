@@ -1,0 +1,62 @@
+package objstore
+
+import (
+	"context"
+	"io"
+	"iter"
+)
+
+// Request describes one call of a Store.
+type Request struct {
+	Op       Op
+	Name     string // of a listing, the prefix
+	Position int64  // of a GET
+	Bytes    int64  // sent or asked for
+}
+
+// An Interceptor stands around every request. It calls send at most once, and returns the request's error.
+type Interceptor func(ctx context.Context, r Request, send func() error) error
+
+// Intercept returns a store whose requests pass through around.
+func Intercept(s Store, around Interceptor) Store { return intercepted{s, around} }
+
+type intercepted struct {
+	store  Store
+	around Interceptor
+}
+
+func (s intercepted) Put(ctx context.Context, name string, body io.ReaderAt, size int64) error {
+	return s.around(ctx, Request{Op: OpPut, Name: name, Bytes: size}, func() error { return s.store.Put(ctx, name, body, size) })
+}
+
+func (s intercepted) GetRange(ctx context.Context, name string, position int64, dst []byte) (n int, err error) {
+	err = s.around(ctx, Request{OpGet, name, position, int64(len(dst))}, func() (err error) {
+		n, err = s.store.GetRange(ctx, name, position, dst)
+		return err
+	})
+	return n, err
+}
+
+func (s intercepted) List(ctx context.Context, prefix, after string) iter.Seq2[Object, error] {
+	return func(yield func(Object, error) bool) {
+		more := true
+		err := s.around(ctx, Request{Op: OpList, Name: prefix}, func() error {
+			for o, err := range s.store.List(ctx, prefix, after) {
+				if err != nil {
+					return err
+				}
+				if more = yield(o, nil); !more {
+					break
+				}
+			}
+			return nil
+		})
+		if err != nil && more {
+			yield(Object{}, err)
+		}
+	}
+}
+
+func (s intercepted) Delete(ctx context.Context, name string) error {
+	return s.around(ctx, Request{Op: OpDelete, Name: name}, func() error { return s.store.Delete(ctx, name) })
+}

@@ -1,0 +1,207 @@
+package objstoretest
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"millrace/objstore"
+)
+
+// The bucket and the key that every test server has.
+const (
+	BucketName = "millrace"
+	KeyID      = "MILLRACETESTKEY"
+	KeySecret  = "secret-for-tests-only"
+)
+
+// RealS3 returns the endpoint of the S3 server that `make test-s3` runs on loopback, or "".
+func RealS3() string { return os.Getenv("MILLRACE_TEST_S3") }
+
+// Bucket is an empty store for the brokers of one test.
+type Bucket struct {
+	Store objstore.Store // what the URL names, without faults
+	URL   string
+	// Both are empty for a directory.
+	Endpoint, Credentials string
+
+	prefix   string
+	upstream http.Handler
+
+	mu       sync.Mutex
+	noise    objstore.Interceptor
+	fault    objstore.Interceptor
+	requests []objstore.Request
+}
+
+// NewBucket returns a directory store or, with a real server, what NewS3 does. Use NewS3 for SetFault and Requests.
+func NewBucket(t testing.TB) *Bucket {
+	t.Helper()
+	if RealS3() != "" {
+		return NewS3(t)
+	}
+	dir := t.TempDir()
+	return &Bucket{Store: objstore.Dir(dir), URL: "file://" + dir}
+}
+
+// NewS3 returns a bucket behind a proxy on loopback. Without a real server, a directory stands behind the proxy. With one, the
+// proxy also delays and refuses some requests and loses some replies, until Calm. Call it before starting the brokers, which
+// then end first.
+func NewS3(t testing.TB) *Bucket {
+	t.Helper()
+	b := &Bucket{prefix: "test/" + rand.Text(), Credentials: filepath.Join(t.TempDir(), "credentials"), noise: Chain(), fault: Chain()}
+	b.URL = "s3://" + BucketName + "/" + b.prefix
+	if err := os.WriteFile(b.Credentials, []byte("aws_access_key_id="+KeyID+"\naws_secret_access_key="+KeySecret+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if RealS3() == "" {
+		dir := objstore.Dir(t.TempDir())
+		b.Store, b.upstream = objstore.Sub(dir, b.prefix), dirServer{dir}
+	} else {
+		target, err := url.Parse(RealS3())
+		if err != nil || target.Hostname() != "127.0.0.1" {
+			t.Fatal("MILLRACE_TEST_S3 must be http://127.0.0.1:PORT")
+		}
+		proxy, transport := httputil.NewSingleHostReverseProxy(target), &http.Transport{MaxIdleConnsPerHost: 64, DisableCompression: true}
+		t.Cleanup(transport.CloseIdleConnections)
+		proxy.Transport = transport
+		b.Store, b.upstream = b.client(t, RealS3()), proxy
+		b.noise = Chain(Sometimes(0.2, Delay(20*time.Millisecond)), Sometimes(0.02, Fail(objstore.ErrThrottled)),
+			Only(Sometimes(0.03, LoseReply()), objstore.OpPut, objstore.OpDelete))
+	}
+	server := httptest.NewServer(b)
+	t.Cleanup(func() {
+		server.CloseClientConnections()
+		server.Close()
+	})
+	b.Endpoint = server.URL
+	return b
+}
+
+// Client returns the bucket as a broker sees it, with the faults.
+func (b *Bucket) Client(t testing.TB) objstore.Store { return b.client(t, b.Endpoint) }
+
+func (b *Bucket) client(t testing.TB, endpoint string) objstore.Store {
+	s, err := objstore.NewS3(objstore.S3Options{Endpoint: endpoint, Region: "us-east-1", Bucket: BucketName, KeyFile: b.Credentials})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(s.Close)
+	return objstore.Sub(s, b.prefix)
+}
+
+// Settings returns a broker's settings for this bucket as KEY=VALUE, followed by more.
+func (b *Bucket) Settings(more ...string) []string {
+	all := []string{"millrace.tier.url=" + b.URL}
+	if b.Endpoint != "" {
+		all = append(all, "millrace.tier.endpoint="+b.Endpoint, "millrace.tier.credentials="+b.Credentials)
+	}
+	return append(all, more...)
+}
+
+// SettingsMap is Settings as a map.
+func (b *Bucket) SettingsMap(more ...string) map[string]string {
+	all := map[string]string{}
+	for _, setting := range b.Settings(more...) {
+		key, value, _ := strings.Cut(setting, "=")
+		all[key] = value
+	}
+	return all
+}
+
+// SetFault replaces the faults of the requests that begin from now on; without any, it ends them. ErrThrottled is answered
+// with 503, ErrDenied with 403, ErrMissing with 404, and any other error by closing the connection. A fault's context ends
+// when the client leaves, but the request can still be sent.
+func (b *Bucket) SetFault(faults ...objstore.Interceptor) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.fault = Chain(faults...)
+}
+
+// Calm leaves only the faults of SetFault.
+func (b *Bucket) Calm() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.noise = Chain()
+}
+
+// Requests returns those that have passed the faults so far, with names as in Store.
+func (b *Bucket) Requests() []objstore.Request {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.Clone(b.requests)
+}
+
+// Objects lists all that have a part in their names, such as "/topics/".
+func (b *Bucket) Objects(t testing.TB, part string) []objstore.Object {
+	t.Helper()
+	all, err := objstore.ListAll(context.Background(), b.Store, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.DeleteFunc(all, func(o objstore.Object) bool { return !strings.Contains(o.Name, part) })
+}
+
+// ServeHTTP is the proxy.
+func (b *Bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		return
+	}
+	b.mu.Lock()
+	fault := Chain(b.noise, b.fault)
+	b.mu.Unlock()
+	request, reply := b.describe(r), httptest.NewRecorder()
+	err = fault(r.Context(), request, func() error {
+		b.mu.Lock()
+		b.requests = append(b.requests, request)
+		b.mu.Unlock()
+		forward := r.Clone(context.Background())
+		forward.Body = io.NopCloser(bytes.NewReader(body))
+		b.upstream.ServeHTTP(reply, forward)
+		return nil
+	})
+	switch {
+	case err == nil:
+		maps.Copy(w.Header(), reply.Header())
+		w.WriteHeader(reply.Code)
+		_, _ = reply.Body.WriteTo(w)
+	case errors.Is(err, objstore.ErrThrottled):
+		Refuse(w, http.StatusServiceUnavailable, "SlowDown")
+	case errors.Is(err, objstore.ErrDenied):
+		Refuse(w, http.StatusForbidden, "AccessDenied")
+	case errors.Is(err, objstore.ErrMissing):
+		Refuse(w, http.StatusNotFound, "NoSuchKey")
+	default:
+		panic(http.ErrAbortHandler)
+	}
+}
+
+func (b *Bucket) describe(r *http.Request) objstore.Request {
+	request := objstore.Request{Op: objstore.Op(r.Method), Name: strings.TrimPrefix(r.URL.Path, "/"+BucketName+"/"), Bytes: r.ContentLength}
+	var last int64
+	if query := r.URL.Query(); query.Has("list-type") {
+		request.Op, request.Name = objstore.OpList, query.Get("prefix")
+	} else if _, err := fmt.Sscanf(r.Header.Get("Range"), "bytes=%d-%d", &request.Position, &last); err == nil {
+		request.Bytes = last + 1 - request.Position
+	} else if request.Position < 0 {
+		request.Position, request.Bytes = objstore.Tail, -request.Position
+	}
+	request.Name = strings.TrimPrefix(request.Name, b.prefix+"/")
+	return request
+}

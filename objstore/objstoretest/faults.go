@@ -1,0 +1,71 @@
+// Package objstoretest has object stores for tests, and faults to put before them.
+//
+// A fault is an objstore.Interceptor. It works inside a process by objstore.Intercept, and for brokers by Bucket.SetFault.
+package objstoretest
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"millrace/objstore"
+)
+
+// Fail answers with one of objstore's errors, without sending the request.
+func Fail(err error) objstore.Interceptor {
+	return func(context.Context, objstore.Request, func() error) error { return err }
+}
+
+// Down is an outage.
+func Down() objstore.Interceptor { return Fail(objstore.ErrUnavailable) }
+
+// Delay holds each request back.
+func Delay(d time.Duration) objstore.Interceptor {
+	return func(ctx context.Context, _ objstore.Request, send func() error) error {
+		select {
+		case <-time.After(d):
+			return send()
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// LoseReply lets the request take effect and reports a failure.
+func LoseReply() objstore.Interceptor {
+	return func(_ context.Context, _ objstore.Request, send func() error) error {
+		_ = send()
+		return objstore.ErrUnavailable
+	}
+}
+
+// When applies a fault to the requests that match.
+func When(match func(objstore.Request) bool, fault objstore.Interceptor) objstore.Interceptor {
+	return func(ctx context.Context, r objstore.Request, send func() error) error {
+		if match(r) {
+			return fault(ctx, r, send)
+		}
+		return send()
+	}
+}
+
+// Only applies a fault to some kinds of request.
+func Only(fault objstore.Interceptor, ops ...objstore.Op) objstore.Interceptor {
+	return When(func(r objstore.Request) bool { return slices.Contains(ops, r.Op) }, fault)
+}
+
+// Sometimes applies a fault to a random share of the requests, between 0 and 1.
+func Sometimes(share float64, fault objstore.Interceptor) objstore.Interceptor {
+	return When(func(objstore.Request) bool { return rand.Float64() < share }, fault)
+}
+
+// Chain applies several faults, the first outermost.
+func Chain(faults ...objstore.Interceptor) objstore.Interceptor {
+	return func(ctx context.Context, r objstore.Request, send func() error) error {
+		if len(faults) == 0 {
+			return send()
+		}
+		return faults[0](ctx, r, func() error { return Chain(faults[1:]...)(ctx, r, send) })
+	}
+}

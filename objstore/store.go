@@ -1,0 +1,98 @@
+package objstore
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"iter"
+	"strings"
+	"time"
+)
+
+// Store holds objects under names whose parts are separated by slashes. It is safe for concurrent use. Every error wraps
+// one of this package's sentinels or the context's error, and holds no secret.
+type Store interface {
+	// Put stores the first size bytes of body, durably and whole or not at all. After an error the object may exist.
+	Put(ctx context.Context, name string, body io.ReaderAt, size int64) error
+	// GetRange fills dst from a position of the object or, for Tail, with its last bytes. It returns less than len(dst)
+	// only where the object has no more.
+	GetRange(ctx context.Context, name string, position int64, dst []byte) (n int, err error)
+	// List yields the objects below a prefix, which is empty or ends in a slash, whose names are greater than after, in
+	// the byte order of their names. An error is the last thing yielded.
+	List(ctx context.Context, prefix, after string) iter.Seq2[Object, error]
+	// Delete removes an object. A missing one is no error.
+	Delete(ctx context.Context, name string) error
+}
+
+// Tail is the position that asks GetRange for the end of an object.
+const Tail = -1
+
+// Object is an entry of a listing.
+type Object struct {
+	Name     string // in full, with the prefix
+	Size     int64
+	Modified time.Time // by the store's clock
+}
+
+// PutBytes stores data as an object.
+func PutBytes(ctx context.Context, s Store, name string, data []byte) error {
+	return s.Put(ctx, name, bytes.NewReader(data), int64(len(data)))
+}
+
+// Get reads a listed object.
+func Get(ctx context.Context, s Store, o Object) ([]byte, error) {
+	data := make([]byte, o.Size)
+	n, err := s.GetRange(ctx, o.Name, 0, data)
+	return data[:n], err
+}
+
+// ListAll returns the objects below a prefix.
+func ListAll(ctx context.Context, s Store, prefix string) ([]Object, error) {
+	var all []Object
+	for o, err := range s.List(ctx, prefix, "") {
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, o)
+	}
+	return all, nil
+}
+
+// Sub returns the part of a store below a directory, which has no slash at either end. Empty stands for all of it.
+func Sub(s Store, dir string) Store {
+	if dir == "" {
+		return s
+	}
+	return sub{s, dir + "/"}
+}
+
+type sub struct {
+	store  Store
+	prefix string
+}
+
+func (s sub) Put(ctx context.Context, name string, body io.ReaderAt, size int64) error {
+	return s.store.Put(ctx, s.prefix+name, body, size)
+}
+
+func (s sub) GetRange(ctx context.Context, name string, position int64, dst []byte) (int, error) {
+	return s.store.GetRange(ctx, s.prefix+name, position, dst)
+}
+
+func (s sub) List(ctx context.Context, prefix, after string) iter.Seq2[Object, error] {
+	if after != "" {
+		after = s.prefix + after
+	}
+	return func(yield func(Object, error) bool) {
+		for o, err := range s.store.List(ctx, s.prefix+prefix, after) {
+			o.Name = strings.TrimPrefix(o.Name, s.prefix)
+			if !yield(o, err) {
+				return
+			}
+		}
+	}
+}
+
+func (s sub) Delete(ctx context.Context, name string) error {
+	return s.store.Delete(ctx, s.prefix+name)
+}
