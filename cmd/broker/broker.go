@@ -73,6 +73,7 @@ type Broker struct {
 	net        *netio.Server
 
 	certificates certificates
+	objects      objectStore
 
 	// Both are nil for a broker alone.
 	membership *membership.Agent
@@ -85,6 +86,7 @@ type Broker struct {
 // Program is what a broker has to know of the program that it runs in.
 type Program struct {
 	Version string
+	Environ []string // NAME=VALUE, for the object store's credentials
 	// Compact makes a command that runs engine.Compact, for compaction to have a process of its own.
 	Compact func() *exec.Cmd
 	// OnWait, if set, is told why Open waits for other nodes whenever that changes, and nil when the wait is over.
@@ -134,7 +136,7 @@ func (b *Broker) open(ctx context.Context) error {
 	if err := b.openStores(ctx); err != nil {
 		return err
 	}
-	if err := cmp.Or(b.checkOrphans(), b.checkEnforced()); err != nil {
+	if err := cmp.Or(b.checkOrphans(), b.checkEnforced(), b.openObjectStore()); err != nil {
 		return err
 	}
 	endpoints, err := resolvePorts(b.config)
@@ -408,6 +410,9 @@ func (b *Broker) Close(ctx context.Context) error {
 	}
 	if b.node != nil {
 		b.node.Close()
+	}
+	if b.objects.store != nil {
+		b.objects.close()
 	}
 	errs = append(errs, b.access.close(), b.dirs.Close())
 	if b.admin != nil {

@@ -159,7 +159,7 @@ func (a *App) serve(parent context.Context, log *slog.Logger, loaded *config.Bro
 			}
 		}
 	}()
-	b, err := broker.Open(ctx, loaded, broker.Program{Version: a.Version, Compact: compactProcess,
+	b, err := broker.Open(ctx, loaded, broker.Program{Version: a.Version, Environ: a.Environ, Compact: compactProcess,
 		OnWait: func(reason error) { tellWaiting(log, reason) }}, log)
 	if err != nil {
 		if ctx.Err() != nil {

@@ -30,6 +30,7 @@ type Broker struct {
 	Cluster   Cluster
 	MQTT      MQTT
 	Access    Access
+	Tier      Tier
 
 	// NodeIDSet and ReplicationFactorSet tell a value that the user gave from the default, which a cluster replaces.
 	NodeIDSet, ReplicationFactorSet bool

@@ -100,6 +100,7 @@ func (p *brokerParser) broker() *Broker {
 		Listeners: listeners,
 		Cluster:   p.cluster(peerListener),
 		MQTT:      p.mqtt(),
+		Tier:      p.tier(),
 
 		NodeIDSet:            p.isSet("node.id") || p.isSet("broker.id"),
 		KRaft:                p.isSet(processRoles),

@@ -19,6 +19,7 @@ func brokerTable() []*Definition {
 	list = append(list, brokerQuotas()...)
 	list = append(list, brokerGroups()...)
 	list = append(list, brokerConsumerGroups()...)
+	list = append(list, brokerTier()...)
 	list = append(list, brokerOwn()...)
 	list = append(list, brokerWithoutEffect()...)
 	for _, d := range list {

@@ -29,7 +29,7 @@ func brokerWithoutEffect() []*Definition {
 	accept("A Java class that reports on the broker. Metrics are at millrace.admin.listen here.", rowsOfReporters)
 	accept("The directory of the cluster state, which is kept in one of log.dirs here.", rowsOfMetaDirectory)
 	accept("The protocols of groups. Classic and consumer groups are always available here.", rowsOfProtocols)
-	accept("Of tiered storage, which does not exist here.", rowsOfTiers)
+	accept("Of Kafka's plug-ins, threads and caches for tiered storage. The settings named millrace.tier take their place here.", rowsOfTiers)
 	accept("Of the topic of transactions and its timers. Transactions are in the cluster state here, time out to the second and are always verified; there is no two-phase commit.", rowsOfTransactions)
 	accept("Of share groups, which do not exist here yet.", rowsOfShares)
 	accept("Of groups of the streams protocol, which do not exist here yet; Kafka Streams works with groups of the classic protocol.", rowsOfStreams)
@@ -148,10 +148,8 @@ group.coordinator.rebalance.protocols list "classic,consumer,streams"
 	rowsOfTiers = `
 follower.fetch.last.tiered.offset.enable boolean "false" dynamic
 remote.fetch.max.wait.ms int "500" dynamic
-remote.list.offsets.request.timeout.ms long "30000" dynamic
 remote.log.index.file.cache.total.size.bytes long "1073741824" dynamic
 remote.log.manager.copier.thread.pool.size int "10" dynamic
-remote.log.manager.copy.max.bytes.per.second long "9223372036854775807" dynamic
 remote.log.manager.copy.quota.window.num int "11"
 remote.log.manager.copy.quota.window.size.seconds int "1"
 remote.log.manager.expiration.thread.pool.size int "10" dynamic
@@ -167,11 +165,9 @@ remote.log.metadata.manager.class.path string none
 remote.log.metadata.manager.impl.prefix string "rlmm.config."
 remote.log.metadata.manager.listener.name string none
 remote.log.reader.max.pending.tasks int "100"
-remote.log.reader.threads int "10" dynamic
 remote.log.storage.manager.class.name string none
 remote.log.storage.manager.class.path string none
 remote.log.storage.manager.impl.prefix string "rsm.config."
-remote.log.storage.system.enable boolean "false"
 `
 	rowsOfTransactions = `
 add.partitions.to.txn.retry.backoff.max.ms int "100"

@@ -1,0 +1,139 @@
+package config
+
+import (
+	"errors"
+	"math"
+	"net/url"
+	"path"
+	"regexp"
+	"strings"
+	"time"
+)
+
+// Names of the settings that say where the object store is.
+const (
+	TierURL         = "millrace.tier.url"
+	TierEndpoint    = "millrace.tier.endpoint"
+	TierRegion      = "millrace.tier.region"
+	TierCredentials = "millrace.tier.credentials"
+	TierCA          = "millrace.tier.ca"
+	tierEnable      = "remote.log.storage.system.enable"
+)
+
+// InstanceCredentials is the value of TierCredentials that allows asking a metadata service.
+const InstanceCredentials = "instance"
+
+// Tier holds the static settings of tiered storage.
+type Tier struct {
+	Enabled bool   // there is a store
+	URL     string // empty: the store is in the data directory
+	Dir     string // of a file URL
+	Bucket  string // of an s3 URL
+	Prefix  string // in the bucket, without a slash at either end
+
+	Endpoint, Region, Credentials, CA string
+
+	CacheBytes int64 // millrace.tier.cache.bytes
+}
+
+// Tiering holds the dynamic settings of tiered storage.
+type Tiering struct {
+	UploadInterval     time.Duration // millrace.tier.upload.interval.ms
+	DeleteDelay        time.Duration // millrace.tier.delete.delay.ms
+	Compress           bool          // millrace.tier.compression
+	CopyBytesPerSecond int64         // remote.log.manager.copy.max.bytes.per.second; 0: no bound
+	Readers            int           // remote.log.reader.threads
+	ListOffsetsTimeout time.Duration // remote.list.offsets.request.timeout.ms
+}
+
+func brokerTier() []*Definition {
+	codec, codecValid := oneOf("zstd", "none")
+	return []*Definition{
+		{Name: TierURL, Type: String, Null: true, Importance: High, Valid: "s3://BUCKET/PREFIX, file:///PATH",
+			Doc: "The object store for tiered topics and the backup of the cluster state; see docs/tiering.md. All nodes of a cluster need the same one."},
+		{Name: tierEnable, Type: Bool, Default: "false",
+			Doc: "Gives a single broker without " + TierURL + " a store in tier/ of its data directory, which saves space but is no backup. With a URL it need not be set."},
+		{Name: TierEndpoint, Type: String, Null: true, Valid: "https://HOST:PORT, http://HOST:PORT",
+			Doc: "The S3 server. If it is not set, AWS_ENDPOINT_URL counts, and then Amazon S3."},
+		{Name: TierRegion, Type: String, Null: true, Doc: "The bucket's region. If it is not set, AWS_REGION counts, and then us-east-1."},
+		{Name: TierCredentials, Type: String, Null: true, Valid: "FILE, " + InstanceCredentials,
+			Doc: "A file with aws_access_key_id and aws_secret_access_key, which may change while the broker runs. If it is not set, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY count. Only the word 'instance' makes the broker ask a metadata service for the role of its machine, container or pod."},
+		{Name: TierCA, Type: String, Null: true, Doc: "A PEM file with the authorities of the S3 server's certificate, in place of the system's."},
+		{Name: "millrace.tier.compression", Type: String, Default: "zstd", Dynamic: true, Check: codec, Valid: codecValid,
+			Doc: "How records are compressed for the store. What does not shrink is stored as it is."},
+		dynamic(numbered("millrace.tier.upload.interval.ms", Long, "900000", 1, "",
+			"How long a record of a tiered topic may wait for its upload, and so how much a restore can lose. The cluster state is uploaded this often too, and at least each minute.")),
+		dynamic(numbered("millrace.tier.delete.delay.ms", Long, "600000", 0, "", "How long an object that is no longer needed stays in the store.")),
+		numbered("millrace.tier.cache.bytes", Long, "134217728", 1<<20, "", "The memory for records and indexes that are read from the store."),
+		dynamic(numbered("remote.log.manager.copy.max.bytes.per.second", Long, forever, 1, "", "How many bytes this broker uploads in a second.")),
+		dynamic(numbered("remote.log.reader.threads", Int, "10", 1, "", "How many reads from the store this broker has in flight.")),
+		dynamic(numbered("remote.list.offsets.request.timeout.ms", Long, "30000", 1, "", "How long a look-up by time waits for the store.")),
+	}
+}
+
+// Tiering returns the values that count for tiered storage.
+func (r *Resolver) Tiering() Tiering {
+	t := Tiering{
+		UploadInterval:     milliseconds(r.broker("millrace.tier.upload.interval.ms").Number),
+		DeleteDelay:        milliseconds(r.broker("millrace.tier.delete.delay.ms").Number),
+		Compress:           r.broker("millrace.tier.compression").Text != "none",
+		Readers:            int(r.broker("remote.log.reader.threads").Number),
+		ListOffsetsTimeout: milliseconds(r.broker("remote.list.offsets.request.timeout.ms").Number),
+	}
+	if rate := r.broker("remote.log.manager.copy.max.bytes.per.second").Number; rate < math.MaxInt64 {
+		t.CopyBytesPerSecond = rate
+	}
+	return t
+}
+
+// tier reports faults without the value, since people put keys into URLs.
+func (p *brokerParser) tier() Tier {
+	t := Tier{URL: p.value(TierURL).Text, Endpoint: p.value(TierEndpoint).Text, Region: p.value(TierRegion).Text,
+		Credentials: p.value(TierCredentials).Text, CA: p.value(TierCA).Text, CacheBytes: p.value("millrace.tier.cache.bytes").Number}
+	switch enable := p.value(tierEnable).Bool; {
+	case t.URL != "" && p.isSet(tierEnable) && !enable:
+		p.fault(tierEnable, "is false, but "+TierURL+" names a store: leave one of them out")
+	case t.URL != "":
+		t.Enabled = true
+		if err := t.parseURL(); err != nil {
+			p.fault(TierURL, err.Error())
+		}
+	case enable && p.clustered:
+		p.notice(tierEnable, "ignored: the nodes of a cluster need a store that all of them reach; set "+TierURL)
+	default:
+		t.Enabled = enable
+	}
+	if strings.Contains(t.Endpoint, "@") {
+		p.fault(TierEndpoint, "must not hold a key: use "+TierCredentials)
+	}
+	for _, name := range []string{TierEndpoint, TierRegion, TierCredentials, TierCA} {
+		if p.value(name).Text != "" && !strings.HasPrefix(t.URL, "s3:") {
+			p.notice(name, "ignored: "+TierURL+" names no S3 bucket")
+		}
+	}
+	return t
+}
+
+func (t *Tier) parseURL() error {
+	u, err := url.Parse(t.URL)
+	switch {
+	case strings.HasPrefix(t.URL, "http"):
+		return errors.New("must be s3://BUCKET/PREFIX; the server's address belongs in " + TierEndpoint)
+	case strings.HasPrefix(t.URL, "s3:") && strings.Contains(t.URL, "@"):
+		return errors.New("must not hold a key: use " + TierCredentials)
+	case err != nil || u.Opaque != "" || strings.ContainsAny(t.URL, "?#") || u.Scheme != "s3" && u.Scheme != "file":
+		return errors.New("must be s3://BUCKET/PREFIX or file:///PATH")
+	case u.Scheme == "file" && (u.Host != "" || !path.IsAbs(u.Path)):
+		return errors.New("needs an absolute path, so three slashes: file:///PATH")
+	case u.Scheme == "file":
+		t.Dir = path.Clean(u.Path)
+		return nil
+	case !regexp.MustCompile(`^[A-Za-z0-9][\w.-]{1,61}[A-Za-z0-9]$`).MatchString(u.Host):
+		return errors.New("must be s3://BUCKET/PREFIX, where a bucket has 3 to 63 letters, digits, dots or hyphens; a server's address belongs in " + TierEndpoint)
+	}
+	t.Bucket, t.Prefix = u.Host, strings.Trim(u.Path, "/")
+	if t.Prefix != "" && path.Clean("/"+t.Prefix) != "/"+t.Prefix {
+		return errors.New("has a prefix with an empty part, . or ..")
+	}
+	return nil
+}
