@@ -1,13 +1,13 @@
 package consumer
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"time"
 
 	"millrace/engine/model"
-	"millrace/kafka/group/assignor"
 	"millrace/kafka/group/reconcile"
 	"millrace/perf/fields"
 )
@@ -75,24 +75,13 @@ func (c TargetEpoch) Append(dst []byte) []byte {
 // Append implements Change.
 func (c TargetAssignment) Append(dst []byte) []byte {
 	dst = fields.AppendText(append(dst, kindTargetAssignment, changeVersion), c.MemberID)
-	dst = binary.AppendUvarint(dst, uint64(len(c.Partitions)))
-	for _, id := range sortedIDs(c.Partitions) {
-		dst = append(dst, id[:]...)
-		dst = binary.AppendUvarint(dst, uint64(len(c.Partitions[id])))
-		for _, p := range c.Partitions[id] {
-			dst = binary.AppendVarint(dst, int64(p))
-		}
-	}
-	return dst
+	return assignments().AppendLists(dst, c.Partitions)
 }
 
 // Append implements Change.
 func (c CurrentAssignment) Append(dst []byte) []byte {
 	dst = fields.AppendText(append(dst, kindCurrentAssignment, changeVersion), c.MemberID)
-	dst = binary.AppendVarint(dst, int64(c.Epoch))
-	dst = binary.AppendVarint(dst, int64(c.PreviousEpoch))
-	dst = append(dst, byte(c.State))
-	return appendOwned(appendOwned(dst, c.Assigned), c.Pending)
+	return assignments().AppendProgress(dst, &c.Progress)
 }
 
 // Append implements Change.
@@ -134,10 +123,9 @@ func (r *reader) change(kind byte) Change {
 	case kindTargetEpoch:
 		return TargetEpoch{Epoch: r.Int32(), TimeMillis: r.Varint()}
 	case kindTargetAssignment:
-		return TargetAssignment{MemberID: r.Text(), Partitions: r.assignment()}
+		return TargetAssignment{MemberID: r.Text(), Partitions: assignments().ReadLists(&r.Reader)}
 	case kindCurrentAssignment:
-		return CurrentAssignment{MemberID: r.Text(), Progress: Progress{Epoch: r.Int32(), PreviousEpoch: r.Int32(),
-			State: min(reconcile.State(r.Byte()), Unknown), Assigned: r.owned(), Pending: r.owned()}}
+		return CurrentAssignment{MemberID: r.Text(), Progress: assignments().ReadProgress(&r.Reader)}
 	case kindPutRegex:
 		return PutRegex{Regex: r.Text(), Topics: r.strings()}
 	case kindDeleteRegex:
@@ -176,17 +164,13 @@ func appendStrings(dst []byte, list []string) []byte {
 	return dst
 }
 
-func appendOwned(dst []byte, o Owned) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(o)))
-	for _, id := range sortedIDs(o) {
-		dst = append(dst, id[:]...)
-		dst = binary.AppendUvarint(dst, uint64(len(o[id])))
-		each(Owned{id: o[id]}, func(_ model.TopicID, partition, epoch int32) {
-			dst = binary.AppendVarint(dst, int64(partition))
-			dst = binary.AppendVarint(dst, int64(epoch))
-		})
+func assignments() reconcile.Codec[model.TopicID] {
+	return reconcile.Codec[model.TopicID]{
+		Compare:     func(a, b model.TopicID) int { return bytes.Compare(a[:], b[:]) },
+		AppendKey:   func(dst []byte, id model.TopicID) []byte { return append(dst, id[:]...) },
+		ReadKey:     func(r *fields.Reader) model.TopicID { return r.ID() },
+		KeyBytesMin: len(model.TopicID{}),
 	}
-	return dst
 }
 
 // reader reads what the append functions wrote.
@@ -200,37 +184,4 @@ func (r *reader) strings() []string {
 		list[i] = r.Text()
 	}
 	return list
-}
-
-func (r *reader) assignment() assignor.Assignment {
-	a := assignor.Assignment{}
-	for range r.Count(len(model.TopicID{}) + 1) {
-		id := r.ID()
-		list := make([]int32, r.Count(1))
-		for i := range list {
-			list[i] = r.Int32()
-			if list[i] < 0 || i > 0 && list[i] <= list[i-1] {
-				r.Fail(fmt.Errorf("partitions out of order: %w", errMalformed))
-			}
-		}
-		a[id] = list
-	}
-	return a
-}
-
-func (r *reader) owned() Owned {
-	o := Owned{}
-	for range r.Count(len(model.TopicID{}) + 1) {
-		id := r.ID()
-		last := int32(-1)
-		for range r.Count(2) {
-			partition, epoch := r.Int32(), r.Int32()
-			if partition <= last {
-				r.Fail(fmt.Errorf("partitions out of order: %w", errMalformed))
-			}
-			o.Put(id, partition, epoch)
-			last = partition
-		}
-	}
-	return o
 }
