@@ -24,6 +24,9 @@ const (
 	kindConsumer
 	kindTransaction
 	kindStageOffset
+	kindShare
+	kindPutShare
+	kindDeleteShares // of one topic
 )
 
 // ErrMalformed is for bytes that are no command or snapshot of this package.
@@ -40,6 +43,7 @@ type Change struct {
 	TopicName  string
 	Partition  int32
 	Offset     Offset
+	Share      SharePartition
 
 	TransactionalID string // of a staged offset
 	Transaction     *txn.Change
@@ -132,6 +136,10 @@ func appendChange(dst []byte, c *Change) []byte {
 	case kindDeleteOffset:
 		dst = append(dst, c.Topic[:]...)
 		dst = binary.AppendVarint(dst, int64(c.Partition))
+	case kindPutShare:
+		dst = appendShare(dst, ShareEntry{c.Topic, c.Partition, c.Share})
+	case kindDeleteShares:
+		dst = append(dst, c.Topic[:]...)
 	case kindDeleteGroup:
 	default:
 		dst = appendSteps(dst, c.steps)
@@ -233,6 +241,11 @@ func (r *reader) change() Change {
 		c.Offset = r.offset()
 	case kindDeleteOffset:
 		c.Topic, c.Partition = r.ID(), r.Int32()
+	case kindPutShare:
+		e := r.share()
+		c.Topic, c.Partition, c.Share = e.Topic, e.Partition, e.SharePartition
+	case kindDeleteShares:
+		c.Topic = r.ID()
 	case kindPutGeneration:
 		c.Generation = r.Int32()
 	case kindDeleteGroup:

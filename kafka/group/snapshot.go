@@ -17,12 +17,15 @@ import (
 const (
 	snapshotConsumers    byte = 2
 	snapshotTransactions byte = 3
-	snapshotKinds        byte = 4 // managed groups of every kind
+	snapshotKinds        byte = 4 // managed groups of every kind, share-partitions
 
 	snapshotVersion = snapshotKinds
 )
 
 func (s *Store) snapshotVersionLocked() byte {
+	if s.stateEpoch > 0 {
+		return snapshotKinds
+	}
 	for _, g := range s.groups {
 		if g.managed != nil && g.kind != kindConsumer {
 			return snapshotKinds
@@ -46,9 +49,15 @@ func (s *Store) Snapshot(dst []byte) ([]byte, error) {
 		if dst = appendStored(fields.AppendText(dst, id), s.groups[id], version); version >= snapshotTransactions {
 			dst = appendStaged(dst, s.groups[id].staged)
 		}
+		if version >= snapshotKinds {
+			dst = appendShares(dst, s.groups[id])
+		}
 	}
 	if version >= snapshotTransactions {
 		dst = s.appendTransactionsLocked(dst)
+	}
+	if version >= snapshotKinds {
+		dst = binary.AppendVarint(dst, s.stateEpoch)
 	}
 	return dst, nil
 }
@@ -112,11 +121,16 @@ func (s *Store) Restore(snapshot []byte) error {
 	if version >= snapshotTransactions {
 		r.transactions(transactions)
 	}
+	var stateEpoch int64
+	if version >= snapshotKinds {
+		stateEpoch = r.Varint()
+	}
 	if err := r.End(); err != nil {
 		return fmt.Errorf("restore groups: %w: %w", ErrMalformed, err)
 	}
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.unlockAndTell()
+	s.stateEpoch, s.sharesChanged = stateEpoch, true
 	s.groups, s.offsets, s.transactions = groups, offsets, transactions
 	s.watch.noteAll()
 	return nil
@@ -154,6 +168,9 @@ func (r *reader) stored(version byte) (*stored, error) {
 	}
 	if version >= snapshotTransactions {
 		g.staged = r.staged()
+	}
+	if version >= snapshotKinds {
+		g.shares = r.shares()
 	}
 	return g, nil
 }

@@ -20,6 +20,10 @@ type Store struct {
 
 	transactions map[string]*txn.State
 	watch        *Watch // nil: none
+
+	stateEpoch    int64 // of the newest SharePartition that was ever made
+	sharesChanged bool  // by the change under way
+	onShareChange []func()
 }
 
 // stored is what is kept of one group.
@@ -30,6 +34,7 @@ type stored struct {
 	kind       byte     // of the changes that made managed
 	topics     map[model.TopicID]*topicOffsets
 	staged     map[Place][]staged
+	shares     map[model.ShardID]SharePartition
 }
 
 type topicOffsets struct {
@@ -51,7 +56,7 @@ func (s *Store) Apply(command []byte) ([]byte, error) {
 		return nil, err
 	}
 	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.unlockAndTell()
 	var result []byte
 	refused := map[string]bool{}
 	for i := range changes {
@@ -81,6 +86,7 @@ func (s *Store) applyLocked(c *Change) error {
 	case kindDeleteGroup:
 		if g := s.groups[c.Group]; g != nil {
 			s.offsets -= g.count()
+			s.sharesChanged = s.sharesChanged || len(g.shares) > 0
 			delete(s.groups, c.Group)
 		}
 	case kindPutOffset:
@@ -97,16 +103,24 @@ func (s *Store) applyLocked(c *Change) error {
 			s.dropLocked(g, c.Topic, c.Partition)
 			s.forgetLocked(c.Group, g)
 		}
+	case kindPutShare:
+		s.putShareLocked(c)
+	case kindDeleteShares:
+		if g := s.groups[c.Group]; g != nil {
+			s.dropSharesLocked(g, c.Topic)
+			s.forgetLocked(c.Group, g)
+		}
 	case kindDeleteTopic:
 		for id, g := range s.groups {
 			if t := g.topics[c.Topic]; t != nil {
 				s.offsets -= len(t.partitions)
 				delete(g.topics, c.Topic)
 				s.watch.note(id)
-			} else if len(g.staged) == 0 {
+			} else if len(g.staged) == 0 && len(g.shares) == 0 {
 				continue
 			}
 			g.dropStaged(c.Topic, -1)
+			s.dropSharesLocked(g, c.Topic)
 			s.forgetLocked(id, g)
 		}
 	default:
@@ -192,7 +206,7 @@ func (s *Store) dropLocked(g *stored, topic model.TopicID, partition int32) {
 
 // forgetLocked drops a group of which nothing is left.
 func (s *Store) forgetLocked(id string, g *stored) {
-	if g.classic == nil && g.generation == 0 && g.managed == nil && len(g.topics) == 0 && len(g.staged) == 0 {
+	if g.classic == nil && g.generation == 0 && g.managed == nil && len(g.topics) == 0 && len(g.staged) == 0 && len(g.shares) == 0 {
 		delete(s.groups, id)
 	}
 }
@@ -348,7 +362,7 @@ func (s *Store) idsLocked() []string {
 	return ids
 }
 
-// TopicsKept returns the topics that any group has offsets of.
+// TopicsKept returns the topics that any group has offsets or share-partitions of.
 func (s *Store) TopicsKept() []model.TopicID {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -356,6 +370,9 @@ func (s *Store) TopicsKept() []model.TopicID {
 	for _, g := range s.groups {
 		for id := range g.topics {
 			kept[id] = true
+		}
+		for id := range g.shares {
+			kept[id.Topic] = true
 		}
 	}
 	list := make([]model.TopicID, 0, len(kept))

@@ -1,0 +1,136 @@
+package group
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"maps"
+	"slices"
+
+	"millrace/engine/model"
+	"millrace/perf/fields"
+)
+
+// SharePartition is what Raft keeps of one partition of a share group. Which records are delivered is the affair of the
+// partition's leader.
+type SharePartition struct {
+	// StateEpoch is higher than that of any earlier entry of the store. Delivery state of another epoch is void.
+	StateEpoch int64
+	// Start is the first start offset. If it is -1, the leader resolves it from share.auto.offset.reset and Since.
+	Start int64
+	// Since is when the entry was made, in Unix milliseconds.
+	Since int64
+	// Altered says that an operator chose Start, which may then be beyond the log end.
+	Altered bool
+}
+
+// ShareEntry is a SharePartition with its place.
+type ShareEntry struct {
+	Topic     model.TopicID
+	Partition int32
+	SharePartition
+}
+
+// SharePartition returns the entry of a partition that a share group was assigned, or whose offset was set.
+func (s *Store) SharePartition(group string, topic model.TopicID, partition int32) (SharePartition, bool) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if g := s.groups[group]; g != nil {
+		p, ok := g.shares[model.ShardID{Topic: topic, Partition: partition}]
+		return p, ok
+	}
+	return SharePartition{}, false
+}
+
+// SharePartitions returns the entries of a share group, by topic id and partition.
+func (s *Store) SharePartitions(group string) []ShareEntry {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if g := s.groups[group]; g != nil {
+		return g.shareEntries()
+	}
+	return nil
+}
+
+// OnShareChange has f called after a SharePartition was replaced or removed. f runs on the goroutine that applies Raft's log; it
+// may read the store, and must not block.
+func (s *Store) OnShareChange(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.onShareChange = append(s.onShareChange, f)
+}
+
+// unlockAndTell ends a change of the store.
+func (s *Store) unlockAndTell() {
+	changed, listeners := s.sharesChanged, s.onShareChange
+	s.sharesChanged = false
+	s.mu.Unlock()
+	if changed {
+		for _, f := range listeners {
+			f()
+		}
+	}
+}
+
+func (g *stored) shareEntries() []ShareEntry {
+	list := make([]ShareEntry, 0, len(g.shares))
+	for id, p := range g.shares {
+		list = append(list, ShareEntry{id.Topic, id.Partition, p})
+	}
+	slices.SortFunc(list, func(a, b ShareEntry) int {
+		return cmp.Or(bytes.Compare(a.Topic[:], b.Topic[:]), cmp.Compare(a.Partition, b.Partition))
+	})
+	return list
+}
+
+// putShareLocked makes an entry. Only an operator replaces one.
+func (s *Store) putShareLocked(c *Change) {
+	g, id := s.groupLocked(c.Group), model.ShardID{Topic: c.Topic, Partition: c.Partition}
+	_, had := g.shares[id]
+	if had && !c.Share.Altered {
+		return
+	}
+	if g.shares == nil {
+		g.shares = map[model.ShardID]SharePartition{}
+	}
+	s.stateEpoch++
+	p := c.Share
+	p.StateEpoch = s.stateEpoch
+	g.shares[id], s.sharesChanged = p, s.sharesChanged || had
+}
+
+func (s *Store) dropSharesLocked(g *stored, topic model.TopicID) {
+	had := len(g.shares)
+	maps.DeleteFunc(g.shares, func(id model.ShardID, _ SharePartition) bool { return id.Topic == topic })
+	s.sharesChanged = s.sharesChanged || len(g.shares) < had
+}
+
+// appendShare appends an entry without its state epoch, which the store gives out.
+func appendShare(dst []byte, e ShareEntry) []byte {
+	dst = binary.AppendVarint(append(dst, e.Topic[:]...), int64(e.Partition))
+	return fields.AppendBool(binary.AppendVarint(binary.AppendVarint(dst, e.Start), e.Since), e.Altered)
+}
+
+func (r *reader) share() ShareEntry {
+	return ShareEntry{r.ID(), r.Int32(), SharePartition{Start: r.Varint(), Since: r.Varint(), Altered: r.Bool()}}
+}
+
+func appendShares(dst []byte, g *stored) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(g.shares)))
+	for _, e := range g.shareEntries() {
+		dst = binary.AppendVarint(appendShare(dst, e), e.StateEpoch)
+	}
+	return dst
+}
+
+func (r *reader) shares() (all map[model.ShardID]SharePartition) {
+	for range r.Count(len(model.TopicID{}) + 5) {
+		if all == nil {
+			all = map[model.ShardID]SharePartition{}
+		}
+		e := r.share()
+		e.StateEpoch = r.Varint()
+		all[model.ShardID{Topic: e.Topic, Partition: e.Partition}] = e.SharePartition
+	}
+	return all
+}
