@@ -33,3 +33,9 @@ func (n *Node) resolveSettings(image *cluster.Image) {
 		f(r)
 	}
 }
+
+// ShareConfig returns the values in force for a share group. It takes some microseconds and allocates; the result holds until the
+// settings or the group configs change.
+func (n *Node) ShareConfig(group string) config.Share {
+	return n.Settings().Share(n.Image().GroupConfigs(group).Configs)
+}

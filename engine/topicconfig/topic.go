@@ -40,6 +40,8 @@ type Topic struct {
 	MinCompactionLag       time.Duration // a segment whose largest timestamp is younger is not compacted
 	MaxCompactionLag       time.Duration // older records are sealed and compacted whatever the dirty ratio
 
+	TakesDeadLetters bool // share groups may write theirs here
+
 	MinInsyncReplicas     int         // as configured; a partition with fewer replicas needs all of them
 	UncleanLeaderElection bool        // an out-of-sync replica may lead when no other is left
 	LeaderThrottled       *ReplicaSet // replicas that send to out-of-sync followers at a limited rate

@@ -199,7 +199,7 @@ func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.
 		err = cmp.Or(node.CheckClaims(a.name, configs), s.node.Settings().CheckTopic(configs))
 	}
 	if err == nil && scope == config.ScopeGroup {
-		err = s.node.Config.Consumer.Check(configs, s.node.Settings().Group(configs))
+		err = s.node.Settings().CheckGroup(configs)
 	}
 	if err == nil && scope == config.ScopeBroker {
 		err = s.checkBrokerConfigs(out.Broker, current, configs)

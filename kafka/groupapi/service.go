@@ -202,7 +202,7 @@ func (s *Service) GroupStore() *group.Store { return s.o.Groups }
 // consumerConfig returns what takes effect for a group of the consumer protocol.
 func (s *Service) consumerConfig(id string) consumer.Config {
 	b, image := s.node.Config, s.node.Image()
-	g := b.Consumer.Clamp(s.node.Settings().Group(image.GroupConfigs(id).Configs))
+	g := s.node.Settings().Group(image.GroupConfigs(id).Configs)
 	c := consumer.DefaultConfig()
 	c.SessionTimeout, c.HeartbeatInterval, c.AssignmentInterval = g.ConsumerSession, g.ConsumerHeartbeat, g.ConsumerAssignment
 	c.MembersMax, c.ClassicMax, c.Assignors = b.ConsumersMax, b.GroupMembersMax, b.ConsumerAssignors

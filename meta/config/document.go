@@ -99,7 +99,7 @@ func writeSections(b *bytes.Buffer, effective bool) {
 	}
 	section("Broker settings", BrokerDefinitions())
 	section("Topic configs", TopicDefinitions())
-	section("Group configs\n\nSet with the resource type GROUP, for groups that use the consumer protocol (KIP-848).", GroupDefinitions())
+	section("Group configs\n\nSet with the resource type GROUP. The first word of a name says which kind of group it is for.", GroupDefinitions())
 }
 
 func writeTable(b *bytes.Buffer, definitions []*Definition) {

@@ -127,10 +127,11 @@ func (p *brokerParser) broker() *Broker {
 		GroupSessionMax:   milliseconds(number("group.max.session.timeout.ms")),
 		GroupInitialDelay: milliseconds(number("group.initial.rebalance.delay.ms")),
 		GroupMembersMax:   int(number("group.max.size")),
-		Consumer:          p.consumerBounds(),
 		ConsumersMax:      int(number("group.consumer.max.size")),
 		ConsumerAssignors: p.value("group.consumer.assignors").List,
 		ConsumerMigration: p.value("group.consumer.migration.policy").Text,
+		ShareMembersMax:   int(number("group.share.max.size")),
+		ShareSessionsMax:  int(number("group.share.max.share.sessions")),
 		OffsetMetadataMax: int(number("offset.metadata.max.bytes")),
 		OffsetsRetention:  milliseconds(number("offsets.retention.minutes") * 60_000),
 		OffsetsCheck:      milliseconds(number("offsets.retention.check.interval.ms")),
@@ -167,6 +168,7 @@ func (p *brokerParser) broker() *Broker {
 
 // compare reports what contradicts itself.
 func (p *brokerParser) compare(b *Broker) {
+	p.compareGroupBounds()
 	for _, name := range slices.Sorted(maps.Keys(p.values)) {
 		listener, _ := ofListener(name)
 		switch reason := b.unfit(name, p.values[name].Text); {

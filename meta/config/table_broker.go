@@ -20,6 +20,7 @@ func brokerTable() []*Definition {
 	list = append(list, brokerGroups()...)
 	list = append(list, brokerConsumerGroups()...)
 	list = append(list, brokerTier()...)
+	list = append(list, brokerShareGroups()...)
 	list = append(list, brokerOwn()...)
 	list = append(list, brokerWithoutEffect()...)
 	for _, d := range list {

@@ -26,6 +26,7 @@ func topicTable() []*Definition {
 	list = append(list, topicCompaction()...)
 	list = append(list, topicReplication()...)
 	list = append(list, topicMQTT())
+	list = append(list, &Definition{Name: TakesDeadLetters, Type: Bool, Default: "false", Doc: "Whether share groups may write their dead letters to the topic."})
 	list = append(list, topicWithoutMeaning()...)
 	for _, d := range list {
 		d.Scope = ScopeTopic
@@ -65,6 +66,7 @@ func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
 		MinCleanableDirtyRatio:      value("min.cleanable.dirty.ratio").Double,
 		MinCompactionLag:            duration("min.compaction.lag.ms"),
 		MaxCompactionLag:            duration("max.compaction.lag.ms"),
+		TakesDeadLetters:            value(TakesDeadLetters).Bool,
 		MinInsyncReplicas:           int(number("min.insync.replicas")),
 		UncleanLeaderElection:       value("unclean.leader.election.enable").Bool,
 		LeaderThrottled:             replicaSetOf(value("leader.replication.throttled.replicas").List),
@@ -235,9 +237,6 @@ func topicWithoutMeaning() []*Definition {
 		without(numbered("remote.copy.lag.bytes", Long, "-1", -1, "log.remote.copy.lag.bytes", "How much stays untiered. "+noTiers)),
 		without(numbered("local.retention.ms", Long, "-2", -2, "log.local.retention.ms", "How long tiered segments stay local too. "+noTiers)),
 		without(numbered("local.retention.bytes", Long, "-2", -2, "log.local.retention.bytes", "How much of tiered segments stays local too. "+noTiers)),
-		{Name: "errors.deadletterqueue.group.enable", Type: Bool, Default: "false", Standing: Refused,
-			Doc:    "Whether the topic may be the dead letter queue of share groups. Only false is possible here.",
-			Reason: "share groups do not exist here yet; leave it out"},
 	}
 }
 

@@ -28,10 +28,10 @@ func brokerWithoutEffect() []*Definition {
 		"dynamic configs cannot use providers", rowsOfProviders)
 	accept("A Java class that reports on the broker. Metrics are at millrace.admin.listen here.", rowsOfReporters)
 	accept("The directory of the cluster state, which is kept in one of log.dirs here.", rowsOfMetaDirectory)
-	accept("The protocols of groups. Classic and consumer groups are always available here.", rowsOfProtocols)
+	accept("The protocols of groups. All kinds of groups are always available here.", rowsOfProtocols)
 	accept("Of Kafka's plug-ins, threads and caches for tiered storage. The settings named millrace.tier take their place here.", rowsOfTiers)
 	accept("Of the topic of transactions and its timers. Transactions are in the cluster state here, time out to the second and are always verified; there is no two-phase commit.", rowsOfTransactions)
-	accept("Of share groups, which do not exist here yet.", rowsOfShares)
+	accept("Of the share coordinator, the assignor of share groups, and making dead-letter topics. Here a partition's leader keeps the delivery state, assignments are computed at once, and dead letters wait for their topic.", rowsOfShares)
 	accept("Of groups of the streams protocol, which do not exist here yet; Kafka Streams works with groups of the classic protocol.", rowsOfStreams)
 	accept("Of the topic of offsets and the threads of its coordinator. Groups and offsets are in the cluster state here.", rowsOfOffsets)
 	accept("Of the controllers and their log. The cluster state here bounds and compacts its log by itself.", rowsOfQuorum)
@@ -184,28 +184,10 @@ transaction.two.phase.commit.enable boolean "false"
 `
 	rowsOfShares = `
 errors.deadletterqueue.auto.create.topics.enable boolean "false" dynamic
-errors.deadletterqueue.topic.name.prefix string "dlq." dynamic
 group.share.assignment.interval.ms int "1000" dynamic
 group.share.assignors list "simple"
-group.share.delivery.count.limit int "5"
-group.share.heartbeat.interval.ms int "5000"
 group.share.max.assignment.interval.ms int "15000"
-group.share.max.delivery.count.limit int "10"
-group.share.max.heartbeat.interval.ms int "15000"
-group.share.max.partition.max.record.locks int "4000"
-group.share.max.record.lock.duration.ms int "60000"
-group.share.max.session.timeout.ms int "60000"
-group.share.max.share.sessions int "2000"
-group.share.max.size int "200"
 group.share.min.assignment.interval.ms int "0"
-group.share.min.delivery.count.limit int "2"
-group.share.min.heartbeat.interval.ms int "5000"
-group.share.min.partition.max.record.locks int "100"
-group.share.min.record.lock.duration.ms int "15000"
-group.share.min.session.timeout.ms int "45000"
-group.share.partition.max.record.locks int "2000"
-group.share.record.lock.duration.ms int "30000"
-group.share.session.timeout.ms int "45000"
 share.coordinator.append.linger.ms int "-1"
 share.coordinator.cached.buffer.max.bytes int "1048588" dynamic
 share.coordinator.load.buffer.size int "5242880"

@@ -1,0 +1,184 @@
+package config
+
+import (
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Names of the configs of dead letters.
+const (
+	DeadLetterTopic  = "errors.deadletterqueue.topic.name"   // of a group
+	TakesDeadLetters = "errors.deadletterqueue.group.enable" // of a topic
+	DeadLetterPrefix = "errors.deadletterqueue.topic.name.prefix"
+)
+
+// Share holds the values that take effect for one share group (KIP-932, KIP-1191).
+type Share struct {
+	Session   time.Duration // share.session.timeout.ms
+	Heartbeat time.Duration // share.heartbeat.interval.ms
+
+	LockDuration  time.Duration // share.record.lock.duration.ms
+	DeliveryLimit int           // share.delivery.count.limit
+	LocksMax      int           // share.partition.max.record.locks
+	Reset         OffsetReset   // share.auto.offset.reset
+	ResetDuration time.Duration // of ResetByDuration
+	ReadCommitted bool          // share.isolation.level
+	Renew         bool          // share.renew.acknowledge.enable
+	RetryBackoff  time.Duration // millrace.share.retry.backoff.ms
+
+	DeadLetterTopic  string // empty: none
+	DeadLetterPrefix string // that its name must have; a dynamic setting of the broker
+	CopyRecord       bool   // errors.deadletterqueue.copy.record.enable
+	CopyHeaders      bool   // millrace.share.dlq.copy.headers
+}
+
+// OffsetReset is where a share group begins in a partition that is new to it.
+type OffsetReset uint8
+
+// The values of share.auto.offset.reset.
+const (
+	ResetLatest OffsetReset = iota
+	ResetEarliest
+	ResetByDuration
+)
+
+// Share returns the values that count for a share group with these overrides.
+func (r *Resolver) Share(overrides map[string]string) Share {
+	value := func(name string) Parsed { return r.groupValue(name, overrides) }
+	s := Share{
+		Session:          milliseconds(value("share.session.timeout.ms").Number),
+		Heartbeat:        milliseconds(value("share.heartbeat.interval.ms").Number),
+		LockDuration:     milliseconds(value("share.record.lock.duration.ms").Number),
+		DeliveryLimit:    int(value("share.delivery.count.limit").Number),
+		LocksMax:         int(value("share.partition.max.record.locks").Number),
+		ReadCommitted:    value("share.isolation.level").Text == "read_committed",
+		Renew:            value("share.renew.acknowledge.enable").Bool,
+		RetryBackoff:     milliseconds(value("millrace.share.retry.backoff.ms").Number),
+		DeadLetterTopic:  value(DeadLetterTopic).Text,
+		DeadLetterPrefix: r.broker(DeadLetterPrefix).Text,
+		CopyRecord:       value("errors.deadletterqueue.copy.record.enable").Bool,
+		CopyHeaders:      value("millrace.share.dlq.copy.headers").Bool,
+	}
+	s.Reset, s.ResetDuration, _ = parseOffsetReset(value("share.auto.offset.reset").Text) // it was checked
+	return s
+}
+
+// OfShareGroups returns the name of one of configs that only share groups give a meaning to, or "".
+func OfShareGroups(configs map[string]string) string {
+	if strings.EqualFold(strings.TrimSpace(configs[TakesDeadLetters]), "true") {
+		return TakesDeadLetters
+	}
+	for _, d := range GroupDefinitions() {
+		if _, set := configs[d.Name]; set && (strings.Contains(d.Name, "share.") || strings.HasPrefix(d.Name, "errors.")) {
+			return d.Name
+		}
+	}
+	return ""
+}
+
+// shareNumbers lists the configs of share groups that the broker's settings bound, with those settings.
+func shareNumbers() (group, broker []*Definition) {
+	add := func(name, value string, floor int64, low, high, doc string) {
+		d := numbered(name, Int, value, floor, "group."+name, doc)
+		group, broker = append(group, d), append(broker, bounded(d, floor, low, high)...)
+	}
+	add("share.session.timeout.ms", "45000", 1, "45000", "60000", "How long a member of a share group may be silent before it is taken out.")
+	add("share.heartbeat.interval.ms", "5000", 1, "5000", "15000", "How often members of a share group are told to send heartbeats.")
+	add("share.record.lock.duration.ms", "30000", 1000, "15000", "60000", "How long a member has to acknowledge or renew a record before another may get it.")
+	add("share.delivery.count.limit", "5", 2, "2", "10", "How often a record is delivered before it is given up.")
+	add("share.partition.max.record.locks", "2000", 100, "100", "4000", "How many records of one partition the members may hold at a time.")
+	for _, d := range broker {
+		switch { // Kafka's own ceilings; a delivery count is 16 bits on the wire
+		case strings.HasSuffix(d.Name, "delivery.count.limit"):
+			d.Check, d.Valid = between(2, 25)
+		case strings.HasSuffix(d.Name, "max.record.locks"):
+			d.Check, d.Valid = between(100, 10_000)
+		}
+	}
+	return group, broker
+}
+
+func shareGroupConfigs() []*Definition {
+	numbers, _ := shareNumbers()
+	isolation, isolationValid := oneOf("read_uncommitted", "read_committed")
+	return slices.Concat(numbers, []*Definition{
+		checked(&Definition{Name: "share.auto.offset.reset", Type: String, Default: "latest",
+			Doc: "Where a share group begins in a partition that is new to it: at the end as of its first subscription, at the start, " +
+				"or an ISO 8601 duration back, as in by_duration:PT1H."},
+			func(v Parsed) error { _, _, err := parseOffsetReset(v.Text); return err }, "[latest, earliest, by_duration:PnDTnHnMnS]"),
+		checked(&Definition{Name: "share.isolation.level", Type: String, Default: "read_uncommitted",
+			Doc: "With read_committed, a share group gets no records of open or aborted transactions."}, isolation, isolationValid),
+		{Name: "share.renew.acknowledge.enable", Type: Bool, Default: "true", Doc: "Whether members of a share group may renew the lock on a record."},
+		limited("millrace.share.retry.backoff.ms", Int, "0", 0, hour,
+			"How long a released record waits before its second delivery. The wait doubles with each further one."),
+		checked(&Definition{Name: DeadLetterTopic, Type: String,
+			Doc: "The topic that gets a dead letter for each record that is rejected or reaches the delivery limit. Its name must begin with " +
+				DeadLetterPrefix + ", and it must set " + TakesDeadLetters + ". Without one, such records are skipped."}, deadLetterTopic, ""),
+		{Name: "errors.deadletterqueue.copy.record.enable", Type: Bool, Default: "false", Doc: "Whether a dead letter carries the key and value of its record."},
+		{Name: "millrace.share.dlq.copy.headers", Type: Bool, Default: "false", Doc: "Whether a dead letter carries the headers of its record."},
+	}, definitionsOf(NoMeaning, "When and where the assignment of a share group is computed. Accepted, and changes nothing: "+
+		"the coordinator computes it at once.", "", "share.assignment.interval.ms int \"1000\"\nshare.assignor.offload.enable boolean \"true\""))
+}
+
+func brokerShareGroups() []*Definition {
+	_, numbers := shareNumbers()
+	return append(numbers,
+		limited("group.share.max.size", Int, "200", 1, 1000, "How many members a share group may have."),
+		numbered("group.share.max.share.sessions", Int, "2000", 1, "", "How many share consumers may fetch from this broker at a time."),
+		dynamic(&Definition{Name: DeadLetterPrefix, Type: String, Default: "dlq.",
+			Doc: "What the name of a dead-letter topic must begin with. The broker writes dead letters with no client's rights."}),
+	)
+}
+
+func deadLetterTopic(v Parsed) error {
+	illegal := func(c rune) bool {
+		return !(c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '.' || c == '_' || c == '-')
+	}
+	switch {
+	case strings.HasPrefix(v.Text, "__"):
+		return errors.New("names that begin with __ are for internal topics")
+	case len(v.Text) > 249 || strings.ContainsFunc(v.Text, illegal):
+		return errors.New("a topic name has up to 249 ASCII letters, digits, '.', '_' and '-'")
+	}
+	return nil
+}
+
+func parseOffsetReset(text string) (OffsetReset, time.Duration, error) {
+	switch period, byDuration := strings.CutPrefix(text, "by_duration:"); {
+	case text == "latest":
+		return ResetLatest, 0, nil
+	case text == "earliest":
+		return ResetEarliest, 0, nil
+	case byDuration:
+		if d, ok := parseISODuration(period); ok {
+			return ResetByDuration, d, nil
+		}
+	}
+	return 0, 0, errors.New("value must be latest, earliest, or by_duration: and an ISO 8601 duration such as PT1H or P2DT30M")
+}
+
+// parseISODuration reads PnDTnHnMn.nS, without signs. What exceeds a century counts as one.
+func parseISODuration(text string) (time.Duration, bool) {
+	rest, ok := strings.CutPrefix(strings.ToUpper(text), "P")
+	days, clock, timed := strings.Cut(rest, "T")
+	if !ok || rest == "" || timed && clock == "" {
+		return 0, false
+	}
+	seconds := 0.0
+	take := func(from *string, unit string, factor float64) {
+		if number, after, found := strings.Cut(*from, unit); found && strings.Trim(number, "0123456789.") == "" {
+			if n, err := strconv.ParseFloat(number, 64); err == nil && (unit == "S" || !strings.Contains(number, ".")) {
+				seconds, *from = seconds+n*factor, after
+			}
+		}
+	}
+	take(&days, "D", 86_400)
+	take(&clock, "H", 3600)
+	take(&clock, "M", 60)
+	take(&clock, "S", 1)
+	const century = 100 * 365 * 86_400
+	return time.Duration(min(seconds, century) * float64(time.Second)), days == "" && clock == ""
+}
