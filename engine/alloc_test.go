@@ -70,12 +70,12 @@ func TestReadDoesNotAllocate(t *testing.T) {
 		s.append(sh, batchOf(100, 100, int64(i)))
 	}
 	var sp Span
-	if err := sh.ReadBlocking(&sp, 0, 1<<62, 1); err != nil {
+	if err := sh.Reader().ReadBlocking(&sp, 0, 1<<62, 1); err != nil {
 		t.Fatal(err)
 	}
 	offset := int64(0)
 	run := func() {
-		if err := sh.Read(&sp, offset, 1<<62, 100_000); err != nil {
+		if err := sh.Reader().Read(&sp, offset, 1<<62, 100_000); err != nil {
 			t.Fatal(err)
 		}
 		if !sp.Resident() {

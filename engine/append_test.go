@@ -37,7 +37,7 @@ func TestAppendAndRead(t *testing.T) {
 	var sp Span
 	defer sp.Release()
 	for offset := int64(0); offset < total; offset += 3 {
-		if err := sh.ReadBlocking(&sp, offset, 1<<62, 1); err != nil {
+		if err := sh.Reader().ReadBlocking(&sp, offset, 1<<62, 1); err != nil {
 			t.Fatal(err)
 		}
 		found := false
@@ -53,7 +53,7 @@ func TestAppendAndRead(t *testing.T) {
 		}
 	}
 	for _, offset := range []int64{-1, total + 1} {
-		if err := sh.Read(&sp, offset, 1<<62, 1); !errors.Is(err, ErrOffsetOutOfRange) {
+		if err := sh.Reader().Read(&sp, offset, 1<<62, 1); !errors.Is(err, ErrOffsetOutOfRange) {
 			t.Fatalf("offset %d: %v", offset, err)
 		}
 	}

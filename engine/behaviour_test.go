@@ -176,7 +176,7 @@ func TestK13ReaderKeepsItsBytes(t *testing.T) {
 		s.append(sh, batchOf(10, 100, int64(i)))
 	}
 	var sp Span
-	if err := sh.ReadBlocking(&sp, 3, math.MaxInt64, 1<<20); err != nil {
+	if err := sh.Reader().ReadBlocking(&sp, 3, math.MaxInt64, 1<<20); err != nil {
 		t.Fatal(err)
 	}
 	held := sp.handle
@@ -195,7 +195,7 @@ func TestK13ReaderKeepsItsBytes(t *testing.T) {
 	open := s.metrics.SegmentsOpen.Load()
 	sp.Release()
 	eventually(t, "the segment is closed", func() bool { return s.metrics.SegmentsOpen.Load() == open-1 })
-	if err := sh.ReadBlocking(&sp, 3, math.MaxInt64, 1<<20); !errors.Is(err, ErrOffsetOutOfRange) {
+	if err := sh.Reader().ReadBlocking(&sp, 3, math.MaxInt64, 1<<20); !errors.Is(err, ErrOffsetOutOfRange) {
 		t.Fatalf("read: %v", err)
 	}
 	if _, err := sh.DeleteRecords(101); !errors.Is(err, ErrOffsetOutOfRange) {
@@ -244,7 +244,7 @@ func TestSubmitRefusals(t *testing.T) {
 	}
 	check(ErrShardDeleted, func(*Append, *testBatch) {})
 	var sp Span
-	if err := sh.Read(&sp, 0, math.MaxInt64, 1); !errors.Is(err, ErrShardDeleted) {
+	if err := sh.Reader().Read(&sp, 0, math.MaxInt64, 1); !errors.Is(err, ErrShardDeleted) {
 		t.Errorf("read: %v", err)
 	}
 	if s.Shard(sh.ID()) != nil || !sh.State().Deleted {
@@ -337,17 +337,17 @@ func TestD08DuplicatesAfterRestart(t *testing.T) {
 func TestF02F03F07TimeLookups(t *testing.T) {
 	s := openTest(t, testOptions(t, t.TempDir()))
 	sh := s.shard(1, ShardConfig{})
-	if _, _, _, found, err := sh.OffsetForTimestamp(0); found || err != nil {
+	if _, _, _, found, err := sh.Reader().OffsetForTimestamp(0); found || err != nil {
 		t.Fatal(found, err)
 	}
-	if _, _, _, found, err := sh.MaxTimestamp(); found || err != nil {
+	if _, _, _, found, err := sh.Reader().MaxTimestamp(); found || err != nil {
 		t.Fatal(found, err)
 	}
 	for _, ts := range []int64{2, 4, 6, 8} {
 		s.append(sh, batchOf(1, 10, 1).at(ts))
 	}
 	for i, want := range []int64{0, 0, 1, 1, 2, 2, 3, 3, -1} {
-		offset, _, epoch, found, err := sh.OffsetForTimestamp(int64(i + 1))
+		offset, _, epoch, found, err := sh.Reader().OffsetForTimestamp(int64(i + 1))
 		if err != nil || found != (want >= 0) || offset != want || found && epoch != 0 {
 			t.Errorf("F02 %d: got %d, %v, %v, want %d", i+1, offset, found, err, want)
 		}
@@ -355,20 +355,20 @@ func TestF02F03F07TimeLookups(t *testing.T) {
 	b := batchOf(3, 10, 1).at(10)
 	b.deltas = []int64{0, 10, 20}
 	s.append(sh, b)
-	if offset, ts, _, _, _ := sh.OffsetForTimestamp(15); offset != 5 || ts != 20 {
+	if offset, ts, _, _, _ := sh.Reader().OffsetForTimestamp(15); offset != 5 || ts != 20 {
 		t.Errorf("F03: %d at %d", offset, ts)
 	}
 	s.append(sh, batchOf(1, 10, 1).at(25))
-	if offset, ts, _, _, _ := sh.MaxTimestamp(); offset != 6 || ts != 30 {
+	if offset, ts, _, _, _ := sh.Reader().MaxTimestamp(); offset != 6 || ts != 30 {
 		t.Errorf("largest: %d at %d", offset, ts)
 	}
 	if _, err := sh.DeleteRecords(7); err != nil {
 		t.Fatal(err)
 	}
-	if offset, ts, _, _, _ := sh.OffsetForTimestamp(1); offset != 7 || ts != 25 {
+	if offset, ts, _, _, _ := sh.Reader().OffsetForTimestamp(1); offset != 7 || ts != 25 {
 		t.Errorf("F07: %d at %d", offset, ts)
 	}
-	if offset, ts, _, _, _ := sh.MaxTimestamp(); offset != 7 || ts != 25 {
+	if offset, ts, _, _, _ := sh.Reader().MaxTimestamp(); offset != 7 || ts != 25 {
 		t.Errorf("largest behind the log start: %d at %d", offset, ts)
 	}
 }

@@ -64,7 +64,7 @@ func BenchmarkRead(b *testing.B) {
 		s.append(sh, batchOf(100, 1000, int64(i)))
 	}
 	var sp Span
-	if err := sh.ReadBlocking(&sp, 0, 1<<62, 1); err != nil {
+	if err := sh.Reader().ReadBlocking(&sp, 0, 1<<62, 1); err != nil {
 		b.Fatal(err)
 	}
 	end := sh.State().LogEnd
@@ -76,7 +76,7 @@ func BenchmarkRead(b *testing.B) {
 			b.ReportAllocs()
 			offset := int64(0)
 			for range b.N {
-				if err := sh.Read(&sp, offset, 1<<62, 1<<20); err != nil {
+				if err := sh.Reader().Read(&sp, offset, 1<<62, 1<<20); err != nil {
 					b.Fatal(err)
 				}
 				if !sp.Resident() {

@@ -119,7 +119,7 @@ func eachRecord(sh *Shard, visit func(*model.Record)) error {
 	defer sp.Release()
 	last := int64(-1)
 	for next := sh.State().LogStart; ; {
-		if err := sh.ReadBlocking(&sp, next, 1<<62, 1); err != nil {
+		if err := sh.Reader().ReadBlocking(&sp, next, 1<<62, 1); err != nil {
 			return fmt.Errorf("read %d: %w", next, err)
 		}
 		if sp.Len() == 0 {
@@ -299,7 +299,7 @@ func TestCleanUnderReaders(t *testing.T) {
 		roll(sh)
 	}
 	var sp Span
-	if err := sh.ReadBlocking(&sp, 0, 1<<62, 1); err != nil {
+	if err := sh.Reader().ReadBlocking(&sp, 0, 1<<62, 1); err != nil {
 		t.Fatal(err)
 	}
 	old := sh.list.Load().segments[1]
@@ -316,11 +316,11 @@ func TestCleanUnderReaders(t *testing.T) {
 	if _, err := s.handles.openSegment(old); !errors.Is(err, ErrOffsetOutOfRange) {
 		t.Errorf("replaced segment opens: %v", err)
 	}
-	if err := sh.ReadBlocking(&sp, 2, 1<<62, 1); err != nil || sp.Header.BaseOffset != 4 {
+	if err := sh.Reader().ReadBlocking(&sp, 2, 1<<62, 1); err != nil || sp.Header.BaseOffset != 4 {
 		t.Errorf("read in the gap: %v, append at %d", err, sp.Header.BaseOffset)
 	}
 	sp.Release()
-	if offset, _, _, found, err := sh.OffsetForTimestamp(now.UnixMilli()); !found || err != nil || offset != 4 {
+	if offset, _, _, found, err := sh.Reader().OffsetForTimestamp(now.UnixMilli()); !found || err != nil || offset != 4 {
 		t.Errorf("by time: %d %t %v", offset, found, err)
 	}
 }

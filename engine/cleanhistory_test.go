@@ -379,7 +379,7 @@ func (h *cleanHistory) compareTimes(found map[int64]bool) {
 			want = offset
 		}
 	}
-	got, _, _, ok, err := h.sh.OffsetForTimestamp(ts)
+	got, _, _, ok, err := h.sh.Reader().OffsetForTimestamp(ts)
 	if err != nil && h.disk.IsCut() {
 		return // by a removal meanwhile
 	}

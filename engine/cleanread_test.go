@@ -57,7 +57,7 @@ func TestCleanLeavesSeekableSegments(t *testing.T) {
 			}
 			got, at := int64(-1), from
 			for got < 0 && at < next {
-				if err := sh.ReadBlocking(&sp, at, 1<<62, 1+random.IntN(100_000)); err != nil {
+				if err := sh.Reader().ReadBlocking(&sp, at, 1<<62, 1+random.IntN(100_000)); err != nil {
 					t.Fatalf("read %d: %v", at, err)
 				}
 				if err := sp.Load(); err != nil {
@@ -77,7 +77,7 @@ func TestCleanLeavesSeekableSegments(t *testing.T) {
 				t.Fatalf("from %d the first record is %d, want %d", from, got, want)
 			}
 		}
-		offset, _, _, found, err := sh.OffsetForTimestamp(0)
+		offset, _, _, found, err := sh.Reader().OffsetForTimestamp(0)
 		if err != nil || !found || offset != offsets[0] {
 			t.Errorf("first by time: %d %t %v, want %d", offset, found, err, offsets[0])
 		}

@@ -79,7 +79,7 @@ func (sh *Shard) commitReplaced(old []*segment, s *segment) error {
 		return fmt.Errorf("%w: %w", ErrStorage, err)
 	}
 	sh.mu.Lock()
-	sh.list.Store(sh.list.Load().replace(old, s))
+	sh.list.replace(old, s)
 	sh.invalidateCaches()
 	sh.mu.Unlock()
 	for _, o := range old {

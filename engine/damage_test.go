@@ -222,7 +222,7 @@ func TestK05IndexEntriesWrong(t *testing.T) {
 		active.index.unload()
 		var sp Span
 		for offset := int64(5990); offset > 0; offset -= 777 {
-			if err := sh.ReadBlocking(&sp, offset, 1<<62, 1000); err != nil {
+			if err := sh.Reader().ReadBlocking(&sp, offset, 1<<62, 1000); err != nil {
 				t.Fatal(err)
 			}
 			sp.Release()
@@ -260,7 +260,7 @@ func TestK07MissingSegment(t *testing.T) {
 		t.Errorf("append: %v", err)
 	}
 	var sp Span
-	if err := sh.Read(&sp, 0, 1<<62, 1); !errors.Is(err, ErrStorage) {
+	if err := sh.Reader().Read(&sp, 0, 1<<62, 1); !errors.Is(err, ErrStorage) {
 		t.Errorf("read: %v", err)
 	}
 	wantValues(t, other, 0, 20)

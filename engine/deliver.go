@@ -179,13 +179,12 @@ func (sh *Shard) publishParts(d *deliverer, c *chunk) (advanced bool) {
 
 // enlist puts a new segment at the end of the log; the one before is sealed by that.
 func (sh *Shard) enlist(s *segment) {
-	list := sh.list.Load()
-	last := list.active()
+	last := sh.list.Load().active()
 	if last == s {
 		return
 	}
 	s.previous = nil // or the chain would keep every segment
-	sh.list.Store(list.with(s))
+	sh.list.add(s)
 	if last != nil {
 		last.sealed.Store(true)
 		sh.store.fileReaper.sealed(last)

@@ -266,7 +266,7 @@ func (s *Store) forgetRecords(shards ...*Shard) error {
 func (sh *Shard) closeSegmentsLocked() {
 	for _, seg := range slices.Concat(sh.list.Load().segments, sh.unsynced, []*segment{sh.active}) {
 		if seg != nil && !seg.removed.Swap(true) {
-			sh.cursors.forget(seg)
+			sh.reader.cursors.forget(seg)
 			sh.store.handles.forget(seg)
 		}
 	}

@@ -54,13 +54,13 @@ func TestAcksAllWaitsForHighWatermark(t *testing.T) {
 			t.Fatalf("%+v, %d wake-ups", st, s.sink.advanced[sh])
 		}
 		var sp Span
-		if err := sh.ReadBlocking(&sp, 1, st.HighWatermark, 1<<20); err != nil || sp.Len() != 0 {
+		if err := sh.Reader().ReadBlocking(&sp, 1, st.HighWatermark, 1<<20); err != nil || sp.Len() != 0 {
 			t.Errorf("read %d bytes above the high watermark: %v", sp.Len(), err)
 		}
-		if offset, _, _, found, err := sh.OffsetForTimestamp(1050); found || err != nil {
+		if offset, _, _, found, err := sh.Reader().OffsetForTimestamp(1050); found || err != nil {
 			t.Errorf("found offset %d by time: %v", offset, err)
 		}
-		if offset, _, _, _, err := sh.MaxTimestamp(); offset != 0 || err != nil {
+		if offset, _, _, _, err := sh.Reader().MaxTimestamp(); offset != 0 || err != nil {
 			t.Errorf("largest timestamp at offset %d: %v", offset, err)
 		}
 		sh.SetReplicatedEnd(3)

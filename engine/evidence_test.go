@@ -48,7 +48,7 @@ func TestEvidenceHoldsUntilRegistration(t *testing.T) {
 	f("wiped", Lost, func(r *testReplica) { r.crash(killed); r.disk = disktest.New(1) })
 	f("damaged tail", Lost, func(r *testReplica) { r.crash(killed); r.overwrite(260) })
 	f("damaged segment header", Lost, func(r *testReplica) { r.crash(killed); r.overwrite(8) })
-	f("damage met by a read", Lost, func(r *testReplica) { r.overwrite(260); r.Verify(0); r.must(r.s.Close()) })
+	f("damage met by a read", Lost, func(r *testReplica) { r.overwrite(260); r.Reader().Verify(0); r.must(r.s.Close()) })
 	f("shard removed", Lost, func(r *testReplica) { r.must(r.s.Close()); r.must(r.disk.RemoveAll(r.dir)) })
 	f("new shard removed", Lost, func(r *testReplica) { r.crash(killed); r.must(r.disk.RemoveAll(r.dir)) })
 	f("new segment removed", Lost, func(r *testReplica) { r.crash(killed); r.must(r.disk.Remove(r.active.path)) })
@@ -65,7 +65,7 @@ func TestBrokerAloneWritesNoEvidence(t *testing.T) {
 	r.Lead(0, Unreplicated)
 	r.put("a=1")
 	r.overwrite(260)
-	r.Verify(0)
+	r.Reader().Verify(0)
 	r.restart(disktest.CrashKeep)
 	if names, _ := r.disk.List("/data"); slices.Contains(names, ondisk.EvidenceName) || slices.Contains(names, writtenName) {
 		t.Fatal(names)

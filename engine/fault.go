@@ -66,17 +66,17 @@ func (sh *Shard) noteDamage(end int64, err error) {
 }
 
 // Verify checks the stored bytes from offset on, after a reader found them bad, so that Fault reports real damage. It blocks.
-func (sh *Shard) Verify(offset int64) { sh.verify(offset, verifyBytes) }
+func (r *Reader) Verify(offset int64) { r.verify(offset, verifyBytes) }
 
-func (sh *Shard) verify(offset int64, bytes int) {
-	v := verification{identity: sh.identity}
+func (r *Reader) verify(offset int64, bytes int) {
+	v := verification{identity: r.shard.identity}
 	defer v.Release()
-	for ; bytes > 0 && sh.damaged() == nil; offset, bytes = v.Next(), bytes-v.Len() {
-		if sh.ReadStored(&v.Stored, offset, math.MaxInt64, bytes) != nil || v.Len() == 0 {
+	for ; bytes > 0 && r.shard.damaged() == nil; offset, bytes = v.Next(), bytes-v.Len() {
+		if r.ReadStored(&v.Stored, offset, math.MaxInt64, bytes) != nil || v.Len() == 0 {
 			return
 		}
 		if err, s := Guard(&v), v.span.handle.segment; err != nil && !s.removed.Load() {
-			sh.noteDamage(v.Next(), fmt.Errorf("%w: %s or after: %w", ErrCorrupt, v.span.Place(), err))
+			r.shard.noteDamage(v.Next(), fmt.Errorf("%w: %s or after: %w", ErrCorrupt, v.span.Place(), err))
 		}
 	}
 }

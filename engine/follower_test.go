@@ -73,7 +73,7 @@ func TestReadStoredLeasesWholeAppendsWithinItsBounds(t *testing.T) {
 		for i := from; i < min(upTo, 60) && (i == from || len(want)+len(appends[i]) <= most); i++ {
 			want = append(want, appends[i]...)
 		}
-		if err := sh.ReadStored(&lease, int64(4*from+random.IntN(4)), int64(4*upTo), most); err != nil || !bytes.Equal(lease.Bytes(), want) {
+		if err := sh.Reader().ReadStored(&lease, int64(4*from+random.IntN(4)), int64(4*upTo), most); err != nil || !bytes.Equal(lease.Bytes(), want) {
 			t.Fatalf("appends %d to %d in %d bytes: got %d, want %d (error %v)", from, upTo, most, lease.Len(), len(want), err)
 		}
 		got := make([]byte, len(want))
@@ -84,8 +84,8 @@ func TestReadStoredLeasesWholeAppendsWithinItsBounds(t *testing.T) {
 			t.Fatal("File points to other bytes")
 		}
 	}
-	if sh.Behind(0) != int64(len(slices.Concat(appends...))) || sh.Behind(239) == 0 || sh.Behind(240) != 0 {
-		t.Errorf("behind by %d, %d and %d bytes", sh.Behind(0), sh.Behind(239), sh.Behind(240))
+	if sh.Reader().Behind(0) != int64(len(slices.Concat(appends...))) || sh.Reader().Behind(239) == 0 || sh.Reader().Behind(240) != 0 {
+		t.Errorf("behind by %d, %d and %d bytes", sh.Reader().Behind(0), sh.Reader().Behind(239), sh.Reader().Behind(240))
 	}
 }
 
@@ -111,7 +111,7 @@ func TestReplicationDoesNotAllocate(t *testing.T) {
 		must(leader.Submit(a, b))
 		<-moved
 		end, _, _ := follower.Tail()
-		must(leader.ReadStored(lease, end, math.MaxInt64, int(end%20)<<10))
+		must(leader.Reader().ReadStored(lease, end, math.MaxInt64, int(end%20)<<10))
 		must(follower.AppendStored(lease.Bytes(), done))
 		must(<-done)
 		must(follower.Fault())
@@ -195,16 +195,16 @@ func TestResetHealsDamageWhereverItIsInterrupted(t *testing.T) {
 		leader.put("a=1", "b=2")
 		r.catchUp(leader)
 		r.must(r.s.checkpointer.checkpointAll(r.s.all()))
-		r.Verify(0)
+		r.Reader().Verify(0)
 		r.must(r.Fault())
 		r.overwrite(260)
-		if r.Verify(0); !errors.Is(r.Fault(), ErrCorrupt) {
+		if r.Reader().Verify(0); !errors.Is(r.Fault(), ErrCorrupt) {
 			t.Fatalf("fault %v", r.Fault())
 		}
 		r.disk.CutAfter(n)
 		finished = r.Reset(0) == nil
 		r.restart(disktest.CrashDrop)
-		if r.Verify(0); r.Fault() != nil {
+		if r.Reader().Verify(0); r.Fault() != nil {
 			r.must(r.Reset(0))
 		}
 		r.catchUp(leader)
@@ -258,8 +258,8 @@ func TestReadersTakeNoTruncationForDamage(t *testing.T) {
 		defer sp.Release()
 		for ; !stop.Load(); runtime.Gosched() {
 			st := r.State()
-			err := r.ReadBlocking(&sp, st.LogEnd-1, math.MaxInt64, 1)
-			r.Verify(st.LogEnd - 1)
+			err := r.Reader().ReadBlocking(&sp, st.LogEnd-1, math.MaxInt64, 1)
+			r.Reader().Verify(st.LogEnd - 1)
 			if st.LogStart > st.HighWatermark || st.HighWatermark > st.LogEnd || err != nil && !errors.Is(err, ErrOffsetOutOfRange) || r.Fault() != nil {
 				t.Errorf("%+v, read %v, fault %v", st, err, r.Fault())
 				return

@@ -223,9 +223,9 @@ func tryReadAll(t testing.TB, sh *Shard, from int64, maxBytes int) (map[int64][]
 	var sp Span
 	defer sp.Release()
 	for next := from; ; {
-		err := sh.Read(&sp, next, 1<<62, maxBytes)
+		err := sh.Reader().Read(&sp, next, 1<<62, maxBytes)
 		if isNeedsLoad(err) {
-			err = sh.ReadBlocking(&sp, next, 1<<62, maxBytes)
+			err = sh.Reader().ReadBlocking(&sp, next, 1<<62, maxBytes)
 		}
 		if err != nil {
 			return out, fmt.Errorf("read %d: %w", next, err)

@@ -92,12 +92,12 @@ func (s *headerScan) load(end int64) error {
 }
 
 // scanHeaders walks a segment's appends below a position. visit may be nil.
-func (sh *Shard) scanHeaders(s *segment, limit int64, visit func(model.AppendHeader, []byte)) (*headerScan, error) {
+func (s *segment) scanHeaders(limit int64, visit func(model.AppendHeader, []byte)) (*headerScan, error) {
 	scan := &headerScan{segment: s, limit: limit, position: ondisk.SegmentHeaderSize, latest: ondisk.NoTimestamp, latestBase: -1, next: s.base, visit: visit}
 	if limit == ondisk.SegmentHeaderSize {
 		return scan, nil
 	}
-	h, err := sh.store.handles.openSegment(s)
+	h, err := s.shard.store.handles.openSegment(s)
 	if err != nil {
 		return nil, err
 	}

@@ -537,7 +537,7 @@ func (h *history) times(i int) {
 			break
 		}
 	}
-	offset, timestamp, _, found, err := sh.OffsetForTimestamp(ts)
+	offset, timestamp, _, found, err := sh.Reader().OffsetForTimestamp(ts)
 	if h.disk.IsCut() {
 		return
 	}
@@ -550,7 +550,7 @@ func (h *history) times(i int) {
 			most, at = m.times[o], o
 		}
 	}
-	offset, timestamp, _, found, err = sh.MaxTimestamp()
+	offset, timestamp, _, found, err = sh.Reader().MaxTimestamp()
 	if h.disk.IsCut() {
 		return
 	}
@@ -661,7 +661,7 @@ func (h *history) found(i int, m *modelShard, clean bool, mode disktest.CrashMod
 func (h *history) timeOf(sh *Shard, offset int64) int64 {
 	var sp Span
 	defer sp.Release()
-	if err := sh.ReadBlocking(&sp, offset, 1<<62, 1); err != nil {
+	if err := sh.Reader().ReadBlocking(&sp, offset, 1<<62, 1); err != nil {
 		h.t.Fatal(err)
 	}
 	out := int64(0)

@@ -103,7 +103,7 @@ func (h *history) readPast(i int, sh *Shard, m *modelShard) {
 	var sp Span
 	defer sp.Release()
 	for next := m.start; next < m.end && !h.t.Failed(); {
-		err := sh.ReadBlocking(&sp, next, 1<<62, 1<<h.random.IntN(18))
+		err := sh.Reader().ReadBlocking(&sp, next, 1<<62, 1<<h.random.IntN(18))
 		if err == nil && !sp.Resident() {
 			err = sp.Load()
 		}
@@ -234,7 +234,7 @@ func readUntil(sh *Shard, from, end int64) (map[int64][]byte, error) {
 	var sp Span
 	defer sp.Release()
 	for next := from; next < end; {
-		if err := sh.ReadBlocking(&sp, next, 1<<62, 10_000); err != nil {
+		if err := sh.Reader().ReadBlocking(&sp, next, 1<<62, 10_000); err != nil {
 			return values, err
 		}
 		if err := sp.Load(); err != nil {

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
@@ -82,17 +81,17 @@ func (x *indexer) flush() {
 
 // loadIndex brings a segment's index into memory: from the index store, or, where nothing is there, by a
 // scan. It blocks.
-func (sh *Shard) loadIndex(s *segment) error {
+func (s *segment) loadIndex() error {
 	if s.index.complete() {
 		return nil
 	}
-	entries, err := sh.store.index.SegmentIndex(s.id(), s.published.Load())
+	entries, err := s.shard.store.index.SegmentIndex(s.id(), s.published.Load())
 	if err != nil {
-		sh.store.log.Warn("index entries cannot be read", "segment", s.path, "err", err)
-		return sh.rebuildIndex(s)
+		s.shard.store.log.Warn("index entries cannot be read", "segment", s.path, "err", err)
+		return s.rebuildIndex()
 	}
 	if len(entries) == 0 && s.published.Load() > ondisk.SegmentHeaderSize+walkMax {
-		return sh.rebuildIndex(s)
+		return s.rebuildIndex()
 	}
 	s.index.loaded(entries, true)
 	return nil
@@ -101,8 +100,8 @@ func (sh *Shard) loadIndex(s *segment) error {
 // rebuildIndex makes a segment's index again from its appends' headers. It blocks for as long as reading the
 // segment takes. Behind an append header that is damaged only what the index store knows is kept, behind what the disk does
 // not give all that was known.
-func (sh *Shard) rebuildIndex(s *segment) error {
-	h, err := sh.store.handles.openSegment(s)
+func (s *segment) rebuildIndex() error {
+	h, err := s.shard.store.handles.openSegment(s)
 	if err != nil {
 		return err
 	}
@@ -112,7 +111,7 @@ func (sh *Shard) rebuildIndex(s *segment) error {
 	if err != nil {
 		return err
 	}
-	stored, _ := sh.store.index.SegmentIndex(s.id(), s.published.Load())
+	stored, _ := s.shard.store.index.SegmentIndex(s.id(), s.published.Load())
 	scan := headerScan{segment: s, mapping: mapping, limit: limit}
 	scan.index.reset(true)
 	for pos := int64(ondisk.SegmentHeaderSize); ; {
@@ -121,7 +120,7 @@ func (sh *Shard) rebuildIndex(s *segment) error {
 		if scanErr == nil {
 			break
 		}
-		sh.store.warnDamage("segment is damaged", s, "position", scan.position, "err", scanErr)
+		s.shard.store.warnDamage("segment is damaged", s, "position", scan.position, "err", scanErr)
 		if errors.Is(scanErr, ErrStorage) {
 			s.index.loaded(stored, true)
 			limit = scan.position
@@ -140,28 +139,8 @@ func (sh *Shard) rebuildIndex(s *segment) error {
 		}
 	}
 	s.index.replace(&scan.index, limit, s.written.Load())
-	sh.store.metrics.IndexRebuilds.Add(1)
-	sh.store.log.Debug("segment index made again", "segment", s.path, "entries", len(scan.index.entries))
-	sh.store.indexer.enqueue(s)
+	s.shard.store.metrics.IndexRebuilds.Add(1)
+	s.shard.store.log.Debug("segment index made again", "segment", s.path, "entries", len(scan.index.entries))
+	s.shard.store.indexer.enqueue(s)
 	return nil
-}
-
-// repairAndRead makes the index of the segment again that holds the offset, and reads once more.
-func (sh *Shard) repairAndRead(sp *Span, offset, upTo int64, maxBytes int, cause error) error {
-	list := sh.list.Load()
-	i := list.find(offset)
-	if i == len(list.segments) {
-		return cause
-	}
-	s := list.segments[i]
-	sh.store.warnDamage("segment index is wrong", s, "offset", offset, "err", cause)
-	if err := sh.rebuildIndex(s); err != nil && !errors.Is(err, ErrOffsetOutOfRange) {
-		return err // out of range: it was replaced
-	}
-	sh.cursors.forget(s)
-	err := sh.read(sp, offset, upTo, maxBytes, true)
-	if indexWrong(err) {
-		err = fmt.Errorf("%w: segment %s: %w", ErrCorrupt, s.path, err) // the index is right, as far as it can be
-	}
-	return err
 }

@@ -33,7 +33,7 @@ func (c *logCut) replay(s *segment, visit func(h model.AppendHeader, stored []by
 	sh := s.shard
 	sh.mu.Unlock()
 	defer sh.mu.Lock()
-	_, err := sh.scanHeaders(s, limit, visit)
+	_, err := s.scanHeaders(limit, visit)
 	if errors.Is(err, ErrCorrupt) || err != nil && c.recovering && !diskio.Short(err) {
 		// Old damage must not keep the shard from being truncated or opened.
 		sh.store.warnDamage("segment is damaged: state derived from it is not restored", s, "err", err)

@@ -7,6 +7,17 @@ import (
 	"millrace/engine/ondisk"
 )
 
+// Reader reads the log of one shard: by offset, by time, and as it is stored. It is safe for concurrent use. Unless a
+// comment says otherwise, a method may block.
+type Reader struct {
+	shard   *Shard // for the log's bounds and its damage
+	list    *segmentSet
+	cursors cursorCache
+}
+
+// Behind estimates the bytes between offset and the log end. It does not block.
+func (r *Reader) Behind(offset int64) int64 { return r.list.Load().behind(offset) }
+
 // Read leases the stored bytes from the append or block that holds offset, or, where that was removed, from
 // the next one: at most about maxBytes, rounded to the end of a block, at least one block, and only what is
 // published. Where nothing is published at or above offset, or offset is not below upTo, the span is empty.
@@ -14,32 +25,32 @@ import (
 //
 // Read may be called on event loops: it does not block and does not allocate. Errors: ErrOffsetOutOfRange,
 // ErrNeedsLoad (call ReadBlocking elsewhere), ErrStorage, ErrShardDeleted. sp is released first.
-func (sh *Shard) Read(sp *Span, offset, upTo int64, maxBytes int) error {
-	return sh.read(sp, offset, upTo, maxBytes, false)
+func (r *Reader) Read(sp *Span, offset, upTo int64, maxBytes int) error {
+	return r.read(sp, offset, upTo, maxBytes, false)
 }
 
 // ReadBlocking is Read that brings into memory what is not there. After it sp.Load loads the bytes
 // themselves. It reports damage as ErrCorrupt.
-func (sh *Shard) ReadBlocking(sp *Span, offset, upTo int64, maxBytes int) error {
-	list := sh.list.Load()
-	err := sh.read(sp, offset, upTo, maxBytes, true)
-	if indexWrong(err) && !sh.changedSince(list) {
-		err = sh.repairAndRead(sp, offset, upTo, maxBytes, err)
+func (r *Reader) ReadBlocking(sp *Span, offset, upTo int64, maxBytes int) error {
+	list := r.list.Load()
+	err := r.read(sp, offset, upTo, maxBytes, true)
+	if indexWrong(err) && !r.changedSince(list) {
+		err = r.repairAndRead(sp, offset, upTo, maxBytes, err)
 	}
-	if err != nil && !errors.Is(err, ErrShardDeleted) && sh.changedSince(list) {
-		return sh.ReadBlocking(sp, offset, upTo, maxBytes)
+	if err != nil && !errors.Is(err, ErrShardDeleted) && r.changedSince(list) {
+		return r.ReadBlocking(sp, offset, upTo, maxBytes)
 	}
 	if errors.Is(err, ErrCorrupt) {
-		sh.noteDamage(offset+1, err)
-		err = sh.readBehindDamage(sp, offset, upTo, maxBytes, err)
+		r.shard.noteDamage(offset+1, err)
+		err = r.readBehindDamage(sp, offset, upTo, maxBytes, err)
 	}
 	return err
 }
 
 // ReadLoaded is ReadBlocking with the bytes in memory. Where the disk does not give all of them it takes no more than it must:
 // what stands before a place that cannot be read is good.
-func (sh *Shard) ReadLoaded(sp *Span, offset, upTo int64, maxBytes int) error {
-	err := sh.ReadBlocking(sp, offset, upTo, maxBytes)
+func (r *Reader) ReadLoaded(sp *Span, offset, upTo int64, maxBytes int) error {
+	err := r.ReadBlocking(sp, offset, upTo, maxBytes)
 	if err == nil {
 		err = sp.Load()
 	}
@@ -48,21 +59,21 @@ func (sh *Shard) ReadLoaded(sp *Span, offset, upTo int64, maxBytes int) error {
 	}
 	sp.Release()
 	if maxBytes > 1 && errors.Is(err, ErrStorage) {
-		return sh.ReadLoaded(sp, offset, upTo, 1)
+		return r.ReadLoaded(sp, offset, upTo, 1)
 	}
 	if errors.Is(err, ErrStorage) {
-		sh.verify(offset, 1)
+		r.verify(offset, 1)
 	}
 	return err
 }
 
-func (sh *Shard) read(sp *Span, offset, upTo int64, maxBytes int, blocking bool) error {
+func (r *Reader) read(sp *Span, offset, upTo int64, maxBytes int, blocking bool) error {
 	sp.Release()
-	if err := sh.unusable(); err != nil {
+	if err := r.shard.unusable(); err != nil {
 		return err
 	}
-	start := sh.logStart.Load()
-	sp.LogEnd = sh.logEnd.Load()
+	start := r.shard.logStart.Load()
+	sp.LogEnd = r.shard.logEnd.Load()
 	if offset < start || offset > sp.LogEnd {
 		return ErrOffsetOutOfRange
 	}
@@ -70,7 +81,7 @@ func (sh *Shard) read(sp *Span, offset, upTo int64, maxBytes int, blocking bool)
 	if offset >= min(upTo, sp.LogEnd) {
 		return nil
 	}
-	list := sh.list.Load()
+	list := r.list.Load()
 	i := list.find(offset)
 	if i == len(list.segments) {
 		return nil
@@ -79,55 +90,44 @@ func (sh *Shard) read(sp *Span, offset, upTo int64, maxBytes int, blocking bool)
 	for ; list.segments[i].gap && i+1 < len(list.segments) && list.segments[i+1].base < min(upTo, sp.LogEnd); i++ {
 		sp.Offset = list.segments[i+1].base
 	}
-	err := sh.readSegment(sp, list.segments[i], max(maxBytes, 1), blocking)
-	for blocking && err != nil && sh.replaced(&list, err) {
+	err := r.readSegment(sp, list.segments[i], max(maxBytes, 1), blocking)
+	for blocking && err != nil && r.list.replaced(&list, err) {
 		// At most once for each compaction that ends meanwhile.
 		if i = list.find(offset); i == len(list.segments) {
 			return nil
 		}
-		err = sh.readSegment(sp, list.segments[i], max(maxBytes, 1), true)
+		err = r.readSegment(sp, list.segments[i], max(maxBytes, 1), true)
 	}
 	if err == nil {
-		sh.store.readAhead.follow(sp)
+		r.shard.store.readAhead.follow(sp)
 	}
 	if err != nil && !blocking {
 		if !errors.Is(err, ErrCorrupt) {
-			sh.store.metrics.ReadsNotResident.Add(1)
+			r.shard.store.metrics.ReadsNotResident.Add(1)
 		}
 		return ErrNeedsLoad // a blocking read may also find a way around damage
 	}
-	if errors.Is(err, ErrOffsetOutOfRange) && offset >= sh.logStart.Load() {
+	if errors.Is(err, ErrOffsetOutOfRange) && offset >= r.shard.logStart.Load() {
 		// The segment left the log for another reason than the log start: the next look finds its successor.
 		return fmt.Errorf("read offset %d: %w", offset, ErrStorage)
 	}
 	return err
 }
 
-// replaced tells whether an error is of a segment that left the list since list was taken, and takes the list
-// anew: compaction has put another segment there.
-func (sh *Shard) replaced(list **segmentList, err error) bool {
-	now := sh.list.Load()
-	if now == *list || !errors.Is(err, ErrOffsetOutOfRange) {
-		return false
-	}
-	*list = now
-	return true
-}
-
 // readSegment plans the read in one segment.
-func (sh *Shard) readSegment(sp *Span, s *segment, maxBytes int, blocking bool) error {
+func (r *Reader) readSegment(sp *Span, s *segment, maxBytes int, blocking bool) error {
 	h := s.acquire()
 	if h == nil {
 		if !blocking {
 			return ErrNeedsLoad
 		}
 		var err error
-		if h, err = sh.store.handles.openSegment(s); err != nil {
+		if h, err = r.shard.store.handles.openSegment(s); err != nil {
 			return err
 		}
 	}
 	w := &sp.walk
-	if err := sh.planRead(sp, s, h, maxBytes, blocking); err != nil {
+	if err := r.planRead(sp, s, h, maxBytes, blocking); err != nil {
 		w.mapping, w.segment = nil, nil
 		h.release()
 		return err
@@ -141,7 +141,7 @@ func (sh *Shard) readSegment(sp *Span, s *segment, maxBytes int, blocking bool) 
 	return nil
 }
 
-func (sh *Shard) planRead(sp *Span, s *segment, h *handle, maxBytes int, blocking bool) error {
+func (r *Reader) planRead(sp *Span, s *segment, h *handle, maxBytes int, blocking bool) error {
 	w := &sp.walk
 	// next before published: an end remembered with it is then at most too low, which is found out.
 	next := s.next.Load()
@@ -160,15 +160,15 @@ func (sh *Shard) planRead(sp *Span, s *segment, h *handle, maxBytes int, blockin
 	hinted := false
 	if sp.resume.segment == s {
 		w.from = sp.resume.entry
-	} else if w.from, hinted = sh.cursors.find(s, sp.Offset); !hinted {
-		if err := sh.indexFloor(w, blocking); err != nil {
+	} else if w.from, hinted = r.cursors.find(s, sp.Offset); !hinted {
+		if err := r.indexFloor(w, blocking); err != nil {
 			return err
 		}
 	}
 	err := Guard(w)
 	if hinted && errors.Is(err, errBadLanding) {
 		*w = walk{segment: s, mapping: mapping, limit: limit, blocking: blocking, offset: sp.Offset, most: int64(maxBytes)}
-		if err = sh.indexFloor(w, blocking); err == nil {
+		if err = r.indexFloor(w, blocking); err == nil {
 			err = Guard(w)
 		}
 	}
@@ -177,15 +177,15 @@ func (sh *Shard) planRead(sp *Span, s *segment, h *handle, maxBytes int, blockin
 	}
 	switch {
 	case w.end == limit && !s.sealed.Load():
-		sh.cursors.note(s, ondisk.IndexEntry{Offset: next, Position: limit})
+		r.cursors.note(s, ondisk.IndexEntry{Offset: next, Position: limit})
 	case w.floors && w.end == w.floor.Position:
-		sh.cursors.note(s, w.floor)
+		r.cursors.note(s, w.floor)
 	}
 	return nil
 }
 
 // indexFloor finds the index entry to begin at, from the index store where it is not in memory.
-func (sh *Shard) indexFloor(w *walk, blocking bool) error {
+func (r *Reader) indexFloor(w *walk, blocking bool) error {
 	var ok bool
 	if w.from, ok = w.segment.index.floor(w.segment.base, w.offset); ok {
 		return nil
@@ -193,9 +193,48 @@ func (sh *Shard) indexFloor(w *walk, blocking bool) error {
 	if !blocking {
 		return ErrNeedsLoad
 	}
-	if err := sh.loadIndex(w.segment); err != nil {
+	if err := w.segment.loadIndex(); err != nil {
 		return err
 	}
 	w.from, _ = w.segment.index.floor(w.segment.base, w.offset)
 	return nil
+}
+
+// repairAndRead makes the index of the segment again that holds the offset, and reads once more.
+func (r *Reader) repairAndRead(sp *Span, offset, upTo int64, maxBytes int, cause error) error {
+	list := r.list.Load()
+	i := list.find(offset)
+	if i == len(list.segments) {
+		return cause
+	}
+	s := list.segments[i]
+	r.shard.store.warnDamage("segment index is wrong", s, "offset", offset, "err", cause)
+	if err := s.rebuildIndex(); err != nil && !errors.Is(err, ErrOffsetOutOfRange) {
+		return err // out of range: it was replaced
+	}
+	r.cursors.forget(s)
+	err := r.read(sp, offset, upTo, maxBytes, true)
+	if indexWrong(err) {
+		err = fmt.Errorf("%w: segment %s: %w", ErrCorrupt, s.path, err) // the index is right, as far as it can be
+	}
+	return err
+}
+
+// findAppend returns base offset and position of the append that holds offset, or of the next. sp is scratch space.
+func (r *Reader) findAppend(sp *Span, s *segment, offset int64) (base, position int64, err error) {
+	for range 2 {
+		sp.Offset = offset
+		err = r.readSegment(sp, s, 1, true)
+		if err == nil {
+			sp.Release()
+			return sp.Header.BaseOffset, sp.walk.headerPosition, nil
+		}
+		if !indexWrong(err) {
+			return 0, 0, err
+		}
+		if err := s.rebuildIndex(); err != nil {
+			return 0, 0, err
+		}
+	}
+	return 0, 0, fmt.Errorf("%w: segment %s: %w", ErrCorrupt, s.path, err)
 }

@@ -28,7 +28,7 @@ func TestOnlyAFastColdReaderStartsReadAhead(t *testing.T) {
 	var sp Span
 	defer sp.Release()
 	read := func(offset int64, bytes int) {
-		if err := sh.ReadLoaded(&sp, offset, 80, bytes); err != nil {
+		if err := sh.Reader().ReadLoaded(&sp, offset, 80, bytes); err != nil {
 			t.Fatal(err)
 		}
 		s.readAhead.workers.Wait()

@@ -18,7 +18,7 @@ func (g guarded) RunGuarded() error { return g() }
 func readGuarded(sh *Shard, offset int64) (map[int64][]byte, error) {
 	var sp Span
 	defer sp.Release()
-	if err := sh.ReadLoaded(&sp, offset, 1<<62, 1000); err != nil {
+	if err := sh.Reader().ReadLoaded(&sp, offset, 1<<62, 1000); err != nil {
 		return nil, err
 	}
 	values := map[int64][]byte{}
@@ -60,7 +60,7 @@ func TestFailingReadsCostTheirRange(t *testing.T) {
 					t.Errorf("offset %d: %v", offset, err)
 				}
 			}
-			if _, _, _, _, err := sh.OffsetForTimestamp(1000 + first/10); !errors.Is(err, ErrStorage) || errors.Is(err, ErrCorrupt) {
+			if _, _, _, _, err := sh.Reader().OffsetForTimestamp(1000 + first/10); !errors.Is(err, ErrStorage) || errors.Is(err, ErrCorrupt) {
 				t.Errorf("look-up by time: %v", err)
 			}
 			for _, offset := range []int64{0, first - 1, after, 89} {
@@ -91,7 +91,7 @@ func TestReadBeforeABadPlace(t *testing.T) {
 	}
 	for offset, good := range map[int64]bool{0: true, 39: true, 50: false} {
 		var sp Span
-		err := sh.ReadLoaded(&sp, offset, 1<<62, 1<<20)
+		err := sh.Reader().ReadLoaded(&sp, offset, 1<<62, 1<<20)
 		if (err == nil) != good || err != nil && !errors.Is(err, ErrStorage) || (sp.handle != nil) != good {
 			t.Errorf("offset %d: %v, leased %v", offset, err, sp.handle != nil)
 		}

@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"math"
-
 	"millrace/diskio"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
@@ -45,23 +43,23 @@ func (s *Stored) Release() { s.span.Release() }
 // ReadStored leases the appends from the one that holds offset, or the next, that begin below upTo: at most maxBytes, but at
 // least one. The lease is empty if offset is the log end or not below upTo. s is released first. It blocks, reads only
 // headers and does not allocate. Errors: ErrOffsetOutOfRange, ErrCorrupt, ErrStorage, ErrShardDeleted.
-func (sh *Shard) ReadStored(s *Stored, offset, upTo int64, maxBytes int) error {
+func (r *Reader) ReadStored(s *Stored, offset, upTo int64, maxBytes int) error {
 	for {
 		s.Release()
 		s.tail.next = offset
-		if err := sh.unusable(); err != nil {
+		if err := r.shard.unusable(); err != nil {
 			return err
 		}
-		list, in, err := sh.extentAt(offset)
+		list, in, err := r.extentAt(offset)
 		if err != nil || in.segment == nil || offset >= upTo {
 			return err
 		}
 		if err = s.lease(in, offset, upTo, int64(maxBytes)); err == nil {
 			return nil
 		}
-		if !sh.changedSince(list) {
+		if !r.changedSince(list) {
 			s.Release()
-			sh.noteDamage(in.next, err)
+			r.shard.noteDamage(in.next, err)
 			return err
 		}
 	}
@@ -74,13 +72,13 @@ type extent struct {
 }
 
 // extentAt finds the segment that holds offset. There is none at the log end.
-func (sh *Shard) extentAt(offset int64) (list *segmentList, in extent, err error) {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	if offset < sh.logStart.Load() || offset > sh.logEnd.Load() {
+func (r *Reader) extentAt(offset int64) (list *segmentList, in extent, err error) {
+	r.shard.mu.Lock()
+	defer r.shard.mu.Unlock()
+	if offset < r.shard.logStart.Load() || offset > r.shard.logEnd.Load() {
 		return nil, in, ErrOffsetOutOfRange
 	}
-	list = sh.list.Load()
+	list = r.list.Load()
 	if i := list.find(offset); i < len(list.segments) {
 		s := list.segments[i]
 		in = extent{s, s.published.Load(), s.next.Load()}
@@ -90,10 +88,10 @@ func (sh *Shard) extentAt(offset int64) (list *segmentList, in extent, err error
 
 // changedSince tells whether a failed read may have raced with a truncation, reset, deletion or compaction. Taking the lock
 // waits for one that is half applied.
-func (sh *Shard) changedSince(list *segmentList) bool {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	return sh.list.Load() != list || sh.deleted.Load()
+func (r *Reader) changedSince(list *segmentList) bool {
+	r.shard.mu.Lock()
+	defer r.shard.mu.Unlock()
+	return r.list.Load() != list || r.shard.deleted.Load()
 }
 
 func (s *Stored) lease(in extent, offset, upTo, maxBytes int64) error {
@@ -118,7 +116,7 @@ func (s *Stored) lease(in extent, offset, upTo, maxBytes int64) error {
 		sp.end, sp.walk = sp.walk.end, walk{}
 	}
 	if err == nil {
-		sh.cursors.note(in.segment, ondisk.IndexEntry{Offset: s.tail.next, Position: sp.end})
+		sh.reader.cursors.note(in.segment, ondisk.IndexEntry{Offset: s.tail.next, Position: sp.end})
 	}
 	return err
 }
@@ -127,13 +125,13 @@ func (s *Stored) lease(in extent, offset, upTo, maxBytes int64) error {
 // the mapping would fault in the pages around the header, which sendfile does not need.
 func (s *Stored) locate(h *handle, offset int64) (int64, error) {
 	sh := h.segment.shard
-	if at, ok := sh.cursors.find(h.segment, offset); ok && !at.Block {
+	if at, ok := sh.reader.cursors.find(h.segment, offset); ok && !at.Block {
 		var header model.AppendHeader
 		if _, err := h.file.ReadAt(s.frame[:], at.Position); err == nil && header.Parse(s.frame[:], sh.identity) == nil && header.BaseOffset == offset {
 			return at.Position, nil
 		}
 	}
-	_, position, err := sh.findAppend(&s.span, h.segment, offset)
+	_, position, err := sh.reader.findAppend(&s.span, h.segment, offset)
 	return position, err
 }
 
@@ -168,17 +166,4 @@ func (t *tailWalk) RunGuarded() error {
 		w.end, t.next = w.end+int64(h.Length), h.LastOffset+1
 	}
 	return nil
-}
-
-// Behind estimates the bytes between offset and the log end. It does not block.
-func (sh *Shard) Behind(offset int64) (bytes int64) {
-	list := sh.list.Load()
-	for _, s := range list.segments[list.find(offset):] {
-		from, _ := s.index.floor(s.base, offset)
-		next := s.next.Load()
-		if rest := s.published.Load() - from.Position; next > max(offset, from.Offset) && rest > 0 {
-			bytes += int64(math.Ceil(float64(rest) * min(float64(next-offset)/float64(next-from.Offset), 1)))
-		}
-	}
-	return bytes
 }

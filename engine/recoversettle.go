@@ -43,7 +43,7 @@ func (r *shardRecovery) settle() {
 			sh.store.lost.Store(true)
 		}
 	}
-	sh.list.Store(&segmentList{r.segments})
+	sh.list.reset(r.segments)
 	sh.next = next
 	sh.logEnd.Store(next)
 	sh.resumeReplication(high, 0) // until EnsureShard says whether there are followers

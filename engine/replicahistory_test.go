@@ -108,7 +108,7 @@ func (r *testReplica) pull(leader *testReplica, maxBytes int) (matched bool) {
 	}
 	var s Stored
 	defer s.Release()
-	leader.must(leader.ReadStored(&s, end, theirs.LogEnd, maxBytes))
+	leader.must(leader.Reader().ReadStored(&s, end, theirs.LogEnd, maxBytes))
 	if s.Len() > 0 {
 		r.must(appendStored(r.Shard, s.Bytes()))
 	}

@@ -56,7 +56,7 @@ func (sh *Shard) clearLog(start int64) {
 	defer sh.mu.Unlock()
 	sh.checkpoint.version.Add(1)
 	sh.closeSegmentsLocked()
-	sh.list.Store(&segmentList{})
+	sh.list.reset()
 	sh.active, sh.next, sh.unflushed = nil, start, 0
 	sh.anchored.Store(false)
 	sh.logEnd.Store(start)

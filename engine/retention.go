@@ -160,7 +160,7 @@ func (sh *Shard) deleteSegments(n int, start int64) error {
 	sh.followerCache.DropBelow(start)
 	sh.states.trim(start)
 	// The writer may have added a segment since.
-	sh.list.Store(&segmentList{append([]*segment(nil), sh.list.Load().segments[n:]...)})
+	sh.list.dropFirst(n)
 	sh.mu.Unlock()
 	for _, s := range list.segments[:n] {
 		sh.discard(s)
@@ -210,7 +210,7 @@ func (sh *Shard) letGo(s *segment) {
 	store := sh.store
 	s.removed.Store(true)
 	sh.dropUnsynced(s)
-	sh.cursors.forget(s)
+	sh.reader.cursors.forget(s)
 	store.handles.forget(s)
 	aside := s.path + deletedSuffix
 	if err := store.fs.Rename(s.path, aside); err != nil {

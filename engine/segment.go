@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -101,47 +100,6 @@ func (s *segment) retentionTime() int64 {
 		return ts
 	}
 	return s.lastWritten.Load()
-}
-
-// segmentList is a shard's log in order of offsets: an immutable snapshot. The last is the active one.
-type segmentList struct{ segments []*segment }
-
-// replace returns the list with s instead of the segments from old's first to its last, which stand in it one
-// after the other.
-func (l *segmentList) replace(old []*segment, s *segment) *segmentList {
-	i := slices.Index(l.segments, old[0])
-	out := make([]*segment, 0, len(l.segments)-len(old)+1)
-	out = append(append(out, l.segments[:i]...), s)
-	return &segmentList{append(out, l.segments[i+len(old):]...)}
-}
-
-// find returns the position of the segment that holds offset, or of the first above it where it was
-// removed; len where there is none.
-func (l *segmentList) find(offset int64) int {
-	lo, hi := 0, len(l.segments)
-	for lo < hi {
-		mid := int(uint(lo+hi) >> 1)
-		if l.segments[mid].next.Load() > offset {
-			hi = mid
-		} else {
-			lo = mid + 1
-		}
-	}
-	return lo
-}
-
-// with returns the list with another segment at its end.
-func (l *segmentList) with(s *segment) *segmentList {
-	out := make([]*segment, 0, len(l.segments)+1)
-	return &segmentList{append(append(out, l.segments...), s)}
-}
-
-// active returns the last segment, nil where there is none.
-func (l *segmentList) active() *segment {
-	if len(l.segments) == 0 {
-		return nil
-	}
-	return l.segments[len(l.segments)-1]
 }
 
 // noteAppend adds the stored append b to the in-memory index and the largest timestamp. It reports whether the segment

@@ -170,7 +170,7 @@ func readSegment(t *testing.T, disk *disktest.Disk, forged bool) {
 	var span Span
 	defer span.Release()
 	for offset := state.LogStart; offset < min(state.LogEnd, state.LogStart+100); offset++ {
-		err := sh.ReadBlocking(&span, offset, 1<<62, 1<<20)
+		err := sh.Reader().ReadBlocking(&span, offset, 1<<62, 1<<20)
 		if err == nil {
 			err = span.Load()
 		}

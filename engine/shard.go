@@ -24,7 +24,7 @@ type State struct {
 	Quarantined bool
 }
 
-// Shard is one partition's log. Submit, State, Read, Watch and Unwatch may be called on event loops; the
+// Shard is one partition's log. Submit, State, Watch and Unwatch may be called on event loops; the
 // other methods may block.
 type Shard struct {
 	id       model.ShardID
@@ -42,8 +42,8 @@ type Shard struct {
 	damage        atomic.Pointer[damage]
 	gapsEnd       atomic.Int64 // end offset of the last gap segment
 	watchers      watchers
-	list          atomic.Pointer[segmentList]
-	cursors       cursorCache
+	list          segmentSet
+	reader        Reader
 	consumerCache tailcache.Log
 	followerCache tailcache.Log
 	flushWaits    atomic.Bool  // its flush.ms runs
@@ -151,13 +151,10 @@ func (sh *Shard) EpochAt(offset int64) int32 {
 }
 
 // Size returns the bytes of the log's segments, as far as they are published.
-func (sh *Shard) Size() int64 {
-	var n int64
-	for _, s := range sh.list.Load().segments {
-		n += s.published.Load()
-	}
-	return n
-}
+func (sh *Shard) Size() int64 { return sh.list.Load().size() }
+
+// Reader returns the reading side of the shard.
+func (sh *Shard) Reader() *Reader { return &sh.reader }
 
 // ProducerState is what DescribeProducers tells of a producer.
 type ProducerState struct {
@@ -232,7 +229,8 @@ func newShard(s *Store, id model.ShardID) *Shard {
 	sh.idle = sync.NewCond(&sh.mu)
 	sh.resetStates()
 	sh.leaderEpoch.Store(-1)
-	sh.list.Store(&segmentList{})
+	sh.list.reset()
+	sh.reader.shard, sh.reader.list = sh, &sh.list
 	sh.nextNumber = 1
 	sh.replicatedEnd = Unreplicated
 	sh.tombstoneBound.Store(Unreplicated)

@@ -7,7 +7,7 @@ import (
 	"millrace/engine/model"
 )
 
-// Span is a lease on stored bytes of one segment, given by Shard.Read: whole appends and blocks, of which
+// Span is a lease on stored bytes of one segment, given by Reader.Read: whole appends and blocks, of which
 // the first may stand inside its append. Its owner uses it again and again; Release ends the lease. A Span
 // belongs to one goroutine at a time.
 type Span struct {

@@ -23,7 +23,7 @@ func (r *StateReplay) Segment(baseOffset int64) {
 		sh.active.index.reset(false) // bounds memory
 	}
 	sh.active = newSegment(sh, &ondisk.SegmentHeader{BaseOffset: baseOffset}, "")
-	sh.list.Store(sh.list.Load().with(sh.active))
+	sh.list.add(sh.active)
 }
 
 // Append applies the segment's next append, which must have been verified.

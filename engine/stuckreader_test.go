@@ -45,7 +45,7 @@ func TestRepairedGapIsAWholeLog(t *testing.T) {
 			s = openTest(t, o)
 			sh = s.shard(1, ShardConfig{CleanupCompact: true})
 			wantLog(t, sh, want)
-			if _, _, _, found, err := sh.OffsetForTimestamp(0); !found || err != nil {
+			if _, _, _, found, err := sh.Reader().OffsetForTimestamp(0); !found || err != nil {
 				t.Errorf("search by time: found %v, %v", found, err)
 			}
 			s.compaction.look(time.Now(), time.Now())
@@ -91,8 +91,8 @@ func TestReadingResumesAtNextGoodOffset(t *testing.T) {
 				flip()
 				want, inspected := (i+1)*records, int64(0)
 				err := inspect.Walk(o.Dir, o.FS, &inspect.Visitor{Damage: func(d *inspect.Damage) error { inspected = d.NextGood; return nil }})
-				next, nextErr := sh.NextGoodOffset(i * records)
-				sh.cursors.forget(first)
+				next, nextErr := sh.Reader().NextGoodOffset(i * records)
+				sh.reader.cursors.forget(first)
 				values, readErr := readUntil(sh, want, appends*records+1)
 				if err = errors.Join(err, nextErr, readErr); err != nil || next != want || inspected != want || len(values) != int(appends*records+1-want) {
 					t.Errorf("size %d, byte %d of append %d: offsets %d and %d, want %d; %d records, %v", size, within, i, next, inspected, want, len(values), err)

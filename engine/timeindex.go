@@ -12,12 +12,12 @@ import (
 
 // OffsetForTimestamp finds the first record, in order of offsets, that is not older than ts, in
 // [log start, high watermark). found is false where there is none. It blocks.
-func (sh *Shard) OffsetForTimestamp(ts int64) (offset, timestamp int64, epoch int32, found bool, err error) {
-	if err := sh.unusable(); err != nil {
+func (r *Reader) OffsetForTimestamp(ts int64) (offset, timestamp int64, epoch int32, found bool, err error) {
+	if err := r.shard.unusable(); err != nil {
 		return -1, -1, -1, false, err
 	}
-	start, end := sh.logStart.Load(), sh.highWatermark.Load()
-	list := sh.list.Load()
+	start, end := r.shard.logStart.Load(), r.shard.highWatermark.Load()
+	list := r.list.Load()
 	for _, s := range list.segments {
 		if s.next.Load() <= start || s.maxTimestamp.Load() < ts {
 			continue
@@ -26,8 +26,8 @@ func (sh *Shard) OffsetForTimestamp(ts int64) (offset, timestamp int64, epoch in
 			break
 		}
 		search := timeSearch{from: start, below: end, ts: ts}
-		if err := sh.search(s, &search); sh.replaced(&list, err) {
-			return sh.OffsetForTimestamp(ts)
+		if err := s.search(&search); r.list.replaced(&list, err) {
+			return r.OffsetForTimestamp(ts)
 		} else if err != nil {
 			return -1, -1, -1, false, fmt.Errorf("offset for timestamp %d: %w", ts, err)
 		}
@@ -40,12 +40,12 @@ func (sh *Shard) OffsetForTimestamp(ts int64) (offset, timestamp int64, epoch in
 
 // MaxTimestamp finds the first record that has the largest timestamp of all in [log start, high watermark).
 // found is false where no record has a time. It blocks.
-func (sh *Shard) MaxTimestamp() (offset, timestamp int64, epoch int32, found bool, err error) {
-	if err := sh.unusable(); err != nil {
+func (r *Reader) MaxTimestamp() (offset, timestamp int64, epoch int32, found bool, err error) {
+	if err := r.shard.unusable(); err != nil {
 		return -1, -1, -1, false, err
 	}
-	start, end := sh.logStart.Load(), sh.highWatermark.Load()
-	list := sh.list.Load()
+	start, end := r.shard.logStart.Load(), r.shard.highWatermark.Load()
+	list := r.list.Load()
 	best := timeSearch{timestamp: ondisk.NoTimestamp}
 	for _, s := range list.segments {
 		if s.next.Load() <= start || s.base >= end || s.maxTimestamp.Load() <= best.timestamp {
@@ -56,14 +56,14 @@ func (sh *Shard) MaxTimestamp() (offset, timestamp int64, epoch int32, found boo
 			// The append that had it may lie below the log start: look at all.
 			search.ts, search.largest = math.MinInt64, true
 		}
-		err := sh.search(s, &search)
+		err := s.search(&search)
 		if err == nil && !search.found && !search.largest && s.next.Load() > end {
 			// The segment's largest timestamp lies above the high watermark.
 			search = timeSearch{from: start, below: end, ts: math.MinInt64, largest: true}
-			err = sh.search(s, &search)
+			err = s.search(&search)
 		}
-		if sh.replaced(&list, err) {
-			return sh.MaxTimestamp()
+		if r.list.replaced(&list, err) {
+			return r.MaxTimestamp()
 		} else if err != nil {
 			return -1, -1, -1, false, fmt.Errorf("largest timestamp: %w", err)
 		}
@@ -97,13 +97,13 @@ type timeSearch struct {
 }
 
 // search runs a search from the index entry before which every record is older.
-func (sh *Shard) search(s *segment, t *timeSearch) error {
-	h, err := sh.store.handles.openSegment(s)
+func (s *segment) search(t *timeSearch) error {
+	h, err := s.shard.store.handles.openSegment(s)
 	if err != nil {
 		return err
 	}
 	defer h.release()
-	if err := sh.loadIndex(s); err != nil {
+	if err := s.loadIndex(); err != nil {
 		return err
 	}
 	t.segment, t.limit = s, s.published.Load()

@@ -32,12 +32,12 @@ func TestTimeSearchOutlivesItsSegment(t *testing.T) {
 		})
 		stacks := make([]byte, 1<<20)
 		eventually(t, "the search waits for the file", func() bool {
-			return bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("(*Shard).search("))
+			return bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("(*segment).search("))
 		})
 		if _, err := sh.DeleteRecords(2); err != nil {
 			t.Fatal(err)
 		}
 	}
-	f(func(sh *Shard) (int64, int64, int32, bool, error) { return sh.OffsetForTimestamp(0) })
-	f((*Shard).MaxTimestamp)
+	f(func(sh *Shard) (int64, int64, int32, bool, error) { return sh.Reader().OffsetForTimestamp(0) })
+	f(func(sh *Shard) (int64, int64, int32, bool, error) { return sh.Reader().MaxTimestamp() })
 }

@@ -19,7 +19,7 @@ func (r *testReplica) headers(from int64) (list []model.AppendHeader) {
 	var s Stored
 	defer s.Release()
 	for state := r.State(); from < state.LogEnd; from = s.Next() {
-		r.must(r.ReadStored(&s, from, state.LogEnd, 1<<20))
+		r.must(r.Reader().ReadStored(&s, from, state.LogEnd, 1<<20))
 		var h model.AppendHeader
 		for b := s.Bytes(); len(b) > 0; b = b[h.Length:] {
 			if r.must(h.Parse(b, r.identity)); h.Kind != model.KindEmpty {

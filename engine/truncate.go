@@ -74,11 +74,11 @@ func (sh *Shard) truncateTo(offset int64) error {
 	list := sh.list.Load()
 	i := list.find(offset)
 	s := list.segments[i]
-	cut, position, err := sh.findAppend(new(Span), s, offset)
+	cut, position, err := sh.reader.findAppend(new(Span), s, offset)
 	if err != nil {
 		return fmt.Errorf("truncate to %d: %w", offset, err)
 	}
-	below, err := sh.scanHeaders(s, position, nil)
+	below, err := s.scanHeaders(position, nil)
 	if err != nil {
 		return fmt.Errorf("truncate to %d: %w", offset, err)
 	}
@@ -122,10 +122,10 @@ func (sh *Shard) truncateTo(offset int64) error {
 	sh.cutHighWatermarkLocked(&d, cut)
 	sh.logEnd.Store(cut)
 	sh.active.previous = nil
-	sh.list.Store(&segmentList{append(append([]*segment(nil), kept...), sh.active)})
+	sh.list.reset(kept, []*segment{sh.active})
 	sh.invalidateCaches()
 	sh.mu.Unlock()
-	sh.cursors.forget(s)
+	sh.reader.cursors.forget(s)
 	err = sh.commitCut(c.batch, cut, gone)
 	sh.store.checkpointer.checkpoints.Unlock()
 	for _, g := range gone {
@@ -135,25 +135,6 @@ func (sh *Shard) truncateTo(offset int64) error {
 	}
 	sh.noteChanged(0)
 	return err
-}
-
-// findAppend returns base offset and position of the append that holds offset, or of the next. sp is scratch space.
-func (sh *Shard) findAppend(sp *Span, s *segment, offset int64) (base, position int64, err error) {
-	for range 2 {
-		sp.Offset = offset
-		err = sh.readSegment(sp, s, 1, true)
-		if err == nil {
-			sp.Release()
-			return sp.Header.BaseOffset, sp.walk.headerPosition, nil
-		}
-		if !indexWrong(err) {
-			return 0, 0, err
-		}
-		if err := sh.rebuildIndex(s); err != nil {
-			return 0, 0, err
-		}
-	}
-	return 0, 0, fmt.Errorf("%w: segment %s: %w", ErrCorrupt, s.path, err)
 }
 
 // commitCut records the cut as a checkpoint at the start of the new segment: recovery begins there.

@@ -312,9 +312,9 @@ func (f *fetchRequest) listAborted(s *fetchSlot, block bool) (err error) {
 
 func (f *fetchRequest) read(s *fetchSlot, limit int, block bool) error {
 	if block {
-		return s.found.Shard.ReadLoaded(&s.span, s.spanOffset, s.upTo, limit)
+		return s.found.Shard.Reader().ReadLoaded(&s.span, s.spanOffset, s.upTo, limit)
 	}
-	if err := s.found.Shard.Read(&s.span, s.spanOffset, s.upTo, limit); err != nil {
+	if err := s.found.Shard.Reader().Read(&s.span, s.spanOffset, s.upTo, limit); err != nil {
 		return err
 	}
 	if !s.span.Resident() {

@@ -145,9 +145,9 @@ func (s *Server) listOffset(r *call.Request, req *kmsg.ListOffsetsRequest, topic
 
 func lookUpTime(sh *engine.Shard, timestamp int64) (offset, at int64, epoch int32, found bool, err error) {
 	if timestamp == offsetMaxTimestamp {
-		return sh.MaxTimestamp()
+		return sh.Reader().MaxTimestamp()
 	}
-	return sh.OffsetForTimestamp(timestamp)
+	return sh.Reader().OffsetForTimestamp(timestamp)
 }
 
 // offsetSpecAllowed tells whether a version knows what a negative timestamp stands for.

@@ -66,7 +66,7 @@ func (s *Server) logDamage(p readPlace, fields []any) {
 	}
 	s.damage.search.Go(func() {
 		defer s.damage.searching.Store(false)
-		if next, err := p.shard.NextGoodOffset(p.offset); err == nil && next > p.offset {
+		if next, err := p.shard.Reader().NextGoodOffset(p.offset); err == nil && next > p.offset {
 			fields = append(fields, "next_good_offset", next, "remedy", "move consumers there with `millrace group reset-offsets --to-offset`")
 		}
 		s.o.Logger.Error(message, fields...)

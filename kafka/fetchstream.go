@@ -112,7 +112,7 @@ func (t *fetchStream) encode(s *fetchSlot) *perf.Buffer {
 	l, h, shard := t.request.loop, &s.hole, s.found.Shard
 	defer s.span.Release()
 	// A little more than the hole, since records are larger when they are stored.
-	if shard.Read(&s.span, h.offset, s.upTo, min(h.bytes+streamHeadBytes, streamPieceBytes)) != nil || !s.span.Resident() {
+	if shard.Reader().Read(&s.span, h.offset, s.upTo, min(h.bytes+streamHeadBytes, streamPieceBytes)) != nil || !s.span.Resident() {
 		return nil
 	}
 	if s.span.Len() > loopReplyMax {

@@ -65,7 +65,7 @@ func (r *echoRequest) EncodeAppend(b *model.Builder, offset int64) error {
 func (r *echoRequest) Appended(a *engine.Append) {
 	var span engine.Span
 	defer span.Release()
-	if err := errors.Join(a.Err, r.shard.ReadLoaded(&span, a.BaseOffset, a.LastOffset+1, 1)); err != nil {
+	if err := errors.Join(a.Err, r.shard.Reader().ReadLoaded(&span, a.BaseOffset, a.LastOffset+1, 1)); err != nil {
 		r.reply(err)
 		return
 	}

@@ -207,7 +207,7 @@ func (v *view) startOf(p *parameters, sh *engine.Shard, state engine.State) (int
 
 // offsetAt returns the offset of the first record that is not older than a time, or the high watermark.
 func offsetAt(sh *engine.Shard, state engine.State, unixMilli int64) (int64, error) {
-	offset, _, _, found, err := sh.OffsetForTimestamp(unixMilli)
+	offset, _, _, found, err := sh.Reader().OffsetForTimestamp(unixMilli)
 	if err != nil || !found {
 		return state.HighWatermark, err
 	}

@@ -209,7 +209,7 @@ func (h *powerHistory) readAll(sh *engine.Shard, name string, p int, from int64)
 	var sp engine.Span
 	defer sp.Release()
 	for next := from; next < sh.State().LogEnd; {
-		err := sh.ReadBlocking(&sp, next, 1<<62, 1<<20)
+		err := sh.Reader().ReadBlocking(&sp, next, 1<<62, 1<<20)
 		if err == nil && !sp.Resident() {
 			err = sp.Load()
 		}

@@ -356,7 +356,7 @@ func sweepLog(t *testing.T, sh *engine.Shard, l *powerLog, log *logBuffer, unrec
 func sweepRead(sh *engine.Shard, offset int64) (values map[int64][]byte, next int64, err error) {
 	var sp engine.Span
 	defer sp.Release()
-	if err := sh.ReadBlocking(&sp, offset, 1<<62, 1<<20); err != nil {
+	if err := sh.Reader().ReadBlocking(&sp, offset, 1<<62, 1<<20); err != nil {
 		return nil, 0, err
 	}
 	if sp.Len() == 0 {

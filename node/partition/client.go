@@ -188,7 +188,7 @@ func locateOffset(shard *engine.Shard, p Position) Location {
 func locateTime(shard *engine.Shard, unixMilli int64) (Location, error) {
 	at := endOf(shard)
 	at.LogEnd = shard.NextOffset()
-	offset, _, _, found, err := shard.OffsetForTimestamp(unixMilli)
+	offset, _, _, found, err := shard.Reader().OffsetForTimestamp(unixMilli)
 	if err != nil {
 		return at, errors.Join(rpc.ErrRetry, err)
 	}

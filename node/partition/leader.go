@@ -88,7 +88,7 @@ func (l *leader) load(shard *engine.Shard, q ReadRequest, unpackBytesMax int64, 
 		if !errors.Is(err, engine.ErrOffsetOutOfRange) && !shard.Gone() {
 			l.service.warnUnreadable(q, err)
 		}
-		if next, failed := shard.NextGoodOffset(p.Next); failed == nil && next > q.Offset {
+		if next, failed := shard.Reader().NextGoodOffset(p.Next); failed == nil && next > q.Offset {
 			p.Next, err = min(next, p.Limit), nil
 		} else {
 			err = rpc.ErrRetry

@@ -85,8 +85,8 @@ func (r *Reader) Scan(log *engine.Shard, scan Scan, v Visitor) (next int64, err 
 		}
 	}
 	if scan.Blocking {
-		err = log.ReadLoaded(&s.span, scan.From, scan.To, scan.BytesMax)
-	} else if err = log.Read(&s.span, scan.From, scan.To, scan.BytesMax); err == nil && !s.span.Resident() {
+		err = log.Reader().ReadLoaded(&s.span, scan.From, scan.To, scan.BytesMax)
+	} else if err = log.Reader().Read(&s.span, scan.From, scan.To, scan.BytesMax); err == nil && !s.span.Resident() {
 		err = engine.ErrNeedsLoad
 	}
 	if err != nil {

@@ -157,7 +157,7 @@ func (f *feed) seat(p *partition, image *cluster.Image, pulled pull) bool {
 		p.review(image)
 	}
 	if next := pulled.Next; ok && pulled.corrupt {
-		p.diskJob(func() error { shard.Verify(next); return nil }, func(error) { p.sweep() })
+		p.diskJob(func() error { shard.Reader().Verify(next); return nil }, func(error) { p.sweep() })
 	}
 	return ok
 }

@@ -150,7 +150,7 @@ func (p *pair) awaitEqual(t *testing.T, end int64) {
 			eventually(t, "all is committed", func() bool { s := shard.State(); return s.HighWatermark == end && s.LogEnd == end })
 			var stored engine.Stored
 			for offset := int64(0); offset < end; offset = stored.Next() {
-				must(0, shard.ReadStored(&stored, offset, end, 1<<20))
+				must(0, shard.Reader().ReadStored(&stored, offset, end, 1<<20))
 				logs[i] = append(logs[i], stored.Bytes()...)
 			}
 			stored.Release()

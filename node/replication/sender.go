@@ -98,7 +98,7 @@ func (s *sender) plan(at *seat) (job read, ok bool) {
 	if job.Kind == replica.Records && job.from < job.upTo {
 		if job.throttles = s.throttlesOf(p); job.throttles != [2]*throttle{} {
 			job.lane = throttledLane
-		} else if p.shard().Behind(job.from) > bulkBytes {
+		} else if p.shard().Reader().Behind(job.from) > bulkBytes {
 			job.lane = bulkLane
 		}
 		if job.lane <= s.lane { // otherwise the answer only redirects
@@ -163,7 +163,7 @@ func (s *sender) addRecords(at *seat, job *read) {
 	}
 	l := s.leases[s.leased]
 	l.shard, l.offset = job.shard, job.from
-	err := job.shard.ReadStored(&l.Stored, job.from, job.upTo, job.most)
+	err := job.shard.Reader().ReadStored(&l.Stored, job.from, job.upTo, job.most)
 	switch {
 	case job.shard.State().LeaderEpoch != job.epoch: // the log may have been truncated and refilled since the pull was matched
 		l.Release()
@@ -238,7 +238,7 @@ func (s *sender) flush() error {
 	for _, l := range s.leases[:s.leased] {
 		l.Release()
 		if errors.Is(err, syscall.EIO) || errors.Is(err, io.ErrUnexpectedEOF) {
-			l.shard.Verify(l.offset)
+			l.shard.Reader().Verify(l.offset)
 		}
 	}
 	s.r.Metrics.SentBytes.Add(int64(s.size))

@@ -1,0 +1,90 @@
+package engine
+
+import (
+	"errors"
+	"math"
+	"slices"
+	"sync/atomic"
+)
+
+// segmentSet holds the segments of a shard's log. Readers take a snapshot without a lock. Changes need Shard.mu, unless
+// the shard is not shared yet.
+type segmentSet struct{ list atomic.Pointer[segmentList] }
+
+// Load returns the current snapshot. Every change makes a new one, so pointers tell whether there was any.
+func (set *segmentSet) Load() *segmentList { return set.list.Load() }
+
+// reset makes the log consist of the parts, in their order.
+func (set *segmentSet) reset(parts ...[]*segment) {
+	set.list.Store(&segmentList{slices.Concat(parts...)})
+}
+
+// add puts a segment at the end.
+func (set *segmentSet) add(s *segment) { set.reset(set.Load().segments, []*segment{s}) }
+
+// dropFirst takes the n oldest segments out.
+func (set *segmentSet) dropFirst(n int) { set.reset(set.Load().segments[n:]) }
+
+// replace puts s in the place of old, which are neighbours.
+func (set *segmentSet) replace(old []*segment, s *segment) {
+	all := set.Load().segments
+	i := slices.Index(all, old[0])
+	set.reset(all[:i], []*segment{s}, all[i+len(old):])
+}
+
+// replaced tells whether an error is of a segment that left the set since list was taken, and takes the list
+// anew: compaction has put another segment there.
+func (set *segmentSet) replaced(list **segmentList, err error) bool {
+	now := set.Load()
+	if now == *list || !errors.Is(err, ErrOffsetOutOfRange) {
+		return false
+	}
+	*list = now
+	return true
+}
+
+// segmentList is a shard's log in order of offsets: an immutable snapshot. The last is the active one.
+type segmentList struct{ segments []*segment }
+
+// find returns the position of the segment that holds offset, or of the first above it where it was
+// removed; len where there is none.
+func (l *segmentList) find(offset int64) int {
+	lo, hi := 0, len(l.segments)
+	for lo < hi {
+		mid := int(uint(lo+hi) >> 1)
+		if l.segments[mid].next.Load() > offset {
+			hi = mid
+		} else {
+			lo = mid + 1
+		}
+	}
+	return lo
+}
+
+// active returns the last segment, nil where there is none.
+func (l *segmentList) active() *segment {
+	if len(l.segments) == 0 {
+		return nil
+	}
+	return l.segments[len(l.segments)-1]
+}
+
+// size returns the published bytes.
+func (l *segmentList) size() (bytes int64) {
+	for _, s := range l.segments {
+		bytes += s.published.Load()
+	}
+	return bytes
+}
+
+// behind estimates the bytes between offset and the log end.
+func (l *segmentList) behind(offset int64) (bytes int64) {
+	for _, s := range l.segments[l.find(offset):] {
+		from, _ := s.index.floor(s.base, offset)
+		next := s.next.Load()
+		if rest := s.published.Load() - from.Position; next > max(offset, from.Offset) && rest > 0 {
+			bytes += int64(math.Ceil(float64(rest) * min(float64(next-offset)/float64(next-from.Offset), 1)))
+		}
+	}
+	return bytes
+}
