@@ -105,6 +105,7 @@ var formatPhrases = map[string]map[string]string{
 		"| %d | alter users |":             "kindAlterUsers",
 		"| %d | alter ACLs |":              "kindAlterACLs",
 		"| %d | declare protection |":      "kindDeclareProtection",
+		"| %d | claim store |":             "kindClaimStore",
 		"list of the %d topics":            "deletedTopicsMax",
 		"| %d | register broker |":         "kindRegisterBroker",
 		"| %d | create topics |":           "kindCreateTopics",
@@ -121,6 +122,11 @@ var formatPhrases = map[string]map[string]string{
 		"%d `request_percentage`":          "RequestPercentage",
 		"%d `controller_mutation_rate`":    "ControllerMutationRate",
 		"%d `connection_creation_rate`":    "ConnectionCreationRate",
+	},
+	"node/backup": {
+		"| 4 | version | u8 | %d |": "stateVersion",
+		"| %d | state | the rest |": "stateHeaderBytes",
+		"keeps the newest %d":       "statesKept",
 	},
 	"kafka/group": {
 		"machine 2 is its version u8 (%d)":  "commandVersion",

@@ -11,7 +11,7 @@ import (
 // Identity says whose a directory is.
 type Identity struct {
 	ClusterID string // empty for a new directory
-	Recovery  uint64 // the recovery epoch; 0 until Recover
+	Recovery  uint64 // the recovery epoch; 0 until Recover or Create
 	NodeID    int32
 	Member    uint64 // 0 if the directory holds no log
 }
@@ -37,7 +37,7 @@ func (id identity) public() Identity {
 }
 
 func (id identity) append(dst []byte) []byte {
-	if id.member == 0 {
+	if id.member == 0 && id.recovery == 0 {
 		dst = binary.BigEndian.AppendUint32(append(dst, identityAlone), uint32(id.nodeID))
 	} else {
 		dst = binary.BigEndian.AppendUint32(append(dst, identityMember), uint32(id.nodeID))

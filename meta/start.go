@@ -137,8 +137,8 @@ func (l *loop) bootstrap(id identity) error {
 // a recovery. Nobody shares its log, so one write does it.
 func (l *loop) found() error {
 	n := l.node
-	n.id.member, n.id.recovery = n.id.raftID(), n.options.recovery
-	if n.id.recovery == 0 {
+	n.id.member, n.id.recovery = n.id.raftID(), cmp.Or(n.options.recovery, n.id.recovery)
+	if n.options.recovery == 0 {
 		self := l.enrolled.Member
 		self.ID = n.id.member
 		l.roster = roster{Members: []seat{{Member: self}}, Founding: l.enrolled.Founding}

@@ -26,3 +26,6 @@ const (
 	OpList   Op = "LIST"
 	OpDelete Op = "DELETE"
 )
+
+// Ops returns all kinds.
+func Ops() []Op { return []Op{OpPut, OpGet, OpList, OpDelete} }

@@ -58,6 +58,24 @@ func ListAll(ctx context.Context, s Store, prefix string) ([]Object, error) {
 	return all, nil
 }
 
+// Directories returns the names that follow a prefix up to the next slash. It takes one request for each, however much they hold.
+// S3's own list of prefixes is not used, since some servers keep emptied ones in it.
+func Directories(ctx context.Context, s Store, prefix string) (dirs []string, err error) {
+	for after, more := "", true; more; {
+		more = false
+		for o, err := range s.List(ctx, prefix, after) {
+			if err != nil {
+				return nil, err
+			}
+			if dir, _, ok := strings.Cut(o.Name[len(prefix):], "/"); ok {
+				dirs, after, more = append(dirs, dir), prefix+dir+"/\U0010ffff", true
+				break
+			}
+		}
+	}
+	return dirs, nil
+}
+
 // Sub returns the part of a store below a directory, which has no slash at either end. Empty stands for all of it.
 func Sub(s Store, dir string) Store {
 	if dir == "" {

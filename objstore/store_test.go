@@ -89,6 +89,11 @@ func TestListing(t *testing.T) {
 		f("t/1/", "t/1/aa", "t/1/b")
 		f("", "s0", "t/1/a", "t/1/b", "t/10/a", "u")
 		f("nothing/", "")
+		for prefix, want := range map[string][]string{"": {"s", "t"}, "t/": {"1", "10"}, "s/": nil} {
+			if got, err := objstore.Directories(t.Context(), s, prefix); err != nil || !slices.Equal(got, want) {
+				t.Errorf("directories of %q: %q, %v; want %q", prefix, got, err, want)
+			}
+		}
 		for range s.List(t.Context(), "", "") {
 			break // a listing that went on would panic
 		}

@@ -163,6 +163,7 @@ func (b *Broker) open(ctx context.Context) error {
 		b.watchProtection(ctx)
 	}
 	b.warnOfReplicaShortage()
+	b.startBackup()
 	b.ready.Store(true)
 	return nil
 }
@@ -368,6 +369,9 @@ func (b *Broker) Close(ctx context.Context) error {
 	b.start.stage("stopping")
 	wasReady := b.ready.Swap(false)
 	b.access.stopWatching()
+	if b.objects.bucket != nil {
+		b.objects.bucket.Close()
+	}
 	if b.mqtt != nil {
 		b.mqtt.Drain(ctx)
 	}
@@ -411,7 +415,7 @@ func (b *Broker) Close(ctx context.Context) error {
 	if b.node != nil {
 		b.node.Close()
 	}
-	if b.objects.store != nil {
+	if b.objects.bucket != nil {
 		b.objects.close()
 	}
 	errs = append(errs, b.access.close(), b.dirs.Close())

@@ -7,8 +7,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
+	"millrace/meta/cluster"
 	"millrace/meta/config"
+	"millrace/node/backup"
 	"millrace/objstore"
 )
 
@@ -50,10 +53,10 @@ func s3Options(t config.Tier, environ []string) objstore.S3Options {
 	return o
 }
 
-// objectStore is the broker's use of its store.
+// objectStore is the broker's use of its store. It is zero without tiered storage.
 type objectStore struct {
-	store objstore.Store // below the cluster's id; nil without tiered storage
-	close func()
+	bucket *backup.Bucket
+	close  func()
 }
 
 // openObjectStore needs the cluster's id.
@@ -69,16 +72,28 @@ func (b *Broker) openObjectStore() error {
 		}
 	}
 	store, closeStore, err := OpenStore(t, b.program.Environ)
-	if err == nil {
-		b.objects = objectStore{objstore.Sub(store, b.meta.ClusterID()), closeStore}
+	if err != nil {
+		return err
 	}
-	return err
+	b.objects = objectStore{close: closeStore, bucket: backup.New(backup.Options{Store: objstore.Sub(store, b.meta.ClusterID()), Raft: b.meta,
+		Cluster: cluster.NewClient(b.meta, clusterMachine, b.machine), Protection: sharedProtection(b.config), Logger: b.log})}
+	return nil
 }
 
-// Writable returns why this node must neither upload nor evict, nil if it may.
-func (s *objectStore) Writable() error {
-	if s.store == nil {
-		return objstore.ErrFenced
+// startBackup runs once the broker serves, so that settings that fail to start are not backed up.
+func (b *Broker) startBackup() {
+	bucket, seen := b.objects.bucket, b.machine.Image()
+	if bucket == nil {
+		return
 	}
-	return nil
+	b.machine.OnChange(func(d cluster.Delta) {
+		if d.Image.Store != seen.Store || d.Image.Level != seen.Level || d.BrokerConfigs {
+			bucket.Wake()
+		}
+		seen = d.Image
+	})
+	if b.machine.Image().Store.Drill {
+		b.log.Warn("this is a drill: nothing is written to the object store, and nothing is evicted")
+	}
+	bucket.Start(func() time.Duration { return b.node.Settings().Tiering().UploadInterval })
 }

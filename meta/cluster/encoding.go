@@ -83,6 +83,7 @@ var commandKinds = map[byte]commandKind{
 	kindAlterUsers:          parsedBy(parseAlterUsers),
 	kindAlterACLs:           parsedBy(parseAlterACLs),
 	kindDeclareProtection:   parsedBy(parseDeclareProtection),
+	kindClaimStore:          parsedBy(parseClaimStore),
 }
 
 // AppendCommand implements Command.

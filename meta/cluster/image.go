@@ -86,6 +86,7 @@ type Image struct {
 	Level   Level
 	// Enforced is what no member may start without; see DeclareProtection.
 	Enforced config.Protection
+	Store    StoreClaim
 
 	clustered      bool      // a member has registered
 	brokers        []*Broker // by node id

@@ -34,3 +34,18 @@ func (i *Image) KnowsReplicasOf(nodeID int32) bool {
 	b := i.Broker(nodeID)
 	return b != nil && b.Incarnation != [16]byte{}
 }
+
+// Rehome follows Recover where every node is lost. The state becomes that of a single broker which is the only replica of all
+// partitions, and has yet to register.
+func (m *Machine) Rehome(nodeID int32, claim StoreClaim) {
+	t := newTransaction(m.Image())
+	t.next.brokers, t.next.clustered, t.next.Enforced, t.next.Store = nil, false, 0, claim
+	only := []int32{nodeID}
+	for topic := range t.before.Topics {
+		partitions := t.own(topic).Partitions
+		for i, p := range partitions {
+			partitions[i] = Partition{Leader: nodeID, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Replicas: only, ISR: only}
+		}
+	}
+	m.publish(t.commit())
+}

@@ -32,6 +32,9 @@ func appendImage(dst []byte, i *Image) []byte {
 	if i.Level >= LevelEnforced {
 		dst = appendProtection(dst, i)
 	}
+	if i.Level >= LevelTiering {
+		dst = appendStoreClaim(dst, i.Store)
+	}
 	return dst
 }
 
@@ -121,6 +124,9 @@ func parseImage(src []byte) (*Image, error) {
 	}
 	if t.next.Level >= LevelEnforced {
 		r.protections(&t.next)
+	}
+	if t.next.Level >= LevelTiering {
+		t.next.Store = r.storeClaim()
 	}
 	if err := r.End(); err != nil {
 		return nil, fmt.Errorf("snapshot is damaged: %w", err)

@@ -1,0 +1,56 @@
+package cluster
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+
+	"millrace/perf/fields"
+)
+
+const kindClaimStore byte = 29
+
+// StoreClaim is the cluster's standing in its object store; node/backup compares it with the owner objects there.
+type StoreClaim struct {
+	Epoch uint64 // of its owner object; 0: it has not used a store
+	Drill bool   // it was restored for a drill, and never writes there
+}
+
+// ClaimStore raises the epoch under which the cluster writes to its object store.
+type ClaimStore struct {
+	Epoch uint64
+}
+
+// AppendCommand implements Command.
+func (c ClaimStore) AppendCommand(dst []byte) []byte {
+	return binary.AppendUvarint(append(dst, kindClaimStore, commandVersion), c.Epoch)
+}
+
+func parseClaimStore(r *reader) ClaimStore { return ClaimStore{r.Uvarint()} }
+
+func (c ClaimStore) apply(t *transaction) []byte {
+	var outcome Outcome
+	if err := t.next.Require(LevelTiering, "tiered storage"); err != nil {
+		outcome = Outcome{ErrUnsupportedLevel, err.Error()}
+	} else if c.Epoch <= t.next.Store.Epoch {
+		outcome = Outcome{ErrInvalidRequest, fmt.Sprintf("the object store was claimed under epoch %d meanwhile", t.next.Store.Epoch)}
+	} else {
+		t.next.Store.Epoch = c.Epoch
+	}
+	return appendOutcomes(nil, []Outcome{outcome})
+}
+
+// ClaimStore proposes the command, and returns a refusal as an error.
+func (c *Client) ClaimStore(ctx context.Context, command ClaimStore) error {
+	outcomes, err := c.outcomes(ctx, command)
+	if err != nil {
+		return err
+	}
+	return outcomes[0].Err()
+}
+
+func appendStoreClaim(dst []byte, c StoreClaim) []byte {
+	return fields.AppendBool(binary.AppendUvarint(dst, c.Epoch), c.Drill)
+}
+
+func (r *reader) storeClaim() StoreClaim { return StoreClaim{r.Uvarint(), r.Bool()} }

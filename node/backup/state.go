@@ -1,0 +1,170 @@
+package backup
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"millrace/node/membership"
+	"millrace/objstore"
+	"millrace/perf"
+)
+
+const (
+	statePrefix      = "state/"
+	stateVersion     = 1
+	stateHeaderBytes = 4 + 1 + 8 + 1
+	statesKept       = 10
+)
+
+// ErrNewerFormat is for a backup that a later release wrote.
+var ErrNewerFormat = errors.New("it was written by a newer release: restore with that one")
+
+var errDamaged = errors.New("it is damaged")
+
+// State is one backup of the cluster state.
+type State struct {
+	Name       string // of its object
+	Epoch      uint64 // under which it was written
+	Taken      time.Time
+	Protection membership.Protection // what the controller enforced
+	Machines   []byte                // for meta.LoadBackup
+}
+
+func stateName(epoch, index uint64) string {
+	return fmt.Sprintf("%s%020d-%020d", statePrefix, epoch, index)
+}
+
+func stateEpoch(name string) (epoch uint64, ok bool) {
+	var index uint64
+	_, err := fmt.Sscanf(name, statePrefix+"%d-%d", &epoch, &index)
+	return epoch, err == nil && name == stateName(epoch, index)
+}
+
+func (s *State) protections() []*bool {
+	return []*bool{&s.Protection.Logins, &s.Protection.Kafka, &s.Protection.ACLs}
+}
+
+func (s *State) encode() []byte {
+	dst := append(make([]byte, 4, stateHeaderBytes+len(s.Machines)), stateVersion)
+	var bits byte
+	for i, on := range s.protections() {
+		if *on {
+			bits |= 1 << i
+		}
+	}
+	dst = append(append(binary.BigEndian.AppendUint64(dst, uint64(s.Taken.UnixMilli())), bits), s.Machines...)
+	binary.BigEndian.PutUint32(dst, perf.UpdateCRC32C(0, dst[4:]))
+	return dst
+}
+
+func (s *State) decode(src []byte) error {
+	switch {
+	case len(src) < stateHeaderBytes || binary.BigEndian.Uint32(src) != perf.UpdateCRC32C(0, src[4:]):
+		return errDamaged
+	case src[4] != stateVersion:
+		return fmt.Errorf("version %d: %w", src[4], ErrNewerFormat)
+	}
+	s.Taken, s.Machines = time.UnixMilli(int64(binary.BigEndian.Uint64(src[5:]))), src[stateHeaderBytes:]
+	for i, on := range s.protections() {
+		*on = src[stateHeaderBytes-1]&(1<<i) != 0
+	}
+	return nil
+}
+
+// listStates returns the state objects up to an epoch, the newest first.
+func listStates(ctx context.Context, store objstore.Store, epochMax uint64) ([]objstore.Object, error) {
+	all, err := objstore.ListAll(ctx, store, statePrefix)
+	slices.Reverse(all)
+	return slices.DeleteFunc(all, func(o objstore.Object) bool {
+		epoch, ok := stateEpoch(o.Name)
+		return !ok || epoch > epochMax
+	}), err
+}
+
+// NewestState reads the newest backup up to an epoch in a cluster's part of a store. It passes over those that are damaged or
+// gone, and tells skipped of each.
+func NewestState(ctx context.Context, store objstore.Store, epochMax uint64, skipped func(error)) (*State, error) {
+	objects, err := listStates(ctx, store, epochMax)
+	if err != nil {
+		return nil, err
+	}
+	for _, o := range objects {
+		s := &State{Name: o.Name}
+		s.Epoch, _ = stateEpoch(o.Name)
+		data, err := objstore.Get(ctx, store, o)
+		if err == nil {
+			err = s.decode(data)
+		}
+		if err == nil {
+			return s, nil
+		}
+		if err = fmt.Errorf("%s: %w", o.Name, err); !errors.Is(err, errDamaged) && !errors.Is(err, objstore.ErrMissing) {
+			return nil, err
+		}
+		skipped(err)
+	}
+	if len(objects) > 0 {
+		return nil, fmt.Errorf("none of the %d backups of the cluster state can be read", len(objects))
+	}
+	return nil, errors.New("there is no backup of the cluster state")
+}
+
+// Clusters returns the ids of the clusters that have a backup in a store. It lists a few objects of each directory, not all.
+func Clusters(ctx context.Context, store objstore.Store) ([]string, error) {
+	dirs, err := objstore.Directories(ctx, store, "")
+	var ids []string
+	for _, id := range dirs {
+		states, err := listStates(ctx, objstore.Sub(store, id), ^uint64(0))
+		if err != nil {
+			return nil, err
+		}
+		if len(states) > 0 {
+			ids = append(ids, id)
+		}
+	}
+	return ids, err
+}
+
+// saveState uploads the cluster state unless the store has it.
+func (b *Bucket) saveState(ctx context.Context) error {
+	began, epoch := time.Now(), b.o.Cluster.Image().Store.Epoch
+	if b.saved != stateName(epoch, uint64(b.o.Raft.Metrics().Applied.Load())) {
+		index, machines, err := b.o.Raft.Backup(ctx)
+		if err != nil {
+			return err
+		}
+		s := State{Name: stateName(epoch, index), Taken: began, Protection: b.o.Protection, Machines: machines}
+		if err := objstore.PutBytes(ctx, b, s.Name, s.encode()); err != nil {
+			return err
+		}
+		b.saved, b.prunable = s.Name, true
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.backedUp = began
+	return nil
+}
+
+// pruneStates deletes all but the newest backups.
+func (b *Bucket) pruneStates(ctx context.Context) error {
+	if !b.prunable {
+		return nil
+	}
+	all, err := listStates(ctx, b, b.o.Cluster.Image().Store.Epoch)
+	if err != nil {
+		return err
+	}
+	for _, o := range all[min(len(all), statesKept):] {
+		if o.Name != b.saved { // a repair can set Raft's index back
+			if err := b.Delete(ctx, o.Name); err != nil {
+				return err
+			}
+		}
+	}
+	b.prunable = false
+	return nil
+}

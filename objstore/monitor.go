@@ -1,0 +1,75 @@
+package objstore
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"sync"
+	"time"
+)
+
+// failureMemory is how long a failure counts if no request of its kind follows.
+const failureMemory = 2 * time.Minute
+
+// Monitor counts the requests that pass Observe. The zero value is ready for use, also concurrently.
+type Monitor struct {
+	mu     sync.Mutex
+	totals map[Op]Totals
+}
+
+// Totals add up the requests of one kind.
+type Totals struct {
+	Requests                                int64
+	Missing, Throttled, Unavailable, Denied int64
+	Time                                    time.Duration
+
+	failure error // of the last one
+	failed  time.Time
+}
+
+// Observe is an Interceptor.
+func (m *Monitor) Observe(ctx context.Context, r Request, send func() error) error {
+	began := time.Now()
+	err := send()
+	if err != nil && ctx.Err() != nil {
+		return err // the caller gave up, which says nothing about the store
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.totals == nil {
+		m.totals = map[Op]Totals{}
+	}
+	t := m.totals[r.Op]
+	t.Requests, t.Time, t.failure, t.failed = t.Requests+1, t.Time+time.Since(began), err, time.Now()
+	switch {
+	case errors.Is(err, ErrMissing):
+		t.Missing, t.failure = t.Missing+1, nil
+	case errors.Is(err, ErrThrottled):
+		t.Throttled++
+	case errors.Is(err, ErrDenied):
+		t.Denied++
+	case err != nil:
+		t.Unavailable++
+	}
+	m.totals[r.Op] = t
+	return err
+}
+
+// Totals returns the counts of the kinds that were seen.
+func (m *Monitor) Totals() map[Op]Totals {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return maps.Clone(m.totals)
+}
+
+// Failure returns the error of a kind of request whose last one failed lately, or nil. The kinds count apart, since a key may
+// be allowed to read and not to write.
+func (m *Monitor) Failure() error {
+	totals := m.Totals()
+	for _, op := range Ops() {
+		if t := totals[op]; t.failure != nil && time.Since(t.failed) < failureMemory {
+			return t.failure
+		}
+	}
+	return nil
+}
