@@ -90,6 +90,7 @@ var rooms = []room{
 	{dir: "kafka/fetchsession", may: []string{"engine/model", "perf"}, pure: true},
 	{dir: "kafka/group/assignor", may: []string{"engine/model"}, pure: true},
 	{dir: "kafka/group/reconcile", may: []string{"perf/fields"}, pure: true},
+	{dir: "kafka/group/share", may: []string{"kafka/group/assignor", "kafka/group/consumer", "kafka/group/reconcile", "perf/fields"}, packages: kmsg, pure: true},
 	{dir: "kafka/group/consumer", may: []string{"engine/model", "kafka/group/assignor", "kafka/group/reconcile", "perf/fields"}, packages: kmsg, pure: true},
 	{dir: "mqtt", may: []string{"access", "node", "netio/.", "engine/model", "meta", "perf"}},
 	{dir: "mqtt/packet", pure: true},

@@ -43,6 +43,9 @@ func (s *Server) apiVersions(r *call.Request) kmsg.Response {
 	if s.node.Image().Level >= cluster.LevelTransactions {
 		announce(adminapi.FeatureTransactions, 2)
 	}
+	if s.node.Image().Level >= cluster.LevelShareGroups {
+		announce(adminapi.FeatureShares, 2)
+	}
 	level := int16(s.node.Image().Level)
 	resp.FinalizedFeaturesEpoch = int64(level) // it only rises, and other features change only with it
 	resp.SupportedFeatures = append(resp.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{

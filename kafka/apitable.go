@@ -18,7 +18,7 @@ func (s *Server) apis() []api {
 			note: "v0-v2 are advertised for the feature negotiation of old clients and closed, as Kafka 4.4 does"},
 		{key: 1, name: "Fetch", min: 4, max: 18, flexible: 12, class: onLoop, start: (*loop).fetch, needs: onTopics(acl.Read),
 			note: "from v11 also from in-sync followers (KIP-392); incremental sessions of KIP-227"},
-	}, slices.SortedFunc(slices.Values(append(s.workerAPIs(), s.transactionAPIs()...)), func(a, b api) int { return cmp.Compare(a.key, b.key) })...)
+	}, slices.SortedFunc(slices.Values(slices.Concat(s.workerAPIs(), s.shareAPIs(), s.transactionAPIs())), func(a, b api) int { return cmp.Compare(a.key, b.key) })...)
 }
 
 // workerAPIs lists the APIs whose requests are answered on a worker, by key.
@@ -43,7 +43,7 @@ func (s *Server) workerAPIs() []api {
 		later(13, "LeaveGroup", 0, 5, 4, onGroup(acl.Read), s.groups.LeaveGroup, ""),
 		later(14, "SyncGroup", 0, 5, 4, onGroup(acl.Read), s.groups.SyncGroup, ""),
 		later(15, "DescribeGroups", 0, 6, 5, onEach(acl.Describe, "each group"), s.groups.DescribeGroups, ""),
-		later(16, "ListGroups", 0, 5, 3, onEach(acl.Describe, "each group, or the cluster"), s.groups.ListGroups, "groups of the types Classic and Consumer"),
+		later(16, "ListGroups", 0, 5, 3, onEach(acl.Describe, "each group, or the cluster"), s.groups.ListGroups, "groups of every type"),
 		row(17, "SaslHandshake", 0, 1, -1, noRight, saslOutOfTurn, "also begins a re-authentication (KIP-368)"),
 		row(18, "ApiVersions", 0, 5, 3, noRight, s.apiVersions,
 			"a version above the range is answered in the layout of v0; v5 checks cluster id and node id"),
@@ -79,6 +79,17 @@ func (s *Server) workerAPIs() []api {
 		later(69, "ConsumerGroupDescribe", 0, 1, 0, onEach(acl.Describe, "each group and its topics"), s.groups.ConsumerGroupDescribe, ""),
 		admin(74, "ListConfigResources", 0, 1, 0, onCluster(acl.DescribeConfigs), s.admin.ListConfigResources, ""),
 		admin(75, "DescribeTopicPartitions", 0, 0, 0, onTopics(acl.Describe), s.admin.DescribeTopicPartitions, ""),
+	}
+}
+
+// shareAPIs lists the APIs of share groups.
+func (s *Server) shareAPIs() []api {
+	g := s.groups
+	return []api{
+		waitingRow(76, "ShareGroupHeartbeat", 1, 1, 0, onGroup(acl.Read).and(onTopics(acl.Describe)), g.ShareGroupHeartbeat, "the first reply has the assignment"),
+		waitingRow(77, "ShareGroupDescribe", 1, 1, 0, onEach(acl.Describe, "each group and its topics"), g.ShareGroupDescribe, ""),
+		waitingRow(91, "AlterShareGroupOffsets", 0, 0, 0, onGroup(acl.Read).and(onTopics(acl.Read)), g.AlterShareGroupOffsets, ""),
+		waitingRow(92, "DeleteShareGroupOffsets", 0, 0, 0, onGroup(acl.Delete).and(onTopics(acl.Read)), g.DeleteShareGroupOffsets, ""),
 	}
 }
 

@@ -29,7 +29,7 @@ func onCluster(op acl.Operation) right {
 	return right{op, acl.Cluster, fmt.Sprint(op, " on the cluster")}
 }
 
-// onGroup is checked by the dispatcher, for the request's field Group.
+// onGroup is checked by the dispatcher, for the request's field Group or GroupID.
 func onGroup(op acl.Operation) right { return right{op, acl.Group, fmt.Sprint(op, " on the group")} }
 
 // onEach is checked by the handler, for each resource that it touches.
@@ -50,7 +50,7 @@ func (a *api) answer(r *call.Request) kmsg.Response {
 	if resource := a.needs.whole; resource != 0 && r.Session.Restricted() {
 		name := acl.ClusterName
 		if resource == acl.Group {
-			name = reflect.ValueOf(r.Body).Elem().FieldByName("Group").String()
+			name = reflect.ValueOf(r.Body).Elem().FieldByNameFunc(func(field string) bool { return field == "Group" || field == "GroupID" }).String()
 		}
 		if !r.May(resource, name) {
 			code, message := r.Denial(resource)

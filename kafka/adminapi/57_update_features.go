@@ -19,6 +19,8 @@ const (
 	FeatureGroups = "group.version"
 	// FeatureTransactions is at level 2 (KIP-890) from cluster.LevelTransactions on.
 	FeatureTransactions = "transaction.version"
+	// FeatureShares is at level 2 (KIP-932, KIP-1191) from cluster.LevelShareGroups on.
+	FeatureShares = "share.version"
 	// FeatureLevel is cluster.Level. It is not metadata.version, from which clients infer a release of Kafka.
 	FeatureLevel = "millrace.version"
 )
@@ -48,6 +50,7 @@ func (s *Service) updateFeatures(r *call.Request, req *kmsg.UpdateFeaturesReques
 			refusal = fmt.Sprintf("there is no upgrade type %d", u.UpgradeType)
 		case u.Feature == FeatureGroups && u.MaxVersionLevel == 1:
 		case u.Feature == FeatureTransactions && u.MaxVersionLevel == 2 && s.node.Image().Level >= cluster.LevelTransactions:
+		case u.Feature == FeatureShares && u.MaxVersionLevel == 2 && s.node.Image().Level >= cluster.LevelShareGroups:
 		case u.Feature != FeatureLevel:
 			refusal = fmt.Sprintf("only %s can be updated, not %s", FeatureLevel, u.Feature)
 		case u.MaxVersionLevel < 1 || u.MaxVersionLevel > math.MaxUint8,

@@ -9,6 +9,7 @@ import (
 
 	"millrace/engine/model"
 	"millrace/kafka/group/consumer"
+	"millrace/kafka/group/share"
 	"millrace/kafka/txn"
 )
 
@@ -43,6 +44,8 @@ type Options struct {
 	Resolve func(group string, regexes []string)
 	// ConsumerConfig returns the bounds of a group of the consumer protocol.
 	ConsumerConfig func(group string) consumer.Config
+	// ShareConfig returns the bounds of a share group.
+	ShareConfig func(group string) share.Config
 	// SetAside is told when a group is set aside, why, and for how long; after a panic it is called on the panicking stack.
 	// If it is nil, the fault is a panic of the coordinator, so that simulations cannot miss one.
 	SetAside func(group, reason string, pause time.Duration)

@@ -14,6 +14,8 @@ import (
 // ConsumerGroupDescribe (69), versions 0 to 1 (KIP-848; v1 the type of a member, for groups that change their
 // protocol).
 
+const hiddenTopics = "describing a group needs DESCRIBE on all of its topics"
+
 // ConsumerGroupDescribe shows groups of the consumer protocol with their members.
 func (s *Service) ConsumerGroupDescribe(r *call.Request) {
 	req := r.Body.(*kmsg.ConsumerGroupDescribeRequest)
@@ -30,7 +32,7 @@ func (s *Service) ConsumerGroupDescribe(r *call.Request) {
 		if r.Session.Restricted() && namesHiddenTopic(r, out.Members) {
 			out = kmsg.NewConsumerGroupDescribeResponseGroup()
 			out.Group, out.ErrorCode = id, errcode.TopicAuthorizationFailed
-			out.ErrorMessage = call.TextOrNull("describing a group needs DESCRIBE on all of its topics")
+			out.ErrorMessage = call.TextOrNull(hiddenTopics)
 		}
 		if req.IncludeAuthorizedOperations && out.ErrorCode == errcode.None {
 			out.AuthorizedOperations = call.Operations(r.Session.Rights(), acl.Group, id)

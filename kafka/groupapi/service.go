@@ -54,6 +54,7 @@ func Start(ctx context.Context, o Options) *Service {
 	if o.Node.Clustered() {
 		s.watermarks.reports = make(map[int32]*watermarkReport)
 		watermarksQuery.Answer(o.Node.RPC, s.localWatermarks)
+		topicWatermarksQuery.Answer(o.Node.RPC, s.watermarksOf)
 		answerView(s, summariesQuery, summariesOf)
 		answerView(s, membersQuery, (*group.Coordinator).Members)
 		answerView(s, transactionsQuery, unfinishedOf)
@@ -214,6 +215,9 @@ func (s *Service) consumerConfig(id string) consumer.Config {
 func codeOfGroup(err error) (int16, *string) {
 	if err == nil {
 		return errcode.None, nil
+	}
+	if refusal := new(consumer.Refusal); errors.As(err, &refusal) {
+		return refusal.Code.Code, call.TextOrNull(refusal.Message)
 	}
 	var e *kerr.Error
 	if errors.As(err, &e) {

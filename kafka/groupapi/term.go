@@ -105,7 +105,7 @@ func (s *Service) groupOptions(topics *groupTopics) group.Options {
 		SessionTimeoutMin: o.GroupSessionMin, SessionTimeoutMax: o.GroupSessionMax, InitialDelay: o.GroupInitialDelay,
 		MembersMax: o.GroupMembersMax, OffsetMetadataMax: o.OffsetMetadataMax,
 		OffsetsRetention: o.OffsetsRetention, OffsetsCheck: o.OffsetsCheck, NewID: newMemberID,
-		Topics: topics, Resolve: s.regexes.resolve, ConsumerConfig: s.consumerConfig, SetAside: s.logSetAside,
+		Topics: topics, Resolve: s.regexes.resolve, ConsumerConfig: s.consumerConfig, ShareConfig: s.shareConfig, SetAside: s.logSetAside,
 	}
 }
 

@@ -6,12 +6,16 @@ import (
 	"time"
 
 	"millrace/engine/model"
+	"millrace/meta/cluster"
 	"millrace/node/rpc"
 )
 
 const (
-	watermarksQuery rpc.Query[struct{}, []topicWatermarks] = "group watermarks"
-	watermarksAge                                          = time.Second // after which a broker is asked again
+	watermarksQuery      rpc.Query[struct{}, []topicWatermarks]        = "group watermarks"
+	topicWatermarksQuery rpc.Query[[]model.TopicID, []topicWatermarks] = "topic watermarks"
+
+	joinWait      = time.Second // for the leaders, when a share group first subscribes
+	watermarksAge = time.Second // after which a broker is asked again
 )
 
 // watermarks caches the high watermarks that other brokers reported, for consumer lag. The last report of a broker that is
@@ -36,8 +40,12 @@ type topicWatermarks struct {
 }
 
 // localWatermarks reports this broker's replicas of the topics that have committed offsets.
-func (s *Service) localWatermarks(context.Context, struct{}) (list []topicWatermarks, _ error) {
-	for _, id := range s.o.Groups.TopicsKept() {
+func (s *Service) localWatermarks(ctx context.Context, _ struct{}) ([]topicWatermarks, error) {
+	return s.watermarksOf(ctx, s.o.Groups.TopicsKept())
+}
+
+func (s *Service) watermarksOf(_ context.Context, topics []model.TopicID) (list []topicWatermarks, _ error) {
+	for _, id := range topics {
 		topic, high := s.node.Image().TopicByID(id), map[int32]int64{}
 		for i := int32(0); topic != nil && topic.Partition(i) != nil; i++ {
 			if shard := s.node.Replica(id, i); shard != nil {
@@ -47,6 +55,57 @@ func (s *Service) localWatermarks(context.Context, struct{}) (list []topicWaterm
 		list = append(list, topicWatermarks{id, high})
 	}
 	return list, nil
+}
+
+// leadersWatermarks asks the leaders of topics for their high watermarks, past the cache. It leaves out those that do not answer
+// within joinWait.
+func (s *Service) leadersWatermarks(topics []*cluster.Topic) map[model.ShardID]int64 {
+	var ids []model.TopicID
+	led := map[int32]map[model.ShardID]bool{}
+	for _, t := range topics {
+		ids = append(ids, t.ID)
+		for i := range int32(len(t.Partitions)) {
+			leader := t.Partition(i).Leader
+			if led[leader] == nil {
+				led[leader] = map[model.ShardID]bool{}
+			}
+			led[leader][model.ShardID{Topic: t.ID, Partition: i}] = true
+		}
+	}
+	ctx, cancel := context.WithTimeout(s.running, joinWait)
+	defer cancel()
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	ends := map[model.ShardID]int64{}
+	for broker, shards := range led {
+		asking.Go(func() {
+			var list []topicWatermarks
+			if broker == s.node.ID {
+				list, _ = s.watermarksOf(ctx, ids)
+			} else if broker >= 0 {
+				list, _ = topicWatermarksQuery.Ask(ctx, s.node.RPC, broker, ids)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			for id, high := range byShard(list) {
+				if shards[id] {
+					ends[id] = high
+				}
+			}
+		})
+	}
+	asking.Wait()
+	return ends
+}
+
+func byShard(list []topicWatermarks) map[model.ShardID]int64 {
+	high := map[model.ShardID]int64{}
+	for _, t := range list {
+		for partition, offset := range t.High {
+			high[model.ShardID{Topic: t.Topic, Partition: partition}] = offset
+		}
+	}
+	return high
 }
 
 // refreshWatermarks asks the live brokers whose reports are old, and waits for viewWait at most. Late responses serve the
@@ -95,12 +154,7 @@ func (s *Service) updateReport(broker int32, r *watermarkReport) {
 	if err != nil {
 		return
 	}
-	high := map[model.ShardID]int64{}
-	for _, t := range list {
-		for partition, offset := range t.High {
-			high[model.ShardID{Topic: t.Topic, Partition: partition}] = offset
-		}
-	}
+	high := byShard(list)
 	s.watermarks.mu.Lock()
 	defer s.watermarks.mu.Unlock()
 	r.high = high

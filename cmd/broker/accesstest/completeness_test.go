@@ -14,19 +14,19 @@ import (
 // needed is what brokertest.Minimal needs of each API, written down independently of the broker's table.
 var needed = map[string][]int16{
 	"":                          {17, 18, 36, 60, 16, 66}, // the last two filter their lists
-	"read topic":                {1, 8, 28, 47, 61},
+	"read topic":                {1, 8, 28, 47, 61, 91, 92},
 	"write topic":               {0, 24},
 	"write transactional_id":    {24, 25, 26, 28},
 	"describe transactional_id": {65},
 	"create topic":              {19},
 	"delete topic":              {20, 21},
 	"alter topic":               {37},
-	"describe topic":            {2, 3, 9, 23, 75},
+	"describe topic":            {2, 3, 9, 23, 75, 76},
 	"describe_configs topic":    {32},
 	"alter_configs topic":       {33, 44},
-	"read group":                {8, 11, 12, 13, 14, 25, 28, 68},
-	"describe group":            {9, 10, 15, 69},
-	"delete group":              {42, 47},
+	"read group":                {8, 11, 12, 13, 14, 25, 28, 68, 76, 91},
+	"describe group":            {9, 10, 15, 69, 77},
+	"delete group":              {42, 47, 92},
 	"idempotent_write cluster":  {22},
 	"describe cluster":          {29, 35, 46, 50, 55},
 	"alter cluster":             {27, 30, 31, 34, 43, 45, 51, 57, 64},
@@ -77,6 +77,9 @@ func TestS32S48S59EveryAPINeedsItsRight(t *testing.T) {
 					minimal(f.root, 8, 8, topic)
 					deletion.Group = topic.Name
 					deletion.Topics = []kmsg.OffsetDeleteRequestTopic{{Topic: topic.Name, Partitions: make([]kmsg.OffsetDeleteRequestTopicPartition, 1)}}
+				}
+				if key == 92 {
+					minimal(f.root, 91, 0, topic)
 				}
 				if got := refusedFor(alice.Request(req, version)); got != want {
 					t.Errorf("%s v%d under %q: refused for %q, want %q", kmsg.NameForKey(key), version, rules, got, want)

@@ -69,6 +69,7 @@ func TestN51N52N53CoordinatorMoves(t *testing.T) {
 	classic.Sync(map[string]string{classic.ID: "mine"})
 	modern.Join()
 	modern.Own()
+	worker := first.NewShareMember(t, "q", topic.Name).Join()
 	sees(t, "commits", "0 0", classic.Commit(8, topic, 1, nil), classic.Commit(8, doomed, 1, nil))
 	for _, n := range others {
 		listed := n.Request(t, kmsg.NewPtrListGroupsRequest(), 4).(*kmsg.ListGroupsResponse)
@@ -84,6 +85,9 @@ func TestN51N52N53CoordinatorMoves(t *testing.T) {
 		sees(t, "N53 classic", "0 mine 0", classic.Heartbeat(), string(classic.Sync(nil).MemberAssignment), classic.Commit(8, topic, offset+1, nil))
 		code := modern.Beat().ErrorCode
 		sees(t, "N53 consumer", fmt.Sprint(0, epoch, 1), code, modern.Epoch, modern.Partitions())
+		worker.Conn, epoch = modern.Conn, worker.Epoch
+		code = worker.Beat().ErrorCode
+		sees(t, "N53 share", fmt.Sprint(0, epoch, 1), code, worker.Epoch, len(at.NewShareMember(t, "q").DescribeShareGroup("q").Members))
 	}
 
 	first.Pause(t)

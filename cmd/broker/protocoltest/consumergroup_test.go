@@ -398,15 +398,7 @@ func TestH10MembersThatAreSilentOrSlow(t *testing.T) {
 // setGroupConfig sets one config of a group.
 func setGroupConfig(t *testing.T, b *bt.Broker, group, name, value string, code int16) {
 	t.Helper()
-	c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-	c.Name, c.Value = name, &value
-	resource := kmsg.NewIncrementalAlterConfigsRequestResource()
-	resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeGroupConfig, group
-	resource.Configs = append(resource.Configs, c)
-	r := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	r.Resources = append(r.Resources, resource)
-	got := bt.Dial(t, b.Addr).Request(r, 1).(*kmsg.IncrementalAlterConfigsResponse).Resources[0]
-	bt.Want(t, name+"="+value, got.ErrorCode, code)
+	bt.Want(t, name+"="+value, bt.Dial(t, b.Addr).SetGroupConfig(group, name, value), code)
 }
 
 func TestConfigsOfGroups(t *testing.T) {

@@ -179,6 +179,10 @@ func (p *plan) result() []Assignment {
 			}
 		}
 	}
+	return p.inCallersOrder(byRank)
+}
+
+func (p *plan) inCallersOrder(byRank []Assignment) []Assignment {
 	out := make([]Assignment, len(p.members))
 	for i, rank := range p.ranks {
 		out[i] = byRank[rank]

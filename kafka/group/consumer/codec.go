@@ -75,13 +75,13 @@ func (c TargetEpoch) Append(dst []byte) []byte {
 // Append implements Change.
 func (c TargetAssignment) Append(dst []byte) []byte {
 	dst = fields.AppendText(append(dst, kindTargetAssignment, changeVersion), c.MemberID)
-	return assignments().AppendLists(dst, c.Partitions)
+	return Assignments().AppendLists(dst, c.Partitions)
 }
 
 // Append implements Change.
 func (c CurrentAssignment) Append(dst []byte) []byte {
 	dst = fields.AppendText(append(dst, kindCurrentAssignment, changeVersion), c.MemberID)
-	return assignments().AppendProgress(dst, &c.Progress)
+	return Assignments().AppendProgress(dst, &c.Progress)
 }
 
 // Append implements Change.
@@ -123,9 +123,9 @@ func (r *reader) change(kind byte) Change {
 	case kindTargetEpoch:
 		return TargetEpoch{Epoch: r.Int32(), TimeMillis: r.Varint()}
 	case kindTargetAssignment:
-		return TargetAssignment{MemberID: r.Text(), Partitions: assignments().ReadLists(&r.Reader)}
+		return TargetAssignment{MemberID: r.Text(), Partitions: Assignments().ReadLists(&r.Reader)}
 	case kindCurrentAssignment:
-		return CurrentAssignment{MemberID: r.Text(), Progress: assignments().ReadProgress(&r.Reader)}
+		return CurrentAssignment{MemberID: r.Text(), Progress: Assignments().ReadProgress(&r.Reader)}
 	case kindPutRegex:
 		return PutRegex{Regex: r.Text(), Topics: r.strings()}
 	case kindDeleteRegex:
@@ -164,7 +164,8 @@ func appendStrings(dst []byte, list []string) []byte {
 	return dst
 }
 
-func assignments() reconcile.Codec[model.TopicID] {
+// Assignments is the durable form of partitions by topic.
+func Assignments() reconcile.Codec[model.TopicID] {
 	return reconcile.Codec[model.TopicID]{
 		Compare:     func(a, b model.TopicID) int { return bytes.Compare(a[:], b[:]) },
 		AppendKey:   func(dst []byte, id model.TopicID) []byte { return append(dst, id[:]...) },

@@ -38,7 +38,7 @@ func optional(s string) *string {
 // described is an assignment with names, without the topics that are gone.
 func (g *Group) described(a assignor.Assignment) kmsg.Assignment {
 	d := kmsg.NewAssignment()
-	for _, id := range sortedIDs(a) {
+	for _, id := range SortedIDs(a) {
 		if t, ok := g.opts.Topics.TopicByID(id); ok {
 			p := kmsg.NewAssignmentTopicPartition()
 			p.TopicID, p.Topic, p.Partitions = id, t.Name, a[id]

@@ -263,7 +263,7 @@ func updated(m *Member, client Client, req *kmsg.ConsumerGroupHeartbeatRequest) 
 		s.RebalanceTimeout = time.Duration(max(req.RebalanceTimeoutMillis, 0)) * time.Millisecond
 	}
 	if req.SubscribedTopicNames != nil {
-		s.Topics = sortedNames(req.SubscribedTopicNames)
+		s.Topics = SortedNames(req.SubscribedTopicNames)
 	}
 	s.ClientID, s.ClientHost = keep(s.ClientID, client.ID), keep(s.ClientHost, client.Host)
 	s.Classic = nil

@@ -34,14 +34,15 @@ const (
 
 // each calls f for every partition, in order.
 func each(o Owned, f func(topic model.TopicID, partition, epoch int32)) {
-	for _, id := range sortedIDs(o) {
+	for _, id := range SortedIDs(o) {
 		for _, p := range slices.Sorted(maps.Keys(o[id])) {
 			f(id, p, o[id][p])
 		}
 	}
 }
 
-func sortedIDs[V any](m map[model.TopicID]V) []model.TopicID {
+// SortedIDs returns the keys in order.
+func SortedIDs[V any](m map[model.TopicID]V) []model.TopicID {
 	return slices.SortedFunc(maps.Keys(m), func(a, b model.TopicID) int { return slices.Compare(a[:], b[:]) })
 }
 

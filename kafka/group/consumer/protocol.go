@@ -30,7 +30,7 @@ func parseMetadata(src []byte) (embedded, error) {
 	if m.Version < 0 || len(m.Topics) > topicNamesMax {
 		return embedded{}, fmt.Errorf("parse consumer metadata: %w", errMalformed)
 	}
-	e := embedded{version: min(m.Version, 3), topics: sortedNames(m.Topics), owned: m.OwnedPartitions}
+	e := embedded{version: min(m.Version, 3), topics: SortedNames(m.Topics), owned: m.OwnedPartitions}
 	if m.Rack != nil {
 		e.rack = *m.Rack
 	}
@@ -78,7 +78,7 @@ func parseAssignment(src []byte, topics Topics) (map[model.TopicID][]int32, erro
 // more are left out.
 func appendAssignment(version int16, partitions assignor.Assignment, topics Topics) []byte {
 	a := kmsg.ConsumerMemberAssignment{Version: version}
-	for _, id := range sortedIDs(partitions) {
+	for _, id := range SortedIDs(partitions) {
 		if t, ok := topics.TopicByID(id); ok {
 			a.Topics = append(a.Topics, kmsg.ConsumerMemberAssignmentTopic{Topic: t.Name, Partitions: partitions[id]})
 		}

@@ -15,8 +15,8 @@ import (
 	"millrace/engine/model"
 )
 
-// sortedNames copies the names, sorts them and drops duplicates.
-func sortedNames(names []string) []string {
+// SortedNames copies the names, sorts them and drops duplicates.
+func SortedNames(names []string) []string {
 	list := make([]string, len(names))
 	for i, name := range names {
 		list[i] = strings.Clone(name)
@@ -54,16 +54,19 @@ func (g *Group) topicsOf(m *Member) map[model.TopicID]struct{} {
 // no existing topic.
 func (g *Group) hashTopics() uint64 {
 	sum := uint64(0)
-	var buf []byte
 	for name := range g.state.names {
 		if t, ok := g.opts.Topics.Topic(name); ok {
-			h := fnv.New64a()
-			buf = append(append(buf[:0], t.ID[:]...), t.Name...)
-			h.Write(binary.BigEndian.AppendUint32(buf, uint32(t.Partitions)))
-			sum += h.Sum64() // in no order
+			sum += t.Hash() // in no order
 		}
 	}
 	return sum
+}
+
+// Hash is a number that changes when the topic grows or is created again.
+func (t Topic) Hash() uint64 {
+	h := fnv.New64a()
+	h.Write(binary.BigEndian.AppendUint32(append(t.ID[:], t.Name...), uint32(t.Partitions)))
+	return h.Sum64()
 }
 
 // firstEpoch is the epoch that a group counts from: the first member of a new group gets the next one.

@@ -49,7 +49,7 @@ func (g *Group) updateTarget(now time.Time) {
 	known := map[model.TopicID]assignor.Topic{}
 	for i, id := range ids {
 		m := s.members[id]
-		members[i] = assignor.Member{ID: id, InstanceID: m.InstanceID, Previous: s.target[id], Topics: sortedIDs(g.topicsOf(m))}
+		members[i] = assignor.Member{ID: id, InstanceID: m.InstanceID, Previous: s.target[id], Topics: SortedIDs(g.topicsOf(m))}
 		for _, topic := range members[i].Topics {
 			if _, ok := known[topic]; !ok {
 				t, _ := g.opts.Topics.TopicByID(topic)

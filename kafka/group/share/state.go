@@ -1,0 +1,144 @@
+package share
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"millrace/kafka/group/assignor"
+)
+
+// Subscription is what a member says of itself.
+type Subscription struct {
+	MemberID, RackID, ClientID, ClientHost string
+	Topics                                 []string // ascending
+}
+
+// Member is the durable state of a member. Its slices and maps are never written to.
+type Member struct {
+	Subscription
+	Epoch, PreviousEpoch int32
+	Assigned             assignor.Assignment
+}
+
+// State is what the changes of a group add up to. The zero State is a group that does not exist.
+type State struct {
+	epoch      int32
+	topicsHash uint64
+	members    map[string]*Member
+}
+
+// Change is one durable change of a group, a value of one of the types below.
+type Change interface {
+	// Append appends the encoded change to dst.
+	Append(dst []byte) []byte
+	apply(s *State) error
+}
+
+// GroupEpoch sets the epoch of the group, which is also that of its assignment.
+type GroupEpoch struct {
+	Epoch      int32
+	TopicsHash uint64 // of the topics that members are subscribed to
+}
+
+// PutMember sets the subscription of a member, and adds the member where it is new.
+type PutMember struct{ Subscription }
+
+// MemberEpoch sets the epoch that a member is told, and the one that it had.
+type MemberEpoch struct {
+	MemberID        string
+	Epoch, Previous int32
+}
+
+// Assign sets the partitions of a member.
+type Assign struct {
+	MemberID   string
+	Partitions assignor.Assignment
+}
+
+// DeleteMember removes a member.
+type DeleteMember struct{ MemberID string }
+
+// DeleteGroup removes everything.
+type DeleteGroup struct{}
+
+// Apply applies one change. After an error, which says that the change is not of this group's history, the State is as it was.
+func (s *State) Apply(c Change) error { return c.apply(s) }
+
+// Exists says whether there is anything to store of the group.
+func (s *State) Exists() bool { return s.epoch > 0 || len(s.members) > 0 }
+
+// Epoch rises with each change of members, subscriptions or their topics.
+func (s *State) Epoch() int32 { return s.epoch }
+
+// Member returns a member, or nil.
+func (s *State) Member(id string) *Member { return s.members[id] }
+
+// MemberIDs returns the ids of the members in order.
+func (s *State) MemberIDs() []string { return slices.Sorted(maps.Keys(s.members)) }
+
+// Subscribed returns the names that any member is subscribed to.
+func (s *State) Subscribed() map[string]bool {
+	names := map[string]bool{}
+	for _, m := range s.members {
+		for _, name := range m.Topics {
+			names[name] = true
+		}
+	}
+	return names
+}
+
+// Changes returns changes that make an empty State like this one. They share memory with it.
+func (s *State) Changes() []Change {
+	if !s.Exists() {
+		return nil
+	}
+	list := []Change{GroupEpoch{s.epoch, s.topicsHash}}
+	for _, id := range s.MemberIDs() {
+		m := s.members[id]
+		list = append(list, PutMember{m.Subscription}, MemberEpoch{id, m.Epoch, m.PreviousEpoch}, Assign{id, m.Assigned})
+	}
+	return list
+}
+
+func (s *State) update(id string, change func(m *Member)) error {
+	m := s.members[id]
+	if m == nil {
+		return fmt.Errorf("change for member %q, which is not there", id)
+	}
+	change(m)
+	return nil
+}
+
+func (c GroupEpoch) apply(s *State) error {
+	s.epoch, s.topicsHash = c.Epoch, c.TopicsHash
+	return nil
+}
+
+func (c PutMember) apply(s *State) error {
+	if s.members == nil {
+		s.members = map[string]*Member{}
+	}
+	if s.members[c.MemberID] == nil {
+		s.members[c.MemberID] = &Member{}
+	}
+	s.members[c.MemberID].Subscription = c.Subscription
+	return nil
+}
+
+func (c MemberEpoch) apply(s *State) error {
+	return s.update(c.MemberID, func(m *Member) { m.Epoch, m.PreviousEpoch = c.Epoch, c.Previous })
+}
+
+func (c Assign) apply(s *State) error {
+	return s.update(c.MemberID, func(m *Member) { m.Assigned = c.Partitions })
+}
+
+func (c DeleteMember) apply(s *State) error {
+	return s.update(c.MemberID, func(*Member) { delete(s.members, c.MemberID) })
+}
+
+func (DeleteGroup) apply(s *State) error {
+	*s = State{}
+	return nil
+}

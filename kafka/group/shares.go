@@ -1,0 +1,247 @@
+package group
+
+import (
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/engine/model"
+	"millrace/kafka/group/consumer"
+	"millrace/kafka/group/share"
+)
+
+// shareGroup is a share group (KIP-932): package share has the rules of its membership, here is its place in the coordinator.
+type shareGroup struct {
+	*share.Group
+	managed
+	entries map[model.TopicID]map[int32]bool // the partitions that have a SharePartition, or will have when all is applied
+}
+
+// shareEntryBytes is what a SharePartition counts in Coordinator.metadataBytes: one small heartbeat can make very many.
+const shareEntryBytes = 128
+
+func shareKind() kind {
+	return kind{
+		name: TypeShare, change: kindShare, states: []string{share.PhaseEmpty, share.PhaseStable},
+		parse:    parserOf(share.ParseChange),
+		newState: func() durable { return durableOf[share.Change]{&share.State{}} },
+		end:      share.DeleteGroup{},
+		empty:    emptyShare,
+		load:     (*Coordinator).loadShare,
+	}
+}
+
+func emptyShare(epoch int32) []step { return []step{share.GroupEpoch{Epoch: epoch}} }
+
+func (c *Coordinator) share(id string) *shareGroup { return groupAs[*shareGroup](c, id) }
+
+func (c *Coordinator) loadShare(id string, steps []step) {
+	state := &share.State{}
+	replay(state, steps)
+	g := &shareGroup{Group: share.New(id, c.o.ShareConfig(id), c.o.Topics, state, c.rulesTime()), managed: newManaged(id, kindShare),
+		entries: map[model.TopicID]map[int32]bool{}}
+	c.groups[id], g.target = g, state.Epoch()
+	for _, member := range state.MemberIDs() {
+		g.measure(c, member)
+	}
+	for _, e := range c.store.SharePartitions(id) {
+		g.noteEntry(c, e.Topic, e.Partition)
+	}
+	g.arm(c)
+}
+
+// createShare makes a share group without members. That is a change of its own, so that a SharePartition is never stored without
+// its group, wherever a command ends.
+func (c *Coordinator) createShare(id string) *shareGroup {
+	c.loadShare(id, emptyShare(1))
+	g := c.share(id)
+	g.record(c, emptyShare(1), 1)
+	return g
+}
+
+func shareMemberBytes(id, rack string, client Client, topics []string) int {
+	size := len(id) + len(rack) + len(client.ID) + len(client.Host)
+	for _, name := range topics {
+		size += len(name) + shareEntryBytes // for its part of the topic
+	}
+	return size
+}
+
+func (g *shareGroup) measure(c *Coordinator, member string) {
+	if m := g.State().Member(member); m != nil {
+		g.setSize(c, member, shareMemberBytes(member, m.RackID, Client{ID: m.ClientID, Host: m.ClientHost}, m.Topics))
+	}
+}
+
+func (g *shareGroup) arm(c *Coordinator) {
+	at, ok := g.Deadline()
+	g.wakeAt(c, at, ok, func() {
+		o := g.Expire(c.rulesTime())
+		c.metrics.MembersExpired += int64(len(o.Removed))
+		g.conclude(c, o, func(consumer.Topic, int32) int64 { return 0 })
+	})
+}
+
+// conclude takes over what an operation has done. Partitions get their entries before anybody is assigned them. latest returns
+// where a partition ended when the group subscribed to it, or -1.
+func (g *shareGroup) conclude(c *Coordinator, o share.Outcome, latest func(consumer.Topic, int32) int64) {
+	for _, t := range o.Assigned {
+		for p := int32(0); p < t.Partitions && len(g.entries[t.ID]) < int(t.Partitions); p++ {
+			if g.entries[t.ID][p] {
+				continue
+			}
+			entry := SharePartition{Start: -1}
+			if g.Config.FromLatest {
+				entry.Start = latest(t, p)
+			}
+			g.putEntry(c, t.ID, p, entry)
+		}
+	}
+	for _, member := range o.Removed {
+		g.unmeasure(c, member)
+	}
+	g.record(c, stepsOf(o.Changes), g.State().Epoch())
+	g.arm(c)
+}
+
+// ShareHeartbeat answers a ShareGroupHeartbeat request, once what it changed is kept. ends has the high watermarks, as far as they
+// are known, of the topics that the group may not have read yet.
+func (c *Coordinator) ShareHeartbeat(now Now, req *kmsg.ShareGroupHeartbeatRequest, client Client, ends map[model.ShardID]int64, reply Reply) {
+	c.now = now
+	reply = once(reply)
+	refuse := func(err error) {
+		r := kmsg.NewPtrShareGroupHeartbeatResponse()
+		r.ErrorCode, r.ErrorMessage = errorFields(err)
+		reply(r)
+	}
+	defer c.contain(req.GroupID, func() { refuse(notCoordinator()) })
+	g, err := c.shareFor(req, client)
+	if err != nil {
+		refuse(err)
+		return
+	}
+	var subscribed map[string]bool
+	if req.SubscribedTopicNames != nil {
+		subscribed = g.State().Subscribed()
+	}
+	resp, o, err := g.Heartbeat(c.rulesTime(), consumer.Client(client), req)
+	if err != nil {
+		refuse(err)
+		return
+	}
+	if len(o.Changes) > 0 {
+		g.measure(c, *resp.MemberID)
+	}
+	g.conclude(c, o, func(t consumer.Topic, p int32) int64 {
+		if subscribed == nil || subscribed[t.Name] {
+			return 0 // the partition is younger than the subscription
+		}
+		if end, known := ends[model.ShardID{Topic: t.ID, Partition: p}]; known {
+			return end
+		}
+		return -1
+	})
+	c.settle(&g.written, func() { reply(resp) }, func() { refuse(notCoordinator()) })
+}
+
+// shareFor returns the group that a heartbeat is for. A member that joins makes it, unless the id is in use, if only for offsets.
+func (c *Coordinator) shareFor(req *kmsg.ShareGroupHeartbeatRequest, client Client) (*shareGroup, error) {
+	if err := share.CheckHeartbeat(req); err != nil {
+		return nil, err
+	}
+	g, joins := c.share(req.GroupID), req.MemberEpoch == 0
+	if g == nil && (!joins || c.groups[req.GroupID] != nil) {
+		return nil, c.notFound(req.GroupID, TypeShare)
+	}
+	if err := c.admit(req.GroupID, joins, c.fitsShare(g, req, client)); err != nil || g != nil {
+		return g, err
+	}
+	return c.createShare(req.GroupID), nil
+}
+
+// fitsShare tells whether there is room for what a heartbeat brings. g may be nil.
+func (c *Coordinator) fitsShare(g *shareGroup, req *kmsg.ShareGroupHeartbeatRequest, client Client) bool {
+	if req.SubscribedTopicNames == nil || req.MemberEpoch < 0 {
+		return true
+	}
+	if g == nil {
+		g = &shareGroup{}
+	}
+	size := shareMemberBytes(req.MemberID, text(req.RackID), client, req.SubscribedTopicNames)
+	for _, name := range req.SubscribedTopicNames {
+		if t, ok := c.o.Topics.Topic(name); ok {
+			size += shareEntryBytes * (int(t.Partitions) - len(g.entries[t.ID]))
+		}
+	}
+	return c.hasRoom(g.sizes, req.MemberID, size)
+}
+
+// ShareDescribe fills in a group of a ShareGroupDescribe response.
+func (c *Coordinator) ShareDescribe(id string) (out kmsg.ShareGroupDescribeResponseGroup) {
+	out = kmsg.NewShareGroupDescribeResponseGroup()
+	out.GroupID = id
+	defer c.contain(id, func() { out.ErrorCode = kerr.NotCoordinator.Code })
+	switch g := c.share(id); {
+	case g != nil:
+		return g.Describe()
+	case id == "":
+		out.ErrorCode = kerr.InvalidGroupID.Code
+	default:
+		out.ErrorCode, out.ErrorMessage = errorFields(c.notFound(id, TypeShare))
+	}
+	return out
+}
+
+func (g *shareGroup) summary() Summary {
+	return Summary{g.group, TypeShare, g.Phase(), g.MemberCount()}
+}
+
+func (g *shareGroup) protocolName() string { return share.ProtocolType }
+
+func (g *shareGroup) memberViews() (list []Member) {
+	for _, m := range g.Describe().Members {
+		out := Member{ID: m.MemberID, ClientID: m.ClientID, Host: m.ClientHost}
+		for _, t := range m.Assignment.TopicPartitions {
+			out.Assigned = append(out.Assigned, Assigned{t.Topic, t.Partitions})
+		}
+		list = append(list, out)
+	}
+	return list
+}
+
+func (g *shareGroup) usage() (members, bytes int) {
+	members, bytes = g.managed.usage()
+	for _, partitions := range g.entries {
+		bytes += shareEntryBytes * len(partitions)
+	}
+	return members, bytes
+}
+
+func (g *shareGroup) yields() bool { return false }
+
+// expendable keeps a group that has read anything: without its entries, records that wait for it would be skipped.
+func (g *shareGroup) expendable(c *Coordinator) bool {
+	return len(g.entries) == 0 && g.managed.expendable(c)
+}
+
+func (g *shareGroup) drop(c *Coordinator) {
+	for topic := range g.entries {
+		g.forgetEntries(c, topic)
+	}
+	g.managed.drop(c)
+}
+
+func (g *shareGroup) topicsChanged(c *Coordinator) {
+	g.TopicsChanged()
+	for topic := range g.entries {
+		if _, exists := c.o.Topics.TopicByID(topic); !exists {
+			g.forgetEntries(c, topic)
+		}
+	}
+}
+
+func (g *shareGroup) configsChanged(c *Coordinator) { g.Config = c.o.ShareConfig(g.group) }
+
+// A share group has no committed offsets.
+func (g *shareGroup) mayCommit(*Coordinator, *Commit) error { return kerr.GroupIDNotFound }
+func (g *shareGroup) reads() (func(string) bool, error)     { return nil, kerr.GroupIDNotFound }
+func (g *shareGroup) unneeded(o *Committed) (int64, bool)   { return o.Committed, true }

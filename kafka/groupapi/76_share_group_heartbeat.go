@@ -1,0 +1,76 @@
+package groupapi
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/access/acl"
+	"millrace/engine/model"
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
+	"millrace/kafka/group"
+	"millrace/kafka/group/share"
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+)
+
+// ShareGroupHeartbeat (76), version 1 (KIP-932).
+
+// ShareGroupHeartbeat answers when what the member is told is kept. The first reply has its partitions.
+func (s *Service) ShareGroupHeartbeat(r *call.Request) {
+	req := r.Body.(*kmsg.ShareGroupHeartbeatRequest)
+	resp := req.ResponseKind().(*kmsg.ShareGroupHeartbeatResponse)
+	hidden := func(topic string) bool { return !r.Session.Authorize(acl.Describe, acl.Topic, topic) }
+	switch resp.ErrorCode, resp.ErrorMessage = s.requireShareGroups(); {
+	case resp.ErrorCode != errcode.None:
+	case r.Session.Restricted() && slices.ContainsFunc(req.SubscribedTopicNames, hidden):
+		resp.ErrorCode = errcode.TopicAuthorizationFailed
+	default:
+		client, ends := clientOf(r), s.endsAtJoin(req)
+		if s.Run(func(c *group.Coordinator, now group.Now) { c.ShareHeartbeat(now, req, client, ends, r.Reply) }) {
+			return
+		}
+		resp.ErrorCode = errcode.NotCoordinator
+	}
+	r.Reply(resp)
+}
+
+// requireShareGroups returns the refusal of a request below the feature level of share groups.
+func (s *Service) requireShareGroups() (int16, *string) {
+	if err := s.node.Image().Require(cluster.LevelShareGroups, "a share group"); err != nil {
+		return errcode.UnsupportedVersion, call.TextOrNull(err.Error())
+	}
+	return errcode.None, nil
+}
+
+// endsAtJoin returns where the topics end that a heartbeat brings to a group that begins at the latest offset. So whatever is produced
+// after the reply is delivered, however late the first fetch comes.
+func (s *Service) endsAtJoin(req *kmsg.ShareGroupHeartbeatRequest) map[model.ShardID]int64 {
+	if req.SubscribedTopicNames == nil || share.CheckHeartbeat(req) != nil || s.node.Clustered() && s.node.ControllerID() != s.node.ID ||
+		s.node.ShareConfig(req.GroupID).Reset != config.ResetLatest {
+		return nil
+	}
+	var fresh []*cluster.Topic
+	var seen call.Seen[string]
+	image := s.node.Image()
+	for _, name := range req.SubscribedTopicNames {
+		t := image.TopicByName([]byte(name))
+		if t == nil || seen.Again(name) {
+			continue
+		}
+		for p := range t.Partitions {
+			if _, known := s.o.Groups.SharePartition(req.GroupID, t.ID, int32(p)); !known {
+				fresh = append(fresh, t)
+				break
+			}
+		}
+	}
+	return s.leadersWatermarks(fresh)
+}
+
+func (s *Service) shareConfig(id string) share.Config {
+	c := s.node.ShareConfig(id)
+	return share.Config{SessionTimeout: c.Session, HeartbeatInterval: c.Heartbeat, MembersMax: s.node.Config.ShareMembersMax,
+		FromLatest: c.Reset == config.ResetLatest}
+}

@@ -1,0 +1,56 @@
+package groupapi
+
+import (
+	"cmp"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
+	"millrace/kafka/group"
+	"millrace/node"
+)
+
+// AlterShareGroupOffsets (91), version 0 (KIP-932).
+
+// AlterShareGroupOffsets sets start offsets of a share group without members, and makes the group if there is none.
+func (s *Service) AlterShareGroupOffsets(r *call.Request) {
+	req := r.Body.(*kmsg.AlterShareGroupOffsetsRequest)
+	resp := req.ResponseKind().(*kmsg.AlterShareGroupOffsetsResponse)
+	if resp.ErrorCode, resp.ErrorMessage = s.requireShareGroups(); resp.ErrorCode != errcode.None {
+		r.Reply(resp)
+		return
+	}
+	image := s.node.Image()
+	var starts []group.ShareStart
+	for _, in := range req.Topics {
+		out := kmsg.AlterShareGroupOffsetsResponseTopic{Topic: in.Topic}
+		topic, err := r.Topic(in.Topic).Find(image)
+		if topic != nil {
+			out.TopicID = topic.ID
+		}
+		for _, p := range in.Partitions {
+			answer := kmsg.AlterShareGroupOffsetsResponseTopicPartition{Partition: p.Partition}
+			switch {
+			case topic == nil || topic.Partition(p.Partition) == nil:
+				answer.ErrorCode = errcode.Of(cmp.Or(err, node.ErrUnknownPartition))
+			case p.StartOffset < 0:
+				answer.ErrorCode, answer.ErrorMessage = errcode.InvalidRequest, new("StartOffset can't be negative.")
+			default:
+				starts = append(starts, group.ShareStart{Topic: topic.ID, Partition: p.Partition, Offset: p.StartOffset})
+			}
+			out.Partitions = append(out.Partitions, answer)
+		}
+		resp.Topics = append(resp.Topics, out)
+	}
+	done := func(err error) {
+		if resp.ErrorCode, resp.ErrorMessage = codeOfGroup(err); err != nil {
+			resp.Topics = nil
+		}
+		r.Reply(resp)
+	}
+	if !s.Run(func(c *group.Coordinator, now group.Now) { c.AlterShareOffsets(now, req.GroupID, starts, done) }) {
+		done(kerr.NotCoordinator)
+	}
+}
