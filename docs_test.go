@@ -140,6 +140,18 @@ var formatPhrases = map[string]map[string]string{
 		"| %d | group of the consumer":      "kindConsumer",
 		"| %d | transactional id |":         "kindTransaction",
 		"| %d | staged offset |":            "kindStageOffset",
+		"| %d | share group |":              "kindShare",
+		"| %d | share-partition |":          "kindPutShare",
+		"| %d | delete a topic's share-":    "kindDeleteShares",
+	},
+	"kafka/group/share": {
+		"*share step*: kind u8, version u8 (%d)": "changeVersion",
+		"for %d, the group epoch":                "kindGroupEpoch",
+		"; %d, a member: id, rack":               "kindPutMember",
+		"; %d, its epoch":                        "kindMemberEpoch",
+		"; %d, its assignment":                   "kindAssign",
+		"; %d, delete member":                    "kindDeleteMember",
+		"; %d, delete share group":               "kindDeleteGroup",
 	},
 	"kafka/group/consumer": {
 		"*step*: kind u8, version u8 (%d)":   "changeVersion",
