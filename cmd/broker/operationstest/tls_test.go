@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"millrace/access/certs/certstest"
 	bt "millrace/cmd/broker/brokertest"
 )
@@ -193,7 +195,13 @@ func TestHostileHalfOpenHandshakes(t *testing.T) {
 	connect := func() (c *bt.Conn) {
 		bt.Eventually(t, "a handshake", func() bool {
 			c = dialTLS(t, b.tlsAddr, b.ca.ClientConfig())
-			return c.NetConn.(*tls.Conn).Handshake() == nil
+			// In TLS 1.3 the client is done first, and the broker's timeout may still strike.
+			frame, _ := c.Frame(kmsg.NewPtrApiVersionsRequest(), 0)
+			if c.TrySendFrame(frame) != nil {
+				return false
+			}
+			_, err := c.ReadFrame(time.Minute)
+			return err == nil
 		})
 		return c
 	}
