@@ -1,0 +1,166 @@
+package queue
+
+import (
+	"errors"
+	"time"
+)
+
+// backoffMax bounds the doubling of Rules.Backoff, unless that is longer itself.
+const backoffMax = time.Hour
+
+// Verdict is what a consumer says about records. The numbers are Kafka's.
+type Verdict int8
+
+// The verdicts.
+const (
+	Gap     Verdict = iota // there was no record
+	Accept                 // done
+	Release                // to be delivered again
+	Reject                 // never to be delivered again
+	Renew                  // still being worked on
+)
+
+// Ack is a verdict on a range.
+type Ack struct {
+	Range
+	Verdict Verdict
+}
+
+// The errors of Acknowledge.
+var (
+	ErrNeverAcquired = errors.New("the offsets were never acquired")
+	ErrNotHeld       = errors.New("the member does not hold the records: their lock has expired, or they were acknowledged already")
+	ErrRenewDisabled = errors.New("the group does not allow renewing locks: set share.renew.acknowledge.enable=true")
+)
+
+// Acknowledge applies ascending, disjoint acks: all of them, or with an error none. Offsets below the start are ignored.
+func (w *Window) Acknowledge(owner string, acks []Ack, now time.Duration) error {
+	if err := w.check(owner, acks); err != nil {
+		return err
+	}
+	w.rewrite(len(acks), func(i int) Range { return acks[i].Range }, func(i int, piece *run) {
+		if piece.state != acquired {
+			return
+		}
+		verdict := acks[i].Verdict
+		switch w.Tally.Acknowledged[verdict] += piece.Len(); verdict {
+		case Gap, Accept:
+			piece.status = status{state: finished}
+		case Release:
+			if w.release(piece); piece.state == available && w.Rules.Backoff > 0 {
+				piece.deadline = now + w.backoff(piece.deliveries)
+			}
+		case Reject:
+			w.archive(piece, rejected)
+		case Renew:
+			piece.deadline = now + w.Rules.LockDuration
+		}
+	})
+	return nil
+}
+
+func (w *Window) check(owner string, acks []Ack) error {
+	runs := w.runs
+	for _, a := range acks {
+		if a.Next > w.End() {
+			return ErrNeverAcquired
+		}
+		if a.Verdict == Renew && !w.Rules.Renew {
+			return ErrRenewDisabled
+		}
+		for len(runs) > 0 && runs[0].Next <= a.First {
+			runs = runs[1:]
+		}
+		for i := 0; i < len(runs) && runs[i].First < a.Next; i++ {
+			if r := &runs[i]; (r.state != acquired || r.owner != owner) && (r.state != finished || a.Verdict != Gap) {
+				return ErrNotHeld
+			}
+		}
+	}
+	return nil
+}
+
+func (w *Window) backoff(deliveries int16) time.Duration {
+	pause := w.Rules.Backoff
+	for ; deliveries > 1 && pause < backoffMax; deliveries-- {
+		pause = min(2*pause, backoffMax)
+	}
+	return pause
+}
+
+// release ends a delivery that did not succeed.
+func (w *Window) release(piece *run) {
+	if piece.deliveries < w.Rules.DeliveriesMax {
+		piece.status = status{deliveries: piece.deliveries}
+		return
+	}
+	w.Tally.Exhausted += piece.Len()
+	w.archive(piece, exhausted)
+}
+
+func (w *Window) archive(piece *run, cause state) {
+	if w.Rules.DeadLetters {
+		piece.status = status{state: cause, deliveries: piece.deliveries}
+	} else {
+		piece.status = status{state: finished}
+	}
+}
+
+// Expire ends the locks and backoffs that are due, and reports whether there were any.
+func (w *Window) Expire(now time.Duration) bool {
+	if now < w.deadline {
+		return false
+	}
+	w.rewriteBelow(w.End(), func(piece *run) {
+		switch {
+		case piece.deadline == 0 || now < piece.deadline:
+		case piece.state == acquired:
+			w.Tally.TimedOut += piece.Len()
+			w.release(piece)
+		default:
+			piece.deadline = 0
+		}
+	})
+	return true
+}
+
+// ReleaseOwner releases all that a consumer holds, and reports whether there was anything.
+func (w *Window) ReleaseOwner(owner string) bool {
+	locked := w.counts.Locked
+	if locked == 0 {
+		return false
+	}
+	w.rewriteBelow(w.End(), func(piece *run) {
+		if piece.state == acquired && piece.owner == owner {
+			w.release(piece)
+		}
+	})
+	return w.counts.Locked < locked
+}
+
+// Letter is a range of records that wait for their dead letters.
+type Letter struct {
+	Range
+	Deliveries int16
+	Rejected   bool // or else exhausted
+}
+
+// Letters returns the lowest offsets that wait for their dead letters, at most so many.
+func (w *Window) Letters(most int64) (letters []Letter) {
+	for _, r := range w.runs {
+		if r.archiving() && most > 0 {
+			r.Next = min(r.Next, r.First+most)
+			letters, most = append(letters, Letter{r.Range, r.deliveries, r.state == rejected}), most-r.Len()
+		}
+	}
+	return letters
+}
+
+// Archived finishes the offsets of a range that waited for their dead letters.
+func (w *Window) Archived(sent []Letter) {
+	w.rewrite(len(sent), func(i int) Range { return sent[i].Range }, func(_ int, piece *run) {
+		if piece.archiving() {
+			piece.status = status{state: finished}
+		}
+	})
+}

@@ -1,0 +1,117 @@
+package queue
+
+import "time"
+
+// Lease is the locks that one fetch takes.
+type Lease struct {
+	Owner    string
+	deadline time.Duration
+}
+
+// Lease returns the lease of a fetch at a time.
+func (w *Window) Lease(owner string, now time.Duration) Lease {
+	return Lease{owner, now + w.Rules.LockDuration}
+}
+
+func (l Lease) holds(s status) bool {
+	return s.state == acquired && s.deadline == l.deadline && s.owner == l.Owner
+}
+
+// Claim is a range of acquired offsets.
+type Claim struct {
+	Range
+	Deliveries int16 // this one included
+}
+
+// Acquire locks the lowest available offsets below limit, as many as records and the lock limit allow, and appends them to
+// claims within its capacity.
+func (w *Window) Acquire(claims []Claim, lease Lease, records, limit int64) []Claim {
+	from := len(claims)
+	records = min(records, w.Rules.LocksMax-w.counts.Locked)
+	for i := 0; i <= len(w.runs) && records > 0 && len(claims) < cap(claims); i++ {
+		r, ok := w.candidate(i, limit)
+		if !ok {
+			continue
+		}
+		take := min(r.Len(), records)
+		if w.suspect(r.deliveries) {
+			if len(claims) > from {
+				break
+			}
+			take, records = w.throttle(r, take), 0
+		}
+		claims, records = append(claims, Claim{Range{r.First, r.First + take}, r.deliveries + 1}), records-take
+	}
+	taken := claims[from:]
+	w.rewrite(len(taken), func(i int) Range { return taken[i].Range }, func(_ int, piece *run) { piece.lock(lease) })
+	return claims
+}
+
+// candidate returns what can be acquired of run i. The one behind the last is the offsets beyond the window.
+func (w *Window) candidate(i int, limit int64) (r run, ok bool) {
+	if i < len(w.runs) {
+		r = w.runs[i]
+	} else if len(w.runs) < RunsMax {
+		r.Range = Range{w.End(), limit}
+	}
+	r.Next = min(r.Next, limit)
+	return r, r.ready() && r.Len() > 0
+}
+
+// Next returns the lowest offset below limit that can be acquired, and how many can.
+func (w *Window) Next(limit int64) (offset, count int64) {
+	for i := len(w.runs); i >= 0; i-- {
+		if r, ok := w.candidate(i, limit); ok {
+			offset, count = r.First, count+r.Len()
+		}
+	}
+	return offset, max(min(count, w.Rules.LocksMax-w.counts.Locked), 0)
+}
+
+// suspect reports whether records have failed so often that one of them may be poison. They are then delivered apart
+// from others and in ever smaller claims, so that it does not take its neighbours to the limit.
+func (w *Window) suspect(deliveries int16) bool {
+	return deliveries >= max(2, (w.Rules.DeliveriesMax+1)/2)
+}
+
+func (w *Window) throttle(r run, take int64) int64 {
+	if r.deliveries >= w.Rules.DeliveriesMax-1 {
+		return 1
+	}
+	return max(take/2, 1)
+}
+
+func (r *run) lock(lease Lease) {
+	r.status = status{acquired, r.deliveries + 1, lease.Owner, lease.deadline}
+}
+
+// Widen extends a claim of first deliveries that ends the window up to next, and reports whether the lock limit allowed it.
+func (w *Window) Widen(c *Claim, lease Lease, next int64) bool {
+	more := Range{c.Next, next}
+	if c.Deliveries != 1 || c.Next != w.End() || w.counts.Locked+more.Len() > w.Rules.LocksMax {
+		return false
+	}
+	w.rewrite(1, func(int) Range { return more }, func(_ int, piece *run) { piece.lock(lease) })
+	c.Next = next
+	return true
+}
+
+// Unsent is a range of offsets that a fetch did not deliver.
+type Unsent struct {
+	Range
+	// Absent means that the log has nothing to deliver there: a gap, a marker or aborted records. It may reach beyond the
+	// lease. Otherwise the records did not fit.
+	Absent bool
+}
+
+// Settle finishes the absent offsets and gives the others back without counting a delivery. The ranges ascend.
+func (w *Window) Settle(lease Lease, unsent []Unsent) {
+	w.rewrite(len(unsent), func(i int) Range { return unsent[i].Range }, func(i int, piece *run) {
+		switch held := lease.holds(piece.status); {
+		case unsent[i].Absent && (held || piece.state == available):
+			piece.status = status{state: finished}
+		case held:
+			piece.status = status{deliveries: piece.deliveries - 1}
+		}
+	})
+}

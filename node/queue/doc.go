@@ -1,0 +1,14 @@
+// Package queue turns one partition into a work queue: it decides which consumer holds which offsets, for how long, and
+// what becomes of them (KIP-932). It is pure and knows no protocol: the time comes in as an argument, and a Window belongs
+// to one goroutine at a time.
+//
+// A Window covers the offsets from its start to the highest one that was ever acquired, without holes, as runs of equal
+// state. Each operation is one pass over the runs and allocates nothing in the steady state. There are no timers: the owner
+// calls Expire at Deadline.
+//
+//	available --Acquire--> acquired --accept--> finished
+//	    ^                   |    |                 ^
+//	    +--release, timeout-+    +--reject, limit--+ (with dead letters: through archiving)
+//
+// Acquisitions are not durable: AppendState writes an acquired run as it was before.
+package queue

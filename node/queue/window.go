@@ -1,0 +1,227 @@
+package queue
+
+import (
+	"math"
+	"time"
+)
+
+// RunsMax pauses the acquisition of new offsets. Acknowledgements can still split runs, at most two for each lock.
+const RunsMax = 4096
+
+// Never is the deadline of a window in which nothing will expire.
+const Never = time.Duration(math.MaxInt64)
+
+// Range is the offsets [First, Next).
+type Range struct{ First, Next int64 }
+
+// Len returns the number of offsets.
+func (r Range) Len() int64 { return r.Next - r.First }
+
+// state is what holds for a run. The numbers are stored.
+type state uint8
+
+const (
+	available state = iota
+	finished
+	rejected  // and waits for its dead letter
+	exhausted // likewise, after its last delivery
+	acquired
+)
+
+// run is a range of offsets whose fields are all the same.
+type run struct {
+	Range
+	status
+}
+
+type status struct {
+	state      state
+	deliveries int16
+	owner      string        // if acquired
+	deadline   time.Duration // of the lock, or of the backoff of an available run; 0: none
+}
+
+// Rules are a group's settings. They may change at any time.
+type Rules struct {
+	LockDuration  time.Duration
+	Backoff       time.Duration // after the first release; it doubles with each further delivery
+	DeliveriesMax int16
+	LocksMax      int64
+	Renew         bool // locks may be renewed
+	DeadLetters   bool // rejected and exhausted records wait for Archived
+}
+
+// Tally counts records by what has happened to them.
+type Tally struct {
+	Acknowledged [Renew + 1]int64
+	TimedOut     int64
+	Exhausted    int64 // reached the delivery limit
+	Removed      int64 // left the log unfinished
+}
+
+// Add adds another tally.
+func (t *Tally) Add(more Tally) {
+	for i, n := range more.Acknowledged {
+		t.Acknowledged[i] += n
+	}
+	t.TimedOut, t.Exhausted, t.Removed = t.TimedOut+more.TimedOut, t.Exhausted+more.Exhausted, t.Removed+more.Removed
+}
+
+// Counts are the offsets of a window by state.
+type Counts struct {
+	Locked    int64
+	Retrying  int64 // available after a delivery, now or after a backoff
+	Archiving int64 // waiting for their dead letters
+	Finished  int64 // above the start offset
+}
+
+// Window is the delivery state of one partition for one group.
+type Window struct {
+	Rules Rules
+	Tally Tally
+
+	start    int64
+	runs     []run // from start on; the first is not finished, the last is not fresh
+	spare    []run
+	piece    run // of rewrite; a local one would escape
+	counts   Counts
+	deadline time.Duration
+}
+
+// New returns a window in which everything from start on is available.
+func New(start int64) *Window { return &Window{start: start, deadline: Never} }
+
+// Start returns the start offset: all below it is finished.
+func (w *Window) Start() int64 { return w.start }
+
+// End returns the offset from which on nothing was delivered or finished.
+func (w *Window) End() int64 {
+	if len(w.runs) == 0 {
+		return w.start
+	}
+	return w.runs[len(w.runs)-1].Next
+}
+
+// Counts returns the offsets by state.
+func (w *Window) Counts() Counts { return w.counts }
+
+// Deadline returns when Expire has something to do.
+func (w *Window) Deadline() time.Duration { return w.deadline }
+
+// Lag returns how many offsets below the log's high watermark are not finished (KIP-1226).
+func (w *Window) Lag(highWatermark int64) int64 {
+	return max(highWatermark-w.start-w.counts.Finished, 0)
+}
+
+// Oldest returns who holds the record at the start offset, if anybody, and how often it was delivered.
+func (w *Window) Oldest() (owner string, deliveries int16) {
+	if len(w.runs) == 0 {
+		return "", 0
+	}
+	return w.runs[0].owner, w.runs[0].deliveries
+}
+
+// fresh reports whether a run is like the offsets beyond the window.
+func (s status) fresh() bool { return s == status{} }
+
+// ready reports whether a run can be acquired.
+func (s status) ready() bool { return s.state == available && s.deadline == 0 }
+
+func (s status) archiving() bool { return s.state == rejected || s.state == exhausted }
+
+// rewrite passes each piece of a run that lies in one of n ascending ranges through change. The ranges may reach beyond
+// the window on both sides.
+func (w *Window) rewrite(n int, rangeAt func(i int) Range, change func(i int, piece *run)) {
+	if n == 0 {
+		return
+	}
+	old := w.runs
+	if beyond := (Range{w.End(), rangeAt(n - 1).Next}); beyond.Len() > 0 {
+		old = append(old, run{Range: beyond})
+	}
+	w.runs, w.counts, w.deadline = w.spare[:0], Counts{}, Never
+	i, at, piece := 0, rangeAt(0), &w.piece
+	for _, rest := range old {
+		for rest.Len() > 0 {
+			for i < n && at.Next <= rest.First {
+				if i++; i < n {
+					at = rangeAt(i)
+				}
+			}
+			*piece = rest
+			switch {
+			case i == n:
+			case rest.First < at.First:
+				piece.Next = min(rest.Next, at.First)
+			default:
+				piece.Next = min(rest.Next, at.Next)
+				change(i, piece)
+			}
+			w.push(*piece)
+			rest.First = piece.Next
+		}
+	}
+	if last := len(w.runs) - 1; last >= 0 && w.runs[last].fresh() {
+		w.runs = w.runs[:last]
+	}
+	w.spare = old
+}
+
+// rewriteBelow is rewrite for all offsets below next.
+func (w *Window) rewriteBelow(next int64, change func(piece *run)) {
+	below := Range{w.start, next}
+	w.rewrite(1, func(int) Range { return below }, func(_ int, piece *run) { change(piece) })
+}
+
+// push appends a run that begins at the window's end.
+func (w *Window) push(r run) {
+	switch {
+	case r.state == finished && len(w.runs) == 0:
+		w.start = r.Next
+		return
+	case r.state == finished:
+		w.counts.Finished += r.Len()
+	case r.state == acquired:
+		w.counts.Locked += r.Len()
+	case r.archiving():
+		w.counts.Archiving += r.Len()
+	case r.deliveries > 0:
+		w.counts.Retrying += r.Len()
+	}
+	if r.deadline != 0 {
+		w.deadline = min(w.deadline, r.deadline)
+	}
+	if last := len(w.runs) - 1; last >= 0 && w.runs[last].status == r.status {
+		w.runs[last].Next = r.Next
+	} else {
+		w.runs = append(w.runs, r)
+	}
+}
+
+// Trim finishes the available offsets that are no longer in the log. Acquired ones can still be accepted.
+func (w *Window) Trim(logStart int64) {
+	if logStart <= w.start {
+		return
+	}
+	w.rewriteBelow(logStart, func(piece *run) {
+		if piece.state == available {
+			w.Tally.Removed += piece.Len()
+			piece.status = status{state: finished}
+		}
+	})
+}
+
+// Cut forgets all about the offsets from end on, which a truncated log gives to other records.
+func (w *Window) Cut(end int64) {
+	if end >= w.End() {
+		return
+	}
+	old := w.runs
+	w.start, w.runs, w.counts, w.deadline = min(w.start, end), w.spare[:0], Counts{}, Never
+	for _, r := range old {
+		if r.Next = min(r.Next, end); r.Len() > 0 && !(r.fresh() && r.Next == end) {
+			w.push(r)
+		}
+	}
+	w.spare = old
+}
