@@ -208,7 +208,7 @@ func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 		s.code = errcode.Of(err)
 		return
 	}
-	if node.IsInternal(s.found.Topic) {
+	if s.found.Topic.Name == node.OffsetsTopic && node.IsInternal(s.found.Topic) {
 		f.loop.server.explainEmptyOffsetsTopic()
 	}
 	if s.cache = (tailcache.View{}); !f.uncached && f.e.version >= cachedFetchVersion {

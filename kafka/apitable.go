@@ -84,10 +84,15 @@ func (s *Server) workerAPIs() []api {
 
 // shareAPIs lists the APIs of share groups.
 func (s *Server) shareAPIs() []api {
+	reads := onEach(acl.Read, "the group and each topic")
 	g := s.groups
 	return []api{
 		waitingRow(76, "ShareGroupHeartbeat", 1, 1, 0, onGroup(acl.Read).and(onTopics(acl.Describe)), g.ShareGroupHeartbeat, "the first reply has the assignment"),
 		waitingRow(77, "ShareGroupDescribe", 1, 1, 0, onEach(acl.Describe, "each group and its topics"), g.ShareGroupDescribe, ""),
+		{key: 78, name: "ShareFetch", min: 1, max: 2, class: onLoop, start: (*loop).shareFetch, needs: reads,
+			note: "sends only the records that it acquires; v2 has acquire modes and renewals"},
+		{key: 79, name: "ShareAcknowledge", min: 1, max: 2, class: onLoop, start: (*loop).shareAcknowledge, needs: reads, note: "v2 has renewals"},
+		workerRow(90, "DescribeShareGroupOffsets", 0, 1, 0, onEach(acl.Describe, "each group and its topics"), s.describeShareGroupOffsets, "v1 has the lag"),
 		waitingRow(91, "AlterShareGroupOffsets", 0, 0, 0, onGroup(acl.Read).and(onTopics(acl.Read)), g.AlterShareGroupOffsets, ""),
 		waitingRow(92, "DeleteShareGroupOffsets", 0, 0, 0, onGroup(acl.Delete).and(onTopics(acl.Read)), g.DeleteShareGroupOffsets, ""),
 	}

@@ -3,6 +3,7 @@ package kafka
 import (
 	"time"
 
+	"millrace/kafka/delivery"
 	"millrace/kafka/wire"
 	"millrace/netio"
 	"millrace/node"
@@ -36,6 +37,10 @@ type conn struct {
 	quota           *quota.Client      // nil while there are no quotas
 	transactionalID string             // of the last Produce that had one
 	first           firstBatches       // only in a cluster; a worker that appends for the connection borrows it
+
+	share         *shareRequest       // the one that is open
+	shareSessions []*delivery.Session // that were opened here, and end with the connection
+	shareGroup    string              // of the last request whose right was checked
 }
 
 // exchange is a netio exchange with its parsed header. Exchanges are pooled per loop.
@@ -190,6 +195,7 @@ func (c *conn) hurry() {
 	for c.polls != nil {
 		c.loop.retryPoll(c.polls)
 	}
+	c.share.retry()
 }
 
 // giveUp closes the connection of a peer that sends no more and waits for its group: what it is told, it could not use.
@@ -216,6 +222,7 @@ func (c *conn) closed() {
 	for c.polls != nil {
 		c.loop.abandon(c.polls)
 	}
+	c.endShareSessions()
 }
 
 // reply finishes e with a whole frame; it takes b over.

@@ -20,6 +20,7 @@ import (
 	"millrace/meta/config"
 	"millrace/node"
 	"millrace/node/datadir"
+	"millrace/node/partition"
 	"millrace/perf"
 )
 
@@ -92,7 +93,9 @@ func newHandlerTest(t *testing.T, settings ...string) *handlerTest {
 		Endpoints: endpoints}); err != nil {
 		t.Fatal(err)
 	}
-	s, err := New(Options{Node: host, Loops: 1, Proposer: apply, Groups: apply.groups, GroupCode: 2, Pool: perf.NewPool(1 << 20)})
+	partitions := partition.Start(partition.Options{Node: host})
+	t.Cleanup(partitions.Close)
+	s, err := New(Options{Node: host, Partitions: partitions, Loops: 1, Proposer: apply, Groups: apply.groups, GroupCode: 2, Pool: perf.NewPool(1 << 20)})
 	if err != nil {
 		t.Fatal(err)
 	}

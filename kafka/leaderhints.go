@@ -35,20 +35,29 @@ func (h *leaderHints) wanted(code int16) bool {
 	return h.node != nil && (code == errcode.NotLeaderOrFollower || code == errcode.FencedLeaderEpoch)
 }
 
-// appendLeader writes a partition's tagged fields.
-func (h *leaderHints) appendLeader(b []byte, tag byte, ref node.TopicRef, index int32) []byte {
+// leader returns a partition's leader, whose address the response will have.
+func (h *leaderHints) leader(ref node.TopicRef, index int32) (leader, epoch int32, exists bool) {
 	topic, err := ref.Find(h.node.Image())
 	if err != nil || topic.Partition(index) == nil {
-		return wire.AppendNoTags(b, true)
+		return -1, -1, false
 	}
 	p := topic.Partition(index)
-	leader := h.node.LeaderOf(model.ShardID{Topic: topic.ID, Partition: index}, p)
+	leader = h.node.LeaderOf(model.ShardID{Topic: topic.ID, Partition: index}, p)
 	if leader >= 0 && !slices.Contains(h.named, leader) {
 		h.named = append(h.named, leader)
 	}
+	return leader, p.LeaderEpoch, true
+}
+
+// appendLeader writes a partition's tagged fields.
+func (h *leaderHints) appendLeader(b []byte, tag byte, ref node.TopicRef, index int32) []byte {
+	leader, epoch, exists := h.leader(ref, index)
+	if !exists {
+		return wire.AppendNoTags(b, true)
+	}
 	b = append(b, 1, tag, 9) // one field of 9 bytes
 	b = wire.AppendInt32(b, leader)
-	b = wire.AppendInt32(b, p.LeaderEpoch)
+	b = wire.AppendInt32(b, epoch)
 	return wire.AppendNoTags(b, true)
 }
 
@@ -57,10 +66,19 @@ func (h *leaderHints) appendEndpoints(b []byte, e *exchange) []byte {
 	if len(h.named) == 0 {
 		return wire.AppendNoTags(b, e.flexible())
 	}
-	field := metadataWriter{version: 9, flexible: true} // the same layout as Metadata's brokers
-	field.brokers(slices.DeleteFunc(h.node.Endpoints(h.node.Image(), e.Conn.Listener()), func(at node.Endpoint) bool {
+	field := h.appendBrokers(nil, e)
+	b = append(b, 1, 0) // one field, of tag 0
+	return append(binary.AppendUvarint(b, uint64(len(field))), field...)
+}
+
+// appendBrokers writes the list of the named leaders.
+func (h *leaderHints) appendBrokers(b []byte, e *exchange) []byte {
+	if len(h.named) == 0 {
+		return wire.AppendArrayLength(b, 0, true)
+	}
+	list := metadataWriter{version: 9, flexible: true} // the same layout as Metadata's brokers
+	list.brokers(slices.DeleteFunc(h.node.Endpoints(h.node.Image(), e.Conn.Listener()), func(at node.Endpoint) bool {
 		return !slices.Contains(h.named, at.Node)
 	}))
-	b = append(b, 1, 0) // one field, of tag 0
-	return append(binary.AppendUvarint(b, uint64(len(field.b))), field.b...)
+	return append(b, list.b...)
 }

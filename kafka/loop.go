@@ -33,6 +33,8 @@ type loop struct {
 	woken     []*purgatory.Wait[*engine.Shard]
 	keys      []*engine.Shard
 
+	shares shareLoop
+
 	logins    map[*login]struct{}
 	hasLogins atomic.Bool // net is set, and other goroutines may post to it
 
@@ -49,6 +51,7 @@ func newLoop(s *Server) *loop {
 	l.reader = fetchReader{server: s, lookup: &l.lookup, seen: make(map[fetchsession.Key]int)}
 	l.producer = newProducer(s, l)
 	l.encoder.init(s.o.Pool)
+	l.shares.loop, l.shares.reader.Pool = l, s.o.Pool
 	l.polls = purgatory.NewSet(func(sh *engine.Shard) { sh.Unwatch(l.inbox.Index) })
 	return l
 }
@@ -78,6 +81,8 @@ func (l *loop) onTimer() {
 			l.retryPoll(request)
 		case *produceRequest:
 			l.review(request, now)
+		case *shareRequest:
+			l.shareDue(request)
 		}
 	}
 	l.retryAdmission()

@@ -10,20 +10,22 @@ import (
 	"millrace/kafka/groupapi"
 	"millrace/meta/config"
 	"millrace/node"
+	"millrace/node/partition"
 	"millrace/perf"
 )
 
 // Options wire a Server.
 type Options struct {
-	Node      *node.Node
-	Proposer  groupapi.Proposer
-	Groups    *group.Store // registered with Proposer as the machine GroupCode
-	GroupCode uint8
-	Pool      *perf.Pool
-	Logger    *slog.Logger
-	LogLevels *atomic.Pointer[config.LogLevels] // what components log at least, for clients to see and to change
-	Now       func() time.Time
-	Loops     int // event loops of the netio server that this handles
+	Node       *node.Node
+	Proposer   groupapi.Proposer
+	Groups     *group.Store // registered with Proposer as the machine GroupCode
+	GroupCode  uint8
+	Partitions *partition.Service
+	Pool       *perf.Pool
+	Logger     *slog.Logger
+	LogLevels  *atomic.Pointer[config.LogLevels] // what components log at least, for clients to see and to change
+	Now        func() time.Time
+	Loops      int // event loops of the netio server that this handles
 }
 
 // EnsureDefaults fills what is not set.
@@ -52,6 +54,7 @@ func (o *Options) Validate() error {
 	missing("node", o.Node == nil)
 	missing("proposer", o.Proposer == nil)
 	missing("group state", o.Groups == nil)
+	missing("partition service", o.Partitions == nil)
 	missing("buffer pool", o.Pool == nil)
 	return errors.Join(errs...)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"millrace/kafka/adminapi"
+	"millrace/kafka/delivery"
 	"millrace/kafka/fetchsession"
 	"millrace/kafka/groupapi"
 	"millrace/kafka/txnapi"
@@ -31,6 +32,7 @@ type Server struct {
 	sessions     *fetchsession.Cache
 	groups       *groupapi.Service
 	transactions *txnapi.Service
+	delivery     *delivery.Service
 	admin        *adminapi.Service
 	started      time.Time // origin of the loops' monotonic clock
 	ctx          context.Context
@@ -87,6 +89,7 @@ func New(o Options) (*Server, error) {
 	}
 	o.Node.OnSettings(func(r *config.Resolver) { s.slow.least.Store(int64(r.SlowRequest())) })
 	s.admin = adminapi.New(o.Node, o.LogLevels, o.Logger)
+	s.delivery = delivery.Start(delivery.Options{Node: o.Node, Groups: o.Groups, Partitions: o.Partitions, Logger: o.Logger})
 	markers := txnapi.NewMarkerWriter(o.Node)
 	s.groups = groupapi.Start(ctx, groupapi.Options{Node: o.Node, Proposer: o.Proposer, Groups: o.Groups, GroupCode: o.GroupCode,
 		WriteMarkers: markers.Write, Logger: o.Logger, Now: o.Now})
@@ -108,6 +111,9 @@ func New(o Options) (*Server, error) {
 // Groups returns the coordinator of consumer groups.
 func (s *Server) Groups() *groupapi.Service { return s.groups }
 
+// Delivery returns what hands out records to share groups.
+func (s *Server) Delivery() *delivery.Service { return s.delivery }
+
 // Drain answers who waits for a group, and whoever comes after, with NOT_COORDINATOR. Call it before the netio server
 // is stopped, which waits for answers.
 func (s *Server) Drain() {
@@ -125,6 +131,7 @@ func (s *Server) Close() {
 	s.node.Work.Wait()
 	s.enrolling.Wait()
 	s.transactions.Wait()
+	s.delivery.Close()
 }
 
 // OnOpen is called by netio.

@@ -10,6 +10,7 @@ var (
 	ErrUnknownPartition = errors.New("the topic has no such partition")
 	ErrNotLeader        = errors.New("this broker does not lead the partition")
 	ErrInternalTopic    = errors.New(OffsetsTopic + " is read-only: offsets are committed through a consumer group")
+	ErrShareStateTopic  = errors.New(ShareStateTopic + " is read-only: records are acknowledged through a share group")
 	ErrMQTTTopic        = errors.New("only the MQTT server writes this topic: to retain a message, produce it to mqtt with the header mqtt.retain=1")
 	ErrUnderMinISR      = errors.New("the partition has fewer in-sync replicas than min.insync.replicas: bring a replica back, or lower the setting")
 )

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"millrace/access/acl"
+	"millrace/engine/model"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 )
@@ -13,12 +14,21 @@ import (
 // the topic gets a read-only stand-in, which is empty unless config.FillOffsetsTopic is on.
 const OffsetsTopic = "__consumer_offsets"
 
-// internalIDPrefix begins the id of the stand-in. The name cannot identify it, because users may own a topic of that name.
+// ShareStateTopic keeps what share groups have acknowledged, in ShareStatePartitions partitions. With these, up to as many
+// nodes and event loops each write to one of their own.
+const (
+	ShareStateTopic      = "__share_group_state"
+	ShareStatePartitions = 8
+	// shareStateSegmentBytes bounds what compaction cannot reach, and a new leader has to read.
+	shareStateSegmentBytes = "16777216"
+)
+
+// internalIDPrefix begins the ids of both topics. Their names cannot identify them, because users may own such topics.
 const internalIDPrefix = "internal"
 
-// IsInternal reports whether t is the stand-in for OffsetsTopic.
+// IsInternal reports whether t is the stand-in for OffsetsTopic, or ShareStateTopic.
 func IsInternal(t *cluster.Topic) bool {
-	return t.Name == OffsetsTopic && string(t.ID[:len(internalIDPrefix)]) == internalIDPrefix
+	return (t.Name == OffsetsTopic || t.Name == ShareStateTopic) && string(t.ID[:len(internalIDPrefix)]) == internalIDPrefix
 }
 
 // CheckOffsetsTopic returns why config.FillOffsetsTopic cannot take effect. Below its feature level the topic's leader
@@ -47,6 +57,8 @@ func checkOffsetsTopicName(image *cluster.Image) error {
 // CheckWritable refuses producers the topics that the broker keeps for itself. Without MQTT, its names are anybody's.
 func (n *Node) CheckWritable(t *cluster.Topic) error {
 	switch {
+	case IsInternal(t) && t.Name == ShareStateTopic:
+		return ErrShareStateTopic
 	case IsInternal(t):
 		return ErrInternalTopic
 	case len(n.Config.MQTT.Listeners) > 0 && isMQTTState(t.Name):
@@ -64,7 +76,9 @@ func CheckClaims(topic string, configs map[string]string) error {
 }
 
 // IsOwnTopic reports whether the name is that of a topic which the broker keeps for itself.
-func IsOwnTopic(name string) bool { return name == OffsetsTopic || isMQTTState(name) }
+func IsOwnTopic(name string) bool {
+	return name == OffsetsTopic || name == ShareStateTopic || isMQTTState(name)
+}
 
 func isMQTTState(topic string) bool {
 	return topic == acl.MQTTRetainedTopic || topic == acl.MQTTSessionsTopic
@@ -77,7 +91,17 @@ func (n *Node) AutoTopic(name string) cluster.NewTopic {
 		copy(t.ID[:], internalIDPrefix)
 		t.Partitions, t.ReplicationFactor = 1, int16(min(3, n.placeable()))
 	}
+	if name == ShareStateTopic && n.Image().Level >= cluster.LevelShareGroups {
+		copy(t.ID[:], internalIDPrefix)
+		t.Partitions, t.ReplicationFactor = ShareStatePartitions, int16(min(3, n.placeable()))
+		t.Configs = map[string]string{"cleanup.policy": "compact", "segment.bytes": shareStateSegmentBytes, "min.compaction.lag.ms": "0"}
+	}
 	return t
+}
+
+// OwnRef returns the reference by which the broker itself reads or writes a topic.
+func (n *Node) OwnRef(id model.TopicID) TopicRef {
+	return TopicRef{ID: id, ByID: true, Session: n.Access.Internal(), Operation: acl.Read}
 }
 
 // placeable counts the brokers that take new partitions.

@@ -277,9 +277,10 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 		IdleTimeout: orNever(b.config.ConnectionsMaxIdle), SlowTimeout: b.config.SlowReader, Pool: b.pool, Logger: logs.For(b.log, "netio"),
 	}
 	network.EnsureDefaults()
+	b.partitions = partition.Start(partition.Options{Node: b.node, Pool: b.pool, Logger: logs.For(b.log, "mqtt"), Fences: mqtt.CoordinatorChanged})
 	var err error
 	b.kafka, err = kafka.New(kafka.Options{
-		Node: b.node, Proposer: b.meta, Groups: b.groups, GroupCode: groupMachine,
+		Node: b.node, Proposer: b.meta, Groups: b.groups, GroupCode: groupMachine, Partitions: b.partitions,
 		Pool: b.pool, Logger: logs.For(b.log, "kafka"), Loops: network.Loops, LogLevels: logs.Levels(b.log),
 	})
 	if err != nil {
@@ -297,7 +298,6 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 	b.net = server
 	b.node.OnSettings(b.limitConnections)
 	b.machine.OnChange(b.limitAddresses)
-	b.partitions = partition.Start(partition.Options{Node: b.node, Pool: b.pool, Logger: logs.For(b.log, "mqtt"), Fences: mqtt.CoordinatorChanged})
 	b.offsets = offsetstopic.Start(offsetstopic.Options{Node: b.node, Groups: b.groups, Partitions: b.partitions, Logger: logs.For(b.log, "kafka")})
 	if err := b.serveMQTT(); err != nil {
 		return err
@@ -386,8 +386,10 @@ func (b *Broker) Close(ctx context.Context) error {
 	if b.mqtt != nil {
 		b.mqtt.Close(ctx)
 	}
-	if b.partitions != nil {
+	if b.offsets != nil {
 		b.offsets.Close()
+	}
+	if b.partitions != nil {
 		b.partitions.Close()
 	}
 	if b.kafka != nil {

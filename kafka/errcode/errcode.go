@@ -96,8 +96,12 @@ const (
 	MismatchedEndpointType             int16 = 114
 	UnsupportedEndpointType            int16 = 115
 	TransactionAbortable               int16 = 120
+	InvalidRecordState                 int16 = 121
+	ShareSessionNotFound               int16 = 122
+	InvalidShareSessionEpoch           int16 = 123
 	InvalidRegularExpression           int16 = 128
 	RebootstrapRequired                int16 = 129
+	ShareSessionLimitReached           int16 = 133
 )
 
 // Of returns the code of an error of the node, the engine or the batch codec, or of a proposal that did not come
@@ -110,7 +114,7 @@ func Of(err error) int16 {
 		return UnknownTopicOrPartition
 	case node.ErrUnknownTopicID:
 		return UnknownTopicID
-	case node.ErrInternalTopic, node.ErrMQTTTopic:
+	case node.ErrInternalTopic, node.ErrShareStateTopic, node.ErrMQTTTopic:
 		return InvalidTopic
 	case node.ErrDenied:
 		return TopicAuthorizationFailed

@@ -52,7 +52,7 @@ type Appender[W any] struct {
 	pause         time.Duration
 	producerEpoch int16
 	sequence      int32
-	local         submission
+	local         *Submission
 	sendTask      func()
 }
 
@@ -64,7 +64,7 @@ type entry[W any] struct {
 // NewAppender returns an appender with neither ProducerID nor LeaderEpoch.
 func NewAppender[W any](c *Client, id model.ShardID, owner Owner[W]) *Appender[W] {
 	a := &Appender[W]{ProducerID: -1, LeaderEpoch: anyEpoch, client: c, id: id, owner: owner}
-	a.sendTask, a.local.done = a.send, a.sent
+	a.sendTask, a.local = a.send, NewSubmission(c, a.sent)
 	return a
 }
 
@@ -123,7 +123,7 @@ func (a *Appender[W]) send() {
 	}
 	q := AppendRequest{Shard: a.id, Version: version, Producer: Producer{a.ProducerID, a.producerEpoch, a.sequence}, Records: a.records.All()[:a.batchBytes]}
 	if a.verbatim = err == nil && !p.Config.LogAppendTime; err == nil || a.LeaderEpoch != anyEpoch {
-		a.local.submit(c, q, a.LeaderEpoch)
+		a.local.Submit(q, a.LeaderEpoch)
 		return
 	}
 	q.Records = bytes.Clone(q.Records)

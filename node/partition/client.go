@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 
-	"millrace/access/acl"
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/netio"
@@ -64,7 +63,7 @@ func (c *Client) onAdvance(shard *engine.Shard) {
 }
 
 func (c *Client) find(id model.ShardID) (node.Partition, error) {
-	return c.lookup.Partition(node.TopicRef{ID: id.Topic, ByID: true, Session: c.node.Access.Internal(), Operation: acl.Read}, id.Partition)
+	return c.lookup.Partition(c.node.OwnRef(id.Topic), id.Partition)
 }
 
 // readable returns the shard if this node leads it and its high watermark covers all that earlier leaders committed.

@@ -40,7 +40,7 @@ func (l *leader) append(q AppendRequest, reply func(AppendResponse, error)) {
 		reply(AppendResponse{}, rpc.ErrRetry)
 		return
 	}
-	(&submission{done: reply}).submit(l.client, q, anyEpoch)
+	NewSubmission(l.client, reply).Submit(q, anyEpoch)
 }
 
 func (l *leader) locate(p Position, reply func(Location, error)) {

@@ -12,16 +12,25 @@ import (
 
 const anyEpoch = -1
 
-// submission is a batch on its way through the local engine. It is reusable once done has run.
-type submission struct {
+// Submission is a batch on its way through the local engine. It is reusable once done has run.
+type Submission struct {
+	client  *Client
 	append  engine.Append
 	shard   *engine.Shard
 	records []byte
 	count   int
-	done    func(AppendResponse, error) // may run before submit returns
+	done    func(AppendResponse, error)
 }
 
-func (s *submission) submit(c *Client, q AppendRequest, leaderEpoch int32) {
+// NewSubmission returns a submission whose outcome goes to done, on the client's loop.
+func NewSubmission(c *Client, done func(AppendResponse, error)) *Submission {
+	return &Submission{client: c, done: done}
+}
+
+// Submit gives a batch its offsets at once, if this node leads under the leader epoch; -1 is any. Unlike an Appender it never
+// repeats the batch, and done may run before it returns.
+func (s *Submission) Submit(q AppendRequest, leaderEpoch int32) {
+	c := s.client
 	p, err := c.find(q.Shard)
 	var r model.Record
 	h := model.AppendHeader{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LastSequence: -1}
@@ -54,10 +63,10 @@ func (s *submission) submit(c *Client, q AppendRequest, leaderEpoch int32) {
 }
 
 // SizeBound implements engine.Encoder.
-func (s *submission) SizeBound() int { return model.SizeBound(s.count, len(s.records)) }
+func (s *Submission) SizeBound() int { return model.SizeBound(s.count, len(s.records)) }
 
 // EncodeAppend implements engine.Encoder.
-func (s *submission) EncodeAppend(b *model.Builder, offset int64) error {
+func (s *Submission) EncodeAppend(b *model.Builder, offset int64) error {
 	var r model.Record
 	for rest := s.records; NextRecord(&rest, &r); offset++ {
 		r.Offset, r.TimestampDelta = offset, r.TimestampDelta-b.Header.BaseTimestamp
@@ -67,7 +76,7 @@ func (s *submission) EncodeAppend(b *model.Builder, offset int64) error {
 }
 
 // Appended implements engine.Owner.
-func (s *submission) Appended(a *engine.Append) { s.done(outcomeOf(a.Err, a.BaseOffset)) }
+func (s *Submission) Appended(a *engine.Append) { s.done(outcomeOf(a.Err, a.BaseOffset)) }
 
 func outcomeOf(err error, offset int64) (AppendResponse, error) {
 	switch {

@@ -14,18 +14,18 @@ import (
 // needed is what brokertest.Minimal needs of each API, written down independently of the broker's table.
 var needed = map[string][]int16{
 	"":                          {17, 18, 36, 60, 16, 66}, // the last two filter their lists
-	"read topic":                {1, 8, 28, 47, 61, 91, 92},
+	"read topic":                {1, 8, 28, 47, 61, 78, 91, 92},
 	"write topic":               {0, 24},
 	"write transactional_id":    {24, 25, 26, 28},
 	"describe transactional_id": {65},
 	"create topic":              {19},
 	"delete topic":              {20, 21},
 	"alter topic":               {37},
-	"describe topic":            {2, 3, 9, 23, 75, 76},
+	"describe topic":            {2, 3, 9, 23, 75, 76, 90},
 	"describe_configs topic":    {32},
 	"alter_configs topic":       {33, 44},
-	"read group":                {8, 11, 12, 13, 14, 25, 28, 68, 76, 91},
-	"describe group":            {9, 10, 15, 69, 77},
+	"read group":                {8, 11, 12, 13, 14, 25, 28, 68, 76, 78, 79, 91},
+	"describe group":            {9, 10, 15, 69, 77, 90},
 	"delete group":              {42, 47, 92},
 	"idempotent_write cluster":  {22},
 	"describe cluster":          {29, 35, 46, 50, 55},

@@ -7,7 +7,7 @@ import (
 // Keys returns the APIs that Minimal can fill with content.
 func Keys() []int16 {
 	return []int16{0, 1, 2, 3, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 42, 43, 44, 45, 46, 47, 48, 49,
-		50, 51, 55, 57, 60, 61, 64, 65, 66, 68, 69, 74, 75, 76, 77, 91, 92}
+		50, 51, 55, 57, 60, 61, 64, 65, 66, 68, 69, 74, 75, 76, 77, 78, 79, 90, 91, 92}
 }
 
 // Minimal returns a small valid request of the given API and version that asks about partition 0 of topic,
@@ -24,7 +24,7 @@ func Minimal(key, version int16, topic Topic) kmsg.Request {
 		req = ListOffsetsRequest(topic, 0, -1)
 	case 3:
 		req = MetadataRequest(topic.Name)
-	case 76, 77, 91, 92:
+	case 76, 77, 78, 79, 90, 91, 92:
 		return minimalShareGroups(key, topic)
 	case 8, 9, 10, 11, 12, 13, 14, 15, 16, 42, 47, 68, 69:
 		req = minimalGroups(key, version, topic)

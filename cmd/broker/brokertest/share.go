@@ -110,6 +110,14 @@ func minimalShareGroups(key int16, topic Topic) kmsg.Request {
 		return &kmsg.ShareGroupHeartbeatRequest{GroupID: group, MemberID: "missing", MemberEpoch: 1, SubscribedTopicNames: []string{topic.Name}}
 	case 77:
 		return &kmsg.ShareGroupDescribeRequest{GroupIDs: []string{group}}
+	case 78:
+		return &kmsg.ShareFetchRequest{GroupID: &group, MemberID: new("m"), MaxRecords: 1,
+			Topics: []kmsg.ShareFetchRequestTopic{{TopicID: topic.ID, Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}}}
+	case 79:
+		return &kmsg.ShareAcknowledgeRequest{GroupID: &group, MemberID: new("missing"), ShareSessionEpoch: 1}
+	case 90:
+		return &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group,
+			Topics: []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{{Topic: topic.Name, Partitions: []int32{0}}}}}}
 	case 91:
 		return alterShareRequest(group, topic.Name, 0, 0)
 	default:

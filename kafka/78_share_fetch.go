@@ -1,0 +1,160 @@
+package kafka
+
+import (
+	"time"
+
+	"millrace/access/acl"
+	"millrace/kafka/delivery"
+	"millrace/kafka/errcode"
+	"millrace/meta/cluster"
+	"millrace/node"
+	"millrace/node/work"
+)
+
+// ShareFetch, key 78, versions 1 and 2 (KIP-932; from v2 KIP-1206's acquire modes and KIP-1222's renewals).
+// Its acknowledgements are applied first, as those of ShareAcknowledge. While they are written it acquires and encodes
+// records on the loop, or on a worker if they are cold or have to be decompressed, or it becomes a long poll. It is answered
+// when both are done.
+
+// shareFetch starts a ShareFetch request.
+func (l *loop) shareFetch(e *exchange) { l.startShare(e, true) }
+
+// wantsRecords is false for a request that only acknowledges, and for one whose records would reach nobody.
+func (f *shareRequest) wantsRecords() bool {
+	return f.fetch.Records > 0 && !f.session.Over() && !f.e.conn.net.Closed()
+}
+
+// attemptShare concludes f with the records that there are, lets a worker do it, or lets it wait.
+func (l *loop) attemptShare(f *shareRequest) {
+	c := f.e.conn
+	if !f.wantsRecords() {
+		l.concludeShare(f)
+		return
+	}
+	stale := f.resolve(&l.lookup)
+	if (stale || f.epoch == 0) && l.catchesUpShare(f) { // a new session must not see the state from before a reset
+		return
+	}
+	switch hurried := f.failed || l.overdue(f); {
+	case c.net.OutboundBytes() > l.server.node.Config.OutboundBytesMax: // locks would run out before the peer reads
+		l.concludeShare(f)
+	case !hurried && f.minBytes > 1 && !f.offered(&l.shares.reader):
+		l.pollShare(f)
+	default:
+		f.limitReply()
+		l.tookShare(f, f.take(&l.shares.reader, delivery.OnLoop))
+	}
+}
+
+func (l *loop) overdue(f *shareRequest) bool { return f.e.conn.hurried || l.now() >= f.deadline }
+
+// tookShare goes on after an acquisition that needs the given effort, or no more.
+func (l *loop) tookShare(f *shareRequest, needs delivery.Effort) {
+	switch {
+	case needs != delivery.OnLoop:
+		l.shareOnWorker(f, needs)
+	case len(f.fetch.Acquired) > 0 || f.failed || l.overdue(f) || !f.wantsRecords():
+		l.concludeShare(f)
+	default:
+		l.pollShare(f)
+	}
+}
+
+// resolve finds the share-partitions of the session. It reports an error that a stale cluster state could have caused.
+func (f *shareRequest) resolve(lookup *node.Lookup) (stale bool) {
+	f.failed = false
+	for i := range f.slots {
+		if s := &f.slots[i]; s.fetched {
+			var p *delivery.Partition
+			if p, s.code, s.message = f.find(lookup, s); p != s.partition {
+				s.pass()
+				s.partition, s.place = p, delivery.Place{}
+			}
+			f.failed, stale = f.failed || s.code != errcode.None, stale || mayBeStale(s.code)
+		}
+	}
+	return stale
+}
+
+func (f *shareRequest) topicOf(s *shareSlot) node.TopicRef {
+	return node.TopicRef{ID: s.id.Topic, ByID: true, Session: f.e.conn.session, Operation: acl.Read}
+}
+
+// find returns a slot's share-partition, or why it cannot be used here.
+func (f *shareRequest) find(lookup *node.Lookup, s *shareSlot) (p *delivery.Partition, code int16, message string) {
+	found, err := lookup.Partition(f.topicOf(s), s.id.Partition)
+	if err == nil {
+		_, err = found.State(-1)
+	}
+	if err == nil {
+		p, err = f.session.Group.Partition(found)
+	}
+	code, message = shareError(err)
+	return p, code, message
+}
+
+// offered reports whether the partitions have MinBytes between them.
+func (f *shareRequest) offered(r *delivery.Reader) bool {
+	missing := min(f.minBytes, f.maxBytes)
+	for i := 0; i < len(f.slots) && missing > 0; i++ {
+		if s := &f.slots[i]; s.partition != nil {
+			missing -= r.Offers(s.partition, &s.place, &f.fetch, missing)
+		}
+	}
+	return missing <= 0
+}
+
+// limitReply keeps the reply within what an event loop encodes at once, the peer has earned, and memory and quota allow.
+func (f *shareRequest) limitReply() {
+	c, s := f.e.conn, f.loop.server
+	f.fetch.Bytes = min(f.maxBytes, loopReplyMax, c.credit(), max(int(s.replyRoom(c.net)/2), leastReply))
+	if most, limited := c.quota.Burst(cluster.ConsumerByteRate); limited {
+		f.fetch.Bytes = int(min(float64(f.fetch.Bytes), most))
+	}
+}
+
+// take acquires records. The partitions take turns at being first, by the session's epoch. If the first one that has records needs more
+// effort, that is returned.
+func (f *shareRequest) take(r *delivery.Reader, effort delivery.Effort) (needs delivery.Effort) {
+	got := &f.fetch
+	for i := 0; i < len(f.slots) && got.Records > 0 && (got.Bytes > 0 || got.Size() == 0); i++ {
+		s := &f.slots[(i+int(f.epoch))%len(f.slots)]
+		if s.partition == nil {
+			continue
+		}
+		s.batches.from, s.acquired.from = got.Size(), len(got.Acquired)
+		err := r.Take(s.partition, &s.place, got, effort)
+		s.batches.to, s.acquired.to = got.Size(), len(got.Acquired)
+		switch {
+		case err == delivery.ErrNeedsDisk && len(got.Acquired) == 0:
+			return delivery.WithDisk
+		case err == delivery.ErrNeedsCPU && len(got.Acquired) == 0:
+			return delivery.WithCodec
+		case err != nil && err != delivery.ErrNeedsDisk && err != delivery.ErrNeedsCPU:
+			place := readPlace{topic: s.partition.Topic(), partition: s.id.Partition, offset: -1}
+			s.code, s.message, f.failed = f.loop.server.readFailed(place, err), "", true
+		}
+	}
+	return delivery.OnLoop
+}
+
+func (l *loop) shareOnWorker(f *shareRequest, effort delivery.Effort) {
+	class, q := work.Ordinary, f.e.conn.quota
+	if effort == delivery.WithCodec {
+		class = work.Busy
+	}
+	l.server.metrics.FetchesBlocking.Add(1)
+	l.server.node.Work.Run(class, func() {
+		var needs delivery.Effort
+		q.During(func() { needs = f.take(&delivery.Reader{Pool: l.server.o.Pool}, effort) })
+		l.shares.Post(func() { l.tookShare(f, needs) })
+	})
+}
+
+// confineWait ends a long poll with the login.
+func (f *shareRequest) confineWait(wait time.Duration) time.Duration {
+	if expires := f.e.conn.session.Expires(); !expires.IsZero() {
+		return min(wait, time.Until(expires))
+	}
+	return wait
+}

@@ -1,0 +1,51 @@
+package kafka
+
+import (
+	"time"
+
+	"millrace/kafka/errcode"
+)
+
+// ShareAcknowledge, key 79, versions 1 and 2 (KIP-932; from v2 KIP-1222's renewals).
+// Acknowledgements take effect at once, and are answered when they are as durable as a Produce with acks=all.
+
+// shareWriteTimeout is how long a request waits for the write of its acknowledgements, which goes on afterwards.
+const shareWriteTimeout = 5 * time.Second
+
+// shareAcknowledge starts a ShareAcknowledge request.
+func (l *loop) shareAcknowledge(e *exchange) { l.startShare(e, false) }
+
+// acknowledge applies the acknowledgements of each partition.
+func (l *loop) acknowledge(f *shareRequest) {
+	for i := range f.slots {
+		s := &f.slots[i]
+		if !s.acknowledges || s.ackCode != errcode.None {
+			continue
+		}
+		if s.written, s.ackCode, s.ackMessage = f.find(&l.lookup, s); s.written != nil {
+			var err error
+			s.ticket, err = s.written.Acknowledge(f.session.Member, f.acks[s.acks.from:s.acks.to], l.shareWriter())
+			s.ackCode, s.ackMessage = shareError(err)
+		}
+	}
+}
+
+// durable reports whether no acknowledgement of f waits for its write any longer. With giveUp none does.
+func (f *shareRequest) durable(giveUp bool) bool {
+	for i := range f.slots {
+		s := &f.slots[i]
+		if s.ticket == 0 {
+			continue
+		}
+		switch stored, err := s.written.Durable(s.ticket); {
+		case stored || err != nil:
+			s.ackCode, s.ackMessage = shareError(err)
+		case giveUp:
+			s.ackCode, s.ackMessage = errcode.RequestTimedOut, "the acknowledgements are not stored yet, so the records may be delivered again"
+		default:
+			return false
+		}
+		s.ticket = 0
+	}
+	return true
+}

@@ -1,0 +1,205 @@
+package delivery
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"millrace/engine/model"
+	"millrace/meta/config"
+	"millrace/node/partition"
+	"millrace/node/queue"
+)
+
+const (
+	// letterWritersMax bounds the share-partitions that build and send letters at a time.
+	letterWritersMax = 16
+	// The bounds of a batch of letters, which has at least one.
+	lettersMax     = 1000
+	letterBytesMax = 512 << 10
+
+	letterTimeout = 5 * time.Second
+	letterRetry   = time.Second
+)
+
+func (p *Partition) startLettersLocked() {
+	if !p.writesLetters && p.window != nil && p.window.Counts().Archiving > 0 {
+		p.writesLetters = true
+		p.service.spawn(p.writeLetters)
+	}
+}
+
+// writeLetters finishes records only when their letters are stored, so a crash in between repeats a letter and loses none.
+func (p *Partition) writeLetters() {
+	s := p.service
+	for s.ctx.Err() == nil {
+		due, c := p.nextLetters()
+		if len(due) == 0 {
+			return
+		}
+		var err error
+		if c != nil {
+			s.letters <- struct{}{}
+			due, err = p.sendLetters(due, c)
+			<-s.letters
+		}
+		p.lettersSent(due, err)
+		if err != nil {
+			s.warn("dead letters wait", "group", p.group.Name, "topic", p.found.Topic.Name, "partition", p.id.Partition, "reason", err)
+			s.pause(letterRetry)
+		}
+	}
+}
+
+// nextLetters returns no config if the group has given its dead-letter topic up.
+func (p *Partition) nextLetters() (due []queue.Letter, c *config.Share) {
+	defer p.unlock()
+	if p.lock() {
+		if due = p.window.Letters(lettersMax); p.window.Rules.DeadLetters {
+			c = p.config
+		}
+	}
+	p.writesLetters = len(due) > 0
+	return due, c
+}
+
+func (p *Partition) lettersSent(sent []queue.Letter, err error) {
+	defer p.unlock()
+	switch {
+	case !p.lock():
+	case err != nil:
+		p.problem = "dead letters wait: " + err.Error()
+	default:
+		p.problem = ""
+		p.window.Archived(sent)
+		p.signalLocked()
+		p.service.save(p)
+	}
+}
+
+// sendLetters appends the letters for the first of the due records, with acks=all, and returns those.
+func (p *Partition) sendLetters(due []queue.Letter, c *config.Share) ([]queue.Letter, error) {
+	n := p.service.o.Node
+	version := n.Image().Version
+	to, bytesMax, err := p.letterbox(c)
+	if err != nil {
+		return nil, err
+	}
+	b := &letterBatch{p: p, config: c, now: time.Now().UnixMilli(), bytesMax: min(bytesMax/2, letterBytesMax)}
+	for _, l := range due {
+		if err := b.add(l); err != nil {
+			return nil, fmt.Errorf("the record at offset %d cannot be read: %w", b.at, err)
+		}
+	}
+	ctx, cancel := context.WithTimeout(p.service.ctx, letterTimeout)
+	defer cancel()
+	r, err := partition.AppendCall.Await(ctx, n.RPC, n.RPC.Leader(to),
+		partition.AppendRequest{Shard: to, Version: version, Producer: partition.Producer{ID: -1}, Records: b.records})
+	if err != nil || r.Full {
+		return nil, fmt.Errorf("%s-%d takes no writes: it needs a leader, enough in-sync replicas and disk space", c.DeadLetterTopic, to.Partition)
+	}
+	return b.sent, nil
+}
+
+// letterbox returns where the letters go. The broker writes them with no client's rights, so the topic has to consent.
+func (p *Partition) letterbox(c *config.Share) (to model.ShardID, bytesMax int, err error) {
+	n, name := p.service.o.Node, c.DeadLetterTopic
+	t := n.Image().TopicByName([]byte(name))
+	switch {
+	case !strings.HasPrefix(name, c.DeadLetterPrefix):
+		return to, 0, fmt.Errorf("the name %s does not begin with %s: change the group's %s", name, c.DeadLetterPrefix, config.DeadLetterTopic)
+	case t == nil:
+		return to, 0, fmt.Errorf("topic %s does not exist: create it with %s=true", name, config.TakesDeadLetters)
+	}
+	topic := n.Settings().Topic(t.Configs)
+	switch err = n.CheckWritable(t); {
+	case err != nil:
+	case !topic.TakesDeadLetters:
+		err = errors.New("set " + config.TakesDeadLetters + "=true on it")
+	case topic.CleanupCompact:
+		err = errors.New("compaction would remove letters: set cleanup.policy=delete on it")
+	default:
+		return model.ShardID{Topic: t.ID, Partition: p.id.Partition % int32(len(t.Partitions))}, topic.MessageBytesMax, nil
+	}
+	return to, 0, fmt.Errorf("topic %s takes no dead letters: %w", name, err)
+}
+
+// letterBatch collects letters as flat records.
+type letterBatch struct {
+	p        *Partition
+	config   *config.Share
+	now      int64
+	bytesMax int
+
+	reader  partition.Reader
+	records []byte
+	sent    []queue.Letter
+	due     queue.Letter
+	at      int64 // in due: the next offset without a letter
+}
+
+func (b *letterBatch) full() bool { return len(b.records) > b.bytesMax }
+
+// add takes as much of a range as fits. A record that has left the log gets a letter without a copy.
+func (b *letterBatch) add(due queue.Letter) error {
+	for b.due, b.at = due, due.First; b.at < due.Next && !b.full(); {
+		next := due.Next
+		if start := b.p.logState().LogStart; b.at < start {
+			next = min(next, start)
+		} else if b.config.CopyRecord || b.config.CopyHeaders {
+			var err error
+			if next, err = b.reader.Scan(b.p.found.Shard, partition.Scan{From: b.at, To: due.Next, BytesMax: b.bytesMax, Blocking: true}, b); err != nil {
+				return err
+			}
+		}
+		b.putBare(next)
+	}
+	if due.Next = b.at; due.Len() > 0 {
+		b.sent = append(b.sent, due)
+	}
+	return nil
+}
+
+// Visit implements partition.Visitor.
+func (b *letterBatch) Visit(r *partition.Record) bool {
+	if b.putBare(r.Offset); !b.full() {
+		b.put(&r.Record)
+	}
+	return !b.full()
+}
+
+func (b *letterBatch) putBare(next int64) {
+	for b.at < next && !b.full() {
+		b.put(&model.Record{})
+	}
+}
+
+// put adds the letter for the offset b.at, with the headers of KIP-1191.
+func (b *letterBatch) put(original *model.Record) {
+	message := "Offset delivery count exceeded the threshold."
+	if b.due.Rejected {
+		message = "Offset rejected by client."
+	}
+	own := [][2]string{{"topic", b.p.found.Topic.Name}, {"partition", strconv.Itoa(int(b.p.id.Partition))}, {"offset", strconv.FormatInt(b.at, 10)},
+		{"group", b.p.group.Name}, {"delivery.count", strconv.Itoa(int(b.due.Deliveries))}, {"message", message}}
+	letter := model.Record{TimestampDelta: b.now}
+	if b.config.CopyRecord {
+		letter.Key, letter.Value = original.Key, original.Value
+	}
+	count, size := binary.Varint(original.Headers)
+	if !b.config.CopyHeaders {
+		count, size = 0, len(original.Headers)
+	}
+	letter.Headers = append(binary.AppendVarint(nil, count+int64(len(own))), original.Headers[size:]...)
+	for _, h := range own {
+		for _, text := range []string{"__dlq.errors." + h[0], h[1]} {
+			letter.Headers = append(binary.AppendVarint(letter.Headers, int64(len(text))), text...)
+		}
+	}
+	b.records = partition.AppendRecord(b.records, &letter)
+	b.at++
+}

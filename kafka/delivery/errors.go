@@ -1,0 +1,15 @@
+package delivery
+
+import "errors"
+
+// The errors of this package are returned unwrapped.
+var (
+	ErrUnassigned   = errors.New("the share group has never subscribed to this partition")
+	ErrNoSession    = errors.New("no such share session: open one with epoch 0")
+	ErrSessionEpoch = errors.New("not the epoch that the share session expects")
+	ErrSessionLimit = errors.New("this broker has too many share sessions, or partitions in them: see group.share.max.share.sessions")
+
+	// ErrNeedsDisk and ErrNeedsCPU ask for a Take with more Effort.
+	ErrNeedsDisk = errors.New("the records are not in memory")
+	ErrNeedsCPU  = errors.New("the records have to be decompressed")
+)

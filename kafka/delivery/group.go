@@ -1,0 +1,141 @@
+package delivery
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"millrace/engine/model"
+	"millrace/kafka/sharestate"
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+	"millrace/node"
+)
+
+// Group is what this node has of one share group.
+type Group struct {
+	Name    string
+	service *Service
+	holders int // sessions, share-partitions and callers; under Service.mu
+	config  atomic.Pointer[groupConfig]
+
+	mu         sync.RWMutex
+	partitions map[model.ShardID]*Partition
+	sessions   map[string]*Session // by member id
+}
+
+type groupConfig struct {
+	config.Share
+	image    *cluster.Image
+	settings *config.Resolver
+}
+
+// hold returns a group, which stays until release.
+func (s *Service) hold(name string) *Group {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	g := s.groups[name]
+	if g == nil {
+		g = &Group{Name: name, service: s, partitions: map[model.ShardID]*Partition{}, sessions: map[string]*Session{}}
+		s.groups[name] = g
+	}
+	g.holders++
+	return g
+}
+
+func (s *Service) release(g *Group) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.releaseLocked(g)
+}
+
+func (s *Service) releaseLocked(g *Group) {
+	if g.holders--; g.holders == 0 {
+		delete(s.groups, g.Name)
+	}
+}
+
+// Config returns the settings in force, which must not be changed.
+func (g *Group) Config() *config.Share {
+	n := g.service.o.Node
+	c, image, settings := g.config.Load(), n.Image(), n.Settings()
+	if c == nil || c.image != image || c.settings != settings {
+		c = &groupConfig{n.ShareConfig(g.Name), image, settings}
+		g.config.Store(c)
+	}
+	return &c.Share
+}
+
+// Partition returns the group's state in a partition that this node leads, or ErrUnassigned. It does not block: the state may
+// still be loading.
+func (g *Group) Partition(found node.Partition) (*Partition, error) {
+	id := found.Shard.ID()
+	for {
+		g.mu.RLock()
+		p := g.partitions[id]
+		g.mu.RUnlock()
+		switch {
+		case p == nil:
+			if err := g.add(id, found); err != nil {
+				return nil, err
+			}
+		case p.current(found):
+			return p, nil
+		case found.LeaderEpoch < p.found.LeaderEpoch:
+			return nil, node.ErrNotLeader
+		default:
+			p.drop()
+		}
+	}
+}
+
+func (g *Group) add(id model.ShardID, found node.Partition) error {
+	s := g.service
+	resets := s.resets.Load()
+	entry, ok := s.o.Groups.SharePartition(g.Name, id.Topic, id.Partition)
+	if !ok {
+		return ErrUnassigned
+	}
+	p := &Partition{service: s, group: g, id: id, found: found, entry: entry, key: sharestate.Key(g.Name, id), loaded: make(chan struct{})}
+	p.resets.Store(resets)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.partitions[id] == nil {
+		g.partitions[id], s.byShard[found.Shard] = p, append(s.byShard[found.Shard], p)
+		g.holders++
+		found.Shard.Watch(s.sink)
+		s.load(p)
+	}
+	return nil
+}
+
+// drop gives a share-partition up, and wakes all who wait for it.
+func (p *Partition) drop() {
+	s, g, shard := p.service, p.group, p.found.Shard
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.partitions[p.id] != p {
+		return
+	}
+	delete(g.partitions, p.id)
+	s.releaseLocked(g)
+	if s.byShard[shard] = slices.DeleteFunc(s.byShard[shard], func(other *Partition) bool { return other == p }); len(s.byShard[shard]) == 0 {
+		delete(s.byShard, shard)
+		shard.Unwatch(s.sink)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.window == nil {
+		close(p.loaded)
+	} else {
+		s.retired.Add(p.window.Tally)
+		p.timer.Stop()
+	}
+	for p.window, p.dropped = nil, true; p.first != nil; {
+		p.wakeLocked(p.first)
+	}
+}

@@ -1,0 +1,182 @@
+package delivery
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"millrace/kafka/sharestate"
+	"millrace/meta/config"
+	"millrace/node"
+	"millrace/node/queue"
+)
+
+const (
+	// sealsMax is how many share-partitions are loaded by one round of calls.
+	sealsMax    = 256
+	loadTimeout = 5 * time.Second
+	loadRetry   = 100 * time.Millisecond
+)
+
+var errOutdated = errors.New("a newer leader or a reset has taken over")
+
+// loader is the share-partitions that wait for their state. One goroutine takes them in batches.
+type loader struct {
+	repairing atomic.Bool
+
+	mu      sync.Mutex
+	pending []*Partition
+	running bool
+}
+
+func (s *Service) load(partitions ...*Partition) {
+	l := &s.loader
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.pending = append(l.pending, partitions...); !l.running {
+		l.running = true
+		s.spawn(s.loadPending)
+	}
+}
+
+func (s *Service) loadPending() {
+	for l := &s.loader; s.ctx.Err() == nil; {
+		l.mu.Lock()
+		n := min(len(l.pending), sealsMax)
+		batch := slices.Clone(l.pending[:n])
+		l.pending, l.running = slices.Delete(l.pending, 0, n), n > 0
+		l.mu.Unlock()
+		if n == 0 {
+			return
+		}
+		if failed := s.loadBatch(slices.DeleteFunc(batch, (*Partition).isDropped)); len(failed) > 0 {
+			time.AfterFunc(loadRetry, func() { s.load(failed...) })
+		}
+	}
+}
+
+func (s *Service) loadBatch(batch []*Partition) (failed []*Partition) {
+	if len(batch) == 0 {
+		return nil
+	}
+	seals := make([]sharestate.Entry, len(batch))
+	for i, p := range batch {
+		seals[i] = sharestate.Entry{Key: p.key, StateEpoch: p.entry.StateEpoch, Fence: p.found.LeaderEpoch}
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, loadTimeout)
+	defer cancel()
+	sealing := s.state.Seal(ctx, seals)
+	for i, p := range batch {
+		err := sealing
+		if err == nil {
+			err = p.begin(&seals[i])
+		}
+		if err == nil {
+			continue
+		}
+		failed = append(failed, p)
+		p.mu.Lock()
+		p.problem = "its state cannot be loaded: " + err.Error()
+		p.mu.Unlock()
+		if err != errOutdated {
+			s.warn("a share group gets no records, because its state cannot be loaded", "group", p.group.Name, "topic", p.found.Topic.Name,
+				"partition", p.id.Partition, "err", err)
+		}
+	}
+	return failed
+}
+
+// repairState is for a writer that keeps failing: somebody may have deleted the topic.
+func (s *Service) repairState() {
+	if s.loader.repairing.Swap(true) {
+		return
+	}
+	s.spawn(func() {
+		defer s.loader.repairing.Store(false)
+		ctx, cancel := context.WithTimeout(s.ctx, loadTimeout)
+		defer cancel()
+		_, err := s.state.Prepare(ctx)
+		s.warn("acknowledgements of share groups wait: no partition of the state topic takes writes", "topic", node.ShareStateTopic, "err", err)
+	})
+}
+
+func (p *Partition) isDropped() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.dropped
+}
+
+// begin puts p into service with the state that a seal has brought. It may block on the disk.
+func (p *Partition) begin(stored *sharestate.Entry) error {
+	if stored.Refused {
+		return errOutdated
+	}
+	window, err := p.restore(stored)
+	if err != nil {
+		return err
+	}
+	// The same leader epoch goes on after a clean restart.
+	for sequence := &p.service.sequence; sequence.Load() < stored.Sequence; {
+		sequence.Add(max(stored.Sequence-sequence.Load(), 0))
+	}
+	p.mu.Lock()
+	if p.dropped {
+		p.mu.Unlock()
+		return nil
+	}
+	p.window, p.begun, p.problem = window, len(stored.Window) > 0 || p.entry.Start >= 0, ""
+	p.config = new(config.Share) // lock replaces it
+	p.timer = time.AfterFunc(queue.Never, p.onTimer)
+	close(p.loaded)
+	p.mu.Unlock()
+
+	defer p.unlock()
+	if p.lock() {
+		p.signalLocked()
+		p.startLettersLocked()
+	}
+	return nil
+}
+
+// restore returns the stored window, or the first one. What a truncation has taken from the log is cut off, or the records that now
+// have those offsets would count as done. Only an operator's offset may lie beyond the end.
+func (p *Partition) restore(stored *sharestate.Entry) (window *queue.Window, err error) {
+	shard := p.found.Shard
+	end := shard.NextOffset()
+	if len(stored.Window) == 0 {
+		window, err = p.firstWindow()
+	} else {
+		window, err = queue.ParseState(stored.Window)
+		if _, epochEnd := shard.EndOffsetForEpoch(stored.LeaderEpoch); epochEnd >= 0 && stored.LeaderEpoch < p.found.LeaderEpoch {
+			end = min(end, epochEnd)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	if p.entry.Altered {
+		end = max(end, p.entry.Start)
+	}
+	window.Cut(end)
+	return window, nil
+}
+
+func (p *Partition) firstWindow() (*queue.Window, error) {
+	c, state, since := p.group.Config(), p.logState(), p.entry.Since
+	switch {
+	case p.entry.Start >= 0:
+		return queue.New(p.entry.Start), nil
+	case c.Reset == config.ResetEarliest:
+		return queue.New(state.LogStart), nil
+	case c.Reset == config.ResetByDuration:
+		since -= c.ResetDuration.Milliseconds()
+	}
+	offset, _, _, found, err := p.found.Shard.Reader().OffsetForTimestamp(max(since, 0))
+	if !found {
+		offset = state.HighWatermark
+	}
+	return queue.New(min(offset, state.HighWatermark)), err
+}

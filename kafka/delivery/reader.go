@@ -1,0 +1,338 @@
+package delivery
+
+import (
+	"errors"
+	"slices"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/kafka/recordbatch"
+	"millrace/node/queue"
+	"millrace/perf"
+)
+
+const (
+	// claimsMax bounds the separate ranges of one partition in a fetch, and readsMax the reads of one Take. Each read verifies a block.
+	claimsMax = 32
+	readsMax  = 2 * claimsMax
+	// guessedRecordBytes stands in until a partition's records were seen.
+	guessedRecordBytes = 256
+)
+
+// Effort is what a Take may cost.
+type Effort uint8
+
+// The efforts.
+const (
+	OnLoop    Effort = iota
+	WithDisk         // it may wait for the disk
+	WithCodec        // and decompress
+)
+
+// Fetch is what one request wants, and what it has got. Take counts the limits down.
+type Fetch struct {
+	Member  string
+	Records int64
+	Bytes   int  // the first record may be larger
+	Whole   bool // Records may be exceeded for a packed append to stay compressed
+
+	Batches  *perf.Buffer // nil before the first read; the caller releases it
+	Acquired []queue.Claim
+}
+
+// Size returns the bytes of all batches.
+func (f *Fetch) Size() int {
+	if f.Batches == nil {
+		return 0
+	}
+	return len(f.Batches.B)
+}
+
+// Reader acquires and encodes records. It belongs to one goroutine at a time, and allocates nothing in the steady state.
+type Reader struct {
+	Pool *perf.Pool
+
+	turn
+	span    engine.Span
+	in      recordbatch.Input
+	result  recordbatch.Result
+	claims  [claimsMax]queue.Claim
+	unsent  []queue.Unsent
+	aborted []model.Aborted
+}
+
+// turn is the state of one Take.
+type turn struct {
+	p         *Partition
+	f         *Fetch
+	effort    Effort
+	lease     queue.Lease
+	limit     int64
+	committed bool
+	at        int64 // the next offset to account for
+	own       int   // where the partition's ranges begin in f.Acquired
+	reads     int
+	full      bool
+}
+
+// Take adds records of p to f, and only those that it acquires. An error is returned only if it got none: ErrNeedsDisk,
+// ErrNeedsCPU, or the engine's.
+func (r *Reader) Take(p *Partition, at *Place, f *Fetch, effort Effort) (err error) {
+	r.turn = turn{p: p, f: f, effort: effort, own: len(f.Acquired)}
+	for err == nil && !r.full && !r.delivered() {
+		claims := r.acquire(at)
+		if len(claims) == 0 {
+			break
+		}
+		r.unsent, r.at = r.unsent[:0], 0
+		for i := range claims {
+			c := &claims[i]
+			for r.at = max(r.at, c.First); r.at < c.Next && err == nil && !r.full; {
+				err = r.step(c)
+			}
+			if r.at < c.Next {
+				r.unsent = append(r.unsent, queue.Unsent{Range: queue.Range{First: r.at, Next: c.Next}})
+			}
+		}
+		r.settle()
+	}
+	if r.delivered() {
+		err = nil // the next fetch meets it again
+	}
+	r.turn = turn{}
+	return err
+}
+
+func (r *Reader) delivered() bool { return len(r.f.Acquired) > r.own }
+
+func (r *Reader) acquire(at *Place) (claims []queue.Claim) {
+	p := r.p
+	defer p.unlock()
+	if p.lock() {
+		if !p.begun {
+			p.begun = true
+			p.service.save(p)
+		}
+		state := p.logState()
+		r.lease, r.limit, r.committed = p.window.Lease(r.f.Member, p.service.now()), p.limitLocked(state), p.config.ReadCommitted
+		p.window.Trim(state.LogStart)
+		claims = p.window.Acquire(r.claims[:0], r.lease, r.f.Records, r.limit)
+	}
+	p.lookedLocked(at)
+	return claims
+}
+
+// settle wakes nobody if nothing could be read, because whoever looks next would fare no better.
+func (r *Reader) settle() {
+	if len(r.unsent) == 0 {
+		return
+	}
+	p := r.p
+	defer p.unlock()
+	if p.lock() {
+		p.window.Settle(r.lease, r.unsent)
+		if r.f.Size() > 0 || r.reads > readsMax || r.unsent[0].Absent {
+			p.signalLocked()
+		}
+	}
+}
+
+// Offers returns about how many bytes a Take would get, up to enough. It counts as a look at the partition.
+func (r *Reader) Offers(p *Partition, at *Place, f *Fetch, enough int) int {
+	var offset, count, limit int64
+	if p.lock() {
+		limit = p.limitLocked(p.logState())
+		offset, count = p.window.Next(limit)
+		if count > 0 && count >= min(f.Records, p.window.Rules.LocksMax-p.window.Counts().Locked) {
+			p.unlock()
+			return enough
+		}
+	}
+	p.lookedLocked(at)
+	if p.unlock(); count == 0 {
+		return 0
+	}
+	defer r.span.Release()
+	if p.found.Shard.Reader().Read(&r.span, offset, limit, 2*enough) != nil {
+		return enough
+	}
+	return int(int64(r.span.Len()) * count / (limit - offset))
+}
+
+// step accounts for offsets from r.at on, or sets r.full.
+func (r *Reader) step(c *queue.Claim) error {
+	defer r.span.Release()
+	if r.reads++; r.reads > readsMax || r.f.Bytes <= 0 && r.f.Size() > 0 {
+		r.full = true
+		return nil
+	}
+	upTo, err := r.read(c.Next)
+	h := &r.span.Header
+	switch {
+	case errors.Is(err, engine.ErrOffsetOutOfRange) && r.at < r.p.logState().LogStart:
+		r.skip(min(r.p.logState().LogStart, c.Next))
+	case err != nil:
+		return err
+	case r.span.Len() == 0: // compaction has removed the rest
+		r.skip(upTo)
+	case r.span.Offset > r.at:
+		r.skip(r.span.Offset)
+	case h.RecordCount == 0 || h.Kind != model.KindData || h.Flags&model.FlagTransactional != 0 && r.isAborted(h.ProducerID, h.BaseOffset):
+		r.skip(h.LastOffset + 1)
+	case h.Packed():
+		return r.sendPacked(c, upTo)
+	default:
+		return r.send(c, upTo, nil)
+	}
+	return nil
+}
+
+// read leases the stored bytes from r.at on, and returns how far they may be served.
+func (r *Reader) read(next int64) (upTo int64, err error) {
+	shard, block := r.p.found.Shard, r.effort > OnLoop
+	// The list comes first: the shard forgets a transaction once its records are gone, but a span would keep them.
+	if upTo, r.aborted = next, r.aborted[:0]; r.committed {
+		r.aborted, upTo, err = shard.AppendAborted(r.aborted, r.at, next, block)
+	}
+	recordBytes := r.p.recordBytes.Load()
+	if recordBytes == 0 {
+		recordBytes = guessedRecordBytes
+	}
+	size := int(min((upTo-r.at)*(recordBytes+recordBytes/2), int64(r.f.Bytes)))
+	switch {
+	case err != nil:
+	case block:
+		err = shard.Reader().ReadLoaded(&r.span, r.at, upTo, size)
+	default:
+		if err = shard.Reader().Read(&r.span, r.at, upTo, size); err == nil && !r.span.Resident() {
+			err = engine.ErrNeedsLoad
+		}
+	}
+	if errors.Is(err, engine.ErrNeedsLoad) {
+		err = ErrNeedsDisk
+	}
+	return upTo, err
+}
+
+func (r *Reader) isAborted(producerID, offset int64) bool {
+	return slices.ContainsFunc(r.aborted, func(a model.Aborted) bool { return a.ProducerID == producerID && a.First <= offset && offset < a.Last })
+}
+
+// sendPacked sends the append that begins the span as it is if all of it is acquired, and otherwise a slice.
+func (r *Reader) sendPacked(c *queue.Claim, upTo int64) error {
+	h := &r.span.Header
+	whole := r.at == h.BaseOffset && int64(h.RecordCount) == h.LastOffset+1-h.BaseOffset
+	if whole && r.f.Whole && h.LastOffset >= c.Next && upTo == c.Next {
+		if r.full = r.delivered() && c.Deliveries == 1; r.full { // the next fetch takes it whole
+			return nil
+		}
+		r.widen(c, h.LastOffset+1)
+		upTo = c.Next
+	}
+	if whole && h.LastOffset < upTo {
+		return r.send(c, upTo, nil)
+	}
+	content, err := r.p.service.unpacked.get(r.p.id, &r.span, r.effort == WithCodec)
+	if err != nil {
+		return err
+	}
+	return r.send(c, upTo, content)
+}
+
+func (r *Reader) widen(c *queue.Claim, next int64) {
+	defer r.p.unlock()
+	if r.p.lock() && next <= r.limit {
+		r.p.window.Widen(c, r.lease, next)
+	}
+}
+
+// send encodes from the span, or from the content of its packed append.
+func (r *Reader) send(c *queue.Claim, upTo int64, content []byte) (err error) {
+	f, from := r.f, r.at
+	r.in = recordbatch.Input{AtBlock: r.span.AtBlock, Header: r.span.Header, Identity: r.p.found.Shard.Identity(),
+		From: from, UpTo: upTo, MaxBytes: f.Bytes, AtLeastOne: f.Size() == 0}
+	r.reserve(min(max(r.span.Len(), len(content)+recordbatch.HeaderSize), f.Bytes))
+	before := f.Size()
+	if content != nil {
+		f.Batches.B, r.result.NextOffset, err = recordbatch.AppendSlice(f.Batches.B, &r.in, content)
+	} else {
+		err = engine.Guard(r)
+	}
+	if err != nil {
+		f.Batches.B = f.Batches.B[:before]
+		return err
+	}
+	wanted := f.Records
+	r.account(before, c.Deliveries)
+	if f.Bytes -= f.Size() - before; f.Records < wanted {
+		r.p.recordBytes.Store(int64(f.Size()-before) / (wanted - f.Records))
+	}
+	r.full = r.at == from
+	return nil
+}
+
+// RunGuarded implements engine.Guarded.
+func (r *Reader) RunGuarded() (err error) {
+	r.in.Span = r.span.Bytes()
+	r.f.Batches.B, err = recordbatch.AppendBatches(r.f.Batches.B, &r.in, &r.result)
+	r.in.Span = nil
+	return err
+}
+
+// reserve makes room for more bytes in the fetch's buffer.
+func (r *Reader) reserve(more int) {
+	if old := r.f.Batches; old == nil {
+		r.f.Batches = r.Pool.Get(more)
+	} else if cap(old.B)-len(old.B) < more {
+		r.f.Batches = r.Pool.Get(2*len(old.B) + more)
+		r.f.Batches.B = append(r.f.Batches.B, old.B...)
+		old.Release()
+	}
+}
+
+// account goes through the batches from a position on. It removes markers and aborted batches, and notes which offsets the
+// others have.
+func (r *Reader) account(position int, deliveries int16) {
+	b, kept, end := r.f.Batches.B, position, r.result.NextOffset
+	for position < len(b) {
+		batch := recordbatch.FirstServed(b[position:])
+		position += len(batch)
+		first, next, records := batch.Offsets()
+		producerID, _, transactional := recordbatch.PeekTransactional(batch)
+		switch {
+		case records == 0 || batch.Control() || transactional && r.isAborted(producerID, first):
+			continue
+		case int64(records) == next-first:
+			r.deliver(first, next, deliveries)
+		case batch.Compressed(): // it has gaps: the next step finds them
+			end, position = first, len(b)
+			continue
+		default:
+			batch.Each(func(offset int64) { r.deliver(offset, offset+1, deliveries) })
+		}
+		if kept+len(batch) < position {
+			copy(b[kept:], batch)
+		}
+		kept += len(batch)
+	}
+	r.f.Batches.B = b[:kept]
+	r.skip(end)
+}
+
+func (r *Reader) deliver(first, next int64, deliveries int16) {
+	r.skip(first)
+	f := r.f
+	if last := len(f.Acquired) - 1; r.delivered() && f.Acquired[last].Next == first && f.Acquired[last].Deliveries == deliveries {
+		f.Acquired[last].Next = next
+	} else {
+		f.Acquired = append(f.Acquired, queue.Claim{Range: queue.Range{First: first, Next: next}, Deliveries: deliveries})
+	}
+	f.Records, r.at = f.Records-(next-first), next
+}
+
+// skip notes that there is nothing to deliver from r.at up to next.
+func (r *Reader) skip(next int64) {
+	if next = min(next, r.limit); next > r.at {
+		r.unsent, r.at = append(r.unsent, queue.Unsent{Range: queue.Range{First: r.at, Next: next}, Absent: true}), next
+	}
+}

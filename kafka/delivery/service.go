@@ -1,0 +1,205 @@
+package delivery
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/kafka/group"
+	"millrace/kafka/sharestate"
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+	"millrace/node"
+	"millrace/node/partition"
+	"millrace/node/queue"
+	"millrace/node/work"
+)
+
+// reviewPause is the least time between two reviews, each of which visits all share-partitions.
+const reviewPause = 20 * time.Millisecond
+
+// Options are the parts of a Service. All are required.
+type Options struct {
+	Node       *node.Node
+	Groups     *group.Store
+	Partitions *partition.Service
+	Logger     *slog.Logger
+}
+
+// Service is the share-partitions and share sessions of one node. It is safe for concurrent use.
+type Service struct {
+	o       Options
+	state   *sharestate.Log
+	started time.Time // origin of the locks' clock
+	ctx     context.Context
+	stop    context.CancelFunc
+	sink    int // the engine's index of the service
+
+	loop   *work.Serial
+	writer *Writer // of loop, for the changes that no request waits for; made on demand
+
+	resets    atomic.Uint64 // of share-partitions in the group store
+	sequence  atomic.Int64  // of the last state that was taken for a write
+	reviewDue chan struct{}
+	loader    loader
+	letters   chan struct{} // turns at writing dead letters
+	unpacked  unpackedCache
+	lastWarn  atomic.Int64 // Unix minutes
+
+	sessions, sessionPartitions atomic.Int64
+	writeMicros                 engine.Histogram
+
+	mu      sync.RWMutex
+	groups  map[string]*Group
+	byShard map[*engine.Shard][]*Partition
+	retired queue.Tally // of dropped share-partitions
+
+	spawning sync.Mutex
+	running  sync.WaitGroup
+}
+
+// Start runs the service until Close.
+func Start(o Options) *Service {
+	s := &Service{o: o, started: time.Now(), loop: work.NewSerial(), reviewDue: make(chan struct{}, 1),
+		letters: make(chan struct{}, letterWritersMax), groups: map[string]*Group{}, byShard: map[*engine.Shard][]*Partition{}}
+	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.state = sharestate.Start(sharestate.Options{Node: o.Node, Partitions: o.Partitions, Logger: o.Logger,
+		StateEpoch: func(group string, id model.ShardID) (int64, bool) {
+			entry, ok := o.Groups.SharePartition(group, id.Topic, id.Partition)
+			return entry.StateEpoch, ok
+		}})
+	s.sink = o.Node.AddSink(s)
+	statusCall.Serve(o.Node.RPC, s.localStatus)
+	o.Groups.OnShareChange(func() {
+		s.resets.Add(1)
+		s.reviewSoon()
+	})
+	o.Node.Cluster.OnChange(func(cluster.Delta) { s.reviewSoon() })
+	o.Node.OnSettings(func(*config.Resolver) { s.reviewSoon() })
+	s.spawn(s.reviewForever)
+	return s
+}
+
+// Close ends the service. Acknowledgements that were answered are durable already.
+func (s *Service) Close() {
+	s.spawning.Lock()
+	s.stop()
+	s.spawning.Unlock()
+	s.running.Wait()
+	for _, p := range s.all() {
+		p.drop()
+	}
+	s.loop.Close()
+	s.state.Close()
+}
+
+func (s *Service) spawn(f func()) {
+	s.spawning.Lock()
+	defer s.spawning.Unlock()
+	if s.ctx.Err() == nil {
+		s.running.Go(f)
+	}
+}
+
+// pause reports whether the service still runs.
+func (s *Service) pause(d time.Duration) bool {
+	select {
+	case <-s.ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+func (s *Service) now() time.Duration { return time.Since(s.started) }
+
+// warn logs at most once a minute, since everything here is retried.
+func (s *Service) warn(message string, fields ...any) {
+	if minute := time.Now().Unix() / 60; s.ctx.Err() == nil && s.lastWarn.Swap(minute) != minute {
+		s.o.Logger.Warn(message, fields...)
+	}
+}
+
+// Complete implements engine.Sink.
+func (s *Service) Complete(_ *engine.Append, advanced []*engine.Shard) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, shard := range advanced {
+		for _, p := range s.byShard[shard] {
+			p.mu.Lock()
+			p.signalLocked()
+			p.mu.Unlock()
+		}
+	}
+}
+
+func (s *Service) all() []*Partition {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return slices.Concat(slices.Collect(maps.Values(s.byShard))...)
+}
+
+// save has the state of p written, without waiting.
+func (s *Service) save(p *Partition) {
+	s.loop.Post(func() {
+		if s.writer == nil {
+			s.writer = s.NewWriter(s.loop, nil, func() {})
+		}
+		s.writer.add(p)
+	})
+}
+
+func (s *Service) reviewSoon() {
+	select {
+	case s.reviewDue <- struct{}{}:
+	default:
+	}
+}
+
+// reviewForever drops what this node has lost, and loads the share-partitions that may owe dead letters: those are due even
+// if nobody fetches.
+func (s *Service) reviewForever() {
+	for s.pause(reviewPause) {
+		lookup := s.o.Node.Lookup()
+		for _, p := range s.all() {
+			if found, err := lookup.Partition(s.o.Node.OwnRef(p.id.Topic), p.id.Partition); err != nil || !p.current(found) {
+				p.drop()
+			}
+		}
+		image := s.o.Node.Image()
+		for _, name := range image.GroupsWithConfigs() {
+			if image.GroupConfigs(name).Configs[config.DeadLetterTopic] == "" {
+				continue
+			}
+			for _, e := range s.o.Groups.SharePartitions(name) {
+				id := model.ShardID{Topic: e.Topic, Partition: e.Partition}
+				if _, p := image.Partition(id); p != nil && p.Leader == s.o.Node.ID {
+					if _, err := s.open(&lookup, name, id); err == node.ErrNotLeader { // the replica has yet to take its role
+						s.reviewSoon()
+					}
+				}
+			}
+		}
+		select {
+		case <-s.reviewDue:
+		case <-s.ctx.Done():
+		}
+	}
+}
+
+// open returns a share-partition for the broker's own use.
+func (s *Service) open(lookup *node.Lookup, name string, id model.ShardID) (*Partition, error) {
+	found, err := lookup.Partition(s.o.Node.OwnRef(id.Topic), id.Partition)
+	if err != nil {
+		return nil, err
+	}
+	g := s.hold(name)
+	defer s.release(g)
+	return g.Partition(found)
+}

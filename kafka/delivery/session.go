@@ -1,0 +1,151 @@
+package delivery
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"millrace/engine/model"
+)
+
+// sessionPartitionsMax bounds the partitions of all sessions together.
+const sessionPartitionsMax = 1 << 20
+
+// Session is a member's share session with this node: its epoch and the partitions that it fetches.
+type Session struct {
+	Group  *Group
+	Member string
+	over   atomic.Bool // ended or replaced
+
+	mu         sync.Mutex
+	epoch      int32           // of the next request
+	partitions []model.ShardID // ordered by CompareIDs
+}
+
+// CompareIDs orders partitions by topic.
+func CompareIDs(a, b model.ShardID) int {
+	return cmp.Or(bytes.Compare(a.Topic[:], b.Topic[:]), cmp.Compare(a.Partition, b.Partition))
+}
+
+// OpenSession begins a session. It replaces the member's former one, and takes over its locks.
+func (s *Service) OpenSession(group, member string) (*Session, error) {
+	session := &Session{Group: s.hold(group), Member: member, epoch: 1}
+	g := session.Group
+	g.mu.Lock()
+	former := g.sessions[member]
+	if s.sessions.Add(1) > int64(s.o.Node.Config.ShareSessionsMax) && former == nil {
+		g.mu.Unlock()
+		session.retire()
+		return nil, ErrSessionLimit
+	}
+	g.sessions[member] = session
+	g.mu.Unlock()
+	if former != nil {
+		former.retire()
+	}
+	return session, nil
+}
+
+// Session finds a session, or returns ErrNoSession.
+func (s *Service) Session(group, member []byte) (*Session, error) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if g := s.groups[string(group)]; g != nil {
+		g.mu.RLock()
+		defer g.mu.RUnlock()
+		if session := g.sessions[string(member)]; session != nil {
+			return session, nil
+		}
+	}
+	return nil, ErrNoSession
+}
+
+// Over reports whether the session has ended or was replaced.
+func (x *Session) Over() bool { return x.over.Load() }
+
+// Advance takes the epoch of a request.
+func (x *Session) Advance(epoch int32) error {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if epoch != x.epoch {
+		return ErrSessionEpoch
+	}
+	x.epoch = x.epoch%math.MaxInt32 + 1
+	return nil
+}
+
+// Update adds and then removes partitions, both ordered by CompareIDs, and appends all that the session has to dst.
+func (x *Session) Update(dst, added, forgotten []model.ShardID) ([]model.ShardID, error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.Over() {
+		return dst, ErrNoSession
+	}
+	had := len(x.partitions)
+	for _, id := range added {
+		if _, known := slices.BinarySearchFunc(x.partitions[:had], id, CompareIDs); !known {
+			x.partitions = append(x.partitions, id)
+		}
+	}
+	total := &x.Group.service.sessionPartitions
+	if more := int64(len(x.partitions) - had); more > 0 {
+		if total.Add(more) > sessionPartitionsMax {
+			total.Add(-more)
+			x.partitions = slices.Clone(x.partitions[:had])
+			return dst, ErrSessionLimit
+		}
+		slices.SortFunc(x.partitions, CompareIDs)
+	}
+	if had = len(x.partitions); len(forgotten) > 0 {
+		x.partitions = slices.Clone(slices.DeleteFunc(x.partitions, func(id model.ShardID) bool {
+			_, gone := slices.BinarySearchFunc(forgotten, id, CompareIDs)
+			return gone
+		}))
+		total.Add(int64(len(x.partitions) - had))
+	}
+	return append(dst, x.partitions...), nil
+}
+
+// End closes the session and releases the member's records, unless a newer session has replaced it.
+func (x *Session) End() {
+	g := x.Group
+	g.mu.Lock()
+	current := g.sessions[x.Member] == x
+	if current {
+		delete(g.sessions, x.Member)
+	}
+	g.mu.Unlock()
+	if current {
+		x.retire()
+		x.ReleaseAll()
+	}
+}
+
+// ReleaseAll releases the records of a member that has no session. A fetch that was under way at End calls it again.
+func (x *Session) ReleaseAll() {
+	g := x.Group
+	g.mu.RLock()
+	partitions := slices.Collect(maps.Values(g.partitions))
+	if g.sessions[x.Member] != nil {
+		partitions = nil
+	}
+	g.mu.RUnlock()
+	for _, p := range partitions {
+		p.releaseOwner(x.Member)
+	}
+}
+
+func (x *Session) retire() {
+	s := x.Group.service
+	x.mu.Lock()
+	x.over.Store(true)
+	s.sessionPartitions.Add(-int64(len(x.partitions)))
+	x.partitions = nil
+	x.mu.Unlock()
+	s.sessions.Add(-1)
+	s.release(x.Group)
+}

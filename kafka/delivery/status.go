@@ -1,0 +1,149 @@
+package delivery
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/meta/cluster"
+	"millrace/node"
+	"millrace/node/queue"
+	"millrace/node/rpc"
+)
+
+// statusTimeout bounds the wait for a leader, and half of it the leader's wait for a share-partition to load.
+const statusTimeout = 4 * time.Second
+
+// Ref names a share-partition.
+type Ref struct {
+	Group string
+	ID    model.ShardID
+}
+
+// Status is a share-partition as its leader sees it. The field names are part of the protocol between nodes.
+type Status struct {
+	// Unknown says that the leader did not answer or cannot load the state. Only Problem is set then.
+	Unknown bool
+	Problem string // what an operator has to look into; empty: nothing
+
+	Start       int64 // the oldest unfinished offset if Lag is positive; -1 before the first fetch, as is Lag
+	Lag         int64
+	LeaderEpoch int32
+
+	Locked      int64
+	Retrying    int64 // released, and not acquired again yet
+	DeadLetters int64 // records that wait for theirs
+
+	Holder     string // the member that has the record at Start, if any
+	Deliveries int16  // of that record
+}
+
+var statusCall = rpc.Method[[]Ref, []Status]{Name: "share.status"}
+
+// Describe asks the leaders of some share-partitions. It blocks for a few seconds at most.
+func (s *Service) Describe(ctx context.Context, refs []Ref) []Status {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	n, all := s.o.Node, make([]Status, len(refs))
+	image, byLeader := n.Image(), map[int32][]int{}
+	for i, ref := range refs {
+		all[i] = Status{Unknown: true, Problem: "the partition's leader does not answer"}
+		if _, p := image.Partition(ref.ID); p != nil && p.Leader != cluster.NoLeader {
+			byLeader[p.Leader] = append(byLeader[p.Leader], i)
+		}
+	}
+	var calls sync.WaitGroup
+	for leader, indexes := range byLeader {
+		calls.Go(func() {
+			asked := make([]Ref, len(indexes))
+			for j, i := range indexes {
+				asked[j] = refs[i]
+			}
+			if answers, err := statusCall.Await(ctx, n.RPC, rpc.Node(leader), asked); err == nil && len(answers) == len(asked) {
+				for j, i := range indexes {
+					all[i] = answers[j]
+				}
+			}
+		})
+	}
+	calls.Wait()
+	return all
+}
+
+func (s *Service) localStatus(ctx context.Context, refs []Ref) ([]Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout/2)
+	defer cancel()
+	n := s.o.Node
+	if n.Clustered() && !n.CutOff() {
+		_ = n.Raft.Barrier(ctx) // without it, a reset may not show yet
+	}
+	lookup, all, partitions := n.Lookup(), make([]Status, len(refs)), make([]*Partition, len(refs))
+	for i, ref := range refs {
+		var err error
+		if partitions[i], err = s.open(&lookup, ref.Group, ref.ID); err == ErrUnassigned {
+			all[i] = Status{Start: -1, Lag: -1}
+		} else if err != nil {
+			all[i] = Status{Unknown: true, Problem: err.Error()}
+		}
+	}
+	for i, p := range partitions {
+		if p != nil {
+			select {
+			case <-p.loaded:
+			case <-ctx.Done():
+			}
+			all[i] = p.status()
+		}
+	}
+	return all, nil
+}
+
+func (p *Partition) status() Status {
+	defer p.unlock()
+	switch {
+	case p.lock():
+	case p.dropped:
+		return Status{Unknown: true, Problem: node.ErrNotLeader.Error()}
+	case p.problem == "":
+		return Status{Unknown: true, Problem: "its state is being loaded from " + node.ShareStateTopic}
+	default:
+		return Status{Unknown: true, Problem: p.problem}
+	}
+	if !p.begun {
+		return Status{Start: -1, Lag: -1, LeaderEpoch: p.found.LeaderEpoch}
+	}
+	state, w := p.logState(), p.window
+	w.Trim(state.LogStart)
+	counts := w.Counts()
+	holder, deliveries := w.Oldest()
+	return Status{Problem: p.problem, Start: w.Start(), Lag: w.Lag(state.HighWatermark), LeaderEpoch: p.found.LeaderEpoch,
+		Locked: counts.Locked, Retrying: counts.Retrying, DeadLetters: counts.Archiving, Holder: holder, Deliveries: deliveries}
+}
+
+// Totals are the figures of all share-partitions and sessions of this node.
+type Totals struct {
+	queue.Tally
+	Locks, DeadLetters, Sessions int64
+}
+
+// Totals adds up. It takes the mutex of every share-partition.
+func (s *Service) Totals() Totals {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	t := Totals{Tally: s.retired, Sessions: s.sessions.Load()}
+	for _, partitions := range s.byShard {
+		for _, p := range partitions {
+			if p.mu.Lock(); p.window != nil {
+				t.Add(p.window.Tally)
+				t.Locks, t.DeadLetters = t.Locks+p.window.Counts().Locked, t.DeadLetters+p.window.Counts().Archiving
+			}
+			p.mu.Unlock()
+		}
+	}
+	return t
+}
+
+// WriteMicros returns how long the writes of state took.
+func (s *Service) WriteMicros() *engine.Histogram { return &s.writeMicros }

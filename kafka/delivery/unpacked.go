@@ -1,0 +1,85 @@
+package delivery
+
+import (
+	"bytes"
+	"sync"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/packed"
+	"millrace/perf/fifo"
+)
+
+// The bounds of the cache, apart from its newest entry.
+const (
+	unpackedBytesMax   = 32 << 20
+	unpackedAppendsMax = 4096
+)
+
+// unpackedCache keeps the content of packed appends that several fetches take slices of. The oldest goes first.
+type unpackedCache struct {
+	mu       sync.Mutex
+	contents map[appendID][]byte // never changed
+	order    fifo.Queue[appendID]
+	bytes    int
+}
+
+// appendID tells an append from one that a truncation or compaction has put in its place.
+type appendID struct {
+	shard  model.ShardID
+	header model.AppendHeader
+}
+
+// get returns the content of the append that begins a span. Without unpack, a miss is ErrNeedsCPU.
+func (c *unpackedCache) get(shard model.ShardID, span *engine.Span, unpack bool) ([]byte, error) {
+	id := appendID{shard, span.Header}
+	c.mu.Lock()
+	content := c.contents[id]
+	c.mu.Unlock()
+	if content != nil {
+		return content, nil
+	}
+	if !unpack {
+		return nil, ErrNeedsCPU
+	}
+	job := &unpacking{span: span}
+	defer job.unpacker.Release()
+	if err := engine.Guard(job); err != nil {
+		return nil, err
+	}
+	content = bytes.Clone(job.content)
+	c.put(id, content)
+	return content, nil
+}
+
+func (c *unpackedCache) put(id appendID, content []byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.contents == nil {
+		c.contents = map[appendID][]byte{}
+	} else if c.contents[id] != nil {
+		return
+	}
+	for c.order.Len() > 0 && (c.bytes+len(content) > unpackedBytesMax || c.order.Len() >= unpackedAppendsMax) {
+		oldest := c.order.Take(0)
+		c.bytes -= len(c.contents[oldest])
+		delete(c.contents, oldest)
+	}
+	c.contents[id], c.bytes = content, c.bytes+len(content)
+	c.order.Push(id)
+}
+
+type unpacking struct {
+	span     *engine.Span
+	unpacker packed.Unpacker
+	content  []byte
+}
+
+// RunGuarded implements engine.Guarded.
+func (u *unpacking) RunGuarded() error {
+	body, err := u.span.Header.Body(u.span.Bytes())
+	if err == nil {
+		u.content, err = u.unpacker.Content(&u.span.Header, body)
+	}
+	return err
+}

@@ -1,0 +1,77 @@
+package recordbatch
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"millrace/engine/model"
+	"millrace/packed"
+)
+
+// AppendSlice appends an uncompressed batch of the records in [in.From, in.UpTo) of a packed append, whose header is
+// in.Header and whose decompressed content is given. It returns the offset to go on with. The batch keeps the append's base offset,
+// so the records need no encoding.
+func AppendSlice(dst []byte, in *Input, content []byte) (_ []byte, next int64, err error) {
+	h, next := &in.Header, min(in.Header.LastOffset+1, in.UpTo)
+	var r model.Record
+	from, count, maxTimestamp := 0, 0, int64(-1)
+	at := 0
+	for at < len(content) {
+		delta, size := packed.ParseRecord(content[at:], &r)
+		if delta == packed.BadRecord {
+			return dst, in.From, fmt.Errorf("append at offset %d: %w: record lengths", h.BaseOffset, model.ErrMalformed)
+		}
+		offset := h.BaseOffset + delta
+		if offset < in.From {
+			at += size
+			from = at
+			continue
+		}
+		if offset >= next || HeaderSize+at+size-from > in.MaxBytes && (count > 0 || !in.AtLeastOne) {
+			next = min(next, offset)
+			break
+		}
+		at, count, maxTimestamp = at+size, count+1, max(maxTimestamp, h.BaseTimestamp+r.TimestampDelta)
+	}
+	if count == 0 {
+		return dst, next, nil
+	}
+	if h.Flags&model.FlagLogAppendTime != 0 {
+		maxTimestamp = h.MaxTimestamp
+	}
+	out := append(reserve(dst, HeaderSize+at-from)[:len(dst)+HeaderSize], content[from:at]...)
+	putHeader(out[len(dst):], h, model.CodecNone, h.BaseOffset, next-1-h.BaseOffset, maxTimestamp, count)
+	putSum(out[len(dst):])
+	return out, next, nil
+}
+
+// Served is a batch that this package has encoded.
+type Served []byte
+
+// FirstServed returns the first batch of b.
+func FirstServed(b []byte) Served { return b[:logOverhead+binary.BigEndian.Uint32(b[8:])] }
+
+// Offsets returns the range [first, next) that the batch covers, and how many records it has.
+func (s Served) Offsets() (first, next int64, records int) {
+	_, next, records = Extent(s)
+	return int64(binary.BigEndian.Uint64(s)), next, records
+}
+
+// Control reports whether the batch is a transaction's marker.
+func (s Served) Control() bool { return s[crcStart+1]&attributeControl != 0 }
+
+// Compressed reports whether Each cannot be used.
+func (s Served) Compressed() bool { return s[crcStart+1]&attributeCodec != 0 }
+
+// Each calls f with the offset of every record.
+func (s Served) Each(f func(offset int64)) {
+	var r model.Record
+	for base, list := int64(binary.BigEndian.Uint64(s)), s[HeaderSize:]; len(list) > 0; {
+		delta, size := packed.ParseRecord(list, &r)
+		if delta == packed.BadRecord {
+			panic("recordbatch: a served batch is malformed")
+		}
+		f(base + delta)
+		list = list[size:]
+	}
+}

@@ -1,0 +1,147 @@
+package sharestate
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/node"
+	"millrace/node/partition"
+	"millrace/node/rpc"
+)
+
+const (
+	loadReadBytes = 4 << 20
+	loadRetry     = time.Second
+)
+
+// keeper is the memory of one partition of the topic, at its leader.
+type keeper struct {
+	mu      sync.Mutex
+	tenure  tenure            // for which entries is loaded, or being loaded
+	entries map[string]*Entry // nil while loading
+	records []byte
+	value   []byte
+}
+
+// tenure is one leadership of a partition.
+type tenure struct {
+	shard *engine.Shard
+	epoch int32
+}
+
+// write merges entries and submits the results. It sets Refused, and turns each seal into the stored entry. Unless there is an
+// error, s reports when all that is durable.
+//
+// The memory runs ahead of the log. That is safe: nobody relies on an entry before an append of that entry has succeeded.
+func (l *Log) write(p node.Partition, index int32, s *partition.Submission, entries []Entry) error {
+	k := &l.keepers[index]
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !l.loadedLocked(k, p) {
+		return rpc.ErrRetry
+	}
+	k.records = k.records[:0]
+	now := time.Now().UnixMilli()
+	for i := range entries {
+		in := &entries[i]
+		stored := k.entries[string(in.Key)]
+		if stored == nil {
+			stored = new(Entry)
+			k.entries[string(in.Key)] = stored
+		}
+		if in.Refused = !stored.merge(in); !in.Refused && len(in.Window) == 0 {
+			in.merge(stored)
+		}
+		k.value = stored.appendValue(k.value[:0])
+		k.records = partition.AppendRecord(k.records, &model.Record{Key: in.Key, Value: k.value, TimestampDelta: now})
+	}
+	k.submitLocked(s)
+	return nil
+}
+
+func (k *keeper) submitLocked(s *partition.Submission) {
+	s.Submit(partition.AppendRequest{Shard: k.tenure.shard.ID(), Producer: partition.Producer{ID: -1}, Records: k.records}, k.tenure.epoch)
+}
+
+// loadedLocked reports whether the entries are those of p's leadership, and otherwise sees to it.
+func (l *Log) loadedLocked(k *keeper, p node.Partition) bool {
+	if t := (tenure{p.Shard, p.LeaderEpoch}); t != k.tenure {
+		k.tenure, k.entries = t, nil
+		l.spawn(func() { l.load(k, t) })
+	}
+	return k.entries != nil
+}
+
+func (l *Log) load(k *keeper, t tenure) {
+	entries, err := l.scan(t)
+	if err != nil && l.ctx.Err() == nil && t.shard.Leads() {
+		l.o.Logger.Error("share groups cannot load their state; if it is damaged for good, delete the topic and reset their offsets",
+			"topic", node.ShareStateTopic, "partition", t.shard.ID().Partition, "err", err)
+		l.pause(loadRetry)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.tenure == t && k.entries == nil {
+		if k.entries = entries; err != nil {
+			k.tenure = tenure{}
+		}
+	}
+}
+
+// scan reads up to the log end, since what is not committed yet will be. Nothing else appends meanwhile.
+func (l *Log) scan(t tenure) (map[string]*Entry, error) {
+	var reader partition.Reader
+	v := &loader{entries: map[string]*Entry{}}
+	for offset := int64(0); l.ctx.Err() == nil; {
+		state := t.shard.State()
+		switch offset = max(offset, state.LogStart); {
+		case state.LeaderEpoch > t.epoch || !t.shard.Leads():
+			return nil, node.ErrNotLeader
+		case state.LeaderEpoch == t.epoch && offset >= t.shard.NextOffset():
+			return v.entries, nil
+		case offset >= state.LogEnd:
+			l.pause(time.Millisecond)
+			continue
+		}
+		next, err := reader.Scan(t.shard, partition.Scan{From: offset, To: state.LogEnd, BytesMax: loadReadBytes, Blocking: true}, v)
+		if err != nil {
+			return nil, err
+		} else if v.err != nil {
+			return nil, fmt.Errorf("offset %d: %w", next-1, v.err)
+		}
+		offset = next
+	}
+	return nil, l.ctx.Err()
+}
+
+func (l *Log) pause(d time.Duration) {
+	select {
+	case <-l.ctx.Done():
+	case <-time.After(d):
+	}
+}
+
+type loader struct {
+	entries map[string]*Entry
+	err     error
+}
+
+// Visit implements partition.Visitor.
+func (v *loader) Visit(r *partition.Record) bool {
+	e := v.entries[string(r.Key)]
+	switch {
+	case r.Append.Kind != model.KindData:
+	case r.Value == nil:
+		delete(v.entries, string(r.Key))
+	case e == nil:
+		e = new(Entry)
+		v.entries[string(r.Key)] = e
+		fallthrough
+	default:
+		v.err = e.parseValue(r.Value)
+	}
+	return v.err == nil
+}

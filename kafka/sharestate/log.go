@@ -1,0 +1,162 @@
+package sharestate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"millrace/engine/model"
+	"millrace/meta/cluster"
+	"millrace/node"
+	"millrace/node/partition"
+	"millrace/node/rpc"
+	"millrace/node/work"
+)
+
+// Options are the parts of a Log. All are required.
+type Options struct {
+	Node       *node.Node
+	Partitions *partition.Service
+	Logger     *slog.Logger
+	// StateEpoch returns what this node's group store says of a share-partition.
+	StateEpoch func(group string, id model.ShardID) (epoch int64, exists bool)
+}
+
+// Log is this node's side of the state topic. It is safe for concurrent use.
+type Log struct {
+	o       Options
+	ctx     context.Context
+	stop    context.CancelFunc
+	keepers [node.ShareStatePartitions]keeper
+	loop    *work.Serial // serves calls and sweeps
+	client  func() *partition.Client
+
+	mu      sync.Mutex // orders the start of goroutines and Close
+	running sync.WaitGroup
+}
+
+// writeRequest has the leader of a partition merge entries and append the outcome.
+type writeRequest struct {
+	Shard   model.ShardID
+	Entries []Entry
+}
+
+// writeResponse has the entries with Refused set, and with the stored state in place of each seal.
+type writeResponse struct{ Entries []Entry }
+
+var writeCall = rpc.Method[writeRequest, writeResponse]{Name: "share.write"}
+
+var errNoTopic = errors.New(node.ShareStateTopic + " does not exist")
+
+// Start serves the partitions that this node leads, until Close.
+func Start(o Options) *Log {
+	l := &Log{o: o, loop: work.NewSerial()}
+	l.ctx, l.stop = context.WithCancel(context.Background())
+	l.client = sync.OnceValue(func() *partition.Client { return o.Partitions.NewClient(l.loop, nil, nil) })
+	writeCall.Handle(o.Node.RPC, func(*writeRequest) work.Loop {
+		if l.ctx.Err() != nil {
+			return nil
+		}
+		return l.loop
+	}, l.serve)
+	l.spawn(l.sweepForever)
+	return l
+}
+
+// Close ends the service. Writers must have ended.
+func (l *Log) Close() {
+	l.mu.Lock()
+	l.stop()
+	l.mu.Unlock()
+	l.running.Wait()
+	l.loop.Close()
+}
+
+func (l *Log) spawn(f func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.ctx.Err() == nil {
+		l.running.Go(f)
+	}
+}
+
+func (l *Log) serve(q writeRequest, _ bool, reply func(writeResponse, error)) {
+	p, err := l.find(new(l.o.Node.Lookup()), q.Shard.Partition)
+	if err != nil || p.Topic.ID != q.Shard.Topic {
+		reply(writeResponse{}, rpc.ErrRetry)
+		return
+	}
+	entries := cloneEntries(q.Entries)
+	s := partition.NewSubmission(l.client(), func(r partition.AppendResponse, err error) { reply(writeResponse{entries}, outcome(r, err)) })
+	if err := l.write(p, q.Shard.Partition, s, entries); err != nil {
+		reply(writeResponse{}, err)
+	}
+}
+
+func outcome(r partition.AppendResponse, err error) error {
+	if r.Full {
+		return rpc.ErrRetry
+	}
+	return err
+}
+
+// find returns a partition of the topic that this node leads. With node.ErrNotLeader its topic is set.
+func (l *Log) find(lookup *node.Lookup, index int32) (node.Partition, error) {
+	t := l.o.Node.Image().TopicByName([]byte(node.ShareStateTopic))
+	if t == nil || !node.IsInternal(t) || index >= node.ShareStatePartitions {
+		return node.Partition{}, errNoTopic
+	}
+	return lookup.Partition(l.o.Node.OwnRef(t.ID), index)
+}
+
+// Prepare creates the topic if it is missing, and returns it.
+func (l *Log) Prepare(ctx context.Context) (*cluster.Topic, error) {
+	n := l.o.Node
+	t := n.Image().TopicByName([]byte(node.ShareStateTopic))
+	if t == nil {
+		results, err := n.CreateTopics(ctx, cluster.CreateTopics{Time: time.Now(), Topics: []cluster.NewTopic{n.AutoTopic(node.ShareStateTopic)}}, false)
+		if err == nil {
+			err = results[0].Err()
+		}
+		if t = n.Image().TopicByName([]byte(node.ShareStateTopic)); t == nil { // another node may have been first
+			return nil, fmt.Errorf("create %s: %w", node.ShareStateTopic, errors.Join(err, errNoTopic))
+		}
+	}
+	if !node.IsInternal(t) {
+		return nil, fmt.Errorf("share groups keep their state in %s, which is an ordinary topic here: delete it", t.Name)
+	}
+	return t, nil
+}
+
+// Seal fences earlier leaders of some share-partitions, and fills each seal with the newest state or sets Refused. It blocks
+// until every partition of the topic has answered, or ctx ends.
+func (l *Log) Seal(ctx context.Context, seals []Entry) error {
+	t, err := l.Prepare(ctx)
+	if err != nil {
+		return err
+	}
+	var answers [node.ShareStatePartitions]writeResponse
+	var errs [node.ShareStatePartitions]error
+	var calls sync.WaitGroup
+	sent := cloneEntries(seals)
+	for i := range answers {
+		calls.Go(func() {
+			id := model.ShardID{Topic: t.ID, Partition: int32(i)}
+			answers[i], errs[i] = writeCall.Await(ctx, l.o.Node.RPC, l.o.Node.RPC.Leader(id), writeRequest{id, sent})
+		})
+	}
+	calls.Wait()
+	for i, answer := range answers {
+		if errs[i] != nil {
+			return fmt.Errorf("%s-%d takes no writes; it needs a leader, enough in-sync replicas and disk space: %w", t.Name, i, errs[i])
+		}
+		for j := range seals {
+			stored := &answer.Entries[j]
+			seals[j].Refused = seals[j].Refused || stored.Refused || !seals[j].merge(stored)
+		}
+	}
+	return nil
+}
