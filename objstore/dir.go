@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// incoming holds files until they are whole. Names that begin with a dot are not objects.
-	incoming = ".incoming"
-	// abandonedAfter is when an unchanged file in incoming is taken for what a crash left. Other nodes may share the directory.
+	// incoming begins the names of files until they are whole. Names that begin with a dot are not objects.
+	incoming = ".incoming-"
+	// abandonedAfter is when such a file that stays unchanged is taken for what a crash left. Other nodes may share the directory.
 	abandonedAfter = time.Hour
 )
 
@@ -50,19 +50,18 @@ func (d Dir) Put(ctx context.Context, name string, body io.ReaderAt, size int64)
 	})
 }
 
-// stage writes a durable file into incoming.
+// stage writes a durable file at the top. A directory for them would belong to whoever came first, which may be root's doctor.
 func (d Dir) stage(body io.ReaderAt, size int64) (string, error) {
-	dir := d.file(incoming)
-	if err := os.Mkdir(dir, 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
-		return "", err
-	}
-	entries, _ := os.ReadDir(dir)
+	entries, _ := os.ReadDir(string(d))
 	for _, e := range entries {
+		if !strings.HasPrefix(e.Name(), incoming) {
+			continue
+		}
 		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > abandonedAfter {
-			_ = os.Remove(filepath.Join(dir, e.Name())) // the next Put tries again
+			_ = os.Remove(d.file(e.Name())) // the next Put tries again
 		}
 	}
-	f, err := os.CreateTemp(dir, "")
+	f, err := os.CreateTemp(string(d), incoming)
 	if err != nil {
 		return "", err
 	}

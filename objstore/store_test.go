@@ -148,10 +148,10 @@ func TestMissingDirectoryIsNotAnEmptyStore(t *testing.T) {
 func TestDirRemovesWhatACrashLeft(t *testing.T) {
 	dir := t.TempDir()
 	must(t, objstore.PutBytes(t.Context(), objstore.Dir(dir), "a", nil))
-	old, fresh := filepath.Join(dir, ".incoming", "old"), filepath.Join(dir, ".incoming", "fresh")
+	old, fresh := filepath.Join(dir, ".incoming-old"), filepath.Join(dir, ".incoming-fresh")
 	must(t, errors.Join(os.WriteFile(old, nil, 0o600), os.WriteFile(fresh, nil, 0o600), os.Chtimes(old, time.Time{}, time.Now().Add(-2*time.Hour))))
 	must(t, objstore.PutBytes(t.Context(), objstore.Dir(dir), "b", nil))
-	if left, _ := filepath.Glob(filepath.Join(dir, ".incoming", "*")); !slices.Equal(left, []string{fresh}) {
+	if left, _ := filepath.Glob(filepath.Join(dir, ".incoming-*")); !slices.Equal(left, []string{fresh}) {
 		t.Errorf("left %q", left)
 	}
 	if all, err := objstore.ListAll(t.Context(), objstore.Dir(dir), ""); err != nil || len(all) != 2 {

@@ -1,0 +1,47 @@
+package config
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestStoreURLs(t *testing.T) {
+	good := func(url, bucket, prefix, dir string) {
+		t.Helper()
+		if got := mustBroker(t, map[string]string{TierURL: url}).Tier; !got.Enabled || got.Bucket != bucket || got.Prefix != prefix || got.Dir != dir {
+			t.Errorf("%s: %+v", url, got)
+		}
+	}
+	good("s3://logs", "logs", "", "")
+	good("s3://my.logs/a/b/", "my.logs", "a/b", "")
+	good("file:///mnt/tier/", "", "", "/mnt/tier")
+	for url, want := range map[string]string{
+		"/mnt/tier":               "file:///PATH",
+		"file://mnt/tier":         "three slashes",
+		"gs://logs":               "s3://BUCKET/PREFIX",
+		"https://127.0.0.1/logs":  TierEndpoint,
+		"s3://127.0.0.1:9000/b":   TierEndpoint,
+		"s3://":                   "3 to 63",
+		"s3://logs/a/../b":        "empty part",
+		"s3://id:SECRET/x@logs":   TierCredentials,
+		"s3://logs?secret=SECRET": "s3://BUCKET/PREFIX",
+	} {
+		_, err := ParseBroker(Settings{TierURL: {Value: url}})
+		if got := fmt.Sprint(err); !strings.Contains(got, want) || strings.Contains(got, "SECRET") {
+			t.Errorf("%s: %v, want %q and no secret", url, err, want)
+		}
+	}
+}
+
+func TestStoreWithoutURL(t *testing.T) {
+	if mustBroker(t, nil).Tier.Enabled || !mustBroker(t, map[string]string{tierEnable: "true"}).Tier.Enabled {
+		t.Error("a single broker has a store exactly if it is enabled")
+	}
+	if b := mustBroker(t, map[string]string{tierEnable: "true", bootstrapServers: "127.0.0.1:1,127.0.0.1:2,127.0.0.1:3"}); b.Tier.Enabled || len(b.Notices) != 1 {
+		t.Errorf("in a cluster: %+v, notices %v", b.Tier, b.Notices)
+	}
+	if _, err := ParseBroker(Settings{TierURL: {Value: "file:///tier"}, tierEnable: {Value: "false"}}); err == nil {
+		t.Error("a URL was taken although the store is disabled")
+	}
+}
