@@ -56,6 +56,11 @@ test-long:
 test-cluster:
 	CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 15m -parallel 4 -v $(CLUSTERTEST)
 
+# The object store, and the cases of tiering and restore, on SeaweedFS behind a proxy that delays, fails and loses replies.
+.PHONY: test-s3
+test-s3:
+	CGO_ENABLED=0 .ci/with-s3 $(GO) test -count=1 -vet=off -timeout 15m -parallel 4 ./objstore
+
 test-e2e: build
 	@if [ -x bench/clients/e2e/run.sh ]; then MILLRACE=$(CURDIR)/bin/millrace bench/clients/e2e/run.sh; fi
 
