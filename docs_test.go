@@ -131,6 +131,7 @@ var formatPhrases = map[string]map[string]string{
 	"kafka/group": {
 		"machine 2 is its version u8 (%d)":  "commandVersion",
 		"machine 2: version u8 (%d)":        "snapshotVersion",
+		"| %d | streams group |":            "kindStreams",
 		"| %d | classic group |":            "kindPutClassic",
 		"| %d | delete group |":             "kindDeleteGroup",
 		"| %d | committed offset |":         "kindPutOffset",
@@ -152,6 +153,14 @@ var formatPhrases = map[string]map[string]string{
 		"; %d, its assignment":                   "kindAssign",
 		"; %d, delete member":                    "kindDeleteMember",
 		"; %d, delete share group":               "kindDeleteGroup",
+	},
+	"kafka/group/streams": {
+		"*streams step*: kind u8, version u8 (%d)": "changeVersion",
+		"as *step* %d, %d, %d, %d and %d, with":    "kindGroupEpoch kindDeleteMember kindTargetEpoch kindTargetAssignment kindCurrentAssignment",
+		"; %d, a member: id, instance id":          "kindPutMember",
+		"; %d, the topology":                       "kindPutTopology",
+		"; %d, shutdown":                           "kindShutdown",
+		"; %d, delete streams group":               "kindDeleteGroup",
 	},
 	"kafka/group/consumer": {
 		"*step*: kind u8, version u8 (%d)":   "changeVersion",

@@ -93,6 +93,7 @@ var rooms = []room{
 	{dir: "kafka/purgatory", may: []string{"engine/model", "perf"}, pure: true},
 	{dir: "kafka/fetchsession", may: []string{"engine/model", "perf"}, pure: true},
 	{dir: "kafka/group/assignor", may: []string{"engine/model"}, pure: true},
+	{dir: "kafka/group/streams", may: []string{"engine/model", "kafka/group/consumer", "kafka/group/reconcile", "perf/fields"}, packages: kmsg, pure: true},
 	{dir: "kafka/group/reconcile", may: []string{"perf/fields"}, pure: true},
 	{dir: "kafka/group/share", may: []string{"kafka/group/assignor", "kafka/group/consumer", "kafka/group/reconcile", "perf/fields"}, packages: kmsg, pure: true},
 	{dir: "kafka/group/consumer", may: []string{"engine/model", "kafka/group/assignor", "kafka/group/reconcile", "perf/fields"}, packages: kmsg, pure: true},

@@ -13,7 +13,7 @@ import (
 
 // ApiVersions (18), versions 0 to 5 (KIP-35, KIP-511, KIP-584, KIP-1242).
 //
-// Of Kafka's features only group.version and transaction.version are announced: clients act on the others by using APIs that are not here. Every
+// Of Kafka's features only those of groups and transactions are announced: clients act on the others by using APIs that are not here. Every
 // broker adds millrace.version. From v5 on a client that came to the wrong broker or cluster is told to bootstrap
 // again. The response header is never flexible, which the core sees to.
 
@@ -45,6 +45,9 @@ func (s *Server) apiVersions(r *call.Request) kmsg.Response {
 	}
 	if s.node.Image().Level >= cluster.LevelShareGroups {
 		announce(adminapi.FeatureShares, 2)
+	}
+	if s.node.Image().Level >= cluster.LevelStreamsGroups {
+		announce(adminapi.FeatureStreams, 1)
 	}
 	level := int16(s.node.Image().Level)
 	resp.FinalizedFeaturesEpoch = int64(level) // it only rises, and other features change only with it

@@ -18,7 +18,7 @@ func (s *Server) apis() []api {
 			note: "v0-v2 are advertised for the feature negotiation of old clients and closed, as Kafka 4.4 does"},
 		{key: 1, name: "Fetch", min: 4, max: 18, flexible: 12, class: onLoop, start: (*loop).fetch, needs: onTopics(acl.Read),
 			note: "from v11 also from in-sync followers (KIP-392); incremental sessions of KIP-227"},
-	}, slices.SortedFunc(slices.Values(slices.Concat(s.workerAPIs(), s.shareAPIs(), s.transactionAPIs())), func(a, b api) int { return cmp.Compare(a.key, b.key) })...)
+	}, slices.SortedFunc(slices.Values(slices.Concat(s.workerAPIs(), s.shareAPIs(), s.streamsAPIs(), s.transactionAPIs())), func(a, b api) int { return cmp.Compare(a.key, b.key) })...)
 }
 
 // workerAPIs lists the APIs whose requests are answered on a worker, by key.
@@ -95,6 +95,17 @@ func (s *Server) shareAPIs() []api {
 		workerRow(90, "DescribeShareGroupOffsets", 0, 1, 0, onEach(acl.Describe, "each group and its topics"), s.describeShareGroupOffsets, "v1 has the lag"),
 		waitingRow(91, "AlterShareGroupOffsets", 0, 0, 0, onGroup(acl.Read).and(onTopics(acl.Read)), g.AlterShareGroupOffsets, ""),
 		waitingRow(92, "DeleteShareGroupOffsets", 0, 0, 0, onGroup(acl.Delete).and(onTopics(acl.Read)), g.DeleteShareGroupOffsets, ""),
+	}
+}
+
+// streamsAPIs lists the APIs of streams groups.
+func (s *Server) streamsAPIs() []api {
+	return []api{
+		waitingRow(88, "StreamsGroupHeartbeat", 0, 1, 0, onGroup(acl.Read).and(onTopics(acl.Describe)).and(onEach(acl.Create, "missing internal topics")),
+			s.groups.StreamsGroupHeartbeat, "no warm-up tasks; no regular expressions, as in Kafka 4.4"),
+		waitingRow(89, "StreamsGroupDescribe", 0, 1, 0, onEach(acl.Describe, "each group and its topics"), s.groups.StreamsGroupDescribe, ""),
+		workerRow(93, "StreamsGroupTopologyDescriptionUpdate", 0, 0, 0, onGroup(acl.Read), s.groups.StreamsGroupTopologyDescriptionUpdate,
+			"UNSUPPORTED_VERSION, as from Kafka without a plug-in that stores descriptions"),
 	}
 }
 

@@ -51,7 +51,7 @@ its pending responses for 250 ms is disconnected, and any other after 5 s.
 - Metadata answers with the topic that it has just created, where Kafka answers UNKNOWN_TOPIC_OR_PARTITION until
   a later request. An entry that is wrong in itself gets INVALID_REQUEST alone; Kafka fails the whole request.
 - CreateTopics answers NONE only when the logs of the topic can be used.
-- Of the features that Kafka finalizes ApiVersions announces group.version alone. Every broker adds millrace.version, its feature level.
+- Of the features that Kafka finalizes ApiVersions announces those of groups and transactions. Every broker adds millrace.version, its feature level.
 - Any node answers any admin request, and sees what other nodes have acknowledged. Without a quorum, reads show what the
   node knows and changes end with REQUEST_TIMED_OUT.
 - ListOffsets answers INVALID_REQUEST where the isolation level is unknown, IncrementalAlterConfigs where the

@@ -22,6 +22,9 @@ func (n *Node) CheckLevel(configs map[string]string) error {
 	if name := config.OfShareGroups(configs); name != "" && n.Image().Level < cluster.LevelShareGroups {
 		return n.Image().Require(cluster.LevelShareGroups, name)
 	}
+	if name := config.OfStreamsGroups(configs); name != "" && n.Image().Level < cluster.LevelStreamsGroups {
+		return n.Image().Require(cluster.LevelStreamsGroups, name)
+	}
 	if _, set := configs[config.KeepCompressed]; !set {
 		return nil
 	}

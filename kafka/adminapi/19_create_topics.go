@@ -24,7 +24,10 @@ import (
 // A topic is answered with NONE only when its logs can be used here.
 
 // CreateTopics judges each topic alone; what cannot be made does not keep others from it.
-func (s *Service) CreateTopics(r *call.Request) kmsg.Response {
+func (s *Service) CreateTopics(r *call.Request) kmsg.Response { return createdTopics{s.Create(r)} }
+
+// Create is CreateTopics for those in the broker who act in a client's name.
+func (s *Service) Create(r *call.Request) *kmsg.CreateTopicsResponse {
 	req := r.Body.(*kmsg.CreateTopicsRequest)
 	resp := req.ResponseKind().(*kmsg.CreateTopicsResponse)
 	image := s.node.Image()
@@ -84,7 +87,7 @@ func (s *Service) CreateTopics(r *call.Request) kmsg.Response {
 		}
 		r.ReplyBytes += len(out.Configs) * configOnWire
 	}
-	return createdTopics{resp}
+	return resp
 }
 
 // createdTopics is encoded a few topics at a time: each has a kilobyte of configs, and kmsg cannot give way.

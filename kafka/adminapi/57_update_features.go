@@ -21,6 +21,8 @@ const (
 	FeatureTransactions = "transaction.version"
 	// FeatureShares is at level 2 (KIP-932, KIP-1191) from cluster.LevelShareGroups on.
 	FeatureShares = "share.version"
+	// FeatureStreams is at level 1 (KIP-1071) from cluster.LevelStreamsGroups on.
+	FeatureStreams = "streams.version"
 	// FeatureLevel is cluster.Level. It is not metadata.version, from which clients infer a release of Kafka.
 	FeatureLevel = "millrace.version"
 )
@@ -51,6 +53,7 @@ func (s *Service) updateFeatures(r *call.Request, req *kmsg.UpdateFeaturesReques
 		case u.Feature == FeatureGroups && u.MaxVersionLevel == 1:
 		case u.Feature == FeatureTransactions && u.MaxVersionLevel == 2 && s.node.Image().Level >= cluster.LevelTransactions:
 		case u.Feature == FeatureShares && u.MaxVersionLevel == 2 && s.node.Image().Level >= cluster.LevelShareGroups:
+		case u.Feature == FeatureStreams && u.MaxVersionLevel == 1 && s.node.Image().Level >= cluster.LevelStreamsGroups:
 		case u.Feature != FeatureLevel:
 			refusal = fmt.Sprintf("only %s can be updated, not %s", FeatureLevel, u.Feature)
 		case u.MaxVersionLevel < 1 || u.MaxVersionLevel > math.MaxUint8,

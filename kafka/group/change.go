@@ -29,6 +29,8 @@ const (
 	kindDeleteShares // of one topic
 )
 
+const kindStreams byte = 13
+
 // ErrMalformed is for bytes that are no command or snapshot of this package.
 var ErrMalformed = errors.New("malformed group state")
 

@@ -10,6 +10,7 @@ import (
 	"millrace/engine/model"
 	"millrace/kafka/group/consumer"
 	"millrace/kafka/group/share"
+	"millrace/kafka/group/streams"
 	"millrace/kafka/txn"
 )
 
@@ -46,6 +47,8 @@ type Options struct {
 	ConsumerConfig func(group string) consumer.Config
 	// ShareConfig returns the bounds of a share group.
 	ShareConfig func(group string) share.Config
+	// StreamsConfig returns the settings of a streams group.
+	StreamsConfig func(group string) streams.Config
 	// SetAside is told when a group is set aside, why, and for how long; after a panic it is called on the panicking stack.
 	// If it is nil, the fault is a panic of the coordinator, so that simulations cannot miss one.
 	SetAside func(group, reason string, pause time.Duration)

@@ -81,6 +81,10 @@ func (c *Coordinator) Summaries() []Summary {
 type Member struct {
 	ID, InstanceID, ClientID, Host string
 	Assigned                       []Assigned
+
+	// Of a member of a streams group, whose Assigned is what its active tasks read.
+	Process         string
+	Active, Standby []Tasks
 }
 
 // Assigned is what a member has of one topic.

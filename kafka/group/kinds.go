@@ -7,11 +7,12 @@ const (
 	typeClassic  = "classic"
 	typeConsumer = "consumer"
 	TypeShare    = "share"
+	typeStreams  = "streams"
 )
 
 // kinds lists the kinds of managed groups: those whose assignment the coordinator computes. Their rules are a package each,
 // and their place in coordinator and store is a file of this one.
-func kinds() []kind { return []kind{consumerKind(), shareKind()} }
+func kinds() []kind { return []kind{consumerKind(), shareKind(), streamsKind()} }
 
 // kind is what coordinator and store need to know of a kind of managed group.
 type kind struct {

@@ -7,6 +7,9 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/call"
 	"millrace/kafka/group"
 	"millrace/kafka/txn"
 	"millrace/node"
@@ -31,6 +34,7 @@ type Options struct {
 	GroupCode uint8
 	// WriteMarkers ends a transaction in its partitions, and fails only when ctx ends. confirmed is Service.Confirmed.
 	WriteMarkers func(ctx context.Context, m txn.Markers, term uint64, confirmed func() bool) error
+	CreateTopics func(*call.Request) *kmsg.CreateTopicsResponse // for the internal topics of streams groups
 	Logger       *slog.Logger
 	Now          func() time.Time
 }

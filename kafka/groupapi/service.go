@@ -42,6 +42,7 @@ type Service struct {
 	regexes regexResolver
 	markers sync.WaitGroup // one goroutine for each transaction that is ending
 
+	creations  sync.WaitGroup // one goroutine for each heartbeat that waits for internal topics
 	watermarks watermarks
 }
 
@@ -149,6 +150,7 @@ func (s *Service) Stop() {
 	<-s.done
 	s.regexes.running.Wait()
 	s.markers.Wait()
+	s.creations.Wait()
 	s.watermarks.wait()
 }
 

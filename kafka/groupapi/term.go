@@ -106,6 +106,7 @@ func (s *Service) groupOptions(topics *groupTopics) group.Options {
 		MembersMax: o.GroupMembersMax, OffsetMetadataMax: o.OffsetMetadataMax,
 		OffsetsRetention: o.OffsetsRetention, OffsetsCheck: o.OffsetsCheck, NewID: newMemberID,
 		Topics: topics, Resolve: s.regexes.resolve, ConsumerConfig: s.consumerConfig, ShareConfig: s.shareConfig, SetAside: s.logSetAside,
+		StreamsConfig: s.streamsConfig,
 	}
 }
 

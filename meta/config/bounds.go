@@ -12,6 +12,7 @@ import (
 // boundNames returns the names that the bounds of a group config would have.
 func boundNames(name string) (low, high string) {
 	kind, rest, _ := strings.Cut(name, ".")
+	rest = strings.TrimPrefix(rest, "num.") // group.streams.max.standby.replicas
 	return "group." + kind + ".min." + rest, "group." + kind + ".max." + rest
 }
 

@@ -25,7 +25,8 @@ func groupTable() []*Definition {
 		numbered("consumer.assignment.interval.ms", Int, "1000", 0, "group.consumer.assignment.interval.ms",
 			"The least time between two computations of the group's assignment; what changes within it is taken together."),
 	}
-	list = append(list, shareGroupConfigs()...)
+	streams, _ := streamsConfigs()
+	list = slices.Concat(list, shareGroupConfigs(), streams)
 	list = append(list, definitionsOf(NoMeaning, "Whether a thread of its own divides the partitions of the group. "+
 		"Accepted, and changes nothing: the coordinator does that itself.", "", `consumer.assignor.offload.enable boolean "true"`)...)
 	for _, d := range list {

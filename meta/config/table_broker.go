@@ -21,6 +21,8 @@ func brokerTable() []*Definition {
 	list = append(list, brokerConsumerGroups()...)
 	list = append(list, brokerTier()...)
 	list = append(list, brokerShareGroups()...)
+	_, streams := streamsConfigs()
+	list = append(list, streams...)
 	list = append(list, brokerOwn()...)
 	list = append(list, brokerWithoutEffect()...)
 	for _, d := range list {

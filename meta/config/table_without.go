@@ -32,7 +32,7 @@ func brokerWithoutEffect() []*Definition {
 	accept("Of Kafka's plug-ins, threads and caches for tiered storage. The settings named millrace.tier take their place here.", rowsOfTiers)
 	accept("Of the topic of transactions and its timers. Transactions are in the cluster state here, time out to the second and are always verified; there is no two-phase commit.", rowsOfTransactions)
 	accept("Of the share coordinator, the assignor of share groups, and making dead-letter topics. Here a partition's leader keeps the delivery state, assignments are computed at once, and dead letters wait for their topic.", rowsOfShares)
-	accept("Of groups of the streams protocol, which do not exist here yet; Kafka Streams works with groups of the classic protocol.", rowsOfStreams)
+	accept("Of the assignor of streams groups. It is always the sticky one here, which places standbys without regard to racks.", rowsOfStreams)
 	accept("Of the topic of offsets and the threads of its coordinator. Groups and offsets are in the cluster state here.", rowsOfOffsets)
 	accept("Of the controllers and their log. The cluster state here bounds and compacts its log by itself.", rowsOfQuorum)
 	accept("Of replication among brokers or directories. Followers pull over the peer listener, which needs no tuning.", rowsOfReplication)
@@ -202,21 +202,8 @@ share.coordinator.write.timeout.ms int "5000"
 share.fetch.purgatory.purge.interval.requests int "1000"
 `
 	rowsOfStreams = `
-group.streams.assignment.interval.ms int "1000" dynamic
 group.streams.assignors list "sticky"
-group.streams.heartbeat.interval.ms int "5000"
-group.streams.initial.rebalance.delay.ms int "3000"
-group.streams.max.assignment.interval.ms int "15000"
-group.streams.max.heartbeat.interval.ms int "15000"
-group.streams.max.session.timeout.ms int "60000"
-group.streams.max.size int "2147483647"
-group.streams.max.standby.replicas int "2"
-group.streams.min.assignment.interval.ms int "0"
-group.streams.min.heartbeat.interval.ms int "5000"
-group.streams.min.session.timeout.ms int "45000"
-group.streams.num.standby.replicas int "0"
 group.streams.rack.aware.assignment.tags list ""
-group.streams.session.timeout.ms int "45000"
 `
 	rowsOfOffsets = `
 group.coordinator.append.linger.ms int "-1"

@@ -7,7 +7,7 @@ import (
 // Keys returns the APIs that Minimal can fill with content.
 func Keys() []int16 {
 	return []int16{0, 1, 2, 3, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 42, 43, 44, 45, 46, 47, 48, 49,
-		50, 51, 55, 57, 60, 61, 64, 65, 66, 68, 69, 74, 75, 76, 77, 78, 79, 90, 91, 92}
+		50, 51, 55, 57, 60, 61, 64, 65, 66, 68, 69, 74, 75, 76, 77, 78, 79, 88, 89, 90, 91, 92, 93}
 }
 
 // Minimal returns a small valid request of the given API and version that asks about partition 0 of topic,
@@ -28,6 +28,8 @@ func Minimal(key, version int16, topic Topic) kmsg.Request {
 		return minimalShareGroups(key, topic)
 	case 8, 9, 10, 11, 12, 13, 14, 15, 16, 42, 47, 68, 69:
 		req = minimalGroups(key, version, topic)
+	case 88, 89, 93:
+		req = minimalStreams(key, topic)
 	case 43, 55, 57, 64:
 		req = minimalCluster(key, topic)
 	case 17, 29, 30, 31, 36, 50, 51:

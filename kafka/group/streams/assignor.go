@@ -1,0 +1,221 @@
+package streams
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// assignorName is the name of the one assignor, as in Apache Kafka.
+const assignorName = "sticky"
+
+// applicant is what the assignor knows of a member.
+type applicant struct {
+	process  string
+	previous Assignment        // its last target, which may name tasks that are gone
+	offsets  []kmsg.TaskOffset // of the state that its process has on disk
+}
+
+// taskSet is the tasks of one subtopology.
+type taskSet struct {
+	subtopology string
+	count       int32
+	stateful    bool
+}
+
+// placement is one task in a plan.
+type placement struct {
+	Task
+	wasActive  *thread
+	wasStandby []*thread
+	warm       []warmth // who has state of it, the best first
+	active     *thread
+	standbys   []*thread
+}
+
+// warmth is state that a thread, and so its process, has of a task.
+type warmth struct {
+	thread *thread
+	rank   int // 2: it was active there, 1: a standby, 0: only reported
+	offset int64
+}
+
+// plan is an assignment in the making.
+type plan struct {
+	*loads
+	stateful, stateless []*placement // by subtopology and partition
+}
+
+// assign divides tasks among members; the result is parallel to them.
+//
+// Members differ by at most one in their numbers of active tasks, and of stateful active tasks. Within that, a task stays
+// where it is, or else goes to a process that has its state. Each stateful task gets that many standbys, as far as there are
+// other processes. Given its own result, assign changes nothing.
+func assign(members []applicant, sets []taskSet, standbys int) []Assignment {
+	if len(members) == 0 {
+		return nil
+	}
+	p := newPlan(members, sets)
+	p.placeActive(p.stateful, len(p.stateful))
+	p.placeActive(p.stateless, len(p.stateful)+len(p.stateless))
+	p.placeStandbys(min(standbys, p.processes.Len()-1))
+	result := make([]Assignment, len(members))
+	for i := range result {
+		result[i] = Assignment{}
+	}
+	for _, task := range slices.Concat(p.stateful, p.stateless) {
+		add := func(t *thread, role Role) {
+			key := Key{task.Subtopology, role}
+			result[t.member][key] = append(result[t.member][key], task.Partition)
+		}
+		add(task.active, Active)
+		for _, t := range task.standbys {
+			add(t, Standby)
+		}
+	}
+	return result
+}
+
+func newPlan(members []applicant, sets []taskSet) *plan {
+	p := &plan{loads: newLoads(members)}
+	tasks := map[Task]*placement{}
+	for _, set := range sets {
+		list := &p.stateless
+		if set.stateful {
+			list = &p.stateful
+		}
+		for partition := range set.count {
+			task := &placement{Task: Task{set.subtopology, partition}}
+			tasks[task.Task], *list = task, append(*list, task)
+		}
+	}
+	for i, m := range members {
+		for key, partitions := range m.previous {
+			for _, partition := range partitions {
+				if task := tasks[Task{key.Subtopology, partition}]; task != nil {
+					task.remember(p.threads[i], key.Role)
+				}
+			}
+		}
+		for _, o := range m.offsets {
+			if task := tasks[Task{o.SubtopologyID, o.Partition}]; task != nil {
+				task.warm = append(task.warm, warmth{thread: p.threads[i], offset: o.Offset})
+			}
+		}
+	}
+	for _, task := range tasks {
+		slices.SortStableFunc(task.warm, func(a, b warmth) int { return cmp.Or(cmp.Compare(b.rank, a.rank), cmp.Compare(b.offset, a.offset)) })
+	}
+	return p
+}
+
+func (task *placement) remember(t *thread, role Role) {
+	if role == Active {
+		task.wasActive, task.warm = t, append(task.warm, warmth{thread: t, rank: 2})
+	} else {
+		task.wasStandby, task.warm = append(task.wasStandby, t), append(task.warm, warmth{thread: t, rank: 1})
+	}
+}
+
+// isIn says whether the plan has the task in a process.
+func (task *placement) isIn(p *process) bool {
+	return task.active.process == p || slices.ContainsFunc(task.standbys, func(t *thread) bool { return t.process == p })
+}
+
+// warmThread returns a thread that fits, in the process that has the best state of the task; nil if there is none.
+func (task *placement) warmThread(fits func(*thread) bool) *thread {
+	for _, w := range task.warm {
+		if w.rank > 0 && fits(w.thread) {
+			return w.thread
+		}
+		if t := w.thread.process.least(); fits(t) {
+			return t
+		}
+	}
+	return nil
+}
+
+// mobility is 1 if another member than its active one has state of the task, else 0.
+func (task *placement) mobility() int {
+	if slices.ContainsFunc(task.warm, func(w warmth) bool { return w.thread != task.wasActive }) {
+		return 1
+	}
+	return 0
+}
+
+// placeActive places tasks so that, with those placed before, the members share total evenly.
+func (p *plan) placeActive(tasks []*placement, total int) {
+	quota, extra := total/len(p.threads), total%len(p.threads) // so many members get one more
+	for _, t := range p.threads {
+		if t.load > quota {
+			extra--
+		}
+	}
+	fits := func(t *thread) bool { return t.load < quota || t.load == quota && extra > 0 }
+	place := func(tasks []*placement, choose func(*placement) *thread) {
+		for _, task := range tasks {
+			if task.active != nil {
+				continue
+			}
+			if t := choose(task); t != nil && fits(t) {
+				if task.active = t; t.load == quota {
+					extra--
+				}
+				p.add(t, 1)
+			}
+		}
+	}
+	// A member that has too many keeps those of which nobody else has state, and some of each subtopology.
+	keepOrder := slices.SortedStableFunc(slices.Values(tasks), func(a, b *placement) int {
+		return cmp.Or(cmp.Compare(a.mobility(), b.mobility()), cmp.Compare(a.Partition, b.Partition))
+	})
+	place(keepOrder, func(task *placement) *thread { return task.wasActive })
+	place(tasks, func(task *placement) *thread { return task.warmThread(fits) })
+	place(tasks, func(*placement) *thread { return p.least(nil) })
+}
+
+// placeStandbys gives each stateful task count standbys, for which there are processes enough.
+func (p *plan) placeStandbys(count int) {
+	total := len(p.stateless) + len(p.stateful)*(1+count)
+	quota := (total + len(p.threads) - 1) / len(p.threads)
+	place := func(choose func(*placement) *thread) {
+		for _, task := range p.stateful {
+			for len(task.standbys) < count {
+				t := choose(task)
+				if t == nil {
+					break
+				}
+				task.standbys = append(task.standbys, t)
+				p.add(t, 1)
+			}
+		}
+	}
+	place(func(task *placement) *thread {
+		if i := slices.IndexFunc(task.wasStandby, func(t *thread) bool { return !task.isIn(t.process) }); i >= 0 {
+			return task.wasStandby[i]
+		}
+		return nil
+	})
+	place(func(task *placement) *thread {
+		return task.warmThread(func(t *thread) bool { return t.load < quota && !task.isIn(t.process) })
+	})
+	place(func(task *placement) *thread { return p.least(task.isIn) })
+	for p.moveStandbys() {
+	}
+}
+
+// moveStandbys moves those standbys whose move evens the loads, and says whether there was one.
+func (p *plan) moveStandbys() (moved bool) {
+	for _, task := range p.stateful {
+		for i, from := range task.standbys {
+			to := p.least(func(other *process) bool { return other != from.process && task.isIn(other) })
+			if to.load+1 < from.load {
+				task.standbys[i], moved = to, true
+				p.add(from, -1)
+				p.add(to, 1)
+			}
+		}
+	}
+	return moved
+}

@@ -1,0 +1,48 @@
+package streams
+
+import "github.com/twmb/franz-go/pkg/kerr"
+
+// Committer is who commits offsets.
+type Committer struct {
+	MemberID      string
+	Epoch         int32
+	Transactional bool
+	Version       int16 // of OffsetCommit
+}
+
+// CheckCommit judges who commits an offset: anybody without an epoch while the group is empty, a transaction that names no
+// member, or a member. One that is behind by some epochs may commit for the active tasks that it has had since.
+func (s *State) CheckCommit(c Committer, topic string, partition int32) error {
+	if c.Epoch < 0 && (len(s.members) == 0 || c.Transactional && c.MemberID == "") {
+		return nil
+	}
+	m := s.members[c.MemberID]
+	switch {
+	case m == nil:
+		return kerr.UnknownMemberID
+	case !c.Transactional && c.Version < 9:
+		return kerr.UnsupportedVersion
+	case c.Epoch == m.Epoch:
+		return nil
+	}
+	switch since, held := m.Since(Key{s.readers[topic], Active}, partition); {
+	case held && since <= c.Epoch && c.Epoch < m.Epoch:
+		return nil
+	case c.Transactional: // producers know only the classic code
+		return kerr.IllegalGeneration
+	}
+	return kerr.StaleMemberEpoch
+}
+
+// CheckFetch judges who fetches offsets: anybody without a member id and epoch, or a member at its epoch.
+func (s *State) CheckFetch(memberID *string, epoch int32) error {
+	switch {
+	case memberID == nil && epoch < 0:
+		return nil
+	case memberID == nil || s.members[*memberID] == nil:
+		return refuse(kerr.UnknownMemberID, "The member is not a member of the group.")
+	case epoch != s.members[*memberID].Epoch:
+		return refuse(kerr.StaleMemberEpoch, "The received epoch %d does not match the expected member epoch %d.", epoch, s.members[*memberID].Epoch)
+	}
+	return nil
+}

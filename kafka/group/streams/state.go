@@ -1,0 +1,235 @@
+package streams
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// State is the durable side of a group: what its changes add up to. The zero State is a group that does not exist.
+type State struct {
+	epoch    GroupEpoch
+	assigned TargetEpoch
+	topology *Topology
+	shutdown string // the member that asked for it
+	members  map[string]*Member
+	target   map[string]Assignment
+
+	statics map[string]string // member by instance id
+	holders map[Task][]holder // assigned or pending revocation
+	readers map[string]string // subtopology by input topic
+}
+
+type holder struct {
+	member string
+	role   Role
+}
+
+// Change is one durable change of a group, a value of one of the types below. The changes of an operation become durable
+// together, in order. Their slices and maps must not be written to.
+type Change interface {
+	// Append appends the encoded change to dst.
+	Append(dst []byte) []byte
+	apply(s *State) error
+}
+
+// GroupEpoch sets the epoch of the group.
+type GroupEpoch struct {
+	Epoch      int32
+	LayoutHash uint64 // of the tasks and the number of standbys
+}
+
+// PutTopology sets the topology.
+type PutTopology struct{ *Topology }
+
+// PutMember sets what a member said of itself, and adds the member where it is new.
+type PutMember struct{ Metadata }
+
+// DeleteMember removes a member with all that is its own.
+type DeleteMember struct{ MemberID string }
+
+// TargetEpoch sets the epoch that the target assignment is of.
+type TargetEpoch struct {
+	Epoch      int32
+	TimeMillis int64 // when it was computed; 0: there was nothing to compute
+}
+
+// TargetAssignment sets the target assignment of one member.
+type TargetAssignment struct {
+	MemberID string
+	Tasks    Assignment
+}
+
+// CurrentAssignment sets how far a member is.
+type CurrentAssignment struct {
+	MemberID string
+	Progress
+}
+
+// Shutdown sets which member has asked all to shut down; empty: none.
+type Shutdown struct{ MemberID string }
+
+// DeleteGroup removes everything.
+type DeleteGroup struct{}
+
+var (
+	errNoTopology = errors.New("member of a group without a topology")
+	errNoMember   = errors.New("change for a member that is not there")
+	errTwoActives = errors.New("task would be active twice")
+	errTwoStatics = errors.New("instance id would have two members")
+)
+
+// EmptyState returns a group without members or tasks at an epoch, at least 1.
+func EmptyState(epoch int32) *State {
+	epoch = max(epoch, firstEpoch)
+	return &State{topology: &Topology{}, epoch: GroupEpoch{Epoch: epoch}, assigned: TargetEpoch{Epoch: epoch}}
+}
+
+// firstEpoch is that of a new group, and of its members until their first assignment.
+const firstEpoch = 1
+
+// Apply applies one change. An error says that the change does not belong to this group's history; the State is as it was then.
+func (s *State) Apply(c Change) error {
+	if s.members == nil {
+		s.members, s.target, s.statics, s.holders = map[string]*Member{}, map[string]Assignment{}, map[string]string{}, map[Task][]holder{}
+	}
+	return c.apply(s)
+}
+
+// Exists says whether there is anything to store of the group.
+func (s *State) Exists() bool { return s.topology != nil }
+
+// Epoch is the group epoch; it rises with each change of members, tasks or standbys.
+func (s *State) Epoch() int32 { return s.epoch.Epoch }
+
+// TargetEpoch is the epoch that the target assignment was computed for.
+func (s *State) TargetEpoch() int32 { return s.assigned.Epoch }
+
+// MemberIDs returns the ids of the members in order.
+func (s *State) MemberIDs() []string { return slices.Sorted(maps.Keys(s.members)) }
+
+// Subscribed says whether the group has members and its topology reads the topic.
+func (s *State) Subscribed(topic string) bool { return len(s.members) > 0 && s.readers[topic] != "" }
+
+// Changes returns changes that make an empty State like this one. They share memory with it.
+func (s *State) Changes() []Change {
+	if !s.Exists() {
+		return nil
+	}
+	list := []Change{PutTopology{s.topology}, s.epoch, s.assigned, Shutdown{s.shutdown}}
+	for _, id := range s.MemberIDs() {
+		m := s.members[id]
+		list = append(list, PutMember{m.Metadata}, TargetAssignment{id, s.target[id]}, CurrentAssignment{id, m.Progress})
+	}
+	return list
+}
+
+func (c GroupEpoch) apply(s *State) error {
+	s.epoch = c
+	return nil
+}
+
+func (c TargetEpoch) apply(s *State) error {
+	s.assigned = c
+	return nil
+}
+
+func (c Shutdown) apply(s *State) error {
+	s.shutdown = c.MemberID
+	return nil
+}
+
+func (c DeleteGroup) apply(s *State) error {
+	*s = State{}
+	return nil
+}
+
+func (c PutTopology) apply(s *State) error {
+	s.topology, s.readers = c.Topology, map[string]string{}
+	for _, sub := range c.Subtopologies {
+		for _, topic := range sub.Inputs() {
+			s.readers[topic] = sub.ID
+		}
+	}
+	return nil
+}
+
+func (c PutMember) apply(s *State) error {
+	if s.topology == nil {
+		return fmt.Errorf("put member %q: %w", c.MemberID, errNoTopology)
+	}
+	if id, ok := s.statics[c.InstanceID]; ok && id != c.MemberID {
+		return fmt.Errorf("put member %q of instance %q: %w", c.MemberID, c.InstanceID, errTwoStatics)
+	}
+	m := &Member{Metadata: c.Metadata}
+	if old := s.members[c.MemberID]; old != nil {
+		m.Progress = old.Progress
+		delete(s.statics, old.InstanceID)
+	}
+	if s.members[c.MemberID] = m; c.InstanceID != "" {
+		s.statics[c.InstanceID] = c.MemberID
+	}
+	return nil
+}
+
+func (c DeleteMember) apply(s *State) error {
+	m := s.members[c.MemberID]
+	if m == nil {
+		return fmt.Errorf("delete member %q: %w", c.MemberID, errNoMember)
+	}
+	s.release(m)
+	delete(s.statics, m.InstanceID)
+	delete(s.target, c.MemberID)
+	delete(s.members, c.MemberID)
+	return nil
+}
+
+func (c TargetAssignment) apply(s *State) error {
+	if s.members[c.MemberID] == nil {
+		return fmt.Errorf("target assignment of member %q: %w", c.MemberID, errNoMember)
+	}
+	s.target[c.MemberID] = c.Tasks
+	return nil
+}
+
+func (c CurrentAssignment) apply(s *State) error {
+	m := s.members[c.MemberID]
+	if m == nil {
+		return fmt.Errorf("current assignment of member %q: %w", c.MemberID, errNoMember)
+	}
+	held, twice := c.Held(), false
+	held.All(func(key Key, partition, _ int32) {
+		twice = twice || key.Role == Active && slices.ContainsFunc(s.holders[Task{key.Subtopology, partition}], func(h holder) bool {
+			return h.role == Active && h.member != c.MemberID
+		})
+	})
+	if twice {
+		return fmt.Errorf("current assignment of member %q: %w", c.MemberID, errTwoActives)
+	}
+	s.release(m)
+	s.members[c.MemberID] = &Member{Metadata: m.Metadata, Progress: c.Progress}
+	held.All(func(key Key, partition, _ int32) {
+		task := Task{key.Subtopology, partition}
+		s.holders[task] = append(s.holders[task], holder{m.MemberID, key.Role})
+	})
+	return nil
+}
+
+// release takes what the member holds from the index of holders.
+func (s *State) release(m *Member) {
+	m.Held().All(func(key Key, partition, _ int32) {
+		task := Task{key.Subtopology, partition}
+		if s.holders[task] = slices.DeleteFunc(s.holders[task], func(h holder) bool { return h.member == m.MemberID }); len(s.holders[task]) == 0 {
+			delete(s.holders, task)
+		}
+	})
+}
+
+// taken says whether another member keeps m from being given a task: by being its active member, if m is to become that, or
+// by holding it in m's process, whose threads share one state directory.
+func (s *State) taken(m *Member, key Key, partition int32) bool {
+	return slices.ContainsFunc(s.holders[Task{key.Subtopology, partition}], func(h holder) bool {
+		return h.member != m.MemberID && (h.role == Active && key.Role == Active || s.members[h.member].process() == m.process())
+	})
+}

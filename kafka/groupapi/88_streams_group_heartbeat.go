@@ -1,0 +1,99 @@
+package groupapi
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/access/acl"
+	"millrace/kafka/call"
+	"millrace/kafka/errcode"
+	"millrace/kafka/group"
+	"millrace/kafka/group/consumer"
+	"millrace/kafka/group/streams"
+	"millrace/meta/cluster"
+	"millrace/node"
+)
+
+// StreamsGroupHeartbeat (88), versions 0 to 1 (KIP-1071; v1 KIP-1331).
+
+// creationTimeout bounds how long a heartbeat waits for internal topics. The next one goes on from there.
+const creationTimeout = 5 * time.Second
+
+// StreamsGroupHeartbeat answers when what the member is told is kept.
+func (s *Service) StreamsGroupHeartbeat(r *call.Request) {
+	client := clientOf(r)
+	beat, err := streams.NewRequest(r.Body.(*kmsg.StreamsGroupHeartbeatRequest), client.ID, client.Host)
+	if err == nil && beat.Joins() {
+		err = s.checkStreamsJoin(r, beat.Topics())
+	}
+	if err != nil {
+		r.Reply(group.StreamsRefusal(err))
+		return
+	}
+	s.streamsHeartbeat(r, beat)
+}
+
+func (s *Service) checkStreamsJoin(r *call.Request, topics []string) error {
+	if err := s.node.Image().Require(cluster.LevelStreamsGroups, "group.protocol=streams"); err != nil {
+		return &consumer.Refusal{Code: kerr.UnsupportedVersion, Message: err.Error()}
+	}
+	for _, name := range topics {
+		switch err := cluster.CheckTopicName(name); {
+		case err != nil:
+			return &consumer.Refusal{Code: kerr.StreamsInvalidTopology, Message: err.Error()}
+		case node.IsOwnTopic(name) || name == node.ReservedTopic:
+			return &consumer.Refusal{Code: kerr.StreamsInvalidTopology, Message: "A topology cannot use the broker's internal topic " + name + "."}
+		case !r.Session.Authorize(acl.Describe, acl.Topic, name):
+			return &consumer.Refusal{Code: kerr.TopicAuthorizationFailed, Message: "Joining a streams group needs DESCRIBE on topic " + name + "."}
+		}
+	}
+	return nil
+}
+
+func (s *Service) streamsHeartbeat(r *call.Request, beat *streams.Request) {
+	create := func(topics []kmsg.TopicInfo) {
+		s.creations.Go(func() {
+			beat.Attempted, beat.Failure = true, s.createInternalTopics(r, topics)
+			s.streamsHeartbeat(r, beat)
+		})
+	}
+	if !s.Run(func(c *group.Coordinator, now group.Now) { c.StreamsHeartbeat(now, beat, r.Reply, create) }) {
+		r.Reply(group.StreamsRefusal(&consumer.Refusal{Code: kerr.NotCoordinator, Message: kerr.NotCoordinator.Description}))
+	}
+}
+
+// createInternalTopics sends CreateTopics in the client's name, so its rights and its quota of mutations apply. It returns the
+// first failure as a sentence.
+func (s *Service) createInternalTopics(r *call.Request, topics []kmsg.TopicInfo) (failure string) {
+	req := kmsg.NewPtrCreateTopicsRequest()
+	req.Version, req.TimeoutMillis = req.MaxVersion(), int32(creationTimeout.Milliseconds())
+	for _, t := range topics {
+		topic := kmsg.CreateTopicsRequestTopic{Topic: t.Topic, NumPartitions: t.NumPartitions, ReplicationFactor: cmp.Or(t.ReplicationFactor, -1)}
+		for _, c := range t.Configs {
+			topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: c.Key, Value: &c.Value})
+		}
+		req.Topics = append(req.Topics, topic)
+	}
+	creation := *r
+	creation.Ctx, creation.Body, creation.Version, creation.Operation = s.running, req, req.Version, acl.Create
+	resp := s.o.CreateTopics(&creation)
+	r.Throttle = creation.Throttle
+	for _, t := range resp.Topics {
+		if t.ErrorCode != errcode.None && t.ErrorCode != errcode.TopicAlreadyExists {
+			reason := kerr.TypedErrorForCode(t.ErrorCode)
+			return fmt.Sprintf("Creating %s failed with %s: %s", t.Topic, reason.Message, *cmp.Or(t.ErrorMessage, &reason.Description))
+		}
+	}
+	return ""
+}
+
+// streamsConfig returns what takes effect for a streams group.
+func (s *Service) streamsConfig(id string) streams.Config {
+	c := s.node.Settings().Streams(s.node.Image().GroupConfigs(id).Configs)
+	return streams.Config{SessionTimeout: c.Session, HeartbeatInterval: c.Heartbeat, AssignmentInterval: c.Assignment,
+		InitialDelay: c.InitialDelay, Standbys: c.Standbys, MembersMax: c.MembersMax}
+}
