@@ -21,6 +21,9 @@ type Append struct {
 	RequireHighWatermark bool
 	// Durable asks for an fsync before the append is published, whatever flush.messages says.
 	Durable bool
+	// Mirrored says that it is a copy from another cluster: its producer is noted but not checked, and it is refused with
+	// ErrDiverged unless Header.BaseOffset is the next offset.
+	Mirrored bool
 	// Header holds kind, flags, codec, producer facts and the range of offsets (LastOffset-BaseOffset is the
 	// number of records less one; the shard moves the range). The encoder completes the timestamps in the
 	// Builder's header; when Submit has returned nil, Header is what was stored.

@@ -10,8 +10,8 @@ import (
 // the disk. When it returns nil the append belongs to the shard until its Sink gets it; a repetition of one
 // of the producer's last five batches completes that way too, with the offsets that it was given first. An
 // error means that nothing was gathered: ErrNotLeader, ErrFencedEpoch, ErrUnknownEpoch, ErrStorage, ErrShardDeleted,
-// ErrClosed, ErrBackpressure, ErrOutOfOrderSequence, ErrInvalidProducerEpoch, ErrNotEnrolled, ErrOpenTransaction, or the
-// encoder's own.
+// ErrClosed, ErrBackpressure, ErrOutOfOrderSequence, ErrInvalidProducerEpoch, ErrNotEnrolled, ErrOpenTransaction,
+// ErrDiverged, or the encoder's own.
 func (sh *Shard) Submit(a *Append, e Encoder) error {
 	if err := sh.store.refusal(); err != nil {
 		return err
@@ -64,7 +64,10 @@ func (sh *Shard) gatherLocked(a *Append, e Encoder) error {
 		return ErrUnknownEpoch
 	}
 	a.Next, a.Err, a.Duplicate = nil, nil, false
-	if a.Header.ProducerID >= 0 {
+	if a.Mirrored && a.Header.BaseOffset != sh.next {
+		return ErrDiverged
+	}
+	if a.Header.ProducerID >= 0 && !a.Mirrored {
 		repeated, err := sh.checkProducerLocked(a, e)
 		if err != nil {
 			return err

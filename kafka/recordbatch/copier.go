@@ -1,0 +1,135 @@
+package recordbatch
+
+import (
+	"encoding/binary"
+	"math"
+
+	"millrace/engine/model"
+	"millrace/packed"
+	"millrace/perf"
+)
+
+// copiedBytesMax bounds the decompressed records of a fetched batch, so that their stored form fits an append.
+const copiedBytesMax = 1 << 30
+
+// Copier turns a batch that was fetched from another broker into an append with the same offsets, timestamps and producer. Unlike
+// a produced batch, it may hold markers, lack records that compaction removed, and be beyond any limit of the topic. A Copier
+// belongs to one goroutine, and is an engine encoder between Open and Close.
+type Copier struct {
+	decoder *Decoder
+	batch   Batch
+	from    int64
+	whole   bool // it is as a producer would send it, so the decoder's fast paths apply
+}
+
+// NewCopier returns a copier that decompresses into buffers of pool.
+func NewCopier(pool *perf.Pool) *Copier { return &Copier{decoder: NewDecoder(pool, nil)} }
+
+// Whole reports whether src begins with all bytes of a batch. A Fetch response may end inside one.
+func Whole(src []byte) bool {
+	return len(src) >= logOverhead && int64(int32(binary.BigEndian.Uint32(src[8:]))) <= int64(len(src)-logOverhead)
+}
+
+// End returns the offset after the batch's range.
+func (b *Batch) End() int64 { return b.BaseOffset + int64(b.LastOffsetDelta) + 1 }
+
+// Sparse reports whether some offsets of the batch's range have no record.
+func (b *Batch) Sparse() bool { return b.Count <= b.LastOffsetDelta }
+
+// CheckFetched checks the offsets and the count of a parsed batch. Errors wrap ErrInvalidRecord.
+func (b *Batch) CheckFetched() error {
+	if b.BaseOffset < 0 || b.BaseOffset > math.MaxInt64/2 || b.LastOffsetDelta < 0 || b.Count < 0 || b.Count-1 > b.LastOffsetDelta {
+		return refuse(ErrInvalidRecord, "%d records from offset %d with a last offset delta of %d", b.Count, b.BaseOffset, b.LastOffsetDelta)
+	}
+	return nil
+}
+
+// Open takes the part of a batch that begins at offset from, which is below its end. The batch has passed CheckFetched. pack applies if
+// no record is missing or cut off. Errors are those of Decoder.Open and Decoder.Prepare.
+func (c *Copier) Open(b *Batch, from int64, pack packed.Method) error {
+	c.batch, c.from = *b, max(from, b.BaseOffset)
+	c.whole = from <= b.BaseOffset && !b.Sparse() && !b.Control()
+	limits := Limits{DecodedBytesMax: copiedBytesMax, DecodedSetting: "the limit of a stored batch", BatchBytesMax: math.MaxInt32,
+		TimestampBeforeMax: math.MaxInt64, TimestampAfterMax: math.MaxInt64, LogAppendTime: b.LogAppendTime()}
+	if b.LogAppendTime() {
+		limits.Now = b.MaxTimestamp
+	}
+	if c.whole {
+		limits.Pack = pack
+	}
+	produced := *b
+	if produced.Attributes &= attributeCodec; b.Count == 0 {
+		produced.Attributes, produced.Records = 0, nil
+	}
+	if err := c.decoder.Open(&produced, &limits); err != nil {
+		return err
+	}
+	if int64(b.Count)*recordSizeMin > int64(len(c.decoder.records)) {
+		return refuse(ErrInvalidRecord, "%d records in %d bytes", b.Count, len(c.decoder.records))
+	}
+	return c.decoder.Prepare()
+}
+
+// Close gives pooled memory back. A closed copier may be closed again.
+func (c *Copier) Close() {
+	c.decoder.Close()
+	c.batch.Records = nil
+}
+
+// Header fills h as Decoder.Header does, but with the batch's own offsets.
+func (c *Copier) Header(h *model.AppendHeader) {
+	b := &c.batch
+	c.decoder.Header(h)
+	h.BaseOffset, h.LastOffset = c.from, b.End()-1
+	h.BaseSequence, h.LastSequence = addSequence(b.BaseSequence, c.from-b.BaseOffset), addSequence(b.BaseSequence, int64(b.LastOffsetDelta))
+	if b.Transactional() {
+		h.Flags |= model.FlagTransactional
+	}
+	if b.Control() && b.Count > 0 {
+		h.Kind, h.Flags = model.KindControl, h.Flags|model.FlagControl
+	}
+}
+
+// SizeBound returns the bytes that the stored append takes at most.
+func (c *Copier) SizeBound() int { return c.decoder.SizeBound() }
+
+// EncodeAppend adds the records to the append that b has begun at the first offset of Header. Errors wrap ErrInvalidRecord or
+// ErrTimestamp.
+func (c *Copier) EncodeAppend(b *model.Builder, baseOffset int64) error {
+	if c.whole {
+		return c.decoder.EncodeAppend(b, baseOffset)
+	}
+	count, latest := 0, int64(-1)
+	err := c.Records(func(r *model.Record, timestamp int64) {
+		b.Add(r)
+		count, latest = count+1, max(latest, timestamp)
+	})
+	if b.Header.MaxTimestamp = latest; count == 0 {
+		b.Header.Kind, b.Header.Flags = model.KindEmpty, b.Header.Flags&^model.FlagControl
+	}
+	return err
+}
+
+// Records visits the records of the open part, each with its offset. Errors wrap ErrInvalidRecord.
+func (c *Copier) Records(visit func(r *model.Record, timestamp int64)) error {
+	b, r, src := &c.batch, &c.decoder.record, c.decoder.records
+	least := int64(0)
+	for i := range b.Count {
+		delta, size := packed.ParseRecord(src, r)
+		if size == 0 || delta == packed.BadRecord || delta < least || delta > int64(b.LastOffsetDelta) {
+			return refuse(ErrInvalidRecord, "record %d has wrong lengths or a wrong offset", i)
+		}
+		src, least, r.Offset = src[size:], delta+1, b.BaseOffset+delta
+		timestamp := b.BaseTimestamp + r.TimestampDelta // also where the base is a delete horizon (KIP-534)
+		if b.LogAppendTime() {
+			timestamp, r.TimestampDelta = b.MaxTimestamp, 0
+		}
+		if r.Offset >= c.from {
+			visit(r, timestamp)
+		}
+	}
+	if len(src) != 0 {
+		return refuse(ErrInvalidRecord, "%d bytes after the last record", len(src))
+	}
+	return nil
+}
