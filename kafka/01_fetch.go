@@ -234,7 +234,7 @@ func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 		if s.lastFetchedEpoch >= 0 {
 			s.checkDivergence()
 		}
-		if s.offset > s.state.LogEnd && s.divergesEpoch < 0 {
+		if s.offset > s.state.LogEnd && s.divergesEpoch < 0 && !s.found.Topic.Mirroring() { // a mirror may yet get there
 			s.code = errcode.OffsetOutOfRange
 		}
 	}
@@ -242,7 +242,7 @@ func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 
 // checkDivergence compares the epoch of the client's last record with the log (KIP-595 as of Fetch v12).
 func (s *fetchSlot) checkDivergence() {
-	epoch, end := s.found.Shard.EndOffsetForEpoch(s.lastFetchedEpoch)
+	epoch, end := s.found.EndOffsetForEpoch(s.lastFetchedEpoch)
 	switch {
 	case epoch < 0 || end < 0:
 		s.code = errcode.OffsetOutOfRange

@@ -24,7 +24,7 @@ func (s *Server) offsetForLeaderEpoch(r *call.Request) kmsg.Response {
 			answer.Partition, answer.LeaderEpoch, answer.EndOffset = p.Partition, -1, -1
 			found, _, code := r.Locate(in.Topic, p.Partition, p.CurrentLeaderEpoch)
 			if answer.ErrorCode = code; code == errcode.None && p.LeaderEpoch >= 0 {
-				answer.LeaderEpoch, answer.EndOffset = found.Shard.EndOffsetForEpoch(p.LeaderEpoch)
+				answer.LeaderEpoch, answer.EndOffset = found.EndOffsetForEpoch(p.LeaderEpoch)
 			}
 			out.Partitions = append(out.Partitions, answer)
 		}

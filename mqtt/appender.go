@@ -53,7 +53,7 @@ func (a *appender) Prepare() {
 		a.fencings = l.fencings
 		a.Abandon(func(w waiter) bool { return w.conn != nil && w.conn.session.Fenced() })
 	}
-	if a.idempotent {
+	if a.idempotent && !a.InDoubt() {
 		a.ProducerID = l.producerID
 	}
 }

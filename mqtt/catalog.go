@@ -155,7 +155,7 @@ func (l *loop) appendFeeds(dst []*feed, t *cluster.Topic) []*feed {
 // ready reports whether the server's topics exist. If not, it has them created.
 func (l *loop) ready() bool {
 	l.sync()
-	needsID := l.node.Clustered() && l.producerID < 0
+	needsID := l.node.Clustered() && l.producerID < l.image.ProducerIDFloor() // none yet, or one that a mirror's source may have used
 	if l.fallback != nil && l.sessions != nil && l.retained != nil && !needsID {
 		return true
 	}
@@ -166,8 +166,9 @@ func (l *loop) ready() bool {
 			defer cancel()
 			err, pause := s.createTopics(ctx), time.Duration(0)
 			if err == nil && needsID {
-				if id, err = s.node.ProducerIDs.Next(ctx); err != nil {
-					id = -1
+				var next int64
+				if next, err = s.node.ProducerIDs.Next(ctx); err == nil {
+					id = next
 				}
 			}
 			if err != nil && s.ctx.Err() == nil {
@@ -241,6 +242,8 @@ func (l *loop) place(p *packet.Publish, spread uint64, r *model.Record) (*feed, 
 	}
 	f := l.feed(model.ShardID{Topic: topic.ID, Partition: int32(spread % uint64(len(topic.Partitions)))})
 	switch {
+	case topic.Mirroring():
+		return nil, packet.NotAuthorized
 	case recordSize(r) > f.config.MessageBytesMax && p.SentSize() > f.config.MessageBytesMax: // a client can know only the latter
 		return nil, packet.QuotaExceeded
 	case f.config.CleanupCompact && r.Key == nil:

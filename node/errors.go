@@ -12,5 +12,6 @@ var (
 	ErrInternalTopic    = errors.New(OffsetsTopic + " is read-only: offsets are committed through a consumer group")
 	ErrShareStateTopic  = errors.New(ShareStateTopic + " is read-only: records are acknowledged through a share group")
 	ErrMQTTTopic        = errors.New("only the MQTT server writes this topic: to retain a message, produce it to mqtt with the header mqtt.retain=1")
+	ErrMirrorTopic      = errors.New("this is a mirror topic, which only its source writes: produce there, or first run `millrace mirror promote`")
 	ErrUnderMinISR      = errors.New("the partition has fewer in-sync replicas than min.insync.replicas: bring a replica back, or lower the setting")
 )

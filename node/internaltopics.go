@@ -54,11 +54,13 @@ func checkOffsetsTopicName(image *cluster.Image) error {
 	return nil
 }
 
-// CheckWritable refuses producers the topics that the broker keeps for itself. Without MQTT, its names are anybody's.
+// CheckWritable refuses producers mirror topics and those that the broker keeps for itself. Without MQTT, its names are anybody's.
 func (n *Node) CheckWritable(t *cluster.Topic) error {
 	switch {
 	case IsInternal(t) && t.Name == ShareStateTopic:
 		return ErrShareStateTopic
+	case t.Mirroring():
+		return ErrMirrorTopic
 	case IsInternal(t):
 		return ErrInternalTopic
 	case len(n.Config.MQTT.Listeners) > 0 && isMQTTState(t.Name):

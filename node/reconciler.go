@@ -56,7 +56,7 @@ func (r *reconciler) follow(change cluster.TopicChange, resolver *config.Resolve
 	if change.New == nil {
 		return
 	}
-	settings := resolver.Topic(change.New.Configs)
+	settings := shardConfig(resolver, change.New)
 	for p := range change.New.Partitions {
 		if r.hosts(change.New, int32(p)) {
 			r.ensure(change.New, int32(p), settings)

@@ -25,11 +25,12 @@ func (n *Node) FlushesTransactions(p Partition) bool {
 	return n.Config.TransactionsFlush && len(p.Topic.Partition(p.Shard.ID().Partition).Replicas) == 1
 }
 
-// OpenTransactions yields the partitions led here that have open transactions, with those.
+// OpenTransactions yields the partitions led here that have open transactions, with those. The transactions of mirror topics are
+// the source's to end, and are left out.
 func (n *Node) OpenTransactions(yield func(*engine.Shard, []engine.OpenTransaction) bool) {
 	for t := range n.Image().Topics {
 		for i := range t.Partitions {
-			if t.Partitions[i].Leader != n.ID {
+			if t.Partitions[i].Leader != n.ID || t.Mirroring() {
 				continue
 			}
 			if shard := n.Replica(t.ID, int32(i)); shard != nil {

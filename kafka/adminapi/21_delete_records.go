@@ -67,7 +67,7 @@ func deleteRecordsOf(r *call.Request, name call.PartitionName, offset int64) (in
 	if code != errcode.None {
 		return -1, code
 	}
-	if c := p.Config; c.CleanupCompact && !c.CleanupDelete {
+	if c := p.Config; c.CleanupCompact && !c.CleanupDelete || p.Topic.Mirroring() {
 		return -1, errcode.PolicyViolation
 	}
 	if offset == -1 {

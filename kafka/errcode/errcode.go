@@ -116,6 +116,8 @@ func Of(err error) int16 {
 		return UnknownTopicID
 	case node.ErrInternalTopic, node.ErrShareStateTopic, node.ErrMQTTTopic:
 		return InvalidTopic
+	case node.ErrMirrorTopic:
+		return PolicyViolation
 	case node.ErrDenied:
 		return TopicAuthorizationFailed
 	case node.ErrNotLeader:
@@ -218,7 +220,7 @@ func OfOutcome(o cluster.Code) int16 {
 		return InvalidTopic
 	case cluster.ErrInvalidPartitions:
 		return InvalidPartitions
-	case cluster.ErrTooManyPartitions:
+	case cluster.ErrTooManyPartitions, cluster.ErrMirror:
 		return PolicyViolation
 	case cluster.ErrInvalidReplicationFactor:
 		return InvalidReplicationFactor

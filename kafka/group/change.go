@@ -57,7 +57,7 @@ type Offset struct {
 	LeaderEpoch int32 // -1: none
 	Metadata    string
 	Committed   int64 // Unix milliseconds
-	Expires     int64 // Unix milliseconds, -1: by the broker's retention
+	Expires     int64 // Unix milliseconds, negative: by the broker's retention
 }
 
 // Classic is the durable state of a classic group: the last generation whose assignment was made.

@@ -91,6 +91,9 @@ func (s *Store) applyLocked(c *Change) error {
 		}
 	case kindPutOffset:
 		g, place := s.groupLocked(c.Group), Place{c.Topic, c.TopicName, c.Partition}
+		if c.Offset.Mirrored() && g.committedHere(place) {
+			break
+		}
 		s.putOffsetLocked(g, place, c.Offset)
 		overtake(g.staged[place])
 	case kindStageOffset:

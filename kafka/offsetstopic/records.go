@@ -70,7 +70,7 @@ func recordsOf(store *group.Store, id string) (records []record) {
 		key := kmsg.OffsetCommitKey{Version: typeOffsetCommit, Group: id, Topic: o.Name, Partition: o.Partition}
 		value := kmsg.OffsetCommitValue{Version: valueVersion, Offset: o.Offset.Offset, LeaderEpoch: o.LeaderEpoch,
 			Metadata: clip(o.Metadata), CommitTimestamp: o.Committed, ExpireTimestamp: o.Expires}
-		if o.Expires != -1 {
+		if o.Expires >= 0 {
 			value.Version = 1 // the only one with that field
 		}
 		records = append(records, record{key.AppendTo(nil), value.AppendTo(nil)})

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 )
@@ -42,7 +43,7 @@ func (t *transaction) alterTopic(r *ResourceConfigs) Outcome {
 	case maps.Equal(topic.Configs, r.Configs):
 		return Outcome{}
 	}
-	if o := t.checkClaims(r.Name, r.Configs); o.Failed() {
+	if o := cmp.Or(topic.CheckMirrorConfigs(r.Configs), t.checkClaims(r.Name, r.Configs)); o.Failed() {
 		return o
 	}
 	changed := *topic

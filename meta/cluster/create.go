@@ -115,13 +115,17 @@ func (t *transaction) checkRoom(count int) Outcome {
 }
 
 func (c DeleteTopics) apply(t *transaction) []byte {
-	outcomes := make([]Outcome, len(c.IDs))
+	outcomes, mirrored := make([]Outcome, len(c.IDs)), false
 	for i, id := range c.IDs {
 		if topic := t.topicByID(id); topic != nil {
 			t.remove(topic)
+			mirrored = mirrored || topic.Mirroring()
 		} else {
 			outcomes[i] = Outcome{ErrUnknownTopicID, fmt.Sprintf("there is no topic with id %s", id)}
 		}
+	}
+	if mirrored {
+		t.endEmptyMirror()
 	}
 	return appendOutcomes(nil, outcomes)
 }

@@ -19,7 +19,11 @@ func (c CreatePartitions) run(t *transaction) []Outcome {
 	outcomes := make([]Outcome, len(c.Topics))
 	var added int64
 	for i := range c.Topics {
-		outcomes[i] = t.addPartitions(&c.Topics[i], &added)
+		if topic := t.topicByName(c.Topics[i].Topic); topic != nil && topic.Mirroring() {
+			outcomes[i] = mirrorRefusal("mirror topic %q has the source's partitions: add them there, or first run `millrace mirror promote %[1]s`", topic.Name)
+		} else {
+			outcomes[i] = t.addPartitions(&c.Topics[i], &added)
+		}
 	}
 	return outcomes
 }
@@ -54,6 +58,7 @@ func (t *transaction) addPartitions(n *NewPartitions, added *int64) Outcome {
 		return o
 	}
 	*added += count
+	topic.Mirror.beginEpochs(more)
 	changed := *topic
 	changed.Partitions = append(slices.Clip(topic.Partitions), more...)
 	t.put(&changed)

@@ -84,6 +84,11 @@ var commandKinds = map[byte]commandKind{
 	kindAlterACLs:           parsedBy(parseAlterACLs),
 	kindDeclareProtection:   parsedBy(parseDeclareProtection),
 	kindClaimStore:          parsedBy(parseClaimStore),
+	kindStartMirror:         parsedBy(parseStartMirror),
+	kindSyncMirrorTopics:    parsedBy(parseSyncMirrorTopics),
+	kindSetMirrorState:      parsedBy(parseSetMirrorState),
+	kindNoteMirror:          parsedBy(parseNoteMirror),
+	kindSyncMirrorAccess:    parsedBy(parseSyncMirrorAccess),
 }
 
 // AppendCommand implements Command.

@@ -31,6 +31,7 @@ const (
 	ErrInvalidCredential
 	ErrUnknownCredential
 	ErrInvalidConfig
+	ErrMirror // the mirror, or that the topic is a mirror topic, stands against it
 )
 
 // Outcome is a code with what there is to say about it. OK has no message.

@@ -58,6 +58,7 @@ type Topic struct {
 	Partitions    []Partition
 	Configs       map[string]string // overrides
 	ConfigVersion uint64            // rises with each change of Configs; see AlterConfigs
+	Mirror        *TopicMirror      // nil: it was never a mirror topic
 }
 
 // Partition returns a partition, nil if there is none of this number.
@@ -87,6 +88,8 @@ type Image struct {
 	// Enforced is what no member may start without; see DeclareProtection.
 	Enforced config.Protection
 	Store    StoreClaim
+	// Mirror is nil until one is started.
+	Mirror *Mirror
 
 	clustered      bool      // a member has registered
 	brokers        []*Broker // by node id
@@ -104,6 +107,8 @@ type Image struct {
 	partitionCount int
 	nextProducerID int64
 	deleted        []model.TopicID // see Deleted; images that follow one another share the array
+
+	producerIDFloor int64
 }
 
 // Brokers returns the registered brokers in the order of their ids. The slice must not be changed.

@@ -62,7 +62,7 @@ func (p *ProducerIDs) Next(ctx context.Context) (int64, error) {
 func (p *ProducerIDs) take() (int64, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.next == p.end {
+	if p.next == p.end || p.next < p.client.Image().producerIDFloor {
 		return 0, false
 	}
 	p.next++

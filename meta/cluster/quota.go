@@ -256,13 +256,10 @@ func parseAlterQuotas(r *reader) AlterQuotas {
 	return c
 }
 
-// appendQuotas writes all quotas of an image.
-func appendQuotas(dst []byte, i *Image) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(i.quotas)))
-	for _, e := range i.QuotaEntities() {
-		dst = appendQuotaSettings(appendQuotaEntity(dst, e), i.quotas[e].settings())
-	}
-	return dst
+func appendQuotaTable(dst []byte, quotas map[QuotaEntity]Quotas) []byte {
+	return appendList(dst, slices.SortedFunc(maps.Keys(quotas), compareQuotaEntities), func(dst []byte, e QuotaEntity) []byte {
+		return appendQuotaSettings(appendQuotaEntity(dst, e), quotas[e].settings())
+	})
 }
 
 // settings lists what is set.
@@ -275,7 +272,7 @@ func (q Quotas) settings() (list []QuotaSetting) {
 	return list
 }
 
-// quotas reads what appendQuotas wrote.
+// quotas reads what appendQuotaTable wrote.
 func (r *reader) quotas(t *transaction) {
 	for range r.Count(int(quotaParts) + 1) {
 		c := QuotaChange{r.quotaEntity(), r.quotaSettings()}

@@ -35,6 +35,9 @@ func appendImage(dst []byte, i *Image) []byte {
 	if i.Level >= LevelTiering {
 		dst = appendStoreClaim(dst, i.Store)
 	}
+	if i.Level >= LevelMirror {
+		dst = appendMirror(dst, i)
+	}
 	return dst
 }
 
@@ -69,7 +72,7 @@ func appendState(dst []byte, i *Image) []byte {
 	for _, id := range i.deleted {
 		dst = append(dst, id[:]...)
 	}
-	return appendQuotas(dst, i)
+	return appendQuotaTable(dst, i.quotas)
 }
 
 func parseImage(src []byte) (*Image, error) {
@@ -127,6 +130,9 @@ func parseImage(src []byte) (*Image, error) {
 	}
 	if t.next.Level >= LevelTiering {
 		t.next.Store = r.storeClaim()
+	}
+	if t.next.Level >= LevelMirror {
+		r.mirror(&t.next)
 	}
 	if err := r.End(); err != nil {
 		return nil, fmt.Errorf("snapshot is damaged: %w", err)

@@ -84,6 +84,9 @@ func (a *Appender[W]) Len() int { return a.entries.Len() }
 // Bytes returns the size of those records.
 func (a *Appender[W]) Bytes() int { return a.records.Len() }
 
+// InDoubt reports whether the next attempt repeats a batch that may be in the log. ProducerID must stay until it is over.
+func (a *Appender[W]) InDoubt() bool { return a.inDoubt }
+
 // Close fails all records with ErrClosed, once the batch in flight has returned.
 func (a *Appender[W]) Close() { a.closed = true }
 

@@ -40,7 +40,7 @@ func (s *Submission) Submit(q AppendRequest, leaderEpoch int32) {
 			h.BaseTimestamp = r.TimestampDelta
 		}
 	}
-	if err != nil || p.UnderMinISR || s.count == 0 || p.Shard.Occupied() || leaderEpoch != anyEpoch && leaderEpoch != p.LeaderEpoch {
+	if err != nil || p.UnderMinISR || p.Topic.Mirroring() || s.count == 0 || p.Shard.Occupied() || leaderEpoch != anyEpoch && leaderEpoch != p.LeaderEpoch {
 		s.done(AppendResponse{}, rpc.ErrRetry)
 		return
 	}

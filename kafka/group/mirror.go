@@ -1,0 +1,79 @@
+package group
+
+import (
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"millrace/engine/model"
+)
+
+// mirroredExpiry is the Expires of an offset that was copied from a mirror's source. Like -1 it leaves the expiry to the broker.
+const mirroredExpiry = -2
+
+// mirroredAgeMax is when a copied offset is written again, since its group may be alive on the source.
+const mirroredAgeMax = 10 * time.Minute
+
+// Mirrored reports whether the offset was copied from a mirror's source, rather than committed here.
+func (o Offset) Mirrored() bool { return o.Expires == mirroredExpiry }
+
+// committedHere reports whether a partition has an offset of the group's own, which no copied one replaces.
+func (g *stored) committedHere(p Place) bool {
+	if t := g.topics[p.Topic]; t != nil {
+		if o, ok := t.partitions[p.Partition]; ok && !o.Mirrored() {
+			return true
+		}
+	}
+	return len(g.staged[p]) > 0
+}
+
+// MirrorOffsets keeps offsets that a group has on a mirror's source, for the partitions in which it has committed none here. done
+// runs once they are kept.
+func (c *Coordinator) MirrorOffsets(now Now, group string, offsets []CommitOffset, done func(error)) {
+	var changes []Change
+	for _, o := range offsets {
+		old, ok := c.store.Offset(group, o.Topic, o.Partition)
+		same := old.Offset == o.Offset && old.Metadata == o.Metadata && now.Unix-old.Committed < mirroredAgeMax.Milliseconds()
+		if !ok || old.Mirrored() && !same {
+			changes = append(changes, Change{kind: kindPutOffset, Group: group, Topic: o.Topic, TopicName: o.Name, Partition: o.Partition,
+				Offset: Offset{Offset: o.Offset, LeaderEpoch: -1, Metadata: o.Metadata, Committed: now.Unix, Expires: mirroredExpiry}})
+		}
+	}
+	c.putFromOutside(now, group, changes, done)
+}
+
+// LowerOffsets brings a group's offsets down to the ends of the topics' partitions, where they are above.
+func (c *Coordinator) LowerOffsets(now Now, group string, ends map[model.TopicID][]int64, done func(error)) {
+	var changes []Change
+	for _, o := range c.store.Offsets(group) {
+		if end := ends[o.Topic]; int(o.Partition) < len(end) && o.Offset.Offset > end[o.Partition] {
+			o.Offset.Offset, o.LeaderEpoch = end[o.Partition], -1
+			changes = append(changes, Change{kind: kindPutOffset, Group: group, Topic: o.Topic, TopicName: o.Name, Partition: o.Partition, Offset: o.Offset})
+		}
+	}
+	c.putFromOutside(now, group, changes, done)
+}
+
+// putFromOutside emits offsets whether or not the group has members, which may be there for other topics.
+func (c *Coordinator) putFromOutside(now Now, group string, changes []Change, done func(error)) {
+	c.now = now
+	done = once(done)
+	lost := func() { done(kerr.NotCoordinator) }
+	defer c.contain(group, lost)
+	if len(changes) == 0 {
+		done(nil)
+		return
+	}
+	w, err := c.committer(&Commit{Group: group, Generation: -1})
+	if errors.Is(err, kerr.UnknownMemberID) {
+		w = &written{group: group}
+	} else if err != nil {
+		done(err)
+		return
+	}
+	for _, change := range changes {
+		c.emit(w, change)
+	}
+	c.settle(w, func() { done(nil) }, lost)
+}

@@ -1,0 +1,412 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"millrace/access/acl"
+	"millrace/engine/model"
+)
+
+// MirrorSource says where a mirror copies from. It holds no secret.
+type MirrorSource struct {
+	ClusterID       string
+	Addresses       []string
+	ConfigFile      string // of client properties, on every node; empty: plaintext without a login
+	Topics, Exclude string // regular expressions; empty: all, and none
+	BytesPerSecond  int64  // 0: no limit
+}
+
+// Mirror is the cluster's link to its source. It is immutable.
+type Mirror struct {
+	MirrorSource
+	Started time.Time
+	Ended   bool             // nothing more is copied; it is kept to watch the promoted topics
+	Fences  map[string]Fence // by topic name
+
+	// What it has copied, and may therefore take away again.
+	acls   []acl.Rule
+	quotas map[QuotaEntity]Quotas
+}
+
+// Active reports whether there is a mirror that has not ended. m may be nil.
+func (m *Mirror) Active() bool { return m != nil && !m.Ended }
+
+// Fence is how a promotion has stopped the writes to a topic of the source.
+type Fence struct {
+	ACL      bool   // by a rule that denies WRITE; otherwise by max.message.bytes=0
+	Previous string // max.message.bytes as it was set on the topic; empty: it was not
+}
+
+// MirrorState is a stage in the life of a mirror topic. The numbers are stored.
+type MirrorState uint8
+
+// The states.
+const (
+	MirrorFollowing MirrorState = iota + 1
+	MirrorStopped               // for good: only a forced promotion or a deletion follows
+	MirrorSealed                // a promotion takes its last look at the source
+	MirrorPromoted
+)
+
+// String returns the name that users see.
+func (s MirrorState) String() string {
+	return [...]string{"unknown", "following", "stopped", "sealed", "promoted"}[s]
+}
+
+// OffsetRange is the offsets [From, To) of a partition.
+type OffsetRange struct {
+	Partition int32 `json:"partition"`
+	From      int64 `json:"from"`
+	To        int64 `json:"to"`
+}
+
+// TopicMirror is what a topic has that is or was a mirror topic. It is immutable.
+type TopicMirror struct {
+	SourceID model.TopicID
+	State    MirrorState
+	Reason   string    // of MirrorStopped
+	Version  uint64    // of the image in which State was set
+	Changed  time.Time // when that was
+
+	// EpochFloor is the first leader epoch here. Lower ones are the source's.
+	EpochFloor int32
+	// EndEpoch is the first leader epoch in which nothing is copied; 0 while the topic follows.
+	EndEpoch int32
+
+	Copied  []string      // names of the configs that are the source's, in order
+	Current time.Time     // a compacted topic had all that the source had then, at least
+	Missed  []OffsetRange // deleted on the source before they were copied; the last missedRangesMax
+	Ends    []int64       // of the mirrored records by partition, once promoted
+	Strays  []OffsetRange // on the source beyond Ends
+}
+
+const (
+	missedRangesMax = 1000
+	// remoteStorage is the topic config that turns tiering on.
+	remoteStorage = "remote.storage.enable"
+)
+
+// Mirroring reports whether the topic is a mirror topic, which only the mirror writes.
+func (t *Topic) Mirroring() bool { return t.Mirror != nil && t.Mirror.State != MirrorPromoted }
+
+// Following reports whether records are copied into the topic.
+func (t *Topic) Following() bool { return t.Mirror != nil && t.Mirror.State == MirrorFollowing }
+
+// ProducerIDFloor returns the least producer id that may still be handed out. A mirror's source may have used lower ones.
+func (i *Image) ProducerIDFloor() int64 { return i.producerIDFloor }
+
+// HasProducerIDs reports whether a producer id was ever handed out.
+func (i *Image) HasProducerIDs() bool { return i.nextProducerID > i.producerIDFloor }
+
+// OperateMirror applies one of the mirror's commands. Below LevelMirror it returns an error and proposes nothing.
+func (c *Client) OperateMirror(ctx context.Context, command Command) ([]Outcome, error) {
+	if err := c.Image().Require(LevelMirror, "a mirror"); err != nil {
+		return nil, err
+	}
+	return c.outcomes(ctx, command)
+}
+
+func mirrorRefusal(format string, values ...any) Outcome {
+	return Outcome{ErrMirror, fmt.Sprintf(format, values...)}
+}
+
+// StartMirror creates the mirror, or replaces its settings.
+type StartMirror struct {
+	MirrorSource
+	Time time.Time
+	// ProducerIDGap is how many producer ids a new mirror skips: random, and more than a source has used.
+	ProducerIDGap int64
+}
+
+func (c StartMirror) apply(t *transaction) []byte { return appendOutcomes(nil, []Outcome{c.run(t)}) }
+
+func (c StartMirror) run(t *transaction) Outcome {
+	old := t.next.Mirror
+	switch err := t.next.Require(LevelMirror, "a mirror"); {
+	case err != nil:
+		return Outcome{ErrUnsupportedLevel, err.Error()}
+	case c.ClusterID == t.next.ClusterID:
+		return mirrorRefusal("the source is this cluster itself (%s)", c.ClusterID)
+	case old.Active() && old.ClusterID != c.ClusterID:
+		return mirrorRefusal("this cluster mirrors cluster %s, and %s would be a second source: end the first with `millrace mirror promote --all`",
+			old.ClusterID, c.ClusterID)
+	case old.Active():
+		t.editMirror().MirrorSource = c.MirrorSource
+		return Outcome{}
+	case c.ProducerIDGap <= 0 || t.next.nextProducerID > math.MaxInt64/2-c.ProducerIDGap:
+		return Outcome{ErrInvalidRequest, "producer ids are used up"}
+	}
+	t.next.Mirror = &Mirror{MirrorSource: c.MirrorSource, Started: c.Time}
+	if old != nil && old.ClusterID == c.ClusterID {
+		t.next.Mirror.Fences = old.Fences // they may still stand, and must not be copied
+	}
+	t.next.nextProducerID += c.ProducerIDGap
+	t.next.producerIDFloor = t.next.nextProducerID
+	return Outcome{}
+}
+
+// editMirror returns the transaction's private copy of the mirror, whose maps and slices are still shared.
+func (t *transaction) editMirror() *Mirror {
+	t.next.Mirror = new(*t.next.Mirror)
+	return t.next.Mirror
+}
+
+// checkSource refuses a command that was made for a mirror which is no more.
+func (t *transaction) checkSource(clusterID string) Outcome {
+	if m := t.next.Mirror; !m.Active() || m.ClusterID != clusterID {
+		return mirrorRefusal("cluster %s is not mirrored here", clusterID)
+	}
+	return Outcome{}
+}
+
+// SourceTopic is a topic of the source. Its ID is taken only if this cluster has had SourceID.
+type SourceTopic struct {
+	NewTopic
+	SourceID   model.TopicID
+	EpochFloor int32
+}
+
+// SyncMirrorTopics creates mirror topics, or gives them the source's partitions and configs. Each has an outcome of its own.
+type SyncMirrorTopics struct {
+	ClusterID string // of the source
+	Time      time.Time
+	Topics    []SourceTopic
+}
+
+func (c SyncMirrorTopics) apply(t *transaction) []byte {
+	result := each(c.Topics, func(s SourceTopic) Outcome {
+		if o := t.checkSource(c.ClusterID); o.Failed() {
+			return o
+		}
+		if topic := t.topicByName(s.Name); topic != nil && topic.Following() && topic.Mirror.SourceID == s.SourceID {
+			return t.updateMirrorTopic(topic, s)
+		}
+		return t.createMirrorTopic(s, c.Time)
+	})
+	t.settleAll() // min.insync.replicas may have changed
+	return result
+}
+
+func (t *transaction) createMirrorTopic(s SourceTopic, now time.Time) Outcome {
+	// Running clients know a topic by its id. But what is left on the disks under an id that was here is of another log.
+	if t.topicByID(s.SourceID) == nil && !slices.Contains(t.next.deleted, s.SourceID) {
+		s.ID = s.SourceID
+	}
+	if o := t.checkNewName(&s.NewTopic); o.Failed() {
+		return o
+	}
+	partitions, o := t.newPartitions(&s.NewTopic)
+	if o.Failed() {
+		return o
+	}
+	m := &TopicMirror{SourceID: s.SourceID, State: MirrorFollowing, Version: t.next.Version, Changed: now, Current: now,
+		EpochFloor: s.EpochFloor, Copied: sortedKeys(s.Configs)}
+	m.beginEpochs(partitions)
+	t.put(&Topic{ID: s.ID, Name: s.Name, Created: now, Partitions: partitions, Configs: s.Configs, Mirror: m})
+	return Outcome{}
+}
+
+// beginEpochs gives new partitions leader epochs that are not taken for the source's. m may be nil.
+func (m *TopicMirror) beginEpochs(partitions []Partition) {
+	for i := 0; m != nil && i < len(partitions); i++ {
+		partitions[i].LeaderEpoch = max(m.EpochFloor, m.EndEpoch)
+	}
+}
+
+func (t *transaction) updateMirrorTopic(topic *Topic, s SourceTopic) Outcome {
+	if !topic.HasCopied(s.Configs) {
+		configs := map[string]string{}
+		maps.Copy(configs, topic.Configs)
+		maps.DeleteFunc(configs, func(name, _ string) bool { return slices.Contains(topic.Mirror.Copied, name) })
+		maps.Copy(configs, s.Configs)
+		changed, m := t.editMirrorTopic(topic)
+		changed.Configs, changed.ConfigVersion, m.Copied = configs, t.versionAfter(topic.ConfigVersion), sortedKeys(s.Configs)
+		t.put(changed)
+	}
+	if int(s.Partitions) <= len(topic.Partitions) {
+		return Outcome{}
+	}
+	return t.addPartitions(&NewPartitions{Topic: s.Name, Count: s.Partitions}, new(int64))
+}
+
+// HasCopied reports whether exactly these configs of a mirror topic are the source's.
+func (t *Topic) HasCopied(configs map[string]string) bool {
+	return len(configs) == len(t.Mirror.Copied) && t.keepsCopied(configs) == ""
+}
+
+// keepsCopied returns the name of a copied config that has another value in configs, or "".
+func (t *Topic) keepsCopied(configs map[string]string) string {
+	for _, name := range t.Mirror.Copied {
+		if value, set := configs[name]; !set || value != t.Configs[name] {
+			return name
+		}
+	}
+	return ""
+}
+
+// editMirrorTopic returns copies of a topic and its TopicMirror, to be changed and put.
+func (*transaction) editMirrorTopic(topic *Topic) (*Topic, *TopicMirror) {
+	changed := *topic
+	changed.Mirror = new(*topic.Mirror)
+	return &changed, changed.Mirror
+}
+
+// CheckMirrorConfigs refuses the configs that a mirror topic cannot be given.
+func (t *Topic) CheckMirrorConfigs(configs map[string]string) Outcome {
+	if !t.Mirroring() {
+		return Outcome{}
+	}
+	if name := t.keepsCopied(configs); name != "" {
+		return mirrorRefusal("%s of mirror topic %q is the source's: change it there, or first run `millrace mirror promote %[2]s`", name, t.Name)
+	}
+	if _, set := configs[remoteStorage]; set {
+		return mirrorRefusal("mirror topic %q cannot be tiered: set %s after `millrace mirror promote %[1]s`", t.Name, remoteStorage)
+	}
+	return Outcome{}
+}
+
+// MirrorTopicRef names a mirror topic in the state in which the proposer saw it.
+type MirrorTopicRef struct {
+	ID      model.TopicID
+	Version uint64  // TopicMirror.Version
+	Ends    []int64 // for MirrorPromoted
+}
+
+// SetMirrorState changes the state of all its topics or of none. It has one outcome.
+type SetMirrorState struct {
+	State  MirrorState
+	Reason string
+	Time   time.Time
+	Topics []MirrorTopicRef
+	End    bool // the mirror ends too, so no mirror topic may be left
+}
+
+func (c SetMirrorState) apply(t *transaction) []byte { return appendOutcomes(nil, []Outcome{c.run(t)}) }
+
+func (c SetMirrorState) run(t *transaction) Outcome {
+	named := map[model.TopicID]bool{}
+	for _, ref := range c.Topics {
+		topic := t.topicByID(ref.ID)
+		switch {
+		case topic == nil:
+			return Outcome{ErrUnknownTopicID, fmt.Sprintf("the topic with id %s was deleted meanwhile", ref.ID)}
+		case !topic.Mirroring() || topic.Mirror.Version != ref.Version || named[ref.ID]:
+			return Outcome{ErrConflict, fmt.Sprintf("the state of topic %q changed meanwhile", topic.Name)}
+		case !topic.Mirror.State.leadsTo(c.State) || c.State == MirrorPromoted && len(ref.Ends) != len(topic.Partitions):
+			return mirrorRefusal("topic %q is %s and cannot become %s", topic.Name, topic.Mirror.State, c.State)
+		}
+		named[ref.ID] = true
+	}
+	if c.End && t.next.Mirror != nil {
+		for topic := range t.before.Topics {
+			if topic.Mirroring() && !(named[topic.ID] && c.State == MirrorPromoted) {
+				return Outcome{ErrConflict, fmt.Sprintf("topic %q became a mirror topic meanwhile", topic.Name)}
+			}
+		}
+		t.editMirror().Ended = true
+	}
+	for _, ref := range c.Topics {
+		changed, m := t.editMirrorTopic(t.topicByID(ref.ID))
+		if m.State == MirrorFollowing {
+			m.EndEpoch = changed.raiseEpochs()
+		} else if c.State == MirrorFollowing {
+			m.EndEpoch = 0
+		}
+		m.State, m.Reason, m.Version, m.Changed, m.Ends = c.State, c.Reason, t.next.Version, c.Time, ref.Ends
+		t.put(changed)
+	}
+	return Outcome{}
+}
+
+func (s MirrorState) leadsTo(next MirrorState) bool {
+	switch s {
+	case MirrorFollowing:
+		return next == MirrorStopped || next == MirrorSealed
+	case MirrorSealed:
+		return next != MirrorSealed
+	}
+	return s == MirrorStopped && next == MirrorPromoted
+}
+
+// raiseEpochs gives all partitions of a private copy one new leader epoch, which fences the copying under way.
+func (t *Topic) raiseEpochs() (epoch int32) {
+	for _, p := range t.Partitions {
+		epoch = max(epoch, p.LeaderEpoch+1)
+	}
+	t.Partitions = slices.Clone(t.Partitions)
+	for i := range t.Partitions {
+		t.Partitions[i].LeaderEpoch = epoch
+		t.Partitions[i].PartitionEpoch++
+	}
+	return epoch
+}
+
+// endEmptyMirror follows the deletion of a mirror topic.
+func (t *transaction) endEmptyMirror() {
+	for topic := range t.before.Topics {
+		if topic.Mirroring() && t.topicByID(topic.ID) != nil {
+			return
+		}
+	}
+	t.editMirror().Ended = true
+}
+
+// MirrorNote is news of one topic; see TopicMirror.
+type MirrorNote struct {
+	ID      model.TopicID
+	Current time.Time     // counts if it is later
+	Missed  []OffsetRange // are added
+	Strays  []OffsetRange // replace the known ones, unless there are none
+}
+
+// NoteMirror records what must outlast the node that found it out. It has no outcomes.
+type NoteMirror struct {
+	Topics   []MirrorNote
+	Fenced   map[string]Fence
+	Unfenced []string
+}
+
+func (c NoteMirror) apply(t *transaction) []byte {
+	for _, note := range c.Topics {
+		if topic := t.topicByID(note.ID); topic != nil && topic.Mirror != nil {
+			changed, m := t.editMirrorTopic(topic)
+			m.take(note)
+			t.put(changed)
+		}
+	}
+	if t.next.Mirror != nil && len(c.Fenced)+len(c.Unfenced) > 0 {
+		fences := map[string]Fence{}
+		maps.Copy(fences, t.next.Mirror.Fences)
+		maps.Copy(fences, c.Fenced)
+		for _, name := range c.Unfenced {
+			delete(fences, name)
+		}
+		t.editMirror().Fences = fences
+	}
+	return appendOutcomes(nil, nil)
+}
+
+func (m *TopicMirror) take(note MirrorNote) {
+	if note.Current.After(m.Current) {
+		m.Current = note.Current
+	}
+	if len(note.Strays) > 0 {
+		m.Strays = note.Strays
+	}
+	for _, r := range note.Missed {
+		// A leader that failed before it had skipped a range reports it again, perhaps longer.
+		m.Missed = slices.DeleteFunc(slices.Clone(m.Missed), func(old OffsetRange) bool {
+			joins := old.Partition == r.Partition && old.From <= r.To && r.From <= old.To
+			if joins {
+				r.From, r.To = min(r.From, old.From), max(r.To, old.To)
+			}
+			return joins
+		})
+		m.Missed = append(m.Missed[max(len(m.Missed)+1-missedRangesMax, 0):], r)
+	}
+}

@@ -1,0 +1,91 @@
+package cluster
+
+import (
+	"maps"
+	"slices"
+
+	"millrace/access/acl"
+)
+
+// SyncMirrorAccess carries all ACLs and quotas of the source. Those that are missing here are added, and those that the mirror
+// added and the source no longer has are removed. What was made or changed here stays. It has one outcome.
+type SyncMirrorAccess struct {
+	ClusterID string // of the source
+	ACLs      []acl.Rule
+	Quotas    map[QuotaEntity]Quotas
+	// KeepACLs and KeepQuotas say that the source's could not be read.
+	KeepACLs, KeepQuotas bool
+}
+
+// ChangedBy reports whether the command would change anything, and its first refusal.
+func (i *Image) ChangedBy(c SyncMirrorAccess) (bool, Outcome) {
+	t := newTransaction(i)
+	o := c.run(t)
+	return t.delta.ACLs || t.delta.Quotas || t.next.Mirror != i.Mirror, o
+}
+
+func (c SyncMirrorAccess) apply(t *transaction) []byte {
+	return appendOutcomes(nil, []Outcome{c.run(t)})
+}
+
+func (c SyncMirrorAccess) run(t *transaction) Outcome {
+	if o := t.checkSource(c.ClusterID); o.Failed() {
+		return o
+	}
+	var outcomes []Outcome
+	if !c.KeepACLs {
+		outcomes = t.syncACLs(slices.SortedFunc(slices.Values(c.ACLs), acl.Compare))
+	}
+	if !c.KeepQuotas {
+		outcomes = append(outcomes, t.syncQuotas(c.Quotas)...)
+	}
+	if i := slices.IndexFunc(outcomes, Outcome.Failed); i >= 0 {
+		return outcomes[i]
+	}
+	return Outcome{}
+}
+
+func hasRule(sorted []acl.Rule, rule acl.Rule) bool {
+	_, found := slices.BinarySearchFunc(sorted, rule, acl.Compare)
+	return found
+}
+
+func (t *transaction) syncACLs(source []acl.Rule) []Outcome {
+	copied, before := t.next.Mirror.acls, t.next.acls
+	gone := slices.DeleteFunc(slices.Clone(copied), func(rule acl.Rule) bool { return hasRule(source, rule) })
+	AlterACLs{Remove: true, Rules: gone}.apply(t)
+	outcomes, _ := parseOutcomes(AlterACLs{Rules: source}.apply(t)) // they were just encoded
+	own := slices.DeleteFunc(slices.Compact(source), func(rule acl.Rule) bool {
+		return !hasRule(t.next.acls, rule) || hasRule(before, rule) && !hasRule(copied, rule)
+	})
+	if !slices.Equal(own, copied) {
+		t.editMirror().acls = own
+	}
+	return outcomes
+}
+
+func (t *transaction) syncQuotas(source map[QuotaEntity]Quotas) (outcomes []Outcome) {
+	copied, own := t.next.Mirror.quotas, map[QuotaEntity]Quotas{}
+	entities := slices.AppendSeq(slices.Collect(maps.Keys(source)), maps.Keys(copied))
+	slices.SortFunc(entities, compareQuotaEntities)
+	for _, e := range slices.Compact(entities) {
+		change, taken := QuotaChange{Entity: e}, Quotas{}
+		for key, here := range t.next.quotas[e] {
+			if here == 0 || here == copied[e][key] {
+				taken[key] = source[e][key]
+				change.Set = append(change.Set, QuotaSetting{QuotaKey(key), taken[key]})
+			}
+		}
+		o := AlterQuotas{[]QuotaChange{change}}.run(t)[0]
+		if outcomes = append(outcomes, o); o.Failed() {
+			taken = copied[e]
+		}
+		if taken != (Quotas{}) {
+			own[e] = taken
+		}
+	}
+	if !maps.Equal(own, copied) {
+		t.editMirror().quotas = own
+	}
+	return outcomes
+}

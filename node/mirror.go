@@ -1,0 +1,32 @@
+package node
+
+import (
+	"math"
+
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+)
+
+// EndOffsetForEpoch is Shard.EndOffsetForEpoch for clients. One that comes from a mirror's source has an epoch below all of this
+// log. It is told where the mirrored records end, or else it would take its records for truncated and read them again.
+func (p Partition) EndOffsetForEpoch(epoch int32) (int32, int64) {
+	m := p.Topic.Mirror
+	switch {
+	case m == nil || epoch < 0 || epoch >= m.EpochFloor:
+		return p.Shard.EndOffsetForEpoch(epoch)
+	case m.State != cluster.MirrorPromoted:
+		return epoch, math.MaxInt64 // it may have read more than is copied so far
+	}
+	_, end := p.Shard.EndOffsetForEpoch(m.EndEpoch - 1)
+	return epoch, end
+}
+
+// shardConfig returns the settings of a topic's shards. A mirror topic has no retention: its log start follows the source's.
+func shardConfig(resolver *config.Resolver, t *cluster.Topic) *config.Topic {
+	settings := resolver.Topic(t.Configs)
+	if t.Mirroring() {
+		settings = new(*settings)
+		settings.CleanupDelete = false
+	}
+	return settings
+}
