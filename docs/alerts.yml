@@ -78,6 +78,17 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "Group {{ $labels.group }} falls behind on {{ $labels.topic }}"}
+      # Raise the time if one record may take longer, with its retries.
+      - alert: MillraceQueueStuck
+        expr: millrace_group_lag > 0 and changes(millrace_share_start_offset[5m]) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "Share group {{ $labels.group }} does not finish its oldest record in {{ $labels.topic }}:{{ $labels.partition }}"}
+      - alert: MillraceDeadLettersWaiting
+        expr: millrace_share_dead_letters_waiting > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $value }} dead letters on {{ $labels.instance }} cannot be written"}
   # Every node counts the partitions and brokers of the whole cluster; the counts of a node without a lease may be stale.
   - name: millrace-cluster
     rules:

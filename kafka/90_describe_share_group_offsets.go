@@ -28,9 +28,13 @@ func (s *Server) describeShareGroupOffsets(r *call.Request) kmsg.Response {
 	var named call.Seen[string]
 	var refs []delivery.Ref
 	var asked []*shareOffsetsPartition
+	details := false
 	for _, in := range req.Groups {
 		if named.Again(in.GroupID) {
 			continue
+		}
+		if _, wanted := queueStatusField(&in.UnknownTags); wanted {
+			details = true
 		}
 		out := kmsg.DescribeShareGroupOffsetsResponseGroup{GroupID: in.GroupID}
 		switch {
@@ -59,6 +63,9 @@ func (s *Server) describeShareGroupOffsets(r *call.Request) kmsg.Response {
 			p.ErrorCode, p.ErrorMessage = errcode.LeaderNotAvailable, &status.Problem
 		} else {
 			p.StartOffset, p.Lag, p.LeaderEpoch = status.Start, status.Lag, status.LeaderEpoch
+		}
+		if details {
+			setQueueStatus(asked[i], status)
 		}
 	}
 	return resp

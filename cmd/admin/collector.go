@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"log/slog"
@@ -14,7 +15,6 @@ import (
 	"millrace/engine"
 	"millrace/kafka"
 	"millrace/kafka/group"
-	"millrace/kafka/groupapi"
 	"millrace/meta"
 	"millrace/meta/cluster"
 	"millrace/netio"
@@ -317,8 +317,40 @@ func groupLabel(id string) string {
 	return fmt.Sprintf("%s...%x", strings.ToValidUTF8(label[:labelBytesMax], ""), sha256.Sum256([]byte(id)))
 }
 
+// groupLags returns what exports the series of each group and partition.
+func groupLags(c *collector, server *kafka.Server) func(out chan<- prometheus.Metric) {
+	lag := c.describe("group_lag", "Records behind the committed offset of a group; of a share group, unfinished records.", "group", "topic", "partition")
+	start := c.describe("share_start_offset", "Offset below which a share group has finished every record.", "group", "topic", "partition")
+	unshown := c.describe("group_lag_unshown", "Committed offsets and share-partitions whose lag is not exported, since there are too many.")
+	return func(out chan<- prometheus.Metric) {
+		id, label := "", ""
+		export := func(d *prometheus.Desc, value int64, group, topic string, partition int32) {
+			if group != id {
+				id, label = group, groupLabel(group)
+			}
+			out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(value), label, topic, strconv.Itoa(int(partition)))
+		}
+		all := server.Groups().GroupLags()
+		shown := all[:min(len(all), lagsMax)]
+		for _, l := range shown {
+			export(lag, l.Records, l.Group, l.Topic, l.Partition)
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), 2*surveyTimeout)
+		defer cancel()
+		queues, left := server.Queues(ctx, server.Groups().GroupStore().IDs(), lagsMax-len(shown))
+		for _, q := range queues {
+			if measured(&q) {
+				export(lag, q.Lag, q.Group, q.Topic, q.Partition)
+				export(start, q.Start, q.Group, q.Topic, q.Partition)
+			}
+		}
+		out <- prometheus.MustNewConstMetric(unshown, prometheus.GaugeValue, float64(len(all)-len(shown)+left))
+	}
+}
+
 // Groups exports the coordinator of groups.
-func Groups(s *groupapi.Service) prometheus.Collector {
+func Groups(server *kafka.Server) prometheus.Collector {
+	s := server.Groups()
 	c := &collector{}
 	counters := []struct {
 		name, help string
@@ -340,8 +372,7 @@ func Groups(s *groupapi.Service) prometheus.Collector {
 	keptLimit := c.describe("group_kept_limit_bytes", "Limit of them, beyond which members are refused.")
 	states := c.describe("groups", "Groups by type and state.", "type", "state")
 	offsets := c.describe("group_offsets", "Committed offsets that are kept.")
-	lag := c.describe("group_lag", "Records behind the committed offset of a group.", "group", "topic", "partition")
-	unshown := c.describe("group_lag_unshown", "Committed offsets whose lag is not exported, since there are too many.")
+	lags := groupLags(c, server)
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
 		_, committed := s.GroupStore().Sizes()
 		out <- prometheus.MustNewConstMetric(offsets, prometheus.GaugeValue, float64(committed))
@@ -349,18 +380,7 @@ func Groups(s *groupapi.Service) prometheus.Collector {
 		if !ok {
 			return
 		}
-		left, id, label := 0, "", ""
-		for i, l := range s.GroupLags() {
-			if i >= lagsMax {
-				left++
-				continue
-			}
-			if l.Group != id {
-				id, label = l.Group, groupLabel(l.Group)
-			}
-			out <- prometheus.MustNewConstMetric(lag, prometheus.GaugeValue, float64(l.Records), label, l.Topic, strconv.Itoa(int(l.Partition)))
-		}
-		out <- prometheus.MustNewConstMetric(unshown, prometheus.GaugeValue, float64(left))
+		lags(out)
 		for i, counter := range counters {
 			out <- prometheus.MustNewConstMetric(descriptions[i], prometheus.CounterValue, float64(counter.read(&m)))
 		}

@@ -2,7 +2,9 @@ package admin
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"millrace/access/acl"
@@ -24,6 +26,7 @@ type GroupRow struct {
 	LagRate  *float64 `json:"lag_growth_per_second"` // below zero: it catches up
 
 	committed int64
+	queues    []queueRow // of a share group
 }
 
 func (v *view) groupRows() []GroupRow {
@@ -33,10 +36,15 @@ func (v *view) groupRows() []GroupRow {
 			old[before[i].ID] = &before[i]
 		}
 		summaries, _ := v.Kafka.Groups().GroupSummaries()
+		queues := v.queuesOf(summaries)
 		rows := make([]GroupRow, 0, len(summaries))
 		for _, s := range summaries {
 			row := GroupRow{ID: escape.ID(s.ID), Type: s.Type, State: s.State, Members: s.Members}
-			row.Offsets, row.Lag, row.committed = v.Kafka.Groups().GroupLagSum(s.ID)
+			if row.queues = queues[s.ID]; row.queues != nil {
+				row.Offsets, row.Lag, row.committed = sumQueues(row.queues)
+			} else {
+				row.Offsets, row.Lag, row.committed = v.Kafka.Groups().GroupLagSum(s.ID)
+			}
 			if o := old[row.ID]; o != nil {
 				row.ReadRate = rate(row.committed, o.committed, since)
 				growth := float64(row.Lag-o.Lag) / since
@@ -61,6 +69,10 @@ func (v *view) withoutHiddenTopics(c caller, rows []GroupRow) []GroupRow {
 	}
 	for i := range rows {
 		g, affected := &rows[i], false
+		if seen := visible(c, acl.Topic, g.queues, func(q *queueRow) string { return q.Topic }); len(seen) < len(g.queues) {
+			g.Offsets, g.Lag, _ = sumQueues(seen)
+			g.queues, g.ReadRate, g.LagRate = seen, nil, nil
+		}
 		v.Kafka.Groups().GroupStore().EachOffset(groupID(g), func(topic model.TopicID, _ int32, _ int64) { affected = affected || hidden[topic] })
 		if affected {
 			lags := v.visibleLags(c, groupID(g))
@@ -97,6 +109,10 @@ type groupMember struct {
 	ClientID   string          `json:"client_id"`
 	Host       string          `json:"host"`
 	Assigned   []groupAssigned `json:"assigned"`
+	// Of a member of a streams group. Tasks are named as in Kafka Streams: SUBTOPOLOGY_PARTITION.
+	ProcessID string   `json:"process_id,omitempty"`
+	Active    []string `json:"active_tasks,omitempty"`
+	Standby   []string `json:"standby_tasks,omitempty"`
 }
 
 type groupAssigned struct {
@@ -117,7 +133,8 @@ type groupDetail struct {
 	MemberList  []groupMember `json:"member_list"`
 	MembersLeft int           `json:"members_left"` // not in the list, since there are too many
 	OffsetList  []groupOffset `json:"offset_list"`
-	OffsetsLeft int           `json:"offsets_left"` // not in the list, since there are too many
+	QueueList   []queueRow    `json:"queue_list,omitempty"` // of a share group, in place of offsets
+	OffsetsLeft int           `json:"offsets_left"`         // not in the list, since there are too many
 }
 
 func (v *view) group(p *parameters) (any, error) {
@@ -135,15 +152,17 @@ func (v *view) group(p *parameters) (any, error) {
 	out.Denied = p.denied(acl.Group, id, acl.Read, acl.Delete)
 	room := listBytesMax
 	for _, m := range v.Kafka.Groups().GroupMembers(id) {
-		member := memberOf(&m)
-		member.Assigned = visible(p.caller, acl.Topic, member.Assigned, func(a *groupAssigned) string { return a.Topic })
 		room -= sizeOf(&m)
 		if len(out.MemberList) == listMax || room < 0 {
 			out.MembersLeft++
 			continue
 		}
+		member := memberOf(&m)
+		member.Assigned = visible(p.caller, acl.Topic, member.Assigned, func(a *groupAssigned) string { return a.Topic })
 		out.MemberList = append(out.MemberList, member)
 	}
+	out.QueueList = out.queues[:min(len(out.queues), listMax)]
+	out.OffsetsLeft = len(out.queues) - len(out.QueueList)
 	for _, l := range v.visibleLags(p.caller, id) {
 		if len(out.OffsetList) == listMax {
 			out.OffsetsLeft++
@@ -156,7 +175,10 @@ func (v *view) group(p *parameters) (any, error) {
 
 // sizeOf returns about how many bytes a member takes.
 func sizeOf(m *group.Member) int {
-	n := len(m.ID) + len(m.InstanceID) + len(m.ClientID) + len(m.Host)
+	n := len(m.ID) + len(m.InstanceID) + len(m.ClientID) + len(m.Host) + len(m.Process)
+	for _, t := range slices.Concat(m.Active, m.Standby) {
+		n += (len(t.Subtopology) + 8) * len(t.Partitions)
+	}
 	for _, a := range m.Assigned {
 		n += len(a.Topic) + 8*len(a.Partitions)
 	}
@@ -168,7 +190,17 @@ func memberOf(m *group.Member) groupMember {
 	for _, a := range m.Assigned {
 		row.Assigned = append(row.Assigned, groupAssigned{escape.ID(a.Topic), a.Partitions})
 	}
+	row.ProcessID, row.Active, row.Standby = escape.ID(m.Process), taskNames(m.Active), taskNames(m.Standby)
 	return row
+}
+
+func taskNames(list []group.Tasks) (names []string) {
+	for _, tasks := range list {
+		for _, p := range tasks.Partitions {
+			names = append(names, fmt.Sprintf("%s_%d", escape.ID(tasks.Subtopology), p))
+		}
+	}
+	return names
 }
 
 // ClientRow is a client id in /api/clients. Rates are nil where they are not known yet.

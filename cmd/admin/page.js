@@ -417,7 +417,7 @@ function topicView(given) {
       sum.update([t]); rows.update(t.rows);
       pages.hidden = t.partitions <= page; back.disabled = from === 0; on.disabled = from + page >= t.partitions;
       const groups = await ask("topic/groups", { name });
-      readers.update(groups.rows, "No group has committed offsets in it.");
+      readers.update(groups.rows, "No group has offsets in it.");
       setText(moreReaders, groups.total > groups.rows.length ? whole(groups.total - groups.rows.length) + " more with less lag are not shown." : "");
       configs.update(denied.includes("DESCRIBE_CONFIGS") ? [] : (await ask("topic/configs", { name })).rows, "You lack DESCRIBE_CONFIGS on this topic.");
     },
@@ -434,17 +434,35 @@ function groupView(given) {
     { title: "Topic", text: (o) => visible(o.topic), link: (o) => go("topic", { name: o.topic }) }, { title: "Partition", text: (o) => String(o.partition), link: (o) => go("records", { topic: o.topic, partition: o.partition, offset: o.offset }) },
     { title: "Committed", number: true, text: (o) => whole(o.offset) }, { title: "Lag", number: true, text: (o) => whole(o.lag) },
   ], (o) => o.topic + " " + o.partition);
+  const names = (list) => list?.join(", ") ?? "none", known = (n) => n === null ? "–" : whole(n);
+  const tasks = table("Tasks", [
+    { title: "Member", text: (m) => visible(m.id) }, { title: "Process", text: (m) => visible(m.process_id ?? "") },
+    { title: "Active", text: (m) => names(m.active_tasks) }, { title: "Standby", text: (m) => names(m.standby_tasks) },
+  ], (m) => m.id);
+  const atStart = (q) => go("records", { topic: q.topic, partition: q.partition, offset: q.start_offset ?? 0 });
+  const queues = table("Queues", [
+    { title: "Topic", text: (q) => visible(q.topic), link: (q) => go("topic", { name: q.topic }) }, { title: "Partition", text: (q) => String(q.partition) },
+    { title: "Start offset", number: true, text: (q) => known(q.start_offset), link: atStart }, { title: "Lag", number: true, text: (q) => known(q.lag) },
+    { title: "Locked", number: true, text: (q) => whole(q.locked) }, { title: "Awaiting retry", number: true, text: (q) => whole(q.awaiting_retry) },
+    { title: "Dead letters waiting", number: true, text: (q) => whole(q.dead_letters_waiting) },
+    { title: "Oldest unfinished", text: (q) => !q.lag ? "" : (q.deliveries ? "delivery " + q.deliveries : "not delivered") + (q.holder ? ", held by " + q.holder : ""), link: atStart },
+    { title: "Problem", text: (q) => q.problem },
+  ], (q) => q.topic + " " + q.partition);
+  const section = (title, t) => h("div", { hidden: true }, h("h2", {}, title), t.element);
+  const taskPart = section("Tasks", tasks), offsetPart = section("Committed offsets", offsets), queuePart = section("Queues", queues);
   const left = h("p", { class: "soft" }), away = h("p", { class: "soft" }), [again, check] = named("group", id);
   const reset = resetForm(kit, id);
   const changes = changesOf(["READ", reset.element], ["DELETE", changeForm("Delete group", [again], () => { check(); return ["group/delete", { id }]; }, () => { location.hash = "#/groups"; })]);
   return {
     title: "Group " + visible(id),
-    elements: [sum.element, h("h2", {}, "Members"), members.element, away, h("h2", {}, "Committed offsets"), offsets.element, left, changes.element],
+    elements: [sum.element, h("h2", {}, "Members"), members.element, away, taskPart, offsetPart, queuePart, left, changes.element],
     async update() {
       const g = await ask("group", { id });
       changes.show(g.denied);
-      reset.suggest([...new Set(g.offset_list.map((o) => o.topic))]);
+      reset.suggest([...new Set((g.queue_list ?? g.offset_list).map((o) => o.topic))]);
       sum.update([g]); members.update(g.member_list); offsets.update(g.offset_list);
+      tasks.update(g.type === "streams" ? g.member_list : []); queues.update(g.queue_list ?? []);
+      taskPart.hidden = g.type !== "streams"; queuePart.hidden = g.type !== "share"; offsetPart.hidden = g.type === "share";
       setText(away, g.members_left ? whole(g.members_left) + " more are not shown." : "");
       setText(left, g.offsets_left ? whole(g.offsets_left) + " more are not shown." : "");
     },

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -71,6 +72,12 @@ func (v *view) previewReset(p *parameters) (any, error) {
 	})
 	ctx, cancel := context.WithTimeout(p.ctx, previewTimeout)
 	defer cancel()
+	queues, _ := v.Kafka.Queues(ctx, []string{id}, lagsMax)
+	for _, q := range queues {
+		if q.Topic == t.Name && measured(&q) {
+			committed[q.Partition] = &q.Start
+		}
+	}
 	out := resetPreview{Rows: []resetRow{}, Members: len(v.Kafka.Groups().GroupMembers(id)), PartitionsLeft: left}
 	for i := from; i < to; i++ {
 		row := resetRow{Partition: i, Current: committed[i]}
@@ -145,29 +152,56 @@ func (v *view) commitHere(ctx context.Context, by author, n *newOffsets) error {
 	if err != nil {
 		return err
 	}
-	group, topic, session := escape.ParseID(n.Group), kmsg.OffsetCommitRequestTopic{Topic: t.Name, TopicID: t.ID}, by.session(v.Access)
+	group, session := escape.ParseID(n.Group), by.session(v.Access)
+	req := resetRequest(group, t, n.Offsets, v.Kafka.Groups().GroupStore().IsShareGroup(group))
 	var detail []string
 	for _, number := range slices.Sorted(maps.Keys(n.Offsets)) {
-		topic.Partitions = append(topic.Partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: number, Offset: n.Offsets[number], LeaderEpoch: -1})
 		detail = append(detail, fmt.Sprintf("%d=%d", number, n.Offsets[number]))
 	}
 	audit := func(note string) {
-		session.AuditChange("OffsetCommit", acl.Group, group, fmt.Sprintf("%s %.1000s%s", t.Name, strings.Join(detail, " "), note))
+		session.AuditChange(kmsg.NameForKey(req.Key()), acl.Group, group, fmt.Sprintf("%s %.1000s%s", t.Name, strings.Join(detail, " "), note))
 	}
-	response, err := v.Kafka.DoAs(ctx, session, &kmsg.OffsetCommitRequest{Group: group, Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{topic}})
-	committed, ok := response.(*kmsg.OffsetCommitResponse)
-	if !ok {
+	response, err := v.Kafka.DoAs(ctx, session, req)
+	switch code, answered := resetCode(response); {
+	case !answered:
 		audit(" (not confirmed)")
 		return fmt.Errorf("the broker did not answer: %v", err)
-	}
-	for _, p := range committed.Topics[0].Partitions {
-		if p.ErrorCode == kerr.UnknownMemberID.Code {
-			return refusef(http.StatusConflict, "group %q has members, which would overwrite the offsets: stop them first", group)
-		}
-		if p.ErrorCode != 0 {
-			return refusalOf(p.ErrorCode, nil)
-		}
+	case code == kerr.UnknownMemberID.Code || code == kerr.NonEmptyGroup.Code:
+		return refusef(http.StatusConflict, "group %q has members, which would overwrite the offsets: stop them first", group)
+	case code != 0:
+		return refusalOf(code, nil)
 	}
 	audit("")
 	return nil
+}
+
+func resetRequest(group string, t *cluster.Topic, offsets map[int32]int64, share bool) kmsg.Request {
+	commits, starts := kmsg.OffsetCommitRequestTopic{Topic: t.Name, TopicID: t.ID}, kmsg.AlterShareGroupOffsetsRequestTopic{Topic: t.Name}
+	for _, number := range slices.Sorted(maps.Keys(offsets)) {
+		commits.Partitions = append(commits.Partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: number, Offset: offsets[number], LeaderEpoch: -1})
+		starts.Partitions = append(starts.Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: number, StartOffset: offsets[number]})
+	}
+	if share {
+		return &kmsg.AlterShareGroupOffsetsRequest{GroupID: group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{starts}}
+	}
+	return &kmsg.OffsetCommitRequest{Group: group, Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{commits}}
+}
+
+// resetCode returns the first error in the response to a resetRequest.
+func resetCode(response kmsg.Response) (code int16, answered bool) {
+	switch r := response.(type) {
+	case *kmsg.OffsetCommitResponse:
+		for _, p := range r.Topics[0].Partitions {
+			code = cmp.Or(code, p.ErrorCode)
+		}
+	case *kmsg.AlterShareGroupOffsetsResponse:
+		if code = r.ErrorCode; code == 0 {
+			for _, p := range r.Topics[0].Partitions {
+				code = cmp.Or(code, p.ErrorCode)
+			}
+		}
+	default:
+		return 0, false
+	}
+	return code, true
 }

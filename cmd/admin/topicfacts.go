@@ -55,7 +55,7 @@ type readerRow struct {
 	Lag     int64  `json:"lag"`
 }
 
-// topicGroups lists the groups that have committed offsets in a topic, by falling lag.
+// topicGroups lists the groups that have committed offsets or start offsets in a topic, by falling lag.
 func (v *view) topicGroups(p *parameters) (any, error) {
 	t, err := v.topicNamed(p.text("name"))
 	if err != nil {
@@ -69,6 +69,11 @@ func (v *view) topicGroups(p *parameters) (any, error) {
 				row.Offsets++
 			}
 		})
+		for _, q := range g.queues {
+			if q.Topic == t.Name {
+				row.Offsets, row.Lag = row.Offsets+1, row.Lag+*cmp.Or(q.Lag, new(int64))
+			}
+		}
 		if row.Offsets == 0 {
 			continue
 		}

@@ -24,7 +24,7 @@ func (a *App) configCommand() *cobra.Command {
   broker ID         what one broker runs with; its dynamic configs can be set
   loggers ID        what the components of one broker log at least, until it stops
   brokers           the dynamic configs that all brokers have in common
-  group NAME        a group of the consumer protocol`,
+  group NAME        a consumer, share or streams group`,
 		Args: noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			return usagef("name what to do: describe, set or delete")

@@ -23,6 +23,7 @@ import (
 type consumeFlags struct {
 	client       clientFlags
 	group        groupFlags
+	share        shareFlags
 	format       string
 	from         string
 	count        int64
@@ -50,6 +51,9 @@ or file gets keys and values byte for byte.
 With --group the records are those of the partitions that the group gives this member: it begins where the group has
 committed, or else where --from says, and commits what it has printed. Without --follow it ends when what it owns is read.
 
+With --share the topic is a work queue: each record goes to one member of the share group, and is acknowledged once it is
+printed. Without --follow it ends when the group has finished what the topic has at the start.
+
 With --schema-registry, keys and values in Confluent's wire format (Avro, Protobuf, JSON Schema) are printed as JSON:
 in their place with --format lines, and beside them in key_decoded and value_decoded with --format json. One that
 cannot be decoded is printed as it is, with the reason on standard error or in key_error and value_error.
@@ -65,13 +69,17 @@ cannot be decoded is printed as it is, with the reason on standard error or in k
   millrace consume orders --from time:2026-01-31T12:00:00Z --format json --count 10
   millrace consume orders --follow --from end
   millrace consume orders --schema-registry http://localhost:8081
-  millrace consume orders --group billing --follow`,
+  millrace consume orders --group billing --follow
+  millrace consume jobs --share workers --follow`,
 		Args: oneTopic,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if f.beginning && cmd.Flags().Changed("from") {
 				return usagef("--from-beginning and --from both say where to begin: give one")
 			}
 			if err := f.resolveIsolation(cmd.Flags().Changed("isolation-level")); err != nil {
+				return err
+			}
+			if err := f.share.check(cmd); err != nil {
 				return err
 			}
 			if err := f.registry.open(a.Environ); err != nil {
@@ -82,6 +90,7 @@ cannot be decoded is printed as it is, with the reason on standard error or in k
 	}
 	f.client.add(cmd)
 	f.group.add(cmd)
+	f.share.add(cmd)
 	f.registry.add(cmd)
 	flags := cmd.Flags()
 	flags.StringVarP(&f.format, "format", "f", "lines", "lines or json")
@@ -189,6 +198,9 @@ func (a *App) consume(parent context.Context, topic string, f *consumeFlags) err
 	if err != nil {
 		return err
 	}
+	if f.share.id != "" {
+		return a.consumeShared(parent, topic, f)
+	}
 	if from.kind == fromTime {
 		a.warnOfSeconds("from", from.number)
 	}
@@ -224,7 +236,7 @@ func (a *App) consume(parent context.Context, topic string, f *consumeFlags) err
 		return nil
 	}
 	client.AddConsumePartitions(map[string]map[int32]kgo.Offset{topic: assigned})
-	return a.print(ctx, c, f)
+	return a.print(ctx, c, f, c.run)
 }
 
 // noteHoldUps tells why a read_committed consumer stops short of the end of some of its partitions.
@@ -251,10 +263,10 @@ func (a *App) newConsumption(topic string, client *kgo.Client, f *consumeFlags, 
 }
 
 // print runs c to its end.
-func (a *App) print(ctx context.Context, c *consumption, f *consumeFlags) error {
+func (a *App) print(ctx context.Context, c *consumption, f *consumeFlags, run func(context.Context) error) error {
 	// Records that run over the screen are their own progress.
 	c.progress = startProgress(a.Err, "consumed", a.Terminal && !a.OutTerminal && !f.quiet)
-	err := c.run(ctx)
+	err := run(ctx)
 	if flushErr := c.out.Flush(); err == nil {
 		err = flushErr
 	}
@@ -355,10 +367,7 @@ func (c *consumption) run(ctx context.Context) error {
 		cancel()
 		c.patience.waited += time.Since(began)
 		if ctx.Err() != nil {
-			if c.follow {
-				return nil // an interrupt is how following ends
-			}
-			return errors.New("interrupted before the end")
+			return c.interrupted()
 		}
 		if c.member != nil {
 			var err error
@@ -391,6 +400,13 @@ func (c *consumption) run(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+func (c *consumption) interrupted() error {
+	if c.follow {
+		return nil // an interrupt is how following ends
+	}
+	return errors.New("interrupted before the end")
 }
 
 // fault returns the first error that a retry does not heal, or has not healed for too long.

@@ -170,7 +170,7 @@ func (a *App) consumeInGroup(parent context.Context, topic string, f *consumeFla
 	defer client.CloseAllowingRebalance()
 	c := a.newConsumption(topic, client, f, map[int32]int64{}, map[int32]int64{})
 	c.member = m
-	err = a.print(ctx, c, f)
+	err = a.print(ctx, c, f, c.run)
 	last, cancel := context.WithTimeout(context.WithoutCancel(parent), max(f.client.timeout, time.Second))
 	defer cancel()
 	if commitErr := m.commit(last, client); err == nil {

@@ -50,6 +50,7 @@ Old and hanging transactions are looked for at the broker that runs on the data 
 			findings := slices.Concat(doctor.Check(host), doctor.Settings(loaded), doctor.Peers(cmd.Context(), loaded, configured))
 			findings = append(findings, doctor.Packing(loaded.DataDirs, broker.StoredTopicConfigs(cmd.Context(), loaded))...)
 			findings = append(findings, checkTransactions(cmd.Context(), &client, loaded)...)
+			findings = append(findings, checkQueues(cmd.Context(), &client, loaded)...)
 			if err := a.printFindings(findings, asJSON); err != nil {
 				return err
 			}

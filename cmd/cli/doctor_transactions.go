@@ -22,27 +22,26 @@ const (
 	transactionFindingsMax = 10
 )
 
-// checkTransactions asks the broker that the flags name, or else the one that runs on the data directories, if any does.
-func checkTransactions(ctx context.Context, flags *clientFlags, settings *config.Broker) (found []doctor.Finding) {
-	check := func() error {
-		return flags.admin(ctx, func(ctx context.Context, adm *session) error {
-			set, err := topicPartitions(ctx, adm, nil, nil)
-			if err != nil {
-				return err
-			}
-			scan, err := adm.openTransactions(ctx, set)
-			if err == nil {
-				found = transactionFindings(flags, scan)
-			}
-			return err
-		})
-	}
-	var err error
+// askRunningBroker asks the broker that the flags name, or else the one that runs on the data directories, if any does.
+func askRunningBroker(ctx context.Context, flags *clientFlags, settings *config.Broker, ask func(context.Context, *session) error) error {
 	if flags.given("broker") || flags.given("client-config") {
-		err = check()
-	} else {
-		err = atRunningBroker(ctx, flags, settings.DataDirs, check)
+		return flags.admin(ctx, ask)
 	}
+	return atRunningBroker(ctx, flags, settings.DataDirs, func() error { return flags.admin(ctx, ask) })
+}
+
+func checkTransactions(ctx context.Context, flags *clientFlags, settings *config.Broker) (found []doctor.Finding) {
+	err := askRunningBroker(ctx, flags, settings, func(ctx context.Context, adm *session) error {
+		set, err := topicPartitions(ctx, adm, nil, nil)
+		if err != nil {
+			return err
+		}
+		scan, err := adm.openTransactions(ctx, set)
+		if err == nil {
+			found = transactionFindings(flags, scan)
+		}
+		return err
+	})
 	if err != nil {
 		return []doctor.Finding{{Check: "transactions", Level: doctor.Note, Found: "not checked", Says: err.Error(),
 			Repair: "give doctor --broker HOST:PORT or --client-config FILE"}}

@@ -17,9 +17,9 @@ import (
 func (a *App) groupCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "group",
-		Short: "List, describe, reset and delete consumer groups",
-		Long: `List, describe, reset and delete consumer groups. Control characters and invalid UTF-8 in an id are printed as
-escapes such as \x1b, and these commands accept a group id in that form.`,
+		Short: "List, describe, reset and delete groups",
+		Long: `List, describe, reset and delete classic, consumer, share and streams groups. Control characters and invalid UTF-8 in an id
+are printed as escapes such as \x1b, and these commands accept a group id in that form.`,
 		Args: noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			return usagef("name what to do: list, describe, reset-offsets, delete or delete-offsets")
@@ -74,7 +74,13 @@ func explainGroup(group string, err error) error {
 	return &hinted{text: fmt.Sprintf("group %s: %s; %s", group, brief(err), hint), err: err}
 }
 
-// groupMember is one member, of either protocol.
+// Types of groups, as brokers list them.
+const (
+	typeShare   = "share"
+	typeStreams = "streams"
+)
+
+// groupMember is one member, of any kind.
 type groupMember struct {
 	ID         string           `json:"member_id"`
 	InstanceID string           `json:"instance_id,omitempty"`
@@ -82,6 +88,7 @@ type groupMember struct {
 	Host       string           `json:"host"`
 	Epoch      *int32           `json:"epoch,omitempty"`
 	Assigned   []topicPartition `json:"assigned"`
+	Streams    *streamsMember   `json:"streams,omitempty"`
 }
 
 type topicPartition struct {
@@ -89,7 +96,7 @@ type topicPartition struct {
 	Partition int32  `json:"partition"`
 }
 
-// groupView is one group, of either protocol.
+// groupView is one group, of any kind.
 type groupView struct {
 	Group       string        `json:"group"`
 	Type        string        `json:"type"`
@@ -100,9 +107,20 @@ type groupView struct {
 	Members     []groupMember `json:"members"`
 }
 
-// viewGroup asks for a group by its own protocol: the consumer protocol where the broker knows the group
-// by that, else the classic one.
+// viewGroup asks for a group as one kind after the other, since each API finds only its own.
 func viewGroup(ctx context.Context, adm *session, name string) (groupView, error) {
+	v, err := viewConsumerGroup(ctx, adm, name)
+	if !errors.Is(err, kerr.GroupIDNotFound) {
+		return v, err
+	}
+	if v, err = viewShareGroup(ctx, adm, name); errors.Is(err, kerr.GroupIDNotFound) {
+		v, err = viewStreamsGroup(ctx, adm, name)
+	}
+	return v, explainGroup(name, err)
+}
+
+// viewConsumerGroup asks for a group of the consumer protocol, and else for a classic one.
+func viewConsumerGroup(ctx context.Context, adm *session, name string) (groupView, error) {
 	// A broker that has no such groups refuses the request, one that knows the group as a classic one does not find it.
 	if modern, err := adm.DescribeConsumerGroups(ctx, name); err == nil {
 		g := modern[name]

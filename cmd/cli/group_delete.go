@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"millrace/cmd/escape"
 )
@@ -38,6 +40,8 @@ func (a *App) reportGroups(asJSON bool, results []groupResult) error {
 		line := r.Result + " " + r.Group
 		if r.Partition != nil {
 			line += fmt.Sprintf(" %s:%d", r.Topic, *r.Partition)
+		} else if r.Topic != "" {
+			line += " " + r.Topic
 		}
 		if _, err := fmt.Fprintln(a.Out, escape.Line(line)); err != nil {
 			return err
@@ -109,6 +113,15 @@ func (a *App) groupDeleteOffsetsCommand() *cobra.Command {
 					return err
 				}
 				deleted, err := adm.DeleteOffsets(ctx, group, set)
+				if errors.Is(err, kerr.GroupIDNotFound) {
+					if _, other := viewShareGroup(ctx, adm, group); other == nil {
+						results, err := deleteShareOffsets(ctx, adm, group, wanted)
+						if err != nil {
+							return err
+						}
+						return a.reportGroups(asJSON, results)
+					}
+				}
 				if err != nil {
 					return explainGroup(group, err)
 				}

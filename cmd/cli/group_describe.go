@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"text/tabwriter"
 
@@ -25,6 +26,9 @@ type groupLagRow struct {
 	// These two are set where an open transaction holds up read_committed consumers.
 	LastStable *int64           `json:"last_stable_offset,omitempty"`
 	HeldBy     *openTransaction `json:"held_by,omitempty"`
+	// In a share group, Current is the start offset, and the member is the one that holds the record there.
+	Queue *queueDetails `json:"queue,omitempty"`
+	fault error         // why a share group's offsets are not known
 }
 
 type groupDescription struct {
@@ -41,7 +45,12 @@ func (a *App) groupDescribeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "describe GROUP...",
 		Short: "Show groups: offsets and lag, members, state",
-		Args:  someGroups,
+		Long: `Show groups: offsets and lag, members, state.
+
+For a share group, START is the oldest unfinished record and LAG counts the unfinished ones. Of these, LOCKED are with a
+member, RETRYING were released or timed out, and DEAD-LETTERS wait for their letter to be written. DELIVERIES and HOLDER
+are those of the record at START.`,
+		Args: someGroups,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			if members && state {
 				return usagef("--members and --state are two views: give one")
@@ -61,11 +70,11 @@ func (a *App) groupDescribeCommand() *cobra.Command {
 				switch {
 				case asJSON:
 					err = a.printJSON(descriptions)
-				case len(descriptions) > 0:
+				case len(descriptions) == 0:
+				case members || state:
 					err = a.table(func(w *tabwriter.Writer) { writeGroups(w, descriptions, members, state) })
-					if !members && !state {
-						a.printGroupHoldUps(&flags, descriptions)
-					}
+				default:
+					err = a.printGroupOffsets(&flags, descriptions)
 				}
 				if err == nil && failed {
 					err = errQuiet
@@ -85,6 +94,9 @@ func describeGroup(ctx context.Context, adm *session, name string) (groupDescrip
 	view, err := viewGroup(ctx, adm, name)
 	if err != nil {
 		return groupDescription{}, err
+	}
+	if view.Type == typeShare {
+		return describeShareGroup(ctx, adm, name, view)
 	}
 	d := groupDescription{groupView: view, Partitions: []groupLagRow{}}
 	commits, err := adm.FetchOffsets(ctx, name)
@@ -137,6 +149,32 @@ func describeGroup(ctx context.Context, adm *session, name string) (groupDescrip
 	return d, nil
 }
 
+// printGroupOffsets gives share groups a table of their own.
+func (a *App) printGroupOffsets(f *clientFlags, groups []groupDescription) error {
+	var shares, others []groupDescription
+	for _, g := range groups {
+		if g.Type == typeShare {
+			shares = append(shares, g)
+		} else {
+			others = append(others, g)
+		}
+	}
+	err := a.table(func(w *tabwriter.Writer) {
+		if len(others) > 0 {
+			writeGroups(w, others, false, false)
+		}
+		if len(others) > 0 && len(shares) > 0 {
+			fmt.Fprintln(w)
+		}
+		if len(shares) > 0 {
+			writeQueues(w, shares)
+		}
+	})
+	a.printGroupHoldUps(f, others)
+	a.printQueueNotes(shares)
+	return err
+}
+
 func (a *App) printGroupHoldUps(f *clientFlags, groups []groupDescription) {
 	var open []openTransaction
 	for _, g := range groups {
@@ -150,7 +188,10 @@ func (a *App) printGroupHoldUps(f *clientFlags, groups []groupDescription) {
 }
 
 func writeGroups(w *tabwriter.Writer, groups []groupDescription, members, state bool) {
+	tasks := slices.ContainsFunc(groups, func(g groupDescription) bool { return g.Type == typeStreams })
 	switch {
+	case members && tasks:
+		fmt.Fprintln(w, "GROUP\tMEMBER\tINSTANCE\tCLIENT\tHOST\tEPOCH\tPARTITIONS\tASSIGNED\tPROCESS\tACTIVE\tSTANDBY")
 	case members:
 		fmt.Fprintln(w, "GROUP\tMEMBER\tINSTANCE\tCLIENT\tHOST\tEPOCH\tPARTITIONS\tASSIGNED")
 	case state:
@@ -169,7 +210,11 @@ func writeGroups(w *tabwriter.Writer, groups []groupDescription, members, state 
 					}
 					assigned += fmt.Sprintf("%s:%d", tp.Topic, tp.Partition)
 				}
-				escape.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s\n", g.Group, m.ID, dash(m.InstanceID), dash(m.ClientID), dash(m.Host), number(m.Epoch), len(m.Assigned), dash(assigned))
+				escape.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s", g.Group, m.ID, dash(m.InstanceID), dash(m.ClientID), dash(m.Host), number(m.Epoch), len(m.Assigned), dash(assigned))
+				if process, active, standby := m.Streams.cells(); tasks {
+					escape.Fprintf(w, "\t%s\t%s\t%s", process, active, standby)
+				}
+				fmt.Fprintln(w)
 			}
 		case state:
 			escape.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%d\n", g.Group, g.Coordinator, g.Type, dash(g.Assignor), g.State, number(g.Epoch), len(g.Members))

@@ -13,10 +13,10 @@ import (
 	"millrace/cmd/escape"
 )
 
-// What groups can be, of classic groups and of those of the consumer protocol, as Apache Kafka 4.4 lists them.
+// What groups can be, as Apache Kafka 4.4 lists them.
 const (
-	groupStates = "PreparingRebalance CompletingRebalance Stable Dead Empty Assigning Reconciling"
-	groupTypes  = "classic consumer"
+	groupStates = "PreparingRebalance CompletingRebalance Stable Dead Empty Assigning Reconciling NotReady"
+	groupTypes  = "classic consumer share streams"
 )
 
 // oneOf refuses values of a flag that a broker would find nothing for. Case does not count.
@@ -72,7 +72,7 @@ func (a *App) groupListCommand() *cobra.Command {
 	}
 	flags.add(cmd)
 	cmd.Flags().StringSliceVar(&states, "state", nil, "list only groups in this state, as Stable or Empty; repeatable")
-	cmd.Flags().StringSliceVar(&types, "type", nil, "list only groups of this type, classic or consumer; repeatable")
+	cmd.Flags().StringSliceVar(&types, "type", nil, "list only groups of this type: classic, consumer, share or streams; repeatable")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }

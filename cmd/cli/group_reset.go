@@ -20,7 +20,7 @@ type resetFlags struct {
 	topics                     []string
 	allTopics, execute, asJSON bool
 	earliest, latest, current  bool
-	dryRun, export             bool
+	dryRun, export, share      bool
 	datetime, fromFile         string
 	ago                        time.Duration
 	shift, offset              int64
@@ -46,7 +46,9 @@ func (a *App) groupResetCommand() *cobra.Command {
 		Use:   "reset-offsets GROUP",
 		Short: "Move what a group has committed; without --execute only show it",
 		Long: `Move the committed offsets of a group that has no members. Without --execute nothing changes: what would be
-committed is shown beside what is. An offset outside of the log moves to the log's nearer end, and a note says so.`,
+committed is shown beside what is. An offset outside of the log moves to the log's nearer end, and a note says so.
+
+In a share group it moves the start offsets: every record from there on is delivered, also one that was accepted before.`,
 		Example: `  millrace group reset-offsets billing --topic orders --to-earliest
   millrace group reset-offsets billing --topic orders:0,1 --shift-by -100 --execute`,
 		Args: oneGroup,
@@ -74,6 +76,7 @@ committed is shown beside what is. An offset outside of the log moves to the log
 	flags.DurationVar(&f.ago, "by-duration", 0, "to the first record that is at most this old")
 	flags.Int64Var(&f.shift, "shift-by", 0, "forward by so many records from what is committed; backward if negative")
 	flags.StringVar(&f.fromFile, "from-file", "", "to the offsets in this CSV file: rows of [GROUP,]TOPIC,PARTITION,OFFSET, or the columns that a header names")
+	flags.BoolVar(&f.share, "share", false, "if there is no such group yet, make a share group")
 	flags.BoolVar(&f.execute, "execute", false, "do it")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "only show it, which is the default")
 	flags.BoolVar(&f.export, "export", false, "print the new offsets as CSV for --from-file")
@@ -133,7 +136,18 @@ func (a *App) resetOffsets(ctx context.Context, adm *session, group string, f *r
 	if len(view.Members) > 0 {
 		return explainGroup(group, kerr.NonEmptyGroup)
 	}
-	rows, err := f.plan(ctx, adm, group)
+	if f.share && err == nil && view.Type != typeShare {
+		return fmt.Errorf("group %s is a %s group: leave --share out", view.Group, view.Type)
+	}
+	fetch, commit := adm.FetchOffsets, adm.CommitAllOffsets
+	if f.share || view.Type == typeShare {
+		fetch, commit = adm.startOffsets, adm.setStartOffsets
+	}
+	commits, err := fetch(ctx, group)
+	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return explainGroup(group, err)
+	}
+	rows, err := f.plan(ctx, adm, group, commits)
 	if err != nil {
 		return err
 	}
@@ -145,7 +159,7 @@ func (a *App) resetOffsets(ctx context.Context, adm *session, group string, f *r
 		for _, r := range rows {
 			offsets.Add(kadm.Offset{Topic: r.Topic, Partition: r.Partition, At: r.After, LeaderEpoch: -1})
 		}
-		if err := adm.CommitAllOffsets(ctx, group, offsets); err != nil {
+		if err := commit(ctx, group, offsets); err != nil {
 			return explainGroup(group, err)
 		}
 	}
@@ -170,11 +184,7 @@ func (a *App) resetOffsets(ctx context.Context, adm *session, group string, f *r
 }
 
 // plan resolves what each partition is moved to.
-func (f *resetFlags) plan(ctx context.Context, adm *session, group string) ([]resetRow, error) {
-	commits, err := adm.FetchOffsets(ctx, group)
-	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-		return nil, explainGroup(group, err)
-	}
+func (f *resetFlags) plan(ctx context.Context, adm *session, group string, commits kadm.OffsetResponses) ([]resetRow, error) {
 	set, err := f.scope(ctx, adm, group, commits)
 	if err != nil || len(set) == 0 {
 		return []resetRow{}, err

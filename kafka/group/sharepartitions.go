@@ -52,6 +52,12 @@ func (s *Store) SharePartitions(group string) []ShareEntry {
 	return nil
 }
 
+// IsShareGroup reports whether an id is that of a share group.
+func (s *Store) IsShareGroup(group string) bool {
+	kind, _ := s.epoch(group)
+	return kind == kindShare
+}
+
 // OnShareChange has f called after a SharePartition was replaced or removed. f runs on the goroutine that applies Raft's log; it
 // may read the store, and must not block.
 func (s *Store) OnShareChange(f func()) {

@@ -21,7 +21,11 @@ func exportedNames(t *testing.T) (is func(name string) bool, exported string) {
 	m.Generation = -1
 	m.Commit(8, topic, 1, nil) // lag shows with the first offset
 	bt.Dial(t, b.Addr).MustProduce(topic, 0, bt.BatchOf("one"))
-	exported = b.Metrics(t)
+	m.AlterShareOffset("queue", topic.Name, 0, 0)
+	bt.Eventually(t, "the queue shows", func() bool {
+		exported = b.Metrics(t)
+		return exported == "" || strings.Contains(exported, "millrace_share_start_offset{")
+	})
 	if exported == "" {
 		t.Skip("the broker from outside exports nothing here")
 	}

@@ -1,0 +1,199 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"sync/atomic"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"millrace/cmd/escape"
+)
+
+// shareBatchMax is how many records consume holds at a time.
+const shareBatchMax = 500
+
+// shareFlags are the options of consume as a member of a share group.
+type shareFlags struct {
+	id          string
+	acknowledge string
+	status      kgo.AckStatus // of acknowledge
+}
+
+func (f *shareFlags) add(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.id, "share", "", "take records from the queue of this share `GROUP`, and acknowledge what was printed")
+	cmd.Flags().StringVar(&f.acknowledge, "acknowledge", "accept", "with --share: accept, release (it comes again) or reject (it becomes a dead letter)")
+}
+
+func (f *shareFlags) check(cmd *cobra.Command) error {
+	if err := refuseEmpty(cmd, "share"); err != nil {
+		return err
+	}
+	if f.id == "" {
+		if cmd.Flags().Changed("acknowledge") {
+			return usagef("--acknowledge is for reading in a share group: give --share")
+		}
+		return nil
+	}
+	if f.status = map[string]kgo.AckStatus{"accept": kgo.AckAccept, "release": kgo.AckRelease, "reject": kgo.AckReject}[f.acknowledge]; f.status == 0 {
+		return usagef("--acknowledge %q is none of accept, release, reject", f.acknowledge)
+	}
+	const start, isolation = "the group's config share.auto.offset.reset and `millrace group reset-offsets` say where it begins",
+		"the group's config share.isolation.level says that"
+	for _, c := range [][2]string{{"group", "--share names the group"}, {"partition", "the group assigns the partitions"},
+		{"from", start}, {"from-beginning", start}, {"isolation-level", isolation}, {"read-committed", isolation}} {
+		if cmd.Flags().Changed(c[0]) {
+			return usagef("--%s cannot be given with --share: %s", c[0], c[1])
+		}
+	}
+	return nil
+}
+
+// sharing is one run of consume in a share group.
+type sharing struct {
+	*consumption
+	flags    *shareFlags
+	adm      *session
+	timeout  time.Duration
+	answered time.Time             // when the leaders of all unfinished partitions last told how far the group is
+	refused  atomic.Pointer[error] // an acknowledgement; set by the client
+}
+
+func (a *App) consumeShared(parent context.Context, topic string, f *consumeFlags) error {
+	ctx, stop := interruptible(parent)
+	defer stop()
+	lookup, err := f.client.consumer(ctx)
+	if err != nil {
+		return err
+	}
+	defer lookup.Close()
+	s := &sharing{flags: &f.share, adm: f.client.session(lookup), timeout: max(f.client.timeout, time.Second), answered: time.Now()}
+	starts, ends, err := f.bounds(ctx, s.adm, topic, start{})
+	if err != nil {
+		return err
+	}
+	maps.DeleteFunc(ends, func(p int32, end int64) bool { return starts[p] >= end })
+	switch view, err := viewGroup(ctx, s.adm, f.share.id); {
+	case errors.Is(err, kerr.GroupIDNotFound):
+		if !f.quiet && len(ends) > 0 {
+			escape.Fprintf(a.Err, "millrace: share group %s is new: unless its config share.auto.offset.reset says otherwise, it gets only records that come from now on\n", escape.Label(f.share.id))
+		}
+	case err == nil && view.Type != typeShare:
+		return fmt.Errorf("group %s is a %s group: read it with --group, or give --share another name", view.Group, view.Type)
+	}
+	batch := int64(shareBatchMax)
+	if f.count > 0 {
+		batch = min(batch, f.count) // a record that is taken and not printed uses up one of its deliveries
+	}
+	// The client outlives an interrupt: what was printed is acknowledged, and the group is left.
+	client, err := f.client.consumer(ctx, kgo.WithContext(context.WithoutCancel(ctx)), kgo.ShareGroup(f.share.id), kgo.ConsumeTopics(topic),
+		kgo.FetchMaxWait(pollInterval), kgo.ShareMaxRecords(int32(batch)), kgo.ShareMaxRecordsStrict(),
+		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
+			if err := results.Error(); err != nil {
+				s.refused.Store(&err)
+			}
+		}))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	s.consumption = a.newConsumption(topic, client, f, starts, ends)
+	return a.print(ctx, s.consumption, f, s.run)
+}
+
+func (s *sharing) run(ctx context.Context) error {
+	for looked := time.Now(); ; {
+		poll, cancel := context.WithTimeout(ctx, pollInterval)
+		fetches := s.client.PollRecords(poll, int(min(s.left, shareBatchMax)))
+		cancel()
+		records := fetches.Records()
+		if err := s.deliver(context.WithoutCancel(ctx), records); err != nil {
+			return err
+		}
+		if s.left > 0 {
+			if s.left -= int64(len(records)); s.left == 0 {
+				return nil
+			}
+		}
+		if ctx.Err() != nil {
+			return s.interrupted()
+		}
+		for _, e := range fetches.Errors() {
+			if !errors.Is(e.Err, context.DeadlineExceeded) && !kerr.IsRetriable(e.Err) {
+				return explainGroup(s.flags.id, e.Err)
+			}
+		}
+		if !s.follow && time.Since(looked) >= pollInterval {
+			if done, err := s.drained(ctx); done || err != nil {
+				return err
+			}
+			looked = time.Now()
+		}
+	}
+}
+
+// deliver prints records, and acknowledges them once they are out. Records that could not be printed are released.
+func (s *sharing) deliver(ctx context.Context, records []*kgo.Record) (err error) {
+	if len(records) == 0 {
+		return nil
+	}
+	for i := 0; i < len(records) && err == nil; i++ {
+		err = s.write(ctx, records[i])
+		s.progress.add(len(records[i].Key) + len(records[i].Value))
+	}
+	if err == nil {
+		err = s.out.Flush()
+	}
+	if err != nil {
+		s.client.MarkAcks(kgo.AckRelease)
+		return err
+	}
+	s.client.MarkAcks(s.flags.status)
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	if err = s.client.FlushAcks(ctx); err == nil {
+		if refused := s.refused.Swap(nil); refused != nil && !mayComeAgain(*refused) {
+			err = *refused
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("acknowledge in group %s: %w; what was printed last comes again", escape.Label(s.flags.id), err)
+	}
+	return nil
+}
+
+// mayComeAgain reports whether an acknowledgement failed only because the lock or the leader was lost, which a queue takes in its stride.
+func mayComeAgain(err error) bool {
+	var code *kerr.Error
+	return !errors.As(err, &code) || code.Retriable || code == kerr.InvalidRecordState
+}
+
+// drained reports whether the group has finished all that the topic had at the start, but for dead letters that wait.
+func (s *sharing) drained(ctx context.Context) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	rows, err := s.adm.queues(ctx, s.flags.id)
+	joined := false
+	for _, r := range rows {
+		end, unfinished := s.ends[r.Partition]
+		if r.Topic != s.topic {
+			continue
+		}
+		if joined = true; r.fault != nil && unfinished {
+			if time.Since(s.answered) > s.timeout {
+				err = fmt.Errorf("%s:%d: %s", r.Topic, r.Partition, r.Queue.Problem)
+			}
+			return false, explainGroup(s.flags.id, err)
+		}
+		if r.Current != nil && *r.Current >= end || r.Lag != nil && (*r.Lag == 0 || r.Queue != nil && *r.Lag <= r.Queue.DeadLetters) {
+			delete(s.ends, r.Partition)
+		}
+	}
+	s.answered = time.Now()
+	return joined && len(s.ends) == 0, explainGroup(s.flags.id, err)
+}

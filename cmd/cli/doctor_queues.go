@@ -1,0 +1,43 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"millrace/cmd/doctor"
+	"millrace/cmd/escape"
+	"millrace/meta/config"
+)
+
+// checkQueues looks for dead letters that cannot be written. Without share groups, or without a broker that lists them, it has nothing
+// to say: checkTransactions tells if there is no way to the broker.
+func checkQueues(ctx context.Context, flags *clientFlags, settings *config.Broker) (found []doctor.Finding) {
+	_ = askRunningBroker(ctx, flags, settings, func(ctx context.Context, adm *session) error {
+		listed, err := adm.ListGroupsByType(ctx, []string{typeShare})
+		for _, name := range listed.Groups() {
+			if rows, err := adm.queues(ctx, name); err != nil {
+				found = append(found, doctor.Finding{Check: "queues", Level: doctor.Note, Found: "not all checked", Says: explainGroup(name, err).Error()})
+			} else if f, ok := deadLetterFinding(escape.Label(name), rows); ok {
+				found = append(found, f)
+			}
+		}
+		if len(found) == 0 && len(listed) > 0 {
+			found = append(found, doctor.Finding{Check: "queues", Level: doctor.OK, Found: count(int64(len(listed)), "share group") + ", no dead letter waits"})
+		}
+		return err
+	})
+	return found
+}
+
+// deadLetterFinding leaves out letters that are merely on their way.
+func deadLetterFinding(name string, rows []groupLagRow) (f doctor.Finding, ok bool) {
+	waiting := int64(0)
+	for _, r := range rows {
+		if q := r.Queue; q != nil && q.DeadLetters > 0 && q.Problem != "" {
+			waiting, f.Says = waiting+q.DeadLetters, q.Problem
+		}
+	}
+	f.Check, f.Level, f.Found = "queues", doctor.Warning, fmt.Sprintf("group %s has %s waiting", name, count(waiting, "dead letter"))
+	f.Repair = fmt.Sprintf("give the topic %s=true and a name with %s, or change the group's %s", config.TakesDeadLetters, config.DeadLetterPrefix, config.DeadLetterTopic)
+	return f, waiting > 0
+}

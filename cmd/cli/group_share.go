@@ -1,0 +1,180 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"text/tabwriter"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/cmd/escape"
+	"millrace/kafka"
+)
+
+// queueDetails is what millrace, unlike other brokers, tells of a partition of a share group.
+type queueDetails struct {
+	Locked      int64  `json:"locked"`
+	Retrying    int64  `json:"awaiting_retry"`
+	DeadLetters int64  `json:"dead_letters_waiting"`
+	Deliveries  int16  `json:"deliveries"` // of the oldest unfinished record, which the row's member holds
+	Problem     string `json:"problem,omitempty"`
+}
+
+func viewShareGroup(ctx context.Context, adm *session, name string) (groupView, error) {
+	described, err := adm.DescribeShareGroups(ctx, name)
+	g, ok := described[name]
+	if err != nil || !ok {
+		return groupView{}, kerr.GroupIDNotFound // the broker has no such groups
+	}
+	v := groupView{Group: escape.ID(name), Type: typeShare, State: g.GroupState, Assignor: g.Assignor, Epoch: &g.GroupEpoch,
+		Coordinator: g.Coordinator.NodeID, Members: []groupMember{}}
+	for _, m := range g.Members {
+		v.Members = append(v.Members, groupMember{ID: escape.ID(m.MemberID), ClientID: escape.ID(m.ClientID), Host: m.ClientHost,
+			Epoch: &m.MemberEpoch, Assigned: partitionsOf(m.Assignment)})
+	}
+	return v, g.Err
+}
+
+// queues returns the partitions of a share group in order. Current is the start offset; the end is left to the caller.
+func (s *session) queues(ctx context.Context, name string) ([]groupLagRow, error) {
+	asked := kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: name}
+	asked.UnknownTags.Set(kafka.QueueStatusTag, nil)
+	resp, err := (&kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{asked}}).RequestWith(ctx, s.raw)
+	if err != nil {
+		return nil, err
+	}
+	rows := []groupLagRow{}
+	for _, g := range resp.Groups {
+		if err := kerr.ErrorForCode(g.ErrorCode); err != nil {
+			return nil, err
+		}
+		for _, t := range g.Topics {
+			for _, p := range t.Partitions {
+				rows = append(rows, queueRow(t.Topic, &p))
+			}
+		}
+	}
+	slices.SortFunc(rows, func(a, b groupLagRow) int { return comparePartitions(a.topicPartition, b.topicPartition) })
+	return rows, nil
+}
+
+func queueRow(topic string, p *kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition) groupLagRow {
+	row := groupLagRow{topicPartition: topicPartition{topic, p.Partition}}
+	if row.fault = kerr.ErrorForCode(p.ErrorCode); row.fault != nil {
+		row.Queue = &queueDetails{Problem: cmp.Or(deref(p.ErrorMessage), brief(row.fault))}
+		return row
+	}
+	if p.StartOffset >= 0 {
+		row.Current = &p.StartOffset
+	}
+	if p.Lag >= 0 {
+		row.Lag = &p.Lag
+	}
+	if s, ok := kafka.QueueStatus(p); ok {
+		row.MemberID, row.Queue = escape.ID(s.Holder), &queueDetails{s.Locked, s.Retrying, s.DeadLetters, s.Deliveries, s.Problem}
+	}
+	return row
+}
+
+func describeShareGroup(ctx context.Context, adm *session, name string, view groupView) (groupDescription, error) {
+	rows, err := adm.queues(ctx, name)
+	if err != nil {
+		return groupDescription{}, explainGroup(name, err)
+	}
+	set := kadm.TopicsSet{}
+	for _, r := range rows {
+		set.Add(r.Topic, r.Partition)
+	}
+	ends, err := adm.knownOffsets(ctx, offsetQuery{at: logEnd}, set)
+	for i := range rows {
+		r := &rows[i]
+		if end, ok := ends[r.topicPartition]; ok && end.Err == nil {
+			r.End = &end.Offset
+		}
+		if j := slices.IndexFunc(view.Members, func(m groupMember) bool { return m.ID == r.MemberID }); j >= 0 {
+			r.ClientID, r.Host = view.Members[j].ClientID, view.Members[j].Host
+		}
+	}
+	return groupDescription{view, rows}, explainGroup(name, err)
+}
+
+// writeQueues is the table of share groups' partitions. Its last columns are about the record at START.
+func writeQueues(w *tabwriter.Writer, groups []groupDescription) {
+	fmt.Fprintln(w, "GROUP\tTOPIC\tPARTITION\tSTART\tEND\tLAG\tLOCKED\tRETRYING\tDEAD-LETTERS\tDELIVERIES\tHOLDER\tCLIENT\tHOST")
+	for _, g := range groups {
+		for _, r := range g.Partitions {
+			var locked, retrying, letters, deliveries *int64
+			if q := r.Queue; q != nil && r.fault == nil {
+				locked, retrying, letters = &q.Locked, &q.Retrying, &q.DeadLetters
+				if q.Deliveries > 0 {
+					deliveries = new(int64(q.Deliveries))
+				}
+			}
+			escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", g.Group, r.Topic, r.Partition, number(r.Current), number(r.End), number(r.Lag),
+				number(locked), number(retrying), number(letters), number(deliveries), dash(r.MemberID), dash(r.ClientID), dash(r.Host))
+		}
+	}
+}
+
+// printQueueNotes tells what needs an operator, and how to read the oldest records that were delivered in vain.
+func (a *App) printQueueNotes(groups []groupDescription) {
+	for _, g := range groups {
+		for _, r := range g.Partitions {
+			switch q := r.Queue; {
+			case q == nil:
+			case q.Problem != "":
+				escape.Fprintf(a.Err, "millrace: group %s, %s:%d: %s\n", g.Group, r.Topic, r.Partition, q.Problem)
+			case q.Deliveries > 1 && r.Current != nil:
+				escape.Fprintf(a.Err, "millrace: the oldest unfinished record of group %s in %s:%d was delivered %d times: millrace consume %s --partition %d --from %d --count 1\n",
+					g.Group, r.Topic, r.Partition, q.Deliveries, r.Topic, r.Partition, *r.Current)
+			}
+		}
+	}
+}
+
+// startOffsets returns those of a share group as if they were committed.
+func (s *session) startOffsets(ctx context.Context, name string) (kadm.OffsetResponses, error) {
+	rows, err := s.queues(ctx, name)
+	starts := kadm.OffsetResponses{}
+	for _, r := range rows {
+		if r.fault != nil {
+			return nil, fmt.Errorf("%s:%d: %s", r.Topic, r.Partition, r.Queue.Problem)
+		}
+		starts.Add(kadm.OffsetResponse{Offset: kadm.Offset{Topic: r.Topic, Partition: r.Partition, At: *cmp.Or(r.Current, new(int64(-1)))}})
+	}
+	return starts, err
+}
+
+func (s *session) setStartOffsets(ctx context.Context, name string, offsets kadm.Offsets) error {
+	altered, err := s.AlterShareGroupOffsets(ctx, name, offsets)
+	return cmp.Or(err, altered.Error())
+}
+
+// deleteShareOffsets has a share group forget whole topics.
+func deleteShareOffsets(ctx context.Context, adm *session, name string, wanted map[string][]int32) ([]groupResult, error) {
+	topics := slices.Sorted(maps.Keys(wanted))
+	if i := slices.IndexFunc(topics, func(topic string) bool { return wanted[topic] != nil }); i >= 0 {
+		return nil, usagef("a share group forgets whole topics: give --topic %s without partitions", topics[i])
+	}
+	deleted, err := adm.DeleteShareGroupOffsets(ctx, name, topics...)
+	if err != nil {
+		return nil, explainGroup(name, err)
+	}
+	var results []groupResult
+	for _, topic := range topics {
+		r := groupResult{Group: escape.ID(name), Topic: topic, Result: "deleted"}
+		if err := deleted[topic]; errors.Is(err, kerr.UnknownTopicOrPartition) {
+			r.Result, r.Error = "failed", fmt.Sprintf("group %s has no offsets in topic %s", escape.Label(name), topic)
+		} else if err != nil {
+			r.Result, r.Error = "failed", explainGroup(name, fmt.Errorf("%s: %w", topic, err)).Error()
+		}
+		results = append(results, r)
+	}
+	return results, nil
+}

@@ -1,0 +1,104 @@
+package cli
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+
+	bt "millrace/cmd/broker/brokertest"
+)
+
+// commandsAt returns what runs a command against a broker, and demands its exit code and a text in what it prints, with runs of
+// blanks as one.
+func commandsAt(t *testing.T, address string) func(code int, wants, command string) string {
+	return func(code int, wants, command string) string {
+		t.Helper()
+		in, command, piped := strings.Cut(command, "|")
+		if !piped {
+			in, command = "", in
+		}
+		got, out, errOut := run(t, in, append(strings.Fields(command), "--broker", address)...)
+		if got != code || !strings.Contains(strings.Join(strings.Fields(out+errOut), " "), wants) {
+			t.Fatalf("%s: code %d, out %q, err %q; want %d and %q", command, got, out, errOut, code, wants)
+		}
+		return out
+	}
+}
+
+func TestQueueFromTheCommandLine(t *testing.T) {
+	bt.Long(t)
+	b := serve(t, t.TempDir(), "--set", "group.initial.rebalance.delay.ms=0")
+	defer b.end(syscall.SIGTERM)
+	f := commandsAt(t, b.address)
+	f(0, "", "topic create jobs --partitions 1")
+	f(0, "", "a\nb\nc\nd\n|produce jobs")
+	bt.Want(t, "a new group", f(0, "is new", "consume jobs --share late"), "")
+	f(0, "jobs 0 - 1 -", "group reset-offsets workers --share --topic jobs --to-offset 1 --execute")
+	f(0, "late Empty share share workers Empty share", "group list --type share")
+	bt.Want(t, "accepted", f(0, "", "consume jobs --share workers --count 1"), "b\n")
+	for range 2 {
+		bt.Want(t, "released", f(0, "", "consume jobs --share workers --count 1 --acknowledge release"), "c\n")
+	}
+	f(0, "workers jobs 0 2 4 2 0 1 0 2 - - - millrace: the oldest unfinished record of group workers in jobs:0 was delivered 2 times: "+
+		"millrace consume jobs --partition 0 --from 2 --count 1", "group describe workers")
+	f(0, "workers 1 share simple Empty", "group describe workers --state")
+
+	f(0, "", "config set group workers errors.deadletterqueue.topic.name=dlq.jobs errors.deadletterqueue.copy.record.enable=true")
+	bt.Want(t, "rejected", len(f(0, "", "consume jobs --share workers --acknowledge reject")), len("c\nd\n"))
+	doctor := func(wants string) {
+		t.Helper()
+		bt.Eventually(t, "doctor says "+wants, func() bool {
+			_, out, _ := run(t, "", "doctor", "--data-dir", t.TempDir(), "--json", "--broker", b.address)
+			return strings.Contains(out, wants)
+		})
+	}
+	doctor("group workers has 2 dead letters waiting")
+	f(0, "topic dlq.jobs does not exist", "group describe workers")
+	f(0, "", "topic create dlq.jobs --partitions 1 --config errors.deadletterqueue.group.enable=true")
+	f(0, "", "consume dlq.jobs --follow --count 2")
+	doctor("2 share groups, no dead letter waits")
+
+	f(0, "", "group reset-offsets workers --all-topics --to-earliest --execute")
+	bt.Want(t, "after the reset", f(0, "", "consume jobs --share workers"), "a\nb\nc\nd\n")
+	f(0, "jobs 0 4 3 -1", "group reset-offsets workers --all-topics --shift-by -1")
+	f(2, "whole topics", "group delete-offsets workers --topic jobs:0")
+	f(0, "deleted workers jobs", "group delete-offsets workers --topic jobs")
+	f(1, "has no offsets in topic jobs", "group delete-offsets workers --topic jobs")
+	f(0, "deleted workers", "group delete workers")
+	f(1, "there is no such group", "group describe workers")
+
+	f(0, "", "consume jobs --group plain")
+	f(1, "is a classic group", "consume jobs --share plain")
+	f(1, "is a classic group", "group reset-offsets plain --share --all-topics --to-latest")
+	f(0, "plain jobs 0 4 4 0 - - - - GROUP TOPIC PARTITION START", "group describe late plain")
+}
+
+func TestConsumeShareRefuses(t *testing.T) {
+	f := commandsAt(t, "127.0.0.1:1") // it does not get that far
+	f(2, "give --share", "consume jobs --acknowledge reject")
+	f(2, "none of accept", "consume jobs --share q --acknowledge renew")
+	f(2, "is empty", "consume jobs --share=")
+	for _, flag := range []string{"--group g", "--partition 0", "--from start", "--read-committed"} {
+		f(2, "cannot be given with --share", "consume jobs --share q "+flag)
+	}
+}
+
+func TestGroupCommandsTakeStreamsGroups(t *testing.T) {
+	b := serve(t, t.TempDir(), "--set", "group.streams.initial.rebalance.delay.ms=0", "--set", "group.streams.assignment.interval.ms=0")
+	defer b.end(syscall.SIGTERM)
+	f := commandsAt(t, b.address)
+	f(0, "", "topic create words --partitions 2")
+	f(0, "", "a\nb\n|produce words --partition 0")
+	thread := bt.Dial(t, b.address).NewThread("count", "words")
+	bt.SettleThreads("2 active, 0 standby", thread)
+	bt.Want(t, "commit", thread.Commit(bt.Topic{Name: "words"}, 1), bt.ErrNone)
+	f(0, "count Stable streams", "group list --type streams")
+	f(0, "count words 0 1 2 1 "+thread.ID, "group describe count")
+	f(0, "words:0,words:1 "+thread.ID+" 0_0,0_1 -", "group describe count --members")
+	f(1, "it has members", "group reset-offsets count --all-topics --to-earliest --execute")
+	thread.Leave()
+	f(0, "", "group reset-offsets count --all-topics --to-earliest --execute")
+	f(0, "count words 0 0 2 2 -", "group describe count")
+	f(0, "count 1 streams sticky Empty", "group describe count --state")
+	f(0, "deleted count", "group delete count")
+}
