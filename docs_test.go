@@ -105,6 +105,8 @@ var formatPhrases = map[string]map[string]string{
 		"| %d | alter users |":             "kindAlterUsers",
 		"| %d | alter ACLs |":              "kindAlterACLs",
 		"| %d | declare protection |":      "kindDeclareProtection",
+		"| %d | commit tier |":             "kindCommitTier",
+		"| %d | forget tier |":             "kindForgetTier",
 		"| %d | claim store |":             "kindClaimStore",
 		"list of the %d topics":            "deletedTopicsMax",
 		"| %d | register broker |":         "kindRegisterBroker",
@@ -122,6 +124,11 @@ var formatPhrases = map[string]map[string]string{
 		"%d `request_percentage`":          "RequestPercentage",
 		"%d `controller_mutation_rate`":    "ControllerMutationRate",
 		"%d `connection_creation_rate`":    "ConnectionCreationRate",
+	},
+	"engine/tierformat": {
+		"trailer of %d bytes":        "TrailerSize",
+		"| 8 | version | u32 | %d |": "version",
+		"run of %d objects":          "RunObjects",
 	},
 	"node/backup": {
 		"| 4 | version | u8 | %d |": "stateVersion",

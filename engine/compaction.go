@@ -34,7 +34,7 @@ type compactionScheduler struct {
 	// reconfigured: the settings of Upkeep changed.
 	reconfigured chan struct{}
 
-	clock    clockWatch
+	clock    ClockWatch
 	throttle throttle
 	worker   *compactionWorker // nil while there is nothing to do
 	within   bool              // the fallback to compacting in this process was logged
@@ -64,7 +64,7 @@ func (c *compactionScheduler) run() {
 // look compacts what is due. Where the clock jumped, nothing is done until it can be believed: it decides about
 // tombstones.
 func (c *compactionScheduler) look(wall, mono time.Time) {
-	if !c.clock.trusted(wall, mono) {
+	if !c.clock.Trusted(wall, mono) {
 		return
 	}
 	now := wall.UnixMilli()

@@ -54,7 +54,7 @@ func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 		return p, false
 	}
 	p.ratio = float64(dirty) / float64(clean+dirty)
-	if held := sh.cleaned.held.Load(); held != 0 && held <= sh.tombstoneBound.Load() {
+	if held := sh.cleaned.held.Load(); held != 0 && held <= sh.tombstonesDroppable() {
 		return p, true
 	}
 	horizon := sh.cleaned.horizon.Load()
@@ -78,7 +78,7 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 	sh.mu.Lock()
 	// Earlier compactions removed these aborted records. Their ranges stayed until now for readers that still held them.
 	sh.transactions.trim(min(p.from, sh.Cleaned()))
-	job.TombstoneBound = sh.tombstoneBound.Load()
+	job.TombstoneBound = sh.tombstonesDroppable()
 	if job.TombstoneBound != Unreplicated || sh.replicatedEnd != Unreplicated {
 		for _, e := range sh.epochsLocked().epochList {
 			job.EpochStarts = append(job.EpochStarts, e.Start)

@@ -7,7 +7,7 @@ type expirer struct {
 	store        *Store
 	stop         chan struct{}
 	reconfigured chan struct{} // Upkeep changed
-	clock        clockWatch
+	clock        ClockWatch
 }
 
 func newExpirer(s *Store) *expirer {
@@ -36,7 +36,7 @@ func (e *expirer) run() {
 // retain applies retention to all shards.
 func (e *expirer) retain() {
 	now := e.store.opts.Now()
-	byAge := e.clock.trusted(now, time.Now())
+	byAge := e.clock.Trusted(now, time.Now())
 	if !byAge {
 		e.store.metrics.RetentionHeld.Add(1)
 		e.store.log.Warn("clock jumped: retention by age waits", "looks", e.clock.hold)

@@ -19,15 +19,15 @@ const (
 	clockHold = 3
 )
 
-// clockWatch tells jumps of the clock from the passing of time, which it measures by itself.
-type clockWatch struct {
+// ClockWatch tells jumps of the clock from the passing of time, which it measures by itself.
+type ClockWatch struct {
 	wall time.Time // the store's clock at the last look
 	mono time.Time // and the monotonic one
 	hold int
 }
 
-// trusted is called once a look and tells whether ages can be believed.
-func (c *clockWatch) trusted(wall, mono time.Time) bool {
+// Trusted is called once a look and tells whether ages can be believed.
+func (c *ClockWatch) Trusted(wall, mono time.Time) bool {
 	if !c.wall.IsZero() {
 		// Round strips the monotonic reading, so that the difference is the wall clock's.
 		moved := wall.Round(0).Sub(c.wall.Round(0)) - mono.Sub(c.mono)
@@ -44,7 +44,7 @@ func (c *clockWatch) trusted(wall, mono time.Time) bool {
 // retain deletes the shard's oldest sealed segments as far as they are too old, too many bytes, or below the
 // log start. An active segment whose newest record is too old, or that lies below the log start, is sealed
 // first, so that retention holds for idle topics too, and so is one of a shard that is to keep nothing. A follower goes by
-// the log start alone.
+// the log start alone, and so does a tiered topic.
 func (sh *Shard) retain(now int64, byAge bool) error {
 	list := sh.list.Load()
 	active := list.active()
@@ -52,7 +52,7 @@ func (sh *Shard) retain(now int64, byAge bool) error {
 		return nil
 	}
 	config := sh.config.Load()
-	deletes := config.CleanupDelete && !sh.following.Load()
+	deletes := config.CleanupDelete && !config.RemoteStorage && !sh.following.Load()
 	expired := func(s *segment) bool {
 		return byAge && deletes && config.RetentionAge >= 0 && now-s.retentionTime() > config.RetentionAge.Milliseconds()
 	}

@@ -8,6 +8,7 @@ type role struct {
 	following      atomic.Bool
 	epochStart     atomic.Int64
 	tombstoneBound atomic.Int64
+	backedUp       atomic.Int64
 	observer       atomic.Pointer[Observer]
 	successor      atomic.Pointer[Shard]
 	holdAcks       bool
@@ -119,6 +120,17 @@ func (sh *Shard) SetTombstoneBound(offset int64) {
 		return
 	}
 	sh.changeRole(func(sh *Shard, _ *deliverer) { sh.tombstoneBound.Store(offset) })
+}
+
+// SetBackedUp is SetTombstoneBound for the copy of a tiered topic in the object store. Until the first call all tombstones stay.
+func (sh *Shard) SetBackedUp(offset int64) { sh.backedUp.Store(offset) }
+
+// tombstonesDroppable returns the offset below which expired tombstones may go.
+func (sh *Shard) tombstonesDroppable() int64 {
+	if sh.config.Load().RemoteStorage {
+		return min(sh.tombstoneBound.Load(), sh.backedUp.Load())
+	}
+	return sh.tombstoneBound.Load()
 }
 
 // Tail returns the log end and the leader epoch of the last record, -1 if the log is empty. settled says that no write is

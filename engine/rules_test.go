@@ -153,12 +153,12 @@ func TestD16ProducersAreBounded(t *testing.T) {
 }
 
 func TestK14ClockJumps(t *testing.T) {
-	var c clockWatch
+	var c ClockWatch
 	wall, mono := time.Unix(1_000_000, 0), time.Unix(0, 0)
 	look := func(pass, jump time.Duration, want bool) {
 		t.Helper()
 		wall, mono = wall.Add(pass+jump), mono.Add(pass)
-		if got := c.trusted(wall, mono); got != want {
+		if got := c.Trusted(wall, mono); got != want {
 			t.Errorf("after %v and a jump of %v: trusted %v", pass, jump, got)
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 	"sync/atomic"
+
+	"millrace/engine/ondisk"
 )
 
 // segmentSet holds the segments of a shard's log. Readers take a snapshot without a lock. Changes need Shard.mu, unless
@@ -87,4 +89,37 @@ func (l *segmentList) behind(offset int64) (bytes int64) {
 		}
 	}
 	return bytes
+}
+
+// SegmentInfo describes a segment at one moment.
+type SegmentInfo struct {
+	Base, End    int64 // offsets
+	Bytes        int64 // of its appends
+	MaxTimestamp int64 // math.MinInt64: it is empty
+	Time         int64 // by which it ages, milliseconds
+	Written      int64 // when its last append was, milliseconds
+}
+
+// Segments describes the log's segments, of which the last is the active one. It does not block.
+func (r *Reader) Segments() (all []SegmentInfo) {
+	for _, s := range r.list.Load().segments {
+		all = append(all, SegmentInfo{s.base, s.next.Load(), s.published.Load() - ondisk.SegmentHeaderSize, s.maxTimestamp.Load(),
+			s.retentionTime(), s.lastWritten.Load()})
+	}
+	return all
+}
+
+// BytesFrom returns the size of the appends from the one that holds offset. Unlike Behind it is exact.
+func (r *Reader) BytesFrom(offset int64) (bytes int64, err error) {
+	list := r.list.Load()
+	for _, s := range list.segments[list.find(offset):] {
+		position := int64(ondisk.SegmentHeaderSize)
+		if offset > s.base {
+			if _, position, err = r.findAppend(new(Span), s, offset); err != nil {
+				return 0, err
+			}
+		}
+		bytes += s.published.Load() - position
+	}
+	return bytes, nil
 }

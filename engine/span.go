@@ -7,7 +7,14 @@ import (
 	"millrace/engine/model"
 )
 
-// Span is a lease on stored bytes of one segment, given by Reader.Read: whole appends and blocks, of which
+// Lease is a claim on stored bytes that are in memory and in no segment.
+type Lease interface {
+	// Place names where the bytes came from.
+	Place() string
+	Release()
+}
+
+// Span is a lease on stored bytes, given by Reader.Read or Borrow: whole appends and blocks, of which
 // the first may stand inside its append. Its owner uses it again and again; Release ends the lease. A Span
 // belongs to one goroutine at a time.
 type Span struct {
@@ -27,13 +34,23 @@ type Span struct {
 	resident   bool        // known to be
 	walk       walk        // of the read
 	resume     resumePoint // replaces the index for a read behind damage
+	lease      Lease
+	borrowed   []byte
 }
+
+// Borrow makes b[start:end] the bytes of a released span, until Release passes to the lease. The caller sets the exported fields.
+func (sp *Span) Borrow(lease Lease, b []byte, start, end int) {
+	sp.lease, sp.borrowed, sp.start, sp.end = lease, b[start:end], int64(start), int64(end)
+}
+
+// Borrowed reports whether the bytes are in no segment.
+func (sp *Span) Borrowed() bool { return sp.lease != nil }
 
 // Bytes returns the leased bytes, none where the log ends at the offset. They may be touched only while
 // Resident, or after Load, and under diskio.Guard; they are not verified.
 func (sp *Span) Bytes() []byte {
 	if sp.handle == nil {
-		return nil
+		return sp.borrowed
 	}
 	return sp.mapping.Slice(sp.start, sp.end)
 }
@@ -72,6 +89,9 @@ func (sp *Span) Place() string {
 // PlaceOf returns the segment's file and the position in it of the i-th of the bytes; "" and -1 of a span
 // without bytes.
 func (sp *Span) PlaceOf(i int) (segment string, position int64) {
+	if sp.lease != nil {
+		return sp.lease.Place(), sp.start + int64(i)
+	}
 	if sp.handle == nil {
 		return "", -1
 	}
@@ -83,5 +103,8 @@ func (sp *Span) Release() {
 	if h := sp.handle; h != nil {
 		sp.handle, sp.mapping, sp.start, sp.end, sp.resident = nil, nil, 0, 0, false
 		h.release()
+	} else if lease := sp.lease; lease != nil {
+		sp.lease, sp.borrowed, sp.start, sp.end = nil, nil, 0, 0
+		lease.Release()
 	}
 }

@@ -43,3 +43,10 @@ func (sh *Shard) Unwatch(loop int) {
 	word, bit := sh.watchers.find(loop)
 	word.And(^bit)
 }
+
+// Wake tells the watchers that something which they wait for is there, although the shard is unchanged. It does not block.
+func (sh *Shard) Wake() {
+	d := deliverer{store: sh.store}
+	d.advanced(sh)
+	d.flush()
+}

@@ -15,6 +15,7 @@ import (
 	"millrace/kafka/wire"
 	"millrace/meta/cluster"
 	"millrace/node"
+	"millrace/node/tier"
 	"millrace/node/work"
 	"millrace/perf"
 )
@@ -63,6 +64,7 @@ type fetchRequest struct {
 	connPrev *fetchRequest
 	connNext *fetchRequest
 
+	remote  bool         // some of the planned bytes are from the object store
 	planned int          // bytes
 	reply   *perf.Buffer // made on a worker
 	stream  fetchStream  // if the reply has holes
@@ -85,6 +87,7 @@ type fetchSlot struct {
 	found                  node.Partition
 	atLeader               bool  // this broker led it at some attempt
 	early                  bool  // the offset is above this follower's log end: refused only once the wait is over
+	loading                bool  // its records are on their way from the object store
 	readReplica            int32 // where the client is to read instead, -1: here
 	code                   int16
 	state                  engine.State
@@ -171,9 +174,9 @@ func (l *loop) attempt(f *fetchRequest) {
 // loopReplyMax is the largest reply that an event loop encodes itself: about a millisecond.
 const loopReplyMax = 2 << 20
 
-// due tells whether f is to be answered with so many bytes.
+// due tells whether f is to be answered with so many bytes. Waiting would not add to remote ones.
 func (f *fetchRequest) due(total int, failed bool) bool {
-	return failed || total >= f.minBytes || f.maxWait <= 0 || len(f.slots) == 0
+	return failed || total >= f.minBytes || f.remote || f.maxWait <= 0 || len(f.slots) == 0
 }
 
 // resolve finds each partition's shard and checks what is asked of it. failed tells whether any is in error.
@@ -181,7 +184,7 @@ func (d *fetchReader) resolve(f *fetchRequest) (failed bool) {
 	for i := range f.slots {
 		s := &f.slots[i]
 		s.spanBytes, s.divergesEpoch, s.recordBytes = 0, -1, 0
-		s.readReplica, s.early = -1, false
+		s.readReplica, s.early, s.loading = -1, false, false
 		f.giveWayAt(i)
 		s.check(d.lookup, f)
 		if f.rack != "" {
@@ -211,7 +214,7 @@ func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 	if s.found.Topic.Name == node.OffsetsTopic && node.IsInternal(s.found.Topic) {
 		f.loop.server.explainEmptyOffsetsTopic()
 	}
-	if s.cache = (tailcache.View{}); !f.uncached && f.e.version >= cachedFetchVersion {
+	if s.cache = (tailcache.View{}); !f.uncached && f.e.version >= cachedFetchVersion && !s.found.Log().Remote(s.offset) {
 		s.cache = s.found.Shard.ConsumerCache().View()
 	}
 	s.state, err = s.found.State(max(s.leaderEpoch, -1))
@@ -227,6 +230,8 @@ func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 	case !s.atLeader && s.offset > s.state.LogEnd: // only the leader knows whether it is out of range
 		s.code, s.early = errcode.NotLeaderOrFollower, true
 	case !s.atLeader && s.offset > s.state.HighWatermark: // this part of a follower's log may yet be truncated
+	case !s.atLeader && s.found.Log().Remote(s.offset): // only the leader reads the object store
+		s.code = errcode.NotLeaderOrFollower
 	case s.offset < s.state.LogStart:
 		s.code = errcode.OffsetOutOfRange
 	default:
@@ -255,7 +260,7 @@ func (s *fetchSlot) checkDivergence() {
 // block it touches neither disk nor pages that are not resident, and tells when that is not enough.
 func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 	left := f.maxBytes
-	f.aborted = f.aborted[:0]
+	f.aborted, f.remote = f.aborted[:0], false
 	for i := range f.slots {
 		f.giveWayAt(i)
 		s := &f.slots[i]
@@ -269,7 +274,7 @@ func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 			f.releaseSpans()
 			return 0, true
 		} else if err != nil {
-			s.code = f.loop.server.readFailed(f.place(s), err)
+			f.readFailed(s, err)
 			continue
 		}
 		limit := max(min(s.maxBytes, left), 1)
@@ -281,18 +286,18 @@ func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 		if full || s.spanOffset >= s.upTo {
 			continue
 		}
-		err := f.read(s, limit, block)
+		err := s.found.Log().Read(&s.span, s.spanOffset, s.upTo, limit, block)
 		if errors.Is(err, engine.ErrNeedsLoad) {
 			f.releaseSpans()
 			return 0, true
 		}
 		if err != nil {
 			if cached == 0 {
-				s.code = f.loop.server.readFailed(f.place(s), err)
+				f.readFailed(s, err)
 			}
 			continue
 		}
-		s.spanBytes = len(s.span.Bytes())
+		s.spanBytes, f.remote = len(s.span.Bytes()), f.remote || s.span.Borrowed()
 		total += min(s.spanBytes, limit)
 		left -= s.spanBytes
 	}
@@ -304,24 +309,30 @@ func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 func (f *fetchRequest) listAborted(s *fetchSlot, block bool) (err error) {
 	if f.readCommitted {
 		s.abortedFrom = len(f.aborted)
-		f.aborted, s.upTo, err = s.found.Shard.AppendAborted(f.aborted, s.offset, s.upTo, block)
+		f.aborted, s.upTo, err = s.found.Log().AppendAborted(f.aborted, s.offset, s.upTo, block)
 		s.abortedTo = len(f.aborted)
 	}
 	return err
 }
 
-func (f *fetchRequest) read(s *fetchSlot, limit int, block bool) error {
-	if block {
-		return s.found.Shard.Reader().ReadLoaded(&s.span, s.spanOffset, s.upTo, limit)
+// readFailed notes why a partition gives no records. Those that are being loaded are no error.
+func (f *fetchRequest) readFailed(s *fetchSlot, err error) {
+	if s.loading = err == tier.ErrLoading; !s.loading {
+		s.code = f.loop.server.readFailed(f.place(s), err)
 	}
-	if err := s.found.Shard.Reader().Read(&s.span, s.spanOffset, s.upTo, limit); err != nil {
-		return err
+}
+
+// changed reports whether a partition has more to give than when it was planned.
+func (s *fetchSlot) changed() bool {
+	log := s.found.Log()
+	if log.State() != s.state {
+		return true
 	}
-	if !s.span.Resident() {
-		s.span.Release()
-		return engine.ErrNeedsLoad
+	if !s.loading {
+		return false
 	}
-	return nil
+	defer s.span.Release()
+	return log.Read(&s.span, s.offset, s.upTo, 1, false) != tier.ErrLoading
 }
 
 // compresses tells whether any partition's records have to be compressed or unpacked.

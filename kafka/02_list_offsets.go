@@ -1,16 +1,22 @@
 package kafka
 
 import (
+	"context"
+	"slices"
+	"sync"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/engine"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
+	"millrace/node"
+	"millrace/node/tier"
 )
 
 // ListOffsets (2), versions 1 to 11: v1 one offset each, v2 isolation level, v4 leader epochs (KIP-320),
 // v7 largest timestamp (KIP-734), v8 earliest local (KIP-405), v9 latest tiered (KIP-1005), v10 timeout,
-// v11 earliest pending upload (KIP-1023). Without tiering everything is local and nothing is uploaded.
+// v11 earliest pending upload (KIP-1023).
 
 // Timestamps that stand for a place in the log instead of a time.
 const (
@@ -30,6 +36,12 @@ type listedOffset struct {
 	offset    int64
 	timestamp int64
 	epoch     int32
+	// search, if set, gives the answer. It may wait for the object store.
+	search func(context.Context) listedOffset
+}
+
+func (o listedOffset) put(answer *kmsg.ListOffsetsResponseTopicPartition) {
+	answer.ErrorCode, answer.Offset, answer.Timestamp, answer.LeaderEpoch = o.code, o.offset, o.timestamp, o.epoch
 }
 
 func nothingListed(code int16) listedOffset {
@@ -42,6 +54,7 @@ func (s *Server) listOffsets(r *call.Request) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.ListOffsetsResponse)
 	twice := repeatedPartitions(req)
 	var done call.Seen[call.PartitionName]
+	var searches []func(context.Context)
 	for i := range req.Topics {
 		in := &req.Topics[i]
 		out := kmsg.NewListOffsetsResponseTopic()
@@ -62,13 +75,41 @@ func (s *Server) listOffsets(r *call.Request) kmsg.Response {
 				found = s.listOffset(r, req, in.Topic, p)
 			}
 			answer := kmsg.NewListOffsetsResponseTopicPartition()
-			answer.Partition, answer.ErrorCode = p.Partition, found.code
-			answer.Offset, answer.Timestamp, answer.LeaderEpoch = found.offset, found.timestamp, found.epoch
+			answer.Partition = p.Partition
+			found.put(&answer)
+			if at := len(out.Partitions); found.search != nil {
+				search := found.search
+				searches = append(searches, func(ctx context.Context) { search(ctx).put(&resp.Topics[i].Partitions[at]) })
+			}
 			out.Partitions = append(out.Partitions, answer)
 		}
 		resp.Topics = append(resp.Topics, out)
 	}
-	return resp
+	if searches == nil {
+		return resp
+	}
+	s.searching.Go(func() { // not on a worker, which requests for local records need
+		s.searchAll(r.Ctx, searches)
+		r.Reply(resp)
+	})
+	return call.Pending{}
+}
+
+// searchesAtOnce bounds the partitions of one request that are searched in parallel.
+const searchesAtOnce = 8
+
+func (s *Server) searchAll(ctx context.Context, searches []func(context.Context)) {
+	ctx, cancel := context.WithTimeout(ctx, s.node.Settings().Tiering().ListOffsetsTimeout)
+	defer cancel()
+	var workers sync.WaitGroup
+	for some := range slices.Chunk(searches, (len(searches)+searchesAtOnce-1)/searchesAtOnce) {
+		workers.Go(func() {
+			for _, search := range some {
+				search(ctx)
+			}
+		})
+	}
+	workers.Wait()
 }
 
 // repeatedPartitions returns the partitions that a request names more than once.
@@ -99,7 +140,7 @@ func (s *Server) listOffset(r *call.Request, req *kmsg.ListOffsetsRequest, topic
 	if err != nil {
 		return nothingListed(errcode.Of(err))
 	}
-	sh := partition.Shard
+	sh, log := partition.Shard, partition.Log()
 	if !offsetSpecAllowed(p.Timestamp, r.Version) {
 		return nothingListed(errcode.UnsupportedVersion)
 	}
@@ -125,29 +166,54 @@ func (s *Server) listOffset(r *call.Request, req *kmsg.ListOffsetsRequest, topic
 			bound, state.LeaderEpoch, _ = sh.Tail()
 		}
 		return listedOffset{offset: bound, timestamp: -1, epoch: state.LeaderEpoch}
-	case offsetEarliest, offsetEarliestLocal:
-		return listedOffset{offset: state.LogStart, timestamp: -1, epoch: epochOf(sh, state.LogStart, state)}
-	case offsetLatestTiered, offsetEarliestPending:
-		return nothingListed(errcode.None)
+	case offsetEarliest, offsetEarliestLocal, offsetLatestTiered, offsetEarliestPending:
+		return listBound(partition, state, p.Timestamp)
 	}
 	if state.LogStart >= bound {
 		return notFound
 	}
-	offset, timestamp, epoch, found, err := lookUpTime(sh, p.Timestamp)
-	switch {
-	case err != nil:
-		return nothingListed(s.readFailed(readPlace{topic: topic, partition: p.Partition, offset: -1}, err))
-	case !found || offset >= bound:
-		return notFound
+	search := func(ctx context.Context) listedOffset {
+		found, err := lookUpTime(ctx, log, p.Timestamp)
+		switch {
+		case err != nil:
+			return nothingListed(s.readFailed(readPlace{topic: topic, partition: p.Partition, offset: -1}, err))
+		case found == nil || found.Offset >= bound:
+			return notFound
+		}
+		return listedOffset{offset: found.Offset, timestamp: found.Timestamp, epoch: found.LeaderEpoch}
 	}
-	return listedOffset{offset: offset, timestamp: timestamp, epoch: epoch}
+	if log.Evicted() {
+		return listedOffset{search: search}
+	}
+	return search(r.Ctx)
 }
 
-func lookUpTime(sh *engine.Shard, timestamp int64) (offset, at int64, epoch int32, found bool, err error) {
-	if timestamp == offsetMaxTimestamp {
-		return sh.Reader().MaxTimestamp()
+// listBound answers with a bound of the log or of its remote part.
+func listBound(p node.Partition, state engine.State, spec int64) listedOffset {
+	log := p.Log()
+	offset, t := state.LogStart, log.Tier()
+	switch {
+	case spec == offsetEarliest:
+	case spec == offsetEarliestLocal:
+		offset = max(offset, p.Shard.State().LogStart)
+	case spec == offsetLatestTiered && t.Holds():
+		return listedOffset{offset: t.End - 1, timestamp: -1, epoch: t.LastEpoch}
+	case spec == offsetEarliestPending && p.Config.RemoteStorage:
+		offset = max(offset, t.End)
+	default:
+		return nothingListed(errcode.None)
 	}
-	return sh.Reader().OffsetForTimestamp(timestamp)
+	if log.Remote(offset) { // its epoch is not worth a request to the store
+		return listedOffset{offset: offset, timestamp: -1, epoch: -1}
+	}
+	return listedOffset{offset: offset, timestamp: -1, epoch: epochOf(p.Shard, offset, state)}
+}
+
+func lookUpTime(ctx context.Context, log tier.Log, timestamp int64) (*tier.Found, error) {
+	if timestamp == offsetMaxTimestamp {
+		return log.MaxTimestamp(ctx)
+	}
+	return log.OffsetForTimestamp(ctx, timestamp)
 }
 
 // offsetSpecAllowed tells whether a version knows what a negative timestamp stands for.

@@ -33,7 +33,7 @@ func (s *Server) workerAPIs() []api {
 	metadata.inPlace = func() kmsg.Request { return new(metadataRequest) }
 	return []api{
 		row(2, "ListOffsets", 1, 11, 6, onTopics(acl.Describe), s.listOffsets,
-			"-4 from v8, -5 from v9, -6 from v11; without tiering -4 is the log start, -5 and -6 answer offset -1"),
+			"-4 from v8, -5 from v9, -6 from v11; of a topic that is not tiered -4 is the log start, -5 and -6 answer offset -1"),
 		metadata,
 		later(8, "OffsetCommit", 2, 10, 8, onGroup(acl.Read).and(onTopics(acl.Read)), s.groups.OffsetCommit, "v10 names topics by id"),
 		row(9, "OffsetFetch", 1, 10, 6, onEach(acl.Describe, "each group and its topics"), s.groups.OffsetFetch, "several groups from v8, topics by id in v10"),

@@ -28,7 +28,7 @@ type readPlace struct {
 	offset    int64 // -1: not by offset
 	segment   string
 	position  int64
-	shard     *engine.Shard // nil: not by offset
+	shard     *engine.Shard // nil: not by offset, or not local
 }
 
 // readFailed notes that a read of stored bytes failed and returns the code to answer.

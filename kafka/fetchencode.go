@@ -182,5 +182,9 @@ func (f *fetchRequest) putThrottle(reply []byte, milliseconds int32) {
 }
 
 func (f *fetchRequest) place(s *fetchSlot) readPlace {
-	return readPlace{topic: s.found.Topic.Name, partition: s.partition, offset: s.offset, shard: s.found.Shard}
+	p := readPlace{topic: s.found.Topic.Name, partition: s.partition, offset: s.offset}
+	if !s.found.Log().Remote(s.offset) {
+		p.shard = s.found.Shard
+	}
+	return p
 }

@@ -44,7 +44,8 @@ func (s *fetchSlot) steer(f *fetchRequest) {
 				s.state = engine.State{HighWatermark: -1, LastStable: -1, LogStart: -1}
 			}
 		}
-	case s.serves() && s.atLeader && f.rack != n.Config.Rack && s.offset <= s.state.HighWatermark && !n.CutOff():
+	case s.serves() && s.atLeader && f.rack != n.Config.Rack && s.offset <= s.state.HighWatermark && !n.CutOff() &&
+		!s.found.Log().Remote(s.offset):
 		image, p := n.Image(), s.found.Topic.Partition(s.partition)
 		for _, id := range p.Replicas {
 			if b := image.Broker(id); b != nil && b.Rack == f.rack && slices.Contains(p.ISR, id) {

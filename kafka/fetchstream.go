@@ -42,7 +42,7 @@ type fetchStream struct {
 // streams reports whether the span of s is sent while it is encoded.
 func (f *fetchRequest) streams(s *fetchSlot) bool {
 	h := &s.span.Header
-	if f.planned <= streamReplyMin || f.wide || s.spanBytes < streamSpanMin || h.Packed() {
+	if f.planned <= streamReplyMin || f.wide || s.spanBytes < streamSpanMin || h.Packed() || s.span.Borrowed() {
 		return false
 	}
 	perOffset := float64(h.Length) / float64(h.LastOffset-h.BaseOffset+1)
@@ -118,8 +118,8 @@ func (t *fetchStream) encode(s *fetchSlot) *perf.Buffer {
 	if s.span.Len() > loopReplyMax {
 		return nil // a huge record, which is for a worker
 	}
-	if now := shard.State(); now.LeaderEpoch != s.state.LeaderEpoch || now.HighWatermark < s.upTo {
-		return nil // the log may have been truncated
+	if now := shard.State(); now.LeaderEpoch != s.state.LeaderEpoch || now.HighWatermark < s.upTo || now.LogStart > h.offset {
+		return nil // the log may have been truncated, or the read has skipped an evicted segment
 	}
 	c := &l.encoder
 	c.in = recordbatch.Input{Span: s.span.Bytes(), AtBlock: s.span.AtBlock, Header: s.span.Header, Identity: shard.Identity(),

@@ -59,7 +59,7 @@ func (l *loop) poll(f *fetchRequest) {
 	// What moved between planning and watching is told by nobody.
 	for i := range watched {
 		s := &watched[i]
-		if s.found.Shard != nil && s.found.Shard.State() != s.state {
+		if s.found.Shard != nil && s.changed() {
 			l.unpoll(f)
 			l.attempt(f)
 			return

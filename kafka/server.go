@@ -42,6 +42,7 @@ type Server struct {
 	strangers   atomic.Int32 // connections that have yet to log in
 	loginSteps  sync.WaitGroup
 	enrolling   sync.WaitGroup  // Produce requests that ask the transaction coordinator
+	searching   sync.WaitGroup  // look-ups by time that wait for the object store
 	serving     context.Context // ends at Drain
 	stopServing context.CancelFunc
 
@@ -130,6 +131,7 @@ func (s *Server) Close() {
 	s.metadataCatchUp.rounds.Wait()
 	s.node.Work.Wait()
 	s.enrolling.Wait()
+	s.searching.Wait()
 	s.transactions.Wait()
 	s.delivery.Close()
 }

@@ -9,6 +9,7 @@ import (
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/node/auth"
+	"millrace/node/tier"
 )
 
 const (
@@ -66,12 +67,22 @@ type Partition struct {
 	Leader      int32
 	LeaderEpoch int32
 	UnderMinISR bool // acks=all is refused
+
+	tiers *tier.Service // nil unless the topic is tiered
+}
+
+// Log returns the partition's whole log, which is what readers use. The shard has only the local part.
+func (p Partition) Log() tier.Log { return p.tiers.Log(p.Shard, p.tiers != nil) }
+
+// Log is Partition.Log for any replica.
+func (n *Node) Log(shard *engine.Shard) tier.Log {
+	return n.Tier.Log(shard, shard.Config().RemoteStorage)
 }
 
 // State reads the watermarks and checks the leader epoch that the client knows; -1 is unchecked (KIP-320). The errors
 // are the engine's: ErrShardDeleted, ErrStorage, ErrFencedEpoch, ErrUnknownEpoch.
 func (p Partition) State(knownEpoch int32) (engine.State, error) {
-	switch state := p.Shard.State(); {
+	switch state := p.Log().State(); {
 	case state.Deleted:
 		return state, engine.ErrShardDeleted
 	case state.Quarantined:
@@ -127,6 +138,9 @@ func (l *Lookup) Partition(topic TopicRef, index int32) (Partition, error) {
 	}
 	p := Partition{Topic: v.topic, Config: v.config, LeaderEpoch: assigned.LeaderEpoch, UnderMinISR: assigned.UnderMinISR(v.minISR),
 		Leader: l.node.LeaderOf(model.ShardID{Topic: v.topic.ID, Partition: index}, assigned)}
+	if v.config.RemoteStorage {
+		p.tiers = l.node.Tier
+	}
 	if p.Leader == l.node.ID {
 		if shard := l.shard(v, index); shard != nil && shard.Leads() {
 			p.Shard = shard

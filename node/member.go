@@ -43,7 +43,7 @@ func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.
 		Address: n.peerAddress, Shard: n.reconciler.shard, Settings: n.Settings, Traits: n.traits, Logger: n.Logger})
 	n.Cluster.Between(func(image *cluster.Image) {
 		n.Replication = replication.New(replication.Options{Session: n.session, Config: n.Config.Cluster, Peers: n.Peers,
-			Address: n.peerAddress, Shard: n.reconciler.shard, Controller: n.Controller, Logger: n.Logger})
+			Address: n.peerAddress, Shard: n.reconciler.shard, Tier: n.Tier, Controller: n.Controller, Logger: n.Logger})
 		n.Replication.Apply(everyTopic(image), n.Settings())
 	})
 	return nil
@@ -148,9 +148,10 @@ func (n *Node) Leave(ctx context.Context) bool {
 	return true
 }
 
-// StopPeers ends all calls, and what Join started.
+// StopPeers ends all calls, the work on the object store, and what Join started.
 func (n *Node) StopPeers() {
 	defer n.RPC.Close()
+	defer n.Tier.Close()
 	if n.Replication != nil {
 		n.Control.Close()
 		n.Replication.Close()

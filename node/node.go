@@ -19,10 +19,11 @@ import (
 	"millrace/node/quota"
 	"millrace/node/replication"
 	"millrace/node/rpc"
+	"millrace/node/tier"
 	"millrace/node/work"
 )
 
-// Options are the parts that a Node is made of. All but Peers and Audit are required.
+// Options are the parts that a Node is made of. All but Peers, Bucket and Audit are required.
 type Options struct {
 	Config     *config.Broker     // as read at the start; Node.Settings has what can change
 	Advertised []cluster.Endpoint // one per listener
@@ -31,6 +32,7 @@ type Options struct {
 	Controller *cluster.Client // proposes changes of Cluster
 	Raft       *meta.Node
 	Peers      *peer.Network // nil for a broker alone
+	Bucket     tier.Bucket   // nil without an object store
 	Logger     *slog.Logger
 	Audit      *slog.Logger // default: Logger
 }
@@ -45,6 +47,7 @@ type Node struct {
 	Clients     Clients
 	Work        *work.Scheduler
 	RPC         *rpc.Endpoint
+	Tier        *tier.Service
 
 	// Set by Join; nil for a broker alone.
 	Control     *control.Agent
@@ -78,6 +81,8 @@ func New(o Options) *Node {
 	n.RPC = rpc.New(rpc.Options{NodeID: n.ID, Image: n.Image, Controller: n.ControllerID, Peers: o.Peers, Address: n.peerAddress,
 		Timeout: max(o.Config.Cluster.SessionTimeout, time.Second)}) // a single broker takes any session timeout
 	n.reconciler = newReconciler(n)
+	n.Tier = tier.New(tier.Options{Config: o.Config, Bucket: o.Bucket, Alone: !n.Clustered(), Controller: o.Controller,
+		Controls: func() bool { return n.ControllerID() == n.ID }, Settings: n.Settings, Shard: n.reconciler.shard, Logger: o.Logger})
 	o.Cluster.OnChange(n.onChange)
 	return n
 }
@@ -89,6 +94,7 @@ func (n *Node) onChange(d cluster.Delta) {
 		n.resolveSettings(d.Image)
 	}
 	n.reconciler.apply(d, n.Settings())
+	n.Tier.Apply(d)
 	if n.Replication != nil {
 		n.Replication.Apply(d, n.Settings())
 	}
@@ -109,6 +115,7 @@ func everyTopic(image *cluster.Image) cluster.Delta {
 
 // Close waits for queued deletions of shards. Call it before the directories are closed.
 func (n *Node) Close() {
+	n.Tier.Close()
 	n.reconciler.close()
 	n.Access.Close()
 }

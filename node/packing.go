@@ -25,6 +25,9 @@ func (n *Node) CheckLevel(configs map[string]string) error {
 	if name := config.OfStreamsGroups(configs); name != "" && n.Image().Level < cluster.LevelStreamsGroups {
 		return n.Image().Require(cluster.LevelStreamsGroups, name)
 	}
+	if config.Tiered(configs) && n.Image().Level < cluster.LevelTiering {
+		return n.Image().Require(cluster.LevelTiering, config.RemoteStorage)
+	}
 	if _, set := configs[config.KeepCompressed]; !set {
 		return nil
 	}

@@ -75,17 +75,29 @@ func (r *reconciler) ensure(t *cluster.Topic, partition int32, settings *config.
 		return
 	}
 	if sh := r.node.Dirs.Shard(id); sh != nil {
-		if !r.node.Clustered() { // in a cluster replication gives the roles
-			sh.Lead(epoch, engine.Unreplicated)
-		}
 		sh.SetConfig(settings)
+		r.leadAlone(sh, epoch)
 		return
 	}
 	if _, err := r.node.Dirs.Ensure(id, engine.ShardSpec{TopicName: t.Name, LeaderEpoch: epoch, Config: settings, Replicated: r.node.Clustered()}, !r.started); err != nil {
 		// Clients get an error for this partition; the others go on.
 		r.node.Logger.Error("partition cannot be served", "topic", t.Name, "partition", partition, "shard", id.String(), "err", err)
 	}
+	if sh := r.node.Dirs.Shard(id); sh != nil && settings.RemoteStorage {
+		r.leadAlone(sh, epoch)
+	}
 	r.later(func() { r.made = true })
+}
+
+// leadAlone gives a single broker's shard its role. In a cluster replication does.
+func (r *reconciler) leadAlone(sh *engine.Shard, epoch int32) {
+	switch {
+	case r.node.Clustered():
+	case r.node.Tier.Ready(sh):
+		sh.Lead(epoch, engine.Unreplicated)
+	case sh.Leads(): // package tier has it lead again
+		sh.Follow(epoch)
+	}
 }
 
 func (r *reconciler) drop(id model.ShardID) {

@@ -9,6 +9,7 @@ import (
 
 	"millrace/engine"
 	"millrace/node/partition"
+	"millrace/node/tier"
 )
 
 // windowBytesMax is where a step backwards is given up for a shorter one: logs are read forwards, and the records of a window
@@ -18,6 +19,7 @@ const windowBytesMax = 8 * readBytes
 // merge is one node's work on a browseQuery.
 type merge struct {
 	*sieve
+	request  context.Context // outlasts that of the sieve, which bounds decoding
 	q        *browseQuery
 	reader   partition.Reader
 	deadline time.Time
@@ -27,9 +29,9 @@ type merge struct {
 // contribute costs little.
 type track struct {
 	partition int32
-	shard     *engine.Shard
-	at, end   int64 // positions: how far it has read, and where the log ends in the order of the query
-	step      int64 // records
+	log       tier.Log // without a shard if it is not served here
+	at, end   int64    // positions: how far it has read, and where the log ends in the order of the query
+	step      int64    // records
 	matches   []record
 	frontier  int64 // the timestamp of the last record read
 	placed    bool  // frontier is known
@@ -45,13 +47,16 @@ func (t *track) head() (timestamp int64, isRecord, more bool) {
 // ownRun merges this node's replicas until it has enough records or has used up the bounds of a search. A first record of each
 // partition is read regardless, since the order is unknown without it.
 func (v *view) ownRun(ctx context.Context, q browseQuery) run {
-	ctx, cancel := withDecodeTimeout(ctx)
+	decoding, cancel := withDecodeTimeout(ctx)
 	defer cancel()
-	m := &merge{sieve: v.newSieve(ctx, q.Search, shownBytesMax), q: &q, reader: partition.Reader{Pool: v.Pool}}
+	m := &merge{sieve: v.newSieve(decoding, q.Search, shownBytesMax), request: ctx, q: &q, reader: partition.Reader{Pool: v.Pool}}
 	out := run{Positions: map[int32]int64{}, Failed: map[int32]string{}}
 	var tracks []*track
 	for _, i := range slices.Sorted(maps.Keys(q.Positions)) {
-		t := &track{partition: i, shard: v.readable(q.Topic, i), step: 1}
+		t := &track{partition: i, step: 1}
+		if shard := v.readable(q.Topic, i); shard != nil {
+			t.log = v.Log(shard)
+		}
 		if err := m.begin(t); err != nil {
 			out.Failed[i] = err.Error()
 		} else {
@@ -92,12 +97,12 @@ func (m *merge) spent() bool {
 
 // begin places a track within its log, and reads up to its first record.
 func (m *merge) begin(t *track) (err error) {
-	if t.shard == nil {
+	if t.log.Shard == nil {
 		return errors.New("it is not served by its leader")
 	}
-	state := t.shard.State()
+	state := t.log.State()
 	if t.at = m.q.Positions[t.partition]; t.at == unplaced {
-		if t.at, err = m.q.startIn(t.shard, state); err != nil {
+		if t.at, err = m.q.startIn(m.request, t.log, state); err != nil {
 			return err
 		}
 	}
@@ -113,14 +118,14 @@ func (m *merge) begin(t *track) (err error) {
 }
 
 // startIn returns the first position in a partition. Backwards, Time and Offset are the last to be included.
-func (q *browseQuery) startIn(sh *engine.Shard, state engine.State) (int64, error) {
+func (q *browseQuery) startIn(ctx context.Context, log tier.Log, state engine.State) (int64, error) {
 	var behind int64
 	if q.Newest {
 		behind = 1
 	}
 	switch {
 	case q.Time != nil:
-		return offsetAt(sh, state, *q.Time+behind)
+		return offsetAt(ctx, log, state, *q.Time+behind)
 	case q.Offset != nil:
 		return min(*q.Offset+behind, state.HighWatermark), nil
 	case q.Newest:
@@ -172,7 +177,7 @@ func (m *merge) advance(t *track) error {
 	undecoded := m.undecoded
 	for next < to && !w.interrupted {
 		var err error
-		if next, err = scanOnce(&m.reader, t.shard, next, to, w); err != nil {
+		if next, err = scanOnce(m.request, &m.reader, t.log, next, to, w); err != nil {
 			return err
 		}
 	}
@@ -180,7 +185,7 @@ func (m *merge) advance(t *track) error {
 		t.step, m.scanned, m.undecoded = max((to-next)/2, 1), m.scanned-w.count, undecoded
 		return nil
 	}
-	if err := markTransactions(t.shard, w.matches, next); err != nil {
+	if err := markTransactions(m.request, t.log, w.matches, next); err != nil {
 		return err
 	}
 	t.step, t.matches = min(2*t.step, 1<<40), w.matches // where compaction has left a gap, the steps keep growing

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"context"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"millrace/engine/model"
 	"millrace/node"
 	"millrace/node/partition"
+	"millrace/node/tier"
 )
 
 // Bounds of one look at records. A look that reaches one says where it ended, and the next goes on there.
@@ -154,8 +156,9 @@ func (v *view) ownRecords(p *parameters) (any, error) {
 	if p.fault != nil {
 		return nil, p.fault
 	}
-	state := sh.State()
-	from, err := v.startOf(p, sh, state)
+	log := v.Log(sh)
+	state := log.State()
+	from, err := v.startOf(p, log, state)
 	if err != nil || p.fault != nil {
 		return nil, err
 	}
@@ -163,8 +166,8 @@ func (v *view) ownRecords(p *parameters) (any, error) {
 	ctx, cancel := withDecodeTimeout(p.ctx)
 	defer cancel()
 	scan := &recordScan{sieve: v.newSieve(ctx, p.text("search"), most), answer: out, limit: int(limit), reader: partition.Reader{Pool: v.Pool}}
-	if err = scan.fill(sh); err == nil {
-		err = markTransactions(sh, out.Records, out.Next)
+	if err = scan.fill(p.ctx, log); err == nil {
+		err = markTransactions(p.ctx, log, out.Records, out.Next)
 	}
 	if err != nil {
 		if errors.Is(err, engine.ErrOffsetOutOfRange) || errors.Is(err, engine.ErrShardDeleted) {
@@ -190,7 +193,7 @@ func (v *view) readable(topic model.TopicID, number int32) *engine.Shard {
 }
 
 // startOf returns the offset to begin at, within the log.
-func (v *view) startOf(p *parameters, sh *engine.Shard, state engine.State) (int64, error) {
+func (v *view) startOf(p *parameters, log tier.Log, state engine.State) (int64, error) {
 	if !p.has("time") {
 		// Below 0 it counts from the end.
 		offset := p.number("offset", state.LogStart, math.MinInt64, math.MaxInt64)
@@ -202,23 +205,23 @@ func (v *view) startOf(p *parameters, sh *engine.Shard, state engine.State) (int
 	if p.has("offset") {
 		return 0, refusef(http.StatusBadRequest, "offset and time are two places to begin at: give one")
 	}
-	return offsetAt(sh, state, p.number("time", 0, math.MinInt64, math.MaxInt64))
+	return offsetAt(p.ctx, log, state, p.number("time", 0, math.MinInt64, math.MaxInt64))
 }
 
 // offsetAt returns the offset of the first record that is not older than a time, or the high watermark.
-func offsetAt(sh *engine.Shard, state engine.State, unixMilli int64) (int64, error) {
-	offset, _, _, found, err := sh.Reader().OffsetForTimestamp(unixMilli)
-	if err != nil || !found {
+func offsetAt(ctx context.Context, log tier.Log, state engine.State, unixMilli int64) (int64, error) {
+	found, err := log.OffsetForTimestamp(ctx, unixMilli)
+	if err != nil || found == nil {
 		return state.HighWatermark, err
 	}
-	return min(max(offset, state.LogStart), state.HighWatermark), nil
+	return min(max(found.Offset, state.LogStart), state.HighWatermark), nil
 }
 
 // fill takes records until one of the bounds is reached.
-func (s *recordScan) fill(sh *engine.Shard) (err error) {
+func (s *recordScan) fill(ctx context.Context, log tier.Log) (err error) {
 	a, deadline := s.answer, time.Now().Add(searchTimeMax)
 	for a.Next = a.From; a.Next < a.HighWatermark && !s.full() && s.ctx.Err() == nil && time.Now().Before(deadline); {
-		if a.Next, err = scanOnce(&s.reader, sh, a.Next, a.HighWatermark, s); err != nil {
+		if a.Next, err = scanOnce(ctx, &s.reader, log, a.Next, a.HighWatermark, s); err != nil {
 			return fmt.Errorf("topic %s partition %d %w", a.Topic, a.Partition, err)
 		}
 	}
@@ -227,8 +230,11 @@ func (s *recordScan) fill(sh *engine.Shard) (err error) {
 }
 
 // scanOnce visits the first records of a range that is not empty, and returns the offset behind them.
-func scanOnce(r *partition.Reader, sh *engine.Shard, from, to int64, v partition.Visitor) (int64, error) {
-	next, err := r.Scan(sh, partition.Scan{From: from, To: to, BytesMax: readBytes, Blocking: true}, v)
+func scanOnce(ctx context.Context, r *partition.Reader, log tier.Log, from, to int64, v partition.Visitor) (next int64, err error) {
+	err = log.Await(ctx, func() (err error) {
+		next, err = r.Scan(log, partition.Scan{From: from, To: to, BytesMax: readBytes, Blocking: true}, v)
+		return err
+	})
 	if err == nil && next <= from {
 		err = errors.New("the read made no progress")
 	}
@@ -277,12 +283,12 @@ const committed = "committed"
 
 // markTransactions marks the records of open and of aborted transactions. The open ones are read first, so that one which is
 // aborted in between is not taken for committed. The records ascend, and are below end.
-func markTransactions(sh *engine.Shard, records []record, end int64) (err error) {
+func markTransactions(ctx context.Context, log tier.Log, records []record, end int64) (err error) {
 	if len(records) == 0 {
 		return nil
 	}
 	firstOpen := map[int64]int64{}
-	for _, o := range sh.OpenTransactions() {
+	for _, o := range log.Shard.OpenTransactions() {
 		firstOpen[o.ProducerID] = o.First
 	}
 	var aborted []model.Aborted
@@ -293,7 +299,10 @@ func markTransactions(sh *engine.Shard, records []record, end int64) (err error)
 			continue
 		}
 		if r.Offset >= known {
-			if aborted, known, err = sh.AppendAborted(aborted[:0], r.Offset, end, true); err != nil {
+			if err := log.Await(ctx, func() (err error) {
+				aborted, known, err = log.AppendAborted(aborted[:0], r.Offset, end, true)
+				return err
+			}); err != nil {
 				return err
 			}
 		}

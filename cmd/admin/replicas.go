@@ -64,7 +64,7 @@ func (v *view) ownReplicas(r partitionRange) map[int32]replicaFigures {
 	for i := range min(r.To-r.From, listMax) {
 		id := model.ShardID{Topic: r.Topic, Partition: r.From + i}
 		if shard := v.Dirs.Shard(id); shard != nil {
-			s := shard.State()
+			s := v.Log(shard).State()
 			own[id.Partition] = replicaFigures{s.LogStart, s.HighWatermark, s.LastStable, s.LogEnd, shard.Size(), s.Quarantined, followerLags(v.Node, id)}
 		}
 	}
@@ -126,7 +126,7 @@ func (v *view) ownSum(t *cluster.Topic, selected func(leader int32) bool) (sum t
 			continue
 		}
 		if shard := v.Replica(t.ID, int32(i)); shard != nil {
-			s := shard.State()
+			s := v.Log(shard).State()
 			sum.add(topicSum{1, shard.Size(), s.HighWatermark - s.LogStart, s.HighWatermark})
 		}
 	}

@@ -30,6 +30,7 @@ import (
 	"millrace/node/datadir"
 	"millrace/node/membership"
 	"millrace/node/partition"
+	"millrace/node/tier"
 	"millrace/perf"
 )
 
@@ -248,7 +249,11 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 	if err := checkStatic(b.machine.Image(), b.config); err != nil {
 		return err
 	}
-	b.node = node.New(node.Options{Config: b.config, Advertised: endpoints, Dirs: &b.dirs, Cluster: b.machine,
+	var bucket tier.Bucket
+	if b.objects.bucket != nil {
+		bucket = b.objects.bucket
+	}
+	b.node = node.New(node.Options{Bucket: bucket, Config: b.config, Advertised: endpoints, Dirs: &b.dirs, Cluster: b.machine,
 		Controller: cluster.NewClient(b.meta, clusterMachine, b.machine), Raft: b.meta, Peers: b.peers, Logger: b.log, Audit: b.access.audit})
 	b.node.OnSettings(b.setLogLevels)
 	if err := b.node.RemoveOrphans(); err != nil {

@@ -169,3 +169,8 @@ func (h *AppendHeader) check() error {
 
 // IsHeader tells whether b may begin with an append header. It looks at the magic only: Parse verifies.
 func IsHeader(b []byte) bool { return len(b) >= HeaderSize && binary.BigEndian.Uint16(b[4:]) == Magic }
+
+// PeekAppend returns the length and the last offset of the append at the start of b, which was verified before.
+func PeekAppend(b []byte) (length int, lastOffset int64) {
+	return int(binary.BigEndian.Uint32(b[16:])), int64(binary.BigEndian.Uint64(b[40:]))
+}

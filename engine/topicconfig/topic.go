@@ -34,6 +34,11 @@ type Topic struct {
 	RetentionBytes  int64         // of a partition; 0 deletes the active segment too; negative: no limit
 	FileDeleteDelay time.Duration // from a segment's removal from the log until its file is deleted
 
+	RemoteStorage       bool          // records go to the object store; node/tier applies retention, not the engine
+	RemoteCopyDisabled  bool          // no more are uploaded
+	LocalRetentionAge   time.Duration // of uploaded segments; negative: no limit
+	LocalRetentionBytes int64         // of the local log, as far as it is uploaded; negative: no limit
+
 	CleanupCompact         bool          // keeps the last record of each key in sealed segments
 	DeleteRetention        time.Duration // of a tombstone, from the first compaction that met it
 	MinCleanableDirtyRatio float64       // compaction waits until more than this share of the log is dirty

@@ -76,7 +76,7 @@ func deleteRecordsOf(r *call.Request, name call.PartitionName, offset int64) (in
 	if offset < 0 || offset > state.HighWatermark {
 		return -1, errcode.OffsetOutOfRange
 	}
-	logStart, err := p.Shard.DeleteRecords(offset)
+	logStart, err := p.Log().DeleteRecords(r.Ctx, offset)
 	if err != nil {
 		return -1, errcode.Of(err)
 	}

@@ -152,7 +152,7 @@ func (b *letterBatch) add(due queue.Letter) error {
 			next = min(next, start)
 		} else if b.config.CopyRecord || b.config.CopyHeaders {
 			var err error
-			if next, err = b.reader.Scan(b.p.found.Shard, partition.Scan{From: b.at, To: due.Next, BytesMax: b.bytesMax, Blocking: true}, b); err != nil {
+			if next, err = b.reader.Scan(b.p.log(), partition.Scan{From: b.at, To: due.Next, BytesMax: b.bytesMax, Blocking: true}, b); err != nil {
 				return err
 			}
 		}

@@ -174,9 +174,13 @@ func (p *Partition) firstWindow() (*queue.Window, error) {
 	case c.Reset == config.ResetByDuration:
 		since -= c.ResetDuration.Milliseconds()
 	}
-	offset, _, _, found, err := p.found.Shard.Reader().OffsetForTimestamp(max(since, 0))
-	if !found {
-		offset = state.HighWatermark
+	// Other share-partitions wait meanwhile. What the object store sends later is cached for the next attempt.
+	ctx, cancel := context.WithTimeout(p.service.ctx, loadRetry)
+	defer cancel()
+	offset := state.HighWatermark
+	found, err := p.log().OffsetForTimestamp(ctx, max(since, 0))
+	if found != nil {
+		offset = found.Offset
 	}
 	return queue.New(min(offset, state.HighWatermark)), err
 }

@@ -11,6 +11,7 @@ import (
 	"millrace/meta/config"
 	"millrace/node"
 	"millrace/node/queue"
+	"millrace/node/tier"
 )
 
 // Partition is a share-partition, for one leader epoch and one state epoch.
@@ -104,7 +105,10 @@ func (p *Partition) releaseOwner(member string) {
 	}
 }
 
-func (p *Partition) logState() engine.State { return p.found.Shard.State() }
+// log does not go by found.Config, since the topic may have become tiered meanwhile.
+func (p *Partition) log() tier.Log { return p.service.o.Node.Log(p.found.Shard) }
+
+func (p *Partition) logState() engine.State { return p.log().State() }
 
 // limitLocked returns the first offset that cannot be delivered yet.
 func (p *Partition) limitLocked(state engine.State) int64 {

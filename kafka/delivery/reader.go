@@ -8,6 +8,7 @@ import (
 	"millrace/engine/model"
 	"millrace/kafka/recordbatch"
 	"millrace/node/queue"
+	"millrace/node/tier"
 	"millrace/perf"
 )
 
@@ -76,7 +77,7 @@ type turn struct {
 }
 
 // Take adds records of p to f, and only those that it acquires. An error is returned only if it got none: ErrNeedsDisk,
-// ErrNeedsCPU, or the engine's.
+// ErrNeedsCPU, or the engine's. Records that are being loaded from the object store are none: the waiters are woken for them.
 func (r *Reader) Take(p *Partition, at *Place, f *Fetch, effort Effort) (err error) {
 	r.turn = turn{p: p, f: f, effort: effort, own: len(f.Acquired)}
 	for err == nil && !r.full && !r.delivered() {
@@ -96,7 +97,7 @@ func (r *Reader) Take(p *Partition, at *Place, f *Fetch, effort Effort) (err err
 		}
 		r.settle()
 	}
-	if r.delivered() {
+	if r.delivered() || err == tier.ErrLoading {
 		err = nil // the next fetch meets it again
 	}
 	r.turn = turn{}
@@ -153,7 +154,7 @@ func (r *Reader) Offers(p *Partition, at *Place, f *Fetch, enough int) int {
 		return 0
 	}
 	defer r.span.Release()
-	if p.found.Shard.Reader().Read(&r.span, offset, limit, 2*enough) != nil {
+	if p.log().Read(&r.span, offset, limit, 2*enough, false) != nil || r.span.Borrowed() {
 		return enough
 	}
 	return int(int64(r.span.Len()) * count / (limit - offset))
@@ -189,24 +190,18 @@ func (r *Reader) step(c *queue.Claim) error {
 
 // read leases the stored bytes from r.at on, and returns how far they may be served.
 func (r *Reader) read(next int64) (upTo int64, err error) {
-	shard, block := r.p.found.Shard, r.effort > OnLoop
+	log, block := r.p.log(), r.effort > OnLoop
 	// The list comes first: the shard forgets a transaction once its records are gone, but a span would keep them.
 	if upTo, r.aborted = next, r.aborted[:0]; r.committed {
-		r.aborted, upTo, err = shard.AppendAborted(r.aborted, r.at, next, block)
+		r.aborted, upTo, err = log.AppendAborted(r.aborted, r.at, next, block)
 	}
 	recordBytes := r.p.recordBytes.Load()
 	if recordBytes == 0 {
 		recordBytes = guessedRecordBytes
 	}
 	size := int(min((upTo-r.at)*(recordBytes+recordBytes/2), int64(r.f.Bytes)))
-	switch {
-	case err != nil:
-	case block:
-		err = shard.Reader().ReadLoaded(&r.span, r.at, upTo, size)
-	default:
-		if err = shard.Reader().Read(&r.span, r.at, upTo, size); err == nil && !r.span.Resident() {
-			err = engine.ErrNeedsLoad
-		}
+	if err == nil {
+		err = log.Read(&r.span, r.at, upTo, size, block)
 	}
 	if errors.Is(err, engine.ErrNeedsLoad) {
 		err = ErrNeedsDisk

@@ -9,6 +9,7 @@ import (
 	"millrace/engine/model"
 	"millrace/node"
 	"millrace/node/partition"
+	"millrace/node/tier"
 	"millrace/node/rpc"
 )
 
@@ -106,7 +107,7 @@ func (l *Log) scan(t tenure) (map[string]*Entry, error) {
 			l.pause(time.Millisecond)
 			continue
 		}
-		next, err := reader.Scan(t.shard, partition.Scan{From: offset, To: state.LogEnd, BytesMax: loadReadBytes, Blocking: true}, v)
+		next, err := reader.Scan(tier.Log{Shard: t.shard}, partition.Scan{From: offset, To: state.LogEnd, BytesMax: loadReadBytes, Blocking: true}, v)
 		if err != nil {
 			return nil, err
 		} else if v.err != nil {

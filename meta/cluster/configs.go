@@ -46,6 +46,9 @@ func (t *transaction) alterTopic(r *ResourceConfigs) Outcome {
 	if o := cmp.Or(topic.CheckMirrorConfigs(r.Configs), t.checkClaims(r.Name, r.Configs)); o.Failed() {
 		return o
 	}
+	if o := t.alterTiering(topic, r.Configs); o.Failed() {
+		return o
+	}
 	changed := *topic
 	changed.Configs = r.Configs
 	changed.ConfigVersion = t.versionAfter(topic.ConfigVersion)

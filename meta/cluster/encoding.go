@@ -46,6 +46,9 @@ const (
 
 	// From LevelEnforced on.
 	kindDeclareProtection
+	// From LevelTiering on.
+	kindCommitTier byte = 23
+	kindForgetTier byte = 24
 )
 
 // commandVersion is the version of every command so far.
@@ -83,6 +86,8 @@ var commandKinds = map[byte]commandKind{
 	kindAlterUsers:          parsedBy(parseAlterUsers),
 	kindAlterACLs:           parsedBy(parseAlterACLs),
 	kindDeclareProtection:   parsedBy(parseDeclareProtection),
+	kindCommitTier:          parsedBy(parseCommitTier),
+	kindForgetTier:          parsedBy(parseForgetTier),
 	kindClaimStore:          parsedBy(parseClaimStore),
 	kindStartMirror:         parsedBy(parseStartMirror),
 	kindSyncMirrorTopics:    parsedBy(parseSyncMirrorTopics),

@@ -109,6 +109,8 @@ type Image struct {
 	deleted        []model.TopicID // see Deleted; images that follow one another share the array
 
 	producerIDFloor int64
+	tiers           *iradix.Tree[Tier] // by tierKey; apart from the topics, so that an upload copies no partitions
+	deletedTiers    []model.TopicID
 }
 
 // Brokers returns the registered brokers in the order of their ids. The slice must not be changed.

@@ -44,7 +44,7 @@ func NewMachine() *Machine {
 }
 
 func emptyImage() *Image {
-	return &Image{Level: LevelAlone, seed: maphash.MakeSeed(), ordered: iradix.New[*Topic]()}
+	return &Image{Level: LevelAlone, seed: maphash.MakeSeed(), ordered: iradix.New[*Topic](), tiers: iradix.New[Tier]()}
 }
 
 // Image returns the newest image. It is never nil and costs one atomic load.

@@ -25,6 +25,7 @@ func (m *Machine) Recover(survivor int32) {
 		d.PartitionEpoch += recoveryEpochs
 		d.setISR(within(d.ISR, []int32{survivor}))
 	})
+	t.markTiersBehind()
 	m.publish(t.commit())
 }
 

@@ -33,7 +33,7 @@ func appendImage(dst []byte, i *Image) []byte {
 		dst = appendProtection(dst, i)
 	}
 	if i.Level >= LevelTiering {
-		dst = appendStoreClaim(dst, i.Store)
+		dst = appendStoreClaim(appendTiers(dst, i), i.Store)
 	}
 	if i.Level >= LevelMirror {
 		dst = appendMirror(dst, i)
@@ -129,6 +129,7 @@ func parseImage(src []byte) (*Image, error) {
 		r.protections(&t.next)
 	}
 	if t.next.Level >= LevelTiering {
+		r.tiers(t)
 		t.next.Store = r.storeClaim()
 	}
 	if t.next.Level >= LevelMirror {

@@ -60,6 +60,7 @@ func (t *transaction) remove(topic *Topic) {
 		own := func(name string) bool { return name == topic.Name }
 		t.setCollisions(key, slices.DeleteFunc(slices.Clone(n.collisions(key)), own))
 	}
+	t.removeTiers(topic)
 	n.deleted = append(n.deleted, topic.ID)
 	n.deleted = n.deleted[max(len(n.deleted)-deletedTopicsMax, 0):]
 	t.delta.Topics = append(t.delta.Topics, TopicChange{Old: topic})

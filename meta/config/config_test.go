@@ -153,7 +153,7 @@ func TestTopicConfigFaults(t *testing.T) {
 	f("cleanup.policy", "compact,delete", 0)
 	f("remote.storage.enable", "false", 0)
 	f("remote.storage.enable", "FALSE", 0)
-	f("remote.storage.enable", "true", KindRefused)
+	f("remote.storage.enable", "true", 0)
 	f("preallocate", "true", 0)
 	f("compression.type", "brotli", KindInvalid)
 	f("compression.gzip.level", "0", KindInvalid)

@@ -18,12 +18,14 @@ type Resolver struct {
 	defaultTopic *Topic
 	clustered    bool
 	audited      bool
+	hasStore     bool
 }
 
 // NewResolver returns a resolver over the static settings of b and the dynamic configs of all brokers and
 // of this one. It keeps the maps, which must not change any more.
 func NewResolver(b *Broker, dynamicAll, dynamicBroker map[string]string) *Resolver {
-	r := &Resolver{static: b.settings, dynamic: dynamicBroker, dynamicAll: dynamicAll, clustered: b.Cluster.Enabled, audited: b.Access.Enabled}
+	r := &Resolver{static: b.settings, dynamic: dynamicBroker, dynamicAll: dynamicAll, clustered: b.Cluster.Enabled, audited: b.Access.Enabled,
+		hasStore: b.Tier.Enabled}
 	r.defaultTopic = r.parseTopic(nil)
 	return r
 }
@@ -92,6 +94,9 @@ func (r *Resolver) Topic(overrides map[string]string) *Topic {
 func (r *Resolver) CheckTopic(overrides map[string]string) error {
 	if len(overrides) == 0 {
 		return nil // the broker's own are not its affair
+	}
+	if err := r.checkTiering(overrides); err != nil {
+		return err
 	}
 	return checkLags("", func(name string) int64 { return r.topicValue(name, overrides).Number })
 }

@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	forever = "9223372036854775807"
-	minute  = int64(60_000)
-	hour    = 60 * minute
-	noTiers = "There is no tiered storage here: accepted, and changes nothing."
+	forever   = "9223372036854775807"
+	minute    = int64(60_000)
+	hour      = 60 * minute
+	noCopyLag = "Uploads follow millrace.tier.upload.interval.ms here: accepted, and changes nothing."
 )
 
 // topicTable lists the configs of topics: those of Apache Kafka 4.4, KeepCompressed and MQTTTopics.
@@ -22,6 +22,7 @@ func topicTable() []*Definition {
 	list = append(list, topicCompression()...)
 	list = append(list, topicMessages()...)
 	list = append(list, topicRetention()...)
+	list = append(list, topicTiering()...)
 	list = append(list, topicFlush()...)
 	list = append(list, topicCompaction()...)
 	list = append(list, topicReplication()...)
@@ -79,6 +80,7 @@ func (r *Resolver) parseTopic(overrides map[string]string) *Topic {
 	if age := number("retention.ms"); age >= 0 {
 		t.RetentionAge = milliseconds(age)
 	}
+	parseTiering(t, value)
 	return t
 }
 
@@ -228,15 +230,8 @@ func topicWithoutMeaning() []*Definition {
 			"How large the index of a segment may get. The index here is one for all segments and has no bound of its own: accepted, and changes nothing.")),
 		without(&Definition{Name: "preallocate", Type: Bool, Default: "false", Synonyms: same("log.preallocate"),
 			Doc: "Whether a new segment's file is allocated at once. Files are allocated ahead here in steps that follow the rate of writing: accepted, and changes nothing."}),
-		{Name: "remote.storage.enable", Type: Bool, Default: "false", Standing: Refused,
-			Doc:    "Whether old segments move to tiered storage. Only false is possible here.",
-			Reason: "there is no tiered storage here; leave it out"},
-		without(&Definition{Name: "remote.log.copy.disable", Type: Bool, Default: "false", Doc: "Whether tiered data becomes read-only. " + noTiers}),
-		without(&Definition{Name: "remote.log.delete.on.disable", Type: Bool, Default: "false", Doc: "Whether tiered data is deleted when tiering ends. " + noTiers}),
-		without(numbered("remote.copy.lag.ms", Long, "0", -1, "log.remote.copy.lag.ms", "How long a sealed segment waits before it is tiered. "+noTiers)),
-		without(numbered("remote.copy.lag.bytes", Long, "-1", -1, "log.remote.copy.lag.bytes", "How much stays untiered. "+noTiers)),
-		without(numbered("local.retention.ms", Long, "-2", -2, "log.local.retention.ms", "How long tiered segments stay local too. "+noTiers)),
-		without(numbered("local.retention.bytes", Long, "-2", -2, "log.local.retention.bytes", "How much of tiered segments stays local too. "+noTiers)),
+		without(numbered("remote.copy.lag.ms", Long, "0", -1, "log.remote.copy.lag.ms", "How long a sealed segment waits before it is tiered. "+noCopyLag)),
+		without(numbered("remote.copy.lag.bytes", Long, "-1", -1, "log.remote.copy.lag.bytes", "How much stays untiered. "+noCopyLag)),
 	}
 }
 

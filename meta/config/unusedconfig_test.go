@@ -10,7 +10,7 @@ func TestEveryEffectiveTopicConfigReachesTheStruct(t *testing.T) {
 	r := NewResolver(&Broker{}, nil, nil)
 	values := []string{"2", "2000000", "0.25", "true", "false", "gzip", "compact", "LogAppendTime", "*"}
 	for _, d := range TopicDefinitions() {
-		if d.Name == MQTTTopics { // read from the cluster state, since claims are compared across topics
+		if d.Name == MQTTTopics || d.Name == RemoteDeleteOnDisable { // read by the cluster state
 			continue
 		}
 		changes := slices.ContainsFunc(values, func(value string) bool {

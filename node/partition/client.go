@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"context"
 	"errors"
 	"slices"
 
@@ -9,6 +10,7 @@ import (
 	"millrace/netio"
 	"millrace/node"
 	"millrace/node/rpc"
+	"millrace/node/tier"
 	"millrace/node/work"
 )
 
@@ -95,7 +97,7 @@ func (c *Client) tryRead(shard *engine.Shard, offset int64, isolation Isolation,
 	if shard == nil {
 		return Page{Records: buffer[:0]}, false
 	}
-	p, err := c.reader.page(shard, Scan{From: offset, Isolation: isolation, UnpackBytesMax: lightUnpackBytesMax}, buffer)
+	p, err := c.reader.page(c.node.Log(shard), Scan{From: offset, Isolation: isolation, UnpackBytesMax: lightUnpackBytesMax}, buffer)
 	return p, err == nil
 }
 
@@ -110,7 +112,7 @@ func (c *Client) Read(q ReadRequest, cancelled *bool, done func(Page, error)) {
 // TryEnd returns the location of the high watermark, without LogEnd, if this node leads the partition.
 func (c *Client) TryEnd(id model.ShardID) (Location, bool) {
 	if shard := c.readable(id); shard != nil {
-		return endOf(shard), true
+		return endOf(c.node.Log(shard)), true
 	}
 	return Location{}, false
 }
@@ -118,7 +120,7 @@ func (c *Client) TryEnd(id model.ShardID) (Location, bool) {
 // ReplicaEnd is TryEnd for any replica on this node, however far behind. It is for reports of lag.
 func (c *Client) ReplicaEnd(id model.ShardID) (Location, bool) {
 	if shard := c.node.Replica(id.Topic, id.Partition); shard != nil {
-		return endOf(shard), true
+		return endOf(c.node.Log(shard)), true
 	}
 	return Location{}, false
 }
@@ -126,7 +128,7 @@ func (c *Client) ReplicaEnd(id model.ShardID) (Location, bool) {
 // Locate has the leader find a position, as rpc.Method.Ask does.
 func (c *Client) Locate(p Position, cancelled *bool, done func(Location, error)) {
 	if shard := c.readable(p.Shard); shard != nil && p.Offset >= 0 {
-		c.loop.Later(func() { done(locateOffset(shard, p), nil) })
+		c.loop.Later(func() { done(locateOffset(c.node.Log(shard), p), nil) })
 		return
 	}
 	LocateCall.Ask(c.node.RPC, c.loop, c.node.RPC.Leader(p.Shard), p, cancelled, done)
@@ -168,31 +170,31 @@ func (c *Client) Replay(from Position, cancelled *bool, visit func(*model.Record
 	})
 }
 
-func endOf(shard *engine.Shard) Location {
-	state := shard.State()
+func endOf(log tier.Log) Location {
+	state := log.State()
 	return Location{Offset: state.HighWatermark, LogStart: state.LogStart, LastStable: state.LastStable,
 		HighWatermark: state.HighWatermark, LeaderEpoch: state.LeaderEpoch}
 }
 
-func locateOffset(shard *engine.Shard, p Position) Location {
-	at := endOf(shard)
-	at.Offset, at.LogEnd = min(at.Offset, p.Offset), shard.NextOffset()
-	if _, end := shard.EndOffsetForEpoch(p.Epoch); end >= 0 {
+func locateOffset(log tier.Log, p Position) Location {
+	at := endOf(log)
+	at.Offset, at.LogEnd = min(at.Offset, p.Offset), log.Shard.NextOffset()
+	if _, end := log.Shard.EndOffsetForEpoch(p.Epoch); end >= 0 {
 		at.Offset = min(at.Offset, end)
 	}
 	return at
 }
 
 // locateTime blocks.
-func locateTime(shard *engine.Shard, unixMilli int64) (Location, error) {
-	at := endOf(shard)
-	at.LogEnd = shard.NextOffset()
-	offset, _, _, found, err := shard.Reader().OffsetForTimestamp(unixMilli)
+func locateTime(ctx context.Context, log tier.Log, unixMilli int64) (Location, error) {
+	at := endOf(log)
+	at.LogEnd = log.Shard.NextOffset()
+	found, err := log.OffsetForTimestamp(ctx, unixMilli)
 	if err != nil {
 		return at, errors.Join(rpc.ErrRetry, err)
 	}
-	if found {
-		at.Offset = min(at.Offset, offset)
+	if found != nil {
+		at.Offset = min(at.Offset, found.Offset)
 	}
 	return at, nil
 }

@@ -7,6 +7,7 @@ import (
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/node/rpc"
+	"millrace/node/tier"
 	"millrace/node/work"
 	"millrace/packed"
 )
@@ -48,12 +49,18 @@ func (l *leader) locate(p Position, reply func(Location, error)) {
 	case shard == nil:
 		reply(Location{}, rpc.ErrRetry)
 	case p.Offset >= 0:
-		reply(locateOffset(shard, p), nil)
+		reply(locateOffset(l.client.node.Log(shard), p), nil)
 	default:
-		l.service.run(work.Ordinary, func() {
-			at, err := locateTime(shard, -p.Offset)
+		log := l.client.node.Log(shard)
+		job := func() {
+			at, err := locateTime(l.service.ctx, log, -p.Offset)
 			l.serial.Post(func() { reply(at, err) })
-		})
+		}
+		if log.Evicted() { // waiting for the object store must not take a worker
+			l.service.jobs.Go(job)
+		} else {
+			l.service.run(work.Ordinary, job)
+		}
 	}
 }
 
@@ -78,17 +85,19 @@ func (l *leader) read(q ReadRequest, reply func(Page, error)) {
 
 // load reads a page on a worker. It moves to one for CPU-heavy jobs where it has much to decompress.
 func (l *leader) load(shard *engine.Shard, q ReadRequest, unpackBytesMax int64, reply func(Page, error)) {
-	reader := Reader{Pool: l.service.o.Pool}
-	p, err := reader.page(shard, Scan{From: q.Offset, Isolation: q.Isolation, Blocking: true, UnpackBytesMax: unpackBytesMax}, nil)
+	reader, log := Reader{Pool: l.service.o.Pool}, l.service.o.Node.Log(shard)
+	p, err := reader.page(log, Scan{From: q.Offset, Isolation: q.Isolation, Blocking: true, UnpackBytesMax: unpackBytesMax}, nil)
 	if errors.Is(err, packed.ErrBudget) {
 		l.service.run(work.Busy, func() { l.load(shard, q, 0, reply) })
 		return
 	}
-	if err != nil {
+	if errors.Is(err, tier.ErrLoading) { // a call that waited would keep its caller from reading other partitions
+		err = rpc.ErrRetry
+	} else if err != nil {
 		if !errors.Is(err, engine.ErrOffsetOutOfRange) && !shard.Gone() {
 			l.service.warnUnreadable(q, err)
 		}
-		if next, failed := shard.Reader().NextGoodOffset(p.Next); failed == nil && next > q.Offset {
+		if next, failed := log.NextGoodOffset(p.Next); failed == nil && next > q.Offset {
 			p.Next, err = min(next, p.Limit), nil
 		} else {
 			err = rpc.ErrRetry

@@ -1,8 +1,8 @@
 package partition
 
 import (
-	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/node/tier"
 )
 
 const (
@@ -38,7 +38,7 @@ func (f *filler) Visit(r *Record) bool {
 }
 
 // page reads from scan.From on, in the memory of buffer. With an error the page has no records.
-func (r *Reader) page(log *engine.Shard, scan Scan, buffer []byte) (p Page, err error) {
+func (r *Reader) page(log tier.Log, scan Scan, buffer []byte) (p Page, err error) {
 	state := log.State()
 	if cap(buffer) > 4*pageBytesMax {
 		buffer = nil

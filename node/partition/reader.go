@@ -6,6 +6,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/node/tier"
 	"millrace/packed"
 	"millrace/perf"
 )
@@ -51,7 +52,7 @@ type Visitor interface {
 	Visit(*Record) bool
 }
 
-// Reader yields the records of local replicas, whether packed or not, after verifying their checksums. It belongs to one
+// Reader yields the records of this node's replicas, whether packed or not, after verifying their checksums. It belongs to one
 // goroutine at a time, and allocates nothing in the steady state.
 type Reader struct {
 	Pool *perf.Pool // optional, for decompressing
@@ -74,8 +75,8 @@ type step struct {
 }
 
 // Scan visits the first records of a range, and returns the offset to continue at. That is above From unless the range is
-// empty or there is an error.
-func (r *Reader) Scan(log *engine.Shard, scan Scan, v Visitor) (next int64, err error) {
+// empty or there is an error. It never waits for the object store: see tier.ErrLoading.
+func (r *Reader) Scan(log tier.Log, scan Scan, v Visitor) (next int64, err error) {
 	s := &r.step
 	defer s.span.Release()
 	// The list comes first: the shard forgets a transaction once its records are gone, but a span would keep them.
@@ -84,19 +85,14 @@ func (r *Reader) Scan(log *engine.Shard, scan Scan, v Visitor) (next int64, err 
 			return scan.From, err
 		}
 	}
-	if scan.Blocking {
-		err = log.Reader().ReadLoaded(&s.span, scan.From, scan.To, scan.BytesMax)
-	} else if err = log.Reader().Read(&s.span, scan.From, scan.To, scan.BytesMax); err == nil && !s.span.Resident() {
-		err = engine.ErrNeedsLoad
-	}
-	if err != nil {
+	if err = log.Read(&s.span, scan.From, scan.To, scan.BytesMax, scan.Blocking); err != nil {
 		return scan.From, err
 	}
 	if s.span.Len() == 0 { // compaction removed the remaining records
 		return max(scan.From, scan.To), nil
 	}
 	s.records.Pool, s.record.Append, s.visitor, s.next = r.Pool, &s.records.Header, v, scan.From
-	s.records.Reset(packed.Source{Bytes: s.span.Bytes(), AtBlock: s.span.AtBlock, Header: s.span.Header, Identity: log.Identity(),
+	s.records.Reset(packed.Source{Bytes: s.span.Bytes(), AtBlock: s.span.AtBlock, Header: s.span.Header, Identity: log.Shard.Identity(),
 		From: scan.From, UpTo: scan.To, UnpackBytesMax: scan.UnpackBytesMax})
 	defer s.records.Close()
 	if err = engine.Guard(s); err != nil && scan.Blocking {

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"context"
 	"log/slog"
 	"runtime"
 	"sync"
@@ -30,14 +31,16 @@ type Options struct {
 type Service struct {
 	o       Options
 	leaders []*leader
-	jobs    sync.WaitGroup // on the node's workers
-	closed  atomic.Bool
+	jobs    sync.WaitGroup  // on the node's workers
+	ctx     context.Context // ends with Close
+	stop    context.CancelFunc
 	warned  atomic.Int64 // Unix seconds
 }
 
 // Start returns a service that runs until Close.
 func Start(o Options) *Service {
 	s := &Service{o: o}
+	s.ctx, s.stop = context.WithCancel(context.Background())
 	for range min(max(runtime.GOMAXPROCS(0)-1, 1), leadersMax) {
 		s.leaders = append(s.leaders, newLeader(s))
 	}
@@ -57,7 +60,7 @@ func (s *Service) leaderOf(id model.ShardID) *leader {
 }
 
 func (s *Service) loopOf(id model.ShardID) work.Loop {
-	if s.closed.Load() {
+	if s.ctx.Err() != nil {
 		return nil
 	}
 	return s.leaderOf(id).serial
@@ -65,7 +68,7 @@ func (s *Service) loopOf(id model.ShardID) work.Loop {
 
 // Close stops serving and waits for the reads on workers. Call it before the node's scheduler is waited for.
 func (s *Service) Close() {
-	s.closed.Store(true)
+	s.stop()
 	for _, l := range s.leaders {
 		l.serial.Close()
 	}
@@ -77,7 +80,7 @@ func (s *Service) run(class work.Class, job func()) {
 	s.jobs.Add(1)
 	s.o.Node.Work.Run(class, func() {
 		defer s.jobs.Done()
-		if !s.closed.Load() {
+		if s.ctx.Err() == nil {
 			job()
 		}
 	})

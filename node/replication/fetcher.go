@@ -186,7 +186,7 @@ func (f *fetcher) receive(conn *peer.Conn) (err error) {
 			continue
 		}
 		p.mu.Lock()
-		store := p.takeAnswer(a, received)
+		store := p.takeAnswer(a, records, received)
 		p.mu.Unlock()
 		if !store {
 			continue

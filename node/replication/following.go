@@ -3,6 +3,7 @@ package replication
 import (
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"millrace/engine"
@@ -59,8 +60,8 @@ func (p *partition) stopFollowing() {
 	p.lane, p.logStart = liveLane, 0
 }
 
-// takeAnswer reports whether the answer's records are to be appended, which ends in Stored.
-func (p *partition) takeAnswer(a answer, in *frame) bool {
+// takeAnswer reports whether the answer's payload has records that are to be appended, which ends in Stored.
+func (p *partition) takeAnswer(a answer, payload []byte, in *frame) bool {
 	if !p.follower.Accept(a.Answer) {
 		return false
 	}
@@ -73,7 +74,7 @@ func (p *partition) takeAnswer(a answer, in *frame) bool {
 	case a.Kind != replica.Records && p.trimming: // the old log start must not be applied to the new records
 		p.pause(retryPause)
 	case a.Kind != replica.Records:
-		p.cut(a.Answer)
+		p.cut(a.Answer, slices.Clone(payload))
 	case a.bytes == 0:
 		p.adopt(a.Marks)
 		p.finish(nil)
@@ -122,12 +123,14 @@ func (p *partition) trim() {
 	})
 }
 
-func (p *partition) cut(a replica.Answer) {
+// cut truncates or empties the log. producers are those below the leader's log start.
+func (p *partition) cut(a replica.Answer, producers []byte) {
 	offset, reset := replica.Cut(p.log, a)
 	_, high, end := p.log.Offsets()
 	level, job, message, count := slog.LevelInfo, p.shard().Truncate, "replica truncates to match the leader", &p.r.Metrics.Truncations
 	if reset {
-		job, message, count = p.shard().Reset, "replica starts over at the leader's log start", &p.r.Metrics.Resets
+		job = func(start int64) error { return p.shard().Restart(start, producers) }
+		message, count = "replica starts over at the leader's log start", &p.r.Metrics.Resets
 	}
 	if offset < high { // after an unclean election
 		level = slog.LevelWarn

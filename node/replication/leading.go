@@ -31,6 +31,10 @@ type seat struct {
 func (p *partition) lead(image *cluster.Image, previous cluster.Partition) {
 	r := p.r
 	begins, stopping := p.leader == nil, r.stopping.Load()
+	if begins && r.o.Tier != nil && !r.o.Tier.Ready(p.shard()) {
+		p.prepare()
+		return
+	}
 	if begins {
 		if stopping { // Lead would acknowledge the appends that Drain holds
 			p.shard().Follow(p.state.LeaderEpoch)
@@ -52,6 +56,22 @@ func (p *partition) lead(image *cluster.Image, previous cluster.Partition) {
 	if begins {
 		r.retry.raise()
 	}
+}
+
+// prepare has the log caught up with the object store, and then takes the role again.
+func (p *partition) prepare() {
+	r, shard, epoch := p.r, p.shard(), p.state.LeaderEpoch
+	shard.Follow(epoch)
+	if p.trimming { // the old log start must not be applied to a new log
+		p.pause(retryPause)
+		return
+	}
+	p.busy = true
+	r.spawn(func() {
+		if r.o.Tier.Prepare(r.ctx, shard, epoch) == nil || r.sleep(prepareRetry) {
+			p.locked(p.resume)
+		}
+	})
 }
 
 func (p *partition) stopLeading() {

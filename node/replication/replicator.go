@@ -23,21 +23,29 @@ import (
 var ErrISRShrank = errors.New("the ISR fell below min.insync.replicas after the append")
 
 const (
-	retryPause  = 100 * time.Millisecond
-	sweepEvery  = 500 * time.Millisecond
-	diskJobsMax = 16 // truncations and moves of the log start at once; they mostly wait for fsyncs
-	stripesMax  = 8  // links of one lane to one leader; each more makes frames smaller
+	retryPause   = 100 * time.Millisecond
+	prepareRetry = time.Second
+	sweepEvery   = 500 * time.Millisecond
+	diskJobsMax  = 16 // truncations and moves of the log start at once; they mostly wait for fsyncs
+	stripesMax   = 8  // links of one lane to one leader; each more makes frames smaller
 )
 
-// Options are what a Replicator works with. All are required.
+// Options are what a Replicator works with. All but Tier are required.
 type Options struct {
 	Session    cluster.Session
 	Config     config.Cluster
 	Peers      *peer.Network
 	Address    func(nodeID int32) string         // of a node's peer port
 	Shard      func(model.ShardID) *engine.Shard // nil while there is none
+	Tier       Tier
 	Controller *cluster.Client
 	Logger     *slog.Logger
+}
+
+// Tier keeps a replica from leading while its log lacks what the object store has. It is a *tier.Service.
+type Tier interface {
+	Ready(*engine.Shard) bool
+	Prepare(ctx context.Context, shard *engine.Shard, epoch int32) error
 }
 
 // Metrics count what replication did.

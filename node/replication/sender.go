@@ -78,11 +78,22 @@ func (s *sender) addAnswers() {
 	for ; s.answered < len(s.batch) && s.size < answerBytes; s.answered++ {
 		at := s.batch[s.answered]
 		if job, ok := s.plan(at); ok && job.shard == nil {
-			s.add(job.answer)
+			s.addBare(at, &job)
 		} else if ok && !s.addCached(&job) {
 			s.addRecords(at, &job)
 		}
 	}
+}
+
+// addBare adds an answer without records. If it may empty the follower's log, and the records below the leader's local log
+// still exist, their producers follow it.
+func (s *sender) addBare(at *seat, job *read) {
+	var producers []byte
+	if shard := at.p.shard(); job.Kind != replica.Records && shard.Config().RemoteStorage {
+		producers = shard.ProducersBelow(job.LogStart)
+	}
+	s.announce(job, len(producers))
+	s.buf = append(s.buf, producers...)
 }
 
 // plan decides the answer to a seat's pull; ok is false if there is none yet.

@@ -11,7 +11,7 @@ import (
 )
 
 // A follower's frame is a pullHeader and pulls. A leader's frame is its clock reading and answers, each followed by its
-// records. Frames without items keep a link alive.
+// records or, for a tiered log that may start over, its producers. Frames without items keep a link alive.
 
 // lane is one of the links from a follower to a leader. Cold reads and throttles on one do not delay the others.
 type lane uint8

@@ -1,0 +1,106 @@
+package tierformat
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/klauspost/compress/zstd"
+
+	"millrace/engine/model"
+)
+
+// ChunkBytes bounds the appends of a chunk, unless it has only one.
+const ChunkBytes = 1 << 20
+
+// Chunk is a run of whole appends, and the unit of reading. The first may begin below Base, and compaction leaves gaps.
+type Chunk struct {
+	Base, End      int64 // offsets
+	Position, Size int64 // in the object
+	Bytes          int64 // of the appends
+	MaxTimestamp   int64 // math.MinInt64: there is no record
+	Compressed     bool  // as one zstd frame
+}
+
+// Decoder restores the appends of chunks. It is safe for concurrent use.
+type Decoder struct{ zstd *zstd.Decoder }
+
+// NewDecoder returns a decoder, which needs no closing.
+func NewDecoder() Decoder {
+	d, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecodeAllCapLimit(true)) // only options can fail
+	return Decoder{d}
+}
+
+// Decode verifies a chunk and returns its appends in dst, which is empty and has room for c.Bytes.
+func (d Decoder) Decode(dst, src []byte, c Chunk, identity uint32) (_ []byte, err error) {
+	if c.Compressed {
+		dst, err = d.zstd.DecodeAll(src, dst)
+	} else {
+		dst = append(dst, src...)
+	}
+	var h model.AppendHeader
+	for rest := dst; err == nil && len(rest) > 0; {
+		if err = h.Verify(rest, identity); err == nil {
+			rest = rest[h.Length:]
+		}
+	}
+	if err == nil && (int64(len(dst)) != c.Bytes || h.LastOffset < c.End-1) {
+		err = fmt.Errorf("%d bytes up to offset %d: %w", len(dst), h.LastOffset, model.ErrMalformed)
+	}
+	if err != nil {
+		// Not wrapped: to a client, the errors of package model mean a corrupt message, which it does not retry.
+		return nil, fmt.Errorf("%w: chunk at %d with offsets %d to %d: %v", ErrDamaged, c.Position, c.Base, c.End-1, err)
+	}
+	return dst, nil
+}
+
+// Part is some whole appends and blocks of a decoded chunk.
+type Part struct {
+	Header     model.AppendHeader // of the append that the first byte belongs to
+	AtBlock    bool               // the first byte is a block's
+	Start, End int                // positions
+}
+
+// Seek finds the part of a decoded chunk that begins with the block that holds offset, or the next, and has at most
+// maxBytes but at least a block. offset is below the chunk's end. It does not allocate.
+func Seek(appends []byte, identity uint32, offset int64, maxBytes int) (p Part) {
+	at := 0
+	length, last := model.PeekAppend(appends)
+	for ; last < offset; length, last = model.PeekAppend(appends[at:]) {
+		at += length
+	}
+	_ = p.Header.Parse(appends[at:], identity) // Decode has verified it
+	p.Start, p.End = at, at+length
+	if p.Header.BlockCount > 1 {
+		p.seekBlock(appends[:p.End], offset, maxBytes)
+		if p.End < at+length {
+			return p
+		}
+	}
+	for p.End < len(appends) {
+		if length, _ = model.PeekAppend(appends[p.End:]); p.End+length-p.Start > maxBytes {
+			break
+		}
+		p.End += length
+	}
+	return p
+}
+
+// seekBlock narrows the part, which is the last append of b, to some of its blocks.
+func (p *Part) seekBlock(b []byte, offset int64, maxBytes int) {
+	after := func(at int) int {
+		var block model.BlockHeader
+		_ = block.Parse(b[at:])
+		return at + block.Size()
+	}
+	p.End = after(p.Start + model.HeaderSize)
+	for p.End < len(b) && int64(binary.BigEndian.Uint64(b[p.End+model.BlockHeaderSize:])) <= offset {
+		p.Start, p.End, p.AtBlock = p.End, after(p.End), true
+	}
+	// Compaction may have removed the offset and all behind it from the first block.
+	if h := &p.Header; p.End < len(b) && int64(h.RecordCount) <= h.LastOffset-h.BaseOffset {
+		p.End = after(p.End)
+	}
+	for p.End < len(b) && after(p.End)-p.Start <= maxBytes {
+		p.End = after(p.End)
+	}
+}

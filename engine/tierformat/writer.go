@@ -1,0 +1,96 @@
+package tierformat
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/klauspost/compress/zstd"
+
+	"millrace/engine/model"
+	"millrace/perf"
+)
+
+// Writer builds objects in memory, one after the other: Begin, then AddAborted and AddChunk, then Finish.
+type Writer struct {
+	footer   Footer
+	object   []byte
+	bytes    int64
+	compress bool
+	zstd     *zstd.Encoder
+}
+
+// Begin starts an object. Of the footer, the caller sets Shard, ID, Start, Uploaded and the Manifest of earlier objects.
+func (w *Writer) Begin(f Footer, compress bool) {
+	w.footer, w.object, w.bytes, w.compress = f, w.object[:0], 0, compress
+	w.footer.End = f.Base
+	if compress && w.zstd == nil {
+		// The appends have checksums. Only options can fail.
+		w.zstd, _ = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false))
+	}
+}
+
+// End returns the offset after the last chunk.
+func (w *Writer) End() int64 { return w.footer.End }
+
+// Bytes returns the size of the appends so far, before compression.
+func (w *Writer) Bytes() int64 { return w.bytes }
+
+// AddAborted adds those of a list of aborted transactions that the object does not have yet.
+func (w *Writer) AddAborted(list []model.Aborted) {
+	for _, a := range list {
+		all := w.footer.Aborted
+		if i, found := slices.BinarySearchFunc(all, a.Last, func(a model.Aborted, last int64) int { return cmp.Compare(a.Last, last) }); !found {
+			w.footer.Aborted = slices.Insert(all, i, a)
+		}
+	}
+}
+
+// AddChunk verifies stored appends that continue the object, and adds those that begin below upTo as a chunk that ends there
+// at the latest. Errors are those of package model.
+func (w *Writer) AddChunk(appends []byte, upTo int64) error {
+	f := &w.footer
+	c := Chunk{Base: f.End, End: f.End, Position: int64(len(w.object)), MaxTimestamp: math.MinInt64}
+	decoded := false // packed appends do not shrink
+	for h := (model.AppendHeader{}); c.Bytes < int64(len(appends)); c.Bytes += int64(h.Length) {
+		if err := h.Verify(appends[c.Bytes:], f.Shard.Identity()); err != nil {
+			return err
+		}
+		if h.BaseOffset >= upTo {
+			break
+		}
+		if h.LastOffset < c.End {
+			return fmt.Errorf("%w: offset %d after %d", model.ErrOrder, h.LastOffset, c.End-1)
+		}
+		if h.Kind != model.KindEmpty {
+			c.MaxTimestamp = max(c.MaxTimestamp, h.MaxTimestamp)
+		}
+		c.End, decoded = min(h.LastOffset+1, upTo), decoded || !h.Packed()
+	}
+	if c.Bytes == 0 {
+		return nil
+	}
+	if w.compress && decoded {
+		w.object = w.zstd.EncodeAll(appends[:c.Bytes], w.object)
+		c.Compressed = int64(len(w.object))-c.Position <= c.Bytes*9/10
+	}
+	if !c.Compressed {
+		w.object = append(w.object[:c.Position], appends[:c.Bytes]...)
+	}
+	c.Size = int64(len(w.object)) - c.Position
+	f.Chunks, f.End, w.bytes = append(f.Chunks, c), c.End, w.bytes+c.Bytes
+	return nil
+}
+
+// Finish ends an object that has a chunk. Its bytes are valid until the next Begin.
+func (w *Writer) Finish(producers []byte, lastEpoch int32, partial bool) ([]byte, *Footer) {
+	f := w.footer
+	f.LastEpoch, f.Partial, f.Aborted = lastEpoch, partial, AppendAborted([]model.Aborted{}, f.Aborted, f.Base, f.End)
+	f.Producers = Section{int64(len(w.object)), int64(len(producers)), perf.CRC32C(producers)}
+	w.object = f.append(append(w.object, producers...))
+	f.Size = int64(len(w.object))
+	f.FooterSize = f.Size - f.Producers.Position - f.Producers.Size
+	f.Manifest = slices.Concat(f.Manifest, Manifest{f.ownEntry()})
+	return w.object, &f
+}

@@ -1,0 +1,231 @@
+package cluster
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"millrace/engine/model"
+	"millrace/engine/tierformat"
+	"millrace/meta/config"
+	"millrace/perf/fields"
+)
+
+// sequenceLeap takes a partition's sequence past every upload that can be under way.
+const sequenceLeap = 1 << 20
+
+// Tier is what the object store holds of a partition. The zero value is nothing.
+type Tier struct {
+	Revision int64 // rises with each change
+	// The store holds the offsets [Start, End). Start is the log start offset, unless the range is empty and the local log
+	// begins higher.
+	Start, End int64
+	// Sequence never falls. Of the objects up to it, those that Head does not lead to are garbage.
+	Sequence  int64
+	Head      tierformat.Ref // the newest object
+	LastEpoch int32          // of offset End-1
+
+	// Sums over the objects, which spare retention and look-ups a read. They are upper bounds while OldestTime is 0.
+	Bytes, ObjectBytes     int64 // before and after compression
+	OldestTime, NewestTime int64 // as tierformat.Entry.Time: that of the first object, and the largest
+	MaxTimestamp           int64
+
+	// Replicas may have evicted the offsets below Evicted, none of which has a timestamp above EvictedTimestamp.
+	Evicted, EvictedTimestamp int64
+	// Behind says that the store may have later objects. The leader looks for them before it serves.
+	Behind bool
+}
+
+// Holds reports whether the store has any records.
+func (t Tier) Holds() bool { return t.Start < t.End }
+
+// HasEvicted reports whether some records may be only in the store.
+func (t Tier) HasEvicted() bool { return t.Evicted > t.Start }
+
+// LogStart returns the log start offset, given that of the local log.
+func (t Tier) LogStart(local int64) int64 {
+	if t.Holds() {
+		return t.Start
+	}
+	return max(t.Start, local)
+}
+
+func tierKey(id model.ShardID) (key [len(model.TopicID{}) + 4]byte) {
+	binary.BigEndian.PutUint32(key[copy(key[:], id.Topic[:]):], uint32(id.Partition))
+	return key
+}
+
+// Tier returns what the store holds of a partition. It does not allocate.
+func (i *Image) Tier(id model.ShardID) Tier {
+	key := tierKey(id)
+	t, _ := i.tiers.Get(key[:])
+	return t
+}
+
+// WasTiered reports whether the store may have objects of a topic.
+func (i *Image) WasTiered(topic *Topic) bool {
+	// Switching tiering off gives every partition a revision.
+	return config.Tiered(topic.Configs) || i.Tier(model.ShardID{Topic: topic.ID}).Revision > 0
+}
+
+// DeletedTiers returns the deleted topics whose objects may still be in the store. The slice must not be changed.
+func (i *Image) DeletedTiers() []model.TopicID { return i.deletedTiers }
+
+func (t *transaction) putTier(id model.ShardID, tier Tier) {
+	key := tierKey(id)
+	t.next.tiers, _, _ = t.next.tiers.Insert(key[:], tier)
+}
+
+// editTiers changes the tier of each partition of a topic.
+func (t *transaction) editTiers(topic *Topic, edit func(*Tier)) {
+	for p := range topic.Partitions {
+		id := model.ShardID{Topic: topic.ID, Partition: int32(p)}
+		tier := t.next.Tier(id)
+		edit(&tier)
+		tier.Revision++
+		t.putTier(id, tier)
+	}
+}
+
+// alterTiering refuses configs of a topic that would lose records in the store, and carries out the end of tiering.
+func (t *transaction) alterTiering(topic *Topic, configs map[string]string) Outcome {
+	switch {
+	case t.next.Level < LevelTiering || !config.Tiered(topic.Configs):
+	case !config.Tiered(configs) && !config.DeletesOnDisable(configs):
+		return Outcome{ErrInvalidConfig, fmt.Sprintf("switching %s off deletes the records in the object store: set %s=true to confirm that, "+
+			"or keep them readable and stop uploads with %s=true", config.RemoteStorage, config.RemoteDeleteOnDisable, config.RemoteCopyDisable)}
+	case !config.Tiered(configs):
+		t.editTiers(topic, func(tier *Tier) { *tier = Tier{Revision: tier.Revision, Sequence: tier.Sequence + sequenceLeap} })
+	case config.Compacts(configs) && !config.Compacts(topic.Configs):
+		for p := range topic.Partitions {
+			if tier := t.next.Tier(model.ShardID{Topic: topic.ID, Partition: int32(p)}); tier.HasEvicted() {
+				return Outcome{ErrInvalidConfig, fmt.Sprintf("cleanup.policy cannot have compact, since partition %d has the offsets below %d "+
+					"only in the object store: delete those records, or copy the topic to a compacted one", p, tier.Evicted)}
+			}
+		}
+	}
+	return Outcome{}
+}
+
+// removeTiers leaves a tombstone in place of a deleted topic's tiers.
+func (t *transaction) removeTiers(topic *Topic) {
+	if t.next.Level >= LevelTiering && t.next.WasTiered(topic) {
+		t.next.tiers, _ = t.next.tiers.DeletePrefix(topic.ID[:])
+		t.next.deletedTiers = append(slices.Clip(t.next.deletedTiers), topic.ID)
+	}
+}
+
+// markTiersBehind follows the loss of the last changes of the state.
+func (t *transaction) markTiersBehind() {
+	for topic := range t.before.Topics {
+		if t.next.Level >= LevelTiering && config.Tiered(topic.Configs) {
+			t.editTiers(topic, func(tier *Tier) { tier.Behind = true })
+		}
+	}
+}
+
+// CommitTier replaces a partition's Tier. Only its leader can, and only if Tier.Revision is still that of the state;
+// otherwise the outcome is ErrConflict.
+type CommitTier struct {
+	ID          model.ShardID
+	LeaderEpoch int32
+	Tier        Tier
+}
+
+// AppendCommand implements Command.
+func (c CommitTier) AppendCommand(dst []byte) []byte {
+	dst = appendShard(append(dst, kindCommitTier, commandVersion), c.ID)
+	return appendTier(binary.AppendVarint(dst, int64(c.LeaderEpoch)), c.Tier)
+}
+
+func parseCommitTier(r *reader) CommitTier { return CommitTier{r.shard(), r.Int32(), r.tier()} }
+
+func (c CommitTier) apply(t *transaction) []byte { return appendOutcomes(nil, []Outcome{c.run(t)}) }
+
+func (c CommitTier) run(t *transaction) Outcome {
+	topic, p := t.next.Partition(c.ID)
+	old, next := t.next.Tier(c.ID), c.Tier
+	switch err := t.next.Require(LevelTiering, "tiered storage"); {
+	case err != nil:
+		return Outcome{ErrUnsupportedLevel, err.Error()}
+	case p == nil:
+		return Outcome{ErrUnknownTopicID, fmt.Sprintf("there is no partition %s", c.ID)}
+	case p.LeaderEpoch != c.LeaderEpoch:
+		return Outcome{ErrStaleBroker, fmt.Sprintf("leader epoch %d has ended", c.LeaderEpoch)}
+	case !config.Tiered(topic.Configs):
+		return Outcome{ErrInvalidConfig, fmt.Sprintf("topic %q is not tiered", topic.Name)}
+	case next.Revision != old.Revision:
+		return Outcome{ErrConflict, "the tier changed meanwhile"}
+	case next.Start < old.Start || next.End < max(old.End, next.Start) || next.Sequence < max(old.Sequence, next.Head.Sequence):
+		return Outcome{ErrInvalidRequest, fmt.Sprintf("offsets %d to %d with sequence %d cannot follow %d to %d with %d",
+			next.Start, next.End, next.Sequence, old.Start, old.End, old.Sequence)}
+	}
+	next.Revision++
+	t.putTier(c.ID, next)
+	return Outcome{}
+}
+
+// CommitTier proposes the command. Unlike Operate it is for a single broker too.
+func (c *Client) CommitTier(ctx context.Context, command CommitTier) (Outcome, error) {
+	outcomes, err := c.outcomes(ctx, command)
+	if err != nil {
+		return Outcome{}, err
+	}
+	return outcomes[0], nil
+}
+
+// ForgetTier drops the tombstone of a deleted topic whose objects are gone.
+type ForgetTier struct{ Topic model.TopicID }
+
+// AppendCommand implements Command.
+func (c ForgetTier) AppendCommand(dst []byte) []byte {
+	return append(append(dst, kindForgetTier, commandVersion), c.Topic[:]...)
+}
+
+func parseForgetTier(r *reader) ForgetTier { return ForgetTier{r.ID()} }
+
+func (c ForgetTier) apply(t *transaction) []byte {
+	t.next.deletedTiers = slices.DeleteFunc(slices.Clone(t.next.deletedTiers), func(id model.TopicID) bool { return id == c.Topic })
+	return appendOutcomes(nil, []Outcome{{}})
+}
+
+// ForgetTier proposes the command, which cannot be refused.
+func (c *Client) ForgetTier(ctx context.Context, command ForgetTier) error {
+	_, err := c.outcomes(ctx, command)
+	return err
+}
+
+func appendTier(dst []byte, t Tier) []byte {
+	h := t.Head
+	for _, v := range [...]int64{t.Revision, t.Start, t.End, t.Sequence, h.Sequence, int64(h.LeaderEpoch), h.Base, int64(h.Random), h.Size,
+		h.FooterSize, int64(t.LastEpoch), t.Bytes, t.ObjectBytes, t.OldestTime, t.NewestTime, t.MaxTimestamp, t.Evicted, t.EvictedTimestamp} {
+		dst = binary.AppendVarint(dst, v)
+	}
+	return fields.AppendBool(dst, t.Behind)
+}
+
+func (r *reader) tier() Tier {
+	n := r.Varint
+	return Tier{Revision: n(), Start: n(), End: n(), Sequence: n(),
+		Head:      tierformat.Ref{ID: tierformat.ID{Sequence: n(), LeaderEpoch: r.Int32(), Base: n(), Random: uint64(n())}, Size: n(), FooterSize: n()},
+		LastEpoch: r.Int32(), Bytes: n(), ObjectBytes: n(), OldestTime: n(), NewestTime: n(), MaxTimestamp: n(),
+		Evicted: n(), EvictedTimestamp: n(), Behind: r.Bool()}
+}
+
+func appendTiers(dst []byte, i *Image) []byte {
+	dst = binary.AppendUvarint(dst, uint64(i.tiers.Len()))
+	i.tiers.Root().Walk(func(key []byte, t Tier) (stop bool) {
+		id := model.ShardID{Topic: model.TopicID(key), Partition: int32(binary.BigEndian.Uint32(key[len(model.TopicID{}):]))}
+		dst = appendTier(appendShard(dst, id), t)
+		return false
+	})
+	return appendList(dst, i.deletedTiers, func(dst []byte, id model.TopicID) []byte { return append(dst, id[:]...) })
+}
+
+func (r *reader) tiers(t *transaction) {
+	for range r.Count(shardBytesMin) {
+		t.putTier(r.shard(), r.tier())
+	}
+	t.next.deletedTiers = readList(r, len(model.TopicID{}), func() model.TopicID { return r.ID() })
+}

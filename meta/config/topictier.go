@@ -1,0 +1,85 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+)
+
+// The topic configs that switch tiering.
+const (
+	RemoteStorage         = "remote.storage.enable"
+	RemoteCopyDisable     = "remote.log.copy.disable"
+	RemoteDeleteOnDisable = "remote.log.delete.on.disable"
+)
+
+// asTotal is the local retention that equals the total one.
+const asTotal = -2
+
+func topicTiering() []*Definition {
+	return []*Definition{
+		{Name: RemoteStorage, Type: Bool, Default: "false",
+			Doc: "Whether records are uploaded to the object store, and then kept on local disks only within local.retention.ms and local.retention.bytes. A compacted topic is uploaded as a backup and stays local. It needs feature level 9."},
+		numbered("local.retention.ms", Long, "-2", asTotal, "log.local.retention.ms",
+			"How long uploaded records of a tiered topic stay on local disks; -2 is as retention.ms, -1 forever."),
+		numbered("local.retention.bytes", Long, "-2", asTotal, "log.local.retention.bytes",
+			"How large the local part of a tiered partition may get before its oldest uploaded segments are evicted; -2 is as retention.bytes, -1 sets no bound."),
+		{Name: RemoteCopyDisable, Type: Bool, Default: "false",
+			Doc: "Whether uploads of a tiered topic stop. What is in the store stays readable until it expires, and newer records stay local."},
+		{Name: RemoteDeleteOnDisable, Type: Bool, Default: "false",
+			Doc: "Allows switching " + RemoteStorage + " off, which deletes the topic's records in the store."},
+	}
+}
+
+// own returns the value that a topic's overrides give a config, the zero value if none.
+func own(configs map[string]string, name string) (v Parsed) {
+	if text, set := configs[name]; set {
+		v, _ = TopicDefinition(name).parse(text)
+	}
+	return v
+}
+
+// Tiered reports whether a topic's overrides switch tiering on. Brokers have no default for that.
+func Tiered(configs map[string]string) bool { return own(configs, RemoteStorage).Bool }
+
+// DeletesOnDisable reports whether a topic's overrides allow switching tiering off.
+func DeletesOnDisable(configs map[string]string) bool {
+	return own(configs, RemoteDeleteOnDisable).Bool
+}
+
+// Compacts reports whether a topic's overrides ask for compaction.
+func Compacts(configs map[string]string) bool {
+	return slices.Contains(own(configs, "cleanup.policy").List, "compact")
+}
+
+// parseTiering needs the retention of t.
+func parseTiering(t *Topic, value func(name string) Parsed) {
+	t.RemoteStorage, t.RemoteCopyDisabled = value(RemoteStorage).Bool, value(RemoteCopyDisable).Bool
+	t.LocalRetentionAge, t.LocalRetentionBytes = -1, -1
+	if t.CleanupDelete {
+		t.LocalRetentionAge, t.LocalRetentionBytes = t.RetentionAge, t.RetentionBytes
+	}
+	if age := value("local.retention.ms").Number; age != asTotal {
+		t.LocalRetentionAge = milliseconds(age)
+	}
+	if bytes := value("local.retention.bytes").Number; bytes != asTotal {
+		t.LocalRetentionBytes = bytes
+	}
+}
+
+// checkTiering checks the overrides of a topic against its retention and the broker's store.
+func (r *Resolver) checkTiering(overrides map[string]string) error {
+	if !Tiered(overrides) {
+		return nil
+	}
+	if !r.hasStore {
+		return &Error{Kind: KindConflict, Name: RemoteStorage, Reason: "this broker has no object store: start every broker with " + TierURL}
+	}
+	for _, name := range []string{"retention.ms", "retention.bytes"} {
+		local, total := r.topicValue("local."+name, overrides).Number, r.topicValue(name, overrides).Number
+		if total >= 0 && (local > total || local == -1) {
+			return &Error{Kind: KindConflict, Name: "local." + name,
+				Reason: fmt.Sprintf("%d keeps more than %s, %d: lower it, or set it to -2 to keep the same", local, name, total)}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,58 @@
+package tier
+
+import (
+	"context"
+	"slices"
+	"sync"
+)
+
+// limiter bounds the requests in flight, first come first served. A throttled request halves the bound, and any other raises it by one.
+type limiter struct {
+	max func() int
+
+	mu       sync.Mutex
+	running  int
+	withheld int // of max, because of throttling
+	waiting  []chan struct{}
+}
+
+func (l *limiter) acquire(ctx context.Context) error {
+	turn, most := make(chan struct{}), l.max()
+	l.mu.Lock()
+	l.waiting = append(l.waiting, turn)
+	l.admitLocked(most)
+	l.mu.Unlock()
+	select {
+	case <-turn:
+		return nil
+	case <-ctx.Done():
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if i := slices.Index(l.waiting, turn); i >= 0 {
+		l.waiting = slices.Delete(l.waiting, i, i+1)
+	} else {
+		l.running--
+		l.admitLocked(most)
+	}
+	return ctx.Err()
+}
+
+func (l *limiter) release(throttled bool) {
+	most := l.max()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.running--; throttled {
+		l.withheld = most - max((most-l.withheld)/2, 1)
+	} else {
+		l.withheld = max(l.withheld-1, 0)
+	}
+	l.admitLocked(most)
+}
+
+func (l *limiter) admitLocked(most int) {
+	for ; len(l.waiting) > 0 && l.running < max(most-l.withheld, 1); l.running++ {
+		close(l.waiting[0])
+		l.waiting = l.waiting[1:]
+	}
+}

@@ -1,0 +1,161 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/engine/tierformat"
+	"millrace/meta/cluster"
+)
+
+// Log is a partition's whole log: what is in the object store, then the shard. It is a small value, and safe for concurrent
+// use. Its methods are those of the shard and its reader, with one more error, ErrLoading. Only those that take a context
+// wait for the store. The zero value with a Shard is the log of a topic that is not tiered.
+type Log struct {
+	Shard *engine.Shard
+	tiers *Service
+}
+
+// Log returns the log of a shard whose topic is tiered or not.
+func (s *Service) Log(shard *engine.Shard, tiered bool) Log {
+	if !tiered {
+		return Log{Shard: shard}
+	}
+	return Log{shard, s}
+}
+
+// State returns the shard's, with the start of the whole log. It does not block or allocate.
+func (l Log) State() engine.State {
+	state := l.Shard.State()
+	if l.tiers != nil {
+		// A committed start was below the high watermark of the time, which a new leader may not have reached again.
+		start := l.Tier().LogStart(state.LogStart)
+		state.LogStart, state.LastStable = start, max(state.LastStable, start)
+		state.HighWatermark, state.LogEnd = max(state.HighWatermark, start), max(state.LogEnd, start)
+	}
+	return state
+}
+
+// Tier returns what the store holds. Call it after reading the shard's state, since eviction follows the commit.
+func (l Log) Tier() cluster.Tier {
+	if l.tiers == nil {
+		return cluster.Tier{}
+	}
+	return l.tiers.image().Tier(l.Shard.ID())
+}
+
+// Remote reports whether the topic is tiered and offset is below the local log.
+func (l Log) Remote(offset int64) bool { return l.tiers != nil && offset < l.Shard.State().LogStart }
+
+// Read leases bytes as engine.Reader.Read does, all of them in memory. Without block, local ones that are not make it fail with
+// engine.ErrNeedsLoad. A span is either remote or local.
+func (l Log) Read(sp *engine.Span, offset, upTo int64, maxBytes int, block bool) (err error) {
+	if block {
+		err = l.Shard.Reader().ReadLoaded(sp, offset, upTo, maxBytes)
+	} else if err = l.Shard.Reader().Read(sp, offset, upTo, maxBytes); err == nil && !sp.Resident() {
+		sp.Release()
+		err = engine.ErrNeedsLoad
+	}
+	// Afterwards: a read that races with an eviction skips to the next segment.
+	if !l.Remote(offset) {
+		return err
+	}
+	if sp.Release(); offset >= upTo {
+		return nil
+	}
+	c, err := l.lease(offset)
+	if err != nil {
+		return err
+	}
+	part := tierformat.Seek(c.appends, l.Shard.Identity(), offset, maxBytes)
+	sp.Header, sp.AtBlock, sp.Offset, sp.LogEnd = part.Header, part.AtBlock, max(offset, part.Header.BaseOffset), l.Shard.State().LogEnd
+	sp.Borrow(c, c.appends, part.Start, part.End)
+	return nil
+}
+
+// AppendAborted is that of engine.Shard. It comes before the Read that it belongs to, which must not go beyond end.
+func (l Log) AppendAborted(dst []model.Aborted, from, upTo int64, block bool) (_ []model.Aborted, end int64, err error) {
+	if !l.Remote(from) {
+		if all, end, err := l.Shard.AppendAborted(dst, from, upTo, block); !l.Remote(from) { // an eviction shortens the list
+			return all, end, err
+		}
+	}
+	c, err := l.lease(from)
+	if err != nil {
+		return dst, upTo, err
+	}
+	defer c.Release()
+	end = min(upTo, c.End)
+	return tierformat.AppendAborted(dst, c.aborted, from, end), end, nil
+}
+
+// lease returns the chunk of a remote offset.
+func (l Log) lease(offset int64) (*chunk, error) {
+	switch state, t := l.Shard.State(), l.Tier(); {
+	case state.Deleted:
+		return nil, engine.ErrShardDeleted
+	case offset < t.LogStart(state.LogStart):
+		return nil, engine.ErrOffsetOutOfRange
+	case offset >= t.End:
+		return nil, fmt.Errorf("%w: the object store is known to hold the offsets below %d, and the local log begins at %d",
+			engine.ErrStorage, t.End, state.LogStart)
+	default:
+		return l.tiers.cache.lease(logKey{l.Shard, state.LeaderEpoch}, offset, min(state.LogStart, t.End))
+	}
+}
+
+// NextGoodOffset is that of engine.Reader. Remote records are never skipped, since an object can be put back.
+func (l Log) NextGoodOffset(offset int64) (int64, error) {
+	if !l.Remote(offset) {
+		if next, err := l.Shard.Reader().NextGoodOffset(offset); !l.Remote(offset) {
+			return next, err
+		}
+	}
+	return offset, nil
+}
+
+// Await calls read until it returns anything but ErrLoading, for at most remote.list.offsets.request.timeout.ms.
+func (l Log) Await(ctx context.Context, read func() error) error {
+	err := read()
+	if !errors.Is(err, ErrLoading) {
+		return err
+	}
+	ctx, cancel := l.tiers.limit(ctx)
+	defer cancel()
+	for {
+		changed := l.tiers.cache.nextChange()
+		if err := read(); !errors.Is(err, ErrLoading) {
+			return err
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return fmt.Errorf("read from the object store: %w", errors.Join(ctx.Err(), l.tiers.objects.failure()))
+		}
+	}
+}
+
+func (s *Service) limit(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, s.settings().ListOffsetsTimeout)
+}
+
+// DeleteRecords is that of engine.Shard, at the leader. It needs Raft, but not the store.
+func (l Log) DeleteRecords(ctx context.Context, before int64) (logStart int64, err error) {
+	if state := l.State(); l.tiers != nil && before > state.LogStart && before <= state.HighWatermark {
+		if !l.Shard.Leads() {
+			return -1, engine.ErrNotLeader
+		}
+		if err := l.tiers.raiseStart(ctx, l.Shard.ID(), state.LeaderEpoch, before); errors.Is(err, errOvertaken) {
+			return -1, fmt.Errorf("%w: %w", engine.ErrNotLeader, err)
+		} else if err != nil {
+			return -1, err
+		}
+	}
+	if logStart, err = l.Shard.DeleteRecords(before); err != nil {
+		return -1, err
+	}
+	return l.Tier().LogStart(logStart), nil
+}

@@ -1,0 +1,330 @@
+package tier
+
+import (
+	"cmp"
+	"container/list"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"millrace/engine/model"
+	"millrace/engine/tierformat"
+	"millrace/meta/cluster"
+	"millrace/objstore"
+)
+
+const (
+	// footerShare is the part of the cache that footers get.
+	footerShare = 8
+	// getAttempts is how often a request is sent before whoever needs it has to ask again.
+	getAttempts = 5
+	// failureLasts is how long a failed read is reported if no other follows.
+	failureLasts = time.Minute
+)
+
+// objects reads the store with a bounded number of requests, and caches footers. Its methods block.
+type objects struct {
+	s        *Service
+	requests limiter
+
+	mu       sync.Mutex
+	footers  map[string]*cachedFooter // by name
+	recent   list.List                // of the loaded ones, the least recently used first
+	bytes    int64
+	failed   error
+	failedAt time.Time
+}
+
+type cachedFooter struct {
+	name    string
+	loaded  chan struct{}
+	footer  *tierformat.Footer
+	err     error
+	element *list.Element
+}
+
+func newObjects(s *Service) *objects {
+	return &objects{s: s, footers: map[string]*cachedFooter{}, requests: limiter{max: func() int { return s.settings().Readers }}}
+}
+
+// lost reports whether an error says that an object is missing or damaged.
+func lost(err error) bool {
+	return errors.Is(err, objstore.ErrMissing) || errors.Is(err, tierformat.ErrDamaged)
+}
+
+// lasting reports whether asking the store again would not help.
+func lasting(err error) bool {
+	return lost(err) || errors.Is(err, tierformat.ErrVersion) || errors.Is(err, errNoStore)
+}
+
+// do sends a request that only reads, with retries.
+func (o *objects) do(ctx context.Context, request func(objstore.Store) error) (err error) {
+	if o.s.o.Bucket == nil {
+		return errNoStore
+	}
+	for attempt := 0; ; attempt++ {
+		if err := o.requests.acquire(ctx); err != nil {
+			return err
+		}
+		err = request(o.s.o.Bucket)
+		o.requests.release(errors.Is(err, objstore.ErrThrottled))
+		if !errors.Is(ctx.Err(), context.Canceled) {
+			o.note(err)
+		}
+		if err == nil || lasting(err) || attempt+1 == getAttempts || !sleep(ctx, backoff(attempt)) {
+			return err
+		}
+	}
+}
+
+func (o *objects) note(err error) {
+	if err != nil {
+		o.s.Metrics.ReadErrors.Add(1)
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.failed, o.failedAt = err, time.Now()
+}
+
+// failure returns the error of the last read, if that was a short while ago.
+func (o *objects) failure() error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if time.Since(o.failedAt) > failureLasts {
+		return nil
+	}
+	return o.failed
+}
+
+// get returns a range of an object.
+func (o *objects) get(ctx context.Context, name string, position, size int64) (b []byte, err error) {
+	err = o.do(ctx, func(store objstore.Store) error {
+		b, err = getRange(ctx, store, name, position, size)
+		return err
+	})
+	o.s.Metrics.ReadBytes.Add(int64(len(b)))
+	return b, err
+}
+
+func getRange(ctx context.Context, store objstore.Store, name string, position, size int64) ([]byte, error) {
+	b := make([]byte, size)
+	n, err := store.GetRange(ctx, name, position, b)
+	if err == nil && n < len(b) {
+		err = fmt.Errorf("%s: %w: it ends at byte %d", name, tierformat.ErrDamaged, position+int64(n))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return b, nil
+}
+
+func getFooter(ctx context.Context, store objstore.Store, id model.ShardID, ref tierformat.Ref) (*tierformat.Footer, error) {
+	b, err := getRange(ctx, store, ref.Name(id), ref.Size-ref.FooterSize, ref.FooterSize)
+	if err != nil {
+		return nil, err
+	}
+	f, err := tierformat.ParseFooter(b, id, ref)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", ref.Name(id), err)
+	}
+	return f, nil
+}
+
+// getListedFooter is getFooter for an object of which only the size is known.
+func getListedFooter(ctx context.Context, store objstore.Store, id model.ShardID, ref tierformat.Ref) (*tierformat.Footer, error) {
+	size := min(ref.Size, tierformat.TrailerSize)
+	trailer, err := getRange(ctx, store, ref.Name(id), ref.Size-size, size)
+	if err != nil {
+		return nil, err
+	}
+	if ref.FooterSize, err = tierformat.FooterSize(trailer, ref.Size); err != nil {
+		return nil, fmt.Errorf("%s: %w", ref.Name(id), err)
+	}
+	return getFooter(ctx, store, id, ref)
+}
+
+// listObjects returns a partition's objects without their FooterSize, the newest first. Foreign names are left out.
+func listObjects(ctx context.Context, store objstore.Store, id model.ShardID) (refs []tierformat.Ref, err error) {
+	for object, err := range store.List(ctx, tierformat.Prefix(id), "") {
+		if err != nil {
+			return nil, err
+		}
+		if name, ok := tierformat.ParseName(id, object.Name); ok {
+			refs = append(refs, tierformat.Ref{ID: name, Size: object.Size})
+		}
+	}
+	slices.SortFunc(refs, func(a, b tierformat.Ref) int {
+		return cmp.Or(cmp.Compare(b.LeaderEpoch, a.LeaderEpoch), cmp.Compare(b.Sequence, a.Sequence))
+	})
+	return refs, nil
+}
+
+// footer returns that of an object. Callers that need the same one share a request, which outlives them.
+func (o *objects) footer(ctx context.Context, id model.ShardID, ref tierformat.Ref) (*tierformat.Footer, error) {
+	name := ref.Name(id)
+	o.mu.Lock()
+	c, known := o.footers[name]
+	if !known {
+		c = &cachedFooter{name: name, loaded: make(chan struct{})}
+		o.footers[name] = c
+	} else if c.element != nil {
+		o.recent.MoveToBack(c.element)
+	}
+	o.mu.Unlock()
+	if !known {
+		o.s.locked(func() { o.s.goLocked(func() { o.loadFooter(c, id, ref) }) })
+	}
+	select {
+	case <-c.loaded:
+		return c.footer, c.err
+	case <-ctx.Done():
+		return nil, errors.Join(ctx.Err(), o.failure())
+	}
+}
+
+func (o *objects) loadFooter(c *cachedFooter, id model.ShardID, ref tierformat.Ref) {
+	c.err = o.do(o.s.ctx, func(store objstore.Store) (err error) {
+		c.footer, err = getFooter(o.s.ctx, store, id, ref)
+		return err
+	})
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if close(c.loaded); c.err != nil {
+		delete(o.footers, c.name)
+		return
+	}
+	o.s.Metrics.ReadBytes.Add(ref.FooterSize)
+	o.keepLocked(c)
+}
+
+// remember caches the footer of an object that was just uploaded.
+func (o *objects) remember(f *tierformat.Footer) {
+	c := &cachedFooter{name: f.Name(f.Shard), loaded: make(chan struct{}), footer: f}
+	close(c.loaded)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.footers[c.name] = c
+	o.keepLocked(c)
+}
+
+func (o *objects) keepLocked(c *cachedFooter) {
+	size := func(f *tierformat.Footer) int64 {
+		return int64(512 + 56*len(f.Chunks) + 24*len(f.Aborted) + 104*len(f.Manifest))
+	}
+	c.element, o.bytes = o.recent.PushBack(c), o.bytes+size(c.footer)
+	for o.bytes > o.s.o.Config.Tier.CacheBytes/footerShare {
+		old := o.recent.Remove(o.recent.Front()).(*cachedFooter)
+		o.bytes -= size(old.footer)
+		delete(o.footers, old.name)
+	}
+}
+
+// headOf returns the entry that stands for all of a tier.
+func headOf(t cluster.Tier) tierformat.Entry {
+	return tierformat.Entry{Ref: t.Head, From: t.Start, End: t.End, MaxTimestamp: t.MaxTimestamp, Time: t.NewestTime}
+}
+
+// manifest returns that of a head, or of a run's last object. If that object is lost, the one before it stands in, so
+// that one loss does not hide all earlier records.
+func (o *objects) manifest(ctx context.Context, id model.ShardID, e tierformat.Entry) (tierformat.Manifest, error) {
+	f, cause := o.footer(ctx, id, e.Ref)
+	if cause == nil {
+		return f.Manifest, nil
+	} else if !lost(cause) {
+		return nil, cause
+	}
+	// Its Bytes stay 0 and its times are upper bounds, so retention is never early.
+	own := tierformat.Manifest{{Ref: e.Ref, From: e.Base, End: e.End, ObjectBytes: e.Size, MaxTimestamp: e.MaxTimestamp, Time: e.Time}}
+	if e.Base <= e.From {
+		return own, nil
+	}
+	err := o.do(ctx, func(store objstore.Store) error {
+		refs, err := listObjects(ctx, store, id)
+		for _, ref := range refs {
+			if ref.Sequence >= e.Sequence || ref.Base >= e.Base {
+				continue
+			}
+			if f, err = getListedFooter(ctx, store, id, ref); err != nil || f.End == e.Base {
+				return err
+			} else if f.End < e.Base {
+				break
+			}
+		}
+		return cmp.Or(err, cause)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return slices.Concat(f.Manifest.Next(e.From), own), nil
+}
+
+// walk calls visit for the objects of a tier that end above offset, in their order, until it returns false. It first calls
+// it for each run, and enters that only if it returns true.
+func (o *objects) walk(ctx context.Context, id model.ShardID, t cluster.Tier, offset int64, visit func(tierformat.Entry) bool) error {
+	if offset = max(offset, t.Start); offset >= t.End {
+		return nil
+	}
+	manifest, err := o.manifest(ctx, id, headOf(t))
+	for _, e := range manifest.From(offset) {
+		objects := tierformat.Manifest{e}
+		if e.Run && !visit(e) {
+			continue
+		} else if e.Run {
+			if objects, err = o.manifest(ctx, id, e); err != nil {
+				return err
+			}
+		}
+		for _, object := range objects.Objects().From(offset) {
+			if !visit(object) {
+				return nil
+			}
+		}
+	}
+	return err
+}
+
+// entries returns those of all objects of a tier.
+func (o *objects) entries(ctx context.Context, id model.ShardID, t cluster.Tier) (all tierformat.Manifest, err error) {
+	err = o.walk(ctx, id, t, t.Start, func(e tierformat.Entry) bool {
+		if !e.Run {
+			all = append(all, e)
+		}
+		return true
+	})
+	if sum := all.Sum(); err == nil && t.Holds() && (sum.From > t.Start || sum.End != t.End) {
+		err = fmt.Errorf("%s: %w: it leads to the offsets %d to %d, not %d to %d", t.Head.Name(id), tierformat.ErrDamaged, sum.From, sum.End, t.Start, t.End)
+	}
+	return all, err
+}
+
+// live returns the objects that a tier needs.
+func (o *objects) live(ctx context.Context, id model.ShardID, t cluster.Tier) (map[tierformat.ID]bool, error) {
+	all, err := o.entries(ctx, id, t)
+	live := make(map[tierformat.ID]bool, len(all))
+	for _, e := range all {
+		live[e.ID] = true
+	}
+	return live, err
+}
+
+// locate returns the footer of the object that holds offset, or nil if the tier does not.
+func (o *objects) locate(ctx context.Context, id model.ShardID, t cluster.Tier, offset int64) (*tierformat.Footer, error) {
+	var found *tierformat.Entry
+	err := o.walk(ctx, id, t, offset, func(e tierformat.Entry) bool {
+		if !e.Run {
+			found = &e
+		}
+		return e.Run
+	})
+	if found == nil || offset < t.Start {
+		return nil, err
+	}
+	f, err := o.footer(ctx, id, found.Ref)
+	if err == nil && (offset < f.Base || offset >= f.End) {
+		return nil, fmt.Errorf("%s: %w: it lacks offset %d", f.Name(id), tierformat.ErrDamaged, offset)
+	}
+	return f, err
+}

@@ -1,0 +1,209 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/engine/tierformat"
+	"millrace/meta/cluster"
+)
+
+// manifestTimeout bounds how long a failing store holds up one round of retention.
+const manifestTimeout = 5 * time.Second
+
+// limits is a retention in force at one moment.
+type limits struct {
+	now   int64 // milliseconds
+	age   time.Duration
+	bytes int64
+}
+
+func (m limits) expired(time int64) bool { return m.age >= 0 && m.now-time > m.age.Milliseconds() }
+
+// exceeded reports whether so many bytes are enough without what is before them.
+func (m limits) exceeded(rest int64) bool { return m.bytes >= 0 && rest >= m.bytes }
+
+// cut returns the offset below which segments go, given that those below from do. timeOf says how old one is.
+func (m limits) cut(segments []engine.SegmentInfo, from, highWatermark int64, timeOf func(engine.SegmentInfo) int64) int64 {
+	var rest int64
+	for _, s := range segments {
+		rest += s.Bytes
+	}
+	for _, s := range segments {
+		if rest -= s.Bytes; s.End <= from {
+			continue
+		}
+		if s.Bytes == 0 || s.End > highWatermark || !m.expired(timeOf(s)) && !m.exceeded(rest) {
+			break
+		}
+		from = s.End
+	}
+	return from
+}
+
+// retain applies the total and the local retention to the tiered partitions that this node leads.
+func (s *Service) retain(clock *engine.ClockWatch) {
+	now := time.Now()
+	byAge, storeUp := clock.Trusted(now, now), true
+	at := func(age time.Duration, bytes int64) limits {
+		if !byAge {
+			age = engine.Forever
+		}
+		return limits{now.UnixMilli(), age, bytes}
+	}
+	for _, p := range s.all() {
+		l, leads := s.leading(p.id)
+		if !leads || !l.config.RemoteStorage || s.ctx.Err() != nil {
+			continue
+		}
+		total := at(engine.Forever, -1)
+		if l.config.CleanupDelete {
+			total = at(l.config.RetentionAge, l.config.RetentionBytes)
+		}
+		err := s.expire(l, total, &storeUp)
+		if l, leads = s.leading(p.id); leads && l.config.RemoteStorage {
+			err = errors.Join(err, s.evict(p, l, at(l.config.LocalRetentionAge, l.config.LocalRetentionBytes)))
+		}
+		if err != nil && !errors.Is(err, errOvertaken) && s.ctx.Err() == nil {
+			s.report(p, slog.LevelWarn, "retention failed", "err", err)
+		}
+	}
+}
+
+// expire commits the log start that the total retention gives. It reads manifests only if some objects go and others stay, and
+// no more once *storeUp is false.
+func (s *Service) expire(l lead, m limits, storeUp *bool) error {
+	t, r := l.tier, l.shard.Reader()
+	localFrom := func(offset int64) int64 {
+		return m.cut(r.Segments(), offset, l.state.HighWatermark, func(s engine.SegmentInfo) int64 { return s.Time })
+	}
+	start, pending, err := t.LogStart(l.state.LogStart), int64(0), error(nil)
+	if m.bytes >= 0 {
+		if pending, err = r.BytesFrom(l.uploadFrom()); err != nil {
+			return err
+		}
+	}
+	switch {
+	case !t.Holds() || l.backup(): // the objects of a backup also have superseded records, which must not count
+		if cut := localFrom(start); cut > start {
+			return s.raiseStart(s.ctx, l.id, l.state.LeaderEpoch, cut)
+		}
+		m = limits{age: engine.Forever, bytes: -1}
+	case m.expired(t.NewestTime) || m.exceeded(pending):
+		return s.raiseStart(s.ctx, l.id, l.state.LeaderEpoch, localFrom(t.End))
+	}
+	if !t.Holds() || !*storeUp || t.OldestTime != 0 && !m.expired(t.OldestTime) && !m.exceeded(t.Bytes+pending) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, manifestTimeout)
+	defer cancel()
+	kept, err := s.keptObjects(ctx, l, m, pending)
+	if err != nil {
+		*storeUp = lasting(err)
+		return err
+	}
+	return s.trim(l, kept)
+}
+
+// keptObjects returns the manifest of what retention leaves, with the first run opened. pending is the bytes that are only local.
+func (s *Service) keptObjects(ctx context.Context, l lead, m limits, pending int64) (tierformat.Manifest, error) {
+	kept, err := s.objects.manifest(ctx, l.id, headOf(l.tier))
+	kept = kept.From(l.tier.Start)
+	rest := pending + kept.Sum().Bytes
+	for err == nil && len(kept) > 0 {
+		if first := kept[0]; m.expired(first.Time) || m.exceeded(rest-first.Bytes) {
+			kept, rest = kept[1:], rest-first.Bytes
+		} else if !first.Run {
+			break
+		} else {
+			var run tierformat.Manifest
+			run, err = s.objects.manifest(ctx, l.id, first)
+			kept = slices.Concat(run.Objects().From(l.tier.Start), kept[1:])
+			rest = pending + kept.Sum().Bytes
+		}
+	}
+	return kept, err
+}
+
+// trim commits that only some objects are left, and their sums.
+func (s *Service) trim(l lead, kept tierformat.Manifest) error {
+	start := l.tier.End
+	if len(kept) > 0 {
+		start = kept[0].From
+	}
+	defer s.sweepAfterTrim(l.id, l.tier.Start)
+	return s.commit(s.ctx, l.id, l.state.LeaderEpoch, func(t *cluster.Tier) bool {
+		unchanged := t.Revision == l.tier.Revision
+		if t.End < l.tier.End { // tiering was switched off and on
+			return false
+		}
+		if raise(t, start); unchanged && len(kept) > 0 {
+			summarize(t, kept)
+		}
+		return true
+	})
+}
+
+// raiseStart commits a higher log start, which may pass what is uploaded.
+func (s *Service) raiseStart(ctx context.Context, id model.ShardID, epoch int32, start int64) error {
+	defer s.sweepAfterTrim(id, s.image().Tier(id).Start)
+	return s.commit(ctx, id, epoch, func(t *cluster.Tier) bool {
+		raise(t, start)
+		return true
+	})
+}
+
+func raise(t *cluster.Tier, start int64) {
+	switch {
+	case start <= t.Start:
+	case start < t.End:
+		t.Start, t.OldestTime = start, 0
+	default:
+		*t = cluster.Tier{Revision: t.Revision, Sequence: t.Sequence, Start: start, End: start, Behind: t.Behind}
+	}
+}
+
+// evict deletes the local segments that are below the log start, or uploaded and beyond the local retention.
+func (s *Service) evict(p *partition, l lead, m limits) error {
+	t, local := l.tier, l.state.LogStart
+	if t.Start > local {
+		return l.shard.FollowLogStart(t.Start)
+	}
+	segments, wish := l.shard.Reader().Segments(), local
+	if !l.config.CleanupCompact && s.writable() == nil {
+		// A timestamp in the future must not pin a segment to the disk.
+		wish = m.cut(segments, local, l.state.HighWatermark, func(s engine.SegmentInfo) int64 { return min(s.Time, s.Written) })
+	}
+	if wish > t.End {
+		s.locked(func() { p.wanted = true })
+	}
+	target, largest, bytes := local, t.EvictedTimestamp, int64(0)
+	if local > max(t.Evicted, t.Start) { // a restore or an election has emptied the log
+		largest = max(largest, t.MaxTimestamp)
+	}
+	for _, segment := range segments {
+		if segment.End <= min(wish, t.End) {
+			target, largest, bytes = max(target, segment.End), max(largest, segment.MaxTimestamp), bytes+segment.Bytes
+		}
+	}
+	if !t.Holds() || target <= t.Start || target == local && local <= t.Evicted {
+		return nil
+	}
+	// From this commit on, the topic cannot become compacted. It also proves that this node leads and that the objects count.
+	if err := s.commit(s.ctx, l.id, l.state.LeaderEpoch, func(now *cluster.Tier) bool {
+		now.Evicted, now.EvictedTimestamp = max(now.Evicted, target), max(now.EvictedTimestamp, largest)
+		return now.Holds() && now.End >= t.End
+	}); err != nil {
+		return err
+	}
+	if c := l.shard.Config(); !c.RemoteStorage || c.CleanupCompact {
+		return nil
+	}
+	s.Metrics.EvictedBytes.Add(bytes)
+	return l.shard.FollowLogStart(target)
+}

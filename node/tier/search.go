@@ -1,0 +1,185 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+
+	"millrace/engine"
+	"millrace/engine/tierformat"
+	"millrace/meta/cluster"
+	"millrace/packed"
+)
+
+// Found is the record that a look-up by time has found.
+type Found struct {
+	Offset, Timestamp int64
+	LeaderEpoch       int32
+}
+
+// Evicted reports whether a look-up by time may have to wait for the store.
+func (l Log) Evicted() bool { return l.Remote(l.State().LogStart) }
+
+// OffsetForTimestamp finds the first record that is not older than a time, or returns nil. It blocks.
+func (l Log) OffsetForTimestamp(ctx context.Context, timestamp int64) (*Found, error) {
+	local, err := l.searchLocal(l.Shard.Reader().OffsetForTimestamp(timestamp))
+	q, remote := l.evicted(timestamp)
+	if !remote {
+		return local, err
+	}
+	ctx, cancel := l.tiers.limit(ctx)
+	defer cancel()
+	if found, err := q.first(ctx, timestamp); found != nil || err != nil {
+		return found, storeFailed(err)
+	}
+	if errors.Is(err, engine.ErrOffsetOutOfRange) { // it raced with an eviction
+		return l.OffsetForTimestamp(ctx, timestamp)
+	}
+	return local, err
+}
+
+// MaxTimestamp finds the first record with the largest timestamp, or returns nil. It blocks.
+func (l Log) MaxTimestamp(ctx context.Context) (*Found, error) {
+	local, err := l.searchLocal(l.Shard.Reader().MaxTimestamp())
+	least := int64(0) // -1 is no time
+	if local != nil {
+		least = local.Timestamp
+	}
+	q, remote := l.evicted(least)
+	if !remote || err != nil {
+		return local, err
+	}
+	ctx, cancel := l.tiers.limit(ctx)
+	defer cancel()
+	largest, err := q.largest(ctx)
+	if err != nil || largest < least {
+		return local, storeFailed(err)
+	}
+	found, err := q.first(ctx, largest)
+	if found == nil && err == nil { // that record is in an object's part that is still local
+		found = local
+	}
+	return found, storeFailed(err)
+}
+
+// searchLocal takes the result of the shard, which may not have deleted what is below the log start yet.
+func (l Log) searchLocal(offset, timestamp int64, epoch int32, found bool, err error) (*Found, error) {
+	if !found {
+		return nil, err
+	}
+	return &Found{max(offset, l.Tier().Start), timestamp, epoch}, nil
+}
+
+// storeFailed makes an error one that clients retry.
+func storeFailed(err error) error {
+	if err == nil || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, engine.ErrShardDeleted) {
+		return err
+	}
+	return fmt.Errorf("%w: %v", engine.ErrStorage, err)
+}
+
+// search looks through the evicted offsets of a log.
+type search struct {
+	Log
+	tier cluster.Tier
+	upTo int64 // the local log start
+}
+
+// evicted reports whether an evicted record may be as young as timestamp. It follows the local search, so that what was
+// evicted meanwhile is not missed.
+func (l Log) evicted(timestamp int64) (search, bool) {
+	if l.tiers == nil {
+		return search{}, false
+	}
+	local := l.Shard.State().LogStart
+	t := l.Tier()
+	largest := t.MaxTimestamp
+	if local <= t.Evicted {
+		largest = min(largest, t.EvictedTimestamp)
+	}
+	return search{l, t, local}, t.Holds() && t.Start < local && timestamp <= largest
+}
+
+// first finds the first record that is not older than timestamp.
+func (q search) first(ctx context.Context, timestamp int64) (found *Found, err error) {
+	objects, id := q.tiers.objects, q.Shard.ID()
+	walked := objects.walk(ctx, id, q.tier, q.tier.Start, func(e tierformat.Entry) bool {
+		if candidate := e.From < q.upTo && e.MaxTimestamp >= timestamp; e.Run {
+			return candidate
+		} else if !candidate {
+			return e.From < q.upTo
+		}
+		var f *tierformat.Footer
+		if f, err = objects.footer(ctx, id, e.Ref); err != nil {
+			return false
+		}
+		for _, c := range f.ChunksFrom(q.tier.Start) {
+			if c.MaxTimestamp >= timestamp && found == nil && err == nil {
+				err = q.scan(ctx, c, func(r Found) bool {
+					if r.Timestamp >= timestamp {
+						found = &r
+					}
+					return found == nil
+				})
+			}
+		}
+		return found == nil && err == nil
+	})
+	return found, errors.Join(err, walked)
+}
+
+// largest returns the largest timestamp. It opens only what reaches below the log start.
+func (q search) largest(ctx context.Context) (largest int64, err error) {
+	objects, id, start := q.tiers.objects, q.Shard.ID(), q.tier.Start
+	var cut *tierformat.Entry
+	largest = math.MinInt64
+	err = objects.walk(ctx, id, q.tier, start, func(e tierformat.Entry) bool {
+		if e.From >= start && e.From < q.upTo {
+			largest = max(largest, e.MaxTimestamp)
+		} else if e.From < start && !e.Run {
+			cut = &e
+		}
+		return !e.Run || e.From < start
+	})
+	if err != nil || cut == nil || cut.MaxTimestamp <= largest {
+		return largest, err
+	}
+	f, err := objects.footer(ctx, id, cut.Ref)
+	if err != nil {
+		return largest, err
+	}
+	chunks := f.ChunksFrom(start)
+	for _, c := range chunks[1:] {
+		largest = max(largest, c.MaxTimestamp)
+	}
+	if chunks[0].MaxTimestamp > largest {
+		err = q.scan(ctx, chunks[0], func(r Found) bool {
+			largest = max(largest, r.Timestamp)
+			return true
+		})
+	}
+	return largest, err
+}
+
+// scan visits the evicted records of a chunk until visit returns false.
+func (q search) scan(ctx context.Context, of tierformat.Chunk, visit func(Found) bool) error {
+	from := max(of.Base, q.tier.Start)
+	if from >= q.upTo {
+		return nil
+	}
+	var c *chunk
+	if err := q.Await(ctx, func() (err error) {
+		c, err = q.lease(from)
+		return err
+	}); err != nil {
+		return err
+	}
+	defer c.Release()
+	var r packed.Reader
+	defer r.Close()
+	r.Reset(packed.Source{Bytes: c.appends, Identity: q.Shard.Identity(), From: from, UpTo: min(of.End, q.upTo)})
+	for r.Next() && visit(Found{r.Record.Offset, r.Timestamp(), r.Header.LeaderEpoch}) {
+	}
+	return r.Err()
+}

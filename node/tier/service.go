@@ -1,0 +1,282 @@
+package tier
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+	"millrace/objstore"
+)
+
+const (
+	commitTimeout = 10 * time.Second
+	backoffMin    = 50 * time.Millisecond
+	backoffMax    = 5 * time.Second
+)
+
+// Bucket is this cluster's part of the object store.
+type Bucket interface {
+	objstore.Store
+	// Writable returns why this node must not upload, evict or delete, or nil. It does not block.
+	Writable() error
+	// Confirm is Writable after a fresh look at the store.
+	Confirm(context.Context) error
+}
+
+// Options are what a Service works with.
+type Options struct {
+	Config     *config.Broker
+	Bucket     Bucket // nil: there is no store
+	Alone      bool   // no replication gives the shards their roles
+	Controller *cluster.Client
+	Controls   func() bool // this node is the controller
+	Settings   func() *config.Resolver
+	Shard      func(model.ShardID) *engine.Shard // nil while there is none
+	Logger     *slog.Logger
+}
+
+// Service does one node's part of tiered storage. It has no goroutine until a topic is tiered, and is safe for concurrent use.
+type Service struct {
+	Metrics Metrics
+
+	o       Options
+	ctx     context.Context
+	stop    context.CancelFunc
+	workers sync.WaitGroup
+	objects *objects
+	cache   *cache
+	uploads uploader
+	sweeper sweeper
+
+	mu         sync.Mutex
+	started    bool
+	partitions map[model.ShardID]*partition
+}
+
+// partition is a replica on this node of a topic that is or was tiered. Service.mu guards it.
+type partition struct {
+	id        model.ShardID
+	topic     string
+	epoch     int32 // in which it was last seen to be led here
+	preparing bool
+	err       error // of the last attempt to upload or prepare
+	failures  int   // in a row
+	retryAt   time.Time
+
+	uploading    bool
+	wanted       bool      // an upload is due, whatever its size and age
+	pendingSince time.Time // zero: nothing waits
+	renewing     bool      // a new chain is being uploaded
+	sweepAt      time.Time
+	sweepsDue    int // before the daily one
+}
+
+// New returns a service. The first Apply must name every topic.
+func New(o Options) *Service {
+	s := &Service{o: o, partitions: map[model.ShardID]*partition{}}
+	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.objects, s.cache = newObjects(s), newCache(s)
+	s.uploads.slots = make(chan struct{}, uploadsMax)
+	s.sweeper = sweeper{garbage: map[string]time.Time{}, purges: map[model.TopicID]purge{}}
+	return s
+}
+
+// Close ends all work and waits for it. Reads from the store never finish afterwards.
+func (s *Service) Close() {
+	s.locked(s.stop)
+	s.workers.Wait()
+}
+
+// Apply follows a change of the cluster state, after its shards were created.
+func (s *Service) Apply(d cluster.Delta) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, change := range d.Topics {
+		if change.New == nil {
+			for i := range change.Old.Partitions {
+				delete(s.partitions, model.ShardID{Topic: change.Old.ID, Partition: int32(i)})
+			}
+		} else if d.Image.WasTiered(change.New) {
+			s.followLocked(change.New)
+		}
+	}
+	if !s.started && len(s.partitions)+len(d.Image.DeletedTiers()) > 0 {
+		s.started = true
+		s.everyLocked(s.tick, s.look)
+		s.everyLocked(s.tick, s.sweep)
+		var clock engine.ClockWatch
+		s.everyLocked(func() time.Duration { return s.o.Config.RetentionCheckInterval }, func() { s.retain(&clock) })
+	}
+}
+
+func (s *Service) followLocked(t *cluster.Topic) {
+	for i := range t.Partitions {
+		id := model.ShardID{Topic: t.ID, Partition: int32(i)}
+		if !slices.Contains(t.Partitions[i].Replicas, s.o.Config.NodeID) {
+			delete(s.partitions, id)
+		} else if s.partitions[id] == nil {
+			s.partitions[id] = &partition{id: id, topic: t.Name, epoch: -1}
+		}
+	}
+}
+
+// tick is the time between two looks at the partitions.
+func (s *Service) tick() time.Duration {
+	return min(max(s.settings().UploadInterval/2, 10*time.Millisecond), time.Second)
+}
+
+func (s *Service) settings() config.Tiering { return s.o.Settings().Tiering() }
+
+func (s *Service) image() *cluster.Image { return s.o.Controller.Image() }
+
+func (s *Service) writable() error {
+	if s.o.Bucket == nil {
+		return errNoStore
+	}
+	return s.o.Bucket.Writable()
+}
+
+// look starts what is due of each partition. It waits for nothing.
+func (s *Service) look() {
+	interval := s.settings().UploadInterval
+	for _, p := range s.all() {
+		shard := s.o.Shard(p.id)
+		if shard == nil {
+			continue
+		}
+		if s.o.Alone && !shard.Leads() {
+			s.prepareAlone(p, shard)
+		}
+		l, leads := s.leading(p.id)
+		s.mu.Lock()
+		if t := s.image().Tier(p.id); t.HasEvicted() || p.renewing {
+			shard.SetBackedUp(0)
+		} else {
+			shard.SetBackedUp(t.End)
+		}
+		if leads && s.uploadDueLocked(p, l, interval) && !p.uploading {
+			p.uploading = true
+			s.goLocked(func() { s.uploadAll(p) })
+		}
+		s.mu.Unlock()
+	}
+	s.cache.expire()
+}
+
+// lead is a partition that this node leads, at one moment.
+type lead struct {
+	id     model.ShardID
+	shard  *engine.Shard
+	state  engine.State // local
+	config config.Topic
+	tier   cluster.Tier
+}
+
+func (s *Service) leading(id model.ShardID) (l lead, ok bool) {
+	shard := s.o.Shard(id)
+	if shard == nil || !shard.Leads() {
+		return l, false
+	}
+	// In this order, since segments are evicted after their upload is committed.
+	state, image := shard.State(), s.image()
+	_, p := image.Partition(id)
+	l = lead{id, shard, state, shard.Config(), image.Tier(id)}
+	return l, p != nil && p.Leader == s.o.Config.NodeID && p.LeaderEpoch == state.LeaderEpoch && !state.Deleted && !state.Quarantined && !l.tier.Behind
+}
+
+// commit changes a partition's tier through Raft. change is called again after a conflict, and may refuse. With errOvertaken
+// the change was refused; after any other error it may still take effect.
+func (s *Service) commit(ctx context.Context, id model.ShardID, epoch int32, change func(*cluster.Tier) bool) error {
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	for {
+		old := s.image().Tier(id)
+		next := old
+		if !change(&next) {
+			return errOvertaken
+		}
+		if next == old {
+			return nil
+		}
+		switch o, err := s.o.Controller.CommitTier(ctx, cluster.CommitTier{ID: id, LeaderEpoch: epoch, Tier: next}); {
+		case err != nil || !o.Failed():
+			return err
+		case o.Code != cluster.ErrConflict:
+			return fmt.Errorf("%w: %s", errOvertaken, o.Message)
+		}
+	}
+}
+
+// note records how an attempt to upload or prepare ended, and logs the first of a row of failures.
+func (s *Service) note(p *partition, failure string, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err == nil {
+		p.err, p.failures, p.retryAt = nil, 0, time.Time{}
+		return
+	}
+	if p.err == nil && s.ctx.Err() == nil {
+		s.report(p, slog.LevelWarn, failure, "err", err)
+	}
+	p.err, p.failures, p.retryAt = err, p.failures+1, time.Now().Add(backoff(p.failures))
+}
+
+// report logs an event. The store fails for all partitions at once, so a topic's first few stand for the rest.
+func (s *Service) report(p *partition, level slog.Level, message string, attributes ...any) {
+	if level <= slog.LevelWarn && p.id.Partition >= 4 {
+		level = slog.LevelDebug
+	}
+	s.o.Logger.Log(s.ctx, level, message, append([]any{"topic", p.topic, "partition", p.id.Partition}, attributes...)...)
+}
+
+func (s *Service) all() []*partition {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Values(s.partitions))
+}
+
+func (s *Service) locked(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+}
+
+// goLocked starts a goroutine unless the service is closing.
+func (s *Service) goLocked(f func()) {
+	if s.ctx.Err() == nil {
+		s.workers.Go(f)
+	}
+}
+
+func (s *Service) everyLocked(pause func() time.Duration, f func()) {
+	s.goLocked(func() {
+		for sleep(s.ctx, max(pause(), time.Millisecond)) {
+			f()
+		}
+	})
+}
+
+// sleep reports whether ctx has outlasted d.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return ctx.Err() == nil
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// backoff returns the pause after a failure, given how many came before it.
+func backoff(failures int) time.Duration {
+	d := min(backoffMin<<min(failures, 16), backoffMax)
+	return d/2 + rand.N(d/2)
+}

@@ -1,0 +1,85 @@
+package tier
+
+import (
+	"cmp"
+	"sync/atomic"
+	"time"
+
+	"millrace/engine/model"
+)
+
+// Metrics count what the service did.
+type Metrics struct {
+	UploadedBytes, UploadedObjects atomic.Int64 // committed ones, after compression
+	UploadErrors                   atomic.Int64
+	ReadBytes, ReadErrors          atomic.Int64
+	DeletedObjects                 atomic.Int64
+	EvictedBytes                   atomic.Int64
+}
+
+// Status is how far the upload of a partition is behind.
+type Status struct {
+	PendingBytes int64     // an estimate of what is not uploaded
+	PendingSince time.Time // zero: nothing that could be uploaded waits
+	Err          error     // why the last attempt failed
+}
+
+// Status returns that of a partition that this node leads, and otherwise the zero value. It does not block.
+func (s *Service) Status(id model.ShardID) (status Status) {
+	if l, ok := s.leading(id); ok {
+		status = s.statusOf(l)
+	}
+	return status
+}
+
+func (s *Service) statusOf(l lead) Status {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := s.partitions[l.id]
+	if p == nil || !l.uploads() {
+		return Status{}
+	}
+	return Status{l.shard.Reader().Behind(l.uploadFrom()), p.pendingSince, p.err}
+}
+
+// Summary sums up the tiered partitions that this node leads.
+type Summary struct {
+	Partitions               int
+	PendingBytes             int64
+	PendingSince             time.Time // the oldest
+	RemoteBytes, ObjectBytes int64     // before and after compression
+	Failing                  int       // partitions whose last upload failed
+	Waiting                  int       // partitions that are not served until they have caught up with the store
+	Err                      error     // one of the current failures
+	CacheBytes               int64
+	CacheWaiting             int // loads that wait for room
+}
+
+// Summary does not block.
+func (s *Service) Summary() (sum Summary) {
+	for _, p := range s.all() {
+		l, leads := s.leading(p.id)
+		if _, assigned := s.image().Partition(p.id); !leads && assigned != nil && assigned.Leader == s.o.Config.NodeID {
+			if shard := s.o.Shard(p.id); shard != nil && !s.Ready(shard) {
+				sum.Waiting++
+				s.locked(func() { sum.Err = cmp.Or(sum.Err, p.err) })
+			}
+		}
+		if !leads || !l.config.RemoteStorage {
+			continue
+		}
+		status := s.statusOf(l)
+		sum.Partitions++
+		sum.PendingBytes += status.PendingBytes
+		sum.RemoteBytes, sum.ObjectBytes = sum.RemoteBytes+l.tier.Bytes, sum.ObjectBytes+l.tier.ObjectBytes
+		if since := status.PendingSince; !since.IsZero() && (sum.PendingSince.IsZero() || since.Before(sum.PendingSince)) {
+			sum.PendingSince = since
+		}
+		if status.Err != nil {
+			sum.Failing, sum.Err = sum.Failing+1, status.Err
+		}
+	}
+	sum.Err = cmp.Or(sum.Err, s.objects.failure())
+	sum.CacheBytes, sum.CacheWaiting = s.cache.usage()
+	return sum
+}

@@ -1,0 +1,336 @@
+package tier
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/engine/tierformat"
+	"millrace/meta/cluster"
+	"millrace/objstore"
+	"millrace/perf"
+)
+
+const (
+	// objectBytesMax bounds the appends of an object, unless it has only one. Objects are built in memory, because a full
+	// disk must not stop the uploads that would free it.
+	objectBytesMax = 64 << 20
+	uploadsMax     = 2
+	// putAttempts is how often an object is sent before its place goes to the next partition. Building it again costs CPU.
+	putAttempts = 12
+	// renewBytesMin is the size below which the backup of a compacted partition is not worth uploading anew.
+	renewBytesMin = 1 << 20
+)
+
+// uploader is what the uploads of all partitions share.
+type uploader struct {
+	slots   chan struct{}
+	staging sync.Pool // of *staging
+
+	mu   sync.Mutex
+	next time.Time // until which the rate is used up
+}
+
+// staging is the memory of one upload.
+type staging struct {
+	writer  tierformat.Writer
+	stored  engine.Stored
+	appends []byte
+	aborted []model.Aborted
+}
+
+// RunGuarded copies the leased bytes, so that what is verified is what is sent.
+func (st *staging) RunGuarded() error {
+	st.appends = append(st.appends[:0], st.stored.Bytes()...)
+	return nil
+}
+
+func (l lead) uploads() bool { return l.config.RemoteStorage && !l.config.RemoteCopyDisabled }
+
+// uploadFrom returns the first offset that is not uploaded.
+func (l lead) uploadFrom() int64 { return max(l.tier.End, l.state.LogStart) }
+
+// backup reports whether the partition is compacted and wholly local, so that nobody reads its objects.
+func (l lead) backup() bool {
+	return l.config.CleanupCompact && l.state.LogStart <= l.tier.LogStart(l.state.LogStart)
+}
+
+// stale reports whether a backup is mostly superseded records, or from another history than the log.
+func (l lead) stale() bool {
+	t := l.tier
+	if !l.backup() || !t.Holds() || l.state.LastStable < t.End {
+		return false
+	}
+	epoch := l.shard.EpochAt(t.End - 1)
+	return t.Bytes > max(2*l.shard.Size(), renewBytesMin) || epoch >= 0 && epoch < t.LastEpoch
+}
+
+// uploadDueLocked also keeps track of the epoch, and of how long records have waited.
+func (s *Service) uploadDueLocked(p *partition, l lead, interval time.Duration) bool {
+	now, from := time.Now(), l.uploadFrom()
+	if p.epoch != l.state.LeaderEpoch {
+		// How long records waited at the last leader is not known, nor what it left in the store.
+		p.epoch, p.wanted, p.pendingSince, p.err = l.state.LeaderEpoch, true, time.Time{}, nil
+		p.sweepSoonLocked(2)
+	}
+	if !l.uploads() || from >= l.state.LastStable {
+		p.wanted, p.pendingSince = false, time.Time{}
+		if !l.uploads() || !l.stale() {
+			p.err = nil
+			return false
+		}
+		return now.After(p.retryAt)
+	}
+	if p.pendingSince.IsZero() {
+		p.pendingSince = now
+	}
+	r := l.shard.Reader()
+	return now.After(p.retryAt) && (p.wanted || now.Sub(p.pendingSince) >= interval || r.Behind(from)-r.Behind(l.state.LastStable) >= objectBytesMax)
+}
+
+// uploadAll uploads while that is due. Partitions take turns after each object.
+func (s *Service) uploadAll(p *partition) {
+	for due := true; due; {
+		select {
+		case s.uploads.slots <- struct{}{}:
+		case <-s.ctx.Done():
+			return
+		}
+		err := s.upload(p)
+		<-s.uploads.slots
+		if err != nil {
+			s.locked(func() { p.sweepSoonLocked(2) })
+		}
+		if !errors.Is(err, errOvertaken) {
+			s.noteUpload(p, err)
+		}
+		l, leads := s.leading(p.id)
+		interval := s.settings().UploadInterval
+		s.locked(func() {
+			due = err == nil && leads && s.uploadDueLocked(p, l, interval)
+			p.uploading, p.renewing = due, false
+		})
+	}
+}
+
+func (s *Service) noteUpload(p *partition, err error) {
+	if err != nil {
+		s.Metrics.UploadErrors.Add(1)
+	}
+	s.note(p, "upload failed: records stay on the local disk, retrying", err)
+}
+
+// upload puts the next object into the store and commits it; of a stale backup, a whole new chain.
+func (s *Service) upload(p *partition) error {
+	began := time.Now()
+	l, leads := s.leading(p.id)
+	if !leads || !l.uploads() {
+		return errOvertaken
+	}
+	if err := s.writable(); err != nil {
+		return err
+	}
+	renews := l.stale()
+	next, err := s.plan(p, l, renews)
+	if err != nil || next.Base >= l.state.LastStable {
+		return err
+	}
+	chain, err := s.putChain(p, l, next, renews)
+	if err == nil {
+		err = s.commitChain(l, chain, renews)
+	} else {
+		s.discard(l.id, chain) // never proposed
+	}
+	if err != nil {
+		return err
+	}
+	for _, f := range chain {
+		s.Metrics.UploadedObjects.Add(1)
+		s.Metrics.UploadedBytes.Add(f.Size)
+	}
+	s.locked(func() {
+		if chain[len(chain)-1].End == l.state.LastStable {
+			p.wanted, p.pendingSince = false, began
+		}
+		if renews {
+			p.sweepSoonLocked(1)
+		}
+	})
+	return nil
+}
+
+// plan returns the beginning of the next object's footer.
+func (s *Service) plan(p *partition, l lead, renews bool) (next tierformat.Footer, err error) {
+	t := l.tier
+	next = tierformat.Footer{Shard: l.id, Start: t.LogStart(l.state.LogStart)}
+	next.ID = tierformat.ID{Sequence: t.Sequence + 1, LeaderEpoch: l.state.LeaderEpoch, Base: next.Start}
+	if renews {
+		// A tombstone that went meanwhile would leave its key's value in the new chain.
+		s.locked(func() {
+			p.renewing = true
+			l.shard.SetBackedUp(0)
+		})
+	}
+	if renews || !t.Holds() {
+		return next, nil
+	}
+	if l.state.LogStart > t.End {
+		// The cluster state has lost commits, as after a power cut without millrace.meta.fsync.
+		if err := s.rollForward(s.ctx, p, l.state.LeaderEpoch); err != nil || s.image().Tier(l.id) != t {
+			return next, errors.Join(err, errOvertaken)
+		}
+		s.report(p, slog.LevelError, "records are neither in the object store nor on the local disk: consumers skip their offsets",
+			"offset", t.End, "next_good_offset", l.state.LogStart)
+	}
+	manifest, err := s.objects.manifest(s.ctx, l.id, headOf(t))
+	next.Base, next.Manifest = t.End, manifest.Next(t.Start)
+	return next, err
+}
+
+// putChain uploads one object or, if it renews, as many as it takes to pass the old chain. After an error it returns those
+// that may be in the store.
+func (s *Service) putChain(p *partition, l lead, next tierformat.Footer, renews bool) (chain []*tierformat.Footer, err error) {
+	st, _ := s.uploads.staging.Get().(*staging)
+	if st == nil {
+		st = new(staging)
+	}
+	defer s.uploads.staging.Put(st)
+	for {
+		next.Random, next.Uploaded = rand.Uint64(), time.Now().UnixMilli()
+		st.writer.Begin(next, s.settings().Compress)
+		if err := s.fill(st, l); err != nil {
+			return chain, err
+		}
+		end := st.writer.End()
+		object, f := st.writer.Finish(l.shard.ProducersBelow(end), l.shard.EpochAt(end-1), renews && end < l.tier.End)
+		chain = append(chain, f)
+		if err := s.put(p, l, f.Name(l.id), object); err != nil || !f.Partial {
+			return chain, err
+		}
+		next.Sequence, next.Base, next.Manifest = next.Sequence+1, end, f.Manifest.Next(next.Start)
+	}
+}
+
+// fill adds chunks until the object is full or has reached the last stable offset.
+func (s *Service) fill(st *staging, l lead) (err error) {
+	defer st.stored.Release()
+	w := &st.writer
+	for w.End() < l.state.LastStable && s.ctx.Err() == nil {
+		from, upTo := max(w.End(), l.state.LogStart), l.state.LastStable
+		// The list comes first: the shard forgets a transaction once its records are gone.
+		if st.aborted, upTo, err = l.shard.AppendAborted(st.aborted[:0], from, upTo, true); err == nil {
+			err = l.shard.Reader().ReadStored(&st.stored, from, upTo, tierformat.ChunkBytes)
+		}
+		if errors.Is(err, engine.ErrOffsetOutOfRange) || errors.Is(err, engine.ErrShardDeleted) {
+			return errOvertaken
+		} else if err != nil {
+			return err
+		}
+		if w.Bytes() > 0 && w.Bytes()+int64(st.stored.Len()) > objectBytesMax {
+			return nil
+		}
+		if err = engine.Guard(st); err == nil {
+			err = w.AddChunk(st.appends, l.state.LastStable)
+		}
+		switch {
+		case w.End() > from:
+			w.AddAborted(st.aborted)
+			perf.GiveWay()
+		case w.Bytes() > 0:
+			return nil // the next upload meets the same
+		case err != nil:
+			l.shard.Reader().Verify(from)
+			return fmt.Errorf("local records at offset %d: %w", from, err)
+		default:
+			return errOvertaken
+		}
+	}
+	return s.ctx.Err()
+}
+
+// put sends an object until the store has it, as long as it can be committed.
+func (s *Service) put(p *partition, l lead, name string, object []byte) error {
+	s.pace(len(object))
+	for attempt := 0; ; attempt++ {
+		// After the end of the epoch the log may also have been truncated while it was read.
+		now, leads := s.leading(l.id)
+		if !leads || !now.uploads() || now.state.LeaderEpoch != l.state.LeaderEpoch || !continues(now.tier, l.tier) {
+			return errOvertaken
+		}
+		err := objstore.PutBytes(s.ctx, s.o.Bucket, name, object)
+		if err == nil || attempt+1 == putAttempts || s.writable() != nil {
+			return err
+		}
+		if s.noteUpload(p, err); !sleep(s.ctx, backoff(attempt)) {
+			return err
+		}
+	}
+}
+
+// pace waits until so many bytes may be sent.
+func (s *Service) pace(bytes int) {
+	rate, u := s.settings().CopyBytesPerSecond, &s.uploads
+	if rate == 0 {
+		return
+	}
+	u.mu.Lock()
+	wait := max(time.Until(u.next), 0)
+	u.next = time.Now().Add(wait + time.Duration(float64(bytes)/float64(rate)*float64(time.Second)))
+	u.mu.Unlock()
+	// In steps, since the limit may be changed meanwhile.
+	for ; wait > 0 && sleep(s.ctx, min(wait, time.Second)); wait -= time.Second {
+		if s.settings().CopyBytesPerSecond != rate {
+			u.mu.Lock()
+			u.next = time.Time{}
+			u.mu.Unlock()
+			return
+		}
+	}
+}
+
+// continues reports whether an object that was begun for one tier still follows another.
+func continues(now, then cluster.Tier) bool {
+	return now.Sequence == then.Sequence && now.End == then.End
+}
+
+func (s *Service) commitChain(l lead, chain []*tierformat.Footer, renews bool) error {
+	head := chain[len(chain)-1]
+	s.objects.remember(head)
+	err := s.commit(s.ctx, l.id, l.state.LeaderEpoch, func(t *cluster.Tier) bool {
+		if !continues(*t, l.tier) {
+			return false
+		}
+		if t.Holds() && !renews {
+			own := head.Manifest[len(head.Manifest)-1]
+			t.Bytes, t.ObjectBytes = t.Bytes+own.Bytes, t.ObjectBytes+own.ObjectBytes
+			t.NewestTime, t.MaxTimestamp = max(t.NewestTime, own.Time), max(t.MaxTimestamp, own.MaxTimestamp)
+		} else {
+			t.Start = max(t.Start, head.Start)
+			summarize(t, head.Manifest.From(t.Start))
+		}
+		t.End, t.Sequence, t.Head, t.LastEpoch = head.End, head.Sequence, head.Ref, head.LastEpoch
+		return true
+	})
+	if errors.Is(err, errOvertaken) {
+		// The next leader may have swept already. The look at the manifests guards against a proposal that was applied twice.
+		if live, failed := s.objects.live(s.ctx, l.id, s.image().Tier(l.id)); failed == nil {
+			s.discard(l.id, slices.DeleteFunc(chain, func(f *tierformat.Footer) bool { return live[f.ID] }))
+		}
+	}
+	return err
+}
+
+// summarize sets the sums of a tier from the manifest of its range, which is not empty.
+func summarize(t *cluster.Tier, m tierformat.Manifest) {
+	sum := m.Sum()
+	t.Bytes, t.ObjectBytes, t.OldestTime, t.NewestTime, t.MaxTimestamp = sum.Bytes, sum.ObjectBytes, m[0].Time, sum.Time, sum.MaxTimestamp
+	if m[0].Run {
+		t.OldestTime = 0
+	}
+}
