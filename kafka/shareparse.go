@@ -51,8 +51,8 @@ func (f *shareRequest) parse() (group, member []byte, ok bool) {
 	if f.code != errcode.None {
 		return group, member, !r.Bad()
 	}
-	if f.eachPartition(&r, 6, f.parseSlot); f.fetches {
-		f.eachPartition(&r, 4, func(_ *wire.Reader, id model.ShardID) { f.forgotten = append(f.forgotten, id) })
+	if f.eachPartition(&r, 6, func(id model.ShardID) { f.parseSlot(&r, id) }); f.fetches {
+		f.eachPartition(&r, 4, func(id model.ShardID) { f.forgotten = append(f.forgotten, id) })
 	}
 	if f.code != errcode.None {
 		return group, member, !r.Bad()
@@ -79,13 +79,13 @@ func (f *shareRequest) parseLimits(r *wire.Reader) {
 }
 
 // eachPartition walks a list of topics, until the request is refused.
-func (f *shareRequest) eachPartition(r *wire.Reader, elementBytes int, visit func(*wire.Reader, model.ShardID)) {
+func (f *shareRequest) eachPartition(r *wire.Reader, elementBytes int, visit func(model.ShardID)) {
 	for topics := r.Array(len(model.TopicID{}) + 2); topics > 0 && !r.Bad() && f.code == errcode.None; topics-- {
 		var id model.ShardID
 		copy(id.Topic[:], r.Take(len(id.Topic)))
 		for partitions := r.Array(elementBytes); partitions > 0 && !r.Bad(); partitions-- {
 			id.Partition = r.Int32()
-			if visit(r, id); len(f.slots)+len(f.forgotten) > sharePartitionsMax || len(f.acks) > shareAcksMax {
+			if visit(id); len(f.slots)+len(f.forgotten) > sharePartitionsMax || len(f.acks) > shareAcksMax {
 				f.refuse(errcode.InvalidRequest, "the request has more than 16,384 partitions or 262,144 ranges of acknowledgements")
 				return
 			}

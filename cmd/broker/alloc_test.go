@@ -1,7 +1,9 @@
 package broker
 
 import (
+	"bytes"
 	"encoding/binary"
+	"fmt"
 	"io"
 	"math"
 	"net"
@@ -58,21 +60,63 @@ func TestHotPathDoesNotAllocate(t *testing.T) {
 	measure(t, "streamed fetch", 50, c, kmsg.NewRequestFormatter().AppendRequest(nil, fetch, 9))
 }
 
+// TestShareRequestsDoNotAllocate takes two records and accepts one by each API, with the write of the state.
+func TestShareRequestsDoNotAllocate(t *testing.T) {
+	if raceEnabled {
+		t.Skip("the race detector allocates")
+	}
+	b, _ := start(t, parse(t, t.TempDir()))
+	defer stop(t, b)
+	outside := &brokertest.Broker{Addr: b.Addresses()[0]}
+	topic := outside.NewTopic(t, 1, nil)
+	group, _ := outside.NewQueue(t, topic)
+	c := outside.NewShareConsumer(t, group, topic)
+	for i := range 110 {
+		c.MustProduce(topic, 0, brokertest.Numbered(1000*i, 1000))
+	}
+	c.Take(brokertest.Limit(500)) // slack for fetches that get fewer
+	const placeholder = "1234605616436508552" // 0x1122334455667788
+	fetch := c.FetchRequest(brokertest.Limit(2), brokertest.Acking(placeholder+"a"))
+	var frames [2][]byte
+	var offsetAt, epochAt [2]int
+	for i, request := range []kmsg.Request{fetch, c.AckRequest(placeholder + "a")} {
+		frames[i], _ = c.Frame(request, 2)
+		offsetAt[i], epochAt[i] = bytes.Index(frames[i], []byte{0x11, 0x22, 0x33, 0x44}), bytes.Index(frames[i], []byte(c.ID))+len(c.ID)
+	}
+	accepted, answer := uint64(0), make([]byte, 4096)
+	count(t, "share fetch and acknowledge", 1000, func() {
+		for i, frame := range frames {
+			binary.BigEndian.PutUint32(frame[epochAt[i]:], uint32(accepted+1))
+			binary.BigEndian.PutUint64(frame[offsetAt[i]:], accepted)
+			binary.BigEndian.PutUint64(frame[offsetAt[i]+8:], accepted)
+			exchange(t, c.NetConn, frame, answer)
+			accepted++
+		}
+	})
+	brokertest.Want(t, "offset", c.Offset(), fmt.Sprint("start ", accepted, " lag ", 110_000-accepted))
+}
+
+func exchange(t *testing.T, c net.Conn, frame, answer []byte) {
+	if _, err := c.Write(frame); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.ReadFull(c, answer[:4]); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.ReadFull(c, answer[:binary.BigEndian.Uint32(answer)]); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // measure sends frame many times, waiting for each answer.
 func measure(t *testing.T, what string, requests int, c net.Conn, frame []byte) {
 	t.Helper()
 	answer := make([]byte, 4<<20)
-	exchange := func() {
-		if _, err := c.Write(frame); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := io.ReadFull(c, answer[:4]); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := io.ReadFull(c, answer[:binary.BigEndian.Uint32(answer)]); err != nil {
-			t.Fatal(err)
-		}
-	}
+	count(t, what, requests, func() { exchange(t, c, frame, answer) })
+}
+
+func count(t *testing.T, what string, requests int, exchange func()) {
+	t.Helper()
 	// Background goroutines allocate by time, so a window that the host stalled counts too much. An allocation on the
 	// hot path shows in every window.
 	const windows = 50

@@ -78,6 +78,7 @@ func Start(o Options) *Service {
 	statusCall.Serve(o.Node.RPC, s.localStatus)
 	o.Groups.OnShareChange(func() {
 		s.resets.Add(1)
+		s.state.SweepSoon()
 		s.reviewSoon()
 	})
 	o.Node.Cluster.OnChange(func(cluster.Delta) { s.reviewSoon() })

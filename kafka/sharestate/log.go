@@ -27,12 +27,13 @@ type Options struct {
 
 // Log is this node's side of the state topic. It is safe for concurrent use.
 type Log struct {
-	o       Options
-	ctx     context.Context
-	stop    context.CancelFunc
-	keepers [node.ShareStatePartitions]keeper
-	loop    *work.Serial // serves calls and sweeps
-	client  func() *partition.Client
+	o        Options
+	ctx      context.Context
+	stop     context.CancelFunc
+	keepers  [node.ShareStatePartitions]keeper
+	loop     *work.Serial // serves calls and sweeps
+	sweepDue chan struct{}
+	client   func() *partition.Client
 
 	mu      sync.Mutex // orders the start of goroutines and Close
 	running sync.WaitGroup
@@ -53,7 +54,7 @@ var errNoTopic = errors.New(node.ShareStateTopic + " does not exist")
 
 // Start serves the partitions that this node leads, until Close.
 func Start(o Options) *Log {
-	l := &Log{o: o, loop: work.NewSerial()}
+	l := &Log{o: o, loop: work.NewSerial(), sweepDue: make(chan struct{}, 1)}
 	l.ctx, l.stop = context.WithCancel(context.Background())
 	l.client = sync.OnceValue(func() *partition.Client { return o.Partitions.NewClient(l.loop, nil, nil) })
 	writeCall.Handle(o.Node.RPC, func(*writeRequest) work.Loop {
@@ -117,6 +118,9 @@ func (l *Log) Prepare(ctx context.Context) (*cluster.Topic, error) {
 	n := l.o.Node
 	t := n.Image().TopicByName([]byte(node.ShareStateTopic))
 	if t == nil {
+		if n.Clustered() && len(n.Image().Brokers()) < min(3, len(n.Raft.Members())) {
+			return nil, fmt.Errorf("%s would get too few replicas: start the cluster's other founders", node.ShareStateTopic)
+		}
 		results, err := n.CreateTopics(ctx, cluster.CreateTopics{Time: time.Now(), Topics: []cluster.NewTopic{n.AutoTopic(node.ShareStateTopic)}}, false)
 		if err == nil {
 			err = results[0].Err()

@@ -10,21 +10,36 @@ import (
 
 const (
 	sweepInterval = time.Minute
+	sweepPause    = time.Second // the least between two
 	// tombstonesMax bounds those of one partition and sweep.
 	tombstonesMax = 10_000
 )
 
+// SweepSoon is for a change that has outdated entries. It does not block.
+func (l *Log) SweepSoon() {
+	select {
+	case l.sweepDue <- struct{}{}:
+	default:
+	}
+}
+
 func (l *Log) sweepForever() {
-	for l.pause(sweepInterval); l.ctx.Err() == nil; l.pause(sweepInterval) {
+	for ; l.ctx.Err() == nil; l.pause(sweepPause) {
+		select {
+		case <-l.ctx.Done():
+			return
+		case <-l.sweepDue:
+		case <-time.After(sweepInterval):
+		}
 		ctx, cancel := context.WithTimeout(l.ctx, sweepInterval)
-		l.Sweep(ctx)
+		l.sweep(ctx)
 		cancel()
 	}
 }
 
-// Sweep writes tombstones for the entries whose state epoch is not the group store's, and frees the memory of partitions that
-// this node no longer leads. It does not wait for the tombstones.
-func (l *Log) Sweep(ctx context.Context) {
+// sweep writes tombstones for the entries whose state epoch is not the group store's, and frees the memory of partitions that
+// this node no longer leads.
+func (l *Log) sweep(ctx context.Context) {
 	lookup := l.o.Node.Lookup()
 	for i := range l.keepers {
 		k := &l.keepers[i]

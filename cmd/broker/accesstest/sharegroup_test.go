@@ -18,3 +18,19 @@ func TestW41ShareGroupHidesItsTopics(t *testing.T) {
 	hidden := m.DescribeShareGroup("g")
 	f.equal([]any{hidden.ErrorCode, len(hidden.Members)}, []any{29, 0})
 }
+
+func TestW41ShareConsumerNeedsBothRightsEachTime(t *testing.T) {
+	f := start(t)
+	topic := f.topic("t")
+	(&brokertest.ShareMember{Conn: f.root, Group: "g", ID: "a", Topics: []string{topic.Name}}).Join()
+	f.root.MustProduce(topic, 0, brokertest.Numbered(0, 2))
+	c := &brokertest.ShareConsumer{Conn: f.as("alice"), Topic: topic, Group: "g", ID: "a", Partitions: []int32{0}}
+	f.only("read group", "read topic")
+	f.equal(c.Take(brokertest.Limit(1)), "0-0#1")
+	f.only("read group", "describe topic")
+	f.equal([]string{c.Ack("0a"), c.Take(), c.Offset()}, "[ack!29 !29 start 0 lag 2]")
+	f.only("describe group", "read topic")
+	f.equal([]string{c.Ack("0a"), c.Take()}, "[error 30 error 30]")
+	f.only("read group")
+	f.equal(c.Offset(), "!29")
+}

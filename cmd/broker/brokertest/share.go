@@ -116,8 +116,7 @@ func minimalShareGroups(key int16, topic Topic) kmsg.Request {
 	case 79:
 		return &kmsg.ShareAcknowledgeRequest{GroupID: &group, MemberID: new("missing"), ShareSessionEpoch: 1}
 	case 90:
-		return &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group,
-			Topics: []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{{Topic: topic.Name, Partitions: []int32{0}}}}}}
+		return describeShareOffsetsRequest(group, topic.Name, 0)
 	case 91:
 		return alterShareRequest(group, topic.Name, 0, 0)
 	default:

@@ -14,7 +14,7 @@ import (
 func TestW01ShareGroupsAreAnnounced(t *testing.T) {
 	_, c := start(t)
 	v := c.Versions()
-	bt.Want(t, "versions", fmt.Sprint(v[76], v[77], v[91], v[92]), "[1 1] [1 1] [0 0] [0 0]")
+	bt.Want(t, "versions", fmt.Sprint(v[76], v[77], v[78], v[79], v[90], v[91], v[92]), "[1 1] [1 1] [1 2] [1 2] [0 1] [0 0] [0 0]")
 	resp := c.Request(&kmsg.ApiVersionsRequest{ClientSoftwareName: "a", ClientSoftwareVersion: "1"}, 4).(*kmsg.ApiVersionsResponse)
 	bt.Want(t, "share.version 2", slices.ContainsFunc(resp.FinalizedFeatures, func(f kmsg.ApiVersionsResponseFinalizedFeature) bool {
 		return f.Name == "share.version" && f.MaxVersionLevel == 2
