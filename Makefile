@@ -84,6 +84,8 @@ race:
 	rm -f bin/race.*
 	GORACE="$$GORACE log_path=$(CURDIR)/bin/race" MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race CGO_ENABLED=0 \
 		$(GO) test -count=1 -vet=off -short ./cmd/broker/accesstest ./cmd/broker/mqtttest
+	GORACE="$$GORACE log_path=$(CURDIR)/bin/race" MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race CGO_ENABLED=0 \
+		$(GO) test -count=1 -vet=off -short -run '^TestW[0-9]' ./cmd/broker/protocoltest ./cmd/broker/storagetest
 	@! cat bin/race.* 2>/dev/null
 	MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race MILLRACE_TEST_TIME=30s CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 15m -run '$(WATCHED)' $(CLUSTERTEST)
 
