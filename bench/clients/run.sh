@@ -62,7 +62,7 @@ for suite in ${SUITES:-kafka-go confluent-go scripts kgo librdkafka idempotent c
   # kafka-go's tests count on one partition, librdkafka's on four and on members that join together being of one generation.
   case $suite in
   kafka-go | confluent-go) with=sasl,acls; serve "${secured[@]}" group.initial.rebalance.delay.ms=0 ;;
-  scripts) serve "${open[@]}" group.initial.rebalance.delay.ms=0 ;;
+  scripts) serve "${open[@]}" group.initial.rebalance.delay.ms=0 group.streams.min.session.timeout.ms=6000 group.streams.min.heartbeat.interval.ms=1000 ;;
   kgo) serve "${open[@]}" num.partitions=4 millrace.keep.compressed=true ;;
   librdkafka | idempotent | consumer) serve "${open[@]}" num.partitions=4 ;;
   *) echo "run.sh: no suite $suite; docs/clients.md lists them" >&2; exit 2 ;;

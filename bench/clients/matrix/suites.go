@@ -101,6 +101,8 @@ func goTests(binary, dir string, env []string, limit time.Duration, names []stri
 			switch {
 			case err != nil:
 				return "fail", lastWords(out, err)
+			case strings.Contains(out, "--- SKIP") && needs(name) == "share groups": // they skip themselves below version 2 of ShareFetch
+				return "fail", lastWords(out, errors.New("the test skips itself"))
 			case !strings.Contains(out, "--- PASS: "+name) && strings.Contains(out, "--- SKIP"):
 				return "skip", lastWords(out, errors.New("the test skips itself"))
 			case strings.Contains(out, "no tests to run"):
@@ -136,6 +138,7 @@ func kgoTests(addr string, replicas int) []test {
 	add(groups, "groups")
 	add([]string{"848RegexBrokerResolves"}, "consumer groups")
 	add([]string{"TxnEtl"}, "transactions")
+	add(strings.Fields("ShareGroup ShareGroupETL ShareGroupAckOnClose ShareGroupOffsetsAdmin ConsumeRegexShareSkipsInternal"), "share groups")
 	dir, err := moduleDir("github.com/twmb/franz-go/pkg/kgo")
 	if err != nil {
 		dir = "."
