@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -304,14 +305,7 @@ func runFetch(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	bytes := int64(fillBytesMax)
-	if s.Bytes > 0 {
-		bytes = min(bytes, s.Bytes)
-	}
-	if r.options.FillBytes > 0 {
-		bytes = min(bytes, r.options.FillBytes)
-	}
-	ends, err := r.fill(ctx, l, bytes)
+	ends, err := r.fill(ctx, l, r.fillBytes(s))
 	if err != nil {
 		return nil, err
 	}
@@ -339,6 +333,11 @@ func runFetch(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	}
 	f.describe(r.part, s)
 	return []*Figures{f}, nil
+}
+
+// fillBytes is the size of a backlog.
+func (r *runner) fillBytes(s Settings) int64 {
+	return min(fillBytesMax, cmp.Or(s.Bytes, fillBytesMax), cmp.Or(r.options.FillBytes, fillBytesMax))
 }
 
 // runTail reads behind producers.

@@ -23,6 +23,7 @@ type Settings struct {
 	Codec       string        `json:"codec"`                       // none, gzip, snappy, lz4 or zstd
 	Idempotent  bool          `json:"idempotent"`                  // producers number their batches
 	Readers     int           `json:"readers,omitempty"`           // each reads all partitions
+	PerFetch    int           `json:"records_per_fetch,omitempty"` // of a share consumer
 	Idle        int           `json:"idle_connections,omitempty"`  // S1
 	Flush       bool          `json:"fsync_before_acks,omitempty"` // flush.messages=1
 	LogLines    bool          `json:"log_lines,omitempty"`         // values are JSON log lines

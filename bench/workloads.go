@@ -131,7 +131,7 @@ func logs(codec string, packed bool) Settings {
 
 // Workloads returns all workloads in the order of the documentation.
 func Workloads() []Workload {
-	return slices.Concat(produceWorkloads(), latencyWorkloads(), fetchWorkloads(), scaleWorkloads(), groupWorkloads(), transactionWorkloads(), tlsWorkloads(), mqttWorkloads())
+	return slices.Concat(produceWorkloads(), latencyWorkloads(), fetchWorkloads(), scaleWorkloads(), groupWorkloads(), transactionWorkloads(), shareWorkloads(), tlsWorkloads(), mqttWorkloads())
 }
 
 // producing are the flags of workloads that only produce.

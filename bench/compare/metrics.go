@@ -34,12 +34,15 @@ func MetricsOf(f *bench.Figures) []Metric {
 	var all []Metric
 	paced := f.Settings.Rate > 0 && f.Produced != nil
 	single := f.Produced != nil && f.Settings.Batch == 1 && f.Settings.PerRequest == 1 && f.Neighbour == nil // a request is a record
+	byRecord := f.Settings.Role == bench.RoleShare || f.Settings.Role == bench.RolePlainFetch
 	if flow := sumOf(f); !paced && (f.Produced != nil || f.Fetched != nil) {
 		unit, value := "MB/s", flow.PayloadMBPerSec
 		if f.Settings.Role == bench.RoleMQTT {
 			unit, value = "deliveries/s", f.Fetched.RecordsPerSecond
 		} else if f.Settings.Role == bench.RoleTransactions {
 			unit, value = "transactions/s", flow.RequestsPerSecond
+		} else if byRecord {
+			unit, value = "records/s", f.Fetched.RecordsPerSecond
 		} else if single || f.Produced != nil && f.Settings.Flush {
 			unit, value = "requests/s", flow.RequestsPerSecond
 		}
@@ -55,9 +58,9 @@ func MetricsOf(f *bench.Figures) []Metric {
 			unit, value = "us/delivery", u.CPUMicrosPerReq
 		case f.Settings.Role == bench.RoleTransactions:
 			unit, value = "us/transaction", u.CPUMicrosPerReq
-		case single, f.Produced == nil && f.Fetched == nil:
+		case single, f.Settings.PerFetch == 1, f.Produced == nil && f.Fetched == nil:
 			unit, value = "us/request", u.CPUMicrosPerReq
-		case f.Produced != nil && f.Settings.Size <= 100:
+		case byRecord, f.Produced != nil && f.Settings.Size <= 100:
 			unit, value = "ns/record", u.CPUNanosPerRec
 		}
 		all = append(all, Metric{MetricCPU, unit, "lower", noiseCPU, value})

@@ -305,6 +305,9 @@ func (c *comparison) warmUp(ctx context.Context, p *peer.Process) error {
 	if slices.Contains(c.Plan.Workloads, "X1") { // its three parts take as long again
 		ids = append(ids, "X1")
 	}
+	if slices.ContainsFunc(c.Plan.Workloads, func(id string) bool { return id[0] == 'Q' }) {
+		ids = append(ids, "Q2", "Q4")
+	}
 	for _, id := range ids {
 		o := c.options(id, p)
 		o.Scale, o.Histograms = 0, false
@@ -317,6 +320,8 @@ func (c *comparison) warmUp(ctx context.Context, p *peer.Process) error {
 		case "F1", "T2": // one part
 			o.Given = append(o.Given, "size", "batch", "readers")
 			o.Settings.Size, o.Settings.Batch, o.Settings.Readers = 1024, 100, 1
+			fallthrough
+		case "Q2", "Q4":
 			o.FillBytes = int64(each.Seconds() * warmFillRate)
 		}
 		if _, err := bench.Run(ctx, o); err != nil {

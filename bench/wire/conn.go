@@ -40,6 +40,9 @@ type Conn struct {
 	frame   []byte
 	out     []byte // of Send
 	address string
+
+	// Sent and Received count bytes, each for the goroutine that moves them.
+	Sent, Received int64
 }
 
 // Dial connects to HOST:PORT. The connection is closed when ctx ends, which ends calls that block on it.
@@ -78,6 +81,7 @@ func (c *Conn) Write(b []byte) error {
 	if _, err := c.raw.Write(b); err != nil {
 		return fmt.Errorf("send to %s: %w", c.address, err)
 	}
+	c.Sent += int64(len(b))
 	return nil
 }
 
@@ -99,6 +103,7 @@ func (c *Conn) Read() ([]byte, error) {
 	if _, err := io.ReadFull(c.in, c.frame); err != nil {
 		return nil, fmt.Errorf("receive from %s: %w", c.address, err)
 	}
+	c.Received += 4 + int64(size)
 	return c.frame, nil
 }
 

@@ -156,6 +156,11 @@ func TestBenchRun(t *testing.T) {
 			t.Errorf("X1 %s: %+v", p.Part, p.Produced)
 		}
 	}
+	for id, parts := range map[string]int{"Q1": 2, "Q4": 1} {
+		if p := f(id, parts, "--bytes", "100KB", "--warmup", "10ms")[0]; p.Fetched.Records < 900 || p.Extras[0].Value < 100 {
+			t.Errorf("%s: %+v, %+v", id, p.Fetched, p.Extras)
+		}
+	}
 	if left := topicsOf(t, c.address); len(left) != 0 {
 		t.Errorf("topics %v are left", left)
 	}
