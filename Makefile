@@ -137,8 +137,8 @@ test-rules:
 
 # A real broker of each backend under producers, groups and changes of topics, ended CRASH_ROUNDS times by SIGKILL, after
 # SIGSTOP, while it starts, and cleanly; and power cuts on ext4 and XFS on a loop device, which needs root. Each of the
-# four ends after a quarter of CRASH_SECONDS, if not before.
-crash: crash-mqtt crash-transactions
+# five ends after a quarter of CRASH_SECONDS, if not before.
+crash: crash-mqtt crash-transactions crash-shares
 	MILLRACE_TEST_CRASH_ROUNDS=$(CRASH_ROUNDS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 24h -run '^(TestCrashes|TestDevicePowerCuts)$$' ./cmd/broker/storagetest
 
 # MQTT and Kafka clients on the same names under kills, stops, freezes and network cuts, on one node and on three.
@@ -154,6 +154,11 @@ KILLS ?= 500
 crash-transactions:
 	MILLRACE_TEST_KILLS=$(KILLS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/crash CGO_ENABLED=0 \
 		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestT10' $(CLUSTERTEST)
+
+.PHONY: crash-shares
+crash-shares:
+	MILLRACE_TEST_KILLS=$(KILLS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s MILLRACE_TEST_LOGS=$(CURDIR)/tmp/crash CGO_ENABLED=0 \
+		$(GO) test -count=1 -vet=off -v -timeout 0 -run '^TestShareGroupUnderKills$$' $(CLUSTERTEST)
 
 # Rolling upgrades under load: from RELEASED, the last release; from PREVIOUS, a commit at feature level 2; and to a build
 # with one more level and back.
@@ -181,7 +186,7 @@ large:
 
 # Side by side with Apache Kafka, which needs Java 17 and Maven: an eighth of the main workloads in three rounds (too few
 # for a verdict), and all of it, which takes many hours. P9 is last, since Kafka is long busy deleting its partitions.
-WORKLOADS ?= P1,P2,P3,P4,L1,L3,F1,F5,F6,X1,P9
+WORKLOADS ?= P1,P2,P3,P4,L1,L3,F1,F5,F6,X1,Q1,Q2,Q3,Q4,P9
 bench: build
 	./bin/millrace bench compare --workloads $(WORKLOADS) --rounds 3 --bytes 500MB --warm 20s
 

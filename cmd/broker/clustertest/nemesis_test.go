@@ -67,6 +67,7 @@ type nemesis struct {
 
 	load         *workload
 	transactions *transactionLoad
+	shares       *shareLoad
 	removing     []*workload
 	clients      *realClients // or nil
 	pauses       *pauses
@@ -84,6 +85,7 @@ func newNemesis(l *lab) *nemesis {
 // prepare chooses the faults and sets the nodes up for them.
 func (m *nemesis) prepare() {
 	m.allowShortSessions()
+	m.allowShortLocks()
 	disks := m.addDisks()
 	faults := slices.Concat(m.processFaults(), m.fileFaults(), m.networkFaults(), m.diskFaults(disks), m.clockFaults())
 	if m.full {
@@ -129,6 +131,8 @@ func (m *nemesis) round() {
 	own := append([]*workload{m.load}, m.removing...)
 	m.transactions = m.startTransactions()
 	defer m.transactions.close()
+	m.shares = m.startShares()
+	defer m.shares.close()
 	for _, w := range own {
 		defer w.close()
 	}
@@ -136,6 +140,7 @@ func (m *nemesis) round() {
 		w.awaitProgress()
 		w.awaitInSync()
 	}
+	m.shares.awaitRecovery()
 	for _, i := range m.random.Perm(len(m.faults)) {
 		if m.deadline.IsZero() || time.Now().Before(m.deadline) {
 			names, undone := m.step(m.faults[i]), time.Now()
@@ -144,10 +149,11 @@ func (m *nemesis) round() {
 		}
 	}
 	m.transactions.verify()
+	m.shares.verify()
 	for _, w := range own {
 		m.retire(w)
 	}
-	for _, w := range m.transactions.workloads() {
+	for _, w := range append(m.transactions.workloads(), m.shares.workloads()...) {
 		m.discard(w)
 	}
 	for _, n := range m.Nodes {
@@ -160,7 +166,7 @@ func (m *nemesis) round() {
 }
 
 func (m *nemesis) workloads() []*workload {
-	all := slices.Concat([]*workload{m.load}, m.removing, m.transactions.workloads())
+	all := slices.Concat([]*workload{m.load}, m.removing, m.transactions.workloads(), m.shares.workloads())
 	if m.clients != nil {
 		all = append(all, m.clients.workload)
 	}
@@ -259,6 +265,7 @@ func (m *nemesis) awaitRecovery(dataLost bool) {
 		w.awaitProgress()
 	}
 	m.transactions.ledger.awaitCommits()
+	m.shares.awaitRecovery()
 	m.unaware.Clear()
 	m.t.Logf("  in sync after %v, checked after %v", inSync.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
 }
