@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/cmd/escape"
 )
@@ -80,8 +81,8 @@ func (a *App) consumeShared(parent context.Context, topic string, f *consumeFlag
 	maps.DeleteFunc(ends, func(p int32, end int64) bool { return starts[p] >= end })
 	switch view, err := viewGroup(ctx, s.adm, f.share.id); {
 	case errors.Is(err, kerr.GroupIDNotFound):
-		if !f.quiet && len(ends) > 0 {
-			escape.Fprintf(a.Err, "millrace: share group %s is new: unless its config share.auto.offset.reset says otherwise, it gets only records that come from now on\n", escape.Label(f.share.id))
+		if !f.quiet && len(ends) > 0 && beginsAtLatest(ctx, s.adm, f.share.id) {
+			escape.Fprintf(a.Err, "millrace: share group %s is new and gets only records that come from now on; share.auto.offset.reset=earliest, set before its first use, gives a group all\n", escape.Label(f.share.id))
 		}
 	case err == nil && view.Type != typeShare:
 		return fmt.Errorf("group %s is a %s group: read it with --group, or give --share another name", view.Group, view.Type)
@@ -104,6 +105,20 @@ func (a *App) consumeShared(parent context.Context, topic string, f *consumeFlag
 	defer client.Close()
 	s.consumption = a.newConsumption(topic, client, f, starts, ends)
 	return a.print(ctx, s.consumption, f, s.run)
+}
+
+// beginsAtLatest assumes the default where the group's config cannot be read.
+func beginsAtLatest(ctx context.Context, adm *session, group string) bool {
+	resp, err := adm.Request(ctx, &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{
+		{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group, ConfigNames: []string{"share.auto.offset.reset"}}}})
+	if err == nil {
+		for _, r := range resp.(*kmsg.DescribeConfigsResponse).Resources {
+			if len(r.Configs) == 1 {
+				return deref(r.Configs[0].Value) == "latest"
+			}
+		}
+	}
+	return true
 }
 
 func (s *sharing) run(ctx context.Context) error {

@@ -209,6 +209,8 @@ func (f *resetFlags) plan(ctx context.Context, adm *session, group string, commi
 		row := resetRow{topicPartition: tp}
 		if c, ok := commits.Lookup(tp.Topic, tp.Partition); ok && c.Err == nil && c.At >= 0 {
 			row.Before = &c.At
+		} else if c.Err != nil && (f.target == "to-current" || f.target == "shift-by") {
+			return nil, explainGroup(group, fmt.Errorf("offset of topic %s partition %d: %w", tp.Topic, tp.Partition, c.Err))
 		}
 		if f.target == "shift-by" && row.Before == nil {
 			return nil, fmt.Errorf("group %s has committed nothing for %s:%d that --shift-by could begin at; give --to-earliest, --to-latest or --to-offset", escape.Label(group), tp.Topic, tp.Partition)

@@ -138,15 +138,12 @@ func (a *App) printQueueNotes(groups []groupDescription) {
 	}
 }
 
-// startOffsets returns those of a share group as if they were committed.
+// startOffsets returns those of a share group as if they were committed. One that is not known does not stand in the way of a reset.
 func (s *session) startOffsets(ctx context.Context, name string) (kadm.OffsetResponses, error) {
 	rows, err := s.queues(ctx, name)
 	starts := kadm.OffsetResponses{}
 	for _, r := range rows {
-		if r.fault != nil {
-			return nil, fmt.Errorf("%s:%d: %s", r.Topic, r.Partition, r.Queue.Problem)
-		}
-		starts.Add(kadm.OffsetResponse{Offset: kadm.Offset{Topic: r.Topic, Partition: r.Partition, At: *cmp.Or(r.Current, new(int64(-1)))}})
+		starts.Add(kadm.OffsetResponse{Offset: kadm.Offset{Topic: r.Topic, Partition: r.Partition, At: *cmp.Or(r.Current, new(int64(-1)))}, Err: r.fault})
 	}
 	return starts, err
 }
