@@ -66,7 +66,7 @@ func explainGroup(group string, err error) error {
 	case errors.Is(err, kerr.CoordinatorNotAvailable), errors.Is(err, kerr.NotCoordinator), errors.Is(err, kerr.CoordinatorLoadInProgress):
 		hint = "the group's coordinator is not ready; try again"
 	case errors.Is(err, kerr.UnsupportedVersion):
-		hint = "the broker does not offer this"
+		hint = "the broker does not offer this, or not at its feature level (`millrace cluster status`)"
 	}
 	if hint == "" {
 		return fmt.Errorf("group %s: %w", group, err)
