@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"millrace/engine/model"
 	"millrace/meta/cluster"
 	"millrace/objstore"
 )
@@ -88,7 +89,7 @@ func (b *Bucket) claim(ctx context.Context, highest uint64) (uint64, error) {
 		return recovery, b.o.Cluster.ClaimStore(ctx, cluster.ClaimStore{Epoch: recovery})
 	case highest > 0 && (highest >= epoch || epoch == recovery): // the latter: an operator has taken a restore back
 		return highest, nil
-	case holdsRecords(image): // they are in another store
+	case HoldsRecords(image): // they are in another store
 		return highest, nil
 	}
 	// A new epoch stops the nodes that see another store. Raft comes first, or the object would outrank its own cluster.
@@ -105,4 +106,14 @@ func (b *Bucket) claim(ctx context.Context, highest uint64) (uint64, error) {
 	return epoch, nil
 }
 
-func holdsRecords(*cluster.Image) bool { return false }
+// HoldsRecords reports whether any partition has records in the store.
+func HoldsRecords(image *cluster.Image) bool {
+	for t := range image.Topics {
+		for i := range t.Partitions {
+			if image.Tier(model.ShardID{Topic: t.ID, Partition: int32(i)}).Holds() {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,260 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"millrace/diskio"
+	"millrace/engine/model"
+	"millrace/engine/tierformat"
+	"millrace/kafka/group"
+	"millrace/meta"
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+	"millrace/node/backup"
+	"millrace/node/datadir"
+	"millrace/node/tier"
+	"millrace/objstore"
+)
+
+// restoreReaders is how many partitions are looked up in the store at a time.
+const restoreReaders = 16
+
+// RestoreOptions say what to restore, and where.
+type RestoreOptions struct {
+	Store     objstore.Store // what the URL names
+	ClusterID string         // may be empty if the store holds one cluster
+	DataDirs  []string       // the first gets the cluster state
+	NodeID    int32
+	Drill     bool // neither the restore nor the restored cluster writes to the store
+
+	// Both are required, and are called one at a time.
+	Warn     func(error)
+	Progress func(done, partitions int)
+}
+
+// Restoration is a backup that was read and fitted to one node, and is ready to be applied.
+type Restoration struct {
+	ClusterID string
+	State     *backup.State
+	Image     *cluster.Image
+	Groups    *group.Store
+	group.Recovered
+	Tiers   map[model.ShardID]cluster.Tier // what the store holds of each partition
+	Unknown []string                       // directories of topics that the state does not know
+
+	o        RestoreOptions
+	store    objstore.Store // below the cluster's id
+	machines map[uint8]meta.Machine
+}
+
+// PlanRestore reads the newest backup, and changes nothing.
+func PlanRestore(ctx context.Context, o RestoreOptions) (*Restoration, error) {
+	for _, dir := range o.DataDirs {
+		if err := checkUnused(dir); err != nil {
+			return nil, err
+		}
+	}
+	r := &Restoration{o: o, machines: newMachines(), Tiers: map[model.ShardID]cluster.Tier{}}
+	var owners []uint64
+	if err := objstore.Retry(ctx, func() (err error) {
+		owners, err = r.readState(ctx)
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	machine := r.machines[clusterMachine].(*cluster.Machine)
+	r.Image, r.Groups = machine.Image(), r.machines[groupMachine].(*group.Store)
+	if err := objstore.Retry(ctx, func() error { return r.findUnknown(ctx) }); err != nil {
+		return nil, err
+	}
+	if err := r.findEnds(ctx); err != nil {
+		return nil, err
+	}
+	machine.Recover(o.NodeID)
+	for _, epoch := range owners {
+		if epoch > r.State.Epoch { // an earlier restore began with this state too, and may have used the next epochs
+			machine.Recover(o.NodeID)
+		}
+	}
+	epoch := max(backup.Highest(owners)+1, r.State.Epoch+1, uint64(time.Now().UnixMilli()))
+	machine.Rehome(o.NodeID, cluster.StoreClaim{Epoch: epoch, Drill: o.Drill})
+	r.Image = machine.Image()
+	var err error
+	r.Recovered, err = r.Groups.Recover(time.Now().UnixMilli(), func(id model.ShardID) int64 { return r.Tiers[id].End })
+	return r, err
+}
+
+func checkUnused(dir string) error {
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("data directory: %w", err)
+	}
+	for _, e := range entries {
+		if e.Name() != datadir.LockName && e.Name() != "lost+found" {
+			return fmt.Errorf("data directory %s is not empty (it holds %s): restore into an empty or new one", dir, e.Name())
+		}
+	}
+	return nil
+}
+
+// readState fills the machines, and returns the epochs of the owner objects.
+func (r *Restoration) readState(ctx context.Context) (owners []uint64, err error) {
+	if r.ClusterID, err = chooseCluster(ctx, r.o.Store, r.o.ClusterID); err != nil {
+		return nil, err
+	}
+	r.store = objstore.Sub(r.o.Store, r.ClusterID)
+	if owners, err = backup.Owners(ctx, r.store); err != nil {
+		return nil, err
+	}
+	epochMax := uint64(math.MaxUint64)
+	if len(owners) > 0 { // a higher one is of a restore that was taken back
+		epochMax = backup.Highest(owners)
+	}
+	r.State, err = backup.NewestState(ctx, r.store, epochMax, func(err error) { r.o.Warn(fmt.Errorf("%w; trying the one before", err)) })
+	if err != nil {
+		return nil, fmt.Errorf("cluster %s: %w", r.ClusterID, err)
+	}
+	err = meta.LoadBackup(r.State.Machines, r.machines)
+	switch image := r.machines[clusterMachine].(*cluster.Machine).Image(); {
+	case err != nil: // its checksum is right
+		return nil, fmt.Errorf("%s: %w (%w)", r.State.Name, backup.ErrNewerFormat, err)
+	case image.Level > cluster.LevelMax:
+		return nil, fmt.Errorf("%s has feature level %d: %w", r.State.Name, image.Level, backup.ErrNewerFormat)
+	case image.ClusterID != r.ClusterID:
+		return nil, fmt.Errorf("%s/%s is of cluster %s: give its directory that name again", r.ClusterID, r.State.Name, image.ClusterID)
+	}
+	return owners, nil
+}
+
+func chooseCluster(ctx context.Context, store objstore.Store, named string) (string, error) {
+	ids, err := backup.Clusters(ctx, store)
+	switch {
+	case err != nil:
+		return "", err
+	case len(ids) == 0:
+		return "", errors.New("the store holds no backup: give the millrace.tier.url of the lost cluster, without the cluster's id")
+	case slices.Contains(ids, named):
+		return named, nil
+	case named == "" && len(ids) == 1:
+		return ids[0], nil
+	}
+	for i, id := range ids {
+		if s, err := backup.NewestState(ctx, objstore.Sub(store, id), math.MaxUint64, func(error) {}); err == nil {
+			ids[i] += ", backed up at " + s.Taken.UTC().Format(time.RFC3339)
+		}
+	}
+	return "", fmt.Errorf("name one of the store's clusters with --cluster-id:\n  %s", strings.Join(ids, "\n  "))
+}
+
+// findUnknown lists the topics in the store that were created after the backup.
+func (r *Restoration) findUnknown(ctx context.Context) error {
+	const prefix = "topics/"
+	known := map[string]bool{}
+	for _, id := range r.Image.DeletedTiers() {
+		known[tierformat.TopicPrefix(id)] = true
+	}
+	for t := range r.Image.Topics {
+		known[tierformat.TopicPrefix(t.ID)] = true
+	}
+	dirs, err := objstore.Directories(ctx, r.store, prefix)
+	r.Unknown = slices.DeleteFunc(dirs, func(dir string) bool { return known[prefix+dir+"/"] })
+	return err
+}
+
+// findEnds looks for the uploads that the state does not know of yet, as the partitions' leader will.
+func (r *Restoration) findEnds(ctx context.Context) error {
+	var ids []model.ShardID
+	for t := range r.Image.Topics {
+		for i := range t.Partitions {
+			if config.Tiered(t.Configs) {
+				ids = append(ids, model.ShardID{Topic: t.ID, Partition: int32(i)})
+			}
+		}
+	}
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var mu sync.Mutex
+	var readers sync.WaitGroup
+	for first := range restoreReaders {
+		readers.Go(func() {
+			for i := first; i < len(ids) && ctx.Err() == nil; i += restoreReaders {
+				newest, err := r.findEnd(ctx, ids[i])
+				mu.Lock()
+				if errors.Is(err, objstore.ErrMissing) {
+					r.o.Warn(fmt.Errorf("%w; if the topic was deleted after the backup, delete it again", err))
+				} else if err != nil {
+					fail(err)
+				}
+				if r.Tiers[ids[i]] = newest; ctx.Err() == nil {
+					r.o.Progress(len(r.Tiers), len(ids))
+				}
+				mu.Unlock()
+			}
+		})
+	}
+	readers.Wait()
+	return context.Cause(ctx)
+}
+
+// findEnd also makes sure that the partition's last object is there.
+func (r *Restoration) findEnd(ctx context.Context, id model.ShardID) (newest cluster.Tier, err error) {
+	if err := objstore.Retry(ctx, func() (err error) {
+		if newest, err = tier.Newest(ctx, r.store, id, r.Image.Tier(id)); err == nil && newest.Holds() {
+			_, err = r.store.GetRange(ctx, newest.Head.Name(id), 0, make([]byte, 1))
+		}
+		return err
+	}); err != nil {
+		return newest, fmt.Errorf("%s-%d: %w", r.Image.TopicByID(id.Topic).Name, id.Partition, err)
+	}
+	return newest, nil
+}
+
+// Apply writes the data directory and, unless it is a drill, the owner object that fences the old cluster. That comes last but
+// for a rename, so that a directory which cannot be written fences nobody.
+func (r *Restoration) Apply(ctx context.Context) (err error) {
+	dir, claim := r.o.DataDirs[0], r.Image.Store
+	if err := os.MkdirAll(dir, 0o750); err != nil {
+		return fmt.Errorf("data directory: %w", err)
+	}
+	fsys, err := diskio.Open(dir, diskio.Options{})
+	if err != nil {
+		return err
+	}
+	defer fsys.Close()
+	lock, err := lockForRepair(dir, fsys)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	if err := checkUnused(dir); err != nil {
+		return err
+	}
+	if r.State.Protection != (protection{}) {
+		path := filepath.Join(dir, protectionName)
+		if err := datadir.WriteJSON(path, r.State.Protection); err != nil {
+			return err
+		}
+		defer func() {
+			if err != nil {
+				_ = os.Remove(path) // or the next attempt names it
+			}
+		}()
+	}
+	o := meta.Options{Dir: filepath.Join(dir, datadir.StateName), NodeID: r.o.NodeID, ClusterID: r.ClusterID, Machines: r.machines}
+	return meta.Create(o, claim.Epoch, func() error {
+		if claim.Drill {
+			return nil
+		}
+		return objstore.Retry(ctx, func() error { return backup.PutOwner(ctx, r.store, claim.Epoch, "restored from "+r.State.Name) })
+	})
+}

@@ -1,0 +1,146 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"millrace/cmd/broker"
+	"millrace/cmd/escape"
+	"millrace/cmd/settings"
+	"millrace/engine/model"
+	"millrace/meta/config"
+	"millrace/node"
+)
+
+func (a *App) clusterRestoreCommand() *cobra.Command {
+	var (
+		flags  settings.Flags
+		o      broker.RestoreOptions
+		from   string
+		dryRun bool
+	)
+	cmd := &cobra.Command{
+		Use:   "restore --from URL --data-dir DIR",
+		Short: "Bring a cluster back from its object store after all its disks are lost",
+		Long: `Make an empty data directory that of a broker with the topics, configs, group offsets, users, ACLs and quotas of the last
+backup. Tiered topics have their records up to the last upload, and read them from the store; other topics are empty. Every
+partition has one replica, on this node: start it, alone or with blank nodes, and add replicas.
+
+Without --dry-run=false it only shows what would come back. A restore takes the store over, and the old cluster stops uploading
+if it still runs. With --drill neither this command nor the restored broker ever writes to the store.
+
+The endpoint and the credentials come from --config, --set and the environment, as for serve.`,
+		Example: `  millrace cluster restore --from s3://logs/prod --data-dir /var/lib/millrace
+  millrace cluster restore --config broker.properties --data-dir /var/lib/millrace --dry-run=false
+  millrace cluster restore --from s3://logs/prod --data-dir /tmp/drill --drill --dry-run=false`,
+		Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := refuseEmpty(cmd, "from", "config", "cluster-id", "node-id"); err != nil {
+				return err
+			}
+			if from != "" {
+				flags.Set = append(flags.Set, config.TierURL+"="+from)
+			}
+			loaded, err := a.loadSettings(flags)
+			switch {
+			case err != nil:
+				return usagef("settings:%s", listed(err))
+			case loaded.Tier.URL == "":
+				return usagef("name the lost cluster's store: --from s3://BUCKET/PREFIX or file:///PATH")
+			case flags.DataDir == "":
+				return usagef("name an empty directory to restore into: --data-dir DIR")
+			}
+			return a.restore(cmd.Context(), loaded, o, dryRun)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&from, "from", "", "the lost cluster's millrace.tier.url, as `URL`")
+	f.StringVarP(&flags.DataDir, "data-dir", "d", "", "empty or new data directory, as it will be given to serve")
+	f.StringVarP(&flags.ConfigFile, "config", "c", "", "properties file with the node's settings")
+	f.StringArrayVarP(&flags.Set, "set", "s", nil, "KEY=VALUE of a setting; repeatable")
+	f.StringVar(&flags.NodeID, "node-id", "", "number of the restored broker, if it is not 1 (node.id)")
+	f.StringVar(&o.ClusterID, "cluster-id", "", "which cluster, if the store holds several")
+	f.BoolVar(&o.Drill, "drill", false, "restore a copy that never writes to the store")
+	f.BoolVar(&dryRun, "dry-run", true, "only show what would come back")
+	return cmd
+}
+
+func (a *App) restore(parent context.Context, loaded *config.Broker, o broker.RestoreOptions, dryRun bool) error {
+	ctx, stop := interruptible(parent)
+	defer stop()
+	store, closeStore, err := broker.OpenStore(loaded.Tier, a.Environ)
+	if err != nil {
+		return err
+	}
+	defer closeStore()
+	o.Store, o.DataDirs, o.NodeID = store, loaded.DataDirs, loaded.NodeID
+	o.Warn = func(err error) { escape.Fprintf(a.Err, "warning: %v\n", err) }
+	var shown time.Time
+	o.Progress = func(done, partitions int) {
+		if done == partitions || time.Since(shown) > time.Second {
+			fmt.Fprintf(a.Err, "found the last upload of %d of %s\n", done, count(int64(partitions), "partition"))
+			shown = time.Now()
+		}
+	}
+	r, err := broker.PlanRestore(ctx, o)
+	if err != nil {
+		return err
+	}
+	if err := a.table(func(w *tabwriter.Writer) { writeRestoration(w, r) }); err != nil {
+		return err
+	}
+	switch {
+	case dryRun && o.Drill:
+		fmt.Fprintln(a.Out, "\nNothing was changed. Add --dry-run=false to write the data directory.")
+		return nil
+	case dryRun:
+		fmt.Fprintln(a.Out, "\nNothing was changed. --dry-run=false takes the store over: if the old cluster still runs, it stops uploading. "+
+			"Add --drill to leave it alone.")
+		return nil
+	}
+	defer a.restoreOwner(o.DataDirs[0])
+	if err := r.Apply(ctx); err != nil {
+		return err
+	}
+	what := "Restored. The store belongs to this node"
+	if o.Drill {
+		what = "Restored for a drill. This node never writes to the store"
+	}
+	escape.Fprintf(a.Out, "\n%s. Start it as node %d with --data-dir %s, %s=%s and the lost cluster's other settings.\n",
+		what, o.NodeID, strings.Join(o.DataDirs, ","), config.TierURL, loaded.Tier.URL)
+	return nil
+}
+
+func writeRestoration(w *tabwriter.Writer, r *broker.Restoration) {
+	escape.Fprintf(w, "cluster %s, state of %s\n\n", r.ClusterID, r.State.Taken.UTC().Format(time.RFC3339))
+	fmt.Fprintln(w, "TOPIC\tPARTITIONS\tOFFSETS\tSIZE\tRECORDS")
+	for t := range r.Image.Topics {
+		var offsets, bytes int64
+		for i := range t.Partitions {
+			tier := r.Tiers[model.ShardID{Topic: t.ID, Partition: int32(i)}]
+			offsets, bytes = offsets+tier.End-tier.Start, bytes+tier.Bytes
+		}
+		records := "up to the last upload"
+		switch {
+		case node.IsInternal(t):
+			continue
+		case !config.Tiered(t.Configs):
+			records = "lost: the topic was not tiered"
+		case offsets == 0:
+			records = "none in the store"
+		}
+		escape.Fprintf(w, "%s\t%d\t%d\t%s\t%s\n", t.Name, len(t.Partitions), offsets, size(bytes), records)
+	}
+	groups, offsets := r.Groups.Sizes()
+	fmt.Fprintf(w, "\n%s with %s, %d lowered to the end of a log; %s aborted\n%s, %s, %s\n", count(int64(groups), "group"),
+		count(int64(offsets), "offset"), r.Lowered, count(int64(r.Aborted), "open transaction"),
+		count(int64(len(r.Image.Users())), "user"), count(int64(len(r.Image.ACLs())), "ACL"), count(int64(len(r.Image.QuotaEntities())), "quota"))
+	for _, id := range r.Unknown {
+		escape.Fprintf(w, "topics/%s is of a topic that this state does not know; it is neither restored nor deleted\n", id)
+	}
+}
