@@ -61,7 +61,7 @@ var rooms = []room{
 	{dir: "meta/cluster", may: []string{"access/acl", "access/scram", "engine/model", "engine/tierformat", "meta/config", "perf/fields"}, packages: []string{"github.com/hashicorp/go-immutable-radix/v2"}, pure: true},
 	{dir: "meta/controller", may: []string{"engine/model", "meta/cluster"}, pure: true},
 	{dir: "meta/config", may: []string{"access/principal", "access/sasl", "access/scram", "engine/model", "engine/topicconfig"}, pure: true},
-	{dir: "node", may: []string{"access", "packed", "netio", "engine", "meta", "perf"}},
+	{dir: "node", may: []string{"objstore/.", "access", "packed", "netio", "engine", "meta", "perf"}},
 	{dir: "node/auth", may: []string{"access", "meta/cluster", "meta/config", "perf/fields"}},
 	{dir: "node/backup", may: []string{"engine/model", "meta/.", "meta/cluster", "node/membership", "objstore/.", "perf"}},
 	{dir: "node/control", may: []string{"engine/.", "engine/model", "meta", "netio/peer", "node/rpc", "perf"}, tests: []string{"node/membership"}},

@@ -178,3 +178,28 @@ groups:
         expr: millrace_mqtt_sessions > 0.9 * millrace_mqtt_sessions_limit or increase(millrace_mqtt_retained_overflows_total[15m]) > 0
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} is running out of room for MQTT sessions or retained messages"}
+      - alert: MillraceStoreFailing
+        expr: avg_over_time(millrace_store_failing[5m]) > 0.5
+        labels: {severity: warning}
+        annotations: {summary: "The object store fails on {{ $labels.instance }}: tiered topics stay on its disks"}
+      - alert: MillraceStoreFenced
+        expr: millrace_store_fenced == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} uploads nothing: it is not the owner of its object store"}
+      - alert: MillraceUploadBehind
+        expr: millrace_tier_pending_seconds > 2 * millrace_store_upload_interval_seconds + 300
+        labels: {severity: warning}
+        annotations: {summary: "Records on {{ $labels.instance }} have waited {{ $value | humanizeDuration }} for their upload"}
+      - alert: MillraceUploadFillsDisk
+        expr: >-
+          predict_linear(millrace_disk_free_bytes[15m], 6 * 3600) < 0 and ignoring (directory) (
+          avg_over_time(millrace_store_failing[5m]) > 0.5 or millrace_store_fenced == 1
+          or millrace_tier_pending_bytes > sum without (directory) (millrace_disk_free_bytes) / 10)
+        for: 2m
+        labels: {severity: critical}
+        annotations: {summary: "Uploads do not keep up, and {{ $labels.directory }} on {{ $labels.instance }} will be full within six hours"}
+      - alert: MillraceBackupOld
+        expr: millrace_store_state_age_seconds > 900
+        labels: {severity: warning}
+        annotations: {summary: "The cluster state has had no backup for {{ $value | humanizeDuration }}"}

@@ -14,6 +14,7 @@ import (
 	"millrace/meta/config"
 	"millrace/netio/peer"
 	"millrace/node/auth"
+	"millrace/node/backup"
 	"millrace/node/control"
 	"millrace/node/datadir"
 	"millrace/node/quota"
@@ -31,8 +32,8 @@ type Options struct {
 	Cluster    *cluster.Machine
 	Controller *cluster.Client // proposes changes of Cluster
 	Raft       *meta.Node
-	Peers      *peer.Network // nil for a broker alone
-	Bucket     tier.Bucket   // nil without an object store
+	Peers      *peer.Network  // nil for a broker alone
+	Bucket     *backup.Bucket // nil without an object store
 	Logger     *slog.Logger
 	Audit      *slog.Logger // default: Logger
 }
@@ -81,7 +82,11 @@ func New(o Options) *Node {
 	n.RPC = rpc.New(rpc.Options{NodeID: n.ID, Image: n.Image, Controller: n.ControllerID, Peers: o.Peers, Address: n.peerAddress,
 		Timeout: max(o.Config.Cluster.SessionTimeout, time.Second)}) // a single broker takes any session timeout
 	n.reconciler = newReconciler(n)
-	n.Tier = tier.New(tier.Options{Config: o.Config, Bucket: o.Bucket, Alone: !n.Clustered(), Controller: o.Controller,
+	var bucket tier.Bucket
+	if o.Bucket != nil {
+		bucket = o.Bucket
+	}
+	n.Tier = tier.New(tier.Options{Config: o.Config, Bucket: bucket, Alone: !n.Clustered(), Controller: o.Controller,
 		Controls: func() bool { return n.ControllerID() == n.ID }, Settings: n.Settings, Shard: n.reconciler.shard, Logger: o.Logger})
 	o.Cluster.OnChange(n.onChange)
 	return n

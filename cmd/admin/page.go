@@ -32,6 +32,9 @@ var recordsJS []byte
 //go:embed reset.js
 var resetJS []byte
 
+//go:embed tier.js
+var tierJS []byte
+
 //go:embed page.svg
 var pageIcon []byte
 
@@ -53,6 +56,7 @@ func pageFiles() map[string]pageFile {
 		"/transactions.js": {"text/javascript; charset=utf-8", transactionsJS},
 		"/records.js":      {"text/javascript; charset=utf-8", recordsJS},
 		"/reset.js":        {"text/javascript; charset=utf-8", resetJS},
+		"/tier.js":         {"text/javascript; charset=utf-8", tierJS},
 		"/page.svg":        {"image/svg+xml", pageIcon},
 	}
 }

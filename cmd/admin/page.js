@@ -5,6 +5,7 @@ import { mqttView } from "./mqtt.js";
 import { recordsView } from "./records.js";
 import { resetForm } from "./reset.js";
 import { showLogin, showSession } from "./session.js";
+import { tierSection } from "./tier.js";
 import { transactionFaults, transactionsView } from "./transactions.js";
 
 const $ = (id) => document.getElementById(id);
@@ -400,21 +401,21 @@ function topicView(given) {
   ], (c) => c.name);
   const readers = table("Groups", [...groupColumns.slice(0, 2), groupColumns[3], { title: "Partitions", number: true, text: (g) => whole(g.offsets) }, groupColumns[4]], (g) => g.id);
   const moreReaders = h("p", { class: "soft" });
-  const rows = table("Partitions", partitionColumns(kit, name), (p) => p.partition);
+  const rows = table("Partitions", partitionColumns(kit, name), (p) => p.partition), tier = tierSection(kit);
   const turn = (by) => () => { from += by; refresh(); };
   const back = h("button", { type: "button", onclick: turn(-page) }, "Before"), on = h("button", { type: "button", onclick: turn(page) }, "Further"), created = h("p", { class: "soft" });
   const pages = h("form", { onsubmit: (e) => e.preventDefault() }, back, on), changes = topicChanges(name);
   const records = h("p", {}, h("a", { href: go("records", { topic: name }) }, "Records"));
   return {
     title: "Topic " + visible(name),
-    elements: [created, records, sum.element, h("h2", {}, "Partitions"), pages, rows.element, h("h2", {}, "Groups that read it"), readers.element, moreReaders,
+    elements: [created, records, sum.element, h("h2", {}, "Partitions"), pages, rows.element, tier.element, h("h2", {}, "Groups that read it"), readers.element, moreReaders,
       h("h2", {}, "Configs in force"), configs.element, changes.element],
     async update() {
       const t = await ask("topic", { name, from, limit: page }), denied = t.denied ?? [];
       changes.show(denied);
       records.hidden = denied.includes("READ");
       setText(created, `Created ${time(t.created)}, id ${t.id}`);
-      sum.update([t]); rows.update(t.rows);
+      sum.update([t]); rows.update(t.rows); tier.update(t.rows);
       pages.hidden = t.partitions <= page; back.disabled = from === 0; on.disabled = from + page >= t.partitions;
       const groups = await ask("topic/groups", { name });
       readers.update(groups.rows, "No group has offsets in it.");

@@ -20,6 +20,8 @@ type replicaFigures struct {
 	Bytes         int64         `json:"bytes"`
 	Damaged       bool          `json:"damaged"`
 	Followers     []followerLag `json:"followers,omitempty"` // known to the leader only
+
+	Tier *node.TierReport `json:"tier,omitempty"` // likewise
 }
 
 type followerLag struct {
@@ -65,7 +67,7 @@ func (v *view) ownReplicas(r partitionRange) map[int32]replicaFigures {
 		id := model.ShardID{Topic: r.Topic, Partition: r.From + i}
 		if shard := v.Dirs.Shard(id); shard != nil {
 			s := v.Log(shard).State()
-			own[id.Partition] = replicaFigures{s.LogStart, s.HighWatermark, s.LastStable, s.LogEnd, shard.Size(), s.Quarantined, followerLags(v.Node, id)}
+			own[id.Partition] = replicaFigures{s.LogStart, s.HighWatermark, s.LastStable, s.LogEnd, shard.Size(), s.Quarantined, followerLags(v.Node, id), v.TierReport(id)}
 		}
 	}
 	return own

@@ -63,7 +63,7 @@ func (b *Broker) showAdmin() error {
 	return b.admin.Export(admin.Kafka(b.kafka, b.node), admin.Groups(b.kafka), admin.Shares(b.kafka.Delivery()), admin.Transactions(b.kafka.Groups(), b.node),
 		admin.Tier(b.node.Tier),
 		admin.Net(b.net.Metrics()), admin.MQTT(b.mqtt, b.config.MQTT.SessionsMax),
-		admin.Limits(b.config, b.dirs.Disks), admin.Cluster(b.node), admin.Access(&b.node.Access.Metrics, b.access.auditDropped), admin.TLS(b.net.Metrics(), b.mqtt, b.certificates.servers))
+		admin.Limits(b.config, b.dirs.Disks), admin.Cluster(b.node), admin.Store(b.node), admin.Access(&b.node.Access.Metrics, b.access.auditDropped), admin.TLS(b.net.Metrics(), b.mqtt, b.certificates.servers))
 }
 
 // storeCollectors export the metrics of each directory. Where there are several, each series names its directory.

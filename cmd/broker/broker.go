@@ -30,7 +30,6 @@ import (
 	"millrace/node/datadir"
 	"millrace/node/membership"
 	"millrace/node/partition"
-	"millrace/node/tier"
 	"millrace/perf"
 )
 
@@ -249,11 +248,7 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 	if err := checkStatic(b.machine.Image(), b.config); err != nil {
 		return err
 	}
-	var bucket tier.Bucket
-	if b.objects.bucket != nil {
-		bucket = b.objects.bucket
-	}
-	b.node = node.New(node.Options{Bucket: bucket, Config: b.config, Advertised: endpoints, Dirs: &b.dirs, Cluster: b.machine,
+	b.node = node.New(node.Options{Bucket: b.objects.bucket, Config: b.config, Advertised: endpoints, Dirs: &b.dirs, Cluster: b.machine,
 		Controller: cluster.NewClient(b.meta, clusterMachine, b.machine), Raft: b.meta, Peers: b.peers, Logger: b.log, Audit: b.access.audit})
 	b.node.OnSettings(b.setLogLevels)
 	if err := b.node.RemoveOrphans(); err != nil {
@@ -337,8 +332,8 @@ func (b *Broker) Healthy() error {
 	return b.meta.Failed()
 }
 
-// Impaired returns which data directories failed while others serve, and what waits until there is room again; nil where
-// nothing is wrong.
+// Impaired returns which data directories failed while others serve, what waits until there is room again, and why the
+// object store cannot be used; nil where nothing is wrong.
 func (b *Broker) Impaired() error {
 	if !b.ready.Load() {
 		return nil
@@ -346,6 +341,9 @@ func (b *Broker) Impaired() error {
 	errs, _ := b.dirs.Failed()
 	for _, s := range b.dirs.Stores() {
 		errs = append(errs, s.Waiting())
+	}
+	if err := b.node.StoreTrouble(); err != nil {
+		errs = append(errs, fmt.Errorf("object store: %w", err))
 	}
 	return errors.Join(append(errs, b.meta.Waiting())...)
 }

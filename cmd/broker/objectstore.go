@@ -15,8 +15,8 @@ import (
 	"millrace/objstore"
 )
 
-// tierDirName is the default store, beside the cluster state.
-const tierDirName = "tier"
+// TierDirName is the default store, beside the cluster state.
+const TierDirName = "tier"
 
 // OpenStore returns the store that t.URL names, and what ends its connections. It sends no request.
 func OpenStore(t config.Tier, environ []string) (store objstore.Store, closeStore func(), err error) {
@@ -63,10 +63,14 @@ type objectStore struct {
 func (b *Broker) openObjectStore() error {
 	t := b.config.Tier
 	if !t.Enabled {
+		if backup.HoldsRecords(b.machine.Image()) {
+			return fmt.Errorf("topics have records in an object store, and these settings name none: set %s as before or, "+
+				"if the store is in the data directory, remote.log.storage.system.enable=true", config.TierURL)
+		}
 		return nil
 	}
 	if t.URL == "" {
-		t.Dir = filepath.Join(filepath.Dir(b.dirs.StateDir()), tierDirName)
+		t.Dir = filepath.Join(filepath.Dir(b.dirs.StateDir()), TierDirName)
 		if err := os.MkdirAll(t.Dir, 0o750); err != nil {
 			return err
 		}

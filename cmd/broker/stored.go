@@ -43,15 +43,18 @@ func Running(ctx context.Context, dataDirs []string) (stateDir string, brokers [
 	return "", nil, running
 }
 
+// StoredImage returns the cluster state in one of the data directories, nil if none can be read.
+func StoredImage(ctx context.Context, dataDirs []string) (image *cluster.Image) {
+	for i := 0; image == nil && i < len(dataDirs); i++ {
+		image = storedImage(ctx, dataDirs[i])
+	}
+	return image
+}
+
 // StoredTopicConfigs returns a lookup of the configs in the data directories, which reads them at its first call. It gives nil
 // for a topic that it cannot find. The dynamic configs of single brokers are left out.
 func StoredTopicConfigs(ctx context.Context, static *config.Broker) func(topic string) *config.Topic {
-	read := sync.OnceValue(func() (image *cluster.Image) {
-		for i := 0; image == nil && i < len(static.DataDirs); i++ {
-			image = storedImage(ctx, static.DataDirs[i])
-		}
-		return image
-	})
+	read := sync.OnceValue(func() *cluster.Image { return StoredImage(ctx, static.DataDirs) })
 	return func(topic string) *config.Topic {
 		if image := read(); image != nil {
 			if t := image.TopicByName([]byte(topic)); t != nil {

@@ -31,6 +31,7 @@ type clusterStatus struct {
 	UnderReplicated int               `json:"under_replicated"`
 	Reassigning     int               `json:"reassigning"`
 	Affected        []partitionStatus `json:"affected_partitions"`
+	Store           *storeStatus      `json:"store,omitempty"`
 	Advice          []string          `json:"advice"`
 }
 
@@ -118,7 +119,10 @@ func (s *session) status(ctx context.Context) (*clusterStatus, error) {
 	slices.SortStableFunc(c.Affected, func(a, b partitionStatus) int {
 		return cmp.Or(cmp.Compare(min(a.Leader, 0), min(b.Leader, 0)), len(a.ISR)-len(b.ISR))
 	})
-	c.advise()
+	c.Store = sumStores(s.storeReports(ctx, slices.Collect(maps.Keys(supported))))
+	if c.advise(); c.Store != nil { // healthy all the same: a rolling restart must not wait for the store
+		c.Advice = append(c.Advice, c.Store.advice()...)
+	}
 	return c, nil
 }
 
@@ -234,6 +238,9 @@ func (c *clusterStatus) write(w *tabwriter.Writer) {
 	}
 	fmt.Fprintf(w, "\n%s: %d offline, %d under-replicated, %d under min ISR, %d at min ISR, %d reassigning\n",
 		count(int64(c.Partitions), "partition"), c.Offline, c.UnderReplicated, c.UnderMinISR, c.AtMinISR, c.Reassigning)
+	if c.Store != nil {
+		escape.Fprintf(w, "object store %s: %s\n", c.Store.place(), c.Store.summary())
+	}
 	if len(c.Affected) > 0 {
 		fmt.Fprintln(w, "\nTOPIC\tPARTITION\tLEADER\tREPLICAS\tISR\tELR\tSTATE")
 	}

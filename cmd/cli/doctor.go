@@ -21,14 +21,16 @@ func (a *App) doctorCommand() *cobra.Command {
 		Use:   "doctor [FILE]",
 		Short: "Check this host and its peers, and say how to repair what is found",
 		Long: `Check this host for running a broker: kernel, io_uring, file system, limits, memory settings, free space and
-clock. Of several data directories each is checked. Nothing is changed. The exit code is 1 when something serious is found.
+clock. Of several data directories each is checked. Nothing is changed there. The exit code is 1 when something serious is found.
 
 For a cluster, each node is checked too: reachable, same secret, same cluster, round trip, advertised host and
 min.insync.replicas. The addresses come from --cluster, the settings or the data directory of a member. With --config
 or --set, a node's settings and certificates are checked before its first start.
 
-Old and hanging transactions are looked for at the broker that runs on the data directory, or at the one that --broker or
---client-config names.`,
+The object store of the settings is tried with one small object, which is deleted again.
+
+Failing uploads, and old and hanging transactions, are looked for at the broker that runs on the data directory,
+or at the one that --broker or --client-config names.`,
 		Example: `  millrace doctor --data-dir ./data
   millrace doctor --cluster a:9093,b:9093,c:9093 --cluster-secret cluster.secret
   millrace doctor --config /etc/millrace/broker.properties`,
@@ -49,6 +51,7 @@ Old and hanging transactions are looked for at the broker that runs on the data 
 			host.Disk.Backend, host.Disk.RingBytesMin = loaded.IOBackend, loaded.RingBytesMin
 			findings := slices.Concat(doctor.Check(host), doctor.Settings(loaded), doctor.Peers(cmd.Context(), loaded, configured))
 			findings = append(findings, doctor.Packing(loaded.DataDirs, broker.StoredTopicConfigs(cmd.Context(), loaded))...)
+			findings = slices.Concat(findings, a.checkStore(cmd.Context(), loaded), checkUploads(cmd.Context(), &client, loaded))
 			findings = append(findings, checkTransactions(cmd.Context(), &client, loaded)...)
 			findings = append(findings, checkQueues(cmd.Context(), &client, loaded)...)
 			if err := a.printFindings(findings, asJSON); err != nil {

@@ -10,25 +10,30 @@ import (
 	"millrace/kafka/adminapi"
 )
 
-// footprints asks the leaders for estimates of their partitions. Brokers that fail, refuse or are not millrace add none.
-func (s *session) footprints(ctx context.Context, topics []topicDescription) map[topicPartition]footprint.Size {
+// askLeaders makes a request with a tag for each leader of the wanted partitions.
+func askLeaders(topics []topicDescription, tag uint32, wanted func(partitionDescription) bool) map[int32]*kmsg.DescribeLogDirsRequest {
 	requests := map[int32]*kmsg.DescribeLogDirsRequest{}
 	for _, t := range topics {
 		led := map[int32][]int32{}
 		for _, p := range t.Partitions {
-			if p.Leader >= 0 && p.EndOffset > p.StartOffset {
+			if p.Leader >= 0 && wanted(p) {
 				led[p.Leader] = append(led[p.Leader], p.Partition)
 			}
 		}
 		for leader, partitions := range led {
 			if requests[leader] == nil {
 				requests[leader] = kmsg.NewPtrDescribeLogDirsRequest()
-				requests[leader].UnknownTags.Set(adminapi.FootprintTag, nil)
+				requests[leader].UnknownTags.Set(tag, nil)
 			}
 			requests[leader].Topics = append(requests[leader].Topics, kmsg.DescribeLogDirsRequestTopic{Topic: t.Topic, Partitions: partitions})
 		}
 	}
-	sizes := map[topicPartition]footprint.Size{}
+	return requests
+}
+
+// eachLogDirPartition visits the partitions in the responses. Brokers that fail or refuse have none.
+func (s *session) eachLogDirPartition(ctx context.Context, requests map[int32]*kmsg.DescribeLogDirsRequest,
+	visit func(topicPartition, *kmsg.DescribeLogDirsResponseDirTopicPartition)) {
 	requestEach(ctx, s, requests, func(_ int32, resp kmsg.Response, err error) {
 		if err != nil {
 			return
@@ -36,11 +41,20 @@ func (s *session) footprints(ctx context.Context, topics []topicDescription) map
 		for _, dir := range resp.(*kmsg.DescribeLogDirsResponse).Dirs {
 			for _, t := range dir.Topics {
 				for _, p := range t.Partitions {
-					if size := adminapi.Footprint(&p); size.Bytes > 0 {
-						sizes[topicPartition{t.Topic, p.Partition}] = size
-					}
+					visit(topicPartition{t.Topic, p.Partition}, &p)
 				}
 			}
+		}
+	})
+}
+
+// footprints asks the leaders for estimates of their partitions. Brokers that are not millrace add none.
+func (s *session) footprints(ctx context.Context, topics []topicDescription) map[topicPartition]footprint.Size {
+	requests := askLeaders(topics, adminapi.FootprintTag, func(p partitionDescription) bool { return p.EndOffset > p.StartOffset })
+	sizes := map[topicPartition]footprint.Size{}
+	s.eachLogDirPartition(ctx, requests, func(tp topicPartition, p *kmsg.DescribeLogDirsResponseDirTopicPartition) {
+		if size := adminapi.Footprint(p); size.Bytes > 0 {
+			sizes[tp] = size
 		}
 	})
 	return sizes

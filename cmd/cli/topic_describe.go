@@ -13,6 +13,7 @@ import (
 
 	"millrace/cmd/escape"
 	"millrace/engine/footprint"
+	"millrace/node"
 )
 
 // topicDescription is what --json prints of a topic.
@@ -24,6 +25,7 @@ type topicDescription struct {
 	Partitions        []partitionDescription `json:"partitions"`
 	Size              footprint.Size         `json:"size,omitzero"`
 	Advice            string                 `json:"advice,omitempty"`
+	Tier              *node.TierFigures      `json:"tier,omitempty"`
 
 	configsDenied bool
 }
@@ -43,6 +45,8 @@ type partitionDescription struct {
 	StartOffset int64   `json:"start_offset"`
 	EndOffset   int64   `json:"end_offset"`
 	Unavailable string  `json:"unavailable,omitempty"` // why it has no leader, or none that answers
+
+	Tier *node.TierReport `json:"tier,omitempty"`
 }
 
 func (a *App) topicDescribeCommand() *cobra.Command {
@@ -66,6 +70,7 @@ func (a *App) topicDescribeCommand() *cobra.Command {
 				}
 				adm.explainUnavailable(ctx, described)
 				adm.addTopicSizes(ctx, described)
+				adm.addTierReports(ctx, described)
 				if asJSON {
 					return a.printJSON(described)
 				}
@@ -169,6 +174,9 @@ func (a *App) printTopic(t *topicDescription, separate bool) error {
 		return err
 	}
 	return a.table(func(w *tabwriter.Writer) {
+		if t.Tier != nil {
+			fmt.Fprintf(w, "  %s\n", tierSummary(*t.Tier))
+		}
 		fmt.Fprintln(w, "PARTITION\tLEADER\tEPOCH\tREPLICAS\tISR\tSTART\tEND\tOFFSETS")
 		for _, p := range t.Partitions {
 			offsets := int64(-1)
@@ -178,6 +186,7 @@ func (a *App) printTopic(t *topicDescription, separate bool) error {
 			escape.Fprintf(w, "%d\t%s\t%d\t%v\t%v\t%s\t%s\t%s\n", p.Partition, known(int64(p.Leader)), p.LeaderEpoch, p.Replicas, p.ISR,
 				known(p.StartOffset), known(p.EndOffset), known(offsets))
 		}
+		writeTierRows(w, t)
 		writeUnavailable(w, t.Partitions)
 	})
 }

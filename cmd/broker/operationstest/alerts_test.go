@@ -65,6 +65,11 @@ func TestAlertsLookAtMetricsThatExist(t *testing.T) {
 	promtool(t, "", "check", "rules", boardAsRules(t, board))
 }
 
+func TestAlertsTellOfTheStoreBeforeADiskIsFull(t *testing.T) {
+	bt.Long(t)
+	promtool(t, "", "test", "rules", "testdata/tier-alerts.yml")
+}
+
 // Every limit that is exported stands beside what it limits, and is not reached by a broker that does little.
 func TestLimitsStandBesideWhatTheyLimit(t *testing.T) {
 	is, exported := exportedNames(t)

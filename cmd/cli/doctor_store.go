@@ -1,0 +1,57 @@
+package cli
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"millrace/cmd/broker"
+	"millrace/cmd/doctor"
+	"millrace/meta/config"
+)
+
+// checkStore tries the object store that the settings name.
+func (a *App) checkStore(ctx context.Context, settings *config.Broker) (found []doctor.Finding) {
+	if t := settings.Tier; t.URL != "" {
+		store, closeStore, err := broker.OpenStore(t, a.Environ)
+		if err != nil {
+			return []doctor.Finding{{Check: "object store", Level: doctor.Serious, Found: "unusable", Says: err.Error()}}
+		}
+		defer closeStore()
+		found = doctor.Store(ctx, store, settings, broker.StoredImage(ctx, settings.DataDirs))
+	} else if t.Enabled || slices.ContainsFunc(settings.DataDirs, func(dir string) bool {
+		entries, _ := os.ReadDir(filepath.Join(dir, broker.TierDirName))
+		return len(entries) > 0
+	}) {
+		found = append(found, doctor.NoBackup("inside the data directory"))
+	}
+	return found
+}
+
+// checkUploads asks the running brokers how their store is doing.
+func checkUploads(ctx context.Context, flags *clientFlags, settings *config.Broker) (found []doctor.Finding) {
+	var status *storeStatus
+	_ = askRunningBroker(ctx, flags, settings, func(ctx context.Context, adm *session) error { // checkTransactions reports the error
+		brokers, err := adm.brokers(ctx)
+		if err != nil {
+			return err
+		}
+		var ids []int32
+		for _, b := range brokers.Brokers {
+			ids = append(ids, b.NodeID)
+		}
+		status = sumStores(adm.storeReports(ctx, ids))
+		return nil
+	})
+	if status == nil {
+		return nil
+	}
+	for _, trouble := range status.troubles() {
+		found = append(found, doctor.Finding{Check: "uploads", Level: doctor.Serious, Found: "failing, so the disks fill", Says: trouble})
+	}
+	if found == nil {
+		found = append(found, doctor.Finding{Check: "uploads", Level: doctor.OK, Found: status.summary()})
+	}
+	return found
+}

@@ -1,0 +1,135 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/cmd/escape"
+	"millrace/kafka/adminapi"
+	"millrace/node"
+)
+
+// storeReports asks brokers about their object store. Those that answer and have none get nil.
+func (s *session) storeReports(ctx context.Context, ids []int32) map[int32]*node.StoreReport {
+	requests, reports := map[int32]*kmsg.DescribeLogDirsRequest{}, map[int32]*node.StoreReport{}
+	for _, id := range ids {
+		requests[id] = &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{}}
+		requests[id].UnknownTags.Set(adminapi.TierTag, nil)
+	}
+	requestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
+		if dirs, _ := resp.(*kmsg.DescribeLogDirsResponse); err == nil && dirs.ErrorCode == 0 {
+			reports[id] = adminapi.TierReport[node.StoreReport](&dirs.UnknownTags)
+		}
+	})
+	return reports
+}
+
+// addTierReports asks the leaders about tiered partitions. Brokers that fail, refuse or are not millrace add none.
+func (s *session) addTierReports(ctx context.Context, topics []topicDescription) {
+	requests := askLeaders(topics, adminapi.TierTag, func(p partitionDescription) bool { return p.EndOffset >= 0 })
+	reports := map[topicPartition]*node.TierReport{}
+	s.eachLogDirPartition(ctx, requests, func(tp topicPartition, p *kmsg.DescribeLogDirsResponseDirTopicPartition) {
+		reports[tp] = cmp.Or(reports[tp], adminapi.TierReport[node.TierReport](&p.UnknownTags))
+	})
+	for i := range topics {
+		t := &topics[i]
+		for j, p := range t.Partitions {
+			if report := reports[topicPartition{t.Topic, p.Partition}]; report != nil {
+				t.Partitions[j].Tier, t.Tier = report, new(cmp.Or(t.Tier, &node.TierFigures{}).Plus(report.TierFigures))
+			}
+		}
+	}
+}
+
+func tierSummary(f node.TierFigures) string {
+	return fmt.Sprintf("%s local, %s remote (%s in the store), %s", size(f.LocalBytes), size(f.RemoteBytes), size(f.ObjectBytes), backlog(f))
+}
+
+func backlog(f node.TierFigures) string {
+	if f.PendingBytes == 0 {
+		return "nothing to upload"
+	}
+	return fmt.Sprintf("%s to upload since %v", size(f.PendingBytes), wholeSeconds(f.PendingSeconds))
+}
+
+func wholeSeconds(s float64) time.Duration { return time.Duration(s) * time.Second }
+
+// writeTierRows continues the table of a topic's partitions.
+func writeTierRows(w io.Writer, t *topicDescription) {
+	if t.Tier == nil {
+		return
+	}
+	fmt.Fprintln(w, "\nPARTITION\tLOCAL START\tTIERED END\tLOCAL\tREMOTE\tIN STORE\tTO UPLOAD\tBEHIND")
+	for _, p := range t.Partitions {
+		if r := p.Tier; r != nil {
+			fmt.Fprintf(w, "%d\t%d\t%d\t%s\t%s\t%s\t%s\t%v\n", p.Partition, r.LocalStart, r.TieredEnd, size(r.LocalBytes), size(r.RemoteBytes),
+				size(r.ObjectBytes), size(r.PendingBytes), wholeSeconds(r.PendingSeconds))
+		}
+	}
+	if t.Tier.Error != "" {
+		escape.Fprintf(w, "\nthe object store fails: %s\n", t.Tier.Error)
+	}
+}
+
+// storeStatus is a cluster's use of its object store.
+type storeStatus struct {
+	node.StoreReport                             // the sum
+	Nodes            map[int32]*node.StoreReport `json:"nodes"`
+}
+
+// sumStores returns nil if no node has a store.
+func sumStores(reports map[int32]*node.StoreReport) (sum *storeStatus) {
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		r := reports[id]
+		if r == nil {
+			continue
+		}
+		if sum == nil {
+			sum = &storeStatus{StoreReport: node.StoreReport{URL: r.URL, Drill: r.Drill}, Nodes: reports}
+		}
+		sum.Partitions, sum.Waiting, sum.TierFigures = sum.Partitions+r.Partitions, sum.Waiting+r.Waiting, sum.Plus(r.TierFigures)
+		sum.Fenced, sum.StateSeconds = sum.Fenced || r.Fenced, cmp.Or(sum.StateSeconds, r.StateSeconds)
+	}
+	return sum
+}
+
+func (s *storeStatus) place() string { return cmp.Or(s.URL, "tier/ in the data directory") }
+
+func (s *storeStatus) summary() string {
+	text := fmt.Sprintf("%s, %s", count(int64(s.Partitions), "tiered partition"), tierSummary(s.TierFigures))
+	if s.StateSeconds != nil && s.Error == "" {
+		text += fmt.Sprintf("; cluster state backed up %v ago", wholeSeconds(*s.StateSeconds))
+	}
+	return text
+}
+
+// troubles has a sentence for each thing that an operator must act on.
+func (s *storeStatus) troubles() (list []string) {
+	for _, id := range slices.Sorted(maps.Keys(s.Nodes)) {
+		switch r := s.Nodes[id]; {
+		case r == nil:
+			list = append(list, fmt.Sprintf("Node %d has no object store: restart it with the millrace.tier settings of the others.", id))
+		case r.Error != "":
+			list = append(list, fmt.Sprintf("The object store fails on node %d, which has %s: %s.", id, backlog(r.TierFigures), r.Error))
+		}
+	}
+	return list
+}
+
+func (s *storeStatus) advice() []string {
+	list := s.troubles()
+	if s.Waiting > 0 {
+		list = append(list, fmt.Sprintf("Still being restored from the object store: %s.", count(int64(s.Waiting), "partition")))
+	}
+	if s.Drill {
+		list = append(list, "This is a drill: nothing is written to the object store.")
+	}
+	return list
+}

@@ -1,0 +1,50 @@
+package adminapi
+
+import (
+	"encoding/json"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/engine/model"
+	"millrace/meta/cluster"
+)
+
+// TierTag is a tagged field of DescribeLogDirs that only millrace knows. In the request it is empty and asks for reports, which are
+// JSON: a node.StoreReport in the response of a broker that has a store, and a node.TierReport in each tiered partition that it leads.
+const TierTag = 0x4D54
+
+func (s *Service) addTierReports(image *cluster.Image, req *kmsg.DescribeLogDirsRequest, resp *kmsg.DescribeLogDirsResponse) {
+	asked := false
+	req.UnknownTags.Each(func(tag uint32, _ []byte) { asked = asked || tag == TierTag })
+	if !asked {
+		return
+	}
+	setTierTag(&resp.UnknownTags, s.node.StoreReport())
+	for _, dir := range resp.Dirs {
+		for _, t := range dir.Topics {
+			for i, p := range t.Partitions {
+				if !p.IsFuture {
+					id := model.ShardID{Topic: image.TopicByName([]byte(t.Topic)).ID, Partition: p.Partition}
+					setTierTag(&t.Partitions[i].UnknownTags, s.node.TierReport(id))
+				}
+			}
+		}
+	}
+}
+
+func setTierTag[R any](tags *kmsg.Tags, report *R) {
+	if report != nil {
+		text, _ := json.Marshal(report) // numbers and strings
+		tags.Set(TierTag, text)
+	}
+}
+
+// TierReport returns the report under TierTag, or nil.
+func TierReport[R any](tags *kmsg.Tags) (report *R) {
+	tags.Each(func(tag uint32, text []byte) {
+		if tag == TierTag && json.Unmarshal(text, &report) != nil { // another broker may use the tag otherwise
+			report = nil
+		}
+	})
+	return report
+}
