@@ -59,7 +59,7 @@ test-cluster:
 # The object store, and the cases of tiering and restore, on SeaweedFS behind a proxy that delays, fails and loses replies.
 .PHONY: test-s3
 test-s3:
-	CGO_ENABLED=0 .ci/with-s3 $(GO) test -count=1 -vet=off -timeout 15m -parallel 4 ./objstore
+	CGO_ENABLED=0 .ci/with-s3 $(GO) test -count=1 -vet=off -timeout 15m -parallel 4 ./objstore ./cmd/broker/backuptest
 
 test-e2e: build
 	@if [ -x bench/clients/e2e/run.sh ]; then MILLRACE=$(CURDIR)/bin/millrace bench/clients/e2e/run.sh; fi
@@ -202,6 +202,16 @@ bench-mqtt: build
 .PHONY: bench-mqtt-unrelated
 bench-mqtt-unrelated:
 	CGO_ENABLED=0 $(GO) test -vet=off ./cmd/broker/mqtttest -run '^$$' -bench '^BenchmarkUnrelated$$' -benchtime 1x -timeout 30m
+
+# What tiered storage costs, as ratios, on SeaweedFS with topics of MB megabytes. TIER_BASE is the commit before tiered storage.
+.PHONY: bench-tier
+TIER_BASE ?= 16630ef
+bench-tier: MB ?= 1000
+bench-tier: ROUNDS ?= 3
+bench-tier:
+	rm -rf bin/untiered && mkdir -p bin/untiered && git archive $(TIER_BASE) | tar -x -C bin/untiered && $(MAKE) -C bin/untiered build
+	MILLRACE_TEST_BASE=$(CURDIR)/bin/untiered/bin/millrace MILLRACE_TEST_MB=$(MB) MILLRACE_TEST_ROUNDS=$(ROUNDS) CGO_ENABLED=0 .ci/with-s3 \
+		$(GO) test -vet=off ./cmd/broker/backuptest -run '^$$' -bench '^BenchmarkTier$$/$(ROWS)' -benchtime 1x -timeout 0
 
 bench-full: build
 	./bin/millrace bench compare --rounds 7 --placement both --out $(OUT) --resume
