@@ -20,8 +20,6 @@ func (p *brokerParser) adapt(name string) {
 	case name == "broker.id" && text == "-1": // Kafka's default, which means "not set"
 		delete(p.settings, name)
 		return
-	case (name == "transaction.max.timeout.ms" || name == "transactional.id.expiration.ms") && belowOne(d, text):
-		ignored = "ignored: it must be at least 1" // earlier releases, in which it had no effect, start with it
 	case name == "replica.selector.class" && text != rackAwareSelector && s.Lenient:
 		ignored = "ignored: Java classes cannot be loaded, so consumers read from leaders; " + rackAwareSelector + " is built in"
 	case name == "authorizer.class.name" && text == "kafka.security.authorizer.AclAuthorizer": // the same rules, with ZooKeeper
@@ -42,11 +40,6 @@ func (p *brokerParser) adapt(name string) {
 		p.notice(name, ignored)
 		delete(p.settings, name)
 	}
-}
-
-func belowOne(d *Definition, text string) bool {
-	v, err := d.parse(text)
-	return err == nil && v.Number < 1
 }
 
 // nearestSupported returns the bound to use for a number that is within Kafka's range and outside of the table's.

@@ -16,9 +16,27 @@ import (
 func ParseBroker(settings Settings) (*Broker, error) { return parseBroker(settings, false) }
 
 func parseBroker(settings Settings, member bool) (*Broker, error) {
+	for waived := map[string]string{}; ; {
+		b, faults := parseWithout(settings, waived, member)
+		if len(faults) == 0 {
+			return b, nil
+		}
+		if !waive(waived, settings, faults) {
+			return nil, join(faults)
+		}
+	}
+}
+
+// parseWithout leaves the waived settings out, with a notice of the reason for each.
+func parseWithout(settings Settings, waived map[string]string, member bool) (*Broker, []error) {
 	p := &brokerParser{settings: Settings{}, values: map[string]Parsed{}, bad: map[string]bool{}}
 	maps.Copy(p.settings, settings)
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		if reason, ok := waived[name]; ok {
+			p.notice(name, "ignored: "+reason)
+			delete(p.settings, name)
+			continue
+		}
 		p.adapt(name)
 		if s, kept := p.settings[name]; kept {
 			p.check(name, s)
@@ -32,10 +50,7 @@ func parseBroker(settings Settings, member bool) (*Broker, error) {
 	b.given, b.settings, b.Notices = maps.Clone(settings), p.settings, p.notices
 	resolver := NewResolver(b, nil, nil)
 	b.Topic, b.Upkeep = resolver.Topic(nil), resolver.Upkeep()
-	if err := join(p.faults); err != nil {
-		return nil, err
-	}
-	return b, nil
+	return b, p.faults
 }
 
 type brokerParser struct {

@@ -37,8 +37,13 @@ func TestISODurations(t *testing.T) {
 func TestDefaultsOfGroupsMustBeWithinTheirBounds(t *testing.T) {
 	f := func(name, value, want string) {
 		t.Helper()
-		if _, err := ParseBroker(Settings{name: {Value: value, Origin: "test"}}); !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("%s=%s: %v, want %q", name, value, err, want)
+		b, err := ParseBroker(Settings{name: {Value: value, Origin: "test"}})
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = fmt.Sprint(b.Notices)
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("%s=%s: %v, want %q", name, value, got, want)
 		}
 	}
 	f("group.share.record.lock.duration.ms", "2000", "must be from group.share.min.record.lock.duration.ms to")

@@ -146,6 +146,7 @@ func brokerQuotas() []*Definition {
 }
 
 func brokerGroups() []*Definition {
+	positive, positiveValid := atLeast(1)
 	list := []*Definition{
 		numbered("group.min.session.timeout.ms", Int, "6000", 0, "", "The shortest session timeout that a member of a group may ask for."),
 		numbered("group.max.session.timeout.ms", Int, "1800000", 0, "", "The longest session timeout that a member of a group may ask for."),
@@ -156,9 +157,9 @@ func brokerGroups() []*Definition {
 		ranked(High, numbered("offsets.retention.minutes", Int, "10080", 1, "",
 			"How long offsets are kept after the group lost its last member or, where it never had one, after they were committed.")),
 		ranked(High, numbered("offsets.retention.check.interval.ms", Long, "600000", 1, "", "How often it is looked for offsets that have had their time.")),
-		{Name: "transaction.max.timeout.ms", Type: Int, Default: "900000", Importance: High,
+		{Name: "transaction.max.timeout.ms", Type: Int, Default: "900000", Importance: High, Check: positive, Valid: positiveValid,
 			Doc: "The longest transaction.timeout.ms that a producer may ask for. An open transaction holds up read_committed consumers and MQTT subscribers of its partitions for that long at most."},
-		{Name: "transactional.id.expiration.ms", Type: Int, Default: "604800000", Importance: High,
+		{Name: "transactional.id.expiration.ms", Type: Int, Default: "604800000", Importance: High, Check: positive, Valid: positiveValid,
 			Doc: "How long a transactional id is kept after its last transaction."},
 		{Name: "millrace.transactions.flush", Type: Bool, Default: "true", Importance: High,
 			Doc: "Whether transactional records and markers of partitions with one replica are fsynced before they are acknowledged. Without it, as in Kafka, a power cut can take records of a committed transaction."},
