@@ -56,7 +56,7 @@ func backlog(f node.TierFigures) string {
 	if f.PendingBytes == 0 {
 		return "nothing to upload"
 	}
-	return fmt.Sprintf("%s to upload since %v", size(f.PendingBytes), wholeSeconds(f.PendingSeconds))
+	return fmt.Sprintf("%s to upload (%v behind)", size(f.PendingBytes), wholeSeconds(f.PendingSeconds))
 }
 
 func wholeSeconds(s float64) time.Duration { return time.Duration(s) * time.Second }

@@ -37,7 +37,7 @@ func TestOutageIsToldEverywhere(t *testing.T) {
 
 	s.bucket.SetFault(objstoretest.Down())
 	produce(c, topic, 100, 200)
-	await(t, ask(t, b, "cluster", "status", "--check"), "fails on node 1, which has [\\d.]+ kB to upload since .*unavailable", "exit 0")
+	await(t, ask(t, b, "cluster", "status", "--check"), "fails on node 1, which has [\\d.]+ kB to upload .*unavailable", "exit 0")
 	await(t, ask(t, b, "topic", "describe", "--json", topic.Name), `"tiered_end_offset": ?100`, `"pending_bytes": ?[1-9]`, `"error": ?"PUT s3://`)
 	await(t, page("/api/topic?name="+topic.Name), `"tiered_end_offset":100`, `"pending_bytes":[1-9]`, `"error":"PUT s3://`)
 	await(t, page("/readyz"), "^ok\nobject store: ")

@@ -123,7 +123,7 @@ func TestO23RestoreFencesTheOldCluster(t *testing.T) {
 	want(t, old.Metrics(t), "store_fenced 1")
 	produce(c, topic, 200, 400)
 	wantLines(t, c, topic, 400)
-	await(t, ask(t, old, "topic", "describe", topic.Name), `to upload since [1-9]`)
+	await(t, ask(t, old, "topic", "describe", topic.Name), `to upload \([1-9]`)
 	s.awaitBackup(row(topic, 200))
 
 	// Deleting its owner object takes the restore back, for good.
@@ -157,7 +157,7 @@ func TestO23DrillNeverWrites(t *testing.T) {
 	wantLines(t, c, topic, 300)
 	c.Request(bt.DeleteRecordsRequest(topic, 0, 250), 2)
 	c.Request(bt.DeleteTopicsRequest(doomed.Name), 5)
-	await(t, ask(t, b, "topic", "describe", topic.Name), `to upload since [1-9]`)
+	await(t, ask(t, b, "topic", "describe", topic.Name), `to upload \([1-9]`)
 	want(t, ask(t, b, "cluster", "status")(), "This is a drill")
 	want(t, b.Metrics(t), "store_fenced 0", "store_failing 0|throttled.* [1-9]")
 	b.Stop(t)
