@@ -86,6 +86,7 @@ var rooms = []room{
 	{dir: "kafka/delivery", may: []string{"packed", "node", "netio/.", "engine/.", "engine/model", "meta", "perf", "kafka/group", "kafka/recordbatch", "kafka/sharestate"}},
 	{dir: "kafka/sharestate", may: []string{"node", "netio/.", "engine/.", "engine/model", "meta/cluster", "perf/fields"},
 		tests: []string{"diskio/.", "meta/config", "perf"}},
+	{dir: "kafka/mirror", may: []string{"access/acl", "node", "engine/.", "engine/model", "meta", "packed", "perf", "kafka/errcode", "kafka/group", "kafka/recordbatch"}, packages: clients},
 	{dir: "kafka/txnapi", may: []string{"access/acl", "node", "engine", "kafka/call", "kafka/errcode", "kafka/group", "kafka/txn"}, packages: kmsg},
 	{dir: "kafka/txn", may: []string{"engine/model", "perf/fields"}, packages: kmsg, pure: true},
 	{dir: "kafka/wire", pure: true},
@@ -107,9 +108,10 @@ var rooms = []room{
 	{dir: "mqtt/session", may: []string{"engine/model", "meta/config", "mqtt/filter", "mqtt/packet", "perf/fields", "perf/fifo"}, pure: true},
 	{dir: "bench", may: []string{"perf", "bench/profile"}, packages: append([]string{"github.com/HdrHistogram/hdrhistogram-go", "golang.org/x/perf", "github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"}, clients...)},
 	{dir: "bench/profile", may: []string{"bench/proc"}, packages: []string{"golang.org/x/exp/trace"}},
-	{dir: "cmd", may: []string{"objstore/.", "packed", "access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "mqtt", "bench", "cmd/schemas"}, packages: append([]string{
+	{dir: "cmd", may: []string{"objstore/.", "packed", "access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "mqtt", "bench", "cmd/schemas", "cmd/verify"}, packages: append([]string{
 		"github.com/spf13/cobra", "github.com/spf13/pflag", "github.com/coreos/go-systemd", "github.com/prometheus", "golang.org/x/sys", "golang.org/x/term", "golang.org/x/text"}, clients...)},
 	{dir: "cmd/schemas", packages: []string{"github.com/twmb/avro", "github.com/bufbuild/protocompile", "google.golang.org/protobuf"}},
+	{dir: "cmd/verify", packages: clients}, // shares no code with what it checks
 	{dir: "cmd/cli/placement", pure: true},
 	{dir: "cmd/broker/brokertest", may: []string{"objstore", "access", "packed", "perf", "diskio", "netio", "engine", "meta", "node", "kafka", "mqtt", "cmd"}, packages: append(codecs(), clients...)},
 	{dir: "packaging/roots", packages: []string{"golang.org/x/crypto/x509roots/fallback"}},

@@ -156,6 +156,19 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Transactions keep timing out"}
 
+  - name: millrace-mirror
+    rules:
+      - alert: MillraceMirrorBehind
+        expr: millrace_mirror_behind_seconds > 300 or millrace_mirror_sync_age_seconds > 300
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "The mirror on {{ $labels.instance }} was last level with its source {{ $value | humanizeDuration }} ago"}
+      - alert: MillraceMirrorDiffers
+        expr: millrace_mirror_topics{state="stopped"} > 0 or millrace_mirror_missed_records > 0 or millrace_mirror_stray_records > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "A mirror topic is stopped, or lacks records of its source"}
+
   - name: millrace-mqtt
     rules:
       - alert: MillraceMQTTBacklogGrowing

@@ -75,6 +75,18 @@ type Sink interface {
 	Complete(done *Append, advanced []*Shard)
 }
 
+// DirectSink hands appends to their owners on whatever goroutine finishes them. Those must not block.
+type DirectSink struct{}
+
+// Complete implements Sink.
+func (DirectSink) Complete(done *Append, _ []*Shard) {
+	for done != nil {
+		a := done
+		done, a.Next = a.Next, nil
+		a.Owner.Appended(a)
+	}
+}
+
 // EventLoop is a Sink whose loop submits its own large writes to io_uring. Attach is netio.Loop's.
 type EventLoop interface {
 	Sink

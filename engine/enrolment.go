@@ -70,10 +70,15 @@ type Hanging struct {
 // ErrCoordinatorFenced, and for a Hanging that no longer holds ErrOpenTransaction.
 func (sh *Shard) SubmitMarker(a *Append, m *Marker) error {
 	a.RequireHighWatermark = true
-	a.Header = model.AppendHeader{Kind: model.KindControl, Flags: model.FlagControl | model.FlagTransactional,
+	a.Header = m.Header()
+	return sh.Submit(a, m)
+}
+
+// Header returns the header of the marker's append.
+func (m *Marker) Header() model.AppendHeader {
+	return model.AppendHeader{Kind: model.KindControl, Flags: model.FlagControl | model.FlagTransactional,
 		BaseTimestamp: m.Timestamp, MaxTimestamp: m.Timestamp,
 		ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, BaseSequence: -1, LastSequence: -1}
-	return sh.Submit(a, m)
 }
 
 // SizeBound implements Encoder.

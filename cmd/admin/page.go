@@ -26,6 +26,9 @@ var mqttJS []byte
 //go:embed transactions.js
 var transactionsJS []byte
 
+//go:embed mirror.js
+var mirrorJS []byte
+
 //go:embed records.js
 var recordsJS []byte
 
@@ -54,6 +57,7 @@ func pageFiles() map[string]pageFile {
 		"/session.js":      {"text/javascript; charset=utf-8", sessionJS},
 		"/mqtt.js":         {"text/javascript; charset=utf-8", mqttJS},
 		"/transactions.js": {"text/javascript; charset=utf-8", transactionsJS},
+		"/mirror.js":       {"text/javascript; charset=utf-8", mirrorJS},
 		"/records.js":      {"text/javascript; charset=utf-8", recordsJS},
 		"/reset.js":        {"text/javascript; charset=utf-8", resetJS},
 		"/tier.js":         {"text/javascript; charset=utf-8", tierJS},

@@ -6,6 +6,7 @@ import { recordsView } from "./records.js";
 import { resetForm } from "./reset.js";
 import { showLogin, showSession } from "./session.js";
 import { tierSection } from "./tier.js";
+import { mirrorView } from "./mirror.js";
 import { transactionFaults, transactionsView } from "./transactions.js";
 
 const $ = (id) => document.getElementById(id);
@@ -478,7 +479,7 @@ const views = {
   groups: listView("groups", "Groups", groupColumns, (g) => g.id, ["id", "lag", "rate"]),
   clients: listView("clients", "Clients", clientColumns, (c) => c.id, ["id", "rate", "requests"]),
   topic: withPacking(topicView), group: groupView, records: (given) => recordsView(kit, given), cluster: () => clusterView(kit), mqtt: () => mqttView(kit),
-  transactions: () => transactionsView(kit),
+  transactions: () => transactionsView(kit), mirror: () => mirrorView(kit),
 };
 let view = null, paused = false, asking = false;
 

@@ -138,11 +138,12 @@ type sessionInfo struct {
 	CreateTopics    bool   `json:"create_topics"`
 	Write           bool   `json:"write"` // millrace.admin.write
 	MQTT            bool   `json:"mqtt"`
+	Mirror          bool   `json:"mirror"` // one was started
 }
 
 func (v *view) session(p *parameters) (any, error) {
 	out := sessionInfo{Method: p.method, DescribeCluster: p.sees(acl.Cluster, acl.ClusterName),
-		CreateTopics: p.session.Rights().AllowsAny(acl.Create, acl.Topic), Write: v.Config.AdminWrite, MQTT: v.usesMQTT()}
+		CreateTopics: p.session.Rights().AllowsAny(acl.Create, acl.Topic), Write: v.Config.AdminWrite, MQTT: v.usesMQTT(), Mirror: v.Image().Mirror != nil}
 	if p.session != nil {
 		out.User = p.session.User()
 	}

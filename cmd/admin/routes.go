@@ -43,6 +43,7 @@ func (s *Server) routes() []route {
 		{"GET /api/clients", onCluster(acl.Describe), s.read((*view).clients, "filter", "sort", "limit")},
 		{"GET /api/mqtt", onCluster(acl.Describe), s.read((*view).mqtt, "prefix", "limit")},
 		{"GET /api/transactions", onCluster(acl.Describe), s.read((*view).transactions, "filter", "limit")},
+		{"GET /api/mirror", onCluster(acl.Describe), s.read((*view).mirrorStatus)},
 		{"GET /api/topic", onTopic(acl.Describe, "name"), s.read((*view).topic, "name", "from", "limit")},
 		{"GET /api/group", onGroup(acl.Describe), s.read((*view).group, "id")},
 		{"GET /api/records", onTopic(acl.Read, "topic"), s.read((*view).records, "topic", "partition", "offset", "time", "limit", "search", "whole")},
@@ -60,6 +61,8 @@ func (s *Server) routes() []route {
 		{"POST /api/group/delete", onGroup(acl.Delete), s.change(deleteGroup)},
 		{"POST /api/records/produce", onTopic(acl.Write, "name"), s.write(produce)},
 		{"POST /api/group/reset", onGroup(acl.Read), s.write(resetOffsets)},
+		{"POST /api/mirror/start", onCluster(acl.Alter), s.write(startMirror)},
+		{"POST /api/mirror/promote", onCluster(acl.Alter), s.write(promoteMirror)},
 
 		{"/api/", anyUser, notFound("there is no such path; docs/admin-api.md lists them")},
 		{"/", anyUser, notFound("there is no such path: /, /metrics, /healthz, /readyz, /debug/pprof/ and /api/ are here")},

@@ -1,6 +1,6 @@
 // The admin page's login form, and the parts of its header that depend on the user.
 
-/** @typedef {{user: string, method: string, describe_cluster: boolean, mqtt?: boolean}} Session */
+/** @typedef {{user: string, method: string, describe_cluster: boolean, mqtt?: boolean, mirror?: boolean}} Session */
 
 /** @type {(id: string) => HTMLElement} */
 const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
@@ -29,6 +29,7 @@ export function showSession(session) {
   byId("logout").hidden = session.method !== "cookie";
   byId("logout").onclick = () => submit("logout", {});
   byId("mqtt").hidden = !(session.mqtt && session.describe_cluster);
+  byId("mirror").hidden = !(session.mirror && session.describe_cluster);
   for (const link of document.querySelectorAll("nav .operator")) link.toggleAttribute("hidden", !session.describe_cluster);
 }
 

@@ -17,6 +17,7 @@ import (
 	"millrace/cmd/schemas"
 	"millrace/engine"
 	"millrace/kafka"
+	"millrace/kafka/mirror"
 	"millrace/meta/cluster"
 	"millrace/mqtt"
 	"millrace/netio"
@@ -30,6 +31,7 @@ type Source struct {
 	*node.Node
 	Kafka   *kafka.Server
 	MQTT    *mqtt.Server
+	Mirror  *mirror.Service
 	Net     *netio.Metrics
 	TLS     *certs.Server // of the endpoint, with dynamic configs applied; nil for plain HTTP
 	Pool    *perf.Pool

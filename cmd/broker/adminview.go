@@ -47,7 +47,7 @@ func (b *Broker) openAdmin() error {
 // showAdmin fills the admin page and the metrics, and answers the admin pages of other nodes.
 func (b *Broker) showAdmin() error {
 	source := admin.Source{
-		Node: b.node, Kafka: b.kafka, MQTT: b.mqtt, Net: b.net.Metrics(), Pool: b.pool, Version: b.program.Version, Started: time.Now(),
+		Node: b.node, Kafka: b.kafka, MQTT: b.mqtt, Mirror: b.mirror, Net: b.net.Metrics(), Pool: b.pool, Version: b.program.Version, Started: time.Now(),
 		Schemas: schemas.New(b.config.SchemaRegistryURL, b.config.SchemaRegistryUserInfo),
 		TLS:     b.certificates.servers[config.AdminListener],
 		Healthy: func() error { return errors.Join(b.Impaired(), b.meta.Failed(), b.node.Disconnected()) },
@@ -61,7 +61,7 @@ func (b *Broker) showAdmin() error {
 	}
 	b.admin.Show(source)
 	return b.admin.Export(admin.Kafka(b.kafka, b.node), admin.Groups(b.kafka), admin.Shares(b.kafka.Delivery()), admin.Transactions(b.kafka.Groups(), b.node),
-		admin.Tier(b.node.Tier),
+		admin.Tier(b.node.Tier), admin.Mirror(b.mirror),
 		admin.Net(b.net.Metrics()), admin.MQTT(b.mqtt, b.config.MQTT.SessionsMax),
 		admin.Limits(b.config, b.dirs.Disks), admin.Cluster(b.node), admin.Store(b.node), admin.Access(&b.node.Access.Metrics, b.access.auditDropped), admin.TLS(b.net.Metrics(), b.mqtt, b.certificates.servers))
 }

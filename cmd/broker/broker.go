@@ -19,6 +19,7 @@ import (
 	"millrace/engine/tailcache"
 	"millrace/kafka"
 	"millrace/kafka/group"
+	"millrace/kafka/mirror"
 	"millrace/kafka/offsetstopic"
 	"millrace/meta"
 	"millrace/meta/cluster"
@@ -69,6 +70,7 @@ type Broker struct {
 	kafka      *kafka.Server
 	partitions *partition.Service
 	offsets    *offsetstopic.Service
+	mirror     *mirror.Service
 	mqtt       *mqtt.Server
 	net        *netio.Server
 
@@ -299,6 +301,7 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 	b.node.OnSettings(b.limitConnections)
 	b.machine.OnChange(b.limitAddresses)
 	b.offsets = offsetstopic.Start(offsetstopic.Options{Node: b.node, Groups: b.groups, Partitions: b.partitions, Logger: logs.For(b.log, "kafka")})
+	b.openMirror()
 	if err := b.serveMQTT(); err != nil {
 		return err
 	}
@@ -380,6 +383,9 @@ func (b *Broker) Close(ctx context.Context) error {
 	}
 	if wasReady && b.node.Leave(ctx) {
 		b.kafka.Linger(ctx)
+	}
+	if b.mirror != nil { // before Hide, which would wait for a promotion
+		b.mirror.Close()
 	}
 	b.giveUp() // first: Hide waits for admin requests, which may wait for disk space
 	if b.admin != nil {

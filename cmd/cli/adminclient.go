@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -22,9 +23,10 @@ import (
 const (
 	tokenName        = "MILLRACE_ADMIN_TOKEN" // also where the broker takes its token from
 	defaultAdminPort = "9644"
+	adminTimeout     = 10 * time.Second
 )
 
-// adminClient reads a broker's admin API.
+// adminClient uses a broker's admin API.
 type adminClient struct {
 	address, configFile string // flags
 	timeout             time.Duration
@@ -34,11 +36,11 @@ type adminClient struct {
 	http   http.Client
 }
 
-func (c *adminClient) addFlags(cmd *cobra.Command) {
+func (c *adminClient) addFlags(cmd *cobra.Command, timeout time.Duration) {
 	f := cmd.Flags()
 	f.StringVar(&c.address, "admin", "127.0.0.1:"+defaultAdminPort, "HOST:PORT or URL of the broker's admin endpoint")
 	f.StringVar(&c.configFile, "client-config", "", "`FILE` of Kafka client properties with TLS and login (default $MILLRACE_CLIENT_CONFIG)")
-	f.DurationVar(&c.timeout, "timeout", 10*time.Second, "how long the broker may take to answer")
+	f.DurationVar(&c.timeout, "timeout", timeout, "how long the broker may take to answer")
 }
 
 // prepare loads the credentials. With TLS the default host is the first broker's, which its certificate names.
@@ -85,11 +87,27 @@ func (c *adminClient) base() string {
 }
 
 func (c *adminClient) ask(ctx context.Context, path string, into any) error {
+	return c.exchange(ctx, http.MethodGet, path, nil, into)
+}
+
+// post is all that a command does with the endpoint if it only asks for a change.
+func (c *adminClient) post(cmd *cobra.Command, environ []string, path string, change, into any) error {
+	body, err := json.Marshal(change)
+	if err = cmp.Or(err, c.prepare(cmd, environ)); err != nil {
+		return err
+	}
+	return c.exchange(cmd.Context(), http.MethodPost, path, body, into)
+}
+
+func (c *adminClient) exchange(ctx context.Context, method, path string, body []byte, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.base()+"/api/"+path, nil)
+	req, err := http.NewRequestWithContext(ctx, method, c.base()+"/api/"+path, bytes.NewReader(body))
 	if err != nil {
 		return usagef("--admin %q is not HOST:PORT or http://HOST:PORT", c.address)
+	}
+	if body != nil {
+		req.Header.Set("Content-Type", "application/json")
 	}
 	if c.config.User != "" {
 		req.SetBasicAuth(c.config.User, string(c.config.Password))
@@ -133,6 +151,10 @@ func (c *adminClient) refusal(resp *http.Response, body []byte) error {
 		return fmt.Errorf("admin endpoint %s: %s: check the credentials in the client config", c.address, told.Error)
 	case resp.StatusCode == http.StatusUnauthorized:
 		return fmt.Errorf("admin endpoint %s asks for a token: put the broker's millrace.admin.token into the environment as %s, and use no login", c.address, tokenName)
+	case resp.StatusCode == http.StatusMethodNotAllowed:
+		return fmt.Errorf("admin endpoint %s only reads: start that broker with millrace.admin.write=true", c.address)
+	case resp.StatusCode == http.StatusConflict && told.Error != "":
+		return errors.New(told.Error)
 	case strings.Contains(string(body), "HTTP request to an HTTPS server"):
 		return fmt.Errorf("admin endpoint %s uses TLS: pass --client-config FILE, or --admin https://HOST:PORT", c.address)
 	}

@@ -85,7 +85,7 @@ func (a *App) root() *cobra.Command {
 		SilenceUsage:  true,
 		Args:          noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return usagef("name a command: serve, secure, cluster, topic, shard, group, transaction, config, user, acl, quota, produce, consume, top, inspect, bench, tune, doctor, health or version")
+			return usagef("name a command: serve, secure, cluster, topic, shard, group, transaction, mirror, config, user, acl, quota, produce, consume, top, inspect, bench, tune, doctor, health or version")
 		},
 	}
 	root.CompletionOptions.HiddenDefaultCmd = true
@@ -93,7 +93,7 @@ func (a *App) root() *cobra.Command {
 	root.SetFlagErrorFunc(flagError)
 	root.AddCommand(a.serveCommand(), a.clusterCommand(), a.topicCommand(), a.shardCommand(), a.groupCommand(), a.configCommand(), a.produceCommand(), a.consumeCommand(),
 		a.topCommand(), a.inspectCommand(), a.benchCommand(), a.tuneCommand(), a.doctorCommand(), a.versionCommand(), a.docsCommand(), a.compactCommand())
-	root.AddCommand(a.secureCommand(), a.userCommand(), a.aclCommand(), a.quotaCommand(), a.transactionCommand(), a.healthCommand())
+	root.AddCommand(a.secureCommand(), a.userCommand(), a.aclCommand(), a.quotaCommand(), a.transactionCommand(), a.mirrorCommand(), a.healthCommand())
 	addAliases(root)
 	markStarts(root)
 	return root

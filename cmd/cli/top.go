@@ -58,7 +58,7 @@ its bootstrap.servers.`,
 		},
 	}
 	f := cmd.Flags()
-	flags.addFlags(cmd)
+	flags.addFlags(cmd, adminTimeout)
 	f.DurationVar(&flags.interval, "interval", 2*time.Second, "how long between two looks; rates are over that time")
 	f.IntVar(&flags.rows, "rows", 10, "how many of each to show")
 	f.BoolVar(&flags.asJSON, "json", false, "print JSON, once")

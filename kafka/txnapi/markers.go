@@ -40,7 +40,7 @@ type MarkerWriter struct {
 
 // NewMarkerWriter returns a writer, which answers coordinators from then on.
 func NewMarkerWriter(n *node.Node) *MarkerWriter {
-	w := &MarkerWriter{node: n, sink: n.AddSink(markerSink{})}
+	w := &MarkerWriter{node: n, sink: n.AddSink(engine.DirectSink{})}
 	markerMethod.Serve(n.RPC, func(ctx context.Context, q markerCall) (markerResult, error) {
 		return markerResult{w.append(ctx, q)}, nil
 	})
@@ -160,15 +160,3 @@ type markerOwner chan *engine.Append
 
 // Appended implements engine.Owner.
 func (o markerOwner) Appended(a *engine.Append) { o <- a }
-
-// markerSink hands finished markers to their owners, on whatever goroutine finishes them.
-type markerSink struct{}
-
-// Complete implements engine.Sink.
-func (markerSink) Complete(done *engine.Append, _ []*engine.Shard) {
-	for done != nil {
-		a := done
-		done, a.Next = a.Next, nil
-		a.Owner.Appended(a)
-	}
-}

@@ -10,6 +10,7 @@ import (
 
 	"millrace/access/acl"
 	"millrace/engine/model"
+	"millrace/meta/config"
 )
 
 // MirrorSource says where a mirror copies from. It holds no secret.
@@ -85,11 +86,7 @@ type TopicMirror struct {
 	Strays  []OffsetRange // on the source beyond Ends
 }
 
-const (
-	missedRangesMax = 1000
-	// remoteStorage is the topic config that turns tiering on.
-	remoteStorage = "remote.storage.enable"
-)
+const missedRangesMax = 1000
 
 // Mirroring reports whether the topic is a mirror topic, which only the mirror writes.
 func (t *Topic) Mirroring() bool { return t.Mirror != nil && t.Mirror.State != MirrorPromoted }
@@ -264,8 +261,8 @@ func (t *Topic) CheckMirrorConfigs(configs map[string]string) Outcome {
 	if name := t.keepsCopied(configs); name != "" {
 		return mirrorRefusal("%s of mirror topic %q is the source's: change it there, or first run `millrace mirror promote %[2]s`", name, t.Name)
 	}
-	if _, set := configs[remoteStorage]; set {
-		return mirrorRefusal("mirror topic %q cannot be tiered: set %s after `millrace mirror promote %[1]s`", t.Name, remoteStorage)
+	if config.Tiered(configs) {
+		return mirrorRefusal("mirror topic %q cannot be tiered: set %s after `millrace mirror promote %[1]s`", t.Name, config.RemoteStorage)
 	}
 	return Outcome{}
 }
@@ -344,6 +341,18 @@ func (t *Topic) raiseEpochs() (epoch int32) {
 		t.Partitions[i].PartitionEpoch++
 	}
 	return epoch
+}
+
+// haltMirror keeps a drill of a restore from copying the source again.
+func (t *transaction) haltMirror() {
+	stop := SetMirrorState{State: MirrorStopped, Reason: "this cluster is a drill of a restore"}
+	for topic := range t.before.Topics {
+		if topic.Mirroring() && topic.Mirror.State != MirrorStopped {
+			stop.Topics = append(stop.Topics, MirrorTopicRef{ID: topic.ID, Version: topic.Mirror.Version})
+		}
+	}
+	stop.run(t)
+	t.editMirror().Ended = true
 }
 
 // endEmptyMirror follows the deletion of a mirror topic.

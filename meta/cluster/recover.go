@@ -48,5 +48,8 @@ func (m *Machine) Rehome(nodeID int32, claim StoreClaim) {
 			partitions[i] = Partition{Leader: nodeID, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Replicas: only, ISR: only}
 		}
 	}
+	if claim.Drill && t.next.Mirror.Active() {
+		t.haltMirror()
+	}
 	m.publish(t.commit())
 }

@@ -101,6 +101,9 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /api/cluster":           {"describe cluster", ""},
 	"GET /api/history":           {"describe cluster", ""},
 	"GET /api/transactions":      {"describe cluster", ""},
+	"GET /api/mirror":            {"describe cluster", ""},
+	"POST /api/mirror/start":     {"alter cluster", ` {"addresses":[]}`},
+	"POST /api/mirror/promote":   {"alter cluster", ` {"all":true}`},
 	"GET /api/mqtt":              {"describe cluster", ""},
 	"GET /api/clients":           {"describe cluster", ""},
 	"GET /api/topic":             {"describe topic t", "?name=t"},
@@ -157,7 +160,7 @@ func TestS59EveryAdminRouteNeedsItsRight(t *testing.T) {
 				f.wantWeb(basic("alice"), line, "403")
 			}
 			f.only(strings.Split(route.needs, ",")...)
-			got = f.wantWeb(alice, line, "200")
+			got = f.wantWeb(alice, line, map[bool]string{true: "409", false: "200"}[strings.HasPrefix(pattern, "POST /api/mirror/")]) // there is no source
 		}
 		if strings.Contains(got, `"hidden"`) || strings.Contains(got, f.broker.DataDir) {
 			t.Errorf("%s shows too much: %s", line, got)

@@ -1,0 +1,370 @@
+package mirrortest
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	bt "millrace/cmd/broker/brokertest"
+)
+
+func (s *side) member(group, name, protocol string) *kgo.Client {
+	options := []kgo.Opt{kgo.ConsumerGroup(group), kgo.ConsumeTopics(name), kgo.DisableAutoCommit()}
+	if protocol == "consumer" {
+		options = append(options, kgo.ServerSideBalancer())
+	}
+	return s.newClient(options...)
+}
+
+// consume reads n records in a group, commits and leaves.
+type consume func(s *side, group, name, protocol string, n int) (values []string)
+
+func consumeByFranz(s *side, group, name, protocol string, n int) (values []string) {
+	client := s.member(group, name, protocol)
+	defer client.Close()
+	for len(values) < n {
+		fetches := client.PollRecords(s.ctx(), n-len(values))
+		must(s.t, fetches.Err())
+		for r := range fetches.RecordsAll() {
+			values = append(values, string(r.Value))
+		}
+	}
+	must(s.t, client.CommitUncommittedOffsets(s.ctx()))
+	return values
+}
+
+func (s *side) groupType(group string) string {
+	listed, err := kmsg.NewPtrListGroupsRequest().RequestWith(s.ctx(), s.client)
+	must(s.t, err)
+	return strings.ToLower(listed.Groups[slices.IndexFunc(listed.Groups, func(g kmsg.ListGroupsResponseGroup) bool { return g.Group == group })].GroupType)
+}
+
+// groupsMoveWithLag has a group of each protocol read a part on the source, and the rest here.
+func groupsMoveWithLag(t *testing.T, consume consume) {
+	p, name := single(t, 3)
+	var want []string
+	for i := range int32(3) {
+		values := numbered(fmt.Sprint(i, "-"), 1000)
+		p.src.produce(name, i, values...)
+		want = append(want, values...)
+	}
+	p.start()
+	read := map[string][]string{}
+	for _, protocol := range []string{"classic", "consumer"} {
+		read[protocol] = consume(p.src, name+protocol, name, protocol, 1234)
+		bt.Want(t, "the group's protocol", p.src.groupType(name+protocol), protocol)
+	}
+	p.want(0, "copied the offsets of 2 groups", "promote", "--all")
+	p.dst.produce(name, 1, "own")
+	want = slices.Sorted(slices.Values(append(want, "own")))
+	for protocol, before := range read {
+		after := consume(p.dst, name+protocol, name, protocol, len(want)-len(before))
+		must(t, sameLines(slices.Sorted(slices.Values(append(before, after...))), want))
+	}
+}
+
+func TestX14LaggingGroupsMove(t *testing.T) {
+	parallel(t)
+	groupsMoveWithLag(t, consumeByFranz)
+}
+
+func TestX15OwnCommitsStay(t *testing.T) {
+	parallel(t)
+	p, name := single(t, 2)
+	other := p.topic("u", 1)
+	p.src.produce(name, 0, numbered("v", 10)...)
+	p.src.produce(name, 1, numbered("v", 10)...)
+	p.src.commit(name, name, 0, 1)
+	p.src.commit(name, name, 1, 500)
+	p.start()
+	state := func(want string) {
+		t.Helper()
+		await(t, "offsets", func() error { return equal(p.dst.committed(name, name, 0)+", "+p.dst.committed(name, name, 1), want) })
+	}
+	state("1 m1, 10 m500") // never above the end
+	p.dst.commit(name, name, 0, 1)
+	p.dst.kill(0)
+	p.dst.revive()
+	p.src.produce(other, 0, "x")
+	must(t, p.dst.member(name, other, "classic").PollFetches(p.dst.ctx()).Err()) // members here do not end the copying
+	p.src.commit(name, name, 0, 7)
+	p.src.commit(name, name, 1, 8)
+	state("1 m1, 8 m8")
+	p.want(0, "promoted", "promote", name)
+	p.src.commit(name, name, 1, 9)
+	p.src.commit(name, other, 0, 1)
+	await(t, "a later round", func() error { return equal(p.dst.committed(name, other, 0), "1 m1") })
+	state("1 m1, 8 m8")
+}
+
+func TestX16EpochsOfTheSource(t *testing.T) {
+	parallel(t)
+	p, name := single(t, 1)
+	p.src.produce(name, 0, "a", "b", "c")
+	_, theirs, _ := p.src.partition(name, 0)
+	p.start()
+	p.caughtUp(name)
+	c, topic := p.dst.leader(name)
+	endOfEpoch := func() int64 {
+		return c.Request(bt.EpochRequest(topic, 0, -1, theirs.LeaderEpoch), 4).(*kmsg.OffsetForLeaderEpochResponse).Topics[0].Partitions[0].EndOffset
+	}
+	_, ours, _ := p.dst.partition(name, 0)
+	bt.Want(t, "the first epoch", ours.LeaderEpoch, theirs.LeaderEpoch+100_000)
+	bt.Want(t, "the end of the source's epoch while it may grow", endOfEpoch(), math.MaxInt64)
+	p.want(0, "promoted", "promote", name)
+	p.dst.produce(name, 0, "own")
+	p.dst.kill(0)
+	p.dst.revive()
+	c, _ = p.dst.leader(name)
+	bt.Want(t, "the end of the source's epoch", endOfEpoch(), 3)
+	consumer := p.dst.newClient(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{name: {0: kgo.NewOffset().At(2).WithEpoch(theirs.LeaderEpoch)}}))
+	fetches := consumer.PollRecords(p.dst.ctx(), 1)
+	must(t, fetches.Err())
+	bt.Want(t, "the next record", string(fetches.Records()[0].Value), "c")
+	for offset, diverges := range map[int64]int64{3: -1, 4: 3} { // the second has read what was never mirrored
+		request := bt.FetchRequest(12, 0, topic, bt.FetchFrom{Offset: offset, BytesMax: 1000})
+		request.Topics[0].Partitions[0].LastFetchedEpoch = theirs.LeaderEpoch
+		bt.Want(t, "where a Fetch diverges", c.FetchParts(request)[0].DivergingEpoch.EndOffset, diverges)
+	}
+}
+
+func TestX17X18ProducersMove(t *testing.T) {
+	parallel(t)
+	p, name := single(t, 1)
+	bt.Dial(t, p.dst.addrs[0]).ProducerID() // the node now holds a block of low ids
+	id, epoch, err := p.src.newClient().ProducerID(p.src.ctx())
+	must(t, err)
+	batch := bt.BatchOf("a", "b").Idempotent(id, epoch, 0)
+	p.src.produce(name, 0, "first")
+	c, topic := p.src.leader(name)
+	c.MustProduce(topic, 0, batch)
+	p.start()
+	p.want(0, "promoted", "promote", name)
+
+	c, topic = p.dst.leader(name)
+	bt.Want(t, "the offset of the repeated batch", c.MustProduce(topic, 0, batch), 1)
+	bt.Want(t, "the offset of the next", c.MustProduce(topic, 0, bt.BatchOf("c").Idempotent(id, epoch, 2)), 3)
+	id, epoch = c.ProducerID()
+	bt.Want(t, fmt.Sprint("producer id ", id, " is beyond the source's"), id >= 1<<48, true)
+	c.MustProduce(topic, 0, bt.BatchOf("d", "e").Idempotent(id, epoch, 0))
+	must(t, equal(valuesOf(p.dst.read(name, 0, false)), "[first a b c d e]"))
+}
+
+func TestX19PromotionIsRefused(t *testing.T) {
+	parallel(t)
+	p, quiet := single(t, 1)
+	name := p.topic("u", 1)
+	p.start()
+	refused := func(pattern string) {
+		t.Helper()
+		p.want(1, pattern, "promote", "--all")
+		must(t, equal(p.states(), "[following following]"))
+	}
+	open := p.src.begin(name, "open")
+	refused("partition 0 of topic " + name + " has an open transaction on the source, from offset 0")
+	must(t, open.EndTransaction(p.src.ctx(), kgo.TryCommit))
+	await(t, "the marker", func() error { return equal(p.src.ends(name), "[2]") })
+	for _, protocol := range []string{"classic", "consumer"} {
+		member := p.src.member(name+protocol, name, protocol)
+		must(t, member.PollFetches(p.src.ctx()).Err())
+		refused(`group "` + name + protocol + `" has members on the source that read topic ` + name)
+		member.Close()
+	}
+	stop := p.src.load([]string{name}, 1)
+	p.eventually(1, "partition 0 of topic "+name+" has a writer on the source", "promote", "--all", "--dry-run")
+	p.want(1, `there is no mirror topic "nothing"`, "promote", quiet, "nothing")
+	p.want(0, "promoted "+quiet, "promote", quiet) // topics may go in groups
+	stop()
+	must(t, equal(p.states(), "[promoted following]"))
+	p.same(name)
+}
+
+func TestX20Fence(t *testing.T) {
+	parallel(t)
+	p := guardedPair(t)
+	names := []string{p.topic("acl", 1), p.topic("default", 1), p.topic("limit", 1, "max.message.bytes=500000")}
+	p.src.allow("User:ANONYMOUS", names[0])
+	limit := p.src.config(names[1], "max.message.bytes")
+	p.start()
+	failures, acknowledged := make([]chan error, 3), make([][]string, 3)
+	for i, name := range names {
+		client := p.src.newClient(kgo.DisableIdempotentWrite())
+		failures[i] = make(chan error, 1)
+		go func() {
+			for n := 0; ; n++ {
+				if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: name, Value: fmt.Append(nil, n)}).FirstErr(); err != nil {
+					failures[i] <- err
+					return
+				}
+				acknowledged[i] = append(acknowledged[i], fmt.Sprint(n))
+				time.Sleep(10 * time.Millisecond)
+			}
+		}()
+	}
+	p.want(0, "would promote", "promote", "--all", "--fence", "--dry-run")
+	must(t, equal(p.src.config(names[2], "max.message.bytes"), 500000))
+	out := p.want(0, "The source is fenced", "promote", "--all", "--fence")
+	for i, code := range []error{kerr.TopicAuthorizationFailed, kerr.MessageTooLarge, kerr.MessageTooLarge} {
+		wantError(t, "the writer of "+names[i], <-failures[i], code, "")
+		p.dst.produce(names[i], 0, "own")
+		must(t, sameLines(valuesOf(p.dst.read(names[i], 0, false)), append(acknowledged[i], "own")))
+	}
+	must(t, equal(p.dst.rules(names[0]), "ALLOW User:ANONYMOUS"), equal(p.dst.config(names[2], "max.message.bytes"), 500000))
+
+	undo := exec.Command("sh", "-ec", strings.Join(regexp.MustCompile(`(?m)^  millrace .*`).FindAllString(out, -1), "\n"))
+	bin := t.TempDir()
+	must(t, os.Symlink(millrace(t).Path, filepath.Join(bin, "millrace")))
+	undo.Env = []string{"PATH=" + bin}
+	if text, err := undo.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v: %s", undo, err, text)
+	}
+	await(t, "the source is as it was", func() error {
+		return equal([]string{p.src.rules(names[0]), p.src.config(names[1], "max.message.bytes"), p.src.config(names[2], "max.message.bytes")},
+			[]string{"ALLOW User:ANONYMOUS", limit, "500000"})
+	})
+}
+
+// A promotion looks at the source three times, or four with a fence, with two ListOffsets each. The last look is at sealed topics.
+func TestX21KillAtEachStep(t *testing.T) {
+	ownSource(t)
+	for _, step := range []struct {
+		key   kmsg.Key
+		count int32
+		state string
+	}{{kmsg.ListOffsets, 1, "following"}, {kmsg.IncrementalAlterConfigs, 1, "following"}, {kmsg.ListOffsets, 3, "following"}, {kmsg.ListOffsets, 7, "sealed"}} {
+		t.Run(fmt.Sprint(step.key.Name(), step.count), func(t *testing.T) {
+			t.Parallel()
+			p, x, names := proxiedPair(t)
+			seen := make(chan []string, 1)
+			x.at(step.key, step.count, func() {
+				states := p.states()
+				p.dst.kill(0)
+				seen <- states
+			})
+			p.want(1, "no admin endpoint answers", "promote", "--all", "--fence")
+			must(t, equal(<-seen, []string{step.state, step.state}))
+			p.dst.revive()
+			p.awaitStates("following", "following")
+			p.want(0, "promoted.*promoted.*--config max.message.bytes=500000.*--delete-config", "promote", "--all", "--fence")
+			p.dst.kill(0)
+			p.dst.revive()
+			p.want(0, "the mirror has ended.*--config max.message.bytes=500000", "promote", "--all", "--fence")
+			must(t, equal(p.dst.committed("g", names[0], 0), "1 m1"))
+			p.dst.produce(names[1], 0, "own")
+		})
+	}
+}
+
+func proxiedPair(t *testing.T) (*pair, *proxy, []string) {
+	src, x := proxiedSource(t)
+	p := newPair(src, 1)
+	names := []string{p.topic("a", 1, "max.message.bytes=500000"), p.topic("b", 1)}
+	p.src.produce(names[0], 0, "a")
+	p.src.commit("g", names[0], 0, 1)
+	p.start()
+	p.caughtUp(names...)
+	return p, x, names
+}
+
+// at runs f before the mirror's nth request of a kind reaches the source.
+func (x *proxy) at(key kmsg.Key, n int32, f func()) {
+	var count atomic.Int32
+	x.onRequest.Store(new(func(seen int16) {
+		if seen == key.Int16() && count.Add(1) == n {
+			f()
+		}
+	}))
+}
+
+func TestX21WriteWhileSealed(t *testing.T) {
+	ownSource(t)
+	p, x, names := proxiedPair(t)
+	x.at(kmsg.ListOffsets, 5, func() { p.src.client.ProduceSync(t.Context(), &kgo.Record{Topic: names[1], Value: []byte("late")}) })
+	p.want(1, "has a writer on the source, where its end moved from offset 0 to 1", "promote", "--all")
+	must(t, equal(p.states(), "[following following]"))
+	p.same(names...)
+}
+
+func TestX21TransactionBeginsBeforeTheFence(t *testing.T) {
+	ownSource(t)
+	p, x, names := proxiedPair(t)
+	late := p.src.newClient(kgo.TransactionalID("late"))
+	must(t, late.BeginTransaction())
+	x.at(kmsg.IncrementalAlterConfigs, 1, func() { late.ProduceSync(t.Context(), &kgo.Record{Topic: names[0], Value: []byte("late")}) })
+	p.want(1, "an open transaction.*max.message.bytes is restored", "promote", "--all", "--fence")
+	must(t, equal(p.src.config(names[0], "max.message.bytes"), 500000), late.EndTransaction(p.src.ctx(), kgo.TryCommit))
+	p.same(names...)
+}
+
+func TestX21ControllerIsKilled(t *testing.T) {
+	parallel(t)
+	clustered(t)
+	p := newPair(newSource(t, 1), 3)
+	p.start()
+	for round := range bt.Number(t, "MILLRACE_TEST_KILLS", 1)/10 + 1 {
+		names := []string{p.topic(fmt.Sprintf("%03da", round), 3), p.topic(fmt.Sprintf("%03db", round), 3)}
+		p.src.produce(names[0], 1, "a")
+		p.caughtUp(names...)
+		controller := p.dst.cluster.Controller(t, p.dst.cluster.Nodes[0])
+		first := p.command(append([]string{"promote"}, names...)...)
+		must(t, first.Start())
+		time.Sleep(2*time.Second + rand.N(200*time.Millisecond)) // about when it seals
+		controller.End()
+		err := first.Wait()
+		p.dst.revive()
+		states := p.states()[2*round:]
+		if (states[0] == "promoted") != (states[1] == "promoted") || err == nil && states[0] != "promoted" {
+			t.Fatalf("the states are %v after %v", states, err)
+		}
+		p.eventually(0, "promoted", append([]string{"promote"}, names...)...)
+		p.same(names...)
+		p.dst.produce(names[1], 2, "own")
+	}
+}
+
+func TestX22StrayWrites(t *testing.T) {
+	parallel(t)
+	p, name := single(t, 2)
+	p.src.produce(name, 1, "a")
+	p.start()
+	p.want(0, "the mirror has ended", "promote", "--all")
+	p.dst.produce(name, 1, "own")
+	p.want(0, "ended.*promoted.*verified: 1 record ", "status", "--check", "--verify")
+	p.dst.kill(0)
+	p.dst.revive()
+	p.src.produce(name, 1, "stray", "too")
+	p.eventually(1, "FAULT: .*stray writes.*offsets 1 to 2 of partition 1", "status", "--check")
+	bt.Want(t, "the metric", p.dst.brokers[0].Metric(t, "millrace_mirror_stray_records"), 2)
+	must(t, equal(valuesOf(p.dst.read(name, 1, false)), "[a own]"))
+}
+
+func TestX23ForceWithOpenTransaction(t *testing.T) {
+	exclusive(t)
+	p, name := single(t, 1)
+	p.src.begin(name, "open")
+	p.src.produce(name, 0, "behind")
+	p.start()
+	p.caughtUp(name)
+	p.dst.commit(name, name, 0, 50) // by a consumer that had read further on the source
+	p.src.killAll()
+	p.want(1, "if the source is gone, --force", "promote", "--all")
+	p.want(0, "would promote", "promote", "--all", "--force", "--dry-run")
+	must(t, equal(p.states(), "[following]"))
+	p.want(0, "promoted .*last known lag 0", "promote", "--all", "--force")
+	p.dst.produce(name, 0, "own")
+	must(t, equal(valuesOf(p.dst.read(name, 0, true)), "[behind own]"), equal(p.dst.committed(name, name, 0), "2 m50"))
+	p.want(0, "ended", "status", "--check")
+}

@@ -1,0 +1,205 @@
+package cli
+
+import (
+	"fmt"
+	"net"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"millrace/cmd/escape"
+	"millrace/kafka/mirror"
+)
+
+func (a *App) mirrorCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "mirror",
+		Short: "Copy a running Kafka into this cluster at the same offsets, and take over from it",
+		Args:  noArgs,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return usagef("name what to do: %s", commandNames(cmd)) },
+	}
+	cmd.AddCommand(a.mirrorStartCommand(), a.mirrorStatusCommand(), a.mirrorPromoteCommand())
+	return cmd
+}
+
+// mirrorTimeout is the default of --timeout for the commands that wait for the source.
+const mirrorTimeout = mirror.PromoteTimeout + 5*time.Second
+
+// ifGiven returns value if the flag is on the command line.
+func ifGiven[T any](cmd *cobra.Command, flag string, value T) *T {
+	if !cmd.Flags().Changed(flag) {
+		return nil
+	}
+	return &value
+}
+
+type mirrorStartFlags struct {
+	configFile, topics, exclude, throttle string
+}
+
+func (f *mirrorStartFlags) request(cmd *cobra.Command, sources []string) (r mirror.StartRequest, err error) {
+	for address := range strings.SplitSeq(strings.Join(sources, ","), ",") {
+		if _, _, err := net.SplitHostPort(address); err != nil {
+			return r, usagef("source %q is not HOST:PORT", address)
+		}
+		r.Addresses = append(r.Addresses, address)
+	}
+	var rate rateFlag
+	if cmd.Flags().Changed("throttle") && f.throttle != "0" {
+		if err := rate.Set(f.throttle); err != nil {
+			return r, usagef("--throttle: %w", err)
+		}
+	}
+	if f.configFile != "" {
+		f.configFile, err = filepath.Abs(f.configFile)
+	}
+	r.ConfigFile, r.BytesPerSecond = ifGiven(cmd, "source-config", f.configFile), ifGiven(cmd, "throttle", int64(rate))
+	r.Topics, r.Exclude = ifGiven(cmd, "topics", f.topics), ifGiven(cmd, "exclude", f.exclude)
+	if err == nil {
+		err = refuseEmpty(cmd, "topics")
+	}
+	return r, err
+}
+
+func (a *App) mirrorStartCommand() *cobra.Command {
+	var (
+		admin  adminClient
+		f      mirrorStartFlags
+		asJSON bool
+	)
+	cmd := &cobra.Command{
+		Use:   "start HOST:PORT[,...]",
+		Short: "Start to copy a source cluster, or change how",
+		Long: `Copy the topics of a Kafka or millrace cluster with their offsets, configs and committed offsets, and its ACLs and quotas,
+and keep following it. Clients can read the copies but not write them. The source is only read.
+
+Run it again to change addresses or flags; those that you leave out stay. The brokers need millrace.admin.write=true.`,
+		Example: `  millrace mirror start kafka1:9092
+  millrace mirror start kafka1:9093,kafka2:9093 --source-config /etc/millrace/source.properties --exclude 'test-.*' --throttle 50MB`,
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return usagef("name a broker of the source: millrace mirror start HOST:PORT")
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			request, err := f.request(cmd, args)
+			if err != nil {
+				return err
+			}
+			var started mirror.Started
+			if err := admin.post(cmd, a.Environ, "mirror/start", request, &started); err != nil {
+				return err
+			}
+			if asJSON {
+				return a.printJSON(started)
+			}
+			a.printMirrorNotes(started.Skipped, started.Notes)
+			_, err = escape.Fprintf(a.Out, "mirroring %s of cluster %s; `millrace mirror status` shows the progress\n",
+				count(int64(len(started.Topics)), "topic"), started.ClusterID)
+			return err
+		},
+	}
+	admin.addFlags(cmd, mirrorTimeout)
+	flags := cmd.Flags()
+	flags.StringVar(&f.configFile, "source-config", "", "`FILE` of Kafka client properties with TLS and login for the source; every node reads it at this path")
+	flags.StringVar(&f.topics, "topics", "", "`REGEX` that the whole name of a topic must match (default: all but those that begin with __)")
+	flags.StringVar(&f.exclude, "exclude", "", "`REGEX` of whole names to leave out")
+	flags.StringVar(&f.throttle, "throttle", "", "`RATE` in bytes per second, like 50MB, that all nodes together fetch; 0 lifts it")
+	flags.BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+func noteText(n mirror.TopicNote) string {
+	if n.Topic == "" {
+		return n.Text
+	}
+	return "topic " + n.Topic + ": " + n.Text
+}
+
+func (a *App) printMirrorNotes(skipped, notes []mirror.TopicNote) {
+	for _, n := range skipped {
+		escape.Fprintf(a.Out, "not mirrored: %s\n", noteText(n))
+	}
+	for _, n := range notes {
+		escape.Fprintf(a.Out, "note: %s\n", noteText(n))
+	}
+}
+
+func (a *App) mirrorPromoteCommand() *cobra.Command {
+	var (
+		admin   adminClient
+		request mirror.PromoteRequest
+		asJSON  bool
+	)
+	cmd := &cobra.Command{
+		Use:   "promote TOPIC... | --all",
+		Short: "End the copying of topics and make them writable",
+		Long: `Stop the producers, let the consumers commit and stop, promote, and start both with this cluster's address.
+
+It is refused while the source has a writer, an open transaction or a live group on the topics. All topics are promoted or
+none, and the command can be repeated after any failure. Only --fence changes the source.`,
+		Example: `  millrace mirror promote orders payments
+  millrace mirror promote --all --fence
+  millrace mirror promote --all --force`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if request.Topics = args; request.All == (len(args) > 0) {
+				return usagef("name topics or give --all, but not both")
+			}
+			var promotion mirror.Promotion
+			if err := admin.post(cmd, a.Environ, "mirror/promote", request, &promotion); err != nil {
+				return err
+			}
+			if asJSON {
+				return a.printJSON(promotion)
+			}
+			return a.printPromotion(request, promotion)
+		},
+	}
+	admin.addFlags(cmd, mirrorTimeout)
+	flags := cmd.Flags()
+	flags.BoolVar(&request.All, "all", false, "promote all mirror topics, and end the mirror")
+	flags.BoolVar(&request.Fence, "fence", false, "first stop the writes to the topics on the source, and print how to undo that")
+	flags.BoolVar(&request.Force, "force", false, "do without the source: what is not copied is lost, and open transactions are aborted")
+	flags.BoolVar(&request.DryRun, "dry-run", false, "only check")
+	flags.BoolVar(&asJSON, "json", false, "print JSON")
+	cmd.MarkFlagsMutuallyExclusive("fence", "force")
+	return cmd
+}
+
+func (a *App) printPromotion(request mirror.PromoteRequest, p mirror.Promotion) error {
+	var text strings.Builder
+	verb, ended := "promoted", "the mirror has ended"
+	if request.DryRun {
+		verb, ended = "would promote", "the mirror would end"
+	}
+	for _, t := range p.Topics {
+		lag := ""
+		if t.Lag == nil {
+			lag = "; its lag is not known"
+		} else if request.Force || *t.Lag > 0 {
+			lag = fmt.Sprintf("; last known lag %d", *t.Lag)
+		}
+		escape.Fprintf(&text, "%s %s with %s%s\n", verb, t.Name, count(int64(t.Partitions), "partition"), lag)
+	}
+	for _, name := range p.Already {
+		escape.Fprintf(&text, "%s is promoted already\n", name)
+	}
+	if p.Groups > 0 && !request.DryRun {
+		fmt.Fprintf(&text, "copied the offsets of %s\n", count(int64(p.Groups), "group"))
+	}
+	if p.Ended {
+		fmt.Fprintln(&text, ended)
+	}
+	if len(p.Undo) > 0 {
+		fmt.Fprintln(&text, "The source is fenced. To let its producers write again:")
+	}
+	for _, command := range p.Undo {
+		escape.Fprintf(&text, "  %s\n", command)
+	}
+	a.printMirrorNotes(nil, p.Notes)
+	_, err := fmt.Fprint(a.Out, text.String())
+	return err
+}

@@ -1,0 +1,203 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/cmd/admin"
+	"millrace/cmd/escape"
+	"millrace/cmd/verify"
+	"millrace/kafka/mirror"
+	"millrace/meta/cluster"
+)
+
+type mirrorStatusFlags struct {
+	cmd                   *cobra.Command
+	admin                 adminClient
+	verify, check, asJSON bool
+	sourceConfig          string
+	brokers               []string
+}
+
+// mirrorReport is what `mirror status --json` prints.
+type mirrorReport struct {
+	admin.MirrorStatus
+	Verified   *verify.Result `json:"verified,omitempty"`
+	Difference string         `json:"difference,omitempty"`
+}
+
+func (a *App) mirrorStatusCommand() *cobra.Command {
+	var f mirrorStatusFlags
+	cmd := &cobra.Command{
+		Use:   "status",
+		Short: "Show progress, lag and faults, or compare every record",
+		Long: `Show what is copied, the lag and the time left, and what needs attention. Counts are of offsets.
+
+--verify reads both clusters as a client and compares every record that both have by now (of a compacted topic, the last
+value of each key), the configs and the committed offsets. It names the first difference and then exits with 1.`,
+		Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if !f.verify && (f.sourceConfig != "" || len(f.brokers) > 0) {
+				return usagef("--source-config and --broker are for --verify")
+			}
+			ctx, stop := interruptible(cmd.Context())
+			defer stop()
+			if err := f.admin.prepare(cmd, a.Environ); err != nil {
+				return err
+			}
+			return a.mirrorStatus(ctx, &f)
+		},
+	}
+	f.cmd = cmd
+	f.admin.addFlags(cmd, adminTimeout)
+	flags := cmd.Flags()
+	flags.BoolVar(&f.verify, "verify", false, "compare records, configs and committed offsets with the source's")
+	flags.BoolVar(&f.check, "check", false, "exit with 1 if there is a fault, such as a stopped topic or a stray write, or no mirror")
+	flags.StringVar(&f.sourceConfig, "source-config", "", "`FILE` of Kafka client properties with which --verify reads the source")
+	flags.StringSliceVarP(&f.brokers, "broker", "b", nil, "HOST:PORT at which --verify reads this cluster (default: from the client config, or the node's first listener)")
+	flags.BoolVar(&f.asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+func (a *App) mirrorStatus(ctx context.Context, f *mirrorStatusFlags) error {
+	var report mirrorReport
+	err := f.admin.ask(ctx, "mirror", &report.MirrorStatus)
+	if err == nil && !f.asJSON {
+		err = a.printMirrorStatus(report.Status)
+	}
+	if err != nil {
+		return err
+	}
+	if f.verify {
+		var result verify.Result
+		if result, err = f.compare(ctx, report.MirrorStatus); err != nil {
+			report.Difference, err = err.Error(), fmt.Errorf("not verified: %w", err)
+		} else if report.Verified = &result; !f.asJSON {
+			_, err = fmt.Fprintf(a.Out, "verified: %s in %s, their configs and %s are the source's\n",
+				count(result.Records, "record"), count(int64(result.Topics), "topic"), count(int64(result.Offsets), "committed offset"))
+		}
+	}
+	if f.asJSON {
+		err = cmp.Or(a.printJSON(report), err)
+	}
+	if err == nil && f.check && (len(report.Faults) > 0 || report.State == "none") {
+		return errQuiet
+	}
+	return err
+}
+
+func percentCopied(p mirror.Progress) string {
+	if p.Lag == 0 {
+		return "100%"
+	}
+	return fmt.Sprintf("%.1f%%", math.Floor(1000*float64(p.Copied)/float64(p.Copied+p.Lag))/10)
+}
+
+func mirrorSummary(s mirror.Status) string {
+	rate := size(int64(s.BytesPerSecond)) + "/s"
+	if s.Throttle > 0 {
+		rate += " of at most " + size(s.Throttle) + "/s"
+	}
+	switch {
+	case s.Unknown > 0:
+		return fmt.Sprintf("the lag of %s is not known; %s", count(int64(s.Unknown), "partition"), rate)
+	case s.Lag == 0:
+		return "no lag; " + rate
+	case s.SecondsLeft == nil:
+		return fmt.Sprintf("%s copied, lag %d, which does not shrink; %s", percentCopied(s.Progress), s.Lag, rate)
+	}
+	left := time.Duration(min(math.Ceil(*s.SecondsLeft), 1e9)) * time.Second
+	return fmt.Sprintf("%s copied, lag %d, about %v left; %s", percentCopied(s.Progress), s.Lag, left, rate)
+}
+
+func (a *App) printMirrorStatus(s mirror.Status) error {
+	if s.State == "none" {
+		_, err := fmt.Fprintln(a.Out, "there is no mirror; `millrace mirror start HOST:PORT` starts one")
+		return err
+	}
+	escape.Fprintf(a.Out, "mirror of cluster %s at %s: %s\n", s.ClusterID, strings.Join(s.Addresses, ","), s.State)
+	if s.State == "active" {
+		fmt.Fprintf(a.Out, "%s\nconfigs, and offsets of %s, as of %.0f s ago\n", mirrorSummary(s), count(int64(s.Groups), "group"), s.SyncAgeSeconds)
+	}
+	err := a.table(func(w *tabwriter.Writer) {
+		fmt.Fprintln(w, "\nTOPIC\tSTATE\tPARTITIONS\tCOPIED\tLAG\tPROGRESS")
+		for _, t := range s.Topics {
+			state, copied, lag, progress := t.State, "-", "-", "-"
+			if t.State != cluster.MirrorPromoted.String() {
+				copied = fmt.Sprint(t.Copied)
+			}
+			if t.State == cluster.MirrorFollowing.String() && t.Unknown == 0 {
+				lag, progress = fmt.Sprint(t.Lag), percentCopied(t.Progress)
+			}
+			if t.Fenced {
+				state += ", source fenced"
+			}
+			escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\n", t.Name, state, t.Partitions, copied, lag, progress)
+		}
+	})
+	a.printMirrorNotes(s.Skipped, s.Notes)
+	for _, n := range s.Faults {
+		escape.Fprintf(a.Out, "FAULT: %s\n", noteText(n))
+	}
+	return err
+}
+
+// compare connects to both clusters and verifies.
+func (f *mirrorStatusFlags) compare(ctx context.Context, s admin.MirrorStatus) (result verify.Result, _ error) {
+	if s.State == "none" {
+		return result, errors.New("there is no mirror")
+	}
+	if s.ConfigFile != "" && f.sourceConfig == "" {
+		return result, fmt.Errorf("the source needs a client config: give --source-config FILE, such as the nodes' %s", s.ConfigFile)
+	}
+	sourceCtx := ctx
+	if f.sourceConfig == "" { // this cluster's credentials must not go to the source
+		sourceCtx = context.WithValue(ctx, environKey{}, []string(nil))
+	}
+	source, err := clientOfCluster(sourceCtx, &clientFlags{brokers: s.Addresses, configFile: f.sourceConfig, timeout: f.admin.timeout}, s.ClusterID)
+	if err != nil {
+		return result, fmt.Errorf("the source: %w", err)
+	}
+	defer source.Close()
+	local := &clientFlags{brokers: []string{s.LocalBroker}, configFile: f.admin.configFile, timeout: f.admin.timeout}
+	if len(f.brokers) > 0 {
+		local.brokers, local.cmd = f.brokers, f.cmd
+	}
+	copied, err := clientOfCluster(ctx, local, s.LocalClusterID)
+	if err != nil {
+		return result, err
+	}
+	defer copied.Close()
+	var topics []verify.Topic
+	for _, t := range s.Topics {
+		topics = append(topics, verify.Topic{Name: t.Name, Ends: t.Ends})
+	}
+	return verify.Compare(ctx, source, copied, topics)
+}
+
+// clientOfCluster makes sure of the cluster, since a comparison of one with itself would always pass.
+func clientOfCluster(ctx context.Context, f *clientFlags, id string) (*kgo.Client, error) {
+	client, err := f.consumer(ctx, kgo.MetadataMinAge(250*time.Millisecond))
+	if err != nil {
+		return nil, err
+	}
+	metadata, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, client)
+	if err == nil && (metadata.ClusterID == nil || *metadata.ClusterID != id) {
+		err = fmt.Errorf("%s is not of cluster %s", strings.Join(f.brokers, ","), id)
+	}
+	if err != nil {
+		client.Close()
+		return nil, err
+	}
+	return client, nil
+}

@@ -1,0 +1,129 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/access/acl"
+	"millrace/meta/cluster"
+)
+
+// namesShownMax bounds the names in a message.
+const namesShownMax = 20
+
+func someOf(names []string) string {
+	if len(names) > namesShownMax {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:namesShownMax], ", "), len(names)-namesShownMax)
+	}
+	return strings.Join(names, ", ")
+}
+
+// syncAccess copies ACLs and quotas. Its notes tell what is not copied.
+func (s *Service) syncAccess(ctx context.Context, src *source) (notes []TopicNote, _ error) {
+	note := func(format string, values ...any) {
+		notes = append(notes, TopicNote{Text: fmt.Sprintf(format, values...)})
+	}
+	rules, aclErr := src.acls(ctx)
+	image := s.node.Image() // after the rules: a fence is recorded before it is set
+	command := cluster.SyncMirrorAccess{ClusterID: src.ClusterID, KeepACLs: aclErr != nil || !s.node.Config.Access.Authorizer}
+	if !command.KeepACLs {
+		command.ACLs = slices.DeleteFunc(rules, func(r acl.Rule) bool { return image.Mirror.Fences[r.Name].ACL && r == fenceRule(r.Name) })
+	} else if len(rules) > 0 {
+		note("the source has %d ACLs, which are not copied because this cluster has no authorizer", len(rules))
+	}
+	var quotaErr error
+	command.Quotas, quotaErr = src.quotas(ctx)
+	if command.KeepQuotas = quotaErr != nil; errors.Is(quotaErr, kerr.ClusterAuthorizationFailed) {
+		note("quotas are not copied: that needs DESCRIBE_CONFIGS on the source's cluster")
+		quotaErr = nil
+	}
+	if missing := src.missingUsers(ctx, image); len(missing) > 0 {
+		note("passwords cannot be read from the source, so add these users with `millrace user create`: %s", someOf(missing))
+	}
+	changes, refusal := image.ChangedBy(command)
+	if refusal.Failed() {
+		note("an ACL or quota is not copied: %s", refusal.Message)
+	}
+	var err error
+	if changes {
+		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+		defer cancel()
+		if _, err = s.node.Controller.OperateMirror(ctx, command); err == nil {
+			s.o.Logger.Info("ACLs and quotas copied from the source", "acls", len(command.ACLs), "quota_entities", len(command.Quotas))
+		}
+	}
+	return notes, errors.Join(aclErr, quotaErr, err)
+}
+
+// acls returns none of a source without an authorizer.
+func (s *source) acls(ctx context.Context) (rules []acl.Rule, _ error) {
+	response, err := ask[*kmsg.DescribeACLsResponse](ctx, s, &kmsg.DescribeACLsRequest{ResourceType: acl.Any, ResourcePatternType: acl.Any,
+		Operation: acl.Any, PermissionType: acl.Any})
+	if err != nil || response.ErrorCode == kerr.SecurityDisabled.Code {
+		return nil, err
+	}
+	if response.ErrorCode != 0 {
+		return nil, fmt.Errorf("DescribeAcls at the source, which needs DESCRIBE on the cluster: %w", codeError(response.ErrorCode, nil))
+	}
+	for _, r := range response.Resources {
+		for _, a := range r.ACLs {
+			rules = append(rules, acl.Rule{Principal: a.Principal, Host: a.Host, Name: r.ResourceName, Resource: acl.Resource(r.ResourceType),
+				Pattern: acl.Pattern(r.ResourcePatternType), Operation: acl.Operation(a.Operation), Permission: acl.Permission(a.PermissionType)})
+		}
+	}
+	return rules, nil
+}
+
+func (s *source) quotas(ctx context.Context) (map[cluster.QuotaEntity]cluster.Quotas, error) {
+	response, err := ask[*kmsg.DescribeClientQuotasResponse](ctx, s, kmsg.NewPtrDescribeClientQuotasRequest())
+	if err != nil {
+		return nil, err
+	}
+	if response.ErrorCode != 0 {
+		return nil, fmt.Errorf("DescribeClientQuotas at the source: %w", codeError(response.ErrorCode, nil))
+	}
+	table := map[cluster.QuotaEntity]cluster.Quotas{}
+	for _, entry := range response.Entries {
+		var entity cluster.QuotaEntity
+		var quotas cluster.Quotas
+		for kind := range entity {
+			for _, part := range entry.Entity {
+				if part.Type == cluster.QuotaPartName(kind) && part.Name == nil {
+					entity[kind].Match = cluster.QuotaDefault
+				} else if part.Type == cluster.QuotaPartName(kind) {
+					entity[kind] = cluster.QuotaPart{Match: cluster.QuotaNamed, Name: *part.Name}
+				}
+			}
+		}
+		for key := range quotas {
+			for _, v := range entry.Values {
+				if v.Key == cluster.QuotaKey(key).String() {
+					quotas[key] = v.Value
+				}
+			}
+		}
+		table[entity] = quotas
+	}
+	return table, nil
+}
+
+// missingUsers lists the source's SCRAM users that this cluster lacks, if the source tells them.
+func (s *source) missingUsers(ctx context.Context, image *cluster.Image) (names []string) {
+	response, err := ask[*kmsg.DescribeUserSCRAMCredentialsResponse](ctx, s, kmsg.NewPtrDescribeUserSCRAMCredentialsRequest())
+	if err != nil {
+		return nil
+	}
+	for _, user := range response.Results {
+		if user.ErrorCode == 0 && image.User(user.User) == nil {
+			names = append(names, user.User)
+		}
+	}
+	slices.Sort(names)
+	return names
+}

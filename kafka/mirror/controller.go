@@ -1,0 +1,280 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/meta/cluster"
+	"millrace/node/rpc"
+)
+
+const (
+	roundQuery rpc.Query[struct{}, roundReport] = "mirror.round"
+
+	// The pause after a round is roundCost times its length, within these bounds, so a large source is asked less often.
+	roundPauseMin = time.Second
+	roundPauseMax = 5 * time.Second
+	roundCost     = 20
+
+	// strayWatch is how long after its promotion a topic's source is watched for writes.
+	strayWatch = 24 * time.Hour
+)
+
+// roundReport is what the controller's last round found.
+type roundReport struct {
+	Age     time.Duration // of the last round without an error, or else of the first attempt
+	Error   string
+	Groups  int
+	Skipped []TopicNote // topics that are not mirrored
+	Notes   []TopicNote
+}
+
+// TopicNote is something to know of a topic, or of the mirror as a whole if Topic is empty.
+type TopicNote struct {
+	Topic string `json:"topic"`
+	Text  string `json:"text"`
+}
+
+// controller does the work that one node does for the whole mirror.
+type controller struct {
+	*Service
+	wake signal
+
+	// turn is held by a round or a promotion, and guards the two fields after it.
+	turn   chan struct{}
+	source *source
+	gone   map[string]error // the topics that were missing in the last round
+
+	mu        sync.Mutex
+	endRound  context.CancelFunc
+	last      roundReport
+	succeeded time.Time // zero while this node does no rounds
+	jobs      map[string]*job
+}
+
+func newController(s *Service) *controller {
+	return &controller{Service: s, wake: newSignal(), turn: make(chan struct{}, 1), endRound: func() {}, jobs: map[string]*job{}}
+}
+
+func (c *controller) leads() bool { return c.node.ControllerID() == c.node.ID }
+
+func watched(t *cluster.Topic) bool {
+	return t.Mirror.State == cluster.MirrorPromoted && time.Since(t.Mirror.Changed) < strayWatch
+}
+
+func (c *controller) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		image, pause := c.node.Image(), roundPauseMin
+		busy := image.Mirror.Active() || image.Mirror != nil && len(topicsWhere(image, watched)) > 0
+		c.turn <- struct{}{}
+		if busy && c.leads() {
+			pause = min(max(roundCost*c.timedRound(ctx), roundPauseMin), roundPauseMax)
+		} else {
+			c.retire()
+		}
+		<-c.turn
+		if busy {
+			sleep(ctx, pause)
+			continue
+		}
+		select {
+		case <-c.wake:
+		case <-ctx.Done():
+		}
+	}
+	c.turn <- struct{}{}
+	c.retire()
+	<-c.turn
+}
+
+func (c *controller) retire() {
+	c.source.close()
+	c.source, c.gone = nil, nil
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.last, c.succeeded = roundReport{}, time.Time{}
+}
+
+// connected returns a client for the mirror's present settings.
+func (c *controller) connected() (_ *source, err error) {
+	if settings := c.node.Image().Mirror.MirrorSource; !c.source.is(settings) {
+		c.source.close()
+		c.source, err = c.connect(settings)
+	}
+	return c.source, err
+}
+
+func (c *controller) timedRound(ctx context.Context) time.Duration {
+	began := time.Now()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	c.mu.Lock()
+	if c.endRound = cancel; c.succeeded.IsZero() {
+		c.succeeded = began
+	}
+	report := c.last
+	c.mu.Unlock()
+	err := c.round(ctx, &report)
+	if ctx.Err() != nil {
+		return 0
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.last = report; err == nil {
+		c.succeeded, c.last.Error = began, ""
+		return time.Since(began)
+	}
+	if c.last.Error = err.Error(); report.Error == "" {
+		c.o.Logger.Warn("the mirror cannot read all of its source; it keeps trying", "err", err)
+	}
+	return 0
+}
+
+func (c *controller) answerRound(context.Context, struct{}) (roundReport, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	report := c.last
+	if !c.succeeded.IsZero() {
+		report.Age = time.Since(c.succeeded)
+	}
+	return report, nil
+}
+
+// round goes on after a step that fails, since the others do not depend on it.
+func (c *controller) round(ctx context.Context, report *roundReport) error {
+	if err := c.unseal(ctx); err != nil {
+		return err
+	}
+	src, err := c.connected()
+	if err != nil {
+		return err
+	}
+	l, err := src.layout(ctx, nil)
+	if err != nil {
+		return err
+	}
+	strayErr := c.watchStrays(ctx, src, l)
+	if !c.node.Image().Mirror.Active() {
+		*report = roundReport{Error: report.Error}
+		return strayErr
+	}
+	topics, topicsErr := c.syncTopics(ctx, src, l)
+	notes, accessErr := c.syncAccess(ctx, src)
+	report.Skipped, report.Notes = topics.skipped, slices.Concat(topics.failed, topics.notes, notes)
+	var present, missing []*cluster.Topic
+	for _, t := range topicsWhere(c.node.Image(), (*cluster.Topic).Following) {
+		if _, err := l.origin(t); err == nil {
+			present = append(present, t)
+		} else {
+			missing = append(missing, t)
+		}
+	}
+	groups, groupsErr := readGroups(ctx, src, present, false)
+	leaders := c.survey(ctx, reportRequest{})
+	report.Groups = len(groups.offsets)
+	return errors.Join(strayErr, topicsErr, accessErr, groupsErr, c.copyOffsets(ctx, groups, leaders), c.noteCurrent(ctx, present, leaders),
+		c.stopMissing(ctx, src, missing))
+}
+
+// unseal takes back what a promotion left when it failed. The caller has the turn, so none is under way.
+func (c *controller) unseal(ctx context.Context) error {
+	sealed := topicsWhere(c.node.Image(), func(t *cluster.Topic) bool { return t.Mirror.State == cluster.MirrorSealed })
+	if len(sealed) == 0 {
+		return nil
+	}
+	return c.propose(ctx, stateChange(cluster.MirrorFollowing, "", sealed...))
+}
+
+// stopMissing stops the topics that the source has not had in two rounds. One could be the word of a broker that lags.
+func (c *controller) stopMissing(ctx context.Context, src *source, missing []*cluster.Topic) error {
+	before := c.gone
+	if c.gone = map[string]error{}; len(missing) == 0 {
+		return nil
+	}
+	l, err := src.layout(ctx, namesOf(missing)) // by name, since a list of all also leaves out what may not be seen
+	if err != nil {
+		return err
+	}
+	for _, t := range missing {
+		if _, why := l.origin(t); why == errDeleted || why == errRemade {
+			if c.gone[t.Name] = why; before[t.Name] != nil {
+				err = errors.Join(err, c.stop(ctx, t, why.Error()))
+			}
+		}
+	}
+	return err
+}
+
+// noteCurrent records, now and then, how fresh the compacted topics are, for the leaders to come.
+func (c *controller) noteCurrent(ctx context.Context, topics []*cluster.Topic, leaders survey) error {
+	const notesPerRetention = 16
+	var command cluster.NoteMirror
+	for _, t := range topics {
+		config, age, known := c.node.Settings().Topic(t.Configs), time.Duration(0), true
+		for i := range t.Partitions {
+			p, ok := leaders.of(t, i)
+			age, known = max(age, p.FreshAge), known && ok
+		}
+		// A topic may become a compacted one later, so all have the note.
+		every := config.DeleteRetention / notesPerRetention
+		if !config.CleanupCompact {
+			every = max(every, time.Hour)
+		}
+		if fresh := time.Now().Add(-age); known && fresh.Sub(t.Mirror.Current) > max(every, tick) {
+			command.Topics = append(command.Topics, cluster.MirrorNote{ID: t.ID, Current: fresh})
+		}
+	}
+	if len(command.Topics) == 0 {
+		return nil
+	}
+	return c.propose(ctx, command)
+}
+
+// watchStrays records what the source has beyond the mirrored records of promoted topics.
+func (c *controller) watchStrays(ctx context.Context, src *source, l *layout) error {
+	var topics []*cluster.Topic
+	var origins []*kmsg.MetadataResponseTopic
+	for _, t := range topicsWhere(c.node.Image(), watched) {
+		if origin, err := l.origin(t); err == nil {
+			topics, origins = append(topics, t), append(origins, origin)
+		}
+	}
+	ends, err := src.offsets(ctx, routesOf(origins...), highWatermark())
+	var command cluster.NoteMirror
+	for i, t := range topics {
+		strays := straysOf(t, len(origins[i].Partitions), ends)
+		if slices.Equal(strays, t.Mirror.Strays) {
+			continue
+		}
+		command.Topics = append(command.Topics, cluster.MirrorNote{ID: t.ID, Strays: strays})
+		if len(t.Mirror.Strays) == 0 {
+			c.o.Logger.Error("the source has records that the promoted topic lacks; `millrace mirror status` shows their offsets", "topic", t.Name)
+		}
+	}
+	if len(command.Topics) > 0 {
+		err = errors.Join(err, c.propose(ctx, command))
+	}
+	return err
+}
+
+func straysOf(t *cluster.Topic, partitions int, ends map[place]int64) (strays []cluster.OffsetRange) {
+	known := map[int32]int64{}
+	for _, r := range t.Mirror.Strays {
+		known[r.Partition] = r.To
+	}
+	for i := range int32(partitions) {
+		r := cluster.OffsetRange{Partition: i, To: max(ends[place{t.Name, i}], known[i])}
+		if int(i) < len(t.Mirror.Ends) {
+			r.From = t.Mirror.Ends[i]
+		}
+		if r.To > r.From {
+			strays = append(strays, r)
+		}
+	}
+	return strays
+}

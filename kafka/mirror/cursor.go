@@ -1,0 +1,339 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/access/acl"
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/kafka/recordbatch"
+	"millrace/meta/cluster"
+	"millrace/node"
+	"millrace/packed"
+)
+
+const (
+	retryPause = 250 * time.Millisecond
+	// A fault that stops a topic for good, but could also be one of the moment, has to be seen strikesMax times.
+	strikesMax  = 3
+	strikePause = time.Second
+	// unreplicatedBytesMax is half of how far a log may get ahead of its high watermark.
+	unreplicatedBytesMax = 8 << 20
+	// gapMax bounds the offsets that are skipped at once, each 2^31 of which take an empty append.
+	gapMax = 1 << 44
+)
+
+// cursor is a fetcher's place in one partition.
+type cursor struct {
+	assignment
+	fetcher *fetcher
+	local   node.Partition
+
+	placed    bool  // the following fields are valid
+	end       int64 // of the log, with what is submitted
+	next      int64 // to fetch; below end while the tail is compared
+	lastEpoch int32 // the source's, of the batch before next; -1: not known
+	tail      tail
+
+	wanted, answered bool // in this round
+	retryAt          time.Time
+	strikes          int
+	strikesAt        int64 // the end at which they were counted
+
+	unreplicated int   // bytes since mark was set
+	mark         int64 // an earlier end
+}
+
+// prepare reports whether the partition is to be fetched now, and places the cursor if it is not sure to be at the log end.
+func (c *cursor) prepare(now time.Time) bool {
+	if c.answered = false; now.Before(c.retryAt) || c.read().halt != "" {
+		return false
+	}
+	n := c.fetcher.node
+	local, err := c.fetcher.lookup.Partition(node.TopicRef{ID: c.id.Topic, ByID: true, Session: n.Access.Internal(), Operation: acl.Write}, c.id.Partition)
+	if err != nil || !local.Topic.Following() {
+		return false
+	}
+	c.placed = c.placed && local.Shard == c.local.Shard && local.LeaderEpoch == c.local.LeaderEpoch && local.Shard.NextOffset() == c.end
+	if c.local = local; local.UnderMinISR {
+		c.setProblem(node.ErrUnderMinISR)
+		return false
+	}
+	if c.placed {
+		c.noteEmpty(now)
+		return true
+	}
+	end, _, settled := local.Shard.Tail()
+	if !settled {
+		return false
+	}
+	if c.tail, err = readTail(local.Log(), end, c.fetcher.o.Pool); err != nil {
+		c.fail(err)
+		return false
+	}
+	c.placed, c.end, c.next, c.lastEpoch, c.mark = true, end, c.tail.from, -1, 0
+	c.fetcher.session.resend(c.at)
+	c.noteEmpty(now)
+	return true
+}
+
+// noteEmpty makes a compacted log without records fresh: no tombstone can be missing from it.
+func (c *cursor) noteEmpty(now time.Time) {
+	if c.local.Config.CleanupCompact {
+		c.update(func(p *progress) {
+			if c.end <= max(c.local.Shard.State().LogStart, p.sourceStart) {
+				p.fresh = now
+			}
+		})
+	}
+}
+
+// ahead reports whether the followers have to catch up first. Otherwise a first copy would push them out of the ISR.
+func (c *cursor) ahead() bool {
+	if c.unreplicated < unreplicatedBytesMax {
+		return false
+	}
+	if c.local.Shard.State().HighWatermark < c.mark {
+		return true
+	}
+	c.unreplicated, c.mark = 0, c.end
+	return false
+}
+
+// fail tries again after a pause, from a comparison of the tail.
+func (c *cursor) fail(err error) {
+	c.setProblem(err)
+	c.wanted, c.placed, c.retryAt = false, false, time.Now().Add(retryPause)
+}
+
+// halt has the topic stopped.
+func (c *cursor) halt(format string, values ...any) {
+	c.update(func(p *progress) { p.halt = fmt.Sprintf(format, values...) })
+	c.wanted = false
+}
+
+// strike is fail, and halt once the partition has failed like that a few times without getting further.
+func (c *cursor) strike(err error) {
+	if c.strikesAt != c.end {
+		c.strikes, c.strikesAt = 0, c.end
+	}
+	c.fail(err)
+	c.retryAt = time.Now().Add(strikePause)
+	c.fetcher.staleRoutes.Store(true)
+	if c.strikes++; c.strikes >= strikesMax {
+		c.halt("%v", err)
+	}
+}
+
+// diverged takes the source's word that the last fetched epoch ended at an offset (KIP-320).
+func (c *cursor) diverged(offset int64) {
+	if offset < c.end {
+		c.halt("the source's log diverges from the copy at offset %d, and the copy ends at %d", offset, c.end)
+	} else {
+		c.strike(fmt.Errorf("the source's log has other leader epochs before offset %d than it had", c.end))
+	}
+}
+
+// take stores the whole batches of a response.
+func (c *cursor) take(p *kmsg.FetchResponseTopicPartition) {
+	before := c.end
+	var b recordbatch.Batch
+	for rest := p.RecordBatches; c.wanted && recordbatch.Whole(rest); {
+		size, err := b.Parse(rest)
+		if err == nil {
+			err = b.CheckFetched()
+		}
+		if err == nil && b.End() > c.next {
+			err = c.takeBatch(&b)
+		}
+		var bad *recordbatch.BatchError
+		if errors.As(err, &bad) {
+			c.strike(fmt.Errorf("the source's batch at offset %d cannot be copied: %w", c.next, err))
+		} else if err != nil {
+			c.fail(err)
+		}
+		rest, c.unreplicated = rest[size:], c.unreplicated+size
+	}
+	gain := c.end - before
+	c.update(func(known *progress) {
+		if known.sourceEnd >= 0 {
+			gain -= p.HighWatermark - known.sourceEnd
+		}
+		// Records are deleted only for a source whose log is known to continue ours.
+		if known.sourceEnd = p.HighWatermark; c.wanted && c.next == c.end && p.HighWatermark >= c.end {
+			known.sourceStart = p.LogStartOffset
+		}
+	})
+	c.fetcher.meter.gain.Add(gain)
+}
+
+// takeBatch compares what the log has of a batch, and appends the rest.
+func (c *cursor) takeBatch(b *recordbatch.Batch) error {
+	batches := c.fetcher.batches
+	defer batches.Close()
+	if c.next < c.end {
+		offset, err := c.tail.firstDifference(batches, b, c.next)
+		if err == nil && offset >= 0 {
+			c.halt("the source's log diverges from the copy at offset %d or before, and the copy ends at %d", offset, c.end)
+		}
+		if err != nil || offset >= 0 {
+			return err
+		}
+	}
+	if b.End() > c.end {
+		if (b.BaseOffset > c.end || b.Sparse()) && c.mayLackTombstones() {
+			c.halt("the source has compacted its log from offset %d on while the copy was behind for longer than delete.retention.ms, "+
+				"so tombstones or transaction markers may be missing", c.end)
+			return nil
+		}
+		if err := c.append(b); err != nil {
+			return err
+		}
+	}
+	c.next, c.lastEpoch = b.End(), b.LeaderEpoch
+	return nil
+}
+
+func (c *cursor) append(b *recordbatch.Batch) error {
+	var pack packed.Method
+	if c.local.Config.KeepCompressed {
+		pack = packed.Kept(c.local.Config, b.Codec())
+	}
+	batches, a := c.fetcher.batches, new(engine.Append)
+	if err := batches.Open(b, c.end, pack); err != nil {
+		return err
+	}
+	if err := c.cover(b.BaseOffset); err != nil {
+		return err
+	}
+	batches.Header(&a.Header)
+	return c.submit(a, batches)
+}
+
+// submit appends at c.end. The shard refuses if that is no longer its end, so a failed write never leaves a hole.
+func (c *cursor) submit(a *engine.Append, e engine.Encoder) error {
+	f, end := c.fetcher, a.Header.LastOffset+1
+	a.Loop, a.Owner, a.Mirrored, a.ExpectedEpoch = f.sink, c, true, c.local.LeaderEpoch
+	f.unwritten.Add(1)
+	if err := c.local.Shard.Submit(a, e); err != nil {
+		f.unwritten.Add(-1)
+		return err
+	}
+	c.end = end
+	return nil
+}
+
+// Appended implements engine.Owner, on any goroutine. After a failure prepare finds another log end.
+func (c *cursor) Appended(a *engine.Append) {
+	if a.Err != nil {
+		c.setProblem(a.Err)
+	}
+	if c.fetcher.unwritten.Add(-1) == 0 {
+		c.fetcher.written.raise()
+	}
+}
+
+// noRecords is the encoder of an empty append.
+type noRecords struct{}
+
+func (noRecords) SizeBound() int                           { return model.HeaderSize }
+func (noRecords) EncodeAppend(*model.Builder, int64) error { return nil }
+
+// cover takes the log end up to an offset by empty appends.
+func (c *cursor) cover(offset int64) error {
+	if offset-c.end > gapMax {
+		return fmt.Errorf("the source's log goes on at offset %d, more than %d after the copy's end", offset, gapMax)
+	}
+	for c.end < offset {
+		a := &engine.Append{Header: model.AppendHeader{Kind: model.KindEmpty, BaseOffset: c.end, LastOffset: min(offset, c.end+math.MaxInt32) - 1,
+			BaseTimestamp: -1, MaxTimestamp: -1, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LastSequence: -1}}
+		if err := c.submit(a, noRecords{}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// pauseMax returns how long a compacted partition may be behind. Tombstones stay that long on the source.
+func (c *cursor) pauseMax() time.Duration { return max(c.local.Config.DeleteRetention, 2*fetchWait) }
+
+// mayLackTombstones reports whether the source may have dropped a tombstone or a marker that ends a record of this log.
+func (c *cursor) mayLackTombstones() bool {
+	return c.local.Config.CleanupCompact && time.Since(c.read().fresh) > c.pauseMax()
+}
+
+// advance notes a round without a failure, whose request was made at a time.
+func (c *cursor) advance(asked time.Time) {
+	c.update(func(p *progress) {
+		p.problem = nil
+		if c.next == c.end && c.end == p.sourceEnd {
+			p.current, p.fresh, c.strikes = asked, asked, 0
+		} else if p.current.IsZero() && asked.Sub(p.fresh) <= c.pauseMax() {
+			p.fresh = asked
+		}
+	})
+}
+
+// relocate takes the bounds of a source's log that does not have the cursor's offset, or whose end was below ours.
+func (c *cursor) relocate(ctx context.Context, start, end int64) {
+	c.wanted = false
+	switch {
+	case end < c.end:
+		c.strike(fmt.Errorf("the source's log diverges from the copy: it ends at offset %d, and the copy at %d", end, c.end))
+	case start > c.end:
+		if err := c.skipTo(ctx, start); err != nil {
+			c.fail(err)
+			return
+		}
+		fallthrough
+	case start > c.next:
+		c.next, c.lastEpoch = start, -1
+		c.fetcher.session.resend(c.at)
+	default:
+		c.fail(errors.New("the source's leader has not caught up yet"))
+	}
+}
+
+// skipTo goes on at the source's log start, which is above our end.
+func (c *cursor) skipTo(ctx context.Context, start int64) error {
+	f := c.fetcher
+	if c.end > 0 {
+		missed := cluster.OffsetRange{Partition: c.id.Partition, From: c.end, To: start}
+		if err := f.propose(ctx, cluster.NoteMirror{Topics: []cluster.MirrorNote{{ID: c.id.Topic, Missed: []cluster.OffsetRange{missed}}}}); err != nil {
+			return err
+		}
+		f.o.Logger.Warn("the source deleted records before they were mirrored", "topic", c.at.topic, "partition", c.id.Partition,
+			"from_offset", missed.From, "to_offset", missed.To)
+	}
+	// The markers of open transactions may be among what was missed. Their records fall below the log start either way.
+	markers := abortMarkers(c.local.Shard)
+	if int64(len(markers)) > start-c.end {
+		c.halt("the source deleted the offsets %d to %d, which may have ended open transactions", c.end, start-1)
+		return errors.New("open transactions cannot be ended")
+	}
+	for _, m := range markers {
+		a := &engine.Append{Header: m.Header()}
+		a.Header.BaseOffset, a.Header.LastOffset = c.end, c.end
+		if err := c.submit(a, m); err != nil {
+			return err
+		}
+	}
+	c.update(func(p *progress) { p.sourceStart = start })
+	return c.cover(start)
+}
+
+// abortMarkers returns the markers that would abort a shard's open transactions.
+func abortMarkers(shard *engine.Shard) (markers []*engine.Marker) {
+	for _, p := range shard.Producers() {
+		if p.TransactionStart >= 0 {
+			markers = append(markers, &engine.Marker{ProducerID: p.ID, ProducerEpoch: p.Epoch, Overrides: true, Timestamp: time.Now().UnixMilli()})
+		}
+	}
+	return markers
+}

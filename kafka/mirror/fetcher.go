@@ -1,0 +1,228 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/engine/model"
+	"millrace/kafka/recordbatch"
+	"millrace/meta/cluster"
+	"millrace/node"
+)
+
+const (
+	fetchBytesMax     = 8 << 20
+	partitionBytesMax = 2 << 20
+	fetchWait         = 500 * time.Millisecond
+	// heldWait takes its place while a partition is left out only until its followers have caught up.
+	heldWait = 5 * time.Millisecond
+	// topicIDVersion is the first Fetch that names topics by id.
+	topicIDVersion = 13
+)
+
+// assignment is a partition with the epoch of its leader on the source.
+type assignment struct {
+	*mirrored
+	sourceEpoch int32
+}
+
+// fetcher copies from one broker of the source, with one Fetch in flight, while the batches of the one before are written.
+type fetcher struct {
+	*copier
+	source   *source
+	broker   int32
+	assigned atomic.Pointer[[]assignment] // nil once it is taken
+	cancel   context.CancelFunc
+	ended    chan struct{}
+
+	unwritten atomic.Int64 // appends
+	written   signal
+
+	cursors map[place]*cursor
+	names   map[model.TopicID]string // by the source's id
+	session session
+	lookup  node.Lookup
+	batches *recordbatch.Copier
+}
+
+func startFetcher(c *copier, broker int32, list []assignment) *fetcher {
+	f := &fetcher{copier: c, source: c.source, broker: broker, ended: make(chan struct{}), written: newSignal(),
+		lookup: c.node.CachedLookup(), batches: recordbatch.NewCopier(c.o.Pool)}
+	f.assigned.Store(&list)
+	ctx, cancel := context.WithCancel(c.ctx)
+	f.cancel = cancel
+	go func() {
+		defer close(f.ended)
+		for ctx.Err() == nil {
+			f.round(ctx)
+		}
+	}()
+	return f
+}
+
+func (f *fetcher) close() {
+	f.cancel()
+	<-f.ended
+}
+
+// adopt keeps the cursors whose assignment is the same.
+func (f *fetcher) adopt(list []assignment) {
+	old := f.cursors
+	f.cursors, f.names = make(map[place]*cursor, len(list)), map[model.TopicID]string{}
+	for _, a := range list {
+		c := old[a.at]
+		if c == nil || c.assignment != a {
+			c = &cursor{assignment: a, fetcher: f}
+		}
+		f.cursors[a.at], f.names[a.sourceID] = c, a.at.topic
+	}
+}
+
+func (f *fetcher) round(ctx context.Context) {
+	if list := f.assigned.Swap(nil); list != nil {
+		f.adopt(*list)
+	}
+	asked, wait := time.Now(), fetchWait
+	var wanted []*cursor
+	for _, c := range f.cursors {
+		if c.wanted = c.prepare(asked); c.wanted && c.ahead() {
+			c.wanted, wait = false, heldWait
+		}
+		if c.wanted {
+			wanted = append(wanted, c)
+		}
+	}
+	if len(wanted) == 0 {
+		sleep(ctx, min(wait, tick/5))
+		return
+	}
+	response, err := f.fetch(ctx, wanted, wait)
+	if err != nil {
+		f.session.reset()
+		if ctx.Err() == nil && !errors.Is(err, kerr.FetchSessionIDNotFound) && !errors.Is(err, kerr.InvalidFetchSessionEpoch) {
+			f.fail(wanted, err)
+		}
+		return
+	}
+	for f.unwritten.Load() > 0 {
+		select {
+		case <-f.written:
+		case <-ctx.Done():
+			return
+		}
+	}
+	bytes, lost := f.take(response)
+	f.locate(ctx, lost)
+	for _, c := range wanted {
+		// A session leaves out the partitions of which there is nothing new. A throttled response leaves out all.
+		if c.wanted && (c.answered || response.ThrottleMillis == 0 && response.SessionID != 0) {
+			c.advance(asked)
+		}
+	}
+	f.meter.bytes.Add(int64(bytes))
+	f.limiter.pay(ctx, bytes, asked)
+}
+
+func (f *fetcher) fail(cursors []*cursor, err error) {
+	for _, c := range cursors {
+		c.fail(err)
+	}
+	f.staleRoutes.Store(true)
+}
+
+func (f *fetcher) fetch(ctx context.Context, wanted []*cursor, wait time.Duration) (*kmsg.FetchResponse, error) {
+	request := f.session.request(wanted)
+	request.MinBytes, request.MaxBytes, request.MaxWaitMillis = 1, f.limiter.fetchBytes(), int32(wait.Milliseconds())
+	response, err := ask[*kmsg.FetchResponse](ctx, f.source.Broker(int(f.broker)), request)
+	if err != nil {
+		return nil, err
+	}
+	if response.ErrorCode != 0 {
+		return nil, codeError(response.ErrorCode, nil)
+	}
+	f.session.answered(response.SessionID)
+	if response.Version < topicIDVersion && len(response.Topics) > 0 {
+		f.confirmTopics(ctx, wanted)
+	}
+	return response, nil
+}
+
+// confirmTopics follows an answer about topics by name. It fails the cursors whose topic may have been another one by then.
+func (f *fetcher) confirmTopics(ctx context.Context, cursors []*cursor) {
+	topics := map[string]*cluster.Topic{}
+	for _, c := range cursors {
+		topics[c.at.topic] = c.local.Topic
+	}
+	l, err := f.source.layoutFrom(ctx, f.source.Broker(int(f.broker)), metadataRequest(slices.Collect(maps.Keys(topics))))
+	if err != nil {
+		f.fail(cursors, err)
+		return
+	}
+	for _, c := range cursors {
+		if _, err := l.origin(c.local.Topic); err != nil {
+			f.fail([]*cursor{c}, err)
+		}
+	}
+}
+
+// take stores a response, and returns the cursors whose offset the source does not have.
+func (f *fetcher) take(response *kmsg.FetchResponse) (bytes int, lost []*cursor) {
+	for _, t := range response.Topics {
+		if response.Version >= topicIDVersion {
+			t.Topic = f.names[t.TopicID]
+		}
+		for i := range t.Partitions {
+			p := &t.Partitions[i]
+			c := f.cursors[place{t.Topic, p.Partition}]
+			if bytes += len(p.RecordBatches); c == nil || !c.wanted {
+				continue
+			}
+			switch c.answered = true; {
+			case p.ErrorCode == kerr.OffsetOutOfRange.Code:
+				lost = append(lost, c)
+			case p.ErrorCode != 0:
+				f.fail([]*cursor{c}, fmt.Errorf("fetch from the source: %w", codeError(p.ErrorCode, nil)))
+			case p.DivergingEpoch.EndOffset >= 0 && p.DivergingEpoch.Epoch >= 0:
+				c.diverged(p.DivergingEpoch.EndOffset)
+			default:
+				if c.take(p); c.wanted && p.HighWatermark < c.end {
+					lost = append(lost, c)
+				}
+			}
+		}
+	}
+	return bytes, lost
+}
+
+// locate finds out where the source's logs are for cursors that are outside them.
+func (f *fetcher) locate(ctx context.Context, lost []*cursor) {
+	if len(lost) == 0 {
+		return
+	}
+	routes := map[place]route{}
+	for _, c := range lost {
+		routes[c.at] = route{f.broker, c.sourceEpoch}
+	}
+	starts, startErr := f.source.offsets(ctx, routes, logStart())
+	ends, endErr := f.source.offsets(ctx, routes, highWatermark())
+	f.confirmTopics(ctx, lost)
+	for _, c := range lost {
+		start, hasStart := starts[c.at]
+		end, hasEnd := ends[c.at]
+		switch {
+		case !c.wanted:
+		case !hasStart || !hasEnd:
+			f.fail([]*cursor{c}, errors.Join(startErr, endErr))
+		default:
+			c.relocate(ctx, start, end)
+		}
+	}
+}

@@ -1,0 +1,476 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/engine/model"
+	"millrace/kafka/group"
+	"millrace/meta/cluster"
+)
+
+const (
+	// quietTime is how long the source has to stand still.
+	quietTime = 2 * time.Second
+	// catchUpTime is how long a promotion waits for the copy, and settleTime for a fence to take hold or a leader to come.
+	catchUpTime = 25 * time.Second
+	settleTime  = 10 * time.Second
+	surveyPause = 50 * time.Millisecond
+
+	forcedReason = "a forced promotion has begun; repeat it"
+)
+
+// PromoteRequest names the topics to promote.
+type PromoteRequest struct {
+	Topics []string `json:"topics"`
+	All    bool     `json:"all"` // and end the mirror
+	Fence  bool     `json:"fence"`
+	Force  bool     `json:"force"`
+	DryRun bool     `json:"dry_run"`
+}
+
+func (r PromoteRequest) check() error {
+	switch {
+	case r.All == (len(r.Topics) > 0):
+		return errors.New("name topics, or all, but not both")
+	case r.Fence && r.Force:
+		return errors.New("a forced promotion does not ask the source, so it cannot fence it")
+	}
+	return nil
+}
+
+// Promotion is the result of a PromoteRequest, or of a dry run what it would be.
+type Promotion struct {
+	Topics  []PromotedTopic `json:"topics"`
+	Already []string        `json:"already"` // promoted earlier
+	Groups  int             `json:"groups"`  // whose offsets were copied a last time
+	Ended   bool            `json:"ended"`   // the mirror
+	Undo    []string        `json:"undo"`    // commands that lift the fences on the source
+	Notes   []TopicNote     `json:"notes"`
+}
+
+// PromotedTopic is a topic in a Promotion.
+type PromotedTopic struct {
+	Name       string `json:"name"`
+	Partitions int    `json:"partitions"`
+	Lag        *int64 `json:"lag"` // offsets that the source was last known to have beyond the copy; null: not known
+}
+
+// promotion is one attempt at a PromoteRequest.
+type promotion struct {
+	*controller
+	PromoteRequest
+	src    *source
+	topics []*cluster.Topic // to promote, as last seen
+	out    Promotion
+}
+
+// refusal is a state of the source that forbids a promotion, as opposed to a failure to read it.
+type refusal struct{ error }
+
+func (r refusal) Unwrap() error { return r.error }
+
+func refusef(format string, values ...any) error { return refusal{fmt.Errorf(format, values...)} }
+
+func (p *promotion) result() Promotion {
+	out := p.out
+	return Promotion{append([]PromotedTopic{}, out.Topics...), append([]string{}, out.Already...), out.Groups, out.Ended, p.undo(),
+		append([]TopicNote{}, out.Notes...)}
+}
+
+func (p *promotion) inTurn(ctx context.Context) error {
+	select {
+	case p.turn <- struct{}{}:
+		defer func() { <-p.turn }()
+	case <-ctx.Done():
+		return errors.New("another promotion is under way")
+	}
+	if err := p.catchUp(ctx); err != nil {
+		return err
+	}
+	if p.node.Image().Mirror == nil {
+		return errors.New("this cluster has no mirror")
+	}
+	if err := cmp.Or(p.unseal(ctx), p.choose()); err != nil {
+		return err
+	}
+	if p.out.Ended = !p.node.Image().Mirror.Active(); len(p.topics) == 0 && (!p.All || p.out.Ended) {
+		return nil
+	}
+	if p.Force {
+		return p.force(ctx)
+	}
+	err := p.promote(ctx)
+	if err != nil {
+		_ = p.unseal(p.ctx) // or the next round does
+	}
+	return err
+}
+
+// choose takes the topics from the newest cluster state.
+func (p *promotion) choose() error {
+	image := p.node.Image()
+	if p.topics, p.out.Already = nil, nil; p.All {
+		p.topics = topicsWhere(image, (*cluster.Topic).Mirroring)
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(p.Topics))) {
+		switch t := image.TopicByName([]byte(name)); {
+		case t == nil || t.Mirror == nil:
+			return fmt.Errorf("there is no mirror topic %q", name)
+		case t.Mirroring():
+			p.topics = append(p.topics, t)
+		default:
+			p.out.Already = append(p.out.Already, name)
+		}
+	}
+	for _, t := range p.topics {
+		if t.Mirror.State == cluster.MirrorStopped && !p.Force {
+			return fmt.Errorf("topic %s is stopped (%s): promote it as it is with `millrace mirror promote %[1]s --force`, or delete it", t.Name, t.Mirror.Reason)
+		}
+	}
+	return nil
+}
+
+// change takes all topics to a state, or none.
+func (p *promotion) change(ctx context.Context, state cluster.MirrorState, reason string, topics []*cluster.Topic) error {
+	if err := p.propose(ctx, stateChange(state, reason, topics...)); err != nil {
+		return err
+	}
+	image := p.node.Image()
+	for i, t := range p.topics {
+		if p.topics[i] = image.TopicByID(t.ID); p.topics[i] == nil || p.topics[i].Mirror.State != state {
+			return fmt.Errorf("topic %s has changed meanwhile: repeat the command", t.Name)
+		}
+	}
+	return nil
+}
+
+func (p *promotion) promote(ctx context.Context) error {
+	if err := p.prepare(ctx); err != nil {
+		return fmt.Errorf("%w; if the source is gone, --force promotes without it", err)
+	}
+	still, err := p.quiet(ctx)
+	if err != nil {
+		return err
+	}
+	if p.DryRun {
+		p.describe(p.survey(ctx, reportRequest{}), len(still.groups.offsets))
+		return nil
+	}
+	_, err = p.await(ctx, catchUpTime, reportRequest{}, func(t *cluster.Topic, r partitionReport) string {
+		if end := still.ends[place{t.Name, r.ID.Partition}]; r.HighWatermark < end || !r.WasCurrent || r.CurrentAge > time.Since(still.at) {
+			return fmt.Sprintf("is at offset %d of the source's %d", r.HighWatermark, end)
+		}
+		return ""
+	})
+	if err == nil {
+		err = p.change(ctx, cluster.MirrorSealed, "", p.topics)
+	}
+	if err != nil {
+		return err
+	}
+	leaders, err := p.await(ctx, settleTime, reportRequest{}, settled)
+	if err != nil {
+		return err
+	}
+	last, err := p.look(ctx)
+	if err == nil {
+		err = cmp.Or(last.differs(still), last.matches(p.topics, leaders), p.checkLayout(last.layout))
+	}
+	if err == nil {
+		err = p.copyOffsets(ctx, last.groups, leaders)
+	}
+	if err != nil {
+		return err
+	}
+	return p.finish(ctx, leaders, len(last.groups.offsets))
+}
+
+// prepare copies topics, configs, ACLs and quotas a last time.
+func (p *promotion) prepare(ctx context.Context) (err error) {
+	if p.src, err = p.connected(); err != nil {
+		return err
+	}
+	l, err := p.src.layout(ctx, nil)
+	if err != nil {
+		return err
+	}
+	topics, err := p.syncTopics(ctx, p.src, l)
+	if err = cmp.Or(err, p.choose()); err != nil {
+		return err
+	}
+	for _, failed := range topics.failed {
+		if p.All || slices.Contains(p.Topics, failed.Topic) {
+			return fmt.Errorf("topic %s: %s", failed.Topic, failed.Text)
+		}
+	}
+	if p.out.Notes, err = p.syncAccess(ctx, p.src); p.All {
+		for _, skipped := range topics.skipped {
+			p.out.Notes = append(p.out.Notes, TopicNote{skipped.Topic, "was not mirrored: " + skipped.Text})
+		}
+	}
+	return err
+}
+
+// checkLayout refuses to end the mirror while the source has a topic that it would still have copied.
+func (p *promotion) checkLayout(l *layout) error {
+	image := p.node.Image()
+	names, err := new(topicSync).choose(image, p.src, l)
+	for _, name := range names {
+		noted := slices.ContainsFunc(p.out.Notes, func(n TopicNote) bool { return n.Topic == name })
+		if p.All && !noted && image.TopicByName([]byte(name)) == nil {
+			return fmt.Errorf("topic %s was created on the source meanwhile: repeat the command", name)
+		}
+	}
+	return err
+}
+
+// quiet returns a look at a source that has stood still since.
+func (p *promotion) quiet(ctx context.Context) (look, error) {
+	first, err := p.look(ctx)
+	if err != nil || p.Fence && p.DryRun { // the writers would be stopped
+		return first, err
+	}
+	if p.Fence {
+		if first, err = p.fence(ctx); err != nil {
+			return first, err
+		}
+	}
+	for deadline := time.Now().Add(settleTime); ; {
+		sleep(ctx, quietTime-time.Since(first.at))
+		second, err := p.look(ctx)
+		if err != nil {
+			return first, p.liftForTransaction(ctx, err)
+		}
+		if err = second.differs(first); err == nil || !p.Fence || time.Now().After(deadline) {
+			return first, err
+		}
+		first = second
+	}
+}
+
+// look is the state of the source's side of the topics at one time.
+type look struct {
+	at     time.Time // when it was complete
+	layout *layout
+	ends   map[place]int64
+	groups sourceGroups
+}
+
+var errOpenTransaction = errors.New("an open transaction")
+
+// look refuses open transactions and live groups. It outlasts an election on the source.
+func (p *promotion) look(ctx context.Context) (look, error) {
+	for deadline := time.Now().Add(settleTime); ; {
+		l, err := p.lookOnce(ctx)
+		if err == nil || errors.As(err, new(refusal)) || time.Now().After(deadline) || !sleep(ctx, tick) {
+			return l, err
+		}
+	}
+}
+
+func (p *promotion) lookOnce(ctx context.Context) (l look, err error) {
+	if l.layout, err = p.src.layout(ctx, nil); err != nil {
+		return l, err
+	}
+	origins := make([]*kmsg.MetadataResponseTopic, len(p.topics))
+	for i, t := range p.topics {
+		if origins[i], err = l.layout.origin(t); err != nil {
+			return l, refusef("topic %s: %w", t.Name, err)
+		}
+		if n := len(origins[i].Partitions); n != len(t.Partitions) {
+			return l, refusef("topic %s has %d partitions on the source and %d here: repeat the command", t.Name, n, len(t.Partitions))
+		}
+	}
+	routes := routesOf(origins...)
+	// In this order, a write in between cannot look like an open transaction.
+	if l.ends, err = p.src.offsets(ctx, routes, highWatermark()); err != nil {
+		return l, err
+	}
+	stable, err := p.src.offsets(ctx, routes, lastStable())
+	if err != nil {
+		return l, err
+	}
+	for _, at := range sortedPlaces(l.ends) {
+		if stable[at] < l.ends[at] {
+			return l, refusef("%s has %w on the source, from offset %d: let its producer end it, or wait for its timeout", at, errOpenTransaction, stable[at])
+		}
+	}
+	if l.groups, err = readGroups(ctx, p.src, p.topics, true); err != nil {
+		return l, err
+	}
+	live, err := l.groups.subscriptions(ctx, p.src)
+	for _, id := range slices.Sorted(maps.Keys(live)) {
+		for _, name := range live[id] {
+			if _, ours := l.ends[place{name, 0}]; ours {
+				return l, refusef("group %q has members on the source that read topic %s: let them commit and stop", id, name)
+			}
+		}
+	}
+	l.at = time.Now()
+	return l, err
+}
+
+func sortedPlaces(m map[place]int64) []place {
+	return slices.SortedFunc(maps.Keys(m), func(a, b place) int {
+		return cmp.Or(strings.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
+	})
+}
+
+// differs names who has written or committed since an earlier look.
+func (l look) differs(earlier look) error {
+	for _, at := range sortedPlaces(l.ends) {
+		if l.ends[at] != earlier.ends[at] {
+			return fmt.Errorf("%s has a writer on the source, where its end moved from offset %d to %d: stop the producers", at, earlier.ends[at], l.ends[at])
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(l.groups.offsets)) {
+		if !slices.Equal(l.groups.offsets[id], earlier.groups.offsets[id]) {
+			return fmt.Errorf("group %q still commits offsets on the source: stop its consumers", id)
+		}
+	}
+	return nil
+}
+
+// matches compares the ends of the sealed logs with the source's.
+func (l look) matches(topics []*cluster.Topic, leaders survey) error {
+	for _, t := range topics {
+		for i := range t.Partitions {
+			r, _ := leaders.of(t, i)
+			if at := (place{t.Name, int32(i)}); r.End != l.ends[at] {
+				return fmt.Errorf("%s ends at offset %d here and at %d on the source: repeat the command", at, r.End, l.ends[at])
+			}
+		}
+	}
+	return nil
+}
+
+// settled waits for a leader that copies no more, and whose log is replicated and has no open transaction.
+func settled(t *cluster.Topic, r partitionReport) string {
+	switch {
+	case r.LeaderEpoch < t.Mirror.EndEpoch:
+		return "has a leader that has not learnt of the promotion"
+	case r.HighWatermark < r.End:
+		return fmt.Sprintf("is replicated up to offset %d of %d", r.HighWatermark, r.End)
+	case r.OpenTransactions:
+		return "has an open transaction here"
+	}
+	return ""
+}
+
+// await surveys the leaders until lacks has nothing to say of any partition.
+func (p *promotion) await(ctx context.Context, limit time.Duration, request reportRequest, lacks func(*cluster.Topic, partitionReport) string) (survey, error) {
+	for deadline := time.Now().Add(limit); ; {
+		leaders := p.survey(ctx, request)
+		var pending error
+		for _, t := range p.topics {
+			for i := range t.Partitions {
+				at, why := place{t.Name, int32(i)}, "has no leader that answers"
+				r, answered := leaders.of(t, i)
+				if answered {
+					why = lacks(t, r)
+				}
+				if r.Halt != "" && !p.Force {
+					return leaders, fmt.Errorf("%s cannot be copied: %s", at, r.Halt)
+				}
+				if why != "" && pending == nil {
+					pending = fmt.Errorf("%s %s: repeat the command once `millrace mirror status` shows neither lag nor faults", at, why)
+				}
+			}
+		}
+		if pending == nil || time.Now().After(deadline) || !sleep(ctx, surveyPause) {
+			return leaders, pending
+		}
+	}
+}
+
+// force promotes without the source. The topics are stopped first: once a marker of ours is in a log, it can never follow again.
+func (p *promotion) force(ctx context.Context) error {
+	if p.DryRun {
+		p.describe(p.survey(ctx, reportRequest{}), 0)
+		return nil
+	}
+	// Without every leader it could not finish, and would have ended the copying for nothing.
+	if _, err := p.await(ctx, settleTime, reportRequest{}, func(*cluster.Topic, partitionReport) string { return "" }); err != nil {
+		return err
+	}
+	following := slices.DeleteFunc(slices.Clone(p.topics), func(t *cluster.Topic) bool { return !t.Following() })
+	if err := p.change(ctx, cluster.MirrorStopped, forcedReason, following); err != nil {
+		return err
+	}
+	abort, ends := map[string]bool{}, map[model.TopicID][]int64{}
+	for _, t := range p.topics {
+		abort[t.Name] = true
+	}
+	leaders, err := p.await(ctx, catchUpTime, reportRequest{abort}, settled)
+	if err != nil {
+		return err
+	}
+	for _, t := range p.topics {
+		ends[t.ID] = mirroredEnds(t, leaders)
+	}
+	err = p.inGroups(ctx, p.o.Groups.GroupStore().IDs(), func(c *group.Coordinator, now group.Now, id string, done func(error)) {
+		c.LowerOffsets(now, id, ends, done)
+	})
+	if err != nil {
+		return err
+	}
+	return p.finish(ctx, leaders, 0)
+}
+
+func mirroredEnds(t *cluster.Topic, leaders survey) []int64 {
+	ends := make([]int64, len(t.Partitions))
+	for i := range ends {
+		r, _ := leaders.of(t, i)
+		ends[i] = r.MirroredEnd
+	}
+	return ends
+}
+
+// finish promotes in one command.
+func (p *promotion) finish(ctx context.Context, leaders survey, groups int) error {
+	command := stateChange(cluster.MirrorPromoted, "", p.topics...)
+	for i, t := range p.topics {
+		command.Topics[i].Ends = mirroredEnds(t, leaders)
+	}
+	command.End = p.All
+	if err := p.propose(ctx, command); err != nil {
+		return fmt.Errorf("%w: repeat the command", err)
+	}
+	p.describe(leaders, groups)
+	p.o.Logger.Info("mirror topics promoted", "topics", someOf(namesOf(p.topics)), "forced", p.Force, "mirror_ended", p.All)
+	// A producer that comes at once to a node that lags would be refused, and does not try again.
+	version := p.node.Image().Version
+	for deadline := time.Now().Add(surveyTimeout); p.survey(ctx, reportRequest{}).version < version && time.Now().Before(deadline); {
+		sleep(ctx, surveyPause)
+	}
+	return nil
+}
+
+func (p *promotion) describe(leaders survey, groups int) {
+	p.out.Groups, p.out.Ended = groups, p.All
+	for _, t := range p.topics {
+		lag := new(int64)
+		for i := 0; i < len(t.Partitions) && lag != nil && (p.Force || p.DryRun); i++ {
+			r, answered := leaders.of(t, i)
+			if !p.DryRun {
+				r.HighWatermark = r.MirroredEnd // without our markers
+			}
+			if *lag += r.lag(); !answered || r.SourceEnd < 0 {
+				lag = nil
+			}
+		}
+		p.out.Topics = append(p.out.Topics, PromotedTopic{t.Name, len(t.Partitions), lag})
+		if len(t.Mirror.Missed) > 0 {
+			p.out.Notes = append(p.out.Notes, TopicNote{t.Name, missedText(t.Mirror.Missed)})
+		}
+	}
+}

@@ -1,0 +1,91 @@
+package mirror
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// limiter keeps a node's fetchers to its share of the mirror's throttle.
+type limiter struct {
+	rate atomic.Int64 // bytes per second; 0: no limit
+
+	mu   sync.Mutex
+	paid time.Time // when the bytes so far have had their time
+}
+
+// set shares a rate equally between the nodes that copy.
+func (l *limiter) set(bytesPerSecond int64, nodes int) {
+	if bytesPerSecond > 0 {
+		bytesPerSecond = max(bytesPerSecond/int64(max(nodes, 1)), 1)
+	}
+	if l.rate.Swap(bytesPerSecond) != bytesPerSecond {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.paid = time.Time{}
+	}
+}
+
+// fetchBytes returns the size of a response, small enough that a throttled mirror does not come in long bursts.
+func (l *limiter) fetchBytes() int32 {
+	if rate := l.rate.Load(); rate > 0 {
+		return int32(min(rate/4+1, fetchBytesMax))
+	}
+	return fetchBytesMax
+}
+
+// pay waits until bytes that were asked for at a time are within the rate.
+func (l *limiter) pay(ctx context.Context, bytes int, asked time.Time) {
+	rate := l.rate.Load()
+	if rate == 0 || bytes == 0 {
+		return
+	}
+	l.mu.Lock()
+	if l.paid.Before(asked) {
+		l.paid = asked
+	}
+	l.paid = l.paid.Add(time.Duration(float64(bytes) / float64(rate) * float64(time.Second)))
+	due := l.paid
+	l.mu.Unlock()
+	for time.Now().Before(due) && l.rate.Load() == rate && sleep(ctx, min(time.Until(due), tick)) {
+	}
+}
+
+// meterWindow is the time over which rates are taken.
+const meterWindow = 10 * time.Second
+
+// meter measures how fast a node copies.
+type meter struct {
+	bytes atomic.Int64
+	gain  atomic.Int64 // offsets that were copied, less those that the source has added
+
+	mu      sync.Mutex
+	samples []sample // of the window, oldest first
+}
+
+type sample struct {
+	at          time.Time
+	bytes, gain int64
+}
+
+func (m *meter) sample() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.samples = append(m.samples, sample{time.Now(), m.bytes.Load(), m.gain.Load()})
+	for time.Since(m.samples[0].at) > meterWindow {
+		m.samples = m.samples[1:]
+	}
+}
+
+// rates returns bytes and gain per second.
+func (m *meter) rates() (bytes, gain float64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.samples) == 0 {
+		return 0, 0
+	}
+	first := m.samples[0]
+	seconds := max(time.Since(first.at), tick).Seconds()
+	return float64(m.bytes.Load()-first.bytes) / seconds, float64(m.gain.Load()-first.gain) / seconds
+}

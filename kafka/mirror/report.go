@@ -1,0 +1,153 @@
+package mirror
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"millrace/access/acl"
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/meta/cluster"
+	"millrace/node"
+	"millrace/node/rpc"
+)
+
+const (
+	reportQuery rpc.Query[reportRequest, nodeReport] = "mirror.report"
+	// surveyTimeout is how long a frozen node that is not yet fenced can delay a survey.
+	surveyTimeout = 2 * time.Second
+)
+
+type reportRequest struct {
+	// Abort names stopped topics whose open transactions are to be aborted first.
+	Abort map[string]bool
+}
+
+// nodeReport tells of the mirror partitions that a node leads.
+type nodeReport struct {
+	Version                       uint64 // of its cluster state
+	BytesPerSecond, GainPerSecond float64
+	Partitions                    []partitionReport
+}
+
+// partitionReport has ages rather than times, so that the nodes' clocks need not agree.
+type partitionReport struct {
+	ID                           model.ShardID
+	LeaderEpoch                  int32
+	LogStart, HighWatermark, End int64 // End includes what is not written yet
+	MirroredEnd                  int64 // once the copying has ended
+	SourceEnd                    int64 // -1: not known
+	CurrentAge                   time.Duration
+	FreshAge                     time.Duration
+	WasCurrent                   bool
+	OpenTransactions             bool
+	Problem, Halt                string
+}
+
+// lag returns the offsets that the source had beyond the high watermark.
+func (p partitionReport) lag() int64 { return max(p.SourceEnd-p.HighWatermark, 0) }
+
+func (c *copier) answerReport(_ context.Context, request reportRequest) (nodeReport, error) {
+	report, lookup := nodeReport{Version: c.node.Image().Version}, c.node.Lookup()
+	report.BytesPerSecond, report.GainPerSecond = c.meter.rates()
+	partitions := *c.partitions.Load()
+	for _, t := range topicsWhere(c.node.Image(), (*cluster.Topic).Mirroring) {
+		for i := range t.Partitions {
+			ref := node.TopicRef{ID: t.ID, ByID: true, Session: c.node.Access.Internal(), Operation: acl.Write}
+			local, err := lookup.Partition(ref, int32(i))
+			if err != nil {
+				continue
+			}
+			known := progress{sourceEnd: -1, fresh: t.Mirror.Current}
+			if p := partitions[local.Shard.ID()]; p != nil {
+				known = p.read()
+			}
+			if request.Abort[t.Name] && local.Topic.Mirror.State == cluster.MirrorStopped {
+				known.problem = c.abortTransactions(local)
+			}
+			if p, ok := reportOf(local, known); ok {
+				report.Partitions = append(report.Partitions, p)
+			}
+		}
+	}
+	return report, nil
+}
+
+func reportOf(local node.Partition, known progress) (p partitionReport, ok bool) {
+	state, err := local.State(local.LeaderEpoch)
+	if err != nil {
+		return p, false
+	}
+	p = partitionReport{ID: local.Shard.ID(), LeaderEpoch: state.LeaderEpoch, LogStart: state.LogStart, HighWatermark: state.HighWatermark,
+		OpenTransactions: len(local.Shard.OpenTransactions()) > 0, End: local.Shard.NextOffset(), SourceEnd: known.sourceEnd,
+		FreshAge: time.Since(known.fresh), WasCurrent: !known.current.IsZero(), Halt: known.halt}
+	if p.WasCurrent {
+		p.CurrentAge = time.Since(known.current)
+	}
+	if known.problem != nil {
+		p.Problem = known.problem.Error()
+	}
+	_, p.MirroredEnd = local.Shard.EndOffsetForEpoch(local.Topic.Mirror.EndEpoch - 1)
+	return p, true
+}
+
+// unwatched owns appends whose outcome the next report shows.
+type unwatched struct{}
+
+func (unwatched) Appended(*engine.Append) {}
+
+func (c *copier) abortTransactions(local node.Partition) error {
+	for _, m := range abortMarkers(local.Shard) {
+		a := &engine.Append{Loop: c.sink, Owner: unwatched{}, ExpectedEpoch: local.LeaderEpoch, Durable: true}
+		if err := local.Shard.SubmitMarker(a, m); err != nil {
+			return err
+		}
+		c.o.Logger.Warn("an open transaction of the source is aborted by a forced promotion", "topic", local.Topic.Name,
+			"partition", local.Shard.ID().Partition, "producer_id", m.ProducerID)
+	}
+	return nil
+}
+
+// survey is the reports of the live nodes that answered.
+type survey struct {
+	partitions                    map[model.ShardID]partitionReport
+	bytesPerSecond, gainPerSecond float64
+	version                       uint64 // the least; 0 if a node did not answer
+}
+
+func (s survey) of(t *cluster.Topic, partition int) (partitionReport, bool) {
+	p, ok := s.partitions[model.ShardID{Topic: t.ID, Partition: int32(partition)}]
+	return p, ok
+}
+
+func (s *Service) survey(ctx context.Context, request reportRequest) survey {
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+	defer cancel()
+	all := survey{partitions: map[model.ShardID]partitionReport{}, version: s.node.Image().Version}
+	var mu sync.Mutex
+	s.eachNode(func(id int32) {
+		report, _ := reportQuery.Ask(ctx, s.node.RPC, id, request) // its partitions are then missing
+		mu.Lock()
+		defer mu.Unlock()
+		all.version = min(all.version, report.Version)
+		all.bytesPerSecond, all.gainPerSecond = all.bytesPerSecond+report.BytesPerSecond, all.gainPerSecond+report.GainPerSecond
+		for _, p := range report.Partitions {
+			if other, twice := all.partitions[p.ID]; !twice || other.LeaderEpoch < p.LeaderEpoch {
+				all.partitions[p.ID] = p
+			}
+		}
+	})
+	return all
+}
+
+// eachNode calls f for the live nodes, side by side.
+func (s *Service) eachNode(f func(id int32)) {
+	var calls sync.WaitGroup
+	for _, b := range s.node.Image().Brokers() {
+		if b.NodeID == s.node.ID || s.node.Clustered() && !b.Fenced {
+			calls.Go(func() { f(b.NodeID) })
+		}
+	}
+	calls.Wait()
+}

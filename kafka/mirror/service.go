@@ -1,0 +1,138 @@
+package mirror
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/sasl"
+
+	"millrace/kafka/group"
+	"millrace/meta/cluster"
+	"millrace/node"
+	"millrace/perf"
+)
+
+// Access says how to connect to the source.
+type Access struct {
+	Dial func(ctx context.Context, address string) (net.Conn, error)
+	SASL sasl.Mechanism // nil: no login
+}
+
+// Groups is the group coordinator; *groupapi.Service is one.
+type Groups interface {
+	Run(func(*group.Coordinator, group.Now)) bool
+	GroupStore() *group.Store
+}
+
+// Options are the parts of a Service. All are required.
+type Options struct {
+	Node   *node.Node
+	Groups Groups
+	Pool   *perf.Pool
+	Logger *slog.Logger
+	// LoadAccess reads a file of client properties; the empty path is plaintext without a login. Its errors hold no secret.
+	LoadAccess func(path string) (Access, error)
+}
+
+// Service is one node's part in the mirror. It is safe for concurrent use, and idle while there is no mirror.
+type Service struct {
+	o          Options
+	node       *node.Node
+	copier     *copier
+	controller *controller
+
+	ctx     context.Context // ends at Close
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+}
+
+// Open returns a service that runs until Close.
+func Open(o Options) *Service {
+	s := &Service{o: o, node: o.Node}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.copier, s.controller = newCopier(s), newController(s)
+	probeQuery.Answer(s.node.RPC, s.answerProbe)
+	reportQuery.Answer(s.node.RPC, s.copier.answerReport)
+	roundQuery.Answer(s.node.RPC, s.controller.answerRound)
+	promoteQuery.Answer(s.node.RPC, s.controller.answerPromote)
+	s.node.Cluster.OnChange(func(d cluster.Delta) {
+		if d.Image.Mirror != nil {
+			s.copier.wake.raise()
+			s.controller.wake.raise()
+		}
+	})
+	s.running.Go(func() { s.copier.run(s.ctx) })
+	s.running.Go(func() { s.controller.run(s.ctx) })
+	return s
+}
+
+// Close ends the copying, and a promotion under way.
+func (s *Service) Close() {
+	s.controller.mu.Lock() // no promotion starts after this
+	s.cancel()
+	s.controller.mu.Unlock()
+	s.running.Wait()
+}
+
+// propose applies a command that has one outcome at most.
+func (s *Service) propose(ctx context.Context, command cluster.Command) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	outcomes, err := s.node.Controller.OperateMirror(ctx, command)
+	if err == nil && len(outcomes) > 0 {
+		err = outcomes[0].Err()
+	}
+	return err
+}
+
+// stateChange returns the command that takes topics, as they were seen, to a state.
+func stateChange(state cluster.MirrorState, reason string, topics ...*cluster.Topic) cluster.SetMirrorState {
+	c := cluster.SetMirrorState{State: state, Reason: reason, Time: time.Now()}
+	for _, t := range topics {
+		c.Topics = append(c.Topics, cluster.MirrorTopicRef{ID: t.ID, Version: t.Mirror.Version})
+	}
+	return c
+}
+
+// stop ends the copying of a topic for good.
+func (s *Service) stop(ctx context.Context, t *cluster.Topic, reason string) error {
+	err := s.propose(ctx, stateChange(cluster.MirrorStopped, reason, t))
+	if err == nil {
+		s.o.Logger.Error("mirror topic stopped; its records are kept", "topic", t.Name, "reason", reason)
+	}
+	return err
+}
+
+// topicsWhere lists the topics that match, by name.
+func topicsWhere(image *cluster.Image, match func(*cluster.Topic) bool) (list []*cluster.Topic) {
+	for t := range image.Topics {
+		if t.Mirror != nil && match(t) {
+			list = append(list, t)
+		}
+	}
+	return list
+}
+
+// signal wakes one goroutine.
+type signal chan struct{}
+
+func newSignal() signal { return make(signal, 1) }
+
+func (s signal) raise() {
+	select {
+	case s <- struct{}{}:
+	default:
+	}
+}
+
+// sleep reports whether the time has passed before ctx ended.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}

@@ -1,0 +1,264 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"reflect"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl"
+
+	"millrace/meta/cluster"
+)
+
+const (
+	clientID       = "millrace-mirror"
+	dialTimeout    = 5 * time.Second
+	requestTimeout = 10 * time.Second
+	// responseBytesMax is the most that franz-go reads, and so the largest batch that can be copied.
+	responseBytesMax = 1 << 30
+)
+
+// source is a client of the source cluster. It is safe for concurrent use.
+type source struct {
+	cluster.MirrorSource
+	*kgo.Client
+}
+
+// connect makes no connection yet. Each one reads the file of properties anew, so credentials can change under a running mirror.
+func (s *Service) connect(settings cluster.MirrorSource, options ...kgo.Opt) (*source, error) {
+	load := func() (Access, error) { return s.o.LoadAccess(settings.ConfigFile) }
+	access, err := load()
+	if err != nil {
+		return nil, fmt.Errorf("node %d cannot use the source's client config: %w", s.node.ID, err)
+	}
+	options = append(options, kgo.SeedBrokers(settings.Addresses...), kgo.ClientID(clientID), kgo.DisableClientMetrics(),
+		kgo.RequestRetries(2), kgo.RetryTimeout(dialTimeout), kgo.MetadataMinAge(time.Second),
+		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) {
+			access, err := load()
+			if err != nil {
+				return nil, err
+			}
+			ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+			defer cancel()
+			return access.Dial(ctx, address)
+		}))
+	if access.SASL != nil {
+		options = append(options, kgo.SASL(login{access.SASL.Name(), load}))
+	}
+	client, err := kgo.NewClient(options...)
+	if err != nil {
+		return nil, err
+	}
+	return &source{settings, client}, nil
+}
+
+// is reports whether s, which may be nil, was made with these settings.
+func (s *source) is(settings cluster.MirrorSource) bool {
+	return s != nil && reflect.DeepEqual(s.MirrorSource, settings)
+}
+
+// close may be called on nil.
+func (s *source) close() {
+	if s != nil {
+		s.Close()
+	}
+}
+
+// login is the mechanism that the file of properties has at the time.
+type login struct {
+	first string // its name when the client was made
+	load  func() (Access, error)
+}
+
+// Name implements sasl.Mechanism.
+func (l login) Name() string {
+	if access, err := l.load(); err == nil && access.SASL != nil {
+		return access.SASL.Name()
+	}
+	return l.first
+}
+
+// Authenticate implements sasl.Mechanism.
+func (l login) Authenticate(ctx context.Context, host string) (sasl.Session, []byte, error) {
+	access, err := l.load()
+	if err != nil || access.SASL == nil {
+		return nil, nil, cmp.Or(err, errors.New("the source's client config no longer has a login"))
+	}
+	return access.SASL.Authenticate(ctx, host)
+}
+
+// ask sends a request and waits for requestTimeout at most.
+func ask[R kmsg.Response](ctx context.Context, to kmsg.Requestor, request kmsg.Request) (response R, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	answer, err := to.Request(ctx, request)
+	if err != nil {
+		return response, fmt.Errorf("%s at the source: %w", kmsg.NameForKey(request.Key()), err)
+	}
+	return answer.(R), nil
+}
+
+// codeError returns the error of a code, in the broker's own words if there are any.
+func codeError(code int16, message *string) error {
+	err := kerr.ErrorForCode(code)
+	if err == nil || message == nil || *message == "" {
+		return err
+	}
+	return fmt.Errorf("%s: %s", kerr.TypedErrorForCode(code).Message, *message)
+}
+
+// layout is the source's answer to Metadata.
+type layout struct {
+	clusterID string
+	brokers   []kmsg.MetadataResponseBroker
+	topics    map[string]*kmsg.MetadataResponseTopic
+}
+
+func metadataRequest(names []string) *kmsg.MetadataRequest {
+	request := kmsg.NewPtrMetadataRequest()
+	if request.AllowAutoTopicCreation = false; names != nil {
+		request.Topics = make([]kmsg.MetadataRequestTopic, len(names))
+	}
+	for i := range names {
+		request.Topics[i].Topic = &names[i]
+	}
+	return request
+}
+
+// layout asks for the named topics, or for all if names is nil.
+func (s *source) layout(ctx context.Context, names []string) (*layout, error) {
+	return s.layoutFrom(ctx, s, metadataRequest(names))
+}
+
+// layoutFrom refuses the answer of another cluster, once the source's id is known.
+func (s *source) layoutFrom(ctx context.Context, broker kmsg.Requestor, request *kmsg.MetadataRequest) (*layout, error) {
+	response, err := ask[*kmsg.MetadataResponse](ctx, broker, request)
+	switch {
+	case err != nil:
+		return nil, err
+	case response.ErrorCode != 0:
+		return nil, codeError(response.ErrorCode, nil)
+	case response.ClusterID == nil || *response.ClusterID == "":
+		return nil, errors.New("the source names no cluster id")
+	case s.ClusterID != "" && *response.ClusterID != s.ClusterID:
+		return nil, fmt.Errorf("cluster %s answers at the address of the source, which is cluster %s: nothing is copied until that is back",
+			*response.ClusterID, s.ClusterID)
+	}
+	l := &layout{*response.ClusterID, response.Brokers, map[string]*kmsg.MetadataResponseTopic{}}
+	for i := range response.Topics {
+		if t := &response.Topics[i]; t.Topic != nil {
+			l.topics[*t.Topic] = t
+		}
+	}
+	return l, nil
+}
+
+var (
+	errDeleted = errors.New("the topic was deleted on the source")
+	errRemade  = errors.New("the topic was deleted and created again on the source")
+)
+
+// origin returns the topic that t is a copy of.
+func (l *layout) origin(t *cluster.Topic) (*kmsg.MetadataResponseTopic, error) {
+	switch found := l.topics[t.Name]; {
+	case found == nil:
+		return nil, errors.New("the source does not list the topic")
+	case found.ErrorCode == kerr.UnknownTopicOrPartition.Code:
+		return nil, errDeleted
+	case found.ErrorCode != 0:
+		return nil, codeError(found.ErrorCode, nil)
+	case found.TopicID != t.Mirror.SourceID:
+		return nil, errRemade
+	default:
+		return found, nil
+	}
+}
+
+func namesOf(topics []*cluster.Topic) []string {
+	names := make([]string, len(topics))
+	for i, t := range topics {
+		names[i] = t.Name
+	}
+	return names
+}
+
+// place is a partition of the source.
+type place struct {
+	topic     string
+	partition int32
+}
+
+func (p place) String() string { return fmt.Sprintf("partition %d of topic %s", p.partition, p.topic) }
+
+// route is the leader of a partition of the source.
+type route struct{ broker, epoch int32 }
+
+// routesOf returns the leaders of topics of the source; the broker is -1 where there is none.
+func routesOf(topics ...*kmsg.MetadataResponseTopic) map[place]route {
+	routes := map[place]route{}
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			routes[place{*t.Topic, p.Partition}] = route{p.Leader, p.LeaderEpoch}
+		}
+	}
+	return routes
+}
+
+// boundary is an offset that ListOffsets is asked for.
+type boundary struct {
+	timestamp int64
+	isolation int8
+}
+
+func logStart() boundary      { return boundary{-2, 0} }
+func highWatermark() boundary { return boundary{-1, 0} }
+func lastStable() boundary    { return boundary{-1, 1} }
+
+// offsets asks the leaders of partitions. It returns those that it got, and one of the errors of the rest.
+func (s *source) offsets(ctx context.Context, routes map[place]route, of boundary) (found map[place]int64, failure error) {
+	byBroker := map[int32]map[string][]kmsg.ListOffsetsRequestTopicPartition{}
+	for at, r := range routes {
+		if r.broker < 0 {
+			failure = fmt.Errorf("%s has no leader on the source", at)
+			continue
+		}
+		if byBroker[r.broker] == nil {
+			byBroker[r.broker] = map[string][]kmsg.ListOffsetsRequestTopicPartition{}
+		}
+		byBroker[r.broker][at.topic] = append(byBroker[r.broker][at.topic],
+			kmsg.ListOffsetsRequestTopicPartition{Partition: at.partition, CurrentLeaderEpoch: r.epoch, Timestamp: of.timestamp})
+	}
+	found = map[place]int64{}
+	for broker, topics := range byBroker {
+		request := kmsg.NewPtrListOffsetsRequest()
+		request.ReplicaID, request.IsolationLevel = -1, of.isolation
+		for name, partitions := range topics {
+			request.Topics = append(request.Topics, kmsg.ListOffsetsRequestTopic{Topic: name, Partitions: partitions})
+		}
+		response, err := ask[*kmsg.ListOffsetsResponse](ctx, s.Broker(int(broker)), request)
+		if err != nil {
+			failure = err
+			continue
+		}
+		for _, t := range response.Topics {
+			for _, p := range t.Partitions {
+				if at := (place{t.Topic, p.Partition}); p.ErrorCode != 0 {
+					failure = fmt.Errorf("offsets of %s: %w", at, codeError(p.ErrorCode, nil))
+				} else if p.Offset >= 0 {
+					found[at] = p.Offset
+				}
+			}
+		}
+	}
+	if len(found) < len(routes) {
+		failure = cmp.Or(failure, errors.New("the source has not given the offsets of all partitions"))
+	}
+	return found, failure
+}

@@ -1,0 +1,208 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"millrace/access/acl"
+	"millrace/meta/cluster"
+	"millrace/node/rpc"
+)
+
+const (
+	probeQuery rpc.Query[cluster.MirrorSource, struct{}] = "mirror.probe"
+
+	addressesMax = 100
+	// Producer ids move up by a random number within these bounds, far beyond what a source has counted up to.
+	producerIDGapMin = 1 << 48
+	producerIDGapMax = 1 << 52
+)
+
+// StartRequest starts a mirror or changes it. What is nil stays as it is, or is off in a new mirror.
+type StartRequest struct {
+	Addresses      []string `json:"addresses"`
+	ConfigFile     *string  `json:"config_file"`
+	Topics         *string  `json:"topics"`
+	Exclude        *string  `json:"exclude"`
+	BytesPerSecond *int64   `json:"bytes_per_second"`
+}
+
+// Started answers a StartRequest.
+type Started struct {
+	ClusterID string      `json:"cluster_id"` // of the source
+	Changed   bool        `json:"changed"`    // the mirror was there
+	Topics    []string    `json:"topics"`
+	Skipped   []TopicNote `json:"skipped"`
+	Notes     []TopicNote `json:"notes"`
+}
+
+func (r StartRequest) settings(m *cluster.Mirror) (s cluster.MirrorSource, _ error) {
+	if m.Active() {
+		s = m.MirrorSource
+	}
+	s = cluster.MirrorSource{Addresses: r.Addresses, ConfigFile: *cmp.Or(r.ConfigFile, &s.ConfigFile), Topics: *cmp.Or(r.Topics, &s.Topics),
+		Exclude: *cmp.Or(r.Exclude, &s.Exclude), BytesPerSecond: *cmp.Or(r.BytesPerSecond, &s.BytesPerSecond)}
+	for _, address := range s.Addresses {
+		host, port, err := net.SplitHostPort(address)
+		if n, _ := strconv.ParseUint(port, 10, 16); err != nil || host == "" || strings.ContainsAny(host, "/@ ") || strconv.FormatUint(n, 10) != port || n == 0 {
+			return s, fmt.Errorf("source %q is not HOST:PORT", address)
+		}
+	}
+	switch {
+	case len(s.Addresses) == 0 || len(s.Addresses) > addressesMax:
+		return s, fmt.Errorf("name 1 to %d brokers of the source", addressesMax)
+	case s.ConfigFile != "" && !filepath.IsAbs(s.ConfigFile):
+		return s, fmt.Errorf("the source's client config %q is not an absolute path", s.ConfigFile)
+	case s.BytesPerSecond < 0:
+		return s, errors.New("the throttle is negative")
+	}
+	_, err := filter(s)
+	return s, err
+}
+
+// Start tries the source from every live node and then starts or changes the mirror. After an error nothing has changed, unless it
+// says that the outcome is unknown. It blocks.
+func (s *Service) Start(ctx context.Context, request StartRequest) (out Started, _ error) {
+	if err := s.catchUp(ctx); err != nil {
+		return out, err
+	}
+	image := s.node.Image()
+	settings, err := request.settings(image.Mirror)
+	if err = cmp.Or(image.Require(cluster.LevelMirror, "a mirror"), err); err != nil {
+		return out, err
+	}
+	src, l, err := s.probe(ctx, settings)
+	if err != nil {
+		return out, err
+	}
+	defer src.close()
+	command := cluster.StartMirror{MirrorSource: src.MirrorSource, Time: time.Now(),
+		ProducerIDGap: producerIDGapMin + rand.Int64N(producerIDGapMax-producerIDGapMin)}
+	if outcomes, err := image.Check(command); err != nil || outcomes[0].Failed() {
+		return out, cmp.Or(err, outcomes[0].Err())
+	}
+	if err := cmp.Or(checkRights(ctx, image, src, l), s.probeFromOthers(ctx, src.MirrorSource)); err != nil {
+		return out, err
+	}
+	if err := s.propose(ctx, command); err != nil {
+		return out, err
+	}
+	s.o.Logger.Info("mirror started", "source", strings.Join(src.Addresses, ","), "source_cluster_id", src.ClusterID)
+	topics, err := s.syncTopics(ctx, src, l)
+	out = Started{src.ClusterID, image.Mirror.Active(), namesOf(topicsWhere(s.node.Image(), (*cluster.Topic).Mirroring)),
+		append([]TopicNote{}, topics.skipped...), append([]TopicNote{}, slices.Concat(topics.failed, topics.notes)...)}
+	if err != nil {
+		out.Notes = append(out.Notes, TopicNote{Text: "not all topics are created yet: " + err.Error()})
+	}
+	if !out.Changed && image.HasProducerIDs() {
+		out.Notes = append(out.Notes, TopicNote{Text: "producers that have used this cluster may have the ids of the source's: restart them before they " +
+			"write to a promoted topic, transactional ones under a new transactional.id"})
+	}
+	return out, nil
+}
+
+// catchUp makes this node's cluster state current.
+func (s *Service) catchUp(ctx context.Context) error {
+	if !s.node.Clustered() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if err := s.node.Raft.Barrier(ctx); err != nil {
+		return fmt.Errorf("this cluster has no controller: %w", err)
+	}
+	return nil
+}
+
+// probe connects to the source and to each of its brokers. The caller closes the client, which knows the source's id.
+func (s *Service) probe(ctx context.Context, settings cluster.MirrorSource) (*source, *layout, error) {
+	src, err := s.connect(settings)
+	if err != nil {
+		return nil, nil, err
+	}
+	request := metadataRequest(nil)
+	request.IncludeTopicAuthorizedOperations = true
+	l, err := src.layoutFrom(ctx, src, request)
+	if err != nil {
+		src.close()
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) {
+			err = fmt.Errorf("%w; it may need TLS or a login (--source-config)", err)
+		}
+		return nil, nil, fmt.Errorf("node %d cannot use the source %s: %w", s.node.ID, strings.Join(settings.Addresses, ","), err)
+	}
+	src.ClusterID = l.clusterID
+	failures := make([]error, len(l.brokers))
+	var calls sync.WaitGroup
+	for i, b := range l.brokers {
+		calls.Go(func() {
+			if _, err := src.layoutFrom(ctx, src.Broker(int(b.NodeID)), metadataRequest([]string{})); err != nil {
+				failures[i] = fmt.Errorf("node %d cannot use the source's broker %d at its advertised address %s: %w", s.node.ID, b.NodeID,
+					net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), err)
+			}
+		})
+	}
+	calls.Wait()
+	if err := cmp.Or(failures...); err != nil {
+		src.close()
+		return nil, nil, err
+	}
+	return src, l, nil
+}
+
+func (s *Service) answerProbe(ctx context.Context, settings cluster.MirrorSource) (struct{}, error) {
+	src, _, err := s.probe(ctx, settings)
+	src.close()
+	return struct{}{}, err
+}
+
+func (s *Service) probeFromOthers(ctx context.Context, settings cluster.MirrorSource) (failure error) {
+	var mu sync.Mutex
+	s.eachNode(func(id int32) {
+		if id != s.node.ID {
+			_, err := probeQuery.Ask(ctx, s.node.RPC, id, settings)
+			mu.Lock()
+			defer mu.Unlock()
+			failure = cmp.Or(failure, err)
+		}
+	})
+	return failure
+}
+
+// checkRights names a right that the mirror's user lacks on the source.
+func checkRights(ctx context.Context, image *cluster.Image, src *source, l *layout) error {
+	names, err := new(topicSync).choose(image, src, l)
+	if err != nil {
+		return err
+	}
+	for _, operation := range []acl.Operation{acl.Read, acl.DescribeConfigs} {
+		denied := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+			granted := l.topics[name].AuthorizedOperations
+			return granted < 0 || acl.Operations(granted).Has(operation) // negative: the source does not tell
+		})
+		if len(denied) > 0 {
+			return fmt.Errorf("the source does not grant %s on these topics: %s; grant it, or leave them out with --exclude", operation, someOf(denied))
+		}
+	}
+	if _, err := src.acls(ctx); err != nil {
+		return err
+	}
+	_, err = readGroups(ctx, src, nil, false)
+	if errors.Is(err, kerr.GroupAuthorizationFailed) {
+		return fmt.Errorf("the source does not grant DESCRIBE on all groups: %w", err)
+	}
+	return nil
+}

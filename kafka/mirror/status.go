@@ -1,0 +1,199 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"millrace/meta/cluster"
+)
+
+// Status is the state of the whole mirror.
+type Status struct {
+	State          string   `json:"state"` // none, active or ended
+	ClusterID      string   `json:"cluster_id"`
+	Addresses      []string `json:"addresses"`
+	ConfigFile     string   `json:"config_file"`
+	Filter         string   `json:"topics_filter"`
+	Exclude        string   `json:"exclude"`
+	Throttle       int64    `json:"throttle_bytes_per_second"`
+	BytesPerSecond float64  `json:"bytes_per_second"`
+	Progress
+	SecondsLeft *float64 `json:"seconds_left"` // null: the lag is not known, or does not shrink
+
+	Groups         int           `json:"groups"`           // with offsets in mirror topics on the source
+	SyncAgeSeconds float64       `json:"sync_age_seconds"` // since topics, configs, offsets, ACLs and quotas were last copied
+	Topics         []TopicStatus `json:"topics"`
+	Skipped        []TopicNote   `json:"skipped"` // the source's topics that should be mirrored and are not
+	Notes          []TopicNote   `json:"notes"`
+	Faults         []TopicNote   `json:"faults"`
+}
+
+// Progress counts offsets, which gaps and markers make more than records.
+type Progress struct {
+	Copied int64 `json:"copied"` // from the log start to the high watermark
+	Lag    int64 `json:"lag"`
+	// Unknown is the number of partitions whose lag is not known.
+	Unknown int `json:"partitions_unknown"`
+}
+
+// TopicStatus is a topic that is or was mirrored.
+type TopicStatus struct {
+	Name       string `json:"name"`
+	State      string `json:"state"`
+	Reason     string `json:"reason"` // why it is stopped
+	Partitions int    `json:"partitions"`
+	Progress
+	Fenced bool                  `json:"fenced"` // a promotion has stopped the writes on the source
+	Missed []cluster.OffsetRange `json:"missed"`
+	Strays []cluster.OffsetRange `json:"stray_writes"`
+	Ends   []int64               `json:"mirrored_ends"` // by partition; null until it is promoted
+}
+
+// Status asks the leaders and the controller, and tells of the topics that are visible. It blocks for a few seconds at most.
+func (s *Service) Status(ctx context.Context, visible func(topic string) bool) Status {
+	ctx, cancel := context.WithTimeout(ctx, 2*surveyTimeout)
+	defer cancel()
+	out := Status{State: "none", Addresses: []string{}, Topics: []TopicStatus{}, Skipped: []TopicNote{}, Notes: []TopicNote{}, Faults: []TopicNote{}}
+	if s.node.Image().Mirror == nil {
+		return out
+	}
+	leaders, image := s.survey(ctx, reportRequest{}), s.node.Image()
+	m := image.Mirror
+	out.ClusterID, out.Addresses, out.ConfigFile, out.Filter, out.Exclude, out.Throttle = m.ClusterID, m.Addresses, m.ConfigFile, m.Topics, m.Exclude, m.BytesPerSecond
+	if out.State = "ended"; m.Active() {
+		out.State, out.BytesPerSecond = "active", leaders.bytesPerSecond
+	}
+	s.addRound(ctx, &out, m, visible)
+	for _, t := range topicsWhere(image, func(t *cluster.Topic) bool { return visible(t.Name) }) {
+		row, faults := topicStatus(t, leaders)
+		_, row.Fenced = m.Fences[t.Name]
+		out.Topics = append(out.Topics, row)
+		out.Progress = Progress{out.Copied + row.Copied, out.Lag + row.Lag, out.Unknown + row.Unknown}
+		for _, text := range faults {
+			out.Faults = append(out.Faults, TopicNote{t.Name, text})
+		}
+	}
+	if out.Unknown == 0 && (out.Lag == 0 || leaders.gainPerSecond > 0) {
+		out.SecondsLeft = new(float64(out.Lag) / cmp.Or(max(leaders.gainPerSecond, 0), 1))
+	}
+	return out
+}
+
+func (s *Service) addRound(ctx context.Context, out *Status, m *cluster.Mirror, visible func(topic string) bool) {
+	round := roundReport{Error: "this cluster has no controller"}
+	if at := s.node.ControllerID(); at != cluster.NoLeader {
+		var err error
+		if round, err = roundQuery.Ask(ctx, s.node.RPC, at, struct{}{}); err != nil {
+			round.Error = err.Error()
+		}
+	}
+	hidden := func(n TopicNote) bool { return n.Topic != "" && !visible(n.Topic) }
+	if m.Active() {
+		out.Groups, out.SyncAgeSeconds = round.Groups, round.Age.Seconds()
+		out.Skipped = append(out.Skipped, slices.DeleteFunc(round.Skipped, hidden)...)
+		out.Notes = append(out.Notes, slices.DeleteFunc(round.Notes, hidden)...)
+	}
+	if round.Error != "" && m.Active() {
+		out.Faults = append(out.Faults, TopicNote{Text: "topics, configs, offsets or ACLs do not follow: " + round.Error})
+	} else if round.Error != "" { // no fault: the source is meant to go away
+		out.Notes = append(out.Notes, TopicNote{Text: "the source cannot be watched for stray writes: " + round.Error})
+	}
+}
+
+func topicStatus(t *cluster.Topic, leaders survey) (row TopicStatus, faults []string) {
+	m := t.Mirror
+	row = TopicStatus{Name: t.Name, State: m.State.String(), Reason: m.Reason, Partitions: len(t.Partitions), Ends: m.Ends,
+		Missed: append([]cluster.OffsetRange{}, m.Missed...), Strays: append([]cluster.OffsetRange{}, m.Strays...)}
+	var problems []string
+	for i := 0; i < len(t.Partitions) && t.Mirroring(); i++ {
+		r, answered := leaders.of(t, i)
+		if row.Copied += r.HighWatermark - r.LogStart; m.State == cluster.MirrorStopped {
+			continue
+		}
+		if row.Lag += r.lag(); !answered || r.SourceEnd < 0 || r.Problem != "" {
+			row.Unknown++
+		}
+		if !answered {
+			r.Problem = "it has no leader that answers"
+		}
+		if problem := cmp.Or(r.Halt, r.Problem); problem != "" {
+			problems = append(problems, fmt.Sprintf("partition %d: %s", i, problem))
+		}
+	}
+	if len(problems) > 0 {
+		faults = append(faults, fmt.Sprintf("%d of %d partitions are held up; %s", len(problems), len(t.Partitions), problems[0]))
+	}
+	if m.State == cluster.MirrorStopped {
+		faults = append(faults, fmt.Sprintf("stopped: %s; its records are kept: promote it with --force, or delete it to have it copied again", m.Reason))
+	}
+	if len(m.Missed) > 0 {
+		faults = append(faults, missedText(m.Missed))
+	}
+	if len(m.Strays) > 0 {
+		faults = append(faults, "stray writes, which only the source has: "+rangesText(m.Strays))
+	}
+	return row, faults
+}
+
+func missedText(missed []cluster.OffsetRange) string {
+	return "missed, since the source deleted them before they were copied: " + rangesText(missed)
+}
+
+func rangesText(ranges []cluster.OffsetRange) string {
+	var texts []string
+	for _, r := range ranges {
+		texts = append(texts, fmt.Sprintf("offsets %d to %d of partition %d", r.From, r.To-1, r.Partition))
+	}
+	return someOf(texts)
+}
+
+// Metrics are one node's figures. It is cheap to take them, and asks no other node.
+type Metrics struct {
+	Topics         map[cluster.MirrorState]int // of the cluster, like the next two
+	Missed, Strays int64                       // offsets
+
+	FetchedBytes int64
+	Lag          map[string]int64 // by topic, of the following partitions led here
+	HeldUp       int              // those of them that have a problem
+	Behind       time.Duration    // the longest time since one of them had all that the source had
+	SyncAge      time.Duration    // of the controller's last round without an error; 0 on other nodes
+}
+
+// Metrics returns this node's figures.
+func (s *Service) Metrics() Metrics {
+	m, image := Metrics{Topics: map[cluster.MirrorState]int{}, FetchedBytes: s.copier.meter.bytes.Load(), Lag: map[string]int64{}}, s.node.Image()
+	for _, t := range topicsWhere(image, func(*cluster.Topic) bool { return true }) {
+		if m.Topics[t.Mirror.State]++; t.Mirroring() {
+			m.Missed += offsetsIn(t.Mirror.Missed)
+		} else if watched(t) {
+			m.Strays += offsetsIn(t.Mirror.Strays)
+		}
+	}
+	if !image.Mirror.Active() {
+		return m
+	}
+	report, _ := s.copier.answerReport(s.ctx, reportRequest{}) // it has no error, nor has the next
+	round, _ := s.controller.answerRound(s.ctx, struct{}{})
+	m.SyncAge = round.Age
+	for _, p := range report.Partitions {
+		t := image.TopicByID(p.ID.Topic)
+		if t == nil || !t.Following() {
+			continue
+		}
+		if m.Lag[t.Name] += p.lag(); p.Problem != "" {
+			m.HeldUp++
+		}
+		m.Behind = max(m.Behind, cmp.Or(p.CurrentAge, time.Since(t.Mirror.Current)))
+	}
+	return m
+}
+
+func offsetsIn(ranges []cluster.OffsetRange) (n int64) {
+	for _, r := range ranges {
+		n += r.To - r.From
+	}
+	return n
+}

@@ -1,0 +1,209 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+)
+
+const (
+	// epochMargin is how far a mirror topic's leader epochs begin above the source's, which go on rising meanwhile.
+	epochMargin = 100_000
+	// topicsPerCommand bounds a Raft command.
+	topicsPerCommand = 200
+	messageBytesMax  = "max.message.bytes"
+)
+
+// filter compiles the mirror's expressions, which have to match whole names.
+func filter(settings cluster.MirrorSource) (func(name string) bool, error) {
+	var matchers [2]*regexp.Regexp
+	for i, expression := range []string{cmp.Or(settings.Topics, ".*"), settings.Exclude} {
+		_, err := regexp.Compile(expression)
+		if err == nil {
+			matchers[i], err = regexp.Compile("^(?:" + expression + ")$")
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", [...]string{"--topics", "--exclude"}[i], err)
+		}
+	}
+	return func(name string) bool {
+		return !strings.HasPrefix(name, "__") && matchers[0].MatchString(name) && !matchers[1].MatchString(name)
+	}, nil
+}
+
+// topicSync is what came of a look at the source's topics.
+type topicSync struct {
+	skipped []TopicNote // are not mirrored
+	failed  []TopicNote // mirror topics that do not have the source's partitions or configs
+	notes   []TopicNote
+}
+
+func (r *topicSync) fail(image *cluster.Image, name string, err error) {
+	if t := image.TopicByName([]byte(name)); t != nil && t.Mirroring() {
+		r.failed = append(r.failed, TopicNote{name, "its partitions and configs do not follow: " + err.Error()})
+	} else {
+		r.skipped = append(r.skipped, TopicNote{name, err.Error()})
+	}
+}
+
+// choose returns the source's topics that are, or are to become, following mirror topics.
+func (r *topicSync) choose(image *cluster.Image, src *source, l *layout) (names []string, _ error) {
+	wanted, err := filter(src.MirrorSource)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(l.topics)) {
+		origin, local := l.topics[name], image.TopicByName([]byte(name))
+		switch {
+		case local != nil && local.Mirror != nil && (local.Mirroring() || local.Mirror.SourceID == origin.TopicID):
+			if _, err := l.origin(local); err == nil && local.Following() {
+				names = append(names, name)
+			}
+		case !wanted(name):
+		case local != nil:
+			r.skipped = append(r.skipped, TopicNote{name, "this cluster has a topic of that name, which is left alone: delete it to have the source's"})
+		case origin.ErrorCode != 0:
+			r.fail(image, name, codeError(origin.ErrorCode, nil))
+		case origin.TopicID == [16]byte{}:
+			r.skipped = append(r.skipped, TopicNote{name, "it has no topic id, which needs Apache Kafka 2.8 or later"})
+		default:
+			names = append(names, name)
+		}
+	}
+	return names, nil
+}
+
+// syncTopics creates the mirror topics that are missing, and gives the others the source's partitions and configs.
+func (s *Service) syncTopics(ctx context.Context, src *source, l *layout) (r topicSync, _ error) {
+	image := s.node.Image()
+	names, err := r.choose(image, src, l)
+	if err != nil || len(names) == 0 {
+		return r, err
+	}
+	request := kmsg.NewPtrDescribeConfigsRequest()
+	for _, name := range names {
+		request.Resources = append(request.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name})
+	}
+	described, err := ask[*kmsg.DescribeConfigsResponse](ctx, src, request)
+	if err != nil {
+		return r, err
+	}
+	var changed []cluster.SourceTopic
+	for _, resource := range described.Resources {
+		origin, local := l.topics[resource.ResourceName], image.TopicByName([]byte(resource.ResourceName))
+		if _, asked := slices.BinarySearch(names, resource.ResourceName); !asked {
+			continue
+		}
+		t, err := s.sourceTopic(origin, &resource, local, &r)
+		if err != nil {
+			r.fail(image, resource.ResourceName, err)
+		} else if local == nil || len(local.Partitions) < int(t.Partitions) || !local.HasCopied(t.Configs) {
+			changed = append(changed, t)
+		}
+	}
+	for some := range slices.Chunk(changed, topicsPerCommand) {
+		if err := s.putTopics(ctx, src, some, &r); err != nil {
+			return r, err
+		}
+	}
+	return r, nil
+}
+
+func (s *Service) putTopics(ctx context.Context, src *source, topics []cluster.SourceTopic, r *topicSync) error {
+	// Configs are described by name. Those of a topic that was created again meanwhile could have the copy compacted.
+	var names []string
+	for _, t := range topics {
+		names = append(names, t.Name)
+	}
+	l, err := src.layout(ctx, names)
+	if err != nil {
+		return err
+	}
+	topics = slices.DeleteFunc(topics, func(t cluster.SourceTopic) bool {
+		other := l.topics[t.Name] == nil || l.topics[t.Name].TopicID != t.SourceID
+		if other {
+			r.fail(s.node.Image(), t.Name, errDeleted)
+		}
+		return other
+	})
+	// What is bound to be refused, round after round, stays out of the Raft log.
+	command := cluster.SyncMirrorTopics{ClusterID: src.ClusterID, Time: time.Now(), Topics: topics}
+	outcomes, err := s.node.Image().Check(command)
+	if err == nil && slices.Contains(outcomes, cluster.Outcome{}) {
+		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+		defer cancel()
+		outcomes, err = s.node.Controller.OperateMirror(ctx, command)
+	}
+	for i, o := range outcomes {
+		if o.Failed() {
+			r.fail(s.node.Image(), topics[i].Name, o.Err())
+		}
+	}
+	return err
+}
+
+// sourceTopic describes a topic as it is to be here. local is nil if it is new.
+func (s *Service) sourceTopic(origin *kmsg.MetadataResponseTopic, configs *kmsg.DescribeConfigsResponseResource, local *cluster.Topic, r *topicSync) (cluster.SourceTopic, error) {
+	t := cluster.SourceTopic{NewTopic: s.node.NewTopic(*origin.Topic), SourceID: origin.TopicID}
+	if err := codeError(configs.ErrorCode, configs.ErrorMessage); err != nil {
+		return t, fmt.Errorf("DescribeConfigs at the source: %w", err)
+	}
+	for _, p := range origin.Partitions {
+		if p.LeaderEpoch > math.MaxInt32/2 {
+			return t, fmt.Errorf("its leader epoch %d leaves no room for ours", p.LeaderEpoch)
+		}
+		t.EpochFloor = max(t.EpochFloor, p.LeaderEpoch+epochMargin, epochMargin)
+	}
+	var left []string
+	t.Partitions = int32(len(origin.Partitions))
+	if t.Configs, left = copiedConfigs(configs.Configs, local); len(left) > 0 {
+		r.notes = append(r.notes, TopicNote{t.Name, "configs that are not copied: " + strings.Join(left, ", ")})
+	}
+	return t, s.node.Settings().CheckTopic(t.Configs)
+}
+
+// decidesWhatIsKept reports whether a config is copied even where it is a default of the source's brokers.
+func decidesWhatIsKept(name string) bool {
+	switch name {
+	case "retention.ms", "retention.bytes", "cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", messageBytesMax, "message.timestamp.type":
+		return true
+	}
+	return false
+}
+
+// isOfTheCluster reports whether a config is about the source's brokers, storage or MQTT names rather than its records.
+func isOfTheCluster(name string) bool {
+	return strings.HasSuffix(name, ".throttled.replicas") || strings.HasPrefix(name, "remote.") || strings.HasPrefix(name, "local.retention.") ||
+		name == config.MQTTTopics
+}
+
+// copiedConfigs returns the configs to set here, and the names of those that are set on the source and left out.
+func copiedConfigs(described []kmsg.DescribeConfigsResponseResourceConfig, local *cluster.Topic) (copied map[string]string, left []string) {
+	copied = map[string]string{}
+	for _, c := range described {
+		switch {
+		case c.Value == nil || c.Source != kmsg.ConfigSourceDynamicTopicConfig && !decidesWhatIsKept(c.Name):
+		case c.Name == messageBytesMax && *c.Value == "0": // a fence, whoever has set it
+			if local != nil && slices.Contains(local.Mirror.Copied, c.Name) {
+				copied[c.Name] = local.Configs[c.Name]
+			}
+		case isOfTheCluster(c.Name) || config.CheckTopicConfigs(map[string]string{c.Name: *c.Value}) != nil:
+			left = append(left, c.Name)
+		default:
+			copied[c.Name] = *c.Value
+		}
+	}
+	slices.Sort(left)
+	return copied, left
+}
