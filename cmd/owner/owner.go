@@ -15,7 +15,7 @@ import (
 )
 
 // brokersOwn matches the entries of a data directory that a broker makes, unlike lost+found or an operator's files.
-var brokersOwn = regexp.MustCompile(`^(LOCK|meta|index|written|sync\.failed|(directories|directory|member|secured|evidence)\.json|[0-9a-f]{32}-\d+)([.-]|$)`)
+var brokersOwn = regexp.MustCompile(`^(LOCK|meta|tier|index|written|sync\.failed|(directories|directory|member|secured|evidence)\.json|[0-9a-f]{32}-\d+)([.-]|$)`)
 
 // Restore gives root's files in a data directory to the owner of its lock file, which the broker's first start made. That
 // includes what an interrupted command left.

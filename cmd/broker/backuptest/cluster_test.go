@@ -107,7 +107,8 @@ func TestO22GroupGoesOnAfterAllNodesWereWiped(t *testing.T) {
 		r.readUpTo(t, c, topic, 1000)
 	}
 	want(t, ask(t, c.Node(1).Broker, "topic", "alter", "--all", "--replication-factor", "3")(), "exit 0")
-	await(t, ask(t, c.Node(1).Broker, "cluster", "status", "--check"), "0 under-replicated.* 0 reassigning", "3 tiered partitions.*nothing to upload", "exit 0")
+	await(t, ask(t, c.Node(1).Broker, "cluster", "status", "--check"), `voters \[1 2 3\]`,
+		"0 under-replicated.* 0 reassigning", "3 tiered partitions.*nothing to upload", "exit 0")
 
 	// A disk of the lost cluster that turns up must not take part.
 	found := c.Node(3)
@@ -129,7 +130,7 @@ func TestNodeWithAnotherStoreSaysSo(t *testing.T) {
 	c := bt.StartCluster(t, 3, s.bucket.Settings(eager...)...)
 	topic := c.NewTopic(t, tiered(), []int32{1}, []int32{2}, []int32{3})
 	send(t, c, topic, 0, 30)
-	s.awaitBackup(row(topic, 30))
+	await(t, ask(t, c.Node(1).Broker, "cluster", "status"), "3 tiered partitions.*nothing to upload")
 	odd, elsewhere := c.Node(3), objstoretest.NewBucket(t)
 	odd.Stop(t)
 	odd.Settings = nil

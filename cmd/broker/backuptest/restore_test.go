@@ -39,7 +39,7 @@ func TestO22Restore(t *testing.T) {
 	commit(t, old, "readers", behind, 500)
 	commit(t, old, "readers", plain, 300)
 	open := c.NewTransactor(behind)
-	bt.Want(t, "open transaction", [...]int16{open.Produce(12, "open", 0), open.Stage(5, "readers", 1)}, [2]int16{})
+	bt.Want(t, "open transaction", [...]int16{open.Init(900_000), open.Produce(12, "open", 0), open.Stage(5, "readers", 1)}, [3]int16{})
 	c.SetQuota(t, "client-id", "reports", "consumer_byte_rate", 12345)
 	s.awaitBackup("1 quota")
 
@@ -144,6 +144,7 @@ func TestO23DrillNeverWrites(t *testing.T) {
 	produce(bt.Dial(t, old.Addr), doomed, 0, 100)
 	s.awaitBackup(row(topic, 200), row(doomed, 100))
 	old.Stop(t)
+	s.awaitBackup("exit 0") // meanwhile a request that the stop cut off has reached the proxy
 
 	s.bucket.SetFault(objstoretest.Only(objstoretest.When(func(r objstore.Request) bool {
 		t.Errorf("the drill sent %s %s", r.Op, r.Name)
