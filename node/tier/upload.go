@@ -143,7 +143,7 @@ func (s *Service) upload(p *partition) error {
 	}
 	chain, err := s.putChain(p, l, next, renews)
 	if err == nil {
-		err = s.commitChain(l, chain, renews)
+		err = s.commitChain(p, l, chain, renews)
 	} else {
 		s.discard(l.id, chain) // never proposed
 	}
@@ -299,12 +299,12 @@ func continues(now, then cluster.Tier) bool {
 	return now.Sequence == then.Sequence && now.End == then.End
 }
 
-func (s *Service) commitChain(l lead, chain []*tierformat.Footer, renews bool) error {
+func (s *Service) commitChain(p *partition, l lead, chain []*tierformat.Footer, renews bool) error {
 	head := chain[len(chain)-1]
 	s.objects.remember(head)
-	err := s.commit(s.ctx, l.id, l.state.LeaderEpoch, func(t *cluster.Tier) bool {
+	add := func(t *cluster.Tier) bool {
 		if !continues(*t, l.tier) {
-			return false
+			return t.Head == head.Ref // by an earlier attempt
 		}
 		if t.Holds() && !renews {
 			own := head.Manifest[len(head.Manifest)-1]
@@ -316,9 +316,15 @@ func (s *Service) commitChain(l lead, chain []*tierformat.Footer, renews bool) e
 		}
 		t.End, t.Sequence, t.Head, t.LastEpoch = head.End, head.Sequence, head.Ref, head.LastEpoch
 		return true
-	})
+	}
+	// Until the outcome is known, or nobody would know whether the objects are garbage.
+	err := s.commit(s.ctx, l.id, l.state.LeaderEpoch, add)
+	for attempt := 0; err != nil && !errors.Is(err, errOvertaken) && sleep(s.ctx, backoff(attempt)); attempt++ {
+		s.noteUpload(p, err)
+		err = s.commit(s.ctx, l.id, l.state.LeaderEpoch, add)
+	}
 	if errors.Is(err, errOvertaken) {
-		// The next leader may have swept already. The look at the manifests guards against a proposal that was applied twice.
+		// The next leader may have swept already. It may also have built on an earlier attempt.
 		if live, failed := s.objects.live(s.ctx, l.id, s.image().Tier(l.id)); failed == nil {
 			s.discard(l.id, slices.DeleteFunc(chain, func(f *tierformat.Footer) bool { return live[f.ID] }))
 		}
