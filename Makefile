@@ -59,7 +59,7 @@ test-cluster:
 # The object store, and the cases of tiering and restore, on SeaweedFS behind a proxy that delays, fails and loses replies.
 .PHONY: test-s3
 test-s3:
-	CGO_ENABLED=0 .ci/with-s3 $(GO) test -count=1 -vet=off -timeout 15m -parallel 4 ./objstore ./cmd/broker/backuptest
+	CGO_ENABLED=0 .ci/with-s3 $(GO) test -count=1 -vet=off -timeout 15m -parallel 4 ./objstore ./cmd/broker/backuptest ./cmd/broker/tiertest
 
 test-e2e: build
 	@if [ -x bench/clients/e2e/run.sh ]; then MILLRACE=$(CURDIR)/bin/millrace bench/clients/e2e/run.sh; fi
@@ -79,13 +79,15 @@ WATCHED := ^Test(Smoke|N19.*|Nemesis)$$
 # The detector otherwise sleeps for a second whenever a process exits.
 race: export GORACE = atexit_sleep_ms=0
 race:
-	CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m -race -skip '$(UNWATCHED)' $$($(GO) list ./... | grep -Ev '/(cluster|access|mqtt|mirror)test$$')
+	CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m -race -skip '$(UNWATCHED)' $$($(GO) list ./... | grep -Ev '/(cluster|access|mqtt|mirror|tier)test$$')
 	CGO_ENABLED=1 $(GO) build -race -tags invariants -o bin/millrace-race ./cmd/millrace
 	rm -f bin/race.*
 	GORACE="$$GORACE log_path=$(CURDIR)/bin/race" MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race CGO_ENABLED=0 \
 		$(GO) test -count=1 -vet=off -short ./cmd/broker/accesstest ./cmd/broker/mqtttest
 	GORACE="$$GORACE log_path=$(CURDIR)/bin/race" MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race CGO_ENABLED=0 \
 		$(GO) test -count=1 -vet=off -short -run '^TestW[0-9]' ./cmd/broker/protocoltest ./cmd/broker/storagetest
+	GORACE="$$GORACE log_path=$(CURDIR)/bin/race" MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race CGO_ENABLED=0 \
+		$(GO) test -count=1 -vet=off -run '^TestO(01|04|09|17|20|21)' ./cmd/broker/tiertest
 	@! cat bin/race.* 2>/dev/null
 	MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race MILLRACE_TEST_TIME=30s CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 15m -run '$(WATCHED)' $(CLUSTERTEST)
 

@@ -49,7 +49,7 @@ var rooms = []room{
 	{dir: "engine/inspect", may: []string{"packed", "diskio/.", "engine/indexstore", "engine/model", "engine/ondisk"}},
 	{dir: "engine/model", may: []string{"perf"}, pure: true},
 	{dir: "engine/tailcache", may: []string{"perf"}},
-	{dir: "engine/tierformat", may: []string{"engine/model", "perf"}, packages: []string{"github.com/klauspost/compress/zstd"}, pure: true},
+	{dir: "engine/tierformat", may: []string{"engine/model", "perf"}, packages: []string{"github.com/klauspost/compress/zstd"}, tests: []string{"packed"}, pure: true},
 	{dir: "engine/topicconfig", pure: true},
 	{dir: "access/acl", pure: true},
 	{dir: "access/audit"},

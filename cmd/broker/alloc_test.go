@@ -74,7 +74,7 @@ func TestShareRequestsDoNotAllocate(t *testing.T) {
 	for i := range 110 {
 		c.MustProduce(topic, 0, brokertest.Numbered(1000*i, 1000))
 	}
-	c.Take(brokertest.Limit(500)) // slack for fetches that get fewer
+	c.Take(brokertest.Limit(500))             // slack for fetches that get fewer
 	const placeholder = "1234605616436508552" // 0x1122334455667788
 	fetch := c.FetchRequest(brokertest.Limit(2), brokertest.Acking(placeholder+"a"))
 	var frames [2][]byte

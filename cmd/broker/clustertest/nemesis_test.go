@@ -68,6 +68,7 @@ type nemesis struct {
 	load         *workload
 	transactions *transactionLoad
 	shares       *shareLoad
+	tiered       *tieredLoad
 	removing     []*workload
 	clients      *realClients // or nil
 	pauses       *pauses
@@ -85,6 +86,7 @@ func newNemesis(l *lab) *nemesis {
 // prepare chooses the faults and sets the nodes up for them.
 func (m *nemesis) prepare() {
 	m.allowShortSessions()
+	m.addStore()
 	m.allowShortLocks()
 	disks := m.addDisks()
 	faults := slices.Concat(m.processFaults(), m.fileFaults(), m.networkFaults(), m.diskFaults(disks), m.clockFaults())
@@ -126,13 +128,19 @@ func (m *nemesis) shift() {
 func (m *nemesis) round() {
 	m.load = m.startWorkload()
 	if m.full {
-		m.removing = []*workload{m.startTrimmed(), m.startCompacted()}
+		with := tiered
+		if m.rounds%2 == 1 {
+			with = maps.Clone
+		}
+		m.removing = []*workload{m.startTrimmed(with), m.startCompacted(with)}
 	}
 	own := append([]*workload{m.load}, m.removing...)
 	m.transactions = m.startTransactions()
 	defer m.transactions.close()
 	m.shares = m.startShares()
 	defer m.shares.close()
+	m.tiered = m.startTiered()
+	defer m.tiered.close()
 	for _, w := range own {
 		defer w.close()
 	}
@@ -150,10 +158,11 @@ func (m *nemesis) round() {
 	}
 	m.transactions.verify()
 	m.shares.verify()
+	m.tiered.verify()
 	for _, w := range own {
 		m.retire(w)
 	}
-	for _, w := range append(m.transactions.workloads(), m.shares.workloads()...) {
+	for _, w := range slices.Concat(m.transactions.workloads(), m.shares.workloads(), m.tiered.workloads()) {
 		m.discard(w)
 	}
 	for _, n := range m.Nodes {
@@ -166,7 +175,7 @@ func (m *nemesis) round() {
 }
 
 func (m *nemesis) workloads() []*workload {
-	all := slices.Concat([]*workload{m.load}, m.removing, m.transactions.workloads(), m.shares.workloads())
+	all := slices.Concat([]*workload{m.load}, m.removing, m.transactions.workloads(), m.shares.workloads(), m.tiered.workloads())
 	if m.clients != nil {
 		all = append(all, m.clients.workload)
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/cmd/broker/brokertest"
 )
@@ -57,7 +56,11 @@ type ledgerView struct {
 func (l *lab) startLedger() *ledger {
 	// Keys are unique, so compaction may remove only aborted records and markers.
 	configs := map[string]string{"cleanup.policy": "compact", "segment.ms": "3000", "min.cleanable.dirty.ratio": "0", "delete.retention.ms": "0"}
-	d := &ledger{workload: l.newWorkload(2, configs), entries: map[string]*ledgerEntry{}}
+	return l.startLedgerOn(l.newWorkload(2, configs))
+}
+
+func (l *lab) startLedgerOn(w *workload) *ledger {
+	d := &ledger{workload: w, entries: map[string]*ledgerEntry{}}
 	d.live = d.newView("the live reader")
 	d.readCommitted(func(r *kgo.Record) { d.see(d.live, r.Partition, r.Offset, r.Value) })
 	d.startClients(false)
@@ -197,7 +200,7 @@ func (d *ledger) readReplica(v *ledgerView, n *brokertest.Node, partition int32,
 	for from := int64(0); from < end; {
 		d.await(fmt.Sprintf("node %d serves offset %d of partition %d", n.ID, from, partition), func() bool {
 			req := brokertest.CommittedFetch(d.topic, brokertest.FetchFrom{Partition: partition, Offset: from, BytesMax: 1 + rand.Int32N(20_000)})
-			records, next, err := brokertest.Delivered(c.Request(req, 12).(*kmsg.FetchResponse).Topics[0].Partitions[0], from)
+			records, next, err := brokertest.Delivered(d.fetchReplica(c, req), from)
 			d.l.check(err)
 			for _, r := range records {
 				d.see(v, partition, r.Offset, r.Value)

@@ -17,8 +17,8 @@ import (
 const oneDay = 24 * time.Hour
 
 // startTrimmed runs a topic whose head is cut off all the time, by DeleteRecords and by an ever shorter retention.
-func (l *lab) startTrimmed() *workload {
-	w := l.newWorkload(1, map[string]string{"retention.ms": "-1", "segment.ms": "2000"})
+func (l *lab) startTrimmed(with func(map[string]string) map[string]string) *workload {
+	w := l.newWorkload(1, with(map[string]string{"retention.ms": "-1", "segment.ms": "2000"}))
 	w.finishSparse, w.removal = w.finishTrimmed, "deletion"
 	w.startProducer(recordID{Guarantee: atLeastOnce}, func(id recordID) *kgo.Record {
 		return &kgo.Record{Value: id.value(), Timestamp: time.UnixMilli(id.day() * oneDay.Milliseconds())}
@@ -83,8 +83,8 @@ func (w *workload) watchLogStarts(n *brokertest.Node) {
 }
 
 // startCompacted runs a topic that is compacted every few seconds, and soon drops its tombstones.
-func (l *lab) startCompacted() *workload {
-	w := l.newWorkload(1, map[string]string{"cleanup.policy": "compact", "segment.ms": "5000", "min.cleanable.dirty.ratio": "0.1", "delete.retention.ms": "1000"})
+func (l *lab) startCompacted(with func(map[string]string) map[string]string) *workload {
+	w := l.newWorkload(1, with(map[string]string{"cleanup.policy": "compact", "segment.ms": "5000", "min.cleanable.dirty.ratio": "0.1", "delete.retention.ms": "1000"}))
 	w.finishSparse, w.removal = w.finishCompacted, "compaction"
 	w.startProducer(recordID{Guarantee: exactlyOnce}, func(id recordID) *kgo.Record {
 		r := &kgo.Record{Key: fmt.Append(nil, id.key()), Value: id.value()}
@@ -114,7 +114,7 @@ func (w *workload) tryReadSparse(by string, c *brokertest.Conn, partition int32,
 	log := sparseLog{}
 	for next := c.Request(earliest, 7).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset; next < end; {
 		from := next
-		p := c.FetchParts(brokertest.FetchRequest(12, 0, w.topic, brokertest.FetchFrom{Partition: partition, Offset: from}))[0]
+		p := w.fetchReplica(c, brokertest.FetchRequest(12, 0, w.topic, brokertest.FetchFrom{Partition: partition, Offset: from}))
 		batches, err := brokertest.DecodeBatches(p.RecordBatches)
 		if err != nil {
 			w.report("corrupt", "partition %d from %d at %s: %v", partition, from, by, err)

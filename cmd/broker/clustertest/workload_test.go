@@ -27,6 +27,7 @@ type workload struct {
 	replicas [][]int32                 // by partition
 	consumed map[string][]atomic.Int64 // by group and partition: all offsets below were delivered
 
+	tiered  bool
 	commits bool // there is a committer
 	// finishSparse checks a replica of a topic that removes records. It is nil for one that keeps them all.
 	finishSparse func(by string, partition int32, log sparseLog)
@@ -56,6 +57,7 @@ func (l *lab) newWorkload(led int, configs map[string]string) *workload {
 		w.replicas, all["min.insync.replicas"] = slices.Repeat([][]int32{{1}}, 3*led), "1"
 	}
 	maps.Copy(all, configs)
+	w.tiered = all["remote.storage.enable"] == "true"
 	w.topic = l.NewTopic(l.t, all, w.replicas...)
 	ctx, cancel := context.WithCancel(l.t.Context())
 	w.whileOpen = ctx

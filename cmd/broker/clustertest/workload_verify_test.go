@@ -61,7 +61,7 @@ func (w *workload) readReplica(n *brokertest.Node, partition int32, end int64) (
 		from := int64(len(log))
 		w.await(fmt.Sprintf("%s serves offset %d of partition %d", by, from, partition), func() bool {
 			req := brokertest.FetchRequest(12, 0, w.topic, brokertest.FetchFrom{Partition: partition, Offset: from})
-			log = append(log, w.readFetched(by, c.Request(req, 12).(*kmsg.FetchResponse).Topics[0].Partitions[0], from)...)
+			log = append(log, w.readFetched(by, w.fetchReplica(c, req), from)...)
 			return int64(len(log)) > from
 		})
 	}
