@@ -65,8 +65,9 @@ func (p *Partition) lock() bool {
 	}
 	if c != p.config {
 		// A letter about a dead letter would be delivered to the same group, without end.
-		p.config, p.window.Rules = c, queue.Rules{LockDuration: c.LockDuration, Backoff: c.RetryBackoff, DeliveriesMax: int16(c.DeliveryLimit),
-			LocksMax: int64(c.LocksMax), Renew: c.Renew, DeadLetters: c.DeadLetterTopic != "" && c.DeadLetterTopic != p.found.Topic.Name}
+		p.config = c
+		p.window.SetRules(queue.Rules{LockDuration: c.LockDuration, Backoff: c.RetryBackoff, DeliveriesMax: int16(c.DeliveryLimit),
+			LocksMax: int64(c.LocksMax), Renew: c.Renew, DeadLetters: c.DeadLetterTopic != "" && c.DeadLetterTopic != p.found.Topic.Name}, p.service.now())
 	}
 	return true
 }

@@ -135,6 +135,9 @@ func (r *Reader) settle() {
 		if r.f.Size() > 0 || r.reads > readsMax || r.unsent[0].Absent {
 			p.signalLocked()
 		}
+		if r.unsent[0].Absent && !r.delivered() { // no acknowledgement follows, and after a restart they would count as lag
+			p.service.save(p)
+		}
 	}
 }
 

@@ -171,6 +171,9 @@ func (s *Service) reviewForever() {
 		for _, p := range s.all() {
 			if found, err := lookup.Partition(s.o.Node.OwnRef(p.id.Topic), p.id.Partition); err != nil || !p.current(found) {
 				p.drop()
+			} else {
+				p.lock() // takes changed configs
+				p.unlock()
 			}
 		}
 		image := s.o.Node.Image()

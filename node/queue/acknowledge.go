@@ -88,6 +88,18 @@ func (w *Window) backoff(deliveries int16) time.Duration {
 	return pause
 }
 
+// SetRules changes the rules. Records that wait longer than the new backoff lets them wait only that long from now on.
+func (w *Window) SetRules(rules Rules, now time.Duration) {
+	shorter := rules.Backoff < w.Rules.Backoff
+	if w.Rules = rules; shorter {
+		w.rewriteBelow(w.End(), func(piece *run) {
+			if piece.state == available {
+				piece.deadline = min(piece.deadline, now+w.backoff(piece.deliveries))
+			}
+		})
+	}
+}
+
 // release ends a delivery that did not succeed.
 func (w *Window) release(piece *run) {
 	if piece.deliveries < w.Rules.DeliveriesMax {

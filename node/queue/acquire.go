@@ -71,7 +71,7 @@ func (w *Window) Next(limit int64) (offset, count int64) {
 // suspect reports whether records have failed so often that one of them may be poison. They are then delivered apart
 // from others and in ever smaller claims, so that it does not take its neighbours to the limit.
 func (w *Window) suspect(deliveries int16) bool {
-	return deliveries >= max(2, (w.Rules.DeliveriesMax+1)/2)
+	return deliveries >= max(1, (w.Rules.DeliveriesMax+1)/2)
 }
 
 func (w *Window) throttle(r run, take int64) int64 {

@@ -41,7 +41,7 @@ type status struct {
 	deadline   time.Duration // of the lock, or of the backoff of an available run; 0: none
 }
 
-// Rules are a group's settings. They may change at any time.
+// Rules are a group's settings.
 type Rules struct {
 	LockDuration  time.Duration
 	Backoff       time.Duration // after the first release; it doubles with each further delivery
@@ -77,7 +77,7 @@ type Counts struct {
 
 // Window is the delivery state of one partition for one group.
 type Window struct {
-	Rules Rules
+	Rules Rules // see SetRules
 	Tally Tally
 
 	start    int64

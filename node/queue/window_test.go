@@ -40,6 +40,26 @@ func TestPoisonIsIsolatedBeforeTheLimit(t *testing.T) {
 	}
 }
 
+func TestPoisonTakesNoNeighbourAtAnyLimit(t *testing.T) {
+	const poison = 40
+	for limit := int16(2); limit <= 25; limit++ {
+		w := newWindow()
+		w.Rules.DeliveriesMax = limit
+		for claims := take(w, "a", 500, 100, 0); len(claims) > 0; claims = take(w, "a", 500, 100, 0) {
+			verdict := Accept
+			if slices.ContainsFunc(claims, func(c Claim) bool { return c.First <= poison && poison < c.Next }) {
+				verdict = Release
+			}
+			for _, c := range claims {
+				ack(t, w, c.First, c.Next, verdict, 0)
+			}
+		}
+		if w.Tally.Acknowledged[Accept] != 99 || w.Tally.Exhausted != 1 {
+			t.Errorf("limit %d: %+v", limit, w.Tally)
+		}
+	}
+}
+
 func TestBackoffDoubles(t *testing.T) {
 	w, now := newWindow(), time.Duration(0)
 	w.Rules.Backoff = 20 * time.Minute

@@ -383,6 +383,7 @@ func TestW34ReleasedRecordsBackOff(t *testing.T) {
 	q := newWorkQueue(t, []int{3}, "millrace.share.retry.backoff.ms=3600000")
 	q.see("0-1#1, ok, 2-2#1", q.a.Take(bt.Limit(2)), q.a.Ack("0r"), q.b.Take())
 	q.conn.SetGroupConfig(q.a.Group, "millrace.share.retry.backoff.ms", "100")
+	q.see("0-0#2", q.b.Take())
 	began := time.Now()
 	q.see("ok, 1-1#2, ok, 1-1#3", q.a.Ack("1r"), q.b.Take(), q.b.Ack("1r"), q.b.Take())
 	bt.Want(t, "it waited 100 and 200 ms", time.Since(began) >= 300*time.Millisecond, true)

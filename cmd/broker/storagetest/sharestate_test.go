@@ -45,6 +45,25 @@ func TestW35AcknowledgementsSurviveRestarts(t *testing.T) {
 	}
 }
 
+func TestW33SkippedRecordsAreStored(t *testing.T) {
+	b := bt.Start(t, nil)
+	topic := b.NewTopic(t, 1, nil)
+	group, _ := b.NewQueue(t, topic, "share.isolation.level=read_committed")
+	a := b.NewShareConsumer(t, group, topic)
+	a.MustProduce(topic, 0, bt.Numbered(0, 1))
+	wantShare(t, "0-0#1, ok", a.Take(), a.Ack("0a"))
+	x := a.NewTransactor(topic)
+	bt.Want(t, "abort", x.Produce(12, "aborted")+x.End(5, false), 0)
+	x.AwaitState("CompleteAbort")
+	bt.Eventually(t, "no lag after a restart", func() bool {
+		a = b.NewShareConsumer(t, group, topic)
+		wantShare(t, "nothing", a.Poll(func(q *kmsg.ShareFetchRequest) { q.MaxWaitMillis = 200 }))
+		b.Kill(t)
+		b.Restart(t)
+		return bt.Dial(t, b.Addr).ShareOffset(group, topic.Name, 0) == "start 3 lag 0"
+	})
+}
+
 func TestW46StateBeyondATruncatedLogIsForgotten(t *testing.T) {
 	b := bt.Start(t, nil)
 	topic := b.NewTopic(t, 1, nil)
