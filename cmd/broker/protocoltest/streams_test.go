@@ -123,3 +123,14 @@ func TestR21StreamsGroupSurvivesRestarts(t *testing.T) {
 		bt.Want(t, "after the restart", fmt.Sprintln(m.Beat(), m.Epoch == epoch, m.Commit(topic, 1)), "2 active, 0 standby true 0\n")
 	}
 }
+
+func TestTopologyOfAnEmptyGroupCountsAsMetadata(t *testing.T) {
+	b, c, topic := startForStreams(t)
+	b.SkipOnKafka(t, "the test reads metrics")
+	m := c.NewThread("g", topic.Name, kmsg.TopicInfo{Topic: "changelog", Configs: []kmsg.TopicInfoConfig{{Key: "unknown", Value: strings.Repeat("x", 10_000)}}})
+	m.Beat()
+	m.Leave()
+	bt.Eventually(t, "the topology counts", func() bool { return b.Metric(t, "millrace_group_kept_bytes") > 10_000 })
+	bt.Want(t, "delete", c.DeleteGroup("g"), 0)
+	bt.Eventually(t, "nothing counts", func() bool { return b.Metric(t, "millrace_group_kept_bytes") == 0 })
+}
