@@ -224,8 +224,7 @@ type shareConsumer struct {
 	request *kmsg.ShareFetchRequest
 }
 
-// prepare asks for no more bytes than the records need. Apache Kafka walks all batches within MaxBytes for each fetch, so that
-// the 50 MiB of its own client's default would cost it milliseconds.
+// prepare asks for no more bytes than the records need, so that no broker reads further ahead than it must.
 func (c *shareConsumer) prepare(member string, perFetch int) {
 	batch := c.check.content
 	batches := (perFetch + len(batch.values) - 1) / len(batch.values)
