@@ -61,7 +61,7 @@ func (o operated) upgradeToTransactions() {
 		for _, code := range []int16{x.Init(1000), x.Add(), x.Produce(12, "refused"), x.Stage(5, "g", 1), x.End(5, true)} {
 			o.is("a transactional request", code, refusal.ErrorCode)
 		}
-		o.is("a join of a streams group", x.NewThread("s", "orders").Beat(), "error 35")
+		o.is("a join of a streams group", brokertest.Dial(o, n.Addr).NewThread("s", "orders").Beat(), "error 35")
 		brokertest.Eventually(o, "the log names the command", func() bool {
 			return regexp.MustCompile(`a transactional producer was refused.*cluster upgrade`).MatchString(n.Log())
 		})
