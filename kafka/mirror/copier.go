@@ -219,7 +219,7 @@ func (c *copier) upkeep(ctx context.Context) {
 				return // the next would wait for the same quorum
 			}
 		} else if shard.Leads() {
-			err = shard.FollowLogStart(known.sourceStart)
+			err = c.node.Log(shard).FollowLogStart(ctx, known.sourceStart)
 		}
 		if err = errors.Join(known.problem, err); err != nil && time.Since(c.warned) > warnEvery {
 			c.warned = time.Now()

@@ -159,3 +159,14 @@ func (l Log) DeleteRecords(ctx context.Context, before int64) (logStart int64, e
 	}
 	return l.Tier().LogStart(logStart), nil
 }
+
+// FollowLogStart is that of engine.Shard, for a leader that copies another log.
+func (l Log) FollowLogStart(ctx context.Context, offset int64) error {
+	state := l.State()
+	if offset = min(offset, state.HighWatermark); l.tiers != nil && offset > state.LogStart {
+		if err := l.tiers.raiseStart(ctx, l.Shard.ID(), state.LeaderEpoch, offset); err != nil {
+			return err
+		}
+	}
+	return l.Shard.FollowLogStart(offset)
+}
