@@ -93,6 +93,8 @@ func (p *brokerParser) value(name string) Parsed {
 	return d.defaultValue()
 }
 
+func (p *brokerParser) number(name string) int64 { return p.value(name).Number }
+
 func (p *brokerParser) isSet(name string) bool {
 	_, ok := p.values[name]
 	return ok
@@ -104,7 +106,6 @@ func (p *brokerParser) fault(name, reason string) {
 }
 
 func (p *brokerParser) broker() *Broker {
-	number := func(name string) int64 { return p.value(name).Number }
 	dirs := p.dataDirs()
 	listeners, peerListener := p.listeners()
 	b := &Broker{
@@ -121,64 +122,81 @@ func (p *brokerParser) broker() *Broker {
 		KRaft:                p.isSet(processRoles),
 		AdminListenSet:       p.isSet("millrace.admin.listen"),
 		ReplicationFactorSet: p.isSet("default.replication.factor"),
-
-		NumPartitions:            int32(number("num.partitions")),
-		DefaultReplicationFactor: int16(number("default.replication.factor")),
-		AutoCreateTopics:         p.value("auto.create.topics.enable").Bool,
-		DeleteTopics:             p.value("delete.topic.enable").Bool,
-
-		RequestBytesMax:          int(number("socket.request.max.bytes")),
-		QueuedRequestBytesMax:    number("queued.max.request.bytes"),
-		FetchBytesMax:            int(number("fetch.max.bytes")),
-		DescribedPartitionsMax:   int(number("max.request.partition.size.limit")),
-		FetchSessionSlots:        int(number("max.incremental.fetch.session.cache.slots")),
-		ConnectionsMaxIdle:       milliseconds(number("connections.max.idle.ms")),
-		ConnectionsMax:           int(number("max.connections")),
-		ConnectionsMaxPerAddress: int(number("max.connections.per.ip")),
-
-		RetentionCheckInterval: milliseconds(number("log.retention.check.interval.ms")),
-
-		GroupSessionMin:   milliseconds(number("group.min.session.timeout.ms")),
-		GroupSessionMax:   milliseconds(number("group.max.session.timeout.ms")),
-		GroupInitialDelay: milliseconds(number("group.initial.rebalance.delay.ms")),
-		GroupMembersMax:   int(number("group.max.size")),
-		ConsumersMax:      int(number("group.consumer.max.size")),
-		ConsumerAssignors: p.value("group.consumer.assignors").List,
-		ConsumerMigration: p.value("group.consumer.migration.policy").Text,
-		ShareMembersMax:   int(number("group.share.max.size")),
-		ShareSessionsMax:  int(number("group.share.max.share.sessions")),
-		OffsetMetadataMax: int(number("offset.metadata.max.bytes")),
-		OffsetsRetention:  milliseconds(number("offsets.retention.minutes") * 60_000),
-		OffsetsCheck:      milliseconds(number("offsets.retention.check.interval.ms")),
-
-		TransactionTimeoutMax:     milliseconds(number("transaction.max.timeout.ms")),
-		TransactionalIDExpiration: milliseconds(number("transactional.id.expiration.ms")),
-		TransactionsFlush:         p.value("millrace.transactions.flush").Bool,
-
-		QuotaWindows:    Windows{int(number("quota.window.num")), time.Duration(number("quota.window.size.seconds")) * time.Second},
-		MutationWindows: Windows{int(number("controller.quota.window.num")), time.Duration(number("controller.quota.window.size.seconds")) * time.Second},
-
-		IOBackend:              p.value("millrace.io.backend").Text,
-		RingBytesMin:           number("millrace.io.ring.bytes.min"),
-		NetLoops:               int(number("millrace.net.loops")),
-		AdminToken:             p.value("millrace.admin.token").Text,
-		AdminWrite:             p.value("millrace.admin.write").Bool,
-		ProduceDecodedBytesMax: number("millrace.produce.decoded.bytes.max"),
-		ProduceDecodedSet:      p.isSet("millrace.produce.decoded.bytes.max"),
-		CacheBytes:             number("millrace.cache.bytes"),
-		OutboundBytesMax:       number("millrace.net.outbound.bytes.max"),
-		SlowReader:             milliseconds(number("millrace.net.slow.reader.ms")),
-		MetaFsync:              p.value("millrace.meta.fsync").Bool,
-		ClockCheck:             p.value("millrace.clock.check").Bool,
-		LogLevels:              logLevels(p.value("millrace.log.level").Text),
-		LogFormat:              p.value("millrace.log.format").Text,
 	}
-	b.ConnectionsMaxOverrides, _ = parseOverrides(p.value("max.connections.per.ip.overrides").Text)
+	p.topicDefaults(b)
+	p.requestLimits(b)
+	p.groups(b)
+	p.transactions(b)
+	p.quotas(b)
+	p.process(b)
 	b.Access = p.access(slices.Concat(b.Listeners, b.MQTT.tlsListeners()))
 	p.admin(b)
 	p.secureMQTT(b)
 	p.compare(b)
 	return b
+}
+
+func (p *brokerParser) topicDefaults(b *Broker) {
+	b.NumPartitions = int32(p.number("num.partitions"))
+	b.DefaultReplicationFactor = int16(p.number("default.replication.factor"))
+	b.AutoCreateTopics = p.value("auto.create.topics.enable").Bool
+	b.DeleteTopics = p.value("delete.topic.enable").Bool
+	b.RetentionCheckInterval = milliseconds(p.number("log.retention.check.interval.ms"))
+}
+
+func (p *brokerParser) requestLimits(b *Broker) {
+	b.RequestBytesMax = int(p.number("socket.request.max.bytes"))
+	b.QueuedRequestBytesMax = p.number("queued.max.request.bytes")
+	b.FetchBytesMax = int(p.number("fetch.max.bytes"))
+	b.DescribedPartitionsMax = int(p.number("max.request.partition.size.limit"))
+	b.FetchSessionSlots = int(p.number("max.incremental.fetch.session.cache.slots"))
+	b.ConnectionsMaxIdle = milliseconds(p.number("connections.max.idle.ms"))
+	b.ConnectionsMax = int(p.number("max.connections"))
+	b.ConnectionsMaxPerAddress = int(p.number("max.connections.per.ip"))
+	b.ConnectionsMaxOverrides, _ = parseOverrides(p.value("max.connections.per.ip.overrides").Text)
+}
+
+func (p *brokerParser) groups(b *Broker) {
+	b.GroupSessionMin = milliseconds(p.number("group.min.session.timeout.ms"))
+	b.GroupSessionMax = milliseconds(p.number("group.max.session.timeout.ms"))
+	b.GroupInitialDelay = milliseconds(p.number("group.initial.rebalance.delay.ms"))
+	b.GroupMembersMax = int(p.number("group.max.size"))
+	b.ConsumersMax = int(p.number("group.consumer.max.size"))
+	b.ConsumerAssignors = p.value("group.consumer.assignors").List
+	b.ConsumerMigration = p.value("group.consumer.migration.policy").Text
+	b.ShareMembersMax = int(p.number("group.share.max.size"))
+	b.ShareSessionsMax = int(p.number("group.share.max.share.sessions"))
+	b.OffsetMetadataMax = int(p.number("offset.metadata.max.bytes"))
+	b.OffsetsRetention = milliseconds(p.number("offsets.retention.minutes") * 60_000)
+	b.OffsetsCheck = milliseconds(p.number("offsets.retention.check.interval.ms"))
+}
+
+func (p *brokerParser) transactions(b *Broker) {
+	b.TransactionTimeoutMax = milliseconds(p.number("transaction.max.timeout.ms"))
+	b.TransactionalIDExpiration = milliseconds(p.number("transactional.id.expiration.ms"))
+	b.TransactionsFlush = p.value("millrace.transactions.flush").Bool
+}
+
+func (p *brokerParser) quotas(b *Broker) {
+	b.QuotaWindows = Windows{int(p.number("quota.window.num")), time.Duration(p.number("quota.window.size.seconds")) * time.Second}
+	b.MutationWindows = Windows{int(p.number("controller.quota.window.num")), time.Duration(p.number("controller.quota.window.size.seconds")) * time.Second}
+}
+
+func (p *brokerParser) process(b *Broker) {
+	b.IOBackend = p.value("millrace.io.backend").Text
+	b.RingBytesMin = p.number("millrace.io.ring.bytes.min")
+	b.NetLoops = int(p.number("millrace.net.loops"))
+	b.AdminToken = p.value("millrace.admin.token").Text
+	b.AdminWrite = p.value("millrace.admin.write").Bool
+	b.ProduceDecodedBytesMax = p.number("millrace.produce.decoded.bytes.max")
+	b.ProduceDecodedSet = p.isSet("millrace.produce.decoded.bytes.max")
+	b.CacheBytes = p.number("millrace.cache.bytes")
+	b.OutboundBytesMax = p.number("millrace.net.outbound.bytes.max")
+	b.SlowReader = milliseconds(p.number("millrace.net.slow.reader.ms"))
+	b.MetaFsync = p.value("millrace.meta.fsync").Bool
+	b.ClockCheck = p.value("millrace.clock.check").Bool
+	b.LogLevels = logLevels(p.value("millrace.log.level").Text)
+	b.LogFormat = p.value("millrace.log.format").Text
 }
 
 // compare reports what contradicts itself.
