@@ -133,7 +133,7 @@ func (t *Tier) parseURL() error {
 	}
 	t.Bucket, t.Prefix = u.Host, strings.Trim(u.Path, "/")
 	if t.Prefix != "" && path.Clean("/"+t.Prefix) != "/"+t.Prefix {
-		return errors.New("has a prefix with an empty part, . or ..")
+		return errors.New("has a prefix with an empty part, or a part of dots")
 	}
 	return nil
 }
