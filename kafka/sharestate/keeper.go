@@ -9,8 +9,8 @@ import (
 	"millrace/engine/model"
 	"millrace/node"
 	"millrace/node/partition"
-	"millrace/node/tier"
 	"millrace/node/rpc"
+	"millrace/node/tier"
 )
 
 const (
