@@ -10,6 +10,7 @@ for guarantee in at_least_once exactly_once_v2; do
 done
 
 groups() { tool streams.StreamsGroupCommand "$@"; }
+eventually "killed members are removed" Empty groups --describe --group "$app" --state
 "${jvm[@]}" WordCount "$addr" "$app" "$guarantee" run >/dev/null 2>&1 &
 member=$!
 eventually state "$app .* Stable +2" groups --describe --group "$app" --state
