@@ -130,6 +130,7 @@ type groupOffset struct {
 type groupDetail struct {
 	GroupRow
 	Denied      []string      `json:"denied,omitempty"`
+	Status      string        `json:"status,omitempty"` // why a streams group is NotReady
 	MemberList  []groupMember `json:"member_list"`
 	MembersLeft int           `json:"members_left"` // not in the list, since there are too many
 	OffsetList  []groupOffset `json:"offset_list"`
@@ -150,6 +151,13 @@ func (v *view) group(p *parameters) (any, error) {
 		return nil, refusef(http.StatusNotFound, "there is no group %q", id)
 	}
 	out.Denied = p.denied(acl.Group, id, acl.Read, acl.Delete)
+	if out.Type == group.TypeStreams {
+		obstacle := v.Kafka.Groups().StreamsObstacle(id)
+		if slices.ContainsFunc(obstacle.Topics, func(topic string) bool { return !p.caller.sees(acl.Topic, topic) }) {
+			obstacle.Detail = ""
+		}
+		out.Status = obstacle.String()
+	}
 	room := listBytesMax
 	for _, m := range v.Kafka.Groups().GroupMembers(id) {
 		room -= sizeOf(&m)

@@ -387,7 +387,11 @@ function topicChanges(name) {
       if (!confirm(`Delete the records of ${text ? "partition " + text : "all partitions"} before ${offset ? "offset " + offset : "the end"}?`)) throw new Refused("Nothing was deleted.");
       return ["records/delete", { name, ...(text ? { partition: Number(text) } : {}), before: offset ? Number(offset) : -1 }];
     })],
-    ["DELETE", changeForm("Delete topic", [again], () => { check(); return ["topic/delete", { name }]; }, () => { location.hash = "#/topics"; })]);
+    ["DELETE", changeForm("Delete topic", [again], () => {
+      check();
+      if (name === "__share_group_state" && !confirm("Share groups keep their acknowledgements in this topic. Without it they get finished records again. Delete it?")) throw new Refused("Nothing was deleted.");
+      return ["topic/delete", { name }];
+    }, () => { location.hash = "#/topics"; })]);
 }
 
 const configSources = { DYNAMIC_TOPIC_CONFIG: "this topic", DYNAMIC_BROKER_CONFIG: "this broker", DYNAMIC_DEFAULT_BROKER_CONFIG: "all brokers",
@@ -453,11 +457,11 @@ function groupView(given) {
   const section = (title, t) => h("div", { hidden: true }, h("h2", {}, title), t.element);
   const taskPart = section("Tasks", tasks), offsetPart = section("Committed offsets", offsets), queuePart = section("Queues", queues);
   const left = h("p", { class: "soft" }), away = h("p", { class: "soft" }), [again, check] = named("group", id);
-  const reset = resetForm(kit, id);
+  const reset = resetForm(kit, id), status = h("p", { class: "bad", id: "group-status", hidden: true });
   const changes = changesOf(["READ", reset.element], ["DELETE", changeForm("Delete group", [again], () => { check(); return ["group/delete", { id }]; }, () => { location.hash = "#/groups"; })]);
   return {
     title: "Group " + visible(id),
-    elements: [sum.element, h("h2", {}, "Members"), members.element, away, taskPart, offsetPart, queuePart, left, changes.element],
+    elements: [sum.element, status, h("h2", {}, "Members"), members.element, away, taskPart, offsetPart, queuePart, left, changes.element],
     async update() {
       const g = await ask("group", { id });
       changes.show(g.denied);
@@ -465,6 +469,7 @@ function groupView(given) {
       sum.update([g]); members.update(g.member_list); offsets.update(g.offset_list);
       tasks.update(g.type === "streams" ? g.member_list : []); queues.update(g.queue_list ?? []);
       taskPart.hidden = g.type !== "streams"; queuePart.hidden = g.type !== "share"; offsetPart.hidden = g.type === "share";
+      setText(status, visible(g.status ?? "")); status.hidden = !g.status;
       setText(away, g.members_left ? whole(g.members_left) + " more are not shown." : "");
       setText(left, g.offsets_left ? whole(g.offsets_left) + " more are not shown." : "");
     },

@@ -164,7 +164,7 @@ func (c *Coordinator) consumerFor(req *kmsg.ConsumerGroupHeartbeatRequest) (*con
 	}
 	old := c.classic(req.Group)
 	if old == nil || old.protocolType != consumer.ProtocolType || !options.Config.CanUpgrade(len(old.members)) {
-		return nil, c.notFound(req.Group, typeConsumer)
+		return nil, c.occupied(req.Group, typeConsumer)
 	}
 	rules, err := consumer.FromClassic(req.Group, options, old.described(), c.rulesTime())
 	if err != nil {

@@ -7,7 +7,7 @@ const (
 	typeClassic  = "classic"
 	typeConsumer = "consumer"
 	TypeShare    = "share"
-	typeStreams  = "streams"
+	TypeStreams  = "streams"
 )
 
 // kinds lists the kinds of managed groups: those whose assignment the coordinator computes. Their rules are a package each,

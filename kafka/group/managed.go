@@ -1,6 +1,7 @@
 package group
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -115,6 +116,16 @@ func (c *Coordinator) notFound(id, wanted string) error {
 		return refusalOf(kerr.GroupIDNotFound, "Group "+id+" not found.")
 	}
 	return refusalOf(kerr.GroupIDNotFound, "Group "+id+" is not a "+wanted+" group.")
+}
+
+// occupied is notFound for a member that cannot join because a group of another type has the id. It says what frees the id.
+func (c *Coordinator) occupied(id, wanted string) error {
+	s := c.groups[id].summary()
+	remedy := fmt.Sprintf("that still has members (%d). Stop them and wait until it is Empty: a member that does not leave stays for its session timeout.", s.Members)
+	if s.Type == TypeShare || wanted == TypeShare {
+		remedy = "and keeps its id until it is deleted. Use another group id."
+	}
+	return refusalOf(kerr.GroupIDNotFound, fmt.Sprintf("Group %s is not a %s group. It is a %s group %s", id, wanted, s.Type, remedy))
 }
 
 // admit returns why a heartbeat cannot go to the rules of its group. fits is what hasRoom says of its member.

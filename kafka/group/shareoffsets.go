@@ -1,6 +1,8 @@
 package group
 
 import (
+	"strings"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"millrace/engine/model"
@@ -88,7 +90,7 @@ func (c *Coordinator) onEmptyShare(now Now, id string, done func(error), change 
 	defer c.contain(id, lost)
 	g, err := c.share(id), error(nil)
 	switch {
-	case id == "":
+	case strings.TrimSpace(id) == "": // no member could join it
 		err = refusalOf(kerr.InvalidGroupID, "GroupId can't be empty.")
 	case g != nil && !g.IsEmpty():
 		err = refusalOf(kerr.NonEmptyGroup, "The group is not empty.")

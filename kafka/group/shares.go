@@ -149,8 +149,11 @@ func (c *Coordinator) shareFor(req *kmsg.ShareGroupHeartbeatRequest, client Clie
 		return nil, err
 	}
 	g, joins := c.share(req.GroupID), req.MemberEpoch == 0
-	if g == nil && (!joins || c.groups[req.GroupID] != nil) {
+	switch {
+	case g == nil && !joins:
 		return nil, c.notFound(req.GroupID, TypeShare)
+	case g == nil && c.groups[req.GroupID] != nil:
+		return nil, c.occupied(req.GroupID, TypeShare)
 	}
 	if err := c.admit(req.GroupID, joins, c.fitsShare(g, req, client)); err != nil || g != nil {
 		return g, err

@@ -18,7 +18,7 @@ type streamsGroup struct {
 
 func streamsKind() kind {
 	return kind{
-		name: typeStreams, change: kindStreams, states: streams.Phases(),
+		name: TypeStreams, change: kindStreams, states: streams.Phases(),
 		parse:    parserOf(streams.ParseChange),
 		newState: func() durable { return durableOf[streams.Change]{&streams.State{}} },
 		end:      streams.DeleteGroup{},
@@ -84,8 +84,12 @@ func (c *Coordinator) StreamsHeartbeat(now Now, r *streams.Request, reply Reply,
 	defer c.contain(r.Group, func() { refuse(notCoordinator()) })
 	old, g := c.groups[r.Group], groupAs[*streamsGroup](c, r.Group)
 	if g == nil {
-		if !r.Joins() || old != nil && !old.yields() {
-			refuse(c.notFound(r.Group, typeStreams))
+		switch {
+		case !r.Joins():
+			refuse(c.notFound(r.Group, TypeStreams))
+			return
+		case old != nil && !old.yields():
+			refuse(c.occupied(r.Group, TypeStreams))
 			return
 		}
 		g = c.newStreams(r.Group, &streams.State{})
@@ -128,16 +132,25 @@ func (c *Coordinator) StreamsDescribe(id string) (out kmsg.StreamsGroupDescribeR
 	case id == "":
 		out.ErrorCode = kerr.InvalidGroupID.Code
 	default:
-		out.ErrorCode, out.ErrorMessage = errorFields(c.notFound(id, typeStreams))
+		out.ErrorCode, out.ErrorMessage = errorFields(c.notFound(id, TypeStreams))
 	}
 	return out
 }
 
-func (g *streamsGroup) summary() Summary {
-	return Summary{g.group, typeStreams, g.Phase(), g.MemberCount()}
+// StreamsObstacle returns why a streams group is NotReady. For any other group it is zero.
+func (c *Coordinator) StreamsObstacle(id string) streams.Obstacle {
+	defer c.contain(id, nil)
+	if g := groupAs[*streamsGroup](c, id); g != nil {
+		return g.Obstacle()
+	}
+	return streams.Obstacle{}
 }
 
-func (g *streamsGroup) protocolName() string { return typeStreams }
+func (g *streamsGroup) summary() Summary {
+	return Summary{g.group, TypeStreams, g.Phase(), g.MemberCount()}
+}
+
+func (g *streamsGroup) protocolName() string { return TypeStreams }
 
 func (g *streamsGroup) memberViews() (list []Member) {
 	for _, m := range g.Describe().Members {

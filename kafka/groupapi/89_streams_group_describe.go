@@ -13,12 +13,27 @@ import (
 
 // StreamsGroupDescribe (89), versions 0 to 1 (KIP-1071; v1 the assignor, and descriptions of topologies, which are not stored).
 
+// StreamsStatusTag is a tagged field of StreamsGroupDescribe that only millrace knows. In the request it is empty and asks for
+// statuses; in a group of the response it holds the text of why that is NotReady.
+const StreamsStatusTag = 0x4D52
+
+// StreamsStatus returns the field of that tag, if it is there.
+func StreamsStatus(tags *kmsg.Tags) (text string, found bool) {
+	tags.Each(func(tag uint32, value []byte) {
+		if tag == StreamsStatusTag {
+			text, found = string(value), true
+		}
+	})
+	return text, found
+}
+
 // StreamsGroupDescribe shows streams groups with their topologies and members.
 func (s *Service) StreamsGroupDescribe(r *call.Request) {
 	const descriptionNotStored = 1
 	req := r.Body.(*kmsg.StreamsGroupDescribeRequest)
 	resp := req.ResponseKind().(*kmsg.StreamsGroupDescribeResponse)
 	resp.Groups = slices.Grow(resp.Groups, len(req.Groups))
+	_, withStatus := StreamsStatus(&req.UnknownTags)
 	s.each(req.Groups, func(c *group.Coordinator, id string) {
 		out := kmsg.NewStreamsGroupDescribeResponseGroup()
 		out.Group, out.ErrorCode = id, errcode.NotCoordinator
@@ -30,6 +45,9 @@ func (s *Service) StreamsGroupDescribe(r *call.Request) {
 			} else {
 				out = described
 			}
+		}
+		if withStatus && out.ErrorCode == errcode.None {
+			out.UnknownTags.Set(StreamsStatusTag, []byte(c.StreamsObstacle(id).String()))
 		}
 		if req.IncludeAuthorizedOperations && out.ErrorCode == errcode.None {
 			out.AuthorizedOperations = call.Operations(r.Session.Rights(), acl.Group, id)

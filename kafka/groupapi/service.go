@@ -58,6 +58,7 @@ func Start(ctx context.Context, o Options) *Service {
 		topicWatermarksQuery.Answer(o.Node.RPC, s.watermarksOf)
 		answerView(s, summariesQuery, summariesOf)
 		answerView(s, membersQuery, (*group.Coordinator).Members)
+		answerView(s, obstacleQuery, (*group.Coordinator).StreamsObstacle)
 		answerView(s, transactionsQuery, unfinishedOf)
 	} else {
 		s.tenure = s.running

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"millrace/kafka/group"
+	"millrace/kafka/group/streams"
 	"millrace/kafka/txn"
 	"millrace/node/rpc"
 )
@@ -16,6 +17,7 @@ import (
 const (
 	summariesQuery = "group summaries"
 	membersQuery   = "group members"
+	obstacleQuery  = "group obstacle"
 
 	// viewWait bounds the wait for another node, so that the admin page works while one is frozen.
 	viewWait = 150 * time.Millisecond
@@ -104,4 +106,10 @@ func (s *Service) GroupMembers(id string) []group.Member {
 	list, _ := show(s, membersQuery, (*group.Coordinator).Members, id)
 	slices.SortFunc(list, func(a, b group.Member) int { return strings.Compare(a.ID, b.ID) })
 	return list
+}
+
+// StreamsObstacle returns why a streams group is NotReady, from the same source as GroupSummaries.
+func (s *Service) StreamsObstacle(id string) streams.Obstacle {
+	obstacle, _ := show(s, obstacleQuery, (*group.Coordinator).StreamsObstacle, id)
+	return obstacle
 }

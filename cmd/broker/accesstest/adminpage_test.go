@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"millrace/access/scram"
 	"millrace/cmd/admin"
 	"millrace/cmd/broker/brokertest"
@@ -200,6 +202,33 @@ func TestAdminSumsLeaveOutHiddenTopics(t *testing.T) {
 	f.wantWeb(alice, "GET /api/mqtt", `200.*"filters_hidden":true`)
 	f.only("describe cluster", "read topic mqtt.sessions")
 	f.wantWeb(alice, "GET /api/mqtt", `200.*"filters_hidden":false`)
+}
+
+func TestAdminLeavesOutHiddenTopicsOfShareGroups(t *testing.T) {
+	f := start(t)
+	for _, name := range []string{"t", "hidden"} {
+		f.root.MustProduce(f.topic(name), 0, brokertest.BatchOf("job"))
+		f.equal(f.root.AlterShareOffset("g", name, 0, 0), 0)
+	}
+	join := &kmsg.ShareGroupHeartbeatRequest{GroupID: "g", MemberID: "m", SubscribedTopicNames: []string{"t", "hidden"}}
+	f.codes(f.root.Request(join, 1), 0)
+	alice, root := basic("alice"), basic("admin")
+	f.only("describe topic t", "describe group g")
+	f.awaitWeb(root, "GET /api/groups", `200.*"offsets":2,"lag":2,`)
+	f.wantWeb(root, "GET /api/group?id=g", `200.*"assigned":.*"hidden".*"queue_list":.*"hidden"`)
+	for _, line := range []string{"GET /api/groups", "GET /api/group?id=g"} {
+		f.equal(strings.Contains(f.wantWeb(alice, line, `200.*"offsets":1,"lag":1,`), "hidden"), false)
+	}
+	f.wantWeb(alice, "GET /api/group?id=g", `200.*"assigned":\[{"topic":"t".*"queue_list":\[{"topic":"t"`)
+}
+
+func TestAdminStatusOfStreamsGroupsNamesNoHiddenTopic(t *testing.T) {
+	f := start(t)
+	f.topic("t")
+	f.equal(f.root.NewThread("g", "t", kmsg.TopicInfo{Topic: "hidden", ReplicationFactor: 5}).Beat(), "0 active, 0 standby, status 3")
+	f.only("describe topic t", "describe group g")
+	f.wantWeb(basic("admin"), "GET /api/group?id=g", `200.*"status":"MISSING_INTERNAL_TOPICS: .*Creating hidden failed with INVALID_REPLICATION_FACTOR`)
+	f.wantWeb(basic("alice"), "GET /api/group?id=g", `200.*"status":"MISSING_INTERNAL_TOPICS",`)
 }
 
 func TestAdminLeavesOutHiddenTransactions(t *testing.T) {

@@ -64,7 +64,13 @@ func TestAlertsOfQueues(t *testing.T) {
 func TestPageShowsTasksOfStreamsGroups(t *testing.T) {
 	browser := startChromium(t)
 	b := startWithPage(t, bt.StreamsSettings())
-	bt.SettleThreads("2 active, 0 standby", bt.Dial(t, b.Addr).NewThread("count", b.NewTopic(t, 2, nil).Name))
+	thread := bt.Dial(t, b.Addr).NewThread("count", "words")
+	thread.Beat()
 	browser.show("http://"+b.AdminAddr+"/#/group?id=count", 1280, 1000, "light")
+	const status = "document.getElementById('group-status')"
+	browser.await("the status", status+"?.hidden === false && "+status+".innerText === 'MISSING_SOURCE_TOPICS: Source topics words are missing.'")
+	b.CreateTopic(t, "words", 2, nil)
+	bt.SettleThreads("2 active, 0 standby", thread)
+	browser.await("no status", status+".hidden")
 	browser.await("the tasks", `document.querySelector('td[data-label="Active"]')?.innerText === '0_0, 0_1'`)
 }

@@ -34,6 +34,41 @@ func (g *Group) Describe() kmsg.StreamsGroupDescribeResponseGroup {
 	return d
 }
 
+// Obstacle is why a group is NotReady, as its members are told.
+type Obstacle struct {
+	Status string   // as KIP-1071 names it
+	Detail string   // sentences
+	Topics []string // of the topology: those that Detail may name
+}
+
+// String returns status and detail, or "" if there is no obstacle.
+func (o Obstacle) String() string {
+	if o.Detail == "" {
+		return o.Status
+	}
+	return o.Status + ": " + o.Detail
+}
+
+// Obstacle is zero unless the group is NotReady.
+func (g *Group) Obstacle() Obstacle {
+	if g.Phase() != phaseNotReady {
+		return Obstacle{}
+	}
+	names := map[int8]string{statusMissingSources: "MISSING_SOURCE_TOPICS", statusWrongPartitions: "INCORRECTLY_PARTITIONED_TOPICS",
+		statusMissingInternals: "MISSING_INTERNAL_TOPICS"}
+	s := g.obstacle()
+	return Obstacle{names[s.StatusCode], s.StatusDetail, g.state.topology.Topics()}
+}
+
+// obstacle is that of the layout, with the reason why internal topics could not be created.
+func (g *Group) obstacle() *status {
+	s := g.layout().obstacle
+	if s != nil && s.StatusCode == statusMissingInternals && g.failure != "" {
+		return newStatus(s.StatusCode, "%s %s", s.StatusDetail, g.failure)
+	}
+	return s
+}
+
 // counted returns internal topics with the partition counts that are derived for them.
 func (g *Group) counted(topics []kmsg.TopicInfo) []kmsg.TopicInfo {
 	topics = slices.Clone(topics)

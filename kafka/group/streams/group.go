@@ -27,6 +27,7 @@ type Group struct {
 	offsets      map[string]taskOffsets // by member
 	delayedUntil time.Time              // the first assignment waits for more members
 	derived      *layout                // nil: to be derived again
+	failure      string                 // of the last attempt to create internal topics
 	endpoints    *endpoints             // nil: to be collected again
 	outcome      Outcome                // of the operation under way
 }

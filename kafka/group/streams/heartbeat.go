@@ -54,7 +54,7 @@ func (g *Group) Heartbeat(now time.Time, r *Request) (*kmsg.StreamsGroupHeartbea
 	if g.IsEmpty() {
 		g.begin(r, now)
 	}
-	g.derived = l
+	g.derived, g.failure = l, r.Failure
 	rebalance := g.put(m, replaced, said)
 	g.offsets[m.MemberID] = offsets
 	g.noteShutdown(r)
@@ -192,12 +192,9 @@ func (g *Group) put(m, replaced *Member, said Metadata) (rebalance bool) {
 // fill completes a reply. before is what the member was assigned when the request came.
 func (g *Group) fill(resp *kmsg.StreamsGroupHeartbeatResponse, r *Request, before owned, now time.Time) {
 	m, interval := g.state.members[r.MemberID], g.opts.Config.HeartbeatInterval
-	switch obstacle := g.layout().obstacle; {
+	switch obstacle := g.obstacle(); {
 	case obstacle != nil:
 		resp.Status = append(resp.Status, *obstacle)
-		if obstacle.StatusCode == statusMissingInternals && r.Failure != "" {
-			resp.Status[0].StatusDetail += " " + r.Failure
-		}
 	case now.Before(g.delayedUntil):
 		resp.Status = append(resp.Status, *newStatus(statusDelayed, "Assignment delayed due to the configured initial rebalance delay."))
 		fallthrough
