@@ -160,6 +160,15 @@ func describeConfigs(ctx context.Context, client kmsg.Requestor, owner configOwn
 	return entries, nil
 }
 
+// configValue returns one config, or "" and why it is not known.
+func (s *session) configValue(ctx context.Context, kind kmsg.ConfigResourceType, owner, name string) (string, error) {
+	entries, err := describeConfigs(ctx, s.raw, configOwner{kind, owner, owner}, []string{name}, false)
+	if err != nil {
+		return "", err
+	}
+	return deref(entries[0].Value), nil
+}
+
 // explain names the owner in an error of a broker.
 func (o configOwner) explain(err error, message *string) error {
 	if o.kind == kmsg.ConfigResourceTypeTopic {
@@ -251,6 +260,7 @@ func (a *App) configAlterCommand(cmd *cobra.Command, what string, parse func(str
 				done = "would change"
 			}
 			_, err = escape.Fprintf(a.Out, "%s %s of %s\n", done, count(int64(len(resource.Configs)), "config"), owner.text)
+			a.warnOfDeadLetterTopic(ctx, s, &resource)
 			return err
 		})
 	}

@@ -35,6 +35,8 @@ type consumeFlags struct {
 	keySeparator string
 	quiet        bool
 	registry     registryFlags
+
+	topicID kadm.TopicID // as bounds has found it
 }
 
 func (a *App) consumeCommand() *cobra.Command {
@@ -52,7 +54,8 @@ With --group the records are those of the partitions that the group gives this m
 committed, or else where --from says, and commits what it has printed. Without --follow it ends when what it owns is read.
 
 With --share the topic is a work queue: each record goes to one member of the share group, and is acknowledged once it is
-printed. Without --follow it ends when the group has finished what the topic has at the start.
+printed. Without --follow it ends when the group has finished what the topic has at the start. --format json adds delivery_count.
+--acknowledge release takes one batch of each partition. That is no mere look: it counts as a delivery of those records.
 
 With --schema-registry, keys and values in Confluent's wire format (Avro, Protobuf, JSON Schema) are printed as JSON:
 in their place with --format lines, and beside them in key_decoded and value_decoded with --format json. One that
@@ -252,7 +255,7 @@ func (a *App) noteHoldUps(ctx context.Context, adm *session, topic string, f *co
 }
 
 func (a *App) newConsumption(topic string, client *kgo.Client, f *consumeFlags, starts, ends map[int32]int64) *consumption {
-	c := &consumption{topic: topic, client: client, ends: ends, follow: f.follow, committed: f.committed, left: f.count,
+	c := &consumption{topic: topic, topicID: f.topicID, idChecked: time.Now(), client: client, ends: ends, follow: f.follow, committed: f.committed, left: f.count,
 		patience: newPatience(topic, f.client.timeout, starts), out: bufio.NewWriterSize(a.Out, 1<<16)}
 	c.decoder = &recordDecoder{registry: f.registry.client, warnings: a.Err, warned: map[int32]bool{}}
 	c.write = c.writeLine(f.keySeparator, a.OutTerminal)
@@ -284,6 +287,7 @@ func (f *consumeFlags) bounds(ctx context.Context, adm *session, topic string, f
 	if d.Err != nil {
 		return nil, nil, explain(topic, d.Err)
 	}
+	f.topicID = d.ID
 	for _, p := range f.partitions {
 		if _, ok := d.Partitions[p]; !ok {
 			return nil, nil, fmt.Errorf("topic %s has no partition %d: it has %s, numbered from 0", topic, p, count(int64(len(d.Partitions)), "partition"))
@@ -342,6 +346,8 @@ func (s start) resolve(low, high int64, timed kadm.ListedOffset) int64 {
 // consumption is one run of consume.
 type consumption struct {
 	topic     string
+	topicID   kadm.TopicID
+	idChecked time.Time
 	client    *kgo.Client
 	member    *membership     // nil: without a group
 	ends      map[int32]int64 // partitions that are not read to their end yet
@@ -399,6 +405,9 @@ func (c *consumption) run(ctx context.Context) error {
 		if err := c.fault(fetches); err != nil {
 			return err
 		}
+		if err := c.checkTopicID(ctx, fetches); err != nil {
+			return err
+		}
 	}
 }
 
@@ -407,6 +416,22 @@ func (c *consumption) interrupted() error {
 		return nil // an interrupt is how following ends
 	}
 	return errors.New("interrupted before the end")
+}
+
+// checkTopicID fails if the topic was deleted and created again: the client would wait for the old one for ever.
+func (c *consumption) checkTopicID(ctx context.Context, fetches kgo.Fetches) error {
+	const interval = 5 * time.Second
+	if fetches.NumRecords() > 0 || time.Since(c.idChecked) < interval || c.topicID == (kadm.TopicID{}) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*pollInterval)
+	defer cancel()
+	topics, _ := kadm.NewClient(c.client).ListTopics(ctx, c.topic) // reading reports what fails
+	c.idChecked = time.Now()
+	if t, ok := topics[c.topic]; ok && t.Err == nil && t.ID != c.topicID {
+		return fmt.Errorf("topic %s was deleted and created again: run the command again to read the new one", c.topic)
+	}
+	return nil
 }
 
 // fault returns the first error that a retry does not heal, or has not healed for too long.

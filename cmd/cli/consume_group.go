@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -175,6 +177,20 @@ func (a *App) consumeInGroup(parent context.Context, topic string, f *consumeFla
 	defer cancel()
 	if commitErr := m.commit(last, client); err == nil {
 		err = commitErr
+	}
+	return explainOtherKind(last, f.client.session(client), f.group.id, err)
+}
+
+// explainOtherKind replaces the refusal to join a share or streams group by what to do instead.
+func explainOtherKind(ctx context.Context, adm *session, group string, err error) error {
+	if !errors.Is(err, kerr.InconsistentGroupProtocol) && !errors.Is(err, kerr.GroupIDNotFound) {
+		return err
+	}
+	switch view, _ := viewGroup(ctx, adm, group); view.Type {
+	case typeShare:
+		return fmt.Errorf("group %s is a share group: read it with --share, or give --group another name", view.Group)
+	case typeStreams:
+		return fmt.Errorf("group %s is a streams group with members: stop them and wait until it is Empty, or give --group another name", view.Group)
 	}
 	return err
 }

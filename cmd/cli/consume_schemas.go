@@ -69,6 +69,7 @@ func (d *recordDecoder) text(ctx context.Context, r *kgo.Record, raw []byte) []b
 
 func (d *recordDecoder) jsonRecord(ctx context.Context, r *kgo.Record) jsonRecord {
 	j := newJSONRecord(r)
+	j.DeliveryCount = r.DeliveryCount()
 	j.KeySchemaID, j.KeyDecoded, j.KeyError = d.fields(ctx, r.Key)
 	j.ValueSchemaID, j.ValueDecoded, j.ValueError = d.fields(ctx, r.Value)
 	return j

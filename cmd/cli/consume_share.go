@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -28,7 +30,7 @@ type shareFlags struct {
 
 func (f *shareFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.id, "share", "", "take records from the queue of this share `GROUP`, and acknowledge what was printed")
-	cmd.Flags().StringVar(&f.acknowledge, "acknowledge", "accept", "with --share: accept, release (it comes again) or reject (it becomes a dead letter)")
+	cmd.Flags().StringVar(&f.acknowledge, "acknowledge", "accept", "with --share: accept, release (it comes again, but has used a delivery) or reject (it becomes a dead letter)")
 }
 
 func (f *shareFlags) check(cmd *cobra.Command) error {
@@ -43,6 +45,9 @@ func (f *shareFlags) check(cmd *cobra.Command) error {
 	}
 	if f.status = map[string]kgo.AckStatus{"accept": kgo.AckAccept, "release": kgo.AckRelease, "reject": kgo.AckReject}[f.acknowledge]; f.status == 0 {
 		return usagef("--acknowledge %q is none of accept, release, reject", f.acknowledge)
+	}
+	if follow, _ := cmd.Flags().GetBool("follow"); follow && f.status == kgo.AckRelease {
+		return usagef("--follow cannot be given with --acknowledge release: the same records would come until their deliveries are used up")
 	}
 	const start, isolation = "the group's config share.auto.offset.reset and `millrace group reset-offsets` say where it begins",
 		"the group's config share.isolation.level says that"
@@ -63,6 +68,11 @@ type sharing struct {
 	timeout  time.Duration
 	answered time.Time             // when the leaders of all unfinished partitions last told how far the group is
 	refused  atomic.Pointer[error] // an acknowledgement; set by the client
+
+	notes                     io.Writer
+	taken                     int64     // records
+	lastTaken                 time.Time // or the start
+	toldOfWait, toldOfLetters bool
 }
 
 func (a *App) consumeShared(parent context.Context, topic string, f *consumeFlags) error {
@@ -73,7 +83,11 @@ func (a *App) consumeShared(parent context.Context, topic string, f *consumeFlag
 		return err
 	}
 	defer lookup.Close()
-	s := &sharing{flags: &f.share, adm: f.client.session(lookup), timeout: max(f.client.timeout, time.Second), answered: time.Now()}
+	s := &sharing{flags: &f.share, adm: f.client.session(lookup), timeout: max(f.client.timeout, time.Second), answered: time.Now(),
+		notes: a.Err, lastTaken: time.Now()}
+	if f.quiet {
+		s.notes = io.Discard
+	}
 	starts, ends, err := f.bounds(ctx, s.adm, topic, start{})
 	if err != nil {
 		return err
@@ -81,8 +95,8 @@ func (a *App) consumeShared(parent context.Context, topic string, f *consumeFlag
 	maps.DeleteFunc(ends, func(p int32, end int64) bool { return starts[p] >= end })
 	switch view, err := viewGroup(ctx, s.adm, f.share.id); {
 	case errors.Is(err, kerr.GroupIDNotFound):
-		if !f.quiet && len(ends) > 0 && beginsAtLatest(ctx, s.adm, f.share.id) {
-			escape.Fprintf(a.Err, "millrace: share group %s is new and gets only records that come from now on; share.auto.offset.reset=earliest, set before its first use, gives a group all\n", escape.Label(f.share.id))
+		if reset, _ := s.adm.configValue(ctx, kmsg.ConfigResourceTypeGroupConfig, f.share.id, "share.auto.offset.reset"); reset == "latest" && len(ends) > 0 {
+			s.notef("is new and gets only records that come from now on; share.auto.offset.reset=earliest, set before its first use, gives a group all")
 		}
 	case err == nil && view.Type != typeShare:
 		return fmt.Errorf("group %s is a %s group: read it with --group, or give --share another name", view.Group, view.Type)
@@ -104,25 +118,22 @@ func (a *App) consumeShared(parent context.Context, topic string, f *consumeFlag
 	}
 	defer client.Close()
 	s.consumption = a.newConsumption(topic, client, f, starts, ends)
-	return a.print(ctx, s.consumption, f, s.run)
+	if err = a.print(ctx, s.consumption, f, s.run); err == nil && s.taken > 0 {
+		s.noteOutcome(ctx)
+	}
+	return err
 }
 
-// beginsAtLatest assumes the default where the group's config cannot be read.
-func beginsAtLatest(ctx context.Context, adm *session, group string) bool {
-	resp, err := adm.Request(ctx, &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{
-		{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group, ConfigNames: []string{"share.auto.offset.reset"}}}})
-	if err == nil {
-		for _, r := range resp.(*kmsg.DescribeConfigsResponse).Resources {
-			if len(r.Configs) == 1 {
-				return deref(r.Configs[0].Value) == "latest"
-			}
-		}
+// explain names the topic or the group, whichever the error is about.
+func (s *sharing) explain(err error) error {
+	if errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return explain(s.topic, err)
 	}
-	return true
+	return explainGroup(s.flags.id, err)
 }
 
 func (s *sharing) run(ctx context.Context) error {
-	for looked := time.Now(); ; {
+	for looked, lettersOpen := time.Now(), false; ; {
 		poll, cancel := context.WithTimeout(ctx, pollInterval)
 		fetches := s.client.PollRecords(poll, int(min(s.left, shareBatchMax)))
 		cancel()
@@ -140,15 +151,23 @@ func (s *sharing) run(ctx context.Context) error {
 		}
 		for _, e := range fetches.Errors() {
 			if !errors.Is(e.Err, context.DeadlineExceeded) && !kerr.IsRetriable(e.Err) {
-				return explainGroup(s.flags.id, e.Err)
+				return s.explain(e.Err)
 			}
 		}
-		if !s.follow && time.Since(looked) >= pollInterval {
+		if err := s.checkTopicID(ctx, fetches); err != nil {
+			return err
+		}
+		if time.Since(looked) < pollInterval {
+			continue
+		}
+		if !s.follow {
 			if done, err := s.drained(ctx); done || err != nil {
 				return err
 			}
-			looked = time.Now()
+		} else if s.flags.status == kgo.AckReject && (lettersOpen || s.lastTaken.After(looked)) {
+			lettersOpen = s.noteLetters(ctx)
 		}
+		looked = time.Now()
 	}
 }
 
@@ -168,6 +187,10 @@ func (s *sharing) deliver(ctx context.Context, records []*kgo.Record) (err error
 		s.client.MarkAcks(kgo.AckRelease)
 		return err
 	}
+	s.taken, s.lastTaken = s.taken+int64(len(records)), time.Now()
+	if s.flags.status == kgo.AckRelease {
+		s.finishPartitions(records)
+	}
 	s.client.MarkAcks(s.flags.status)
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
@@ -180,6 +203,17 @@ func (s *sharing) deliver(ctx context.Context, records []*kgo.Record) (err error
 		return fmt.Errorf("acknowledge in group %s: %w; what was printed last comes again", escape.Label(s.flags.id), err)
 	}
 	return nil
+}
+
+// finishPartitions stops reading where records are about to be released. They would be the next to come, again and again up to their
+// delivery limit.
+func (s *sharing) finishPartitions(records []*kgo.Record) {
+	partitions := map[int32]bool{}
+	for _, r := range records {
+		partitions[r.Partition] = true
+		delete(s.ends, r.Partition)
+	}
+	s.client.PauseFetchPartitions(map[string][]int32{s.topic: slices.Collect(maps.Keys(partitions))})
 }
 
 // mayComeAgain reports whether an acknowledgement failed only because the lock or the leader was lost, which a queue takes in its stride.
@@ -203,12 +237,13 @@ func (s *sharing) drained(ctx context.Context) (bool, error) {
 			if time.Since(s.answered) > s.timeout {
 				err = fmt.Errorf("%s:%d: %s", r.Topic, r.Partition, r.Queue.Problem)
 			}
-			return false, explainGroup(s.flags.id, err)
+			return false, s.explain(err)
 		}
 		if r.Current != nil && *r.Current >= end || r.Lag != nil && (*r.Lag == 0 || r.Queue != nil && *r.Lag <= r.Queue.DeadLetters) {
 			delete(s.ends, r.Partition)
 		}
 	}
 	s.answered = time.Now()
-	return joined && len(s.ends) == 0, explainGroup(s.flags.id, err)
+	s.noteWait(rows)
+	return joined && len(s.ends) == 0, s.explain(err)
 }

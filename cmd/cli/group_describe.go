@@ -76,6 +76,11 @@ are those of the record at START.`,
 				default:
 					err = a.printGroupOffsets(&flags, descriptions)
 				}
+				for _, d := range descriptions {
+					if d.Status != "" && !asJSON {
+						escape.Fprintf(a.Err, "millrace: group %s is %s: %s\n", d.Group, d.State, d.Status)
+					}
+				}
 				if err == nil && failed {
 					err = errQuiet
 				}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/cmd/escape"
+	"millrace/kafka/groupapi"
 )
 
 // streamsMember is what a member of a streams group has beyond others. Tasks are named as in Kafka Streams: SUBTOPOLOGY_PARTITION.
@@ -25,7 +26,9 @@ func viewStreamsGroup(ctx context.Context, adm *session, name string) (groupView
 	if coordinator.Err != nil {
 		return groupView{}, coordinator.Err
 	}
-	resp, err := (&kmsg.StreamsGroupDescribeRequest{Groups: []string{name}}).RequestWith(ctx, adm.raw.Broker(int(coordinator.NodeID)))
+	req := &kmsg.StreamsGroupDescribeRequest{Groups: []string{name}}
+	req.UnknownTags.Set(groupapi.StreamsStatusTag, nil)
+	resp, err := req.RequestWith(ctx, adm.raw.Broker(int(coordinator.NodeID)))
 	if err != nil || len(resp.Groups) != 1 {
 		return groupView{}, kerr.GroupIDNotFound // the broker has no such groups
 	}
@@ -40,6 +43,7 @@ func viewStreamsGroup(ctx context.Context, adm *session, name string) (groupView
 	}
 	v := groupView{Group: escape.ID(name), Type: typeStreams, State: g.State, Assignor: deref(g.AssignorName), Epoch: &g.Epoch,
 		Coordinator: coordinator.NodeID, Members: []groupMember{}}
+	v.Status, _ = groupapi.StreamsStatus(&g.UnknownTags)
 	for _, m := range g.Members {
 		member := groupMember{ID: escape.ID(m.MemberID), InstanceID: escape.ID(deref(m.InstanceID)), ClientID: escape.ID(m.ClientID), Host: m.ClientHost,
 			Epoch: &m.MemberEpoch, Assigned: []topicPartition{},

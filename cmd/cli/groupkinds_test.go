@@ -44,7 +44,7 @@ func TestQueueFromTheCommandLine(t *testing.T) {
 	f(0, "workers 1 share simple Empty", "group describe workers --state")
 
 	f(0, "", "config set group workers errors.deadletterqueue.topic.name=dlq.jobs errors.deadletterqueue.copy.record.enable=true")
-	bt.Want(t, "rejected", len(f(0, "", "consume jobs --share workers --acknowledge reject")), len("c\nd\n"))
+	bt.Want(t, "rejected", len(f(0, "share group workers: dead letters wait: topic dlq.jobs does not exist", "consume jobs --share workers --acknowledge reject")), len("c\nd\n"))
 	doctor := func(wants string) {
 		t.Helper()
 		bt.Eventually(t, "doctor says "+wants, func() bool {
@@ -67,6 +67,13 @@ func TestQueueFromTheCommandLine(t *testing.T) {
 	f(0, "deleted workers", "group delete workers")
 	f(1, "there is no such group", "group describe workers")
 
+	for _, protocol := range []string{"classic", "consumer"} {
+		f(1, "is a share group: read it with --share", "consume jobs --group late --group-protocol "+protocol)
+	}
+	f(1, "INVALID_GROUP_ID", `group reset-offsets \x09 --share --topic jobs --to-offset 1 --execute`)
+	f(1, "get accepted and rejected records again; --force", "topic delete jobs __share_group_state")
+	f(0, "deleted", "topic delete __share_group_state --force")
+
 	f(0, "", "consume jobs --group plain")
 	f(1, "is a classic group", "consume jobs --share plain")
 	f(1, "is a classic group", "group reset-offsets plain --share --all-topics --to-latest")
@@ -77,6 +84,7 @@ func TestConsumeShareRefuses(t *testing.T) {
 	f := commandsAt(t, "127.0.0.1:1") // it does not get that far
 	f(2, "give --share", "consume jobs --acknowledge reject")
 	f(2, "none of accept", "consume jobs --share q --acknowledge renew")
+	f(2, "used up", "consume jobs --share q --acknowledge release --follow")
 	f(2, "is empty", "consume jobs --share=")
 	for _, flag := range []string{"--group g", "--partition 0", "--from start", "--read-committed"} {
 		f(2, "cannot be given with --share", "consume jobs --share q "+flag)
@@ -87,15 +95,21 @@ func TestGroupCommandsTakeStreamsGroups(t *testing.T) {
 	b := serve(t, t.TempDir(), "--set", "group.streams.initial.rebalance.delay.ms=0", "--set", "group.streams.assignment.interval.ms=0")
 	defer b.end(syscall.SIGTERM)
 	f := commandsAt(t, b.address)
+	thread := bt.Dial(t, b.address).NewThread("count", "words")
+	thread.Beat()
+	const status = "MISSING_SOURCE_TOPICS: Source topics words are missing."
+	f(0, "group count is NotReady: "+status, "group describe count")
+	f(0, "group count is NotReady: "+status, "group describe count --state")
+	f(0, status, "group describe count --json")
 	f(0, "", "topic create words --partitions 2")
 	f(0, "", "a\nb\n|produce words --partition 0")
-	thread := bt.Dial(t, b.address).NewThread("count", "words")
 	bt.SettleThreads("2 active, 0 standby", thread)
 	bt.Want(t, "commit", thread.Commit(bt.Topic{Name: "words"}, 1), bt.ErrNone)
 	f(0, "count Stable streams", "group list --type streams")
 	f(0, "count words 0 1 2 1 "+thread.ID, "group describe count")
 	f(0, "words:0,words:1 "+thread.ID+" 0_0,0_1 -", "group describe count --members")
 	f(1, "it has members", "group reset-offsets count --all-topics --to-earliest --execute")
+	f(1, "is a streams group with members", "consume words --group count")
 	thread.Leave()
 	f(0, "", "group reset-offsets count --all-topics --to-earliest --execute")
 	f(0, "count words 0 0 2 2 -", "group describe count")

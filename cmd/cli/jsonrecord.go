@@ -29,6 +29,8 @@ type jsonRecord struct {
 	ValueBase64   *string      `json:"value_base64,omitempty"`
 	Headers       []jsonHeader `json:"headers,omitempty"`
 
+	DeliveryCount int32 `json:"delivery_count,omitempty"` // from consume --share; produce reads over it
+
 	// From consume --schema-registry. produce reads over them.
 	KeySchemaID   int32           `json:"key_schema_id,omitempty"`
 	KeyDecoded    json.RawMessage `json:"key_decoded,omitempty"`

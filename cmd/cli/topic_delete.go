@@ -3,15 +3,20 @@ package cli
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"millrace/node"
 )
 
 func (a *App) topicDeleteCommand() *cobra.Command {
 	var (
 		flags    clientFlags
 		ifExists bool
+		force    bool
 		asJSON   bool
 	)
 	cmd := &cobra.Command{
@@ -20,6 +25,11 @@ func (a *App) topicDeleteCommand() *cobra.Command {
 		Args:  someTopics,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
+				if !force {
+					if err := protectShareState(ctx, adm, names); err != nil {
+						return err
+					}
+				}
 				deleted, err := adm.DeleteTopics(ctx, names...)
 				if err != nil {
 					return err
@@ -44,6 +54,20 @@ func (a *App) topicDeleteCommand() *cobra.Command {
 	}
 	flags.add(cmd)
 	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "a topic that is not there is no error")
+	cmd.Flags().BoolVar(&force, "force", false, "also delete "+node.ShareStateTopic+", and with it what share groups have acknowledged")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
+}
+
+// protectShareState refuses names that include the broker's topic of acknowledgements. A user's topic may have the same name.
+func protectShareState(ctx context.Context, adm *session, names []string) error {
+	if !slices.Contains(names, node.ShareStateTopic) {
+		return nil
+	}
+	topics, err := adm.ListTopicsWithInternal(ctx, node.ShareStateTopic)
+	if err != nil || !topics[node.ShareStateTopic].IsInternal {
+		return err
+	}
+	return fmt.Errorf("nothing was deleted: topic %s holds the acknowledgements and delivery counts of all share groups; without it they start over "+
+		"where they first began, and get accepted and rejected records again; --force deletes it all the same", node.ShareStateTopic)
 }

@@ -3,10 +3,8 @@ package delivery
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
 	"millrace/engine/model"
@@ -109,23 +107,18 @@ func (p *Partition) sendLetters(due []queue.Letter, c *config.Share) ([]queue.Le
 func (p *Partition) letterbox(c *config.Share) (to model.ShardID, bytesMax int, err error) {
 	n, name := p.service.o.Node, c.DeadLetterTopic
 	t := n.Image().TopicByName([]byte(name))
-	switch {
-	case !strings.HasPrefix(name, c.DeadLetterPrefix):
-		return to, 0, fmt.Errorf("the name %s does not begin with %s: change the group's %s", name, c.DeadLetterPrefix, config.DeadLetterTopic)
-	case t == nil:
-		return to, 0, fmt.Errorf("topic %s does not exist: create it with %s=true", name, config.TakesDeadLetters)
+	target := config.DeadLetterTarget{Name: name, Prefix: c.DeadLetterPrefix, Exists: t != nil}
+	if t != nil {
+		topic := n.Settings().Topic(t.Configs)
+		target.Consents, target.Compacted, bytesMax = topic.TakesDeadLetters, topic.CleanupCompact, topic.MessageBytesMax
 	}
-	topic := n.Settings().Topic(t.Configs)
-	switch err = n.CheckWritable(t); {
-	case err != nil:
-	case !topic.TakesDeadLetters:
-		err = errors.New("set " + config.TakesDeadLetters + "=true on it")
-	case topic.CleanupCompact:
-		err = errors.New("compaction would remove letters: set cleanup.policy=delete on it")
-	default:
-		return model.ShardID{Topic: t.ID, Partition: p.id.Partition % int32(len(t.Partitions))}, topic.MessageBytesMax, nil
+	if err := target.Check(); err != nil {
+		return to, 0, err
 	}
-	return to, 0, fmt.Errorf("topic %s takes no dead letters: %w", name, err)
+	if err := n.CheckWritable(t); err != nil {
+		return to, 0, fmt.Errorf("topic %s takes no dead letters: %w", name, err)
+	}
+	return model.ShardID{Topic: t.ID, Partition: p.id.Partition % int32(len(t.Partitions))}, bytesMax, nil
 }
 
 // letterBatch collects letters as flat records.

@@ -2,6 +2,7 @@ package config
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,6 +34,27 @@ type Share struct {
 	DeadLetterPrefix string // that its name must have; a dynamic setting of the broker
 	CopyRecord       bool   // errors.deadletterqueue.copy.record.enable
 	CopyHeaders      bool   // millrace.share.dlq.copy.headers
+}
+
+// DeadLetterTarget is what decides whether a topic can be a group's DeadLetterTopic.
+type DeadLetterTarget struct {
+	Name, Prefix                string // Prefix is the value of DeadLetterPrefix
+	Exists, Consents, Compacted bool   // Consents is the value of TakesDeadLetters
+}
+
+// Check returns why no letter can be written there, with the remedy.
+func (t DeadLetterTarget) Check() error {
+	switch {
+	case !strings.HasPrefix(t.Name, t.Prefix):
+		return fmt.Errorf("the name %s does not begin with %s: change the group's %s", t.Name, t.Prefix, DeadLetterTopic)
+	case !t.Exists:
+		return fmt.Errorf("topic %s does not exist: create it with %s=true", t.Name, TakesDeadLetters)
+	case !t.Consents:
+		return fmt.Errorf("topic %s takes no dead letters: set %s=true on it", t.Name, TakesDeadLetters)
+	case t.Compacted:
+		return fmt.Errorf("topic %s takes no dead letters: compaction would remove letters: set cleanup.policy=delete on it", t.Name)
+	}
+	return nil
 }
 
 // OffsetReset is where a share group begins in a partition that is new to it.

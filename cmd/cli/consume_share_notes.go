@@ -1,0 +1,67 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"millrace/cmd/escape"
+)
+
+// noteDelay is how long a queue may take before that is worth a word.
+const noteDelay = 2 * time.Second
+
+func (s *sharing) notef(format string, args ...any) {
+	escape.Fprintf(s.notes, "millrace: share group %s %s\n", escape.Label(s.flags.id), fmt.Sprintf(format, args...))
+}
+
+// noteWait tells once why nothing comes although records are unfinished.
+func (s *sharing) noteWait(rows []groupLagRow) {
+	if s.toldOfWait || time.Since(s.lastTaken) < noteDelay {
+		return
+	}
+	var retrying, locked int64
+	for _, r := range rows {
+		if _, unfinished := s.ends[r.Partition]; unfinished && r.Topic == s.topic && r.Queue != nil {
+			retrying, locked = retrying+r.Queue.Retrying, locked+r.Queue.Locked
+		}
+	}
+	if s.toldOfWait = retrying+locked > 0; s.toldOfWait {
+		s.notef("has %s awaiting a retry (see millrace.share.retry.backoff.ms) and %d with other members; waiting for them", count(retrying, "record"), locked)
+	}
+}
+
+// noteLetters tells once of dead letters that cannot be written. It reports whether there are any whose fate is open.
+func (s *sharing) noteLetters(ctx context.Context) (open bool) {
+	if s.toldOfLetters {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	rows, _ := s.adm.queues(ctx, s.flags.id) // the records are acknowledged all the same
+	if f, ok := deadLetterFinding(escape.Label(s.flags.id), rows); ok {
+		escape.Fprintf(s.notes, "millrace: share group %s: %s\n", escape.Label(s.flags.id), f.Says)
+		s.toldOfLetters = true
+		return false
+	}
+	for _, r := range rows {
+		open = open || r.Topic == s.topic && r.Queue != nil && r.Queue.DeadLetters > 0
+	}
+	return open
+}
+
+// noteOutcome tells at the end what has become of records that were not accepted.
+func (s *sharing) noteOutcome(ctx context.Context) {
+	switch s.flags.status {
+	case kgo.AckRelease:
+		s.notef("got %s back, one batch of each partition at most; that counts as a delivery, and a record is given up at share.delivery.count.limit",
+			count(s.taken, "record"))
+	case kgo.AckReject:
+		// The broker writes letters after it has confirmed the rejection.
+		for began := time.Now(); s.noteLetters(ctx) && time.Since(began) < s.timeout; {
+			time.Sleep(pollInterval / 10)
+		}
+	}
+}
