@@ -12,7 +12,7 @@ import (
 
 // transactor writes transactions at node 0, as the Kafka server does.
 type transactor struct {
-	submission
+	Submission
 	c         *testCluster
 	sequences map[int64]int32
 }

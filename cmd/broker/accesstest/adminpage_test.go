@@ -82,7 +82,7 @@ func (f *fixture) awaitAudit(words ...string) {
 var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /{$}": {"nothing", ""}, "GET /page.css": {"nothing", ""}, "GET /page.svg": {"nothing", ""},
 	"GET /page.js": {"nothing", ""}, "GET /cluster.js": {"nothing", ""}, "GET /session.js": {"nothing", ""},
-	"GET /records.js": {"nothing", ""}, "GET /reset.js": {"nothing", ""}, "GET /tier.js": {"nothing", ""},
+	"GET /records.js": {"nothing", ""}, "GET /reset.js": {"nothing", ""}, "GET /tier.js": {"nothing", ""}, "GET /mirror.js": {"nothing", ""},
 	"GET /transactions.js": {"nothing", ""}, "GET /mqtt.js": {"nothing", ""}, "GET /healthz": {"nothing", ""}, "GET /readyz": {"nothing", ""},
 
 	"POST /api/login":            {"nothing", ` {"user":"bob","password":"` + password + `"}`},

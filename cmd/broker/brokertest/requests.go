@@ -25,7 +25,7 @@ func Minimal(key, version int16, topic Topic) kmsg.Request {
 	case 3:
 		req = MetadataRequest(topic.Name)
 	case 76, 77, 78, 79, 90, 91, 92:
-		return minimalShareGroups(key, topic)
+		req = minimalShareGroups(key, topic)
 	case 8, 9, 10, 11, 12, 13, 14, 15, 16, 42, 47, 68, 69:
 		req = minimalGroups(key, version, topic)
 	case 88, 89, 93:
