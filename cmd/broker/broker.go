@@ -384,10 +384,10 @@ func (b *Broker) Close(ctx context.Context) error {
 	if wasReady && b.node.Leave(ctx) {
 		b.kafka.Linger(ctx)
 	}
-	if b.mirror != nil { // before Hide, which would wait for a promotion
+	b.giveUp()           // first: Hide waits for admin requests, which may wait for disk space
+	if b.mirror != nil { // or for a promotion
 		b.mirror.Close()
 	}
-	b.giveUp() // first: Hide waits for admin requests, which may wait for disk space
 	if b.admin != nil {
 		b.admin.Hide()
 	}

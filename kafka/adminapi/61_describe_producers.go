@@ -46,7 +46,11 @@ func (s *Service) producersOf(r *call.Request, topic string, partition int32) km
 		answer.ErrorCode = code
 		return answer
 	}
+	t := s.node.Image().TopicByID(shard.ID().Topic)
 	for _, p := range shard.Producers() {
+		if t != nil && t.Mirroring() {
+			p.TransactionStart = -1 // tools would take the source's transaction for a hanging one
+		}
 		a := kmsg.NewDescribeProducersResponseTopicPartitionActiveProducer()
 		a.ProducerID, a.ProducerEpoch = p.ID, int32(p.Epoch)
 		a.LastSequence, a.LastTimestamp = p.LastSequence, p.LastTimestamp

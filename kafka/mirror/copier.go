@@ -176,6 +176,10 @@ func (c *copier) reroute(ctx context.Context) {
 			p.route = r // or the source was restored to an earlier state, which the cursor has to see
 		}
 		failure := failures[id.Topic]
+		if err != nil && !errors.Is(err, errOtherCluster) && c.fetchers[p.route.broker] != nil {
+			failure = nil // the broker that was asked may be the only one that is down
+			c.staleRoutes.Store(true)
+		}
 		if failure == nil && p.route.broker < 0 {
 			failure = errors.New("it has no leader on the source")
 		}

@@ -148,8 +148,7 @@ func (s *source) layoutFrom(ctx context.Context, broker kmsg.Requestor, request 
 	case response.ClusterID == nil || *response.ClusterID == "":
 		return nil, errors.New("the source names no cluster id")
 	case s.ClusterID != "" && *response.ClusterID != s.ClusterID:
-		return nil, fmt.Errorf("cluster %s answers at the address of the source, which is cluster %s: nothing is copied until that is back",
-			*response.ClusterID, s.ClusterID)
+		return nil, fmt.Errorf("%w: its id is %s, and nothing is copied until %s is back", errOtherCluster, *response.ClusterID, s.ClusterID)
 	}
 	l := &layout{*response.ClusterID, response.Brokers, map[string]*kmsg.MetadataResponseTopic{}}
 	for i := range response.Topics {
@@ -161,8 +160,9 @@ func (s *source) layoutFrom(ctx context.Context, broker kmsg.Requestor, request 
 }
 
 var (
-	errDeleted = errors.New("the topic was deleted on the source")
-	errRemade  = errors.New("the topic was deleted and created again on the source")
+	errOtherCluster = errors.New("another cluster answers at the address of the source")
+	errDeleted      = errors.New("the topic was deleted on the source")
+	errRemade       = errors.New("the topic was deleted and created again on the source")
 )
 
 // origin returns the topic that t is a copy of.
