@@ -222,6 +222,11 @@ bench-full: build
 bench-cluster: build
 	CGO_ENABLED=0 $(GO) run ./bench/cluster $(ARGS)
 
+# The mirror beside MirrorMaker 2, both from one Apache Kafka. ARGS=-help lists the options.
+.PHONY: bench-mirror
+bench-mirror: build
+	CGO_ENABLED=0 $(GO) run ./bench/mirror $(ARGS)
+
 # The busiest goroutines and locks with GOMAXPROCS=16, whatever this host has. ARGS=-help lists the options.
 .PHONY: bench-contention
 bench-contention:
@@ -271,6 +276,18 @@ test-clients: build
 # The clients' own suites on three and five nodes; the results are the last section of docs/clients.md.
 test-clients-cluster: build
 	MILLRACE=$(CURDIR)/bin/millrace bench/clients/cluster.sh
+
+# The cases of the mirror from an Apache Kafka of each size in KAFKA_NODES, with Java, librdkafka and Kafka Streams too.
+KAFKA_NODES ?= 1 3
+MIRROR_KILLS ?= 100
+MIRROR_OUTAGE_SECONDS ?= 300
+.PHONY: test-mirror
+test-mirror:
+	bench/clients/setup/setup.sh java python
+	for nodes in $(KAFKA_NODES); do \
+		MILLRACE_TEST_KAFKA_NODES=$$nodes MILLRACE_TEST_KILLS=$(MIRROR_KILLS) MILLRACE_TEST_OUTAGE_SECONDS=$(MIRROR_OUTAGE_SECONDS) CGO_ENABLED=0 \
+			$(GO) test -count=1 -vet=off -timeout 2h -parallel 4 -v ./cmd/broker/mirrortest $(ARGS) || exit; \
+	done
 
 # Six clients by TLS, mutual TLS and each SASL mechanism, on one node and on three, and Apache Kafka's tools for users and ACLs.
 test-clients-secure: build

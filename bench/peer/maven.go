@@ -10,22 +10,26 @@ import (
 	"strings"
 )
 
-const log4jVersion = "2.25.3"
+const (
+	log4jVersion       = "2.25.3"
+	mirrorMakerVersion = "4.1.0"
+)
 
 // brought are jars that are brought from Maven Central.
 type brought struct {
 	name     string // of their directory in the user's cache
 	artifact string // of Apache Kafka; what it depends on comes with it
 	jar      string // by which it is known that they are there
+	version  string
 }
 
 // brokerJars are those of the broker, toolJars those of Kafka's own tools.
 func brokerJars() brought {
-	return brought{"apache-kafka-" + KafkaVersion, "kafka_" + scalaVersion, "kafka_" + scalaVersion + "-" + KafkaVersion + ".jar"}
+	return brought{"apache-kafka-" + KafkaVersion, "kafka_" + scalaVersion, "kafka_" + scalaVersion + "-" + KafkaVersion + ".jar", KafkaVersion}
 }
 
 func toolJars() brought {
-	return brought{"apache-kafka-tools-" + KafkaVersion, "kafka-tools", "kafka-tools-" + KafkaVersion + ".jar"}
+	return brought{"apache-kafka-tools-" + KafkaVersion, "kafka-tools", "kafka-tools-" + KafkaVersion + ".jar", KafkaVersion}
 }
 
 // have tells that the jars are in a directory.
@@ -41,7 +45,7 @@ func (b brought) mavenProject() string {
 	}
 	return `<project xmlns="http://maven.apache.org/POM/4.0.0"><modelVersion>4.0.0</modelVersion>
 <groupId>millrace</groupId><artifactId>bench</artifactId><version>1</version><packaging>pom</packaging><dependencies>
-` + dependency("org.apache.kafka", b.artifact, KafkaVersion) +
+` + dependency("org.apache.kafka", b.artifact, b.version) +
 		dependency("org.apache.logging.log4j", "log4j-api", log4jVersion) +
 		dependency("org.apache.logging.log4j", "log4j-core", log4jVersion) +
 		dependency("org.apache.logging.log4j", "log4j-slf4j-impl", log4jVersion) +
@@ -61,7 +65,7 @@ func (b brought) fetch(ctx context.Context, say func(string)) (string, error) {
 	}
 	maven, err := exec.LookPath("mvn")
 	if err != nil {
-		return "", fmt.Errorf("to bring Apache Kafka %s from Maven Central needs Maven, and there is no mvn: install it (on Debian: apt install maven), or %s", KafkaVersion, waysOut)
+		return "", fmt.Errorf("to bring Apache Kafka %s from Maven Central needs Maven, and there is no mvn: install it (on Debian: apt install maven), or %s", b.version, waysOut)
 	}
 	if err := os.MkdirAll(filepath.Dir(home), 0o755); err != nil {
 		return "", err
@@ -75,13 +79,13 @@ func (b brought) fetch(ctx context.Context, say func(string)) (string, error) {
 	if err := os.WriteFile(project, []byte(b.mavenProject()), 0o644); err != nil {
 		return "", err
 	}
-	say("bringing Apache Kafka " + KafkaVersion + " from Maven Central, once, into " + home)
+	say("bringing Apache Kafka " + b.version + " from Maven Central, once, into " + home)
 	cmd := exec.CommandContext(ctx, maven, "-B", "-q", "-f", project, "dependency:copy-dependencies", "-DincludeScope=runtime", "-DoutputDirectory="+jars)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		if ctx.Err() != nil {
 			return "", context.Cause(ctx)
 		}
-		return "", fmt.Errorf("bring Apache Kafka %s with Maven: %w\n%s\nWithout Maven Central: %s", KafkaVersion, err, endOf(out), waysOut)
+		return "", fmt.Errorf("bring Apache Kafka %s with Maven: %w\n%s\nWithout Maven Central: %s", b.version, err, endOf(out), waysOut)
 	}
 	if !b.have(jars) {
 		return "", fmt.Errorf("maven brought no %s; %s", b.jar, waysOut)
@@ -98,15 +102,25 @@ type JavaTools struct{ Java, ClassPath, Version string }
 // Tools returns Apache Kafka's tools of KafkaVersion, brought as Kafka brings the broker's jars, and with the same
 // complaints where that cannot be.
 func Tools(ctx context.Context, say func(string)) (*JavaTools, error) {
+	return toolJars().tools(ctx, say)
+}
+
+// MirrorMaker is Tools for MirrorMaker 2.
+func MirrorMaker(ctx context.Context, say func(string)) (*JavaTools, error) {
+	const artifact = "connect-mirror"
+	return brought{"apache-kafka-mirror-" + mirrorMakerVersion, artifact, artifact + "-" + mirrorMakerVersion + ".jar", mirrorMakerVersion}.tools(ctx, say)
+}
+
+func (b brought) tools(ctx context.Context, say func(string)) (*JavaTools, error) {
 	java, err := findJava(ctx)
 	if err != nil {
 		return nil, err
 	}
-	jars, err := toolJars().fetch(ctx, say)
+	jars, err := b.fetch(ctx, say)
 	if err != nil {
 		return nil, err
 	}
-	return &JavaTools{Java: java.path, ClassPath: filepath.Join(jars, "*"), Version: KafkaVersion}, nil
+	return &JavaTools{Java: java.path, ClassPath: filepath.Join(jars, "*"), Version: b.version}, nil
 }
 
 // ParseSettings refuses what is not KEY=VALUE, and what each start makes anew: a broker is never let loose on a directory

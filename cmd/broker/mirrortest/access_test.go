@@ -31,16 +31,27 @@ func guardedPair(t *testing.T) *pair {
 
 // securedSource has a listener with SCRAM and mutual TLS beside its plaintext one.
 func securedSource(t *testing.T, ca *certstest.CA) (src *side, secured string) {
-	addrs, err := bt.FreeAddrs(2)
+	addrs, err := bt.FreeAddrs(3)
 	must(t, err)
-	b := bt.Start(t, pairs(append(sourceSettings(), "listeners=PLAINTEXT://"+addrs[0]+",SASL_SSL://"+addrs[1], "sasl.enabled.mechanisms=SCRAM-SHA-512",
-		"ssl.keystore.type=PEM", "ssl.keystore.location="+ca.Keystore(ca.Server()), "ssl.truststore.type=PEM", "ssl.truststore.location="+ca.File,
-		"listener.name.sasl_ssl.ssl.client.auth=required")...))
-	return (&side{t: t, addrs: addrs[:1], brokers: []*bt.Broker{b}}).connect(), addrs[1]
+	listeners := "listeners=PLAINTEXT://" + addrs[0] + ",SASL_SSL://" + addrs[1]
+	settings := append(sourceSettings(), "sasl.enabled.mechanisms=SCRAM-SHA-512", "listener.name.sasl_ssl.ssl.client.auth=required",
+		"ssl.keystore.type=PEM", "ssl.keystore.location="+ca.Keystore(ca.Server()), "ssl.truststore.type=PEM", "ssl.truststore.location="+ca.File)
+	if src = (&side{t: t, addrs: addrs[:1]}); kafka == nil {
+		src.brokers = []*bt.Broker{bt.Start(t, pairs(append(settings, listeners)...))}
+		return src.connect(), addrs[1]
+	}
+	listeners += ",CONTROLLER://" + addrs[2]
+	src.processes, err = startKafka(t.Context(), t.TempDir(), 1, append(settings, listeners, "advertised."+listeners, "controller.quorum.bootstrap.servers="+addrs[2],
+		"listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SASL_SSL:SASL_SSL",
+		"listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;")...)
+	must(t, err)
+	t.Cleanup(src.killAll)
+	src.revive()
+	return src, addrs[1]
 }
 
 func TestX24TLSAndSASL(t *testing.T) {
-	ownSource(t)
+	parallel(t)
 	ca := certstest.New(t)
 	src, secured := securedSource(t, ca)
 	p, file := newPair(src, 1), filepath.Join(t.TempDir(), "source.properties")
@@ -60,7 +71,7 @@ func TestX24TLSAndSASL(t *testing.T) {
 	write("secret-wrong")
 	said := p.want(1, "SASL_AUTHENTICATION_FAILED", "start", secured, "--source-config", file)
 	write("secret-one")
-	p.want(1, "does not grant READ on these topics: "+hidden, "start", secured, "--source-config", file)
+	p.eventually(1, "does not grant READ on these topics: "+hidden, "start", secured, "--source-config", file)
 	p.want(0, "there is no mirror", "status")
 	p.want(0, "mirroring 1 topic", "start", secured, "--source-config", file, "--exclude", hidden)
 	p.same(name)

@@ -133,6 +133,7 @@ func TestX04Transactions(t *testing.T) {
 	must(t, equal(valuesOf(p.dst.read(name, 0, true)), "[committed]"))
 	p.dst.kill(0)
 	p.dst.revive()
+	must(t, millrace(t, "transaction", "find-hanging", "-b", p.dst.addrs[0]).Run())
 	time.Sleep(3500 * time.Millisecond) // nothing must happen
 	must(t, open.EndTransaction(p.src.ctx(), kgo.TryCommit))
 	await(t, "the marker", func() error { return equal(p.src.ends(name), "[7]") })

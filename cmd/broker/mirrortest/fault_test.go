@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -178,6 +179,39 @@ func TestX11SourceTopicDeleted(t *testing.T) {
 	p.want(0, ": ended", "status")
 }
 
+// Before Kafka 3.1 a Fetch names its topics, so nothing in a response tells that one was created again.
+func TestX11SourceWithoutFetchByID(t *testing.T) {
+	ownSource(t)
+	src, x := proxiedSource(t)
+	p := newPair(src, 1)
+	name, versions := p.topic("t", 1), bt.Dial(t, src.addrs[0]).Versions()
+	var capped atomic.Bool
+	x.onResponse.Store(new(func(frame []byte) {
+		for key, most := range map[kmsg.Key]byte{kmsg.Fetch: 12, kmsg.OffsetFetch: 7, kmsg.ListGroups: 4, kmsg.ListOffsets: 6} {
+			v := versions[key.Int16()]
+			if i := bytes.Index(frame, []byte{0, byte(key), 0, byte(v[0]), 0, byte(v[1]), 0, 0, byte(key + 1)}); i >= 0 { // in ApiVersions
+				frame[i+5] = most
+				capped.Store(capped.Load() || key == kmsg.Fetch)
+			}
+		}
+	}))
+	p.src.produce(name, 0, "old")
+	p.src.commit("g", name, 0, 1)
+	p.start()
+	p.same(name)
+	await(t, "the offset", func() error { return equal(p.dst.committed("g", name, 0), "1 m1") })
+	held, release := make(chan struct{}), make(chan struct{})
+	x.at(kmsg.Fetch, 1, func() { close(held); <-release })
+	<-held
+	_, err := p.src.admin.DeleteTopic(p.src.ctx(), name)
+	must(t, err, equal(capped.Load(), true))
+	p.src.connect().create(name, 1)
+	p.src.produce(name, 0, "new", "newer")
+	close(release)
+	p.awaitStates("stopped")
+	must(t, equal(valuesOf(p.dst.read(name, 0, false)), "[old]"))
+}
+
 func TestX12RetentionOvertakes(t *testing.T) {
 	parallel(t)
 	p, name := single(t, 1)
@@ -210,6 +244,7 @@ func TestX13PauseBeyondDeleteRetention(t *testing.T) {
 	p.dst.revive()
 	p.awaitStates("stopped")
 	p.want(1, "compacted its log from offset 1 on .* delete.retention.ms", "status", "--check")
+	p.want(1, "not verified: .*only the copy has a record at offset 0, the last value of its key", "status", "--verify")
 	must(t, equal(valuesOf(p.dst.read(name, 0, false)), "[value]"))
 }
 

@@ -52,6 +52,11 @@ func TestMain(m *testing.M) {
 
 func startKafka(ctx context.Context, dir string, nodes int, settings ...string) ([]*peer.Process, error) {
 	settings = append(settings, "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3")
+	if nodes > 1 { // under an authorizer only super users can elect the first controller, and the tests' clients must not be one
+		settings = append(settings, "listener.security.protocol.map=CONTROLLER:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT", "super.users=User:node",
+			"sasl.mechanism.controller.protocol=PLAIN", "listener.name.controller.sasl.enabled.mechanisms=PLAIN",
+			`listener.name.controller.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username="node" password="node" user_node="node";`)
+	}
 	spec, err := peer.Kafka(ctx, "", settings, func(text string) { fmt.Println(text) })
 	if err != nil {
 		return nil, err

@@ -192,6 +192,10 @@ func sameLines(got, want []string) error {
 type proxy struct {
 	onRequest  atomic.Pointer[func(key int16)]
 	onResponse atomic.Pointer[func(frame []byte)]
+
+	// Once switched is closed, the connections of the client id "moving" end, and its new ones go to target.
+	switched chan struct{}
+	target   string
 }
 
 func proxiedSource(t *testing.T) (*side, *proxy) {
@@ -200,7 +204,7 @@ func proxiedSource(t *testing.T) (*side, *proxy) {
 	listener, err := net.Listen("tcp", addrs[0])
 	must(t, err)
 	t.Cleanup(func() { listener.Close() })
-	src, x := newMillrace(t, 1, "advertised.listeners=PLAINTEXT://"+addrs[0]), &proxy{}
+	src, x := newMillrace(t, 1, "advertised.listeners=PLAINTEXT://"+addrs[0]), &proxy{switched: make(chan struct{})}
 	go func() {
 		for {
 			client, err := listener.Accept()
@@ -215,36 +219,56 @@ func proxiedSource(t *testing.T) (*side, *proxy) {
 
 func (x *proxy) serve(client net.Conn, addr string) {
 	defer client.Close()
+	first, err := readFrame(client)
+	if err != nil {
+		return
+	}
+	const clientIDAt = 14
+	ofMirror, moving := bytes.HasPrefix(first[clientIDAt:], []byte("millrace-mirror")), bytes.HasPrefix(first[clientIDAt:], []byte("moving"))
+	if moving {
+		select {
+		case <-x.switched:
+			addr = x.target
+		default:
+			go func() { <-x.switched; client.Close() }()
+		}
+	}
 	server, err := net.Dial("tcp", addr)
 	if err != nil {
 		return
 	}
-	defer server.Close()
-	var ofMirror atomic.Bool
 	go relay(client, server, func(frame []byte) {
-		if hook := x.onResponse.Load(); hook != nil && ofMirror.Load() {
+		if hook := x.onResponse.Load(); hook != nil && ofMirror {
 			(*hook)(frame)
 		}
 	})
-	relay(server, client, func(frame []byte) {
-		ofMirror.Store(bytes.HasPrefix(frame[14:], []byte("millrace-mirror")))
-		if hook := x.onRequest.Load(); hook != nil && ofMirror.Load() {
+	relay(server, io.MultiReader(bytes.NewReader(first), client), func(frame []byte) {
+		if hook := x.onRequest.Load(); hook != nil && ofMirror {
 			(*hook)(int16(binary.BigEndian.Uint16(frame[4:])))
 		}
 	})
 }
 
-func relay(to, from net.Conn, see func(frame []byte)) {
+func readFrame(from io.Reader) ([]byte, error) {
+	frame := make([]byte, 4)
+	if _, err := io.ReadFull(from, frame); err != nil {
+		return nil, err
+	}
+	frame = append(frame, make([]byte, binary.BigEndian.Uint32(frame))...)
+	_, err := io.ReadFull(from, frame[4:])
+	return frame, err
+}
+
+func relay(to net.Conn, from io.Reader, see func(frame []byte)) {
 	defer to.Close()
-	for err := error(nil); err == nil; {
-		frame := make([]byte, 4)
-		if _, err = io.ReadFull(from, frame); err != nil {
+	for {
+		frame, err := readFrame(from)
+		if err != nil {
 			return
 		}
-		frame = append(frame, make([]byte, binary.BigEndian.Uint32(frame))...)
-		if _, err = io.ReadFull(from, frame[4:]); err == nil {
-			see(frame)
-			_, err = to.Write(frame)
+		see(frame)
+		if _, err := to.Write(frame); err != nil {
+			return
 		}
 	}
 }

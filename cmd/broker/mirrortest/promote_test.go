@@ -1,6 +1,7 @@
 package mirrortest
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -22,28 +23,34 @@ import (
 )
 
 func (s *side) member(group, name, protocol string) *kgo.Client {
-	options := []kgo.Opt{kgo.ConsumerGroup(group), kgo.ConsumeTopics(name), kgo.DisableAutoCommit()}
+	options := []kgo.Opt{kgo.ConsumerGroup(group), kgo.ConsumeTopics(name), kgo.DisableAutoCommit(), kgo.ClientID("moving")}
 	if protocol == "consumer" {
 		options = append(options, kgo.ServerSideBalancer())
 	}
 	return s.newClient(options...)
 }
 
-// consume reads n records in a group, commits and leaves.
-type consume func(s *side, group, name, protocol string, n int) (values []string)
+// consume reads n records in a group, commits and leaves. With n = 0 it commits each record, and reads up to the value "end".
+type consume func(s *side, group, name, protocol string, n int) (values []string, err error)
 
-func consumeByFranz(s *side, group, name, protocol string, n int) (values []string) {
-	client := s.member(group, name, protocol)
+func consumeByFranz(s *side, group, name, protocol string, n int) (values []string, err error) {
+	client, ctx := s.member(group, name, protocol), s.ctx()
 	defer client.Close()
-	for len(values) < n {
-		fetches := client.PollRecords(s.ctx(), n-len(values))
-		must(s.t, fetches.Err())
+	for len(values) < n || n == 0 && !slices.Contains(values, "end") {
+		fetches := client.PollRecords(ctx, 1)
+		if err := fetches.Err(); ctx.Err() != nil || errors.As(err, new(*kgo.ErrDataLoss)) {
+			return values, err
+		}
 		for r := range fetches.RecordsAll() {
-			values = append(values, string(r.Value))
+			if values = append(values, string(r.Value)); n == 0 || len(values) == n {
+				err = client.CommitUncommittedOffsets(ctx)
+			}
 		}
 	}
-	must(s.t, client.CommitUncommittedOffsets(s.ctx()))
-	return values
+	if n == 0 {
+		return values, nil // a commit fails while the member joins again
+	}
+	return values, err
 }
 
 func (s *side) groupType(group string) string {
@@ -64,15 +71,17 @@ func groupsMoveWithLag(t *testing.T, consume consume) {
 	p.start()
 	read := map[string][]string{}
 	for _, protocol := range []string{"classic", "consumer"} {
-		read[protocol] = consume(p.src, name+protocol, name, protocol, 1234)
+		values, err := consume(p.src, name+protocol, name, protocol, 1234)
+		must(t, err)
+		read[protocol] = values
 		bt.Want(t, "the group's protocol", p.src.groupType(name+protocol), protocol)
 	}
 	p.want(0, "copied the offsets of 2 groups", "promote", "--all")
 	p.dst.produce(name, 1, "own")
 	want = slices.Sorted(slices.Values(append(want, "own")))
 	for protocol, before := range read {
-		after := consume(p.dst, name+protocol, name, protocol, len(want)-len(before))
-		must(t, sameLines(slices.Sorted(slices.Values(append(before, after...))), want))
+		after, err := consume(p.dst, name+protocol, name, protocol, len(want)-len(before))
+		must(t, err, sameLines(slices.Sorted(slices.Values(append(before, after...))), want))
 	}
 }
 
@@ -139,6 +148,38 @@ func TestX16EpochsOfTheSource(t *testing.T) {
 		request.Topics[0].Partitions[0].LastFetchedEpoch = theirs.LeaderEpoch
 		bt.Want(t, "where a Fetch diverges", c.FetchParts(request)[0].DivergingEpoch.EndOffset, diverges)
 	}
+}
+
+// runningGroupIsSwitched changes where a consumer's address leads, as a load balancer does.
+func runningGroupIsSwitched(t *testing.T, consume consume, protocol string) {
+	src, x := proxiedSource(t)
+	p := newPair(src, 1, "group.initial.rebalance.delay.ms=0")
+	name := p.topic("t", 1)
+	p.src.kill(0) // a leader epoch above 0, which this cluster has to surpass
+	p.src.revive()
+	before, after := numbered("before", 20), append(numbered("after", 10), "end")
+	p.src.produce(name, 0, before...)
+	p.start()
+	_, _, address := p.src.partition(name, 0)
+	var values []string
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		values, err = consume(&side{t: t, addrs: []string{address}}, name, name, protocol, 0)
+		done <- err
+	}()
+	await(t, "the offset", func() error { return equal(strings.HasPrefix(p.dst.committed(name, name, 0), "20 "), true) })
+	x.target = p.dst.addrs[0]
+	close(x.switched)
+	p.src.produce(name, 0, after...)
+	must(t, <-done)
+	must(t, sameLines(values[:len(before)], before), sameLines(slices.Compact(slices.Sorted(slices.Values(values[len(before):]))), slices.Sorted(slices.Values(after))))
+}
+
+func TestX16RunningGroupIsSwitched(t *testing.T) {
+	ownSource(t)
+	runningGroupIsSwitched(t, consumeByFranz, "classic")
+	runningGroupIsSwitched(t, consumeByFranz, "consumer")
 }
 
 func TestX17X18ProducersMove(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/bench/peer"
 	bt "millrace/cmd/broker/brokertest"
 )
 
@@ -50,12 +51,13 @@ func equal(got, want any) error {
 
 // side is a cluster of either make.
 type side struct {
-	t       *testing.T
-	addrs   []string
-	brokers []*bt.Broker // nil for Apache Kafka
-	cluster *bt.Cluster  // nil for a single broker too
-	client  *kgo.Client
-	admin   *kadm.Client
+	t         *testing.T
+	addrs     []string
+	brokers   []*bt.Broker    // nil for Apache Kafka
+	cluster   *bt.Cluster     // nil for a single broker too
+	processes []*peer.Process // of Apache Kafka
+	client    *kgo.Client
+	admin     *kadm.Client
 }
 
 func newMillrace(t *testing.T, nodes int, settings ...string) *side {
@@ -79,7 +81,7 @@ func newSource(t *testing.T, nodes int) *side {
 	if kafka == nil {
 		return newMillrace(t, nodes, sourceSettings()...)
 	}
-	s := &side{t: t}
+	s := &side{t: t, processes: kafka}
 	for _, p := range kafka {
 		s.addrs = append(s.addrs, p.Address)
 	}
@@ -124,7 +126,7 @@ func (s *side) ctx() context.Context {
 // kill takes the index of a node, which is its id less one.
 func (s *side) kill(node int) {
 	if s.brokers == nil {
-		kafka[node].Kill()
+		s.processes[node].Kill()
 	} else {
 		s.brokers[node].End()
 	}
@@ -139,8 +141,8 @@ func (s *side) killAll() {
 // spawn starts a node that is down. It does not wait for one that may need others.
 func (s *side) spawn(node int) {
 	switch {
-	case s.brokers == nil && !kafka[node].Alive():
-		must(s.t, kafka[node].Launch(s.ctx()))
+	case s.brokers == nil && !s.processes[node].Alive():
+		must(s.t, s.processes[node].Launch(s.ctx()))
 	case s.brokers == nil || s.brokers[node].Alive():
 	case s.cluster != nil:
 		s.cluster.Nodes[node].Spawn(s.t)
