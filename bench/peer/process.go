@@ -131,8 +131,10 @@ func (p *Process) Launch(ctx context.Context) error {
 // own starts a process and waits for its end on a thread of its own: a child inherits the processors of the
 // thread that starts it, and is told to die when that thread ends.
 func (p *Process) own(command *exec.Cmd, log io.Closer, started chan<- error, ended chan<- struct{}) {
-	// Never unlocked, so that the changed thread ends with this goroutine.
-	runtime.LockOSThread()
+	// A changed thread ends with this goroutine. Any other stays, or the processes that it started earlier would die too.
+	if runtime.LockOSThread(); p.cpus == nil {
+		defer runtime.UnlockOSThread()
+	}
 	defer log.Close()
 	var err error
 	if p.cpus != nil {
