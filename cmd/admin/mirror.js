@@ -23,7 +23,7 @@ const line = (n) => n.topic ? `Topic ${n.topic}: ${n.text}` : n.text;
 /** @type {(kit: Kit) => import("./cluster.js").Column<Topic>[]} */
 const topicColumns = (kit) => [
   { title: "Topic", text: (t) => t.name, link: (t) => kit.go("topic", { name: t.name }) },
-  { title: "State", text: (t) => t.state + (t.fenced ? ", source fenced" : "") },
+  { title: "State", text: (t) => t.state + (t.fenced ? ", source was fenced" : "") },
   { title: "Partitions", number: true, text: (t) => kit.whole(t.partitions) },
   { title: "Copied", number: true, text: (t) => t.state === "promoted" ? "–" : kit.whole(t.copied) },
   { title: "Lag", number: true, text: (t) => t.state !== "following" || t.partitions_unknown ? "–" : kit.whole(t.lag) },

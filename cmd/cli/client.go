@@ -201,6 +201,8 @@ func explain(topic string, err error) error {
 		hint = fmt.Sprintf("a record or batch is larger than --batch-bytes or than the broker takes; make batches smaller with --batch-bytes, or allow larger ones with `millrace topic alter %s --config max.message.bytes=N`; the broker's log names the limit", topic)
 	case errors.Is(err, kerr.InvalidRecord):
 		hint = "a topic whose cleanup.policy is compact wants a key in each record (--key, --key-separator), and no topic takes one larger than its max.decompressed.message.bytes"
+	case errors.Is(err, kerr.PolicyViolation):
+		hint = "if `millrace mirror status` lists it, only its source writes it until `millrace mirror promote`"
 	case errors.Is(err, kerr.InvalidTimestamp):
 		hint = fmt.Sprintf("a record's time is too far from the broker's clock; `millrace config describe topic %s message.timestamp.before.max.ms message.timestamp.after.max.ms` shows how far it may be", topic)
 	case errors.Is(err, errConnectionLost):

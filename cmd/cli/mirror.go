@@ -1,10 +1,14 @@
 package cli
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -148,8 +152,17 @@ none, and the command can be repeated after any failure. Only --fence changes th
 			if request.Topics = args; request.All == (len(args) > 0) {
 				return usagef("name topics or give --all, but not both")
 			}
+			if request.Fence && request.Force {
+				return usagef("--force does not ask the source, so it cannot --fence it")
+			}
+			ctx, stop := interruptible(cmd.Context())
+			defer stop()
+			cmd.SetContext(ctx)
 			var promotion mirror.Promotion
-			if err := admin.post(cmd, a.Environ, "mirror/promote", request, &promotion); err != nil {
+			if err := admin.post(cmd, a.Environ, "mirror/promote", request, &promotion); errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) ||
+				errors.Is(err, context.DeadlineExceeded) || err != nil && ctx.Err() != nil {
+				return fmt.Errorf("the outcome is not known, and with --fence the source may be fenced: repeat the command (%w)", err)
+			} else if err != nil {
 				return err
 			}
 			if asJSON {
@@ -165,7 +178,6 @@ none, and the command can be repeated after any failure. Only --fence changes th
 	flags.BoolVar(&request.Force, "force", false, "do without the source: what is not copied is lost, and open transactions are aborted")
 	flags.BoolVar(&request.DryRun, "dry-run", false, "only check")
 	flags.BoolVar(&asJSON, "json", false, "print JSON")
-	cmd.MarkFlagsMutuallyExclusive("fence", "force")
 	return cmd
 }
 

@@ -62,7 +62,7 @@ value of each key), the configs and the committed offsets. It names the first di
 	f.admin.addFlags(cmd, adminTimeout)
 	flags := cmd.Flags()
 	flags.BoolVar(&f.verify, "verify", false, "compare records, configs and committed offsets with the source's")
-	flags.BoolVar(&f.check, "check", false, "exit with 1 if there is a fault, such as a stopped topic or a stray write, or no mirror")
+	flags.BoolVar(&f.check, "check", false, "exit with 1 if there is a fault, such as a topic that is stopped or not mirrored, or a stray write, or no mirror")
 	flags.StringVar(&f.sourceConfig, "source-config", "", "`FILE` of Kafka client properties with which --verify reads the source")
 	flags.StringSliceVarP(&f.brokers, "broker", "b", nil, "HOST:PORT at which --verify reads this cluster (default: from the client config, or the node's first listener)")
 	flags.BoolVar(&f.asJSON, "json", false, "print JSON")
@@ -85,12 +85,15 @@ func (a *App) mirrorStatus(ctx context.Context, f *mirrorStatusFlags) error {
 		} else if report.Verified = &result; !f.asJSON {
 			_, err = fmt.Fprintf(a.Out, "verified: %s in %s, their configs and %s are the source's\n",
 				count(result.Records, "record"), count(int64(result.Topics), "topic"), count(int64(result.Offsets), "committed offset"))
+			if left := len(report.Topics) - result.Topics; left > 0 {
+				fmt.Fprintf(a.Out, "left out: %s, promoted by force or since deleted on the source\n", count(int64(left), "topic"))
+			}
 		}
 	}
 	if f.asJSON {
 		err = cmp.Or(a.printJSON(report), err)
 	}
-	if err == nil && f.check && (len(report.Faults) > 0 || report.State == "none") {
+	if err == nil && f.check && (len(report.Faults)+len(report.Skipped) > 0 || report.State == "none") {
 		return errQuiet
 	}
 	return err
@@ -126,6 +129,9 @@ func (a *App) printMirrorStatus(s mirror.Status) error {
 		return err
 	}
 	escape.Fprintf(a.Out, "mirror of cluster %s at %s: %s\n", s.ClusterID, strings.Join(s.Addresses, ","), s.State)
+	if s.Filter+s.Exclude != "" {
+		escape.Fprintf(a.Out, "--topics %s --exclude %s\n", escape.Word(cmp.Or(s.Filter, ".*")), cmp.Or(escape.Word(s.Exclude), "''"))
+	}
 	if s.State == "active" {
 		fmt.Fprintf(a.Out, "%s\nconfigs, and offsets of %s, as of %.0f s ago\n", mirrorSummary(s), count(int64(s.Groups), "group"), s.SyncAgeSeconds)
 	}
@@ -140,7 +146,7 @@ func (a *App) printMirrorStatus(s mirror.Status) error {
 				lag, progress = fmt.Sprint(t.Lag), percentCopied(t.Progress)
 			}
 			if t.Fenced {
-				state += ", source fenced"
+				state += ", source was fenced"
 			}
 			escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\n", t.Name, state, t.Partitions, copied, lag, progress)
 		}
@@ -180,7 +186,9 @@ func (f *mirrorStatusFlags) compare(ctx context.Context, s admin.MirrorStatus) (
 	defer copied.Close()
 	var topics []verify.Topic
 	for _, t := range s.Topics {
-		topics = append(topics, verify.Topic{Name: t.Name, Ends: t.Ends})
+		if t.Ends == nil || t.Reason == "" { // a forced promotion has given up being equal
+			topics = append(topics, verify.Topic{Name: t.Name, Ends: t.Ends})
+		}
 	}
 	return verify.Compare(ctx, source, copied, topics)
 }

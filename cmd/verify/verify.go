@@ -31,6 +31,8 @@ type Result struct {
 	Topics  int   `json:"topics"`
 	Records int64 `json:"records"`
 	Offsets int   `json:"committed_offsets"`
+	// Gone names the topics with Ends that the source no longer has.
+	Gone []string `json:"gone"`
 }
 
 // Compare returns the first difference between the source and the copy, or why they could not be compared. Both may be written and
@@ -39,6 +41,12 @@ func Compare(ctx context.Context, source, copied *kgo.Client, topics []Topic) (R
 	c := &comparison{source: newSide("the source", source), copied: newSide("the copy", copied)}
 	var following []string
 	for _, t := range topics {
+		if t.Ends != nil {
+			if _, err := c.source.describe(ctx, t.Name); errors.Is(err, kerr.UnknownTopicOrPartition) {
+				c.result.Gone = append(c.result.Gone, t.Name)
+				continue
+			}
+		}
 		if err := c.topic(ctx, t); err != nil {
 			return c.result, fmt.Errorf("topic %s: %w", t.Name, err)
 		}

@@ -176,7 +176,8 @@ func (c *controller) round(ctx context.Context, report *roundReport) error {
 	}
 	groups, groupsErr := readGroups(ctx, src, present, false)
 	leaders := c.survey(ctx, reportRequest{})
-	report.Groups = len(groups.offsets)
+	own, _ := c.ownOffsets(groups)
+	report.Groups, report.Notes = len(groups.offsets), append(report.Notes, own...)
 	return errors.Join(strayErr, topicsErr, accessErr, groupsErr, c.copyOffsets(ctx, groups, leaders), c.noteCurrent(ctx, present, leaders),
 		c.stopMissing(ctx, src, missing))
 }

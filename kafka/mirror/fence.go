@@ -25,15 +25,38 @@ func fenceRule(topic string) acl.Rule {
 		Operation: acl.Write, Permission: acl.Deny}
 }
 
-// fence stops the writes on the source, and returns the first look after that.
-func (p *promotion) fence(ctx context.Context) (look, error) {
-	fences, err := p.planFences(ctx)
+// fenceAgain fences the promoted topics of the request, whose fences may have been lifted since.
+func (p *promotion) fenceAgain(ctx context.Context) (err error) {
+	image := p.node.Image()
+	promoted := topicsWhere(image, func(t *cluster.Topic) bool {
+		_, fenced := image.Mirror.Fences[t.Name]
+		return !t.Mirroring() && (p.All && fenced || slices.Contains(p.Topics, t.Name))
+	})
+	if !p.Fence || p.DryRun || len(promoted) == 0 {
+		return nil
+	}
+	if p.src, err = p.connected(); err != nil {
+		return err
+	}
+	l, err := p.src.layout(ctx, namesOf(promoted)) // nothing is changed in another cluster, or in another topic of that name
+	if err != nil {
+		return err
+	}
+	return p.fence(ctx, slices.DeleteFunc(promoted, func(t *cluster.Topic) bool {
+		_, err := l.origin(t)
+		return err != nil
+	}))
+}
+
+// fence stops the writes to topics on the source.
+func (p *promotion) fence(ctx context.Context, topics []*cluster.Topic) error {
+	fences, err := p.planFences(ctx, topics)
 	if err == nil && len(fences) > 0 {
 		// First, so that no crash loses the way back, and the fence is never copied.
 		err = p.propose(ctx, cluster.NoteMirror{Fenced: fences})
 	}
 	if err != nil {
-		return look{}, err
+		return err
 	}
 	rules, limits := kmsg.NewPtrCreateACLsRequest(), map[string]*string{}
 	for name, f := range fences {
@@ -52,22 +75,20 @@ func (p *promotion) fence(ctx context.Context) (look, error) {
 			fmt.Errorf("the source refuses to fence %s, which needs ALTER on its cluster for a topic with ACLs, and otherwise ALTER_CONFIGS on the topic: %w",
 				someOf(names), refused[names[0]]))
 	}
-	if err != nil {
-		return look{}, err
+	if err == nil {
+		p.o.Logger.Info("writes to the source are fenced", "topics", someOf(namesOf(topics)))
 	}
-	p.o.Logger.Info("writes to the source are fenced", "topics", someOf(namesOf(p.topics)))
-	l, err := p.look(ctx)
-	return l, p.liftForTransaction(ctx, err)
+	return err
 }
 
 // planFences leaves out the topics that are fenced already.
-func (p *promotion) planFences(ctx context.Context) (map[string]cluster.Fence, error) {
+func (p *promotion) planFences(ctx context.Context, topics []*cluster.Topic) (map[string]cluster.Fence, error) {
 	rules, err := p.src.acls(ctx)
 	if err != nil {
 		return nil, err
 	}
 	fences, request := map[string]cluster.Fence{}, kmsg.NewPtrDescribeConfigsRequest()
-	for _, t := range p.topics {
+	for _, t := range topics {
 		covers := acl.Filter{Name: &t.Name, Resource: acl.Topic, Pattern: acl.Match, Operation: acl.Any, Permission: acl.Any}
 		earlier, recorded := p.node.Image().Mirror.Fences[t.Name]
 		switch {
@@ -175,7 +196,7 @@ func sortOut(topic string, code int16, message *string, refused map[string]error
 // undo returns the commands that lift the fences of the request's topics.
 func (p *promotion) undo() []string {
 	commands, m := []string{}, p.node.Image().Mirror
-	if m == nil {
+	if m == nil || !p.Fence || p.DryRun {
 		return commands
 	}
 	at := "--broker " + strings.Join(m.Addresses, ",")

@@ -152,6 +152,29 @@ func describeModern(ctx context.Context, src *source, request *kmsg.ConsumerGrou
 	return nil
 }
 
+// ownOffsets names each group that has committed another offset here than it has on the source, and so keeps that. behind is the
+// first whose consumers would read records again.
+func (s *Service) ownOffsets(g sourceGroups) (notes []TopicNote, behind error) {
+	for _, id := range slices.Sorted(maps.Keys(g.offsets)) {
+		noted := false
+		for _, o := range g.offsets[id] {
+			own, has := s.o.Groups.GroupStore().Offset(id, o.Topic, o.Partition)
+			if !has || own.Mirrored() || own.Offset == o.Offset {
+				continue
+			}
+			text := fmt.Sprintf("group %q has committed offset %d of partition %d here, so the source's %d is not copied; "+
+				"`millrace group delete-offsets` here gives it the source's", id, own.Offset, o.Partition, o.Offset)
+			if !noted {
+				notes, noted = append(notes, TopicNote{o.Name, text}), true
+			}
+			if behind == nil && own.Offset < o.Offset {
+				behind = fmt.Errorf("topic %s would be read twice: %s", o.Name, text)
+			}
+		}
+	}
+	return notes, behind
+}
+
 // copyOffsets keeps the source's offsets, but none above the high watermark here: whoever began there after a forced promotion
 // would skip new records.
 func (s *Service) copyOffsets(ctx context.Context, g sourceGroups, leaders survey) error {

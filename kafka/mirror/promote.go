@@ -102,6 +102,9 @@ func (p *promotion) inTurn(ctx context.Context) error {
 	if err := cmp.Or(p.unseal(ctx), p.choose()); err != nil {
 		return err
 	}
+	if err := p.fenceAgain(ctx); err != nil {
+		return err
+	}
 	if p.out.Ended = !p.node.Image().Mirror.Active(); len(p.topics) == 0 && (!p.All || p.out.Ended) {
 		return nil
 	}
@@ -154,7 +157,9 @@ func (p *promotion) change(ctx context.Context, state cluster.MirrorState, reaso
 }
 
 func (p *promotion) promote(ctx context.Context) error {
-	if err := p.prepare(ctx); err != nil {
+	if err := p.prepare(ctx); errors.As(err, new(refusal)) {
+		return err
+	} else if err != nil {
 		return fmt.Errorf("%w; if the source is gone, --force promotes without it", err)
 	}
 	still, err := p.quiet(ctx)
@@ -162,16 +167,12 @@ func (p *promotion) promote(ctx context.Context) error {
 		return err
 	}
 	if p.DryRun {
-		p.describe(p.survey(ctx, reportRequest{}), len(still.groups.offsets))
+		own, _ := p.ownOffsets(still.groups)
+		p.out.Notes = append(p.out.Notes, own...)
+		p.describe(p.survey(ctx, reportRequest{}), len(still.groups.offsets)-len(own))
 		return nil
 	}
-	_, err = p.await(ctx, catchUpTime, reportRequest{}, func(t *cluster.Topic, r partitionReport) string {
-		if end := still.ends[place{t.Name, r.ID.Partition}]; r.HighWatermark < end || !r.WasCurrent || r.CurrentAge > time.Since(still.at) {
-			return fmt.Sprintf("is at offset %d of the source's %d", r.HighWatermark, end)
-		}
-		return ""
-	})
-	if err == nil {
+	if err = p.awaitCopy(ctx, catchUpTime, still); err == nil {
 		err = p.change(ctx, cluster.MirrorSealed, "", p.topics)
 	}
 	if err != nil {
@@ -191,7 +192,21 @@ func (p *promotion) promote(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return p.finish(ctx, leaders, len(last.groups.offsets))
+	own, _ := p.ownOffsets(last.groups)
+	p.out.Notes = append(p.out.Notes, own...)
+	return p.finish(ctx, leaders, len(last.groups.offsets)-len(own))
+}
+
+// awaitCopy waits until the leaders have all that the source had at a look, and have heard from it since.
+func (p *promotion) awaitCopy(ctx context.Context, limit time.Duration, l look) error {
+	_, err := p.await(ctx, limit, reportRequest{}, func(t *cluster.Topic, r partitionReport) string {
+		end := l.ends[place{t.Name, r.ID.Partition}]
+		if heard := r.SourceEnd > end || r.WasCurrent && r.CurrentAge <= time.Since(l.at); r.HighWatermark < end || !heard {
+			return fmt.Sprintf("is at offset %d of the source's %d", r.HighWatermark, end)
+		}
+		return ""
+	})
+	return err
 }
 
 // prepare copies topics, configs, ACLs and quotas a last time.
@@ -212,10 +227,9 @@ func (p *promotion) prepare(ctx context.Context) (err error) {
 			return fmt.Errorf("topic %s: %s", failed.Topic, failed.Text)
 		}
 	}
-	if p.out.Notes, err = p.syncAccess(ctx, p.src); p.All {
-		for _, skipped := range topics.skipped {
-			p.out.Notes = append(p.out.Notes, TopicNote{skipped.Topic, "was not mirrored: " + skipped.Text})
-		}
+	p.out.Notes, err = p.syncAccess(ctx, p.src)
+	if err == nil && p.All && len(topics.skipped) > 0 {
+		return refusef("the mirror cannot end while topic %s is not mirrored: %s", topics.skipped[0].Topic, topics.skipped[0].Text)
 	}
 	return err
 }
@@ -225,8 +239,7 @@ func (p *promotion) checkLayout(l *layout) error {
 	image := p.node.Image()
 	names, err := new(topicSync).choose(image, p.src, l)
 	for _, name := range names {
-		noted := slices.ContainsFunc(p.out.Notes, func(n TopicNote) bool { return n.Topic == name })
-		if p.All && !noted && image.TopicByName([]byte(name)) == nil {
+		if p.All && image.TopicByName([]byte(name)) == nil {
 			return fmt.Errorf("topic %s was created on the source meanwhile: repeat the command", name)
 		}
 	}
@@ -236,12 +249,18 @@ func (p *promotion) checkLayout(l *layout) error {
 // quiet returns a look at a source that has stood still since.
 func (p *promotion) quiet(ctx context.Context) (look, error) {
 	first, err := p.look(ctx)
+	if err == nil && (p.Fence || p.DryRun) { // a fence before a long wait would leave producers without any cluster
+		err = p.awaitCopy(ctx, settleTime, first)
+	}
 	if err != nil || p.Fence && p.DryRun { // the writers would be stopped
 		return first, err
 	}
 	if p.Fence {
-		if first, err = p.fence(ctx); err != nil {
-			return first, err
+		if err = p.fence(ctx, p.topics); err == nil {
+			first, err = p.look(ctx)
+		}
+		if err != nil {
+			return first, p.liftForTransaction(ctx, err)
 		}
 	}
 	for deadline := time.Now().Add(settleTime); ; {
@@ -314,6 +333,9 @@ func (p *promotion) lookOnce(ctx context.Context) (l look, err error) {
 				return l, refusef("group %q has members on the source that read topic %s: let them commit and stop", id, name)
 			}
 		}
+	}
+	if _, behind := p.ownOffsets(l.groups); behind != nil {
+		return l, refusal{behind}
 	}
 	l.at = time.Now()
 	return l, err
@@ -394,13 +416,21 @@ func (p *promotion) await(ctx context.Context, limit time.Duration, request repo
 
 // force promotes without the source. The topics are stopped first: once a marker of ours is in a log, it can never follow again.
 func (p *promotion) force(ctx context.Context) error {
-	if p.DryRun {
-		p.describe(p.survey(ctx, reportRequest{}), 0)
-		return nil
-	}
 	// Without every leader it could not finish, and would have ended the copying for nothing.
-	if _, err := p.await(ctx, settleTime, reportRequest{}, func(*cluster.Topic, partitionReport) string { return "" }); err != nil {
+	before, err := p.await(ctx, settleTime, reportRequest{}, func(*cluster.Topic, partitionReport) string { return "" })
+	if err != nil {
 		return err
+	}
+	for _, t := range p.topics {
+		for i := range t.Partitions {
+			if r, _ := before.of(t, i); r.OpenTransactions {
+				p.out.Notes = append(p.out.Notes, TopicNote{t.Name, fmt.Sprintf("partition %d has open transactions, which --force aborts", i)})
+			}
+		}
+	}
+	if p.DryRun {
+		p.describe(before, 0)
+		return nil
 	}
 	following := slices.DeleteFunc(slices.Clone(p.topics), func(t *cluster.Topic) bool { return !t.Following() })
 	if err := p.change(ctx, cluster.MirrorStopped, forcedReason, following); err != nil {
@@ -441,7 +471,9 @@ func (p *promotion) finish(ctx context.Context, leaders survey, groups int) erro
 	for i, t := range p.topics {
 		command.Topics[i].Ends = mirroredEnds(t, leaders)
 	}
-	command.End = p.All
+	if command.End = p.All; p.Force {
+		command.Reason = "forced"
+	}
 	if err := p.propose(ctx, command); err != nil {
 		return fmt.Errorf("%w: repeat the command", err)
 	}

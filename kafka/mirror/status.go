@@ -43,10 +43,10 @@ type Progress struct {
 type TopicStatus struct {
 	Name       string `json:"name"`
 	State      string `json:"state"`
-	Reason     string `json:"reason"` // why it is stopped
+	Reason     string `json:"reason"` // why it is stopped; "forced" after such a promotion
 	Partitions int    `json:"partitions"`
 	Progress
-	Fenced bool                  `json:"fenced"` // a promotion has stopped the writes on the source
+	Fenced bool                  `json:"fenced"` // a promotion stopped the writes on the source, which may have been undone
 	Missed []cluster.OffsetRange `json:"missed"`
 	Strays []cluster.OffsetRange `json:"stray_writes"`
 	Ends   []int64               `json:"mirrored_ends"` // by partition; null until it is promoted

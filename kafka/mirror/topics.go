@@ -72,7 +72,7 @@ func (r *topicSync) choose(image *cluster.Image, src *source, l *layout) (names 
 			}
 		case !wanted(name):
 		case local != nil:
-			r.skipped = append(r.skipped, TopicNote{name, "this cluster has a topic of that name, which is left alone: delete it to have the source's"})
+			r.skipped = append(r.skipped, TopicNote{name, "this cluster has a topic of that name, which is left alone: delete it to have the source's, or --exclude it"})
 		case origin.ErrorCode != 0:
 			r.fail(image, name, codeError(origin.ErrorCode, nil))
 		case origin.TopicID == [16]byte{}:
@@ -80,6 +80,10 @@ func (r *topicSync) choose(image *cluster.Image, src *source, l *layout) (names 
 		default:
 			names = append(names, name)
 		}
+	}
+	if !slices.ContainsFunc(slices.Collect(maps.Keys(l.topics)), wanted) {
+		r.notes = append(r.notes, TopicNote{Text: fmt.Sprintf("NONE of the source's %d topics is selected; --topics is a regular expression, "+
+			"such as 'a|b', and names that begin with __ are never copied", len(l.topics))})
 	}
 	return names, nil
 }
@@ -167,10 +171,18 @@ func (s *Service) sourceTopic(origin *kmsg.MetadataResponseTopic, configs *kmsg.
 	}
 	var left []string
 	t.Partitions = int32(len(origin.Partitions))
-	if t.Configs, left = copiedConfigs(configs.Configs, local); len(left) > 0 {
+	if t.Configs, left = copiedConfigs(configs.Configs, s.unfencedLimit(t.Name, local)); len(left) > 0 {
 		r.notes = append(r.notes, TopicNote{t.Name, "configs that are not copied: " + strings.Join(left, ", ")})
 	}
 	return t, s.node.Settings().CheckTopic(t.Configs)
+}
+
+// unfencedLimit returns the max.message.bytes that stands for a fence's 0, or "" if none is known. local may be nil.
+func (s *Service) unfencedLimit(name string, local *cluster.Topic) string {
+	if local != nil && slices.Contains(local.Mirror.Copied, messageBytesMax) {
+		return local.Configs[messageBytesMax]
+	}
+	return s.node.Image().Mirror.Fences[name].Previous
 }
 
 // decidesWhatIsKept reports whether a config is copied even where it is a default of the source's brokers.
@@ -189,14 +201,16 @@ func isOfTheCluster(name string) bool {
 }
 
 // copiedConfigs returns the configs to set here, and the names of those that are set on the source and left out.
-func copiedConfigs(described []kmsg.DescribeConfigsResponseResourceConfig, local *cluster.Topic) (copied map[string]string, left []string) {
+func copiedConfigs(described []kmsg.DescribeConfigsResponseResourceConfig, unfencedLimit string) (copied map[string]string, left []string) {
 	copied = map[string]string{}
 	for _, c := range described {
 		switch {
 		case c.Value == nil || c.Source != kmsg.ConfigSourceDynamicTopicConfig && !decidesWhatIsKept(c.Name):
 		case c.Name == messageBytesMax && *c.Value == "0": // a fence, whoever has set it
-			if local != nil && slices.Contains(local.Mirror.Copied, c.Name) {
-				copied[c.Name] = local.Configs[c.Name]
+			if unfencedLimit != "" {
+				copied[c.Name] = unfencedLimit
+			} else {
+				left = append(left, c.Name)
 			}
 		case isOfTheCluster(c.Name) || config.CheckTopicConfigs(map[string]string{c.Name: *c.Value}) != nil:
 			left = append(left, c.Name)

@@ -70,7 +70,7 @@ type OffsetRange struct {
 type TopicMirror struct {
 	SourceID model.TopicID
 	State    MirrorState
-	Reason   string    // of MirrorStopped
+	Reason   string    // of MirrorStopped, or of a MirrorPromoted that was not checked
 	Version  uint64    // of the image in which State was set
 	Changed  time.Time // when that was
 

@@ -206,6 +206,7 @@ func TestX07TopicsAndConfigsFollow(t *testing.T) {
 	_, _, err = p.dst.describe(excluded)
 	wantError(t, "the excluded topic", err, kerr.UnknownTopicOrPartition, "")
 	must(t, equal(valuesOf(p.dst.read(taken, 0, false)), "[own]"))
+	p.want(1, "cannot end while topic "+taken+" is not mirrored", "promote", "--all")
 	p.want(0, "mirroring 3 topics", "start", p.src.addrs[0], "--exclude", "") // --topics stays
 }
 
@@ -292,6 +293,8 @@ func TestX27ThrottleAndProgress(t *testing.T) {
 	p.start("--throttle", "1kB")
 	p.eventually(0, `[1-9]\d?\.\d% copied, lag [1-9].*of at most 1`, "status")
 	bt.Want(t, "the metric of the lag", p.dst.brokers[0].Metric(t, `millrace_mirror_lag_records{topic="`+name+`"}`) > 0, true)
+	p.want(1, "is at offset \\d+ of the source's 20", "promote", name, "--fence")
+	bt.Want(t, "a fence before the copy is near", p.src.config(name, "max.message.bytes") == "0", false)
 	p.want(0, "mirroring 1 topic", "start", p.src.addrs[0], "--throttle", "0")
 	p.same(name)
 }

@@ -112,11 +112,13 @@ func TestX15OwnCommitsStay(t *testing.T) {
 	p.src.commit(name, name, 0, 7)
 	p.src.commit(name, name, 1, 8)
 	state("1 m1, 8 m8")
-	p.want(0, "promoted", "promote", name)
+	p.want(1, "would be read twice: .*offset 1 of partition 0 here, so the source's 7 is not copied", "promote", name)
+	p.dst.commit(name, name, 0, 9)
+	p.want(0, "note: .*offset 9 of partition 0 here.*promoted", "promote", name)
 	p.src.commit(name, name, 1, 9)
 	p.src.commit(name, other, 0, 1)
 	await(t, "a later round", func() error { return equal(p.dst.committed(name, other, 0), "1 m1") })
-	state("1 m1, 8 m8")
+	state("9 m9, 8 m8")
 }
 
 func TestX16EpochsOfTheSource(t *testing.T) {
@@ -276,6 +278,8 @@ func TestX20Fence(t *testing.T) {
 		return equal([]string{p.src.rules(names[0]), p.src.config(names[1], "max.message.bytes"), p.src.config(names[2], "max.message.bytes")},
 			[]string{"ALLOW User:ANONYMOUS", limit, "500000"})
 	})
+	p.want(0, "The source is fenced", "promote", "--all", "--fence")
+	await(t, "the fence is back", func() error { return equal(p.src.config(names[2], "max.message.bytes"), 0) })
 }
 
 // A promotion looks at the source three times, or four with a fence, with two ListOffsets each. The last look is at sealed topics.
@@ -295,7 +299,7 @@ func TestX21KillAtEachStep(t *testing.T) {
 				p.dst.kill(0)
 				seen <- states
 			})
-			p.want(1, "no admin endpoint answers", "promote", "--all", "--fence")
+			p.want(1, "the outcome is not known", "promote", "--all", "--fence")
 			must(t, equal(<-seen, []string{step.state, step.state}))
 			p.dst.revive()
 			p.awaitStates("following", "following")
@@ -404,7 +408,7 @@ func TestX23ForceWithOpenTransaction(t *testing.T) {
 	p.want(1, "if the source is gone, --force", "promote", "--all")
 	p.want(0, "would promote", "promote", "--all", "--force", "--dry-run")
 	must(t, equal(p.states(), "[following]"))
-	p.want(0, "promoted .*last known lag 0", "promote", "--all", "--force")
+	p.want(0, "which --force aborts.*promoted .*last known lag 0", "promote", "--all", "--force")
 	p.dst.produce(name, 0, "own")
 	must(t, equal(valuesOf(p.dst.read(name, 0, true)), "[behind own]"), equal(p.dst.committed(name, name, 0), "2 m50"))
 	p.want(0, "ended", "status", "--check")

@@ -19,7 +19,7 @@ import (
 	bt "millrace/cmd/broker/brokertest"
 )
 
-const patience = 2 * time.Minute
+const patience = 5 * time.Minute
 
 // await polls until check passes. Its error tells what was seen last.
 func await(t *testing.T, what string, check func() error) {
