@@ -27,8 +27,8 @@ type workload struct {
 	replicas [][]int32                 // by partition
 	consumed map[string][]atomic.Int64 // by group and partition: all offsets below were delivered
 
-	tiered  bool
-	commits bool // there is a committer
+	leaders map[int32]*brokertest.Conn // by partition, for fetchReplica; nil unless the topic is tiered
+	commits bool                       // there is a committer
 	// finishSparse checks a replica of a topic that removes records. It is nil for one that keeps them all.
 	finishSparse func(by string, partition int32, log sparseLog)
 	removal      string // how it removes them
@@ -57,7 +57,9 @@ func (l *lab) newWorkload(led int, configs map[string]string) *workload {
 		w.replicas, all["min.insync.replicas"] = slices.Repeat([][]int32{{1}}, 3*led), "1"
 	}
 	maps.Copy(all, configs)
-	w.tiered = all["remote.storage.enable"] == "true"
+	if all["remote.storage.enable"] == "true" {
+		w.leaders = map[int32]*brokertest.Conn{}
+	}
 	w.topic = l.NewTopic(l.t, all, w.replicas...)
 	ctx, cancel := context.WithCancel(l.t.Context())
 	w.whileOpen = ctx

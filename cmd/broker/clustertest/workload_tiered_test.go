@@ -9,7 +9,7 @@ import (
 	"millrace/cmd/broker/brokertest"
 )
 
-const fetchesFromStore = "fetches of evicted records"
+const earliestLocal = -4 // of ListOffsets
 
 // addStore gives the nodes a directory as their object store, to which they upload every two seconds.
 func (l *lab) addStore() {
@@ -53,10 +53,10 @@ func (t *tieredLoad) verify() {
 	for _, w := range t.workloads() {
 		w.await("records are evicted", func() bool {
 			leader := w.l.Node(w.l.Nodes[0].AwaitPartition(w.l.t, w.topic, 0, brokertest.InSync).Leader)
-			const earliestLocal = -4
 			return leader.Request(w.l.t, brokertest.ListOffsetsRequest(w.topic, 0, earliestLocal), 9).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset > 0
 		})
 	}
+	t.records.stopProducing()
 	t.ledger.stopProducing()
 	t.ledger.verify()
 	t.records.verify()
@@ -64,15 +64,25 @@ func (t *tieredLoad) verify() {
 
 // fetchReplica fetches one partition from a replica. What that has evicted comes from the leader.
 func (w *workload) fetchReplica(c *brokertest.Conn, req *kmsg.FetchRequest) kmsg.FetchResponseTopicPartition {
-	if w.tiered {
-		req.MaxWaitMillis = 200
+	if w.leaders == nil {
+		return c.FetchParts(req)[0]
 	}
-	p := c.FetchParts(req)[0]
-	if w.tiered && p.ErrorCode == brokertest.ErrNotLeader {
-		leader := w.l.Nodes[0].AwaitPartition(w.l.t, w.topic, p.Partition, brokertest.InSync).Leader
-		req.Topics[0].Partitions[0].PartitionMaxBytes = 1 << 20 // each costs connections
-		p = w.l.Node(leader).Request(w.l.t, req, req.Version).(*kmsg.FetchResponse).Topics[0].Partitions[0]
-		w.count(fetchesFromStore, 1)
+	req.MaxWaitMillis = 5000 // for a load from the store
+	// Asked first, because a node waits for the cluster state before it refuses a fetch.
+	asked := req.Topics[0].Partitions[0]
+	local := brokertest.ListOffsetsRequest(w.topic, asked.Partition, earliestLocal)
+	local.ReplicaID = -2 // which a follower answers too
+	if asked.FetchOffset >= c.Request(local, 9).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset {
+		return c.FetchParts(req)[0]
 	}
+	if w.leaders[asked.Partition] == nil {
+		leader := w.l.Nodes[0].AwaitPartition(w.l.t, w.topic, asked.Partition, brokertest.InSync).Leader
+		w.leaders[asked.Partition] = brokertest.Dial(w.l.t, w.l.Node(leader).Addr)
+	}
+	p := w.leaders[asked.Partition].FetchParts(req)[0]
+	if p.ErrorCode != 0 {
+		delete(w.leaders, asked.Partition)
+	}
+	w.count("fetches of evicted records", 1)
 	return p
 }
