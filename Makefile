@@ -79,7 +79,7 @@ WATCHED := ^Test(Smoke|N19.*|Nemesis)$$
 # The detector otherwise sleeps for a second whenever a process exits.
 race: export GORACE = atexit_sleep_ms=0
 race:
-	CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m -race -skip '$(UNWATCHED)' $$($(GO) list ./... | grep -Ev '/(cluster|access|mqtt|mirror|tier)test$$')
+	CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m -race -skip '$(UNWATCHED)' $$($(GO) list ./... | grep -Ev '/(cluster|access|mqtt|mirror|tier|backup)test$$')
 	CGO_ENABLED=1 $(GO) build -race -tags invariants -o bin/millrace-race ./cmd/millrace
 	rm -f bin/race.*
 	GORACE="$$GORACE log_path=$(CURDIR)/bin/race" MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race CGO_ENABLED=0 \

@@ -9,11 +9,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"iter"
 	"net"
 	"net/http"
 	"net/url"
 	"os"
+	"regexp"
 	"strings"
 	"time"
 
@@ -263,8 +265,11 @@ func (k givenKey) Retrieve() (credentials.Value, error) {
 	key, lack := k.key, "there are no credentials: set millrace.tier.credentials, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
 	if k.file != "" {
 		text, err := textfile.Read(k.file, keyFileBytesMax)
+		if unopened, ok := errors.AsType[*fs.PathError](err); ok {
+			err = unopened.Err // the name may be a key that was put in its place
+		}
 		if err != nil {
-			return credentials.Value{}, fmt.Errorf("%w: read the credentials: %v", ErrDenied, err)
+			return credentials.Value{}, fmt.Errorf("%w: read the file that millrace.tier.credentials names: %v", ErrDenied, err)
 		}
 		key, lack = parseKey(string(text)), k.file+" needs the lines aws_access_key_id=ID and aws_secret_access_key=SECRET, at its top or under [default]"
 	}
@@ -274,13 +279,21 @@ func (k givenKey) Retrieve() (credentials.Value, error) {
 	return credentials.Value{AccessKeyID: key.ID, SecretAccessKey: key.Secret, SessionToken: key.SessionToken, SignerType: credentials.SignatureV4}, nil
 }
 
+var (
+	comment    = regexp.MustCompile(`(^|\s)[#;].*`)
+	assignment = regexp.MustCompile(`(\w+)[ \t]*=[ \t]*["']?([^\s"']+)`)
+)
+
+// parseKey takes both AWS's file and a shell's assignments.
 func parseKey(text string) Key {
 	values, wanted := map[string]string{}, true
 	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(line); strings.HasPrefix(line, "[") {
+		if line = strings.TrimSpace(comment.ReplaceAllString(line, "")); strings.HasPrefix(line, "[") {
 			wanted = line == "[default]"
-		} else if name, value, ok := strings.Cut(line, "="); ok && wanted {
-			values[strings.ToLower(strings.TrimSpace(name))] = strings.Trim(value, " \t\"'")
+		} else if wanted {
+			for _, match := range assignment.FindAllStringSubmatch(line, -1) {
+				values[strings.ToLower(match[1])] = match[2]
+			}
 		}
 	}
 	return Key{values["aws_access_key_id"], values["aws_secret_access_key"], values["aws_session_token"]}

@@ -161,9 +161,10 @@ func TestKeyFileIsReadForEachRequest(t *testing.T) {
 	o := options(serve(t, func(_ http.ResponseWriter, r *http.Request) {
 		signed.Store(r.Header.Get("Authorization") + " token " + r.Header.Get("X-Amz-Security-Token"))
 	}))
+	o.KeyFile = filepath.Join(t.TempDir(), objstoretest.KeySecret)
+	wantAll(t, requests(t.Context(), open(t, o)), objstore.ErrDenied, "no such file")
 	o.KeyFile = filepath.Join(t.TempDir(), "key")
 	s := open(t, o)
-	wantAll(t, requests(t.Context(), s), objstore.ErrDenied, "read the credentials")
 	for _, text := range []string{objstoretest.KeySecret, "[other]\naws_access_key_id=a\naws_secret_access_key=" + objstoretest.KeySecret} {
 		must(t, os.WriteFile(o.KeyFile, []byte(text), 0o600))
 		wantAll(t, requests(t.Context(), s), objstore.ErrDenied, "needs the lines")
@@ -173,6 +174,8 @@ func TestKeyFileIsReadForEachRequest(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"[default]\r\naws_access_key_id = one\r\naws_secret_access_key = s\r\n[other]\r\naws_access_key_id = no\r\n": "Credential=one/",
+		"aws_access_key_id=three # aws_access_key_id=no\naws_secret_access_key=s":                                    "Credential=three/",
+		"export AWS_ACCESS_KEY_ID='four' AWS_SECRET_ACCESS_KEY=s":                                                    "Credential=four/",
 		"# keys\nAWS_ACCESS_KEY_ID=\"two\"\nAWS_SECRET_ACCESS_KEY=s\nAWS_SESSION_TOKEN=t==":                          " token t==",
 	} {
 		must(t, os.WriteFile(o.KeyFile, []byte(text), 0o600))

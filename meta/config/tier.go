@@ -86,6 +86,8 @@ func (r *Resolver) Tiering() Tiering {
 	return t
 }
 
+const keyAdvice = "must not hold a key: put that into a file, and name the file in " + TierCredentials
+
 // tier reports faults without the value, since people put keys into URLs.
 func (p *brokerParser) tier() Tier {
 	t := Tier{URL: p.value(TierURL).Text, Endpoint: p.value(TierEndpoint).Text, Region: p.value(TierRegion).Text,
@@ -103,11 +105,14 @@ func (p *brokerParser) tier() Tier {
 	default:
 		t.Enabled = enable
 	}
-	if strings.Contains(t.Endpoint, "@") {
-		p.fault(TierEndpoint, "must not hold a key: use "+TierCredentials)
+	if strings.ContainsAny(t.Endpoint, "@?") {
+		p.fault(TierEndpoint, keyAdvice)
+	}
+	if strings.ContainsAny(t.Credentials, ":=") && !strings.HasPrefix(t.Credentials, "/") {
+		p.fault(TierCredentials, keyAdvice)
 	}
 	for _, name := range []string{TierEndpoint, TierRegion, TierCredentials, TierCA} {
-		if p.value(name).Text != "" && !strings.HasPrefix(t.URL, "s3:") {
+		if p.value(name).Text != "" && t.Bucket == "" {
 			p.notice(name, "ignored: "+TierURL+" names no S3 bucket")
 		}
 	}
@@ -116,11 +121,11 @@ func (p *brokerParser) tier() Tier {
 
 func (t *Tier) parseURL() error {
 	u, err := url.Parse(t.URL)
-	switch {
-	case strings.HasPrefix(t.URL, "http"):
+	switch lower := strings.ToLower(t.URL); {
+	case strings.HasPrefix(lower, "http"):
 		return errors.New("must be s3://BUCKET/PREFIX; the server's address belongs in " + TierEndpoint)
-	case strings.HasPrefix(t.URL, "s3:") && strings.Contains(t.URL, "@"):
-		return errors.New("must not hold a key: use " + TierCredentials)
+	case strings.HasPrefix(lower, "s3:") && strings.Contains(t.URL, "@"):
+		return errors.New(keyAdvice)
 	case err != nil || u.Opaque != "" || strings.ContainsAny(t.URL, "?#") || u.Scheme != "s3" && u.Scheme != "file":
 		return errors.New("must be s3://BUCKET/PREFIX or file:///PATH")
 	case u.Scheme == "file" && (u.Host != "" || !path.IsAbs(u.Path)):

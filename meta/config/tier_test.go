@@ -34,6 +34,18 @@ func TestStoreURLs(t *testing.T) {
 	}
 }
 
+func TestKeysInSettingsAreNotEchoed(t *testing.T) {
+	for name, value := range map[string]string{TierCredentials: "id:SECRET", TierEndpoint: "http://id:SECRET@127.0.0.1"} {
+		_, err := ParseBroker(Settings{TierURL: {Value: "s3://logs"}, name: {Value: value}})
+		if got := fmt.Sprint(err); !strings.Contains(got, "into a file") || strings.Contains(got, "SECRET") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	if b := mustBroker(t, map[string]string{TierURL: "S3://logs", TierCredentials: "/keys/a:b"}); len(b.Notices) > 0 {
+		t.Errorf("notices: %v", b.Notices)
+	}
+}
+
 func TestStoreWithoutURL(t *testing.T) {
 	if mustBroker(t, nil).Tier.Enabled || !mustBroker(t, map[string]string{tierEnable: "true"}).Tier.Enabled {
 		t.Error("a single broker has a store exactly if it is enabled")
