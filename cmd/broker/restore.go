@@ -50,6 +50,7 @@ type Restoration struct {
 	Groups    *group.Store
 	group.Recovered
 	Tiers   map[model.ShardID]cluster.Tier // what the store holds of each partition
+	Damage  map[model.ShardID][]error      // what it lacks of that
 	Unknown []string                       // directories of topics that the state does not know
 
 	o        RestoreOptions
@@ -64,7 +65,7 @@ func PlanRestore(ctx context.Context, o RestoreOptions) (*Restoration, error) {
 			return nil, err
 		}
 	}
-	r := &Restoration{o: o, machines: newMachines(), Tiers: map[model.ShardID]cluster.Tier{}}
+	r := &Restoration{o: o, machines: newMachines(), Tiers: map[model.ShardID]cluster.Tier{}, Damage: map[model.ShardID][]error{}}
 	var owners []uint64
 	if err := objstore.Retry(ctx, func() (err error) {
 		owners, err = r.readState(ctx)
@@ -188,12 +189,13 @@ func (r *Restoration) findEnds(ctx context.Context) error {
 	for first := range restoreReaders {
 		readers.Go(func() {
 			for i := first; i < len(ids) && ctx.Err() == nil; i += restoreReaders {
-				newest, err := r.findEnd(ctx, ids[i])
+				newest, damage, err := r.findEnd(ctx, ids[i])
+				if err != nil {
+					fail(fmt.Errorf("%s-%d: %w", r.Image.TopicByID(ids[i].Topic).Name, ids[i].Partition, err))
+				}
 				mu.Lock()
-				if errors.Is(err, objstore.ErrMissing) {
-					r.o.Warn(fmt.Errorf("%w; if the topic was deleted after the backup, delete it again", err))
-				} else if err != nil {
-					fail(err)
+				if damage != nil {
+					r.Damage[ids[i]] = damage
 				}
 				if r.Tiers[ids[i]] = newest; ctx.Err() == nil {
 					r.o.Progress(len(r.Tiers), len(ids))
@@ -206,17 +208,18 @@ func (r *Restoration) findEnds(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// findEnd also makes sure that the partition's last object is there.
-func (r *Restoration) findEnd(ctx context.Context, id model.ShardID) (newest cluster.Tier, err error) {
-	if err := objstore.Retry(ctx, func() (err error) {
-		if newest, err = tier.Newest(ctx, r.store, id, r.Image.Tier(id)); err == nil && newest.Holds() {
-			_, err = r.store.GetRange(ctx, newest.Head.Name(id), 0, make([]byte, 1))
-		}
+func (r *Restoration) findEnd(ctx context.Context, id model.ShardID) (newest cluster.Tier, damage []error, err error) {
+	known := r.Image.Tier(id)
+	if err = objstore.Retry(ctx, func() (err error) {
+		newest, err = tier.Newest(ctx, r.store, id, known)
 		return err
-	}); err != nil {
-		return newest, fmt.Errorf("%s-%d: %w", r.Image.TopicByID(id.Topic).Name, id.Partition, err)
+	}); err == nil {
+		err = objstore.Retry(ctx, func() (err error) {
+			damage, err = tier.Verify(ctx, r.store, id, known, newest)
+			return err
+		})
 	}
-	return newest, nil
+	return newest, damage, err
 }
 
 // Apply writes the data directory and, unless it is a drill, the owner object that fences the old cluster. That comes last but

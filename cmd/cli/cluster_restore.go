@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"text/tabwriter"
@@ -31,8 +32,9 @@ func (a *App) clusterRestoreCommand() *cobra.Command {
 backup. Tiered topics have their records up to the last upload, and read them from the store; other topics are empty. Every
 partition has one replica, on this node: start it, alone or with blank nodes, and add replicas.
 
-Without --dry-run=false it only shows what would come back. A restore takes the store over, and the old cluster stops uploading
-if it still runs. With --drill neither this command nor the restored broker ever writes to the store.
+Without --dry-run=false it only shows what would come back, and exits with 1 if objects are missing or cut short.
+A restore takes the store over, and the old cluster stops uploading if it still runs.
+With --drill neither this command nor the restored broker ever writes to the store.
 
 The endpoint and the credentials come from --config, --set and the environment, as for serve.`,
 		Example: `  millrace cluster restore --from s3://logs/prod --data-dir /var/lib/millrace
@@ -95,6 +97,8 @@ func (a *App) restore(parent context.Context, loaded *config.Broker, o broker.Re
 		return err
 	}
 	switch {
+	case dryRun && len(r.Damage) > 0:
+		return errors.New("the backup is damaged, unless those topics were deleted after it; nothing was changed, and --dry-run=false restores the rest")
 	case dryRun && o.Drill:
 		fmt.Fprintln(a.Out, "\nNothing was changed. Add --dry-run=false to write the data directory.")
 		return nil
@@ -119,10 +123,16 @@ func (a *App) restore(parent context.Context, loaded *config.Broker, o broker.Re
 func writeRestoration(w *tabwriter.Writer, r *broker.Restoration) {
 	escape.Fprintf(w, "cluster %s, state of %s\n\n", r.ClusterID, r.State.Taken.UTC().Format(time.RFC3339))
 	fmt.Fprintln(w, "TOPIC\tPARTITIONS\tOFFSETS\tSIZE\tRECORDS")
+	var damage []string
 	for t := range r.Image.Topics {
 		var offsets, bytes int64
+		before := len(damage)
 		for i := range t.Partitions {
-			tier := r.Tiers[model.ShardID{Topic: t.ID, Partition: int32(i)}]
+			id := model.ShardID{Topic: t.ID, Partition: int32(i)}
+			for _, err := range r.Damage[id] {
+				damage = append(damage, fmt.Sprintf("%s-%d, %v", t.Name, i, err))
+			}
+			tier := r.Tiers[id]
 			offsets, bytes = offsets+tier.End-tier.Start, bytes+tier.Bytes
 		}
 		records := "up to the last upload"
@@ -131,6 +141,8 @@ func writeRestoration(w *tabwriter.Writer, r *broker.Restoration) {
 			continue
 		case !config.Tiered(t.Configs):
 			records = "lost: the topic was not tiered"
+		case len(damage) > before:
+			records = "damaged: see below"
 		case offsets == 0:
 			records = "none in the store"
 		}
@@ -140,6 +152,9 @@ func writeRestoration(w *tabwriter.Writer, r *broker.Restoration) {
 	fmt.Fprintf(w, "\n%s with %s, %d lowered to the end of a log; %s aborted\n%s, %s, %s\n", count(int64(groups), "group"),
 		count(int64(offsets), "offset"), r.Lowered, count(int64(r.Aborted), "open transaction"),
 		count(int64(len(r.Image.Users())), "user"), count(int64(len(r.Image.ACLs())), "ACL"), count(int64(len(r.Image.QuotaEntities())), "quota"))
+	for _, line := range damage {
+		escape.Fprintf(w, "%s\n", line)
+	}
 	for _, id := range r.Unknown {
 		escape.Fprintf(w, "topics/%s is of a topic that this state does not know; it is neither restored nor deleted\n", id)
 	}

@@ -2,6 +2,7 @@ package backuptest
 
 import (
 	"encoding/binary"
+	"fmt"
 	"hash/crc32"
 	"os"
 	"path/filepath"
@@ -214,4 +215,35 @@ func TestO22RestoreWithBadInput(t *testing.T) {
 	want(t, s.restore(dir, "--cluster-id", "../"+id), "name one of", "exit 1")
 	want(t, s.restore(dir, "--cluster-id", id), row(first, 100), "exit 0")
 	bt.Want(t, "owners after refusals", len(s.bucket.Objects(t, id+"/owner/")), 1)
+}
+
+func TestO22RestoreNamesDamagedObjects(t *testing.T) {
+	s := newSite(t, objstoretest.NewBucket)
+	old := s.start(t.TempDir())
+	c, topic := bt.Dial(t, old.Addr), old.NewTopic(t, 1, tiered())
+	for end := int64(100); end <= 500; end += 100 {
+		produce(c, topic, end-100, end)
+		bt.Eventually(t, "the upload", func() bool { return c.ListOffsetV(11, topic, 0, firstPending).Offset == end })
+	}
+	s.awaitBackup(old.NewTopic(t, 1, nil).Name, row(topic, 500), "exit 0")
+	old.Kill(t)
+	// An attempt whose reply was lost may have left a second object of the same offsets.
+	damage := func(base int, how func(name string) error) {
+		for _, o := range s.bucket.Objects(t, "/topics/") {
+			if strings.Contains(o.Name, fmt.Sprintf("-%020d-", base)) {
+				if err := how(o.Name); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+	}
+	remove := func(name string) error { return s.bucket.Store.Delete(t.Context(), name) }
+	cut := func(name string) error { return objstore.PutBytes(t.Context(), s.bucket.Store, name, []byte("cut")) }
+	damage(0, remove)
+	damage(200, remove)
+	damage(300, cut)
+	want(t, s.restore(t.TempDir()), topic.Name+" .* damaged", "offsets 0 to 99: their objects are gone", "offsets 200 to 299: .*no such object",
+		"offsets 300 to 399: .*has 3 bytes", "exit 1")
+	damage(400, cut)
+	s.restored([]string{"offsets 400 to 499: .*has 3 bytes.*from offset 100 up to it were not checked"})
 }
