@@ -79,7 +79,7 @@ func (b *Broker) openObjectStore() error {
 	if err != nil {
 		return err
 	}
-	b.objects = objectStore{close: closeStore, bucket: backup.New(backup.Options{Store: objstore.Sub(store, b.meta.ClusterID()), Raft: b.meta,
+	b.objects = objectStore{close: closeStore, bucket: backup.New(backup.Options{Store: store, Raft: b.meta,
 		Cluster: cluster.NewClient(b.meta, clusterMachine, b.machine), Protection: sharedProtection(b.config), Logger: b.log})}
 	return nil
 }

@@ -150,11 +150,29 @@ func chooseCluster(ctx context.Context, store objstore.Store, named string) (str
 		return ids[0], nil
 	}
 	for i, id := range ids {
-		if s, err := backup.NewestState(ctx, objstore.Sub(store, id), math.MaxUint64, func(error) {}); err == nil {
-			ids[i] += ", backed up at " + s.Taken.UTC().Format(time.RFC3339)
-		}
+		ids[i] += describeBackup(ctx, objstore.Sub(store, id))
 	}
 	return "", fmt.Errorf("name one of the store's clusters with --cluster-id:\n  %s", strings.Join(ids, "\n  "))
+}
+
+// describeBackup tells a lost cluster from the empty one that a blank node has founded since.
+func describeBackup(ctx context.Context, store objstore.Store) string {
+	machines := newMachines()
+	s, err := backup.NewestState(ctx, store, math.MaxUint64, func(error) {})
+	if err == nil {
+		err = meta.LoadBackup(s.Machines, machines)
+	}
+	if err != nil {
+		return ": " + err.Error()
+	}
+	image, bytes, example := machines[clusterMachine].(*cluster.Machine).Image(), int64(0), ""
+	for t := range image.Topics {
+		example = ", such as " + t.Name
+		for i := range t.Partitions {
+			bytes += image.Tier(model.ShardID{Topic: t.ID, Partition: int32(i)}).Bytes
+		}
+	}
+	return fmt.Sprintf(", backed up at %s; %.1f MB of records, topics: %d%s", s.Taken.UTC().Format(time.RFC3339), float64(bytes)/1e6, image.TopicCount(), example)
 }
 
 // findUnknown lists the topics in the store that were created after the backup.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"text/tabwriter"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"millrace/engine/model"
 	"millrace/meta/config"
 	"millrace/node"
+	"millrace/objstore"
 )
 
 func (a *App) clusterRestoreCommand() *cobra.Command {
@@ -80,7 +82,7 @@ func (a *App) restore(parent context.Context, loaded *config.Broker, o broker.Re
 		return err
 	}
 	defer closeStore()
-	o.Store, o.DataDirs, o.NodeID = store, loaded.DataDirs, loaded.NodeID
+	o.Store, o.DataDirs, o.NodeID = objstore.Intercept(store, a.tellOfWaiting(loaded.Tier.URL)), loaded.DataDirs, loaded.NodeID
 	o.Warn = func(err error) { escape.Fprintf(a.Err, "warning: %v\n", err) }
 	var shown time.Time
 	o.Progress = func(done, partitions int) {
@@ -118,6 +120,15 @@ func (a *App) restore(parent context.Context, loaded *config.Broker, o broker.Re
 	escape.Fprintf(a.Out, "\n%s. Start it as node %d with --data-dir %s, %s=%s and the lost cluster's other settings.\n",
 		what, o.NodeID, strings.Join(o.DataDirs, ","), config.TierURL, loaded.Tier.URL)
 	return nil
+}
+
+// tellOfWaiting says once that a request takes long.
+func (a *App) tellOfWaiting(url string) objstore.Interceptor {
+	tell := sync.OnceFunc(func() { escape.Fprintf(a.Err, "waiting for %s, which is slow to answer\n", url) })
+	return func(_ context.Context, _ objstore.Request, send func() error) error {
+		defer time.AfterFunc(5*time.Second, tell).Stop()
+		return send()
+	}
 }
 
 func writeRestoration(w *tabwriter.Writer, r *broker.Restoration) {

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -27,7 +29,7 @@ const (
 
 // Options are the parts that a Bucket is made of. All are required.
 type Options struct {
-	Store      objstore.Store // below the cluster's id
+	Store      objstore.Store // what the URL names
 	Cluster    *cluster.Client
 	Raft       *meta.Node
 	Protection membership.Protection // kept with the state, so that a restored broker cannot start with less
@@ -49,6 +51,7 @@ type Bucket struct {
 	claimed  uint64 // the epoch that this node proposed last
 	saved    string // the state object that it wrote last
 	prunable bool
+	newcomer bool   // it made the cluster's first claim, and has yet to look for other clusters
 	logged   string // the trouble in the log
 	loggedAt time.Time
 
@@ -62,7 +65,7 @@ type Bucket struct {
 // New returns a bucket that can be read. Writing needs Start.
 func New(o Options) *Bucket {
 	b := &Bucket{o: o, wake: make(chan struct{}, 1), verdict: fmt.Errorf("%w: it has not reached it yet", objstore.ErrFenced)}
-	b.observed = objstore.Intercept(o.Store, b.Monitor.Observe)
+	b.observed = objstore.Intercept(objstore.Sub(o.Store, o.Raft.ClusterID()), b.Monitor.Observe)
 	b.Store = objstore.Intercept(b.observed, func(_ context.Context, r objstore.Request, send func() error) error {
 		if r.Op == objstore.OpPut || r.Op == objstore.OpDelete {
 			if err := b.Writable(); err != nil {
@@ -180,7 +183,20 @@ func (b *Bucket) round(ctx context.Context) error {
 	if err := b.saveState(ctx); err != nil {
 		return err
 	}
+	if b.newcomer {
+		b.warnOfOthers(ctx)
+	}
 	return b.pruneStates(ctx)
+}
+
+// warnOfOthers is for a node that has lost its disk and was started blank, as a service manager does.
+func (b *Bucket) warnOfOthers(ctx context.Context) {
+	ids, err := Clusters(ctx, b.o.Store)
+	ids = slices.DeleteFunc(ids, func(id string) bool { return id == b.o.Raft.ClusterID() })
+	if b.newcomer = err != nil && !errors.Is(err, objstore.ErrDenied); len(ids) > 0 {
+		b.o.Logger.Warn("this cluster is new to its object store, which holds backups of others; if it replaces one that lost its disks, "+
+			"stop it and run `millrace cluster restore`", "clusters", strings.Join(ids, ","))
+	}
 }
 
 // Trouble returns what keeps this node from using the store, or nil. A drill is none.

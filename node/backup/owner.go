@@ -98,7 +98,7 @@ func (b *Bucket) claim(ctx context.Context, highest uint64) (uint64, error) {
 		if err := b.o.Cluster.ClaimStore(ctx, cluster.ClaimStore{Epoch: epoch}); err != nil {
 			return highest, err
 		}
-		b.claimed = epoch
+		b.claimed, b.newcomer = epoch, b.newcomer || epoch == 1
 	}
 	if err := PutOwner(ctx, b.observed, epoch, by); err != nil {
 		return highest, err

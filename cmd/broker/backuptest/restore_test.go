@@ -210,8 +210,8 @@ func TestO22RestoreWithBadInput(t *testing.T) {
 	state = nil
 	put(newest.Name)
 
-	s.start(t.TempDir())
-	s.awaitBackup("--cluster-id", id+", backed up at ", "exit 1")
+	await(t, s.start(t.TempDir()).Log, "holds backups of others.*"+id)
+	s.awaitBackup("--cluster-id", id+", backed up at .* topics: [12], such as cases-", "topics: 0\n", "exit 1")
 	want(t, s.restore(dir, "--cluster-id", "../"+id), "name one of", "exit 1")
 	want(t, s.restore(dir, "--cluster-id", id), row(first, 100), "exit 0")
 	bt.Want(t, "owners after refusals", len(s.bucket.Objects(t, id+"/owner/")), 1)
