@@ -69,8 +69,10 @@ func Millrace(name, binary, version string, settings []string) *Spec {
 	}
 	return &Spec{
 		Name: name, Version: version, Configuration: strings.Join(append([]string{"millrace.admin.listen=127.0.0.1:PORT", "millrace.log.format=text"}, settings...), "\n"),
-		Command:  strings.Join(arguments("DIR", "PORT", "PORT"), " "),
-		hasAdmin: !slices.ContainsFunc(settings, func(s string) bool { return strings.HasPrefix(s, "millrace.admin.") }),
+		Command: strings.Join(arguments("DIR", "PORT", "PORT"), " "),
+		hasAdmin: !slices.ContainsFunc(settings, func(s string) bool {
+			return strings.HasPrefix(s, "millrace.admin.") && !strings.HasPrefix(s, "millrace.admin.write=")
+		}),
 		prepare: func(_ context.Context, dir string, at seat) ([]string, error) {
 			argv := arguments(dir, strconv.Itoa(at.port), strconv.Itoa(at.adminPort))
 			if at.tlsPort != 0 {

@@ -108,11 +108,13 @@ func TestX15OwnCommitsStay(t *testing.T) {
 	p.dst.kill(0)
 	p.dst.revive()
 	p.src.produce(other, 0, "x")
-	must(t, p.dst.member(name, other, "classic").PollFetches(p.dst.ctx()).Err()) // members here do not end the copying
+	member := p.dst.member(name, other, "classic")
+	must(t, member.PollFetches(p.dst.ctx()).Err()) // members here do not end the copying
 	p.src.commit(name, name, 0, 7)
 	p.src.commit(name, name, 1, 8)
 	state("1 m1, 8 m8")
 	p.want(1, "would be read twice: .*offset 1 of partition 0 here, so the source's 7 is not copied", "promote", name)
+	member.Close()
 	p.dst.commit(name, name, 0, 9)
 	p.want(0, "note: .*offset 9 of partition 0 here.*promoted", "promote", name)
 	p.src.commit(name, name, 1, 9)
