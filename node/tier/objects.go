@@ -86,7 +86,9 @@ func (o *objects) note(err error) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.failed, o.failedAt = err, time.Now()
+	if err != nil || !lost(o.failed) { // reading another object does not mend a lost one
+		o.failed, o.failedAt = err, time.Now()
+	}
 }
 
 // failure returns the error of the last read, if that was a short while ago.
@@ -323,7 +325,10 @@ func (o *objects) locate(ctx context.Context, id model.ShardID, t cluster.Tier, 
 		return nil, err
 	}
 	f, err := o.footer(ctx, id, found.Ref)
-	if err == nil && (offset < f.Base || offset >= f.End) {
+	if err != nil {
+		return nil, fmt.Errorf("offsets %d to %d: %w", found.From, found.End-1, err)
+	}
+	if offset < f.Base || offset >= f.End {
 		return nil, fmt.Errorf("%s: %w: it lacks offset %d", f.Name(id), tierformat.ErrDamaged, offset)
 	}
 	return f, err

@@ -3,12 +3,14 @@ package tier
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"time"
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/engine/tierformat"
 	"millrace/meta/cluster"
 	"millrace/objstore"
 )
@@ -65,9 +67,13 @@ func (s *Service) Prepare(ctx context.Context, shard *engine.Shard, epoch int32)
 	if end > 0 {
 		level = slog.LevelWarn
 	}
-	s.report(p, level, "the local log lacks records of the object store, and goes on behind those", "log_end", end, "tiered_end", t.End)
+	s.locked(func() {
+		if p.err == nil { // not for each retry
+			s.report(p, level, "the local log lacks records of the object store, and catches up", "log_end", end, "tiered_end", t.End)
+		}
+	})
 	if shard.Config().CleanupCompact && t.Holds() {
-		return s.download(ctx, shard, epoch, t)
+		return s.download(ctx, p, shard, epoch, t)
 	}
 	return shard.Restart(t.End, s.producers(ctx, p, t))
 }
@@ -166,10 +172,10 @@ func Newest(ctx context.Context, store objstore.Store, id model.ShardID, known c
 	return t, nil
 }
 
-// download replaces a compacted log by its backup. An interrupted one leaves the log short, so it is begun again.
-func (s *Service) download(ctx context.Context, shard *engine.Shard, epoch int32, t cluster.Tier) error {
-	id := shard.ID()
-	entries, err := s.objects.entries(ctx, id, t)
+// download replaces a compacted log by its backup. An interrupted one leaves the log short, so it is begun again. A lost object
+// is passed over only if the topic allows unclean elections, since older values and deleted keys then return.
+func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shard, epoch int32, t cluster.Tier) error {
+	entries, err := s.objects.entries(ctx, p.id, t)
 	if err != nil {
 		return err
 	}
@@ -178,30 +184,56 @@ func (s *Service) download(ctx context.Context, shard *engine.Shard, epoch int32
 	}
 	d := &replay{shard: shard, next: t.Start, open: map[int64]int16{}, done: make(chan error, 1)}
 	for _, e := range entries {
-		f, err := s.objects.footer(ctx, id, e.Ref)
-		if err != nil {
+		switch err := s.downloadObject(ctx, d, epoch, t, e); {
+		case err == nil:
+		case !lost(err):
+			return err
+		case !shard.Config().UncleanLeaderElection:
+			return fmt.Errorf("offsets %d to %d are lost: put the object back, or go on without them by the topic config "+
+				"unclean.leader.election.enable=true: %w", e.From, e.End-1, err)
+		default:
+			s.report(p, slog.LevelError, "records are lost: consumers skip their offsets", "offset", d.next, "next_good_offset", e.End, "err", err)
+		}
+	}
+	if d.next >= t.End {
+		return nil
+	}
+	// The head is lost, and with it the outcome of the open transactions.
+	head := &tierformat.Footer{End: t.End, Uploaded: time.Now().UnixMilli()}
+	for producer := range d.open {
+		head.Aborted = append(head.Aborted, model.Aborted{ProducerID: producer, Last: t.End})
+	}
+	last := make([]byte, model.HeaderSize)
+	(&model.AppendHeader{Kind: model.KindEmpty, Identity: shard.Identity(), Length: model.HeaderSize, LeaderEpoch: epoch, BaseOffset: t.End - 1,
+		LastOffset: t.End - 1, BaseTimestamp: -1, MaxTimestamp: -1, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LastSequence: -1}).Put(last)
+	d.next = t.End
+	return d.store(ctx, d.appendMarkers(last, head, epoch))
+}
+
+func (s *Service) downloadObject(ctx context.Context, d *replay, epoch int32, t cluster.Tier, e tierformat.Entry) error {
+	f, err := s.objects.footer(ctx, d.shard.ID(), e.Ref)
+	if err != nil {
+		return err
+	}
+	for _, of := range f.ChunksFrom(t.Start) {
+		if _, err := s.tierIn(f.Shard, epoch); err != nil {
 			return err
 		}
-		for _, of := range f.ChunksFrom(t.Start) {
-			if _, err := s.tierIn(id, epoch); err != nil {
-				return err
-			}
-			// Through the cache, for its bound on memory and its prefetch.
-			var c *chunk
-			if err := s.Log(shard, true).Await(ctx, func() (err error) {
-				c, err = s.cache.lease(logKey{shard, epoch}, max(of.Base, t.Start), t.End)
-				return err
-			}); err != nil {
-				return err
-			}
-			appends := d.take(c.appends)
-			if of.End == t.End {
-				appends = d.appendMarkers(slices.Clip(appends), f, epoch)
-			}
-			err := d.store(ctx, appends)
-			if c.Release(); err != nil {
-				return err
-			}
+		// Through the cache, for its bound on memory and its prefetch.
+		var c *chunk
+		if err := s.Log(d.shard, true).Await(ctx, func() (err error) {
+			c, err = s.cache.lease(logKey{d.shard, epoch}, max(of.Base, t.Start), t.End)
+			return err
+		}); err != nil {
+			return err
+		}
+		appends := d.take(c.appends)
+		if of.End == t.End {
+			appends = d.appendMarkers(slices.Clip(appends), f, epoch)
+		}
+		err := d.store(ctx, appends)
+		if c.Release(); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -20,7 +20,7 @@ type Metrics struct {
 // Status is how far the upload of a partition is behind.
 type Status struct {
 	PendingBytes int64     // an estimate of what is not uploaded
-	PendingSince time.Time // zero: nothing that could be uploaded waits
+	PendingSince time.Time // zero: nothing waits, or uploads are off
 	Err          error     // why the last attempt failed
 }
 
@@ -36,7 +36,7 @@ func (s *Service) statusOf(l lead) Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := s.partitions[l.id]
-	if p == nil || !l.uploads() {
+	if p == nil || !l.config.RemoteStorage {
 		return Status{}
 	}
 	return Status{l.shard.Reader().Behind(l.uploadFrom()), p.pendingSince, p.err}

@@ -80,7 +80,11 @@ func (s *Service) uploadDueLocked(p *partition, l lead, interval time.Duration) 
 		p.sweepSoonLocked(2)
 	}
 	if !l.uploads() || from >= l.state.LastStable {
-		p.wanted, p.pendingSince = false, time.Time{}
+		if p.wanted = false; !l.uploads() || from >= l.state.HighWatermark {
+			p.pendingSince = time.Time{}
+		} else if p.pendingSince.IsZero() { // an open transaction holds them back
+			p.pendingSince = now
+		}
 		if !l.uploads() || !l.stale() {
 			p.err = nil
 			return false

@@ -2,6 +2,7 @@ package tiertest
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -136,4 +137,26 @@ func TestO30LeaderRollsForwardToWhatTheStoreHas(t *testing.T) {
 	end = f.fillObjects(1, 100)
 	f.awaitSwept(120, end)
 	f.wantLog(120, end)
+}
+
+func TestO33CompactedPartitionGoesOnWithoutLostObjectsOnlyIfAllowed(t *testing.T) {
+	bt.Long(t)
+	f := start(t, objstoretest.NewBucket).with(1, "cleanup.policy=compact")
+	for _, key := range []string{"a", "b", "c", "d"} {
+		f.conn.MustProduce(f.topic, 0, bt.NewBatch(bt.Record{Key: []byte(key), Value: []byte(key), Timestamp: bt.Now()}))
+		f.awaitUploaded()
+	}
+	f.awaitSwept(0, 4)
+	f.broker.Kill(t)
+	segments, _ := filepath.Glob(fmt.Sprintf("%s/%x-0/*.msg", f.broker.DataDir, f.topic.ID))
+	objects := f.objects()
+	bt.Want(t, "loss", errors.Join(os.Truncate(segments[0], 300), f.bucket.Store.Delete(t.Context(), objects[1].name),
+		f.bucket.Store.Delete(t.Context(), objects[3].name)), nil)
+	f.broker.Restart(t)
+	f.use(f.broker)
+	f.await("the log names the way out", func() bool { return strings.Contains(f.broker.Log(), "offsets 1 to 1 are lost") })
+	f.mustAlter("unclean.leader.election.enable=true")
+	f.awaitServed()
+	bt.Want(t, "next offset", f.conn.MustProduce(f.topic, 0, bt.NewBatch(bt.Record{Key: []byte("e"), Value: []byte("e"), Timestamp: bt.Now()})), 4)
+	bt.Want(t, "values", values(f.read(0, 1)), "a c e")
 }
