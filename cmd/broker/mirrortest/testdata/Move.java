@@ -23,6 +23,8 @@ public class Move {
 
     /** Prints so many values, commits and leaves. With a count of 0 it commits each record, and reads up to the value "end". */
     static void consume(String brokers, String group, String topic, String protocol, int count) {
+        var out = System.out;
+        System.setOut(System.err); // where the client logs
         Map<String, Object> config = Map.of("bootstrap.servers", brokers, "group.id", group, "group.protocol", protocol,
             "auto.offset.reset", "earliest", "enable.auto.commit", "false", "max.poll.records", "1", "client.id", "moving");
         try (var consumer = new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer())) {
@@ -30,7 +32,7 @@ public class Move {
             int read = 0;
             for (boolean done = false; !done;) {
                 for (var record : consumer.poll(Duration.ofMillis(200))) {
-                    System.out.println(record.value());
+                    out.println(record.value());
                     done = ++read == count || record.value().equals("end");
                     if (count == 0) {
                         consumer.commitAsync();
