@@ -63,6 +63,7 @@ func (l *loop) placeCoordinator() {
 		l.coordinator, co.amendments = co, map[string]amendments{}
 		co.view.init(co)
 		co.office.init(co)
+		co.wills = wills{appenders: map[*feed]*appender{}, producerID: -1}
 		co.prepareWills(co.load)
 	}
 }
@@ -180,7 +181,7 @@ func (co *coordinator) take(id string, d session.Decision, done func(status)) {
 func (co *coordinator) serve(q *request, reply func(*response)) {
 	id, done := q.ClientID, func(s status) { reply(&response{Status: s}) }
 	switch {
-	case co.backlogged():
+	case co.backlogged() || !co.willsReady():
 		done(statusRetry)
 	case q.Op == opAcquire:
 		co.acquire(q, reply)
@@ -234,7 +235,7 @@ func (co *coordinator) acquire(q *request, reply func(*response)) {
 
 func (co *coordinator) tick() {
 	l := co.loop
-	if !co.loaded || l.fallback == nil && co.table.Len() == 0 || !l.ready() || co.closed {
+	if !co.loaded || l.fallback == nil && co.table.Len() == 0 || !l.ready() || co.closed || !co.willsReady() {
 		return
 	}
 	if brokers := l.image.Brokers(); !slices.Equal(brokers, co.brokers) {

@@ -71,13 +71,13 @@ func (l *loop) placeWill(stored []byte, spread uint64, record *model.Record) (*f
 // successor might have published the will and let the client back in.
 type wills struct {
 	appenders  map[*feed]*appender
-	producerID int64 // -1 on a single broker
+	producerID int64 // of new appenders; -1 on a single broker
+	renewing   bool
 }
 
 // prepareWills gets a producer id for the wills, and then runs done, possibly at once.
 func (co *coordinator) prepareWills(done func()) {
 	l, s := co.loop, co.loop.server
-	co.wills = wills{map[*feed]*appender{}, -1}
 	if !l.node.Clustered() {
 		done()
 		return
@@ -98,6 +98,20 @@ func (co *coordinator) prepareWills(done func()) {
 			}
 		})
 	})
+}
+
+// willsReady reports whether wills can be published. If a mirror's source may have used their producer id, it gets another. The
+// appenders that exist keep theirs: their topics are older than the mirror.
+func (co *coordinator) willsReady() bool {
+	l, w := co.loop, &co.wills
+	if !l.node.Clustered() || w.producerID >= l.image.ProducerIDFloor() {
+		return true
+	}
+	if !w.renewing {
+		w.renewing = true
+		co.prepareWills(func() { w.renewing = false })
+	}
+	return false
 }
 
 func (w *wills) appender(f *feed) *appender {
