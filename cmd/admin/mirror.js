@@ -6,7 +6,7 @@
  * @typedef {{copied: number, lag: number, partitions_unknown: number}} Progress
  * @typedef {Progress & {name: string, state: string, partitions: number, fenced: boolean}} Topic
  * @typedef {Progress & {state: string, cluster_id: string, addresses: string[], bytes_per_second: number, seconds_left: number | null,
- *   groups: number, topics: Topic[], skipped: Note[], notes: Note[], faults: Note[]}} State
+ *   groups: number, topics: Topic[], skipped: Note[], notes: Note[], faults: Note[], undo: string[]}} State
  */
 
 const shownMax = 500;
@@ -55,7 +55,8 @@ export function mirrorView(kit) {
       kit.setText(about, kit.visible(summary(kit, state)));
       topics.update([...state.topics].sort((a, b) => b.lag - a.lag).slice(0, shownMax), "");
       kit.setText(left, state.topics.length > shownMax ? `The ${shownMax} with the most lag of ${kit.whole(state.topics.length)} topics` : "");
-      notes.replaceChildren(...paragraphs([...state.skipped.map((n) => `Topic ${n.topic} is not mirrored: ${n.text}`), ...state.notes.map(line)], "soft"));
+      notes.replaceChildren(...paragraphs([...state.skipped.map((n) => `Topic ${n.topic} is not mirrored: ${n.text}`), ...state.notes.map(line),
+        ...state.undo.map((command) => `To lift a fence on the source: ${command}`)], "soft"));
     },
   };
 }

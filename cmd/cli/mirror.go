@@ -205,13 +205,18 @@ func (a *App) printPromotion(request mirror.PromoteRequest, p mirror.Promotion) 
 	if p.Ended {
 		fmt.Fprintln(&text, ended)
 	}
-	if len(p.Undo) > 0 {
-		fmt.Fprintln(&text, "The source is fenced. To let its producers write again:")
-	}
-	for _, command := range p.Undo {
-		escape.Fprintf(&text, "  %s\n", command)
-	}
+	printUndo(&text, "is", p.Undo)
 	a.printMirrorNotes(nil, p.Notes)
 	_, err := fmt.Fprint(a.Out, text.String())
 	return err
+}
+
+// printUndo takes "is" or "was": a fence may have been lifted since it was set.
+func printUndo(w io.Writer, tense string, commands []string) {
+	if len(commands) > 0 {
+		fmt.Fprintf(w, "The source %s fenced. To let its producers write again:\n", tense)
+	}
+	for _, command := range commands {
+		escape.Fprintf(w, "  %s\n", command)
+	}
 }

@@ -151,6 +151,7 @@ func (a *App) printMirrorStatus(s mirror.Status) error {
 			escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\n", t.Name, state, t.Partitions, copied, lag, progress)
 		}
 	})
+	printUndo(a.Out, "was", s.Undo)
 	a.printMirrorNotes(s.Skipped, s.Notes)
 	for _, n := range s.Faults {
 		escape.Fprintf(a.Out, "FAULT: %s\n", noteText(n))

@@ -195,8 +195,13 @@ func sortOut(topic string, code int16, message *string, refused map[string]error
 
 // undo returns the commands that lift the fences of the request's topics.
 func (p *promotion) undo() []string {
-	commands, m := []string{}, p.node.Image().Mirror
-	if m == nil || !p.Fence || p.DryRun {
+	return undoCommands(p.node.Image().Mirror, func(name string) bool { return p.Fence && !p.DryRun && (p.All || slices.Contains(p.Topics, name)) })
+}
+
+// undoCommands returns the commands that lift the fences of the chosen topics. m may be nil.
+func undoCommands(m *cluster.Mirror, chosen func(topic string) bool) []string {
+	commands := []string{}
+	if m == nil {
 		return commands
 	}
 	at := "--broker " + strings.Join(m.Addresses, ",")
@@ -205,7 +210,7 @@ func (p *promotion) undo() []string {
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.Fences)) {
 		switch f := m.Fences[name]; {
-		case !p.All && !slices.Contains(p.Topics, name):
+		case !chosen(name):
 		case f.ACL:
 			commands = append(commands, fmt.Sprintf("millrace acl delete --deny --user '*' --operation write --topic %s %s", name, at))
 		case f.Previous != "":

@@ -26,6 +26,8 @@ const (
 	surveyPause = 50 * time.Millisecond
 
 	forcedReason = "a forced promotion has begun; repeat it"
+	// forced is the Reason of a topic that was promoted without the source.
+	forced = "forced"
 )
 
 // PromoteRequest names the topics to promote.
@@ -472,7 +474,7 @@ func (p *promotion) finish(ctx context.Context, leaders survey, groups int) erro
 		command.Topics[i].Ends = mirroredEnds(t, leaders)
 	}
 	if command.End = p.All; p.Force {
-		command.Reason = "forced"
+		command.Reason = forced
 	}
 	if err := p.propose(ctx, command); err != nil {
 		return fmt.Errorf("%w: repeat the command", err)

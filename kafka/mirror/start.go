@@ -8,6 +8,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -17,6 +18,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/access/acl"
 	"millrace/meta/cluster"
@@ -139,10 +142,7 @@ func (s *Service) probe(ctx context.Context, settings cluster.MirrorSource) (*so
 	l, err := src.layoutFrom(ctx, src, request)
 	if err != nil {
 		src.close()
-		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) {
-			err = fmt.Errorf("%w; it may need TLS or a login (--source-config)", err)
-		}
-		return nil, nil, fmt.Errorf("node %d cannot use the source %s: %w", s.node.ID, strings.Join(settings.Addresses, ","), err)
+		return nil, nil, fmt.Errorf("node %d cannot use the source %s: %w", s.node.ID, strings.Join(settings.Addresses, ","), s.explain(ctx, settings, err))
 	}
 	src.ClusterID = l.clusterID
 	failures := make([]error, len(l.brokers))
@@ -161,6 +161,39 @@ func (s *Service) probe(ctx context.Context, settings cluster.MirrorSource) (*so
 		return nil, nil, err
 	}
 	return src, l, nil
+}
+
+// explain adds the likely cause to the error of a first request.
+func (s *Service) explain(ctx context.Context, settings cluster.MirrorSource, err error) error {
+	switch {
+	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET):
+		return fmt.Errorf("%w; it may need TLS or a login (--source-config)", err)
+	case errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded):
+		return fmt.Errorf("%w; no Kafka broker answers there: is it another kind of port, such as HTTP, or behind a firewall?", err)
+	case errors.Is(err, kerr.UnsupportedSaslMechanism):
+		return fmt.Errorf("%w Set sasl.mechanism in %s to one that it offers: %s", err, settings.ConfigFile,
+			cmp.Or(someOf(s.offeredMechanisms(ctx, settings)), "see its sasl.enabled.mechanisms"))
+	}
+	return err
+}
+
+// offeredMechanisms repeats the handshake, whose answer franz-go keeps to itself. It returns nil if that fails.
+func (s *Service) offeredMechanisms(ctx context.Context, settings cluster.MirrorSource) []string {
+	access, err := s.o.LoadAccess(settings.ConfigFile)
+	if err != nil || access.SASL == nil {
+		return nil
+	}
+	client, err := kgo.NewClient(kgo.SeedBrokers(settings.Addresses...), kgo.ClientID(clientID), kgo.DisableClientMetrics(),
+		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) { return access.Dial(ctx, address) }))
+	if err != nil {
+		return nil
+	}
+	defer client.Close()
+	response, err := ask[*kmsg.SASLHandshakeResponse](ctx, client, &kmsg.SASLHandshakeRequest{Mechanism: access.SASL.Name()})
+	if err != nil {
+		return nil
+	}
+	return response.SupportedMechanisms
 }
 
 func (s *Service) answerProbe(ctx context.Context, settings cluster.MirrorSource) (struct{}, error) {

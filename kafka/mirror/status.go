@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -29,6 +30,7 @@ type Status struct {
 	Skipped        []TopicNote   `json:"skipped"` // the source's topics that should be mirrored and are not
 	Notes          []TopicNote   `json:"notes"`
 	Faults         []TopicNote   `json:"faults"`
+	Undo           []string      `json:"undo"` // commands that lift the fences on the source
 }
 
 // Progress counts offsets, which gaps and markers make more than records.
@@ -57,7 +59,7 @@ func (s *Service) Status(ctx context.Context, visible func(topic string) bool) S
 	ctx, cancel := context.WithTimeout(ctx, 2*surveyTimeout)
 	defer cancel()
 	out := Status{State: "none", Addresses: []string{}, Topics: []TopicStatus{}, Skipped: []TopicNote{}, Notes: []TopicNote{}, Faults: []TopicNote{}}
-	if s.node.Image().Mirror == nil {
+	if out.Undo = undoCommands(s.node.Image().Mirror, visible); s.node.Image().Mirror == nil {
 		return out
 	}
 	leaders, image := s.survey(ctx, reportRequest{}), s.node.Image()
@@ -67,7 +69,9 @@ func (s *Service) Status(ctx context.Context, visible func(topic string) bool) S
 		out.State, out.BytesPerSecond = "active", leaders.bytesPerSecond
 	}
 	s.addRound(ctx, &out, m, visible)
-	for _, t := range topicsWhere(image, func(t *cluster.Topic) bool { return visible(t.Name) }) {
+	topics := topicsWhere(image, func(t *cluster.Topic) bool { return visible(t.Name) })
+	out.Faults = append(out.Faults, holdUpFaults(topics, leaders)...)
+	for _, t := range topics {
 		row, faults := topicStatus(t, leaders)
 		_, row.Fenced = m.Fences[t.Name]
 		out.Topics = append(out.Topics, row)
@@ -103,11 +107,55 @@ func (s *Service) addRound(ctx context.Context, out *Status, m *cluster.Mirror, 
 	}
 }
 
+// holdUp is the partitions of a topic that cannot be copied at present, with the cause of the first.
+type holdUp struct {
+	topic        *cluster.Topic
+	count, first int
+	cause        string
+}
+
+func holdUpOf(t *cluster.Topic, leaders survey) holdUp {
+	h := holdUp{topic: t}
+	for i := 0; i < len(t.Partitions) && t.Mirroring() && t.Mirror.State != cluster.MirrorStopped; i++ {
+		r, answered := leaders.of(t, i)
+		if !answered {
+			r.Problem = "it has no leader that answers"
+		}
+		if cause := cmp.Or(r.Halt, r.Problem); cause != "" {
+			if h.count++; h.count == 1 {
+				h.first, h.cause = i, cause
+			}
+		}
+	}
+	return h
+}
+
+// holdUpFaults has one fault for all topics with the same cause, since a source that is down holds up every one.
+func holdUpFaults(topics []*cluster.Topic, leaders survey) (faults []TopicNote) {
+	byCause := map[string][]holdUp{}
+	for _, t := range topics {
+		if h := holdUpOf(t, leaders); h.count > 0 {
+			byCause[h.cause] = append(byCause[h.cause], h)
+		}
+	}
+	for _, cause := range slices.Sorted(maps.Keys(byCause)) {
+		names, count, h := []string{}, 0, byCause[cause][0]
+		for _, h := range byCause[cause] {
+			names, count = append(names, h.topic.Name), count+h.count
+		}
+		if len(names) > 1 {
+			faults = append(faults, TopicNote{Text: fmt.Sprintf("%d partitions are held up, of topics %s; %s", count, someOf(names), cause)})
+		} else {
+			faults = append(faults, TopicNote{h.topic.Name, fmt.Sprintf("%d of %d partitions are held up; partition %d: %s", count, len(h.topic.Partitions), h.first, cause)})
+		}
+	}
+	return faults
+}
+
 func topicStatus(t *cluster.Topic, leaders survey) (row TopicStatus, faults []string) {
 	m := t.Mirror
 	row = TopicStatus{Name: t.Name, State: m.State.String(), Reason: m.Reason, Partitions: len(t.Partitions), Ends: m.Ends,
 		Missed: append([]cluster.OffsetRange{}, m.Missed...), Strays: append([]cluster.OffsetRange{}, m.Strays...)}
-	var problems []string
 	for i := 0; i < len(t.Partitions) && t.Mirroring(); i++ {
 		r, answered := leaders.of(t, i)
 		if row.Copied += r.HighWatermark - r.LogStart; m.State == cluster.MirrorStopped {
@@ -116,15 +164,6 @@ func topicStatus(t *cluster.Topic, leaders survey) (row TopicStatus, faults []st
 		if row.Lag += r.lag(); !answered || r.SourceEnd < 0 || r.Problem != "" {
 			row.Unknown++
 		}
-		if !answered {
-			r.Problem = "it has no leader that answers"
-		}
-		if problem := cmp.Or(r.Halt, r.Problem); problem != "" {
-			problems = append(problems, fmt.Sprintf("partition %d: %s", i, problem))
-		}
-	}
-	if len(problems) > 0 {
-		faults = append(faults, fmt.Sprintf("%d of %d partitions are held up; %s", len(problems), len(t.Partitions), problems[0]))
 	}
 	if m.State == cluster.MirrorStopped {
 		faults = append(faults, fmt.Sprintf("stopped: %s; its records are kept: promote it with --force, or delete it to have it copied again", m.Reason))
@@ -132,7 +171,9 @@ func topicStatus(t *cluster.Topic, leaders survey) (row TopicStatus, faults []st
 	if len(m.Missed) > 0 {
 		faults = append(faults, missedText(m.Missed))
 	}
-	if len(m.Strays) > 0 {
+	if len(m.Strays) > 0 && m.Reason == forced { // nobody knows where the source ended at the time
+		faults = append(faults, "only the source has these, which the forced promotion left behind or which were written since: "+rangesText(m.Strays))
+	} else if len(m.Strays) > 0 {
 		faults = append(faults, "stray writes, which only the source has: "+rangesText(m.Strays))
 	}
 	return row, faults

@@ -293,7 +293,9 @@ func TestX27ThrottleAndProgress(t *testing.T) {
 	p.start("--throttle", "1kB")
 	p.eventually(0, `[1-9]\d?\.\d% copied, lag [1-9].*of at most 1`, "status")
 	bt.Want(t, "the metric of the lag", p.dst.brokers[0].Metric(t, `millrace_mirror_lag_records{topic="`+name+`"}`) > 0, true)
-	p.want(1, "is at offset \\d+ of the source's 20", "promote", name, "--fence")
+	for _, flag := range []string{"--dry-run", "--fence"} {
+		p.want(1, "is at offset \\d+ of the source's 20", "promote", name, flag)
+	}
 	bt.Want(t, "a fence before the copy is near", p.src.config(name, "max.message.bytes") == "0", false)
 	p.want(0, "mirroring 1 topic", "start", p.src.addrs[0], "--throttle", "0")
 	p.same(name)

@@ -57,6 +57,15 @@ func TestX08SourceFails(t *testing.T) {
 	p.eventually(0, "no lag", "status", "--check")
 }
 
+func TestX08OneFaultForAllTopics(t *testing.T) {
+	ownSource(t)
+	p, name := single(t, 2)
+	other := p.topic("u", 1)
+	p.start()
+	p.src.kill(0)
+	p.eventually(1, "FAULT: 3 partitions are held up, of topics "+name+", "+other+"; [^\n]*\n$", "status", "--check")
+}
+
 func TestX09KillsOnBothSides(t *testing.T) {
 	exclusive(t)
 	clustered(t)
@@ -147,6 +156,12 @@ func TestX10SourceIsRestored(t *testing.T) {
 	p.awaitStates("stopped", "stopped")
 	p.want(1, "ends at offset 0, and the copy at 1.*diverges from the copy at offset 0", "status", "--check")
 	must(t, equal(valuesOf(p.dst.read(shorter, 0, false)), "[a]"), equal(valuesOf(p.dst.read(rewritten, 0, false)), "[a]"))
+
+	p.src.produce(p.topic("v", 1), 0, "healthy")
+	p.caughtUp(p.prefix + "v")
+	p.want(0, "promoted", "promote", shorter, rewritten, "--force")
+	p.want(0, "verified: 1 record in 1 topic.*left out: 2 topics", "status", "--verify")
+	p.eventually(1, "FAULT: .*the forced promotion left behind.*offsets 1 to 1 of partition 0", "status", "--check")
 }
 
 func TestX11SourceTopicDeleted(t *testing.T) {

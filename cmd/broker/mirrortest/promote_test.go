@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	bt "millrace/cmd/broker/brokertest"
+	"millrace/mqtt/packet"
 )
 
 func (s *side) member(group, name, protocol string) *kgo.Client {
@@ -208,6 +209,31 @@ func TestX17X18ProducersMove(t *testing.T) {
 	must(t, equal(valuesOf(p.dst.read(name, 0, false)), "[first a b c d e]"))
 }
 
+// In a cluster the MQTT server appends under producer ids of its own, which it has taken before the mirror began.
+func TestX17MQTTProducerIDs(t *testing.T) {
+	ownSource(t)
+	clustered(t)
+	p := newPair(newSource(t, 1), 3, "millrace.mqtt.listeners=mqtt://127.0.0.1:0")
+	name := p.topic("t", 1)
+	connect := func(will *packet.Publish) *bt.MQTT {
+		m := bt.DialMQTT(t, p.dst.brokers[0].MQTTAddr(t, "mqtt"), packet.V5)
+		m.Send(bt.MQTTConnect(packet.Connect{Version: packet.V5, ClientID: []byte(bt.FreshName("c")), CleanStart: true, Will: will})).Expect("20 0000*")
+		return m
+	}
+	connect(nil).Disconnect()
+	p.start()
+	p.eventually(0, "promoted", "promote", name)
+	connect(nil).Publish(packet.Publish{Name: []byte("$kafka/" + name), QoS: 1, ID: 1, Payload: []byte("message")})
+	connect(&packet.Publish{Name: []byte("$kafka/" + name), Payload: []byte("will")}).Disconnect(4) // with the will
+	await(t, "the will", func() error { return equal(valuesOf(p.dst.read(name, 0, false)), "[message will]") })
+	c, topic := p.dst.leader(name)
+	for offset := range int64(2) {
+		batches := c.Batches(topic, 0, offset)
+		id := batches[slices.IndexFunc(batches, func(b *bt.Batch) bool { return b.BaseOffset == offset })].ProducerID
+		bt.Want(t, fmt.Sprint("producer id ", id, " at offset ", offset, " is beyond the source's"), id >= 1<<48, true)
+	}
+}
+
 func TestX19PromotionIsRefused(t *testing.T) {
 	parallel(t)
 	p, quiet := single(t, 1)
@@ -282,6 +308,24 @@ func TestX20Fence(t *testing.T) {
 	})
 	p.want(0, "The source is fenced", "promote", "--all", "--fence")
 	await(t, "the fence is back", func() error { return equal(p.src.config(names[2], "max.message.bytes"), 0) })
+}
+
+func TestX20FencedTopicIsCopiedAgain(t *testing.T) {
+	parallel(t)
+	p, name := single(t, 1, "max.message.bytes=500000")
+	gone := p.topic("u", 1)
+	p.start()
+	p.want(0, "The source is fenced", "promote", name, "--fence")
+	p.want(0, "The source was fenced.*\n  millrace topic alter "+name+" --config max.message.bytes=500000 --broker", "status")
+	_, err := p.dst.admin.DeleteTopic(p.dst.ctx(), name)
+	must(t, err)
+	p.awaitStates("following", "following")
+	must(t, equal(p.src.config(name, "max.message.bytes"), 0), equal(p.dst.config(name, "max.message.bytes"), 500000))
+
+	p.want(0, "the mirror has ended", "promote", "--all")
+	_, err = p.src.admin.DeleteTopic(p.src.ctx(), gone)
+	must(t, err, equal(p.dst.config(name, "max.message.bytes"), 500000))
+	p.eventually(0, "verified: 0 records in 1 topic.*left out: 1 topic", "status", "--verify")
 }
 
 // A promotion looks at the source three times, or four with a fence, with two ListOffsets each. The last look is at sealed topics.
