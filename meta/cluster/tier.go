@@ -9,7 +9,6 @@ import (
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
 	"millrace/meta/config"
-	"millrace/perf/fields"
 )
 
 // sequenceLeap takes a partition's sequence past every upload that can be under way.
@@ -35,7 +34,15 @@ type Tier struct {
 	Evicted, EvictedTimestamp int64
 	// Behind says that the store may have later objects. The leader looks for them before it serves.
 	Behind bool
+	// CatchingUp says that the leader's log may end below End, so that only the tier knows which offsets are taken.
+	CatchingUp bool
 }
+
+// The bits of an encoded Tier's last byte.
+const (
+	tierBehind = 1 << iota
+	tierCatchingUp
+)
 
 // Holds reports whether the store has any records.
 func (t Tier) Holds() bool { return t.Start < t.End }
@@ -96,6 +103,14 @@ func (t *transaction) alterTiering(topic *Topic, configs map[string]string) Outc
 		return Outcome{ErrInvalidConfig, fmt.Sprintf("switching %s off deletes the records in the object store: set %s=true to confirm that, "+
 			"or keep them readable and stop uploads with %s=true", config.RemoteStorage, config.RemoteDeleteOnDisable, config.RemoteCopyDisable)}
 	case !config.Tiered(configs):
+		for p := range topic.Partitions {
+			// By the old configs, so that a download which the consent lets go on can finish first.
+			if tier := t.next.Tier(model.ShardID{Topic: topic.ID, Partition: int32(p)}); (tier.Behind || tier.CatchingUp) && !config.AcceptsLoss(topic.Configs) {
+				return Outcome{ErrInvalidConfig, fmt.Sprintf("partition %d is still being restored from the object store, and without %s it would give "+
+					"offsets out again: wait until it is served (`millrace cluster status` says what holds it up), or first accept the loss with "+
+					"unclean.leader.election.enable=true", p, config.RemoteStorage)}
+			}
+		}
 		t.editTiers(topic, func(tier *Tier) { *tier = Tier{Revision: tier.Revision, Sequence: tier.Sequence + sequenceLeap} })
 	case config.Compacts(configs) && !config.Compacts(topic.Configs):
 		for p := range topic.Partitions {
@@ -202,15 +217,25 @@ func appendTier(dst []byte, t Tier) []byte {
 		h.FooterSize, int64(t.LastEpoch), t.Bytes, t.ObjectBytes, t.OldestTime, t.NewestTime, t.MaxTimestamp, t.Evicted, t.EvictedTimestamp} {
 		dst = binary.AppendVarint(dst, v)
 	}
-	return fields.AppendBool(dst, t.Behind)
+	var flags byte
+	if t.Behind {
+		flags |= tierBehind
+	}
+	if t.CatchingUp {
+		flags |= tierCatchingUp
+	}
+	return append(dst, flags)
 }
 
 func (r *reader) tier() Tier {
 	n := r.Varint
-	return Tier{Revision: n(), Start: n(), End: n(), Sequence: n(),
+	t := Tier{Revision: n(), Start: n(), End: n(), Sequence: n(),
 		Head:      tierformat.Ref{ID: tierformat.ID{Sequence: n(), LeaderEpoch: r.Int32(), Base: n(), Random: uint64(n())}, Size: n(), FooterSize: n()},
 		LastEpoch: r.Int32(), Bytes: n(), ObjectBytes: n(), OldestTime: n(), NewestTime: n(), MaxTimestamp: n(),
-		Evicted: n(), EvictedTimestamp: n(), Behind: r.Bool()}
+		Evicted: n(), EvictedTimestamp: n()}
+	flags := r.Byte()
+	t.Behind, t.CatchingUp = flags&tierBehind != 0, flags&tierCatchingUp != 0
+	return t
 }
 
 func appendTiers(dst []byte, i *Image) []byte {

@@ -117,3 +117,17 @@ func TestRecoveryMarksTiersAsBehind(t *testing.T) {
 		t.Errorf("%+v", p.Image().Tier(p.id))
 	}
 }
+
+func TestTieringStaysOnUntilTheLeaderHasCaughtUp(t *testing.T) {
+	for _, mark := range []func(*CommitTier){func(c *CommitTier) { c.Tier.Behind = true }, func(c *CommitTier) { c.Tier.CatchingUp = true }} {
+		p := newTieredPartition(t)
+		p.alter(OK, "remote.log.delete.on.disable", "true")
+		p.commit(OK, mark)
+		if tier := p.restored().Tier(p.id); tier != p.Image().Tier(p.id) || tier.Behind == tier.CatchingUp {
+			t.Errorf("%+v", tier)
+		}
+		p.alter(ErrInvalidConfig, "remote.storage.enable", "false")
+		p.alter(OK, "unclean.leader.election.enable", "true")
+		p.alter(OK, "remote.storage.enable", "false")
+	}
+}

@@ -46,6 +46,11 @@ func DeletesOnDisable(configs map[string]string) bool {
 	return own(configs, RemoteDeleteOnDisable).Bool
 }
 
+// AcceptsLoss reports whether a topic's overrides allow a leader that lacks records.
+func AcceptsLoss(configs map[string]string) bool {
+	return own(configs, "unclean.leader.election.enable").Bool
+}
+
 // Compacts reports whether a topic's overrides ask for compaction.
 func Compacts(configs map[string]string) bool {
 	return slices.Contains(own(configs, "cleanup.policy").List, "compact")

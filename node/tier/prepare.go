@@ -25,7 +25,7 @@ func (s *Service) Ready(shard *engine.Shard) bool {
 		return true
 	}
 	s.locked(func() { preparing = s.partitions[shard.ID()] != nil && s.partitions[shard.ID()].preparing })
-	return !preparing && !t.Behind && !s.lacks(shard, t)
+	return !preparing && !t.Behind && !t.CatchingUp && !s.lacks(shard, t)
 }
 
 // lacks reports whether a log does not continue what is in the store, as after an unclean election, a power cut or a restore.
@@ -60,7 +60,25 @@ func (s *Service) Prepare(ctx context.Context, shard *engine.Shard, epoch int32)
 		}
 	}
 	t, err := s.tierIn(p.id, epoch)
-	if err != nil || !s.lacks(shard, t) {
+	if err == nil && s.lacks(shard, t) {
+		err = s.catchUp(ctx, p, shard, epoch, t)
+	}
+	if err != nil {
+		return err
+	}
+	return s.setCatchingUp(ctx, p.id, epoch, false)
+}
+
+func (s *Service) setCatchingUp(ctx context.Context, id model.ShardID, epoch int32, on bool) error {
+	return s.commit(ctx, id, epoch, func(t *cluster.Tier) bool {
+		t.CatchingUp = on
+		return true
+	})
+}
+
+// catchUp replaces a log that lacks records of the store. Tiering cannot be switched off meanwhile.
+func (s *Service) catchUp(ctx context.Context, p *partition, shard *engine.Shard, epoch int32, t cluster.Tier) error {
+	if err := s.setCatchingUp(ctx, p.id, epoch, true); err != nil {
 		return err
 	}
 	level, end := slog.LevelInfo, shard.State().LogEnd
@@ -134,6 +152,7 @@ func (s *Service) rollForward(ctx context.Context, p *partition, epoch int32) er
 	}); err != nil {
 		return err
 	}
+	newest.CatchingUp = known.CatchingUp || known.Behind // in one commit, so that tiering cannot end in between
 	if newest.End > known.End {
 		s.report(p, slog.LevelInfo, "the object store is ahead of the cluster state", "from", known.End, "to", newest.End)
 	}
