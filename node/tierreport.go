@@ -16,14 +16,16 @@ type TierFigures struct {
 	RemoteBytes    int64   `json:"remote_bytes"` // before compression, as retention.bytes counts them
 	ObjectBytes    int64   `json:"object_bytes"` // what they take in the store
 	PendingBytes   int64   `json:"pending_bytes"`
-	PendingSeconds float64 `json:"pending_seconds"` // how long the oldest of them has waited for its upload
+	PendingSeconds float64 `json:"pending_seconds"`     // how long the oldest of them has waited for its upload
+	Held           int     `json:"held_partitions"`     // whose upload waits for an open transaction
+	Disabled       int     `json:"disabled_partitions"` // under remote.log.copy.disable; their records have no PendingSeconds
 	Error          string  `json:"error,omitempty"`
 }
 
 // Plus adds up two.
 func (f TierFigures) Plus(o TierFigures) TierFigures {
 	return TierFigures{f.LocalBytes + o.LocalBytes, f.RemoteBytes + o.RemoteBytes, f.ObjectBytes + o.ObjectBytes,
-		f.PendingBytes + o.PendingBytes, max(f.PendingSeconds, o.PendingSeconds), cmp.Or(f.Error, o.Error)}
+		f.PendingBytes + o.PendingBytes, max(f.PendingSeconds, o.PendingSeconds), f.Held + o.Held, f.Disabled + o.Disabled, cmp.Or(f.Error, o.Error)}
 }
 
 // TierReport describes one tiered partition.
@@ -54,7 +56,8 @@ func (n *Node) TierReport(id model.ShardID) *TierReport {
 	}
 	remote, upload := image.Tier(id), n.Tier.Status(id)
 	return &TierReport{shard.State().LogStart, remote.End,
-		TierFigures{shard.Size(), remote.Bytes, remote.ObjectBytes, upload.PendingBytes, secondsSince(upload.PendingSince), errorText(upload.Err)}}
+		TierFigures{shard.Size(), remote.Bytes, remote.ObjectBytes, upload.PendingBytes, secondsSince(upload.PendingSince),
+			oneIf(upload.Held), oneIf(upload.Disabled), errorText(upload.Err)}}
 }
 
 // StoreReport returns nil if this node has no store.
@@ -64,7 +67,8 @@ func (n *Node) StoreReport() *StoreReport {
 	}
 	image, sum, trouble := n.Image(), n.Tier.Summary(), n.StoreTrouble()
 	r := &StoreReport{URL: n.Config.Tier.URL, Drill: image.Store.Drill, Fenced: errors.Is(trouble, objstore.ErrFenced), Partitions: sum.Partitions,
-		Waiting: sum.Waiting, TierFigures: TierFigures{0, sum.RemoteBytes, sum.ObjectBytes, sum.PendingBytes, secondsSince(sum.PendingSince), errorText(trouble)}}
+		Waiting: sum.Waiting, TierFigures: TierFigures{0, sum.RemoteBytes, sum.ObjectBytes, sum.PendingBytes, secondsSince(sum.PendingSince),
+			sum.Held, sum.Disabled, errorText(trouble)}}
 	for t := range image.Topics {
 		if !config.Tiered(t.Configs) {
 			continue
@@ -93,6 +97,13 @@ func (n *Node) StoreTrouble() error {
 		return err
 	}
 	return nil
+}
+
+func oneIf(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
 }
 
 func secondsSince(t time.Time) float64 {

@@ -38,14 +38,28 @@ func AnswerPeers(source Source) {
 	answerSurvey(v, queryMQTTTotals, v.ownMQTTTotals)
 	answerSurvey(v, queryMQTTSessions, v.ownMQTTSessions)
 	queryRecords.Answer(v.RPC, func(ctx context.Context, query url.Values) (relayed, error) {
+		ctx, cancel := beforeAsker(ctx)
+		defer cancel()
 		p := &parameters{values: query, ctx: ctx}
 		answer, err := v.ownRecords(p)
 		return relay(answer, cmp.Or(p.fault, err))
 	})
-	queryBrowse.Answer(v.RPC, func(ctx context.Context, q browseQuery) (relayed, error) { return relay(v.ownRun(ctx, q), nil) })
+	queryBrowse.Answer(v.RPC, func(ctx context.Context, q browseQuery) (relayed, error) {
+		ctx, cancel := beforeAsker(ctx)
+		defer cancel()
+		return relay(v.ownRun(ctx, q), nil)
+	})
 	queryChange.Answer(v.RPC, func(ctx context.Context, c routedChange) (relayed, error) {
 		return relay(c.apply(ctx, v))
 	})
+}
+
+// beforeAsker ends a query's wait for the object store early enough for the reason to reach the node that asked.
+func beforeAsker(ctx context.Context) (context.Context, context.CancelFunc) {
+	if deadline, ok := ctx.Deadline(); ok {
+		return context.WithTimeout(ctx, time.Until(deadline)*4/5)
+	}
+	return ctx, func() {}
 }
 
 func answerSurvey[Q, R any](v *view, name string, answer func(Q) R) {

@@ -2,7 +2,8 @@
 
 /**
  * @typedef {{local_start_offset: number, tiered_end_offset: number, local_bytes: number, remote_bytes: number,
- *   object_bytes: number, pending_bytes: number, pending_seconds: number, error?: string}} Tier
+ *   object_bytes: number, pending_bytes: number, pending_seconds: number, held_partitions: number,
+ *   disabled_partitions: number, error?: string}} Tier
  * @typedef {{partition: number, tier: Tier}} TieredPartition
  */
 
@@ -21,7 +22,8 @@ export function tierSection(kit) {
     figure("Remote", (t) => kit.bytes(t.remote_bytes)),
     figure("In the store", (t) => kit.bytes(t.object_bytes)),
     figure("To upload", (t) => kit.bytes(t.pending_bytes)),
-    figure("Behind", (t) => kit.seconds(Math.floor(t.pending_seconds))),
+    figure("Behind", (t) => t.disabled_partitions ? "uploads are off" :
+      kit.seconds(Math.floor(t.pending_seconds)) + (t.held_partitions ? ", held by an open transaction" : "")),
   ], (p) => p.partition);
   const failure = kit.h("p", { class: "bad" });
   const element = kit.h("section", { hidden: true }, kit.h("h2", {}, "Tiered storage"), failure, rows.element);

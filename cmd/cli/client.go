@@ -196,7 +196,7 @@ func explain(topic string, err error) error {
 	case errors.Is(err, kerr.InvalidConfig):
 		hint = "see docs/configuration.md for the names and values of configs"
 	case errors.Is(err, kerr.KafkaStorageError):
-		hint = "the broker's disk is full or has failed, or it has closed a damaged partition; its log says which, and `millrace doctor` and `millrace inspect` on its host check both"
+		hint = "the broker's disk is full or has failed, or it has closed a damaged partition; its log says which, and `millrace doctor` and `millrace inspect` on its host check both; for a tiered topic, `millrace cluster status` shows whether the object store fails"
 	case errors.Is(err, kerr.MessageTooLarge):
 		hint = fmt.Sprintf("a record or batch is larger than --batch-bytes or than the broker takes; make batches smaller with --batch-bytes, or allow larger ones with `millrace topic alter %s --config max.message.bytes=N`; the broker's log names the limit", topic)
 	case errors.Is(err, kerr.InvalidRecord):
@@ -212,7 +212,7 @@ func explain(topic string, err error) error {
 	case errors.Is(err, kerr.NotEnoughReplicas), errors.Is(err, kerr.NotEnoughReplicasAfterAppend):
 		hint = "fewer replicas are in sync than min.insync.replicas; `millrace cluster status` shows which are missing"
 	case errors.Is(err, kerr.NotLeaderForPartition):
-		hint = "the leader has just changed; try again"
+		hint = "the leader has just changed; try again, and if this lasts, `millrace cluster status` says why"
 	case errors.Is(err, kerr.TopicDeletionDisabled):
 		hint = "the broker runs with delete.topic.enable=false"
 	case errors.Is(err, kgo.ErrRecordTimeout), errors.Is(err, kgo.ErrRecordRetries):

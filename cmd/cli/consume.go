@@ -256,7 +256,7 @@ func (a *App) noteHoldUps(ctx context.Context, adm *session, topic string, f *co
 
 func (a *App) newConsumption(topic string, client *kgo.Client, f *consumeFlags, starts, ends map[int32]int64) *consumption {
 	c := &consumption{topic: topic, topicID: f.topicID, idChecked: time.Now(), client: client, ends: ends, follow: f.follow, committed: f.committed, left: f.count,
-		patience: newPatience(topic, f.client.timeout, starts), out: bufio.NewWriterSize(a.Out, 1<<16)}
+		patience: newPatience(topic, f.client.timeout, starts, f.client.session(client).storeHint), out: bufio.NewWriterSize(a.Out, 1<<16)}
 	c.decoder = &recordDecoder{registry: f.registry.client, warnings: a.Err, warned: map[int32]bool{}}
 	c.write = c.writeLine(f.keySeparator, a.OutTerminal)
 	if f.format == "json" {

@@ -51,7 +51,11 @@ func checkUploads(ctx context.Context, flags *clientFlags, settings *config.Brok
 		found = append(found, doctor.Finding{Check: "uploads", Level: doctor.Serious, Found: "failing, so the disks fill", Says: trouble})
 	}
 	if found == nil {
-		found = append(found, doctor.Finding{Check: "uploads", Level: doctor.OK, Found: status.summary()})
+		f := doctor.Finding{Check: "uploads", Level: doctor.OK, Found: status.summary()}
+		if status.Held+status.Disabled > 0 {
+			f.Level, f.Says = doctor.Note, "what is not uploaded stays on the disks, and a restore loses it; `millrace topic describe` shows the partitions"
+		}
+		found = append(found, f)
 	}
 	return found
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -21,10 +22,12 @@ type patience struct {
 	next    map[int32]int64
 	last    map[int32]error // since the partition got on
 	waited  time.Duration   // for the broker, since the last record came
+	// storeHint returns "" unless the records at an offset are known to be only in the object store.
+	storeHint func(topic string, partition int32, offset int64) string
 }
 
-func newPatience(topic string, timeout time.Duration, starts map[int32]int64) *patience {
-	return &patience{topic: topic, timeout: timeout, next: maps.Clone(starts), last: map[int32]error{}}
+func newPatience(topic string, timeout time.Duration, starts map[int32]int64, storeHint func(string, int32, int64) string) *patience {
+	return &patience{topic: topic, timeout: timeout, next: maps.Clone(starts), last: map[int32]error{}, storeHint: storeHint}
 }
 
 // advance notes that the records of a partition before next have come.
@@ -60,8 +63,9 @@ func (p *patience) over(missing map[int32]int64) error {
 		}
 	}
 	first := partitions[0]
-	return fmt.Errorf("topic %s partition %d offset %d: the broker has given nothing for %v and no error; is it still running? --timeout waits longer",
-		p.topic, first, p.next[first], p.timeout)
+	hint := cmp.Or(p.storeHint(p.topic, first, p.next[first]),
+		"`millrace cluster status` shows whether it still runs and whether an object store fails; --timeout waits longer")
+	return fmt.Errorf("topic %s partition %d offset %d: the broker has given nothing for %v and no error; %s", p.topic, first, p.next[first], p.timeout, hint)
 }
 
 func (p *patience) explain(partition int32, err error) error {
@@ -72,7 +76,7 @@ func (p *patience) explain(partition int32, err error) error {
 	case errors.Is(err, kerr.CorruptMessage):
 		hint = "the stored records are damaged there; " + inspect + ", and --from an offset behind it reads on"
 	case errors.Is(err, kerr.KafkaStorageError):
-		hint = "the broker cannot read them; its log says why, and " + inspect
+		hint = cmp.Or(p.storeHint(p.topic, partition, p.next[partition]), "the broker cannot read them; its log says why, and "+inspect)
 	case isRetriable(err):
 		hint = fmt.Sprintf("this has lasted for %v; --timeout waits longer", p.timeout)
 	default:

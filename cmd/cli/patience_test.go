@@ -11,7 +11,8 @@ import (
 )
 
 func TestPatience(t *testing.T) {
-	p := newPatience("a", time.Second, map[int32]int64{0: 5, 1: 7})
+	remote := map[int64]string{8: "only in the object store"}
+	p := newPatience("a", time.Second, map[int32]int64{0: 5, 1: 7}, func(_ string, _ int32, offset int64) string { return remote[offset] })
 	if err := p.failed(0, kerr.KafkaStorageError); err != nil {
 		t.Errorf("gives up at once: %v", err)
 	}
@@ -34,8 +35,16 @@ func TestPatience(t *testing.T) {
 		t.Errorf("gives up though it got on: %v", err)
 	}
 	p.waited = time.Second
-	if err := p.over(missing); err == nil || !strings.Contains(err.Error(), "offset 6: the broker has given nothing") {
+	if err := p.over(missing); err == nil || !strings.Contains(err.Error(), "offset 6: the broker has given nothing") || !strings.Contains(err.Error(), "cluster status") {
 		t.Errorf("%v", err)
+	}
+	p.advance(0, 8)
+	p.waited = time.Second
+	for _, last := range []error{nil, kerr.KafkaStorageError} {
+		p.last[0] = last
+		if err := p.over(missing); err == nil || !strings.HasSuffix(err.Error(), "; only in the object store") {
+			t.Errorf("after %v: %v", last, err)
+		}
 	}
 }
 

@@ -7,14 +7,19 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/cmd/escape"
 	"millrace/kafka/adminapi"
+	"millrace/meta/config"
 	"millrace/node"
 )
+
+// storeHintTimeout bounds how long a command that has already failed looks for the cause.
+const storeHintTimeout = 2 * time.Second
 
 // storeReports asks brokers about their object store. Those that answer and have none get nil.
 func (s *session) storeReports(ctx context.Context, ids []int32) map[int32]*node.StoreReport {
@@ -48,15 +53,59 @@ func (s *session) addTierReports(ctx context.Context, topics []topicDescription)
 	}
 }
 
+// storeHint explains a read that does not get on, if the leader says that the offset is only in the object store.
+func (s *session) storeHint(topic string, partition int32, offset int64) string {
+	ctx, cancel := context.WithTimeout(context.Background(), min(s.timeout, storeHintTimeout))
+	defer cancel()
+	details, _ := s.ListTopics(ctx, topic)
+	p, known := details[topic].Partitions[partition]
+	if !known {
+		return ""
+	}
+	asked := []topicDescription{{Topic: topic, Partitions: []partitionDescription{{Partition: partition, Leader: p.Leader}}}}
+	s.addTierReports(ctx, asked)
+	if r := asked[0].Partitions[0].Tier; r == nil || offset >= r.LocalStart {
+		return ""
+	}
+	if r := s.storeReports(ctx, []int32{p.Leader})[p.Leader]; r != nil && r.Error != "" {
+		return fmt.Sprintf("these records are only in the object store, which fails: %s; `millrace cluster status` shows its state", r.Error)
+	}
+	return "these records are only in the object store; `millrace cluster status` shows its state, and --timeout waits longer"
+}
+
 func tierSummary(f node.TierFigures) string {
 	return fmt.Sprintf("%s local, %s remote (%s in the store), %s", size(f.LocalBytes), size(f.RemoteBytes), size(f.ObjectBytes), backlog(f))
 }
 
 func backlog(f node.TierFigures) string {
-	if f.PendingBytes == 0 {
-		return "nothing to upload"
+	text, notes := "nothing", []string{}
+	if f.PendingBytes > 0 {
+		text = size(f.PendingBytes)
+		if f.PendingSeconds > 0 || f.Disabled == 0 {
+			notes = append(notes, fmt.Sprintf("%v behind", wholeSeconds(f.PendingSeconds)))
+		}
 	}
-	return fmt.Sprintf("%s to upload (%v behind)", size(f.PendingBytes), wholeSeconds(f.PendingSeconds))
+	if f.Held > 0 {
+		notes = append(notes, count(int64(f.Held), "partition")+" held by an open transaction")
+	}
+	if f.Disabled > 0 {
+		notes = append(notes, fmt.Sprintf("uploads are off for %s by %s", count(int64(f.Disabled), "partition"), config.RemoteCopyDisable))
+	}
+	if len(notes) == 0 {
+		return text + " to upload"
+	}
+	return fmt.Sprintf("%s to upload (%s)", text, strings.Join(notes, "; "))
+}
+
+// behind is that column of one partition.
+func behind(f node.TierFigures) string {
+	switch {
+	case f.Disabled > 0:
+		return "uploads are off"
+	case f.Held > 0:
+		return fmt.Sprintf("%v, held by an open transaction", wholeSeconds(f.PendingSeconds))
+	}
+	return wholeSeconds(f.PendingSeconds).String()
 }
 
 func wholeSeconds(s float64) time.Duration { return time.Duration(s) * time.Second }
@@ -70,7 +119,7 @@ func writeTierRows(w io.Writer, t *topicDescription) {
 	for _, p := range t.Partitions {
 		if r := p.Tier; r != nil {
 			fmt.Fprintf(w, "%d\t%d\t%d\t%s\t%s\t%s\t%s\t%v\n", p.Partition, r.LocalStart, r.TieredEnd, size(r.LocalBytes), size(r.RemoteBytes),
-				size(r.ObjectBytes), size(r.PendingBytes), wholeSeconds(r.PendingSeconds))
+				size(r.ObjectBytes), size(r.PendingBytes), behind(r.TierFigures))
 		}
 	}
 	if t.Tier.Error != "" {

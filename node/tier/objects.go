@@ -84,6 +84,18 @@ func (o *objects) note(err error) {
 	if err != nil {
 		o.s.Metrics.ReadErrors.Add(1)
 	}
+	o.setFailure(err)
+}
+
+// noteOffsets adds to the error of an object the offsets [from, end) that it holds, also for failure if it is lost.
+func (o *objects) noteOffsets(err error, from, end int64) error {
+	if err = fmt.Errorf("offsets %d to %d: %w", from, end-1, err); lost(err) {
+		o.setFailure(err)
+	}
+	return err
+}
+
+func (o *objects) setFailure(err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if err != nil || !lost(o.failed) { // reading another object does not mend a lost one
@@ -107,8 +119,22 @@ func (o *objects) get(ctx context.Context, name string, position, size int64) (b
 		b, err = getRange(ctx, store, name, position, size)
 		return err
 	})
-	o.s.Metrics.ReadBytes.Add(int64(len(b)))
+	if o.s.Metrics.ReadBytes.Add(int64(len(b))); lost(err) {
+		if f := o.cached(name); f != nil {
+			err = o.noteOffsets(err, f.Base, f.End)
+		}
+	}
 	return b, err
+}
+
+// cached returns an object's footer if that is in memory.
+func (o *objects) cached(name string) *tierformat.Footer {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if c := o.footers[name]; c != nil && c.element != nil {
+		return c.footer
+	}
+	return nil
 }
 
 func getRange(ctx context.Context, store objstore.Store, name string, position, size int64) ([]byte, error) {
@@ -238,6 +264,7 @@ func (o *objects) manifest(ctx context.Context, id model.ShardID, e tierformat.E
 	} else if !lost(cause) {
 		return nil, cause
 	}
+	cause = o.noteOffsets(cause, max(e.Base, e.From), e.End)
 	// Its Bytes stay 0 and its times are upper bounds, so retention is never early.
 	own := tierformat.Manifest{{Ref: e.Ref, From: e.Base, End: e.End, ObjectBytes: e.Size, MaxTimestamp: e.MaxTimestamp, Time: e.Time}}
 	if e.Base <= e.From {
@@ -326,7 +353,7 @@ func (o *objects) locate(ctx context.Context, id model.ShardID, t cluster.Tier, 
 	}
 	f, err := o.footer(ctx, id, found.Ref)
 	if err != nil {
-		return nil, fmt.Errorf("offsets %d to %d: %w", found.From, found.End-1, err)
+		return nil, o.noteOffsets(err, found.From, found.End)
 	}
 	if offset < f.Base || offset >= f.End {
 		return nil, fmt.Errorf("%s: %w: it lacks offset %d", f.Name(id), tierformat.ErrDamaged, offset)

@@ -21,6 +21,8 @@ type Metrics struct {
 type Status struct {
 	PendingBytes int64     // an estimate of what is not uploaded
 	PendingSince time.Time // zero: nothing waits, or uploads are off
+	Held         bool      // all that waits is behind the start of an open transaction
+	Disabled     bool      // by remote.log.copy.disable
 	Err          error     // why the last attempt failed
 }
 
@@ -39,7 +41,9 @@ func (s *Service) statusOf(l lead) Status {
 	if p == nil || !l.config.RemoteStorage {
 		return Status{}
 	}
-	return Status{l.shard.Reader().Behind(l.uploadFrom()), p.pendingSince, p.err}
+	from := l.uploadFrom()
+	held := l.uploads() && l.state.LastStable <= from && from < l.state.HighWatermark
+	return Status{l.shard.Reader().Behind(from), p.pendingSince, held, !l.uploads(), p.err}
 }
 
 // Summary sums up the tiered partitions that this node leads.
@@ -48,6 +52,7 @@ type Summary struct {
 	PendingBytes             int64
 	PendingSince             time.Time // the oldest
 	RemoteBytes, ObjectBytes int64     // before and after compression
+	Held, Disabled           int       // partitions with that Status
 	Failing                  int       // partitions whose last upload failed
 	Waiting                  int       // partitions that are not served until they have caught up with the store
 	Err                      error     // one of the current failures
@@ -74,6 +79,12 @@ func (s *Service) Summary() (sum Summary) {
 		sum.RemoteBytes, sum.ObjectBytes = sum.RemoteBytes+l.tier.Bytes, sum.ObjectBytes+l.tier.ObjectBytes
 		if since := status.PendingSince; !since.IsZero() && (sum.PendingSince.IsZero() || since.Before(sum.PendingSince)) {
 			sum.PendingSince = since
+		}
+		if status.Held {
+			sum.Held++
+		}
+		if status.Disabled {
+			sum.Disabled++
 		}
 		if status.Err != nil {
 			sum.Failing, sum.Err = sum.Failing+1, status.Err

@@ -155,8 +155,14 @@ func TestO33CompactedPartitionGoesOnWithoutLostObjectsOnlyIfAllowed(t *testing.T
 	f.broker.Restart(t)
 	f.use(f.broker)
 	f.await("the log names the way out", func() bool { return strings.Contains(f.broker.Log(), "offsets 1 to 1 are lost") })
+	f.awaitOutput([]string{"cluster", "status"}, "offsets 1 to 1 are lost", "Still being restored")
+	off := []string{"remote.storage.enable=false", "remote.log.delete.on.disable=true"}
+	bt.Want(t, "tiering off, which would give offsets out again", f.alter(off...), bt.ErrInvalidConfig)
+	bt.Want(t, "together with the consent", f.alter(append(off, "unclean.leader.election.enable=true")...), bt.ErrInvalidConfig)
 	f.mustAlter("unclean.leader.election.enable=true")
 	f.awaitServed()
+	f.mustAlter("unclean.leader.election.enable=false")
+	f.mustAlter(off...)
 	bt.Want(t, "next offset", f.conn.MustProduce(f.topic, 0, bt.NewBatch(bt.Record{Key: []byte("e"), Value: []byte("e"), Timestamp: bt.Now()})), 4)
 	bt.Want(t, "values", values(f.read(0, 1)), "a c e")
 }
