@@ -108,7 +108,7 @@ func TestX30StartIsRefused(t *testing.T) {
 	source, hidden := p.src.addrs[0], newMillraceAt(t, closed[0])
 	p.want(1, "cannot use the source "+closed[0]+".*connection refused", "start", closed[0])
 	p.want(1, "at its advertised address "+closed[0], "start", hidden)
-	p.want(1, "cannot use the source .*HTTP", "start", p.src.brokers[0].AdminAddr)
+	p.eventually(1, "cannot use the source .*HTTP", "start", p.src.brokers[0].AdminAddr) // unless the server gives up first
 	p.want(1, "the source is this cluster itself", "start", p.dst.addrs[0])
 	p.want(1, "--topics: .*missing closing", "start", source, "--topics", "(")
 	p.want(1, "--exclude: ", "start", source, "--exclude", "a)|(b")

@@ -64,8 +64,8 @@ func TestX02LogStart(t *testing.T) {
 }
 
 func TestX02NoRetentionUntilPromotion(t *testing.T) {
-	ownSource(t) // which checks its retention too seldom to apply it
-	p := newPair(newSource(t, 1), 1, "log.retention.check.interval.ms=20")
+	ownSource(t)
+	p := newPair(newMillrace(t, 1, "log.retention.check.interval.ms=86400000"), 1, "log.retention.check.interval.ms=20")
 	name := p.topic("t", 1, "retention.ms=1")
 	p.src.produce(name, 0, "old")
 	p.start()
@@ -133,7 +133,7 @@ func TestX04Transactions(t *testing.T) {
 	must(t, equal(valuesOf(p.dst.read(name, 0, true)), "[committed]"))
 	p.dst.kill(0)
 	p.dst.revive()
-	must(t, millrace(t, "transaction", "find-hanging", "-b", p.dst.addrs[0]).Run())
+	must(t, millrace(t, "transaction", "find-hanging", "-b", p.dst.addrs[0], "--timeout", bt.Patience.String()).Run())
 	time.Sleep(3500 * time.Millisecond) // nothing must happen
 	must(t, open.EndTransaction(p.src.ctx(), kgo.TryCommit))
 	await(t, "the marker", func() error { return equal(p.src.ends(name), "[7]") })

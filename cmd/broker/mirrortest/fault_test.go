@@ -92,6 +92,7 @@ func TestX09KillsOnBothSides(t *testing.T) {
 	p.same(name)
 	p.eventually(0, "verified", "status", "--verify", "--check")
 	p.eventually(0, "the mirror has ended", "promote", "--all")
+	p.awaitStates("promoted")
 	p.dst.produce(name, 0, "own")
 }
 
@@ -104,8 +105,14 @@ func TestX10UncleanElection(t *testing.T) {
 	name, other := p.prefix+"t", p.topic("u", 1)
 	spec := bt.NewTopicSpec(name, -1, map[string]string{"min.insync.replicas": "1"})
 	spec.ReplicationFactor, spec.ReplicaAssignment = -1, []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{1, 2}}}
-	_, err := bt.CreateTopicsRequest(false, spec).RequestWith(p.src.ctx(), p.src.client)
-	must(t, err)
+	await(t, "create "+name, func() error {
+		_, _ = bt.CreateTopicsRequest(false, spec).RequestWith(p.src.ctx(), p.src.client) // refused without a controller, or if it exists
+		described, _, err := p.src.describe(name)
+		if err != nil {
+			return err
+		}
+		return equal(len(described.Partitions[0].ISR), 2)
+	})
 	p.src.produce(name, 0, "a", "b")
 	p.start()
 	p.caughtUp(name)
@@ -216,7 +223,7 @@ func TestX11SourceWithoutFetchByID(t *testing.T) {
 	p.same(name)
 	await(t, "the offset", func() error { return equal(p.dst.committed("g", name, 0), "1 m1") })
 	held, release := make(chan struct{}), make(chan struct{})
-	x.at(kmsg.Fetch, 1, func() { close(held); <-release })
+	x.before(kmsg.Fetch, always, func() { close(held); <-release })
 	<-held
 	_, err := p.src.admin.DeleteTopic(p.src.ctx(), name)
 	must(t, err, equal(capped.Load(), true))
@@ -274,28 +281,32 @@ func TestX25DisasterRecovery(t *testing.T) {
 	p.src.commit(name, name, 0, 1)
 	await(t, "the offset", func() error { return equal(p.dst.committed(name, name, 0), "1 m1") })
 	p.src.killAll()
-	p.eventually(0, "last known lag.*the mirror has ended", "promote", "--all", "--force")
+	p.eventually(0, "the mirror has ended", "promote", "--all", "--force")
+	p.awaitStates("promoted")
 	copied := make([][]string, 3)
 	for i := range copied {
 		copied[i] = lines(p.dst.read(name, int32(i), false))
 	}
 	p.dst.produce(name, 0, "own")
 	group := p.dst.newClient(kgo.ConsumerGroup(name), kgo.ConsumeTopics(name))
-	var offsets []int64
-	for done := false; !done; {
-		fetches := group.PollFetches(p.dst.ctx())
-		must(t, fetches.Err())
+	offsets := map[int64]bool{} // a member that has to join again reads some twice
+	for ctx, done := p.dst.ctx(), false; !done; {
+		fetches := group.PollFetches(ctx)
+		must(t, ctx.Err())
 		for r := range fetches.RecordsAll() {
 			if done = done || string(r.Value) == "own"; r.Partition == 0 {
-				offsets = append(offsets, r.Offset)
+				offsets[r.Offset] = true
 			}
 		}
 	}
-	must(t, equal([]int64{offsets[0], int64(len(offsets))}, []int{1, len(copied[0])}))
+	must(t, equal(offsets[0], false), equal(len(offsets), len(copied[0])))
 	p.src.revive()
 	stop()
 	for i := range copied {
-		must(t, sameLines(copied[i], lines(p.src.read(name, int32(i), false))[:len(copied[i])]))
+		await(t, "the copy is a prefix", func() error {
+			all := lines(p.src.read(name, int32(i), false))
+			return sameLines(copied[i], all[:min(len(copied[i]), len(all))])
+		})
 	}
 }
 

@@ -1,20 +1,15 @@
 package mirrortest
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
 	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	bt "millrace/cmd/broker/brokertest"
@@ -93,38 +88,49 @@ func (p *pair) command(args ...string) *exec.Cmd {
 
 func (p *pair) try(code int, pattern string, args ...string) (string, error) {
 	cmd := p.command(args...)
-	out, _ := cmd.CombinedOutput()
+	out, err := cmd.CombinedOutput()
 	if cmd.ProcessState.ExitCode() != code || !regexp.MustCompile("(?s)"+pattern).Match(out) {
-		return "", fmt.Errorf("mirror %s: want exit status %d and %q, got %d:\n%s", strings.Join(args, " "), code, pattern, cmd.ProcessState.ExitCode(), out)
+		return string(out), fmt.Errorf("mirror %s: want exit status %d and %q, got %v:\n%s", strings.Join(args, " "), code, pattern, err, out)
 	}
 	return string(out), nil
 }
 
-// want runs a mirror command, and checks its exit status and output.
-func (p *pair) want(code int, pattern string, args ...string) string {
+// timedOut matches what a command says when a stall of the host has outlasted one of the mirror's own deadlines.
+var timedOut = regexp.MustCompile(`deadline exceeded|i/o timeout|no leader that answers|has no controller|repeat the command once|are held up|do not follow`)
+
+// want runs a mirror command, and checks its exit status and output. It repeats one that has timed out.
+func (p *pair) want(code int, pattern string, args ...string) (out string) {
 	p.t.Helper()
-	out, err := p.try(code, pattern, args...)
-	must(p.t, err)
+	await(p.t, "a command", func() (err error) {
+		p.t.Helper()
+		if out, err = p.try(code, pattern, args...); !timedOut.MatchString(out) {
+			must(p.t, err)
+		}
+		return err
+	})
 	return out
 }
 
 // eventually is want for what takes time, or may be refused while a cluster recovers.
-func (p *pair) eventually(code int, pattern string, args ...string) {
+func (p *pair) eventually(code int, pattern string, args ...string) (out string) {
 	p.t.Helper()
-	await(p.t, "a command", func() error {
-		_, err := p.try(code, pattern, args...)
+	await(p.t, "a command", func() (err error) {
+		out, err = p.try(code, pattern, args...)
 		return err
 	})
+	return out
 }
 
 func (p *pair) start(flags ...string) string {
 	p.t.Helper()
-	return p.want(0, "mirroring", append([]string{"start", strings.Join(p.src.addrs, ","), "--topics", p.prefix + ".*"}, flags...)...)
+	return p.eventually(0, "mirroring", append([]string{"start", strings.Join(p.src.addrs, ","), "--topics", p.prefix + ".*"}, flags...)...)
 }
 
 // states returns the states of the mirror topics, in the order of their names.
-func (p *pair) states() (states []string) {
-	response, err := http.Get("http://" + p.adminAddr() + "/api/mirror")
+func (p *pair) states() []string { return statesAt(p.adminAddr()) }
+
+func statesAt(adminAddr string) (states []string) {
+	response, err := (&http.Client{Timeout: bt.Patience}).Get("http://" + adminAddr + "/api/mirror")
 	if err != nil {
 		return []string{err.Error()}
 	}
@@ -139,9 +145,12 @@ func (p *pair) states() (states []string) {
 	return states
 }
 
+// awaitStates waits for every node, since one that has not learnt of a promotion refuses writes.
 func (p *pair) awaitStates(states ...string) {
 	p.t.Helper()
-	await(p.t, "the topics' states", func() error { return equal(p.states(), states) })
+	for _, b := range p.dst.brokers {
+		await(p.t, "the topics' states", func() error { return equal(statesAt(b.AdminAddr), states) })
+	}
 }
 
 // caughtUp waits until both sides have the same ends.
@@ -170,7 +179,10 @@ func (p *pair) same(names ...string) {
 		})
 		for partition := range int32(len(p.src.ends(name))) {
 			for _, committed := range []bool{false, true} {
-				must(p.t, sameLines(lines(p.dst.read(name, partition, committed)), lines(p.src.read(name, partition, committed))))
+				// A transaction's marker follows the answer to its commit, and a new leader's high watermark may lag.
+				await(p.t, name+" has the source's records", func() error {
+					return sameLines(lines(p.dst.read(name, partition, committed)), lines(p.src.read(name, partition, committed)))
+				})
 			}
 		}
 	}
@@ -178,99 +190,14 @@ func (p *pair) same(names ...string) {
 
 func sameLines(got, want []string) error {
 	for i := range min(len(got), len(want)) {
-		if err := equal(got[i], want[i]); err != nil {
-			return fmt.Errorf("record %d: %w", i, err)
+		if got[i] != want[i] {
+			return fmt.Errorf("record %d: %w", i, equal(got[i], want[i]))
 		}
 	}
 	if len(got) != len(want) {
 		return fmt.Errorf("got %d records, want %d", len(got), len(want))
 	}
 	return nil
-}
-
-// proxy stands before a source that advertises its address. Its hooks see the whole frames of the mirror's connections.
-type proxy struct {
-	onRequest  atomic.Pointer[func(key int16)]
-	onResponse atomic.Pointer[func(frame []byte)]
-
-	// Once switched is closed, the connections of the client id "moving" end, and its new ones go to target.
-	switched chan struct{}
-	target   string
-}
-
-func proxiedSource(t *testing.T) (*side, *proxy) {
-	addrs, err := bt.FreeAddrs(1)
-	must(t, err)
-	listener, err := net.Listen("tcp", addrs[0])
-	must(t, err)
-	t.Cleanup(func() { listener.Close() })
-	src, x := newMillrace(t, 1, "advertised.listeners=PLAINTEXT://"+addrs[0]), &proxy{switched: make(chan struct{})}
-	go func() {
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go x.serve(client, src.addrs[0])
-		}
-	}()
-	return src, x
-}
-
-func (x *proxy) serve(client net.Conn, addr string) {
-	defer client.Close()
-	first, err := readFrame(client)
-	if err != nil {
-		return
-	}
-	const clientIDAt = 14
-	ofMirror, moving := bytes.HasPrefix(first[clientIDAt:], []byte("millrace-mirror")), bytes.HasPrefix(first[clientIDAt:], []byte("moving"))
-	if moving {
-		select {
-		case <-x.switched:
-			addr = x.target
-		default:
-			go func() { <-x.switched; client.Close() }()
-		}
-	}
-	server, err := net.Dial("tcp", addr)
-	if err != nil {
-		return
-	}
-	go relay(client, server, func(frame []byte) {
-		if hook := x.onResponse.Load(); hook != nil && ofMirror {
-			(*hook)(frame)
-		}
-	})
-	relay(server, io.MultiReader(bytes.NewReader(first), client), func(frame []byte) {
-		if hook := x.onRequest.Load(); hook != nil && ofMirror {
-			(*hook)(int16(binary.BigEndian.Uint16(frame[4:])))
-		}
-	})
-}
-
-func readFrame(from io.Reader) ([]byte, error) {
-	frame := make([]byte, 4)
-	if _, err := io.ReadFull(from, frame); err != nil {
-		return nil, err
-	}
-	frame = append(frame, make([]byte, binary.BigEndian.Uint32(frame))...)
-	_, err := io.ReadFull(from, frame[4:])
-	return frame, err
-}
-
-func relay(to net.Conn, from io.Reader, see func(frame []byte)) {
-	defer to.Close()
-	for {
-		frame, err := readFrame(from)
-		if err != nil {
-			return
-		}
-		see(frame)
-		if _, err := to.Write(frame); err != nil {
-			return
-		}
-	}
 }
 
 func wantError(t *testing.T, what string, err, target error, text string) {

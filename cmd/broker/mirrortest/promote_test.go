@@ -11,7 +11,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -223,6 +222,7 @@ func TestX17MQTTProducerIDs(t *testing.T) {
 	connect(nil).Disconnect()
 	p.start()
 	p.eventually(0, "promoted", "promote", name)
+	p.awaitStates("promoted")
 	connect(nil).Publish(packet.Publish{Name: []byte("$kafka/" + name), QoS: 1, ID: 1, Payload: []byte("message")})
 	connect(&packet.Publish{Name: []byte("$kafka/" + name), Payload: []byte("will")}).Disconnect(4) // with the will
 	await(t, "the will", func() error { return equal(valuesOf(p.dst.read(name, 0, false)), "[message will]") })
@@ -328,19 +328,26 @@ func TestX20FencedTopicIsCopiedAgain(t *testing.T) {
 	p.eventually(0, "verified: 0 records in 1 topic.*left out: 1 topic", "status", "--verify")
 }
 
-// A promotion looks at the source three times, or four with a fence, with two ListOffsets each. The last look is at sealed topics.
+func (p *pair) sealed() bool { return slices.Contains(p.states(), "sealed") }
+
 func TestX21KillAtEachStep(t *testing.T) {
 	ownSource(t)
-	for _, step := range []struct {
-		key   kmsg.Key
-		count int32
-		state string
-	}{{kmsg.ListOffsets, 1, "following"}, {kmsg.IncrementalAlterConfigs, 1, "following"}, {kmsg.ListOffsets, 3, "following"}, {kmsg.ListOffsets, 7, "sealed"}} {
-		t.Run(fmt.Sprint(step.key.Name(), step.count), func(t *testing.T) {
+	anyTime := func(*pair) bool { return true }
+	for name, step := range map[string]struct {
+		key     kmsg.Key
+		reached func(*pair) bool
+		state   string
+	}{
+		"first check": {kmsg.ListOffsets, anyTime, "following"},
+		"fence":       {kmsg.IncrementalAlterConfigs, anyTime, "following"},
+		"fenced":      {kmsg.ListOffsets, func(p *pair) bool { return p.src.config(p.prefix+"a", "max.message.bytes") == "0" }, "following"},
+		"sealed":      {kmsg.ListOffsets, (*pair).sealed, "sealed"},
+	} {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p, x, names := proxiedPair(t)
 			seen := make(chan []string, 1)
-			x.at(step.key, step.count, func() {
+			x.before(step.key, func() bool { return step.reached(p) }, func() {
 				states := p.states()
 				p.dst.kill(0)
 				seen <- states
@@ -370,31 +377,21 @@ func proxiedPair(t *testing.T) (*pair, *proxy, []string) {
 	return p, x, names
 }
 
-// at runs f before the mirror's nth request of a kind reaches the source.
-func (x *proxy) at(key kmsg.Key, n int32, f func()) {
-	var count atomic.Int32
-	x.onRequest.Store(new(func(seen int16) {
-		if seen == key.Int16() && count.Add(1) == n {
-			f()
-		}
-	}))
-}
-
 func TestX21WriteWhileSealed(t *testing.T) {
 	ownSource(t)
 	p, x, names := proxiedPair(t)
-	x.at(kmsg.ListOffsets, 5, func() { p.src.client.ProduceSync(t.Context(), &kgo.Record{Topic: names[1], Value: []byte("late")}) })
+	x.before(kmsg.ListOffsets, p.sealed, func() { p.src.client.ProduceSync(t.Context(), &kgo.Record{Topic: names[1], Value: []byte("late")}) })
 	p.want(1, "has a writer on the source, where its end moved from offset 0 to 1", "promote", "--all")
-	must(t, equal(p.states(), "[following following]"))
+	p.awaitStates("following", "following")
 	p.same(names...)
 }
 
 func TestX21TransactionBeginsBeforeTheFence(t *testing.T) {
 	ownSource(t)
 	p, x, names := proxiedPair(t)
-	late := p.src.newClient(kgo.TransactionalID("late"))
+	late := p.src.newClient(kgo.TransactionalID("late"), kgo.TransactionTimeout(10*time.Minute))
 	must(t, late.BeginTransaction())
-	x.at(kmsg.IncrementalAlterConfigs, 1, func() { late.ProduceSync(t.Context(), &kgo.Record{Topic: names[0], Value: []byte("late")}) })
+	x.before(kmsg.IncrementalAlterConfigs, always, func() { late.ProduceSync(t.Context(), &kgo.Record{Topic: names[0], Value: []byte("late")}) })
 	p.want(1, "an open transaction.*max.message.bytes is restored", "promote", "--all", "--fence")
 	must(t, equal(p.src.config(names[0], "max.message.bytes"), 500000), late.EndTransaction(p.src.ctx(), kgo.TryCommit))
 	p.same(names...)
@@ -416,11 +413,13 @@ func TestX21ControllerIsKilled(t *testing.T) {
 		controller.End()
 		err := first.Wait()
 		p.dst.revive()
-		states := p.states()[2*round:]
-		if (states[0] == "promoted") != (states[1] == "promoted") || err == nil && states[0] != "promoted" {
+		if states := strings.Join(p.states(), " "); strings.Count(states, "promoted")%2 == 1 {
 			t.Fatalf("the states are %v after %v", states, err)
 		}
-		p.eventually(0, "promoted", append([]string{"promote"}, names...)...)
+		if err != nil {
+			p.eventually(0, "promoted", append([]string{"promote"}, names...)...)
+		}
+		p.awaitStates(slices.Repeat([]string{"promoted"}, 2*int(round)+2)...)
 		p.same(names...)
 		p.dst.produce(names[1], 2, "own")
 	}

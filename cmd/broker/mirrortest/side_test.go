@@ -63,7 +63,8 @@ type side struct {
 func newMillrace(t *testing.T, nodes int, settings ...string) *side {
 	s := &side{t: t}
 	if nodes > 1 {
-		s.cluster = bt.StartCluster(t, nodes, append(settings, "min.insync.replicas=2")...)
+		// A node that is killed is fenced at once. One that stalls with the host is to stay.
+		s.cluster = bt.StartCluster(t, nodes, append(settings, "min.insync.replicas=2", "broker.session.timeout.ms=30000")...)
 		for _, n := range s.cluster.Nodes {
 			s.brokers = append(s.brokers, n.Broker)
 		}
@@ -104,12 +105,14 @@ func (s *side) connect() *side {
 	}
 	s.client = s.newClient()
 	s.admin = kadm.NewClient(s.client)
+	s.admin.SetTimeoutMillis(int32(bt.Patience.Milliseconds()))
 	return s
 }
 
 func (s *side) newClient(options ...kgo.Opt) *kgo.Client {
 	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(s.addrs...), kgo.MetadataMinAge(20 * time.Millisecond),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(8 << 20), kgo.UnknownTopicRetries(-1),
+		kgo.RequestTimeoutOverhead(bt.Patience), // a request that is repeated may take effect twice
 		kgo.ProducerLinger(0), kgo.FetchMaxWait(100 * time.Millisecond)}, options...)...)
 	must(s.t, err)
 	s.t.Cleanup(client.Close)
@@ -186,6 +189,9 @@ func (s *side) create(name string, partitions int32, configs ...string) {
 	}
 	await(s.t, "create "+name, func() error {
 		_, err := s.admin.CreateTopic(s.ctx(), partitions, int16(len(s.addrs)), set, name)
+		if errors.Is(err, kerr.TopicAlreadyExists) { // an earlier try has lost its answer
+			return nil
+		}
 		return err
 	})
 	await(s.t, name+" has leaders", func() error {
@@ -224,6 +230,7 @@ func (s *side) partition(name string, number int32) (topic bt.Topic, partition b
 
 // leader connects to the leader of partition 0.
 func (s *side) leader(name string) (*bt.Conn, bt.Topic) {
+	s.ends(name) // it answers
 	topic, _, addr := s.partition(name, 0)
 	return bt.Dial(s.t, addr), topic
 }
@@ -338,7 +345,7 @@ func (s *side) read(name string, partition int32, committed bool) (records []bt.
 
 func lines(records []bt.Record) (list []string) {
 	for _, r := range records {
-		list = append(list, fmt.Sprintf("%d %d %#v %#v %#v", r.Offset, r.Timestamp, r.Key, r.Value, r.Headers))
+		list = append(list, fmt.Sprintf("%d %d %t %q %t %q %#v", r.Offset, r.Timestamp, r.Key == nil, r.Key, r.Value == nil, r.Value, r.Headers))
 	}
 	return list
 }
