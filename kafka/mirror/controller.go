@@ -154,21 +154,21 @@ func (c *controller) round(ctx context.Context, report *roundReport) error {
 	if err != nil {
 		return err
 	}
-	l, err := src.layout(ctx, nil)
+	md, err := src.metadata(ctx, nil)
 	if err != nil {
 		return err
 	}
-	strayErr := c.watchStrays(ctx, src, l)
+	strayErr := c.watchStrays(ctx, src, md)
 	if !c.node.Image().Mirror.Active() {
 		*report = roundReport{Error: report.Error}
 		return strayErr
 	}
-	topics, topicsErr := c.syncTopics(ctx, src, l)
+	topics, topicsErr := c.syncTopics(ctx, src, md)
 	notes, accessErr := c.syncAccess(ctx, src)
 	report.Skipped, report.Notes = topics.skipped, slices.Concat(topics.failed, topics.notes, notes)
 	var present, missing []*cluster.Topic
 	for _, t := range topicsWhere(c.node.Image(), (*cluster.Topic).Following) {
-		if _, err := l.origin(t); err == nil {
+		if _, err := md.origin(t); err == nil {
 			present = append(present, t)
 		} else {
 			missing = append(missing, t)
@@ -197,12 +197,12 @@ func (c *controller) stopMissing(ctx context.Context, src *source, missing []*cl
 	if c.gone = map[string]error{}; len(missing) == 0 {
 		return nil
 	}
-	l, err := src.layout(ctx, namesOf(missing)) // by name, since a list of all also leaves out what may not be seen
+	md, err := src.metadata(ctx, namesOf(missing)) // by name, since a list of all also leaves out what may not be seen
 	if err != nil {
 		return err
 	}
 	for _, t := range missing {
-		if _, why := l.origin(t); why == errDeleted || why == errRemade {
+		if _, why := md.origin(t); why == errDeleted || why == errRemade {
 			if c.gone[t.Name] = why; before[t.Name] != nil {
 				err = errors.Join(err, c.stop(ctx, t, why.Error()))
 			}
@@ -237,11 +237,11 @@ func (c *controller) noteCurrent(ctx context.Context, topics []*cluster.Topic, l
 }
 
 // watchStrays records what the source has beyond the mirrored records of promoted topics.
-func (c *controller) watchStrays(ctx context.Context, src *source, l *layout) error {
+func (c *controller) watchStrays(ctx context.Context, src *source, md *metadata) error {
 	var topics []*cluster.Topic
 	var origins []*kmsg.MetadataResponseTopic
 	for _, t := range topicsWhere(c.node.Image(), watched) {
-		if origin, err := l.origin(t); err == nil {
+		if origin, err := md.origin(t); err == nil {
 			topics, origins = append(topics, t), append(origins, origin)
 		}
 	}
@@ -263,13 +263,13 @@ func (c *controller) watchStrays(ctx context.Context, src *source, l *layout) er
 	return err
 }
 
-func straysOf(t *cluster.Topic, partitions int, ends map[place]int64) (strays []cluster.OffsetRange) {
+func straysOf(t *cluster.Topic, partitions int, ends map[topicPartition]int64) (strays []cluster.OffsetRange) {
 	known := map[int32]int64{}
 	for _, r := range t.Mirror.Strays {
 		known[r.Partition] = r.To
 	}
 	for i := range int32(partitions) {
-		r := cluster.OffsetRange{Partition: i, To: max(ends[place{t.Name, i}], known[i])}
+		r := cluster.OffsetRange{Partition: i, To: max(ends[topicPartition{t.Name, i}], known[i])}
 		if int(i) < len(t.Mirror.Ends) {
 			r.From = t.Mirror.Ends[i]
 		}

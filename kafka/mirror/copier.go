@@ -29,7 +29,7 @@ const (
 // mirrored is a mirror partition that this node leads.
 type mirrored struct {
 	id       model.ShardID
-	at       place
+	at       topicPartition
 	sourceID model.TopicID
 	route    route // the copier's
 
@@ -120,7 +120,7 @@ func (c *copier) follow(image *cluster.Image) {
 				continue
 			}
 			if led[id] = old[id]; led[id] == nil {
-				led[id] = &mirrored{id: id, at: place{t.Name, id.Partition}, sourceID: t.Mirror.SourceID, route: route{-1, -1},
+				led[id] = &mirrored{id: id, at: topicPartition{t.Name, id.Partition}, sourceID: t.Mirror.SourceID, route: route{-1, -1},
 					progress: progress{sourceStart: -1, sourceEnd: -1, fresh: t.Mirror.Current}}
 			}
 		}
@@ -149,20 +149,20 @@ func (c *copier) reroute(ctx context.Context) {
 	for id := range partitions {
 		topics[id.Topic] = c.image.TopicByID(id.Topic)
 	}
-	var l *layout
+	var md *metadata
 	var err error
 	if c.source == nil {
 		c.source, err = c.connect(c.image.Mirror.MirrorSource, kgo.BrokerMaxReadBytes(responseBytesMax))
 	}
 	if err == nil {
-		l, err = c.source.layout(ctx, namesOf(slices.Collect(maps.Values(topics))))
+		md, err = c.source.metadata(ctx, namesOf(slices.Collect(maps.Values(topics))))
 	}
-	failures, routes := map[model.TopicID]error{}, map[place]route{}
+	failures, routes := map[model.TopicID]error{}, map[topicPartition]route{}
 	for id, t := range topics {
 		if failures[id] = err; err != nil {
 			continue
 		}
-		origin, err := l.origin(t)
+		origin, err := md.origin(t)
 		if failures[id] = err; err == nil {
 			maps.Copy(routes, routesOf(origin))
 		}

@@ -38,12 +38,12 @@ func (p *promotion) fenceAgain(ctx context.Context) (err error) {
 	if p.src, err = p.connected(); err != nil {
 		return err
 	}
-	l, err := p.src.layout(ctx, namesOf(promoted)) // nothing is changed in another cluster, or in another topic of that name
+	md, err := p.src.metadata(ctx, namesOf(promoted)) // nothing is changed in another cluster, or in another topic of that name
 	if err != nil {
 		return err
 	}
 	return p.fence(ctx, slices.DeleteFunc(promoted, func(t *cluster.Topic) bool {
-		_, err := l.origin(t)
+		_, err := md.origin(t)
 		return err != nil
 	}))
 }
@@ -152,7 +152,7 @@ func (s *source) createACLs(ctx context.Context, request *kmsg.CreateACLsRequest
 		return err
 	}
 	for i, r := range response.Results[:min(len(response.Results), len(request.Creations))] {
-		err = cmp.Or(err, sortOut(request.Creations[i].ResourceName, r.ErrorCode, r.ErrorMessage, refused))
+		err = cmp.Or(err, classify(request.Creations[i].ResourceName, r.ErrorCode, r.ErrorMessage, refused))
 	}
 	return err
 }
@@ -176,13 +176,13 @@ func (s *source) setMessageLimits(ctx context.Context, limits map[string]*string
 		return err
 	}
 	for _, r := range response.Resources {
-		err = cmp.Or(err, sortOut(r.ResourceName, r.ErrorCode, r.ErrorMessage, refused))
+		err = cmp.Or(err, classify(r.ResourceName, r.ErrorCode, r.ErrorMessage, refused))
 	}
 	return err
 }
 
-// sortOut notes a change that was certainly not made in refused, and returns the error of one that may have been.
-func sortOut(topic string, code int16, message *string, refused map[string]error) error {
+// classify notes a change that was certainly not made in refused, and returns the error of one that may have been.
+func classify(topic string, code int16, message *string, refused map[string]error) error {
 	switch code {
 	case errcode.None:
 	case errcode.TopicAuthorizationFailed, errcode.ClusterAuthorizationFailed, errcode.PolicyViolation, errcode.InvalidConfig:

@@ -46,7 +46,7 @@ type fetcher struct {
 	unwritten atomic.Int64 // appends
 	written   signal
 
-	cursors map[place]*cursor
+	cursors map[topicPartition]*cursor
 	names   map[model.TopicID]string // by the source's id
 	session session
 	lookup  node.Lookup
@@ -76,7 +76,7 @@ func (f *fetcher) close() {
 // adopt keeps the cursors whose assignment is the same.
 func (f *fetcher) adopt(list []assignment) {
 	old := f.cursors
-	f.cursors, f.names = make(map[place]*cursor, len(list)), map[model.TopicID]string{}
+	f.cursors, f.names = make(map[topicPartition]*cursor, len(list)), map[model.TopicID]string{}
 	for _, a := range list {
 		c := old[a.at]
 		if c == nil || c.assignment != a {
@@ -161,13 +161,13 @@ func (f *fetcher) confirmTopics(ctx context.Context, cursors []*cursor) {
 	for _, c := range cursors {
 		topics[c.at.topic] = c.local.Topic
 	}
-	l, err := f.source.layoutFrom(ctx, f.source.Broker(int(f.broker)), metadataRequest(slices.Collect(maps.Keys(topics))))
+	md, err := f.source.metadataFrom(ctx, f.source.Broker(int(f.broker)), metadataRequest(slices.Collect(maps.Keys(topics))))
 	if err != nil {
 		f.fail(cursors, err)
 		return
 	}
 	for _, c := range cursors {
-		if _, err := l.origin(c.local.Topic); err != nil {
+		if _, err := md.origin(c.local.Topic); err != nil {
 			f.fail([]*cursor{c}, err)
 		}
 	}
@@ -181,7 +181,7 @@ func (f *fetcher) take(response *kmsg.FetchResponse) (bytes int, lost []*cursor)
 		}
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			c := f.cursors[place{t.Topic, p.Partition}]
+			c := f.cursors[topicPartition{t.Topic, p.Partition}]
 			if bytes += len(p.RecordBatches); c == nil || !c.wanted {
 				continue
 			}
@@ -207,7 +207,7 @@ func (f *fetcher) locate(ctx context.Context, lost []*cursor) {
 	if len(lost) == 0 {
 		return
 	}
-	routes := map[place]route{}
+	routes := map[topicPartition]route{}
 	for _, c := range lost {
 		routes[c.at] = route{f.broker, c.sourceEpoch}
 	}

@@ -5,15 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"millrace/engine/model"
-	"millrace/kafka/group"
 	"millrace/meta/cluster"
 )
 
@@ -24,10 +18,6 @@ const (
 	catchUpTime = 25 * time.Second
 	settleTime  = 10 * time.Second
 	surveyPause = 50 * time.Millisecond
-
-	forcedReason = "a forced promotion has begun; repeat it"
-	// forced is the Reason of a topic that was promoted without the source.
-	forced = "forced"
 )
 
 // PromoteRequest names the topics to promote.
@@ -184,9 +174,9 @@ func (p *promotion) promote(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	last, err := p.look(ctx)
+	last, err := p.snapshot(ctx)
 	if err == nil {
-		err = cmp.Or(last.differs(still), last.matches(p.topics, leaders), p.checkLayout(last.layout))
+		err = cmp.Or(last.differs(still), last.matches(p.topics, leaders), p.checkNoNewTopics(last.metadata))
 	}
 	if err == nil {
 		err = p.copyOffsets(ctx, last.groups, leaders)
@@ -199,28 +189,16 @@ func (p *promotion) promote(ctx context.Context) error {
 	return p.finish(ctx, leaders, len(last.groups.offsets)-len(own))
 }
 
-// awaitCopy waits until the leaders have all that the source had at a look, and have heard from it since.
-func (p *promotion) awaitCopy(ctx context.Context, limit time.Duration, l look) error {
-	_, err := p.await(ctx, limit, reportRequest{}, func(t *cluster.Topic, r partitionReport) string {
-		end := l.ends[place{t.Name, r.ID.Partition}]
-		if heard := r.SourceEnd > end || r.WasCurrent && r.CurrentAge <= time.Since(l.at); r.HighWatermark < end || !heard {
-			return fmt.Sprintf("is at offset %d of the source's %d", r.HighWatermark, end)
-		}
-		return ""
-	})
-	return err
-}
-
 // prepare copies topics, configs, ACLs and quotas a last time.
 func (p *promotion) prepare(ctx context.Context) (err error) {
 	if p.src, err = p.connected(); err != nil {
 		return err
 	}
-	l, err := p.src.layout(ctx, nil)
+	md, err := p.src.metadata(ctx, nil)
 	if err != nil {
 		return err
 	}
-	topics, err := p.syncTopics(ctx, p.src, l)
+	topics, err := p.syncTopics(ctx, p.src, md)
 	if err = cmp.Or(err, p.choose()); err != nil {
 		return err
 	}
@@ -236,10 +214,10 @@ func (p *promotion) prepare(ctx context.Context) (err error) {
 	return err
 }
 
-// checkLayout refuses to end the mirror while the source has a topic that it would still have copied.
-func (p *promotion) checkLayout(l *layout) error {
+// checkNoNewTopics refuses to end the mirror while the source has a topic that it would still have copied.
+func (p *promotion) checkNoNewTopics(md *metadata) error {
 	image := p.node.Image()
-	names, err := new(topicSync).choose(image, p.src, l)
+	names, err := new(topicSync).choose(image, p.src, md)
 	for _, name := range names {
 		if p.All && image.TopicByName([]byte(name)) == nil {
 			return fmt.Errorf("topic %s was created on the source meanwhile: repeat the command", name)
@@ -248,9 +226,9 @@ func (p *promotion) checkLayout(l *layout) error {
 	return err
 }
 
-// quiet returns a look at a source that has stood still since.
-func (p *promotion) quiet(ctx context.Context) (look, error) {
-	first, err := p.look(ctx)
+// quiet returns a snapshot of a source that has stood still since.
+func (p *promotion) quiet(ctx context.Context) (snapshot, error) {
+	first, err := p.snapshot(ctx)
 	if err == nil && (p.Fence || p.DryRun) { // a fence before a long wait would leave producers without any cluster
 		err = p.awaitCopy(ctx, settleTime, first)
 	}
@@ -259,7 +237,7 @@ func (p *promotion) quiet(ctx context.Context) (look, error) {
 	}
 	if p.Fence {
 		if err = p.fence(ctx, p.topics); err == nil {
-			first, err = p.look(ctx)
+			first, err = p.snapshot(ctx)
 		}
 		if err != nil {
 			return first, p.liftForTransaction(ctx, err)
@@ -267,7 +245,7 @@ func (p *promotion) quiet(ctx context.Context) (look, error) {
 	}
 	for deadline := time.Now().Add(settleTime); ; {
 		sleep(ctx, quietTime-time.Since(first.at))
-		second, err := p.look(ctx)
+		second, err := p.snapshot(ctx)
 		if err != nil {
 			return first, p.liftForTransaction(ctx, err)
 		}
@@ -276,186 +254,6 @@ func (p *promotion) quiet(ctx context.Context) (look, error) {
 		}
 		first = second
 	}
-}
-
-// look is the state of the source's side of the topics at one time.
-type look struct {
-	at     time.Time // when it was complete
-	layout *layout
-	ends   map[place]int64
-	groups sourceGroups
-}
-
-var errOpenTransaction = errors.New("an open transaction")
-
-// look refuses open transactions and live groups. It outlasts an election on the source.
-func (p *promotion) look(ctx context.Context) (look, error) {
-	for deadline := time.Now().Add(settleTime); ; {
-		l, err := p.lookOnce(ctx)
-		if err == nil || errors.As(err, new(refusal)) || time.Now().After(deadline) || !sleep(ctx, tick) {
-			return l, err
-		}
-	}
-}
-
-func (p *promotion) lookOnce(ctx context.Context) (l look, err error) {
-	if l.layout, err = p.src.layout(ctx, nil); err != nil {
-		return l, err
-	}
-	origins := make([]*kmsg.MetadataResponseTopic, len(p.topics))
-	for i, t := range p.topics {
-		if origins[i], err = l.layout.origin(t); err != nil {
-			return l, refusef("topic %s: %w", t.Name, err)
-		}
-		if n := len(origins[i].Partitions); n != len(t.Partitions) {
-			return l, refusef("topic %s has %d partitions on the source and %d here: repeat the command", t.Name, n, len(t.Partitions))
-		}
-	}
-	routes := routesOf(origins...)
-	// In this order, a write in between cannot look like an open transaction.
-	if l.ends, err = p.src.offsets(ctx, routes, highWatermark()); err != nil {
-		return l, err
-	}
-	stable, err := p.src.offsets(ctx, routes, lastStable())
-	if err != nil {
-		return l, err
-	}
-	for _, at := range sortedPlaces(l.ends) {
-		if stable[at] < l.ends[at] {
-			return l, refusef("%s has %w on the source, from offset %d: let its producer end it, or wait for its timeout", at, errOpenTransaction, stable[at])
-		}
-	}
-	if l.groups, err = readGroups(ctx, p.src, p.topics, true); err != nil {
-		return l, err
-	}
-	live, err := l.groups.subscriptions(ctx, p.src)
-	for _, id := range slices.Sorted(maps.Keys(live)) {
-		for _, name := range live[id] {
-			if _, ours := l.ends[place{name, 0}]; ours {
-				return l, refusef("group %q has members on the source that read topic %s: let them commit and stop", id, name)
-			}
-		}
-	}
-	if _, behind := p.ownOffsets(l.groups); behind != nil {
-		return l, refusal{behind}
-	}
-	l.at = time.Now()
-	return l, err
-}
-
-func sortedPlaces(m map[place]int64) []place {
-	return slices.SortedFunc(maps.Keys(m), func(a, b place) int {
-		return cmp.Or(strings.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
-	})
-}
-
-// differs names who has written or committed since an earlier look.
-func (l look) differs(earlier look) error {
-	for _, at := range sortedPlaces(l.ends) {
-		if l.ends[at] != earlier.ends[at] {
-			return fmt.Errorf("%s has a writer on the source, where its end moved from offset %d to %d: stop the producers", at, earlier.ends[at], l.ends[at])
-		}
-	}
-	for _, id := range slices.Sorted(maps.Keys(l.groups.offsets)) {
-		if !slices.Equal(l.groups.offsets[id], earlier.groups.offsets[id]) {
-			return fmt.Errorf("group %q still commits offsets on the source: stop its consumers", id)
-		}
-	}
-	return nil
-}
-
-// matches compares the ends of the sealed logs with the source's.
-func (l look) matches(topics []*cluster.Topic, leaders survey) error {
-	for _, t := range topics {
-		for i := range t.Partitions {
-			r, _ := leaders.of(t, i)
-			if at := (place{t.Name, int32(i)}); r.End != l.ends[at] {
-				return fmt.Errorf("%s ends at offset %d here and at %d on the source: repeat the command", at, r.End, l.ends[at])
-			}
-		}
-	}
-	return nil
-}
-
-// settled waits for a leader that copies no more, and whose log is replicated and has no open transaction.
-func settled(t *cluster.Topic, r partitionReport) string {
-	switch {
-	case r.LeaderEpoch < t.Mirror.EndEpoch:
-		return "has a leader that has not learnt of the promotion"
-	case r.HighWatermark < r.End:
-		return fmt.Sprintf("is replicated up to offset %d of %d", r.HighWatermark, r.End)
-	case r.OpenTransactions:
-		return "has an open transaction here"
-	}
-	return ""
-}
-
-// await surveys the leaders until lacks has nothing to say of any partition.
-func (p *promotion) await(ctx context.Context, limit time.Duration, request reportRequest, lacks func(*cluster.Topic, partitionReport) string) (survey, error) {
-	for deadline := time.Now().Add(limit); ; {
-		leaders := p.survey(ctx, request)
-		var pending error
-		for _, t := range p.topics {
-			for i := range t.Partitions {
-				at, why := place{t.Name, int32(i)}, "has no leader that answers"
-				r, answered := leaders.of(t, i)
-				if answered {
-					why = lacks(t, r)
-				}
-				if r.Halt != "" && !p.Force {
-					return leaders, fmt.Errorf("%s cannot be copied: %s", at, r.Halt)
-				}
-				if why != "" && pending == nil {
-					pending = fmt.Errorf("%s %s: repeat the command once `millrace mirror status` shows neither lag nor faults", at, why)
-				}
-			}
-		}
-		if pending == nil || time.Now().After(deadline) || !sleep(ctx, surveyPause) {
-			return leaders, pending
-		}
-	}
-}
-
-// force promotes without the source. The topics are stopped first: once a marker of ours is in a log, it can never follow again.
-func (p *promotion) force(ctx context.Context) error {
-	// Without every leader it could not finish, and would have ended the copying for nothing.
-	before, err := p.await(ctx, settleTime, reportRequest{}, func(*cluster.Topic, partitionReport) string { return "" })
-	if err != nil {
-		return err
-	}
-	for _, t := range p.topics {
-		for i := range t.Partitions {
-			if r, _ := before.of(t, i); r.OpenTransactions {
-				p.out.Notes = append(p.out.Notes, TopicNote{t.Name, fmt.Sprintf("partition %d has open transactions, which --force aborts", i)})
-			}
-		}
-	}
-	if p.DryRun {
-		p.describe(before, 0)
-		return nil
-	}
-	following := slices.DeleteFunc(slices.Clone(p.topics), func(t *cluster.Topic) bool { return !t.Following() })
-	if err := p.change(ctx, cluster.MirrorStopped, forcedReason, following); err != nil {
-		return err
-	}
-	abort, ends := map[string]bool{}, map[model.TopicID][]int64{}
-	for _, t := range p.topics {
-		abort[t.Name] = true
-	}
-	leaders, err := p.await(ctx, catchUpTime, reportRequest{abort}, settled)
-	if err != nil {
-		return err
-	}
-	for _, t := range p.topics {
-		ends[t.ID] = mirroredEnds(t, leaders)
-	}
-	err = p.inGroups(ctx, p.o.Groups.GroupStore().IDs(), func(c *group.Coordinator, now group.Now, id string, done func(error)) {
-		c.LowerOffsets(now, id, ends, done)
-	})
-	if err != nil {
-		return err
-	}
-	return p.finish(ctx, leaders, 0)
 }
 
 func mirroredEnds(t *cluster.Topic, leaders survey) []int64 {

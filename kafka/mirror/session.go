@@ -11,7 +11,7 @@ import (
 // session is a fetcher's side of an incremental fetch session (KIP-227), which keeps idle partitions out of requests and responses.
 type session struct {
 	id, epoch int32
-	sent      map[place]position // what the broker knows
+	sent      map[topicPartition]position // what the broker knows
 }
 
 // position is what a Fetch says of a partition.
@@ -25,7 +25,7 @@ type position struct {
 func (s *session) reset() { s.epoch = 0 }
 
 // resend makes the broker tell all about a partition again, which in a session it does only once.
-func (s *session) resend(at place) {
+func (s *session) resend(at topicPartition) {
 	if _, known := s.sent[at]; known {
 		s.reset()
 	}
@@ -43,7 +43,7 @@ func (s *session) answered(id int32) {
 func (s *session) request(wanted []*cursor) *kmsg.FetchRequest {
 	request := kmsg.NewPtrFetchRequest()
 	if request.SessionID, request.SessionEpoch = s.id, s.epoch; s.epoch == 0 {
-		s.sent = make(map[place]position, len(wanted))
+		s.sent = make(map[topicPartition]position, len(wanted))
 	}
 	index := map[string]int{}
 	for _, c := range wanted {
@@ -69,7 +69,7 @@ func (s *session) request(wanted []*cursor) *kmsg.FetchRequest {
 }
 
 func (s *session) forget(request *kmsg.FetchRequest, wanted []*cursor) {
-	kept := make(map[place]position, len(wanted))
+	kept := make(map[topicPartition]position, len(wanted))
 	for _, c := range wanted {
 		kept[c.at] = s.sent[c.at]
 	}

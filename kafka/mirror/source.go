@@ -114,8 +114,8 @@ func codeError(code int16, message *string) error {
 	return fmt.Errorf("%s: %s", kerr.TypedErrorForCode(code).Message, *message)
 }
 
-// layout is the source's answer to Metadata.
-type layout struct {
+// metadata is the source's answer to Metadata.
+type metadata struct {
 	clusterID string
 	brokers   []kmsg.MetadataResponseBroker
 	topics    map[string]*kmsg.MetadataResponseTopic
@@ -132,13 +132,13 @@ func metadataRequest(names []string) *kmsg.MetadataRequest {
 	return request
 }
 
-// layout asks for the named topics, or for all if names is nil.
-func (s *source) layout(ctx context.Context, names []string) (*layout, error) {
-	return s.layoutFrom(ctx, s, metadataRequest(names))
+// metadata asks for the named topics, or for all if names is nil.
+func (s *source) metadata(ctx context.Context, names []string) (*metadata, error) {
+	return s.metadataFrom(ctx, s, metadataRequest(names))
 }
 
-// layoutFrom refuses the answer of another cluster, once the source's id is known.
-func (s *source) layoutFrom(ctx context.Context, broker kmsg.Requestor, request *kmsg.MetadataRequest) (*layout, error) {
+// metadataFrom refuses the answer of another cluster, once the source's id is known.
+func (s *source) metadataFrom(ctx context.Context, broker kmsg.Requestor, request *kmsg.MetadataRequest) (*metadata, error) {
 	response, err := ask[*kmsg.MetadataResponse](ctx, broker, request)
 	switch {
 	case err != nil:
@@ -150,13 +150,13 @@ func (s *source) layoutFrom(ctx context.Context, broker kmsg.Requestor, request 
 	case s.ClusterID != "" && *response.ClusterID != s.ClusterID:
 		return nil, fmt.Errorf("%w: its id is %s, and nothing is copied until %s is back", errOtherCluster, *response.ClusterID, s.ClusterID)
 	}
-	l := &layout{*response.ClusterID, response.Brokers, map[string]*kmsg.MetadataResponseTopic{}}
+	md := &metadata{*response.ClusterID, response.Brokers, map[string]*kmsg.MetadataResponseTopic{}}
 	for i := range response.Topics {
 		if t := &response.Topics[i]; t.Topic != nil {
-			l.topics[*t.Topic] = t
+			md.topics[*t.Topic] = t
 		}
 	}
-	return l, nil
+	return md, nil
 }
 
 var (
@@ -166,8 +166,8 @@ var (
 )
 
 // origin returns the topic that t is a copy of.
-func (l *layout) origin(t *cluster.Topic) (*kmsg.MetadataResponseTopic, error) {
-	switch found := l.topics[t.Name]; {
+func (md *metadata) origin(t *cluster.Topic) (*kmsg.MetadataResponseTopic, error) {
+	switch found := md.topics[t.Name]; {
 	case found == nil:
 		return nil, errors.New("the source does not list the topic")
 	case found.ErrorCode == kerr.UnknownTopicOrPartition.Code:
@@ -189,23 +189,25 @@ func namesOf(topics []*cluster.Topic) []string {
 	return names
 }
 
-// place is a partition of the source.
-type place struct {
+// topicPartition is a partition of the source.
+type topicPartition struct {
 	topic     string
 	partition int32
 }
 
-func (p place) String() string { return fmt.Sprintf("partition %d of topic %s", p.partition, p.topic) }
+func (p topicPartition) String() string {
+	return fmt.Sprintf("partition %d of topic %s", p.partition, p.topic)
+}
 
 // route is the leader of a partition of the source.
 type route struct{ broker, epoch int32 }
 
 // routesOf returns the leaders of topics of the source; the broker is -1 where there is none.
-func routesOf(topics ...*kmsg.MetadataResponseTopic) map[place]route {
-	routes := map[place]route{}
+func routesOf(topics ...*kmsg.MetadataResponseTopic) map[topicPartition]route {
+	routes := map[topicPartition]route{}
 	for _, t := range topics {
 		for _, p := range t.Partitions {
-			routes[place{*t.Topic, p.Partition}] = route{p.Leader, p.LeaderEpoch}
+			routes[topicPartition{*t.Topic, p.Partition}] = route{p.Leader, p.LeaderEpoch}
 		}
 	}
 	return routes
@@ -222,7 +224,7 @@ func highWatermark() boundary { return boundary{-1, 0} }
 func lastStable() boundary    { return boundary{-1, 1} }
 
 // offsets asks the leaders of partitions. It returns those that it got, and one of the errors of the rest.
-func (s *source) offsets(ctx context.Context, routes map[place]route, of boundary) (found map[place]int64, failure error) {
+func (s *source) offsets(ctx context.Context, routes map[topicPartition]route, of boundary) (found map[topicPartition]int64, failure error) {
 	byBroker := map[int32]map[string][]kmsg.ListOffsetsRequestTopicPartition{}
 	for at, r := range routes {
 		if r.broker < 0 {
@@ -235,7 +237,7 @@ func (s *source) offsets(ctx context.Context, routes map[place]route, of boundar
 		byBroker[r.broker][at.topic] = append(byBroker[r.broker][at.topic],
 			kmsg.ListOffsetsRequestTopicPartition{Partition: at.partition, CurrentLeaderEpoch: r.epoch, Timestamp: of.timestamp})
 	}
-	found = map[place]int64{}
+	found = map[topicPartition]int64{}
 	for broker, topics := range byBroker {
 		request := kmsg.NewPtrListOffsetsRequest()
 		request.ReplicaID, request.IsolationLevel = -1, of.isolation
@@ -249,7 +251,7 @@ func (s *source) offsets(ctx context.Context, routes map[place]route, of boundar
 		}
 		for _, t := range response.Topics {
 			for _, p := range t.Partitions {
-				if at := (place{t.Topic, p.Partition}); p.ErrorCode != 0 {
+				if at := (topicPartition{t.Topic, p.Partition}); p.ErrorCode != 0 {
 					failure = fmt.Errorf("offsets of %s: %w", at, codeError(p.ErrorCode, nil))
 				} else if p.Offset >= 0 {
 					found[at] = p.Offset

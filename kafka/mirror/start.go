@@ -88,7 +88,7 @@ func (s *Service) Start(ctx context.Context, request StartRequest) (out Started,
 	if err = cmp.Or(image.Require(cluster.LevelMirror, "a mirror"), err); err != nil {
 		return out, err
 	}
-	src, l, err := s.probe(ctx, settings)
+	src, md, err := s.probe(ctx, settings)
 	if err != nil {
 		return out, err
 	}
@@ -98,14 +98,14 @@ func (s *Service) Start(ctx context.Context, request StartRequest) (out Started,
 	if outcomes, err := image.Check(command); err != nil || outcomes[0].Failed() {
 		return out, cmp.Or(err, outcomes[0].Err())
 	}
-	if err := cmp.Or(checkRights(ctx, image, src, l), s.probeFromOthers(ctx, src.MirrorSource)); err != nil {
+	if err := cmp.Or(checkRights(ctx, image, src, md), s.probeFromOthers(ctx, src.MirrorSource)); err != nil {
 		return out, err
 	}
 	if err := s.propose(ctx, command); err != nil {
 		return out, err
 	}
 	s.o.Logger.Info("mirror started", "source", strings.Join(src.Addresses, ","), "source_cluster_id", src.ClusterID)
-	topics, err := s.syncTopics(ctx, src, l)
+	topics, err := s.syncTopics(ctx, src, md)
 	out = Started{src.ClusterID, image.Mirror.Active(), namesOf(topicsWhere(s.node.Image(), (*cluster.Topic).Mirroring)),
 		append([]TopicNote{}, topics.skipped...), append([]TopicNote{}, slices.Concat(topics.failed, topics.notes)...)}
 	if err != nil {
@@ -132,24 +132,24 @@ func (s *Service) catchUp(ctx context.Context) error {
 }
 
 // probe connects to the source and to each of its brokers. The caller closes the client, which knows the source's id.
-func (s *Service) probe(ctx context.Context, settings cluster.MirrorSource) (*source, *layout, error) {
+func (s *Service) probe(ctx context.Context, settings cluster.MirrorSource) (*source, *metadata, error) {
 	src, err := s.connect(settings)
 	if err != nil {
 		return nil, nil, err
 	}
 	request := metadataRequest(nil)
 	request.IncludeTopicAuthorizedOperations = true
-	l, err := src.layoutFrom(ctx, src, request)
+	md, err := src.metadataFrom(ctx, src, request)
 	if err != nil {
 		src.close()
 		return nil, nil, fmt.Errorf("node %d cannot use the source %s: %w", s.node.ID, strings.Join(settings.Addresses, ","), s.explain(ctx, settings, err))
 	}
-	src.ClusterID = l.clusterID
-	failures := make([]error, len(l.brokers))
+	src.ClusterID = md.clusterID
+	failures := make([]error, len(md.brokers))
 	var calls sync.WaitGroup
-	for i, b := range l.brokers {
+	for i, b := range md.brokers {
 		calls.Go(func() {
-			if _, err := src.layoutFrom(ctx, src.Broker(int(b.NodeID)), metadataRequest([]string{})); err != nil {
+			if _, err := src.metadataFrom(ctx, src.Broker(int(b.NodeID)), metadataRequest([]string{})); err != nil {
 				failures[i] = fmt.Errorf("node %d cannot use the source's broker %d at its advertised address %s: %w", s.node.ID, b.NodeID,
 					net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), err)
 			}
@@ -160,7 +160,7 @@ func (s *Service) probe(ctx context.Context, settings cluster.MirrorSource) (*so
 		src.close()
 		return nil, nil, err
 	}
-	return src, l, nil
+	return src, md, nil
 }
 
 // explain adds the likely cause to the error of a first request.
@@ -216,14 +216,14 @@ func (s *Service) probeFromOthers(ctx context.Context, settings cluster.MirrorSo
 }
 
 // checkRights names a right that the mirror's user lacks on the source.
-func checkRights(ctx context.Context, image *cluster.Image, src *source, l *layout) error {
-	names, err := new(topicSync).choose(image, src, l)
+func checkRights(ctx context.Context, image *cluster.Image, src *source, md *metadata) error {
+	names, err := new(topicSync).choose(image, src, md)
 	if err != nil {
 		return err
 	}
 	for _, operation := range []acl.Operation{acl.Read, acl.DescribeConfigs} {
 		denied := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-			granted := l.topics[name].AuthorizedOperations
+			granted := md.topics[name].AuthorizedOperations
 			return granted < 0 || acl.Operations(granted).Has(operation) // negative: the source does not tell
 		})
 		if len(denied) > 0 {

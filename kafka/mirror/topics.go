@@ -42,7 +42,7 @@ func filter(settings cluster.MirrorSource) (func(name string) bool, error) {
 	}, nil
 }
 
-// topicSync is what came of a look at the source's topics.
+// topicSync is the result of syncTopics.
 type topicSync struct {
 	skipped []TopicNote // are not mirrored
 	failed  []TopicNote // mirror topics that do not have the source's partitions or configs
@@ -58,16 +58,16 @@ func (r *topicSync) fail(image *cluster.Image, name string, err error) {
 }
 
 // choose returns the source's topics that are, or are to become, following mirror topics.
-func (r *topicSync) choose(image *cluster.Image, src *source, l *layout) (names []string, _ error) {
+func (r *topicSync) choose(image *cluster.Image, src *source, md *metadata) (names []string, _ error) {
 	wanted, err := filter(src.MirrorSource)
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range slices.Sorted(maps.Keys(l.topics)) {
-		origin, local := l.topics[name], image.TopicByName([]byte(name))
+	for _, name := range slices.Sorted(maps.Keys(md.topics)) {
+		origin, local := md.topics[name], image.TopicByName([]byte(name))
 		switch {
 		case local != nil && local.Mirror != nil && (local.Mirroring() || local.Mirror.SourceID == origin.TopicID):
-			if _, err := l.origin(local); err == nil && local.Following() {
+			if _, err := md.origin(local); err == nil && local.Following() {
 				names = append(names, name)
 			}
 		case !wanted(name):
@@ -81,17 +81,17 @@ func (r *topicSync) choose(image *cluster.Image, src *source, l *layout) (names 
 			names = append(names, name)
 		}
 	}
-	if !slices.ContainsFunc(slices.Collect(maps.Keys(l.topics)), wanted) {
+	if !slices.ContainsFunc(slices.Collect(maps.Keys(md.topics)), wanted) {
 		r.notes = append(r.notes, TopicNote{Text: fmt.Sprintf("NONE of the source's %d topics is selected; --topics is a regular expression, "+
-			"such as 'a|b', and names that begin with __ are never copied", len(l.topics))})
+			"such as 'a|b', and names that begin with __ are never copied", len(md.topics))})
 	}
 	return names, nil
 }
 
 // syncTopics creates the mirror topics that are missing, and gives the others the source's partitions and configs.
-func (s *Service) syncTopics(ctx context.Context, src *source, l *layout) (r topicSync, _ error) {
+func (s *Service) syncTopics(ctx context.Context, src *source, md *metadata) (r topicSync, _ error) {
 	image := s.node.Image()
-	names, err := r.choose(image, src, l)
+	names, err := r.choose(image, src, md)
 	if err != nil || len(names) == 0 {
 		return r, err
 	}
@@ -105,7 +105,7 @@ func (s *Service) syncTopics(ctx context.Context, src *source, l *layout) (r top
 	}
 	var changed []cluster.SourceTopic
 	for _, resource := range described.Resources {
-		origin, local := l.topics[resource.ResourceName], image.TopicByName([]byte(resource.ResourceName))
+		origin, local := md.topics[resource.ResourceName], image.TopicByName([]byte(resource.ResourceName))
 		if _, asked := slices.BinarySearch(names, resource.ResourceName); !asked {
 			continue
 		}
@@ -130,12 +130,12 @@ func (s *Service) putTopics(ctx context.Context, src *source, topics []cluster.S
 	for _, t := range topics {
 		names = append(names, t.Name)
 	}
-	l, err := src.layout(ctx, names)
+	md, err := src.metadata(ctx, names)
 	if err != nil {
 		return err
 	}
 	topics = slices.DeleteFunc(topics, func(t cluster.SourceTopic) bool {
-		other := l.topics[t.Name] == nil || l.topics[t.Name].TopicID != t.SourceID
+		other := md.topics[t.Name] == nil || md.topics[t.Name].TopicID != t.SourceID
 		if other {
 			r.fail(s.node.Image(), t.Name, errDeleted)
 		}

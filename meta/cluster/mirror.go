@@ -50,7 +50,7 @@ type MirrorState uint8
 const (
 	MirrorFollowing MirrorState = iota + 1
 	MirrorStopped               // for good: only a forced promotion or a deletion follows
-	MirrorSealed                // a promotion takes its last look at the source
+	MirrorSealed                // a promotion checks the source a last time
 	MirrorPromoted
 )
 

@@ -1,0 +1,59 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"millrace/engine/model"
+	"millrace/kafka/group"
+	"millrace/meta/cluster"
+)
+
+const (
+	forcedReason = "a forced promotion has begun; repeat it"
+	// forced is the Reason of a topic that was promoted without the source.
+	forced = "forced"
+)
+
+// force promotes without the source. The topics are stopped first: once a marker of ours is in a log, it can never follow again.
+func (p *promotion) force(ctx context.Context) error {
+	// Without every leader it could not finish, and would have ended the copying for nothing.
+	before, err := p.await(ctx, settleTime, reportRequest{}, func(*cluster.Topic, partitionReport) string { return "" })
+	if err != nil {
+		return err
+	}
+	for _, t := range p.topics {
+		for i := range t.Partitions {
+			if r, _ := before.of(t, i); r.OpenTransactions {
+				p.out.Notes = append(p.out.Notes, TopicNote{t.Name, fmt.Sprintf("partition %d has open transactions, which --force aborts", i)})
+			}
+		}
+	}
+	if p.DryRun {
+		p.describe(before, 0)
+		return nil
+	}
+	following := slices.DeleteFunc(slices.Clone(p.topics), func(t *cluster.Topic) bool { return !t.Following() })
+	if err := p.change(ctx, cluster.MirrorStopped, forcedReason, following); err != nil {
+		return err
+	}
+	abort, ends := map[string]bool{}, map[model.TopicID][]int64{}
+	for _, t := range p.topics {
+		abort[t.Name] = true
+	}
+	leaders, err := p.await(ctx, catchUpTime, reportRequest{abort}, settled)
+	if err != nil {
+		return err
+	}
+	for _, t := range p.topics {
+		ends[t.ID] = mirroredEnds(t, leaders)
+	}
+	err = p.inGroups(ctx, p.o.Groups.GroupStore().IDs(), func(c *group.Coordinator, now group.Now, id string, done func(error)) {
+		c.LowerOffsets(now, id, ends, done)
+	})
+	if err != nil {
+		return err
+	}
+	return p.finish(ctx, leaders, 0)
+}

@@ -1,0 +1,115 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/meta/cluster"
+)
+
+// snapshot is the state of the source's side of the topics at one time.
+type snapshot struct {
+	at       time.Time // when it was complete
+	metadata *metadata
+	ends     map[topicPartition]int64
+	groups   sourceGroups
+}
+
+var errOpenTransaction = errors.New("an open transaction")
+
+// snapshot refuses open transactions and live groups. It outlasts an election on the source.
+func (p *promotion) snapshot(ctx context.Context) (snapshot, error) {
+	for deadline := time.Now().Add(settleTime); ; {
+		s, err := p.trySnapshot(ctx)
+		if err == nil || errors.As(err, new(refusal)) || time.Now().After(deadline) || !sleep(ctx, tick) {
+			return s, err
+		}
+	}
+}
+
+func (p *promotion) trySnapshot(ctx context.Context) (s snapshot, err error) {
+	if s.metadata, err = p.src.metadata(ctx, nil); err != nil {
+		return s, err
+	}
+	origins := make([]*kmsg.MetadataResponseTopic, len(p.topics))
+	for i, t := range p.topics {
+		if origins[i], err = s.metadata.origin(t); err != nil {
+			return s, refusef("topic %s: %w", t.Name, err)
+		}
+		if n := len(origins[i].Partitions); n != len(t.Partitions) {
+			return s, refusef("topic %s has %d partitions on the source and %d here: repeat the command", t.Name, n, len(t.Partitions))
+		}
+	}
+	routes := routesOf(origins...)
+	// In this order, a write in between cannot look like an open transaction.
+	if s.ends, err = p.src.offsets(ctx, routes, highWatermark()); err != nil {
+		return s, err
+	}
+	stable, err := p.src.offsets(ctx, routes, lastStable())
+	if err != nil {
+		return s, err
+	}
+	for _, at := range sortedPartitions(s.ends) {
+		if stable[at] < s.ends[at] {
+			return s, refusef("%s has %w on the source, from offset %d: let its producer end it, or wait for its timeout", at, errOpenTransaction, stable[at])
+		}
+	}
+	if s.groups, err = readGroups(ctx, p.src, p.topics, true); err != nil {
+		return s, err
+	}
+	live, err := s.groups.subscriptions(ctx, p.src)
+	for _, id := range slices.Sorted(maps.Keys(live)) {
+		for _, name := range live[id] {
+			if _, ours := s.ends[topicPartition{name, 0}]; ours {
+				return s, refusef("group %q has members on the source that read topic %s: let them commit and stop", id, name)
+			}
+		}
+	}
+	if _, behind := p.ownOffsets(s.groups); behind != nil {
+		return s, refusal{behind}
+	}
+	s.at = time.Now()
+	return s, err
+}
+
+func sortedPartitions(m map[topicPartition]int64) []topicPartition {
+	return slices.SortedFunc(maps.Keys(m), func(a, b topicPartition) int {
+		return cmp.Or(strings.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
+	})
+}
+
+// differs names who has written or committed since an earlier snapshot.
+func (s snapshot) differs(earlier snapshot) error {
+	for _, at := range sortedPartitions(s.ends) {
+		if s.ends[at] != earlier.ends[at] {
+			return fmt.Errorf("%s has a writer on the source, where its end moved from offset %d to %d: stop the producers", at, earlier.ends[at], s.ends[at])
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(s.groups.offsets)) {
+		if !slices.Equal(s.groups.offsets[id], earlier.groups.offsets[id]) {
+			return fmt.Errorf("group %q still commits offsets on the source: stop its consumers", id)
+		}
+	}
+	return nil
+}
+
+// matches compares the ends of the sealed logs with the source's.
+func (s snapshot) matches(topics []*cluster.Topic, leaders survey) error {
+	for _, t := range topics {
+		for i := range t.Partitions {
+			r, _ := leaders.of(t, i)
+			if at := (topicPartition{t.Name, int32(i)}); r.End != s.ends[at] {
+				return fmt.Errorf("%s ends at offset %d here and at %d on the source: repeat the command", at, r.End, s.ends[at])
+			}
+		}
+	}
+	return nil
+}
