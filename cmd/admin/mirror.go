@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -51,11 +52,15 @@ func promoteMirror(v *view, r *request) (any, error) {
 		authorOf(r).session(v.Access).AuditChange("PromoteMirror", acl.Cluster, acl.ClusterName,
 			fmt.Sprintf("all=%t fence=%t force=%t done=%t %.1000s", wish.All, wish.Fence, wish.Force, err == nil, strings.Join(wish.Topics, ",")))
 	}
+	status := http.StatusConflict
+	if errors.As(err, new(*mirror.CatchingUpError)) {
+		status = http.StatusTooEarly
+	}
 	if err != nil && len(promotion.Undo) > 0 {
-		return nil, refusef(http.StatusConflict, "%v\nThe source stays fenced. To let its producers write again:\n  %s", err, strings.Join(promotion.Undo, "\n  "))
+		return nil, refusef(status, "%v\nThe source stays fenced. To let its producers write again:\n  %s", err, strings.Join(promotion.Undo, "\n  "))
 	}
 	if err != nil {
-		return nil, refusef(http.StatusConflict, "%v", err)
+		return nil, refusef(status, "%v", err)
 	}
 	return promotion, nil
 }

@@ -141,6 +141,9 @@ func (c *adminClient) unreachable(err error) error {
 	return fmt.Errorf("no admin endpoint answers at %s: %w; %s", c.address, err, hint)
 }
 
+// tooEarlyError is the answer to a request that will succeed later.
+type tooEarlyError struct{ error }
+
 func (c *adminClient) refusal(resp *http.Response, body []byte) error {
 	var told struct{ Error string }
 	_ = json.Unmarshal(body, &told) // other servers send no JSON
@@ -155,6 +158,8 @@ func (c *adminClient) refusal(resp *http.Response, body []byte) error {
 		return fmt.Errorf("admin endpoint %s only reads: start that broker with millrace.admin.write=true", c.address)
 	case resp.StatusCode == http.StatusConflict && told.Error != "":
 		return errors.New(told.Error)
+	case resp.StatusCode == http.StatusTooEarly && told.Error != "":
+		return tooEarlyError{errors.New(told.Error)}
 	case strings.Contains(string(body), "HTTP request to an HTTPS server"):
 		return fmt.Errorf("admin endpoint %s uses TLS: pass --client-config FILE, or --admin https://HOST:PORT", c.address)
 	}

@@ -144,7 +144,8 @@ func (a *App) mirrorPromoteCommand() *cobra.Command {
 		Long: `Stop the producers, let the consumers commit and stop, promote, and start both with this cluster's address.
 
 It is refused while the source has a writer, an open transaction or a live group on the topics. All topics are promoted or
-none, and the command can be repeated after any failure. Only --fence changes the source.`,
+none, and the command can be repeated after any failure. It waits for as long as the copy gains on the source. Only --fence
+changes the source.`,
 		Example: `  millrace mirror promote orders payments
   millrace mirror promote --all --fence
   millrace mirror promote --all --force`,
@@ -158,11 +159,8 @@ none, and the command can be repeated after any failure. Only --fence changes th
 			ctx, stop := interruptible(cmd.Context())
 			defer stop()
 			cmd.SetContext(ctx)
-			var promotion mirror.Promotion
-			if err := admin.post(cmd, a.Environ, "mirror/promote", request, &promotion); errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) ||
-				errors.Is(err, context.DeadlineExceeded) || err != nil && ctx.Err() != nil {
-				return fmt.Errorf("the outcome is not known, and with --fence the source may be fenced: repeat the command (%w)", err)
-			} else if err != nil {
+			promotion, err := a.promote(cmd, &admin, request)
+			if err != nil {
 				return err
 			}
 			if asJSON {
@@ -179,6 +177,29 @@ none, and the command can be repeated after any failure. Only --fence changes th
 	flags.BoolVar(&request.DryRun, "dry-run", false, "only check")
 	flags.BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
+}
+
+// promotePause lets the mirror copy offsets and configs between two attempts at a promotion.
+const promotePause = time.Second
+
+// promote repeats the request while the copy catches up, and shows how far that is.
+func (a *App) promote(cmd *cobra.Command, admin *adminClient, request mirror.PromoteRequest) (promotion mirror.Promotion, _ error) {
+	for ctx := cmd.Context(); ; {
+		switch err := admin.post(cmd, a.Environ, "mirror/promote", request, &promotion); {
+		case errors.As(err, new(tooEarlyError)) && !request.DryRun:
+			progress, _, _ := strings.Cut(err.Error(), "\n") // without the commands that lift fences
+			escape.Fprintf(a.Err, "%s\n", progress)
+			select {
+			case <-time.After(promotePause):
+			case <-ctx.Done():
+				return promotion, fmt.Errorf("interrupted, and nothing is promoted: %w", err)
+			}
+		case errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, context.DeadlineExceeded) || err != nil && ctx.Err() != nil:
+			return promotion, fmt.Errorf("the outcome is not known, and with --fence the source may be fenced: repeat the command (%w)", err)
+		default:
+			return promotion, err
+		}
+	}
 }
 
 func (a *App) printPromotion(request mirror.PromoteRequest, p mirror.Promotion) error {

@@ -2,11 +2,41 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"millrace/meta/cluster"
 )
+
+// progressTime is how long a promotion waits for a copy that gains, before it tells how far that is.
+const progressTime = 3 * time.Second
+
+// CatchingUpError ends a promotion whose copy is behind but gains on the source. The caller repeats it, so that neither a request
+// nor the controller's turn is held for as long as a first copy may take.
+type CatchingUpError struct {
+	Lag  int64 // offsets
+	Left time.Duration
+}
+
+// Error implements error.
+func (e *CatchingUpError) Error() string {
+	return fmt.Sprintf("the copy is catching up: lag %d, about %v left", e.Lag, e.Left)
+}
+
+// catchingUp returns nil unless the lag has shrunk.
+func catchingUp(before, lag int64, waited time.Duration) *CatchingUpError {
+	if lag >= before {
+		return nil
+	}
+	const secondsMax = 1e9 // within a Duration
+	seconds := math.Ceil(waited.Seconds() * float64(lag) / float64(before-lag))
+	return &CatchingUpError{lag, time.Duration(min(seconds, secondsMax)) * time.Second}
+}
+
+// pendingError names a partition that was waited for in vain.
+type pendingError struct{ error }
 
 // settled waits for a leader that copies no more, and whose log is replicated and has no open transaction.
 func settled(t *cluster.Topic, r partitionReport) string {
@@ -37,7 +67,7 @@ func (p *promotion) await(ctx context.Context, limit time.Duration, request repo
 					return leaders, fmt.Errorf("%s cannot be copied: %s", at, r.Halt)
 				}
 				if why != "" && pending == nil {
-					pending = fmt.Errorf("%s %s: repeat the command once `millrace mirror status` shows neither lag nor faults", at, why)
+					pending = pendingError{fmt.Errorf("%s %s: repeat the command once `millrace mirror status` shows neither lag nor faults", at, why)}
 				}
 			}
 		}
@@ -47,14 +77,26 @@ func (p *promotion) await(ctx context.Context, limit time.Duration, request repo
 	}
 }
 
-// awaitCopy waits until the leaders have all that the source had in a snapshot, and have heard from it since.
+// awaitCopy waits until the leaders have all that the source had in a snapshot, and have heard from it since. It gives up after
+// limit, or with a CatchingUpError.
 func (p *promotion) awaitCopy(ctx context.Context, limit time.Duration, s snapshot) error {
-	_, err := p.await(ctx, limit, reportRequest{}, func(t *cluster.Topic, r partitionReport) string {
-		end := s.ends[topicPartition{t.Name, r.ID.Partition}]
-		if heard := r.SourceEnd > end || r.WasCurrent && r.CurrentAge <= time.Since(s.at); r.HighWatermark < end || !heard {
-			return fmt.Sprintf("is at offset %d of the source's %d", r.HighWatermark, end)
+	before, began := s.lag(p.topics, p.survey(ctx, reportRequest{})), time.Now()
+	for {
+		leaders, err := p.await(ctx, min(progressTime, limit-time.Since(began)), reportRequest{}, s.copied)
+		if !errors.As(err, new(pendingError)) {
+			return err
 		}
-		return ""
-	})
-	return err
+		waited := time.Since(began)
+		if progress := catchingUp(before, s.lag(p.topics, leaders), waited); progress != nil {
+			return progress
+		}
+		if waited < limit && ctx.Err() == nil {
+			continue
+		}
+		throttled := ""
+		if p.src.BytesPerSecond > 0 {
+			throttled = " under --throttle"
+		}
+		return fmt.Errorf("the copy has not gained on the source for %v%s; %w", waited.Round(time.Second), throttled, err)
+	}
 }

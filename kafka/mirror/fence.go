@@ -121,9 +121,9 @@ func (p *promotion) planFences(ctx context.Context, topics []*cluster.Topic) (ma
 	return fences, nil
 }
 
-// liftForTransaction returns err. If that is of an open transaction, which began just before the fence, it lets the marker through.
+// liftForTransaction returns err. If that is of an open transaction, which began just before a fence, it lets the marker through.
 func (p *promotion) liftForTransaction(ctx context.Context, err error) error {
-	if !p.Fence || !errors.Is(err, errOpenTransaction) {
+	if !p.Fence || p.DryRun || !errors.Is(err, errOpenTransaction) {
 		return err
 	}
 	limits := map[string]*string{}

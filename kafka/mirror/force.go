@@ -42,7 +42,7 @@ func (p *promotion) force(ctx context.Context) error {
 	for _, t := range p.topics {
 		abort[t.Name] = true
 	}
-	leaders, err := p.await(ctx, catchUpTime, reportRequest{abort}, settled)
+	leaders, err := p.await(ctx, stallTime, reportRequest{abort}, settled)
 	if err != nil {
 		return err
 	}

@@ -30,9 +30,10 @@ type jobRequest struct {
 }
 
 type jobResult struct {
-	Done      bool
-	Promotion Promotion
-	Error     string
+	Done       bool
+	Promotion  Promotion
+	Error      string
+	CatchingUp *CatchingUpError
 }
 
 type job struct {
@@ -41,7 +42,8 @@ type job struct {
 	result jobResult // valid once done is closed
 }
 
-// Promote makes mirror topics ordinary ones, all or none. The Promotion's Undo counts also with an error. It blocks.
+// Promote makes mirror topics ordinary ones, all or none. The Promotion's Undo counts also with an error, which may be a
+// *CatchingUpError. It blocks.
 func (s *Service) Promote(ctx context.Context, request PromoteRequest) (Promotion, error) {
 	if err := request.check(); err != nil {
 		return Promotion{}, err
@@ -56,6 +58,8 @@ func (s *Service) Promote(ctx context.Context, request PromoteRequest) (Promotio
 			result, err = promoteQuery.Ask(ctx, s.node.RPC, at, jobRequest{id, request, time.Until(deadline)})
 		}
 		switch {
+		case result.CatchingUp != nil:
+			return result.Promotion, result.CatchingUp
 		case result.Done && result.Error != "":
 			return result.Promotion, errors.New(result.Error)
 		case result.Done:
@@ -107,6 +111,7 @@ func (c *controller) jobOf(request jobRequest) (*job, error) {
 		err := p.inTurn(ctx)
 		if j.result = (jobResult{Done: true, Promotion: p.result()}); err != nil {
 			j.result.Error = err.Error()
+			errors.As(err, &j.result.CatchingUp)
 		}
 	})
 	return j, nil

@@ -14,8 +14,8 @@ import (
 const (
 	// quietTime is how long the source has to stand still.
 	quietTime = 2 * time.Second
-	// catchUpTime is how long a promotion waits for the copy, and settleTime for a fence to take hold or a leader to come.
-	catchUpTime = 25 * time.Second
+	// stallTime is how long a promotion waits for a copy that does not gain, and settleTime for a fence to take hold or a leader to come.
+	stallTime   = 25 * time.Second
 	settleTime  = 10 * time.Second
 	surveyPause = 50 * time.Millisecond
 )
@@ -156,7 +156,7 @@ func (p *promotion) promote(ctx context.Context) error {
 	}
 	still, err := p.quiet(ctx)
 	if err != nil {
-		return err
+		return p.liftForTransaction(ctx, err)
 	}
 	if p.DryRun {
 		own, _ := p.ownOffsets(still.groups)
@@ -164,7 +164,7 @@ func (p *promotion) promote(ctx context.Context) error {
 		p.describe(p.survey(ctx, reportRequest{}), len(still.groups.offsets)-len(own))
 		return nil
 	}
-	if err = p.awaitCopy(ctx, catchUpTime, still); err == nil {
+	if err = p.awaitCopy(ctx, stallTime, still); err == nil {
 		err = p.change(ctx, cluster.MirrorSealed, "", p.topics)
 	}
 	if err != nil {
@@ -204,7 +204,7 @@ func (p *promotion) prepare(ctx context.Context) (err error) {
 	}
 	for _, failed := range topics.failed {
 		if p.All || slices.Contains(p.Topics, failed.Topic) {
-			return fmt.Errorf("topic %s: %s", failed.Topic, failed.Text)
+			return refusef("topic %s: %s", failed.Topic, failed.Text)
 		}
 	}
 	p.out.Notes, err = p.syncAccess(ctx, p.src)
@@ -240,14 +240,14 @@ func (p *promotion) quiet(ctx context.Context) (snapshot, error) {
 			first, err = p.snapshot(ctx)
 		}
 		if err != nil {
-			return first, p.liftForTransaction(ctx, err)
+			return first, err
 		}
 	}
 	for deadline := time.Now().Add(settleTime); ; {
 		sleep(ctx, quietTime-time.Since(first.at))
 		second, err := p.snapshot(ctx)
 		if err != nil {
-			return first, p.liftForTransaction(ctx, err)
+			return first, err
 		}
 		if err = second.differs(first); err == nil || !p.Fence || time.Now().After(deadline) {
 			return first, err

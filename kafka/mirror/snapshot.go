@@ -101,6 +101,32 @@ func (s snapshot) differs(earlier snapshot) error {
 	return nil
 }
 
+// copied returns what keeps a leader from having all of the snapshot, or "".
+func (s snapshot) copied(t *cluster.Topic, r partitionReport) (lacks string) {
+	switch end := s.ends[topicPartition{t.Name, r.ID.Partition}]; {
+	case r.HighWatermark < end:
+		lacks = fmt.Sprintf("is at offset %d of the source's %d", r.HighWatermark, end)
+	case r.SourceEnd <= end && (!r.WasCurrent || r.CurrentAge > time.Since(s.at)):
+		lacks = "has not been compared with the source since the check"
+	}
+	if lacks != "" && r.Problem != "" {
+		lacks += " (" + r.Problem + ")"
+	}
+	return lacks
+}
+
+// lag returns the offsets that the source has beyond the high watermarks, with what it has added since the snapshot.
+func (s snapshot) lag(topics []*cluster.Topic, leaders survey) (lag int64) {
+	for _, t := range topics {
+		for i := range t.Partitions {
+			r, _ := leaders.of(t, i)
+			r.SourceEnd = max(r.SourceEnd, s.ends[topicPartition{t.Name, int32(i)}])
+			lag += r.lag()
+		}
+	}
+	return lag
+}
+
 // matches compares the ends of the sealed logs with the source's.
 func (s snapshot) matches(topics []*cluster.Topic, leaders survey) error {
 	for _, t := range topics {

@@ -88,7 +88,9 @@ func (s *Service) Start(ctx context.Context, request StartRequest) (out Started,
 	if err = cmp.Or(image.Require(cluster.LevelMirror, "a mirror"), err); err != nil {
 		return out, err
 	}
-	src, md, err := s.probe(ctx, settings)
+	all := metadataRequest(nil)
+	all.IncludeTopicAuthorizedOperations = true
+	src, md, err := s.probe(ctx, settings, all)
 	if err != nil {
 		return out, err
 	}
@@ -132,13 +134,11 @@ func (s *Service) catchUp(ctx context.Context) error {
 }
 
 // probe connects to the source and to each of its brokers. The caller closes the client, which knows the source's id.
-func (s *Service) probe(ctx context.Context, settings cluster.MirrorSource) (*source, *metadata, error) {
+func (s *Service) probe(ctx context.Context, settings cluster.MirrorSource, request *kmsg.MetadataRequest) (*source, *metadata, error) {
 	src, err := s.connect(settings)
 	if err != nil {
 		return nil, nil, err
 	}
-	request := metadataRequest(nil)
-	request.IncludeTopicAuthorizedOperations = true
 	md, err := src.metadataFrom(ctx, src, request)
 	if err != nil {
 		src.close()
@@ -197,7 +197,7 @@ func (s *Service) offeredMechanisms(ctx context.Context, settings cluster.Mirror
 }
 
 func (s *Service) answerProbe(ctx context.Context, settings cluster.MirrorSource) (struct{}, error) {
-	src, _, err := s.probe(ctx, settings)
+	src, _, err := s.probe(ctx, settings, metadataRequest([]string{})) // a list of all topics could outlast the query
 	src.close()
 	return struct{}{}, err
 }
@@ -207,6 +207,9 @@ func (s *Service) probeFromOthers(ctx context.Context, settings cluster.MirrorSo
 	s.eachNode(func(id int32) {
 		if id != s.node.ID {
 			_, err := probeQuery.Ask(ctx, s.node.RPC, id, settings)
+			if errors.Is(err, context.DeadlineExceeded) {
+				err = fmt.Errorf("node %d has not reached the source in time; is there a firewall between them? %w", id, err)
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			failure = cmp.Or(failure, err)

@@ -1,8 +1,11 @@
 package mirrortest
 
 import (
+	"bufio"
 	"cmp"
 	"fmt"
+	"io"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -287,16 +290,35 @@ func TestX26ACLsAndQuotasFollow(t *testing.T) {
 func TestX27ThrottleAndProgress(t *testing.T) {
 	parallel(t)
 	p, name := single(t, 1)
-	for range 20 {
-		p.src.produce(name, 0, strings.Repeat("x", 50_000))
+	c, topic := p.src.leader(name)
+	for range 500 {
+		c.MustProduce(topic, 0, bt.BatchOf(strings.Repeat("x", 10_000)))
 	}
-	p.start("--throttle", "1kB")
-	p.eventually(0, `[1-9]\d?\.\d% copied, lag [1-9].*of at most 1`, "status")
+	p.start("--throttle", "10") // one batch, and then a quarter of an hour's pause
+	p.eventually(0, `0\.[1-9]% copied, lag [1-9].*of at most 1`, "status")
 	bt.Want(t, "the metric of the lag", p.dst.brokers[0].Metric(t, `millrace_mirror_lag_records{topic="`+name+`"}`) > 0, true)
-	for _, flag := range []string{"--dry-run", "--fence"} {
-		p.want(1, "is at offset \\d+ of the source's 20", "promote", name, flag)
-	}
+	p.want(1, `has not gained on the source for \S+ under --throttle; .* is at offset \d+ of the source's 500`, "promote", name, "--fence")
+
+	p.start("--throttle", "5kB")
+	p.want(1, `catching up: lag \d+, about \S+ left`, "promote", name, "--dry-run")
+	var promote *exec.Cmd
+	var output *bufio.Reader
+	await(t, "the progress of a promotion", func() error {
+		promote = p.command("promote", name, "--fence")
+		pipe, err := promote.StdoutPipe()
+		promote.Stderr, output = promote.Stdout, bufio.NewReader(pipe)
+		must(t, err, promote.Start())
+		if line, _ := output.ReadString('\n'); !strings.HasPrefix(line, "the copy is catching up: lag ") {
+			return fmt.Errorf("%v: %s", promote.Wait(), line)
+		}
+		return nil
+	})
 	bt.Want(t, "a fence before the copy is near", p.src.config(name, "max.message.bytes") == "0", false)
-	p.want(0, "mirroring 1 topic", "start", p.src.addrs[0], "--throttle", "0")
+	p.start("--throttle", "0")
+	rest, _ := io.ReadAll(output)
+	said := regexp.MustCompile(`the copy is catching up.*`).ReplaceAllString(string(rest), "")
+	if err := promote.Wait(); !timedOut.MatchString(said) && (err != nil || !strings.Contains(said, "promoted "+name)) {
+		t.Fatalf("%v: %s", err, rest)
+	}
 	p.same(name)
 }

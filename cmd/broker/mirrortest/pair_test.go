@@ -96,7 +96,7 @@ func (p *pair) try(code int, pattern string, args ...string) (string, error) {
 }
 
 // timedOut matches what a command says when a stall of the host has outlasted one of the mirror's own deadlines.
-var timedOut = regexp.MustCompile(`deadline exceeded|i/o timeout|no leader that answers|has no controller|repeat the command once|are held up|do not follow`)
+var timedOut = regexp.MustCompile(`deadline exceeded|i/o timeout|no leader that answers|has no controller|repeat the command once|is catching up|are held up|do not follow`)
 
 // want runs a mirror command, and checks its exit status and output. It repeats one that has timed out.
 func (p *pair) want(code int, pattern string, args ...string) (out string) {

@@ -386,15 +386,31 @@ func TestX21WriteWhileSealed(t *testing.T) {
 	p.same(names...)
 }
 
+// The fence keeps the transaction's marker out, so it is lifted, also if an earlier attempt has set it.
 func TestX21TransactionBeginsBeforeTheFence(t *testing.T) {
 	ownSource(t)
-	p, x, names := proxiedPair(t)
-	late := p.src.newClient(kgo.TransactionalID("late"), kgo.TransactionTimeout(10*time.Minute))
-	must(t, late.BeginTransaction())
-	x.before(kmsg.IncrementalAlterConfigs, always, func() { late.ProduceSync(t.Context(), &kgo.Record{Topic: names[0], Value: []byte("late")}) })
-	p.want(1, "an open transaction.*max.message.bytes is restored", "promote", "--all", "--fence")
-	must(t, equal(p.src.config(names[0], "max.message.bytes"), 500000), late.EndTransaction(p.src.ctx(), kgo.TryCommit))
-	p.same(names...)
+	for _, crash := range []bool{false, true} {
+		p, x, names := proxiedPair(t)
+		late := p.src.newClient(kgo.TransactionalID("late"), kgo.TransactionTimeout(10*time.Minute))
+		must(t, late.BeginTransaction())
+		killed := make(chan struct{})
+		x.before(kmsg.IncrementalAlterConfigs, always, func() {
+			if late.ProduceSync(t.Context(), &kgo.Record{Topic: names[0], Value: []byte("late")}); crash {
+				p.dst.kill(0)
+				close(killed)
+			}
+		})
+		if crash {
+			p.want(1, "the outcome is not known", "promote", "--all", "--fence")
+			<-killed
+			await(t, "the fence", func() error { return equal(p.src.config(names[0], "max.message.bytes"), 0) })
+			p.dst.revive()
+			p.want(1, "an open transaction", "promote", "--all", "--fence", "--dry-run")
+		}
+		p.want(1, "an open transaction.*max.message.bytes is restored", "promote", "--all", "--fence")
+		must(t, equal(p.src.config(names[0], "max.message.bytes"), 500000), late.EndTransaction(p.src.ctx(), kgo.TryCommit))
+		p.same(names...)
+	}
 }
 
 func TestX21ControllerIsKilled(t *testing.T) {
