@@ -65,6 +65,20 @@ func promoteMirror(v *view, r *request) (any, error) {
 	return promotion, nil
 }
 
+func acknowledgeMirror(v *view, r *request) (any, error) {
+	wish, err := wanted[mirror.AcknowledgeRequest](r.body)
+	if err != nil {
+		return nil, err
+	}
+	acknowledged, err := v.Mirror.Acknowledge(r.Context(), wish)
+	if err != nil {
+		return nil, refusef(http.StatusConflict, "%v", err)
+	}
+	authorOf(r).session(v.Access).AuditChange("AcknowledgeMirror", acl.Cluster, acl.ClusterName,
+		fmt.Sprintf("all=%t %.1000s", wish.All, strings.Join(wish.Topics, ",")))
+	return acknowledged, nil
+}
+
 // Mirror exports this node's part in the mirror, and what the cluster state has of it.
 func Mirror(s *mirror.Service) prometheus.Collector {
 	c := &collector{}
@@ -74,8 +88,8 @@ func Mirror(s *mirror.Service) prometheus.Collector {
 	held := c.describe("mirror_held_partitions", "Mirror partitions led here that cannot be copied at present.")
 	synced := c.describe("mirror_sync_age_seconds", "On the controller, the time since topics, configs, offsets, ACLs and quotas were last copied.")
 	topics := c.describe("mirror_topics", "Topics of the cluster by state: following, stopped, sealed or promoted.", "state")
-	missed := c.describe("mirror_missed_records", "Offsets of mirror topics that the source deleted before they were copied.")
-	strays := c.describe("mirror_stray_records", "Offsets that only the source has of the topics promoted within the last day.")
+	missed := c.describe("mirror_missed_records", "Offsets of mirror topics that the source deleted before they were copied, unless acknowledged.")
+	strays := c.describe("mirror_stray_records", "Offsets that only the source has of the topics promoted within the last day, unless acknowledged.")
 	c.reads = append(c.reads, func(out chan<- prometheus.Metric) {
 		m := s.Metrics()
 		out <- prometheus.MustNewConstMetric(fetched, prometheus.CounterValue, float64(m.FetchedBytes))

@@ -63,6 +63,7 @@ func (s *Server) routes() []route {
 		{"POST /api/group/reset", onGroup(acl.Read), s.write(resetOffsets)},
 		{"POST /api/mirror/start", onCluster(acl.Alter), s.write(startMirror)},
 		{"POST /api/mirror/promote", onCluster(acl.Alter), s.write(promoteMirror)},
+		{"POST /api/mirror/acknowledge", onCluster(acl.Alter), s.write(acknowledgeMirror)},
 
 		{"/api/", anyUser, notFound("there is no such path; docs/admin-api.md lists them")},
 		{"/", anyUser, notFound("there is no such path: /, /metrics, /healthz, /readyz, /debug/pprof/ and /api/ are here")},

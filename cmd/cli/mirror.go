@@ -24,7 +24,7 @@ func (a *App) mirrorCommand() *cobra.Command {
 		Args:  noArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return usagef("name what to do: %s", commandNames(cmd)) },
 	}
-	cmd.AddCommand(a.mirrorStartCommand(), a.mirrorStatusCommand(), a.mirrorPromoteCommand())
+	cmd.AddCommand(a.mirrorStartCommand(), a.mirrorStatusCommand(), a.mirrorPromoteCommand(), a.mirrorAcknowledgeCommand())
 	return cmd
 }
 
@@ -132,6 +132,49 @@ func (a *App) printMirrorNotes(skipped, notes []mirror.TopicNote) {
 	}
 }
 
+func topicsOrAll(all *bool) cobra.PositionalArgs {
+	return func(_ *cobra.Command, args []string) error {
+		if *all == (len(args) > 0) {
+			return usagef("name topics or give --all, but not both")
+		}
+		return nil
+	}
+}
+
+func (a *App) mirrorAcknowledgeCommand() *cobra.Command {
+	var (
+		admin   adminClient
+		request mirror.AcknowledgeRequest
+		asJSON  bool
+	)
+	cmd := &cobra.Command{
+		Use:   "acknowledge TOPIC... | --all",
+		Short: "Accept the missed and stray records that status reports",
+		Long: `Accept that topics lack records which the source deleted before they were copied, or took after the promotion. They no longer
+count for status --check and the metrics. Later ones do.`,
+		Args: topicsOrAll(&request.All),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			request.Topics = args
+			var acknowledged mirror.Acknowledgement
+			if err := admin.post(cmd, a.Environ, "mirror/acknowledge", request, &acknowledged); err != nil {
+				return err
+			}
+			if asJSON {
+				return a.printJSON(acknowledged)
+			}
+			for _, n := range acknowledged.Faults {
+				escape.Fprintf(a.Out, "%s\n", noteText(n))
+			}
+			_, err := fmt.Fprintf(a.Out, "acknowledged %s\n", count(int64(len(acknowledged.Faults)), "fault"))
+			return err
+		},
+	}
+	admin.addFlags(cmd, mirrorTimeout)
+	cmd.Flags().BoolVar(&request.All, "all", false, "all topics that are or were mirrored")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}
+
 func (a *App) mirrorPromoteCommand() *cobra.Command {
 	var (
 		admin   adminClient
@@ -149,11 +192,9 @@ changes the source.`,
 		Example: `  millrace mirror promote orders payments
   millrace mirror promote --all --fence
   millrace mirror promote --all --force`,
+		Args: topicsOrAll(&request.All),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if request.Topics = args; request.All == (len(args) > 0) {
-				return usagef("name topics or give --all, but not both")
-			}
-			if request.Fence && request.Force {
+			if request.Topics = args; request.Fence && request.Force {
 				return usagef("--force does not ask the source, so it cannot --fence it")
 			}
 			ctx, stop := interruptible(cmd.Context())

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -135,28 +136,44 @@ func (a *App) printMirrorStatus(s mirror.Status) error {
 	if s.State == "active" {
 		fmt.Fprintf(a.Out, "%s\nconfigs, and offsets of %s, as of %.0f s ago\n", mirrorSummary(s), count(int64(s.Groups), "group"), s.SyncAgeSeconds)
 	}
-	err := a.table(func(w *tabwriter.Writer) {
-		fmt.Fprintln(w, "\nTOPIC\tSTATE\tPARTITIONS\tCOPIED\tLAG\tPROGRESS")
-		for _, t := range s.Topics {
-			state, copied, lag, progress := t.State, "-", "-", "-"
-			if t.State != cluster.MirrorPromoted.String() {
-				copied = fmt.Sprint(t.Copied)
-			}
-			if t.State == cluster.MirrorFollowing.String() && t.Unknown == 0 {
-				lag, progress = fmt.Sprint(t.Lag), percentCopied(t.Progress)
-			}
-			if t.Fenced {
-				state += ", source was fenced"
-			}
-			escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\n", t.Name, state, t.Partitions, copied, lag, progress)
-		}
-	})
+	_, err := fmt.Fprint(a.Out, "\n", mirrorTable(s.Topics))
 	printUndo(a.Out, "was", s.Undo)
 	a.printMirrorNotes(s.Skipped, s.Notes)
 	for _, n := range s.Faults {
 		escape.Fprintf(a.Out, "FAULT: %s\n", noteText(n))
 	}
 	return err
+}
+
+// topicWidthMax is the longest name that widens the table. A longer one shifts only its own row.
+const topicWidthMax = 60
+
+func mirrorTable(topics []mirror.TopicStatus) string {
+	var columns, table strings.Builder
+	w, names, width := tabwriter.NewWriter(&columns, 0, 0, 2, ' ', 0), []string{"TOPIC"}, len("TOPIC")
+	fmt.Fprintln(w, "STATE\tPARTITIONS\tCOPIED\tLAG\tPROGRESS")
+	for _, t := range topics {
+		state, copied, lag, progress := t.State, "-", "-", "-"
+		if t.State != cluster.MirrorPromoted.String() {
+			copied = fmt.Sprint(t.Copied)
+		}
+		if t.State == cluster.MirrorFollowing.String() && t.Unknown == 0 {
+			lag, progress = fmt.Sprint(t.Lag), percentCopied(t.Progress)
+		}
+		if t.Fenced {
+			state += ", source was fenced"
+		}
+		escape.Fprintf(w, "%s\t%d\t%s\t%s\t%s\n", state, t.Partitions, copied, lag, progress)
+		if names = append(names, t.Name); len(t.Name) <= topicWidthMax {
+			width = max(width, len(t.Name))
+		}
+	}
+	_ = w.Flush() // into memory
+	for i, row := range slices.Collect(strings.Lines(columns.String())) {
+		escape.Fprintf(&table, "%s", names[i]+strings.Repeat(" ", max(width-len(names[i]), 0)+2))
+		table.WriteString(row)
+	}
+	return table.String()
 }
 
 // compare connects to both clusters and verifies.

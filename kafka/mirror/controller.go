@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"millrace/meta/cluster"
 	"millrace/node/rpc"
 )
@@ -234,48 +232,4 @@ func (c *controller) noteCurrent(ctx context.Context, topics []*cluster.Topic, l
 		return nil
 	}
 	return c.propose(ctx, command)
-}
-
-// watchStrays records what the source has beyond the mirrored records of promoted topics.
-func (c *controller) watchStrays(ctx context.Context, src *source, md *metadata) error {
-	var topics []*cluster.Topic
-	var origins []*kmsg.MetadataResponseTopic
-	for _, t := range topicsWhere(c.node.Image(), watched) {
-		if origin, err := md.origin(t); err == nil {
-			topics, origins = append(topics, t), append(origins, origin)
-		}
-	}
-	ends, err := src.offsets(ctx, routesOf(origins...), highWatermark())
-	var command cluster.NoteMirror
-	for i, t := range topics {
-		strays := straysOf(t, len(origins[i].Partitions), ends)
-		if slices.Equal(strays, t.Mirror.Strays) {
-			continue
-		}
-		command.Topics = append(command.Topics, cluster.MirrorNote{ID: t.ID, Strays: strays})
-		if len(t.Mirror.Strays) == 0 {
-			c.o.Logger.Error("the source has records that the promoted topic lacks; `millrace mirror status` shows their offsets", "topic", t.Name)
-		}
-	}
-	if len(command.Topics) > 0 {
-		err = errors.Join(err, c.propose(ctx, command))
-	}
-	return err
-}
-
-func straysOf(t *cluster.Topic, partitions int, ends map[topicPartition]int64) (strays []cluster.OffsetRange) {
-	known := map[int32]int64{}
-	for _, r := range t.Mirror.Strays {
-		known[r.Partition] = r.To
-	}
-	for i := range int32(partitions) {
-		r := cluster.OffsetRange{Partition: i, To: max(ends[topicPartition{t.Name, i}], known[i])}
-		if int(i) < len(t.Mirror.Ends) {
-			r.From = t.Mirror.Ends[i]
-		}
-		if r.To > r.From {
-			strays = append(strays, r)
-		}
-	}
-	return strays
 }

@@ -32,7 +32,7 @@ type PromoteRequest struct {
 func (r PromoteRequest) check() error {
 	switch {
 	case r.All == (len(r.Topics) > 0):
-		return errors.New("name topics, or all, but not both")
+		return errTopicsOrAll
 	case r.Fence && r.Force:
 		return errors.New("a forced promotion does not ask the source, so it cannot fence it")
 	}
@@ -89,7 +89,7 @@ func (p *promotion) inTurn(ctx context.Context) error {
 		return err
 	}
 	if p.node.Image().Mirror == nil {
-		return errors.New("this cluster has no mirror")
+		return errNoMirror
 	}
 	if err := cmp.Or(p.unseal(ctx), p.choose()); err != nil {
 		return err
@@ -119,7 +119,7 @@ func (p *promotion) choose() error {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(p.Topics))) {
 		switch t := image.TopicByName([]byte(name)); {
 		case t == nil || t.Mirror == nil:
-			return fmt.Errorf("there is no mirror topic %q", name)
+			return noMirrorTopic(name)
 		case t.Mirroring():
 			p.topics = append(p.topics, t)
 		default:

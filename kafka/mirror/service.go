@@ -2,6 +2,8 @@ package mirror
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"sync"
@@ -105,6 +107,13 @@ func (s *Service) stop(ctx context.Context, t *cluster.Topic, reason string) err
 	}
 	return err
 }
+
+var (
+	errTopicsOrAll = errors.New("name topics, or all, but not both")
+	errNoMirror    = errors.New("this cluster has no mirror")
+)
+
+func noMirrorTopic(name string) error { return fmt.Errorf("there is no mirror topic %q", name) }
 
 // topicsWhere lists the topics that match, by name.
 func topicsWhere(image *cluster.Image, match func(*cluster.Topic) bool) (list []*cluster.Topic) {

@@ -49,7 +49,7 @@ type TopicStatus struct {
 	Partitions int    `json:"partitions"`
 	Progress
 	Fenced bool                  `json:"fenced"` // a promotion stopped the writes on the source, which may have been undone
-	Missed []cluster.OffsetRange `json:"missed"`
+	Missed []cluster.OffsetRange `json:"missed"` // with those that are acknowledged, like the next
 	Strays []cluster.OffsetRange `json:"stray_writes"`
 	Ends   []int64               `json:"mirrored_ends"` // by partition; null until it is promoted
 }
@@ -168,33 +168,16 @@ func topicStatus(t *cluster.Topic, leaders survey) (row TopicStatus, faults []st
 	if m.State == cluster.MirrorStopped {
 		faults = append(faults, fmt.Sprintf("stopped: %s; its records are kept: promote it with --force, or delete it to have it copied again", m.Reason))
 	}
-	if len(m.Missed) > 0 {
-		faults = append(faults, missedText(m.Missed))
-	}
-	if len(m.Strays) > 0 && m.Reason == forced { // nobody knows where the source ended at the time
-		faults = append(faults, "only the source has these, which the forced promotion left behind or which were written since: "+rangesText(m.Strays))
-	} else if len(m.Strays) > 0 {
-		faults = append(faults, "stray writes, which only the source has: "+rangesText(m.Strays))
+	for _, text := range lossFaults(m) {
+		faults = append(faults, fmt.Sprintf("%s; `millrace mirror acknowledge %s` ends this fault", text, t.Name))
 	}
 	return row, faults
-}
-
-func missedText(missed []cluster.OffsetRange) string {
-	return "missed, since the source deleted them before they were copied: " + rangesText(missed)
-}
-
-func rangesText(ranges []cluster.OffsetRange) string {
-	var texts []string
-	for _, r := range ranges {
-		texts = append(texts, fmt.Sprintf("offsets %d to %d of partition %d", r.From, r.To-1, r.Partition))
-	}
-	return someOf(texts)
 }
 
 // Metrics are one node's figures. It is cheap to take them, and asks no other node.
 type Metrics struct {
 	Topics         map[cluster.MirrorState]int // of the cluster, like the next two
-	Missed, Strays int64                       // offsets
+	Missed, Strays int64                       // offsets that are not acknowledged
 
 	FetchedBytes int64
 	Lag          map[string]int64 // by topic, of the following partitions led here
@@ -208,9 +191,9 @@ func (s *Service) Metrics() Metrics {
 	m, image := Metrics{Topics: map[cluster.MirrorState]int{}, FetchedBytes: s.copier.meter.bytes.Load(), Lag: map[string]int64{}}, s.node.Image()
 	for _, t := range topicsWhere(image, func(*cluster.Topic) bool { return true }) {
 		if m.Topics[t.Mirror.State]++; t.Mirroring() {
-			m.Missed += offsetsIn(t.Mirror.Missed)
+			m.Missed += offsetsIn(t.Mirror.Unacknowledged(t.Mirror.Missed))
 		} else if watched(t) {
-			m.Strays += offsetsIn(t.Mirror.Strays)
+			m.Strays += offsetsIn(t.Mirror.Unacknowledged(t.Mirror.Strays))
 		}
 	}
 	if !image.Mirror.Active() {
@@ -230,11 +213,4 @@ func (s *Service) Metrics() Metrics {
 		m.Behind = max(m.Behind, cmp.Or(p.CurrentAge, time.Since(t.Mirror.Current)))
 	}
 	return m
-}
-
-func offsetsIn(ranges []cluster.OffsetRange) (n int64) {
-	for _, r := range ranges {
-		n += r.To - r.From
-	}
-	return n
 }

@@ -84,6 +84,21 @@ type TopicMirror struct {
 	Missed  []OffsetRange // deleted on the source before they were copied; the last missedRangesMax
 	Ends    []int64       // of the mirrored records by partition, once promoted
 	Strays  []OffsetRange // on the source beyond Ends
+	// Acknowledged has, by partition, the offset below which the operator has accepted Missed and Strays. It may be short.
+	Acknowledged []int64
+}
+
+// Unacknowledged returns what is left of m.Missed or m.Strays above m.Acknowledged.
+func (m *TopicMirror) Unacknowledged(ranges []OffsetRange) (left []OffsetRange) {
+	for _, r := range ranges {
+		if int(r.Partition) < len(m.Acknowledged) {
+			r.From = max(r.From, m.Acknowledged[r.Partition])
+		}
+		if r.From < r.To {
+			left = append(left, r)
+		}
+	}
+	return left
 }
 
 const missedRangesMax = 1000
@@ -371,6 +386,8 @@ type MirrorNote struct {
 	Current time.Time     // counts if it is later
 	Missed  []OffsetRange // are added
 	Strays  []OffsetRange // replace the known ones, unless there are none
+	// Acknowledged raises the offsets of its partitions.
+	Acknowledged []int64
 }
 
 // NoteMirror records what must outlast the node that found it out. It has no outcomes.
@@ -406,6 +423,14 @@ func (m *TopicMirror) take(note MirrorNote) {
 	}
 	if len(note.Strays) > 0 {
 		m.Strays = note.Strays
+	}
+	if len(note.Acknowledged) > 0 {
+		raised := make([]int64, max(len(m.Acknowledged), len(note.Acknowledged)))
+		copy(raised, m.Acknowledged)
+		for i, offset := range note.Acknowledged {
+			raised[i] = max(raised[i], offset)
+		}
+		m.Acknowledged = raised
 	}
 	for _, r := range note.Missed {
 		// A leader that failed before it had skipped a range reports it again, perhaps longer.

@@ -129,6 +129,13 @@ func TestMirrorNotesAndDrill(t *testing.T) {
 	if got, want := s.topic("a").Mirror.Missed, []OffsetRange{{1, 5, 9}, {0, 5, 12}, {0, 20, 21}}; !reflect.DeepEqual(got, want) {
 		t.Fatalf("missed %v, want %v", got, want)
 	}
+	for _, offsets := range [][]int64{{7, 9}, {6}} { // the second comes late
+		s.want("", NoteMirror{Topics: []MirrorNote{{ID: s.topic("a").ID, Acknowledged: offsets}}})
+	}
+	m := s.topic("a").Mirror
+	if got, want := m.Unacknowledged(append(m.Missed, OffsetRange{2, 0, 1})), []OffsetRange{{0, 7, 12}, {0, 20, 21}, {2, 0, 1}}; !reflect.DeepEqual(got, want) {
+		t.Fatalf("unacknowledged %v, want %v", got, want)
+	}
 	access := SyncMirrorAccess{ClusterID: "source", Quotas: map[QuotaEntity]Quotas{{QuotaUser: {Match: QuotaDefault}}: {ProducerByteRate: 9}},
 		ACLs: []acl.Rule{{Principal: "User:a", Host: "*", Name: "a", Resource: acl.Topic, Pattern: acl.Literal, Operation: acl.Read, Permission: acl.Allow}}}
 	s.want("", access)

@@ -39,6 +39,12 @@ func (r *reader) mirrorState() MirrorState {
 	return s
 }
 
+func appendOffsets(dst []byte, offsets []int64) []byte {
+	return appendList(dst, offsets, binary.AppendVarint)
+}
+
+func (r *reader) offsets() []int64 { return readList(r, 1, r.Varint) }
+
 func appendRange(dst []byte, r OffsetRange) []byte {
 	return binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(dst, int64(r.Partition)), r.From), r.To)
 }
@@ -109,27 +115,29 @@ func parseSyncMirrorTopics(r *reader) SyncMirrorTopics {
 func (c SetMirrorState) AppendCommand(dst []byte) []byte {
 	dst = appendTime(fields.AppendText(append(dst, kindSetMirrorState, commandVersion, byte(c.State)), c.Reason), c.Time)
 	return fields.AppendBool(appendList(dst, c.Topics, func(dst []byte, ref MirrorTopicRef) []byte {
-		return appendList(binary.AppendUvarint(append(dst, ref.ID[:]...), ref.Version), ref.Ends, binary.AppendVarint)
+		return appendOffsets(binary.AppendUvarint(append(dst, ref.ID[:]...), ref.Version), ref.Ends)
 	}), c.End)
 }
 
 func parseSetMirrorState(r *reader) SetMirrorState {
 	return SetMirrorState{r.mirrorState(), r.Text(), r.time(), readList(r, topicIDBytes, func() MirrorTopicRef {
-		return MirrorTopicRef{r.ID(), r.Uvarint(), readList(r, 1, r.Varint)}
+		return MirrorTopicRef{r.ID(), r.Uvarint(), r.offsets()}
 	}), r.Bool()}
 }
 
 // AppendCommand implements Command.
 func (c NoteMirror) AppendCommand(dst []byte) []byte {
 	dst = appendList(append(dst, kindNoteMirror, commandVersion), c.Topics, func(dst []byte, n MirrorNote) []byte {
-		return appendList(appendList(appendTime(append(dst, n.ID[:]...), n.Current), n.Missed, appendRange), n.Strays, appendRange)
+		dst = appendList(appendTime(append(dst, n.ID[:]...), n.Current), n.Missed, appendRange)
+		return appendOffsets(appendList(dst, n.Strays, appendRange), n.Acknowledged)
 	})
 	return appendList(appendFences(dst, c.Fenced), c.Unfenced, fields.AppendText)
 }
 
 func parseNoteMirror(r *reader) NoteMirror {
-	return NoteMirror{readList(r, topicIDBytes, func() MirrorNote { return MirrorNote{r.ID(), r.time(), r.ranges(), r.ranges()} }),
-		r.fences(), r.texts()}
+	return NoteMirror{readList(r, topicIDBytes, func() MirrorNote {
+		return MirrorNote{r.ID(), r.time(), r.ranges(), r.ranges(), r.offsets()}
+	}), r.fences(), r.texts()}
 }
 
 // AppendCommand implements Command.
@@ -163,7 +171,8 @@ func appendMirror(dst []byte, i *Image) []byte {
 		dst = appendTime(binary.AppendUvarint(fields.AppendText(dst, m.Reason), m.Version), m.Changed)
 		dst = binary.AppendVarint(binary.AppendVarint(dst, int64(m.EpochFloor)), int64(m.EndEpoch))
 		dst = appendTime(appendList(dst, m.Copied, fields.AppendText), m.Current)
-		return appendList(appendList(appendList(dst, m.Missed, appendRange), m.Ends, binary.AppendVarint), m.Strays, appendRange)
+		dst = appendOffsets(appendList(dst, m.Missed, appendRange), m.Ends)
+		return appendOffsets(appendList(dst, m.Strays, appendRange), m.Acknowledged)
 	})
 }
 
@@ -181,6 +190,6 @@ func (r *reader) mirror(i *Image) {
 			return
 		}
 		topic.Mirror = &TopicMirror{r.ID(), r.mirrorState(), r.Text(), r.Uvarint(), r.time(), r.Int32(), r.Int32(), r.texts(), r.time(),
-			r.ranges(), readList(r, 1, r.Varint), r.ranges()}
+			r.ranges(), r.offsets(), r.ranges(), r.offsets()}
 	}
 }

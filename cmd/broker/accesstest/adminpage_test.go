@@ -85,6 +85,10 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /records.js": {"nothing", ""}, "GET /reset.js": {"nothing", ""}, "GET /tier.js": {"nothing", ""}, "GET /mirror.js": {"nothing", ""},
 	"GET /transactions.js": {"nothing", ""}, "GET /mqtt.js": {"nothing", ""}, "GET /healthz": {"nothing", ""}, "GET /readyz": {"nothing", ""},
 
+	"POST /api/mirror/start":       {"alter cluster", ` {"addresses":[]}`},
+	"POST /api/mirror/promote":     {"alter cluster", ` {"all":true}`},
+	"POST /api/mirror/acknowledge": {"alter cluster", ` {"all":true}`},
+
 	"POST /api/login":            {"nothing", ` {"user":"bob","password":"` + password + `"}`},
 	"POST /api/logout":           {"nothing", " {}"},
 	"GET /metrics":               {"token", ""},
@@ -104,8 +108,6 @@ var adminRoutes = map[string]struct{ needs, rest string }{
 	"GET /api/history":           {"describe cluster", ""},
 	"GET /api/transactions":      {"describe cluster", ""},
 	"GET /api/mirror":            {"describe cluster", ""},
-	"POST /api/mirror/start":     {"alter cluster", ` {"addresses":[]}`},
-	"POST /api/mirror/promote":   {"alter cluster", ` {"all":true}`},
 	"GET /api/mqtt":              {"describe cluster", ""},
 	"GET /api/clients":           {"describe cluster", ""},
 	"GET /api/topic":             {"describe topic t", "?name=t"},

@@ -118,6 +118,7 @@ func TestX30StartIsRefused(t *testing.T) {
 	p.want(2, "--topics is empty", "start", source, "--topics", "")
 	p.want(2, "name topics or give --all", "promote")
 	p.want(1, "this cluster has no mirror", "promote", "--all")
+	p.want(1, "this cluster has no mirror", "acknowledge", "--all")
 	p.want(1, "there is no mirror", "status", "--check")
 	topics, err := p.dst.admin.ListTopics(p.dst.ctx())
 	must(t, err, equal(topics.Names(), "[]"))

@@ -247,8 +247,12 @@ func TestX12RetentionOvertakes(t *testing.T) {
 	must(t, p.src.deleteRecords(name, 9))
 	p.dst.revive()
 	p.same(name) // so the transaction, whose marker was missed, holds nobody up
-	p.want(1, "following.*FAULT: .*missed.*offsets 1 to 8 of partition 0", "status", "--check")
+	p.want(1, "following.*FAULT: .*missed.*offsets 1 to 8 of partition 0; `millrace mirror acknowledge "+name, "status", "--check")
 	bt.Want(t, "the metric", p.dst.brokers[0].Metric(t, "millrace_mirror_missed_records"), 8)
+	p.want(1, `there is no mirror topic "nothing"`, "acknowledge", name, "nothing")
+	p.want(0, "offsets 1 to 8 of partition 0\nacknowledged 1 fault", "acknowledge", name)
+	p.want(0, "following", "status", "--check")
+	bt.Want(t, "the metric", p.dst.brokers[0].Metric(t, "millrace_mirror_missed_records"), 0)
 	p.want(0, "note: .*missed.*promoted", "promote", name)
 }
 

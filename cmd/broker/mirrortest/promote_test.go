@@ -455,6 +455,12 @@ func TestX22StrayWrites(t *testing.T) {
 	p.eventually(1, "FAULT: .*stray writes.*offsets 1 to 2 of partition 1", "status", "--check")
 	bt.Want(t, "the metric", p.dst.brokers[0].Metric(t, "millrace_mirror_stray_records"), 2)
 	must(t, equal(valuesOf(p.dst.read(name, 1, false)), "[a own]"))
+
+	p.want(0, "acknowledged 1 fault", "acknowledge", "--all")
+	p.want(0, "ended", "status", "--check")
+	p.src.produce(name, 1, "later")
+	p.eventually(1, "FAULT: .*stray writes.*offsets 3 to 3 of partition 1", "status", "--check")
+	bt.Want(t, "the metric", p.dst.brokers[0].Metric(t, "millrace_mirror_stray_records"), 1)
 }
 
 func TestX23ForceWithOpenTransaction(t *testing.T) {
