@@ -43,7 +43,7 @@ func TestOutageIsToldEverywhere(t *testing.T) {
 	await(t, page("/readyz"), "^ok\nobject store: ")
 	await(t, metrics(t, b), "store_failing 1", `store_state_age_seconds [1-9]`)
 	await(t, b.Log, "object store is failing")
-	want(t, doctor(), `serious +object store`, `serious +uploads`, "exit 1")
+	await(t, doctor, `serious +object store`, `serious +uploads`, "exit 1")
 
 	s.bucket.SetFault()
 	healthy(200)

@@ -75,15 +75,14 @@ func (r *reader) readUpTo(t *testing.T, c *bt.Cluster, topic bt.Topic, count int
 
 func TestO22GroupGoesOnAfterAllNodesWereWiped(t *testing.T) {
 	s := newSite(t, objstoretest.NewBucket)
-	c := bt.StartCluster(t, 3, s.bucket.Settings(append(eager, "min.insync.replicas=2", "group.consumer.session.timeout.ms=600000",
-		"group.consumer.max.session.timeout.ms=600000")...)...)
+	c := s.startCluster("min.insync.replicas=2", "group.consumer.session.timeout.ms=600000", "group.consumer.max.session.timeout.ms=600000")
 	topic := c.NewTopic(t, tiered(), []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3, 1, 2})
 	send(t, c, topic, 0, 900)
 	readers := []*reader{{"classic", nil, map[string]bool{}}, {"consumer", []kgo.Opt{kgo.ServerSideBalancer()}, map[string]bool{}}}
 	for _, r := range readers {
 		r.readUpTo(t, c, topic, 400)
 	}
-	want(t, ask(t, c.Nodes[0].Broker, "group", "list")(), `(?m)^classic .*classic`, `(?m)^consumer .*consumer`)
+	await(t, ask(t, c.Nodes[0].Broker, "group", "list"), `(?m)^classic .*classic`, `(?m)^consumer .*consumer`)
 	s.awaitBackup(row(topic, 900), c.NewTopic(t, nil, []int32{1}).Name)
 	for _, n := range c.Nodes {
 		n.Kill(t)
@@ -127,10 +126,11 @@ func TestO22GroupGoesOnAfterAllNodesWereWiped(t *testing.T) {
 
 func TestNodeWithAnotherStoreSaysSo(t *testing.T) {
 	s := newSite(t, objstoretest.NewBucket)
-	c := bt.StartCluster(t, 3, s.bucket.Settings(eager...)...)
+	c := s.startCluster()
 	topic := c.NewTopic(t, tiered(), []int32{1}, []int32{2}, []int32{3})
 	send(t, c, topic, 0, 30)
 	await(t, ask(t, c.Node(1).Broker, "cluster", "status"), "3 tiered partitions.*nothing to upload")
+	s.awaitBackup(row(topic, 30)) // there is no later one if the odd node becomes the controller
 	odd, elsewhere := c.Node(3), objstoretest.NewBucket(t)
 	odd.Stop(t)
 	odd.Settings = nil
@@ -148,7 +148,7 @@ func TestNodeWithAnotherStoreSaysSo(t *testing.T) {
 
 func TestRecoveryTakesANewOwnerEpoch(t *testing.T) {
 	s := newSite(t, objstoretest.NewBucket)
-	c := bt.StartCluster(t, 3, s.bucket.Settings(eager...)...)
+	c := s.startCluster()
 	n := c.Node(1)
 	topic := c.NewTopic(t, tiered(), []int32{1})
 	produce(bt.Dial(t, n.Addr), topic, 0, 100)

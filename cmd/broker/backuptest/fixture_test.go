@@ -61,6 +61,12 @@ func (s *site) start(dir string, more ...string) *bt.Broker {
 	return launch(s.T, dir, s.bucket.SettingsMap(slices.Concat(eager, more)...))
 }
 
+// startCluster runs three nodes. One that ends is fenced at once, and a stalled one must not be.
+func (s *site) startCluster(more ...string) *bt.Cluster {
+	s.Helper()
+	return bt.StartCluster(s.T, 3, s.bucket.Settings(slices.Concat(eager, more, []string{"broker.session.timeout.ms=60000"})...)...)
+}
+
 // millrace runs a command without the environment's settings and keys. Its output ends in a line with the exit code.
 func millrace(t testing.TB, args ...string) string {
 	t.Helper()

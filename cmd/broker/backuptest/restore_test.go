@@ -160,8 +160,8 @@ func TestO23DrillNeverWrites(t *testing.T) {
 	c.Request(bt.DeleteRecordsRequest(topic, 0, 250), 2)
 	c.Request(bt.DeleteTopicsRequest(doomed.Name), 5)
 	await(t, ask(t, b, "topic", "describe", topic.Name), `to upload \([1-9]`)
-	want(t, ask(t, b, "cluster", "status")(), "This is a drill")
-	want(t, b.Metrics(t), "store_fenced 0", "store_failing 0|throttled.* [1-9]")
+	await(t, ask(t, b, "cluster", "status"), "This is a drill")
+	await(t, metrics(t, b), "store_fenced 0", "store_failing 0")
 	b.Stop(t)
 	await(t, func() string { return millrace(t, withStore(s.bucket, dir, "doctor")...) }, "restored for a drill")
 	s.awaitBackup(row(topic, 200), row(doomed, 100))
@@ -180,8 +180,6 @@ func TestO22RestoreWithBadInput(t *testing.T) {
 	first := old.NewTopic(t, 1, tiered())
 	produce(bt.Dial(t, old.Addr), first, 0, 100)
 	s.awaitBackup(row(first, 100))
-	last := old.NewTopic(t, 1, nil)
-	s.awaitBackup(last.Name)
 	old.Stop(t)
 	want(t, s.restore(usedDir, "--dry-run=false"), "is not empty", "exit 1")
 	if err := os.WriteFile(filepath.Join(dir, "data"), nil, 0o600); err != nil {
@@ -196,22 +194,23 @@ func TestO22RestoreWithBadInput(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	put := func(name string) {
-		if err := objstore.PutBytes(t.Context(), s.bucket.Store, name, state); err != nil {
+	// As the next state, with a Raft index above any that the broker wrote.
+	put := func() {
+		if err := objstore.PutBytes(t.Context(), s.bucket.Store, newest.Name[:len(newest.Name)-10]+"9999999999", state); err != nil {
 			t.Fatal(err)
 		}
 	}
 	state[4]++
-	put(newest.Name)
+	put()
 	want(t, s.restore(dir), "is damaged; trying the one before", row(first, 100), "exit 0")
 	binary.BigEndian.PutUint32(state, crc32.Checksum(state[4:], crc32.MakeTable(crc32.Castagnoli)))
-	put(newest.Name)
+	put()
 	want(t, s.restore(dir, "--dry-run=false"), "newer release", "exit 1")
 	state = nil
-	put(newest.Name)
+	put()
 
 	await(t, s.start(t.TempDir()).Log, "holds backups of others.*"+id)
-	s.awaitBackup("--cluster-id", id+", backed up at .* topics: [12], such as cases-", "topics: 0\n", "exit 1")
+	s.awaitBackup("--cluster-id", id+", backed up at .* topics: 1, such as cases-", "topics: 0\n", "exit 1")
 	want(t, s.restore(dir, "--cluster-id", "../"+id), "name one of", "exit 1")
 	want(t, s.restore(dir, "--cluster-id", id), row(first, 100), "exit 0")
 	bt.Want(t, "owners after refusals", len(s.bucket.Objects(t, id+"/owner/")), 1)

@@ -193,15 +193,19 @@ func (f *fixture) fetch(offset int64, isolation int8) kmsg.FetchResponseTopicPar
 // read returns what a consumer gets from an offset to the end. Any error fails the test.
 func (f *fixture) read(from int64, isolation int8) (all []bt.Record) {
 	f.Helper()
-	bt.Eventually(f, "the end is reached", func() bool {
-		p := f.fetch(from, isolation)
-		records, next, err := bt.Delivered(p, from)
-		if p.ErrorCode != 0 || err != nil {
-			f.Fatalf("fetch at %d: error %d, %v", from, p.ErrorCode, err)
-		}
-		all, from = append(all, records...), next
-		return from >= p.HighWatermark || isolation == 1 && from >= p.LastStableOffset
-	})
+	for atEnd := false; !atEnd; {
+		bt.Eventually(f, fmt.Sprint("records at ", from), func() bool {
+			p := f.fetch(from, isolation)
+			records, next, err := bt.Delivered(p, from)
+			if p.ErrorCode != 0 || err != nil {
+				f.Fatalf("fetch at %d: error %d, %v", from, p.ErrorCode, err)
+			}
+			advanced := next > from
+			all, from = append(all, records...), next
+			atEnd = from >= p.HighWatermark || isolation == 1 && from >= p.LastStableOffset
+			return advanced || atEnd
+		})
+	}
 	return all
 }
 
@@ -236,10 +240,20 @@ func (f *fixture) names() []objstore.Object {
 }
 
 // objects returns those that are not deleted meanwhile, by sequence.
-func (f *fixture) objects() (all []object) {
+func (f *fixture) objects() []object {
+	f.Helper()
+	return f.objectsCached(map[string]object{})
+}
+
+// objectsCached is objects, and downloads only those that known lacks.
+func (f *fixture) objectsCached(known map[string]object) (all []object) {
 	f.Helper()
 	shard := model.ShardID{Topic: f.topic.ID}
 	for _, listed := range f.bucket.Objects(f, tierformat.Prefix(shard)) {
+		if o, ok := known[listed.Name]; ok {
+			all = append(all, o)
+			continue
+		}
 		data, err := objstore.Get(context.Background(), f.bucket.Store, listed)
 		if err != nil {
 			continue
@@ -250,7 +264,8 @@ func (f *fixture) objects() (all []object) {
 		if err != nil {
 			f.Fatalf("%s: %v", listed.Name, err)
 		}
-		all = append(all, object{listed.Name, data, footer})
+		known[listed.Name] = object{listed.Name, data, footer}
+		all = append(all, known[listed.Name])
 	}
 	return all
 }
@@ -258,9 +273,10 @@ func (f *fixture) objects() (all []object) {
 // awaitSwept waits until the objects hold each offset of [start, end) once, and each has one of them.
 func (f *fixture) awaitSwept(start, end int64) {
 	f.Helper()
+	known := map[string]object{}
 	f.await(fmt.Sprintf("the store has just the offsets %d to %d", start, end), func() bool {
 		next := start
-		for i, o := range f.objects() {
+		for i, o := range f.objectsCached(known) {
 			if o.End <= next || o.Base > next || o.Base < next && i > 0 {
 				return false
 			}
@@ -282,15 +298,16 @@ func (f *fixture) gets() []objstore.Request {
 // heldPut is the next upload, stopped on its way.
 type heldPut struct {
 	arrived chan string // its name
-	release func()
+	resume  func()
+	done    chan struct{}
 }
 
 // holdPut stops the next upload before or after it takes effect. Later ones pass.
 func (f *fixture) holdPut(after bool) heldPut {
 	first, released := make(chan struct{}, 1), make(chan struct{})
 	first <- struct{}{}
-	h := heldPut{make(chan string, 1), sync.OnceFunc(func() { close(released) })}
-	f.Cleanup(h.release)
+	h := heldPut{make(chan string, 1), sync.OnceFunc(func() { close(released) }), make(chan struct{})}
+	f.Cleanup(h.resume)
 	f.bucket.Calm()
 	f.bucket.SetFault(objstoretest.When(ofTopics(objstore.OpPut), func(_ context.Context, r objstore.Request, send func() error) (err error) {
 		select {
@@ -298,6 +315,7 @@ func (f *fixture) holdPut(after bool) heldPut {
 		default:
 			return send()
 		}
+		defer close(h.done)
 		if after {
 			err = send()
 		}
@@ -314,6 +332,18 @@ func (h heldPut) await(f *fixture) (name string) {
 	f.Helper()
 	f.await("an upload arrives", func() bool { return len(h.arrived) > 0 })
 	return <-h.arrived
+}
+
+// release lets an upload that has arrived go on, and waits until the store has it.
+func (h heldPut) release() {
+	h.resume()
+	<-h.done
+}
+
+// awaitDeleted waits until an object is gone.
+func (f *fixture) awaitDeleted(name string) {
+	f.Helper()
+	f.await(name+" is deleted", func() bool { return len(f.bucket.Objects(f, name)) == 0 })
 }
 
 func (f *fixture) deleteRecords(before int64) {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -180,9 +181,13 @@ func TestO18ManyReadersShareASmallCache(t *testing.T) {
 	end := f.fill(24_000)
 	f.awaitEvicted()
 	var readers sync.WaitGroup
-	for range bt.Number(t, "MILLRACE_TEST_READERS", 200) {
+	var finished atomic.Uint64
+	count := bt.Number(t, "MILLRACE_TEST_READERS", 200)
+	defer readers.Wait()
+	for range count {
 		c, from := bt.Dial(t, f.broker.Addr), rand.Int64N(end-200)
 		readers.Go(func() {
+			defer finished.Add(1)
 			for next := from; next < from+200 && !t.Failed(); {
 				p := c.FetchParts(bt.FetchRequest(12, 500, f.topic, bt.FetchFrom{Offset: next, BytesMax: 100_000}))[0]
 				records, after, _ := bt.Delivered(p, next)
@@ -192,22 +197,14 @@ func TestO18ManyReadersShareASmallCache(t *testing.T) {
 			}
 		})
 	}
-	done := make(chan struct{})
-	go func() {
-		readers.Wait()
-		close(done)
-	}()
-	f.await("all readers finish", func() bool {
-		if used := f.metric("cache_bytes"); used > cacheBytes {
-			t.Errorf("the cache has %.0f bytes", used)
-		}
-		select {
-		case <-done:
-			return true
-		default:
-			return false
-		}
-	})
+	for seen := uint64(0); seen < count; seen = finished.Load() {
+		f.await("another reader finishes", func() bool {
+			if used := f.metric("cache_bytes"); used > cacheBytes {
+				t.Errorf("the cache has %.0f bytes", used)
+			}
+			return finished.Load() > seen
+		})
+	}
 }
 
 func TestO19DamageCostsOnlyItsOwnOffsets(t *testing.T) {
@@ -245,9 +242,9 @@ func TestO19DamageCostsOnlyItsOwnOffsets(t *testing.T) {
 	for _, o := range []object{flipped, missing, head} {
 		bt.Want(t, "put back", objstore.PutBytes(ctx, f.bucket.Store, o.name, o.data), nil)
 	}
-	f.await("the failures are forgotten", func() bool {
-		return f.fetch(flipped.Base, 0).ErrorCode|f.fetch(missing.Base, 0).ErrorCode|f.fetch(head.Base, 0).ErrorCode == 0
-	})
+	for _, o := range []object{flipped, missing, head} {
+		f.await("the failure is forgotten", func() bool { return len(f.fetch(o.Base, 0).RecordBatches) > 0 })
+	}
 	f.wantLog(0, end)
 }
 
@@ -301,11 +298,19 @@ func TestO20AbortedRecordsStayHiddenAcrossObjects(t *testing.T) {
 		bt.Want(t, fmt.Sprint("from ", from), values(f.read(int64(from), 1)), want)
 	}
 	bt.Want(t, "uncommitted", values(f.read(0, 0)), "x0 a1 x2 b3 x4 c8")
-	var page struct {
-		Records []struct{ Transaction string }
-	}
-	f.broker.AdminJSON(t, "records", &page, "topic", f.topic.Name, "limit", "5")
-	bt.Want(t, "the admin page", fmt.Sprint(page.Records), "[{aborted} {committed} {aborted} {committed} {aborted}]")
+	bt.Want(t, "the admin page", fmt.Sprint(awaitPage[struct{ Transaction string }](f, 5, "records", "limit", "5")),
+		"[{aborted} {committed} {aborted} {committed} {aborted}]")
+}
+
+// awaitPage returns a page of the admin API with at least so many records. One that runs out of time has fewer.
+func awaitPage[Record any](f *fixture, least int, path string, parameters ...string) []Record {
+	f.Helper()
+	var page struct{ Records []Record }
+	f.await(path+" has all records", func() bool {
+		f.broker.AdminJSON(f.T, path, &page, append(parameters, "topic", f.topic.Name)...)
+		return len(page.Records) >= least
+	})
+	return page.Records
 }
 
 func TestO25MQTTAndTheAdminPageReadEvictedRecords(t *testing.T) {
@@ -330,12 +335,9 @@ func TestO25MQTTAndTheAdminPageReadEvictedRecords(t *testing.T) {
 	}
 	f.restart(f.broker.Stop)
 	for path, parameters := range map[string][]string{"records": {"time", "1"}, "topic/records": {"order", "oldest"}} {
-		var page struct {
-			Records []struct{ Value struct{ Text string } }
-		}
-		f.broker.AdminJSON(t, path, &page, append(parameters, "topic", f.topic.Name)...)
-		if len(page.Records) != 30 || page.Records[0].Value.Text != "0" {
-			t.Errorf("%s: %v", path, page.Records)
+		records := awaitPage[struct{ Value struct{ Text string } }](f, 30, path, parameters...)
+		if len(records) != 30 || records[0].Value.Text != "0" {
+			t.Errorf("%s: %v", path, records)
 		}
 	}
 }

@@ -1,8 +1,6 @@
 package tiertest
 
 import (
-	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	bt "millrace/cmd/broker/brokertest"
-	"millrace/objstore"
 	"millrace/objstore/objstoretest"
 )
 
@@ -108,7 +105,7 @@ func TestO13DeletedTopicLeavesNothing(t *testing.T) {
 		f.fillObjects(2, 100)
 		put := f.holdPut(false)
 		f.fill(100)
-		put.await(f)
+		late := put.await(f)
 		if outage {
 			f.bucket.SetFault(objstoretest.Down())
 		}
@@ -123,13 +120,8 @@ func TestO13DeletedTopicLeavesNothing(t *testing.T) {
 			f.bucket.SetFault()
 		} else {
 			f.await("the prefix is empty", func() bool { return len(old.names()) == 0 })
-			puts := len(f.bucket.Requests())
 			put.release() // it arrives after the purge
-			f.await("the late upload", func() bool {
-				return slices.ContainsFunc(f.bucket.Requests()[puts:], func(r objstore.Request) bool {
-					return r.Op == objstore.OpDelete && strings.Contains(r.Name, fmt.Sprintf("%x", old.topic.ID))
-				})
-			})
+			f.awaitDeleted(late)
 		}
 		f.await("the old prefix is empty", func() bool { return len(old.names()) == 0 })
 		f.awaitEvicted()
@@ -159,7 +151,7 @@ func TestO14OutageCostsOnlyRemoteReadsAndDiskSpace(t *testing.T) {
 	f.bucket.SetFault()
 	f.awaitEvicted()
 	f.wantLog(0, end)
-	bt.Want(t, "failing", f.metric("failing_partitions"), 0)
+	f.await("no partition is failing", func() bool { return f.metric("failing_partitions") == 0 })
 }
 
 func TestO15ExpiredRecordsGoDuringAnOutage(t *testing.T) {
@@ -204,6 +196,15 @@ func TestO24CopyDisabledThenTieringOffAndOn(t *testing.T) {
 	f.awaitEvicted()
 	f.wantLog(tiered, end)
 	f.awaitSwept(tiered, end)
+}
+
+// No upload, election or restart asks for this sweep.
+func TestO24TieringOffDeletesTheObjectsOfAQuietPartition(t *testing.T) {
+	bt.Long(t)
+	f := start(t, objstoretest.NewBucket, "millrace.tier.delete.delay.ms=0").with(1)
+	end := f.fillObjects(5, 10) // meanwhile the two sweeps of a new leader pass
+	f.mustAlter("remote.storage.enable=false", "remote.log.delete.on.disable=true")
+	f.awaitSwept(end, end)
 }
 
 func TestO28BadTopicConfigsNameTheWayOut(t *testing.T) {
