@@ -30,12 +30,25 @@ type objects struct {
 	s        *Service
 	requests limiter
 
-	mu       sync.Mutex
-	footers  map[string]*cachedFooter // by name
-	recent   list.List                // of the loaded ones, the least recently used first
-	bytes    int64
-	failed   error
-	failedAt time.Time
+	mu      sync.Mutex
+	footers map[string]*cachedFooter // by name
+	recent  list.List                // of the loaded ones, the least recently used first
+	bytes   int64
+	outage  failedRead // ends with the next read that succeeds
+	loss    failedRead // of a missing or damaged object, which reading another does not mend
+}
+
+type failedRead struct {
+	err error
+	at  time.Time
+}
+
+// recent returns the error for failureLasts.
+func (f failedRead) recent() error {
+	if time.Since(f.at) > failureLasts {
+		return nil
+	}
+	return f.err
 }
 
 type cachedFooter struct {
@@ -98,19 +111,16 @@ func (o *objects) noteOffsets(err error, from, end int64) error {
 func (o *objects) setFailure(err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if err != nil || !lost(o.failed) { // reading another object does not mend a lost one
-		o.failed, o.failedAt = err, time.Now()
+	if o.outage = (failedRead{err, time.Now()}); lost(err) {
+		o.loss, o.outage = o.outage, failedRead{}
 	}
 }
 
-// failure returns the error of the last read, if that was a short while ago.
+// failure returns why reads have failed lately, or nil.
 func (o *objects) failure() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if time.Since(o.failedAt) > failureLasts {
-		return nil
-	}
-	return o.failed
+	return cmp.Or(o.outage.recent(), o.loss.recent())
 }
 
 // get returns a range of an object.

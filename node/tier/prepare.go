@@ -15,8 +15,9 @@ import (
 	"millrace/objstore"
 )
 
-// producersTimeout bounds how long a partition stays without a leader for the sake of its producers' sequences.
-const producersTimeout = 3 * time.Second
+// producersTimeout bounds how long a partition stays without a leader for the sake of its producers' sequences. After a
+// restore, the requests of all partitions queue up within it.
+const producersTimeout = 15 * time.Second
 
 // Ready reports whether a shard may lead as it is. Otherwise it has to follow until Prepare has succeeded. It does not block.
 func (s *Service) Ready(shard *engine.Shard) bool {

@@ -136,7 +136,6 @@ func (s *Service) trim(l lead, kept tierformat.Manifest) error {
 	if len(kept) > 0 {
 		start = kept[0].From
 	}
-	defer s.sweepAfterTrim(l.id, l.tier.Start)
 	return s.commit(s.ctx, l.id, l.state.LeaderEpoch, func(t *cluster.Tier) bool {
 		unchanged := t.Revision == l.tier.Revision
 		if t.End < l.tier.End { // tiering was switched off and on
@@ -151,7 +150,6 @@ func (s *Service) trim(l lead, kept tierformat.Manifest) error {
 
 // raiseStart commits a higher log start, which may pass what is uploaded.
 func (s *Service) raiseStart(ctx context.Context, id model.ShardID, epoch int32, start int64) error {
-	defer s.sweepAfterTrim(id, s.image().Tier(id).Start)
 	return s.commit(ctx, id, epoch, func(t *cluster.Tier) bool {
 		raise(t, start)
 		return true

@@ -77,7 +77,8 @@ type partition struct {
 	pendingSince time.Time // zero: nothing waits
 	renewing     bool      // a new chain is being uploaded
 	sweepAt      time.Time
-	sweepsDue    int // before the daily one
+	sweepsDue    int   // before the daily one
+	sweptStart   int64 // the tier's start when a sweep was last asked for
 }
 
 // New returns a service. The first Apply must name every topic.
@@ -106,7 +107,7 @@ func (s *Service) Apply(d cluster.Delta) {
 				delete(s.partitions, model.ShardID{Topic: change.Old.ID, Partition: int32(i)})
 			}
 		} else if d.Image.WasTiered(change.New) {
-			s.followLocked(change.New)
+			s.followLocked(change.New, change.Old != nil && config.Tiered(change.Old.Configs) && !config.Tiered(change.New.Configs))
 		}
 	}
 	if !s.started && len(s.partitions)+len(d.Image.DeletedTiers()) > 0 {
@@ -118,13 +119,16 @@ func (s *Service) Apply(d cluster.Delta) {
 	}
 }
 
-func (s *Service) followLocked(t *cluster.Topic) {
+// followLocked tracks the replicas of a topic on this node. disabled says that the change has made all its objects garbage.
+func (s *Service) followLocked(t *cluster.Topic, disabled bool) {
 	for i := range t.Partitions {
 		id := model.ShardID{Topic: t.ID, Partition: int32(i)}
 		if !slices.Contains(t.Partitions[i].Replicas, s.o.Config.NodeID) {
 			delete(s.partitions, id)
 		} else if s.partitions[id] == nil {
 			s.partitions[id] = &partition{id: id, topic: t.Name, epoch: -1}
+		} else if disabled {
+			s.partitions[id].sweepSoonLocked(2)
 		}
 	}
 }

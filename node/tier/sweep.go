@@ -48,15 +48,6 @@ func (p *partition) sweepSoonLocked(times int) {
 	p.sweepsDue = max(p.sweepsDue, times)
 }
 
-// sweepAfterTrim asks for a sweep if the log start has risen.
-func (s *Service) sweepAfterTrim(id model.ShardID, oldStart int64) {
-	s.locked(func() {
-		if p := s.partitions[id]; p != nil && s.image().Tier(id).Start > oldStart {
-			p.sweepSoonLocked(1)
-		}
-	})
-}
-
 // discard marks objects as garbage that no tier has or will have.
 func (s *Service) discard(id model.ShardID, chain []*tierformat.Footer) {
 	for _, f := range chain {
@@ -97,11 +88,15 @@ func (s *Service) sweep() {
 	w.retryAt, w.failures = time.Now().Add(backoff(w.failures)), w.failures+1
 }
 
-// sweepPartition lists a partition if that is due.
+// sweepPartition lists a partition if that is due, or its log start has moved.
 func (s *Service) sweepPartition(p *partition, delay time.Duration) error {
 	l, leads := s.leading(p.id)
 	now, due := time.Now(), false
 	s.locked(func() {
+		if leads && l.tier.Start != p.sweptStart {
+			p.sweptStart = l.tier.Start
+			p.sweepSoonLocked(1)
+		}
 		if due = leads && !now.Before(p.sweepAt); due {
 			if p.sweepsDue, p.sweepAt = max(p.sweepsDue-1, 0), now.Add(delay); p.sweepsDue == 0 {
 				p.sweepAt = now.Add(sweepInterval)
