@@ -96,6 +96,7 @@ func TestO36ReadersAreToldOfAnOutageOnEveryNode(t *testing.T) {
 	r := startReplicated(t, objstoretest.NewS3, []int32{1}, evictAll)
 	r.fill(100)
 	r.awaitEvicted()
+	bt.Want(t, "timeout", r.conn.AlterBroker("", "remote.list.offsets.request.timeout.ms", new("300")), 0)
 	r.bucket.SetFault(objstoretest.Down())
 	r.awaitOutput([]string{"consume", r.topic.Name, "--timeout", "1s"}, "only in the object store, which fails: .*unavailable", "millrace cluster status")
 	for _, target := range []string{"records?offset=0", "records?time=1", "topic/records?order=oldest"} {
