@@ -90,7 +90,7 @@ func New(o Options) (*Server, error) {
 	}
 	o.Node.OnSettings(func(r *config.Resolver) { s.slow.least.Store(int64(r.SlowRequest())) })
 	s.admin = adminapi.New(o.Node, o.LogLevels, o.Logger)
-	s.delivery = delivery.Start(delivery.Options{Node: o.Node, Groups: o.Groups, Partitions: o.Partitions, Logger: o.Logger})
+	s.delivery = delivery.Start(delivery.Options{Node: o.Node, Groups: o.Groups, GroupCode: o.GroupCode, Partitions: o.Partitions, Logger: o.Logger})
 	markers := txnapi.NewMarkerWriter(o.Node)
 	s.groups = groupapi.Start(ctx, groupapi.Options{Node: o.Node, Proposer: o.Proposer, Groups: o.Groups, GroupCode: o.GroupCode,
 		WriteMarkers: markers.Write, CreateTopics: s.admin.Create, Logger: o.Logger, Now: o.Now})

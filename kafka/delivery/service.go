@@ -28,6 +28,7 @@ const reviewPause = 20 * time.Millisecond
 type Options struct {
 	Node       *node.Node
 	Groups     *group.Store
+	GroupCode  uint8 // of Groups among Raft's machines
 	Partitions *partition.Service
 	Logger     *slog.Logger
 }
@@ -84,6 +85,9 @@ func Start(o Options) *Service {
 	o.Node.Cluster.OnChange(func(cluster.Delta) { s.reviewSoon() })
 	o.Node.OnSettings(func(*config.Resolver) { s.reviewSoon() })
 	s.spawn(s.reviewForever)
+	if o.Node.Bucket != nil {
+		s.spawn(s.checkpointForever)
+	}
 	return s
 }
 

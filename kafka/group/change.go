@@ -29,7 +29,10 @@ const (
 	kindDeleteShares // of one topic
 )
 
-const kindStreams byte = 13
+const (
+	kindStreams         byte = 13
+	kindShareCheckpoint byte = 14
+)
 
 // ErrMalformed is for bytes that are no command or snapshot of this package.
 var ErrMalformed = errors.New("malformed group state")
@@ -140,6 +143,9 @@ func appendChange(dst []byte, c *Change) []byte {
 		dst = binary.AppendVarint(dst, int64(c.Partition))
 	case kindPutShare:
 		dst = appendShare(dst, ShareEntry{c.Topic, c.Partition, c.Share})
+	case kindShareCheckpoint:
+		dst = binary.AppendVarint(append(dst, c.Topic[:]...), int64(c.Partition))
+		dst = binary.AppendVarint(binary.AppendVarint(dst, c.Share.StateEpoch), c.Share.Start)
 	case kindDeleteShares:
 		dst = append(dst, c.Topic[:]...)
 	case kindDeleteGroup:
@@ -246,6 +252,8 @@ func (r *reader) change() Change {
 	case kindPutShare:
 		e := r.share()
 		c.Topic, c.Partition, c.Share = e.Topic, e.Partition, e.SharePartition
+	case kindShareCheckpoint:
+		c.Topic, c.Partition, c.Share = r.ID(), r.Int32(), SharePartition{StateEpoch: r.Varint(), Start: r.Varint()}
 	case kindDeleteShares:
 		c.Topic = r.ID()
 	case kindPutGeneration:

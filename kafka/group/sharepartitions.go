@@ -16,7 +16,8 @@ import (
 type SharePartition struct {
 	// StateEpoch is higher than that of any earlier entry of the store. Delivery state of another epoch is void.
 	StateEpoch int64
-	// Start is the first start offset. If it is -1, the leader resolves it from share.auto.offset.reset and Since.
+	// Start is where delivery begins without delivery state: the first start offset, or the last checkpoint. If it is -1, the
+	// leader resolves it from share.auto.offset.reset and Since.
 	Start int64
 	// Since is when the entry was made, in Unix milliseconds.
 	Since int64
@@ -103,6 +104,23 @@ func (s *Store) putShareLocked(c *Change) {
 	p := c.Share
 	p.StateEpoch = s.stateEpoch
 	g.shares[id], s.sharesChanged = p, s.sharesChanged || had
+}
+
+// ShareCheckpoint returns the change that records a share-partition's start offset, which any node may propose. It has no effect
+// once the state epoch has ended.
+func ShareCheckpoint(group string, id model.ShardID, stateEpoch, start int64) Change {
+	return Change{kind: kindShareCheckpoint, Group: group, Topic: id.Topic, Partition: id.Partition, Share: SharePartition{StateEpoch: stateEpoch, Start: start}}
+}
+
+func (s *Store) checkpointShareLocked(c *Change) {
+	g, id := s.groups[c.Group], model.ShardID{Topic: c.Topic, Partition: c.Partition}
+	if g == nil {
+		return
+	}
+	if p, ok := g.shares[id]; ok && p.StateEpoch == c.Share.StateEpoch {
+		p.Start, p.Altered = c.Share.Start, false
+		g.shares[id] = p
+	}
 }
 
 func (s *Store) dropSharesLocked(g *stored, topic model.TopicID) {

@@ -34,6 +34,10 @@ func TestStateEpochsAreNeverUsedAgain(t *testing.T) {
 	f(put(-1, false), SharePartition{1, -1, 9, false}, 0)
 	f(put(5, false), SharePartition{1, -1, 9, false}, 0)
 	f(put(7, true), SharePartition{2, 7, 9, true}, 1)
+	id := model.ShardID{Topic: topic, Partition: 2}
+	f(ShareCheckpoint("g", id, 1, 20), SharePartition{2, 7, 9, true}, 0)
+	f(ShareCheckpoint("deleted", id, 2, 20), SharePartition{2, 7, 9, true}, 0)
+	f(ShareCheckpoint("g", id, 2, 20), SharePartition{2, 20, 9, false}, 0)
 	for i, remove := range []byte{kindDeleteShares, kindDeleteGroup, kindDeleteTopic} {
 		f(Change{kind: remove, Group: "g", Topic: topic}, SharePartition{}, 1)
 		f(put(3, false), SharePartition{int64(3 + i), 3, 9, false}, 0)

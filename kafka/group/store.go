@@ -108,6 +108,8 @@ func (s *Store) applyLocked(c *Change) error {
 		}
 	case kindPutShare:
 		s.putShareLocked(c)
+	case kindShareCheckpoint:
+		s.checkpointShareLocked(c)
 	case kindDeleteShares:
 		if g := s.groups[c.Group]; g != nil {
 			s.dropSharesLocked(g, c.Topic)

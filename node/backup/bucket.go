@@ -18,7 +18,6 @@ import (
 )
 
 const (
-	// The owner is looked at, and the state uploaded, once per upload interval within these bounds.
 	intervalMin, intervalMax = time.Second, time.Minute
 	retryMin, retryMax       = 50 * time.Millisecond, 10 * time.Second
 	// lastSaveTimeout is how long a clean stop waits for the store.
@@ -26,6 +25,9 @@ const (
 	// graceAfterStart keeps the first claim, and a node that looked before it, out of the log and the status.
 	graceAfterStart = 5 * time.Second
 )
+
+// Interval returns how often the owner is looked at and the state is uploaded, given the upload interval of records.
+func Interval(upload time.Duration) time.Duration { return min(max(upload, intervalMin), intervalMax) }
 
 // Options are the parts that a Bucket is made of. All are required.
 type Options struct {
@@ -153,7 +155,7 @@ func (b *Bucket) run(ctx context.Context, uploadInterval func() time.Duration) {
 			return
 		}
 		b.report()
-		pause := min(max(uploadInterval(), intervalMin), intervalMax)
+		pause := Interval(uploadInterval())
 		if err == nil || errors.Is(err, ErrDrill) || errors.Is(err, ErrOutranked) || errors.Is(err, cluster.ErrLevel) {
 			retry = retryMin
 		} else {

@@ -85,6 +85,35 @@ func TestO22Restore(t *testing.T) {
 	wantLines(t, bt.Dial(t, s.start(s.restored(nil)).Addr), ahead, 700)
 }
 
+func TestO22ShareGroupGoesOnAtItsStartOffset(t *testing.T) {
+	s := newSite(t, objstoretest.NewBucket)
+	old := s.start(t.TempDir())
+	c, topic := bt.Dial(t, old.Addr), old.NewTopic(t, 1, tiered())
+	produce(c, topic, 0, 100)
+	s.awaitBackup(row(topic, 100))
+	bt.Want(t, "disable copies", c.AlterTopic(topic.Name, bt.Change("remote.log.copy.disable", 0, new("true"))), bt.ErrNone)
+	produce(c, topic, 100, 200)
+	queue := func(acks string) (group string) {
+		group, _ = old.NewQueue(t, topic, "share.record.lock.duration.ms=60000")
+		consumer := old.NewShareConsumer(t, group, topic)
+		bt.Want(t, "records", consumer.Take(bt.Limit(150)), "0-149#1")
+		bt.Want(t, "acknowledgement", consumer.Ack(acks), "ok")
+		return group
+	}
+	within, beyond := queue("0-39a 50-59a"), queue("0-149a")
+	s.awaitBackup("1 lowered") // the later group's checkpoint, so the backup has both
+	old.Kill(t)
+
+	b := s.start(s.restored(nil))
+	c = bt.Dial(t, b.Addr)
+	wantLines(t, c, topic, 100)
+	produce(c, topic, 100, 200)
+	for group, first := range map[string]string{within: "40-49#1", beyond: "100-109#1"} {
+		b.NewShareMember(t, group, topic.Name).Join()
+		bt.Want(t, "records after the restore", b.NewShareConsumer(t, group, topic).Take(bt.Limit(10)), first)
+	}
+}
+
 func TestO22RestoreOfASecuredBroker(t *testing.T) {
 	s := newSite(t, objstoretest.NewBucket)
 	secured := []string{"authorizer.class.name=" + config.StandardAuthorizer, "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT",

@@ -1,0 +1,45 @@
+package delivery
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"millrace/kafka/group"
+	"millrace/node/backup"
+)
+
+const (
+	checkpointsPerCommand = 256
+	checkpointTimeout     = 10 * time.Second
+)
+
+// checkpointForever copies start offsets to the group store, which a backup holds while the state topic is lost. A restored
+// share-partition delivers again from its last checkpoint.
+func (s *Service) checkpointForever() {
+	for s.pause(backup.Interval(s.o.Node.Settings().Tiering().UploadInterval)) {
+		for changes := range slices.Chunk(s.checkpoints(), checkpointsPerCommand) {
+			ctx, cancel := context.WithTimeout(s.ctx, checkpointTimeout)
+			_, err := s.o.Node.Raft.Propose(ctx, s.o.GroupCode, group.AppendCommand(nil, changes))
+			if cancel(); err != nil {
+				s.warn("the start offsets of share groups are not backed up, retrying", "err", err)
+				break
+			}
+		}
+	}
+}
+
+// checkpoints returns the start offsets that have moved, in partitions whose records a restore would bring back.
+func (s *Service) checkpoints() (changes []group.Change) {
+	image := s.o.Node.Image()
+	for _, p := range s.all() {
+		if !image.Tier(p.id).Holds() {
+			continue
+		}
+		entry, _ := s.o.Groups.SharePartition(p.group.Name, p.id.Topic, p.id.Partition)
+		if status := p.status(); !status.Unknown && status.Start >= 0 && status.Start != entry.Start {
+			changes = append(changes, group.ShareCheckpoint(p.group.Name, p.id, p.entry.StateEpoch, status.Start))
+		}
+	}
+	return changes
+}
