@@ -17,11 +17,15 @@ type replicated struct {
 }
 
 func startReplicated(t *testing.T, newBucket func(testing.TB) *objstoretest.Bucket, replicas []int32, pairs ...string) replicated {
+	// Only the test changes leaders: a node that ends is fenced at once, and a stalled one must not be.
+	return startReplicatedWith(t, newBucket, "broker.session.timeout.ms=60000", replicas, pairs...)
+}
+
+func startReplicatedWith(t *testing.T, newBucket func(testing.TB) *objstoretest.Bucket, setting string, replicas []int32, pairs ...string) replicated {
 	bt.Long(t)
 	t.Parallel()
 	r := replicated{fixture: &fixture{T: t, bucket: newBucket(t)}}
-	// Only the test changes leaders: a node that ends is fenced at once, and a stalled one must not be.
-	r.cluster = bt.StartCluster(t, 3, r.bucket.Settings(brisk("auto.leader.rebalance.enable=false", "broker.session.timeout.ms=60000")...)...)
+	r.cluster = bt.StartCluster(t, 3, r.bucket.Settings(brisk("auto.leader.rebalance.enable=false", setting)...)...)
 	r.topic = r.cluster.NewTopic(t, configs(append([]string{"min.insync.replicas=1"}, pairs...)...), replicas)
 	r.follow(r.cluster.Nodes[0], bt.InSync)
 	return r

@@ -93,10 +93,10 @@ func TestO35LostObjectIsToldWithItsOffsets(t *testing.T) {
 }
 
 func TestO36ReadersAreToldOfAnOutageOnEveryNode(t *testing.T) {
-	r := startReplicated(t, objstoretest.NewS3, []int32{1}, evictAll)
-	r.fill(100)
-	r.awaitEvicted()
-	bt.Want(t, "timeout", r.conn.AlterBroker("", "remote.list.offsets.request.timeout.ms", new("300")), 0)
+	// The session timeout also bounds a forwarded request. A stall may outlast it, so these steps retry.
+	r := startReplicatedWith(t, objstoretest.NewS3, "broker.session.timeout.ms=2000", []int32{1}, evictAll)
+	r.await("a record is taken", func() bool { return r.conn.Produce(r.topic, 0, bt.BatchOf("a").Encode()).ErrorCode == 0 })
+	r.await("and evicted", func() bool { return r.conn.ListOffset(r.topic, 0, earliestLocal).Offset > 0 })
 	r.bucket.SetFault(objstoretest.Down())
 	r.awaitOutput([]string{"consume", r.topic.Name, "--timeout", "1s"}, "only in the object store, which fails: .*unavailable", "millrace cluster status")
 	for _, target := range []string{"records?offset=0", "records?time=1", "topic/records?order=oldest"} {
