@@ -3,14 +3,11 @@ package tier
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
-	"slices"
 	"time"
 
 	"millrace/engine"
 	"millrace/engine/model"
-	"millrace/engine/tierformat"
 	"millrace/meta/cluster"
 	"millrace/objstore"
 )
@@ -162,99 +159,4 @@ func (s *Service) rollForward(ctx context.Context, p *partition, epoch int32) er
 		*t = newest
 		return unchanged
 	})
-}
-
-// Newest returns a partition's tier as the store has it, given what a cluster state knows that may be older. It only reads.
-func Newest(ctx context.Context, store objstore.Store, id model.ShardID, known cluster.Tier) (cluster.Tier, error) {
-	refs, err := listObjects(ctx, store, id)
-	t := known
-	if t.Behind = false; len(refs) == 0 {
-		return t, err
-	}
-	lowest, found := refs[0].Base, false
-	for _, ref := range refs {
-		lowest, t.Sequence = min(lowest, ref.Base), max(t.Sequence, ref.Sequence)
-		if found || ref.Sequence <= known.Sequence || ref.LeaderEpoch < known.Head.LeaderEpoch {
-			continue
-		}
-		f, err := getListedFooter(ctx, store, id, ref)
-		if err != nil && !lost(err) {
-			return known, err
-		}
-		if found = err == nil && !f.Partial && f.End >= known.End && f.End > known.Start; found {
-			t.Start, t.End, t.Head, t.LastEpoch = max(known.Start, f.Start), f.End, f.Ref, f.LastEpoch
-			summarize(&t, f.Manifest.From(t.Start))
-		}
-	}
-	if lowest < t.End { // retention has deleted what was below
-		raise(&t, lowest)
-	}
-	return t, nil
-}
-
-// download replaces a compacted log by its backup. An interrupted one leaves the log short, so it is begun again. A lost object
-// is passed over only if the topic allows unclean elections, since older values and deleted keys then return.
-func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shard, epoch int32, t cluster.Tier) error {
-	entries, err := s.objects.entries(ctx, p.id, t)
-	if err != nil {
-		return err
-	}
-	if err := shard.Reset(t.Start); err != nil {
-		return err
-	}
-	d := &replay{shard: shard, next: t.Start, open: map[int64]int16{}, done: make(chan error, 1)}
-	for _, e := range entries {
-		switch err := s.downloadObject(ctx, d, epoch, t, e); {
-		case err == nil:
-		case !lost(err):
-			return err
-		case !shard.Config().UncleanLeaderElection:
-			return fmt.Errorf("offsets %d to %d are lost: put the object back, or go on without them by the topic config "+
-				"unclean.leader.election.enable=true: %w", e.From, e.End-1, err)
-		default:
-			s.report(p, slog.LevelError, "records are lost: consumers skip their offsets", "offset", d.next, "next_good_offset", e.End, "err", err)
-		}
-	}
-	if d.next >= t.End {
-		return nil
-	}
-	// The head is lost, and with it the outcome of the open transactions.
-	head := &tierformat.Footer{End: t.End, Uploaded: time.Now().UnixMilli()}
-	for producer := range d.open {
-		head.Aborted = append(head.Aborted, model.Aborted{ProducerID: producer, Last: t.End})
-	}
-	last := make([]byte, model.HeaderSize)
-	(&model.AppendHeader{Kind: model.KindEmpty, Identity: shard.Identity(), Length: model.HeaderSize, LeaderEpoch: epoch, BaseOffset: t.End - 1,
-		LastOffset: t.End - 1, BaseTimestamp: -1, MaxTimestamp: -1, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LastSequence: -1}).Put(last)
-	d.next = t.End
-	return d.store(ctx, d.appendMarkers(last, head, epoch))
-}
-
-func (s *Service) downloadObject(ctx context.Context, d *replay, epoch int32, t cluster.Tier, e tierformat.Entry) error {
-	f, err := s.objects.footer(ctx, d.shard.ID(), e.Ref)
-	if err != nil {
-		return err
-	}
-	for _, of := range f.ChunksFrom(t.Start) {
-		if _, err := s.tierIn(f.Shard, epoch); err != nil {
-			return err
-		}
-		// Through the cache, for its bound on memory and its prefetch.
-		var c *chunk
-		if err := s.Log(d.shard, true).Await(ctx, func() (err error) {
-			c, err = s.cache.lease(logKey{d.shard, epoch}, max(of.Base, t.Start), t.End)
-			return err
-		}); err != nil {
-			return err
-		}
-		appends := d.take(c.appends)
-		if of.End == t.End {
-			appends = d.appendMarkers(slices.Clip(appends), f, epoch)
-		}
-		err := d.store(ctx, appends)
-		if c.Release(); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -11,6 +11,34 @@ import (
 	"millrace/objstore"
 )
 
+// Newest returns a partition's tier as the store has it, given what a cluster state knows that may be older. It only reads.
+func Newest(ctx context.Context, store objstore.Store, id model.ShardID, known cluster.Tier) (cluster.Tier, error) {
+	refs, err := listObjects(ctx, store, id)
+	t := known
+	if t.Behind = false; len(refs) == 0 {
+		return t, err
+	}
+	lowest, found := refs[0].Base, false
+	for _, ref := range refs {
+		lowest, t.Sequence = min(lowest, ref.Base), max(t.Sequence, ref.Sequence)
+		if found || ref.Sequence <= known.Sequence || ref.LeaderEpoch < known.Head.LeaderEpoch {
+			continue
+		}
+		f, err := getListedFooter(ctx, store, id, ref)
+		if err != nil && !lost(err) {
+			return known, err
+		}
+		if found = err == nil && !f.Partial && f.End >= known.End && f.End > known.Start; found {
+			t.Start, t.End, t.Head, t.LastEpoch = max(known.Start, f.Start), f.End, f.Ref, f.LastEpoch
+			summarize(&t, f.Manifest.From(t.Start))
+		}
+	}
+	if lowest < t.End { // retention has deleted what was below
+		raise(&t, lowest)
+	}
+	return t, nil
+}
+
 // Verify compares the store with what Newest made of a known tier, and returns an error for each object that is missing, has the
 // wrong size or an unreadable manifest. It reads a footer for each run and no records, so it finds no flipped bit in those.
 func Verify(ctx context.Context, store objstore.Store, id model.ShardID, known, newest cluster.Tier) (damage []error, err error) {

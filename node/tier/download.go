@@ -1,0 +1,143 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/engine/tierformat"
+	"millrace/meta/cluster"
+)
+
+// download replaces a compacted log by its backup. An interrupted one leaves the log short, so it is begun again. A lost object
+// is passed over only if the topic allows unclean elections, since older values and deleted keys then return.
+func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shard, epoch int32, t cluster.Tier) error {
+	entries, err := s.objects.entries(ctx, p.id, t)
+	if err != nil {
+		return err
+	}
+	if err := shard.Reset(t.Start); err != nil {
+		return err
+	}
+	d := &replay{shard: shard, next: t.Start, open: map[int64]int16{}, done: make(chan error, 1)}
+	for _, e := range entries {
+		switch err := s.downloadObject(ctx, d, epoch, t, e); {
+		case err == nil:
+		case !lost(err):
+			return err
+		case !shard.Config().UncleanLeaderElection:
+			return fmt.Errorf("offsets %d to %d are lost: put the object back, or go on without them by the topic config "+
+				"unclean.leader.election.enable=true: %w", e.From, e.End-1, err)
+		default:
+			s.report(p, slog.LevelError, "records are lost: consumers skip their offsets", "offset", d.next, "next_good_offset", e.End, "err", err)
+		}
+	}
+	if d.next >= t.End {
+		return nil
+	}
+	// The head is lost, and with it the outcome of the open transactions.
+	head := &tierformat.Footer{End: t.End, Uploaded: time.Now().UnixMilli()}
+	for producer := range d.open {
+		head.Aborted = append(head.Aborted, model.Aborted{ProducerID: producer, Last: t.End})
+	}
+	last := make([]byte, model.HeaderSize)
+	(&model.AppendHeader{Kind: model.KindEmpty, Identity: shard.Identity(), Length: model.HeaderSize, LeaderEpoch: epoch, BaseOffset: t.End - 1,
+		LastOffset: t.End - 1, BaseTimestamp: -1, MaxTimestamp: -1, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LastSequence: -1}).Put(last)
+	d.next = t.End
+	return d.store(ctx, d.appendMarkers(last, head, epoch))
+}
+
+func (s *Service) downloadObject(ctx context.Context, d *replay, epoch int32, t cluster.Tier, e tierformat.Entry) error {
+	f, err := s.objects.footer(ctx, d.shard.ID(), e.Ref)
+	if err != nil {
+		return err
+	}
+	for _, of := range f.ChunksFrom(t.Start) {
+		if _, err := s.tierIn(f.Shard, epoch); err != nil {
+			return err
+		}
+		// Through the cache, for its bound on memory and its prefetch.
+		var c *chunk
+		if err := s.Log(d.shard, true).Await(ctx, func() (err error) {
+			c, err = s.cache.lease(logKey{d.shard, epoch}, max(of.Base, t.Start), t.End)
+			return err
+		}); err != nil {
+			return err
+		}
+		appends := d.take(c.appends)
+		if of.End == t.End {
+			appends = d.appendMarkers(slices.Clip(appends), f, epoch)
+		}
+		err := d.store(ctx, appends)
+		if c.Release(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// replay appends the chunks of a backup to an empty log.
+type replay struct {
+	shard *engine.Shard
+	next  int64           // offset
+	open  map[int64]int16 // the epoch of each producer whose transaction has no marker yet
+	done  chan error
+}
+
+// take returns the appends of a chunk that the log does not have, and notes their transactions.
+func (r *replay) take(appends []byte) []byte {
+	var h model.AppendHeader
+	skipped := 0
+	for at := 0; at < len(appends); at += int(h.Length) {
+		_ = h.Parse(appends[at:], r.shard.Identity()) // verified before
+		switch {
+		case h.LastOffset < r.next:
+			skipped += int(h.Length)
+			continue
+		case h.Kind == model.KindControl:
+			delete(r.open, h.ProducerID)
+		case h.Kind == model.KindData && h.Flags&model.FlagTransactional != 0:
+			r.open[h.ProducerID] = h.ProducerEpoch
+		}
+		r.next = h.LastOffset + 1
+	}
+	return appends[skipped:]
+}
+
+// appendMarkers ends the transactions whose markers were not uploaded. All had ended, since the head stops at the last stable
+// offset, and its footer lists the aborted ones.
+func (r *replay) appendMarkers(dst []byte, head *tierformat.Footer, epoch int32) []byte {
+	var b model.Builder
+	for _, producer := range slices.Sorted(maps.Keys(r.open)) {
+		aborted := slices.ContainsFunc(head.Aborted, func(a model.Aborted) bool { return a.ProducerID == producer && a.Last >= head.End })
+		h := model.AppendHeader{Kind: model.KindControl, Flags: model.FlagControl | model.FlagTransactional, LeaderEpoch: epoch,
+			BaseTimestamp: head.Uploaded, MaxTimestamp: head.Uploaded, ProducerID: producer, ProducerEpoch: r.open[producer], BaseSequence: -1, LastSequence: -1}
+		b.Begin(dst, r.shard.Identity(), &h, r.next)
+		b.AddMarker(r.next, model.Marker{Commit: !aborted})
+		dst, r.next = b.Finish(&h), r.next+1
+	}
+	return dst
+}
+
+// store waits until the shard has the appends.
+func (r *replay) store(ctx context.Context, appends []byte) error {
+	for attempt := 0; len(appends) > 0; attempt++ {
+		err := r.shard.AppendStored(appends, r)
+		if err == nil {
+			return <-r.done
+		}
+		if !errors.Is(err, engine.ErrBackpressure) || !sleep(ctx, backoff(attempt)) {
+			return err
+		}
+	}
+	return nil
+}
+
+// Stored implements engine.Completion.
+func (r *replay) Stored(err error) { r.done <- err }

@@ -1,0 +1,124 @@
+package tier
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"millrace/engine/model"
+	"millrace/engine/tierformat"
+	"millrace/meta/cluster"
+	"millrace/objstore"
+)
+
+// headOf returns the entry that stands for all of a tier.
+func headOf(t cluster.Tier) tierformat.Entry {
+	return tierformat.Entry{Ref: t.Head, From: t.Start, End: t.End, MaxTimestamp: t.MaxTimestamp, Time: t.NewestTime}
+}
+
+// manifest returns that of a head, or of a run's last object. If that object is lost, the one before it stands in, so
+// that one loss does not hide all earlier records.
+func (o *objects) manifest(ctx context.Context, id model.ShardID, e tierformat.Entry) (tierformat.Manifest, error) {
+	f, cause := o.footer(ctx, id, e.Ref)
+	if cause == nil {
+		return f.Manifest, nil
+	} else if !lost(cause) {
+		return nil, cause
+	}
+	cause = o.noteOffsets(cause, max(e.Base, e.From), e.End)
+	// Its Bytes stay 0 and its times are upper bounds, so retention is never early.
+	own := tierformat.Manifest{{Ref: e.Ref, From: e.Base, End: e.End, ObjectBytes: e.Size, MaxTimestamp: e.MaxTimestamp, Time: e.Time}}
+	if e.Base <= e.From {
+		return own, nil
+	}
+	err := o.do(ctx, func(store objstore.Store) error {
+		refs, err := listObjects(ctx, store, id)
+		for _, ref := range refs {
+			if ref.Sequence >= e.Sequence || ref.Base >= e.Base {
+				continue
+			}
+			if f, err = getListedFooter(ctx, store, id, ref); err != nil || f.End == e.Base {
+				return err
+			} else if f.End < e.Base {
+				break
+			}
+		}
+		return cmp.Or(err, cause)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return slices.Concat(f.Manifest.Next(e.From), own), nil
+}
+
+// walk calls visit for the objects of a tier that end above offset, in their order, until it returns false. It first calls
+// it for each run, and enters that only if it returns true.
+func (o *objects) walk(ctx context.Context, id model.ShardID, t cluster.Tier, offset int64, visit func(tierformat.Entry) bool) error {
+	if offset = max(offset, t.Start); offset >= t.End {
+		return nil
+	}
+	manifest, err := o.manifest(ctx, id, headOf(t))
+	for _, e := range manifest.From(offset) {
+		objects := tierformat.Manifest{e}
+		if e.Run && !visit(e) {
+			continue
+		} else if e.Run {
+			if objects, err = o.manifest(ctx, id, e); err != nil {
+				return err
+			}
+		}
+		for _, object := range objects.Objects().From(offset) {
+			if !visit(object) {
+				return nil
+			}
+		}
+	}
+	return err
+}
+
+// entries returns those of all objects of a tier.
+func (o *objects) entries(ctx context.Context, id model.ShardID, t cluster.Tier) (all tierformat.Manifest, err error) {
+	err = o.walk(ctx, id, t, t.Start, func(e tierformat.Entry) bool {
+		if !e.Run {
+			all = append(all, e)
+		}
+		return true
+	})
+	if sum := all.Sum(); err == nil && t.Holds() && (sum.From > t.Start || sum.End != t.End) {
+		err = fmt.Errorf("%s: %w: it leads to the offsets %d to %d, not %d to %d", t.Head.Name(id), tierformat.ErrDamaged, sum.From, sum.End, t.Start, t.End)
+	}
+	return all, err
+}
+
+// live returns the objects that a tier needs.
+func (o *objects) live(ctx context.Context, id model.ShardID, t cluster.Tier) (map[tierformat.ID]bool, error) {
+	all, err := o.entries(ctx, id, t)
+	live := make(map[tierformat.ID]bool, len(all))
+	for _, e := range all {
+		live[e.ID] = true
+	}
+	return live, err
+}
+
+// locate returns the footer of the object that holds offset, or nil if the tier does not.
+func (o *objects) locate(ctx context.Context, id model.ShardID, t cluster.Tier, offset int64) (*tierformat.Footer, error) {
+	var found *tierformat.Entry
+	err := o.walk(ctx, id, t, offset, func(e tierformat.Entry) bool {
+		if !e.Run {
+			found = &e
+		}
+		return e.Run
+	})
+	if found == nil || offset < t.Start {
+		return nil, err
+	}
+	f, err := o.footer(ctx, id, found.Ref)
+	if err != nil {
+		return nil, o.noteOffsets(err, found.From, found.End)
+	}
+	if offset < f.Base || offset >= f.End {
+		return nil, fmt.Errorf("%s: %w: it lacks offset %d", f.Name(id), tierformat.ErrDamaged, offset)
+	}
+	return f, err
+}
