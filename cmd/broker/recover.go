@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"millrace/diskio"
 	"millrace/meta"
 	"millrace/meta/cluster"
 	"millrace/node/datadir"
@@ -22,16 +21,11 @@ func Recover(ctx context.Context, dir string, apply bool, report func(*meta.Surv
 	if _, err := os.Stat(filepath.Join(dir, datadir.LockName)); err != nil {
 		return fmt.Errorf("%s is not a broker's data directory: %w", dir, err)
 	}
-	fsys, err := diskio.Open(dir, diskio.Options{})
+	unlock, err := lockOffline(dir)
 	if err != nil {
 		return err
 	}
-	defer fsys.Close()
-	lock, err := lockForRepair(dir, fsys)
-	if err != nil {
-		return err
-	}
-	defer lock.Close()
+	defer unlock()
 	o := meta.Options{Dir: filepath.Join(dir, datadir.StateName), Machines: newMachines(), Member: membership.IsMember(dir)}
 	survivor, err := meta.ReadSurvivor(ctx, o)
 	if err != nil {

@@ -61,6 +61,23 @@ func lockForRepair(dir string, fsys diskio.FS) (io.Closer, error) {
 	return lock, nil
 }
 
+// lockOffline keeps brokers out of a data directory until unlock is called.
+func lockOffline(dir string) (unlock func(), err error) {
+	fsys, err := diskio.Open(dir, diskio.Options{})
+	if err != nil {
+		return nil, err
+	}
+	lock, err := lockForRepair(dir, fsys)
+	if err != nil {
+		fsys.Close()
+		return nil, err
+	}
+	return func() {
+		lock.Close()
+		fsys.Close()
+	}, nil
+}
+
 // newMachines returns every machine of the cluster state, empty.
 func newMachines() map[uint8]meta.Machine {
 	return map[uint8]meta.Machine{clusterMachine: cluster.NewMachine(), groupMachine: group.NewStore()}

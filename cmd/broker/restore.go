@@ -13,7 +13,6 @@ import (
 	"sync"
 	"time"
 
-	"millrace/diskio"
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
 	"millrace/kafka/group"
@@ -247,16 +246,11 @@ func (r *Restoration) Apply(ctx context.Context) (err error) {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
-	fsys, err := diskio.Open(dir, diskio.Options{})
+	unlock, err := lockOffline(dir)
 	if err != nil {
 		return err
 	}
-	defer fsys.Close()
-	lock, err := lockForRepair(dir, fsys)
-	if err != nil {
-		return err
-	}
-	defer lock.Close()
+	defer unlock()
 	if err := checkUnused(dir); err != nil {
 		return err
 	}
