@@ -101,7 +101,7 @@ func BenchmarkRecovery(b *testing.B) {
 	for range 5000 {
 		s.append(sh, batch)
 	}
-	size := sh.Size()
+	size := sh.Reader().Size()
 	s.Close()
 	b.SetBytes(size)
 	b.ResetTimer()

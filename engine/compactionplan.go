@@ -94,7 +94,7 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 func (p *compactionPlan) stands(job *compact.Job) bool {
 	p.shard.maintain.Lock()
 	defer p.shard.maintain.Unlock()
-	return p.replaced == len(p.segments) || p.shard.holds(p.segments[p.replaced:], job.Segments[p.replaced:])
+	return p.replaced == len(p.segments) || p.current(p.segments[p.replaced:], job.Segments[p.replaced:])
 }
 
 // lastAppendsStep is how many producers are looked at in one go: appends wait meanwhile.

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"fmt"
-	"slices"
 
 	"millrace/engine/compact"
 	"millrace/engine/ondisk"
@@ -17,7 +16,7 @@ func (c *compactionScheduler) replace(p *compactionPlan, job *compact.Job, done 
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
 	// After a truncation, the records that superseded the removed ones may be gone.
-	if sh.cleaned.cuts.Load() != p.cuts || !sh.holds(old, job.Segments[done.First:]) {
+	if sh.cleaned.cuts.Load() != p.cuts || !p.current(old, job.Segments[done.First:]) {
 		return errCleanStopped
 	}
 	if err := store.fs.Rename(done.Path+job.Unfinished, done.Path); err != nil {
@@ -43,23 +42,10 @@ func (c *compactionScheduler) replace(p *compactionPlan, job *compact.Job, done 
 	return nil
 }
 
-// holds tells whether segments are part of the log, and below its active one, as a job has them: a truncation changes their
-// ends. The caller holds maintain.
-func (sh *Shard) holds(segments []*segment, as []compact.Segment) bool {
-	if sh.deleted.Load() || sh.store.Failed() != nil {
-		return false
-	}
-	list := sh.list.Load().segments
-	at := slices.Index(list, segments[0])
-	if at < 0 || len(list)-at <= len(segments) {
-		return false // retention took some, or one is active
-	}
-	for i, s := range segments {
-		if list[at+i] != s || s.next.Load() != as[i].Meta.End {
-			return false
-		}
-	}
-	return true
+// current tells whether segments are still part of the log as a job has them. The caller holds maintain.
+func (p *compactionPlan) current(segments []*segment, as []compact.Segment) bool {
+	sh := p.shard
+	return !sh.deleted.Load() && sh.store.Failed() == nil && sh.list.Load().holds(segments, as)
 }
 
 // commitReplaced records, durably, that a segment stands for others, and publishes it.

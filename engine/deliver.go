@@ -164,7 +164,7 @@ func (sh *Shard) publishParts(d *deliverer, c *chunk) (advanced bool) {
 	for i := range c.parts {
 		p := &c.parts[i]
 		s := p.segment
-		sh.enlist(s)
+		sh.list.enlist(s, sh.store.fileReaper)
 		logEnd = c.nextAfter(p)
 		s.published.Store(p.end)
 		s.next.Store(logEnd)
@@ -175,20 +175,6 @@ func (sh *Shard) publishParts(d *deliverer, c *chunk) (advanced bool) {
 	sh.holdLocked(d, c)
 	sh.finishLocked(c)
 	return advanced
-}
-
-// enlist puts a new segment at the end of the log; the one before is sealed by that.
-func (sh *Shard) enlist(s *segment) {
-	last := sh.list.Load().active()
-	if last == s {
-		return
-	}
-	s.previous = nil // or the chain would keep every segment
-	sh.list.add(s)
-	if last != nil {
-		last.sealed.Store(true)
-		sh.store.fileReaper.sealed(last)
-	}
 }
 
 // fail undoes and fails c.entries[from:] and all appends gathered since, whose offsets depended on them.

@@ -42,7 +42,7 @@ func TestEvidenceHoldsUntilRegistration(t *testing.T) {
 	}
 	f("clean stop and reboot", Intact, func(r *testReplica) { r.must(r.s.Close()); r.crash(powerCut) })
 	f("kill", Intact, func(r *testReplica) { r.crash(killed) })
-	f("kill in a write", Intact, func(r *testReplica) { r.crash(killed); r.overwrite(r.Size()) })
+	f("kill in a write", Intact, func(r *testReplica) { r.crash(killed); r.overwrite(r.Reader().Size()) })
 	f("power cut", Synced, func(r *testReplica) { r.crash(powerCut) })
 	f("power cut in a write", Synced, func(r *testReplica) { r.crash(killed); r.overwrite(260); r.boots++ })
 	f("wiped", Lost, func(r *testReplica) { r.crash(killed); r.disk = disktest.New(1) })

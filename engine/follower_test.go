@@ -153,8 +153,8 @@ func TestFollowerDeletesOnlyBelowTheLeadersLogStart(t *testing.T) {
 	if r.must(r.retain(math.MaxInt64/2, true)); r.State().LogStart != 0 {
 		t.Fatal("a follower applied retention")
 	}
-	if r.must(r.FollowLogStart(9)); r.State().LogStart != 2 || r.Size() != 128 {
-		t.Fatalf("%+v, %d bytes", r.State(), r.Size())
+	if r.must(r.FollowLogStart(9)); r.State().LogStart != 2 || r.Reader().Size() != 128 {
+		t.Fatalf("%+v, %d bytes", r.State(), r.Reader().Size())
 	}
 }
 

@@ -49,8 +49,8 @@ func (s *Store) forgetSyncFailed() {
 }
 
 // writeAgain writes the bytes of a segment in their place, so that the next sync has them to write.
-func (sh *Shard) writeAgain(s *segment, from, to int64) error {
-	h, err := sh.store.handles.openSegment(s)
+func (c *handleCache) writeAgain(s *segment, from, to int64) error {
+	h, err := c.openSegment(s)
 	if err != nil {
 		return err
 	}

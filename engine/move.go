@@ -76,7 +76,7 @@ func (m *shardMove) run() error {
 	if err != nil {
 		return err
 	}
-	if size := m.from.Size(); free-size < m.to.opts.ReserveBytes {
+	if size := m.from.Reader().Size(); free-size < m.to.opts.ReserveBytes {
 		return fmt.Errorf("%w: %d bytes free, %d to be copied", ErrStorage, free, size)
 	}
 	if err := errors.Join(m.to.fs.RemoveAll(m.dir), m.to.fs.MkdirAll(m.dir), m.to.markUnclean(), m.from.store.markUnclean()); err != nil {

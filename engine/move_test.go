@@ -106,7 +106,7 @@ func TestMove(t *testing.T) {
 	if err := sh.Move(t.Context(), p.b.Store, nil, &progress); err != nil {
 		t.Fatal(err)
 	}
-	if progress.Next.Load() != 8 || progress.Bytes.Load() < sh.Size() || !sh.Gone() {
+	if progress.Next.Load() != 8 || progress.Bytes.Load() < sh.Reader().Size() || !sh.Gone() {
 		t.Errorf("progress %d bytes, next %d, gone %v", progress.Bytes.Load(), progress.Next.Load(), sh.Gone())
 	}
 	if err := sh.Submit(appendOf(batchOf(1, 10, 1)), batchOf(1, 10, 1)); !errors.Is(err, ErrShardDeleted) {

@@ -68,7 +68,7 @@ func TestPaddingIsNotTakenForDamage(t *testing.T) {
 		r.must(errors.Join(r.s.append(r.Shard, b).Err, inspectDamage(r.disk)))
 	})
 	f("damage before the padding", Lost, 1, func(r *testReplica) {
-		if r.overwrite(r.Size() - 10); inspectDamage(r.disk) == nil {
+		if r.overwrite(r.Reader().Size() - 10); inspectDamage(r.disk) == nil {
 			r.t.Error("inspect finds nothing")
 		}
 	})
@@ -78,7 +78,7 @@ func TestCleanStartTrustsPaddingButNotJunk(t *testing.T) {
 	for _, junk := range []bool{false, true} {
 		r := paddedReplica(t, 1)
 		if r.must(r.s.Close()); junk {
-			r.overwrite(r.Size() + 9000)
+			r.overwrite(r.Reader().Size() + 9000)
 		}
 		r.open()
 		if scanned := r.list.Load().segments[0].inherited.Load(); scanned != junk {

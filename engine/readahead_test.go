@@ -40,7 +40,7 @@ func TestOnlyAFastColdReaderStartsReadAhead(t *testing.T) {
 		t.Error("a single read started read-ahead")
 	}
 	h.ahead.crossed = time.Now().Add(time.Hour) // however slow the host is
-	if read(35, 1<<20); cold.end.Load() != sh.Size() {
-		t.Errorf("read ahead to position %d of %d", cold.end.Load(), sh.Size())
+	if read(35, 1<<20); cold.end.Load() != sh.Reader().Size() {
+		t.Errorf("read ahead to position %d of %d", cold.end.Load(), sh.Reader().Size())
 	}
 }

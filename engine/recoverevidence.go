@@ -58,7 +58,7 @@ func (r *shardRecovery) clearTraces() {
 	if sh.active == nil {
 		store.witness.unmark(sh.id)
 	} else if sh.active.mustRoll && sh.roll(sh.next, store.nowMillis()) == nil {
-		sh.enlist(sh.active)
+		sh.list.enlist(sh.active, sh.store.fileReaper)
 		sh.noteChanged(0)
 	}
 }

@@ -512,7 +512,7 @@ func (r *shardRecovery) trusted(first int, position int64) bool {
 	if size := r.sizes[s.number]; !ondisk.MayBePadding(position, size) {
 		return size == position
 	}
-	junk, err := r.shard.junkBehind(s, position)
+	junk, err := r.shard.store.handles.junkBehind(s, position)
 	return err == nil && !junk
 }
 
@@ -549,7 +549,7 @@ func (r *shardRecovery) scanOne(s *segment, position, next, limit int64) (*appen
 		if position == ondisk.SegmentHeaderSize {
 			position = 0 // the header is as new
 		}
-		if err := sh.writeAgain(s, position, scan.position); err != nil {
+		if err := sh.store.handles.writeAgain(s, position, scan.position); err != nil {
 			return nil, err
 		}
 	}
@@ -568,7 +568,7 @@ func (r *shardRecovery) endAt(s *segment, scan *appendScan) error {
 	if scan.bad == nil {
 		return nil
 	}
-	junk, err := r.shard.junkBehind(s, scan.position)
+	junk, err := r.shard.store.handles.junkBehind(s, scan.position)
 	if err != nil {
 		return err
 	}

@@ -64,7 +64,7 @@ func (sh *Shard) retain(now int64, byAge bool) error {
 	sh.maintain.Lock()
 	defer sh.maintain.Unlock()
 	list, start = sh.list.Load(), sh.logStart.Load() // a reset may have lowered it
-	size := sh.Size()
+	size := sh.Reader().Size()
 	n := 0
 	for _, s := range list.segments[:max(len(list.segments)-1, 0)] {
 		bytes := s.published.Load()

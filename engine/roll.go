@@ -23,15 +23,15 @@ func (sh *Shard) rollDue(bytes, now int64) bool {
 		return false
 	}
 	config := sh.config.Load()
-	return s.tail+bytes > config.SegmentBytes || sh.tooOld(s, config, now)
+	return s.tail+bytes > config.SegmentBytes || s.tooOld(sh.identity, config, now)
 }
 
 // tooOld tells whether a segment has passed its age, or holds back for too long what is to be compacted. The
 // jitter spreads segments made together; it is taken from the identity of shard and segment, so that it stays.
-func (sh *Shard) tooOld(s *segment, config *ShardConfig, now int64) bool {
+func (s *segment) tooOld(identity uint32, config *ShardConfig, now int64) bool {
 	age := config.SegmentAge
 	if config.SegmentJitter > 0 {
-		draw, _ := bits.Mul64(mix(uint64(sh.identity)<<32^s.number), uint64(config.SegmentJitter))
+		draw, _ := bits.Mul64(mix(uint64(identity)<<32^s.number), uint64(config.SegmentJitter))
 		age -= min(age, time.Duration(draw))
 	}
 	if config.CleanupCompact {
@@ -158,7 +158,7 @@ func (sh *Shard) rollIdle(now int64) {
 	// While a chunk of the old segment waits for its sync the new one may not enter the log; retention asks
 	// again.
 	if sh.syncing == 0 {
-		sh.enlist(sh.active)
+		sh.list.enlist(sh.active, sh.store.fileReaper)
 	}
 	sh.mu.Unlock()
 }

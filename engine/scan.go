@@ -162,8 +162,8 @@ func (sh *Shard) scanSegment(ctx context.Context, s *segment, from, next, limit 
 }
 
 // junkBehind tells whether the file holds anything but zeros behind a position.
-func (sh *Shard) junkBehind(s *segment, position int64) (bool, error) {
-	h, err := sh.store.handles.openSegment(s)
+func (c *handleCache) junkBehind(s *segment, position int64) (bool, error) {
+	h, err := c.openSegment(s)
 	if err != nil {
 		return false, err
 	}

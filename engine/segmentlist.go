@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"millrace/engine/compact"
 	"millrace/engine/ondisk"
 )
 
@@ -23,6 +24,20 @@ func (set *segmentSet) reset(parts ...[]*segment) {
 
 // add puts a segment at the end.
 func (set *segmentSet) add(s *segment) { set.reset(set.Load().segments, []*segment{s}) }
+
+// enlist is add unless s is the last already. It seals the segment before s.
+func (set *segmentSet) enlist(s *segment, reaper *fileReaper) {
+	last := set.Load().active()
+	if last == s {
+		return
+	}
+	s.previous = nil // or the chain would keep every segment
+	set.add(s)
+	if last != nil {
+		last.sealed.Store(true)
+		reaper.sealed(last)
+	}
+}
 
 // dropFirst takes the n oldest segments out.
 func (set *segmentSet) dropFirst(n int) { set.reset(set.Load().segments[n:]) }
@@ -71,6 +86,20 @@ func (l *segmentList) active() *segment {
 	return l.segments[len(l.segments)-1]
 }
 
+// holds tells whether segments are in the list, below its active one, and end as a job has them: a truncation changes their ends.
+func (l *segmentList) holds(segments []*segment, as []compact.Segment) bool {
+	at := slices.Index(l.segments, segments[0])
+	if at < 0 || len(l.segments)-at <= len(segments) {
+		return false // retention took some, or one is active
+	}
+	for i, s := range segments {
+		if l.segments[at+i] != s || s.next.Load() != as[i].Meta.End {
+			return false
+		}
+	}
+	return true
+}
+
 // size returns the published bytes.
 func (l *segmentList) size() (bytes int64) {
 	for _, s := range l.segments {
@@ -108,6 +137,9 @@ func (r *Reader) Segments() (all []SegmentInfo) {
 	}
 	return all
 }
+
+// Size returns the bytes of the log's segments, as far as they are published. It does not block.
+func (r *Reader) Size() int64 { return r.list.Load().size() }
 
 // BytesFrom returns the size of the appends from the one that holds offset. Unlike Behind it is exact.
 func (r *Reader) BytesFrom(offset int64) (bytes int64, err error) {

@@ -150,9 +150,6 @@ func (sh *Shard) EpochAt(offset int64) int32 {
 	return sh.epochsLocked().at(offset)
 }
 
-// Size returns the bytes of the log's segments, as far as they are published.
-func (sh *Shard) Size() int64 { return sh.list.Load().size() }
-
 // Reader returns the reading side of the shard.
 func (sh *Shard) Reader() *Reader { return &sh.reader }
 

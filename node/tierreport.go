@@ -56,7 +56,7 @@ func (n *Node) TierReport(id model.ShardID) *TierReport {
 	}
 	remote, upload := image.Tier(id), n.Tier.Status(id)
 	return &TierReport{shard.State().LogStart, remote.End,
-		TierFigures{shard.Size(), remote.Bytes, remote.ObjectBytes, upload.PendingBytes, secondsSince(upload.PendingSince),
+		TierFigures{shard.Reader().Size(), remote.Bytes, remote.ObjectBytes, upload.PendingBytes, secondsSince(upload.PendingSince),
 			oneIf(upload.Held), oneIf(upload.Disabled), errorText(upload.Err)}}
 }
 
@@ -75,7 +75,7 @@ func (n *Node) StoreReport() *StoreReport {
 		}
 		for i, p := range t.Partitions {
 			if shard := n.Replica(t.ID, int32(i)); shard != nil && p.Leader == n.ID {
-				r.LocalBytes += shard.Size()
+				r.LocalBytes += shard.Reader().Size()
 			}
 		}
 	}

@@ -67,7 +67,7 @@ func (v *view) ownReplicas(r partitionRange) map[int32]replicaFigures {
 		id := model.ShardID{Topic: r.Topic, Partition: r.From + i}
 		if shard := v.Dirs.Shard(id); shard != nil {
 			s := v.Log(shard).State()
-			own[id.Partition] = replicaFigures{s.LogStart, s.HighWatermark, s.LastStable, s.LogEnd, shard.Size(), s.Quarantined, followerLags(v.Node, id), v.TierReport(id)}
+			own[id.Partition] = replicaFigures{s.LogStart, s.HighWatermark, s.LastStable, s.LogEnd, shard.Reader().Size(), s.Quarantined, followerLags(v.Node, id), v.TierReport(id)}
 		}
 	}
 	return own
@@ -129,7 +129,7 @@ func (v *view) ownSum(t *cluster.Topic, selected func(leader int32) bool) (sum t
 		}
 		if shard := v.Replica(t.ID, int32(i)); shard != nil {
 			s := v.Log(shard).State()
-			sum.add(topicSum{1, shard.Size(), s.HighWatermark - s.LogStart, s.HighWatermark})
+			sum.add(topicSum{1, shard.Reader().Size(), s.HighWatermark - s.LogStart, s.HighWatermark})
 		}
 	}
 	return sum

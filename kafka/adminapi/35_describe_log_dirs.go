@@ -73,7 +73,7 @@ func (d *logDirs) add(t *cluster.Topic, partition int32) {
 	if sh == nil {
 		return
 	}
-	d.put(sh.Store(), t, kmsg.DescribeLogDirsResponseDirTopicPartition{Partition: partition, Size: sh.Size()})
+	d.put(sh.Store(), t, kmsg.DescribeLogDirsResponseDirTopicPartition{Partition: partition, Size: sh.Reader().Size()})
 	if to, progress := d.service.node.Dirs.Moving(sh.ID()); to != nil {
 		lag := max(sh.State().LogEnd-progress.Next.Load(), 0)
 		d.put(to, t, kmsg.DescribeLogDirsResponseDirTopicPartition{Partition: partition, Size: progress.Bytes.Load(), OffsetLag: lag, IsFuture: true})

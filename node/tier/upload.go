@@ -68,7 +68,7 @@ func (l lead) stale() bool {
 		return false
 	}
 	epoch := l.shard.EpochAt(t.End - 1)
-	return t.Bytes > max(2*l.shard.Size(), renewBytesMin) || epoch >= 0 && epoch < t.LastEpoch
+	return t.Bytes > max(2*l.shard.Reader().Size(), renewBytesMin) || epoch >= 0 && epoch < t.LastEpoch
 }
 
 // uploadDueLocked also keeps track of the epoch, and of how long records have waited.
