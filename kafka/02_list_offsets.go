@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -89,7 +90,7 @@ func (s *Server) listOffsets(r *call.Request) kmsg.Response {
 		return resp
 	}
 	s.searching.Go(func() { // not on a worker, which requests for local records need
-		s.searchAll(r.Ctx, searches)
+		s.searchAll(r.Ctx, req, searches)
 		r.Reply(resp)
 	})
 	return call.Pending{}
@@ -98,8 +99,12 @@ func (s *Server) listOffsets(r *call.Request) kmsg.Response {
 // searchesAtOnce bounds the partitions of one request that are searched in parallel.
 const searchesAtOnce = 8
 
-func (s *Server) searchAll(ctx context.Context, searches []func(context.Context)) {
-	ctx, cancel := context.WithTimeout(ctx, s.node.Settings().Tiering().ListOffsetsTimeout)
+func (s *Server) searchAll(ctx context.Context, req *kmsg.ListOffsetsRequest, searches []func(context.Context)) {
+	timeout := s.node.Settings().Tiering().ListOffsetsTimeout
+	if req.Version >= 10 && req.TimeoutMillis > 0 {
+		timeout = min(timeout, time.Duration(req.TimeoutMillis)*time.Millisecond)
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var workers sync.WaitGroup
 	for some := range slices.Chunk(searches, (len(searches)+searchesAtOnce-1)/searchesAtOnce) {
