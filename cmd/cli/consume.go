@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strconv"
@@ -256,7 +257,7 @@ func (a *App) noteHoldUps(ctx context.Context, adm *session, topic string, f *co
 
 func (a *App) newConsumption(topic string, client *kgo.Client, f *consumeFlags, starts, ends map[int32]int64) *consumption {
 	c := &consumption{topic: topic, topicID: f.topicID, idChecked: time.Now(), client: client, ends: ends, follow: f.follow, committed: f.committed, left: f.count,
-		patience: newPatience(topic, f.client.timeout, starts, f.client.session(client).storeHint), out: bufio.NewWriterSize(a.Out, 1<<16)}
+		patience: newPatience(topic, f.client.timeout, starts, f.client.session(client).storeHint), out: bufio.NewWriterSize(a.Out, 1<<16), warnings: a.Err}
 	c.decoder = &recordDecoder{registry: f.registry.client, warnings: a.Err, warned: map[int32]bool{}}
 	c.write = c.writeLine(f.keySeparator, a.OutTerminal)
 	if f.format == "json" {
@@ -350,7 +351,7 @@ type consumption struct {
 	idChecked time.Time
 	client    *kgo.Client
 	member    *membership     // nil: without a group
-	ends      map[int32]int64 // partitions that are not read to their end yet
+	ends      map[int32]int64 // partitions that are not read to their end yet; with follow, the last known ends
 	follow    bool
 	committed bool  // the isolation level is read_committed
 	left      int64 // records still wanted; 0 at the start: all
@@ -359,6 +360,9 @@ type consumption struct {
 	write     func(context.Context, *kgo.Record) error
 	decoder   *recordDecoder
 	progress  *progress
+
+	warnings io.Writer
+	warned   bool // of a stall that still lasts
 }
 
 func (c *consumption) run(ctx context.Context) error {
@@ -371,7 +375,7 @@ func (c *consumption) run(ctx context.Context) error {
 		began := time.Now()
 		fetches := c.client.PollFetches(poll)
 		cancel()
-		c.patience.waited += time.Since(began)
+		c.patience.wait(time.Since(began))
 		if ctx.Err() != nil {
 			return c.interrupted()
 		}
@@ -408,7 +412,30 @@ func (c *consumption) run(ctx context.Context) error {
 		if err := c.checkTopicID(ctx, fetches); err != nil {
 			return err
 		}
+		if c.follow {
+			c.watch(fetches)
+		}
 	}
+}
+
+// watch tells a follower of an object store that fails it.
+func (c *consumption) watch(fetches kgo.Fetches) {
+	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
+		if len(p.Records) > 0 {
+			c.ends[p.Partition] = max(c.ends[p.Partition], p.HighWatermark)
+		}
+	})
+	if c.patience.roundOver() {
+		c.warnOfStall(c.patience.stalled(c.ends))
+	}
+}
+
+// warnOfStall tells of a stall once, since following outlasts it. nil says that there is none.
+func (c *consumption) warnOfStall(stall error) {
+	if stall != nil && !c.warned {
+		printError(c.warnings, fmt.Errorf("%w; still waiting", stall))
+	}
+	c.warned = stall != nil
 }
 
 func (c *consumption) interrupted() error {

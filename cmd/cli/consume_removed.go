@@ -15,7 +15,7 @@ func (c *consumption) passRemoved(parent context.Context) {
 	ctx, cancel := context.WithTimeout(parent, max(c.patience.timeout-c.patience.waited, pollInterval))
 	defer cancel()
 	began := time.Now()
-	defer func() { c.patience.waited += time.Since(began) }()
+	defer func() { c.patience.wait(time.Since(began)) }()
 	topics, err := kadm.NewClient(c.client).ListTopics(ctx, c.topic)
 	if err != nil {
 		return // the next poll has it too

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -135,8 +136,10 @@ func (s *sharing) explain(err error) error {
 func (s *sharing) run(ctx context.Context) error {
 	for looked, lettersOpen := time.Now(), false; ; {
 		poll, cancel := context.WithTimeout(ctx, pollInterval)
+		began := time.Now()
 		fetches := s.client.PollRecords(poll, int(min(s.left, shareBatchMax)))
 		cancel()
+		s.patience.wait(time.Since(began))
 		records := fetches.Records()
 		if err := s.deliver(context.WithoutCancel(ctx), records); err != nil {
 			return err
@@ -157,6 +160,13 @@ func (s *sharing) run(ctx context.Context) error {
 		if err := s.checkTopicID(ctx, fetches); err != nil {
 			return err
 		}
+		if s.patience.roundOver() {
+			if stall := s.stalled(ctx); s.follow {
+				s.warnOfStall(stall)
+			} else if stall != nil {
+				return stall
+			}
+		}
 		if time.Since(looked) < pollInterval {
 			continue
 		}
@@ -169,6 +179,30 @@ func (s *sharing) run(ctx context.Context) error {
 		}
 		looked = time.Now()
 	}
+}
+
+// stalled returns an error if the object store fails a partition whose unfinished records nobody holds, or if a leader cannot load
+// a share-partition. Without --follow, drained reports the latter.
+func (s *sharing) stalled(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	rows, _ := s.adm.queues(ctx, s.flags.id) // reading reports what fails
+	ends, unloaded := map[int32]int64{}, error(nil)
+	for _, r := range rows {
+		switch {
+		case r.Topic != s.topic || r.Queue == nil:
+		case r.fault != nil && s.follow:
+			unloaded = s.explain(r.problem())
+		case r.Current != nil && r.Lag != nil && r.Queue.Locked == 0:
+			s.patience.next[r.Partition], ends[r.Partition] = *r.Current, *r.Current+*r.Lag-r.Queue.DeadLetters
+		}
+	}
+	return cmp.Or(s.patience.stalled(ends), unloaded)
+}
+
+// problem is what the leader says of a row's fault.
+func (r *groupLagRow) problem() error {
+	return fmt.Errorf("%s:%d: %s", r.Topic, r.Partition, r.Queue.Problem)
 }
 
 // deliver prints records, and acknowledges them once they are out. Records that could not be printed are released.
@@ -216,7 +250,7 @@ func (s *sharing) finishPartitions(records []*kgo.Record) {
 	s.client.PauseFetchPartitions(map[string][]int32{s.topic: slices.Collect(maps.Keys(partitions))})
 }
 
-// mayComeAgain reports whether an acknowledgement failed only because the lock or the leader was lost, which a queue takes in its stride.
+// mayComeAgain reports whether an acknowledgement failed only because the lock or the leader was lost: the records are redelivered.
 func mayComeAgain(err error) bool {
 	var code *kerr.Error
 	return !errors.As(err, &code) || code.Retriable || code == kerr.InvalidRecordState
@@ -235,7 +269,7 @@ func (s *sharing) drained(ctx context.Context) (bool, error) {
 		}
 		if joined = true; r.fault != nil && unfinished {
 			if time.Since(s.answered) > s.timeout {
-				err = fmt.Errorf("%s:%d: %s", r.Topic, r.Partition, r.Queue.Problem)
+				err = r.problem()
 			}
 			return false, s.explain(err)
 		}

@@ -38,7 +38,7 @@ func (s *session) replicaOffsets(ctx context.Context, q offsetQuery, replicas []
 		listed[r] = kadm.ListedOffset{Offset: -1, LeaderEpoch: -1, Err: kerr.LeaderNotAvailable}
 		req := requests[r.broker]
 		if req == nil {
-			req = &kmsg.ListOffsetsRequest{ReplicaID: -1, TimeoutMillis: int32(s.timeout.Milliseconds())}
+			req = &kmsg.ListOffsetsRequest{ReplicaID: -1, TimeoutMillis: s.brokerTimeout()}
 			if q.anyReplica {
 				req.ReplicaID = -2
 			}
@@ -110,7 +110,16 @@ func (s *session) allOffsets(ctx context.Context, q offsetQuery, set kadm.Topics
 		err = listed[tp].Err
 		moving := errors.Is(err, kerr.LeaderNotAvailable) || errors.Is(err, kerr.NotLeaderForPartition) || errors.Is(err, kerr.OffsetNotAvailable)
 		if !moving || time.Since(began) > s.timeout/2 || pause(ctx, 100*time.Millisecond) != nil {
-			return nil, explain(tp.Topic, fmt.Errorf("partition %d: %w", tp.Partition, err))
+			return nil, s.explainOffset(ctx, q, tp, err)
 		}
 	}
+}
+
+func (s *session) explainOffset(ctx context.Context, q offsetQuery, tp topicPartition, err error) error {
+	if q.at >= 0 && ctx.Err() == nil { // a search by time may need any record
+		if hint, fails := s.storeHint(tp.Topic, tp.Partition, 0); fails {
+			return fmt.Errorf("topic %s partition %d cannot be searched by time: %s", tp.Topic, tp.Partition, hint)
+		}
+	}
+	return explain(tp.Topic, fmt.Errorf("partition %d: %w", tp.Partition, err))
 }

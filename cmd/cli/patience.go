@@ -22,12 +22,49 @@ type patience struct {
 	next    map[int32]int64
 	last    map[int32]error // since the partition got on
 	waited  time.Duration   // for the broker, since the last record came
-	// storeHint returns "" unless the records at an offset are known to be only in the object store.
-	storeHint func(topic string, partition int32, offset int64) string
+
+	storeHint storeHint
+	round     time.Duration   // waited since the last look for stalled partitions
+	atRound   map[int32]int64 // next as of that look
 }
 
-func newPatience(topic string, timeout time.Duration, starts map[int32]int64, storeHint func(string, int32, int64) string) *patience {
-	return &patience{topic: topic, timeout: timeout, next: maps.Clone(starts), last: map[int32]error{}, storeHint: storeHint}
+// storeHint returns "" unless the records at an offset are known to be only in the object store, and whether that fails.
+type storeHint func(topic string, partition int32, offset int64) (hint string, fails bool)
+
+func newPatience(topic string, timeout time.Duration, starts map[int32]int64, hint storeHint) *patience {
+	return &patience{topic: topic, timeout: timeout, next: maps.Clone(starts), last: map[int32]error{}, storeHint: hint, atRound: maps.Clone(starts)}
+}
+
+// wait counts time that was spent on the broker, rather than on printing.
+func (p *patience) wait(d time.Duration) { p.waited, p.round = p.waited+d, p.round+d }
+
+// roundOver reports whether it is time to call stalled.
+func (p *patience) roundOver() bool { return p.round >= p.timeout }
+
+// stalled is for consumers to whom silence is no fault. It returns an error if the object store fails a partition that is short of
+// its end and has not got on since the last call. It asks about one of those, a random one.
+func (p *patience) stalled(ends map[int32]int64) error {
+	before := p.atRound
+	p.round, p.atRound = 0, maps.Clone(p.next)
+	for partition, end := range ends {
+		if at, known := before[partition]; known && at == p.next[partition] && at < end {
+			if hint, fails := p.storeHint(p.topic, partition, at); fails {
+				return fmt.Errorf("%s: %s", p.place(partition), hint)
+			}
+			break
+		}
+	}
+	return nil
+}
+
+func (p *patience) place(partition int32) string {
+	return fmt.Sprintf("topic %s partition %d offset %d", p.topic, partition, p.next[partition])
+}
+
+// hint is that of the object store for a partition's next records, or else the given one.
+func (p *patience) hint(partition int32, otherwise string) string {
+	hint, _ := p.storeHint(p.topic, partition, p.next[partition])
+	return cmp.Or(hint, otherwise)
 }
 
 // advance notes that the records of a partition before next have come.
@@ -62,25 +99,22 @@ func (p *patience) over(missing map[int32]int64) error {
 			return p.explain(partition, err)
 		}
 	}
-	first := partitions[0]
-	hint := cmp.Or(p.storeHint(p.topic, first, p.next[first]),
-		"`millrace cluster status` shows whether it still runs and whether an object store fails; --timeout waits longer")
-	return fmt.Errorf("topic %s partition %d offset %d: the broker has given nothing for %v and no error; %s", p.topic, first, p.next[first], p.timeout, hint)
+	hint := p.hint(partitions[0], "`millrace cluster status` shows whether it still runs and whether an object store fails; --timeout waits longer")
+	return fmt.Errorf("%s: the broker has given nothing for %v and no error; %s", p.place(partitions[0]), p.timeout, hint)
 }
 
 func (p *patience) explain(partition int32, err error) error {
-	at := fmt.Sprintf("topic %s partition %d offset %d", p.topic, partition, p.next[partition])
 	inspect := fmt.Sprintf("`millrace inspect --data-dir DIR --topic %s --partition %d` on the broker's host shows what is damaged", p.topic, partition)
 	hint := ""
 	switch {
 	case errors.Is(err, kerr.CorruptMessage):
 		hint = "the stored records are damaged there; " + inspect + ", and --from an offset behind it reads on"
 	case errors.Is(err, kerr.KafkaStorageError):
-		hint = cmp.Or(p.storeHint(p.topic, partition, p.next[partition]), "the broker cannot read them; its log says why, and "+inspect)
+		hint = p.hint(partition, "the broker cannot read them; its log says why, and "+inspect)
 	case isRetriable(err):
 		hint = fmt.Sprintf("this has lasted for %v; --timeout waits longer", p.timeout)
 	default:
 		return explain(p.topic, fmt.Errorf("partition %d offset %d: %w", partition, p.next[partition], err))
 	}
-	return &hinted{text: fmt.Sprintf("%s: %s; %s", at, brief(err), hint), err: err}
+	return &hinted{text: fmt.Sprintf("%s: %s; %s", p.place(partition), brief(err), hint), err: err}
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -12,7 +13,7 @@ import (
 
 func TestPatience(t *testing.T) {
 	remote := map[int64]string{8: "only in the object store"}
-	p := newPatience("a", time.Second, map[int32]int64{0: 5, 1: 7}, func(_ string, _ int32, offset int64) string { return remote[offset] })
+	p := newPatience("a", time.Second, map[int32]int64{0: 5, 1: 7}, func(_ string, _ int32, offset int64) (string, bool) { return remote[offset], false })
 	if err := p.failed(0, kerr.KafkaStorageError); err != nil {
 		t.Errorf("gives up at once: %v", err)
 	}
@@ -46,6 +47,24 @@ func TestPatience(t *testing.T) {
 			t.Errorf("after %v: %v", last, err)
 		}
 	}
+}
+
+func TestOnlyAFailingStoreCountsAsAStall(t *testing.T) {
+	fails := true
+	p := newPatience("a", time.Second, map[int32]int64{0: 5, 1: 7}, func(string, int32, int64) (string, bool) { return "no store", fails })
+	f := func(want string, ends map[int32]int64) {
+		t.Helper()
+		if got := fmt.Sprint(p.stalled(ends)); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+	f("<nil>", map[int32]int64{0: 5, 1: 7})
+	p.advance(0, 6)
+	f("topic a partition 1 offset 7: no store", map[int32]int64{0: 9, 1: 9})
+	p.advance(1, 8)
+	f("<nil>", map[int32]int64{1: 9})
+	fails = false
+	f("<nil>", map[int32]int64{1: 9})
 }
 
 // TestConsumeDamaged holds that damage ends consuming with what came before it and the place.

@@ -31,11 +31,14 @@ func (f *clientFlags) session(client *kgo.Client) *session {
 	return s
 }
 
+// brokerTimeout is for the timeout field of a request. It is shorter than the client's, so the broker's own reason arrives first.
+func (s *session) brokerTimeout() int32 { return int32(s.timeout.Milliseconds() * 9 / 10) }
+
 // Request sends a request that any broker can answer. Unlike the client it needs no controller, and it stays with one
 // broker while that answers, so that successive views do not go back in time. It is not for concurrent use.
 func (s *session) Request(ctx context.Context, req kmsg.Request) (resp kmsg.Response, err error) {
 	if timed, ok := req.(kmsg.SetTimeoutRequest); ok {
-		timed.SetTimeout(int32(s.timeout.Milliseconds() * 9 / 10)) // the broker's own reason arrives first
+		timed.SetTimeout(s.brokerTimeout())
 	}
 	for _, broker := range slices.Concat(s.home, s.raw.SeedBrokers(), s.raw.DiscoveredBrokers()) {
 		bounded, cancel := context.WithTimeout(ctx, s.timeout)

@@ -53,24 +53,25 @@ func (s *session) addTierReports(ctx context.Context, topics []topicDescription)
 	}
 }
 
-// storeHint explains a read that does not get on, if the leader says that the offset is only in the object store.
-func (s *session) storeHint(topic string, partition int32, offset int64) string {
+// storeHint explains a read that does not get on, if the leader says that the offset is only in the object store, and reports
+// whether that fails.
+func (s *session) storeHint(topic string, partition int32, offset int64) (hint string, fails bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), min(s.timeout, storeHintTimeout))
 	defer cancel()
 	details, _ := s.ListTopics(ctx, topic)
 	p, known := details[topic].Partitions[partition]
 	if !known {
-		return ""
+		return "", false
 	}
 	asked := []topicDescription{{Topic: topic, Partitions: []partitionDescription{{Partition: partition, Leader: p.Leader}}}}
 	s.addTierReports(ctx, asked)
 	if r := asked[0].Partitions[0].Tier; r == nil || offset >= r.LocalStart {
-		return ""
+		return "", false
 	}
 	if r := s.storeReports(ctx, []int32{p.Leader})[p.Leader]; r != nil && r.Error != "" {
-		return fmt.Sprintf("these records are only in the object store, which fails: %s; `millrace cluster status` shows its state", r.Error)
+		return fmt.Sprintf("these records are only in the object store, which fails: %s; `millrace cluster status` shows its state", r.Error), true
 	}
-	return "these records are only in the object store; `millrace cluster status` shows its state, and --timeout waits longer"
+	return "these records are only in the object store; `millrace cluster status` shows its state, and --timeout waits longer", false
 }
 
 func tierSummary(f node.TierFigures) string {
