@@ -14,7 +14,7 @@ import (
 )
 
 // DescribeShareGroupOffsets (90), versions 0 and 1: v1 has the lag (KIP-1226). Any broker answers, by asking the partitions'
-// leaders. Start offset and lag are -1 for a partition that the group has not begun.
+// leaders. Start offset and lag are -1 for a partition that the group has not begun, as in Kafka; QueueStatusTag has them even then.
 
 type (
 	shareOffsetsTopic     = kmsg.DescribeShareGroupOffsetsResponseGroupTopic
@@ -61,8 +61,8 @@ func (s *Server) describeShareGroupOffsets(r *call.Request) kmsg.Response {
 	for i, status := range s.delivery.Describe(r.Ctx, refs) {
 		if p := asked[i]; status.Unknown {
 			p.ErrorCode, p.ErrorMessage = errcode.LeaderNotAvailable, &status.Problem
-		} else {
-			p.StartOffset, p.Lag, p.LeaderEpoch = status.Start, status.Lag, status.LeaderEpoch
+		} else if p.LeaderEpoch = status.LeaderEpoch; !status.Unfetched {
+			p.StartOffset, p.Lag = status.Start, status.Lag
 		}
 		if details {
 			setQueueStatus(asked[i], status)

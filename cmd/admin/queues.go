@@ -8,8 +8,7 @@ import (
 	"millrace/kafka/group"
 )
 
-// queueRow is a partition of a share group in /api/group. Start offset and lag are null until the group has begun to read it,
-// and while its leader does not answer.
+// queueRow is a partition of a share group in /api/group. Start offset and lag are null while its leader does not answer.
 type queueRow struct {
 	Topic       string `json:"topic"`
 	Partition   int32  `json:"partition"`

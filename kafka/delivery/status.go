@@ -28,9 +28,10 @@ type Status struct {
 	Unknown bool
 	Problem string // what an operator has to look into; empty: nothing
 
-	Start       int64 // the oldest unfinished offset if Lag is positive; -1 before the first fetch, as is Lag
+	Start       int64 // the oldest unfinished offset if Lag is positive; -1, as is Lag, if the group does not have the partition
 	Lag         int64
 	LeaderEpoch int32
+	Unfetched   bool // Start is where the first fetch would begin
 
 	Locked      int64
 	Retrying    int64 // released, and not acquired again yet
@@ -111,15 +112,12 @@ func (p *Partition) status() Status {
 	default:
 		return Status{Unknown: true, Problem: p.problem}
 	}
-	if !p.begun {
-		return Status{Start: -1, Lag: -1, LeaderEpoch: p.found.LeaderEpoch}
-	}
 	state, w := p.logState(), p.window
 	w.Trim(state.LogStart)
 	counts := w.Counts()
 	holder, deliveries := w.Oldest()
 	return Status{Problem: p.problem, Start: w.Start(), Lag: w.Lag(state.HighWatermark), LeaderEpoch: p.found.LeaderEpoch,
-		Locked: counts.Locked, Retrying: counts.Retrying, DeadLetters: counts.Archiving, Holder: holder, Deliveries: deliveries}
+		Locked: counts.Locked, Retrying: counts.Retrying, DeadLetters: counts.Archiving, Holder: holder, Deliveries: deliveries, Unfetched: !p.begun}
 }
 
 // Totals are the figures of all share-partitions and sessions of this node.

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	bt "millrace/cmd/broker/brokertest"
 )
 
@@ -18,12 +16,9 @@ func heldQueue(t *testing.T) (*bt.Broker, *bt.ShareMember) {
 	m.MustProduce(topic, 0, bt.BatchOf("done", "oldest", "next"))
 	bt.Want(t, "alter", m.AlterShareOffset("q", topic.Name, 0, 1), bt.ErrNone)
 	m.Join()
-	fetch := &kmsg.ShareFetchRequest{GroupID: &m.Group, MemberID: &m.ID, MaxWaitMillis: 500, MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: 10, BatchSize: 10,
-		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: topic.ID, Partitions: make([]kmsg.ShareFetchRequestTopicPartition, 1)}}}
-	bt.Eventually(t, "the member has records", func() bool {
-		resp := m.Request(fetch, 2).(*kmsg.ShareFetchResponse)
-		return len(resp.Topics) > 0 && len(resp.Topics[0].Partitions[0].AcquiredRecords) > 0
-	})
+	c := b.NewShareConsumer(t, m.Group, topic)
+	c.ID = m.ID
+	bt.Want(t, "held", c.Take(), "1-2#1")
 	return b, m
 }
 
@@ -43,6 +38,15 @@ func TestAdminShowsAndResetsQueues(t *testing.T) {
 	wantPost(t, b, "/api/group/reset", reset, 200, "")
 	awaitText(t, b, "/api/group?id=q", `"start_offset":0,"lag":3,"locked":0`)
 	wantPost(t, b, "/api/group/delete", `{"id":"q"}`, 200, "")
+}
+
+func TestQueueThatNobodyFetchesHasLag(t *testing.T) {
+	b := startWithPage(t, nil)
+	topic := b.CreateTopic(t, "jobs", 1, nil)
+	group, m := b.NewQueue(t, topic)
+	m.MustProduce(topic, 0, bt.Numbered(0, 3))
+	awaitMetrics(t, b, `group_lag{group="`+group+`",partition="0",topic="jobs"} 3`)
+	awaitText(t, b, "/api/group?id="+group, `"start_offset":0,"lag":3,`)
 }
 
 func TestPageLeadsToTheOldestUnfinishedRecord(t *testing.T) {
