@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"millrace/cmd/escape"
 )
@@ -118,6 +120,15 @@ func viewGroup(ctx context.Context, adm *session, name string) (groupView, error
 		v, err = viewStreamsGroup(ctx, adm, name)
 	}
 	return v, explainGroup(name, err)
+}
+
+// undescribed returns the error of a describe request, or GROUP_ID_NOT_FOUND if the broker has no groups of that kind.
+func (s *session) undescribed(ctx context.Context, key kmsg.Key, err error) error {
+	resp, failed := (&kmsg.ApiVersionsRequest{ClientSoftwareName: clientID, ClientSoftwareVersion: "1", NodeID: -1}).RequestWith(ctx, s)
+	if err == nil || failed == nil && !kversion.FromApiVersionsResponse(resp).HasKey(key.Int16()) {
+		return kerr.GroupIDNotFound
+	}
+	return err
 }
 
 // viewConsumerGroup asks for a group of the consumer protocol, and else for a classic one.

@@ -29,8 +29,8 @@ type queueDetails struct {
 func viewShareGroup(ctx context.Context, adm *session, name string) (groupView, error) {
 	described, err := adm.DescribeShareGroups(ctx, name)
 	g, ok := described[name]
-	if err != nil || !ok {
-		return groupView{}, kerr.GroupIDNotFound // the broker has no such groups
+	if !ok {
+		return groupView{}, adm.undescribed(ctx, kmsg.ShareGroupDescribe, err)
 	}
 	v := groupView{Group: escape.ID(name), Type: typeShare, State: g.GroupState, Assignor: g.Assignor, Epoch: &g.GroupEpoch,
 		Coordinator: g.Coordinator.NodeID, Members: []groupMember{}}
@@ -70,14 +70,16 @@ func queueRow(topic string, p *kmsg.DescribeShareGroupOffsetsResponseGroupTopicP
 		row.Queue = &queueDetails{Problem: cmp.Or(deref(p.ErrorMessage), brief(row.fault))}
 		return row
 	}
-	if p.StartOffset >= 0 {
-		row.Current = &p.StartOffset
-	}
-	if p.Lag >= 0 {
-		row.Lag = &p.Lag
-	}
+	start, lag := p.StartOffset, p.Lag
 	if s, ok := kafka.QueueStatus(p); ok {
+		start, lag = s.Start, s.Lag
 		row.MemberID, row.Queue = escape.ID(s.Holder), &queueDetails{s.Locked, s.Retrying, s.DeadLetters, s.Deliveries, s.Problem}
+	}
+	if start >= 0 {
+		row.Current = &start
+	}
+	if lag >= 0 {
+		row.Lag = &lag
 	}
 	return row
 }

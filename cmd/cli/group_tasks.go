@@ -30,7 +30,7 @@ func viewStreamsGroup(ctx context.Context, adm *session, name string) (groupView
 	req.UnknownTags.Set(groupapi.StreamsStatusTag, nil)
 	resp, err := req.RequestWith(ctx, adm.raw.Broker(int(coordinator.NodeID)))
 	if err != nil || len(resp.Groups) != 1 {
-		return groupView{}, kerr.GroupIDNotFound // the broker has no such groups
+		return groupView{}, adm.undescribed(ctx, kmsg.StreamsGroupDescribe, err)
 	}
 	g := &resp.Groups[0]
 	if err := kerr.ErrorForCode(g.ErrorCode); err != nil {

@@ -1,9 +1,15 @@
 package cli
 
 import (
+	"context"
+	"errors"
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	bt "millrace/cmd/broker/brokertest"
 )
@@ -17,7 +23,7 @@ func commandsAt(t *testing.T, address string) func(code int, wants, command stri
 		if !piped {
 			in, command = "", in
 		}
-		got, out, errOut := run(t, in, append(strings.Fields(command), "--broker", address)...)
+		got, out, errOut := run(t, in, append(strings.Fields(command), "--broker", address, "--timeout", bt.Patience.String())...)
 		if got != code || !strings.Contains(strings.Join(strings.Fields(out+errOut), " "), wants) {
 			t.Fatalf("%s: code %d, out %q, err %q; want %d and %q", command, got, out, errOut, code, wants)
 		}
@@ -31,14 +37,16 @@ func TestQueueFromTheCommandLine(t *testing.T) {
 	defer b.end(syscall.SIGTERM)
 	f := commandsAt(t, b.address)
 	f(0, "", "topic create jobs --partitions 1")
-	f(0, "", "a\nb\nc\nd\n|produce jobs")
+	f(0, "", "a\nb\n|produce jobs")
 	bt.Want(t, "a new group", f(0, "is new", "consume jobs --share late"), "")
 	f(0, "jobs 0 - 1 -", "group reset-offsets workers --share --topic jobs --to-offset 1 --execute")
 	f(0, "late Empty share share workers Empty share", "group list --type share")
 	bt.Want(t, "accepted", f(0, "", "consume jobs --share workers --count 1"), "b\n")
+	f(0, "", "c\n|produce jobs") // one by one, or the client might fetch the next record before it ends, which counts as a delivery
 	for range 2 {
 		bt.Want(t, "released", f(0, "", "consume jobs --share workers --count 1 --acknowledge release"), "c\n")
 	}
+	f(0, "", "d\n|produce jobs")
 	f(0, "workers jobs 0 2 4 2 0 1 0 2 - - - millrace: the oldest unfinished record of group workers in jobs:0 was delivered 2 times: "+
 		"millrace consume jobs --partition 0 --from 2 --count 1", "group describe workers")
 	f(0, "workers 1 share simple Empty", "group describe workers --state")
@@ -80,6 +88,32 @@ func TestQueueFromTheCommandLine(t *testing.T) {
 	f(0, "plain jobs 0 4 4 0 - - - - GROUP TOPIC PARTITION START", "group describe late plain")
 }
 
+func TestDescribeShowsTheBacklogBeforeTheFirstFetch(t *testing.T) {
+	b := serve(t, t.TempDir())
+	f := commandsAt(t, b.address)
+	f(0, "", "topic create jobs --partitions 1")
+	f(0, "", "a\nb\n|produce jobs")
+	f(0, "", "config set group q share.auto.offset.reset=earliest")
+	m := &bt.ShareMember{Conn: bt.Dial(t, b.address), Group: "q", ID: "m", Topics: []string{"jobs"}}
+	bt.Want(t, "what Kafka's tools are told", m.Join().ShareOffset("q", "jobs", 0), "start -1 lag -1")
+	f(0, "q jobs 0 0 2 2 0 0 0 -", "group describe q")
+}
+
+func TestFailedDescribeIsNotTakenForAMissingGroup(t *testing.T) {
+	b := serve(t, t.TempDir())
+	client, err := kgo.NewClient(kgo.SeedBrokers(b.address))
+	bt.Want(t, "client", err, nil)
+	defer client.Close()
+	adm, lost := (&clientFlags{timeout: bt.Patience}).session(client), errors.New("connection lost")
+	bt.Want(t, "an API that the broker has", adm.undescribed(t.Context(), kmsg.ShareGroupDescribe, lost), lost)
+	bt.Want(t, "one that it lacks", adm.undescribed(t.Context(), kmsg.ReadShareGroupState, lost), error(kerr.GroupIDNotFound))
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := viewShareGroup(ended, adm, "q"); err == nil || errors.Is(err, kerr.GroupIDNotFound) {
+		t.Errorf("after an interrupt: %v", err)
+	}
+}
+
 func TestConsumeShareRefuses(t *testing.T) {
 	f := commandsAt(t, "127.0.0.1:1") // it does not get that far
 	f(2, "give --share", "consume jobs --acknowledge reject")
@@ -92,7 +126,11 @@ func TestConsumeShareRefuses(t *testing.T) {
 }
 
 func TestGroupCommandsTakeStreamsGroups(t *testing.T) {
-	b := serve(t, t.TempDir(), "--set", "group.streams.initial.rebalance.delay.ms=0", "--set", "group.streams.assignment.interval.ms=0")
+	var args []string
+	for name, value := range bt.StreamsSettings() {
+		args = append(args, "--set", name+"="+value)
+	}
+	b := serve(t, t.TempDir(), args...)
 	defer b.end(syscall.SIGTERM)
 	f := commandsAt(t, b.address)
 	thread := bt.Dial(t, b.address).NewThread("count", "words")
