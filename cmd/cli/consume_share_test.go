@@ -19,7 +19,7 @@ type backgroundConsume struct {
 func startConsume(t *testing.T, address, args string) *backgroundConsume {
 	c := &backgroundConsume{t: t}
 	ctx, cancel := context.WithCancel(t.Context())
-	a := &App{Args: strings.Fields("consume " + args + " --broker " + address), Out: c, Err: c, Context: ctx}
+	a := &App{Args: strings.Fields("consume " + args + " --broker " + address + " --timeout " + bt.Patience.String()), Out: c, Err: c, Context: ctx}
 	var running sync.WaitGroup
 	running.Go(func() { a.Run() })
 	t.Cleanup(func() {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -192,10 +193,14 @@ func (c *ShareConsumer) AckAll(verdict string) string {
 	return c.Ack(acks.String())
 }
 
-// ShareOffset returns "start 2 lag 5" for a partition of a share group, or the error.
+// ShareOffset returns "start 2 lag 5" for a partition of a share group, or the error. It waits for a leader that is still loading it.
 func (c *Conn) ShareOffset(group, topic string, partition int32) string {
 	c.t.Helper()
-	g := c.Request(describeShareOffsetsRequest(group, topic, partition), 1).(*kmsg.DescribeShareGroupOffsetsResponse).Groups[0]
+	var g kmsg.DescribeShareGroupOffsetsResponseGroup
+	Eventually(c.t, "the leader describes the share-partition", func() bool {
+		g = c.Request(describeShareOffsetsRequest(group, topic, partition), 1).(*kmsg.DescribeShareGroupOffsetsResponse).Groups[0]
+		return g.ErrorCode != ErrNone || g.Topics[0].Partitions[0].ErrorCode != kerr.LeaderNotAvailable.Code
+	})
 	if g.ErrorCode != ErrNone {
 		return fmt.Sprint("error ", g.ErrorCode)
 	}

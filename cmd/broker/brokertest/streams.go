@@ -85,9 +85,10 @@ func (c *Conn) DescribeStreamsGroup(group string) kmsg.StreamsGroupDescribeRespo
 	return c.Request(req, 1).(*kmsg.StreamsGroupDescribeResponse).Groups[0]
 }
 
-// StreamsSettings let streams groups assign tasks at once, with one standby.
+// StreamsSettings let streams groups assign tasks at once, with one standby, and keep silent members for longer than a test runs.
 func StreamsSettings() map[string]string {
-	return map[string]string{"group.streams.initial.rebalance.delay.ms": "0", "group.streams.assignment.interval.ms": "0", "group.streams.num.standby.replicas": "1"}
+	return map[string]string{"group.streams.initial.rebalance.delay.ms": "0", "group.streams.assignment.interval.ms": "0", "group.streams.num.standby.replicas": "1",
+		"group.streams.session.timeout.ms": "3600000", "group.streams.max.session.timeout.ms": "3600000"}
 }
 
 func minimalStreams(key int16, topic Topic) kmsg.Request {

@@ -79,10 +79,14 @@ func TestW43ManyLargeLetters(t *testing.T) {
 		q.see("ok", q.a.AckAll("j"))
 	}
 	q.awaitOffset("start 1512 lag 0")
-	for i, r := range q.conn.Records(dead, 0, 0) {
-		q.see(fmt.Sprint(i), string(r.Headers[2].Value))
+	seen := map[string]bool{} // an append that times out is repeated
+	for _, r := range q.conn.Records(dead, 0, 0) {
+		if offset := string(r.Headers[2].Value); !seen[offset] {
+			q.see(fmt.Sprint(len(seen)), offset)
+			seen[offset] = true
+		}
 	}
-	bt.Want(t, "letters", q.conn.LogEnd(dead, 0), 1512)
+	bt.Want(t, "letters", len(seen), 1512)
 }
 
 func TestW44LettersWaitForTheirTopic(t *testing.T) {

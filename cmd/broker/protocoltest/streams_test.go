@@ -28,11 +28,7 @@ func TestR01R09StreamsVersionsAndConfigs(t *testing.T) {
 	bt.Want(t, "streams.version 1", slices.ContainsFunc(features, func(f kmsg.ApiVersionsResponseFinalizedFeature) bool {
 		return f.Name == "streams.version" && f.MaxVersionLevel == 1
 	}), true)
-	set := func(name, value string) int16 {
-		req := bt.AlterTopicRequest(topic.Name, bt.Change(name, 0, &value))
-		req.Resources[0].ResourceType = kmsg.ConfigResourceTypeGroupConfig
-		return c.Request(req, 1).(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode
-	}
+	set := func(name, value string) int16 { return c.SetGroupConfig(topic.Name, name, value) }
 	changelog := kmsg.TopicInfo{Topic: topic.Name + "-changelog"}
 	a, b := c.NewThread(topic.Name, topic.Name, changelog), c.NewThread(topic.Name, topic.Name, changelog)
 	bt.SettleThreads("1 active, 1 standby", a, b)
