@@ -273,15 +273,18 @@ func (o *postOffice) checkpoint() {
 
 // flush writes a last checkpoint before the node stops. done may run before flush returns.
 func (o *postOffice) flush(done func(status)) {
-	if len(o.open) == 0 || o.bucket < tableBuckets {
+	if len(o.open) == 0 {
 		done(statusOK)
 		return
 	}
+	adopted := o.coordinator.view.loaded && o.adoptAll()
 	for _, m := range o.open {
 		o.save(m)
 	}
-	o.next = nil
-	o.coordinator.write(internalKey+tailsKey, encodePositions(o.takeTails()), done)
+	if o.next = nil; adopted { // sessions that are not yet examined rest on the last checkpoint
+		o.tails = o.takeTails()
+	}
+	o.coordinator.write(internalKey+tailsKey, encodePositions(o.tails), done)
 }
 
 func (o *postOffice) takeTails() []position {

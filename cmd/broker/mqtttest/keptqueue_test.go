@@ -28,10 +28,13 @@ func (f *fixture) awaitCopies(count int) {
 	})
 }
 
-// emptyLog deletes all records of mqtt, once the coordinator has read them.
+// emptyLog deletes all records of mqtt, once the coordinator has read them. The mark that shows this stays, since sessions on
+// other loops may not have read it.
 func (f *fixture) emptyLog() {
+	k, topic := f.kafka("mqtt")
+	end := k.LogEnd(topic, 0)
 	f.client(v3).Publish(retained("mark", "x")).Subscribe("mark", 1).Expect("mark x*")
-	f.deleteRecords("mqtt", -1)
+	f.deleteRecords("mqtt", end)
 }
 
 func TestQ52OthersTrafficDoesNotPushOutAQueuedMessage(t *testing.T) {
@@ -46,6 +49,16 @@ func TestQ52OthersTrafficDoesNotPushOutAQueuedMessage(t *testing.T) {
 	f.nothingMore(f.connect(device, oldSession, "site/dev7/cmd open q1 0b:9 k=v"), "site/dev7/cmd")
 }
 
+func TestStopRightAfterTheStartKeepsAQueue(t *testing.T) {
+	f, device := own(t), persistent(v3, "device")
+	f.connect(device, newSession).Subscribe("cmd", 1).Disconnect()
+	f.client(v3).Publish(message("cmd", "x", 1))
+	f.awaitCopies(1)
+	f.emptyLog()
+	f.restart(f.broker.Stop)
+	f.connect(device, oldSession, "cmd x q1")
+}
+
 func TestSessionsShareACopyUntilAllHaveAcknowledgedIt(t *testing.T) {
 	f := own(t)
 	a, b, c := persistent(v3, "a"), persistent(v3, "b"), persistent(v3, "c")
@@ -55,6 +68,7 @@ func TestSessionsShareACopyUntilAllHaveAcknowledgedIt(t *testing.T) {
 	f.client(v3).Publish(message("cmd", "x", 2))
 	unacknowledged.Expect("cmd x q1")
 	unacknowledged.Disconnect()
+	awaitAdmin(t, f.broker, "/metrics", "offline_queued_bytes 378\n") // one copy with three holders
 	f.awaitCopies(1)
 	f.emptyLog()
 	f.restart(f.broker.Stop)
@@ -63,6 +77,8 @@ func TestSessionsShareACopyUntilAllHaveAcknowledgedIt(t *testing.T) {
 	first.Ack(packet.TypePuback, first.Expect("cmd x q1").ID).Disconnect()
 	f.connect(b, oldSession, "$kafka/mqtt/cmd x q2").Disconnect()
 	f.connect(c, oldSession, "cmd x q1 dup").Ack(packet.TypePuback, 1).Disconnect()
+	f.connect(a, oldSession) // an acknowledgement is stored after the close, but before the next CONNACK
+	f.connect(c, oldSession)
 	f.restart(f.broker.Kill)
 	f.connect(b, oldSession, "$kafka/mqtt/cmd x q2 dup").Disconnect()
 	f.awaitCopies(1)
@@ -79,8 +95,8 @@ func TestSessionEndsOnlyIfRetentionTakesWhatItsQueueHadNoRoomFor(t *testing.T) {
 			f.connect(early, newSession).Subscribe("many", 1).Disconnect()
 			f.connect(late, newSession).Subscribe("many", 1).Disconnect()
 			c := f.client(v3)
-			f.publishRange(c, "many", 0, 20)
 			f.publishRange(c, "few", 0, 3)
+			f.publishRange(c, "many", 0, 20)
 			f.expectRange(f.connect(early, oldSession), "many", 0, 20)
 			f.awaitCopies(5 + 3)
 			f.emptyLog()
