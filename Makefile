@@ -72,14 +72,14 @@ test-paho: build
 test-backends:
 	CGO_ENABLED=0 .ci/test-backends
 
-# These slow tests drive a broker process that is built without the detector, so it would watch only the test's own code.
-UNWATCHED := ^Test(Crashes|DevicePowerCuts|Soak|GroupsOfAThousand|ManyGroups|HostileMembers|HostileLoad|G25ChainedGroups|H08RegularExpressions|BombWideRequests|BombDecompression|LargeFrameCostsItsOwnSize)$$
+# These packages drive a broker in another process. The detector sees it only where that program is built with it.
+BLACKBOX := /cmd/broker/[a-z]+test$$
 # These cluster tests, and those of security and MQTT, run against a broker built with the detector and invariants.
 WATCHED := ^Test(Smoke|N19.*|Nemesis)$$
 # The detector otherwise sleeps for a second whenever a process exits.
 race: export GORACE = atexit_sleep_ms=0
 race:
-	CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m -race -skip '$(UNWATCHED)' $$($(GO) list ./... | grep -Ev '/(cluster|access|mqtt|mirror|tier|backup)test$$')
+	CGO_ENABLED=1 $(GO) test -vet=off -timeout 30m -race $$($(GO) list ./... | grep -Ev '$(BLACKBOX)')
 	CGO_ENABLED=1 $(GO) build -race -tags invariants -o bin/millrace-race ./cmd/millrace
 	rm -f bin/race.*
 	GORACE="$$GORACE log_path=$(CURDIR)/bin/race" MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race CGO_ENABLED=0 \
