@@ -144,6 +144,7 @@ var formatPhrases = map[string]map[string]string{
 		"machine 2 is its version u8 (%d)":  "commandVersion",
 		"machine 2: version u8 (%d)":        "snapshotVersion",
 		"| %d | streams group |":            "kindStreams",
+		"| %d | checkpoint of a share-":     "kindShareCheckpoint",
 		"| %d | classic group |":            "kindPutClassic",
 		"| %d | delete group |":             "kindDeleteGroup",
 		"| %d | committed offset |":         "kindPutOffset",
