@@ -27,11 +27,8 @@ const (
 	kindShare
 	kindPutShare
 	kindDeleteShares // of one topic
-)
-
-const (
-	kindStreams         byte = 13
-	kindShareCheckpoint byte = 14
+	kindStreams
+	kindShareCheckpoint
 )
 
 // ErrMalformed is for bytes that are no command or snapshot of this package.

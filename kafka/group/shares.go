@@ -35,6 +35,14 @@ func emptyShare(epoch int32) []step { return []step{share.GroupEpoch{Epoch: epoc
 func (c *Coordinator) share(id string) *shareGroup { return groupAs[*shareGroup](c, id) }
 
 func (c *Coordinator) loadShare(id string, steps []step) {
+	g := c.addShare(id, steps)
+	for _, e := range c.store.SharePartitions(id) {
+		g.noteEntry(c, e.Topic, e.Partition)
+	}
+}
+
+// addShare makes a group without entries.
+func (c *Coordinator) addShare(id string, steps []step) *shareGroup {
 	state := &share.State{}
 	replay(state, steps)
 	g := &shareGroup{Group: share.New(id, c.o.ShareConfig(id), c.o.Topics, state, c.rulesTime()), managed: newManaged(id, kindShare),
@@ -43,17 +51,14 @@ func (c *Coordinator) loadShare(id string, steps []step) {
 	for _, member := range state.MemberIDs() {
 		g.measure(c, member)
 	}
-	for _, e := range c.store.SharePartitions(id) {
-		g.noteEntry(c, e.Topic, e.Partition)
-	}
 	g.arm(c)
+	return g
 }
 
 // createShare makes a share group without members. That is a change of its own, so that a SharePartition is never stored without
-// its group, wherever a command ends.
+// its group, wherever a command ends. Entries that the store still has are those of a group whose deletion is in flight.
 func (c *Coordinator) createShare(id string) *shareGroup {
-	c.loadShare(id, emptyShare(1))
-	g := c.share(id)
+	g := c.addShare(id, emptyShare(1))
 	g.record(c, emptyShare(1), 1)
 	return g
 }

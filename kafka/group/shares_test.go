@@ -76,6 +76,15 @@ func TestW29LatestIsTheEndAtTheJoin(t *testing.T) {
 	s.wantStarts("-1@4 -1@5 -1@6 ")
 }
 
+func TestShareGroupThatIsJoinedDuringItsDeletionGetsItsPartitions(t *testing.T) {
+	s := newSharing(t)
+	s.beat("a", 0, nil)
+	s.beat("a", -1, nil)
+	s.c.DeleteGroup(s.now, "q", func(error) {}) // not yet applied when the next member comes
+	s.beat("b", 0, nil)
+	s.wantStarts("-1@3 -1@4 ")
+}
+
 func TestW05ShareMembersExpireAndTheGroupStays(t *testing.T) {
 	s := newSharing(t)
 	s.beat("silent", 0, nil)
