@@ -33,7 +33,7 @@ func (s *Server) describeShareGroupOffsets(r *call.Request) kmsg.Response {
 		if named.Again(in.GroupID) {
 			continue
 		}
-		if _, wanted := queueStatusField(&in.UnknownTags); wanted {
+		if _, wanted := call.Tagged(&in.UnknownTags, QueueStatusTag); wanted {
 			details = true
 		}
 		out := kmsg.DescribeShareGroupOffsetsResponseGroup{GroupID: in.GroupID}

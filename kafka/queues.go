@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/engine/model"
+	"millrace/kafka/call"
 	"millrace/kafka/delivery"
 )
 
@@ -45,15 +46,6 @@ func (s *Server) Queues(ctx context.Context, groups []string, most int) (list []
 // asks for details; in a partition of the response it holds a delivery.Status as JSON.
 const QueueStatusTag = 0x4D52
 
-func queueStatusField(tags *kmsg.Tags) (field []byte, found bool) {
-	tags.Each(func(tag uint32, value []byte) {
-		if tag == QueueStatusTag {
-			field, found = value, true
-		}
-	})
-	return field, found
-}
-
 func setQueueStatus(p *shareOffsetsPartition, status delivery.Status) {
 	field, _ := json.Marshal(status) // numbers and strings cannot fail
 	p.UnknownTags.Set(QueueStatusTag, field)
@@ -61,7 +53,7 @@ func setQueueStatus(p *shareOffsetsPartition, status delivery.Status) {
 
 // QueueStatus returns the details in a partition of a response, if it has any.
 func QueueStatus(p *kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition) (status delivery.Status, ok bool) {
-	field, ok := queueStatusField(&p.UnknownTags)
+	field, ok := call.Tagged(&p.UnknownTags, QueueStatusTag)
 	ok = ok && json.Unmarshal(field, &status) == nil
 	return status, ok
 }

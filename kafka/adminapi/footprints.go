@@ -8,6 +8,7 @@ import (
 
 	"millrace/engine/footprint"
 	"millrace/engine/model"
+	"millrace/kafka/call"
 	"millrace/meta/cluster"
 )
 
@@ -18,9 +19,7 @@ const FootprintTag = 0x4D52
 const footprintTimeMax = 2 * time.Second
 
 func (s *Service) addFootprints(image *cluster.Image, req *kmsg.DescribeLogDirsRequest, dirs []kmsg.DescribeLogDirsResponseDir) {
-	asked := false
-	req.UnknownTags.Each(func(tag uint32, _ []byte) { asked = asked || tag == FootprintTag })
-	if !asked {
+	if _, asked := call.Tagged(&req.UnknownTags, FootprintTag); !asked {
 		return
 	}
 	var shards []model.ShardID
@@ -42,10 +41,7 @@ func (s *Service) addFootprints(image *cluster.Image, req *kmsg.DescribeLogDirsR
 
 // Footprint returns the estimate in a partition of a response, or the zero value.
 func Footprint(p *kmsg.DescribeLogDirsResponseDirTopicPartition) (size footprint.Size) {
-	p.UnknownTags.Each(func(tag uint32, field []byte) {
-		if tag == FootprintTag {
-			_, _ = binary.Decode(field, binary.BigEndian, &size) // a short field leaves the zero value
-		}
-	})
+	field, _ := call.Tagged(&p.UnknownTags, FootprintTag)
+	_, _ = binary.Decode(field, binary.BigEndian, &size) // a short field leaves the zero value
 	return size
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/engine/model"
+	"millrace/kafka/call"
 	"millrace/meta/cluster"
 )
 
@@ -14,9 +15,7 @@ import (
 const TierTag = 0x4D54
 
 func (s *Service) addTierReports(image *cluster.Image, req *kmsg.DescribeLogDirsRequest, resp *kmsg.DescribeLogDirsResponse) {
-	asked := false
-	req.UnknownTags.Each(func(tag uint32, _ []byte) { asked = asked || tag == TierTag })
-	if !asked {
+	if _, asked := call.Tagged(&req.UnknownTags, TierTag); !asked {
 		return
 	}
 	setTierTag(&resp.UnknownTags, s.node.StoreReport())

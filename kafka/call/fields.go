@@ -1,6 +1,10 @@
 package call
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
 
 // textBytesMax bounds texts that go out: older versions have no room for more than 32,767 bytes, and requests of many
 // faults would be answered with more than they are.
@@ -36,4 +40,14 @@ func (r *Seen[K]) Again(key K) bool {
 type PartitionName struct {
 	Topic     string
 	Partition int32
+}
+
+// Tagged returns a tagged field that kmsg does not know, if it is there.
+func Tagged(tags *kmsg.Tags, tag uint32) (field []byte, found bool) {
+	tags.Each(func(key uint32, value []byte) {
+		if key == tag {
+			field, found = value, true
+		}
+	})
+	return field, found
 }

@@ -19,12 +19,8 @@ const StreamsStatusTag = 0x4D52
 
 // StreamsStatus returns the field of that tag, if it is there.
 func StreamsStatus(tags *kmsg.Tags) (text string, found bool) {
-	tags.Each(func(tag uint32, value []byte) {
-		if tag == StreamsStatusTag {
-			text, found = string(value), true
-		}
-	})
-	return text, found
+	field, found := call.Tagged(tags, StreamsStatusTag)
+	return string(field), found
 }
 
 // StreamsGroupDescribe shows streams groups with their topologies and members.
