@@ -16,8 +16,13 @@ func wantShare(t *testing.T, want string, got ...string) {
 	bt.Want(t, "share consumer", strings.Join(got, ", "), want)
 }
 
+// startWithLongLocks runs a broker on which no lock runs out while a test waits.
+func startWithLongLocks(t *testing.T) *bt.Broker {
+	return bt.Start(t, map[string]string{"group.share.record.lock.duration.ms": "3600000", "group.share.max.record.lock.duration.ms": "3600000"})
+}
+
 func TestW35AcknowledgementsSurviveRestarts(t *testing.T) {
-	b := bt.Start(t, nil)
+	b := startWithLongLocks(t)
 	topic := b.NewTopic(t, 1, nil)
 	group, _ := b.NewQueue(t, topic, "errors.deadletterqueue.topic.name=dlq.later")
 	a := b.NewShareConsumer(t, group, topic)
@@ -46,7 +51,7 @@ func TestW35AcknowledgementsSurviveRestarts(t *testing.T) {
 }
 
 func TestW33SkippedRecordsAreStored(t *testing.T) {
-	b := bt.Start(t, nil)
+	b := startWithLongLocks(t)
 	topic := b.NewTopic(t, 1, nil)
 	group, _ := b.NewQueue(t, topic, "share.isolation.level=read_committed")
 	a := b.NewShareConsumer(t, group, topic)
@@ -65,7 +70,7 @@ func TestW33SkippedRecordsAreStored(t *testing.T) {
 }
 
 func TestW46StateBeyondATruncatedLogIsForgotten(t *testing.T) {
-	b := bt.Start(t, nil)
+	b := startWithLongLocks(t)
 	topic := b.NewTopic(t, 1, nil)
 	group, _ := b.NewQueue(t, topic)
 	a := b.NewShareConsumer(t, group, topic)
@@ -89,7 +94,7 @@ func TestW46StateBeyondATruncatedLogIsForgotten(t *testing.T) {
 }
 
 func TestW47DeletedStateTopicIsMadeAgain(t *testing.T) {
-	b := bt.Start(t, nil)
+	b := startWithLongLocks(t)
 	topic := b.NewTopic(t, 1, nil)
 	group, _ := b.NewQueue(t, topic)
 	a := b.NewShareConsumer(t, group, topic)
@@ -103,7 +108,7 @@ func TestW47DeletedStateTopicIsMadeAgain(t *testing.T) {
 }
 
 func TestW38DeletedGroupLeavesTombstones(t *testing.T) {
-	b := bt.Start(t, nil)
+	b := startWithLongLocks(t)
 	topic := b.NewTopic(t, 1, nil)
 	bt.Dial(t, b.Addr).MustProduce(topic, 0, bt.Numbered(0, 2))
 	kept, _ := b.NewQueue(t, topic)
