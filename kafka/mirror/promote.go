@@ -14,7 +14,8 @@ import (
 const (
 	// quietTime is how long the source has to stand still.
 	quietTime = 2 * time.Second
-	// stallTime is how long a promotion waits for a copy that does not gain, and settleTime for a fence to take hold or a leader to come.
+	// stallTime is how long a promotion waits for a copy that does not gain, or for its markers to be replicated; settleTime, for a
+	// fence to take hold or a leader to come.
 	stallTime   = 25 * time.Second
 	settleTime  = 10 * time.Second
 	surveyPause = 50 * time.Millisecond
