@@ -96,7 +96,7 @@ func (g *Group) add(id model.ShardID, found node.Partition) error {
 	if !ok {
 		return ErrUnassigned
 	}
-	p := &Partition{service: s, group: g, id: id, found: found, entry: entry, key: sharestate.Key(g.Name, id), loaded: make(chan struct{})}
+	p := &Partition{service: s, group: g, id: id, found: found, entry: entry, key: sharestate.Key(g.Name, id), attempted: make(chan struct{})}
 	p.resets.Store(resets)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -129,9 +129,7 @@ func (p *Partition) drop() {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.window == nil {
-		close(p.loaded)
-	} else {
+	if p.endAttemptLocked(); p.window != nil {
 		s.retired.Add(p.window.Tally)
 		p.timer.Stop()
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -79,7 +80,9 @@ func (s *Service) loadBatch(batch []*Partition) (failed []*Partition) {
 		}
 		failed = append(failed, p)
 		p.mu.Lock()
-		p.problem = "its state cannot be loaded: " + err.Error()
+		if p.problem = "its state cannot be loaded: " + strings.ReplaceAll(err.Error(), "\n", ": "); sealing == nil && err != errOutdated {
+			p.endAttemptLocked() // the other failures pass soon, or hold for all share-partitions
+		}
 		p.mu.Unlock()
 		if err != errOutdated {
 			s.warn("a share group gets no records, because its state cannot be loaded", "group", p.group.Name, "topic", p.found.Topic.Name,
@@ -101,6 +104,14 @@ func (s *Service) repairState() {
 		_, err := s.state.Prepare(ctx)
 		s.warn("acknowledgements of share groups wait: no partition of the state topic takes writes", "topic", node.ShareStateTopic, "err", err)
 	})
+}
+
+func (p *Partition) endAttemptLocked() {
+	select {
+	case <-p.attempted:
+	default:
+		close(p.attempted)
+	}
 }
 
 func (p *Partition) isDropped() bool {
@@ -130,7 +141,7 @@ func (p *Partition) begin(stored *sharestate.Entry) error {
 	p.window, p.begun, p.problem = window, len(stored.Window) > 0 || p.entry.Start >= 0, ""
 	p.config = new(config.Share) // lock replaces it
 	p.timer = time.AfterFunc(queue.Never, p.onTimer)
-	close(p.loaded)
+	p.endAttemptLocked()
 	p.mu.Unlock()
 
 	defer p.unlock()

@@ -22,7 +22,8 @@ type Partition struct {
 	key     []byte
 	found   node.Partition
 	entry   group.SharePartition
-	loaded  chan struct{} // closed when it is loaded or dropped
+
+	attempted chan struct{} // closed when it is loaded or dropped, or a load has failed
 
 	resets      atomic.Uint64 // Service.resets when entry was last seen to hold
 	recordBytes atomic.Int64  // the mean of the last read

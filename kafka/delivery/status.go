@@ -92,7 +92,7 @@ func (s *Service) localStatus(ctx context.Context, refs []Ref) ([]Status, error)
 	for i, p := range partitions {
 		if p != nil {
 			select {
-			case <-p.loaded:
+			case <-p.attempted:
 			case <-ctx.Done():
 			}
 			all[i] = p.status()

@@ -133,7 +133,7 @@ func (l Log) Await(ctx context.Context, read func() error) error {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return fmt.Errorf("read from the object store: %w", errors.Join(ctx.Err(), l.tiers.objects.failure()))
+			return fmt.Errorf("read from the object store: %w", l.tiers.objects.gaveUp(ctx))
 		}
 	}
 }

@@ -122,6 +122,14 @@ func (o *objects) failure() error {
 	return cmp.Or(o.outage.recent(), o.loss.recent())
 }
 
+// gaveUp returns the error of a wait for the store that ctx has ended, with the likely cause.
+func (o *objects) gaveUp(ctx context.Context) error {
+	if cause := o.failure(); cause != nil {
+		return fmt.Errorf("%w: %w", ctx.Err(), cause)
+	}
+	return ctx.Err()
+}
+
 // get returns a range of an object.
 func (o *objects) get(ctx context.Context, name string, position, size int64) (b []byte, err error) {
 	err = o.do(ctx, func(store objstore.Store) error {
@@ -218,7 +226,7 @@ func (o *objects) footer(ctx context.Context, id model.ShardID, ref tierformat.R
 	case <-c.loaded:
 		return c.footer, c.err
 	case <-ctx.Done():
-		return nil, errors.Join(ctx.Err(), o.failure())
+		return nil, o.gaveUp(ctx)
 	}
 }
 

@@ -49,13 +49,14 @@ func TestO36EveryWayToConsumeIsToldOfAnOutage(t *testing.T) {
 	f.bucket.SetFault(objstoretest.Down())
 	const told = "only in the object store, which fails: .*unavailable"
 	followers := []func() string{f.follow(), f.follow("--group", "g"), f.follow("--share", "ever")}
-	timed := f.follow("--share", "timed", "--timeout", "3s") // the leader waits 2 s for its start offset
+	timed := f.follow("--share", "timed", "--timeout", "3s")
 	f.awaitOutput([]string{"consume", f.topic.Name, "--timeout", "1s", "--from", "time:1000000000000"}, "searched by time: .*"+told)
 	f.awaitOutput([]string{"consume", f.topic.Name, "--timeout", "1s", "--share", "once"}, "offset 0: .*"+told)
 	for _, output := range followers {
 		f.awaitText(output, "offset 0: .*"+told+".*still waiting")
 	}
 	f.awaitText(timed, "(?s)object store.*unavailable.*still waiting")
+	f.awaitText(func() string { return f.broker.Metrics(t) }, `lag\w*\{[^}]*"ever"[^}]*\} 3\n`) // although that of "timed" is unknown
 	f.bucket.SetFault()
 	for _, output := range append(followers, timed) {
 		f.awaitText(output, string(valueAt(end - 1)[:12]))

@@ -1,0 +1,98 @@
+package tier
+
+import (
+	"sync"
+
+	"millrace/engine/tierformat"
+)
+
+// A reader that goes from one chunk to the next has up to prefetchBytes loaded ahead of it, in parallel requests for up to
+// rangeBytes. Both count decoded bytes. All readers together get half of the cache for that.
+const (
+	prefetchBytes = 128 << 20
+	rangeBytes    = 8 << 20
+)
+
+// prefetchCost is what a chunk counts in a reader's window. A small one counts more, which bounds the requests too.
+func (c *chunk) prefetchCost() int64 { return max(c.room(), tierformat.ChunkBytes/4) }
+
+// planPrefetchLocked returns the job that loads more ahead of the i-th chunk, or nil if its reader did not come from the one
+// before, or enough is there.
+func (c *cache) planPrefetchLocked(l *cachedLog, i int, local int64) func() {
+	if i == 0 || !l.chunks[i-1].served || l.chunks[i-1].End != l.chunks[i].Base || l.prefetching || len(c.waiting) > 0 {
+		return nil
+	}
+	from, own := l.chunks[i].End, l.chunks[i].prefetchCost()
+	for _, next := range l.chunks[i+1:] {
+		if next.Base != from || own >= prefetchBytes {
+			break
+		}
+		from, own = next.End, own+next.prefetchCost()
+	}
+	// A reader takes what the others leave, and makes way for them down to a quarter of the cache.
+	others := max(c.ahead-own, 0)
+	window := min(prefetchBytes, max(c.limit/2-others, c.limit/4))
+	most := min(rangeBytes, window/2)
+	if window-own < most || from >= local {
+		return nil
+	}
+	l.prefetching = true
+	return func() { c.prefetch(l, from, local, window-own, most) }
+}
+
+// prefetchBehind starts the prefetch for a chunk that its reader still waits for.
+func (c *cache) prefetchBehind(wanted *chunk, local int64) {
+	var job func()
+	c.mu.Lock()
+	if i, found := wanted.log.find(wanted.Base); found == wanted {
+		job = c.planPrefetchLocked(wanted.log, i, local)
+	}
+	c.mu.Unlock()
+	if job != nil {
+		c.run(job)
+	}
+}
+
+// prefetch loads so many bytes from an offset on, as far as nobody else needs the room. Errors are left to the reader who gets there.
+func (c *cache) prefetch(l *cachedLog, from, local, bytes, most int64) {
+	var loads sync.WaitGroup
+	var entered *tierformat.Footer
+	for id := l.shard.ID(); bytes >= most && from < local; {
+		f, _ := c.s.objects.locate(c.s.ctx, id, c.s.image().Tier(id), from)
+		if f == nil {
+			break
+		}
+		chunks, cost := c.claimRange(l, f, from, local, most)
+		if len(chunks) == 0 {
+			break
+		}
+		from, bytes = chunks[len(chunks)-1].End, bytes-cost
+		loads.Go(func() { _ = c.load(l, chunks) })
+		if f != entered && f.End < local { // or the window would stop at each object, for a round trip
+			entered = f
+			loads.Go(func() { _, _ = c.s.objects.locate(c.s.ctx, id, c.s.image().Tier(id), f.End) })
+		}
+	}
+	c.mu.Lock()
+	l.prefetching = false
+	c.mu.Unlock()
+	loads.Wait()
+}
+
+// claimRange reserves room for the chunks of one request.
+func (c *cache) claimRange(l *cachedLog, f *tierformat.Footer, from, local, most int64) (chunks []*chunk, cost int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, of := range f.ChunksFrom(from) {
+		next := c.newChunk(l, f, of)
+		_, found := l.find(next.Base)
+		if len(c.waiting) > 0 || found != nil || next.Base >= local || cost > 0 && cost+next.prefetchCost() > most ||
+			c.ahead+next.room() > c.limit/2 || !c.takeLocked(next.room()+next.Size) {
+			break
+		}
+		next.ahead, c.ahead = true, c.ahead+next.room()
+		l.insert(next)
+		chunks, cost = append(chunks, next), cost+next.prefetchCost()
+	}
+	return chunks, cost
+}
