@@ -56,7 +56,7 @@ type cachedLog struct {
 	logKey
 	chunks      []*chunk // by offset, without overlaps; some are being loaded
 	misses      map[int64]miss
-	prefetching bool // the next range is being looked for
+	prefetching bool // the next ranges are being looked for
 }
 
 // miss is an offset whose chunk is being looked for, or was found to be lost.
@@ -147,10 +147,12 @@ func (l *cachedLog) remove(c *chunk) {
 func (c *cache) lease(key logKey, offset, local int64) (*chunk, error) {
 	found, start, err := c.leaseOrPlan(key, offset, local)
 	if start != nil {
-		c.s.locked(func() { c.s.goLocked(start) })
+		c.run(start)
 	}
 	return found, err
 }
+
+func (c *cache) run(job func()) { c.s.locked(func() { c.s.goLocked(job) }) }
 
 func (c *cache) leaseOrPlan(key logKey, offset, local int64) (_ *chunk, start func(), _ error) {
 	c.mu.Lock()
@@ -162,7 +164,7 @@ func (c *cache) leaseOrPlan(key logKey, offset, local int64) (_ *chunk, start fu
 	}
 	i, found := l.find(offset)
 	if found != nil && found.appends != nil {
-		if !found.served && i > 0 && l.chunks[i-1].served && l.chunks[i-1].End == found.Base {
+		if !found.served {
 			start = c.planPrefetchLocked(l, i, local)
 		}
 		c.settleLocked(found)
@@ -177,7 +179,7 @@ func (c *cache) leaseOrPlan(key logKey, offset, local int64) (_ *chunk, start fu
 	if found == nil && !known && c.misses < missesMax {
 		l.misses[offset] = miss{}
 		c.misses++
-		start = func() { c.loadMiss(l, offset) }
+		start = func() { c.loadMiss(l, offset, local) }
 	}
 	return nil, start, ErrLoading
 }

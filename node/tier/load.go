@@ -9,15 +9,8 @@ import (
 	"millrace/perf"
 )
 
-// A reader that goes from one chunk to the next has up to prefetchBytes loaded ahead of it, in requests for up to rangeBytes.
-// Both count decoded bytes. All readers together get half of the cache for that.
-const (
-	prefetchBytes = 32 << 20
-	rangeBytes    = 8 << 20
-)
-
-// loadMiss loads the one chunk that holds offset.
-func (c *cache) loadMiss(l *cachedLog, offset int64) {
+// loadMiss loads the one chunk that holds offset. Offsets from local on are not prefetched.
+func (c *cache) loadMiss(l *cachedLog, offset, local int64) {
 	id := l.shard.ID()
 	f, err := c.s.objects.locate(c.s.ctx, id, c.s.image().Tier(id), offset)
 	if f != nil {
@@ -29,6 +22,7 @@ func (c *cache) loadMiss(l *cachedLog, offset int64) {
 		}
 		c.mu.Unlock()
 		if found == nil && c.reserve(wanted.room()+wanted.Size) {
+			c.prefetchBehind(wanted, local)
 			err = c.load(l, []*chunk{wanted})
 		}
 	}
@@ -88,45 +82,4 @@ func (c *cache) decode(next *chunk, stored []byte) (appends []byte, err error) {
 		c.s.objects.note(err)
 	}
 	return appends, err
-}
-
-// planPrefetchLocked returns the job that loads more ahead of the i-th chunk, or nil if enough is there.
-func (c *cache) planPrefetchLocked(l *cachedLog, i int, local int64) func() {
-	window := min(prefetchBytes, c.limit/4)
-	most, from := min(rangeBytes, window/2), l.chunks[i].End
-	for _, next := range l.chunks[i+1:] {
-		if next.Base != from || window < most {
-			break
-		}
-		window, from = window-next.room(), next.End
-	}
-	if l.prefetching || window < most || from >= local || len(c.waiting) > 0 {
-		return nil
-	}
-	l.prefetching = true
-	return func() { c.prefetch(l, from, local, most) }
-}
-
-// prefetch loads the chunks from an offset on, as far as nobody else needs the room. Errors are left to the reader who gets there.
-func (c *cache) prefetch(l *cachedLog, from, local, bytes int64) {
-	id := l.shard.ID()
-	f, _ := c.s.objects.locate(c.s.ctx, id, c.s.image().Tier(id), from)
-	var chunks []*chunk
-	c.mu.Lock()
-	l.prefetching = false
-	for i := 0; f != nil && i < len(f.ChunksFrom(from)) && len(c.waiting) == 0; i++ {
-		next := c.newChunk(l, f, f.ChunksFrom(from)[i])
-		_, found := l.find(next.Base)
-		if bytes -= next.room(); found != nil || next.Base >= local || bytes < 0 && i > 0 || c.ahead+next.room() > c.limit/2 ||
-			!c.takeLocked(next.room()+next.Size) {
-			break
-		}
-		next.ahead, c.ahead = true, c.ahead+next.room()
-		l.insert(next)
-		chunks = append(chunks, next)
-	}
-	c.mu.Unlock()
-	if len(chunks) > 0 {
-		_ = c.load(l, chunks)
-	}
 }
