@@ -12,9 +12,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sys/unix"
 
 	"millrace/bench/proc"
+	"millrace/bench/wire"
 	bt "millrace/cmd/broker/brokertest"
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
@@ -68,9 +70,18 @@ func (b *bench) fill(n *bt.Node, topic bt.Topic, batches int) (zstdBytes int) {
 	return zstdBytes
 }
 
+// reader returns a connection that reuses its buffer. Those of brokertest encode each reply again, which costs more than the broker's work.
+func (b *bench) reader(n *bt.Node) *wire.Conn {
+	c, err := wire.Dial(b.Context(), n.Addr)
+	b.must(err)
+	return c
+}
+
 // fetch returns the offset behind one reply, and its bytes. It decodes no record.
-func (b *bench) fetch(c *bt.Conn, topic bt.Topic, offset int64, bytesMax int32) (next int64, bytes int) {
-	part := c.FetchParts(bt.FetchRequest(12, 500, topic, bt.FetchFrom{Offset: offset, BytesMax: bytesMax}))[0]
+func (b *bench) fetch(c *wire.Conn, topic bt.Topic, offset int64, bytesMax int32) (next int64, bytes int) {
+	reply, err := wire.Call[*kmsg.FetchResponse](c, bt.FetchRequest(12, 500, topic, bt.FetchFrom{Offset: offset, BytesMax: bytesMax}))
+	b.must(err)
+	part := reply.Topics[0].Partitions[0]
 	if part.ErrorCode != 0 {
 		b.Fatalf("fetch at %d: error %d", offset, part.ErrorCode)
 	}
@@ -84,8 +95,8 @@ func (b *bench) end() int64 { return int64(b.batches) * batchRecords }
 
 // readRate reads a full topic, and returns MB/s.
 func (b *bench) readRate(n *bt.Node, topic bt.Topic) float64 {
-	c := bt.Dial(b, n.Addr)
-	b.awaitOffset(c, topic, latest, b.end())
+	b.awaitOffset(bt.Dial(b, n.Addr), topic, latest, b.end())
+	c := b.reader(n)
 	return b.rate(func() {
 		for offset := int64(0); offset < b.end(); {
 			offset, _ = b.fetch(c, topic, offset, 4<<20)

@@ -175,7 +175,7 @@ func (b *bench) tail() {
 		b.awaitOffset(consumer, old, latest, b.end())
 		var done atomic.Int32
 		for i := range int64(readers) {
-			c := bt.Dial(b, n.Addr)
+			c := b.reader(n)
 			go func() {
 				defer done.Add(1)
 				time.Sleep(time.Duration(i) * time.Second / readers)
