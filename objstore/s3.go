@@ -22,6 +22,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"millrace/perf"
 	"millrace/perf/textfile"
 )
 
@@ -97,7 +98,7 @@ func (s *S3) Close() { s.transport.CloseIdleConnections() }
 // Put implements Store. The store checks Content-MD5, so the payload need not be signed.
 func (s *S3) Put(ctx context.Context, name string, body io.ReaderAt, size int64) error {
 	sum := md5.New()
-	if _, err := io.CopyN(sum, io.NewSectionReader(body, 0, size), size); err != nil {
+	if _, err := io.CopyN(perf.YieldingWriter{Writer: sum}, io.NewSectionReader(body, 0, size), size); err != nil {
 		return s.explain(ctx, OpPut, name, err)
 	}
 	bounded, cancel := transferContext(ctx, size)

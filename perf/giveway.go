@@ -1,6 +1,7 @@
 package perf
 
 import (
+	"io"
 	"runtime"
 
 	"golang.org/x/sys/unix"
@@ -18,6 +19,15 @@ func GiveWayAt(element int) {
 	if element%512 == 511 {
 		GiveWay()
 	}
+}
+
+// YieldingWriter gives way after each write, for long work that a library does in pieces.
+type YieldingWriter struct{ io.Writer }
+
+// Write implements io.Writer.
+func (w YieldingWriter) Write(p []byte) (int, error) {
+	defer GiveWay()
+	return w.Writer.Write(p)
 }
 
 const (

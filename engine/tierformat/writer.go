@@ -1,6 +1,7 @@
 package tierformat
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"math"
@@ -72,7 +73,7 @@ func (w *Writer) AddChunk(appends []byte, upTo int64) error {
 		return nil
 	}
 	if w.compress && decoded {
-		w.object = w.zstd.EncodeAll(appends[:c.Bytes], w.object)
+		w.addFrame(appends[:c.Bytes])
 		c.Compressed = int64(len(w.object))-c.Position <= c.Bytes*9/10
 	}
 	if !c.Compressed {
@@ -81,6 +82,15 @@ func (w *Writer) AddChunk(appends []byte, upTo int64) error {
 	c.Size = int64(len(w.object)) - c.Position
 	f.Chunks, f.End, w.bytes = append(f.Chunks, c), c.End, w.bytes+c.Bytes
 	return nil
+}
+
+// addFrame compresses as a stream, which can give way after each block: a whole chunk would keep the CPU for milliseconds.
+func (w *Writer) addFrame(appends []byte) {
+	out := bytes.NewBuffer(w.object)
+	w.zstd.ResetContentSize(perf.YieldingWriter{Writer: out}, int64(len(appends)))
+	_, _ = w.zstd.Write(appends) // only the buffer could fail
+	_ = w.zstd.Close()
+	w.object = out.Bytes()
 }
 
 // Finish ends an object that has a chunk. Its bytes are valid until the next Begin.
