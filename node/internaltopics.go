@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"fmt"
+	"strconv"
 
 	"millrace/access/acl"
 	"millrace/engine/model"
@@ -97,6 +98,9 @@ func (n *Node) AutoTopic(name string) cluster.NewTopic {
 		copy(t.ID[:], internalIDPrefix)
 		t.Partitions, t.ReplicationFactor = ShareStatePartitions, int16(min(3, n.placeable()))
 		t.Configs = map[string]string{"cleanup.policy": "compact", "segment.bytes": shareStateSegmentBytes, "min.compaction.lag.ms": "0"}
+		if t.ReplicationFactor == 3 { // a queue may ask for more than the brokers' default, and its accepts must be as durable
+			t.Configs["min.insync.replicas"] = strconv.Itoa(max(2, n.Settings().Topic(nil).MinInsyncReplicas))
+		}
 	}
 	return t
 }

@@ -76,12 +76,16 @@ func (m *nemesis) remove(n *brokertest.Node) (undo func()) {
 	n.Stop(m.t)
 	binary, err := brokertest.Binary()
 	m.check(err)
-	m.run("timeout", fmt.Sprint(brokertest.Patience.Seconds()), binary, "cluster", "remove", fmt.Sprint(n.ID), "--lower-replication-factor",
-		"--timeout=60s", "--broker", strings.Join(m.Addrs(), ","))
+	millrace := func(args ...string) {
+		m.run("timeout", slices.Concat([]string{fmt.Sprint(brokertest.Patience.Seconds()), binary}, args,
+			[]string{"--timeout=60s", "--broker", strings.Join(m.Addrs(), ",")})...)
+	}
+	millrace("cluster", "remove", fmt.Sprint(n.ID), "--lower-replication-factor")
 	return func() {
 		n.Wipe(m.t)
 		n.Restart(m.t)
 		m.restoreAssignments()
+		millrace("topic", "alter", shareStateTopic, "--replication-factor=3")
 	}
 }
 

@@ -45,6 +45,9 @@ func TestShareGroupUnderKills(t *testing.T) {
 		l.Nodes[0].Request(t, kmsg.NewPtrElectLeadersRequest(), 2)
 	}
 	w.verify()
+	if got := brokertest.Dial(t, l.Nodes[0].Addr).TopicConfig(t, shareStateTopic, "min.insync.replicas"); *got.Value != "2" {
+		t.Errorf("the delivery state has min.insync.replicas=%s", *got.Value)
+	}
 	for by, list := range pauses {
 		slices.Sort(list)
 		t.Logf("%d kills of a leader, until %s goes on: median %v, 90th percentile %v, longest %v", kills, by, list[kills/2], list[kills*9/10], list[kills-1])
