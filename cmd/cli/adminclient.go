@@ -115,6 +115,9 @@ func (c *adminClient) exchange(ctx context.Context, method, path string, body []
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}
 	resp, err := c.http.Do(req)
+	if err != nil && ctx.Err() == context.Canceled {
+		return fmt.Errorf("interrupted before %s answered", c.address)
+	}
 	if err != nil {
 		return c.unreachable(cmp.Or(errors.Unwrap(err), err))
 	}

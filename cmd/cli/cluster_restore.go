@@ -160,6 +160,9 @@ func writeRestoration(w *tabwriter.Writer, r *broker.Restoration) {
 		escape.Fprintf(w, "%s\t%d\t%d\t%s\t%s\n", t.Name, len(t.Partitions), offsets, size(bytes), records)
 	}
 	groups, offsets := r.Groups.Sizes()
+	for _, id := range r.Groups.IDs() {
+		offsets += len(r.Groups.SharePartitions(id))
+	}
 	fmt.Fprintf(w, "\n%s with %s, %d lowered to the end of a log; %s aborted\n%s, %s, %s\n", count(int64(groups), "group"),
 		count(int64(offsets), "offset"), r.Lowered, count(int64(r.Aborted), "open transaction"),
 		count(int64(len(r.Image.Users())), "user"), count(int64(len(r.Image.ACLs())), "ACL"), count(int64(len(r.Image.QuotaEntities())), "quota"))

@@ -134,8 +134,11 @@ func (a *App) printMirrorNotes(skipped, notes []mirror.TopicNote) {
 
 func topicsOrAll(all *bool) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
-		if *all == (len(args) > 0) {
+		switch {
+		case *all && len(args) > 0:
 			return usagef("name topics or give --all, but not both")
+		case !*all && len(args) == 0:
+			return usagef("name topics or give --all")
 		}
 		return nil
 	}

@@ -95,7 +95,7 @@ func (p *promotion) awaitCopy(ctx context.Context, limit time.Duration, s snapsh
 		}
 		throttled := ""
 		if p.src.BytesPerSecond > 0 {
-			throttled = " under --throttle"
+			throttled = " under --throttle, which `mirror start` with --throttle 0 lifts"
 		}
 		return fmt.Errorf("the copy has not gained on the source for %v%s; %w", waited.Round(time.Second), throttled, err)
 	}

@@ -101,7 +101,7 @@ func TestO22ShareGroupGoesOnAtItsStartOffset(t *testing.T) {
 		return group
 	}
 	within, beyond := queue("0-39a 50-59a"), queue("0-149a")
-	s.awaitBackup("1 lowered") // the later group's checkpoint, so the backup has both
+	s.awaitBackup("2 offsets, 1 lowered") // the later group's checkpoint, so the backup has both
 	old.Kill(t)
 
 	b := s.start(s.restored(nil))

@@ -297,7 +297,7 @@ func TestX27ThrottleAndProgress(t *testing.T) {
 	p.start("--throttle", "10") // one batch, and then a quarter of an hour's pause
 	p.eventually(0, `0\.[1-9]% copied, lag [1-9].*of at most 1`, "status")
 	bt.Want(t, "the metric of the lag", p.dst.brokers[0].Metric(t, `millrace_mirror_lag_records{topic="`+name+`"}`) > 0, true)
-	p.want(1, `has not gained on the source for \S+ under --throttle; .* is at offset \d+ of the source's 500`, "promote", name, "--fence")
+	p.want(1, `has not gained on the source for \S+ under --throttle, .*; .* is at offset \d+ of the source's 500`, "promote", name, "--fence")
 
 	p.start("--throttle", "5kB")
 	p.want(1, `catching up: lag \d+, about \S+ left`, "promote", name, "--dry-run")
