@@ -38,12 +38,15 @@ func (l *lab) startChain() *chain {
 	for i, topic := range c.topics {
 		read := make([]chainPosition, len(c.sent))
 		c.read = append(c.read, read)
+		previous := make([]*kgo.Record, len(c.sent))
 		topic.readCommitted(func(r *kgo.Record) {
 			number, _ := strconv.ParseInt(string(r.Value), 10, 64)
 			read[r.Partition].offset.Store(r.Offset + 1)
 			if last := read[r.Partition].number.Swap(number); number != last+1 {
-				c.report("not exactly once", "topic %d of the chain has %d after %d at offset %d of partition %d", i, number, last, r.Offset, r.Partition)
+				c.report("not exactly once", "partition %d of %s, topic %d of the chain, has %s after %s", r.Partition, topic.topic.Name, i,
+					origin(r), origin(previous[r.Partition]))
 			}
+			previous[r.Partition] = r
 		})
 	}
 	c.shortenSessions(c.topics[1].topic.Name)
@@ -58,6 +61,14 @@ func (l *lab) startChain() *chain {
 		source.Produce(c.whileOpen, &kgo.Record{Partition: int32(p), Value: fmt.Append(nil, c.sent[p])}, nil)
 	})
 	return c
+}
+
+// origin says who wrote a number and when, which tells an aborted transaction that was read from one that was committed twice.
+func origin(r *kgo.Record) string {
+	if r == nil {
+		return "nothing"
+	}
+	return fmt.Sprintf("%s (offset %d, producer %d, epoch %d, written %s)", r.Value, r.Offset, r.ProducerID, r.ProducerEpoch, r.Timestamp.Format("15:04:05.000"))
 }
 
 func (c *chain) shortenSessions(group string) {
