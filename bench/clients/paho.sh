@@ -25,8 +25,8 @@ until grep -qs 'serving MQTT' broker.log; do
   sleep 0.1
 done
 # Left out are the tests of the client's internals that race with any broker: two fail if a QoS 2 handshake completes
-# before their next statement, and one if the host is busy for a second.
-racy='^Test_(cleanUpMids|DisconnectWhileProcessingIncomingPublish)'
+# before their next statement, one if the host is busy for a second, and one publishes without waiting for its SUBACK.
+racy='^Test_(cleanUpMids|DisconnectWhileProcessingIncomingPublish|ResumeSubs$)'
 # An empty environment, since the tests take another broker's address and a proxy from it.
 env -i ./paho.test -test.v -test.timeout 3m -test.run "^($3)\$" -test.skip "$racy" 2>&1 | tee paho.log | grep -E '^(--- |PASS|FAIL|panic)'
 kill "$broker"
