@@ -4,23 +4,19 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 
 	"millrace/engine/indexstore"
-	"millrace/engine/model"
 	"millrace/engine/ondisk"
 )
 
 // A shard keeps its newest ended transactions in memory. Checkpoints move older ones to the index store in blocks, from where readers
 // that are far behind get them.
 
-const (
-	// archiveBlockDefault is the number of transactions in a block. After a checkpoint memory holds fewer than twice as many.
-	archiveBlockDefault = 512
-	// abortedPerRead bounds the aborted transactions that end in the range of one read.
-	abortedPerRead = 256
-)
+// archiveBlockDefault is the number of transactions in a block. After a checkpoint memory holds fewer than twice as many.
+const archiveBlockDefault = 512
 
 // archive says which ended transactions are only in the index store: those with markers in [start, end). Its blocks may have others.
 type archive struct {
@@ -34,17 +30,22 @@ func markerKey(marker int64) []byte { return binary.BigEndian.AppendUint64(nil, 
 
 var errEnoughBlocks = errors.New("enough blocks are read")
 
-// readArchive returns the archived transactions from the block that holds offset on, until more reports false. It blocks.
-func (l *transactionLog) readArchive(a archive, offset int64, more func([]transaction) bool) (list []transaction, err error) {
+// readArchive appends to list the archived transactions from the block that holds offset on, at most so many blocks. It blocks.
+func (l *transactionLog) readArchive(list []transaction, a archive, offset int64, blocks int) (_ []transaction, err error) {
 	sh := l.shard
 	err = sh.store.index.ScanState(ondisk.KeyArchive, sh.id, markerKey(max(a.start, offset)), markerKey(a.end), func(value []byte) error {
 		if len(value) <= 1 || value[0] != ondisk.ValueVersion || (len(value)-1)%transactionSize != 0 {
 			return ErrCorrupt
 		}
+		list = slices.Grow(list, len(value)/transactionSize)
 		for b := range slices.Chunk(value[1:], transactionSize) {
 			list = append(list, parseTransaction(b))
 		}
-		if !more(list) {
+		if list[len(list)-1].marker < max(a.start, offset) { // it is not the block that its key names, and a reader would get no further
+			return ErrCorrupt
+		}
+		blocks--
+		if blocks == 0 {
 			return errEnoughBlocks
 		}
 		return nil
@@ -98,7 +99,7 @@ func (l *transactionLog) unarchive(end int64) (err error) {
 	var list []transaction
 	if a := l.archive; end < a.end && a.holdsFrom(0) {
 		l.shard.mu.Unlock()
-		list, err = l.readArchive(a, a.start, func([]transaction) bool { return true })
+		list, err = l.readArchive(nil, a, a.start, math.MaxInt)
 		if l.shard.mu.Lock(); err != nil {
 			return err
 		}
@@ -124,49 +125,5 @@ func (l *transactionLog) trimArchive(start int64) {
 		l.forgottenEnd, l.changed, l.staleBlocks = max(l.forgottenEnd, min(start, l.archive.end)), true, true
 	}
 	l.archive.start = start
-}
-
-// AppendAborted adds the aborted transactions that overlap the offsets [from, upTo) to dst, in the order of their markers. upTo must
-// not be above the last stable offset. Where more than abortedPerRead end in the range, it is shortened to [from, end), which is
-// not empty; a reader must not go beyond. Without block it allocates only to grow dst, and may fail with ErrNeedsLoad.
-func (sh *Shard) AppendAborted(dst []model.Aborted, from, upTo int64, block bool) (_ []model.Aborted, end int64, err error) {
-	return sh.transactions.aborted(dst, from, upTo, abortedPerRead, block)
-}
-
-// allAborted returns the aborted transactions that begin below upTo. It blocks.
-func (l *transactionLog) allAborted(upTo int64) ([]model.Aborted, error) {
-	list, _, err := l.aborted(nil, 0, upTo, math.MaxInt32, true)
-	return list, err
-}
-
-func (l *transactionLog) aborted(dst []model.Aborted, from, upTo int64, most int, block bool) ([]model.Aborted, int64, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	var older []transaction
-	for read := (archive{}); l.archive != read && l.archive.holdsFrom(from); {
-		if !block {
-			return dst, upTo, ErrNeedsLoad
-		}
-		read = l.archive
-		l.mu.Unlock()
-		list, err := l.readArchive(read, from, func(list []transaction) bool {
-			return list[len(list)-1].stableAfter < shortened(list, max(from, read.start), upTo, most)
-		})
-		if l.mu.Lock(); err != nil && l.archive == read {
-			return dst, upTo, err
-		}
-		if l.archive == read {
-			older = list[fromMarker(list, read.start):]
-		}
-	}
-	upTo = shortened(l.ended, from, shortened(older, from, upTo, most), most)
-	return appendAborted(dst, from, upTo, older, l.ended, l.ending), upTo, nil
-}
-
-// shortened lowers upTo until at most so many transactions of a list end in [from, upTo).
-func shortened(list []transaction, from, upTo int64, most int) int64 {
-	if i := fromMarker(list, from) + most; i < len(list) {
-		return min(upTo, list[i].marker)
-	}
-	return upTo
+	maps.DeleteFunc(l.summaries, func(offset int64, _ blockSummary) bool { return offset < start })
 }

@@ -35,6 +35,9 @@ type transactionTable struct {
 
 	// forgottenEnd is the offset after the last marker of a transaction that is in none of the lists.
 	forgottenEnd int64
+
+	// summaries are what readers have learned about blocks of ended transactions, by the offset after the preceding block.
+	summaries map[int64]blockSummary
 }
 
 func byFirst(t transaction, offset int64) int  { return cmp.Compare(t.first, offset) }
@@ -128,6 +131,7 @@ func (t *transactionTable) rewind(end int64) (removed []transaction) {
 		delete(t.firstOf, x.producer)
 	}
 	t.open = t.open[:i]
+	t.summaries = nil
 	ended, ending := fromMarker(t.ended, end), fromMarker(t.ending, end)
 	removed = slices.Clone(t.ended[ended:])
 	for _, x := range slices.Concat(removed, t.ending[ending:]) {
@@ -145,20 +149,4 @@ func (t *transactionTable) replayStart(end int64) int64 {
 		return t.ended[i-1].stableAfter
 	}
 	return 0
-}
-
-// appendAborted adds the aborted transactions that overlap the offsets [from, upTo), in the order of their markers,
-// which is also that of the lists.
-func appendAborted(dst []model.Aborted, from, upTo int64, lists ...[]transaction) []model.Aborted {
-	for _, list := range lists {
-		for _, x := range list[fromMarker(list, from):] {
-			if x.aborted && x.first < upTo {
-				dst = append(dst, model.Aborted{ProducerID: x.producer, First: x.first, Last: x.marker})
-			}
-			if x.stableAfter >= upTo {
-				return dst
-			}
-		}
-	}
-	return dst
 }
