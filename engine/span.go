@@ -46,6 +46,11 @@ func (sp *Span) Borrow(lease Lease, b []byte, start, end int) {
 // Borrowed reports whether the bytes are in no segment.
 func (sp *Span) Borrowed() bool { return sp.lease != nil }
 
+// SegmentEndsBelow reports whether the bytes are from a sealed segment that ends below offset. A span never goes beyond its segment.
+func (sp *Span) SegmentEndsBelow(offset int64) bool {
+	return sp.handle != nil && sp.handle.segment.sealed.Load() && sp.handle.segment.next.Load() < offset
+}
+
 // Bytes returns the leased bytes, none where the log ends at the offset. They may be touched only while
 // Resident, or after Load, and under diskio.Guard; they are not verified.
 func (sp *Span) Bytes() []byte {

@@ -64,7 +64,7 @@ type fetchRequest struct {
 	connPrev *fetchRequest
 	connNext *fetchRequest
 
-	remote  bool         // some of the planned bytes are from the object store
+	capped  bool         // a partition has more than one reply can take of it, see due
 	planned int          // bytes
 	reply   *perf.Buffer // made on a worker
 	stream  fetchStream  // if the reply has holes
@@ -174,9 +174,10 @@ func (l *loop) attempt(f *fetchRequest) {
 // loopReplyMax is the largest reply that an event loop encodes itself: about a millisecond.
 const loopReplyMax = 2 << 20
 
-// due tells whether f is to be answered with so many bytes. Waiting would not add to remote ones.
+// due tells whether f is to be answered with so many bytes. A reply takes a partition's records from one segment or one remote
+// chunk, and with a bounded list of aborted transactions. Where that has capped it, waiting would not add the records behind.
 func (f *fetchRequest) due(total int, failed bool) bool {
-	return failed || total >= f.minBytes || f.remote || f.maxWait <= 0 || len(f.slots) == 0
+	return failed || total >= f.minBytes || f.capped || f.maxWait <= 0 || len(f.slots) == 0
 }
 
 // resolve finds each partition's shard and checks what is asked of it. failed tells whether any is in error.
@@ -260,7 +261,7 @@ func (s *fetchSlot) checkDivergence() {
 // block it touches neither disk nor pages that are not resident, and tells when that is not enough.
 func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 	left := f.maxBytes
-	f.aborted, f.remote = f.aborted[:0], false
+	f.aborted, f.capped = f.aborted[:0], false
 	for i := range f.slots {
 		f.giveWayAt(i)
 		s := &f.slots[i]
@@ -297,7 +298,8 @@ func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 			}
 			continue
 		}
-		s.spanBytes, f.remote = len(s.span.Bytes()), f.remote || s.span.Borrowed()
+		s.spanBytes = len(s.span.Bytes())
+		f.capped = f.capped || s.span.Borrowed() || s.span.SegmentEndsBelow(s.upTo)
 		total += min(s.spanBytes, limit)
 		left -= s.spanBytes
 	}
@@ -307,11 +309,14 @@ func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 
 // listAborted comes before the records: a shard forgets a transaction once those are gone, but a lease would keep them.
 func (f *fetchRequest) listAborted(s *fetchSlot, block bool) (err error) {
-	if f.readCommitted {
-		s.abortedFrom = len(f.aborted)
-		f.aborted, s.upTo, err = s.found.Log().AppendAborted(f.aborted, s.offset, s.upTo, block)
-		s.abortedTo = len(f.aborted)
+	if !f.readCommitted {
+		return nil
 	}
+	stable := s.upTo
+	s.abortedFrom = len(f.aborted)
+	f.aborted, s.upTo, err = s.found.Log().AppendAborted(f.aborted, s.offset, stable, block)
+	s.abortedTo = len(f.aborted)
+	f.capped = f.capped || s.upTo < stable
 	return err
 }
 
