@@ -2,6 +2,7 @@ package streams
 
 import (
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"hash/crc32"
 	"maps"
@@ -12,44 +13,112 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// endpoints tells members where to send interactive queries.
+// endpoints tells members where to send interactive queries. A change of a member costs only the entry of its own endpoint,
+// because a group that forms changes with almost every heartbeat.
 type endpoints struct {
-	list []kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint
+	tasks map[Endpoint]map[string]owned // what is assigned, by member
+	stale map[Endpoint]bool             // those whose entries are to be made again
+
+	// list has each endpoint once, ordered by address. Replies share it, so it is replaced and never written to.
+	list      []endpointEntry
+	checksums []uint32 // of the entries
 	// epoch is a checksum of the list, and 0 for an empty one. Members only send it back, and unlike a counter it means the
 	// same to the next coordinator.
 	epoch int32
 }
 
-// collectEndpoints lists each endpoint once, with the tasks of all its members.
-func (g *Group) collectEndpoints() *endpoints {
-	tasks := map[Endpoint]owned{}
-	for _, m := range g.state.members {
-		if m.Endpoint != (Endpoint{}) {
-			if tasks[m.Endpoint] == nil {
-				tasks[m.Endpoint] = owned{}
-			}
-			m.Assigned.All(tasks[m.Endpoint].Put)
-		}
-	}
-	e := &endpoints{list: []kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint{}}
-	sum := crc32.NewIEEE()
-	byAddress := func(a, b Endpoint) int { return cmp.Or(strings.Compare(a.Host, b.Host), cmp.Compare(a.Port, b.Port)) }
-	for _, at := range slices.SortedFunc(maps.Keys(tasks), byAddress) {
-		out := kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint{UserEndpoint: kmsg.Endpoint{Host: at.Host, Port: at.Port}}
-		lists := tasks[at].Lists()
-		active, standby := g.InputsOf(taskIDs(lists, Active)), g.InputsOf(taskIDs(lists, Standby))
-		for _, in := range active {
-			out.ActivePartitions = append(out.ActivePartitions,
-				kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointActivePartition{Topic: in.Topic, Partitions: in.Partitions})
-		}
-		for _, in := range standby {
-			out.StandbyPartitions = append(out.StandbyPartitions,
-				kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointStandbyPartition{Topic: in.Topic, Partitions: in.Partitions})
-		}
-		fmt.Fprint(sum, at, active, standby)
-		e.list, e.epoch = append(e.list, out), int32(sum.Sum32()%math.MaxInt32)+1
+type endpointEntry = kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint
+
+func newEndpoints(members map[string]*Member) *endpoints {
+	e := &endpoints{tasks: map[Endpoint]map[string]owned{}, stale: map[Endpoint]bool{}, list: []endpointEntry{}}
+	for _, m := range members {
+		e.replace(nil, m)
 	}
 	return e
+}
+
+// replace notes the change of a member. before is nil for one that comes, after for one that goes.
+func (e *endpoints) replace(before, after *Member) {
+	if before != nil && after != nil && before.Endpoint == after.Endpoint && before.Assigned.Same(after.Assigned) {
+		return
+	}
+	if before != nil && before.Endpoint != (Endpoint{}) {
+		delete(e.tasks[before.Endpoint], before.MemberID)
+		if len(e.tasks[before.Endpoint]) == 0 {
+			delete(e.tasks, before.Endpoint)
+		}
+		e.stale[before.Endpoint] = true
+	}
+	if after != nil && after.Endpoint != (Endpoint{}) {
+		if e.tasks[after.Endpoint] == nil {
+			e.tasks[after.Endpoint] = map[string]owned{}
+		}
+		e.tasks[after.Endpoint][after.MemberID] = after.Assigned
+		e.stale[after.Endpoint] = true
+	}
+}
+
+// currentEndpoints brings the list and its epoch up to date.
+func (g *Group) currentEndpoints() *endpoints {
+	if g.endpoints == nil {
+		g.endpoints = newEndpoints(g.state.members)
+	}
+	e := g.endpoints
+	if len(e.stale) == 0 {
+		return e
+	}
+	e.list = append(make([]endpointEntry, 0, len(e.list)+len(e.stale)), e.list...)
+	for _, at := range slices.SortedFunc(maps.Keys(e.stale), compareEndpoints) { // in order, so that a new list only grows at its end
+		i, listed := slices.BinarySearchFunc(e.list, at, func(entry endpointEntry, at Endpoint) int {
+			return compareEndpoints(Endpoint{entry.UserEndpoint.Host, entry.UserEndpoint.Port}, at)
+		})
+		switch members := e.tasks[at]; {
+		case members != nil && listed:
+			e.list[i], e.checksums[i] = g.entryOf(at, members)
+		case members != nil:
+			entry, checksum := g.entryOf(at, members)
+			e.list, e.checksums = slices.Insert(e.list, i, entry), slices.Insert(e.checksums, i, checksum)
+		case listed:
+			e.list, e.checksums = slices.Delete(e.list, i, i+1), slices.Delete(e.checksums, i, i+1)
+		}
+	}
+	e.stale, e.epoch = map[Endpoint]bool{}, epochOf(e.checksums)
+	return e
+}
+
+func compareEndpoints(a, b Endpoint) int {
+	return cmp.Or(strings.Compare(a.Host, b.Host), cmp.Compare(a.Port, b.Port))
+}
+
+func epochOf(checksums []uint32) int32 {
+	if len(checksums) == 0 {
+		return 0
+	}
+	all := make([]byte, 0, 4*len(checksums))
+	for _, checksum := range checksums {
+		all = binary.BigEndian.AppendUint32(all, checksum)
+	}
+	return int32(crc32.ChecksumIEEE(all)%math.MaxInt32) + 1
+}
+
+// entryOf lists the partitions of all members at an endpoint.
+func (g *Group) entryOf(at Endpoint, members map[string]owned) (entry endpointEntry, checksum uint32) {
+	tasks := owned{}
+	for _, assigned := range members {
+		assigned.All(tasks.Put)
+	}
+	lists := tasks.Lists()
+	active, standby := g.InputsOf(taskIDs(lists, Active)), g.InputsOf(taskIDs(lists, Standby))
+	entry.UserEndpoint = kmsg.Endpoint{Host: at.Host, Port: at.Port}
+	for _, in := range active {
+		entry.ActivePartitions = append(entry.ActivePartitions,
+			kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointActivePartition{Topic: in.Topic, Partitions: in.Partitions})
+	}
+	for _, in := range standby {
+		entry.StandbyPartitions = append(entry.StandbyPartitions,
+			kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointStandbyPartition{Topic: in.Topic, Partitions: in.Partitions})
+	}
+	return entry, crc32.ChecksumIEEE(fmt.Append(nil, at, active, standby))
 }
 
 // Input is partitions of one topic.

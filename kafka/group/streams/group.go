@@ -155,10 +155,28 @@ func (g *Group) endShutdown() {
 
 // emit applies a change and adds it to those of the operation.
 func (g *Group) emit(c Change) {
+	id := changedMember(c)
+	before := g.state.members[id]
 	if err := g.state.Apply(c); err != nil {
 		panic(fmt.Sprintf("streams: group %q: %v", g.id, err))
 	}
-	g.outcome.Changes, g.endpoints = append(g.outcome.Changes, c), nil
+	g.outcome.Changes = append(g.outcome.Changes, c)
+	if g.endpoints != nil {
+		g.endpoints.replace(before, g.state.members[id])
+	}
+}
+
+// changedMember returns the id of the Member that a change adds, replaces or removes; empty if there is none.
+func changedMember(c Change) string {
+	switch c := c.(type) {
+	case PutMember:
+		return c.MemberID
+	case CurrentAssignment:
+		return c.MemberID
+	case DeleteMember:
+		return c.MemberID
+	}
+	return ""
 }
 
 // finish ends an operation.

@@ -167,7 +167,7 @@ func (g *Group) begin(r *Request, now time.Time) {
 	}
 	if !bytes.Equal(r.encoded, g.encoded) {
 		g.emit(PutTopology{r.topology})
-		g.encoded = r.encoded
+		g.encoded, g.endpoints = r.encoded, nil
 	}
 	g.delayedUntil = now.Add(g.opts.Config.InitialDelay)
 }
@@ -212,10 +212,9 @@ func (g *Group) fill(resp *kmsg.StreamsGroupHeartbeatResponse, r *Request, befor
 		tasks := m.Assigned.Lists()
 		resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks = taskIDs(tasks, Active), taskIDs(tasks, Standby), []kmsg.TaskIDs{}
 	}
-	if g.endpoints == nil {
-		g.endpoints = g.collectEndpoints()
-	}
-	if resp.EndpointInformationEpoch = g.endpoints.epoch; r.EndpointInformationEpoch != g.endpoints.epoch {
-		resp.PartitionsByUserEndpoint = g.endpoints.list
+	endpoints := g.currentEndpoints()
+	resp.EndpointInformationEpoch = endpoints.epoch
+	if r.EndpointInformationEpoch != endpoints.epoch {
+		resp.PartitionsByUserEndpoint = endpoints.list
 	}
 }
