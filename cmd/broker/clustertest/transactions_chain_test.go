@@ -81,18 +81,28 @@ func (c *chain) shortenSessions(group string) {
 	})
 }
 
+// workerOptions are those of a client that copies the topic of a stage to the next. Its balancer is eager: a cooperative member of
+// franz-go 1.22.3 that is expelled during a JoinGroup keeps its positions, and copies again what another has committed meanwhile.
+func (c *chain) workerOptions(stage, index int, old bool, more ...kgo.Opt) []kgo.Opt {
+	from, to := c.topics[stage].topic.Name, c.topics[stage+1]
+	options := to.transactional(fmt.Sprint(from, "-", index), old,
+		kgo.ConsumerGroup(from), kgo.ConsumeTopics(from), kgo.Balancers(kgo.StickyBalancer()),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(time.Second/4),
+		kgo.SessionTimeout(workerSession), kgo.HeartbeatInterval(200*time.Millisecond), kgo.RebalanceTimeout(2*workerSession))
+	return append(options, more...)
+}
+
 // startWorkers runs one worker after another under a transactional id. In turn they are killed and frozen.
 func (c *chain) startWorkers(stage, index int, old bool, more ...kgo.Opt) {
-	from, to, life := c.topics[stage].topic.Name, c.topics[stage+1], index
+	life := index
 	repeatUntilDone(c.whileOpen, &c.reading, 20*time.Millisecond, func() {
 		life++
 		w := &chainWorker{chain: c, freezes: life%2 == 0}
 		w.alive, w.kill = context.WithCancel(c.whileOpen)
 		defer w.kill()
 		w.requestsLeft.Store(20 + rand.Int64N(min(50*int64(life), 1000)))
-		s, err := kgo.NewGroupTransactSession(append(to.transactional(fmt.Sprint(from, "-", index), old, more...),
-			kgo.Dialer(w.dial), kgo.WithContext(w.alive), kgo.ConsumerGroup(from), kgo.ConsumeTopics(from), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-			kgo.FetchMaxWait(time.Second/4), kgo.SessionTimeout(workerSession), kgo.HeartbeatInterval(200*time.Millisecond), kgo.RebalanceTimeout(2*workerSession))...)
+		options := append(c.workerOptions(stage, index, old, more...), kgo.Dialer(w.dial), kgo.WithContext(w.alive))
+		s, err := kgo.NewGroupTransactSession(options...)
 		if err != nil {
 			c.report("client", "%v", err)
 			return
