@@ -60,6 +60,11 @@ func (f *groupFlags) options(ctx context.Context, topic string, from start, m *m
 		kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.OnPartitionsAssigned(m.assigned), kgo.OnPartitionsRevoked(m.gone), kgo.OnPartitionsLost(m.gone)}
 	if f.protocol == "consumer" {
 		opts = append(opts, kgo.ServerSideBalancer(), kgo.Balancers(kgo.StickyBalancer()))
+	} else {
+		opts = append(opts, kgo.Balancers(eagerBalancer{kgo.CooperativeStickyBalancer()}))
+	}
+	if from.kind == fromEnd {
+		opts = append(opts, kgo.AdjustFetchOffsetsFn(m.beginAtStarts))
 	}
 	if f.instance != "" {
 		opts = append(opts, kgo.InstanceID(f.instance))
@@ -67,13 +72,21 @@ func (f *groupFlags) options(ctx context.Context, topic string, from start, m *m
 	return opts
 }
 
+// eagerBalancer gives up its partitions before each JoinGroup, and so goes on from the committed offsets. A cooperative member of
+// franz-go 1.22.3 that is expelled during a JoinGroup keeps its positions, and repeats what others have committed meanwhile.
+// The name of the protocol stays, since a group refuses a member that has none in common with the others.
+type eagerBalancer struct{ kgo.GroupBalancer }
+
+// IsCooperative implements kgo.GroupBalancer.
+func (eagerBalancer) IsCooperative() bool { return false }
+
 // membership is the part that a run of consume has in its group. The client calls assigned and gone from elsewhere.
 type membership struct {
 	group, topic string
 	starts, ends map[int32]int64 // where reading begins without a committed offset, and ends: of all partitions
 
 	mu      sync.Mutex
-	started bool            // the first assignment has come
+	started bool            // an assignment has come since partitions were last taken away
 	owned   map[int32]int64 // where reading goes on
 	err     error
 
@@ -99,16 +112,28 @@ func (m *membership) assigned(ctx context.Context, client *kgo.Client, more map[
 	}
 }
 
+// beginAtStarts makes partitions without a committed offset begin where they ended when the command started. To look up the end
+// after each rebalance would skip the records that arrived during it.
+func (m *membership) beginAtStarts(_ context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+	for p, offset := range offsets[m.topic] {
+		if at, known := m.starts[p]; known && offset.EpochOffset().Offset < 0 {
+			offsets[m.topic][p] = kgo.NewOffset().At(at)
+		}
+	}
+	return offsets, nil
+}
+
 func (m *membership) gone(_ context.Context, _ *kgo.Client, less map[string][]int32) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, p := range less[m.topic] {
 		delete(m.owned, p)
+		m.started = false
 	}
 }
 
-// join brings what a reader has left to read into line with what it owns. It returns false before there was an
-// assignment.
+// join brings what a reader has left to read into line with what it owns. It returns false while an
+// assignment is awaited.
 func (m *membership) join(c *consumption) (started bool, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -122,6 +147,8 @@ func (m *membership) join(c *consumption) (started bool, err error) {
 		c.patience.next[p] = at
 		if end, known := m.ends[p]; known && at < end {
 			c.ends[p] = end
+		} else {
+			delete(c.ends, p) // another member may have read the rest
 		}
 	}
 	return m.started, m.err
@@ -173,6 +200,9 @@ func (a *App) consumeInGroup(parent context.Context, topic string, f *consumeFla
 	c := a.newConsumption(topic, client, f, map[int32]int64{}, map[int32]int64{})
 	c.member = m
 	err = a.print(ctx, c, f, c.run)
+	if ctx.Err() != nil && errors.Is(err, context.Canceled) { // the interrupt hit a commit, which is repeated below
+		err = c.interrupted()
+	}
 	last, cancel := context.WithTimeout(context.WithoutCancel(parent), max(f.client.timeout, time.Second))
 	defer cancel()
 	if commitErr := m.commit(last, client); err == nil {
