@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"millrace/engine/model"
+	"millrace/kafka/group/consumer"
 )
 
 func (g *shareGroup) noteEntry(c *Coordinator, topic model.TopicID, partition int32) {
@@ -29,6 +30,32 @@ func (g *shareGroup) putEntry(c *Coordinator, topic model.TopicID, partition int
 	c.emit(&g.written, Change{kind: kindPutShare, Group: g.group, Topic: topic, Partition: partition, Share: entry})
 }
 
+// startFunc returns the SharePartition.Start of a partition that is new to a group.
+type startFunc func(t consumer.Topic, partition int32) int64
+
+func fromFirstRecord(consumer.Topic, int32) int64 { return 0 }
+func fromResetConfig(consumer.Topic, int32) int64 { return -1 }
+
+// completeTopic makes the entries that a topic lacks. A group has all partitions of a topic or none, so one that is missing later
+// was added since.
+func (g *shareGroup) completeTopic(c *Coordinator, t consumer.Topic, start startFunc) {
+	for p := int32(0); p < t.Partitions && len(g.entries[t.ID]) < int(t.Partitions); p++ {
+		if !g.entries[t.ID][p] {
+			g.putEntry(c, t.ID, p, SharePartition{Start: start(t, p)})
+		}
+	}
+}
+
+// followGrowth gives the group the partitions that were added to its topics. It does not wait for a member, so that their records
+// count as lag while no worker runs.
+func (g *shareGroup) followGrowth(c *Coordinator) {
+	for _, id := range consumer.SortedIDs(g.entries) {
+		if t, exists := c.o.Topics.TopicByID(id); exists {
+			g.completeTopic(c, t, fromFirstRecord)
+		}
+	}
+}
+
 // ShareStart is a start offset that an operator sets, of a partition that exists.
 type ShareStart struct {
 	Topic     model.TopicID
@@ -37,16 +64,18 @@ type ShareStart struct {
 }
 
 // AlterShareOffsets sets start offsets of a share group without members, which it makes if the id is unused. What the group had
-// delivered in those partitions is forgotten.
+// delivered in those partitions is forgotten. The other partitions of a topic that is new to it begin by share.auto.offset.reset.
 func (c *Coordinator) AlterShareOffsets(now Now, id string, starts []ShareStart, done func(error)) {
 	c.onEmptyShare(now, id, done, func(g *shareGroup) (*shareGroup, error) {
 		if g == nil && c.groups[id] != nil {
 			return nil, c.notFound(id, TypeShare)
 		}
-		fresh := 0
+		fresh, newTopics := 0, map[model.TopicID]consumer.Topic{}
 		for _, s := range starts {
-			if g == nil || !g.entries[s.Topic][s.Partition] {
-				fresh++
+			t, exists := c.o.Topics.TopicByID(s.Topic)
+			if _, counted := newTopics[s.Topic]; exists && !counted && (g == nil || g.entries[s.Topic] == nil) {
+				newTopics[s.Topic] = t
+				fresh += int(t.Partitions)
 			}
 		}
 		if err := c.admit(id, false, fresh == 0 || c.metadataBytes+shareEntryBytes*fresh <= metadataBytesMax); err != nil {
@@ -59,6 +88,9 @@ func (c *Coordinator) AlterShareOffsets(now Now, id string, starts []ShareStart,
 			if _, exists := c.o.Topics.TopicByID(s.Topic); exists { // else its deletion has passed, and nothing would remove the entry
 				g.putEntry(c, s.Topic, s.Partition, SharePartition{Start: s.Offset, Altered: true})
 			}
+		}
+		for _, topic := range consumer.SortedIDs(newTopics) {
+			g.completeTopic(c, newTopics[topic], fromResetConfig)
 		}
 		return g, nil
 	})

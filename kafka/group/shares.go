@@ -39,6 +39,7 @@ func (c *Coordinator) loadShare(id string, steps []step) {
 	for _, e := range c.store.SharePartitions(id) {
 		g.noteEntry(c, e.Topic, e.Partition)
 	}
+	g.followGrowth(c)
 }
 
 // addShare makes a group without entries.
@@ -82,23 +83,21 @@ func (g *shareGroup) arm(c *Coordinator) {
 	g.wakeAt(c, at, ok, func() {
 		o := g.Expire(c.rulesTime())
 		c.metrics.MembersExpired += int64(len(o.Removed))
-		g.conclude(c, o, func(consumer.Topic, int32) int64 { return 0 })
+		g.conclude(c, o, fromFirstRecord)
 	})
 }
 
 // conclude takes over what an operation has done. Partitions get their entries before anybody is assigned them. latest returns
 // where a partition ended when the group subscribed to it, or -1.
-func (g *shareGroup) conclude(c *Coordinator, o share.Outcome, latest func(consumer.Topic, int32) int64) {
+func (g *shareGroup) conclude(c *Coordinator, o share.Outcome, latest startFunc) {
 	for _, t := range o.Assigned {
-		for p := int32(0); p < t.Partitions && len(g.entries[t.ID]) < int(t.Partitions); p++ {
-			if g.entries[t.ID][p] {
-				continue
-			}
-			entry := SharePartition{Start: -1}
-			if g.Config.FromLatest {
-				entry.Start = latest(t, p)
-			}
-			g.putEntry(c, t.ID, p, entry)
+		switch {
+		case g.entries[t.ID] != nil:
+			g.completeTopic(c, t, fromFirstRecord)
+		case g.Config.FromLatest:
+			g.completeTopic(c, t, latest)
+		default:
+			g.completeTopic(c, t, fromResetConfig)
 		}
 	}
 	for _, member := range o.Removed {
@@ -138,7 +137,7 @@ func (c *Coordinator) ShareHeartbeat(now Now, req *kmsg.ShareGroupHeartbeatReque
 	}
 	g.conclude(c, o, func(t consumer.Topic, p int32) int64 {
 		if subscribed == nil || subscribed[t.Name] {
-			return 0 // the partition is younger than the subscription
+			return 0 // the topic is younger than the subscription
 		}
 		if end, known := ends[model.ShardID{Topic: t.ID, Partition: p}]; known {
 			return end
@@ -245,6 +244,7 @@ func (g *shareGroup) topicsChanged(c *Coordinator) {
 			g.forgetEntries(c, topic)
 		}
 	}
+	g.followGrowth(c)
 }
 
 func (g *shareGroup) configsChanged(c *Coordinator) { g.Config = c.o.ShareConfig(g.group) }
