@@ -1,9 +1,11 @@
 package kafka
 
 import (
+	"slices"
 	"time"
 
 	"millrace/access/acl"
+	"millrace/engine/model"
 	"millrace/kafka/delivery"
 	"millrace/kafka/errcode"
 	"millrace/meta/cluster"
@@ -16,12 +18,17 @@ import (
 // records on the loop, or on a worker if they are cold or have to be decompressed, or it becomes a long poll. It is answered
 // when both are done.
 
+// shareBusyWait is how long a fetch waits at most for a member that must acknowledge first. Those acknowledgements queue behind
+// the fetch on its connection, but an answer at once would make the client spin.
+const shareBusyWait = 20 * time.Millisecond
+
 // shareFetch starts a ShareFetch request.
 func (l *loop) shareFetch(e *exchange) { l.startShare(e, true) }
 
 // wantsRecords is false for a request that only acknowledges, and for one whose records would reach nobody.
 func (f *shareRequest) wantsRecords() bool {
-	return f.fetch.Records > 0 && !f.session.Over() && !f.e.conn.net.Closed()
+	c := f.e.conn
+	return f.fetch.Records > 0 && !f.session.Over() && !c.net.Closed() && !c.halfClosed && !c.draining
 }
 
 // attemptShare concludes f with the records that there are, lets a worker do it, or lets it wait.
@@ -55,6 +62,9 @@ func (l *loop) tookShare(f *shareRequest, needs delivery.Effort) {
 		l.shareOnWorker(f, needs)
 	case len(f.fetch.Acquired) > 0 || f.failed || l.overdue(f) || !f.wantsRecords():
 		l.concludeShare(f)
+	case f.busy:
+		f.deadline = min(f.deadline, l.now()+int64(shareBusyWait))
+		l.pollShare(f)
 	default:
 		l.pollShare(f)
 	}
@@ -113,12 +123,14 @@ func (f *shareRequest) limitReply() {
 	}
 }
 
-// take acquires records. The partitions take turns at being first, by the session's epoch. If the first one that has records needs more
-// effort, that is returned.
+// take acquires records. The partitions take turns at being first. If the first one that has records needs more effort, that
+// is returned.
 func (f *shareRequest) take(r *delivery.Reader, effort delivery.Effort) (needs delivery.Effort) {
-	got := &f.fetch
-	for i := 0; i < len(f.slots) && got.Records > 0 && (got.Bytes > 0 || got.Size() == 0); i++ {
-		s := &f.slots[(i+int(f.epoch))%len(f.slots)]
+	got, turn := &f.fetch, f.session.Turn()
+	first := f.slotAfter(turn.Served)
+	f.busy = turn.Busy(got.Member)
+	for i := 0; i < len(f.slots) && !f.busy && got.Records > 0 && (got.Bytes > 0 || got.Size() == 0); i++ {
+		s := &f.slots[(first+i)%len(f.slots)]
 		if s.partition == nil {
 			continue
 		}
@@ -126,6 +138,10 @@ func (f *shareRequest) take(r *delivery.Reader, effort delivery.Effort) (needs d
 		err := r.Take(s.partition, &s.place, got, effort)
 		s.batches.to, s.acquired.to = got.Size(), len(got.Acquired)
 		switch {
+		case s.acquired.from == 0 && s.acquired.to > 0:
+			f.session.Served(s.partition, got)
+		case err == delivery.ErrBusy:
+			f.busy = true // other partitions' records would keep it busy for ever
 		case err == delivery.ErrNeedsDisk && len(got.Acquired) == 0:
 			return delivery.WithDisk
 		case err == delivery.ErrNeedsCPU && len(got.Acquired) == 0:
@@ -136,6 +152,15 @@ func (f *shareRequest) take(r *delivery.Reader, effort delivery.Effort) (needs d
 		}
 	}
 	return delivery.OnLoop
+}
+
+// slotAfter returns the index of the first slot behind a partition, which need not be one of them.
+func (f *shareRequest) slotAfter(id model.ShardID) int {
+	i, found := slices.BinarySearchFunc(f.slots, id, func(s shareSlot, id model.ShardID) int { return delivery.CompareIDs(s.id, id) })
+	if found {
+		i++
+	}
+	return i
 }
 
 func (l *loop) shareOnWorker(f *shareRequest, effort delivery.Effort) {

@@ -119,6 +119,7 @@ func (s *Server) Delivery() *delivery.Service { return s.delivery }
 // is stopped, which waits for answers.
 func (s *Server) Drain() {
 	s.stopServing()
+	s.delivery.Drain()
 	s.groups.Stop()
 }
 

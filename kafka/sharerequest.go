@@ -53,6 +53,7 @@ type shareState struct {
 	polls    bool
 	caughtUp bool
 	failed   bool // some partition cannot be fetched
+	busy     bool // the member has to acknowledge before it gets more
 
 	code    int16 // of the whole request
 	message string

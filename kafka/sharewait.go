@@ -58,7 +58,10 @@ func (l *loop) pollShare(f *shareRequest) {
 	l.polls.Add(&f.wait, until, nil)
 	l.armTimer()
 	for i := range f.slots {
-		if s := &f.slots[i]; s.partition != nil {
+		s := &f.slots[i]
+		if f.busy { // records that it cannot take would wake it without end
+			s.pass()
+		} else if s.partition != nil {
 			s.partition.Wait(&s.place, f.wake)
 		}
 	}

@@ -9,6 +9,9 @@ var (
 	ErrSessionEpoch = errors.New("not the epoch that the share session expects")
 	ErrSessionLimit = errors.New("this broker has too many share sessions, or partitions in them: see group.share.max.share.sessions")
 
+	// ErrBusy says that a Take has to wait for the member's own acknowledgements: see queue.Exclusive.
+	ErrBusy = errors.New("the member has to acknowledge the records that it holds")
+
 	// ErrNeedsDisk and ErrNeedsCPU ask for a Take with more Effort.
 	ErrNeedsDisk = errors.New("the records are not in memory")
 	ErrNeedsCPU  = errors.New("the records have to be decompressed")

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -22,6 +23,7 @@ type Group struct {
 	mu         sync.RWMutex
 	partitions map[model.ShardID]*Partition
 	sessions   map[string]*Session // by member id
+	served     model.ShardID       // of the session that has ended last, for new ones to go on from
 }
 
 type groupConfig struct {
@@ -109,6 +111,14 @@ func (g *Group) add(id model.ShardID, found node.Partition) error {
 		s.load(p)
 	}
 	return nil
+}
+
+// holds reports whether a member has a lock in any partition that this node leads.
+func (g *Group) holds(member string) bool {
+	g.mu.RLock()
+	partitions := slices.Collect(maps.Values(g.partitions))
+	g.mu.RUnlock()
+	return slices.ContainsFunc(partitions, func(p *Partition) bool { return p.holds(member) })
 }
 
 // drop gives a share-partition up, and wakes all who wait for it.

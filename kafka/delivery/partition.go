@@ -90,6 +90,7 @@ func (p *Partition) onTimer() {
 		return
 	}
 	p.timerAt = 0
+	p.window.Unreachable = p.service.unreachable()
 	timedOut := p.window.Tally.TimedOut
 	if p.window.Expire(p.service.now()) {
 		p.signalLocked()
@@ -101,10 +102,20 @@ func (p *Partition) onTimer() {
 
 func (p *Partition) releaseOwner(member string) {
 	defer p.unlock()
-	if p.lock() && p.window.ReleaseOwner(member) {
+	if !p.lock() {
+		return
+	}
+	p.window.Unreachable = p.service.unreachable()
+	if p.window.ReleaseOwner(member) {
 		p.signalLocked()
 		p.service.save(p)
 	}
+}
+
+func (p *Partition) holds(member string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.window != nil && p.window.Holds(member)
 }
 
 // log does not go by found.Config, since the topic may have become tiered meanwhile.

@@ -39,6 +39,8 @@ type Fetch struct {
 
 	Batches  *perf.Buffer // nil before the first read; the caller releases it
 	Acquired []queue.Claim
+	// Isolation is that of the acquired records. Unless they are shared, Records is 0.
+	Isolation queue.Isolation
 }
 
 // Size returns the bytes of all batches.
@@ -68,6 +70,8 @@ type turn struct {
 	f         *Fetch
 	effort    Effort
 	lease     queue.Lease
+	allowed   queue.Isolation
+	isolation queue.Isolation // of the records that are next
 	limit     int64
 	committed bool
 	at        int64 // the next offset to account for
@@ -76,12 +80,22 @@ type turn struct {
 	full      bool
 }
 
-// Take adds records of p to f, and only those that it acquires. An error is returned only if it got none: ErrNeedsDisk,
+// Take adds records of p to f, and only those that it acquires. An error is returned only if it got none: ErrBusy, ErrNeedsDisk,
 // ErrNeedsCPU, or the engine's. Records that are being loaded from the object store are none: the waiters are woken for them.
 func (r *Reader) Take(p *Partition, at *Place, f *Fetch, effort Effort) (err error) {
 	r.turn = turn{p: p, f: f, effort: effort, own: len(f.Acquired)}
+	if len(f.Acquired) == 0 {
+		r.allowed = queue.Apart
+	}
 	for err == nil && !r.full && !r.delivered() {
 		claims := r.acquire(at)
+		if r.isolation == queue.Exclusive && r.allowed == queue.Apart {
+			r.allowed = queue.Exclusive
+			if p.group.holds(f.Member) {
+				err = ErrBusy
+			}
+			continue
+		}
 		if len(claims) == 0 {
 			break
 		}
@@ -97,6 +111,9 @@ func (r *Reader) Take(p *Partition, at *Place, f *Fetch, effort Effort) (err err
 		}
 		r.settle()
 	}
+	if r.delivered() && r.isolation != queue.Shared {
+		f.Isolation, f.Records = r.isolation, 0
+	}
 	if r.delivered() || err == tier.ErrLoading {
 		err = nil // the next fetch meets it again
 	}
@@ -108,6 +125,7 @@ func (r *Reader) delivered() bool { return len(r.f.Acquired) > r.own }
 
 func (r *Reader) acquire(at *Place) (claims []queue.Claim) {
 	p := r.p
+	r.isolation = queue.Shared
 	defer p.unlock()
 	if p.lock() {
 		if !p.begun {
@@ -117,7 +135,10 @@ func (r *Reader) acquire(at *Place) (claims []queue.Claim) {
 		state := p.logState()
 		r.lease, r.limit, r.committed = p.window.Lease(r.f.Member, p.service.now()), p.limitLocked(state), p.config.ReadCommitted
 		p.window.Trim(state.LogStart)
-		claims = p.window.Acquire(r.claims[:0], r.lease, r.f.Records, r.limit)
+		r.isolation = p.window.Isolation(r.limit)
+		if r.isolation <= r.allowed {
+			claims = p.window.Acquire(r.claims[:0], r.lease, r.f.Records, r.limit)
+		}
 	}
 	p.lookedLocked(at)
 	return claims

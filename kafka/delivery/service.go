@@ -45,6 +45,7 @@ type Service struct {
 	loop   *work.Serial
 	writer *Writer // of loop, for the changes that no request waits for; made on demand
 
+	draining  atomic.Bool
 	resets    atomic.Uint64 // of share-partitions in the group store
 	sequence  atomic.Int64  // of the last state that was taken for a write
 	reviewDue chan struct{}
@@ -90,6 +91,12 @@ func Start(o Options) *Service {
 	}
 	return s
 }
+
+// Drain tells that the broker is about to close its connections. The deliveries that this ends are not counted.
+func (s *Service) Drain() { s.draining.Store(true) }
+
+// unreachable reports whether the node itself keeps consumers from acknowledging: it stops, or sends them to other brokers.
+func (s *Service) unreachable() bool { return s.draining.Load() || s.o.Node.CutOff() }
 
 // Close ends the service. Acknowledgements that were answered are durable already.
 func (s *Service) Close() {

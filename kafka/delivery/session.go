@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"millrace/engine/model"
+	"millrace/node/queue"
 )
 
 // sessionPartitionsMax bounds the partitions of all sessions together.
@@ -24,6 +25,36 @@ type Session struct {
 	mu         sync.Mutex
 	epoch      int32           // of the next request
 	partitions []model.ShardID // ordered by CompareIDs
+	turn       Turn
+}
+
+// Turn is what a session's last fetch with records leaves for the next one.
+type Turn struct {
+	// Served is the partition that the fetch has begun with. The next begins behind it, so each partition that has records comes
+	// first in its turn, whatever other requests the member sends.
+	Served model.ShardID
+
+	exclusive *Partition // gave it a record that is queue.Exclusive
+}
+
+// Busy reports whether the member still holds a record beside which it gets no other.
+func (t Turn) Busy(member string) bool { return t.exclusive != nil && t.exclusive.holds(member) }
+
+// Turn returns where the next fetch stands.
+func (x *Session) Turn() Turn {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.turn
+}
+
+// Served notes that f has got its first records, from p.
+func (x *Session) Served(p *Partition, f *Fetch) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.turn = Turn{Served: p.id}
+	if f.Isolation == queue.Exclusive {
+		x.turn.exclusive = p
+	}
 }
 
 // CompareIDs orders partitions by topic.
@@ -41,6 +72,10 @@ func (s *Service) OpenSession(group, member string) (*Session, error) {
 		g.mu.Unlock()
 		session.retire()
 		return nil, ErrSessionLimit
+	}
+	session.turn.Served = g.served
+	if former != nil {
+		session.turn = former.Turn()
 	}
 	g.sessions[member] = session
 	g.mu.Unlock()
@@ -117,6 +152,7 @@ func (x *Session) End() {
 	current := g.sessions[x.Member] == x
 	if current {
 		delete(g.sessions, x.Member)
+		g.served = x.Turn().Served
 	}
 	g.mu.Unlock()
 	if current {

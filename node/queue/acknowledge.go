@@ -110,6 +110,16 @@ func (w *Window) release(piece *run) {
 	w.archive(piece, exhausted)
 }
 
+// abandon ends a delivery that got no verdict.
+func (w *Window) abandon(piece *run) {
+	if w.Unreachable {
+		piece.status = status{deliveries: piece.deliveries - 1}
+		return
+	}
+	w.abandoned = max(w.abandoned, piece.Next)
+	w.release(piece)
+}
+
 func (w *Window) archive(piece *run, cause state) {
 	if w.Rules.DeadLetters {
 		piece.status = status{state: cause, deliveries: piece.deliveries}
@@ -128,7 +138,7 @@ func (w *Window) Expire(now time.Duration) bool {
 		case piece.deadline == 0 || now < piece.deadline:
 		case piece.state == acquired:
 			w.Tally.TimedOut += piece.Len()
-			w.release(piece)
+			w.abandon(piece)
 		default:
 			piece.deadline = 0
 		}
@@ -144,7 +154,7 @@ func (w *Window) ReleaseOwner(owner string) bool {
 	}
 	w.rewriteBelow(w.End(), func(piece *run) {
 		if piece.state == acquired && piece.owner == owner {
-			w.release(piece)
+			w.abandon(piece)
 		}
 	})
 	return w.counts.Locked < locked

@@ -74,6 +74,40 @@ func (w *Window) suspect(deliveries int16) bool {
 	return deliveries >= max(1, (w.Rules.DeliveriesMax+1)/2)
 }
 
+// Isolation says what else a consumer may have when it acquires some records. A Window keeps its own records apart; its owner
+// does that across partitions.
+type Isolation uint8
+
+// The degrees of isolation.
+const (
+	// Shared records go with any others.
+	Shared Isolation = iota
+	// Apart is for records of which one may be poison. Their fetch has no others.
+	Apart
+	// Exclusive is for the last delivery of a record whose consumer has vanished before. The next one holds nothing else
+	// meanwhile, not even what it has fetched ahead: if it dies too, only this record can be the cause.
+	Exclusive
+)
+
+// Isolation returns that of the records which Acquire would take.
+func (w *Window) Isolation(limit int64) Isolation {
+	if w.counts.Retrying == 0 || w.counts.Locked >= w.Rules.LocksMax {
+		return Shared
+	}
+	for i := range w.runs {
+		switch r, ok := w.candidate(i, limit); {
+		case !ok:
+		case !w.suspect(r.deliveries):
+			return Shared
+		case r.deliveries >= w.Rules.DeliveriesMax-1 && r.First < w.abandoned:
+			return Exclusive
+		default:
+			return Apart
+		}
+	}
+	return Shared
+}
+
 func (w *Window) throttle(r run, take int64) int64 {
 	if r.deliveries >= w.Rules.DeliveriesMax-1 {
 		return 1

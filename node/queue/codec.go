@@ -61,5 +61,6 @@ func ParseState(src []byte) (*Window, error) {
 	if err := r.End(); err != nil {
 		return nil, fmt.Errorf("delivery state: %w", err)
 	}
+	w.abandoned = w.End() // it is not stored how deliveries have ended
 	return w, nil
 }

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"math"
+	"slices"
 	"time"
 )
 
@@ -79,6 +80,9 @@ type Counts struct {
 type Window struct {
 	Rules Rules // see SetRules
 	Tally Tally
+	// Unreachable says that consumers cannot acknowledge, through no fault of theirs. A delivery that ends without a verdict is
+	// then not counted.
+	Unreachable bool
 
 	start    int64
 	runs     []run // from start on; the first is not finished, the last is not fresh
@@ -86,6 +90,8 @@ type Window struct {
 	piece    run // of rewrite; a local one would escape
 	counts   Counts
 	deadline time.Duration
+
+	abandoned int64 // no delivery from this offset on is known to have ended without a verdict
 }
 
 // New returns a window in which everything from start on is available.
@@ -119,6 +125,11 @@ func (w *Window) Oldest() (owner string, deliveries int16) {
 		return "", 0
 	}
 	return w.runs[0].owner, w.runs[0].deliveries
+}
+
+// Holds reports whether a consumer has a lock.
+func (w *Window) Holds(owner string) bool {
+	return w.counts.Locked > 0 && slices.ContainsFunc(w.runs, func(r run) bool { return r.state == acquired && r.owner == owner })
 }
 
 // fresh reports whether a run is like the offsets beyond the window.

@@ -1,0 +1,23 @@
+package storagetest
+
+import (
+	"testing"
+
+	bt "millrace/cmd/broker/brokertest"
+)
+
+func TestW54StopOfTheBrokerCountsNoDelivery(t *testing.T) {
+	b := startWithLongLocks(t)
+	topic := b.NewTopic(t, 1, nil)
+	group, _ := b.NewQueue(t, topic, "share.delivery.count.limit=2")
+	a := b.NewShareConsumer(t, group, topic)
+	a.MustProduce(topic, 0, bt.Numbered(0, 1))
+	wantShare(t, "0-0#1, ok, 0-0#2", a.Take(), a.Ack("0r"), a.Take())
+	for range 3 {
+		b.Stop(t)
+		b.Restart(t)
+		a = b.NewShareConsumer(t, group, topic)
+		bt.Want(t, "after the restart", a.Offset(), "start 0 lag 1")
+		wantShare(t, "0-0#2", a.Take())
+	}
+}
