@@ -142,6 +142,7 @@ func (p *Partition) drop() {
 	if p.endAttemptLocked(); p.window != nil {
 		s.retired.Add(p.window.Tally)
 		p.timer.Stop()
+		p.countRunsLocked(0)
 	}
 	for p.window, p.dropped = nil, true; p.first != nil; {
 		p.wakeLocked(p.first)

@@ -14,6 +14,10 @@ import (
 	"millrace/node/tier"
 )
 
+// extraRunsMax bounds the runs that the share-partitions of a node have together beyond queue.RunsGranted each. A run takes 56 bytes,
+// and as much again while it is rewritten.
+const extraRunsMax = 1 << 20
+
 // Partition is a share-partition, for one leader epoch and one state epoch.
 type Partition struct {
 	service *Service
@@ -36,6 +40,9 @@ type Partition struct {
 	durable int64 // the highest sequence whose write has succeeded
 	timer   *time.Timer
 	timerAt time.Duration // 0: not set
+
+	extraRuns int64         // its part of Service.extraRuns
+	writeAt   time.Duration // a large state is not written again before
 
 	events      uint64 // counts what may have made records available
 	first, last *Place // the fetches that wait
@@ -64,6 +71,7 @@ func (p *Partition) lock() bool {
 	if p.mu.Lock(); p.window == nil {
 		return false
 	}
+	p.window.Cramped = p.service.extraRuns.Load() >= extraRunsMax
 	if c != p.config {
 		// A letter about a dead letter would be delivered to the same group, without end.
 		p.config = c
@@ -80,8 +88,16 @@ func (p *Partition) unlock() {
 			p.timerAt = at
 			p.timer.Reset(at - p.service.now())
 		}
+		p.countRunsLocked(p.window.Runs())
 	}
 	p.mu.Unlock()
+}
+
+func (p *Partition) countRunsLocked(runs int) {
+	if extra := int64(max(runs-queue.RunsGranted, 0)); extra != p.extraRuns {
+		p.service.extraRuns.Add(extra - p.extraRuns)
+		p.extraRuns = extra
+	}
 }
 
 func (p *Partition) onTimer() {

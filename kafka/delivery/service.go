@@ -48,6 +48,7 @@ type Service struct {
 	draining  atomic.Bool
 	resets    atomic.Uint64 // of share-partitions in the group store
 	sequence  atomic.Int64  // of the last state that was taken for a write
+	extraRuns atomic.Int64  // see extraRunsMax
 	reviewDue chan struct{}
 	loader    loader
 	letters   chan struct{} // turns at writing dead letters

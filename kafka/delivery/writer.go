@@ -13,6 +13,13 @@ import (
 // writeBytesMax ends a batch.
 const writeBytesMax = 256 << 10
 
+// Every write has the whole state, which is large while many records wait between finished ones. A state of more than largeStateBytes
+// is therefore written at largeStateBytesPerSecond at most: acknowledgements take longer, and more of them share a write.
+const (
+	largeStateBytes          = 16 << 10
+	largeStateBytesPerSecond = 8 << 20
+)
+
 // Writer stores the share-partitions that one loop has changed. One batch is in flight, and the next gathers meanwhile.
 type Writer struct {
 	service *Service
@@ -53,6 +60,10 @@ func (w *Writer) send() {
 	w.batch, w.began = w.batch[:0], w.service.now()
 	for bytes := 0; w.dirty.Len() > 0 && bytes < writeBytesMax; {
 		p := w.dirty.Take(0)
+		if pause := p.nextWrite() - w.began; pause > 0 {
+			w.postpone(p, pause)
+			continue
+		}
 		delete(w.queued, p)
 		if len(w.entries) == len(w.batch) {
 			w.entries = append(w.entries, sharestate.Entry{})
@@ -66,6 +77,14 @@ func (w *Writer) send() {
 	} else {
 		w.written()
 	}
+}
+
+// postpone leaves p among the queued meanwhile, so that it has one timer.
+func (w *Writer) postpone(p *Partition, pause time.Duration) {
+	work.After(w.loop, pause, func() {
+		delete(w.queued, p)
+		w.add(p)
+	})
 }
 
 func (w *Writer) done(err error) {
@@ -102,7 +121,16 @@ func (p *Partition) snapshot(e *sharestate.Entry) bool {
 	}
 	*e = sharestate.Entry{Key: p.key, StateEpoch: p.entry.StateEpoch, Fence: p.found.LeaderEpoch, LeaderEpoch: p.found.LeaderEpoch,
 		Sequence: p.service.sequence.Add(1), Window: p.window.AppendState(e.Window[:0])}
+	if size := len(e.Window); size > largeStateBytes {
+		p.writeAt = p.service.now() + time.Duration(size)*time.Second/largeStateBytesPerSecond
+	}
 	return true
+}
+
+func (p *Partition) nextWrite() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.writeAt
 }
 
 func (p *Partition) stored(sequence int64) {

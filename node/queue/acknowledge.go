@@ -60,7 +60,6 @@ func (w *Window) Acknowledge(owner string, acks []Ack, now time.Duration) error 
 }
 
 func (w *Window) check(owner string, acks []Ack) error {
-	runs := w.runs
 	for _, a := range acks {
 		if a.Next > w.End() {
 			return ErrNeverAcquired
@@ -68,9 +67,7 @@ func (w *Window) check(owner string, acks []Ack) error {
 		if a.Verdict == Renew && !w.Rules.Renew {
 			return ErrRenewDisabled
 		}
-		for len(runs) > 0 && runs[0].Next <= a.First {
-			runs = runs[1:]
-		}
+		runs := w.runs[w.indexOf(a.First):]
 		for i := 0; i < len(runs) && runs[i].First < a.Next; i++ {
 			if r := &runs[i]; (r.state != acquired || r.owner != owner) && (r.state != finished || a.Verdict != Gap) {
 				return ErrNotHeld
@@ -170,7 +167,10 @@ type Letter struct {
 // Letters returns the lowest offsets that wait for their dead letters, at most so many.
 func (w *Window) Letters(most int64) (letters []Letter) {
 	for _, r := range w.runs {
-		if r.archiving() && most > 0 {
+		if most == 0 {
+			break
+		}
+		if r.archiving() {
 			r.Next = min(r.Next, r.First+most)
 			letters, most = append(letters, Letter{r.Range, r.deliveries, r.state == rejected}), most-r.Len()
 		}

@@ -28,7 +28,7 @@ type Claim struct {
 func (w *Window) Acquire(claims []Claim, lease Lease, records, limit int64) []Claim {
 	from := len(claims)
 	records = min(records, w.Rules.LocksMax-w.counts.Locked)
-	for i := 0; i <= len(w.runs) && records > 0 && len(claims) < cap(claims); i++ {
+	for i := w.unready; i <= len(w.runs) && records > 0 && len(claims) < cap(claims); i++ {
 		r, ok := w.candidate(i, limit)
 		if !ok {
 			continue
@@ -51,7 +51,7 @@ func (w *Window) Acquire(claims []Claim, lease Lease, records, limit int64) []Cl
 func (w *Window) candidate(i int, limit int64) (r run, ok bool) {
 	if i < len(w.runs) {
 		r = w.runs[i]
-	} else if len(w.runs) < RunsMax {
+	} else if !w.Paused() {
 		r.Range = Range{w.End(), limit}
 	}
 	r.Next = min(r.Next, limit)
@@ -60,12 +60,18 @@ func (w *Window) candidate(i int, limit int64) (r run, ok bool) {
 
 // Next returns the lowest offset below limit that can be acquired, and how many can.
 func (w *Window) Next(limit int64) (offset, count int64) {
-	for i := len(w.runs); i >= 0; i-- {
-		if r, ok := w.candidate(i, limit); ok {
-			offset, count = r.First, count+r.Len()
+	room := max(w.Rules.LocksMax-w.counts.Locked, 0)
+	for i := w.unready; i <= len(w.runs) && count < room; i++ {
+		r, ok := w.candidate(i, limit)
+		if !ok {
+			continue
 		}
+		if count == 0 {
+			offset = r.First
+		}
+		count += r.Len()
 	}
-	return offset, max(min(count, w.Rules.LocksMax-w.counts.Locked), 0)
+	return offset, min(count, room)
 }
 
 // suspect reports whether records have failed so often that one of them may be poison. They are then delivered apart
@@ -94,7 +100,7 @@ func (w *Window) Isolation(limit int64) Isolation {
 	if w.counts.Retrying == 0 || w.counts.Locked >= w.Rules.LocksMax {
 		return Shared
 	}
-	for i := range w.runs {
+	for i := w.unready; i < len(w.runs); i++ {
 		switch r, ok := w.candidate(i, limit); {
 		case !ok:
 		case !w.suspect(r.deliveries):

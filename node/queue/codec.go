@@ -23,7 +23,7 @@ func (w *Window) AppendState(dst []byte) []byte {
 			open.Next = r.Next
 			continue
 		}
-		dst, open = appendRun(dst, open), run{r.Range, durable}
+		dst, open = appendRun(dst, open), run{Range: r.Range, status: durable}
 	}
 	if open.fresh() {
 		return dst
@@ -50,7 +50,7 @@ func ParseState(src []byte) (*Window, error) {
 	}
 	for len(r.Rest()) > 0 && r.Err() == nil {
 		first, length, s, deliveries := w.End(), r.Uvarint(), state(r.Byte()), r.Uvarint()
-		next := run{Range{first, first + int64(length)}, status{state: s, deliveries: int16(deliveries)}}
+		next := run{Range: Range{first, first + int64(length)}, status: status{state: s, deliveries: int16(deliveries)}}
 		if length == 0 || length > uint64(math.MaxInt64-first) || s >= acquired || deliveries >= math.MaxInt16 ||
 			s == finished && deliveries > 0 || next.fresh() && len(r.Rest()) == 0 {
 			r.Fail(errRange)

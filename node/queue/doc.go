@@ -3,8 +3,8 @@
 // to one goroutine at a time.
 //
 // A Window covers the offsets from its start to the highest one that was ever acquired, without holes, as runs of equal
-// state. Each operation is one pass over the runs and allocates nothing in the steady state. There are no timers: the owner
-// calls Expire at Deadline.
+// state. Each operation is one pass over the runs from the first that it changes, and allocates nothing in the steady state.
+// There are no timers: the owner calls Expire at Deadline.
 //
 //	available --Acquire--> acquired --accept--> finished
 //	    ^                   |    |                 ^

@@ -3,11 +3,16 @@ package queue
 import (
 	"math"
 	"slices"
+	"sort"
 	"time"
 )
 
-// RunsMax pauses the acquisition of new offsets. Acknowledgements can still split runs, at most two for each lock.
-const RunsMax = 4096
+// The acquisition of new offsets pauses at RunsMax runs, and in a Cramped window at RunsGranted. Acknowledgements can still split
+// runs, at most two for each lock. A record that waits between finished ones, for its dead letter or its backoff, takes two runs.
+const (
+	RunsMax     = 1 << 17
+	RunsGranted = 4096
+)
 
 // Never is the deadline of a window in which nothing will expire.
 const Never = time.Duration(math.MaxInt64)
@@ -33,6 +38,7 @@ const (
 type run struct {
 	Range
 	status
+	earliest time.Duration // deadline of the window's runs up to this one, or Never
 }
 
 type status struct {
@@ -76,6 +82,19 @@ type Counts struct {
 	Finished  int64 // above the start offset
 }
 
+func (c *Counts) add(s status, offsets int64) {
+	switch {
+	case s.state == finished:
+		c.Finished += offsets
+	case s.state == acquired:
+		c.Locked += offsets
+	case s.archiving():
+		c.Archiving += offsets
+	case s.deliveries > 0:
+		c.Retrying += offsets
+	}
+}
+
 // Window is the delivery state of one partition for one group.
 type Window struct {
 	Rules Rules // see SetRules
@@ -83,9 +102,12 @@ type Window struct {
 	// Unreachable says that consumers cannot acknowledge, through no fault of theirs. A delivery that ends without a verdict is
 	// then not counted.
 	Unreachable bool
+	// Cramped says that the owner has no memory for more than RunsGranted runs.
+	Cramped bool
 
 	start    int64
 	runs     []run // from start on; the first is not finished, the last is not fresh
+	unready  int   // so many of the first runs cannot be acquired
 	spare    []run
 	piece    run // of rewrite; a local one would escape
 	counts   Counts
@@ -110,6 +132,14 @@ func (w *Window) End() int64 {
 
 // Counts returns the offsets by state.
 func (w *Window) Counts() Counts { return w.counts }
+
+// Runs returns the number of runs, which is what the window costs.
+func (w *Window) Runs() int { return len(w.runs) }
+
+// Paused reports whether there are too many runs to acquire new offsets.
+func (w *Window) Paused() bool {
+	return len(w.runs) >= RunsMax || w.Cramped && len(w.runs) >= RunsGranted
+}
 
 // Deadline returns when Expire has something to do.
 func (w *Window) Deadline() time.Duration { return w.deadline }
@@ -146,11 +176,11 @@ func (w *Window) rewrite(n int, rangeAt func(i int) Range, change func(i int, pi
 	if n == 0 {
 		return
 	}
-	old := w.runs
-	if beyond := (Range{w.End(), rangeAt(n - 1).Next}); beyond.Len() > 0 {
+	beyond := Range{w.End(), rangeAt(n - 1).Next}
+	old := w.detach(w.indexOf(rangeAt(0).First))
+	if beyond.Len() > 0 {
 		old = append(old, run{Range: beyond})
 	}
-	w.runs, w.counts, w.deadline = w.spare[:0], Counts{}, Never
 	i, at, piece := 0, rangeAt(0), &w.piece
 	for _, rest := range old {
 		for rest.Len() > 0 {
@@ -172,10 +202,37 @@ func (w *Window) rewrite(n int, rangeAt func(i int) Range, change func(i int, pi
 			rest.First = piece.Next
 		}
 	}
+	w.finishRewrite(old)
+}
+
+// indexOf returns the index of the first run that ends behind an offset, or the number of runs.
+func (w *Window) indexOf(offset int64) int {
+	return sort.Search(len(w.runs), func(i int) bool { return w.runs[i].Next > offset })
+}
+
+// detach takes the runs from an index on out of the window, for push to put back. Those before it are not visited, so records that
+// wait for long cost nothing to the work at the window's end.
+func (w *Window) detach(from int) []run {
+	tail := append(w.spare[:0], w.runs[from:]...)
+	for i := range tail {
+		w.counts.add(tail[i].status, -tail[i].Len())
+	}
+	w.runs, w.unready, w.deadline = w.runs[:from], min(w.unready, from), Never
+	if from > 0 {
+		w.deadline = w.runs[from-1].earliest
+	}
+	return tail
+}
+
+// finishRewrite keeps what detach has returned for the next time, unless the window has shrunk far below that size.
+func (w *Window) finishRewrite(detached []run) {
 	if last := len(w.runs) - 1; last >= 0 && w.runs[last].fresh() {
 		w.runs = w.runs[:last]
 	}
-	w.spare = old
+	w.spare = detached
+	if cap(w.runs) > 4*max(len(w.runs), RunsGranted) {
+		w.runs, w.spare = slices.Clone(w.runs), nil
+	}
 }
 
 // rewriteBelow is rewrite for all offsets below next.
@@ -186,33 +243,32 @@ func (w *Window) rewriteBelow(next int64, change func(piece *run)) {
 
 // push appends a run that begins at the window's end.
 func (w *Window) push(r run) {
-	switch {
-	case r.state == finished && len(w.runs) == 0:
+	if r.state == finished && len(w.runs) == 0 {
 		w.start = r.Next
 		return
-	case r.state == finished:
-		w.counts.Finished += r.Len()
-	case r.state == acquired:
-		w.counts.Locked += r.Len()
-	case r.archiving():
-		w.counts.Archiving += r.Len()
-	case r.deliveries > 0:
-		w.counts.Retrying += r.Len()
 	}
+	w.counts.add(r.status, r.Len())
 	if r.deadline != 0 {
 		w.deadline = min(w.deadline, r.deadline)
 	}
 	if last := len(w.runs) - 1; last >= 0 && w.runs[last].status == r.status {
 		w.runs[last].Next = r.Next
-	} else {
-		w.runs = append(w.runs, r)
+		return
 	}
+	if w.unready == len(w.runs) && !r.ready() {
+		w.unready++
+	}
+	r.earliest = w.deadline
+	w.runs = append(w.runs, r)
 }
 
 // Trim finishes the available offsets that are no longer in the log. Acquired ones can still be accepted.
 func (w *Window) Trim(logStart int64) {
 	if logStart <= w.start {
 		return
+	}
+	if logStart <= w.End() && w.counts.Retrying == 0 && w.unready == len(w.runs) {
+		return // nothing is available: dead letters can hold the start below the log's for long
 	}
 	w.rewriteBelow(logStart, func(piece *run) {
 		if piece.state == available {
@@ -227,12 +283,12 @@ func (w *Window) Cut(end int64) {
 	if end >= w.End() {
 		return
 	}
-	old := w.runs
-	w.start, w.runs, w.counts, w.deadline = min(w.start, end), w.spare[:0], Counts{}, Never
+	old := w.detach(0)
+	w.start = min(w.start, end)
 	for _, r := range old {
-		if r.Next = min(r.Next, end); r.Len() > 0 && !(r.fresh() && r.Next == end) {
+		if r.Next = min(r.Next, end); r.Len() > 0 {
 			w.push(r)
 		}
 	}
-	w.spare = old
+	w.finishRewrite(old)
 }
