@@ -80,7 +80,7 @@ groups:
         annotations: {summary: "Group {{ $labels.group }} falls behind on {{ $labels.topic }}"}
       # Raise the time if one record may take longer, with its retries.
       - alert: MillraceQueueStuck
-        expr: millrace_group_lag > 0 and changes(millrace_share_start_offset[5m]) == 0
+        expr: (millrace_group_lag > 0 and changes(millrace_share_start_offset[5m]) == 0) or millrace_share_unavailable == 1
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "Share group {{ $labels.group }} does not finish its oldest record in {{ $labels.topic }}:{{ $labels.partition }}"}

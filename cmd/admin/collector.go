@@ -321,6 +321,8 @@ func groupLabel(id string) string {
 func groupLags(c *collector, server *kafka.Server) func(out chan<- prometheus.Metric) {
 	lag := c.describe("group_lag", "Records behind the committed offset of a group; of a share group, unfinished records.", "group", "topic", "partition")
 	start := c.describe("share_start_offset", "Offset below which a share group has finished every record.", "group", "topic", "partition")
+	unavailable := c.describe("share_unavailable", "1 for a share-partition whose leader does not answer or cannot load its state.",
+		"group", "topic", "partition")
 	unshown := c.describe("group_lag_unshown", "Committed offsets and share-partitions whose lag is not exported, since there are too many.")
 	return func(out chan<- prometheus.Metric) {
 		id, label := "", ""
@@ -342,6 +344,9 @@ func groupLags(c *collector, server *kafka.Server) func(out chan<- prometheus.Me
 			if measured(&q) {
 				export(lag, q.Lag, q.Group, q.Topic, q.Partition)
 				export(start, q.Start, q.Group, q.Topic, q.Partition)
+				export(unavailable, 0, q.Group, q.Topic, q.Partition)
+			} else if q.Unknown {
+				export(unavailable, 1, q.Group, q.Topic, q.Partition)
 			}
 		}
 		out <- prometheus.MustNewConstMetric(unshown, prometheus.GaugeValue, float64(len(all)-len(shown)+left))

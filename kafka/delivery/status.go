@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"time"
 
@@ -13,13 +14,22 @@ import (
 	"millrace/node/rpc"
 )
 
-// statusTimeout bounds the wait for a leader, and half of it the leader's wait for a share-partition to load.
+// statusTimeout bounds the wait for a leader.
 const statusTimeout = 4 * time.Second
 
 // Ref names a share-partition.
 type Ref struct {
 	Group string
 	ID    model.ShardID
+}
+
+// statusRequest asks a leader for a share-partition. The field names are part of the protocol between nodes.
+type statusRequest struct {
+	Group string
+	ID    model.ShardID
+	// Wait is how long the leader may wait for the state to load; 0 is half of statusTimeout. It ends before the caller's patience,
+	// or one share-partition that cannot load would cost the answers about all others.
+	Wait time.Duration
 }
 
 // Status is a share-partition as its leader sees it. The field names are part of the protocol between nodes.
@@ -41,7 +51,7 @@ type Status struct {
 	Deliveries int16  // of that record
 }
 
-var statusCall = rpc.Method[[]Ref, []Status]{Name: "share.status"}
+var statusCall = rpc.Method[[]statusRequest, []Status]{Name: "share.status"}
 
 // Describe asks the leaders of some share-partitions. It blocks for a few seconds at most.
 func (s *Service) Describe(ctx context.Context, refs []Ref) []Status {
@@ -55,12 +65,14 @@ func (s *Service) Describe(ctx context.Context, refs []Ref) []Status {
 			byLeader[p.Leader] = append(byLeader[p.Leader], i)
 		}
 	}
+	deadline, _ := ctx.Deadline()
+	wait := max(time.Until(deadline)/2, time.Millisecond)
 	var calls sync.WaitGroup
 	for leader, indexes := range byLeader {
 		calls.Go(func() {
-			asked := make([]Ref, len(indexes))
+			asked := make([]statusRequest, len(indexes))
 			for j, i := range indexes {
-				asked[j] = refs[i]
+				asked[j] = statusRequest{refs[i].Group, refs[i].ID, wait}
 			}
 			if answers, err := statusCall.Await(ctx, n.RPC, rpc.Node(leader), asked); err == nil && len(answers) == len(asked) {
 				for j, i := range indexes {
@@ -73,8 +85,12 @@ func (s *Service) Describe(ctx context.Context, refs []Ref) []Status {
 	return all
 }
 
-func (s *Service) localStatus(ctx context.Context, refs []Ref) ([]Status, error) {
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout/2)
+func (s *Service) localStatus(ctx context.Context, refs []statusRequest) ([]Status, error) {
+	wait := statusTimeout / 2
+	if len(refs) > 0 && refs[0].Wait > 0 {
+		wait = min(wait, refs[0].Wait)
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	n := s.o.Node
 	if n.Clustered() && !n.CutOff() {
@@ -116,7 +132,13 @@ func (p *Partition) status() Status {
 	w.Trim(state.LogStart)
 	counts := w.Counts()
 	holder, deliveries := w.Oldest()
-	return Status{Problem: p.problem, Start: w.Start(), Lag: w.Lag(state.HighWatermark), LeaderEpoch: p.found.LeaderEpoch,
+	problem := p.problem
+	if w.Paused() {
+		const paused = "new records are not delivered until fewer wait for a dead letter, " +
+			"a retry (millrace.share.retry.backoff.ms) or a member"
+		problem = strings.TrimPrefix(problem+"; "+paused, "; ")
+	}
+	return Status{Problem: problem, Start: w.Start(), Lag: w.Lag(state.HighWatermark), LeaderEpoch: p.found.LeaderEpoch,
 		Locked: counts.Locked, Retrying: counts.Retrying, DeadLetters: counts.Archiving, Holder: holder, Deliveries: deliveries, Unfetched: !p.begun}
 }
 

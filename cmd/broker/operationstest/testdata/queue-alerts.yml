@@ -18,6 +18,17 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, group: stuck, topic: t, partition: "0"}
             exp_annotations: {summary: Share group stuck does not finish its oldest record in t:0}
+  - name: a queue that cannot load is stuck, though it has no lag to show
+    interval: 1m
+    input_series:
+      - {series: 'millrace_share_unavailable{instance="a", group="broken", topic="t", partition="0"}', values: 1x20}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: MillraceQueueStuck, exp_alerts: []}
+      - eval_time: 20m
+        alertname: MillraceQueueStuck
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, group: broken, topic: t, partition: "0"}
+            exp_annotations: {summary: Share group broken does not finish its oldest record in t:0}
   - name: dead letters that wait, unlike those on their way
     interval: 1m
     input_series:
