@@ -93,7 +93,7 @@ func New(o Options) (*Server, error) {
 	s.delivery = delivery.Start(delivery.Options{Node: o.Node, Groups: o.Groups, GroupCode: o.GroupCode, Partitions: o.Partitions, Logger: o.Logger})
 	markers := txnapi.NewMarkerWriter(o.Node)
 	s.groups = groupapi.Start(ctx, groupapi.Options{Node: o.Node, Proposer: o.Proposer, Groups: o.Groups, GroupCode: o.GroupCode,
-		WriteMarkers: markers.Write, CreateTopics: s.admin.Create, Logger: o.Logger, Now: o.Now})
+		WriteMarkers: markers.Write, CreateTopics: s.admin.Create, CheckDiscard: s.delivery.CheckDiscard, Logger: o.Logger, Now: o.Now})
 	s.transactions = txnapi.New(s.serving, o.Node, s.groups, markers)
 	for _, a := range s.apis() {
 		if a.needs == (right{}) {

@@ -169,6 +169,9 @@ func (v *view) commitHere(ctx context.Context, by author, n *newOffsets) error {
 	case code == kerr.UnknownMemberID.Code || code == kerr.NonEmptyGroup.Code:
 		return refusef(http.StatusConflict, "group %q has members, which would overwrite the offsets: stop them first", group)
 	case code != 0:
+		if altered, ok := response.(*kmsg.AlterShareGroupOffsetsResponse); ok {
+			return refusalOf(code, altered.ErrorMessage)
+		}
 		return refusalOf(code, nil)
 	}
 	audit("")

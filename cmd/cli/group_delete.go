@@ -73,8 +73,8 @@ func (a *App) groupDeleteCommand() *cobra.Command {
 				for _, name := range names {
 					name = escape.ParseID(name)
 					r := groupResult{Group: escape.ID(name), Result: "deleted"}
-					if _, err := adm.DeleteGroup(ctx, name); err != nil {
-						r.Result, r.Error = "failed", explainGroup(name, err).Error()
+					if deleted, err := adm.DeleteGroup(ctx, name); err != nil {
+						r.Result, r.Error = "failed", explainGroup(name, withPolicy(err, deleted.ErrMessage)).Error()
 					}
 					results = append(results, r)
 				}

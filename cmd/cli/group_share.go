@@ -151,8 +151,33 @@ func (s *session) startOffsets(ctx context.Context, name string) (kadm.OffsetRes
 }
 
 func (s *session) setStartOffsets(ctx context.Context, name string, offsets kadm.Offsets) error {
-	altered, err := s.AlterShareGroupOffsets(ctx, name, offsets)
-	return cmp.Or(err, altered.Error())
+	req := &kmsg.AlterShareGroupOffsetsRequest{GroupID: name} // kadm drops the broker's message
+	for topic, partitions := range offsets {
+		t := kmsg.AlterShareGroupOffsetsRequestTopic{Topic: topic}
+		for partition, o := range partitions {
+			t.Partitions = append(t.Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: partition, StartOffset: o.At})
+		}
+		req.Topics = append(req.Topics, t)
+	}
+	resp, err := req.RequestWith(ctx, s.raw)
+	if err != nil {
+		return err
+	}
+	code := resp.ErrorCode
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			code = cmp.Or(code, p.ErrorCode)
+		}
+	}
+	return withPolicy(kerr.ErrorForCode(code), deref(resp.ErrorMessage))
+}
+
+// withPolicy words a refusal as the broker does if only its message tells the reason, as for dead letters that wait.
+func withPolicy(err error, message string) error {
+	if errors.Is(err, kerr.PolicyViolation) && message != "" {
+		return &hinted{text: "nothing was changed: " + message, err: err}
+	}
+	return err
 }
 
 // deleteShareOffsets has a share group forget whole topics.
@@ -161,9 +186,20 @@ func deleteShareOffsets(ctx context.Context, adm *session, name string, wanted m
 	if i := slices.IndexFunc(topics, func(topic string) bool { return wanted[topic] != nil }); i >= 0 {
 		return nil, usagef("a share group forgets whole topics: give --topic %s without partitions", topics[i])
 	}
-	deleted, err := adm.DeleteShareGroupOffsets(ctx, name, topics...)
+	req := &kmsg.DeleteShareGroupOffsetsRequest{GroupID: name} // kadm drops the broker's message
+	for _, topic := range topics {
+		req.Topics = append(req.Topics, kmsg.DeleteShareGroupOffsetsRequestTopic{Topic: topic})
+	}
+	resp, err := req.RequestWith(ctx, adm.raw)
+	if err == nil {
+		err = withPolicy(kerr.ErrorForCode(resp.ErrorCode), deref(resp.ErrorMessage))
+	}
 	if err != nil {
 		return nil, explainGroup(name, err)
+	}
+	deleted := map[string]error{}
+	for _, t := range resp.Topics {
+		deleted[t.Topic] = kerr.ErrorForCode(t.ErrorCode)
 	}
 	var results []groupResult
 	for _, topic := range topics {

@@ -1,9 +1,12 @@
 package groupapi
 
 import (
+	"context"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/access/acl"
+	"millrace/engine/model"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 	"millrace/kafka/group"
@@ -12,22 +15,26 @@ import (
 // DeleteGroups (42), versions 0 to 3 (KIP-229; v3 error messages, KIP-1043).
 
 // DeleteGroups forgets groups without members, and answers when all of them are gone. One that is named twice is
-// answered once.
+// answered once. A share group stays while its dead letters wait.
 func (s *Service) DeleteGroups(r *call.Request) {
 	req := r.Body.(*kmsg.DeleteGroupsRequest)
 	resp := req.ResponseKind().(*kmsg.DeleteGroupsResponse)
 	var seen call.Seen[string]
 	var allowed []int
+	ctx, cancel := context.WithTimeout(r.Ctx, lettersWait) // for all groups together
+	defer cancel()
 	for _, id := range req.Groups {
 		if seen.Again(id) {
 			continue
 		}
 		out := kmsg.NewDeleteGroupsResponseGroup()
-		out.Group, out.ErrorCode = id, errcode.NotCoordinator
+		out.Group, out.ErrorCode = id, errcode.GroupAuthorizationFailed
 		if r.May(acl.Group, id) {
+			out.ErrorCode, out.ErrorMessage = s.protectLetters(ctx, id, s.neverAgain(id, func(model.TopicID) bool { return true }))
+		}
+		if out.ErrorCode == errcode.None {
+			out.ErrorCode = errcode.NotCoordinator
 			allowed = append(allowed, len(resp.Groups))
-		} else {
-			out.ErrorCode = errcode.GroupAuthorizationFailed
 		}
 		resp.Groups = append(resp.Groups, out)
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/engine/model"
 	"millrace/kafka/call"
 	"millrace/kafka/errcode"
 	"millrace/kafka/group"
@@ -24,6 +25,7 @@ func (s *Service) AlterShareGroupOffsets(r *call.Request) {
 	}
 	image := s.node.Image()
 	var starts []group.ShareStart
+	byPartition := map[model.ShardID]int64{}
 	for _, in := range req.Topics {
 		out := kmsg.AlterShareGroupOffsetsResponseTopic{Topic: in.Topic}
 		topic, err := r.Topic(in.Topic).Find(image)
@@ -39,10 +41,16 @@ func (s *Service) AlterShareGroupOffsets(r *call.Request) {
 				answer.ErrorCode, answer.ErrorMessage = errcode.InvalidRequest, new("StartOffset can't be negative.")
 			default:
 				starts = append(starts, group.ShareStart{Topic: topic.ID, Partition: p.Partition, Offset: p.StartOffset})
+				byPartition[model.ShardID{Topic: topic.ID, Partition: p.Partition}] = p.StartOffset
 			}
 			out.Partitions = append(out.Partitions, answer)
 		}
 		resp.Topics = append(resp.Topics, out)
+	}
+	if resp.ErrorCode, resp.ErrorMessage = s.protectLetters(r.Ctx, req.GroupID, byPartition); resp.ErrorCode != errcode.None {
+		resp.Topics = nil
+		r.Reply(resp)
+		return
 	}
 	done := func(err error) {
 		if resp.ErrorCode, resp.ErrorMessage = codeOfGroup(err); err != nil {

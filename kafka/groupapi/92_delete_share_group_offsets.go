@@ -20,6 +20,7 @@ func (s *Service) DeleteShareGroupOffsets(r *call.Request) {
 	resp := req.ResponseKind().(*kmsg.DeleteShareGroupOffsetsResponse)
 	image := s.node.Image()
 	var topics []model.TopicID
+	named := map[model.TopicID]bool{}
 	var at []*kmsg.DeleteShareGroupOffsetsResponseTopic
 	resp.Topics = make([]kmsg.DeleteShareGroupOffsetsResponseTopic, len(req.Topics))
 	for i, in := range req.Topics {
@@ -28,7 +29,14 @@ func (s *Service) DeleteShareGroupOffsets(r *call.Request) {
 		if out.Topic, out.ErrorCode = in.Topic, errcode.Of(err); err == nil {
 			out.TopicID = topic.ID
 			topics, at = append(topics, topic.ID), append(at, out)
+			named[topic.ID] = true
 		}
+	}
+	forgotten := s.neverAgain(req.GroupID, func(id model.TopicID) bool { return named[id] })
+	if resp.ErrorCode, resp.ErrorMessage = s.protectLetters(r.Ctx, req.GroupID, forgotten); resp.ErrorCode != errcode.None {
+		resp.Topics = nil
+		r.Reply(resp)
+		return
 	}
 	done := func(err error, known []bool) {
 		for i, ok := range known {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/engine/model"
 	"millrace/kafka/call"
 	"millrace/kafka/group"
 	"millrace/kafka/txn"
@@ -35,6 +36,8 @@ type Options struct {
 	// WriteMarkers ends a transaction in its partitions, and fails only when ctx ends. confirmed is Service.Confirmed.
 	WriteMarkers func(ctx context.Context, m txn.Markers, term uint64, confirmed func() bool) error
 	CreateTopics func(*call.Request) *kmsg.CreateTopicsResponse // for the internal topics of streams groups
+	// CheckDiscard returns why a share group's state in some partitions must not be replaced by these start offsets. It blocks.
+	CheckDiscard func(ctx context.Context, group string, starts map[model.ShardID]int64) error
 	Logger       *slog.Logger
 	Now          func() time.Time
 }

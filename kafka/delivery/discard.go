@@ -1,0 +1,53 @@
+package delivery
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"millrace/engine/model"
+	"millrace/meta/config"
+)
+
+// lettersPoll is how often CheckDiscard looks at dead letters that are on their way.
+const lettersPoll = 50 * time.Millisecond
+
+// CheckDiscard returns an error if dead letters would be lost when a group's state in some partitions is discarded, or if a leader
+// cannot tell. starts has the offset from which each partition is delivered again. It waits for letters that are on their way,
+// until ctx ends.
+func (s *Service) CheckDiscard(ctx context.Context, group string, starts map[model.ShardID]int64) error {
+	if s.o.Node.ShareConfig(group).DeadLetterTopic == "" {
+		return nil
+	}
+	var refs []Ref
+	for _, e := range s.o.Groups.SharePartitions(group) {
+		id := model.ShardID{Topic: e.Topic, Partition: e.Partition}
+		if _, discarded := starts[id]; discarded && s.o.Node.Image().TopicByID(id.Topic) != nil {
+			refs = append(refs, Ref{group, id})
+		}
+	}
+	const wayOut = "To give them up, delete the group's config " + config.DeadLetterTopic + " first"
+	for {
+		waiting, problem := int64(0), ""
+		for i, status := range s.Describe(ctx, refs) {
+			id := refs[i].ID
+			switch t := s.o.Node.Image().TopicByID(id.Topic); {
+			case t == nil:
+			case status.Unknown:
+				return fmt.Errorf("dead letters may be waiting in %s:%d and would be lost (%s). %s",
+					t.Name, id.Partition, status.Problem, wayOut)
+			case status.DeadLetters > 0 && status.Start < starts[id]:
+				waiting += status.DeadLetters
+				problem = cmp.Or(problem, status.Problem)
+			}
+		}
+		if waiting == 0 {
+			return nil
+		}
+		if problem != "" || !s.pause(lettersPoll) || ctx.Err() != nil {
+			return fmt.Errorf("unwritten dead letters would be lost, %d in all (%s). %s",
+				waiting, cmp.Or(problem, "they are being written"), wayOut)
+		}
+	}
+}
