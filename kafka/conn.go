@@ -41,6 +41,7 @@ type conn struct {
 	share         *shareRequest       // the one that is open
 	shareSessions []*delivery.Session // that were opened here, and end with the connection
 	shareGroup    string              // of the last request whose right was checked
+	shareGroups   []string            // to which it has carried heartbeats
 }
 
 // exchange is a netio exchange with its parsed header. Exchanges are pooled per loop.
@@ -223,6 +224,7 @@ func (c *conn) closed() {
 		c.loop.abandon(c.polls)
 	}
 	c.endShareSessions()
+	c.disconnectShareMembers()
 }
 
 // reply finishes e with a whole frame; it takes b over.

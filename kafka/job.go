@@ -27,7 +27,8 @@ type job struct {
 func (l *loop) work(e *exchange) {
 	j := &job{loop: l, e: e, reason: "request is not answered"}
 	j.request = call.Request{Ctx: l.server.ctx, Version: e.version, ClientID: string(e.clientID), Listener: e.conn.advertisedListener(),
-		Remote: e.Conn.RemoteAddress(), Session: e.conn.session, Lookup: l.server.node.Lookup(), Quota: e.conn.quota, Transport: j}
+		Remote: e.Conn.RemoteAddress(), Connection: e.Conn.ID(), Session: e.conn.session,
+		Lookup: l.server.node.Lookup(), Quota: e.conn.quota, Transport: j}
 	class := work.Ordinary
 	if e.charged > largeRequest {
 		class = work.Large
@@ -116,6 +117,9 @@ func (j *job) RunOnLoop(*netio.Loop) {
 		return
 	}
 	c := j.e.conn
+	if heartbeat, ok := j.request.Body.(*kmsg.ShareGroupHeartbeatRequest); ok {
+		c.noteShareHeartbeat(heartbeat.GroupID)
+	}
 	c.mute(j.request.Throttle)
 	if c.turnsAway(j.e.api) {
 		j.e.Reply(j.reply)

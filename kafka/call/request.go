@@ -26,16 +26,17 @@ type Pending struct{ kmsg.Response }
 
 // Request is one decoded request. Its handler owns it.
 type Request struct {
-	Ctx       context.Context // ends when the server stops
-	Version   int16
-	Body      kmsg.Request
-	ClientID  string
-	Listener  string        // that the connection came in by
-	Remote    string        // host:port
-	Session   *auth.Session // nil on a broker without security
-	Operation acl.Operation // that the API needs
-	Lookup    node.Lookup
-	Quota     *quota.Client
+	Ctx        context.Context // ends when the server stops
+	Version    int16
+	Body       kmsg.Request
+	ClientID   string
+	Listener   string        // that the connection came in by
+	Remote     string        // host:port
+	Connection uint64        // tells the connections of this broker apart
+	Session    *auth.Session // nil on a broker without security
+	Operation  acl.Operation // that the API needs
+	Lookup     node.Lookup
+	Quota      *quota.Client
 	Transport
 
 	Throttle   quota.Throttle // how long the client has to wait

@@ -147,6 +147,23 @@ func (c *Coordinator) ShareHeartbeat(now Now, req *kmsg.ShareGroupHeartbeatReque
 	c.settle(&g.written, func() { reply(resp) }, func() { refuse(notCoordinator()) })
 }
 
+// ShareConnected notes the connection on which a member's last heartbeat came.
+func (c *Coordinator) ShareConnected(id, member string, connection uint64) {
+	defer c.contain(id, nil)
+	if g := c.share(id); g != nil {
+		g.Connected(member, connection)
+	}
+}
+
+// ShareDisconnected gives the partitions of the members whose last heartbeat came on a closed connection to the others.
+func (c *Coordinator) ShareDisconnected(now Now, id string, connection uint64) {
+	c.now = now
+	defer c.contain(id, nil)
+	if g := c.share(id); g != nil {
+		g.conclude(c, g.Disconnected(connection), fromFirstRecord)
+	}
+}
+
 // shareFor returns the group that a heartbeat is for. A member that joins makes it, unless the id is in use, if only for offsets.
 func (c *Coordinator) shareFor(req *kmsg.ShareGroupHeartbeatRequest, client Client) (*shareGroup, error) {
 	if err := share.CheckHeartbeat(req); err != nil {

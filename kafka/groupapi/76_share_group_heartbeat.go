@@ -27,13 +27,22 @@ func (s *Service) ShareGroupHeartbeat(r *call.Request) {
 	case r.Session.Restricted() && slices.ContainsFunc(req.SubscribedTopicNames, hidden):
 		resp.ErrorCode = errcode.TopicAuthorizationFailed
 	default:
-		client, ends := clientOf(r), s.endsAtJoin(req)
-		if s.Run(func(c *group.Coordinator, now group.Now) { c.ShareHeartbeat(now, req, client, ends, r.Reply) }) {
+		client, ends, connection := clientOf(r), s.endsAtJoin(req), r.Connection
+		heartbeat := func(c *group.Coordinator, now group.Now) {
+			c.ShareHeartbeat(now, req, client, ends, r.Reply)
+			c.ShareConnected(req.GroupID, req.MemberID, connection)
+		}
+		if s.Run(heartbeat) {
 			return
 		}
 		resp.ErrorCode = errcode.NotCoordinator
 	}
 	r.Reply(resp)
+}
+
+// ShareConnectionClosed tells that a connection has ended which carried heartbeats to a share group. It does not block.
+func (s *Service) ShareConnectionClosed(id string, connection uint64) {
+	s.Run(func(c *group.Coordinator, now group.Now) { c.ShareDisconnected(now, id, connection) })
 }
 
 // requireShareGroups returns the refusal of a request below the feature level of share groups.

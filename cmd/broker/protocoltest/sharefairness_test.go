@@ -12,7 +12,8 @@ import (
 
 func (q *workQueue) grow(partitions int32) {
 	q.Helper()
-	req := &kmsg.CreatePartitionsRequest{TimeoutMillis: 60_000, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: q.topic.Name, Count: partitions}}}
+	req := &kmsg.CreatePartitionsRequest{TimeoutMillis: 60_000}
+	req.Topics = []kmsg.CreatePartitionsRequestTopic{{Topic: q.topic.Name, Count: partitions}}
 	bt.Want(q.T, "add partitions", q.conn.Request(req, 2).(*kmsg.CreatePartitionsResponse).Topics[0].ErrorCode, bt.ErrNone)
 }
 
@@ -89,8 +90,9 @@ func (q *workQueue) commit(c *bt.ShareConsumer, fetched *kmsg.ShareFetchResponse
 		for _, p := range fetched.Topics[0].Partitions {
 			part := kmsg.ShareAcknowledgeRequestTopicPartition{Partition: p.Partition}
 			for _, a := range p.AcquiredRecords {
-				part.AcknowledgementBatches = append(part.AcknowledgementBatches, kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{
-					FirstOffset: a.FirstOffset, LastOffset: a.LastOffset, AcknowledgeTypes: []int8{verdict}})
+				batch := kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{
+					FirstOffset: a.FirstOffset, LastOffset: a.LastOffset, AcknowledgeTypes: []int8{verdict}}
+				part.AcknowledgementBatches = append(part.AcknowledgementBatches, batch)
 			}
 			r.Topics[0].Partitions = append(r.Topics[0].Partitions, part)
 		}

@@ -17,7 +17,9 @@ func TestW54StopOfTheBrokerCountsNoDelivery(t *testing.T) {
 		b.Stop(t)
 		b.Restart(t)
 		a = b.NewShareConsumer(t, group, topic)
-		bt.Want(t, "after the restart", a.Offset(), "start 0 lag 1")
+		if got := a.Offset(); got != "start 0 lag 1" {
+			t.Fatalf("the record is given up: %s", got)
+		}
 		wantShare(t, "0-0#2", a.Take())
 	}
 }

@@ -41,6 +41,9 @@ type Group struct {
 	timers      reconcile.Timers
 	topicsKnown bool    // no topic came, went or grew since the assignment was compared with them
 	outcome     Outcome // of the operation under way
+
+	connections map[string]uint64 // by member: that of its last heartbeat, while it is open
+	absent      map[string]bool   // see Disconnected
 }
 
 // Outcome is what an operation did beside its reply.
@@ -55,7 +58,7 @@ type Outcome struct {
 
 // New makes a group of a State, which it takes over. Every member has a new session from now on.
 func New(id string, config Config, topics consumer.Topics, state *State, now time.Time) *Group {
-	g := &Group{Config: config, id: id, topics: topics, state: *state}
+	g := &Group{Config: config, id: id, topics: topics, state: *state, connections: map[string]uint64{}, absent: map[string]bool{}}
 	for member := range g.state.members {
 		g.timers.Start(member, reconcile.Session, now.Add(config.SessionTimeout))
 	}
@@ -96,6 +99,8 @@ func (g *Group) remove(members ...string) Outcome {
 	for _, id := range members {
 		g.emit(DeleteMember{id})
 		g.timers.Forget(id)
+		delete(g.connections, id)
+		delete(g.absent, id)
 	}
 	if g.outcome.Removed = members; len(members) > 0 {
 		g.rebalance(true)
@@ -122,8 +127,23 @@ func (g *Group) rebalance(membersChanged bool) {
 	}
 	g.emit(GroupEpoch{g.state.epoch + 1, hash})
 	g.outcome.Assigned = topics
+	all := g.state.MemberIDs()
+	assignments := g.assign(all, sizes)
+	if len(g.absent) > 0 {
+		present := slices.DeleteFunc(slices.Clone(all), func(id string) bool { return g.absent[id] })
+		maps.Copy(assignments, g.assign(present, sizes))
+	}
+	for _, id := range all {
+		if !maps.EqualFunc(assignments[id], g.state.members[id].Assigned, slices.Equal) {
+			g.emit(Assign{id, assignments[id]})
+		}
+	}
+}
+
+// assign divides all partitions of their topics among some members.
+func (g *Group) assign(ids []string, sizes []assignor.Topic) map[string]assignor.Assignment {
 	var members []assignor.Member
-	for _, id := range g.state.MemberIDs() {
+	for _, id := range ids {
 		m := assignor.Member{ID: id, Previous: g.state.members[id].Assigned}
 		for _, name := range g.state.members[id].Topics {
 			if t, ok := g.topics.Topic(name); ok {
@@ -132,11 +152,11 @@ func (g *Group) rebalance(membersChanged bool) {
 		}
 		members = append(members, m)
 	}
+	assignments := make(map[string]assignor.Assignment, len(ids))
 	for i, a := range assignor.Simple(members, sizes) {
-		if !maps.EqualFunc(a, members[i].Previous, slices.Equal) {
-			g.emit(Assign{members[i].ID, a})
-		}
+		assignments[ids[i]] = a
 	}
+	return assignments
 }
 
 // emit applies a change and adds it to those of the operation.

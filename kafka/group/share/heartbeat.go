@@ -62,7 +62,8 @@ func (g *Group) Heartbeat(now time.Time, client consumer.Client, req *kmsg.Share
 		resp.MemberEpoch = epochLeave
 		return resp, g.remove(id), nil
 	}
-	g.rebalance(g.subscribe(id, client, req))
+	changed, returned := g.subscribe(id, client, req), g.returned(id)
+	g.rebalance(changed || returned)
 	m := g.state.members[id]
 	if m.Epoch != g.state.epoch {
 		// The previous epoch is the one that the member knows, so that it may miss any number of replies.
