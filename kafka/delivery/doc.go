@@ -8,5 +8,8 @@
 //
 // Waiting fetches form a FIFO. An event wakes only the first, which wakes the next if records are left.
 //
+// A window isolates suspect records only from its own others. Reader and Session extend that to all partitions of a fetch and of a
+// member on this node: see queue.Isolation.
+//
 // Lock order: Service.mu, Group.mu, Session.mu, Partition.mu. None is held over I/O.
 package delivery
