@@ -4,13 +4,15 @@ import "errors"
 
 // The classes of failure.
 var (
-	// ErrMissing says that the store is there and the object is not.
+	// ErrMissing says that the store is there and the object is not, by the store's own word.
 	ErrMissing = errors.New("no such object")
 	// ErrThrottled asks for fewer requests.
 	ErrThrottled = errors.New("the store is throttling")
-	// ErrUnavailable may pass by itself. It includes a missing bucket, and requests whose outcome is unknown.
+	// ErrUnavailable may pass by itself. It includes a missing bucket, requests whose outcome is unknown, and replies that
+	// prove nothing.
 	ErrUnavailable = errors.New("the store is unavailable")
-	// ErrDenied lasts until somebody corrects a key, a permission, the region, a clock or a certificate.
+	// ErrDenied lasts until somebody corrects a key, a permission, a quota, the address, a clock or a certificate, or takes an
+	// object out of an archive.
 	ErrDenied = errors.New("access to the store failed")
 	// ErrFenced is returned for Put and Delete by a store that this node may only read.
 	ErrFenced = errors.New("this node does not write to the store")

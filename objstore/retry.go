@@ -3,21 +3,104 @@ package objstore
 import (
 	"context"
 	"errors"
+	"io"
+	"iter"
+	"math/rand/v2"
 	"time"
 )
 
-// Retry repeats what fails because the store is throttling or unavailable, for about three seconds of pauses, or twice if
-// the store hangs. It is for commands, whose user waits.
-func Retry(ctx context.Context, attempt func() error) error {
-	for pause, began := 50*time.Millisecond, time.Now(); ; pause *= 2 {
-		err := attempt()
-		if pause > 2*time.Second || time.Since(began) > answerTimeout*3/2 || !errors.Is(err, ErrThrottled) && !errors.Is(err, ErrUnavailable) {
+const (
+	pauseMin, pauseMax = 50 * time.Millisecond, 2 * time.Second
+	// outageAttempts take about three seconds, after which the user hears of a wrong endpoint.
+	outageAttempts = 7
+	// retryTimeout lets a request that hangs be sent twice.
+	retryTimeout = stallTimeout * 3 / 2
+)
+
+// Retrying returns a store that repeats each request which fails because the store is unavailable, for about three seconds, or
+// throttling, for 45. A listing goes on behind its last object. It is for commands, whose user waits.
+func Retrying(s Store) Store { return retrying{s} }
+
+type retrying struct{ store Store }
+
+func (s retrying) Put(ctx context.Context, name string, body io.ReaderAt, size int64) error {
+	return Retry(ctx, func() error { return s.store.Put(ctx, name, body, size) })
+}
+
+func (s retrying) GetRange(ctx context.Context, name string, position int64, dst []byte) (n int, err error) {
+	err = Retry(ctx, func() (err error) {
+		n, err = s.store.GetRange(ctx, name, position, dst)
+		return err
+	})
+	return n, err
+}
+
+func (s retrying) List(ctx context.Context, prefix, after string) iter.Seq2[Object, error] {
+	return func(yield func(Object, error) bool) {
+		last, patience := after, newPatience()
+		for {
+			var failure error
+			for o, err := range s.store.List(ctx, prefix, last) {
+				if err != nil {
+					failure = err
+					break
+				}
+				if !yield(o, nil) {
+					return
+				}
+				last, patience = o.Name, newPatience()
+			}
+			if failure == nil {
+				return
+			}
+			if !patience.pause(ctx, failure) {
+				yield(Object{}, failure)
+				return
+			}
+		}
+	}
+}
+
+func (s retrying) Delete(ctx context.Context, name string) error {
+	return Retry(ctx, func() error { return s.store.Delete(ctx, name) })
+}
+
+// Retry repeats one request as Retrying does.
+func Retry(ctx context.Context, request func() error) error {
+	patience := newPatience()
+	for {
+		if err := request(); !patience.pause(ctx, err) {
 			return err
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return err
-		}
+	}
+}
+
+// patience is how long one request has been tried.
+type patience struct {
+	began   time.Time
+	next    time.Duration // pause
+	outages int
+}
+
+func newPatience() patience { return patience{began: time.Now(), next: pauseMin} }
+
+// pause waits before the next attempt, or reports that there is none after this error.
+func (p *patience) pause(ctx context.Context, err error) (again bool) {
+	if errors.Is(err, ErrUnavailable) {
+		p.outages++
+	} else if !errors.Is(err, ErrThrottled) {
+		return false
+	}
+	if p.outages == outageAttempts || time.Since(p.began) > retryTimeout {
+		return false
+	}
+	// The jitter keeps requests that were throttled together from returning together.
+	pause := p.next/2 + rand.N(p.next)
+	p.next = min(2*p.next, pauseMax)
+	select {
+	case <-time.After(pause):
+		return true
+	case <-ctx.Done():
+		return false
 	}
 }

@@ -1,49 +1,56 @@
 package objstore
 
 import (
+	"bytes"
 	"context"
 	"crypto/md5"
-	"crypto/tls"
-	"crypto/x509"
 	"encoding/base64"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"iter"
 	"net"
 	"net/http"
 	"net/url"
-	"os"
-	"regexp"
 	"strings"
-	"time"
+	"sync/atomic"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 
 	"millrace/perf"
-	"millrace/perf/textfile"
 )
 
+// Encryption is what uploads ask the store to encrypt objects with.
+type Encryption string
+
+// The kinds of server-side encryption. With any other value, the bucket's default applies.
 const (
-	// answerTimeout bounds the wait for a reply's header.
-	answerTimeout = 30 * time.Second
-	// bytesPerSecondMin is the rate below which a transfer is given up.
-	bytesPerSecondMin = 128 << 10
-	// listTimeout bounds a whole listing, whose pages the client library fetches by itself.
-	listTimeout     = 15 * time.Minute
-	connectTimeout  = 10 * time.Second
-	keyFileBytesMax = 1 << 20
+	SSES3  Encryption = "sse-s3"
+	SSEKMS Encryption = "sse-kms"
+)
+
+// Addressing is where a request names its bucket.
+type Addressing string
+
+// The styles of address. With any other value, Amazon, Google and Alibaba get virtual hosts and all others paths.
+const (
+	PathStyle   Addressing = "path"
+	VirtualHost Addressing = "virtual"
 )
 
 // S3Options say where a bucket is and how to get in.
 type S3Options struct {
-	Endpoint string // http://HOST[:PORT] or https://HOST[:PORT]
-	Region   string
-	Bucket   string
-	CAFile   string                                // PEM; empty: the system's authorities
-	Proxy    func(*http.Request) (*url.URL, error) // nil: none
+	Endpoint   string // http://HOST[:PORT] or https://HOST[:PORT]
+	Region     string
+	Bucket     string
+	Addressing Addressing
+	CAFile     string                                // PEM; empty: the system's authorities
+	Proxy      func(*http.Request) (*url.URL, error) // nil: none
+
+	Encryption Encryption
+	KMSKeyID   string // for SSEKMS; empty: the store chooses
 
 	// The first of these three that is set provides the key.
 	Instance bool   // ask the metadata service of the machine, container or pod
@@ -51,14 +58,13 @@ type S3Options struct {
 	Key      Key
 }
 
-// Key is an access key.
-type Key struct{ ID, Secret, SessionToken string }
-
 // S3 is a Store in a bucket.
 type S3 struct {
-	client    minio.Core
-	transport *http.Transport
-	options   S3Options
+	client     minio.Core
+	transport  *transport
+	options    S3Options
+	encryption encrypt.ServerSide // nil: none is asked for
+	versioned  atomic.Bool
 }
 
 // NewS3 sends no request: what is wrong with the bucket or the key shows in the errors of its methods.
@@ -68,52 +74,127 @@ func NewS3(o S3Options) (*S3, error) {
 		strings.Trim(endpoint.Path, "/") != "" || endpoint.RawQuery != "" {
 		return nil, errors.New("the endpoint must be https://HOST[:PORT] or http://HOST[:PORT], without a key, bucket or path")
 	}
-	transport := &http.Transport{
-		Proxy: o.Proxy, DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext, TLSHandshakeTimeout: connectTimeout,
-		ResponseHeaderTimeout: answerTimeout, IdleConnTimeout: 15 * time.Second, MaxIdleConnsPerHost: 64,
-		DisableCompression: true, WriteBufferSize: 64 << 10, TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12},
+	lookup := minio.BucketLookupAuto
+	switch o.Addressing {
+	case PathStyle:
+		lookup = minio.BucketLookupPath
+	case VirtualHost:
+		if net.ParseIP(endpoint.Hostname()) != nil {
+			return nil, fmt.Errorf("millrace.tier.addressing=virtual puts the bucket before a host name, and %s has none", o.Endpoint)
+		}
+		lookup = minio.BucketLookupDNS
 	}
-	if o.CAFile != "" {
-		text, err := os.ReadFile(o.CAFile)
-		if err != nil {
-			return nil, fmt.Errorf("read the store's certificate authority: %w", err)
+	s := &S3{options: o}
+	switch o.Encryption {
+	case SSES3:
+		s.encryption = encrypt.NewSSE()
+	case SSEKMS:
+		if s.encryption, err = encrypt.NewSSEKMS(o.KMSKeyID, nil); err != nil {
+			return nil, err
 		}
-		transport.TLSClientConfig.RootCAs = x509.NewCertPool()
-		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("%s holds no certificate in PEM format", o.CAFile)
-		}
+	}
+	if s.transport, err = newTransport(o); err != nil {
+		return nil, err
 	}
 	client, err := minio.NewCore(endpoint.Host, &minio.Options{Creds: credentials.New(o.provider()), Secure: endpoint.Scheme == "https",
-		Transport: transport, Region: o.Region, MaxRetries: 1})
+		Transport: s.transport, Region: o.Region, BucketLookup: lookup, MaxRetries: 1})
 	if err != nil {
 		return nil, fmt.Errorf("endpoint %s: %w", o.Endpoint, err)
 	}
 	client.SetS3EnableDualstack(false) // VPC endpoints do not serve the dual-stack names
-	return &S3{client: *client, transport: transport, options: o}, nil
+	s.client = *client
+	return s, nil
 }
 
 // Close ends the idle connections.
-func (s *S3) Close() { s.transport.CloseIdleConnections() }
+func (s *S3) Close() { s.transport.connections.CloseIdleConnections() }
 
 // Put implements Store. The store checks Content-MD5, so the payload need not be signed.
 func (s *S3) Put(ctx context.Context, name string, body io.ReaderAt, size int64) error {
-	sum := md5.New()
-	if _, err := io.CopyN(perf.YieldingWriter{Writer: sum}, io.NewSectionReader(body, 0, size), size); err != nil {
-		return s.explain(ctx, OpPut, name, err)
-	}
-	bounded, cancel := transferContext(ctx, size)
-	defer cancel()
-	_, err := s.client.PutObject(bounded, s.options.Bucket, name, io.NewSectionReader(body, 0, size), size,
-		base64.StdEncoding.EncodeToString(sum.Sum(nil)), "", minio.PutObjectOptions{DisableContentSha256: true})
-	return s.explain(ctx, OpPut, name, err)
+	return s.explain(ctx, OpPut, name, s.put(ctx, name, body, size))
 }
 
-func transferContext(ctx context.Context, size int64) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(ctx, answerTimeout+time.Duration(size/bytesPerSecondMin)*time.Second)
+func (s *S3) put(ctx context.Context, name string, body io.ReaderAt, size int64) error {
+	content := func() io.Reader { return io.NewSectionReader(body, 0, size) }
+	hash := md5.New()
+	if _, err := io.CopyN(perf.YieldingWriter{Writer: hash}, content(), size); err != nil {
+		return err
+	}
+	sum := hash.Sum(nil)
+	receipt, err := s.client.PutObject(ctx, s.options.Bucket, name, content(), size, base64.StdEncoding.EncodeToString(sum), "",
+		minio.PutObjectOptions{DisableContentSha256: true, ServerSideEncryption: s.encryption})
+	if err != nil {
+		return err
+	}
+	s.versioned.Store(receipt.VersionID != "" && receipt.VersionID != "null")
+	if etagIs(receipt.ETag, sum) || checksumMatches(receipt, content()) {
+		return nil
+	}
+	// Under SSE-KMS an ETag is no MD5, and a proxy may have removed it. Or the reply is not the store's at all.
+	if err := s.readBack(ctx, name, size, sum); err != nil {
+		return fmt.Errorf("the reply has no ETag or checksum of the upload, and reading it back failed: %w", s.classify(OpGet, err))
+	}
+	return nil
+}
+
+// etagIs also accepts a weak ETag, which a compressing proxy makes of a strong one.
+func etagIs(etag string, md5 []byte) bool {
+	return strings.EqualFold(strings.Trim(strings.TrimPrefix(etag, "W/"), `"`), hex.EncodeToString(md5))
+}
+
+// checksumMatches compares the content with a checksum that the store has computed unasked, as Amazon's does. None is asked for,
+// since some servers refuse the header.
+func checksumMatches(receipt minio.UploadInfo, content io.Reader) bool {
+	for kind, stated := range map[minio.ChecksumType]string{
+		minio.ChecksumCRC64NVME: receipt.ChecksumCRC64NVME,
+		minio.ChecksumCRC32C:    receipt.ChecksumCRC32C,
+		minio.ChecksumCRC32:     receipt.ChecksumCRC32,
+		minio.ChecksumSHA256:    receipt.ChecksumSHA256,
+	} {
+		if stated != "" {
+			hash := kind.Hasher()
+			_, err := io.Copy(perf.YieldingWriter{Writer: hash}, content)
+			return err == nil && base64.StdEncoding.EncodeToString(hash.Sum(nil)) == stated
+		}
+	}
+	return false
+}
+
+// readBack checks that an object has a size and an MD5.
+func (s *S3) readBack(ctx context.Context, name string, size int64, sum []byte) error {
+	body, _, _, err := s.client.GetObject(ctx, s.options.Bucket, name, minio.GetObjectOptions{})
+	if isNoSuchKey(err, name) {
+		return errors.New("the store does not have the object")
+	} else if err != nil {
+		return err
+	}
+	defer body.Close()
+	hash := md5.New()
+	if _, err := io.Copy(perf.YieldingWriter{Writer: hash}, io.LimitReader(body, size+1)); err != nil {
+		return err
+	}
+	if !bytes.Equal(hash.Sum(nil), sum) {
+		return errors.New("other bytes came back than were sent")
+	}
+	return nil
 }
 
 // GetRange implements Store.
 func (s *S3) GetRange(ctx context.Context, name string, position int64, dst []byte) (int, error) {
+	n, err := s.getRange(ctx, name, position, dst)
+	if isNoSuchKey(err, name) {
+		// A cache, or a replica that lags, repeats the store's error when it is no longer true.
+		if _, found, _ := s.listedSize(ctx, name); found {
+			err = errors.New("it is listed, but reading it gives NoSuchKey; if that lasts, put the object back or delete it")
+		}
+	}
+	if err != nil {
+		return 0, s.explain(ctx, OpGet, name, err)
+	}
+	return n, nil
+}
+
+func (s *S3) getRange(ctx context.Context, name string, position int64, dst []byte) (int, error) {
 	length := int64(max(len(dst), 1)) // HTTP has no empty range
 	var o minio.GetObjectOptions
 	if position == Tail {
@@ -121,181 +202,56 @@ func (s *S3) GetRange(ctx context.Context, name string, position int64, dst []by
 	} else {
 		o.Set("Range", fmt.Sprintf("bytes=%d-%d", position, position+length-1))
 	}
-	bounded, cancel := transferContext(ctx, length)
-	defer cancel()
-	body, info, header, err := s.client.GetObject(bounded, s.options.Bucket, name, o)
-	if minio.ToErrorResponse(err).StatusCode == http.StatusRequestedRangeNotSatisfiable {
-		return 0, nil
-	}
-	if err != nil {
-		return 0, s.explain(ctx, OpGet, name, err)
+	body, info, header, err := s.client.GetObject(ctx, s.options.Bucket, name, o)
+	if r, ok := errors.AsType[*refusal](err); ok && r.status == http.StatusRequestedRangeNotSatisfiable {
+		return 0, s.confirmSize(ctx, name, 0, max(position, 0))
+	} else if err != nil {
+		return 0, err
 	}
 	defer body.Close()
-	if info.Size < 0 || info.Size > length || position > 0 && info.Size > 0 && header.Get("Content-Range") == "" {
-		return 0, s.explain(ctx, OpGet, name, errors.New("the reply is not the range that was asked for"))
+
+	// A server may answer with the whole object and no Content-Range. So does a maintenance page.
+	stated := header.Get("Content-Range")
+	first, last, size := int64(0), info.Size-1, info.Size
+	if stated != "" && info.Size != 0 {
+		if _, err := fmt.Sscanf(stated, "bytes %d-%d/%d", &first, &last, &size); err != nil {
+			return 0, errOtherRange
+		}
 	}
-	n, err := io.ReadFull(body, dst[:min(info.Size, int64(len(dst)))])
-	return n, s.explain(ctx, OpGet, name, err)
+	if position == Tail {
+		position = max(0, size-length)
+	}
+	got := last + 1 - first
+	asked := size == 0 && got == 0 || first == position && last+1 == min(position+length, size)
+	if !asked || got < 0 || info.Size >= 0 && info.Size != got || info.ContentEncoding == "gzip" {
+		return 0, errOtherRange
+	}
+	n, err := io.ReadFull(body, dst[:min(got, int64(len(dst)))])
+	if err == nil && (got < length || stated == "") {
+		err = s.confirmSize(ctx, name, size, size)
+	}
+	return n, err
 }
 
-// List implements Store.
-func (s *S3) List(ctx context.Context, prefix, after string) iter.Seq2[Object, error] {
-	return func(yield func(Object, error) bool) {
-		bounded, cancel := context.WithTimeout(ctx, listTimeout)
-		defer cancel()
-		for o := range s.client.ListObjectsIter(bounded, s.options.Bucket, minio.ListObjectsOptions{Prefix: prefix, StartAfter: after, Recursive: true}) {
-			if o.Err != nil {
-				yield(Object{}, s.explain(ctx, OpList, prefix, o.Err))
-				return
-			}
-			// Consoles mark folders with empty objects.
-			if !strings.HasSuffix(o.Key, "/") && !yield(Object{Name: o.Key, Size: o.Size, Modified: o.LastModified}, nil) {
-				return
-			}
-		}
-		if err := bounded.Err(); err != nil { // the library ends such a listing as if it were complete
-			yield(Object{}, s.explain(ctx, OpList, prefix, err))
-		}
+var errOtherRange = errors.New("the reply is not the range that was asked for")
+
+// confirmSize checks a reply which says that an object has between least and most bytes. Callers take a short one for damaged.
+func (s *S3) confirmSize(ctx context.Context, name string, least, most int64) error {
+	size, found, err := s.listedSize(ctx, name)
+	if err != nil {
+		return s.classify(OpList, err)
 	}
+	if !found || size < least || size > most {
+		return errors.New("the reply does not fit the object's size in the listing")
+	}
+	return nil
 }
 
 // Delete implements Store.
 func (s *S3) Delete(ctx context.Context, name string) error {
-	bounded, cancel := transferContext(ctx, 0)
-	defer cancel()
-	err := s.explain(ctx, OpDelete, name, s.client.RemoveObject(bounded, s.options.Bucket, name, minio.RemoveObjectOptions{}))
-	if errors.Is(err, ErrMissing) {
+	err := s.client.RemoveObject(ctx, s.options.Bucket, name, minio.RemoveObjectOptions{})
+	if isNoSuchKey(err, name) {
 		return nil
 	}
-	return err
-}
-
-// explain classifies an error and says what to correct.
-func (s *S3) explain(ctx context.Context, op Op, name string, err error) error {
-	if err == nil {
-		return nil
-	}
-	var (
-		reply       minio.ErrorResponse
-		certificate *tls.CertificateVerificationError
-		request     *url.Error
-	)
-	if errors.As(err, &request) {
-		err = request.Err // without the URL, which is named below
-	}
-	switch {
-	case ctx.Err() != nil:
-		err = ctx.Err()
-	case errors.Is(err, ErrDenied):
-	case errors.As(err, &reply):
-		err = s.refusal(op, reply)
-	case errors.As(err, &certificate):
-		err = fmt.Errorf("%w: the certificate of %s is not accepted (%v); millrace.tier.ca names a private authority", ErrDenied, s.options.Endpoint, certificate.Err)
-	default:
-		err = fmt.Errorf("%w: %s: %v", ErrUnavailable, s.options.Endpoint, err)
-	}
-	return fmt.Errorf("%s s3://%s/%s: %w", op, s.options.Bucket, name, err)
-}
-
-// refusal leaves out the server's own message, which may quote the request with its session token.
-func (s *S3) refusal(op Op, reply minio.ErrorResponse) error {
-	class, why := ErrDenied, ""
-	switch code, status := reply.Code, reply.StatusCode; {
-	case code == "NoSuchKey" && (op == OpGet || op == OpDelete):
-		return ErrMissing
-	case code == "NoSuchBucket":
-		class, why = ErrUnavailable, "the bucket does not exist; create it, or correct the URL"
-	case code == "InvalidAccessKeyId":
-		why = "the access key id is unknown"
-	case code == "SignatureDoesNotMatch":
-		why = "the secret key is wrong"
-	case code == "ExpiredToken" || code == "InvalidToken":
-		why = "the session token has expired or is wrong"
-	case code == "RequestTimeTooSkewed":
-		why = "the clocks of this machine and the store differ too much"
-	case code == "AuthorizationHeaderMalformed" || code == "InvalidRegion" || status == http.StatusMovedPermanently:
-		why = "the bucket is not in region " + s.options.Region + "; set millrace.tier.region"
-		if reply.Region != "" {
-			why += fmt.Sprintf(" to %.40q", reply.Region)
-		}
-	case status == http.StatusForbidden || status == http.StatusUnauthorized:
-		why = "the key is wrong, or lacks the permission"
-	case code == "SlowDown" || status == http.StatusServiceUnavailable || status == http.StatusTooManyRequests:
-		class, why = ErrThrottled, "too many requests"
-	case status >= 500 || code == "RequestTimeout" || code == "BadDigest":
-		class, why = ErrUnavailable, "the request failed"
-	default:
-		class, why = ErrUnavailable, "unexpected reply; check that this is an S3 endpoint, and http against https"
-	}
-	return fmt.Errorf("%w: %s (%s answered %d %.60q)", class, why, s.options.Endpoint, reply.StatusCode, reply.Code)
-}
-
-// provider never falls back from one source to another, so only Instance leads to a metadata service.
-func (o S3Options) provider() credentials.Provider {
-	if o.Instance {
-		return &instanceKey{credentials.IAM{Region: o.Region, Client: &http.Client{Timeout: connectTimeout, Transport: &http.Transport{Proxy: o.Proxy}}}}
-	}
-	return givenKey{o.KeyFile, o.Key}
-}
-
-// instanceKey is the role of the machine, container or pod.
-type instanceKey struct{ credentials.IAM }
-
-func (k *instanceKey) RetrieveWithCredContext(c *credentials.CredContext) (credentials.Value, error) {
-	v, err := k.IAM.RetrieveWithCredContext(c)
-	if err != nil {
-		err = fmt.Errorf("%w: the metadata service gave no credentials: %v", ErrDenied, err)
-	}
-	return v, err
-}
-
-// givenKey is the operator's key. The library's reader of files is not used: it runs programs, calls sign-on services, and
-// quotes malformed lines.
-type givenKey struct {
-	file string
-	key  Key
-}
-
-func (k givenKey) IsExpired() bool { return k.file != "" }
-
-func (k givenKey) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
-	return k.Retrieve()
-}
-
-func (k givenKey) Retrieve() (credentials.Value, error) {
-	key, lack := k.key, "there are no credentials: set millrace.tier.credentials, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
-	if k.file != "" {
-		text, err := textfile.Read(k.file, keyFileBytesMax)
-		if unopened, ok := errors.AsType[*fs.PathError](err); ok {
-			err = unopened.Err // the name may be a key that was put in its place
-		}
-		if err != nil {
-			return credentials.Value{}, fmt.Errorf("%w: read the file that millrace.tier.credentials names: %v", ErrDenied, err)
-		}
-		key, lack = parseKey(string(text)), k.file+" needs the lines aws_access_key_id=ID and aws_secret_access_key=SECRET, at its top or under [default]"
-	}
-	if key.ID == "" || key.Secret == "" {
-		return credentials.Value{}, fmt.Errorf("%w: %s", ErrDenied, lack)
-	}
-	return credentials.Value{AccessKeyID: key.ID, SecretAccessKey: key.Secret, SessionToken: key.SessionToken, SignerType: credentials.SignatureV4}, nil
-}
-
-var (
-	comment    = regexp.MustCompile(`(^|\s)[#;].*`)
-	assignment = regexp.MustCompile(`(\w+)[ \t]*=[ \t]*["']?([^\s"']+)`)
-)
-
-// parseKey takes both AWS's file and a shell's assignments.
-func parseKey(text string) Key {
-	values, wanted := map[string]string{}, true
-	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(comment.ReplaceAllString(line, "")); strings.HasPrefix(line, "[") {
-			wanted = line == "[default]"
-		} else if wanted {
-			for _, match := range assignment.FindAllStringSubmatch(line, -1) {
-				values[strings.ToLower(match[1])] = match[2]
-			}
-		}
-	}
-	return Key{values["aws_access_key_id"], values["aws_secret_access_key"], values["aws_session_token"]}
+	return s.explain(ctx, OpDelete, name, err)
 }

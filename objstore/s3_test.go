@@ -1,6 +1,7 @@
 package objstore_test
 
 import (
+	"crypto/md5"
 	"encoding/pem"
 	"fmt"
 	"io"
@@ -35,6 +36,12 @@ func serve(t *testing.T, handle http.HandlerFunc) string {
 	server := httptest.NewServer(handle)
 	t.Cleanup(server.Close)
 	return server.URL
+}
+
+// acknowledge answers an upload as a store does.
+func acknowledge(w http.ResponseWriter, r *http.Request) {
+	body, _ := io.ReadAll(r.Body)
+	w.Header().Set("ETag", fmt.Sprintf(`"%x"`, md5.Sum(body)))
 }
 
 func TestRefusalsAreNamed(t *testing.T) {
@@ -131,7 +138,7 @@ func TestBadRepliesToARange(t *testing.T) {
 }
 
 func TestCertificates(t *testing.T) {
-	server := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	server := httptest.NewUnstartedServer(http.HandlerFunc(acknowledge))
 	server.Config.ErrorLog = log.New(io.Discard, "", 0)
 	server.StartTLS()
 	defer server.Close()
@@ -158,7 +165,8 @@ func TestMalformedEndpoints(t *testing.T) {
 
 func TestKeyFileIsReadForEachRequest(t *testing.T) {
 	var signed atomic.Value
-	o := options(serve(t, func(_ http.ResponseWriter, r *http.Request) {
+	o := options(serve(t, func(w http.ResponseWriter, r *http.Request) {
+		acknowledge(w, r)
 		signed.Store(r.Header.Get("Authorization") + " token " + r.Header.Get("X-Amz-Security-Token"))
 	}))
 	o.KeyFile = filepath.Join(t.TempDir(), objstoretest.KeySecret)

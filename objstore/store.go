@@ -12,7 +12,8 @@ import (
 // Store holds objects under names whose parts are separated by slashes. It is safe for concurrent use. Every error wraps
 // one of this package's sentinels or the context's error, and holds no secret.
 type Store interface {
-	// Put stores the first size bytes of body, durably and whole or not at all. After an error the object may exist.
+	// Put stores the first size bytes of body, durably and whole or not at all. It succeeds only on proof that the store has
+	// those bytes. After an error the object may exist.
 	Put(ctx context.Context, name string, body io.ReaderAt, size int64) error
 	// GetRange fills dst from a position of the object or, for Tail, with its last bytes. It returns less than len(dst)
 	// only where the object has no more.
@@ -67,7 +68,8 @@ func Directories(ctx context.Context, s Store, prefix string) (dirs []string, er
 			if err != nil {
 				return nil, err
 			}
-			if dir, _, ok := strings.Cut(o.Name[len(prefix):], "/"); ok {
+			dir, _, ok := strings.Cut(o.Name[len(prefix):], "/")
+			if ok && (len(dirs) == 0 || dir != dirs[len(dirs)-1]) {
 				dirs, after, more = append(dirs, dir), prefix+dir+"/\U0010ffff", true
 				break
 			}
@@ -82,6 +84,18 @@ func Sub(s Store, dir string) Store {
 		return s
 	}
 	return sub{s, dir + "/"}
+}
+
+// Versioned reports whether a store, or the one that Sub made it of, has answered an upload with a version. Such a bucket keeps
+// what is deleted.
+func Versioned(s Store) bool {
+	switch s := s.(type) {
+	case sub:
+		return Versioned(s.store)
+	case *S3:
+		return s.versioned.Load()
+	}
+	return false
 }
 
 type sub struct {

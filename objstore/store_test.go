@@ -117,11 +117,16 @@ func TestPutsAndDeletesShareDirectories(t *testing.T) {
 	})
 }
 
-// requests makes one of each kind.
+// requests makes one of each kind, at once.
 func requests(ctx context.Context, s objstore.Store) []error {
-	_, get := s.GetRange(ctx, "a/b", 0, make([]byte, 1))
-	_, list := objstore.ListAll(ctx, s, "a/")
-	return []error{objstore.PutBytes(ctx, s, "a/b", []byte{1}), get, list, s.Delete(ctx, "a/b")}
+	errs := make([]error, 4)
+	var all sync.WaitGroup
+	all.Go(func() { errs[0] = objstore.PutBytes(ctx, s, "a/b", []byte{1}) })
+	all.Go(func() { _, errs[1] = s.GetRange(ctx, "a/b", 0, make([]byte, 1)) })
+	all.Go(func() { _, errs[2] = objstore.ListAll(ctx, s, "a/") })
+	all.Go(func() { errs[3] = s.Delete(ctx, "a/b") })
+	all.Wait()
+	return errs
 }
 
 func wantAll(t *testing.T, errs []error, class error, text string) {

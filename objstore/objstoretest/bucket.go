@@ -125,8 +125,8 @@ func (b *Bucket) SettingsMap(more ...string) map[string]string {
 }
 
 // SetFault replaces the faults of the requests that begin from now on; without any, it ends them. ErrThrottled is answered
-// with 503, ErrDenied with 403, ErrMissing with 404, and any other error by closing the connection. A fault's context ends
-// when the client leaves, but the request can still be sent.
+// with 503, ErrDenied with 403, ErrMissing with 404, and any other error but that of Answer by closing the connection.
+// A fault's context ends when the client leaves, but the request can still be sent.
 func (b *Bucket) SetFault(faults ...objstore.Interceptor) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -176,7 +176,11 @@ func (b *Bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		b.upstream.ServeHTTP(reply, forward)
 		return nil
 	})
-	switch {
+	switch gateway, _ := errors.AsType[*answer](err); {
+	case gateway != nil:
+		w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat)) // as for any static page
+		w.WriteHeader(gateway.status)
+		fmt.Fprint(w, gateway.body)
 	case err == nil:
 		maps.Copy(w.Header(), reply.Header())
 		w.WriteHeader(reply.Code)

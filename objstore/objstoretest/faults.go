@@ -17,6 +17,17 @@ func Fail(err error) objstore.Interceptor {
 	return func(context.Context, objstore.Request, func() error) error { return err }
 }
 
+// Answer has a gateway before a Bucket reply in its place. Inside a process it is an outage.
+func Answer(status int, body string) objstore.Interceptor { return Fail(&answer{status, body}) }
+
+type answer struct {
+	status int
+	body   string
+}
+
+func (a *answer) Error() string { return a.body }
+func (a *answer) Unwrap() error { return objstore.ErrUnavailable }
+
 // Down is an outage.
 func Down() objstore.Interceptor { return Fail(objstore.ErrUnavailable) }
 

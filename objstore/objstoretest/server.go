@@ -1,6 +1,7 @@
 package objstoretest
 
 import (
+	"crypto/md5"
 	"encoding/xml"
 	"fmt"
 	"io"
@@ -29,7 +30,9 @@ func (s dirServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		Refuse(w, http.StatusForbidden, "InvalidAccessKeyId")
 	case r.Method == http.MethodPut:
 		body, _ := io.ReadAll(r.Body) // it is in memory
-		err = objstore.PutBytes(r.Context(), s.dir, name, body)
+		if err = objstore.PutBytes(r.Context(), s.dir, name, body); err == nil {
+			w.Header().Set("ETag", fmt.Sprintf(`"%x"`, md5.Sum(body)))
+		}
 	case r.Method == http.MethodDelete:
 		if err = s.dir.Delete(r.Context(), name); err == nil {
 			w.WriteHeader(http.StatusNoContent)

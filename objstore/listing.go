@@ -1,0 +1,133 @@
+package objstore
+
+import (
+	"bytes"
+	"context"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"net/http"
+	"net/url"
+	"path"
+	"strings"
+
+	"github.com/minio/minio-go/v7"
+)
+
+const (
+	pageBytesMax = 16 << 20
+	// pagesMax ends a listing for which a server invents names without end. A page has up to 1,000.
+	pagesMax = 100_000
+	// emptyPagesMax bounds the pages in a row without an object. A versioned bucket sends some where much was deleted.
+	emptyPagesMax = 1000
+)
+
+// List implements Store.
+func (s *S3) List(ctx context.Context, prefix, after string) iter.Seq2[Object, error] {
+	return func(yield func(Object, error) bool) {
+		if err := s.list(ctx, prefix, after, func(o Object) bool { return yield(o, nil) }); err != nil {
+			yield(Object{}, s.explain(ctx, OpList, prefix, err))
+		}
+	}
+}
+
+func (s *S3) list(ctx context.Context, prefix, after string, visit func(Object) bool) error {
+	ctx = context.WithValue(ctx, listingKey{}, &listing{prefix: prefix, tokens: map[string]bool{}})
+	query := minio.ListObjectsOptions{Prefix: prefix, StartAfter: after, Recursive: true}
+	last := ""
+	for o := range s.client.ListObjectsIter(ctx, s.options.Bucket, query) {
+		switch {
+		case o.Err != nil:
+			return o.Err
+		case strings.HasSuffix(o.Key, "/"): // consoles mark folders with empty objects
+			continue
+		case !strings.HasPrefix(o.Key, prefix):
+			return errors.New("the listing has names outside the prefix that was asked for")
+		case o.Key <= last:
+			return errors.New("the listing repeats names, or is not in their order")
+		}
+		last = o.Key
+		// Some servers ignore start-after.
+		if o.Key > after && !visit(Object{Name: o.Key, Size: o.Size, Modified: o.LastModified}) {
+			return nil
+		}
+	}
+	return ctx.Err() // the library ends a canceled listing as if it were complete
+}
+
+// listedSize looks an object up in the listing.
+func (s *S3) listedSize(ctx context.Context, name string) (size int64, found bool, err error) {
+	dir, _ := path.Split(name)
+	err = s.list(ctx, dir, name[:len(name)-1], func(o Object) bool {
+		size, found = o.Size, o.Name == name
+		return o.Name < name
+	})
+	return size, found, err
+}
+
+// listing checks the pages of one listing on their way to the client library, which takes any XML or HTML for an empty last page
+// and follows any token. The transport finds it in the request's context.
+type listing struct {
+	prefix string
+	tokens map[string]bool // that led to the pages so far
+	empty  int             // pages since the last object
+}
+
+type listingKey struct{}
+
+// page is what is checked of a reply. Pointers tell a missing element from a zero.
+type page struct {
+	XMLName               xml.Name `xml:"ListBucketResult"`
+	Prefix                string
+	IsTruncated           *bool
+	NextContinuationToken string
+	CommonPrefixes        []struct{}
+	Contents              []struct {
+		Key  string
+		Size *uint64
+	}
+}
+
+// check reads the body of a reply, and puts a copy in its place.
+func (l *listing) check(reply *http.Response) error {
+	text, err := io.ReadAll(io.LimitReader(reply.Body, pageBytesMax))
+	if err = errors.Join(err, reply.Body.Close()); err != nil {
+		return err
+	}
+	reply.Body = io.NopCloser(bytes.NewReader(text))
+	var p page
+	if xml.Unmarshal(text, &p) != nil || p.IsTruncated == nil {
+		return parseRefusal(reply, text)
+	}
+	if !l.answeredBy(p) {
+		return errors.New("the reply is another listing than was asked for")
+	}
+	l.empty++
+	for _, o := range p.Contents {
+		if o.Key == "" || o.Size == nil {
+			return errors.New("the listing has an object without a name or size")
+		}
+		if !strings.HasSuffix(o.Key, "/") {
+			l.empty = 0
+		}
+	}
+	switch token := p.NextContinuationToken; {
+	case !*p.IsTruncated:
+	case token == "" || l.tokens[token]:
+		return errors.New("the listing is incomplete, and has no new continuation token: the server must support ListObjectsV2")
+	case l.empty > emptyPagesMax || len(l.tokens) == pagesMax:
+		return fmt.Errorf("the listing has not ended after %d pages", len(l.tokens)+1)
+	default:
+		l.tokens[token] = true
+	}
+	return nil
+}
+
+// answeredBy finds out a cache that ignores the query. Servers differ in whether and how they repeat the prefix.
+func (l *listing) answeredBy(p page) bool {
+	decoded, _ := url.QueryUnescape(p.Prefix)
+	same := func(prefix string) bool { return strings.Trim(prefix, "/") == strings.Trim(l.prefix, "/") }
+	return len(p.CommonPrefixes) == 0 && (p.Prefix == "" || same(p.Prefix) || same(decoded))
+}
