@@ -1,9 +1,11 @@
 package tier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
@@ -14,17 +16,27 @@ import (
 // Newest returns a partition's tier as the store has it, given what a cluster state knows that may be older. It only reads.
 func Newest(ctx context.Context, store objstore.Store, id model.ShardID, known cluster.Tier) (cluster.Tier, error) {
 	refs, err := listObjects(ctx, store, id)
-	t := known
-	if t.Behind = false; len(refs) == 0 {
-		return t, err
+	if err == nil && known.Holds() && !slices.ContainsFunc(refs, func(ref tierformat.Ref) bool { return ref.ID == known.Head.ID }) {
+		err = confirmGone(ctx, store, known.Head.Name(id))
 	}
-	lowest, found := refs[0].Base, false
+	if err != nil {
+		return known, err
+	}
+	t := known
+	t.Behind = false
+	if len(refs) == 0 {
+		return t, nil
+	}
+	found := false
 	for _, ref := range refs {
-		lowest, t.Sequence = min(lowest, ref.Base), max(t.Sequence, ref.Sequence)
+		t.Sequence = max(t.Sequence, ref.Sequence)
 		if found || ref.Sequence <= known.Sequence || ref.LeaderEpoch < known.Head.LeaderEpoch {
 			continue
 		}
 		f, err := getListedFooter(ctx, store, id, ref)
+		if errors.Is(err, tierformat.ErrDamaged) { // the object is given up for this, and the damage may have happened on the way
+			f, err = getListedFooter(ctx, store, id, ref)
+		}
 		if err != nil && !lost(err) {
 			return known, err
 		}
@@ -33,10 +45,38 @@ func Newest(ctx context.Context, store objstore.Store, id model.ShardID, known c
 			summarize(&t, f.Manifest.From(t.Start))
 		}
 	}
-	if lowest < t.End { // retention has deleted what was below
-		raise(&t, lowest)
+	oldest := slices.MinFunc(refs, func(a, b tierformat.Ref) int { return cmp.Compare(a.Base, b.Base) })
+	if t.Start < oldest.Base && oldest.Base < t.End { // retention has deleted what was below
+		if err := confirmOldest(ctx, store, id, oldest); err != nil {
+			return known, err
+		}
+		raise(&t, oldest.Base)
 	}
 	return t, nil
+}
+
+// confirmOldest checks that the object before the oldest one of a listing is gone.
+func confirmOldest(ctx context.Context, store objstore.Store, id model.ShardID, oldest tierformat.Ref) error {
+	f, err := getListedFooter(ctx, store, id, oldest)
+	switch {
+	case err != nil && !lost(err):
+		return err
+	case err != nil || len(f.Manifest) < 2: // nothing names that object
+		return nil
+	}
+	return confirmGone(ctx, store, f.Manifest[len(f.Manifest)-2].Name(id))
+}
+
+// confirmGone asks for an object that a listing lacks. If it is there, the listing may lack others too, and nothing is built on it.
+func confirmGone(ctx context.Context, store objstore.Store, name string) error {
+	_, err := store.GetRange(ctx, name, 0, make([]byte, 1))
+	switch {
+	case err == nil:
+		return fmt.Errorf("%w: its listing lacks %s, which can be read; listings must be complete and up to date", objstore.ErrUnavailable, name)
+	case errors.Is(err, objstore.ErrMissing):
+		return nil
+	}
+	return err
 }
 
 // Verify compares the store with what Newest made of a known tier, and returns an error for each object that is missing, has the
