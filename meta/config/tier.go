@@ -17,6 +17,9 @@ const (
 	TierRegion      = "millrace.tier.region"
 	TierCredentials = "millrace.tier.credentials"
 	TierCA          = "millrace.tier.ca"
+	tierAddressing  = "millrace.tier.addressing"
+	tierEncryption  = "millrace.tier.encryption"
+	tierKMSKeyID    = "millrace.tier.kms.key.id"
 	tierEnable      = "remote.log.storage.system.enable"
 )
 
@@ -33,6 +36,10 @@ type Tier struct {
 
 	Endpoint, Region, Credentials, CA string
 
+	Addressing string // auto, path or virtual
+	Encryption string // none, sse-s3 or sse-kms
+	KMSKeyID   string
+
 	CacheBytes int64 // millrace.tier.cache.bytes
 }
 
@@ -48,6 +55,8 @@ type Tiering struct {
 
 func brokerTier() []*Definition {
 	codec, codecValid := oneOf("zstd", "none")
+	addressing, addressingValid := oneOf("auto", "path", "virtual")
+	encryption, encryptionValid := oneOf("none", "sse-s3", "sse-kms")
 	return []*Definition{
 		{Name: TierURL, Type: String, Null: true, Importance: High, Valid: "s3://BUCKET/PREFIX, file:///PATH",
 			Doc: "The object store for tiered topics and the backup of the cluster state; see docs/tiering.md. All nodes of a cluster need the same one."},
@@ -59,6 +68,14 @@ func brokerTier() []*Definition {
 		{Name: TierCredentials, Type: String, Null: true, Valid: "FILE, " + InstanceCredentials,
 			Doc: "A file with aws_access_key_id and aws_secret_access_key, which may change while the broker runs. If it is not set, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY count. Only the word 'instance' makes the broker ask a metadata service for the role of its machine, container or pod."},
 		{Name: TierCA, Type: String, Null: true, Doc: "A PEM file with the authorities of the S3 server's certificate, in place of the system's."},
+		{Name: tierAddressing, Type: String, Default: "auto", Check: addressing, Valid: addressingValid,
+			Doc: "Where requests name the bucket: 'path' is HOST/BUCKET, and 'virtual' is BUCKET.HOST. " +
+				"'auto' takes virtual hosts for Amazon, Google and Alibaba, and paths for other servers."},
+		{Name: tierEncryption, Type: String, Default: "none", Check: encryption, Valid: encryptionValid,
+			Doc: "The server-side encryption that each upload asks for, as a bucket's policy may demand. " +
+				"With 'none' the bucket's default applies."},
+		{Name: tierKMSKeyID, Type: String, Null: true,
+			Doc: "The id, alias or ARN of the KMS key for " + tierEncryption + "=sse-kms. If it is not set, the store chooses."},
 		{Name: "millrace.tier.compression", Type: String, Default: "zstd", Dynamic: true, Check: codec, Valid: codecValid,
 			Doc: "How records are compressed for the store. What does not shrink is stored as it is."},
 		dynamic(numbered("millrace.tier.upload.interval.ms", Long, "900000", 1, "",
@@ -91,7 +108,8 @@ const keyAdvice = "must not hold a key: put that into a file, and name the file 
 // tier reports faults without the value, since people put keys into URLs.
 func (p *brokerParser) tier() Tier {
 	t := Tier{URL: p.value(TierURL).Text, Endpoint: p.value(TierEndpoint).Text, Region: p.value(TierRegion).Text,
-		Credentials: p.value(TierCredentials).Text, CA: p.value(TierCA).Text, CacheBytes: p.value("millrace.tier.cache.bytes").Number}
+		Credentials: p.value(TierCredentials).Text, CA: p.value(TierCA).Text, CacheBytes: p.value("millrace.tier.cache.bytes").Number,
+		Addressing: p.value(tierAddressing).Text, Encryption: p.value(tierEncryption).Text, KMSKeyID: p.value(tierKMSKeyID).Text}
 	switch enable := p.value(tierEnable).Bool; {
 	case t.URL != "" && p.isSet(tierEnable) && !enable:
 		p.fault(tierEnable, "is false, but "+TierURL+" names a store: leave one of them out")
@@ -111,8 +129,11 @@ func (p *brokerParser) tier() Tier {
 	if strings.ContainsAny(t.Credentials, ":=") && !strings.HasPrefix(t.Credentials, "/") {
 		p.fault(TierCredentials, keyAdvice)
 	}
-	for _, name := range []string{TierEndpoint, TierRegion, TierCredentials, TierCA} {
-		if p.value(name).Text != "" && t.Bucket == "" {
+	if t.KMSKeyID != "" && t.Encryption != "sse-kms" {
+		p.fault(tierKMSKeyID, "needs "+tierEncryption+"=sse-kms")
+	}
+	for _, name := range []string{TierEndpoint, TierRegion, TierCredentials, TierCA, tierAddressing, tierEncryption, tierKMSKeyID} {
+		if p.isSet(name) && p.value(name).Text != "" && t.Bucket == "" {
 			p.notice(name, "ignored: "+TierURL+" names no S3 bucket")
 		}
 	}
@@ -122,6 +143,8 @@ func (p *brokerParser) tier() Tier {
 func (t *Tier) parseURL() error {
 	u, err := url.Parse(t.URL)
 	switch lower := strings.ToLower(t.URL); {
+	case regexp.MustCompile(`^(az|azblob|azure|abfss?|wasbs?):|^https?:.*\.core\.windows\.net`).MatchString(lower):
+		return errors.New("names Azure Storage, which has no S3 interface: put an S3 gateway before it, or mount a share for file:///PATH")
 	case strings.HasPrefix(lower, "http"):
 		return errors.New("must be s3://BUCKET/PREFIX; the server's address belongs in " + TierEndpoint)
 	case strings.HasPrefix(lower, "s3:") && strings.Contains(t.URL, "@"):

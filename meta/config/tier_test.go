@@ -22,6 +22,7 @@ func TestStoreURLs(t *testing.T) {
 		"gs://logs":               "s3://BUCKET/PREFIX",
 		"https://127.0.0.1/logs":  TierEndpoint,
 		"s3://127.0.0.1:9000/b":   TierEndpoint,
+		"azure://logs":            "no S3 interface",
 		"s3://":                   "3 to 63",
 		"s3://logs/a/../b":        "empty part",
 		"s3://id:SECRET/x@logs":   TierCredentials,
@@ -43,6 +44,26 @@ func TestKeysInSettingsAreNotEchoed(t *testing.T) {
 	}
 	if b := mustBroker(t, map[string]string{TierURL: "S3://logs", TierCredentials: "/keys/a:b"}); len(b.Notices) > 0 {
 		t.Errorf("notices: %v", b.Notices)
+	}
+}
+
+func TestEncryptionAndAddressing(t *testing.T) {
+	settings := map[string]string{TierURL: "s3://logs", tierEncryption: "sse-kms", tierKMSKeyID: "alias/logs", tierAddressing: "path"}
+	got := mustBroker(t, settings).Tier
+	if got.Encryption != "sse-kms" || got.KMSKeyID != "alias/logs" || got.Addressing != "path" {
+		t.Errorf("%+v", got)
+	}
+	refused := func(name, value, want string) {
+		t.Helper()
+		if _, err := ParseBroker(Settings{TierURL: {Value: "s3://logs"}, name: {Value: value}}); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s=%s: %v, want %q", name, value, err, want)
+		}
+	}
+	refused(tierKMSKeyID, "alias/logs", "needs millrace.tier.encryption=sse-kms")
+	refused(tierEncryption, "AES256", "none, sse-s3, sse-kms")
+	refused(tierAddressing, "dns", "auto, path, virtual")
+	if b := mustBroker(t, map[string]string{TierURL: "file:///tier", tierEncryption: "sse-s3"}); len(b.Notices) != 1 {
+		t.Errorf("a directory is not encrypted, and the notices are %v", b.Notices)
 	}
 }
 
