@@ -43,6 +43,11 @@ func Store(ctx context.Context, store objstore.Store, settings *config.Broker, i
 		return []Finding{f}
 	}
 	found := []Finding{f}
+	if objstore.Versioned(store) {
+		found = append(found, Finding{Check: "versions in the object store", Level: Note, Found: "the bucket is versioned",
+			Says:   "what retention, compaction or a deleted topic frees stays stored, readable and billed until a lifecycle rule expires it",
+			Repair: "give the bucket a lifecycle rule that expires noncurrent versions and removes expired delete markers"})
+	}
 	if claimed {
 		found = append(found, owner(image, backup.Highest(owners)))
 	}
