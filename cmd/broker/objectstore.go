@@ -2,7 +2,10 @@ package broker
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -21,13 +24,40 @@ const TierDirName = "tier"
 // OpenStore returns the store that t.URL names, and what ends its connections. It sends no request.
 func OpenStore(t config.Tier, environ []string) (store objstore.Store, closeStore func(), err error) {
 	if t.Bucket == "" {
-		return objstore.Dir(t.Dir), func() {}, nil
+		return objstore.Intercept(objstore.Dir(t.Dir), requireMount(t.Dir)), func() {}, nil
 	}
 	bucket, err := objstore.NewS3(s3Options(t, environ))
 	if err != nil {
 		return nil, nil, fmt.Errorf("object store %s: %w", t.URL, err)
 	}
 	return objstore.Sub(bucket, t.Prefix), bucket.Close, nil
+}
+
+// requireMount tells a directory store from its bare mount point, which takes uploads that the next mount hides, and says of every
+// object that it is gone. A cluster writes its owner object first, so its other objects are only where that or a state is.
+func requireMount(dir string) objstore.Interceptor {
+	return func(_ context.Context, r objstore.Request, send func() error) error {
+		clusterID, rest, _ := strings.Cut(r.Name, "/")
+		// A restore finds the clusters by listing the states of every directory.
+		if !strings.HasPrefix(rest, "topics/") && (!strings.HasPrefix(rest, "state/") || r.Op == objstore.OpList) {
+			return send()
+		}
+		mounted := func() error {
+			for _, mark := range []string{"owner", "state"} {
+				// Another error than this one is left to the request, which meets it too.
+				if _, err := os.Stat(filepath.Join(dir, clusterID, mark)); !errors.Is(err, fs.ErrNotExist) {
+					return nil
+				}
+			}
+			return fmt.Errorf("%s file://%s: %w: the cluster's owner object is not there, nor a backup of its state; mount %s, or correct %s",
+				r.Op, filepath.Join(dir, r.Name), objstore.ErrUnavailable, dir, config.TierURL)
+		}
+		if err := mounted(); err != nil {
+			return err
+		}
+		err := send()
+		return cmp.Or(mounted(), err)
+	}
 }
 
 // s3Options fills what the settings leave open from the variables that AWS's tools read.
@@ -40,6 +70,7 @@ func s3Options(t config.Tier, environ []string) objstore.S3Options {
 		}
 	}
 	o := objstore.S3Options{Bucket: t.Bucket, CAFile: t.CA, Proxy: http.ProxyFromEnvironment,
+		Addressing: objstore.Addressing(t.Addressing), Encryption: objstore.Encryption(t.Encryption), KMSKeyID: t.KMSKeyID,
 		Endpoint: cmp.Or(t.Endpoint, aws["ENDPOINT_URL_S3"], aws["ENDPOINT_URL"], "https://s3.amazonaws.com"),
 		Region:   cmp.Or(t.Region, aws["REGION"], aws["DEFAULT_REGION"], "us-east-1")}
 	switch t.Credentials {
