@@ -28,6 +28,9 @@ import (
 // restoreReaders is how many partitions are looked up in the store at a time.
 const restoreReaders = 16
 
+// factorsName is the file in which a restore leaves the replication factors of the lost cluster. No broker reads it.
+const factorsName = "replication-factors.json"
+
 // RestoreOptions say what to restore, and where.
 type RestoreOptions struct {
 	Store     objstore.Store // what the URL names
@@ -51,7 +54,10 @@ type Restoration struct {
 	Tiers   map[model.ShardID]cluster.Tier // what the store holds of each partition
 	Damage  map[model.ShardID][]error      // what it lacks of that
 	Unknown []string                       // directories of topics that the state does not know
+	// FactorsFile is where Apply writes the replication factors that topics had, as a JSON object by name. It is empty if all were 1.
+	FactorsFile string
 
+	factors  map[string]int
 	o        RestoreOptions
 	store    objstore.Store // below the cluster's id
 	machines map[uint8]meta.Machine
@@ -64,21 +70,23 @@ func PlanRestore(ctx context.Context, o RestoreOptions) (*Restoration, error) {
 			return nil, err
 		}
 	}
+	// Each request is repeated by itself: of the hundreds that a step may take, a throttling store refuses some every time.
+	o.Store = objstore.Retrying(o.Store)
 	r := &Restoration{o: o, machines: newMachines(), Tiers: map[model.ShardID]cluster.Tier{}, Damage: map[model.ShardID][]error{}}
-	var owners []uint64
-	if err := objstore.Retry(ctx, func() (err error) {
-		owners, err = r.readState(ctx)
-		return err
-	}); err != nil {
+	owners, err := r.readState(ctx)
+	if err != nil {
 		return nil, err
 	}
 	machine := r.machines[clusterMachine].(*cluster.Machine)
 	r.Image, r.Groups = machine.Image(), r.machines[groupMachine].(*group.Store)
-	if err := objstore.Retry(ctx, func() error { return r.findUnknown(ctx) }); err != nil {
+	if err := r.findUnknown(ctx); err != nil {
 		return nil, err
 	}
 	if err := r.findEnds(ctx); err != nil {
 		return nil, err
+	}
+	if r.factors = replicationFactors(r.Image); len(r.factors) > 0 {
+		r.FactorsFile = filepath.Join(o.DataDirs[0], factorsName)
 	}
 	machine.Recover(o.NodeID)
 	for _, epoch := range owners {
@@ -89,9 +97,21 @@ func PlanRestore(ctx context.Context, o RestoreOptions) (*Restoration, error) {
 	epoch := max(backup.Highest(owners)+1, r.State.Epoch+1, uint64(time.Now().UnixMilli()))
 	machine.Rehome(o.NodeID, cluster.StoreClaim{Epoch: epoch, Drill: o.Drill})
 	r.Image = machine.Image()
-	var err error
 	r.Recovered, err = r.Groups.Recover(time.Now().UnixMilli(), func(id model.ShardID) int64 { return r.Tiers[id].End })
 	return r, err
+}
+
+// replicationFactors returns those above 1, by topic. Of a topic's partitions, the one with the most replicas counts.
+func replicationFactors(image *cluster.Image) map[string]int {
+	factors := map[string]int{}
+	for t := range image.Topics {
+		for i := range t.Partitions {
+			if n := len(t.Partitions[i].Target()); n > 1 {
+				factors[t.Name] = max(factors[t.Name], n)
+			}
+		}
+	}
+	return factors
 }
 
 func checkUnused(dir string) error {
@@ -227,14 +247,8 @@ func (r *Restoration) findEnds(ctx context.Context) error {
 
 func (r *Restoration) findEnd(ctx context.Context, id model.ShardID) (newest cluster.Tier, damage []error, err error) {
 	known := r.Image.Tier(id)
-	if err = objstore.Retry(ctx, func() (err error) {
-		newest, err = tier.Newest(ctx, r.store, id, known)
-		return err
-	}); err == nil {
-		err = objstore.Retry(ctx, func() (err error) {
-			damage, err = tier.Verify(ctx, r.store, id, known, newest)
-			return err
-		})
+	if newest, err = tier.Newest(ctx, r.store, id, known); err == nil {
+		damage, err = tier.Verify(ctx, r.store, id, known, newest)
 	}
 	return newest, damage, err
 }
@@ -254,22 +268,27 @@ func (r *Restoration) Apply(ctx context.Context) (err error) {
 	if err := checkUnused(dir); err != nil {
 		return err
 	}
+	defer func() {
+		if err != nil { // the next attempt needs an empty directory
+			_ = os.Remove(filepath.Join(dir, protectionName))
+			_ = os.Remove(filepath.Join(dir, factorsName))
+		}
+	}()
 	if r.State.Protection != (protection{}) {
-		path := filepath.Join(dir, protectionName)
-		if err := datadir.WriteJSON(path, r.State.Protection); err != nil {
+		if err := datadir.WriteJSON(filepath.Join(dir, protectionName), r.State.Protection); err != nil {
 			return err
 		}
-		defer func() {
-			if err != nil {
-				_ = os.Remove(path) // or the next attempt names it
-			}
-		}()
+	}
+	if r.FactorsFile != "" {
+		if err := datadir.WriteJSON(r.FactorsFile, r.factors); err != nil {
+			return err
+		}
 	}
 	o := meta.Options{Dir: filepath.Join(dir, datadir.StateName), NodeID: r.o.NodeID, ClusterID: r.ClusterID, Machines: r.machines}
 	return meta.Create(o, claim.Epoch, func() error {
 		if claim.Drill {
 			return nil
 		}
-		return objstore.Retry(ctx, func() error { return backup.PutOwner(ctx, r.store, claim.Epoch, "restored from "+r.State.Name) })
+		return backup.PutOwner(ctx, r.store, claim.Epoch, "restored from "+r.State.Name)
 	})
 }

@@ -3,14 +3,20 @@ package cli
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
+
+	"millrace/perf/textfile"
 )
+
+const factorsBytesMax = 64 << 20
 
 type balanceFlags struct {
 	throttle                rateFlag
+	factorsFile             string
 	execute, cancel, asJSON bool
 }
 
@@ -38,32 +44,76 @@ func (a *App) clusterBalanceCommand() *cobra.Command {
 		Use:   "balance",
 		Short: "Even out replicas and leaders, as after adding a node",
 		Long: `Show a plan that spreads each partition over the racks, and evens out the numbers of replicas and leaders per broker with few
-copies. --execute carries it out and waits. If it is interrupted the moves go on, and the same command finishes the work.`,
-		Example: "  millrace cluster balance\n  millrace cluster balance --execute --throttle 50MB",
-		Args:    noArgs,
+copies. --execute carries it out and waits. If it is interrupted the moves go on, and the same command finishes the work.
+
+After a restore, --replication-factors names the file that it left in the data directory, and topics get their replicas back.`,
+		Example: `  millrace cluster balance
+  millrace cluster balance --execute --throttle 50MB
+  millrace cluster balance --replication-factors /var/lib/millrace/replication-factors.json --execute`,
+		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.cancel && (f.execute || f.throttle > 0) {
 				return usagef("--cancel goes with neither --execute nor --throttle")
+			}
+			if f.cancel && f.factorsFile != "" {
+				return usagef("--cancel does not go with --replication-factors")
+			}
+			if err := refuseEmpty(cmd, "replication-factors"); err != nil {
+				return err
+			}
+			factors, err := readFactors(f.factorsFile)
+			if err != nil {
+				return err
 			}
 			return client.admin(cmd.Context(), func(ctx context.Context, s *session) error {
 				if f.cancel {
 					return a.cancelMoves(ctx, s, f.asJSON)
 				}
-				return a.balance(ctx, s, f)
+				return a.balance(ctx, s, f, factors)
 			})
 		},
 	}
 	client.add(cmd)
 	f.throttle.add(cmd)
+	cmd.Flags().StringVar(&f.factorsFile, "replication-factors", "", "JSON `FILE` of topics and the replicas that each is to have at least")
 	cmd.Flags().BoolVar(&f.execute, "execute", false, "carry the plan out")
 	cmd.Flags().BoolVar(&f.cancel, "cancel", false, "cancel all reassignments under way and remove their throttles")
 	cmd.Flags().BoolVar(&f.asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-func (a *App) balance(ctx context.Context, s *session, f balanceFlags) error {
+// readFactors returns the replication factors in a file, by topic; none without a file.
+func readFactors(file string) (factors map[string]int, err error) {
+	if file == "" {
+		return nil, nil
+	}
+	text, err := textfile.Read(file, factorsBytesMax)
+	if err != nil {
+		return nil, fmt.Errorf("--replication-factors: %w", err)
+	}
+	if err := json.Unmarshal(text, &factors); err != nil {
+		return nil, fmt.Errorf(`--replication-factors: %s must look like {"orders": 3, "logs": 2}: %w`, file, err)
+	}
+	return factors, nil
+}
+
+// raiseFactors never takes a replica away, since the file may be older than a change of the topic.
+func (pl *planner) raiseFactors(factors map[string]int) error {
+	for i, p := range pl.partitions {
+		if factor := factors[p.Topic]; factor > len(pl.Replicas(i)) && !pl.Resize(i, factor) {
+			return fmt.Errorf("topic %s: there are brokers for only %s, not %d; start or add nodes (`millrace cluster status`), "+
+				"or lower the number in the file", p.Topic, count(int64(len(pl.Replicas(i))), "replica"), factor)
+		}
+	}
+	return nil
+}
+
+func (a *App) balance(ctx context.Context, s *session, f balanceFlags, factors map[string]int) error {
 	pl, err := s.planner(ctx)
 	if err != nil {
+		return err
+	}
+	if err := pl.raiseFactors(factors); err != nil {
 		return err
 	}
 	r, err := planBalance(pl)

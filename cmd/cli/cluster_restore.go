@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strings"
-	"sync"
 	"text/tabwriter"
 	"time"
 
@@ -32,7 +32,8 @@ func (a *App) clusterRestoreCommand() *cobra.Command {
 		Short: "Bring a cluster back from its object store after all its disks are lost",
 		Long: `Make an empty data directory that of a broker with the topics, configs, group offsets, users, ACLs and quotas of the last
 backup. Tiered topics have their records up to the last upload, and read them from the store; other topics are empty. Every
-partition has one replica, on this node: start it, alone or with blank nodes, and add replicas.
+partition has one replica, on this node: start it, alone or with blank nodes. The restore ends with the command that
+then brings back the replication factors and balances the leaders.
 
 Without --dry-run=false it only shows what would come back, and exits with 1 if objects are missing or cut short.
 A restore takes the store over, and the old cluster stops uploading if it still runs.
@@ -82,15 +83,9 @@ func (a *App) restore(parent context.Context, loaded *config.Broker, o broker.Re
 		return err
 	}
 	defer closeStore()
-	o.Store, o.DataDirs, o.NodeID = objstore.Intercept(store, a.tellOfWaiting(loaded.Tier.URL)), loaded.DataDirs, loaded.NodeID
-	o.Warn = func(err error) { escape.Fprintf(a.Err, "warning: %v\n", err) }
-	var shown time.Time
-	o.Progress = func(done, partitions int) {
-		if done == partitions || time.Since(shown) > time.Second {
-			fmt.Fprintf(a.Err, "found the last upload of %d of %s\n", done, count(int64(partitions), "partition"))
-			shown = time.Now()
-		}
-	}
+	progress := newRestoreProgress(a.Err, loaded.Tier.URL)
+	o.Store, o.DataDirs, o.NodeID = objstore.Intercept(store, progress.request), loaded.DataDirs, loaded.NodeID
+	o.Warn, o.Progress = progress.warn, progress.found
 	r, err := broker.PlanRestore(ctx, o)
 	if err != nil {
 		return err
@@ -119,24 +114,23 @@ func (a *App) restore(parent context.Context, loaded *config.Broker, o broker.Re
 	}
 	escape.Fprintf(a.Out, "\n%s. Start it as node %d with --data-dir %s, %s=%s and the lost cluster's other settings.\n",
 		what, o.NodeID, strings.Join(o.DataDirs, ","), config.TierURL, loaded.Tier.URL)
-	return nil
-}
-
-// tellOfWaiting says once that a request takes long.
-func (a *App) tellOfWaiting(url string) objstore.Interceptor {
-	tell := sync.OnceFunc(func() { escape.Fprintf(a.Err, "waiting for %s, which is slow to answer\n", url) })
-	return func(_ context.Context, _ objstore.Request, send func() error) error {
-		defer time.AfterFunc(5*time.Second, tell).Stop()
-		return send()
+	if r.FactorsFile != "" {
+		file, err := filepath.Abs(r.FactorsFile)
+		if err != nil {
+			return err
+		}
+		escape.Fprintf(a.Out, "When the other nodes have joined, this brings back the replication factors and balances the leaders:\n"+
+			"  millrace cluster balance --replication-factors %s --execute\n", file)
 	}
+	return nil
 }
 
 func writeRestoration(w *tabwriter.Writer, r *broker.Restoration) {
 	escape.Fprintf(w, "cluster %s, state of %s\n\n", r.ClusterID, r.State.Taken.UTC().Format(time.RFC3339))
-	fmt.Fprintln(w, "TOPIC\tPARTITIONS\tOFFSETS\tSIZE\tRECORDS")
+	fmt.Fprintln(w, "TOPIC\tPARTITIONS\tOFFSETS\tSIZE\tRECORDS\tLAST RECORD")
 	var damage []string
 	for t := range r.Image.Topics {
-		var offsets, bytes int64
+		var offsets, bytes, newest int64
 		before := len(damage)
 		for i := range t.Partitions {
 			id := model.ShardID{Topic: t.ID, Partition: int32(i)}
@@ -145,6 +139,9 @@ func writeRestoration(w *tabwriter.Writer, r *broker.Restoration) {
 			}
 			tier := r.Tiers[id]
 			offsets, bytes = offsets+tier.End-tier.Start, bytes+tier.Bytes
+			if tier.Holds() {
+				newest = max(newest, tier.NewestTime)
+			}
 		}
 		records := "up to the last upload"
 		switch {
@@ -157,7 +154,7 @@ func writeRestoration(w *tabwriter.Writer, r *broker.Restoration) {
 		case offsets == 0:
 			records = "none in the store"
 		}
-		escape.Fprintf(w, "%s\t%d\t%d\t%s\t%s\n", t.Name, len(t.Partitions), offsets, size(bytes), records)
+		escape.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\n", t.Name, len(t.Partitions), offsets, size(bytes), records, timeAndAge(newest))
 	}
 	groups, offsets := r.Groups.Sizes()
 	for _, id := range r.Groups.IDs() {
@@ -172,4 +169,17 @@ func writeRestoration(w *tabwriter.Writer, r *broker.Restoration) {
 	for _, id := range r.Unknown {
 		escape.Fprintf(w, "topics/%s is of a topic that this state does not know; it is neither restored nor deleted\n", id)
 	}
+}
+
+// timeAndAge describes the timestamp of a record, or 0 for none.
+func timeAndAge(milliseconds int64) string {
+	if milliseconds <= 0 {
+		return "-"
+	}
+	at := time.UnixMilli(milliseconds).UTC()
+	age := time.Since(at).Round(time.Second)
+	if age < 0 {
+		return at.Format(time.RFC3339) + ", in the future"
+	}
+	return fmt.Sprintf("%s, %v ago", at.Format(time.RFC3339), age)
 }
