@@ -165,7 +165,8 @@ func (m material) keyPair() (pair tls.Certificate, err error) {
 	if err != nil {
 		return pair, err
 	}
-	var chain, key []byte
+	var chain [][]byte
+	var key *pem.Block
 	for _, block := range blocks {
 		if block.Type == "ENCRYPTED PRIVATE KEY" {
 			if block, err = decryptKey(block, m.Settings.KeyPassword); err != nil {
@@ -173,15 +174,24 @@ func (m material) keyPair() (pair tls.Certificate, err error) {
 			}
 		}
 		if block.Type == "CERTIFICATE" {
-			chain = append(chain, pem.EncodeToMemory(block)...)
+			chain = append(chain, block.Bytes)
 		} else if strings.HasSuffix(block.Type, "PRIVATE KEY") {
-			key = pem.EncodeToMemory(block)
+			key = block
 		}
 	}
 	if chain == nil || key == nil {
 		return pair, errors.New("both a private key and its certificate are needed; `cat key.pem chain.pem` makes one file of them")
 	}
-	return tls.X509KeyPair(chain, key)
+	return pairOf(key, chain)
+}
+
+// ReadKeyPair loads a keystore that needs no password.
+func ReadKeyPair(path string) (tls.Certificate, error) {
+	content, err := readFile(path)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return material{Keys: store{path, config.Secret(content)}}.keyPair()
 }
 
 func decryptKey(block *pem.Block, password config.Secret) (*pem.Block, error) {

@@ -145,7 +145,7 @@ func (d *Directory) Renew(moreNames []string) error {
 	for _, pattern := range []string{brokerKeystore, "node*/" + brokerKeystore, "client-*.pem"} {
 		matches, _ := fs.Glob(os.DirFS(d.Path), pattern) // the patterns are valid
 		for _, name := range matches {
-			old, err := tls.LoadX509KeyPair(d.path(name), d.path(name))
+			old, err := certs.ReadKeyPair(d.path(name))
 			if err == nil {
 				err = old.Leaf.CheckSignatureFrom(d.authority.Leaf)
 			}
@@ -209,7 +209,7 @@ func (d *Directory) replaceMissing(moreNames []string) error {
 }
 
 func (d *Directory) loadAuthority() (err error) {
-	if d.authority, err = tls.LoadX509KeyPair(d.path(authorityKey), d.path(authorityKey)); err != nil {
+	if d.authority, err = certs.ReadKeyPair(d.path(authorityKey)); err != nil {
 		return fmt.Errorf("the authority's key: %w; --dir names the directory that `millrace secure` wrote", err)
 	}
 	trusted := x509.NewCertPool()
