@@ -23,6 +23,8 @@ type cleanState struct {
 	held    atomic.Int64 // see compact.Result
 	cuts    atomic.Int64 // truncations, which may end the log below what was looked at
 	damaged atomic.Bool  // it met damage: not again before the next start
+
+	rewrites atomic.Int64 // segments swapped in since the start
 }
 
 // compactionScheduler is the goroutine that compacts one shard at a time, the dirtiest first. The stages, in order:

@@ -66,6 +66,7 @@ func (sh *Shard) commitReplaced(old []*segment, s *segment) error {
 	}
 	sh.mu.Lock()
 	sh.list.replace(old, s)
+	sh.cleaned.rewrites.Add(1)
 	sh.invalidateCaches()
 	sh.mu.Unlock()
 	for _, o := range old {

@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"errors"
+
 	"millrace/diskio"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
@@ -131,7 +133,17 @@ func (s *Stored) locate(h *handle, offset int64) (int64, error) {
 			return at.Position, nil
 		}
 	}
-	_, position, err := sh.reader.findAppend(&s.span, h.segment, offset)
+	return sh.reader.positionOf(&s.span, h.segment, offset)
+}
+
+// positionOf is findAppend, and also finds an intact append that a damaged header cuts off from its index entry.
+func (r *Reader) positionOf(sp *Span, s *segment, offset int64) (int64, error) {
+	_, position, err := r.findAppend(sp, s, offset)
+	if errors.Is(err, ErrCorrupt) {
+		if at, failed := r.resumeIn(s, offset); failed == nil && at.segment != nil && at.offset == offset {
+			return at.entry.Position, nil
+		}
+	}
 	return position, err
 }
 

@@ -143,15 +143,29 @@ func (r *Reader) Size() int64 { return r.list.Load().size() }
 
 // BytesFrom returns the size of the appends from the one that holds offset. Unlike Behind it is exact.
 func (r *Reader) BytesFrom(offset int64) (bytes int64, err error) {
+	return r.BytesBetween(offset, math.MaxInt64)
+}
+
+// BytesBetween is BytesFrom without the appends from the one that holds upTo.
+func (r *Reader) BytesBetween(offset, upTo int64) (bytes int64, err error) {
 	list := r.list.Load()
 	for _, s := range list.segments[list.find(offset):] {
-		position := int64(ondisk.SegmentHeaderSize)
-		if offset > s.base {
-			if _, position, err = r.findAppend(new(Span), s, offset); err != nil {
-				return 0, err
-			}
+		if s.base >= upTo {
+			break
 		}
-		bytes += s.published.Load() - position
+		r.shard.mu.Lock() // for an offset and a position that belong together
+		start, end, next := int64(ondisk.SegmentHeaderSize), s.published.Load(), s.next.Load()
+		r.shard.mu.Unlock()
+		if offset > s.base {
+			start, err = r.positionOf(new(Span), s, offset)
+		}
+		if upTo < next && err == nil {
+			end, err = r.positionOf(new(Span), s, upTo)
+		}
+		if err != nil {
+			return 0, err
+		}
+		bytes += end - start
 	}
 	return bytes, nil
 }

@@ -71,7 +71,11 @@ func (f *fetchRequest) collectRecords(c *fetchEncoder, s *fetchSlot) {
 		if at, err := f.encodeSpan(c, s); err != nil && s.recordBytes == 0 {
 			place := f.place(s)
 			place.segment, place.position = s.span.PlaceOf(at)
-			s.code = f.loop.server.readFailed(place, err)
+			if s.found.Log().FallBack(&s.span, s.spanOffset, err) { // the client asks again, and gets the object store's copy
+				f.loop.server.metrics.CorruptReads.Add(1)
+			} else {
+				s.code = f.loop.server.readFailed(place, err)
+			}
 		}
 	}
 	if s.recordBytes > 0 {

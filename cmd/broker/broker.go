@@ -369,14 +369,15 @@ func (b *Broker) AdminAddress() string {
 func (b *Broker) ClusterID() string { return b.meta.ClusterID() }
 
 // Close stops the broker. A member of a cluster first hands its partitions over. Then no
-// more connections and requests are taken, answers that are due go out, and
-// everything is synced and closed. ctx bounds how long clients are waited for, not the closing of stores.
+// more connections and requests are taken, answers that are due go out, the records that nobody else will upload go to the object
+// store, and everything is synced and closed. ctx bounds how long clients are waited for, not the uploads or the closing of stores.
 func (b *Broker) Close(ctx context.Context) error {
 	b.start.stage("stopping")
 	wasReady := b.ready.Swap(false)
 	b.access.stopWatching()
-	if b.objects.bucket != nil {
-		b.objects.bucket.Close()
+	began, backsUp := time.Now(), wasReady && b.objects.bucket != nil
+	if backsUp {
+		b.backUpBeforeLeaving()
 	}
 	if b.mqtt != nil {
 		b.mqtt.Drain(ctx)
@@ -408,6 +409,9 @@ func (b *Broker) Close(ctx context.Context) error {
 		if err := b.net.Stop(ctx); err != nil {
 			b.log.Warn("clients were cut off", "err", err)
 		}
+	}
+	if backsUp {
+		b.backUpLast(began)
 	}
 	if b.kafka != nil {
 		b.kafka.Close()

@@ -20,7 +20,7 @@ func (a *App) clusterCommand() *cobra.Command {
 		},
 	}
 	cmd.AddCommand(a.clusterSecretCommand())
-	cmd.AddCommand(a.clusterRecoverCommand(), a.clusterRestoreCommand())
+	cmd.AddCommand(a.clusterRecoverCommand(), a.clusterRestoreCommand(), a.clusterUploadCommand())
 	cmd.AddCommand(a.clusterStatusCommand(), a.clusterBalanceCommand(), a.clusterRemoveCommand(), a.clusterUpgradeCommand())
 	return cmd
 }

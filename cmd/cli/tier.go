@@ -22,15 +22,15 @@ import (
 const storeHintTimeout = 2 * time.Second
 
 // storeReports asks brokers about their object store. Those that answer and have none get nil.
-func (s *session) storeReports(ctx context.Context, ids []int32) map[int32]*node.StoreReport {
-	requests, reports := map[int32]*kmsg.DescribeLogDirsRequest{}, map[int32]*node.StoreReport{}
+func (s *session) storeReports(ctx context.Context, ids []int32) map[int32]*adminapi.StoreReport {
+	requests, reports := map[int32]*kmsg.DescribeLogDirsRequest{}, map[int32]*adminapi.StoreReport{}
 	for _, id := range ids {
 		requests[id] = &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{}}
 		requests[id].UnknownTags.Set(adminapi.TierTag, nil)
 	}
 	requestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
 		if dirs, _ := resp.(*kmsg.DescribeLogDirsResponse); err == nil && dirs.ErrorCode == 0 {
-			reports[id] = adminapi.TierReport[node.StoreReport](&dirs.UnknownTags)
+			reports[id] = adminapi.TierReport[adminapi.StoreReport](&dirs.UnknownTags)
 		}
 	})
 	return reports
@@ -130,12 +130,12 @@ func writeTierRows(w io.Writer, t *topicDescription) {
 
 // storeStatus is a cluster's use of its object store.
 type storeStatus struct {
-	node.StoreReport                             // the sum
-	Nodes            map[int32]*node.StoreReport `json:"nodes"`
+	node.StoreReport                                 // the sum
+	Nodes            map[int32]*adminapi.StoreReport `json:"nodes"`
 }
 
 // sumStores returns nil if no node has a store.
-func sumStores(reports map[int32]*node.StoreReport) (sum *storeStatus) {
+func sumStores(reports map[int32]*adminapi.StoreReport) (sum *storeStatus) {
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
 		r := reports[id]
 		if r == nil {
@@ -170,11 +170,26 @@ func (s *storeStatus) troubles() (list []string) {
 			list = append(list, fmt.Sprintf("The object store fails on node %d, which has %s: %s.", id, backlog(r.TierFigures), r.Error))
 		}
 	}
+	return append(list, s.localDamage(true)...)
+}
+
+// localDamage has a sentence for each damage on a node's own disk that blocks uploads, or for each that does not.
+func (s *storeStatus) localDamage(blocks bool) (list []string) {
+	for _, id := range slices.Sorted(maps.Keys(s.Nodes)) {
+		if s.Nodes[id] == nil {
+			continue
+		}
+		for _, d := range s.Nodes[id].LocalDamage {
+			if d.Blocks == blocks {
+				list = append(list, fmt.Sprintf("On node %d, in partition %d of %s, %s.", id, d.Partition, d.Topic, d.Text))
+			}
+		}
+	}
 	return list
 }
 
 func (s *storeStatus) advice() []string {
-	list := s.troubles()
+	list := append(s.troubles(), s.localDamage(false)...)
 	if s.Waiting > 0 {
 		list = append(list, fmt.Sprintf("Still being restored from the object store: %s.", count(int64(s.Waiting), "partition")))
 	}

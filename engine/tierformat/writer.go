@@ -49,20 +49,19 @@ func (w *Writer) AddAborted(list []model.Aborted) {
 }
 
 // AddChunk verifies stored appends that continue the object, and adds those that begin below upTo as a chunk that ends there
-// at the latest. Errors are those of package model.
-func (w *Writer) AddChunk(appends []byte, upTo int64) error {
+// at the latest. Errors are those of package model; the appends before a bad one are added all the same.
+func (w *Writer) AddChunk(appends []byte, upTo int64) (err error) {
 	f := &w.footer
 	c := Chunk{Base: f.End, End: f.End, Position: int64(len(w.object)), MaxTimestamp: math.MinInt64}
 	decoded := false // packed appends do not shrink
 	for h := (model.AppendHeader{}); c.Bytes < int64(len(appends)); c.Bytes += int64(h.Length) {
-		if err := h.Verify(appends[c.Bytes:], f.Shard.Identity()); err != nil {
-			return err
-		}
-		if h.BaseOffset >= upTo {
+		err = h.Verify(appends[c.Bytes:], f.Shard.Identity())
+		if err != nil || h.BaseOffset >= upTo {
 			break
 		}
 		if h.LastOffset < c.End {
-			return fmt.Errorf("%w: offset %d after %d", model.ErrOrder, h.LastOffset, c.End-1)
+			err = fmt.Errorf("%w: offset %d after %d", model.ErrOrder, h.LastOffset, c.End-1)
+			break
 		}
 		if h.Kind != model.KindEmpty {
 			c.MaxTimestamp = max(c.MaxTimestamp, h.MaxTimestamp)
@@ -70,7 +69,7 @@ func (w *Writer) AddChunk(appends []byte, upTo int64) error {
 		c.End, decoded = min(h.LastOffset+1, upTo), decoded || !h.Packed()
 	}
 	if c.Bytes == 0 {
-		return nil
+		return err
 	}
 	if w.compress && decoded {
 		w.addFrame(appends[:c.Bytes])
@@ -81,7 +80,7 @@ func (w *Writer) AddChunk(appends []byte, upTo int64) error {
 	}
 	c.Size = int64(len(w.object)) - c.Position
 	f.Chunks, f.End, w.bytes = append(f.Chunks, c), c.End, w.bytes+c.Bytes
-	return nil
+	return err
 }
 
 // addFrame compresses as a stream, which can give way after each block: a whole chunk would keep the CPU for milliseconds.

@@ -8,17 +8,27 @@ import (
 	"millrace/engine/model"
 	"millrace/kafka/call"
 	"millrace/meta/cluster"
+	"millrace/node"
+	"millrace/node/tier"
 )
 
 // TierTag is a tagged field of DescribeLogDirs that only millrace knows. In the request it is empty and asks for reports, which are
-// JSON: a node.StoreReport in the response of a broker that has a store, and a node.TierReport in each tiered partition that it leads.
+// JSON: a StoreReport in the response of a broker that has a store, and a node.TierReport in each tiered partition that it leads.
 const TierTag = 0x4D54
+
+// StoreReport is what a broker tells of its object store and, apart from that, of the local records of tiered partitions.
+type StoreReport struct {
+	node.StoreReport
+	LocalDamage []tier.Damage `json:"local_damage,omitempty"`
+}
 
 func (s *Service) addTierReports(image *cluster.Image, req *kmsg.DescribeLogDirsRequest, resp *kmsg.DescribeLogDirsResponse) {
 	if _, asked := call.Tagged(&req.UnknownTags, TierTag); !asked {
 		return
 	}
-	setTierTag(&resp.UnknownTags, s.node.StoreReport())
+	if report := s.node.StoreReport(); report != nil {
+		setTierTag(&resp.UnknownTags, &StoreReport{*report, s.node.Tier.Damage()})
+	}
 	for _, dir := range resp.Dirs {
 		for _, t := range dir.Topics {
 			for i, p := range t.Partitions {

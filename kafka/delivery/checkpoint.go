@@ -17,23 +17,30 @@ const (
 // checkpointForever copies start offsets to the group store, which a backup holds while the state topic is lost. A restored
 // share-partition delivers again from its last checkpoint.
 func (s *Service) checkpointForever() {
+	s.o.Node.Tier.OnCheckpoint(s.checkpoint)
 	for s.pause(backup.Interval(s.o.Node.Settings().Tiering().UploadInterval)) {
-		for changes := range slices.Chunk(s.checkpoints(), checkpointsPerCommand) {
-			ctx, cancel := context.WithTimeout(s.ctx, checkpointTimeout)
-			_, err := s.o.Node.Raft.Propose(ctx, s.o.GroupCode, group.AppendCommand(nil, changes))
-			if cancel(); err != nil {
-				s.warn("the start offsets of share groups are not backed up, retrying", "err", err)
-				break
-			}
+		if err := s.checkpoint(s.ctx); err != nil {
+			s.warn("the start offsets of share groups are not backed up, retrying", "err", err)
 		}
 	}
 }
 
-// checkpoints returns the start offsets that have moved, in partitions whose records a restore would bring back.
+func (s *Service) checkpoint(ctx context.Context) error {
+	for changes := range slices.Chunk(s.checkpoints(), checkpointsPerCommand) {
+		ctx, cancel := context.WithTimeout(ctx, checkpointTimeout)
+		_, err := s.o.Node.Raft.Propose(ctx, s.o.GroupCode, group.AppendCommand(nil, changes))
+		cancel()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkpoints returns the start offsets that have moved, in partitions whose records a restore can bring back.
 func (s *Service) checkpoints() (changes []group.Change) {
-	image := s.o.Node.Image()
 	for _, p := range s.all() {
-		if !image.Tier(p.id).Holds() {
+		if !p.found.Shard.Config().RemoteStorage {
 			continue
 		}
 		entry, _ := s.o.Groups.SharePartition(p.group.Name, p.id.Topic, p.id.Partition)

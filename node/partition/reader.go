@@ -77,8 +77,21 @@ type step struct {
 // Scan visits the first records of a range, and returns the offset to continue at. That is above From unless the range is
 // empty or there is an error. It never waits for the object store: see tier.ErrLoading.
 func (r *Reader) Scan(log tier.Log, scan Scan, v Visitor) (next int64, err error) {
+	defer r.step.span.Release()
+	next, err = r.scanSpan(log, scan, v)
+	switch {
+	case r.step.span.Len() == 0 || !log.FallBack(&r.step.span, next, err):
+		return next, err
+	case next > scan.From:
+		return next, nil
+	}
+	return r.scanSpan(log, scan, v)
+}
+
+// scanSpan is one attempt of Scan. It keeps the span.
+func (r *Reader) scanSpan(log tier.Log, scan Scan, v Visitor) (next int64, err error) {
 	s := &r.step
-	defer s.span.Release()
+	s.span.Release()
 	// The list comes first: the shard forgets a transaction once its records are gone, but a span would keep them.
 	if s.aborted, s.judged = s.aborted[:0], -1; scan.Isolation == ReadCommitted {
 		if s.aborted, scan.To, err = log.AppendAborted(s.aborted, scan.From, scan.To, scan.Blocking); err != nil {

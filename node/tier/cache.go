@@ -32,6 +32,8 @@ type cache struct {
 	decoder func() tierformat.Decoder
 	buffers sync.Pool // of *chunkBuffer
 
+	substitutes substitutes
+
 	mu      sync.Mutex // a leaf; event loops take it
 	logs    map[logKey]*cachedLog
 	recent  list.List // of the loaded chunks, the least recently used first
@@ -98,6 +100,9 @@ func newCache(s *Service) *cache {
 func (c *chunk) pooled() bool {
 	return c.Bytes > tierformat.ChunkBytes/2 && c.Bytes <= tierformat.ChunkBytes
 }
+
+// empty reports whether the chunk is one append without records.
+func (c *chunk) empty() bool { return c.Bytes == model.HeaderSize }
 
 // room returns the memory that the chunk takes once it is loaded.
 func (c *chunk) room() int64 {
@@ -274,6 +279,15 @@ func (c *cache) expire() {
 		if len(l.chunks)+len(l.misses) == 0 && !l.prefetching {
 			delete(c.logs, key)
 		}
+	}
+}
+
+// forget keeps readers from the chunks of a chain that was replaced. They go like others that nobody asks for.
+func (c *cache) forget(key logKey) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if l := c.logs[key]; l != nil {
+		l.chunks = nil
 	}
 }
 

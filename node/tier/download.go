@@ -27,7 +27,7 @@ func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shar
 	}
 	d := &replay{shard: shard, next: t.Start, open: map[int64]int16{}, done: make(chan error, 1)}
 	for _, e := range entries {
-		switch err := s.downloadObject(ctx, d, epoch, t, e); {
+		switch err := s.downloadObject(ctx, p, d, epoch, t, e); {
 		case err == nil:
 		case !lost(err):
 			return err
@@ -53,33 +53,43 @@ func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shar
 	return d.store(ctx, d.appendMarkers(last, head, epoch))
 }
 
-func (s *Service) downloadObject(ctx context.Context, d *replay, epoch int32, t cluster.Tier, e tierformat.Entry) error {
+func (s *Service) downloadObject(ctx context.Context, p *partition, d *replay, epoch int32, t cluster.Tier, e tierformat.Entry) error {
 	f, err := s.objects.footer(ctx, d.shard.ID(), e.Ref)
 	if err != nil {
 		return err
 	}
 	for _, of := range f.ChunksFrom(t.Start) {
-		if _, err := s.tierIn(f.Shard, epoch); err != nil {
+		c, err := s.awaitChunk(ctx, p, logKey{d.shard, epoch}, max(of.Base, t.Start), t.End)
+		if err != nil {
 			return err
 		}
-		// Through the cache, for its bound on memory and its prefetch.
-		var c *chunk
-		if err := s.Log(d.shard, true).Await(ctx, func() (err error) {
-			c, err = s.cache.lease(logKey{d.shard, epoch}, max(of.Base, t.Start), t.End)
-			return err
-		}); err != nil {
-			return err
-		}
-		appends := d.take(c.appends)
-		if of.End == t.End {
-			appends = d.appendMarkers(slices.Clip(appends), f, epoch)
-		}
-		err := d.store(ctx, appends)
-		if c.Release(); err != nil {
+		err = d.storeChunk(ctx, c, f, epoch, of.End == t.End)
+		c.Release()
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// awaitChunk leases a chunk through the cache, for its bound on memory and its prefetch. It has no deadline, since a download that
+// gives up begins again from nothing, and would never end on a slow link. The store's own deadlines find a request that stalls.
+func (s *Service) awaitChunk(ctx context.Context, p *partition, key logKey, offset, end int64) (*chunk, error) {
+	for {
+		if _, err := s.tierIn(p.id, key.epoch); err != nil {
+			return nil, err
+		}
+		changed := s.cache.nextChange()
+		if c, err := s.cache.lease(key, offset, end); !errors.Is(err, ErrLoading) {
+			return c, err
+		}
+		select {
+		case <-changed:
+		case <-time.After(time.Second): // for the end of the epoch, and for a cache that had too many misses to take this one
+		case <-ctx.Done():
+			return nil, s.objects.gaveUp(ctx)
+		}
+	}
 }
 
 // replay appends the chunks of a backup to an empty log.
@@ -88,6 +98,34 @@ type replay struct {
 	next  int64           // offset
 	open  map[int64]int16 // the epoch of each producer whose transaction has no marker yet
 	done  chan error
+}
+
+// storeChunk appends a chunk of the object f and, if it is the backup's last, the markers that are missing.
+func (r *replay) storeChunk(ctx context.Context, c *chunk, f *tierformat.Footer, epoch int32, last bool) error {
+	if c.empty() {
+		if err := r.store(ctx, r.lostAborts(c)); err != nil {
+			return err
+		}
+	}
+	appends := r.take(c.appends)
+	if last {
+		appends = r.appendMarkers(slices.Clip(appends), f, epoch)
+	}
+	return r.store(ctx, appends)
+}
+
+// lostAborts returns the abort markers among the damaged records that an empty chunk stands for. Without them, the producer's next
+// commit would take the aborted records along.
+func (r *replay) lostAborts(c *chunk) (markers []byte) {
+	var gap model.AppendHeader
+	_ = gap.Parse(c.appends, r.shard.Identity()) // verified before
+	for _, a := range c.aborted {
+		if _, open := r.open[a.ProducerID]; open && a.Last >= r.next && a.Last < c.End {
+			r.next = a.Last
+			markers = r.appendMarker(markers, a.ProducerID, false, gap.LeaderEpoch, time.Now().UnixMilli())
+		}
+	}
+	return markers
 }
 
 // take returns the appends of a chunk that the log does not have, and notes their transactions.
@@ -113,16 +151,24 @@ func (r *replay) take(appends []byte) []byte {
 // appendMarkers ends the transactions whose markers were not uploaded. All had ended, since the head stops at the last stable
 // offset, and its footer lists the aborted ones.
 func (r *replay) appendMarkers(dst []byte, head *tierformat.Footer, epoch int32) []byte {
-	var b model.Builder
 	for _, producer := range slices.Sorted(maps.Keys(r.open)) {
 		aborted := slices.ContainsFunc(head.Aborted, func(a model.Aborted) bool { return a.ProducerID == producer && a.Last >= head.End })
-		h := model.AppendHeader{Kind: model.KindControl, Flags: model.FlagControl | model.FlagTransactional, LeaderEpoch: epoch,
-			BaseTimestamp: head.Uploaded, MaxTimestamp: head.Uploaded, ProducerID: producer, ProducerEpoch: r.open[producer], BaseSequence: -1, LastSequence: -1}
-		b.Begin(dst, r.shard.Identity(), &h, r.next)
-		b.AddMarker(r.next, model.Marker{Commit: !aborted})
-		dst, r.next = b.Finish(&h), r.next+1
+		dst = r.appendMarker(dst, producer, !aborted, epoch, head.Uploaded)
 	}
 	return dst
+}
+
+// appendMarker ends a producer's open transaction at the next offset.
+func (r *replay) appendMarker(dst []byte, producer int64, commit bool, epoch int32, timestamp int64) []byte {
+	h := model.AppendHeader{Kind: model.KindControl, Flags: model.FlagControl | model.FlagTransactional, LeaderEpoch: epoch,
+		BaseTimestamp: timestamp, MaxTimestamp: timestamp, ProducerID: producer, ProducerEpoch: r.open[producer],
+		BaseSequence: -1, LastSequence: -1}
+	var b model.Builder
+	b.Begin(dst, r.shard.Identity(), &h, r.next)
+	b.AddMarker(r.next, model.Marker{Commit: commit})
+	delete(r.open, producer)
+	r.next++
+	return b.Finish(&h)
 }
 
 // store waits until the shard has the appends.

@@ -47,21 +47,20 @@ func (l Log) Tier() cluster.Tier {
 	return l.tiers.image().Tier(l.Shard.ID())
 }
 
-// Remote reports whether the topic is tiered and offset is below the local log.
-func (l Log) Remote(offset int64) bool { return l.tiers != nil && offset < l.Shard.State().LogStart }
+// Remote reports whether the topic is tiered and offset is read from the store: it is below the local log, or damaged there.
+func (l Log) Remote(offset int64) bool {
+	return l.tiers != nil && (offset < l.Shard.State().LogStart || l.substituted(offset))
+}
 
 // Read leases bytes as engine.Reader.Read does, all of them in memory. Without block, local ones that are not make it fail with
-// engine.ErrNeedsLoad. A span is either remote or local.
-func (l Log) Read(sp *engine.Span, offset, upTo int64, maxBytes int, block bool) (err error) {
-	if block {
-		err = l.Shard.Reader().ReadLoaded(sp, offset, upTo, maxBytes)
-	} else if err = l.Shard.Reader().Read(sp, offset, upTo, maxBytes); err == nil && !sp.Resident() {
-		sp.Release()
-		err = engine.ErrNeedsLoad
-	}
-	// Afterwards: a read that races with an eviction skips to the next segment.
-	if !l.Remote(offset) {
-		return err
+// engine.ErrNeedsLoad. A span is either remote or local. A reader that finds a local one damaged calls FallBack.
+func (l Log) Read(sp *engine.Span, offset, upTo int64, maxBytes int, block bool) error {
+	if l.tiers == nil || !l.substituted(offset) {
+		err := l.readLocal(sp, offset, upTo, maxBytes, block)
+		// Afterwards: a read that races with an eviction skips to the next segment.
+		if !l.Remote(offset) && !l.FallBack(sp, offset, err) {
+			return err
+		}
 	}
 	if sp.Release(); offset >= upTo {
 		return nil
@@ -70,10 +69,27 @@ func (l Log) Read(sp *engine.Span, offset, upTo int64, maxBytes int, block bool)
 	if err != nil {
 		return err
 	}
+	if e := l.tiers.cache.substitutes.find(l.Shard, offset); e != nil && c.empty() && offset >= l.Shard.State().LogStart {
+		c.Release()
+		l.giveUpSubstitute(*e)
+		return l.Read(sp, offset, upTo, maxBytes, block)
+	}
 	part := tierformat.Seek(c.appends, l.Shard.Identity(), offset, maxBytes)
 	sp.Header, sp.AtBlock, sp.Offset, sp.LogEnd = part.Header, part.AtBlock, max(offset, part.Header.BaseOffset), l.Shard.State().LogEnd
 	sp.Borrow(c, c.appends, part.Start, part.End)
 	return nil
+}
+
+func (l Log) readLocal(sp *engine.Span, offset, upTo int64, maxBytes int, block bool) error {
+	if block {
+		return l.Shard.Reader().ReadLoaded(sp, offset, upTo, maxBytes)
+	}
+	err := l.Shard.Reader().Read(sp, offset, upTo, maxBytes)
+	if err == nil && !sp.Resident() {
+		sp.Release()
+		return engine.ErrNeedsLoad
+	}
+	return err
 }
 
 // AppendAborted is that of engine.Shard. It comes before the Read that it belongs to, which must not go beyond end.

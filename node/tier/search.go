@@ -25,6 +25,12 @@ func (l Log) Evicted() bool { return l.Remote(l.State().LogStart) }
 func (l Log) OffsetForTimestamp(ctx context.Context, timestamp int64) (*Found, error) {
 	local, err := l.searchLocal(l.Shard.Reader().OffsetForTimestamp(timestamp))
 	q, remote := l.evicted(timestamp)
+	// An index that was made anew leaves damaged appends out, so the local search may have passed them without an error.
+	if l.tiers != nil && (unreadable(err) || errors.Is(l.Shard.Fault(), engine.ErrCorrupt)) {
+		if at, leads := l.tiers.leading(l.Shard.ID()); leads && l.tiers.hasCopy(at, at.tier.Start) {
+			q, remote = search{l, at.tier, at.tier.End}, true
+		}
+	}
 	if !remote {
 		return local, err
 	}
@@ -83,7 +89,7 @@ func storeFailed(err error) error {
 type search struct {
 	Log
 	tier cluster.Tier
-	upTo int64 // the local log start
+	upTo int64 // the local log start or, if the local log is damaged, the end of the tier
 }
 
 // evicted reports whether an evicted record may be as young as timestamp. It follows the local search, so that what was

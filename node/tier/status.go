@@ -23,7 +23,7 @@ type Status struct {
 	PendingSince time.Time // zero: nothing waits, or uploads are off
 	Held         bool      // all that waits is behind the start of an open transaction
 	Disabled     bool      // by remote.log.copy.disable
-	Err          error     // why the last attempt failed
+	Err          error     // why the last attempt failed, unless that is for Service.Damage to tell
 }
 
 // Status returns that of a partition that this node leads, and otherwise the zero value. It does not block.
@@ -43,7 +43,11 @@ func (s *Service) statusOf(l lead) Status {
 	}
 	from := l.uploadFrom()
 	held := l.uploads() && l.state.LastStable <= from && from < l.state.HighWatermark
-	return Status{l.shard.Reader().Behind(from), p.pendingSince, held, !l.uploads(), p.err}
+	status := Status{l.shard.Reader().Behind(from), p.pendingSince, held, !l.uploads(), p.err}
+	if asLocalDamage(p.err) != nil {
+		status.Err = nil
+	}
+	return status
 }
 
 // Summary sums up the tiered partitions that this node leads.

@@ -1,8 +1,9 @@
 package tier
 
 import (
+	"cmp"
+	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
@@ -24,14 +25,19 @@ const (
 	uploadsMax     = 2
 	// putAttempts is how often an object is sent before its place goes to the next partition. Building it again costs CPU.
 	putAttempts = 12
-	// renewBytesMin is the size below which the backup of a compacted partition is not worth uploading anew.
-	renewBytesMin = 1 << 20
 )
 
 // uploader is what the uploads of all partitions share.
 type uploader struct {
 	slots   chan struct{}
 	staging sync.Pool // of *staging
+
+	// Service.mu guards these.
+	ledgers    map[model.ShardID]*ledger
+	hurryUntil time.Time     // somebody waits for the uploads
+	smallSlots chan struct{} // for the time of a hurry
+	stopping   bool
+	checkpoint func(context.Context) error
 
 	mu   sync.Mutex
 	next time.Time // until which the rate is used up
@@ -43,6 +49,14 @@ type staging struct {
 	stored  engine.Stored
 	appends []byte
 	aborted []model.Aborted
+	skipped []*localDamage // what the object goes without
+}
+
+func (u *uploader) getStaging() *staging {
+	if st, ok := u.staging.Get().(*staging); ok {
+		return st
+	}
+	return new(staging)
 }
 
 // RunGuarded copies the leased bytes, so that what is verified is what is sent.
@@ -56,36 +70,30 @@ func (l lead) uploads() bool { return l.config.RemoteStorage && !l.config.Remote
 // uploadFrom returns the first offset that is not uploaded.
 func (l lead) uploadFrom() int64 { return max(l.tier.End, l.state.LogStart) }
 
-// backup reports whether the partition is compacted and wholly local, so that nobody reads its objects.
-func (l lead) backup() bool {
-	return l.config.CleanupCompact && l.state.LogStart <= l.tier.LogStart(l.state.LogStart)
-}
-
-// stale reports whether a backup is mostly superseded records, or from another history than the log.
-func (l lead) stale() bool {
-	t := l.tier
-	if !l.backup() || !t.Holds() || l.state.LastStable < t.End {
-		return false
-	}
-	epoch := l.shard.EpochAt(t.End - 1)
-	return t.Bytes > max(2*l.shard.Reader().Size(), renewBytesMin) || epoch >= 0 && epoch < t.LastEpoch
+// renewsLocked reports whether the next upload is a renewal. A stop has time only for one that the waiting records depend on.
+func (s *Service) renewsLocked(l lead) bool {
+	return s.ledgerLocked(l).renewalDue(l, time.Now()) && (!s.uploads.stopping || l.foreign())
 }
 
 // uploadDueLocked also keeps track of the epoch, and of how long records have waited.
 func (s *Service) uploadDueLocked(p *partition, l lead, interval time.Duration) bool {
+	if s.uploads.stopping && !s.o.Alone { // see startUncommitted
+		return false
+	}
 	now, from := time.Now(), l.uploadFrom()
 	if p.epoch != l.state.LeaderEpoch {
 		// How long records waited at the last leader is not known, nor what it left in the store.
 		p.epoch, p.wanted, p.pendingSince, p.err = l.state.LeaderEpoch, true, time.Time{}, nil
 		p.sweepSoonLocked(2)
 	}
+	upkeep := l.uploads() && (s.renewsLocked(l) || s.ledgerLocked(l).comparisonDue(l))
 	if !l.uploads() || from >= l.state.LastStable {
 		if p.wanted = false; !l.uploads() || from >= l.state.HighWatermark {
 			p.pendingSince = time.Time{}
 		} else if p.pendingSince.IsZero() { // an open transaction holds them back
 			p.pendingSince = now
 		}
-		if !l.uploads() || !l.stale() {
+		if !upkeep {
 			p.err = nil
 			return false
 		}
@@ -95,42 +103,47 @@ func (s *Service) uploadDueLocked(p *partition, l lead, interval time.Duration) 
 		p.pendingSince = now
 	}
 	r := l.shard.Reader()
-	return now.After(p.retryAt) && (p.wanted || now.Sub(p.pendingSince) >= interval || r.Behind(from)-r.Behind(l.state.LastStable) >= objectBytesMax)
+	full := r.Behind(from)-r.Behind(l.state.LastStable) >= objectBytesMax
+	return now.After(p.retryAt) && (upkeep || full || p.wanted || now.Sub(p.pendingSince) >= interval)
 }
 
 // uploadAll uploads while that is due. Partitions take turns after each object.
 func (s *Service) uploadAll(p *partition) {
-	for due := true; due; {
+	for slots := s.nextUpload(p, true); slots != nil; {
 		select {
-		case s.uploads.slots <- struct{}{}:
+		case slots <- struct{}{}:
 		case <-s.ctx.Done():
 			return
 		}
 		err := s.upload(p)
-		<-s.uploads.slots
+		<-slots
 		if err != nil {
 			s.locked(func() { p.sweepSoonLocked(2) })
 		}
 		if !errors.Is(err, errOvertaken) {
 			s.noteUpload(p, err)
 		}
-		l, leads := s.leading(p.id)
-		interval := s.settings().UploadInterval
-		s.locked(func() {
-			due = err == nil && leads && s.uploadDueLocked(p, l, interval)
-			p.uploading, p.renewing = due, false
-		})
+		slots = s.nextUpload(p, err == nil)
 	}
 }
 
-func (s *Service) noteUpload(p *partition, err error) {
-	if err != nil {
-		s.Metrics.UploadErrors.Add(1)
+// nextUpload returns the slots that the partition's next upload waits for, or nil if none is to follow now.
+func (s *Service) nextUpload(p *partition, goOn bool) chan struct{} {
+	l, leads := s.leading(p.id)
+	if leads && goOn {
+		s.compare(l)
 	}
-	s.note(p, "upload failed: records stay on the local disk, retrying", err)
+	interval := s.settings().UploadInterval
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p.uploading, p.renewing = goOn && leads && s.uploadDueLocked(p, l, interval), false
+	if !p.uploading {
+		return nil
+	}
+	return s.slotsLocked(l)
 }
 
-// upload puts the next object into the store and commits it; of a stale backup, a whole new chain.
+// upload puts the next object into the store and commits it; in a renewal, a whole new chain.
 func (s *Service) upload(p *partition) error {
 	began := time.Now()
 	l, leads := s.leading(p.id)
@@ -140,12 +153,14 @@ func (s *Service) upload(p *partition) error {
 	if err := s.writable(); err != nil {
 		return err
 	}
-	renews := l.stale()
+	var renews bool
+	s.locked(func() { renews = s.renewsLocked(l) })
+	progress := l.shard.CompactionProgress()
 	next, err := s.plan(p, l, renews)
 	if err != nil || next.Base >= l.state.LastStable {
 		return err
 	}
-	chain, err := s.putChain(p, l, next, renews)
+	chain, skipped, err := s.putChain(p, l, next, renews)
 	if err == nil {
 		err = s.commitChain(p, l, chain, renews)
 	} else {
@@ -158,11 +173,16 @@ func (s *Service) upload(p *partition) error {
 		s.Metrics.UploadedObjects.Add(1)
 		s.Metrics.UploadedBytes.Add(f.Size)
 	}
+	s.noteSkipped(p, l, skipped)
+	if renews {
+		s.cache.forget(l.key())
+	}
 	s.locked(func() {
 		if chain[len(chain)-1].End == l.state.LastStable {
 			p.wanted, p.pendingSince = false, began
 		}
 		if renews {
+			s.ledgerLocked(l).noteComparison(progress, false)
 			p.sweepSoonLocked(1)
 		}
 	})
@@ -197,28 +217,49 @@ func (s *Service) plan(p *partition, l lead, renews bool) (next tierformat.Foote
 	return next, err
 }
 
-// putChain uploads one object or, if it renews, as many as it takes to pass the old chain. After an error it returns those
-// that may be in the store.
-func (s *Service) putChain(p *partition, l lead, next tierformat.Footer, renews bool) (chain []*tierformat.Footer, err error) {
-	st, _ := s.uploads.staging.Get().(*staging)
-	if st == nil {
-		st = new(staging)
-	}
+// putChain uploads one object or, if it renews, as many as it takes to pass the old chain, and returns the damaged records that
+// they go without. After an error it returns the objects that may be in the store.
+func (s *Service) putChain(p *partition, l lead, next tierformat.Footer, renews bool) (
+	chain []*tierformat.Footer, skipped []*localDamage, err error) {
+	st := s.uploads.getStaging()
 	defer s.uploads.staging.Put(st)
-	for {
-		next.Random, next.Uploaded = rand.Uint64(), time.Now().UnixMilli()
-		st.writer.Begin(next, s.settings().Compress)
-		if err := s.fill(st, l); err != nil {
-			return chain, err
-		}
-		end := st.writer.End()
-		object, f := st.writer.Finish(l.shard.ProducersBelow(end), l.shard.EpochAt(end-1), renews && end < l.tier.End)
-		chain = append(chain, f)
-		if err := s.put(p, l, f.Name(l.id), object); err != nil || !f.Partial {
-			return chain, err
-		}
-		next.Sequence, next.Base, next.Manifest = next.Sequence+1, end, f.Manifest.Next(next.Start)
+	wanted := func() bool {
+		// After the end of the epoch the log may also have been truncated while it was read.
+		now, leads := s.leading(l.id)
+		var postponed bool
+		s.locked(func() { postponed = renews && s.uploads.stopping && !l.foreign() })
+		return leads && now.uploads() && now.state.LeaderEpoch == l.state.LeaderEpoch && continues(now.tier, l.tier) && !postponed
 	}
+	for {
+		object, f, err := s.build(st, l, next, renews)
+		if err != nil {
+			return chain, nil, err
+		}
+		chain, skipped = append(chain, f), append(skipped, st.skipped...)
+		if err := s.put(p, f.Name(l.id), object, wanted); err != nil || !f.Partial {
+			return chain, skipped, err
+		}
+		next = following(next, f)
+	}
+}
+
+// following returns the beginning of the footer that comes after f, which began as last.
+func following(last tierformat.Footer, f *tierformat.Footer) tierformat.Footer {
+	last.Sequence, last.Base, last.Manifest = f.Sequence+1, f.End, f.Manifest.Next(last.Start)
+	return last
+}
+
+// build makes an object, whose bytes belong to st.
+func (s *Service) build(st *staging, l lead, next tierformat.Footer, renews bool) ([]byte, *tierformat.Footer, error) {
+	next.Random, next.Uploaded = rand.Uint64(), time.Now().UnixMilli()
+	st.skipped = nil
+	st.writer.Begin(next, s.settings().Compress)
+	if err := s.fill(st, l); err != nil {
+		return nil, nil, err
+	}
+	end := st.writer.End()
+	object, f := st.writer.Finish(l.shard.ProducersBelow(end), l.shard.EpochAt(end-1), renews && end < l.tier.End)
+	return object, f, nil
 }
 
 // fill adds chunks until the object is full or has reached the last stable offset.
@@ -228,19 +269,23 @@ func (s *Service) fill(st *staging, l lead) (err error) {
 	for w.End() < l.state.LastStable && s.ctx.Err() == nil {
 		from, upTo := max(w.End(), l.state.LogStart), l.state.LastStable
 		// The list comes first: the shard forgets a transaction once its records are gone.
-		if st.aborted, upTo, err = l.shard.AppendAborted(st.aborted[:0], from, upTo, true); err == nil {
+		st.aborted, upTo, err = l.shard.AppendAborted(st.aborted[:0], from, upTo, true)
+		listed := err == nil
+		if listed {
 			err = l.shard.Reader().ReadStored(&st.stored, from, upTo, tierformat.ChunkBytes)
 		}
-		if errors.Is(err, engine.ErrOffsetOutOfRange) || errors.Is(err, engine.ErrShardDeleted) {
+		switch {
+		case errors.Is(err, engine.ErrOffsetOutOfRange) || errors.Is(err, engine.ErrShardDeleted):
 			return errOvertaken
-		} else if err != nil {
-			return err
-		}
-		if w.Bytes() > 0 && w.Bytes()+int64(st.stored.Len()) > objectBytesMax {
+		case !listed:
+			return &localDamage{from, from, err, "the list of their aborted transactions is at fault; check the disk"}
+		case w.Bytes() > 0 && w.Bytes()+int64(st.stored.Len()) > objectBytesMax:
 			return nil
+		case err == nil:
+			err = st.addStored(l.state.LastStable)
 		}
-		if err = engine.Guard(st); err == nil {
-			err = w.AddChunk(st.appends, l.state.LastStable)
+		if err != nil && w.End() <= from {
+			err = s.passDamage(st, l, from, err)
 		}
 		switch {
 		case w.End() > from:
@@ -248,23 +293,26 @@ func (s *Service) fill(st *staging, l lead) (err error) {
 			perf.GiveWay()
 		case w.Bytes() > 0:
 			return nil // the next upload meets the same
-		case err != nil:
-			l.shard.Reader().Verify(from)
-			return fmt.Errorf("local records at offset %d: %w", from, err)
 		default:
-			return errOvertaken
+			return cmp.Or(err, errOvertaken)
 		}
 	}
 	return s.ctx.Err()
 }
 
-// put sends an object until the store has it, as long as it can be committed.
-func (s *Service) put(p *partition, l lead, name string, object []byte) error {
+// addStored adds the leased appends to the object, as far as they verify.
+func (st *staging) addStored(upTo int64) error {
+	if err := engine.Guard(st); err != nil {
+		return err
+	}
+	return st.writer.AddChunk(st.appends, upTo)
+}
+
+// put sends an object until the store has it, as long as it is wanted.
+func (s *Service) put(p *partition, name string, object []byte, wanted func() bool) error {
 	s.pace(len(object))
 	for attempt := 0; ; attempt++ {
-		// After the end of the epoch the log may also have been truncated while it was read.
-		now, leads := s.leading(l.id)
-		if !leads || !now.uploads() || now.state.LeaderEpoch != l.state.LeaderEpoch || !continues(now.tier, l.tier) {
+		if !wanted() {
 			return errOvertaken
 		}
 		err := objstore.PutBytes(s.ctx, s.o.Bucket, name, object)

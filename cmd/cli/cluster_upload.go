@@ -1,0 +1,337 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/cmd/escape"
+	"millrace/kafka/adminapi"
+	"millrace/meta/config"
+	"millrace/node"
+)
+
+const (
+	uploadPoll = 200 * time.Millisecond
+	// uploadLineInterval is the time between two lines of progress.
+	uploadLineInterval = 2 * time.Second
+	// uploadLeftLinesMax bounds the partitions that the text names one by one.
+	uploadLeftLinesMax = 20
+)
+
+// uploadResult is what `cluster upload` has achieved.
+type uploadResult struct {
+	Partitions    int              `json:"partitions"` // all tiered ones that were asked for
+	Left          []*awaitedUpload `json:"left"`
+	StateBackedUp bool             `json:"state_backed_up"`
+}
+
+// awaitedUpload is a partition of which the store lacks the offsets [Offset, EndOffset).
+type awaitedUpload struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset"`     // -1: no leader has told
+	EndOffset int64  `json:"end_offset"` // the first high watermark that a leader told, or -1
+	Reason    string `json:"reason"`
+
+	leader int32
+	final  bool // waiting does not help
+}
+
+func (a *App) clusterUploadCommand() *cobra.Command {
+	var (
+		flags  clientFlags
+		wait   time.Duration
+		asJSON bool
+	)
+	cmd := &cobra.Command{
+		Use:   "upload [TOPIC...]",
+		Short: "Upload the records that wait for the object store, and back the cluster state up",
+		Long: `Upload what the named topics, or all tiered topics, hold at this moment, without waiting for the upload interval. Then back up
+the cluster state, with the offsets of consumer and share groups. The exit code is 0 only if a restore would bring all of that back.`,
+		Args: cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, names []string) error {
+			if wait <= 0 {
+				return usagef("--wait must be positive")
+			}
+			return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
+				r, err := a.uploadRecords(ctx, s, names, wait)
+				if err != nil {
+					return err
+				}
+				err = s.backUpState(ctx, wait)
+				r.StateBackedUp = err == nil
+				return errors.Join(a.printUpload(r, asJSON), err)
+			})
+		},
+	}
+	flags.add(cmd)
+	cmd.Flags().DurationVar(&wait, "wait", 2*time.Minute, "give up when nothing was uploaded for this long")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+// tieredPartitions lists those of the named topics, which must be tiered, or of all tiered topics.
+func (s *session) tieredPartitions(ctx context.Context, names []string) ([]*awaitedUpload, error) {
+	details, err := topics(ctx, s, names...)
+	if err != nil {
+		return nil, err
+	}
+	var asked []string // configs are described only by name
+	for _, d := range details {
+		asked = append(asked, d.Topic)
+	}
+	described, err := describeTopics(ctx, s, asked, true)
+	if err != nil {
+		return nil, err
+	}
+	all := []*awaitedUpload{}
+	for _, t := range described {
+		tiered := slices.ContainsFunc(t.Configs, func(c configDescription) bool {
+			return c.Name == config.RemoteStorage && c.Value != nil && *c.Value == "true"
+		})
+		switch {
+		case t.configsDenied:
+			return nil, errors.New("to tell which topics are tiered, the command needs the right DESCRIBE_CONFIGS on each")
+		case !tiered && len(names) > 0:
+			return nil, fmt.Errorf("topic %q is not tiered: set its config %s=true", t.Topic, config.RemoteStorage)
+		case !tiered:
+			continue
+		}
+		for _, p := range t.Partitions {
+			all = append(all, &awaitedUpload{Topic: t.Topic, Partition: p.Partition, Offset: -1, EndOffset: p.EndOffset, leader: p.Leader})
+		}
+	}
+	return all, nil
+}
+
+// uploadRecords asks the leaders until they have uploaded all, or nothing for the time of wait.
+func (a *App) uploadRecords(ctx context.Context, s *session, names []string, wait time.Duration) (uploadResult, error) {
+	left, err := s.tieredPartitions(ctx, names)
+	if err != nil {
+		return uploadResult{}, err
+	}
+	r := uploadResult{Partitions: len(left)}
+	progressed, shown := time.Now(), time.Now()
+	for {
+		moved, err := s.askForUploads(ctx, left)
+		if err != nil {
+			return r, err
+		}
+		if moved {
+			progressed = time.Now()
+		}
+		left = slices.DeleteFunc(left, func(u *awaitedUpload) bool { return u.EndOffset >= 0 && u.Offset >= u.EndOffset })
+		r.Left = left
+		if time.Since(progressed) > wait || !slices.ContainsFunc(left, func(u *awaitedUpload) bool { return !u.final }) {
+			return r, nil
+		}
+		if time.Since(shown) >= uploadLineInterval {
+			shown = time.Now()
+			escape.Fprintf(a.Err, "%s in %d of %s to go; %s\n", count(recordsOf(left), "record"), len(left),
+				count(int64(r.Partitions), "partition"), left[0].String())
+		}
+		if err := pauseUpload(ctx); err != nil {
+			return r, err
+		}
+		s.findLeaders(ctx, left)
+	}
+}
+
+func pauseUpload(ctx context.Context) error {
+	select {
+	case <-time.After(uploadPoll):
+		return nil
+	case <-ctx.Done():
+		return errors.New("interrupted; the uploads that have begun go on")
+	}
+}
+
+func recordsOf(left []*awaitedUpload) (records int64) {
+	for _, u := range left {
+		if u.Offset >= 0 && u.EndOffset >= 0 {
+			records += u.EndOffset - u.Offset
+		}
+	}
+	return records
+}
+
+// findLeaders looks again for the partitions that no leader has told of. A failure leaves them as they are.
+func (s *session) findLeaders(ctx context.Context, left []*awaitedUpload) {
+	lost := map[topicPartition]*awaitedUpload{}
+	var names []string
+	for _, u := range left {
+		if u.leader < 0 || u.EndOffset < 0 {
+			lost[topicPartition{u.Topic, u.Partition}] = u
+			names = append(names, u.Topic)
+		}
+	}
+	if len(lost) == 0 {
+		return
+	}
+	described, _ := describeTopics(ctx, s, slices.Compact(names), false)
+	for _, t := range described {
+		for _, p := range t.Partitions {
+			u := lost[topicPartition{t.Topic, p.Partition}]
+			if u == nil {
+				continue
+			}
+			u.leader = p.Leader
+			if u.EndOffset < 0 {
+				u.EndOffset = p.EndOffset
+			}
+		}
+	}
+}
+
+// askForUploads asks each leader once, notes the answers, and reports whether any upload has moved on.
+func (s *session) askForUploads(ctx context.Context, left []*awaitedUpload) (moved bool, err error) {
+	var asked []topicDescription
+	awaited := map[topicPartition]*awaitedUpload{}
+	for _, u := range left {
+		if len(asked) == 0 || asked[len(asked)-1].Topic != u.Topic {
+			asked = append(asked, topicDescription{Topic: u.Topic})
+		}
+		t := &asked[len(asked)-1]
+		t.Partitions = append(t.Partitions, partitionDescription{Partition: u.Partition, Leader: u.leader})
+		awaited[topicPartition{u.Topic, u.Partition}] = u
+		u.leader, u.Reason = -1, "no leader answers; see `millrace cluster status`"
+	}
+	requests := askLeaders(asked, adminapi.TierTag, func(partitionDescription) bool { return true })
+	err = s.takeUploadStep(ctx, adminapi.UploadRecords, requests, func(id int32, resp *kmsg.DescribeLogDirsResponse) {
+		store := adminapi.TierReport[adminapi.StoreReport](&resp.UnknownTags)
+		for _, dir := range resp.Dirs {
+			for _, t := range dir.Topics {
+				for _, p := range t.Partitions {
+					u, report := awaited[topicPartition{t.Topic, p.Partition}], adminapi.TierReport[node.TierReport](&p.UnknownTags)
+					if u != nil && report != nil && store != nil {
+						moved = u.note(id, report, store) || moved
+					}
+				}
+			}
+		}
+	})
+	return moved, err
+}
+
+// note takes a leader's report in, and reports whether the upload has moved on.
+func (u *awaitedUpload) note(leader int32, r *node.TierReport, store *adminapi.StoreReport) (moved bool) {
+	before := u.Offset
+	u.leader, u.Offset, u.final = leader, max(r.TieredEnd, r.LocalStart), r.Disabled > 0
+	switch {
+	case r.Disabled > 0:
+		u.Reason = "uploads are off by " + config.RemoteCopyDisable
+	case r.Held > 0:
+		u.Reason = "held by an open transaction; see `millrace transaction list`"
+	case cmp.Or(r.Error, store.Error) != "":
+		u.Reason = "the object store fails: " + cmp.Or(r.Error, store.Error)
+	default:
+		u.Reason = "the upload is under way"
+	}
+	for _, d := range store.LocalDamage {
+		if d.Blocks && d.Topic == u.Topic && d.Partition == u.Partition {
+			u.Reason = d.Text
+		}
+	}
+	return u.Offset > before
+}
+
+func (u *awaitedUpload) String() string {
+	if u.Offset < 0 || u.EndOffset < 0 {
+		return fmt.Sprintf("%s:%d: %s", u.Topic, u.Partition, u.Reason)
+	}
+	return fmt.Sprintf("%s:%d, offsets %d to %d: %s", u.Topic, u.Partition, u.Offset, u.EndOffset-1, u.Reason)
+}
+
+// takeUploadStep passes the answers of the brokers that took a step to handle. It fails if one refuses, not if one is silent.
+func (s *session) takeUploadStep(ctx context.Context, step string, requests map[int32]*kmsg.DescribeLogDirsRequest,
+	handle func(int32, *kmsg.DescribeLogDirsResponse)) (refused error) {
+	for _, req := range requests {
+		req.UnknownTags.Set(adminapi.UploadTag, []byte(step))
+	}
+	requestEach(ctx, s, requests, func(id int32, answer kmsg.Response, err error) {
+		if err != nil {
+			return
+		}
+		resp := answer.(*kmsg.DescribeLogDirsResponse)
+		if resp.ErrorCode != 0 {
+			refused = fmt.Errorf("broker %d: %w", id, refusal(resp.ErrorCode, nil))
+		} else if failure := adminapi.UploadFailure(resp); failure != "" {
+			refused = fmt.Errorf("broker %d: %s", id, failure)
+		} else {
+			handle(id, resp)
+		}
+	})
+	return refused
+}
+
+// takeUploadStepEverywhere fails unless each broker has taken the step.
+func (s *session) takeUploadStepEverywhere(ctx context.Context, step string, ids []int32) error {
+	requests := map[int32]*kmsg.DescribeLogDirsRequest{}
+	for _, id := range ids {
+		requests[id] = &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{}}
+	}
+	silent := slices.Clone(ids)
+	err := s.takeUploadStep(ctx, step, requests, func(id int32, _ *kmsg.DescribeLogDirsResponse) {
+		silent = slices.DeleteFunc(silent, func(other int32) bool { return other == id })
+	})
+	if err == nil && len(silent) > 0 {
+		return fmt.Errorf("broker %d does not answer; see `millrace cluster status`", silent[0])
+	}
+	return err
+}
+
+// backUpState has the share groups checkpointed, and waits for a backup of the cluster state that began after that.
+func (s *session) backUpState(ctx context.Context, wait time.Duration) error {
+	metadata, err := s.brokers(ctx)
+	if err != nil {
+		return err
+	}
+	var ids []int32
+	for _, b := range metadata.Brokers {
+		ids = append(ids, b.NodeID)
+	}
+	err = s.takeUploadStepEverywhere(ctx, adminapi.UploadCheckpoint, ids)
+	began := time.Now()
+	if err == nil {
+		err = s.takeUploadStepEverywhere(ctx, adminapi.UploadState, ids)
+	}
+	for err == nil {
+		elapsed := time.Since(began)
+		status := cmp.Or(sumStores(s.storeReports(ctx, ids)), new(storeStatus))
+		switch {
+		case status.StateSeconds != nil && *status.StateSeconds <= elapsed.Seconds():
+			return nil
+		case elapsed > wait:
+			err = errors.New(cmp.Or(status.Error, "the controller has not finished in time; see `millrace cluster status`"))
+		default:
+			err = pauseUpload(ctx)
+		}
+	}
+	return fmt.Errorf("the cluster state is not backed up: %w", err)
+}
+
+// printUpload fails if records are left.
+func (a *App) printUpload(r uploadResult, asJSON bool) (err error) {
+	switch {
+	case asJSON:
+		err = a.printJSON(r)
+	case len(r.Left) == 0 && r.StateBackedUp:
+		_, err = fmt.Fprintf(a.Out, "the object store has all records of %s, and the cluster state\n",
+			count(int64(r.Partitions), "tiered partition"))
+	default:
+		for _, u := range r.Left[:min(len(r.Left), uploadLeftLinesMax)] {
+			_, err = escape.Fprintf(a.Out, "not uploaded: %s\n", u.String())
+		}
+	}
+	if len(r.Left) > 0 {
+		return fmt.Errorf("the object store lacks records of %d of %s", len(r.Left), count(int64(r.Partitions), "tiered partition"))
+	}
+	return err
+}

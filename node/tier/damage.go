@@ -1,0 +1,132 @@
+package tier
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+)
+
+// localDamage is the error for records that the local disk does not give. The object store has no part in it.
+type localDamage struct {
+	from, end int64 // offsets; end is from if the extent is not known
+	cause     error
+	remedy    string
+}
+
+func (d *localDamage) Error() string {
+	if d.end == d.from {
+		return fmt.Sprintf("the local records at offset %d cannot be read (%v): %s", d.from, d.cause, d.remedy)
+	}
+	return fmt.Sprintf("the local records at offsets %d to %d are damaged (%v): %s", d.from, d.end-1, d.cause, d.remedy)
+}
+
+// within reports whether there is damage, and the log start has not passed it.
+func (d *localDamage) within(l lead) bool {
+	return d != nil && max(d.end, d.from+1) > l.tier.LogStart(l.state.LogStart)
+}
+
+func asLocalDamage(err error) *localDamage {
+	d, _ := errors.AsType[*localDamage](err)
+	return d
+}
+
+// passDamage lets an upload go on behind records that do not verify, by a chunk without records in their place. It refuses while
+// a good copy of them may exist, since the chunk would be final: replicas evict what the store is known to hold.
+func (s *Service) passDamage(st *staging, l lead, from int64, cause error) error {
+	// This reads the bytes once more, and makes a damaged replica resign if another can lead.
+	next, err := l.shard.Reader().NextGoodOffset(from)
+	if l.shard.State().LogStart > from || l.shard.Gone() {
+		return errOvertaken
+	}
+	d := &localDamage{from: from, end: from, cause: cause}
+	if err != nil || next <= from {
+		l.shard.Reader().Verify(from)
+		d.remedy = "check the disk; if they stay unreadable, `millrace topic delete-records` gives them up with all before them"
+		return d
+	}
+	gap := ondisk.GapHeader(l.shard.Identity(), max(l.shard.EpochAt(from), 0), from, min(next, l.state.LastStable))
+	d.end = gap.LastOffset + 1
+	switch {
+	case from < l.tier.End && !l.foreign():
+		d.remedy = "the store keeps its copy of the partition, with the records that compaction has removed since, " +
+			"until the segment is put back from a backup or the records up to there are deleted"
+		s.locked(func() { s.ledgerLocked(l).preserved = d })
+		return d
+	case s.awaitsReplica(l):
+		d.remedy = "uploads wait for another replica to lead; if none can, go on without these records by the topic config " +
+			"unclean.leader.election.enable=true"
+		return d
+	}
+	d.remedy = "no other replica has them, so the uploads go on without them; once they are evicted or restored, consumers skip them"
+	st.appends = append(st.appends[:0], make([]byte, model.HeaderSize)...)
+	gap.Put(st.appends)
+	st.skipped = append(st.skipped, d)
+	return st.writer.AddChunk(st.appends, d.end)
+}
+
+// awaitsReplica reports whether another replica may yet upload what is damaged here. One that is down or out of sync may have it too.
+func (s *Service) awaitsReplica(l lead) bool {
+	image := s.image()
+	_, p := image.Partition(l.id)
+	return p == nil || image.CanResign(p, s.o.Config.NodeID) || len(p.Replicas) > 1 && !l.config.UncleanLeaderElection
+}
+
+// noteSkipped tells of records that an uploaded object goes without.
+func (s *Service) noteSkipped(p *partition, l lead, skipped []*localDamage) {
+	for _, d := range skipped {
+		s.o.Logger.Error("damaged local records are lost: the uploads go on without them", "topic", p.topic, "partition", p.id.Partition,
+			"offset", d.from, "next_good_offset", d.end, "err", d.cause)
+		s.locked(func() { s.ledgerLocked(l).skipped = d })
+	}
+}
+
+// noteUpload records how an attempt ended, and blames the local disk or the store.
+func (s *Service) noteUpload(p *partition, err error) {
+	if asLocalDamage(err) == nil {
+		if err != nil {
+			s.Metrics.UploadErrors.Add(1)
+		}
+		s.note(p, "upload failed: records stay on the local disk, retrying", err)
+		return
+	}
+	s.locked(func() {
+		if asLocalDamage(p.err) == nil { // or an earlier failure of the store would keep this one out of the log
+			p.err = nil
+		}
+	})
+	s.note(p, "records on the local disk cannot be read for their upload", err)
+}
+
+// Damage describes local records of a tiered partition that cannot be read.
+type Damage struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Text      string `json:"text"`   // the offsets, the cause and what follows
+	Blocks    bool   `json:"blocks"` // the partition's uploads wait
+}
+
+// Damage lists what uploads and readers have met in the partitions that this node leads, in the present leader epochs.
+// It does not block.
+func (s *Service) Damage() (all []Damage) {
+	for _, p := range s.all() {
+		l, leads := s.leading(p.id)
+		if !leads || !l.config.RemoteStorage {
+			continue
+		}
+		s.locked(func() {
+			k, blocking := s.ledgerLocked(l), asLocalDamage(p.err)
+			for _, d := range slices.Compact([]*localDamage{blocking, k.preserved, k.skipped, s.cache.substitutes.first(l)}) {
+				if d.within(l) {
+					all = append(all, Damage{p.topic, p.id.Partition, d.Error(), d == blocking && d != k.preserved})
+				}
+			}
+		})
+	}
+	slices.SortStableFunc(all, func(a, b Damage) int { return cmp.Or(strings.Compare(a.Topic, b.Topic), int(a.Partition-b.Partition)) })
+	return all
+}

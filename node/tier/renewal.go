@@ -1,0 +1,122 @@
+package tier
+
+import (
+	"maps"
+	"time"
+
+	"millrace/engine"
+	"millrace/engine/model"
+)
+
+// Objects never change, so records that compaction has removed from the log leave the store only when the partition's whole
+// chain is uploaded anew: a renewal.
+
+// renewBytesMin is the size below which a renewal is not worth the space that it frees.
+const renewBytesMin = 1 << 20
+
+// ledger is what a leader has found out about a partition's chain in one leader epoch. Service.mu guards it.
+type ledger struct {
+	logKey
+	compared int64 // the shard's rewrites when the chain was last compared with the log; -1: never
+	differs  bool  // the result
+	// dirtySince is the log's engine.CompactionProgress.DirtySince when the chain last equalled it, or 0 if that is not known.
+	// What has since been removed from the log was superseded after that time.
+	dirtySince int64
+
+	skipped   *localDamage // the last records that were left out of the chain
+	preserved *localDamage // records that only the chain may have whole, which rules a renewal out
+}
+
+func (l lead) key() logKey { return logKey{l.shard, l.state.LeaderEpoch} }
+
+// ledgerLocked returns the ledger of the epoch.
+func (s *Service) ledgerLocked(l lead) *ledger {
+	u := &s.uploads
+	if k := u.ledgers[l.id]; k != nil && k.logKey == l.key() {
+		return k
+	}
+	if u.ledgers == nil {
+		u.ledgers = map[model.ShardID]*ledger{}
+	}
+	if len(u.ledgers) > 2*len(s.partitions) {
+		maps.DeleteFunc(u.ledgers, func(id model.ShardID, _ *ledger) bool { return s.partitions[id] == nil })
+	}
+	u.ledgers[l.id] = &ledger{logKey: l.key(), compared: -1}
+	return u.ledgers[l.id]
+}
+
+// whollyLocal reports whether nothing is evicted, so that nobody reads the objects.
+func (l lead) whollyLocal() bool { return l.state.LogStart <= l.tier.LogStart(l.state.LogStart) }
+
+// backup reports whether the partition is compacted and wholly local.
+func (l lead) backup() bool { return l.config.CleanupCompact && l.whollyLocal() }
+
+// foreign reports whether a backup is from another history than the log, as after an unclean election.
+func (l lead) foreign() bool {
+	if !l.backup() || !l.tier.Holds() {
+		return false
+	}
+	epoch := l.shard.EpochAt(l.tier.End - 1)
+	return epoch >= 0 && epoch < l.tier.LastEpoch
+}
+
+// compacted reports whether the log may lack records that it once had, whatever cleanup.policy is now.
+func (l lead) compacted() bool {
+	return l.config.CleanupCompact || l.shard.CompactionProgress().End > l.state.LogStart
+}
+
+// comparisonDue reports whether compaction may have changed the log since k.differs was found.
+func (k *ledger) comparisonDue(l lead) bool {
+	return k.compared != l.shard.Rewrites() && l.whollyLocal() && l.compacted()
+}
+
+// renewalDue reports whether the chain is to be replaced: it is from another history, it is mostly superseded records, or it has
+// removed ones that max.compaction.lag.ms no longer allows or that an eviction would show to consumers again.
+func (k *ledger) renewalDue(l lead, now time.Time) bool {
+	t := l.tier
+	switch {
+	case !l.whollyLocal() || !t.Holds() || l.state.LastStable < t.End:
+		return false
+	case l.foreign():
+		return true
+	case k.preserved.within(l):
+		return false
+	case !l.config.CleanupCompact:
+		return k.differs
+	}
+	late := now.UnixMilli()-k.dirtySince >= l.config.MaxCompactionLag.Milliseconds()
+	return k.differs && late || t.Bytes > max(2*l.shard.Reader().Size(), renewBytesMin)
+}
+
+// noteComparison records how the chain compares with the log as it was at some progress of compaction.
+func (k *ledger) noteComparison(progress engine.CompactionProgress, differs bool) {
+	k.compared, k.differs = progress.Rewrites, differs
+	if !differs {
+		k.dirtySince = progress.DirtySince
+	}
+}
+
+// compare finds out, if that is due, whether the chain still has the same appends as the log. Their sizes tell that without a
+// request to the store, also after a restart. It blocks, and no upload of the partition may be under way.
+func (s *Service) compare(l lead) {
+	var due bool
+	s.locked(func() { due = s.ledgerLocked(l).comparisonDue(l) })
+	if !due {
+		return
+	}
+	progress, differs := l.shard.CompactionProgress(), false
+	if l.tier.Holds() {
+		bytes, err := l.shard.Reader().BytesBetween(l.tier.Start, l.tier.End)
+		differs = err != nil || bytes != l.tier.Bytes
+	}
+	s.locked(func() { s.ledgerLocked(l).noteComparison(progress, differs) })
+}
+
+// holdsRemoved reports whether the chain may have records that compaction has removed from the log. Nothing may be evicted
+// then, or consumers would read them again.
+func (s *Service) holdsRemoved(l lead) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	k := s.ledgerLocked(l)
+	return l.whollyLocal() && (k.differs || k.comparisonDue(l))
+}

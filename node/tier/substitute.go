@@ -1,0 +1,129 @@
+package tier
+
+import (
+	"errors"
+	"slices"
+	"sync/atomic"
+
+	"millrace/diskio"
+	"millrace/engine"
+	"millrace/engine/model"
+)
+
+// substitutesMax bounds the offsets that are remembered. One that is forgotten costs its next reader another local attempt.
+const substitutesMax = 256
+
+// substitute is a local offset at which a read has failed, and that is therefore read from the store.
+type substitute struct {
+	logKey
+	offset   int64
+	rewrites int64 // of the shard; after another, the store's copy may have records that the log no longer has
+	cause    error
+	absent   bool // the store does not have the records either: they were damaged before their upload
+}
+
+func (s *substitute) appliesTo(shard *engine.Shard) bool {
+	return s.shard == shard && s.rewrites == shard.Rewrites() && s.epoch == shard.State().LeaderEpoch
+}
+
+// substitutes is a list that is replaced under Service.mu, so that every read can consult it without a lock.
+type substitutes struct{ list atomic.Pointer[[]substitute] }
+
+func (s *substitutes) all() []substitute {
+	if list := s.list.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+// find returns the newest entry for an offset, or nil. It does not allocate.
+func (s *substitutes) find(shard *engine.Shard, offset int64) *substitute {
+	all := s.all()
+	for i := len(all) - 1; i >= 0; i-- {
+		if all[i].offset == offset && all[i].appliesTo(shard) {
+			return &all[i]
+		}
+	}
+	return nil
+}
+
+func (s *substitutes) addLocked(next substitute) {
+	all := s.all()
+	s.list.Store(new(slices.Concat(all[max(len(all)+1-substitutesMax, 0):], []substitute{next})))
+}
+
+// first describes the first local offset of a partition that is served from the store, or returns nil.
+func (s *substitutes) first(l lead) *localDamage {
+	for _, e := range s.all() {
+		if newest := s.find(l.shard, e.offset); newest != nil && !newest.absent && e.offset >= l.state.LogStart {
+			return &localDamage{e.offset, e.offset, newest.cause, "they are served from the object store; check the disk"}
+		}
+	}
+	return nil
+}
+
+// substituted reports whether a local offset is read from the store. The topic is tiered.
+func (l Log) substituted(offset int64) bool {
+	e := l.tiers.cache.substitutes.find(l.Shard, offset)
+	return e != nil && !e.absent
+}
+
+// FallBack is for a reader whose span from Read has failed at offset. It reports whether the object store has the records, and
+// then the next Read of that offset takes them from there. It does not block.
+func (l Log) FallBack(sp *engine.Span, offset int64, cause error) bool {
+	if l.tiers == nil || cause == nil || sp.Borrowed() || !unreadable(cause) {
+		return false
+	}
+	s := l.tiers
+	if e := s.cache.substitutes.find(l.Shard, offset); e != nil {
+		return !e.absent
+	}
+	rewrites := l.Shard.Rewrites()
+	at, leads := s.leading(l.Shard.ID())
+	if !leads || !s.hasCopy(at, offset) {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	known := slices.ContainsFunc(s.cache.substitutes.all(), func(e substitute) bool { return e.appliesTo(l.Shard) })
+	s.cache.substitutes.addLocked(substitute{logKey: at.key(), offset: offset, rewrites: rewrites, cause: cause})
+	if p := s.partitions[at.id]; p != nil && !known {
+		s.o.Logger.Error("local records cannot be read: trying their copy in the object store", "topic", p.topic,
+			"partition", p.id.Partition, "offset", offset, "err", cause)
+		s.goLocked(func() { l.Shard.Reader().Verify(offset) }) // so that a damaged replica is replaced
+	}
+	return true
+}
+
+// unreadable reports whether an error says that stored bytes are damaged, or that the disk does not give them.
+func unreadable(err error) bool {
+	for _, kind := range [...]error{engine.ErrCorrupt, model.ErrChecksum, model.ErrNotAppend, model.ErrForeign, model.ErrMalformed,
+		model.ErrShort, model.ErrVersion} {
+		if errors.Is(err, kind) {
+			return true
+		}
+	}
+	return errors.Is(err, engine.ErrStorage) && !diskio.Short(err)
+}
+
+// hasCopy reports whether the store has just the records that the log should have at an offset. Where compaction has been, it may
+// have more, and would bring deleted keys back.
+func (s *Service) hasCopy(l lead, offset int64) bool {
+	if offset < l.tier.Start || offset >= l.tier.End || l.foreign() {
+		return false
+	}
+	if !l.compacted() {
+		return true
+	}
+	// A replica cannot tell how far the log was compacted that it has copied.
+	if _, p := s.image().Partition(l.id); p != nil && len(p.Replicas) == 1 && offset >= l.shard.CompactionProgress().End {
+		return true
+	}
+	return l.whollyLocal() && !s.holdsRemoved(l)
+}
+
+// giveUpSubstitute has an offset read locally again, so that its reader learns of the damage instead of skipping it.
+func (l Log) giveUpSubstitute(e substitute) {
+	e.absent = true
+	l.tiers.locked(func() { l.tiers.cache.substitutes.addLocked(e) })
+}
