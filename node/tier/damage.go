@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
 	"millrace/engine/model"
-	"millrace/engine/ondisk"
 )
 
 // localDamage is the error for records that the local disk does not give. The object store has no part in it.
@@ -49,8 +49,7 @@ func (s *Service) passDamage(st *staging, l lead, from int64, cause error) error
 		d.remedy = "check the disk; if they stay unreadable, `millrace topic delete-records` gives them up with all before them"
 		return d
 	}
-	gap := ondisk.GapHeader(l.shard.Identity(), max(l.shard.EpochAt(from), 0), from, min(next, l.state.LastStable))
-	d.end = gap.LastOffset + 1
+	d.end = min(next, l.state.LastStable, from+math.MaxInt32)
 	switch {
 	case from < l.tier.End && !l.foreign():
 		d.remedy = "the store keeps its copy of the partition, with the records that compaction has removed since, " +
@@ -63,10 +62,18 @@ func (s *Service) passDamage(st *staging, l lead, from int64, cause error) error
 		return d
 	}
 	d.remedy = "no other replica has them, so the uploads go on without them; once they are evicted or restored, consumers skip them"
-	st.appends = append(st.appends[:0], make([]byte, model.HeaderSize)...)
-	gap.Put(st.appends)
 	st.skipped = append(st.skipped, d)
-	return st.writer.AddChunk(st.appends, d.end)
+	return st.writer.AddChunk(emptyAppend(l.shard.Identity(), max(l.shard.EpochAt(from), 0), from, d.end), d.end)
+}
+
+// emptyAppend returns an append without records that covers the offsets [from, end).
+func emptyAppend(identity uint32, epoch int32, from, end int64) []byte {
+	h := model.AppendHeader{Kind: model.KindEmpty, Identity: identity, Length: model.HeaderSize, LeaderEpoch: epoch,
+		BaseOffset: from, LastOffset: end - 1, BaseTimestamp: -1, MaxTimestamp: -1,
+		ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LastSequence: -1}
+	b := make([]byte, model.HeaderSize)
+	h.Put(b)
+	return b
 }
 
 // awaitsReplica reports whether another replica may yet upload what is damaged here. One that is down or out of sync may have it too.

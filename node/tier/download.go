@@ -46,9 +46,7 @@ func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shar
 	for producer := range d.open {
 		head.Aborted = append(head.Aborted, model.Aborted{ProducerID: producer, Last: t.End})
 	}
-	last := make([]byte, model.HeaderSize)
-	(&model.AppendHeader{Kind: model.KindEmpty, Identity: shard.Identity(), Length: model.HeaderSize, LeaderEpoch: epoch, BaseOffset: t.End - 1,
-		LastOffset: t.End - 1, BaseTimestamp: -1, MaxTimestamp: -1, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LastSequence: -1}).Put(last)
+	last := emptyAppend(shard.Identity(), epoch, t.End-1, t.End)
 	d.next = t.End
 	return d.store(ctx, d.appendMarkers(last, head, epoch))
 }

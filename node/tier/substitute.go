@@ -4,8 +4,8 @@ import (
 	"errors"
 	"slices"
 	"sync/atomic"
+	"syscall"
 
-	"millrace/diskio"
 	"millrace/engine"
 	"millrace/engine/model"
 )
@@ -103,7 +103,8 @@ func unreadable(err error) bool {
 			return true
 		}
 	}
-	return errors.Is(err, engine.ErrStorage) && !diskio.Short(err)
+	hostIsShort := errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
+	return errors.Is(err, engine.ErrStorage) && !hostIsShort
 }
 
 // hasCopy reports whether the store has just the records that the log should have at an offset. Where compaction has been, it may
