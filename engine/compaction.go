@@ -230,14 +230,16 @@ func (c *compactionScheduler) sweep(job *compact.Job) {
 	}
 }
 
-// record makes sure that all segments of a plan are on record as sealed, and leaves out those that are not.
+// record makes sure that all segments of a plan are on record as sealed, and so is how far it may remove tombstones.
 func (c *compactionScheduler) record(p *compactionPlan) error {
+	p.shard.RaisePurged(min(p.bound, p.segments[len(p.segments)-1].next.Load()))
+	purged := p.shard.Purged()
 	for range 2 {
 		n := 0
 		for n < len(p.segments) && p.segments[n].recorded.Load() {
 			n++
 		}
-		if n == len(p.segments) {
+		if n == len(p.segments) && p.shard.purged.saved.Load() >= purged {
 			return nil
 		}
 		if err := c.store.checkpointer.checkpointSome([]*Shard{p.shard}); err != nil {

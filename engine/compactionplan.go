@@ -15,6 +15,7 @@ type compactionPlan struct {
 	from     int64      // records from here on were not taken into account before
 	ratio    float64    // the part of bytes that lies in segments reaching over from
 	now      int64      // milliseconds
+	bound    int64      // tombstones and markers from here on stay
 	cuts     int64      // of the shard when it was planned
 	replaced int        // segments that others stand for by now, or that were left as they are
 	moved    bool       // it got on
@@ -29,7 +30,7 @@ func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 	}
 	cuts := sh.cleaned.cuts.Load() // first, so that a truncation from here on voids the plan
 	start, below := sh.logStart.Load(), sh.State().LastStable
-	p = compactionPlan{shard: sh, cuts: cuts, from: max(sh.cleaned.upTo.Load(), start), now: now}
+	p = compactionPlan{shard: sh, cuts: cuts, bound: sh.tombstonesDroppable(), from: max(sh.cleaned.upTo.Load(), start), now: now}
 	list := sh.list.Load().segments
 	clean, dirty := int64(0), int64(0)
 	late := false
@@ -54,7 +55,7 @@ func (sh *Shard) planCompaction(now int64) (p compactionPlan, due bool) {
 		return p, false
 	}
 	p.ratio = float64(dirty) / float64(clean+dirty)
-	if held := sh.cleaned.held.Load(); held != 0 && held <= sh.tombstonesDroppable() {
+	if held := sh.cleaned.held.Load(); held != 0 && held <= p.bound {
 		return p, true
 	}
 	horizon := sh.cleaned.horizon.Load()
@@ -78,7 +79,7 @@ func (p *compactionPlan) job() (*compact.Job, error) {
 	sh.mu.Lock()
 	// Earlier compactions removed these aborted records. Their ranges stayed until now for readers that still held them.
 	sh.transactions.trim(min(p.from, sh.Cleaned()))
-	job.TombstoneBound = sh.tombstonesDroppable()
+	job.TombstoneBound = min(p.bound, sh.tombstonesDroppable())
 	if job.TombstoneBound != Unreplicated || sh.replicatedEnd != Unreplicated {
 		for _, e := range sh.epochsLocked().epochList {
 			job.EpochStarts = append(job.EpochStarts, e.Start)

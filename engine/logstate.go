@@ -16,6 +16,7 @@ func stateKinds() []stateKind {
 		{name: "transactions", key: keyTransaction, open: openTransactions}, // first: open ones pin their producers
 		{name: "producers", key: keyProducer, open: openProducers},
 		{name: "epochs", open: openEpochs},
+		{name: "purged", key: keyPurged, open: openPurgeMark},
 		{name: "index", open: openSparseIndex},
 	}
 }

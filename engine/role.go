@@ -119,6 +119,9 @@ func (sh *Shard) SetTombstoneBound(offset int64) {
 	if sh.Current().tombstoneBound.Load() == offset { // as with nearly every pull
 		return
 	}
+	if offset != Unreplicated { // at once, so that a compaction that has yet to begin holds no surprise for a follower
+		sh.RaisePurged(offset)
+	}
 	sh.changeRole(func(sh *Shard, _ *deliverer) { sh.tombstoneBound.Store(offset) })
 }
 
@@ -169,6 +172,7 @@ func (sh *Shard) handOver(to *Shard) {
 	to.following.Store(sh.following.Load())
 	to.epochStart.Store(sh.epochStart.Load())
 	to.tombstoneBound.Store(sh.tombstoneBound.Load())
+	to.purged.raise(sh.purged.offset.Load())
 	to.observer.Store(sh.observer.Load())
 	to.damage.Store(sh.damage.Load())
 	to.gapsEnd.Store(sh.gapsEnd.Load())

@@ -50,6 +50,7 @@ type Shard struct {
 	fileStale     atomic.Bool  // shard.json is to be written again
 	occupied      atomic.Int32 // SubmitLong calls under way
 	cleaned       cleanState
+	purged        purgeMark
 	movedTo       string // where a start finds the log, if a move got that far; "" where none took it away
 	role
 

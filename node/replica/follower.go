@@ -10,7 +10,8 @@ type Follower struct {
 func (f *Follower) Pull(log Log, number uint64, epoch, lastEpoch int32) Pull {
 	start, high, end := log.Offsets()
 	f.number = number
-	return Pull{Number: number, Epoch: epoch, Next: end, LastEpoch: lastEpoch, Cleaned: log.Cleaned(), Marks: Marks{high, start, f.tombstones}}
+	own := Marks{HighWatermark: high, LogStart: start, TombstoneBound: f.tombstones}
+	return Pull{Number: number, Epoch: epoch, Next: end, LastEpoch: lastEpoch, Cleaned: log.Cleaned(), Marks: own}
 }
 
 // Cancel voids the standing pull. A change of the leader epoch requires it.
@@ -31,6 +32,7 @@ func (f *Follower) Accept(a Answer) bool {
 func (f *Follower) Adopt(log Log, m Marks) {
 	_, _, end := log.Offsets()
 	log.SetReplicatedEnd(min(m.HighWatermark, end))
+	log.RaisePurged(m.Purged) // what the leader's log lacks, its copy lacks too
 	f.tombstones = m.TombstoneBound
 }
 

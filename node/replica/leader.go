@@ -140,6 +140,11 @@ func (l *Leader) match(f *Progress, p Pull) Answer {
 	if unproven && p.LastEpoch >= 0 && l.state.Incoming(f.NodeID) && l.log.Compacted() {
 		return Answer{Kind: Restart}
 	}
+	// A log that went back in time, as with a backup, may end before tombstones and markers that are gone by now. It would keep
+	// deleted keys, and take a later commit for the end of an aborted transaction.
+	if unproven && p.LastEpoch >= 0 && p.Next < l.log.Purged() {
+		return Answer{Kind: Restart}
+	}
 	if epoch, epochEnd := l.log.EndOffsetForEpoch(p.LastEpoch); !disjoint && (epoch != p.LastEpoch || epochEnd < p.Next) {
 		return Answer{Kind: Diverged, Epoch: epoch, EpochEnd: epochEnd}
 	}
@@ -174,10 +179,10 @@ func (l *Leader) Disconnect(nodeID int32) {
 // that was away would keep the deleted key for good.
 func (l *Leader) Marks() Marks {
 	start, high, _ := l.log.Offsets()
-	if len(l.followers) == 0 {
-		return Marks{high, start, unbounded}
+	m := Marks{HighWatermark: high, LogStart: start, TombstoneBound: unbounded, Purged: l.log.Purged()}
+	if len(l.followers) > 0 {
+		m.TombstoneBound = l.log.Cleaned()
 	}
-	m := Marks{high, start, l.log.Cleaned()}
 	for _, f := range l.followers {
 		m.TombstoneBound = min(m.TombstoneBound, f.cleaned)
 	}

@@ -5,6 +5,7 @@ type Marks struct {
 	HighWatermark  int64
 	LogStart       int64
 	TombstoneBound int64 // every replica has compacted below it
+	Purged         int64 // the leader's Log.Purged; pulls do not have it
 }
 
 // Pull confirms a follower's log and asks for what follows. It stands until it is answered with anything but News.
@@ -46,4 +47,6 @@ type Log interface {
 	HoldAcks(on bool) (logEnd int64)
 	Cleaned() int64
 	Compacted() bool // cleanup.policy includes compact
+	Purged() int64   // tombstones and transaction markers below it may be missing
+	RaisePurged(offset int64)
 }

@@ -80,10 +80,70 @@ func TestScriptedMissedRemovalRevivesNoKey(t *testing.T) {
 	log.submit(&record{key: 2, storedBy: 1})
 	w.step()
 	log.compact()
+	log.purged = 0 // as in data of a release that did not record it
 	w.reassignTo(1, 2)
 	w.heal()
 	w.await("equal logs", w.converged)
 	w.checkDeletedKeys()
+}
+
+// withOldBackup has node 3 keep a backup with a key whose tombstone all three replicas have removed since.
+func withOldBackup() *world {
+	w := calmWorld(true, 1, 1, 2, 3)
+	log := w.node(1).log
+	log.submit(&record{key: 1, storedBy: 1})
+	w.await("equal logs", w.converged)
+	w.node(3).backup = w.node(3).log.backup()
+	log.submit(&record{key: 1, tombstone: true, storedBy: 1})
+	log.submit(&record{key: 2, storedBy: 1})
+	w.await("the tombstone is gone", func() bool {
+		records := 0
+		for _, n := range w.nodes {
+			n.log.compact()
+			records += len(n.log.records)
+		}
+		return w.converged() && records == len(w.nodes)
+	})
+	return w
+}
+
+func TestScriptedOldBackupRevivesNoKey(t *testing.T) {
+	w := withOldBackup()
+	w.node(3).replaceDisk()
+	w.heal()
+	w.await("equal logs", w.converged)
+	w.checkDeletedKeys()
+}
+
+func TestScriptedOldBackupMeetsALeaderThatCopiedItsLog(t *testing.T) {
+	w := withOldBackup()
+	w.node(2).replaceDisk()
+	w.heal()
+	w.await("equal logs", w.converged)
+	w.node(3).replaceDisk()
+	w.node(1).kill()
+	w.node(1).downUntil, w.node(3).downUntil = never, never
+	w.await("the copy leads", w.node(2).leads)
+	w.heal()
+	w.await("equal logs", w.converged)
+	w.checkDeletedKeys()
+}
+
+func TestScriptedReplicaThatWasAwayKeepsItsLog(t *testing.T) {
+	w := withOldBackup()
+	away, log := w.node(3), w.node(1).log
+	kept := away.log.records[0]
+	away.kill()
+	away.downUntil = never
+	log.submit(&record{key: kept.key, tombstone: true, storedBy: 1})
+	log.submit(&record{key: 3, storedBy: 1})
+	w.await("a commit", func() bool { return log.high == log.end })
+	log.compact()
+	w.heal()
+	w.await("equal logs", w.converged)
+	if w.checkDeletedKeys(); !slices.Contains(away.log.records, kept) {
+		t.Errorf("it started over: %v", away.log)
+	}
 }
 
 func TestScriptedMinISRRisesDuringAHandover(t *testing.T) {

@@ -28,7 +28,7 @@ type fault struct {
 var faults = []fault{
 	{"kill", (*node).kill},
 	{"power cut", (*node).cutPower},
-	{"wipe", func(n *node) { n.cutPower(); n.log.reset(0) }},
+	{"lost disk", (*node).replaceDisk},
 	{"damage", func(n *node) { n.damaged = true }},
 	{"pause", func(n *node) { n.pausedUntil = n.w.later() }},
 	{"late state", func(n *node) { n.behindUntil = n.w.later() }},
@@ -62,6 +62,9 @@ func (w *world) chooseProfile() {
 func (w *world) disturb() {
 	if w.compacted && w.oneIn(3) {
 		if n := w.anyNode(); n.running() {
+			if n.backup == nil && n.log.end > 0 {
+				n.backup = n.log.backup()
+			}
 			n.log.compact()
 		}
 	}
@@ -129,6 +132,15 @@ func (n *node) cutPower() {
 		end = synced[len(synced)-1].offset + 1
 	}
 	n.log.truncate(end)
+}
+
+// replaceDisk gives a node its backup, or an empty disk if it has none.
+func (n *node) replaceDisk() {
+	n.cutPower()
+	n.log.reset(0)
+	if n.backup != nil {
+		n.log, n.backup = n.backup, nil
+	}
 }
 
 func (n *node) cutLink(to *node, until time.Duration) {

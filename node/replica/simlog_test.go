@@ -39,6 +39,7 @@ type listLog struct {
 	replicatedEnd    int64
 	cleaned          int64
 	tombstoneBound   int64
+	purged           int64
 	compacted        bool
 	holding          bool
 	waiting          []*record
@@ -62,6 +63,26 @@ func (l *listLog) Offsets() (start, high, end int64) {
 func (l *listLog) Cleaned() int64 { return max(l.cleaned, l.start) }
 
 func (l *listLog) Compacted() bool { return l.compacted }
+
+func (l *listLog) Purged() int64 { return l.purged }
+
+func (l *listLog) RaisePurged(offset int64) { l.purged = max(l.purged, min(offset, l.end)) }
+
+func (l *listLog) setTombstoneBound(offset int64) {
+	if offset != unbounded {
+		l.RaisePurged(offset)
+	}
+	l.tombstoneBound = offset
+}
+
+// backup returns the log as a start would find it.
+func (l *listLog) backup() *listLog {
+	b := *l
+	b.records, b.epochs = slices.Clone(l.records), slices.Clone(l.epochs)
+	b.tombstoneBound, b.changed = 0, true
+	b.follow()
+	return &b
+}
 
 func (l *listLog) EndOffsetForEpoch(epoch int32) (int32, int64) {
 	switch above := slices.IndexFunc(l.epochs, func(e epochEntry) bool { return e.epoch > epoch }); {
@@ -160,6 +181,7 @@ func (l *listLog) between(from, to int64) []*record {
 func (l *listLog) truncate(end int64) {
 	l.records, l.end, l.changed = l.between(0, end), min(l.end, end), true
 	l.high, l.replicatedEnd, l.cleaned = min(l.high, end), min(l.replicatedEnd, end), min(l.cleaned, end)
+	l.purged = min(l.purged, end)
 	l.dropEmptyEpochs()
 }
 
@@ -187,6 +209,7 @@ func (l *listLog) compact() {
 		return
 	}
 	newest, last := newestByKey(covered), covered[len(covered)-1].offset
+	l.RaisePurged(min(l.tombstoneBound, last+1))
 	l.records = slices.DeleteFunc(l.records, func(r *record) bool {
 		return r.offset < last && (r != newest[r.key] || r.tombstone && r.offset < l.tombstoneBound)
 	})

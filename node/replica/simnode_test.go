@@ -14,7 +14,8 @@ type node struct {
 	w        *world
 	id       int32
 	log      *listLog
-	evidence int64 // the broker epoch for which the log is intact, 0 for none
+	backup   *listLog // or nil
+	evidence int64    // the broker epoch for which the log is intact, 0 for none
 	damaged  bool
 	starts   byte
 	lostIn   byte // the run in which it lost records, until the cluster state knows
@@ -187,7 +188,7 @@ func (n *node) review() {
 		n.proposed = change
 		w.propose(n, cluster.AlterISR{Changes: []cluster.ISRChange{*change}}, w.handoverCheck(n))
 	}
-	n.log.tombstoneBound = n.leader.Marks().TombstoneBound
+	n.log.setTombstoneBound(n.leader.Marks().TombstoneBound)
 	w.checkCommitted(n)
 }
 
@@ -290,7 +291,8 @@ func (n *node) receive(a Answer, records []*record) {
 func (n *node) adopt(m Marks) {
 	n.follower.Adopt(n.log, m)
 	n.log.trim(m.LogStart)
-	n.log.tombstoneBound, n.log.matched = m.TombstoneBound, n.epoch
+	n.log.setTombstoneBound(m.TombstoneBound)
+	n.log.matched = n.epoch
 }
 
 // repair empties a damaged log once its resignation has been applied here.

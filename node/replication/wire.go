@@ -71,15 +71,23 @@ func readPull(r *fields.Reader) pull {
 		Cleaned: r.Varint(), Marks: readMarks(r)}, r.Bool(), r.Bool()}
 }
 
+// append puts Purged in the place of EpochEnd, which only Diverged needs. Older releases send 0 there, and ignore it.
 func (a *answer) append(dst []byte) []byte {
+	last := a.Purged
+	if a.Kind == replica.Diverged {
+		last = a.EpochEnd
+	}
 	dst = appendInts(append(dst, a.id.Topic[:]...), int64(a.id.Partition), int64(a.Number), a.HighWatermark, a.LogStart,
-		a.TombstoneBound, int64(a.Epoch), a.EpochEnd)
+		a.TombstoneBound, int64(a.Epoch), last)
 	return binary.AppendUvarint(append(dst, byte(a.Kind), byte(a.lane)), uint64(a.bytes))
 }
 
 func readAnswer(r *fields.Reader) (a answer, records []byte) {
 	a = answer{readID(r), replica.Answer{Number: uint64(r.Varint()), Marks: readMarks(r), Epoch: r.Int32(), EpochEnd: r.Varint(),
 		Kind: replica.Kind(r.Byte())}, readLane(r), r.Count(1)}
+	if a.Kind != replica.Diverged {
+		a.Purged, a.EpochEnd = a.EpochEnd, 0
+	}
 	if a.Kind > replica.Restart {
 		r.Fail(fmt.Errorf("answer of unknown kind %d", a.Kind))
 	}

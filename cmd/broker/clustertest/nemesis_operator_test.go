@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -102,12 +101,7 @@ func (m *nemesis) cloneFaults() []nemesisFault {
 		clone.Broker = &brokertest.Broker{Addr: n.Addr, AdminAddr: n.AdminAddr, DataDir: n.DataDir + "-clone"}
 		clone.Wrapper, clone.Settings = nil, maps.Clone(n.Settings)
 		delete(clone.Settings, "log.dirs")
-		n.Pause(m.t)
-		m.await("the directory is copied", func() bool { // a compaction is a process of its own, and may still change it
-			m.check(os.RemoveAll(clone.DataDir))
-			return exec.Command("cp", "-a", dataDirOf(n), clone.DataDir).Run() == nil
-		})
-		n.Resume(m.t)
+		m.copyRunning(n, clone.DataDir)
 		clone.Spawn(m.t)
 		m.t.Cleanup(clone.End)
 		return func() {

@@ -89,7 +89,8 @@ func (m *nemesis) prepare() {
 	m.addStore()
 	m.allowShortLocks()
 	disks := m.addDisks()
-	faults := slices.Concat(m.processFaults(), m.fileFaults(), m.networkFaults(), m.diskFaults(disks), m.clockFaults())
+	faults := slices.Concat(m.processFaults(), m.fileFaults(), m.oldCopyFaults(), m.networkFaults(), m.diskFaults(disks), m.clockFaults())
+	m.set("log.cleaner.backoff.ms", "2000")
 	if m.full {
 		m.postpone = m.pauses.complain
 		m.set("log.retention.check.interval.ms", "500")
@@ -127,12 +128,13 @@ func (m *nemesis) shift() {
 // round has topics and histories of its own, which bounds the memory and disk of a long run.
 func (m *nemesis) round() {
 	m.load = m.startWorkload()
+	with := tiered
+	if m.rounds%2 == 1 {
+		with = maps.Clone
+	}
+	m.removing = []*workload{m.startCompacted(with)}
 	if m.full {
-		with := tiered
-		if m.rounds%2 == 1 {
-			with = maps.Clone
-		}
-		m.removing = []*workload{m.startTrimmed(with), m.startCompacted(with)}
+		m.removing = append(m.removing, m.startTrimmed(with))
 	}
 	own := append([]*workload{m.load}, m.removing...)
 	m.transactions = m.startTransactions()
@@ -149,10 +151,13 @@ func (m *nemesis) round() {
 		w.awaitInSync()
 	}
 	m.shares.awaitRecovery()
-	for _, i := range m.random.Perm(len(m.faults)) {
+	for _, n := range m.Nodes {
+		m.copyRunning(n, backupOf(n))
+	}
+	for _, fault := range m.shuffled() {
 		if m.deadline.IsZero() || time.Now().Before(m.deadline) {
-			names, undone := m.step(m.faults[i]), time.Now()
-			m.awaitRecovery(m.faults[i].scope == losesData)
+			names, undone := m.step(fault), time.Now()
+			m.awaitRecovery(fault.scope == losesData)
 			m.judgePauses(names, undone)
 		}
 	}
@@ -172,6 +177,20 @@ func (m *nemesis) round() {
 		m.check(os.Truncate(n.DataDir+".log", 0))
 	}
 	m.rounds++
+}
+
+// shuffled returns the faults of a round. The old copy comes last: by then tombstones that it lacks are gone and records have been
+// evicted, and no later loss of the node's data hides what it brings back.
+func (m *nemesis) shuffled() []nemesisFault {
+	var first, last []nemesisFault
+	for _, i := range m.random.Perm(len(m.faults)) {
+		if fault := m.faults[i]; fault.name == oldCopy {
+			last = append(last, fault)
+		} else {
+			first = append(first, fault)
+		}
+	}
+	return append(first, last...)
 }
 
 func (m *nemesis) workloads() []*workload {

@@ -1,0 +1,92 @@
+package engine
+
+import (
+	"encoding/binary"
+	"fmt"
+	"sync/atomic"
+
+	"millrace/engine/indexstore"
+	"millrace/engine/model"
+	"millrace/engine/ondisk"
+)
+
+// keyPurged is the kind of the index store key that holds a shard's Purged.
+const keyPurged = 'g'
+
+// Purged returns the offset below which the log may lack tombstones and transaction markers, because compaction removed them here
+// or in the log that this one was copied from. A log that ends below it cannot be continued from this one: it would never learn
+// that a key was deleted or a transaction aborted. It does not block.
+func (sh *Shard) Purged() int64 { return sh.Current().purged.offset.Load() }
+
+// RaisePurged raises Purged to offset, or to the log end if that is lower. The next checkpoint saves it. It does not block.
+func (sh *Shard) RaisePurged(offset int64) {
+	if current := sh.Current(); offset <= max(current.purged.offset.Load(), current.logStart.Load()) {
+		return
+	}
+	sh.changeRole(func(sh *Shard, _ *deliverer) { sh.purged.raise(min(offset, sh.logEnd.Load())) })
+	sh.Current().noteChanged(0)
+}
+
+// purgeMark is the logState that keeps Purged.
+type purgeMark struct {
+	offset atomic.Int64
+	saved  atomic.Int64 // as in the index store
+}
+
+func openPurgeMark(sh *Shard) logState {
+	sh.purged.offset.Store(0)
+	sh.purged.saved.Store(0)
+	return &sh.purged
+}
+
+func (m *purgeMark) raise(offset int64) { m.offset.Store(max(m.offset.Load(), offset)) }
+
+// note stands in for what no checkpoint has saved. Recovery cannot tell what is missing from an append, so it assumes the worst.
+func (m *purgeMark) note(a notedAppend) {
+	if a.pending {
+		return
+	}
+	h := a.header
+	thinned := h.Kind == model.KindData && int64(h.RecordCount) <= h.LastOffset-h.BaseOffset
+	if thinned || h.Kind == model.KindEmpty {
+		m.raise(h.LastOffset + 1)
+	} else if a.skipped > 0 {
+		m.raise(h.BaseOffset)
+	}
+}
+
+func (*purgeMark) place(*segment, int64, *entry, []byte) {}
+
+func (*purgeMark) confirm(int64) {}
+
+func (*purgeMark) undo(int64) {}
+
+func (m *purgeMark) cut(c *logCut) func() {
+	return func() { m.offset.Store(min(m.offset.Load(), c.end)) }
+}
+
+func (*purgeMark) trim(int64) {}
+
+func (m *purgeMark) checkpoint(c *stateCheckpoint) func() {
+	if offset := m.offset.Load(); offset != m.saved.Load() {
+		value := binary.BigEndian.AppendUint64([]byte{ondisk.ValueVersion}, uint64(offset))
+		c.entries = append(c.entries, indexstore.StateEntry{Value: value})
+		c.committed = func() { m.saved.Store(offset) }
+	}
+	return nil
+}
+
+func (m *purgeMark) load(c *stateCheckpoint) error {
+	for _, e := range c.entries {
+		if len(e.Value) != 9 || e.Value[0] != ondisk.ValueVersion {
+			return fmt.Errorf("purged offset: %w", ErrCorrupt)
+		}
+		offset := int64(binary.BigEndian.Uint64(e.Value[1:]))
+		m.offset.Store(offset)
+		m.saved.Store(offset)
+	}
+	return nil
+}
+
+// inspect says nothing, since equal logs may have different marks.
+func (*purgeMark) inspect() []string { return nil }
