@@ -81,7 +81,7 @@ var rooms = []room{
 	{dir: "kafka/errcode", may: []string{"node/.", "node/replication", "engine", "meta", "kafka/fetchsession", "kafka/recordbatch"}, packages: kmsg},
 	{dir: "kafka/call", may: []string{"access/acl", "node", "engine/.", "meta/cluster", "kafka/errcode"}, packages: kmsg},
 	{dir: "kafka/adminapi", may: []string{"access", "packed", "perf", "node", "engine", "meta", "kafka/call", "kafka/errcode"}, packages: kmsg},
-	{dir: "kafka/groupapi", may: []string{"access/acl", "node", "engine/model", "meta", "kafka/call", "kafka/errcode", "kafka/group", "kafka/txn"}, packages: kmsg},
+	{dir: "kafka/groupapi", may: []string{"access/acl", "node", "engine/model", "meta", "perf/.", "kafka/call", "kafka/errcode", "kafka/group", "kafka/txn"}, packages: kmsg},
 	{dir: "kafka/offsetstopic", may: []string{"node", "engine/model", "meta", "kafka/group", "kafka/wire"}, packages: kmsg},
 	{dir: "kafka/delivery", may: []string{"packed", "node", "netio/.", "engine/.", "engine/model", "meta", "perf", "kafka/group", "kafka/recordbatch", "kafka/sharestate"}},
 	{dir: "kafka/sharestate", may: []string{"node", "netio/.", "engine/.", "engine/model", "meta/cluster", "perf/fields"},

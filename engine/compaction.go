@@ -69,7 +69,7 @@ func (c *compactionScheduler) look(wall, mono time.Time) {
 	if !c.clock.Trusted(wall, mono) {
 		return
 	}
-	now := wall.UnixMilli()
+	now := c.store.clock.Millis(wall)
 	c.rollIdle(now)
 	defer c.dismiss()
 	failed := make(map[*Shard]bool)

@@ -45,7 +45,7 @@ func (e *expirer) retain() {
 		if e.store.Failed() != nil || e.store.closing.Load() {
 			return
 		}
-		if err := sh.retain(now.UnixMilli(), byAge); err != nil {
+		if err := sh.retain(e.store.clock.Earliest(now), byAge); err != nil {
 			e.store.log.Warn("retention failed", "shard", sh.id.String(), "err", err)
 		}
 	}

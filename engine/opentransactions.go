@@ -20,7 +20,7 @@ func (sh *Shard) OpenTransactions() (list []OpenTransaction) {
 	if sh.transactions.stable.Load() == math.MaxInt64 {
 		return nil
 	}
-	now := sh.store.opts.Now().UnixMilli()
+	now := sh.store.nowMillis()
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	for _, x := range sh.transactions.open {

@@ -132,7 +132,7 @@ func refillProducers(c *logCut, s *segment, incomplete map[int64]*producerState)
 
 // producerCutoff returns the time, in milliseconds, before which a producer's last append counts as expired.
 func (s *Store) producerCutoff() int64 {
-	return s.opts.Now().Add(-s.upkeep.Load().ProducerExpiration).UnixMilli()
+	return s.clock.Earliest(s.opts.Now()) - s.upkeep.Load().ProducerExpiration.Milliseconds()
 }
 
 func (l *producerLog) checkpoint(c *stateCheckpoint) func() {

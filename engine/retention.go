@@ -3,6 +3,8 @@ package engine
 import (
 	"fmt"
 	"time"
+
+	"millrace/perf"
 )
 
 // deletedSuffix marks files and directories that left the log and wait for their removal.
@@ -28,14 +30,15 @@ type ClockWatch struct {
 
 // Trusted is called once a look and tells whether ages can be believed.
 func (c *ClockWatch) Trusted(wall, mono time.Time) bool {
+	moved := perf.ClockSteps(wall) // before the first look
 	if !c.wall.IsZero() {
 		// Round strips the monotonic reading, so that the difference is the wall clock's.
-		moved := wall.Round(0).Sub(c.wall.Round(0)) - mono.Sub(c.mono)
-		if moved > clockJump || moved < -clockJump {
-			c.hold = clockHold
-		} else if c.hold > 0 {
-			c.hold--
-		}
+		moved = wall.Round(0).Sub(c.wall.Round(0)) - mono.Sub(c.mono)
+	}
+	if moved.Abs() > clockJump {
+		c.hold = clockHold
+	} else if c.hold > 0 {
+		c.hold--
 	}
 	c.wall, c.mono = wall, mono
 	return c.hold == 0

@@ -22,6 +22,7 @@ import (
 // Store is a data directory: its shards, the index store and the goroutines that write, sync and tidy.
 type Store struct {
 	opts    Options
+	clock   perf.SteadyClock // steadies opts.Now
 	fs      diskio.FS
 	pool    *perf.Pool
 	log     *slog.Logger
@@ -235,7 +236,11 @@ func (s *Store) SetUpkeep(u Upkeep) {
 
 func (s *Store) loopList() []loopEntry { return *s.loops.Load() }
 
-func (s *Store) nowMillis() int64 { return s.opts.Now().UnixMilli() }
+func (s *Store) nowMillis() int64 { return s.clock.Millis(s.opts.Now()) }
+
+// AppendTime converts a result of time.Now to the timestamp that the broker gives records. It does not follow a clock that is set
+// back at once, since retention would take those records for old ones if the clock was wrong.
+func (s *Store) AppendTime(now time.Time) int64 { return s.clock.Latest(now) }
 
 // Failed returns why the directory takes no more writes: a write or fsync failed, and what of the written bytes is on
 // the disk is unknown. Reads go on. It is nil otherwise.

@@ -188,7 +188,7 @@ func (c *producer) submit(p *produceRequest, s *produceSlot, to node.Partition, 
 	}
 	decoded := c.server.node.Config.DecodedLimit(config)
 	c.limits = recordbatch.Limits{
-		Now:                c.server.o.Now().UnixMilli(),
+		Now:                to.Shard.Store().AppendTime(c.server.o.Now()),
 		RecordBytesMax:     int64(config.DecompressedMessageBytesMax),
 		DecodedBytesMax:    decoded.Bytes,
 		DecodedSetting:     decoded.Setting,

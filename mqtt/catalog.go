@@ -89,9 +89,9 @@ func (l *loop) followTopics(old *cluster.Image) {
 		}
 	}
 	l.listTopics()
-	since := l.ticked
+	since := l.server.clock.Millis(l.ticked)
 	if l.node.Clustered() {
-		since = since.Add(-claimSlack)
+		since -= claimSlack.Milliseconds()
 	}
 	if co := l.coordinator; co != nil && co.loaded {
 		co.noteClaims(old)
@@ -99,7 +99,7 @@ func (l *loop) followTopics(old *cluster.Image) {
 	for r := range l.allReaders {
 		r.attach(func(f *feed) position {
 			if _, existed := old.Partition(f.id); existed != nil {
-				return f.at(-since.UnixMilli())
+				return f.at(-since)
 			}
 			return f.at(0)
 		})
@@ -222,7 +222,7 @@ func (s *Server) createTopics(ctx context.Context) error {
 // record without a key. The loop must be ready.
 func (l *loop) place(p *packet.Publish, spread uint64, r *model.Record) (*feed, packet.Reason) {
 	*r = model.Record{}
-	r.Key, r.Value, r.TimestampDelta = p.Name, p.Payload, l.now.UnixMilli()
+	r.Key, r.Value, r.TimestampDelta = p.Name, p.Payload, l.timestamp()
 	topic := l.fallback
 	if rest, ok := bytes.CutPrefix(p.Name, []byte(kafkaPrefix)); ok {
 		rest, r.Key, _ = bytes.Cut(rest, []byte("/"))

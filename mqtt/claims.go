@@ -25,7 +25,7 @@ func (co *coordinator) noteClaims(old *cluster.Image) {
 		if was := old.TopicByID(t.ID); was == nil || !isOpen(t) {
 			continue
 		} else if !isOpen(was) {
-			times = append(times, position{first, -l.ticked.Add(-claimSlack).UnixMilli(), -1})
+			times = append(times, position{first, -(l.server.clock.Millis(l.ticked) - claimSlack.Milliseconds()), -1})
 		} else if p, ok := findPosition(co.claims, first); ok {
 			times = append(times, p)
 		}

@@ -141,7 +141,7 @@ func (co *coordinator) write(key string, value []byte, done func(status)) {
 	if done != nil {
 		w.done = func(s status, _ int64) { done(min(s, statusRetry)) }
 	}
-	co.log.add(&model.Record{Key: []byte(key), Value: value, ProtocolData: stateMark, TimestampDelta: co.loop.now.UnixMilli()}, w)
+	co.log.add(&model.Record{Key: []byte(key), Value: value, ProtocolData: stateMark, TimestampDelta: co.loop.millis()}, w)
 }
 
 func (co *coordinator) backlogged() bool { return co.log.Bytes() > stagedBytesMax/4 }
@@ -149,7 +149,7 @@ func (co *coordinator) backlogged() bool { return co.log.Bytes() > stagedBytesMa
 // store replaces a session, or deletes it if it has ended. done may run before store returns.
 func (co *coordinator) store(id string, s session.Record, done func(status)) {
 	co.office.refresh(id, &s)
-	value := co.table.Store(co.loop.now.UnixMilli(), id, &s)
+	value := co.table.Store(co.loop.millis(), id, &s)
 	for _, m := range slices.Clone(co.joined[id]) {
 		m.follow(&s)
 	}
@@ -199,7 +199,7 @@ func (co *coordinator) serve(q *request, reply func(*response)) {
 		co.amend(id, q.Session, done)
 	case q.Op == opRelease:
 		co.mergeAmendments(id)
-		co.take(id, co.table.Release(co.loop.now.UnixMilli(), id, q.Session, q.Clean, q.Repeated), done)
+		co.take(id, co.table.Release(co.loop.millis(), id, q.Session, q.Clean, q.Repeated), done)
 	default:
 		switch d := co.table.Check(id, q.Session.Token); {
 		case d.Status != session.OK:
@@ -216,7 +216,7 @@ func (co *coordinator) acquire(q *request, reply func(*response)) {
 	if co.mergeAmendments(q.ClientID); !q.Clean {
 		co.office.handOver(q.ClientID)
 	}
-	d := co.table.Acquire(co.loop.now.UnixMilli(), q.ClientID, q.Session, q.Clean, q.Evicted)
+	d := co.table.Acquire(co.loop.millis(), q.ClientID, q.Session, q.Clean, q.Evicted)
 	r := new(response)
 	switch d.Status {
 	case session.OK:
@@ -242,7 +242,7 @@ func (co *coordinator) tick() {
 		co.brokers = brokers
 		co.table.NodesChanged()
 	}
-	co.table.Tend(l.now.UnixMilli(), func() bool { return l.stagedBytes < stagedBytesMax/4 },
+	co.table.Tend(l.millis(), func() bool { return l.stagedBytes < stagedBytesMax/4 },
 		func(id string, d session.Decision) {
 			d.Record.Body = co.amended(id, d.Record.Body)
 			co.take(id, d, nil)

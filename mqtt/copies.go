@@ -98,7 +98,7 @@ func (cs *copies) take(f *feed, r *model.Record) *messageCopy {
 
 func (cs *copies) write(c *messageCopy, value []byte) {
 	co := cs.coordinator
-	record := model.Record{Key: c.key(), Value: value, ProtocolData: stateMark, TimestampDelta: co.loop.now.UnixMilli()}
+	record := model.Record{Key: c.key(), Value: value, ProtocolData: stateMark, TimestampDelta: co.loop.millis()}
 	co.log.add(&record, waiter{done: func(s status, offset int64) {
 		if s == statusOK && c.holders > 0 {
 			c.offset, cs.byOffset[offset] = offset, c

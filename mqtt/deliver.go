@@ -95,7 +95,7 @@ func (c *conn) send(d delivery, m *message) {
 	if c.rights != nil && c.withhold(d, m) {
 		return
 	}
-	if m.expires != 0 && d.Flow().Expired(m.expires, l.now) {
+	if m.expires != 0 && d.Flow().Expired(m.expires, l.millis()) {
 		l.server.metrics.skippedExpired.Add(1)
 		c.skip(d)
 		return
@@ -146,7 +146,7 @@ func (l *loop) propertiesOf(d delivery, m *message, c *conn) packet.Properties {
 		}
 	}
 	if list = append(list, m.properties...); m.expires != 0 {
-		list = list.WithNumber(packet.MessageExpiry, uint32(min(max(m.expires-l.now.UnixMilli()+999, 0)/1000, math.MaxUint32)))
+		list = list.WithNumber(packet.MessageExpiry, uint32(min(max(m.expires-l.millis()+999, 0)/1000, math.MaxUint32)))
 	}
 	l.properties = slices.Grow(list, 3) // for an alias
 	return l.properties

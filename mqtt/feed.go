@@ -188,7 +188,7 @@ func (l *loop) findEnds(feeds []*feed, done func([]position)) {
 			ends[i], f.openAt = f.at(at.HighWatermark), firstOpen(at)
 			continue
 		}
-		ends[i] = f.at(-l.now.UnixMilli())
+		ends[i] = f.at(-l.millis())
 		all.left++
 		f.locate(f.at(math.MaxInt64), &over, func(at partition.Location, err error) {
 			if err == nil && !over {

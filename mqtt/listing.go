@@ -124,7 +124,7 @@ func (x *listing) addOffline(l *loop, from int) {
 				return
 			}
 			state, _ := l.parseState(s.Body)
-			info := SessionInfo{LastSeen: time.UnixMilli(min(s.LeftAt(), l.now.UnixMilli())), Expiry: s.Expiry}
+			info := SessionInfo{LastSeen: time.UnixMilli(min(s.LeftAt(), l.millis())), Expiry: s.Expiry}
 			info.ClientID, info.User = splitSessionKey(string(id))
 			var backlog OfflineBacklog
 			x.meter.add(&backlog, l, s.Body)

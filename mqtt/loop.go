@@ -92,6 +92,13 @@ func newLoop(s *Server, n *netio.Loop) *loop {
 	return l
 }
 
+// millis returns the Unix milliseconds by which sessions, wills and messages expire, and by which positions are noted.
+func (l *loop) millis() int64 { return l.server.clock.Millis(l.now) }
+
+// timestamp returns that of a new message. After a step of the clock it is the later of the two times, so that the message neither
+// expires early nor lies before a position that was noted by millis.
+func (l *loop) timestamp() int64 { return l.server.clock.Latest(l.now) }
+
 func (l *loop) instant() netio.Instant { return netio.InstantOf(l.now) }
 
 // onAdvance reports whether the loop still tails the partition.

@@ -147,7 +147,7 @@ func (r *reader) offer(m *message, scanning bool) {
 
 // skipsStale reports, and counts, that a QoS 0 delivery is dropped so that a slow subscriber can catch up.
 func (l *loop) skipsStale(d delivery, m *message) bool {
-	stale := d.qos == 0 && d.feed.end-d.offset > staleRecords && l.now.UnixMilli()-m.TimestampDelta > staleMillis
+	stale := d.qos == 0 && d.feed.end-d.offset > staleRecords && l.millis()-m.TimestampDelta > staleMillis
 	if stale {
 		l.server.metrics.skippedStale.Add(1)
 	}

@@ -42,7 +42,7 @@ func (r *reader) merge() {
 	if r.order == nil {
 		r.order = new(session.Order[*feed])
 	}
-	r.order.Merge(r.loop.now.Add(claimSlack).UnixMilli())
+	r.order.Merge(r.loop.timestamp() + claimSlack.Milliseconds())
 	r.leaveLaggingTails()
 }
 

@@ -57,7 +57,7 @@ func (c *conn) publish(p *packet.Publish) {
 	}
 	o, durable := origin{qos: p.QoS}, p.QoS == 2 && c.session.Persistent()
 	if p.QoS == 2 {
-		o.serial = c.session.Receive(l.now.UnixMilli(), p, ticket, partitionTag(f.id))
+		o.serial = c.session.Receive(l.millis(), p, ticket, partitionTag(f.id))
 	}
 	if durable || c.noLocal {
 		o.publisher = c.number

@@ -203,7 +203,7 @@ func (r *reader) attachAt(ends []position, added []*subscription) {
 		if end, ok := searchPosition(ends, f.id); ok {
 			return end
 		}
-		return f.since(r.loop.now.UnixMilli())
+		return f.since(r.loop.millis())
 	})
 }
 

@@ -247,7 +247,7 @@ func (v *retainedView) serve(q *request, reply func(*response)) {
 }
 
 func (v *retainedView) obsolete(e *retained) bool {
-	return e.expires != 0 && e.expires < v.loop.now.UnixMilli() || e.inTable && !v.indexes(e.source.Shard)
+	return e.expires != 0 && e.expires < v.loop.millis() || e.inTable && !v.indexes(e.source.Shard)
 }
 
 func (v *retainedView) tick() {
@@ -285,7 +285,7 @@ func (v *retainedView) prune() {
 		}
 		if v.obsolete(e) {
 			if v.forget(name, e); !e.inTable {
-				v.copy(&model.Record{Key: []byte(name), TimestampDelta: v.loop.now.UnixMilli()}, nil)
+				v.copy(&model.Record{Key: []byte(name), TimestampDelta: v.loop.millis()}, nil)
 			}
 		}
 	}

@@ -46,6 +46,7 @@ type Options struct {
 type Server struct {
 	options Options
 	began   time.Time
+	clock   perf.SteadyClock
 	config  config.MQTT
 	node    *node.Node
 	epoch   int64 // of the node's registration

@@ -28,7 +28,7 @@ func (r *reader) snapshot(sent []delivery) *state { return r.snapshotWith(r.subs
 
 // snapshotWith is snapshot with only some of the reader's subscriptions.
 func (r *reader) snapshotWith(subscriptions []*subscription, sent []delivery) *state {
-	s := &state{savedAt: r.loop.now.UnixMilli(), subscriptions: subscriptions, routing: r.routing()}
+	s := &state{savedAt: r.loop.millis(), subscriptions: subscriptions, routing: r.routing()}
 	if r.order.Merging() {
 		s.routing = unsettled
 	}

@@ -212,7 +212,7 @@ func (c *conn) unsubscribe(p *packet.Subscribe) {
 		plain = plain && s.isPlain() && s.owed == nil
 	}
 	if !plain || !slices.ContainsFunc(c.subscriptions, (*subscription).isPlain) {
-		c.attach(func(f *feed) position { return f.since(c.loop.now.UnixMilli()) })
+		c.attach(func(f *feed) position { return f.since(c.loop.millis()) })
 		c.noteFeatures()
 	}
 	all.done()

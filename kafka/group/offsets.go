@@ -240,7 +240,7 @@ func (c *Coordinator) expireIn(id string, w *written, unneeded func(*Committed) 
 	for i := range kept {
 		o := &kept[i]
 		since, ok := unneeded(o)
-		if !ok || !o.expired(since, c.now.Unix, c.o.OffsetsRetention.Milliseconds()) {
+		if !ok || !o.expired(since, c.now.Earliest(), c.o.OffsetsRetention.Milliseconds()) {
 			continue
 		}
 		left--

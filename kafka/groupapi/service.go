@@ -20,6 +20,7 @@ import (
 	"millrace/kafka/group/consumer"
 	"millrace/meta/cluster"
 	"millrace/node"
+	"millrace/perf"
 )
 
 // Service drives the coordinator: one goroutine owns it, takes what is asked of it in order, and has its changes
@@ -30,6 +31,7 @@ type Service struct {
 	node    *node.Node
 	ctx     context.Context
 	started time.Time // origin of the monotonic clock
+	clock   perf.SteadyClock
 
 	mu     sync.Mutex
 	queue  []func(*group.Coordinator, group.Now)
@@ -90,7 +92,9 @@ func (s *groupTopics) TopicByID(id model.TopicID) (consumer.Topic, bool) {
 
 // now is the time of both clocks.
 func (s *Service) now() group.Now {
-	return group.Now{Monotonic: time.Since(s.started), Unix: s.o.Now().UnixMilli()}
+	wall := s.o.Now()
+	steady := s.clock.Millis(wall)
+	return group.Now{Monotonic: time.Since(s.started), Unix: steady, Doubt: max(steady-wall.UnixMilli(), 0)}
 }
 
 // Run lets f run on the coordinator's goroutine. It returns false, and f never runs, unless this node coordinates.

@@ -33,7 +33,12 @@ const (
 type Now struct {
 	Monotonic time.Duration
 	Unix      int64
+	// Doubt is how many milliseconds Unix is ahead of a wall clock that was set back, while it is not known which of them is right.
+	Doubt int64
 }
+
+// Earliest returns the Unix milliseconds by which what is kept expires.
+func (n Now) Earliest() int64 { return n.Unix - n.Doubt }
 
 // Log replicates changes in the order of their emission.
 type Log interface {
@@ -122,7 +127,7 @@ func New(o Options, log Log, stored []Change, now Now) *Coordinator {
 	for i := range stored {
 		e := c.apply(&stored[i])
 		if timeout := int64(e.Timeout); e.Phase == Ongoing {
-			e.deadline = now.Monotonic + time.Duration(min(e.Started+timeout-now.Unix, timeout))*time.Millisecond
+			e.deadline = now.Monotonic + time.Duration(min(e.Started+timeout-now.Earliest(), timeout))*time.Millisecond
 		} else if e.Phase.Decided() {
 			c.writeMarkers(e)
 		}
@@ -231,7 +236,7 @@ func (c *Coordinator) Tick(now Now) {
 	}
 	for at := c.byUse.Front(); at != nil; {
 		e := at.Value.(*entry)
-		if at = at.Next(); now.Unix-e.Updated < c.o.Expiration.Milliseconds() {
+		if at = at.Next(); now.Earliest()-e.Updated < c.o.Expiration.Milliseconds() {
 			break
 		}
 		c.forgetIdle(e)

@@ -88,7 +88,7 @@ func (w *world) write() *world {
 }
 
 func (w *world) pass(d time.Duration) *world {
-	w.now = Now{w.now.Monotonic + d, w.now.Unix + d.Milliseconds()}
+	w.now = Now{Monotonic: w.now.Monotonic + d, Unix: w.now.Unix + d.Milliseconds()}
 	w.c.Tick(w.now)
 	return w
 }

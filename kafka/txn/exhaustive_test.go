@@ -214,7 +214,7 @@ func (r *run) steps() (steps []step) {
 }
 
 func (r *run) pass(d time.Duration) {
-	r.now = Now{r.now.Monotonic + d, r.now.Unix + d.Milliseconds()}
+	r.now = Now{Monotonic: r.now.Monotonic + d, Unix: r.now.Unix + d.Milliseconds()}
 	if r.c.now = r.now; r.ownIDs && r.c.ids["b"] != nil {
 		r.c.tend(r.c.ids["a"]) // first, since Tick has no fixed order and a path must replay
 	}

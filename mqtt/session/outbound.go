@@ -3,7 +3,6 @@ package session
 import (
 	"hash/crc32"
 	"slices"
-	"time"
 
 	"millrace/mqtt/packet"
 	"millrace/perf/fifo"
@@ -29,8 +28,8 @@ func NameHash(name []byte) uint32 { return crc32.ChecksumIEEE(name) | 1 }
 
 // Expired reports whether a message that expires at a time in Unix milliseconds, or with 0 never, is to be skipped. One
 // that was sent before is sent again regardless.
-func (f Flow) Expired(expiresAt int64, now time.Time) bool {
-	return expiresAt != 0 && f.ID == 0 && expiresAt < now.UnixMilli()
+func (f Flow) Expired(expiresAt, now int64) bool {
+	return expiresAt != 0 && f.ID == 0 && expiresAt < now
 }
 
 // outbound is the window of deliveries that wait for their acknowledgement.

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"millrace/mqtt/filter"
 	"millrace/mqtt/packet"
@@ -426,7 +425,7 @@ func (c *conn) deliver() {
 
 func (c *conn) send(d owed) {
 	m := c.w.log[d.offset]
-	if d.flow.Released || d.flow.Expired(m.expiresAt, time.UnixMilli(c.w.now)) {
+	if d.flow.Released || d.flow.Expired(m.expiresAt, c.w.now) {
 		pubrel := c.Skip(d)
 		if pubrel {
 			c.write(wire{kind: packet.TypePubrel, id: d.flow.ID})

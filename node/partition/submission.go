@@ -50,7 +50,7 @@ func (s *Submission) Submit(q AppendRequest, leaderEpoch int32) {
 		h.BaseSequence, h.LastSequence = by.Sequence, (by.Sequence+int32(s.count-1))&math.MaxInt32
 	}
 	if p.Config.LogAppendTime {
-		h.Flags, h.MaxTimestamp = model.FlagLogAppendTime, time.Now().UnixMilli()
+		h.Flags, h.MaxTimestamp = model.FlagLogAppendTime, p.Shard.Store().AppendTime(time.Now())
 	}
 	s.append = engine.Append{Loop: c.sink, Owner: s, ExpectedEpoch: p.LeaderEpoch, RequireHighWatermark: true, Header: h}
 	s.shard, s.records = p.Shard, q.Records
