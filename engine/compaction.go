@@ -66,7 +66,7 @@ func (c *compactionScheduler) run() {
 // look compacts what is due. Where the clock jumped, nothing is done until it can be believed: it decides about
 // tombstones.
 func (c *compactionScheduler) look(wall, mono time.Time) {
-	if !c.clock.Trusted(wall, mono) {
+	if !c.clock.Trusted(wall, mono) || c.store.held() {
 		return
 	}
 	now := c.store.clock.Millis(wall)

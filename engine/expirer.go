@@ -35,6 +35,11 @@ func (e *expirer) run() {
 
 // retain applies retention to all shards.
 func (e *expirer) retain() {
+	if e.store.held() {
+		e.store.metrics.RetentionHeld.Add(1)
+		e.store.log.Warn("retention and compaction wait until retention.hold is removed from the data directory")
+		return
+	}
 	now := e.store.opts.Now()
 	byAge := e.clock.Trusted(now, time.Now())
 	if !byAge {
@@ -50,6 +55,8 @@ func (e *expirer) retain() {
 		}
 	}
 }
+
+func (s *Store) held() bool { return s.opts.Held != nil && s.opts.Held() }
 
 // expiryInterval is the time between checks for idle producers.
 func (e *expirer) expiryInterval() time.Duration {

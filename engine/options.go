@@ -53,6 +53,8 @@ type Options struct {
 	Watch func(waiting func() error)
 	// Now is the only clock that decides about data: ages of segments and producers, times in files.
 	Now func() time.Time
+	// Held, if set, reports whether retention and compaction are to wait. It is asked before each round of either.
+	Held func() bool
 	// BootID changes whenever the page cache is lost. Without one, only a clean stop gives the Evidence Intact.
 	BootID string
 	// Sinks take finished appends, one for each event loop. SetSinks may give them later.

@@ -250,18 +250,25 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 	if err := checkStatic(b.machine.Image(), b.config); err != nil {
 		return err
 	}
+	if b.peers == nil {
+		if err := b.watchConfigs(); err != nil {
+			return err
+		}
+	}
 	b.node = node.New(node.Options{Bucket: b.objects.bucket, Config: b.config, Advertised: endpoints, Dirs: &b.dirs, Cluster: b.machine,
 		Controller: cluster.NewClient(b.meta, clusterMachine, b.machine), Raft: b.meta, Peers: b.peers, Logger: b.log, Audit: b.access.audit})
 	b.node.OnSettings(b.setLogLevels)
 	if err := b.node.RemoveOrphans(); err != nil {
 		return err
 	}
+	b.avoidUsedProducerIDs()
 	registration := cluster.RegisterBroker{ClusterID: b.meta.ClusterID(), NodeID: b.config.NodeID, Rack: b.config.Rack,
 		Endpoints: endpoints, Time: time.Now()}
 	rand.Read(registration.Incarnation[:])
 	if b.node.Clustered() {
 		return b.node.Join(ctx, client, registration)
 	}
+	b.warnOfOffsetsBeyondLogs()
 	registered, err := client.RegisterBroker(ctx, registration)
 	if err = errors.Join(err, registered.Err()); err != nil {
 		return fmt.Errorf("register broker: %w", err)

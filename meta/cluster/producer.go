@@ -26,6 +26,9 @@ func (c AllocateProducerIDs) apply(t *transaction) []byte {
 	return AllocateProducerIDsResult{First: first}.append(nil)
 }
 
+// NextProducerID returns the lowest producer id that this state has not given out.
+func (i *Image) NextProducerID() int64 { return i.nextProducerID }
+
 // ProducerIDs hands out single producer ids from blocks, so that only one in ProducerIDBlock costs a
 // proposal. It is safe for concurrent use.
 type ProducerIDs struct {
@@ -34,6 +37,8 @@ type ProducerIDs struct {
 
 	mu        sync.Mutex
 	next, end int64
+
+	skip int64 // guarded by the token of refill
 }
 
 // NewProducerIDs returns an allocator that takes its blocks through the client.
@@ -41,6 +46,13 @@ func NewProducerIDs(client *Client) *ProducerIDs {
 	p := &ProducerIDs{client: client, refill: make(chan struct{}, 1)}
 	p.refill <- struct{}{}
 	return p
+}
+
+// Skip leaves so many ids unused before the next block.
+func (p *ProducerIDs) Skip(count int64) {
+	<-p.refill
+	p.skip += count
+	p.refill <- struct{}{}
 }
 
 // Next returns an id that nobody else ever gets. It blocks for a proposal when its block is used up; the
@@ -74,15 +86,25 @@ func (p *ProducerIDs) takeFromNewBlock(ctx context.Context) (int64, error) {
 	if id, ok := p.take(); ok {
 		return id, nil
 	}
-	result, err := p.client.AllocateProducerIDs(ctx, AllocateProducerIDs{Count: ProducerIDBlock})
-	if err != nil {
-		return 0, err
+	for {
+		skipped := min(p.skip, producerIDsMax-ProducerIDBlock)
+		result, err := p.client.AllocateProducerIDs(ctx, AllocateProducerIDs{Count: int32(skipped) + ProducerIDBlock})
+		if err != nil {
+			return 0, err
+		}
+		if err := result.Err(); err != nil {
+			return 0, err
+		}
+		if p.skip -= skipped; p.skip == 0 {
+			return p.beginBlock(result.First + skipped), nil
+		}
 	}
-	if err := result.Err(); err != nil {
-		return 0, err
-	}
+}
+
+// beginBlock takes the first id of a new block.
+func (p *ProducerIDs) beginBlock(first int64) int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.next, p.end = result.First+1, result.First+ProducerIDBlock
-	return result.First, nil
+	p.next, p.end = first+1, first+ProducerIDBlock
+	return first
 }

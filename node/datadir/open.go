@@ -93,6 +93,7 @@ func (d *Set) Add(path string, fs diskio.FS) {
 // EngineOptions returns each directory's share of the limits that hold for the whole broker.
 func (d *Set) EngineOptions(settings *config.Broker) engine.Options {
 	o := engine.Options{CheckClock: settings.ClockCheck, RetentionCheckInterval: settings.RetentionCheckInterval, Upkeep: d.upkeep(settings.Upkeep)}
+	o.Held = d.RetentionHeld
 	if n := len(d.list); n > 1 {
 		o.EnsureDefaults()
 		o.OpenSegmentsMax = max(o.OpenSegmentsMax/n, 16)
