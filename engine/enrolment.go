@@ -55,6 +55,8 @@ type Marker struct {
 	Raises bool
 	// Overrides skips the check of the coordinator epoch, for a coordinator that knows itself to be the current one.
 	Overrides bool
+	// Retried says that the sender repeats the marker until it is acknowledged, and only then ends the producer's next transaction.
+	Retried   bool
 	Timestamp int64
 	Hanging   *Hanging // nil: whatever is open ends
 }
@@ -66,8 +68,8 @@ type Hanging struct {
 }
 
 // SubmitMarker is Submit for a marker; it sets a's header, and a completes below the high watermark. A marker is appended even where
-// nothing is open, because it voids tickets. Only the repetition of one that Raises completes as a duplicate. Further error:
-// ErrCoordinatorFenced, and for a Hanging that no longer holds ErrOpenTransaction.
+// nothing is open, because it voids tickets. Only the repetition of one that Raises or is Retried completes as a duplicate. Further
+// error: ErrCoordinatorFenced, and for a Hanging that no longer holds ErrOpenTransaction.
 func (sh *Shard) SubmitMarker(a *Append, m *Marker) error {
 	a.RequireHighWatermark = true
 	a.Header = m.Header()
@@ -90,6 +92,15 @@ func (m *Marker) EncodeAppend(b *model.Builder, offset int64) error {
 	return nil
 }
 
+// replicatesMarkerLocked reports whether the coordinator of m still waits for the producer's last marker: this leader has written it,
+// and it is above the high watermark, so it was never acknowledged. A second marker would begin the wait again at the log end, and
+// behind a slow follower the transaction would never end.
+func (sh *Shard) replicatesMarkerLocked(p *producerState, m *Marker) bool {
+	_, open := sh.transactions.find(m.ProducerID)
+	waits := p.marker.offset >= max(sh.epochStart.Load(), sh.highWatermark.Load())
+	return waits && !open && m.CoordinatorEpoch == p.marker.CoordinatorEpoch
+}
+
 // checkMarkerLocked returns the append that a marker repeats, or why it is refused.
 func (sh *Shard) checkMarkerLocked(m *Marker) (*producerBatch, error) {
 	p := sh.producers.byID[m.ProducerID]
@@ -104,7 +115,7 @@ func (sh *Shard) checkMarkerLocked(m *Marker) (*producerBatch, error) {
 		if m.CoordinatorEpoch < last.CoordinatorEpoch && !m.Overrides {
 			return nil, fmt.Errorf("%w: epoch %d, newest %d", ErrCoordinatorFenced, m.CoordinatorEpoch, last.CoordinatorEpoch)
 		}
-		if m.Raises && m.ProducerEpoch == last.epoch && m.Commit == last.Commit {
+		if m.ProducerEpoch == last.epoch && m.Commit == last.Commit && (m.Raises || m.Retried && sh.replicatesMarkerLocked(p, m)) {
 			return &producerBatch{baseOffset: last.offset, lastOffset: last.offset, maxTimestamp: m.Timestamp}, nil
 		}
 	}

@@ -25,6 +25,7 @@ type markerCall struct {
 	Overrides        bool // see engine.Marker
 
 	hanging *engine.Hanging // only for a partition led here
+	retried bool            // see engine.Marker; set by the callee
 }
 
 // markerResult has the code of each partition.
@@ -42,6 +43,8 @@ type MarkerWriter struct {
 func NewMarkerWriter(n *node.Node) *MarkerWriter {
 	w := &MarkerWriter{node: n, sink: n.AddSink(engine.DirectSink{})}
 	markerMethod.Serve(n.RPC, func(ctx context.Context, q markerCall) (markerResult, error) {
+		// The context ends long before a slow follower has the marker. The next call then goes on waiting for the same one.
+		q.retried = true
 		return markerResult{w.append(ctx, q)}, nil
 	})
 	return w
@@ -124,7 +127,8 @@ func onlyOnce(nodeID int32) rpc.Target {
 // append writes a marker to each partition, here, and returns their codes.
 func (w *MarkerWriter) append(ctx context.Context, q markerCall) []int16 {
 	marker := &engine.Marker{Marker: model.Marker{Commit: q.Commit, CoordinatorEpoch: q.CoordinatorEpoch}, ProducerID: q.Producer.ID,
-		ProducerEpoch: q.Producer.Epoch, Raises: q.Raises, Overrides: q.Overrides, Hanging: q.hanging, Timestamp: time.Now().UnixMilli()}
+		ProducerEpoch: q.Producer.Epoch, Raises: q.Raises, Overrides: q.Overrides, Retried: q.retried, Hanging: q.hanging,
+		Timestamp: time.Now().UnixMilli()}
 	codes, done := make([]int16, len(q.Partitions)), make(markerOwner, len(q.Partitions))
 	waiting, lookup := map[int32]*engine.Shard{}, w.node.Lookup()
 	for i, id := range q.Partitions {
