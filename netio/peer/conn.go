@@ -89,6 +89,9 @@ func (c *Conn) SetReadDeadline(t time.Time) error { return c.socket.SetReadDeadl
 // and must not overlap Receive.
 func (c *Conn) SetSilenceTimeout(d time.Duration) { c.source.silence = d }
 
+// OnBytes makes Receive call f whenever bytes arrive, also within a frame. It must not overlap Receive, and f must not block.
+func (c *Conn) OnBytes(f func()) { c.source.arrived = f }
+
 // Close ends the link and interrupts blocked calls. It may be called again.
 func (c *Conn) Close() error {
 	c.network.forget(c)

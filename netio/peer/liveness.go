@@ -77,11 +77,16 @@ func setTCPOption(fd uintptr, option, value int) {
 type watchedReader struct {
 	socket  net.Conn
 	silence time.Duration // 0: never
+	arrived func()        // may be nil
 }
 
 func (r *watchedReader) Read(p []byte) (int, error) {
 	if r.silence > 0 {
 		_ = r.socket.SetReadDeadline(time.Now().Add(r.silence)) // Read reports a closed socket
 	}
-	return r.socket.Read(p)
+	n, err := r.socket.Read(p)
+	if n > 0 && r.arrived != nil {
+		r.arrived()
+	}
+	return n, err
 }

@@ -8,6 +8,9 @@
 // Calls of one loop that have the same handler loop start in the order of their sending, and a request that was delayed on
 // a broken link never starts after one that was sent on the next link.
 //
+// Timeouts measure progress. While a request is slow to arrive, the callee sends empty frames; those, and the bytes of a response,
+// keep the link and its queries alive.
+//
 // Requests and responses are gob values, so releases can add fields. Field names are part of the protocol. Neither may be
 // changed once it is handed over: a link may read it even after the call has failed.
 package rpc

@@ -17,7 +17,7 @@ type Options struct {
 	Controller func() int32 // the Raft leader, or cluster.NoLeader
 	Peers      *peer.Network
 	Address    func(nodeID int32) string // of a node's peer port
-	// Timeout bounds a query, and the context of a handler on a goroutine.
+	// Timeout bounds a query that makes no progress, and the context of a handler on a goroutine.
 	Timeout time.Duration
 }
 
@@ -36,6 +36,8 @@ type Endpoint struct {
 	links  map[int32]*link
 	legacy Codec
 	closed bool
+	// progressed is when a slow message last moved on one of the links.
+	progressed time.Time
 }
 
 // New returns an endpoint that reaches only its own node until Join.
@@ -83,6 +85,28 @@ func (e *Endpoint) Close() {
 	e.mu.Unlock()
 	e.cancel()
 	e.running.Wait()
+}
+
+// WithTimeout returns a context for calls whose timeout does not run while a message is crossing a slow link, since that may be the
+// call's own or one before it. At the timeout the context's cause is context.DeadlineExceeded.
+func (e *Endpoint) WithTimeout(parent context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(parent)
+	var check func()
+	check = func() {
+		e.mu.Lock()
+		left := timeout - time.Since(e.progressed)
+		e.mu.Unlock()
+		if left > 0 && ctx.Err() == nil {
+			time.AfterFunc(left, check)
+		} else {
+			cancel(context.DeadlineExceeded)
+		}
+	}
+	first := time.AfterFunc(timeout, check)
+	return ctx, func() {
+		first.Stop()
+		cancel(nil)
+	}
 }
 
 // spawn runs f on a goroutine that Close waits for, and reports whether it is not too late for that.

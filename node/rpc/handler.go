@@ -83,13 +83,15 @@ func refusal(id uint64, err error) Header {
 // serveLink runs on the link's own goroutine.
 func (e *Endpoint) serveLink(c *peer.Conn, codec Codec) {
 	out := newOutbox()
-	_ = exchange(e.ctx, c, out, codec.WriteResponse, codec.ReadRequest, func(h Header, body Body) error { // the caller sees the link end
+	receive := func(h Header, body Body) error {
 		if m, ok := e.handlers.Load(h.Method); ok {
 			return m.(handler).receive(e, h, body, out)
 		}
 		out.put(refusal(h.ID, errNotServed), nil)
 		return body(nil)
-	})
+	}
+	// Only this end can tell that a request is still coming in, so it tells the caller.
+	_ = exchange(e.ctx, c, out, codec.WriteResponse, codec.ReadRequest, receive, out.keepAlive) // the caller sees the link end
 }
 
 var errSuperseded = errors.New("the sender has opened a later link")

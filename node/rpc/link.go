@@ -10,7 +10,7 @@ import (
 	"millrace/netio/peer"
 )
 
-// silenceTimeout ends a link on which calls wait and no response comes. A long poll must end well before it.
+// silenceTimeout ends a link on which calls wait, no response comes and no message is on its way. A long poll must end well before it.
 const silenceTimeout = 10 * time.Second
 
 // link carries this node's calls to one peer. It is dialed for the first call, and again for the first after a failure.
@@ -25,7 +25,7 @@ type link struct {
 	// Guarded by Endpoint.mu.
 	lastID   uint64
 	pending  map[uint64]pending // nil once closed
-	heard    time.Time          // of the last response, or since when one is expected
+	heard    time.Time          // of the last response or progress, or since when one is expected
 	watchdog *time.Timer
 }
 
@@ -91,7 +91,7 @@ func (e *Endpoint) openLocked(nodeID int32, now standing) *link {
 	e.running.Go(func() {
 		c, err := e.o.Peers.DialNode(ctx, nodeID, e.o.Address(nodeID), service)
 		if err == nil {
-			err = fmt.Errorf("the link ended: %w", exchange(ctx, c, k.outbox, codec.WriteRequest, codec.ReadResponse, k.receive))
+			err = fmt.Errorf("the link ended: %w", exchange(ctx, c, k.outbox, codec.WriteRequest, codec.ReadResponse, k.receive, k.noteProgress))
 		}
 		e.mu.Lock()
 		defer e.mu.Unlock()
@@ -121,6 +121,14 @@ func (k *link) receive(h Header, body Body) (err error) {
 		p.complete(response, h.Version, err)
 	}
 	return err
+}
+
+// noteProgress is called while a response is slow to arrive, or the peer says so of a request.
+func (k *link) noteProgress() {
+	k.endpoint.mu.Lock()
+	defer k.endpoint.mu.Unlock()
+	k.heard = time.Now()
+	k.endpoint.progressed = k.heard
 }
 
 func (k *link) checkSilence() {

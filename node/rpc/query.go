@@ -41,9 +41,13 @@ func (name Query[Q, R]) Answer(e *Endpoint, handle func(context.Context, Q) (R, 
 	}))
 }
 
-// Ask sends a query to a node, which may be this one. It waits for Options.Timeout at most.
+// Ask sends a query to a node, which may be this one. It gives up after Options.Timeout without progress.
 func (name Query[Q, R]) Ask(ctx context.Context, e *Endpoint, nodeID int32, request Q) (R, error) {
-	ctx, cancel := context.WithTimeout(ctx, e.o.Timeout)
+	withTimeout := e.WithTimeout
+	if nodeID == e.o.NodeID { // nothing is transferred, and the handler goes by the context's deadline
+		withTimeout = context.WithTimeout
+	}
+	ctx, cancel := withTimeout(ctx, e.o.Timeout)
 	defer cancel()
 	response, err := name.via(request, func(q envelope) (envelope, error) {
 		switch {
@@ -55,7 +59,7 @@ func (name Query[Q, R]) Ask(ctx context.Context, e *Endpoint, nodeID int32, requ
 		return (&call[envelope, envelope]{method: queryMethod, endpoint: e, to: Node(nodeID), request: q}).await(ctx)
 	})
 	if err != nil {
-		err = fmt.Errorf("ask broker %d for %s: %w", nodeID, name, cmp.Or(ctx.Err(), err))
+		err = fmt.Errorf("ask broker %d for %s: %w", nodeID, name, cmp.Or(context.Cause(ctx), err))
 	}
 	return response, err
 }

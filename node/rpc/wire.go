@@ -5,11 +5,16 @@ import (
 	"context"
 	"encoding/gob"
 	"sync"
+	"time"
 
 	"millrace/netio/peer"
 )
 
-const writeBufferBytes = 32 << 10
+const (
+	writeBufferBytes = 32 << 10
+	// arrivingInterval is how often a message that is slow to arrive is reported as progress.
+	arrivingInterval = 100 * time.Millisecond
+)
 
 // Sender names the opener of links in one run of a node.
 type Sender struct {
@@ -79,13 +84,24 @@ type (
 	readFunc  func(*gob.Decoder) (Header, Body, error)
 )
 
-// exchange sends and receives until the link fails or ctx ends, and returns the first cause.
-func exchange(ctx context.Context, c *peer.Conn, out *outbox, write writeFunc, read readFunc, receive func(Header, Body) error) error {
+// exchange sends and receives until the link fails or ctx ends, and returns the first cause. It calls arriving now and then while
+// bytes come in and complete no message.
+func exchange(ctx context.Context, c *peer.Conn, out *outbox, write writeFunc, read readFunc, receive func(Header, Body) error,
+	arriving func()) error {
 	var sender sync.WaitGroup
 	defer sender.Wait()
 	ctx, cancel := context.WithCancelCause(ctx)
 	context.AfterFunc(ctx, func() { c.Close() })
-	sender.Go(func() { cancel(out.run(ctx, bufio.NewWriterSize(&stream{conn: c}, writeBufferBytes), write)) })
+	sender.Go(func() { cancel(out.run(ctx, c, write)) })
+	var since time.Time // of the present message's first bytes, or of the last report on it
+	c.OnBytes(func() {
+		if since.IsZero() {
+			since = time.Now()
+		} else if time.Since(since) >= arrivingInterval {
+			since = time.Now()
+			arriving()
+		}
+	})
 	for in := gob.NewDecoder(&stream{conn: c}); ; {
 		h, body, err := read(in)
 		if err == nil {
@@ -95,12 +111,14 @@ func exchange(ctx context.Context, c *peer.Conn, out *outbox, write writeFunc, r
 			cancel(err)
 			return context.Cause(ctx)
 		}
+		since = time.Time{}
 	}
 }
 
 // outbox lets loops send without blocking. It is bounded by the calls in flight, which their callers bound.
 type outbox struct {
 	filled chan struct{}
+	alive  chan struct{} // a keepalive is due
 
 	mu       sync.Mutex
 	messages []message
@@ -111,7 +129,17 @@ type message struct {
 	body   any
 }
 
-func newOutbox() *outbox { return &outbox{filled: make(chan struct{}, 1)} }
+func newOutbox() *outbox {
+	return &outbox{filled: make(chan struct{}, 1), alive: make(chan struct{}, 1)}
+}
+
+// keepAlive sends an empty frame, which adds nothing to the gob stream and so suits every release.
+func (o *outbox) keepAlive() {
+	select {
+	case o.alive <- struct{}{}:
+	default:
+	}
+}
 
 func (o *outbox) put(h Header, body any) {
 	o.mu.Lock()
@@ -124,11 +152,16 @@ func (o *outbox) put(h Header, body any) {
 }
 
 // run writes all that has gathered with one flush, until that fails or ctx ends.
-func (o *outbox) run(ctx context.Context, w *bufio.Writer, write writeFunc) error {
+func (o *outbox) run(ctx context.Context, c *peer.Conn, write writeFunc) error {
 	var batch []message
+	w := bufio.NewWriterSize(&stream{conn: c}, writeBufferBytes)
 	for out := gob.NewEncoder(w); ; clear(batch) {
 		select {
 		case <-o.filled:
+		case <-o.alive:
+			if err := c.Send(); err != nil {
+				return err
+			}
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -155,7 +188,7 @@ type stream struct {
 func (s *stream) Write(b []byte) (int, error) { return len(b), s.conn.Send(b) }
 
 func (s *stream) Read(b []byte) (n int, err error) {
-	if len(s.rest) == 0 {
+	for len(s.rest) == 0 && err == nil {
 		s.frame, err = s.conn.Receive(s.frame)
 		s.rest = s.frame
 	}
