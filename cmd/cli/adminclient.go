@@ -100,7 +100,8 @@ func (c *adminClient) post(cmd *cobra.Command, environ []string, path string, ch
 }
 
 func (c *adminClient) exchange(ctx context.Context, method, path string, body []byte, into any) error {
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	var traffic transfers
+	ctx, cancel := traffic.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, c.base()+"/api/"+path, bytes.NewReader(body))
 	if err != nil {
@@ -122,7 +123,7 @@ func (c *adminClient) exchange(ctx context.Context, method, path string, body []
 		return c.unreachable(cmp.Or(errors.Unwrap(err), err))
 	}
 	defer resp.Body.Close()
-	raw, err := io.ReadAll(io.LimitReader(resp.Body, 64<<20))
+	raw, err := io.ReadAll(io.TeeReader(io.LimitReader(resp.Body, 64<<20), &traffic))
 	if err != nil {
 		return fmt.Errorf("admin endpoint %s: %w", c.address, err)
 	}

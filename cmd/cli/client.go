@@ -33,6 +33,7 @@ type clientFlags struct {
 	dataDir    string // only after addLocal
 	user       string // of a login by password; set by client
 	cmd        *cobra.Command
+	shared     *transfers // see traffic
 }
 
 func (f *clientFlags) add(cmd *cobra.Command) {
@@ -103,7 +104,8 @@ func (f *clientFlags) client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client,
 	}
 	prober := &prober{timeout: f.timeout, access: access}
 	opts = append([]kgo.Opt{
-		kgo.SeedBrokers(seeds...), kgo.ClientID(clientID), kgo.Dialer(prober.dial), kgo.RetryTimeout(f.timeout),
+		kgo.SeedBrokers(seeds...), kgo.ClientID(clientID), kgo.RetryTimeout(f.timeout),
+		kgo.Dialer(f.traffic().watching(prober.dial)), kgo.WithHooks(f.traffic()),
 	}, opts...)
 	client, err := kgo.NewClient(opts...)
 	if err != nil {

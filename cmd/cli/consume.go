@@ -258,6 +258,7 @@ func (a *App) noteHoldUps(ctx context.Context, adm *session, topic string, f *co
 func (a *App) newConsumption(topic string, client *kgo.Client, f *consumeFlags, starts, ends map[int32]int64) *consumption {
 	c := &consumption{topic: topic, topicID: f.topicID, idChecked: time.Now(), client: client, ends: ends, follow: f.follow, committed: f.committed, left: f.count,
 		patience: newPatience(topic, f.client.timeout, starts, f.client.session(client).storeHint), out: bufio.NewWriterSize(a.Out, 1<<16), warnings: a.Err}
+	c.traffic = f.client.traffic()
 	c.decoder = &recordDecoder{registry: f.registry.client, warnings: a.Err, warned: map[int32]bool{}}
 	c.write = c.writeLine(f.keySeparator, a.OutTerminal)
 	if f.format == "json" {
@@ -356,6 +357,7 @@ type consumption struct {
 	committed bool  // the isolation level is read_committed
 	left      int64 // records still wanted; 0 at the start: all
 	patience  *patience
+	traffic   *transfers
 	out       *bufio.Writer
 	write     func(context.Context, *kgo.Record) error
 	decoder   *recordDecoder
@@ -375,7 +377,7 @@ func (c *consumption) run(ctx context.Context) error {
 		began := time.Now()
 		fetches := c.client.PollFetches(poll)
 		cancel()
-		c.patience.wait(time.Since(began))
+		c.noteWait(began)
 		if ctx.Err() != nil {
 			return c.interrupted()
 		}
@@ -416,6 +418,16 @@ func (c *consumption) run(ctx context.Context) error {
 			c.watch(fetches)
 		}
 	}
+}
+
+// noteWait counts a wait for the broker, of which only the time after the last progress of a transfer tries the patience.
+func (c *consumption) noteWait(began time.Time) {
+	waited := time.Since(began)
+	idle := c.traffic.Idle(began)
+	if idle < waited {
+		c.patience.waited = 0
+	}
+	c.patience.wait(idle)
 }
 
 // watch tells a follower of an object store that fails it.

@@ -12,10 +12,12 @@ import (
 // passRemoved gets on in partitions whose next records compaction has removed, or that are aborted and not wanted. The client
 // passes their batches without a word: where they come last, no record tells that the end is reached.
 func (c *consumption) passRemoved(parent context.Context) {
-	ctx, cancel := context.WithTimeout(parent, max(c.patience.timeout-c.patience.waited, pollInterval))
+	if c.traffic.Idle(time.Now().Add(-pollInterval)) < pollInterval { // the next records are on their way, and would be fetched twice
+		return
+	}
+	ctx, cancel := c.traffic.WithTimeout(parent, max(c.patience.timeout-c.patience.waited, pollInterval))
 	defer cancel()
-	began := time.Now()
-	defer func() { c.patience.wait(time.Since(began)) }()
+	defer c.noteWait(time.Now())
 	topics, err := kadm.NewClient(c.client).ListTopics(ctx, c.topic)
 	if err != nil {
 		return // the next poll has it too

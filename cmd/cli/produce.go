@@ -267,7 +267,7 @@ func (a *App) produce(parent context.Context, topic string, f *produceFlags) err
 	if typed && !f.quiet {
 		fmt.Fprintln(a.Err, "Type one record a line; Ctrl-D ends.")
 	}
-	p := &production{client: client, topic: topic, skipped: f.skip, timeout: f.client.timeout,
+	p := &production{client: client, topic: topic, skipped: f.skip, timeout: f.client.timeout, traffic: f.client.traffic(),
 		complaint: complaint, beyond: beyond,
 		progress: startProgress(a.Err, "produced", a.Terminal && !f.quiet && !typed)}
 	var once sync.Once // the input is parsed twice
@@ -305,6 +305,7 @@ type production struct {
 	sent      uint64
 	progress  *progress
 	timeout   time.Duration
+	traffic   *transfers
 	complaint *complaint
 	beyond    *atomic.Pointer[error]
 	settled   atomic.Int64 // records that were acknowledged or given up
@@ -379,7 +380,7 @@ func (p *production) outcome(readErr error) error {
 	return fmt.Errorf("%w; %s written; to continue, repeat the command with --skip %d", readErr, count(written, "record"), p.skipped+p.sent)
 }
 
-// watch gives up when records wait and none of them is acknowledged for the timeout.
+// watch gives up when records wait and none of them is acknowledged, or moves towards the broker, for the timeout.
 func (p *production) watch(sending context.Context, giveUp context.CancelCauseFunc) {
 	tick := time.NewTicker(max(p.timeout/8, 10*time.Millisecond))
 	defer tick.Stop()
@@ -391,7 +392,7 @@ func (p *production) watch(sending context.Context, giveUp context.CancelCauseFu
 		case now := <-tick.C:
 			if n := p.settled.Load(); n != settled || p.client.BufferedProduceRecords() == 0 {
 				settled, since = n, now
-			} else if now.Sub(since) >= p.timeout {
+			} else if p.traffic.Idle(since) >= p.timeout {
 				giveUp(p.complaint.reason())
 				return
 			}

@@ -22,11 +22,12 @@ type session struct {
 	*kadm.Client
 	raw     *kgo.Client
 	timeout time.Duration
+	traffic *transfers
 	home    []*kgo.Broker // the broker that answered Request last, if any
 }
 
 func (f *clientFlags) session(client *kgo.Client) *session {
-	s := &session{Client: kadm.NewClient(client), raw: client, timeout: f.timeout}
+	s := &session{Client: kadm.NewClient(client), raw: client, timeout: f.timeout, traffic: f.traffic()}
 	s.SetTimeoutMillis(int32(f.timeout.Milliseconds()))
 	return s
 }
@@ -41,7 +42,7 @@ func (s *session) Request(ctx context.Context, req kmsg.Request) (resp kmsg.Resp
 		timed.SetTimeout(s.brokerTimeout())
 	}
 	for _, broker := range slices.Concat(s.home, s.raw.SeedBrokers(), s.raw.DiscoveredBrokers()) {
-		bounded, cancel := context.WithTimeout(ctx, s.timeout)
+		bounded, cancel := s.traffic.WithTimeout(ctx, s.timeout)
 		resp, err = broker.Request(bounded, req)
 		cancel()
 		if err == nil || ctx.Err() != nil {
@@ -54,7 +55,7 @@ func (s *session) Request(ctx context.Context, req kmsg.Request) (resp kmsg.Resp
 
 // requestEach sends each broker its request, all at once, and calls handle for one outcome at a time.
 func requestEach[R kmsg.Request](ctx context.Context, s *session, requests map[int32]R, handle func(int32, kmsg.Response, error)) {
-	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	ctx, cancel := s.traffic.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	var mu sync.Mutex
 	var all sync.WaitGroup

@@ -21,10 +21,14 @@ const (
 	retryPause = 250 * time.Millisecond
 )
 
-// eventually returns the last error of a check that has not passed within patience.
+// eventually returns the last error of a check that has not passed within patience. That runs from its first failure, since
+// the transfer before it may have taken any time.
 func eventually(ctx context.Context, check func() error) error {
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := (time.Time{}); ; {
 		err := check()
+		if deadline.IsZero() {
+			deadline = time.Now().Add(patience)
+		}
 		if err == nil || errors.Is(err, kerr.OffsetOutOfRange) || time.Now().After(deadline) {
 			return err
 		}
@@ -170,11 +174,14 @@ func (l *log) fetch(ctx context.Context) error {
 	request.MaxBytes, request.SessionEpoch = fetchBytes, -1
 	request.Topics = []kmsg.FetchRequestTopic{{Topic: l.topic.name, TopicID: l.topic.id, Partitions: []kmsg.FetchRequestTopicPartition{asked}}}
 	response, err := request.RequestWith(ctx, l.client.Broker(int(l.topic.leaders[l.partition])))
+	if err == nil && response.ThrottleMillis > 0 && len(response.Topics) == 0 {
+		return nil // a quota withholds the records; the client waits as it was told, and peek asks again
+	}
 	if err != nil || len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
 		return cmp.Or(err, errors.New("the response lacks the partition"))
 	}
 	fetched, next := kgo.ProcessFetchPartition(options, &response.Topics[0].Partitions[0], l.decompressor, nil)
-	if fetched.Err != nil || next <= l.next {
+	if fetched.Err != nil || next <= l.next && response.ThrottleMillis == 0 {
 		return cmp.Or(fetched.Err, errors.New("the broker sends nothing"))
 	}
 	l.records, l.next = fetched.Records, next
