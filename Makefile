@@ -41,7 +41,7 @@ build:
 	CGO_ENABLED=0 $(GO) build -ldflags '$(LDFLAGS)' -o bin/millrace ./cmd/millrace
 
 run: build
-	./bin/millrace serve --data-dir $(DATA) --mqtt $(MQTT)
+	./bin/millrace serve --data-dir $(DATA) --mqtt $(MQTT) --set millrace.admin.write=true
 
 # For each change: everything but the tests marked brokertest.Long, and a tenth of the random histories. Most tests wait
 # rather than compute, hence more packages at once than a small machine has cores. vet is part of lint.
