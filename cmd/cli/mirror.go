@@ -100,6 +100,9 @@ Run it again to change addresses or flags; those that you leave out stay. The br
 			if asJSON {
 				return a.printJSON(started)
 			}
+			if space := started.Space; space != nil {
+				fmt.Fprintf(a.Out, "what is left to copy takes %s with its replicas; %s are free\n", size(space.NeededBytes), size(space.FreeBytes))
+			}
 			a.printMirrorNotes(started.Skipped, started.Notes)
 			_, err = escape.Fprintf(a.Out, "mirroring %s of cluster %s; `millrace mirror status` shows the progress\n",
 				count(int64(len(started.Topics)), "topic"), started.ClusterID)
@@ -109,7 +112,7 @@ Run it again to change addresses or flags; those that you leave out stay. The br
 	admin.addFlags(cmd, mirrorTimeout)
 	flags := cmd.Flags()
 	flags.StringVar(&f.configFile, "source-config", "", "`FILE` of Kafka client properties with TLS and login for the source; every node reads it at this path")
-	flags.StringVar(&f.topics, "topics", "", "`REGEX` that the whole name of a topic must match (default: all but those that begin with __)")
+	flags.StringVar(&f.topics, "topics", "", "`REGEX` of whole names to copy (default: all); a leading __ has to be spelled out")
 	flags.StringVar(&f.exclude, "exclude", "", "`REGEX` of whole names to leave out")
 	flags.StringVar(&f.throttle, "throttle", "", "`RATE` in bytes per second, like 50MB, that all nodes together fetch; 0 lifts it")
 	flags.BoolVar(&asJSON, "json", false, "print JSON")

@@ -31,6 +31,12 @@ func (s *Service) syncAccess(ctx context.Context, src *source) (notes []TopicNot
 	}
 	rules, aclErr := src.acls(ctx)
 	image := s.node.Image() // after the rules: a fence is recorded before it is set
+	for _, r := range rules {
+		t := image.TopicByName([]byte(r.Name))
+		if r == fenceRule(r.Name) && t != nil && t.Following() && !image.Mirror.Fences[r.Name].ACL {
+			notes = append(notes, unknownFenceNote(r.Name, "by an ACL that denies WRITE to all, which is copied like any other"))
+		}
+	}
 	command := cluster.SyncMirrorAccess{ClusterID: src.ClusterID, KeepACLs: aclErr != nil || !s.node.Config.Access.Authorizer}
 	if !command.KeepACLs {
 		command.ACLs = slices.DeleteFunc(rules, func(r acl.Rule) bool { return image.Mirror.Fences[r.Name].ACL && r == fenceRule(r.Name) })

@@ -38,6 +38,9 @@ func catchingUp(before, lag int64, waited time.Duration) *CatchingUpError {
 // pendingError names a partition that was waited for in vain.
 type pendingError struct{ error }
 
+// anyAnswer waits only for a leader.
+func anyAnswer(*cluster.Topic, partitionReport) string { return "" }
+
 // settled waits for a leader that copies no more, and whose log is replicated and has no open transaction.
 func settled(t *cluster.Topic, r partitionReport) string {
 	switch {

@@ -163,7 +163,7 @@ func (c *controller) round(ctx context.Context, report *roundReport) error {
 	}
 	topics, topicsErr := c.syncTopics(ctx, src, md)
 	notes, accessErr := c.syncAccess(ctx, src)
-	report.Skipped, report.Notes = topics.skipped, slices.Concat(topics.failed, topics.notes, notes)
+	report.Skipped, report.Notes = topics.skipped, slices.Concat(topics.failed, topics.leftOut, topics.notes, notes)
 	var present, missing []*cluster.Topic
 	for _, t := range topicsWhere(c.node.Image(), (*cluster.Topic).Following) {
 		if _, err := md.origin(t); err == nil {
@@ -176,8 +176,8 @@ func (c *controller) round(ctx context.Context, report *roundReport) error {
 	leaders := c.survey(ctx, reportRequest{})
 	own, _ := c.ownOffsets(groups)
 	report.Groups, report.Notes = len(groups.offsets), append(report.Notes, own...)
-	return errors.Join(strayErr, topicsErr, accessErr, groupsErr, c.copyOffsets(ctx, groups, leaders), c.noteCurrent(ctx, present, leaders),
-		c.stopMissing(ctx, src, missing))
+	return errors.Join(strayErr, topicsErr, accessErr, groupsErr, c.copyOffsets(ctx, groups, leaders.continued()),
+		c.noteCurrent(ctx, present, leaders), c.stopMissing(ctx, src, missing))
 }
 
 // unseal takes back what a promotion left when it failed. The caller has the turn, so none is under way.

@@ -43,6 +43,7 @@ type progress struct {
 	current                time.Time // when the source last had no more than the log; zero: not under this leader
 	fresh                  time.Time // the same, but a first copy that goes on without a pause counts too
 	problem                error     // that may pass
+	keeps                  bool      // records that the source has deleted; see cursor.followStart
 	halt                   string    // why the topic has to stop
 }
 

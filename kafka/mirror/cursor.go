@@ -42,6 +42,7 @@ type cursor struct {
 	tail      tail
 
 	wanted, answered bool // in this round
+	justPlaced       bool // likewise
 	retryAt          time.Time
 	strikes          int
 	strikesAt        int64 // the end at which they were counted
@@ -52,7 +53,8 @@ type cursor struct {
 
 // prepare reports whether the partition is to be fetched now, and places the cursor if it is not sure to be at the log end.
 func (c *cursor) prepare(now time.Time) bool {
-	if c.answered = false; now.Before(c.retryAt) || c.read().halt != "" {
+	c.answered, c.justPlaced = false, false
+	if now.Before(c.retryAt) || c.read().halt != "" {
 		return false
 	}
 	n := c.fetcher.node
@@ -78,6 +80,7 @@ func (c *cursor) prepare(now time.Time) bool {
 		return false
 	}
 	c.placed, c.end, c.next, c.lastEpoch, c.mark = true, end, c.tail.from, -1, 0
+	c.justPlaced = true
 	c.fetcher.session.resend(c.at)
 	c.noteEmpty(now)
 	return true
@@ -165,12 +168,38 @@ func (c *cursor) take(p *kmsg.FetchResponseTopicPartition) {
 		if known.sourceEnd >= 0 {
 			gain -= p.HighWatermark - known.sourceEnd
 		}
-		// Records are deleted only for a source whose log is known to continue ours.
-		if known.sourceEnd = p.HighWatermark; c.wanted && c.next == c.end && p.HighWatermark >= c.end {
-			known.sourceStart = p.LogStartOffset
-		}
+		known.sourceEnd = p.HighWatermark
 	})
 	c.fetcher.meter.gain.Add(gain)
+	// Records are deleted only for a source whose log is known to continue ours.
+	if c.wanted && c.next == c.end && p.HighWatermark >= c.end {
+		c.followStart(p.LogStartOffset, p.HighWatermark)
+	}
+}
+
+// followStart takes the bounds of the source's log, below whose start the copier then deletes.
+//
+// A leader that finds that log empty at its first look keeps the records until the source is written again. An empty log cannot be
+// compared with ours. And it is what a source looks like after the move, when this cluster's state is from before the promotion:
+// the copy may then be the only one.
+func (c *cursor) followStart(start, end int64) {
+	known, own := c.read(), c.local.Shard.State().LogStart
+	firstDeletion := known.sourceStart < 0 && own < min(start, c.end)
+	keeps := firstDeletion && start == end
+	c.update(func(p *progress) {
+		p.keeps = keeps
+		if !keeps {
+			p.sourceStart = start
+		}
+	})
+	if !firstDeletion || keeps && known.keeps {
+		return
+	}
+	text := "the source deleted records while the mirror was not following; they are deleted here too"
+	if keeps {
+		text = "the source has become empty while the mirror was not following; the records are kept here until it is written again"
+	}
+	c.fetcher.o.Logger.Warn(text, "topic", c.at.topic, "partition", c.id.Partition, "from_offset", own, "to_offset", min(start, c.end))
 }
 
 // takeBatch compares what the log has of a batch, and appends the rest.
@@ -202,7 +231,7 @@ func (c *cursor) takeBatch(b *recordbatch.Batch) error {
 
 func (c *cursor) append(b *recordbatch.Batch) error {
 	var pack packed.Method
-	if c.local.Config.KeepCompressed {
+	if c.keepsCompressed() {
 		pack = packed.Kept(c.local.Config, b.Codec())
 	}
 	batches, a := c.fetcher.batches, new(engine.Append)
@@ -226,6 +255,7 @@ func (c *cursor) submit(a *engine.Append, e engine.Encoder) error {
 		return err
 	}
 	c.end = end
+	f.submitted++
 	return nil
 }
 
@@ -287,7 +317,7 @@ func (c *cursor) relocate(ctx context.Context, start, end int64) {
 	case end < c.end:
 		c.strike(fmt.Errorf("the source's log diverges from the copy: it ends at offset %d, and the copy at %d", end, c.end))
 	case start > c.end:
-		if err := c.skipTo(ctx, start); err != nil {
+		if err := c.skipTo(ctx, start, end); err != nil {
 			c.fail(err)
 			return
 		}
@@ -300,10 +330,17 @@ func (c *cursor) relocate(ctx context.Context, start, end int64) {
 	}
 }
 
-// skipTo goes on at the source's log start, which is above our end.
-func (c *cursor) skipTo(ctx context.Context, start int64) error {
+// isFirstLook reports whether no leader has seen the source's partition before, so that what it has deleted was never ours to copy.
+// An empty log does not prove that: the partition may have been empty when the mirror stopped, or when its data was backed up.
+func (c *cursor) isFirstLook() bool {
+	m := c.local.Topic.Mirror
+	return c.end == 0 && c.read().sourceEnd < 0 && c.local.LeaderEpoch == m.EpochFloor && m.Version > c.fetcher.openedAt
+}
+
+// skipTo goes on at the start of the source's log, which is above our end.
+func (c *cursor) skipTo(ctx context.Context, start, end int64) error {
 	f := c.fetcher
-	if c.end > 0 {
+	if !c.isFirstLook() {
 		missed := cluster.OffsetRange{Partition: c.id.Partition, From: c.end, To: start}
 		if err := f.propose(ctx, cluster.NoteMirror{Topics: []cluster.MirrorNote{{ID: c.id.Topic, Missed: []cluster.OffsetRange{missed}}}}); err != nil {
 			return err
@@ -311,7 +348,7 @@ func (c *cursor) skipTo(ctx context.Context, start int64) error {
 		f.o.Logger.Warn("the source deleted records before they were mirrored", "topic", c.at.topic, "partition", c.id.Partition,
 			"from_offset", missed.From, "to_offset", missed.To)
 	}
-	// The markers of open transactions may be among what was missed. Their records fall below the log start either way.
+	// The markers of open transactions may be among what was missed. They are aborted, since nobody knows how they ended.
 	markers := abortMarkers(c.local.Shard)
 	if int64(len(markers)) > start-c.end {
 		c.halt("the source deleted the offsets %d to %d, which may have ended open transactions", c.end, start-1)
@@ -324,7 +361,7 @@ func (c *cursor) skipTo(ctx context.Context, start int64) error {
 			return err
 		}
 	}
-	c.update(func(p *progress) { p.sourceStart = start })
+	c.followStart(start, end)
 	return c.cover(start)
 }
 

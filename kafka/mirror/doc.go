@@ -8,5 +8,8 @@
 // The controller does the rest in rounds (controller.go): topics, configs, committed offsets, ACLs and quotas. A promotion
 // (promote.go) runs there too, in turn with the rounds, so no older copy of an offset can follow its last one.
 //
+// Either side may come back with an older state. So nothing is deleted, skipped or committed for a source whose log was not just seen
+// to continue the copy, and the timeouts of requests to it measure progress (traffic.go).
+//
 // Nothing here truncates a log or deletes a topic. What cannot be continued is stopped, with the reason.
 package mirror

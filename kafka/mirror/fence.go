@@ -25,6 +25,16 @@ func fenceRule(topic string) acl.Rule {
 		Operation: acl.Write, Permission: acl.Deny}
 }
 
+func isFence(c kmsg.DescribeConfigsResponseResourceConfig) bool {
+	return c.Name == messageBytesMax && c.Value != nil && *c.Value == "0"
+}
+
+// unknownFenceNote is for a fence that this cluster has not recorded. It is the only trace that a promotion leaves on the source.
+func unknownFenceNote(topic, fence string) TopicNote {
+	return TopicNote{topic, fmt.Sprintf("the source is fenced (%s), but by no promotion that this cluster knows of: if it was restored from "+
+		"before one, it lacks what was written here since, and has to be promoted again", fence)}
+}
+
 // fenceAgain fences the promoted topics of the request, whose fences may have been lifted since.
 func (p *promotion) fenceAgain(ctx context.Context) (err error) {
 	image := p.node.Image()

@@ -15,11 +15,11 @@ import (
 	"millrace/engine/model"
 	"millrace/kafka/recordbatch"
 	"millrace/meta/cluster"
+	"millrace/meta/config"
 	"millrace/node"
 )
 
 const (
-	fetchBytesMax     = 8 << 20
 	partitionBytesMax = 2 << 20
 	fetchWait         = 500 * time.Millisecond
 	// heldWait takes its place while a partition is left out only until its followers have caught up.
@@ -45,17 +45,22 @@ type fetcher struct {
 
 	unwritten atomic.Int64 // appends
 	written   signal
+	submitted int64 // appends so far
 
 	cursors map[topicPartition]*cursor
 	names   map[model.TopicID]string // by the source's id
 	session session
 	lookup  node.Lookup
 	batches *recordbatch.Copier
+	size    fetchSize
+
+	settings      *config.Resolver // of which the next field is known
+	brokersChoose bool             // whether batches are kept compressed
 }
 
 func startFetcher(c *copier, broker int32, list []assignment) *fetcher {
 	f := &fetcher{copier: c, source: c.source, broker: broker, ended: make(chan struct{}), written: newSignal(),
-		lookup: c.node.CachedLookup(), batches: recordbatch.NewCopier(c.o.Pool)}
+		lookup: c.node.CachedLookup(), batches: recordbatch.NewCopier(c.o.Pool), size: fetchBytesFirst}
 	f.assigned.Store(&list)
 	ctx, cancel := context.WithCancel(c.ctx)
 	f.cancel = cancel
@@ -104,7 +109,12 @@ func (f *fetcher) round(ctx context.Context) {
 		sleep(ctx, min(wait, tick/5))
 		return
 	}
+	connections := f.source.traffic.connections(f.broker)
 	response, err := f.fetch(ctx, wanted, wait)
+	took := time.Since(asked)
+	if err != nil || f.source.traffic.connections(f.broker) != connections {
+		f.distrust()
+	}
 	if err != nil {
 		f.session.reset()
 		if ctx.Err() == nil && !errors.Is(err, kerr.FetchSessionIDNotFound) && !errors.Is(err, kerr.InvalidFetchSessionEpoch) {
@@ -112,6 +122,8 @@ func (f *fetcher) round(ctx context.Context) {
 		}
 		return
 	}
+	onlyCompares := !slices.ContainsFunc(wanted, func(c *cursor) bool { return c.next == c.end })
+	submitted := f.submitted
 	for f.unwritten.Load() > 0 {
 		select {
 		case <-f.written:
@@ -128,7 +140,21 @@ func (f *fetcher) round(ctx context.Context) {
 		}
 	}
 	f.meter.bytes.Add(int64(bytes))
-	f.limiter.pay(ctx, bytes, asked)
+	f.size = f.size.after(bytes, took, response.ThrottleMillis > 0)
+	// A pause between a comparison and the next batch could outlast the connection, and so lead to nothing but the next comparison.
+	if !onlyCompares || f.submitted != submitted {
+		f.limiter.pay(ctx, bytes, asked)
+	}
+}
+
+// distrust follows a lost session or a new connection, which the client may open without any error. The source may have come back
+// with an older log meanwhile, so the cursors compare their tails again, unless this round's request began that.
+func (f *fetcher) distrust() {
+	for _, c := range f.cursors {
+		if !c.wanted || !c.justPlaced {
+			c.wanted, c.placed = false, false
+		}
+	}
 }
 
 func (f *fetcher) fail(cursors []*cursor, err error) {
@@ -140,8 +166,8 @@ func (f *fetcher) fail(cursors []*cursor, err error) {
 
 func (f *fetcher) fetch(ctx context.Context, wanted []*cursor, wait time.Duration) (*kmsg.FetchResponse, error) {
 	request := f.session.request(wanted)
-	request.MinBytes, request.MaxBytes, request.MaxWaitMillis = 1, f.limiter.fetchBytes(), int32(wait.Milliseconds())
-	response, err := ask[*kmsg.FetchResponse](ctx, f.source.Broker(int(f.broker)), request)
+	request.MinBytes, request.MaxBytes, request.MaxWaitMillis = 1, min(int32(f.size), f.limiter.fetchBytes()), int32(wait.Milliseconds())
+	response, err := ask[*kmsg.FetchResponse](ctx, f.source.broker(f.broker), request)
 	if err != nil {
 		return nil, err
 	}
@@ -161,7 +187,7 @@ func (f *fetcher) confirmTopics(ctx context.Context, cursors []*cursor) {
 	for _, c := range cursors {
 		topics[c.at.topic] = c.local.Topic
 	}
-	md, err := f.source.metadataFrom(ctx, f.source.Broker(int(f.broker)), metadataRequest(slices.Collect(maps.Keys(topics))))
+	md, err := f.source.metadataFrom(ctx, f.source.broker(f.broker), metadataRequest(slices.Collect(maps.Keys(topics))))
 	if err != nil {
 		f.fail(cursors, err)
 		return

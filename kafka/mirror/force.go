@@ -19,7 +19,7 @@ const (
 // force promotes without the source. The topics are stopped first: once a marker of ours is in a log, it can never follow again.
 func (p *promotion) force(ctx context.Context) error {
 	// Without every leader it could not finish, and would have ended the copying for nothing.
-	before, err := p.await(ctx, settleTime, reportRequest{}, func(*cluster.Topic, partitionReport) string { return "" })
+	before, err := p.await(ctx, settleTime, reportRequest{}, anyAnswer)
 	if err != nil {
 		return err
 	}
@@ -30,9 +30,19 @@ func (p *promotion) force(ctx context.Context) error {
 			}
 		}
 	}
+	limits, err := p.limitsToRaise(ctx)
+	if err != nil {
+		return err
+	}
 	if p.DryRun {
 		p.describe(before, 0)
 		return nil
+	}
+	if err := p.keepCompression(ctx); err != nil {
+		return err
+	}
+	if err := p.raiseLimits(ctx, limits); err != nil {
+		return err
 	}
 	following := slices.DeleteFunc(slices.Clone(p.topics), func(t *cluster.Topic) bool { return !t.Following() })
 	if err := p.change(ctx, cluster.MirrorStopped, forcedReason, following); err != nil {
@@ -42,7 +52,7 @@ func (p *promotion) force(ctx context.Context) error {
 	for _, t := range p.topics {
 		abort[t.Name] = true
 	}
-	leaders, err := p.await(ctx, stallTime, reportRequest{abort}, settled)
+	leaders, err := p.await(ctx, stallTime, reportRequest{Abort: abort}, settled)
 	if err != nil {
 		return err
 	}
@@ -55,5 +65,5 @@ func (p *promotion) force(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return p.finish(ctx, leaders, 0)
+	return p.finish(ctx, leaders, 0, limits)
 }

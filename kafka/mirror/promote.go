@@ -163,9 +163,17 @@ func (p *promotion) promote(ctx context.Context) error {
 		own, _ := p.ownOffsets(still.groups)
 		p.out.Notes = append(p.out.Notes, own...)
 		p.describe(p.survey(ctx, reportRequest{}), len(still.groups.offsets)-len(own))
-		return nil
+		_, err := p.limitsToRaise(ctx)
+		return err
 	}
-	if err = p.awaitCopy(ctx, stallTime, still); err == nil {
+	if err := p.awaitCopy(ctx, stallTime, still); err != nil {
+		return err
+	}
+	limits, err := p.limitsToRaise(ctx)
+	if err == nil {
+		err = p.raiseLimits(ctx, limits)
+	}
+	if err == nil {
 		err = p.change(ctx, cluster.MirrorSealed, "", p.topics)
 	}
 	if err != nil {
@@ -187,7 +195,7 @@ func (p *promotion) promote(ctx context.Context) error {
 	}
 	own, _ := p.ownOffsets(last.groups)
 	p.out.Notes = append(p.out.Notes, own...)
-	return p.finish(ctx, leaders, len(last.groups.offsets)-len(own))
+	return p.finish(ctx, leaders, len(last.groups.offsets)-len(own), limits)
 }
 
 // prepare copies topics, configs, ACLs and quotas a last time.
@@ -212,7 +220,14 @@ func (p *promotion) prepare(ctx context.Context) (err error) {
 	if err == nil && p.All && len(topics.skipped) > 0 {
 		return refusef("the mirror cannot end while topic %s is not mirrored: %s", topics.skipped[0].Topic, topics.skipped[0].Text)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	if p.All { // after this, nothing would tell of them any more
+		p.out.Notes = append(p.out.Notes, topics.leftOut...)
+	}
+	p.out.Notes = append(p.out.Notes, p.compareDefaults(ctx, md, topics.defaults)...)
+	return nil
 }
 
 // checkNoNewTopics refuses to end the mirror while the source has a topic that it would still have copied.
@@ -266,8 +281,8 @@ func mirroredEnds(t *cluster.Topic, leaders survey) []int64 {
 	return ends
 }
 
-// finish promotes in one command.
-func (p *promotion) finish(ctx context.Context, leaders survey, groups int) error {
+// finish promotes in one command. limits are those of limitsToRaise.
+func (p *promotion) finish(ctx context.Context, leaders survey, groups int, limits map[string]string) error {
 	command := stateChange(cluster.MirrorPromoted, "", p.topics...)
 	for i, t := range p.topics {
 		command.Topics[i].Ends = mirroredEnds(t, leaders)
@@ -277,6 +292,9 @@ func (p *promotion) finish(ctx context.Context, leaders survey, groups int) erro
 	}
 	if err := p.propose(ctx, command); err != nil {
 		return fmt.Errorf("%w: repeat the command", err)
+	}
+	if err := p.finishRaising(ctx, limits); err != nil {
+		return err
 	}
 	p.describe(leaders, groups)
 	p.o.Logger.Info("mirror topics promoted", "topics", someOf(namesOf(p.topics)), "forced", p.Force, "mirror_ended", p.All)

@@ -7,6 +7,28 @@ import (
 	"time"
 )
 
+const (
+	fetchBytesMin   = 128 << 10
+	fetchBytesFirst = 1 << 20
+	fetchBytesMax   = 8 << 20
+	// fetchTime is how long a response should take at most. Nothing of it is stored, or shows as progress, before it is complete.
+	fetchTime = 2 * time.Second
+)
+
+// fetchSize is how many bytes a fetcher asks for. It adapts to the link and to the source's quota.
+type fetchSize int32
+
+// after returns the size that follows a response.
+func (s fetchSize) after(bytes int, took time.Duration, throttled bool) fetchSize {
+	switch {
+	case throttled || took > fetchTime:
+		return max(s/2, fetchBytesMin)
+	case bytes >= int(s/2) && took < fetchTime/2:
+		return min(2*s, fetchBytesMax)
+	}
+	return s
+}
+
 // limiter keeps a node's fetchers to its share of the mirror's throttle.
 type limiter struct {
 	rate atomic.Int64 // bytes per second; 0: no limit

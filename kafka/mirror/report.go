@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"maps"
 	"sync"
 	"time"
 
@@ -22,6 +23,8 @@ const (
 type reportRequest struct {
 	// Abort names stopped topics whose open transactions are to be aborted first.
 	Abort map[string]bool
+	// Sizes asks for the Size of the partitions that have a retention.bytes, which may take a read of each.
+	Sizes bool
 }
 
 // nodeReport tells of the mirror partitions that a node leads.
@@ -43,6 +46,14 @@ type partitionReport struct {
 	WasCurrent                   bool
 	OpenTransactions             bool
 	Problem, Halt                string
+	Keeps                        bool     // records that the source has deleted
+	Bytes                        int64    // of its segments
+	Size                         *logSize // nil unless it was asked for and is known
+}
+
+// continued reports whether the source's log was last seen to continue the copy.
+func (p partitionReport) continued() bool {
+	return p.Problem == "" && p.Halt == "" && p.SourceEnd >= p.HighWatermark
 }
 
 // lag returns the offsets that the source had beyond the high watermark.
@@ -67,6 +78,9 @@ func (c *copier) answerReport(_ context.Context, request reportRequest) (nodeRep
 				known.problem = c.abortTransactions(local)
 			}
 			if p, ok := reportOf(local, known); ok {
+				if request.Sizes && local.Config.RetentionBytes > 0 {
+					p.Size = sizeOf(local.Shard)
+				}
 				report.Partitions = append(report.Partitions, p)
 			}
 		}
@@ -81,7 +95,8 @@ func reportOf(local node.Partition, known progress) (p partitionReport, ok bool)
 	}
 	p = partitionReport{ID: local.Shard.ID(), LeaderEpoch: state.LeaderEpoch, LogStart: state.LogStart, HighWatermark: state.HighWatermark,
 		OpenTransactions: len(local.Shard.OpenTransactions()) > 0, End: local.Shard.NextOffset(), SourceEnd: known.sourceEnd,
-		FreshAge: time.Since(known.fresh), WasCurrent: !known.current.IsZero(), Halt: known.halt}
+		FreshAge: time.Since(known.fresh), WasCurrent: !known.current.IsZero(), Halt: known.halt, Keeps: known.keeps,
+		Bytes: local.Shard.Reader().Size()}
 	if p.WasCurrent {
 		p.CurrentAge = time.Since(known.current)
 	}
@@ -121,8 +136,16 @@ func (s survey) of(t *cluster.Topic, partition int) (partitionReport, bool) {
 	return p, ok
 }
 
+// continued leaves out the partitions whose source may have gone back to an older log. Its committed offsets would then be those of
+// other records, and a group that began there would skip some of ours.
+func (s survey) continued() survey {
+	s.partitions = maps.Clone(s.partitions)
+	maps.DeleteFunc(s.partitions, func(_ model.ShardID, p partitionReport) bool { return !p.continued() })
+	return s
+}
+
 func (s *Service) survey(ctx context.Context, request reportRequest) survey {
-	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+	ctx, cancel := s.node.RPC.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	all := survey{partitions: map[model.ShardID]partitionReport{}, version: s.node.Image().Version}
 	var mu sync.Mutex

@@ -33,17 +33,26 @@ func wantError(t *testing.T, err error, part string) {
 func TestFilterMatchesWholeNames(t *testing.T) {
 	f := func(topics, exclude, selected string) {
 		t.Helper()
-		wanted, err := filter(cluster.MirrorSource{Topics: topics, Exclude: exclude})
+		filter, err := newFilter(cluster.MirrorSource{Topics: topics, Exclude: exclude})
 		if err != nil {
 			t.Fatal(err)
 		}
-		want(t, slices.DeleteFunc([]string{"a", "ab", "b", "_a", "__a"}, func(name string) bool { return !wanted(name) }), selected)
+		want(t, slices.DeleteFunc([]string{"a", "ab", "b", "_a", "__a"}, func(name string) bool {
+			wanted, _ := filter.selects(name)
+			return !wanted
+		}), selected)
 	}
 	f("", "", "[a ab b _a]")
 	f("a|b", "", "[a b]")
 	f("", "a|b", "[ab _a]")
 	f("a.*", "ab", "[a]")
-	f("__a", "", "[]")
+	f("__a", "", "[__a]")
+	f("b|(?i)_{2}A", "", "[b __a]")
+	f(".*|__.*", "a.*", "[b _a __a]")
+	f("__a", "__.*", "[]")
+	for _, wildcard := range []string{".*", ".*|__b", "[^x]*", `\w+`, "(?s).+"} {
+		f(wildcard, "", "[a ab b _a]")
+	}
 }
 
 func TestStartRequest(t *testing.T) {

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,6 +46,7 @@ type Service struct {
 	node       *node.Node
 	copier     *copier
 	controller *controller
+	openedAt   uint64 // the version of the cluster state
 
 	ctx     context.Context // ends at Close
 	cancel  context.CancelFunc
@@ -53,7 +55,7 @@ type Service struct {
 
 // Open returns a service that runs until Close.
 func Open(o Options) *Service {
-	s := &Service{o: o, node: o.Node}
+	s := &Service{o: o, node: o.Node, openedAt: o.Node.Image().Version}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.copier, s.controller = newCopier(s), newController(s)
 	probeQuery.Answer(s.node.RPC, s.answerProbe)
@@ -79,13 +81,13 @@ func (s *Service) Close() {
 	s.running.Wait()
 }
 
-// propose applies a command that has one outcome at most.
+// propose applies a command, and returns the first of its refusals.
 func (s *Service) propose(ctx context.Context, command cluster.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	outcomes, err := s.node.Controller.OperateMirror(ctx, command)
-	if err == nil && len(outcomes) > 0 {
-		err = outcomes[0].Err()
+	for _, o := range outcomes {
+		err = cmp.Or(err, o.Err())
 	}
 	return err
 }

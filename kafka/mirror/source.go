@@ -20,7 +20,9 @@ import (
 const (
 	clientID       = "millrace-mirror"
 	dialTimeout    = 5 * time.Second
-	requestTimeout = 10 * time.Second
+	requestTimeout = 10 * time.Second // with the source, it runs from the last progress
+	// idleTimeout is the longest that franz-go allows. A throttled mirror pauses for minutes, and a new connection costs a comparison.
+	idleTimeout = 15 * time.Minute
 	// responseBytesMax is the most that franz-go reads, and so the largest batch that can be copied.
 	responseBytesMax = 1 << 30
 )
@@ -28,7 +30,18 @@ const (
 // source is a client of the source cluster. It is safe for concurrent use.
 type source struct {
 	cluster.MirrorSource
-	*kgo.Client
+	client  *kgo.Client
+	traffic *traffic
+}
+
+// Request implements kmsg.Requestor, for what any broker or a coordinator answers.
+func (s *source) Request(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
+	return watchedRequestor{s.client, s.traffic}.Request(ctx, request)
+}
+
+// broker returns the way to one broker.
+func (s *source) broker(id int32) kmsg.Requestor {
+	return watchedRequestor{s.client.Broker(int(id)), s.traffic}
 }
 
 // connect makes no connection yet. Each one reads the file of properties anew, so credentials can change under a running mirror.
@@ -38,8 +51,10 @@ func (s *Service) connect(settings cluster.MirrorSource, options ...kgo.Opt) (*s
 	if err != nil {
 		return nil, fmt.Errorf("node %d cannot use the source's client config: %w", s.node.ID, err)
 	}
+	watched := &traffic{opened: map[int32]int{}}
 	options = append(options, kgo.SeedBrokers(settings.Addresses...), kgo.ClientID(clientID), kgo.DisableClientMetrics(),
 		kgo.RequestRetries(2), kgo.RetryTimeout(dialTimeout), kgo.MetadataMinAge(time.Second),
+		kgo.ConnIdleTimeout(idleTimeout), kgo.WithHooks(watched),
 		kgo.Dialer(func(ctx context.Context, _, address string) (net.Conn, error) {
 			access, err := load()
 			if err != nil {
@@ -47,7 +62,11 @@ func (s *Service) connect(settings cluster.MirrorSource, options ...kgo.Opt) (*s
 			}
 			ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 			defer cancel()
-			return access.Dial(ctx, address)
+			conn, err := access.Dial(ctx, address)
+			if err != nil {
+				return nil, err
+			}
+			return watched.Watch(conn), nil
 		}))
 	if access.SASL != nil {
 		options = append(options, kgo.SASL(login{access.SASL.Name(), load}))
@@ -56,7 +75,7 @@ func (s *Service) connect(settings cluster.MirrorSource, options ...kgo.Opt) (*s
 	if err != nil {
 		return nil, err
 	}
-	return &source{settings, client}, nil
+	return &source{settings, client, watched}, nil
 }
 
 // is reports whether s, which may be nil, was made with these settings.
@@ -67,7 +86,7 @@ func (s *source) is(settings cluster.MirrorSource) bool {
 // close may be called on nil.
 func (s *source) close() {
 	if s != nil {
-		s.Close()
+		s.client.Close()
 	}
 }
 
@@ -94,10 +113,8 @@ func (l login) Authenticate(ctx context.Context, host string) (sasl.Session, []b
 	return access.SASL.Authenticate(ctx, host)
 }
 
-// ask sends a request and waits for requestTimeout at most.
+// ask sends a request and waits for its response.
 func ask[R kmsg.Response](ctx context.Context, to kmsg.Requestor, request kmsg.Request) (response R, err error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
 	answer, err := to.Request(ctx, request)
 	if err != nil {
 		return response, fmt.Errorf("%s at the source: %w", kmsg.NameForKey(request.Key()), err)
@@ -244,7 +261,7 @@ func (s *source) offsets(ctx context.Context, routes map[topicPartition]route, o
 		for name, partitions := range topics {
 			request.Topics = append(request.Topics, kmsg.ListOffsetsRequestTopic{Topic: name, Partitions: partitions})
 		}
-		response, err := ask[*kmsg.ListOffsetsResponse](ctx, s.Broker(int(broker)), request)
+		response, err := ask[*kmsg.ListOffsetsResponse](ctx, s.broker(broker), request)
 		if err != nil {
 			failure = err
 			continue

@@ -27,7 +27,7 @@ import (
 )
 
 const (
-	probeQuery rpc.Query[cluster.MirrorSource, struct{}] = "mirror.probe"
+	probeQuery rpc.Query[cluster.MirrorSource, probed] = "mirror.probe"
 
 	addressesMax = 100
 	// Producer ids move up by a random number within these bounds, far beyond what a source has counted up to.
@@ -51,6 +51,12 @@ type Started struct {
 	Topics    []string    `json:"topics"`
 	Skipped   []TopicNote `json:"skipped"`
 	Notes     []TopicNote `json:"notes"`
+	Space     *Space      `json:"space"` // null: not known, and a note says why
+}
+
+// probed is the answer of a node that has reached the source.
+type probed struct {
+	FreeBytes *int64 // nil: not known, as from an earlier release
 }
 
 func (r StartRequest) settings(m *cluster.Mirror) (s cluster.MirrorSource, _ error) {
@@ -73,7 +79,7 @@ func (r StartRequest) settings(m *cluster.Mirror) (s cluster.MirrorSource, _ err
 	case s.BytesPerSecond < 0:
 		return s, errors.New("the throttle is negative")
 	}
-	_, err := filter(s)
+	_, err := newFilter(s)
 	return s, err
 }
 
@@ -100,16 +106,23 @@ func (s *Service) Start(ctx context.Context, request StartRequest) (out Started,
 	if outcomes, err := image.Check(command); err != nil || outcomes[0].Failed() {
 		return out, cmp.Or(err, outcomes[0].Err())
 	}
-	if err := cmp.Or(checkRights(ctx, image, src, md), s.probeFromOthers(ctx, src.MirrorSource)); err != nil {
+	if err := checkRights(ctx, image, src, md); err != nil {
 		return out, err
 	}
+	free, err := s.probeFromOthers(ctx, src.MirrorSource)
+	if err != nil {
+		return out, err
+	}
+	free[s.node.ID] = s.freeBytes()
 	if err := s.propose(ctx, command); err != nil {
 		return out, err
 	}
 	s.o.Logger.Info("mirror started", "source", strings.Join(src.Addresses, ","), "source_cluster_id", src.ClusterID)
 	topics, err := s.syncTopics(ctx, src, md)
+	space, spaceNotes := s.compareSpace(ctx, src, free)
 	out = Started{src.ClusterID, image.Mirror.Active(), namesOf(topicsWhere(s.node.Image(), (*cluster.Topic).Mirroring)),
-		append([]TopicNote{}, topics.skipped...), append([]TopicNote{}, slices.Concat(topics.failed, topics.notes)...)}
+		append([]TopicNote{}, topics.skipped...),
+		append([]TopicNote{}, slices.Concat(topics.failed, topics.leftOut, topics.notes, spaceNotes)...), space}
 	if err != nil {
 		out.Notes = append(out.Notes, TopicNote{Text: "not all topics are created yet: " + err.Error()})
 	}
@@ -149,7 +162,7 @@ func (s *Service) probe(ctx context.Context, settings cluster.MirrorSource, requ
 	var calls sync.WaitGroup
 	for i, b := range md.brokers {
 		calls.Go(func() {
-			if _, err := src.metadataFrom(ctx, src.Broker(int(b.NodeID)), metadataRequest([]string{})); err != nil {
+			if _, err := src.metadataFrom(ctx, src.broker(b.NodeID), metadataRequest([]string{})); err != nil {
 				failures[i] = fmt.Errorf("node %d cannot use the source's broker %d at its advertised address %s: %w", s.node.ID, b.NodeID,
 					net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), err)
 			}
@@ -189,6 +202,8 @@ func (s *Service) offeredMechanisms(ctx context.Context, settings cluster.Mirror
 		return nil
 	}
 	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
 	response, err := ask[*kmsg.SASLHandshakeResponse](ctx, client, &kmsg.SASLHandshakeRequest{Mechanism: access.SASL.Name()})
 	if err != nil {
 		return nil
@@ -196,26 +211,28 @@ func (s *Service) offeredMechanisms(ctx context.Context, settings cluster.Mirror
 	return response.SupportedMechanisms
 }
 
-func (s *Service) answerProbe(ctx context.Context, settings cluster.MirrorSource) (struct{}, error) {
+func (s *Service) answerProbe(ctx context.Context, settings cluster.MirrorSource) (probed, error) {
 	src, _, err := s.probe(ctx, settings, metadataRequest([]string{})) // a list of all topics could outlast the query
 	src.close()
-	return struct{}{}, err
+	return probed{s.freeBytes()}, err
 }
 
-func (s *Service) probeFromOthers(ctx context.Context, settings cluster.MirrorSource) (failure error) {
+// probeFromOthers returns the free bytes of the other live nodes.
+func (s *Service) probeFromOthers(ctx context.Context, settings cluster.MirrorSource) (free map[int32]*int64, failure error) {
 	var mu sync.Mutex
+	free = map[int32]*int64{}
 	s.eachNode(func(id int32) {
 		if id != s.node.ID {
-			_, err := probeQuery.Ask(ctx, s.node.RPC, id, settings)
+			answer, err := probeQuery.Ask(ctx, s.node.RPC, id, settings)
 			if errors.Is(err, context.DeadlineExceeded) {
 				err = fmt.Errorf("node %d has not reached the source in time; is there a firewall between them? %w", id, err)
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			failure = cmp.Or(failure, err)
+			free[id], failure = answer.FreeBytes, cmp.Or(failure, err)
 		}
 	})
-	return failure
+	return free, failure
 }
 
 // checkRights names a right that the mirror's user lacks on the source.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"millrace/meta/cluster"
@@ -54,9 +55,10 @@ type TopicStatus struct {
 	Ends   []int64               `json:"mirrored_ends"` // by partition; null until it is promoted
 }
 
-// Status asks the leaders and the controller, and tells of the topics that are visible. It blocks for a few seconds at most.
+// Status asks the leaders and the controller, and tells of the topics that are visible. It gives up on nodes
+// that are silent for a few seconds.
 func (s *Service) Status(ctx context.Context, visible func(topic string) bool) Status {
-	ctx, cancel := context.WithTimeout(ctx, 2*surveyTimeout)
+	ctx, cancel := s.node.RPC.WithTimeout(ctx, 2*surveyTimeout)
 	defer cancel()
 	out := Status{State: "none", Addresses: []string{}, Topics: []TopicStatus{}, Skipped: []TopicNote{}, Notes: []TopicNote{}, Faults: []TopicNote{}}
 	if out.Undo = undoCommands(s.node.Image().Mirror, visible); s.node.Image().Mirror == nil {
@@ -76,6 +78,7 @@ func (s *Service) Status(ctx context.Context, visible func(topic string) bool) S
 		_, row.Fenced = m.Fences[t.Name]
 		out.Topics = append(out.Topics, row)
 		out.Progress = Progress{out.Copied + row.Copied, out.Lag + row.Lag, out.Unknown + row.Unknown}
+		out.Notes = append(out.Notes, keptNotes(t, leaders)...)
 		for _, text := range faults {
 			out.Faults = append(out.Faults, TopicNote{t.Name, text})
 		}
@@ -105,6 +108,21 @@ func (s *Service) addRound(ctx context.Context, out *Status, m *cluster.Mirror, 
 	} else if round.Error != "" { // no fault: the source is meant to go away
 		out.Notes = append(out.Notes, TopicNote{Text: "the source cannot be watched for stray writes: " + round.Error})
 	}
+}
+
+// keptNotes names the partitions of a topic that do not follow the start of an empty source.
+func keptNotes(t *cluster.Topic, leaders survey) []TopicNote {
+	var partitions []string
+	for i := range t.Partitions {
+		if r, _ := leaders.of(t, i); r.Keeps {
+			partitions = append(partitions, strconv.Itoa(i))
+		}
+	}
+	if len(partitions) == 0 {
+		return nil
+	}
+	return []TopicNote{{t.Name, fmt.Sprintf("the source has deleted all records of partitions %s while the mirror was not following, so they "+
+		"are kept here until it is written again; if this cluster was restored from before a promotion, promote again", someOf(partitions))}}
 }
 
 // holdUp is the partitions of a topic that cannot be copied at present, with the cause of the first.

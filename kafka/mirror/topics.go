@@ -1,12 +1,10 @@
 package mirror
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"math"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -25,28 +23,14 @@ const (
 	messageBytesMax  = "max.message.bytes"
 )
 
-// filter compiles the mirror's expressions, which have to match whole names.
-func filter(settings cluster.MirrorSource) (func(name string) bool, error) {
-	var matchers [2]*regexp.Regexp
-	for i, expression := range []string{cmp.Or(settings.Topics, ".*"), settings.Exclude} {
-		_, err := regexp.Compile(expression)
-		if err == nil {
-			matchers[i], err = regexp.Compile("^(?:" + expression + ")$")
-		}
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", [...]string{"--topics", "--exclude"}[i], err)
-		}
-	}
-	return func(name string) bool {
-		return !strings.HasPrefix(name, "__") && matchers[0].MatchString(name) && !matchers[1].MatchString(name)
-	}, nil
-}
-
 // topicSync is the result of syncTopics.
 type topicSync struct {
 	skipped []TopicNote // are not mirrored
+	leftOut []TopicNote // for their names, although the expressions match them
 	failed  []TopicNote // mirror topics that do not have the source's partitions or configs
 	notes   []TopicNote
+	// defaults are the configs that the topics have from the source's brokers.
+	defaults map[string]string
 }
 
 func (r *topicSync) fail(image *cluster.Image, name string, err error) {
@@ -59,18 +43,23 @@ func (r *topicSync) fail(image *cluster.Image, name string, err error) {
 
 // choose returns the source's topics that are, or are to become, following mirror topics.
 func (r *topicSync) choose(image *cluster.Image, src *source, md *metadata) (names []string, _ error) {
-	wanted, err := filter(src.MirrorSource)
+	filter, err := newFilter(src.MirrorSource)
 	if err != nil {
 		return nil, err
 	}
+	anyWanted := false
 	for _, name := range slices.Sorted(maps.Keys(md.topics)) {
 		origin, local := md.topics[name], image.TopicByName([]byte(name))
+		wanted, why := filter.selects(name)
+		anyWanted = anyWanted || wanted
 		switch {
 		case local != nil && local.Mirror != nil && (local.Mirroring() || local.Mirror.SourceID == origin.TopicID):
 			if _, err := md.origin(local); err == nil && local.Following() {
 				names = append(names, name)
 			}
-		case !wanted(name):
+		case why != "":
+			r.leftOut = append(r.leftOut, TopicNote{name, why})
+		case !wanted:
 		case local != nil:
 			r.skipped = append(r.skipped, TopicNote{name, "this cluster has a topic of that name, which is left alone: delete it to have the source's, or --exclude it"})
 		case origin.ErrorCode != 0:
@@ -81,9 +70,9 @@ func (r *topicSync) choose(image *cluster.Image, src *source, md *metadata) (nam
 			names = append(names, name)
 		}
 	}
-	if !slices.ContainsFunc(slices.Collect(maps.Keys(md.topics)), wanted) {
+	if !anyWanted {
 		r.notes = append(r.notes, TopicNote{Text: fmt.Sprintf("NONE of the source's %d topics is selected; --topics is a regular expression, "+
-			"such as 'a|b', and names that begin with __ are never copied", len(md.topics))})
+			"such as 'a|b'", len(md.topics))})
 	}
 	return names, nil
 }
@@ -121,7 +110,7 @@ func (s *Service) syncTopics(ctx context.Context, src *source, md *metadata) (r 
 			return r, err
 		}
 	}
-	return r, nil
+	return r, s.keepCompression(ctx)
 }
 
 func (s *Service) putTopics(ctx context.Context, src *source, topics []cluster.SourceTopic, r *topicSync) error {
@@ -169,6 +158,10 @@ func (s *Service) sourceTopic(origin *kmsg.MetadataResponseTopic, configs *kmsg.
 		}
 		t.EpochFloor = max(t.EpochFloor, p.LeaderEpoch+epochMargin, epochMargin)
 	}
+	r.noteDefaults(configs.Configs, local)
+	if _, known := s.node.Image().Mirror.Fences[t.Name]; !known && slices.ContainsFunc(configs.Configs, isFence) {
+		r.notes = append(r.notes, unknownFenceNote(t.Name, "max.message.bytes=0"))
+	}
 	var left []string
 	t.Partitions = int32(len(origin.Partitions))
 	if t.Configs, left = copiedConfigs(configs.Configs, s.unfencedLimit(t.Name, local)); len(left) > 0 {
@@ -188,7 +181,8 @@ func (s *Service) unfencedLimit(name string, local *cluster.Topic) string {
 // decidesWhatIsKept reports whether a config is copied even where it is a default of the source's brokers.
 func decidesWhatIsKept(name string) bool {
 	switch name {
-	case "retention.ms", "retention.bytes", "cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", messageBytesMax, "message.timestamp.type":
+	case "retention.ms", retentionBytes, "cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", messageBytesMax,
+		"message.timestamp.type":
 		return true
 	}
 	return false
@@ -206,7 +200,7 @@ func copiedConfigs(described []kmsg.DescribeConfigsResponseResourceConfig, unfen
 	for _, c := range described {
 		switch {
 		case c.Value == nil || c.Source != kmsg.ConfigSourceDynamicTopicConfig && !decidesWhatIsKept(c.Name):
-		case c.Name == messageBytesMax && *c.Value == "0": // a fence, whoever has set it
+		case isFence(c): // whoever has set it
 			if unfencedLimit != "" {
 				copied[c.Name] = unfencedLimit
 			} else {

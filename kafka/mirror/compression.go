@@ -1,0 +1,80 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"millrace/meta/cluster"
+	"millrace/meta/config"
+)
+
+// The source's retention.bytes, and the disks that were bought for it, count compressed bytes. So mirror topics keep their batches
+// compressed, unless the operator has set config.KeepCompressed on the topic or the brokers. The topic gets that as a config of its
+// own, which stays after the promotion and can be changed at any time.
+
+// brokersChooseCompression reports whether config.KeepCompressed is set as a default of the brokers, to either value.
+func brokersChooseCompression(settings *config.Resolver) bool {
+	return slices.ContainsFunc(settings.DescribeTopic(nil), func(e config.Entry) bool {
+		return e.Name == config.KeepCompressed && e.Source != config.SourceDefault
+	})
+}
+
+func choosesCompression(t *cluster.Topic) bool {
+	_, set := t.Configs[config.KeepCompressed]
+	return set
+}
+
+// keepsCompressed also covers the first batches of a topic, which are copied before keepCompression has set its config.
+func (c *cursor) keepsCompressed() bool {
+	f := c.fetcher
+	if settings := f.node.Settings(); settings != f.settings {
+		f.settings, f.brokersChoose = settings, brokersChooseCompression(settings)
+	}
+	return c.local.Config.KeepCompressed || !f.brokersChoose && !choosesCompression(c.local.Topic)
+}
+
+// keepCompression sets config.KeepCompressed on the mirror topics for which nobody has chosen.
+func (s *Service) keepCompression(ctx context.Context) error {
+	if brokersChooseCompression(s.node.Settings()) {
+		return nil
+	}
+	values := map[string]string{}
+	for _, t := range topicsWhere(s.node.Image(), func(t *cluster.Topic) bool { return t.Mirroring() && !choosesCompression(t) }) {
+		values[t.Name] = "true"
+	}
+	return s.setConfig(ctx, config.KeepCompressed, values)
+}
+
+// setConfig gives one config of topics the values, which are by topic name. Topics that are gone are left out.
+func (s *Service) setConfig(ctx context.Context, name string, values map[string]string) error {
+	for topics := range slices.Chunk(slices.Sorted(maps.Keys(values)), topicsPerCommand) {
+		var command cluster.AlterConfigs
+		for _, topic := range topics {
+			t := s.node.Image().TopicByName([]byte(topic))
+			if t == nil {
+				continue
+			}
+			configs := map[string]string{}
+			maps.Copy(configs, t.Configs)
+			configs[name] = values[topic]
+			command.Resources = append(command.Resources,
+				cluster.ResourceConfigs{Kind: cluster.TopicResource, Name: topic, Version: t.ConfigVersion, Configs: configs})
+		}
+		bounded, cancel := context.WithTimeout(ctx, requestTimeout)
+		outcomes, err := s.node.Controller.AlterConfigs(bounded, command)
+		cancel()
+		if err != nil {
+			return fmt.Errorf("set %s: %w", name, err)
+		}
+		for i, o := range outcomes {
+			// A start and a round may make the same change at once, and then one of them is refused.
+			t := s.node.Image().TopicByName([]byte(command.Resources[i].Name))
+			if o.Failed() && t != nil && t.Configs[name] != values[t.Name] {
+				return fmt.Errorf("set %s of topic %s: %w", name, t.Name, o.Err())
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,154 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"millrace/engine"
+	"millrace/meta/cluster"
+)
+
+// Retention begins with the promotion, under the source's retention.bytes. But the copy may be larger than the source's log, as when
+// its batches were stored decoded, and its segments end elsewhere. Where that would cost records which the source keeps, the
+// promotion raises the limit.
+
+const retentionBytes = "retention.bytes"
+
+// logSize is what retention by size goes by in a partition.
+type logSize struct {
+	Bytes int64 // from the log start on
+	// Remaining is what would be left without the oldest segment that has records. That is deleted once this reaches the limit.
+	Remaining int64
+}
+
+// sizeOf returns nil if the log cannot be read. It blocks.
+func sizeOf(shard *engine.Shard) *logSize {
+	state, reader := shard.State(), shard.Reader()
+	if state.LogStart >= state.LogEnd {
+		return &logSize{}
+	}
+	bytes, err := reader.BytesFrom(state.LogStart)
+	if err != nil {
+		return nil
+	}
+	remaining, segments := reader.Size(), reader.Segments()
+	for _, s := range segments[:max(len(segments)-1, 0)] {
+		remaining -= s.Bytes
+		if s.End > state.LogStart {
+			return &logSize{bytes, remaining}
+		}
+	}
+	return &logSize{Bytes: bytes} // the active segment is never deleted by size
+}
+
+// limitFor returns the retention.bytes under which a partition keeps what its source keeps. sourceBytes is 0 if it is not known.
+func limitFor(limit int64, size logSize, sourceBytes int64) int64 {
+	// The two formats differ a little in size, which is no reason to change a config.
+	if excess := size.Bytes - sourceBytes; sourceBytes > 0 && excess > limit/10 {
+		limit += excess
+	}
+	if size.Remaining >= limit {
+		return max(size.Bytes, size.Remaining+1)
+	}
+	return limit
+}
+
+// limitsToRaise returns the new retention.bytes by topic name, and notes each. It changes nothing.
+func (p *promotion) limitsToRaise(ctx context.Context) (map[string]string, error) {
+	settings := p.node.Settings()
+	bounded := slices.DeleteFunc(slices.Clone(p.topics), func(t *cluster.Topic) bool {
+		config := settings.Topic(t.Configs)
+		return !config.CleanupDelete || config.RetentionBytes <= 0
+	})
+	if len(bounded) == 0 {
+		return nil, nil
+	}
+	var sourceSizes map[topicPartition]int64
+	if !p.Force {
+		sourceSizes, _ = p.src.sizes(ctx) // limitFor does without them
+	}
+	leaders, err := p.await(ctx, settleTime, reportRequest{Sizes: true}, anyAnswer)
+	if err != nil {
+		return nil, err
+	}
+	raised := map[string]string{}
+	for _, t := range bounded {
+		old := settings.Topic(t.Configs).RetentionBytes
+		limit, largest := old, int64(0)
+		for i := range t.Partitions {
+			at := topicPartition{t.Name, int32(i)}
+			size := p.partitionSize(t, i, leaders)
+			if size == nil {
+				unknown := fmt.Sprintf("the leader of %s does not tell its size, so retention.bytes may delete records that the source keeps", at)
+				if !p.Force {
+					return nil, refusef("%s: finish the upgrade of this cluster, or see that node's log for a damaged partition", unknown)
+				}
+				p.out.Notes = append(p.out.Notes, TopicNote{t.Name, unknown})
+				continue
+			}
+			limit, largest = max(limit, limitFor(old, *size, sourceSizes[at])), max(largest, size.Bytes)
+		}
+		if limit > old {
+			raised[t.Name] = strconv.FormatInt(limit, 10)
+			p.out.Notes = append(p.out.Notes, TopicNote{t.Name, fmt.Sprintf("the promotion raises retention.bytes from %d to %d: a partition takes "+
+				"%s here, and would lose records that the source keeps; once they are read, `millrace config set topic %s retention.bytes=%[1]d` "+
+				"lowers it again", old, limit, bytesText(largest), t.Name)})
+		}
+	}
+	return raised, nil
+}
+
+// partitionSize falls back on this node's replica, since a leader of an earlier release reports no size.
+func (p *promotion) partitionSize(t *cluster.Topic, partition int, leaders survey) *logSize {
+	r, _ := leaders.of(t, partition)
+	if shard := p.node.Replica(t.ID, int32(partition)); r.Size == nil && shard != nil && shard.State().LogEnd >= r.HighWatermark {
+		return sizeOf(shard)
+	}
+	return r.Size
+}
+
+// raiseLimits gives the topics that still follow their new limits, as if those were the source's. If the promotion then fails, the
+// next round copies the real ones again.
+func (p *promotion) raiseLimits(ctx context.Context, limits map[string]string) error {
+	var topics []cluster.SourceTopic
+	for _, t := range p.topics {
+		if limits[t.Name] == "" || !t.Following() {
+			continue
+		}
+		configs := map[string]string{}
+		for _, name := range t.Mirror.Copied {
+			configs[name] = t.Configs[name]
+		}
+		configs[retentionBytes] = limits[t.Name]
+		described := p.node.NewTopic(t.Name)
+		described.Partitions, described.Configs = int32(len(t.Partitions)), configs
+		topics = append(topics, cluster.SourceTopic{NewTopic: described, SourceID: t.Mirror.SourceID, EpochFloor: t.Mirror.EpochFloor})
+	}
+	for some := range slices.Chunk(topics, topicsPerCommand) {
+		command := cluster.SyncMirrorTopics{ClusterID: p.node.Image().Mirror.ClusterID, Time: time.Now(), Topics: some}
+		if err := p.propose(ctx, command); err != nil {
+			return fmt.Errorf("raise retention.bytes: %w", err)
+		}
+	}
+	return nil
+}
+
+// finishRaising follows a promotion. It gives the topics that were stopped their limits, since their copied configs could not
+// change until now.
+func (p *promotion) finishRaising(ctx context.Context, limits map[string]string) error {
+	left := map[string]string{}
+	for _, t := range p.topics {
+		if limit := limits[t.Name]; limit != "" && t.Configs[retentionBytes] != limit {
+			left[t.Name] = limit
+		}
+	}
+	if err := p.setConfig(ctx, retentionBytes, left); err != nil {
+		return fmt.Errorf("the topics are promoted, but retention may delete records of %s: raise their retention.bytes at once (%w)",
+			someOf(slices.Sorted(maps.Keys(left))), err)
+	}
+	return nil
+}
