@@ -113,6 +113,7 @@ func (s *side) newClient(options ...kgo.Opt) *kgo.Client {
 	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(s.addrs...), kgo.MetadataMinAge(20 * time.Millisecond),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(8 << 20), kgo.UnknownTopicRetries(-1),
 		kgo.RequestTimeoutOverhead(bt.Patience), // a request that is repeated may take effect twice
+		kgo.AlwaysRetryEOF(),                    // a node may be killed while a connection to it is new
 		kgo.ProducerLinger(0), kgo.FetchMaxWait(100 * time.Millisecond)}, options...)...)
 	must(s.t, err)
 	s.t.Cleanup(client.Close)
