@@ -9,11 +9,19 @@ import (
 // damagedSuffix marks the directory of a damaged shard that Reset replaced. Nothing removes it.
 const damagedSuffix = ".damaged"
 
+// divergedSuffix marks the directory of a shard that SetAside replaced. Nothing removes it.
+const divergedSuffix = ".diverged"
+
 // Reset empties the log and sets its start, high watermark and end to start, which may be lower than before. It heals a
 // quarantined or damaged shard, whose files are kept under another name. Leases keep their bytes. A crash leaves the old
 // log, an empty one or, if it was damaged, a quarantined shard. Evidence does not report a reset, so the replica must have
 // left the ISR before. It blocks.
-func (sh *Shard) Reset(start int64) error {
+func (sh *Shard) Reset(start int64) error { return sh.reset(start, false) }
+
+// SetAside is Reset for a log whose records may exist nowhere else. Its files are kept under another name.
+func (sh *Shard) SetAside(start int64) error { return sh.reset(start, true) }
+
+func (sh *Shard) reset(start int64, keep bool) error {
 	if start < 0 {
 		return fmt.Errorf("reset shard %s to %d: %w", sh.id, start, ErrOffsetOutOfRange)
 	}
@@ -38,7 +46,7 @@ func (sh *Shard) Reset(start int64) error {
 	store.indexer.flush() // a failed recovery may have queued segments that the shard does not list
 	sh.clearLog(start)
 	sh.FailWaiting(ErrNotLeader, nil)
-	if err := sh.resetFiles(start, cause); err != nil {
+	if err := sh.resetFiles(start, cause, keep); err != nil {
 		sh.setQuarantine(fmt.Errorf("reset to offset %d: %w", start, err))
 		return sh.unusable()
 	}
@@ -75,12 +83,15 @@ func (sh *Shard) clearLog(start int64) {
 }
 
 // resetFiles takes the directory away, and then replaces the shard's entries in the index store.
-func (sh *Shard) resetFiles(start int64, damage error) error {
+func (sh *Shard) resetFiles(start int64, damage error, keep bool) error {
 	store := sh.store
 	if sh.dirMade.Load() {
 		suffix := damagedSuffix
 		if damage == nil {
 			suffix = deletedSuffix
+			if keep {
+				suffix = divergedSuffix
+			}
 			b := store.index.NewBatch()
 			b.SetDropped(sh.id) // or a start would take the missing directory for damage
 			if err := store.index.Commit(b, true); err != nil {
@@ -96,11 +107,14 @@ func (sh *Shard) resetFiles(start int64, damage error) error {
 		}
 		sh.dirMade.Store(false)
 		store.witness.unmark(sh.id)
-		if damage == nil {
-			store.fileReaper.remove(aside, true, sh.config.Load().FileDeleteDelay)
-		} else {
+		switch {
+		case damage != nil:
 			store.log.Warn("damaged shard is set aside: remove it once the replica is in sync again", "shard", sh.id.String(),
 				"topic", sh.name(), "dir", aside, "err", damage)
+		case keep:
+			store.log.Warn("diverged shard is set aside, and its records are kept", "shard", sh.id.String(), "topic", sh.name(), "dir", aside)
+		default:
+			store.fileReaper.remove(aside, true, sh.config.Load().FileDeleteDelay)
 		}
 	}
 	return store.index.ResetShard(sh.id, start)

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Survivor describes the cluster state of a stopped member.
+// Survivor describes the cluster state of a stopped member, or of a single broker, which has no Members.
 type Survivor struct {
 	Identity
 	Term, Index uint64 // of its last entry; the survivor with the highest pair has lost least
@@ -38,11 +38,13 @@ func ReadSurvivor(ctx context.Context, o Options) (*Survivor, error) {
 			}
 		}
 		return s, err
+	case !o.Member && n.found > 1:
+		return &Survivor{Identity: n.Identity(), Term: n.foundTerm, Index: n.found}, nil
 	}
-	return nil, fmt.Errorf("%s holds no state of a cluster's member: name the data directory of a node that has run with --cluster", o.Dir)
+	return nil, fmt.Errorf("%s holds no cluster state: name the data directory of a node that has run", o.Dir)
 }
 
-// Recover makes the survivor the only voter of its cluster, with everything in its log. amend may change the machines before they
+// Recover makes the survivor the only voter of its cluster, with everything in its log; a single broker stays one. amend may change the machines before they
 // are saved. The new recovery epoch is taken from the clock, so that two recoveries of one cluster never accept each other's nodes.
 func Recover(ctx context.Context, o Options, s *Survivor, amend func()) error {
 	o.onRecovery = amend

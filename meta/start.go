@@ -38,6 +38,11 @@ func (l *loop) open() error {
 			return err
 		}
 	}
+	if n.options.recovery != 0 && n.id.member == 0 { // a single broker stays one
+		n.id.recovery = n.options.recovery
+		n.options.onRecovery()
+		return cmp.Or(l.snapshot(), n.Failed())
+	}
 	if n.options.recovery != 0 || l.clustered() && n.id.member == 0 {
 		return l.found()
 	}

@@ -87,7 +87,8 @@ func New(o Options) *Node {
 		bucket = o.Bucket
 	}
 	n.Tier = tier.New(tier.Options{Config: o.Config, Bucket: bucket, Alone: !n.Clustered(), Controller: o.Controller,
-		Controls: func() bool { return n.ControllerID() == n.ID }, Settings: n.Settings, Shard: n.reconciler.shard, Logger: o.Logger})
+		Controls: func() bool { return n.ControllerID() == n.ID }, Held: o.Dirs.RetentionHeld,
+		Settings: n.Settings, Shard: n.reconciler.shard, Logger: o.Logger})
 	o.Cluster.OnChange(n.onChange)
 	return n
 }

@@ -111,7 +111,7 @@ func (b *Broker) openObjectStore() error {
 		return err
 	}
 	b.objects = objectStore{close: closeStore, bucket: backup.New(backup.Options{Store: store, Raft: b.meta,
-		Cluster: cluster.NewClient(b.meta, clusterMachine, b.machine), Protection: sharedProtection(b.config), Logger: b.log})}
+		Cluster: cluster.NewClient(b.meta, clusterMachine, b.machine), Protection: sharedProtection(b.config), Decode: backedUpImage, Logger: b.log})}
 	return nil
 }
 

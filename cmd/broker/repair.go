@@ -108,6 +108,7 @@ func reportMetaRepair(repaired *meta.Repair, apply bool, report func(string)) {
 	} else {
 		report(fmt.Sprintf("  it %s made again of %s", verb, repaired.From))
 		report("  if topics were created after that, the next start renames their partitions to *.orphan: prefer a newer backup")
+		report("  with an object store: if changes are lost, nothing is uploaded until you run `millrace cluster recover`")
 		report("  lost changes can bring back old passwords and rights: on a secured broker, check `millrace user list` and `millrace acl list`")
 	}
 	if repaired.Aside != "" {

@@ -26,6 +26,13 @@ func storedImage(ctx context.Context, dir string) *cluster.Image {
 	return o.Machines[clusterMachine].(*cluster.Machine).Image()
 }
 
+// backedUpImage returns the cluster state in a backup.
+func backedUpImage(state []byte) (*cluster.Image, error) {
+	machines := newMachines()
+	err := meta.LoadBackup(state, machines)
+	return machines[clusterMachine].(*cluster.Machine).Image(), err
+}
+
 // Running reports whether a broker runs on the data directories. If its cluster state can be read, it also returns the directory
 // of that state and the brokers that are registered in it.
 func Running(ctx context.Context, dataDirs []string) (stateDir string, brokers []*cluster.Broker, running bool) {

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -10,6 +12,7 @@ import (
 	"millrace/cmd/broker"
 	"millrace/cmd/escape"
 	"millrace/meta"
+	"millrace/node/datadir"
 )
 
 func (a *App) clusterRecoverCommand() *cobra.Command {
@@ -19,7 +22,7 @@ func (a *App) clusterRecoverCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "recover --data-dir DIR",
-		Short: "Restart a cluster from one node after a majority of its voters is lost for good",
+		Short: "Restart a cluster from one node after a majority is lost, or from an old copy",
 		Long: `Make a stopped node the only voter of its cluster. Changes of topics, configs, users, ACLs and group offsets that had
 not reached this node are lost. If the other nodes can be started again, do that instead.
 
@@ -27,7 +30,11 @@ Stop all surviving nodes and run this command on each; it prints the term and in
 --dry-run=false on one node only, the one with the highest term and, among those, the highest index, and start that node.
 
 Every other node is refused until its meta directory is moved away. It then joins again under its node id and keeps its
-partitions. A partition whose in-sync replicas are all lost has no leader until an unclean election.`,
+partitions. A partition whose in-sync replicas are all lost has no leader until an unclean election.
+
+The command is also the way on after old copies of all data directories, or of a single broker's, were put back. Such a state
+writes nothing to its object store until it is recovered. It then adopts the records there, and applies its own retention to
+them, so check the topics' configs first.`,
 		Example: "  millrace cluster recover --data-dir /var/lib/millrace\n  millrace cluster recover --data-dir /var/lib/millrace --dry-run=false",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -35,14 +42,19 @@ partitions. A partition whose in-sync replicas are all lost has no leader until 
 				return usagef("name the surviving node's data directory: --data-dir DIR")
 			}
 			list := strings.Split(dirs, ",")
-			dir := list[max(slices.IndexFunc(list, func(dir string) bool { return broker.IsMember([]string{dir}) }), 0)]
+			dir := list[max(slices.IndexFunc(list, holdsClusterState), 0)]
 			defer a.restoreOwner(dir)
 			if err := broker.Recover(cmd.Context(), dir, !dryRun, a.printSurvivor); err != nil {
 				return err
 			}
-			if dryRun {
+			switch member := broker.IsMember([]string{dir}); {
+			case dryRun && member:
 				fmt.Fprintln(a.Out, "Nothing was changed. Add --dry-run=false on the survivor with the highest term and index.")
-			} else {
+			case dryRun:
+				fmt.Fprintln(a.Out, "Nothing was changed. Make sure that no other copy of this broker runs, then add --dry-run=false.")
+			case !member:
+				fmt.Fprintln(a.Out, "Start the broker. It hands out no earlier epoch or producer id again, and takes its object store over.")
+			default:
 				fmt.Fprintln(a.Out, "This node is now the only voter. Start it; on every other node, move the meta directory away before starting.")
 			}
 			return nil
@@ -51,6 +63,11 @@ partitions. A partition whose in-sync replicas are all lost has no leader until 
 	cmd.Flags().StringVarP(&dirs, "data-dir", "d", "", "data directory of the stopped node, as given to serve")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", true, "only show what the node has")
 	return cmd
+}
+
+func holdsClusterState(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, datadir.StateName))
+	return err == nil || broker.IsMember([]string{dir})
 }
 
 func (a *App) printSurvivor(s *meta.Survivor) {

@@ -79,6 +79,11 @@ func (i *Image) WasTiered(topic *Topic) bool {
 // DeletedTiers returns the deleted topics whose objects may still be in the store. The slice must not be changed.
 func (i *Image) DeletedTiers() []model.TopicID { return i.deletedTiers }
 
+// MayHaveDeleted reports whether a topic is among the deleted ones, or so many were deleted that the state cannot tell.
+func (i *Image) MayHaveDeleted(id model.TopicID) bool {
+	return len(i.deleted) >= deletedTopicsMax || slices.Contains(i.deleted, id)
+}
+
 func (t *transaction) putTier(id model.ShardID, tier Tier) {
 	key := tierKey(id)
 	t.next.tiers, _, _ = t.next.tiers.Insert(key[:], tier)

@@ -35,7 +35,9 @@ type Options struct {
 	Cluster    *cluster.Client
 	Raft       *meta.Node
 	Protection membership.Protection // kept with the state, so that a restored broker cannot start with less
-	Logger     *slog.Logger
+	// Decode returns the cluster's image in State.Machines.
+	Decode func(machines []byte) (*cluster.Image, error)
+	Logger *slog.Logger
 }
 
 // Bucket is a cluster's part of the object store. Put and Delete fail while Writable does. It is safe for concurrent use.
@@ -48,9 +50,10 @@ type Bucket struct {
 	wake     chan struct{}
 	stop     context.CancelFunc
 	ended    sync.WaitGroup
+	lineage  lineage
 
 	// Owned by run.
-	claimed  uint64 // the epoch that this node proposed last
+	claimed  uint64 // the epoch that this node has proposed, until its owner object is written
 	saved    string // the state object that it wrote last
 	prunable bool
 	newcomer bool   // it made the cluster's first claim, and has yet to look for other clusters
@@ -61,6 +64,8 @@ type Bucket struct {
 	started  time.Time
 	looked   time.Time // when the look that verdict rests on began
 	verdict  error
+	verified bool      // a look has found nothing wrong
+	stale    error     // set once the state is known to be an older copy
 	backedUp time.Time // the store has the state as of then; zero unless this node is the controller
 }
 
@@ -120,10 +125,28 @@ func (b *Bucket) Writable() error {
 	return b.verdict
 }
 
-// Confirm is Writable after a fresh look at the owner objects.
-func (b *Bucket) Confirm(ctx context.Context) error { return b.look(ctx, false) }
+// Verified reports whether the cluster state was found to be no older than the store since this node started. Until then its
+// retention may be that of an old copy. A drill and a cluster that has not used a store have nothing to lose there.
+func (b *Bucket) Verified() bool {
+	claim := b.o.Cluster.Image().Store
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.verified && b.stale == nil || claim.Drill || claim.Epoch == 0 && !superseded(b.verdict)
+}
 
-func (b *Bucket) look(ctx context.Context, mayClaim bool) error {
+// Superseded reports whether the store is known to have been written under a newer cluster state than this one.
+func (b *Bucket) Superseded() bool { return superseded(b.Writable()) }
+
+func superseded(verdict error) bool {
+	return errors.Is(verdict, ErrStale) || errors.Is(verdict, ErrOutranked)
+}
+
+// Confirm is Writable after a fresh look at the owner objects and the backups.
+func (b *Bucket) Confirm(ctx context.Context) error { return b.look(ctx, false, true) }
+
+// look renews the verdict. Only the controller may claim the store. Without thorough, the backups are read only until the
+// state is verified.
+func (b *Bucket) look(ctx context.Context, mayClaim, thorough bool) error {
 	began := time.Now()
 	owners, err := Owners(ctx, b.observed)
 	if err != nil {
@@ -131,9 +154,7 @@ func (b *Bucket) look(ctx context.Context, mayClaim bool) error {
 	}
 	highest := Highest(owners)
 	if highest > b.o.Cluster.Image().Store.Epoch { // this node may only be behind
-		catchUp, cancel := context.WithTimeout(ctx, time.Second)
-		defer cancel()
-		_ = b.o.Raft.Barrier(catchUp) // without a quorum it stops writing all the same
+		_ = b.catchUp(ctx) // without a quorum it stops writing all the same
 	}
 	if mayClaim {
 		highest, err = b.claim(ctx, highest)
@@ -141,11 +162,42 @@ func (b *Bucket) look(ctx context.Context, mayClaim bool) error {
 	}
 	verdict := Judge(b.o.Cluster.Image(), highest)
 	b.mu.Lock()
-	defer b.mu.Unlock()
-	if began.After(b.looked) {
-		b.looked, b.verdict = began, verdict
+	stale, verified := b.stale, b.verified
+	b.mu.Unlock()
+	if verdict == nil && stale == nil && (thorough || !verified) {
+		verdict = b.checkLineage(ctx)
+		if errors.Is(verdict, errRival) && mayClaim {
+			b.o.Logger.Warn("a copy of this cluster was started beside it, and is shut out of the object store: stop that copy")
+			highest, err = b.claimNext(ctx, highest)
+			if err == nil {
+				verdict, began = Judge(b.o.Cluster.Image(), highest), time.Now()
+			}
+		} else if verdict != nil && !errors.Is(verdict, objstore.ErrFenced) {
+			return verdict // the store has failed, so the last finding holds
+		}
 	}
-	return cmp.Or(err, verdict)
+	return cmp.Or(err, b.settle(began, verdict))
+}
+
+// settle records the verdict of a look unless a later one has ended first, and returns it. ErrStale is never taken back.
+func (b *Bucket) settle(began time.Time, verdict error) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if errors.Is(verdict, ErrStale) {
+		b.stale, b.verdict = verdict, verdict
+	}
+	verdict = cmp.Or(verdict, b.stale)
+	if began.After(b.looked) {
+		b.looked, b.verdict, b.verified = began, verdict, b.verified || verdict == nil
+	}
+	return verdict
+}
+
+// catchUp waits briefly until this node has the controller's state.
+func (b *Bucket) catchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	return b.o.Raft.Barrier(ctx)
 }
 
 func (b *Bucket) run(ctx context.Context, uploadInterval func() time.Duration) {
@@ -156,7 +208,7 @@ func (b *Bucket) run(ctx context.Context, uploadInterval func() time.Duration) {
 		}
 		b.report()
 		pause := Interval(uploadInterval())
-		if err == nil || errors.Is(err, ErrDrill) || errors.Is(err, ErrOutranked) || errors.Is(err, cluster.ErrLevel) {
+		if err == nil || errors.Is(err, ErrDrill) || superseded(err) || errors.Is(err, cluster.ErrLevel) {
 			retry = retryMin
 		} else {
 			pause, retry = min(pause, retry), min(2*retry, retryMax)
@@ -179,7 +231,7 @@ func (b *Bucket) round(ctx context.Context) error {
 		b.backedUp = time.Now() // its predecessor's last upload is not known
 	}
 	b.mu.Unlock()
-	if err := b.look(ctx, controller); err != nil || !controller {
+	if err := b.look(ctx, controller, controller); err != nil || !controller {
 		return err
 	}
 	if err := b.saveState(ctx); err != nil {
@@ -206,7 +258,7 @@ func (b *Bucket) Trouble() error {
 	b.mu.Lock()
 	verdict, starting := b.verdict, b.started.IsZero() || time.Since(b.started) < graceAfterStart
 	b.mu.Unlock()
-	if errors.Is(verdict, ErrOutranked) {
+	if superseded(verdict) {
 		return verdict
 	}
 	if starting || errors.Is(verdict, ErrDrill) {

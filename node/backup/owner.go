@@ -23,6 +23,10 @@ var (
 	// ErrNoOwner says that the store is not the one that the cluster has written to.
 	ErrNoOwner = fmt.Errorf("%w: its cluster's owner object is not there", objstore.ErrFenced)
 
+	// ErrStale lasts until an operator acts.
+	ErrStale = fmt.Errorf("%w: its cluster state is an older copy", objstore.ErrFenced)
+
+	errRival     = fmt.Errorf("%w: a copy of this cluster was started beside it", objstore.ErrFenced)
 	errUnclaimed = fmt.Errorf("%w: the controller has not claimed it yet", objstore.ErrFenced)
 )
 
@@ -61,12 +65,14 @@ func Judge(image *cluster.Image, highest uint64) error {
 	case claim.Drill:
 		return ErrDrill
 	case highest > claim.Epoch:
-		return fmt.Errorf("%w (%s/%s is newer than its own): stop this cluster or, if the other has never run, delete that object",
+		return fmt.Errorf("%w (%s/%s is newer than its own), or this is a copy of it: stop this cluster or, if the other has never run, "+
+			"delete that object; if the other is gone, `millrace cluster recover` takes the store over",
 			ErrOutranked, image.ClusterID, ownerName(highest))
 	case claim.Epoch == 0:
 		return errUnclaimed
 	case highest < claim.Epoch:
-		return fmt.Errorf("%w (%s/%s): millrace.tier.url must name the same store as before, and the same on every node",
+		return fmt.Errorf("%w (%s/%s): millrace.tier.url must name the same store as before, and the same on every node; "+
+			"if it does and the object was lost, put an object of that name there, with any content",
 			ErrNoOwner, image.ClusterID, ownerName(claim.Epoch))
 	}
 	return nil
@@ -75,42 +81,66 @@ func Judge(image *cluster.Image, highest uint64) error {
 // claim writes the owner object, if that is due, and returns the highest one.
 func (b *Bucket) claim(ctx context.Context, highest uint64) (uint64, error) {
 	image, recovery := b.o.Cluster.Image(), b.o.Raft.Identity().Recovery
-	epoch, by := image.Store.Epoch, fmt.Sprint("claimed by node ", b.o.Raft.NodeID())
+	epoch := image.Store.Epoch
 	switch {
 	case image.Level < cluster.LevelTiering || image.Store.Drill:
 		return highest, nil
-	case recovery > epoch && highest > 0 && (highest == epoch || highest == recovery):
-		// After `cluster recover`, Raft's indexes have gone back and the lost nodes may return.
+	case recovery > epoch && highest > 0 && highest <= recovery:
+		// After `cluster recover`, Raft's indexes have gone back and the lost nodes may return. As with restores, the latest wins.
 		if highest != recovery {
-			if err := PutOwner(ctx, b.observed, recovery, by); err != nil {
+			if _, err := b.putOwner(ctx, highest, recovery); err != nil {
 				return highest, err
 			}
 		}
 		return recovery, b.o.Cluster.ClaimStore(ctx, cluster.ClaimStore{Epoch: recovery})
 	case highest > 0 && (highest >= epoch || epoch == recovery): // the latter: an operator has taken a restore back
 		return highest, nil
-	case HoldsRecords(image): // they are in another store
+	case epoch > 0 && epoch == b.claimed: // an earlier attempt got as far as Raft
+		return b.putOwner(ctx, highest, epoch)
+	}
+	if highest == 0 && epoch > 0 {
+		// Nobody else has claimed the store, and its backups prove that it is the right one.
+		if own, err := b.hasOwnState(ctx, epoch); err != nil {
+			return highest, err
+		} else if own {
+			b.o.Logger.Warn("the owner object is gone from the object store, and is written again; check that no lifecycle rule expires objects",
+				"object", image.ClusterID+"/"+ownerName(epoch))
+			return b.putOwner(ctx, highest, epoch)
+		}
+	}
+	if epoch > 0 && anyTier(image, func(t cluster.Tier) bool { return t.Holds() || t.Behind }) { // its records are in another store
 		return highest, nil
 	}
-	// A new epoch stops the nodes that see another store. Raft comes first, or the object would outrank its own cluster.
-	if epoch == 0 || epoch != b.claimed {
-		epoch++
-		if err := b.o.Cluster.ClaimStore(ctx, cluster.ClaimStore{Epoch: epoch}); err != nil {
-			return highest, err
-		}
-		b.claimed, b.newcomer = epoch, b.newcomer || epoch == 1
-	}
-	if err := PutOwner(ctx, b.observed, epoch, by); err != nil {
+	return b.claimNext(ctx, highest)
+}
+
+// claimNext takes the next epoch, which stops every node that has another state or sees another store. Raft comes first, or the
+// object would outrank its own cluster.
+func (b *Bucket) claimNext(ctx context.Context, highest uint64) (uint64, error) {
+	epoch := b.o.Cluster.Image().Store.Epoch + 1
+	if err := b.o.Cluster.ClaimStore(ctx, cluster.ClaimStore{Epoch: epoch}); err != nil {
 		return highest, err
 	}
+	b.claimed, b.newcomer = epoch, b.newcomer || epoch == 1
+	return b.putOwner(ctx, highest, epoch)
+}
+
+// putOwner returns the highest owner object after it has tried to write that of an epoch.
+func (b *Bucket) putOwner(ctx context.Context, highest, epoch uint64) (uint64, error) {
+	if err := PutOwner(ctx, b.observed, epoch, fmt.Sprint("claimed by node ", b.o.Raft.NodeID())); err != nil {
+		return highest, err
+	}
+	b.claimed = 0
 	return epoch, nil
 }
 
 // HoldsRecords reports whether any partition has records in the store.
-func HoldsRecords(image *cluster.Image) bool {
+func HoldsRecords(image *cluster.Image) bool { return anyTier(image, cluster.Tier.Holds) }
+
+func anyTier(image *cluster.Image, is func(cluster.Tier) bool) bool {
 	for t := range image.Topics {
 		for i := range t.Partitions {
-			if image.Tier(model.ShardID{Topic: t.ID, Partition: int32(i)}).Holds() {
+			if is(image.Tier(model.ShardID{Topic: t.ID, Partition: int32(i)})) {
 				return true
 			}
 		}

@@ -93,12 +93,7 @@ func NewestState(ctx context.Context, store objstore.Store, epochMax uint64, ski
 		return nil, err
 	}
 	for _, o := range objects {
-		s := &State{Name: o.Name}
-		s.Epoch, _ = stateEpoch(o.Name)
-		data, err := objstore.Get(ctx, store, o)
-		if err == nil {
-			err = s.decode(data)
-		}
+		s, err := readState(ctx, store, o)
 		if err == nil {
 			return s, nil
 		}
@@ -111,6 +106,22 @@ func NewestState(ctx context.Context, store objstore.Store, epochMax uint64, ski
 		return nil, fmt.Errorf("none of the %d backups of the cluster state can be read", len(objects))
 	}
 	return nil, errors.New("there is no backup of the cluster state")
+}
+
+// readState reads a backup. One that looks damaged is read once more, since that may have happened on the way.
+func readState(ctx context.Context, store objstore.Store, o objstore.Object) (s *State, err error) {
+	s = &State{Name: o.Name}
+	s.Epoch, _ = stateEpoch(o.Name)
+	for range 2 {
+		var data []byte
+		if data, err = objstore.Get(ctx, store, o); err == nil {
+			err = s.decode(data)
+		}
+		if !errors.Is(err, errDamaged) {
+			break
+		}
+	}
+	return s, err
 }
 
 // Clusters returns the ids of the clusters that have a backup in a store. It lists a few objects of each directory, not all.
@@ -141,6 +152,7 @@ func (b *Bucket) saveState(ctx context.Context) error {
 		if err := objstore.PutBytes(ctx, b, s.Name, s.encode()); err != nil {
 			return err
 		}
+		b.lineage.remember(s.Name)
 		b.saved, b.prunable = s.Name, true
 	}
 	b.mu.Lock()
@@ -149,7 +161,8 @@ func (b *Bucket) saveState(ctx context.Context) error {
 	return nil
 }
 
-// pruneStates deletes all but the newest backups.
+// pruneStates deletes all but the newest backups. The last of each earlier epoch stays: after the recovery of an old copy it is
+// all that knows the topics which that copy lacks.
 func (b *Bucket) pruneStates(ctx context.Context) error {
 	if !b.prunable {
 		return nil
@@ -158,13 +171,17 @@ func (b *Bucket) pruneStates(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, o := range all[min(len(all), statesKept):] {
-		if o.Name != b.saved { // a repair can set Raft's index back
-			if err := b.Delete(ctx, o.Name); err != nil {
-				return err
+	var failures []error
+	for i := statesKept; i < len(all); i++ {
+		epoch, _ := stateEpoch(all[i].Name)
+		next, _ := stateEpoch(all[i-1].Name)
+		// A repair can set Raft's index back, so the newest backup need not be the first.
+		if epoch == next && all[i].Name != b.saved && len(failures) < statesKept {
+			if err := b.Delete(ctx, all[i].Name); err != nil {
+				failures = append(failures, err)
 			}
 		}
 	}
-	b.prunable = false
-	return nil
+	b.prunable = false // the next backup tries again
+	return errors.Join(failures...)
 }

@@ -3,7 +3,10 @@
 // A partition's leader uploads what is below the last stable offset, then commits the object through Raft (cluster.Tier),
 // and only then evicts local segments. The engine's log start is the local one; Log puts the remote range in front of it,
 // and is how every reader sees a partition. Retention of a tiered topic is applied here: it commits the new log start first,
-// and objects go when a sweep finds that no manifest leads to them.
+// and objects go when no manifest leads to them.
+//
+// The cluster state may be older than the store. So an object beyond a partition's tier counts as a failed upload only if the
+// local log has its records; otherwise it is adopted, or left alone (surplus.go).
 //
 // Nothing that appends waits for the store. Only a leader whose log lacks what the store has does; see Service.Prepare.
 package tier

@@ -26,8 +26,9 @@ const (
 )
 
 var (
-	errHeld   = errors.New("they are behind the start of an open transaction")
-	errNoTime = errors.New("the time for the stop is over")
+	errHeld     = errors.New("they are behind the start of an open transaction")
+	errNoSequel = errors.New("the local log does not continue what the object store has")
+	errNoTime   = errors.New("the time for the stop is over")
 )
 
 // UploadNow makes the records that wait in these partitions due, as far as this node leads them. It does not block.
@@ -134,7 +135,7 @@ func (s *Service) remainders() (all []*remainder) {
 		s.locked(func() {
 			p.retryAt = time.Time{}
 			if r.failed {
-				p.err = cmp.Or(p.err, errors.New("the local log does not continue what the object store has"))
+				p.err = cmp.Or(p.err, errNoSequel)
 			}
 		})
 		all = append(all, r)
@@ -203,6 +204,12 @@ func (s *Service) putUncommitted(r *remainder, slots chan struct{}) error {
 		return err
 	}
 	l := r.lead
+	// A restore would prefer these objects to earlier ones, so the log must have all that those hold.
+	if found, err := s.findSurplus(s.ctx, l.shard, l.tier); err != nil {
+		return err
+	} else if found.relation != covered {
+		return errNoSequel
+	}
 	next, err := s.plan(r.partition, l, false)
 	if err != nil {
 		return err

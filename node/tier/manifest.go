@@ -78,22 +78,28 @@ func (o *objects) walk(ctx context.Context, id model.ShardID, t cluster.Tier, of
 }
 
 // entries returns those of all objects of a tier.
-func (o *objects) entries(ctx context.Context, id model.ShardID, t cluster.Tier) (all tierformat.Manifest, err error) {
-	err = o.walk(ctx, id, t, t.Start, func(e tierformat.Entry) bool {
+func (o *objects) entries(ctx context.Context, id model.ShardID, t cluster.Tier) (tierformat.Manifest, error) {
+	return o.entriesFrom(ctx, id, t, t.Start)
+}
+
+// entriesFrom returns those of the objects that end above offset.
+func (o *objects) entriesFrom(ctx context.Context, id model.ShardID, t cluster.Tier, offset int64) (all tierformat.Manifest, err error) {
+	offset = max(offset, t.Start)
+	err = o.walk(ctx, id, t, offset, func(e tierformat.Entry) bool {
 		if !e.Run {
 			all = append(all, e)
 		}
 		return true
 	})
-	if sum := all.Sum(); err == nil && t.Holds() && (sum.From > t.Start || sum.End != t.End) {
-		err = fmt.Errorf("%s: %w: it leads to the offsets %d to %d, not %d to %d", t.Head.Name(id), tierformat.ErrDamaged, sum.From, sum.End, t.Start, t.End)
+	if sum := all.Sum(); err == nil && offset < t.End && (sum.From > offset || sum.End != t.End) {
+		err = fmt.Errorf("%s: %w: it leads to the offsets %d to %d, not %d to %d", t.Head.Name(id), tierformat.ErrDamaged, sum.From, sum.End, offset, t.End)
 	}
 	return all, err
 }
 
-// live returns the objects that a tier needs.
-func (o *objects) live(ctx context.Context, id model.ShardID, t cluster.Tier) (map[tierformat.ID]bool, error) {
-	all, err := o.entries(ctx, id, t)
+// live returns the objects that a tier needs and that end above offset.
+func (o *objects) live(ctx context.Context, id model.ShardID, t cluster.Tier, offset int64) (map[tierformat.ID]bool, error) {
+	all, err := o.entriesFrom(ctx, id, t, offset)
 	live := make(map[tierformat.ID]bool, len(all))
 	for _, e := range all {
 		live[e.ID] = true

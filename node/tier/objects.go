@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -192,8 +193,17 @@ func getListedFooter(ctx context.Context, store objstore.Store, id model.ShardID
 }
 
 // listObjects returns a partition's objects without their FooterSize, the newest first. Foreign names are left out.
-func listObjects(ctx context.Context, store objstore.Store, id model.ShardID) (refs []tierformat.Ref, err error) {
-	for object, err := range store.List(ctx, tierformat.Prefix(id), "") {
+func listObjects(ctx context.Context, store objstore.Store, id model.ShardID) ([]tierformat.Ref, error) {
+	return listFrom(ctx, store, id, "")
+}
+
+// listObjectsAfter is listObjects for those above a sequence.
+func listObjectsAfter(ctx context.Context, store objstore.Store, id model.ShardID, sequence int64) ([]tierformat.Ref, error) {
+	return listFrom(ctx, store, id, tierformat.ID{Sequence: sequence, LeaderEpoch: math.MaxInt32}.Name(id))
+}
+
+func listFrom(ctx context.Context, store objstore.Store, id model.ShardID, after string) (refs []tierformat.Ref, err error) {
+	for object, err := range store.List(ctx, tierformat.Prefix(id), after) {
 		if err != nil {
 			return nil, err
 		}

@@ -3,27 +3,35 @@ package tier
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"time"
 
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/meta/cluster"
-	"millrace/objstore"
 )
 
-// producersTimeout bounds how long a partition stays without a leader for the sake of its producers' sequences. After a
-// restore, the requests of all partitions queue up within it.
-const producersTimeout = 15 * time.Second
+const (
+	// producersTimeout bounds how long a partition stays without a leader for the sake of its producers' sequences. After a
+	// restore, the requests of all partitions queue up within it.
+	producersTimeout = 15 * time.Second
+	// checkTimeout bounds how long a partition stays without a leader after a start, to learn whether its log is an old copy.
+	checkTimeout = 2 * time.Second
+	// followedAfter is the time after a start by which a leader that did not come back with the others has been replaced.
+	followedAfter = 10 * time.Second
+)
 
 // Ready reports whether a shard may lead as it is. Otherwise it has to follow until Prepare has succeeded. It does not block.
 func (s *Service) Ready(shard *engine.Shard) bool {
-	t, preparing := s.image().Tier(shard.ID()), false
-	if t.Revision == 0 {
+	t, waits := s.image().Tier(shard.ID()), false
+	if t.Revision == 0 && !shard.Config().RemoteStorage {
 		return true
 	}
-	s.locked(func() { preparing = s.partitions[shard.ID()] != nil && s.partitions[shard.ID()].preparing })
-	return !preparing && !t.Behind && !t.CatchingUp && !s.lacks(shard, t)
+	s.locked(func() {
+		waits = s.partitions[shard.ID()] != nil && s.partitions[shard.ID()].preparing || s.mustCheckLocked(shard)
+	})
+	return !waits && !t.Behind && !t.CatchingUp && (t.Revision == 0 || !s.lacks(shard, t))
 }
 
 // lacks reports whether a log does not continue what is in the store, as after an unclean election, a power cut or a restore.
@@ -32,7 +40,7 @@ func (s *Service) lacks(shard *engine.Shard, t cluster.Tier) bool {
 	if state.Quarantined || state.LogEnd < t.End {
 		return !state.Quarantined
 	}
-	// A single broker has no other history. Compaction blurs where epochs end, so there the log wins: see lead.stale.
+	// A single broker has no other history. Compaction blurs where epochs end, so there the log wins: see lead.foreign.
 	if s.o.Alone || shard.Config().CleanupCompact || !t.Holds() || state.LogStart >= t.End {
 		return false
 	}
@@ -44,7 +52,9 @@ func (s *Service) lacks(shard *engine.Shard, t cluster.Tier) bool {
 // behind them, or downloads them if it is compacted. It blocks, and nothing else may change the log meanwhile.
 func (s *Service) Prepare(ctx context.Context, shard *engine.Shard, epoch int32) (err error) {
 	var p *partition
-	if s.locked(func() { p = s.partitions[shard.ID()] }); p == nil {
+	mustCheck, idsAreSafe := false, true
+	s.locked(func() { p, mustCheck = s.partitions[shard.ID()], s.mustCheckLocked(shard) })
+	if p == nil {
 		return errOvertaken
 	}
 	defer func() {
@@ -52,14 +62,15 @@ func (s *Service) Prepare(ctx context.Context, shard *engine.Shard, epoch int32)
 			s.note(p, "partition is not served until it has caught up with the object store, retrying", err)
 		}
 	}()
-	if s.image().Tier(p.id).Behind {
-		if err := s.rollForward(ctx, p, epoch); err != nil {
+	if mustCheck || s.image().Tier(p.id).Behind {
+		if idsAreSafe, err = s.rollForward(ctx, p, shard, epoch); err != nil {
 			return err
 		}
 	}
+	s.locked(func() { p.unchecked = false })
 	t, err := s.tierIn(p.id, epoch)
 	if err == nil && s.lacks(shard, t) {
-		err = s.catchUp(ctx, p, shard, epoch, t)
+		err = s.catchUp(ctx, p, shard, epoch, t, idsAreSafe)
 	}
 	if err != nil {
 		return err
@@ -74,8 +85,9 @@ func (s *Service) setCatchingUp(ctx context.Context, id model.ShardID, epoch int
 	})
 }
 
-// catchUp replaces a log that lacks records of the store. Tiering cannot be switched off meanwhile.
-func (s *Service) catchUp(ctx context.Context, p *partition, shard *engine.Shard, epoch int32, t cluster.Tier) error {
+// catchUp replaces a log that lacks records of the store. Tiering cannot be switched off meanwhile. Unless idsAreSafe, the
+// store's producers are left out: a new producer with the id of an old one would have its batches dropped as duplicates.
+func (s *Service) catchUp(ctx context.Context, p *partition, shard *engine.Shard, epoch int32, t cluster.Tier, idsAreSafe bool) error {
 	if err := s.setCatchingUp(ctx, p.id, epoch, true); err != nil {
 		return err
 	}
@@ -91,6 +103,9 @@ func (s *Service) catchUp(ctx context.Context, p *partition, shard *engine.Shard
 	if shard.Config().CleanupCompact && t.Holds() {
 		return s.download(ctx, p, shard, epoch, t)
 	}
+	if !idsAreSafe {
+		return shard.Reset(t.End)
+	}
 	return shard.Restart(t.End, s.producers(ctx, p, t))
 }
 
@@ -101,6 +116,15 @@ func (s *Service) tierIn(id model.ShardID, epoch int32) (cluster.Tier, error) {
 		return cluster.Tier{}, errOvertaken
 	}
 	return image.Tier(id), nil
+}
+
+// prepareAllAlone spares a single broker's partitions the wait for the first tick.
+func (s *Service) prepareAllAlone() {
+	for _, p := range s.all() {
+		if shard := s.o.Shard(p.id); s.o.Alone && shard != nil && !shard.Leads() {
+			s.prepareAlone(p, shard)
+		}
+	}
 }
 
 // prepareAlone does for a single broker what replication does in a cluster.
@@ -140,23 +164,47 @@ func (s *Service) producers(ctx context.Context, p *partition, t cluster.Tier) (
 	return encoded
 }
 
-// rollForward commits what the store has beyond the cluster state.
-func (s *Service) rollForward(ctx context.Context, p *partition, epoch int32) error {
-	known := s.image().Tier(p.id)
-	var newest cluster.Tier
-	if err := s.objects.do(ctx, func(store objstore.Store) (err error) {
-		newest, err = Newest(ctx, store, p.id, known)
-		return err
-	}); err != nil {
-		return err
+// rollForward makes the tier of a shard that does not lead yet what the store has. It returns whether producer ids in the store
+// are known not to be handed out again.
+func (s *Service) rollForward(ctx context.Context, p *partition, shard *engine.Shard, epoch int32) (idsAreSafe bool, err error) {
+	if err := s.recentConflict(p); err != nil {
+		return false, err
 	}
-	newest.CatchingUp = known.CatchingUp || known.Behind // in one commit, so that tiering cannot end in between
-	if newest.End > known.End {
-		s.report(p, slog.LevelInfo, "the object store is ahead of the cluster state", "from", known.End, "to", newest.End)
+	known, look := s.image().Tier(p.id), ctx
+	if !known.Behind {
+		var cancel context.CancelFunc
+		look, cancel = context.WithTimeout(ctx, checkTimeout)
+		defer cancel()
 	}
-	return s.commit(ctx, p.id, epoch, func(t *cluster.Tier) bool {
-		unchanged := *t == known
-		*t = newest
-		return unchanged
-	})
+	found, err := s.findSurplus(look, shard, known)
+	switch {
+	case err != nil && (known.Behind || s.o.Bucket.Superseded() || ctx.Err() != nil):
+		return false, err
+	case err != nil, !known.Behind && (found.relation == covered || found.relation == diverged):
+		return true, nil // the leader settles it before its first upload
+	case found.relation != evicted && found.newest.Head.LeaderEpoch > epoch && !s.image().Store.Drill:
+		return false, s.noteConflict(p, fmt.Errorf("the object store has records of %s-%d up to offset %d from leader epoch %d, and this older "+
+			"cluster state is at %d: stop all nodes and run `millrace cluster recover`", p.topic, p.id.Partition, found.newest.End,
+			found.newest.Head.LeaderEpoch, epoch))
+	case found.relation == diverged:
+		s.report(p, slog.LevelError, "the local log has other records than the object store at the same offsets, and is set aside",
+			"from", known.End, "log_end", shard.State().LogEnd, "tiered_end", found.newest.End)
+		if err := shard.SetAside(known.End); err != nil {
+			return false, err
+		}
+	}
+	// Only a restore or a recovery moves the producer ids past those of the lost changes, and it moves the epochs too.
+	return known.Behind && found.newest.Head.LeaderEpoch < epoch, s.adopt(ctx, p, epoch, found)
+}
+
+// hasFollowed reports whether another node leads a partition, this long after the start. Its log is then that leader's.
+func (s *Service) hasFollowed(id model.ShardID) bool {
+	_, p := s.image().Partition(id)
+	return p != nil && p.Leader != cluster.NoLeader && p.Leader != s.o.Config.NodeID && time.Since(s.began) > followedAfter
+}
+
+// mustCheckLocked reports whether a shard has to be compared with the store before it leads.
+func (s *Service) mustCheckLocked(shard *engine.Shard) bool {
+	p := s.partitions[shard.ID()]
+	return (!s.applied || p != nil && p.unchecked) && shard.Config().RemoteStorage && s.o.Bucket != nil && !s.image().Store.Drill
 }

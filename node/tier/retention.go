@@ -11,6 +11,7 @@ import (
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
 	"millrace/meta/cluster"
+	"millrace/meta/config"
 )
 
 // manifestTimeout bounds how long a failing store holds up one round of retention.
@@ -49,7 +50,7 @@ func (m limits) cut(segments []engine.SegmentInfo, from, highWatermark int64, ti
 // retain applies the total and the local retention to the tiered partitions that this node leads.
 func (s *Service) retain(clock *engine.ClockWatch) {
 	now := time.Now()
-	byAge, storeUp := clock.Trusted(now, now), true
+	byAge, storeUp, held := clock.Trusted(now, now), true, s.o.Held()
 	at := func(age time.Duration, bytes int64) limits {
 		if !byAge {
 			age = engine.Forever
@@ -65,7 +66,10 @@ func (s *Service) retain(clock *engine.ClockWatch) {
 		if l.config.CleanupDelete {
 			total = at(l.config.RetentionAge, l.config.RetentionBytes)
 		}
-		err := s.expire(l, total, &storeUp)
+		var err error
+		if !held && s.trusts(p, retentionOf(&l.config)) {
+			err = s.expire(l, total, &storeUp)
+		}
 		if l, leads = s.leading(p.id); leads && l.config.RemoteStorage {
 			err = errors.Join(err, s.evict(p, l, at(l.config.LocalRetentionAge, l.config.LocalRetentionBytes)))
 		}
@@ -73,6 +77,20 @@ func (s *Service) retain(clock *engine.ClockWatch) {
 			s.report(p, slog.LevelWarn, "retention failed", "err", err)
 		}
 	}
+}
+
+// retention is how much of a partition is kept.
+type retention struct {
+	age   time.Duration
+	bytes int64
+}
+
+func retentionOf(c *config.Topic) retention { return retention{c.RetentionAge, c.RetentionBytes} }
+
+// trusts reports whether a retention may be applied. That of an old copy may be shorter than the original had last, so one from
+// before the start waits until the cluster state is verified.
+func (s *Service) trusts(p *partition, r retention) bool {
+	return s.o.Bucket == nil || p.retentionAtStart == nil || *p.retentionAtStart != r || s.o.Bucket.Verified()
 }
 
 // expire commits the log start that the total retention gives. It reads manifests only if some objects go and others stay, and

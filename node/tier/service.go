@@ -30,6 +30,10 @@ type Bucket interface {
 	Writable() error
 	// Confirm is Writable after a fresh look at the store.
 	Confirm(context.Context) error
+	// Verified reports whether the cluster state is known to be no older than the store, and Superseded whether it is known to
+	// be older. Neither blocks.
+	Verified() bool
+	Superseded() bool
 }
 
 // Options are what a Service works with.
@@ -39,6 +43,7 @@ type Options struct {
 	Alone      bool   // no replication gives the shards their roles
 	Controller *cluster.Client
 	Controls   func() bool // this node is the controller
+	Held       func() bool // the operator holds retention
 	Settings   func() *config.Resolver
 	Shard      func(model.ShardID) *engine.Shard // nil while there is none
 	Logger     *slog.Logger
@@ -49,6 +54,7 @@ type Service struct {
 	Metrics Metrics
 
 	o       Options
+	began   time.Time
 	ctx     context.Context
 	stop    context.CancelFunc
 	workers sync.WaitGroup
@@ -58,14 +64,18 @@ type Service struct {
 	sweeper sweeper
 
 	mu         sync.Mutex
+	applied    bool // Apply was called
 	started    bool
 	partitions map[model.ShardID]*partition
 }
 
 // partition is a replica on this node of a topic that is or was tiered. Service.mu guards it.
 type partition struct {
-	id        model.ShardID
-	topic     string
+	// These never change. retentionAtStart is nil for a partition that came later.
+	id               model.ShardID
+	topic            string
+	retentionAtStart *retention
+
 	epoch     int32 // in which it was last seen to be led here
 	preparing bool
 	err       error // of the last attempt to upload or prepare
@@ -76,18 +86,22 @@ type partition struct {
 	wanted       bool      // an upload is due, whatever its size and age
 	pendingSince time.Time // zero: nothing waits
 	renewing     bool      // a new chain is being uploaded
-	sweepAt      time.Time
-	sweepsDue    int   // before the daily one
-	sweptStart   int64 // the tier's start when a sweep was last asked for
+	sweepState
+
+	// unchecked is set while the log may be an old copy: it is from before the start, and was compared with neither the store
+	// nor another leader.
+	unchecked    bool
+	settledEpoch int32      // in which the store was found to have nothing that the log lacks
+	conflict     failedRead // see noteConflict
 }
 
 // New returns a service. The first Apply must name every topic.
 func New(o Options) *Service {
-	s := &Service{o: o, partitions: map[model.ShardID]*partition{}}
+	s := &Service{o: o, began: time.Now(), partitions: map[model.ShardID]*partition{}}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.objects, s.cache = newObjects(s), newCache(s)
 	s.uploads.slots = make(chan struct{}, uploadsMax)
-	s.sweeper = sweeper{garbage: map[string]time.Time{}, purges: map[model.TopicID]purge{}}
+	s.sweeper = sweeper{garbage: map[string]garbage{}, leftovers: map[leftover]bool{}, purges: map[model.TopicID]purge{}}
 	return s
 }
 
@@ -110,8 +124,10 @@ func (s *Service) Apply(d cluster.Delta) {
 			s.followLocked(change.New, change.Old != nil && config.Tiered(change.Old.Configs) && !config.Tiered(change.New.Configs))
 		}
 	}
+	s.applied = true
 	if !s.started && len(s.partitions)+len(d.Image.DeletedTiers()) > 0 {
 		s.started = true
+		s.goLocked(s.prepareAllAlone)
 		s.everyLocked(s.tick, s.look)
 		s.everyLocked(s.tick, s.sweep)
 		var clock engine.ClockWatch
@@ -126,11 +142,20 @@ func (s *Service) followLocked(t *cluster.Topic, disabled bool) {
 		if !slices.Contains(t.Partitions[i].Replicas, s.o.Config.NodeID) {
 			delete(s.partitions, id)
 		} else if s.partitions[id] == nil {
-			s.partitions[id] = &partition{id: id, topic: t.Name, epoch: -1}
+			s.partitions[id] = s.newPartitionLocked(id, t)
 		} else if disabled {
+			s.partitions[id].fullSweepAt = time.Time{}
 			s.partitions[id].sweepSoonLocked(2)
 		}
 	}
+}
+
+func (s *Service) newPartitionLocked(id model.ShardID, t *cluster.Topic) *partition {
+	p := &partition{id: id, topic: t.Name, epoch: -1, settledEpoch: -1, sweepState: sweepState{sweptEpoch: -1}}
+	if !s.applied {
+		p.unchecked, p.retentionAtStart = true, new(retentionOf(s.o.Settings().Topic(t.Configs)))
+	}
+	return p
 }
 
 // tick is the time between two looks at the partitions.
@@ -162,6 +187,9 @@ func (s *Service) look() {
 		}
 		l, leads := s.leading(p.id)
 		s.mu.Lock()
+		if p.unchecked && s.hasFollowed(p.id) {
+			p.unchecked = false
+		}
 		if t := s.image().Tier(p.id); t.HasEvicted() || p.renewing {
 			shard.SetBackedUp(0)
 		} else {

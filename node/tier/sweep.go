@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"millrace/engine/model"
@@ -17,21 +16,35 @@ import (
 )
 
 const (
-	sweepInterval = 24 * time.Hour
-	// garbageMax bounds the names that wait for their deletion. Others are found again.
-	garbageMax = 200_000
-	// deletesPerRound is how many objects are deleted between two looks at who owns the store.
-	deletesPerRound = 1000
-	deletesAtOnce   = 8
+	// A partition is listed in full once a sweepInterval for each objectsPerSweep objects that it has, so that the requests of a
+	// day do not grow with its retention. That finds what a crash has left; other garbage is known when it arises.
+	sweepInterval   = 24 * time.Hour
+	objectsPerSweep = 1000
+	// sweepWarnInterval is the time between two warnings of a sweep that keeps failing.
+	sweepWarnInterval = time.Minute
 )
 
 // sweeper is what the goroutine that deletes objects keeps.
 type sweeper struct {
-	garbage map[string]time.Time // when each object was found; guarded by Service.mu
+	// Service.mu guards these two.
+	garbage   map[string]garbage // by name
+	leftovers map[leftover]bool
 
 	purges   map[model.TopicID]purge
 	failures int
 	retryAt  time.Time
+	warned   time.Time
+}
+
+// sweepState is when a partition is listed next, and how much of it. Service.mu guards it.
+type sweepState struct {
+	sweepAt   time.Time // of the next short listing
+	sweepsDue int
+	// sweepAbove is the sequence above which the due listings look for what uploads have left.
+	sweepAbove  int64
+	fullSweepAt time.Time
+	swept       cluster.Tier // as the sweeper saw it last, while this node led the partition
+	sweptEpoch  int32
 }
 
 // purge is how far the objects of a deleted topic are removed.
@@ -43,27 +56,9 @@ type purge struct {
 // sweepSoonLocked asks for some listings of the partition, one delay apart. The second finds what a late request has left.
 func (p *partition) sweepSoonLocked(times int) {
 	if p.sweepsDue == 0 {
-		p.sweepAt = time.Time{}
+		p.sweepAt, p.sweepAbove = time.Time{}, p.swept.Sequence-1
 	}
 	p.sweepsDue = max(p.sweepsDue, times)
-}
-
-// discard marks objects as garbage that no tier has or will have.
-func (s *Service) discard(id model.ShardID, chain []*tierformat.Footer) {
-	for _, f := range chain {
-		s.addGarbage(f.Name(id))
-	}
-}
-
-// addGarbage reports whether there was room for the name.
-func (s *Service) addGarbage(name string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	garbage := s.sweeper.garbage
-	if _, known := garbage[name]; !known && len(garbage) < garbageMax {
-		garbage[name] = time.Now()
-	}
-	return len(garbage) < garbageMax
 }
 
 // sweep finds garbage and deletes what has waited for millrace.tier.delete.delay.ms.
@@ -72,167 +67,190 @@ func (s *Service) sweep() {
 	if s.writable() != nil || time.Now().Before(w.retryAt) {
 		return
 	}
-	err := errors.Join(s.deleteGarbage(delay), s.purgeTopics(delay))
+	failed := errors.Join(s.judgeLeftovers(), s.purgeTopics(delay), s.deleteGarbage(delay))
+	inRow := 0
 	for _, p := range s.all() {
-		if err == nil {
-			err = s.sweepPartition(p, delay)
+		if inRow == failuresInRowMax {
+			break
+		}
+		if err := s.sweepPartition(p, delay); err != nil {
+			failed, inRow = cmp.Or(failed, err), inRow+1
 		}
 	}
-	if err == nil {
+	if failed == nil {
 		w.failures = 0
 		return
 	}
-	if w.failures == 0 && s.ctx.Err() == nil {
-		s.o.Logger.Warn("objects that are no longer needed stay in the store, retrying", "err", err)
+	if time.Since(w.warned) >= sweepWarnInterval && s.ctx.Err() == nil {
+		w.warned = time.Now()
+		s.o.Logger.Warn("objects that are no longer needed stay in the store, retrying", "err", failed)
 	}
 	w.retryAt, w.failures = time.Now().Add(backoff(w.failures)), w.failures+1
 }
 
-// sweepPartition lists a partition if that is due, or its log start has moved.
+// sweepPartition notes the objects that retention has freed, and lists the partition if that is due.
 func (s *Service) sweepPartition(p *partition, delay time.Duration) error {
 	l, leads := s.leading(p.id)
-	now, due := time.Now(), false
+	if !leads {
+		return nil
+	}
+	var before cluster.Tier
 	s.locked(func() {
-		if leads && l.tier.Start != p.sweptStart {
-			p.sweptStart = l.tier.Start
-			p.sweepSoonLocked(1)
+		if p.sweptEpoch != l.state.LeaderEpoch { // what the last leader has left is not known
+			p.sweptEpoch, p.swept, p.sweepAbove, p.fullSweepAt = l.state.LeaderEpoch, l.tier, l.tier.Sequence-1, time.Time{}
 		}
-		if due = leads && !now.Before(p.sweepAt); due {
-			if p.sweepsDue, p.sweepAt = max(p.sweepsDue-1, 0), now.Add(delay); p.sweepsDue == 0 {
-				p.sweepAt = now.Add(sweepInterval)
-			}
+		before, p.swept = p.swept, l.tier
+	})
+	listed := s.noteExpired(p.id, before, l.tier)
+	now, due, above := time.Now(), false, int64(-1)
+	s.locked(func() {
+		if !listed {
+			p.fullSweepAt = time.Time{}
+		}
+		soon, full := p.sweepsDue > 0 && !now.Before(p.sweepAt), !now.Before(p.fullSweepAt)
+		if soon {
+			p.sweepsDue, p.sweepAt = p.sweepsDue-1, now.Add(delay)
+		}
+		// A new chain and the end of tiering free objects of any sequence.
+		if due = soon || full; !full && l.config.RemoteStorage && !l.config.CleanupCompact {
+			above = p.sweepAbove
 		}
 	})
 	if !due {
 		return nil
 	}
-	done, err := s.findGarbage(p, l)
+	objects, done, err := s.findGarbage(p, l, above)
 	if lasting(err) { // the other partitions are not affected
 		s.report(p, slog.LevelWarn, "objects are not swept, since a manifest cannot be read", "err", err)
-		return nil
+		done, err = true, nil
 	}
-	if !done {
-		s.locked(func() { p.sweepsDue, p.sweepAt = max(p.sweepsDue, 1), now.Add(delay) })
-	}
+	s.locked(func() {
+		switch {
+		case above < 0 && done:
+			p.fullSweepAt = now.Add(sweepInterval * time.Duration(max(objects/objectsPerSweep, 1)))
+		case above < 0:
+			p.fullSweepAt = now.Add(delay)
+		case !done:
+			p.sweepsDue, p.sweepAt = max(p.sweepsDue, 1), now.Add(delay)
+		}
+	})
 	if errors.Is(err, errOvertaken) {
 		return nil
 	}
 	return err
 }
 
-// findGarbage notes the objects that the tier has passed in sequence and does not lead to. Those stay garbage however stale the
-// tier is, since later manifests only add later objects. done is false if another look is needed.
-func (s *Service) findGarbage(p *partition, l lead) (done bool, err error) {
+// noteExpired marks the objects as garbage that an earlier tier leads to and that lie below the start of a later one. It reads
+// only their manifests, which are mostly cached. It returns false if that may not be all that was freed between the two.
+func (s *Service) noteExpired(id model.ShardID, before, now cluster.Tier) (complete bool) {
+	// The head of a new chain has a lower base than the end of the old one.
+	if now.Head != before.Head && before.Holds() && now.Holds() && now.Head.Base < before.End {
+		return false
+	}
+	if now.Start <= before.Start {
+		return true
+	}
+	complete = now.Start <= before.End || now.Sequence == before.Sequence
+	err := s.objects.walk(s.ctx, id, before, before.Start, func(e tierformat.Entry) bool {
+		if e.Run {
+			return e.From < now.Start
+		}
+		if e.End > now.Start {
+			return false
+		}
+		complete = s.addGarbage(e.Name(id), time.Now()) && complete
+		return true
+	})
+	return complete && err == nil
+}
+
+// findGarbage notes the objects above a sequence that the tier has passed and does not lead to. Those stay garbage however stale
+// the tier is, since later manifests only add later objects. It returns how many it listed; done is false if another look is needed.
+func (s *Service) findGarbage(p *partition, l lead, above int64) (objects int, done bool, err error) {
 	var refs []tierformat.Ref
 	if err := s.objects.do(s.ctx, func(store objstore.Store) (err error) {
-		refs, err = listObjects(s.ctx, store, l.id)
+		refs, err = listObjectsAfter(s.ctx, store, l.id, max(above, 0))
 		return err
 	}); err != nil {
-		return false, err
+		return 0, false, err
 	}
 	// A higher epoch is that of a later leader, or of a cluster restored from this one.
 	refs = slices.DeleteFunc(refs, func(r tierformat.Ref) bool { return r.LeaderEpoch > l.state.LeaderEpoch })
-	t, highest, uploading := s.image().Tier(l.id), int64(0), false
+	if len(refs) == 0 {
+		return 0, true, nil
+	}
+	highest, lowestBase := int64(0), refs[0].Base
 	for _, ref := range refs {
-		highest = max(highest, ref.Sequence)
+		highest, lowestBase = max(highest, ref.Sequence), min(lowestBase, ref.Base)
 	}
-	s.locked(func() { uploading = p.uploading })
-	// What an upload left uncommitted becomes garbage when the sequence passes it. But if evicted records are missing from
-	// the tier, commits were lost, and the next upload rolls forward.
-	if highest > t.Sequence && !uploading && l.config.RemoteStorage && l.state.LogStart <= max(t.End, t.LogStart(l.state.LogStart)) {
-		if err := s.commit(s.ctx, l.id, l.state.LeaderEpoch, func(now *cluster.Tier) bool {
-			now.Sequence = max(now.Sequence, highest)
-			return true
-		}); err != nil {
-			return false, err
-		}
-		t = s.image().Tier(l.id)
+	if err := s.passUncommitted(p, highest); err != nil {
+		return 0, false, err
 	}
-	live, err := s.objects.live(s.ctx, l.id, t)
+	t := s.image().Tier(l.id)
+	live, err := s.objects.live(s.ctx, l.id, t, lowestBase)
 	if err != nil {
-		return false, err
+		return 0, false, err
 	}
 	for _, ref := range refs {
-		if ref.Sequence <= t.Sequence && !live[ref.ID] && !s.addGarbage(ref.Name(l.id)) {
-			return false, nil
+		if ref.Sequence <= t.Sequence && !live[ref.ID] && !s.addGarbage(ref.Name(l.id), time.Now()) {
+			return 0, false, nil
 		}
 	}
-	return highest <= t.Sequence, nil
+	return len(refs), highest <= t.Sequence, nil
 }
 
-func (s *Service) deleteGarbage(delay time.Duration) error {
-	var due []string
-	s.locked(func() {
-		now := time.Now()
-		for name, found := range s.sweeper.garbage {
-			if now.Sub(found) >= delay {
-				due = append(due, name)
-			}
+// passUncommitted raises a tier's sequence to that of objects which no upload will commit, and so makes them garbage, if the
+// local log has their records.
+func (s *Service) passUncommitted(p *partition, sequence int64) error {
+	l, leads := s.leading(p.id)
+	uploading := false
+	s.locked(func() { uploading = p.uploading })
+	if !leads || uploading || sequence <= l.tier.Sequence || !l.config.RemoteStorage {
+		return nil
+	}
+	if err := s.settle(p, l); err != nil {
+		if errors.Is(err, s.recentConflict(p)) {
+			return nil // the partition's status tells of it
 		}
+		return err
+	}
+	return s.commit(s.ctx, l.id, l.state.LeaderEpoch, func(now *cluster.Tier) bool {
+		now.Sequence = max(now.Sequence, sequence)
+		return true
 	})
-	return s.deleteAll(due)
 }
 
-// deleteAll deletes objects as long as this cluster owns the store.
-func (s *Service) deleteAll(names []string) error {
-	for round := range slices.Chunk(names, deletesPerRound) {
-		if err := s.o.Bucket.Confirm(s.ctx); err != nil {
-			return err
-		}
-		var workers sync.WaitGroup
-		errs := make([]error, deletesAtOnce)
-		for w := range errs {
-			workers.Go(func() {
-				for i := w; i < len(round) && errs[w] == nil; i += deletesAtOnce {
-					if errs[w] = s.o.Bucket.Delete(s.ctx, round[i]); errs[w] == nil {
-						s.Metrics.DeletedObjects.Add(1)
-						s.locked(func() { delete(s.sweeper.garbage, round[i]) })
-					}
-				}
-			})
-		}
-		if workers.Wait(); cmp.Or(errs...) != nil {
-			return cmp.Or(errs...)
-		}
-	}
-	return nil
-}
-
-// purgeTopics removes the objects of deleted topics after the delay, on the controller. A tombstone goes once its prefix was
+// purgeTopics has the objects of deleted topics removed after the delay, on the controller. A tombstone goes once its prefix was
 // empty twice, one delay apart.
-func (s *Service) purgeTopics(delay time.Duration) error {
+func (s *Service) purgeTopics(delay time.Duration) (first error) {
 	w, deleted := &s.sweeper, s.image().DeletedTiers()
 	if !s.o.Controls() {
 		deleted = nil
 	}
 	maps.DeleteFunc(w.purges, func(id model.TopicID, _ purge) bool { return !slices.Contains(deleted, id) })
+	failures := 0
 	for _, id := range deleted {
 		last, known := w.purges[id]
 		if !known {
 			w.purges[id] = purge{looked: time.Now()}
 		}
-		if !known || time.Since(last.looked) < delay {
+		if !known || time.Since(last.looked) < delay || failures == failuresInRowMax {
 			continue
 		}
 		listed, err := objstore.ListAll(s.ctx, s.o.Bucket, tierformat.TopicPrefix(id))
-		names := make([]string, len(listed))
-		for i := range listed {
-			names[i] = listed[i].Name
+		for _, object := range listed {
+			s.addGarbage(object.Name, time.Time{}) // the delay is over
 		}
-		switch {
-		case err != nil:
-		case len(names) > 0:
-			err, w.purges[id] = s.deleteAll(names), purge{looked: last.looked}
-		case last.empty:
+		if err == nil && last.empty && len(listed) == 0 {
 			err = s.forget(id)
-		default:
-			w.purges[id] = purge{time.Now(), true}
 		}
 		if err != nil {
-			return err
+			first, failures = cmp.Or(first, err), failures+1
+			continue
 		}
+		w.purges[id] = purge{time.Now(), len(listed) == 0}
 	}
-	return nil
+	return first
 }
 
 func (s *Service) forget(id model.TopicID) error {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"time"
 
@@ -153,6 +152,9 @@ func (s *Service) upload(p *partition) error {
 	if err := s.writable(); err != nil {
 		return err
 	}
+	if err := s.settleOnce(p, l); err != nil {
+		return err
+	}
 	var renews bool
 	s.locked(func() { renews = s.renewsLocked(l) })
 	progress := l.shard.CompactionProgress()
@@ -205,10 +207,6 @@ func (s *Service) plan(p *partition, l lead, renews bool) (next tierformat.Foote
 		return next, nil
 	}
 	if l.state.LogStart > t.End {
-		// The cluster state has lost commits, as after a power cut without millrace.meta.fsync.
-		if err := s.rollForward(s.ctx, p, l.state.LeaderEpoch); err != nil || s.image().Tier(l.id) != t {
-			return next, errors.Join(err, errOvertaken)
-		}
 		s.report(p, slog.LevelError, "records are neither in the object store nor on the local disk: consumers skip their offsets",
 			"offset", t.End, "next_good_offset", l.state.LogStart)
 	}
@@ -376,10 +374,7 @@ func (s *Service) commitChain(p *partition, l lead, chain []*tierformat.Footer, 
 		err = s.commit(s.ctx, l.id, l.state.LeaderEpoch, add)
 	}
 	if errors.Is(err, errOvertaken) {
-		// The next leader may have swept already. It may also have built on an earlier attempt.
-		if live, failed := s.objects.live(s.ctx, l.id, s.image().Tier(l.id)); failed == nil {
-			s.discard(l.id, slices.DeleteFunc(chain, func(f *tierformat.Footer) bool { return live[f.ID] }))
-		}
+		s.discard(l.id, chain) // the next leader may have swept already
 	}
 	return err
 }

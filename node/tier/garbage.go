@@ -1,0 +1,140 @@
+package tier
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"millrace/engine/model"
+	"millrace/engine/tierformat"
+	"millrace/objstore"
+)
+
+const (
+	// garbageMax bounds the names that wait for their deletion. Others are found again.
+	garbageMax = 200_000
+	// leftoversMax does the same for the objects of failed uploads.
+	leftoversMax = 10_000
+	// deletesPerRound is how many objects are deleted between two looks at who owns the store.
+	deletesPerRound = 1000
+	deletesAtOnce   = 8
+	// failuresInRowMax is how many failed deletions in a row are taken for an outage, which ends the round.
+	failuresInRowMax = 2
+	// deleteRetryMax bounds the pause before an object that the store refuses to delete is tried again.
+	deleteRetryMax = time.Hour
+)
+
+// garbage is an object that no tier has or will have.
+type garbage struct {
+	found    time.Time
+	failures int
+	retryAt  time.Time
+}
+
+// leftover is an object of an upload that has failed or was overtaken.
+type leftover struct {
+	shard  model.ShardID
+	object tierformat.ID
+}
+
+// discard has the objects of an upload deleted once the tier has passed them in sequence without leading to them. Until then
+// another leader may adopt them.
+func (s *Service) discard(id model.ShardID, chain []*tierformat.Footer) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, f := range chain {
+		if len(s.sweeper.leftovers) < leftoversMax {
+			s.sweeper.leftovers[leftover{id, f.ID}] = true
+		}
+	}
+}
+
+// judgeLeftovers decides on the leftovers that their tiers have passed.
+func (s *Service) judgeLeftovers() error {
+	var all []leftover
+	s.locked(func() { all = slices.Collect(maps.Keys(s.sweeper.leftovers)) })
+	for _, l := range all {
+		image := s.image()
+		t := image.Tier(l.shard)
+		if image.TopicByID(l.shard.Topic) != nil && l.object.Sequence > t.Sequence {
+			continue
+		}
+		live, err := s.objects.live(s.ctx, l.shard, t, l.object.Base)
+		if err != nil && !lasting(err) {
+			return err
+		}
+		if err == nil && !live[l.object] {
+			s.addGarbage(l.object.Name(l.shard), time.Now())
+		}
+		s.locked(func() { delete(s.sweeper.leftovers, l) })
+	}
+	return nil
+}
+
+// addGarbage has an object deleted one delay after found. It reports whether there was room for the name.
+func (s *Service) addGarbage(name string, found time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := s.sweeper.garbage
+	if _, known := all[name]; !known && len(all) < garbageMax {
+		all[name] = garbage{found: found}
+	}
+	return len(all) < garbageMax
+}
+
+// deleteGarbage deletes what has waited for the delay, as long as this cluster owns the store. An object that cannot be deleted
+// waits longer each time, and holds up no other.
+func (s *Service) deleteGarbage(delay time.Duration) (first error) {
+	var due []string
+	s.locked(func() {
+		now := time.Now()
+		for name, g := range s.sweeper.garbage {
+			if now.Sub(g.found) >= delay && !now.Before(g.retryAt) {
+				due = append(due, name)
+			}
+		}
+	})
+	for round := range slices.Chunk(due, deletesPerRound) {
+		if err := s.o.Bucket.Confirm(s.ctx); err != nil {
+			return err
+		}
+		var workers sync.WaitGroup
+		errs := make([]error, deletesAtOnce)
+		for w := range errs {
+			workers.Go(func() {
+				for i, inRow := w, 0; i < len(round) && inRow < failuresInRowMax; i += deletesAtOnce {
+					if err := s.deleteObject(round[i]); err != nil {
+						errs[w], inRow = err, inRow+1
+					} else {
+						inRow = 0
+					}
+				}
+			})
+		}
+		workers.Wait()
+		first = cmp.Or(first, cmp.Or(errs...))
+	}
+	return first
+}
+
+func (s *Service) deleteObject(name string) error {
+	err := s.o.Bucket.Delete(s.ctx, name)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err == nil {
+		s.Metrics.DeletedObjects.Add(1)
+		delete(s.sweeper.garbage, name)
+		return nil
+	}
+	g := s.sweeper.garbage[name]
+	pause := backoff(g.failures)
+	if errors.Is(err, objstore.ErrDenied) { // as under a legal hold, which lasts
+		pause = min(backoffMin<<min(g.failures, 20), deleteRetryMax)
+	}
+	g.failures, g.retryAt = g.failures+1, time.Now().Add(pause)
+	s.sweeper.garbage[name] = g
+	return err
+}

@@ -1,0 +1,187 @@
+package tier
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/meta/cluster"
+	"millrace/objstore"
+)
+
+// surplus is what the store holds of a partition beyond its tier. That is either an upload that was never committed, or the
+// cluster state has lost commits, as an old copy has. The objects look the same, so only the local log can tell whether they
+// are needed.
+type surplus struct {
+	known, newest cluster.Tier // as the cluster state has it, and as the store has it
+	relation      relation
+}
+
+// relation is how the local log stands to a surplus.
+type relation int
+
+const (
+	covered  relation = iota // the log has all its records, or there is none
+	evicted                  // the log reaches its end, but no longer has all its records
+	short                    // the log agrees with it, but ends earlier
+	diverged                 // the log has other records at its offsets
+)
+
+// findSurplus compares the store with a tier and a log. It costs one short listing unless there is a surplus.
+func (s *Service) findSurplus(ctx context.Context, shard *engine.Shard, known cluster.Tier) (surplus, error) {
+	found, id := surplus{known: known, newest: known}, shard.ID()
+	err := s.objects.do(ctx, func(store objstore.Store) error {
+		if !known.Behind {
+			if later, err := listObjectsAfter(ctx, store, id, known.Sequence); err != nil || len(later) == 0 {
+				return err
+			}
+		}
+		newest, err := Newest(ctx, store, id, known)
+		if err == nil {
+			found.newest = newest
+		}
+		return err
+	})
+	if err != nil || found.newest.End <= known.End {
+		return found, err
+	}
+	state, from := shard.State(), max(known.End, found.newest.Start)
+	last, same := min(state.LogEnd, found.newest.End)-1, true
+	if last >= max(from, state.LogStart) && !state.Quarantined {
+		same, err = s.sameAt(ctx, shard, found.newest, last)
+	}
+	switch damaged := errors.Is(err, engine.ErrCorrupt); {
+	case err != nil && !damaged:
+		return found, err
+	case err == nil && !same:
+		found.relation = diverged
+	case state.LogEnd < found.newest.End:
+		found.relation = short
+	case state.LogStart > from || damaged:
+		found.relation = evicted
+	}
+	return found, nil
+}
+
+// sameAt reports whether a log and a tier have the same append at an offset. Logs only grow, so they then agree below it too.
+func (s *Service) sameAt(ctx context.Context, shard *engine.Shard, t cluster.Tier, offset int64) (bool, error) {
+	remote, err := s.remoteAppend(ctx, shard, t, offset)
+	if lost(err) {
+		return true, nil // the store has nothing at this offset that could be lost
+	} else if err != nil {
+		return false, err
+	}
+	var local staging
+	defer local.stored.Release()
+	if err := shard.Reader().ReadStored(&local.stored, offset, offset+1, 1); err != nil {
+		return false, err
+	}
+	if err := engine.Guard(&local); err != nil || len(local.appends) == 0 || len(remote) == 0 {
+		return true, err
+	}
+	var ours, theirs model.AppendHeader
+	if err := errors.Join(ours.Verify(local.appends, shard.Identity()), theirs.Parse(remote, shard.Identity())); err != nil {
+		return false, fmt.Errorf("%w: %w", engine.ErrCorrupt, err)
+	}
+	if !shard.Config().CleanupCompact {
+		return bytes.Equal(local.appends[:ours.Length], remote[:theirs.Length]), nil
+	}
+	// Compaction rewrites and removes appends, so only two that have lost no record can be compared.
+	whole := func(h *model.AppendHeader) bool {
+		return h.BaseOffset <= offset && int64(h.RecordCount) == h.LastOffset-h.BaseOffset+1
+	}
+	return !whole(&ours) || !whole(&theirs) || ours.BaseOffset == theirs.BaseOffset && ours.LastOffset == theirs.LastOffset &&
+		ours.LeaderEpoch == theirs.LeaderEpoch && ours.MaxTimestamp == theirs.MaxTimestamp && ours.ProducerID == theirs.ProducerID, nil
+}
+
+// remoteAppend returns a tier's appends from the one that holds offset, or the next. It passes the cache by, which holds only
+// what is committed.
+func (s *Service) remoteAppend(ctx context.Context, shard *engine.Shard, t cluster.Tier, offset int64) ([]byte, error) {
+	f, err := s.objects.locate(ctx, shard.ID(), t, offset)
+	if f == nil {
+		return nil, err
+	}
+	c := f.ChunksFrom(offset)[0]
+	stored, err := s.objects.get(ctx, f.Name(shard.ID()), c.Position, c.Size)
+	if err != nil {
+		return nil, err
+	}
+	appends, err := s.cache.decoder().Decode(make([]byte, 0, c.Bytes), stored, c, shard.Identity())
+	for len(appends) > 0 {
+		length, last := model.PeekAppend(appends)
+		if last >= offset {
+			break
+		}
+		appends = appends[length:]
+	}
+	return appends, err
+}
+
+// adopt commits a surplus.
+func (s *Service) adopt(ctx context.Context, p *partition, epoch int32, found surplus) error {
+	known, newest := found.known, found.newest
+	newest.CatchingUp = known.CatchingUp || known.Behind // in one commit, so that tiering cannot end in between
+	if newest.End > known.End {
+		s.report(p, slog.LevelInfo, "the object store is ahead of the cluster state", "from", known.End, "to", newest.End)
+	}
+	return s.commit(ctx, p.id, epoch, func(t *cluster.Tier) bool {
+		unchanged := *t == known
+		*t = newest
+		return unchanged
+	})
+}
+
+// settleOnce is settle, unless that has succeeded in this leader epoch. It comes before a leader's first upload.
+func (s *Service) settleOnce(p *partition, l lead) error {
+	settled := false
+	s.locked(func() { settled = p.settledEpoch == l.state.LeaderEpoch })
+	if settled {
+		return nil
+	}
+	return s.settle(p, l)
+}
+
+// settle returns nil if a leader may pass the sequence of every object beyond its tier, which makes those garbage. It adopts
+// the objects that its log needs, and then returns errOvertaken. The log of a leader cannot be replaced, so if the store has
+// records that it lacks, both stay as they are until the operator chooses.
+func (s *Service) settle(p *partition, l lead) error {
+	if err := s.recentConflict(p); err != nil && !l.config.UncleanLeaderElection {
+		return err
+	}
+	found, err := s.findSurplus(s.ctx, l.shard, l.tier)
+	switch {
+	case err != nil:
+		return err
+	case found.relation == evicted:
+		if err := s.adopt(s.ctx, p, l.state.LeaderEpoch, found); err != nil {
+			return err
+		}
+		return errOvertaken
+	case found.relation != covered && !l.config.UncleanLeaderElection:
+		return s.noteConflict(p, fmt.Errorf("%s-%d is not uploaded, since the object store has records at the offsets %d to %d that its log "+
+			"lacks: to go on from the store, stop all nodes and run `millrace cluster recover`, which sets the local log aside; to give up "+
+			"the store's records, set the topic config unclean.leader.election.enable=true", p.topic, p.id.Partition, found.known.End, found.newest.End-1))
+	case found.relation != covered:
+		s.report(p, slog.LevelError, "records that only the object store has are given up, as unclean.leader.election.enable allows",
+			"from", found.known.End, "to", found.newest.End)
+	}
+	s.locked(func() { p.settledEpoch, p.conflict = l.state.LeaderEpoch, failedRead{} })
+	return nil
+}
+
+// noteConflict remembers an error that only the operator can end, and returns it.
+func (s *Service) noteConflict(p *partition, err error) error {
+	s.locked(func() { p.conflict = failedRead{err, time.Now()} })
+	return err
+}
+
+// recentConflict spares the store the same questions for a minute.
+func (s *Service) recentConflict(p *partition) (err error) {
+	s.locked(func() { err = p.conflict.recent() })
+	return err
+}
