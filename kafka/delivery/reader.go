@@ -205,11 +205,19 @@ func (r *Reader) step(c *queue.Claim) error {
 	case h.RecordCount == 0 || h.Kind != model.KindData || h.Flags&model.FlagTransactional != 0 && r.isAborted(h.ProducerID, h.BaseOffset):
 		r.skip(h.LastOffset + 1)
 	case h.Packed():
-		return r.sendPacked(c, upTo)
+		return r.fallBack(r.sendPacked(c, upTo))
 	default:
-		return r.send(c, upTo, nil)
+		return r.fallBack(r.send(c, upTo, nil))
 	}
 	return nil
+}
+
+// fallBack drops the error of damaged local records if the next step gets them from the object store.
+func (r *Reader) fallBack(err error) error {
+	if err != nil && r.p.log().FallBack(&r.span, r.at, err) {
+		return nil
+	}
+	return err
 }
 
 // read leases the stored bytes from r.at on, and returns how far they may be served.

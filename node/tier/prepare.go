@@ -144,18 +144,16 @@ func (s *Service) prepareAlone(p *partition, shard *engine.Shard) {
 	})
 }
 
-// producers returns those of the head, or none if the store does not give them soon.
+// producers returns those of the head, or none if the store fails, or gives this node nothing for producersTimeout.
 func (s *Service) producers(ctx context.Context, p *partition, t cluster.Tier) (encoded []byte) {
 	if !t.Holds() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, producersTimeout)
+	ctx, cancel := whileGrowing(ctx, producersTimeout, s.Metrics.ReadBytes.Load)
 	defer cancel()
 	f, err := s.objects.footer(ctx, p.id, t.Head)
 	if err == nil && f.Producers.Size > 0 {
-		if encoded, err = s.objects.get(ctx, f.Name(p.id), f.Producers.Position, f.Producers.Size); err == nil {
-			err = f.Producers.Verify(encoded)
-		}
+		encoded, err = s.objects.getSection(ctx, f.Name(p.id), f.Producers)
 	}
 	if err != nil {
 		s.report(p, slog.LevelWarn, "producers are not restored: a batch that is sent again may be stored twice", "err", err)

@@ -191,7 +191,7 @@ func (s *Service) evict(p *partition, l lead, m limits) error {
 		return l.shard.FollowLogStart(t.Start)
 	}
 	segments, wish := l.shard.Reader().Segments(), local
-	if !l.config.CleanupCompact && s.writable() == nil {
+	if !l.config.CleanupCompact && !s.holdsRemoved(l) && s.writable() == nil {
 		// A timestamp in the future must not pin a segment to the disk.
 		wish = m.cut(segments, local, l.state.HighWatermark, func(s engine.SegmentInfo) int64 { return min(s.Time, s.Written) })
 	}

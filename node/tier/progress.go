@@ -1,0 +1,43 @@
+package tier
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"millrace/engine/tierformat"
+)
+
+// pieceBytes is how much of a section one request reads, so that even a slow link shows progress.
+const pieceBytes = 256 << 10
+
+// whileGrowing returns a context that ends once a counter has stood still for the time of idle, or up to twice as long.
+func whileGrowing(parent context.Context, idle time.Duration, counter func() int64) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(parent)
+	done, last := make(chan struct{}), counter()
+	go func() {
+		defer close(done)
+		defer cancel()
+		for sleep(ctx, idle) && counter() != last {
+			last = counter()
+		}
+	}()
+	return ctx, func() {
+		cancel()
+		<-done
+	}
+}
+
+// getSection reads and verifies a section of an object.
+func (o *objects) getSection(ctx context.Context, name string, section tierformat.Section) ([]byte, error) {
+	var pieces [][]byte
+	for at := int64(0); at < section.Size; at += pieceBytes {
+		piece, err := o.get(ctx, name, section.Position+at, min(pieceBytes, section.Size-at))
+		if err != nil {
+			return nil, err
+		}
+		pieces = append(pieces, piece)
+	}
+	b := slices.Concat(pieces...)
+	return b, section.Verify(b)
+}
