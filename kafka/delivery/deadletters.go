@@ -1,7 +1,6 @@
 package delivery
 
 import (
-	"context"
 	"encoding/binary"
 	"fmt"
 	"strconv"
@@ -93,7 +92,7 @@ func (p *Partition) sendLetters(due []queue.Letter, c *config.Share) ([]queue.Le
 			return nil, fmt.Errorf("the record at offset %d cannot be read: %w", b.at, err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(p.service.ctx, letterTimeout)
+	ctx, cancel := n.RPC.WithTimeout(p.service.ctx, letterTimeout)
 	defer cancel()
 	r, err := partition.AppendCall.Await(ctx, n.RPC, n.RPC.Leader(to),
 		partition.AppendRequest{Shard: to, Version: version, Producer: partition.Producer{ID: -1}, Records: b.records})

@@ -25,7 +25,7 @@ func (g *shareGroup) forgetEntries(c *Coordinator, topic model.TopicID) {
 }
 
 func (g *shareGroup) putEntry(c *Coordinator, topic model.TopicID, partition int32, entry SharePartition) {
-	entry.Since = c.now.Unix
+	entry.Since = c.now.Earliest()
 	g.noteEntry(c, topic, partition)
 	c.emit(&g.written, Change{kind: kindPutShare, Group: g.group, Topic: topic, Partition: partition, Share: entry})
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"millrace/engine/model"
-	"millrace/engine/tierformat"
 	"millrace/meta/cluster"
 )
 
@@ -35,7 +34,7 @@ func upload(random uint64) change {
 		id := model.ShardID{Topic: tieredID}
 		t := image.Tier(id)
 		t.Sequence, t.End = t.Sequence+1, t.End+100
-		t.Head = tierformat.Ref{ID: tierformat.ID{Sequence: t.Sequence, Random: random}}
+		t.Head.Sequence, t.Head.Random = t.Sequence, random
 		return cluster.CommitTier{ID: id, Tier: t}
 	}
 }
