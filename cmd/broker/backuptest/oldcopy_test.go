@@ -34,8 +34,8 @@ func putBack(t *testing.T, saved, dataDir string) {
 	bt.Want(t, "put back", os.CopyFS(dataDir, os.DirFS(filepath.Join(saved, "data"))), nil)
 }
 
-// upload produces a range, and waits for the upload of each hundred, so that each is an object.
-func upload(t *testing.T, b *bt.Broker, topic bt.Topic, from, to int64) {
+// uploadEach produces a range, and waits for the upload of each hundred, so that each is an object.
+func uploadEach(t *testing.T, b *bt.Broker, topic bt.Topic, from, to int64) {
 	t.Helper()
 	c := bt.Dial(t, b.Addr)
 	bt.Eventually(t, "the topic is served", func() bool { return c.ListOffset(topic, 0, -1).ErrorCode == 0 })
@@ -77,11 +77,11 @@ func TestO37OldCopyAdoptsTheStoreAndWritesOnlyAfterRecovery(t *testing.T) {
 	s := calmSite(t)
 	b := s.start(t.TempDir(), hasty)
 	topic := b.NewTopic(t, 1, evicting)
-	upload(t, b, topic, 0, 100)
+	uploadEach(t, b, topic, 0, 100)
 	b.Stop(t)
 	saved := copyData(t, b.DataDir)
 	b.Restart(t)
-	upload(t, b, topic, 100, 600)
+	uploadEach(t, b, topic, 100, 600)
 	b.Stop(t)
 	objects := s.bucket.Objects(t, "/topics/")
 
@@ -99,7 +99,7 @@ func TestO37OldCopyAdoptsTheStoreAndWritesOnlyAfterRecovery(t *testing.T) {
 	recoverDir(t, b.DataDir)
 	b.Restart(t)
 	wantLines(t, bt.Dial(t, b.Addr), topic, 700)
-	upload(t, b, topic, 700, 800)
+	uploadEach(t, b, topic, 700, 800)
 	s.awaitBackup(row(topic, 800), b.NewTopic(t, 1, nil).Name)
 	s.wantObjects(objects)
 	b.Kill(t)
@@ -118,7 +118,7 @@ func TestO37OldCopyDoesNotApplyItsRetention(t *testing.T) {
 		bt.Want(t, "alter", bt.Dial(t, b.Addr).AlterTopic(topic.Name, bt.Change("retention.bytes", 0, new("-1"))), bt.ErrNone)
 	}
 	keepAll()
-	upload(t, b, topic, 0, 300)
+	uploadEach(t, b, topic, 0, 300)
 	b.Stop(t)
 
 	putBack(t, saved, b.DataDir)
@@ -130,7 +130,7 @@ func TestO37OldCopyDoesNotApplyItsRetention(t *testing.T) {
 	b.Stop(t)
 	recoverDir(t, b.DataDir)
 	b.Restart(t)
-	upload(t, b, topic, 300, 400)
+	uploadEach(t, b, topic, 300, 400)
 	wantLines(t, bt.Dial(t, b.Addr), topic, 400)
 }
 
@@ -138,16 +138,16 @@ func TestO37OldCopyFromEarlierEpochsWaitsForRecovery(t *testing.T) {
 	s := calmSite(t)
 	b := s.start(t.TempDir(), hasty)
 	topic := b.NewTopic(t, 1, evicting)
-	upload(t, b, topic, 0, 100)
+	uploadEach(t, b, topic, 0, 100)
 	b.Stop(t)
 	saved := copyData(t, b.DataDir)
 	// The same copy is put back twice, so the second recovery meets the owner and the epochs of the first.
 	for end := int64(300); end <= 500; end += 200 {
 		b.Restart(t)
-		upload(t, b, topic, end-200, end-100)
+		uploadEach(t, b, topic, end-200, end-100)
 		b.Kill(t) // the next start raises the leader epoch
 		b.Restart(t)
-		upload(t, b, topic, end-100, end)
+		uploadEach(t, b, topic, end-100, end)
 		b.Stop(t)
 		putBack(t, saved, b.DataDir)
 		b.Restart(t)
@@ -159,7 +159,7 @@ func TestO37OldCopyFromEarlierEpochsWaitsForRecovery(t *testing.T) {
 		}
 	}
 	b.Restart(t)
-	upload(t, b, topic, 500, 600)
+	uploadEach(t, b, topic, 500, 600)
 	wantLines(t, bt.Dial(t, b.Addr), topic, 600)
 }
 
@@ -216,19 +216,19 @@ func TestO38CopyBesideTheLiveBrokerIsShutOut(t *testing.T) {
 			s := calmSite(t)
 			live := s.start(t.TempDir(), hasty)
 			topic := live.NewTopic(t, 1, tiered())
-			upload(t, live, topic, 0, 100)
+			uploadEach(t, live, topic, 0, 100)
 			s.awaitBackup(row(topic, 100), live.NewTopic(t, 1, nil).Name)
 			process := &bt.Node{Broker: live}
 			process.Pause(t)
 			saved := copyData(t, live.DataDir)
 			process.Resume(t)
 			end := 100 + 100*uploadsSince
-			upload(t, live, topic, 100, end)
+			uploadEach(t, live, topic, 100, end)
 
 			twin := s.start(saved, hasty)
 			await(t, twin.Log, "nothing is uploaded or evicted.*(older copy|this is a copy)")
 			bt.Want(t, "alter", bt.Dial(t, live.Addr).AlterTopic(topic.Name, bt.Change("local.retention.bytes", 0, new("0"))), bt.ErrNone)
-			upload(t, live, topic, end, 600)
+			uploadEach(t, live, topic, end, 600)
 			s.awaitBackup(row(topic, 600), live.NewTopic(t, 1, nil).Name)
 			wantLines(t, bt.Dial(t, live.Addr), topic, 600)
 			want(t, live.Metrics(t), "store_fenced 0")
@@ -243,7 +243,7 @@ func TestO39RepairedStateFindsItsEvictedRecords(t *testing.T) {
 	s.awaitBackup(topic.Name)
 	b.Stop(t)
 	b.Restart(t)
-	upload(t, b, topic, 0, 300)
+	uploadEach(t, b, topic, 0, 300)
 	c := bt.Dial(t, b.Addr)
 	bt.Eventually(t, "the eviction", func() bool { return c.ListOffsetV(11, topic, 0, -4).Offset == 300 })
 	s.awaitBackup(b.NewTopic(t, 1, nil).Name)
@@ -256,7 +256,7 @@ func TestO39RepairedStateFindsItsEvictedRecords(t *testing.T) {
 	b.Stop(t)
 	recoverDir(t, b.DataDir)
 	b.Restart(t)
-	upload(t, b, topic, 300, 400)
+	uploadEach(t, b, topic, 300, 400)
 	wantLines(t, bt.Dial(t, b.Addr), topic, 400)
 }
 
@@ -266,14 +266,14 @@ func (s *site) diverge() (*bt.Broker, bt.Topic, []objstore.Object) {
 	t := s.T
 	b := s.start(t.TempDir(), hasty)
 	topic := b.NewTopic(t, 1, tiered())
-	upload(t, b, topic, 0, 100)
+	uploadEach(t, b, topic, 0, 100)
 	b.Stop(t)
 	saved := copyData(t, b.DataDir)
 	s.bucket.SetFault(objstoretest.When(func(r objstore.Request) bool {
 		return r.Op == objstore.OpPut && strings.Contains(r.Name, "/state/")
 	}, objstoretest.Down()))
 	b.Restart(t)
-	upload(t, b, topic, 100, 300)
+	uploadEach(t, b, topic, 100, 300)
 	b.Kill(t)
 
 	putBack(t, saved, b.DataDir)
@@ -297,7 +297,7 @@ func TestO40DivergedLogGivesWayToTheStoreAtARecovery(t *testing.T) {
 	b.Stop(t)
 	recoverDir(t, b.DataDir)
 	b.Restart(t)
-	upload(t, b, topic, 300, 400)
+	uploadEach(t, b, topic, 300, 400)
 	wantLines(t, bt.Dial(t, b.Addr), topic, 400)
 	s.wantObjects(objects)
 	b.Stop(t)
@@ -318,11 +318,11 @@ func TestO41LostOwnerObjectIsWrittenAgain(t *testing.T) {
 	s := calmSite(t)
 	b := s.start(t.TempDir())
 	topic := b.NewTopic(t, 1, tiered())
-	upload(t, b, topic, 0, 100)
+	uploadEach(t, b, topic, 0, 100)
 	s.awaitBackup(row(topic, 100))
 	owner := s.bucket.Objects(t, "/owner/")
 	bt.Want(t, "delete", s.bucket.Store.Delete(t.Context(), owner[0].Name), nil)
 	await(t, b.Log, "the owner object is gone")
-	upload(t, b, topic, 100, 200)
+	uploadEach(t, b, topic, 100, 200)
 	s.wantObjects(owner)
 }
