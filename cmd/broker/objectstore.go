@@ -21,6 +21,9 @@ import (
 // TierDirName is the default store, beside the cluster state.
 const TierDirName = "tier"
 
+// staleName is the file beside the cluster state that marks it as older than its object store.
+const staleName = "store.stale"
+
 // OpenStore returns the store that t.URL names, and what ends its connections. It sends no request.
 func OpenStore(t config.Tier, environ []string) (store objstore.Store, closeStore func(), err error) {
 	if t.Bucket == "" {
@@ -111,7 +114,8 @@ func (b *Broker) openObjectStore() error {
 		return err
 	}
 	b.objects = objectStore{close: closeStore, bucket: backup.New(backup.Options{Store: store, Raft: b.meta,
-		Cluster: cluster.NewClient(b.meta, clusterMachine, b.machine), Protection: sharedProtection(b.config), Decode: backedUpImage, Logger: b.log})}
+		Cluster: cluster.NewClient(b.meta, clusterMachine, b.machine), Protection: sharedProtection(b.config), Decode: backedUpImage,
+		StaleFile: filepath.Join(filepath.Dir(b.dirs.StateDir()), staleName), Logger: b.log})}
 	return nil
 }
 

@@ -36,8 +36,9 @@ type Options struct {
 	Raft       *meta.Node
 	Protection membership.Protection // kept with the state, so that a restored broker cannot start with less
 	// Decode returns the cluster's image in State.Machines.
-	Decode func(machines []byte) (*cluster.Image, error)
-	Logger *slog.Logger
+	Decode    func(machines []byte) (*cluster.Image, error)
+	StaleFile string // where the finding that the state is an older copy outlasts a restart
+	Logger    *slog.Logger
 }
 
 // Bucket is a cluster's part of the object store. Put and Delete fail while Writable does. It is safe for concurrent use.

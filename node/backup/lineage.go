@@ -81,6 +81,11 @@ func (b *Bucket) checkLineage(ctx context.Context) error {
 	if b.o.Raft.Identity().Recovery > epoch {
 		return nil // the operator has declared this state the right one, and the controller is about to claim the store
 	}
+	if l.known == nil {
+		if finding, found := recallStale(b.o.StaleFile, epoch); found {
+			return staleError(finding)
+		}
+	}
 	states, err := listStates(ctx, b.observed, epoch)
 	if err != nil {
 		return err
@@ -141,9 +146,11 @@ func (b *Bucket) compareWith(ctx context.Context, o objstore.Object, running boo
 	case running && startedBeside(image, backup, b.o.Raft.NodeID(), time.Now()):
 		return errRival
 	}
-	return fmt.Errorf("%w (the backup of %s has %s). If the original still runs, stop this copy. Otherwise stop all nodes and run "+
-		"`millrace cluster recover` to go on with this state, or `millrace cluster restore` to go on with the store's",
-		ErrStale, state.Taken.UTC().Format(time.RFC3339), change)
+	finding := fmt.Sprintf("the backup of %s has %s", state.Taken.UTC().Format(time.RFC3339), change)
+	if err := recordStale(b.o.StaleFile, image.Store.Epoch, finding); err != nil {
+		b.o.Logger.Warn("the next start may not know that the cluster state is an older copy", "err", err)
+	}
+	return staleError(finding)
 }
 
 // hasOwnState reports whether the newest backup in the store was written under an epoch.

@@ -88,11 +88,20 @@ func TestO37OldCopyAdoptsTheStoreAndWritesOnlyAfterRecovery(t *testing.T) {
 	putBack(t, saved, b.DataDir)
 	s.forbidWrites()
 	b.Restart(t)
-	await(t, b.Log, olderCopy+".*uploads of "+topic.Name+".*cluster recover")
+	await(t, b.Log, olderCopy+".*cluster recover")
 	await(t, ask(t, b, "cluster", "status"), olderCopy)
 	want(t, b.Metrics(t), "store_fenced 1")
 	wantLines(t, bt.Dial(t, b.Addr), topic, 600)
 	produce(bt.Dial(t, b.Addr), topic, 600, 700)
+	// The copy's version passes the original's, and it has the same uploads by now.
+	for range 30 {
+		b.NewTopic(t, 1, nil)
+	}
+	for range 2 {
+		b.Stop(t)
+		b.Restart(t)
+		await(t, ask(t, b, "cluster", "status"), olderCopy)
+	}
 	b.Stop(t)
 
 	s.bucket.SetFault()
@@ -123,7 +132,7 @@ func TestO37OldCopyDoesNotApplyItsRetention(t *testing.T) {
 
 	putBack(t, saved, b.DataDir)
 	b.Restart(t)
-	await(t, b.Log, olderCopy+".*later configs of the topic")
+	await(t, b.Log, olderCopy)
 	wantLines(t, bt.Dial(t, b.Addr), topic, 300)
 	s.awaitBackup(row(topic, 300))
 	keepAll()
