@@ -299,10 +299,11 @@ func (s *session) backUpState(ctx context.Context, wait time.Duration) error {
 	}
 	err = s.takeUploadStepEverywhere(ctx, adminapi.UploadCheckpoint, ids)
 	began := time.Now()
-	if err == nil {
-		err = s.takeUploadStepEverywhere(ctx, adminapi.UploadState, ids)
-	}
 	for err == nil {
+		// Each time, since a backup that began at once can look older than this wait by the time that the report takes.
+		if err = s.takeUploadStepEverywhere(ctx, adminapi.UploadState, ids); err != nil {
+			break
+		}
 		elapsed := time.Since(began)
 		status := cmp.Or(sumStores(s.storeReports(ctx, ids)), new(storeStatus))
 		switch {
