@@ -36,6 +36,12 @@ func Recover(ctx context.Context, dir string, apply bool, report func(*meta.Surv
 	if err := checkMajorityLost(ctx, survivor); err != nil || !apply {
 		return err
 	}
+	// The store has records that are newer than this state, and a retention that was raised since would delete them.
+	if image := storedImage(ctx, dir); image == nil || image.Store.Epoch > 0 {
+		if err := datadir.Hold(dir); err != nil {
+			return err
+		}
+	}
 	o.Machines = newMachines()
 	return meta.Recover(ctx, o, survivor, func() { o.Machines[clusterMachine].(*cluster.Machine).Recover(survivor.NodeID) })
 }

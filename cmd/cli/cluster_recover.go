@@ -33,8 +33,8 @@ Every other node is refused until its meta directory is moved away. It then join
 partitions. A partition whose in-sync replicas are all lost has no leader until an unclean election.
 
 The command is also the way on after old copies of all data directories, or of a single broker's, were put back. Such a state
-writes nothing to its object store until it is recovered. It then adopts the records there, and applies its own retention to
-them, so check the topics' configs first.`,
+writes nothing to its object store until it is recovered. It then adopts the records there. Its retention may be shorter than
+the original's was, so the command makes a file retention.hold, which you remove when the topics' configs are right.`,
 		Example: "  millrace cluster recover --data-dir /var/lib/millrace\n  millrace cluster recover --data-dir /var/lib/millrace --dry-run=false",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -56,6 +56,11 @@ them, so check the topics' configs first.`,
 				fmt.Fprintln(a.Out, "Start the broker. It hands out no earlier epoch or producer id again, and takes its object store over.")
 			default:
 				fmt.Fprintln(a.Out, "This node is now the only voter. Start it; on every other node, move the meta directory away before starting.")
+			}
+			hold := filepath.Join(dir, datadir.HoldName)
+			if _, err := os.Stat(hold); err == nil && !dryRun {
+				escape.Fprintf(a.Out, "Retention and compaction wait, since this state may have older configs. Check the topics' retention, "+
+					"then remove %s. In a cluster, make that file on every other node too before it starts.\n", hold)
 			}
 			return nil
 		},

@@ -138,6 +138,9 @@ func (b *Bucket) Verified() bool {
 // Superseded reports whether the store is known to have been written under a newer cluster state than this one.
 func (b *Bucket) Superseded() bool { return superseded(b.Writable()) }
 
+// WentBack reports whether the store may hold records of partitions that the cluster state does not know as tiered.
+func (b *Bucket) WentBack() bool { return b.o.Raft.Identity().Recovery != 0 || b.Superseded() }
+
 func superseded(verdict error) bool {
 	return errors.Is(verdict, ErrStale) || errors.Is(verdict, ErrOutranked)
 }

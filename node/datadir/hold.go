@@ -10,8 +10,8 @@ import (
 
 // Both files lie beside the cluster state, so that they stay when it is replaced by an older one.
 const (
-	// holdName stops retention and compaction for as long as it exists. Only the operator removes it.
-	holdName = "retention.hold"
+	// HoldName stops retention and compaction for as long as it exists. Only the operator removes it.
+	HoldName = "retention.hold"
 	// configsName has the version of the cluster state in which configs last changed.
 	configsName = "configs.json"
 )
@@ -21,12 +21,17 @@ type configsFile struct {
 }
 
 // HoldPath returns the path of the file that stops retention and compaction.
-func (d *Set) HoldPath() string { return filepath.Join(d.list[0].path, holdName) }
+func (d *Set) HoldPath() string { return filepath.Join(d.list[0].path, HoldName) }
 
 // RetentionHeld reports whether the file at HoldPath exists. It may block.
 func (d *Set) RetentionHeld() bool {
 	_, err := os.Lstat(d.HoldPath())
 	return err == nil
+}
+
+// Hold stops retention and compaction in the data directory that has the cluster state, which may lack changes of configs.
+func Hold(dir string) error {
+	return writeJSON(filepath.Join(dir, HoldName), map[string]string{"reason": "the cluster state may lack changes of configs"})
 }
 
 // NoteConfigChange durably records that configs changed in a version of the cluster state.
@@ -45,7 +50,7 @@ func (d *Set) HoldIfConfigsWereLost(stateVersion uint64) error {
 	if err == nil && json.Unmarshal(content, &noted) == nil && noted.StateVersion <= stateVersion {
 		return nil
 	}
-	if err := writeJSON(d.HoldPath(), map[string]string{"reason": "the cluster state may lack changes of configs"}); err != nil {
+	if err := Hold(d.list[0].path); err != nil {
 		return err
 	}
 	return d.NoteConfigChange(stateVersion)

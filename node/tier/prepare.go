@@ -203,6 +203,21 @@ func (s *Service) hasFollowed(id model.ShardID) bool {
 
 // mustCheckLocked reports whether a shard has to be compared with the store before it leads.
 func (s *Service) mustCheckLocked(shard *engine.Shard) bool {
-	p := s.partitions[shard.ID()]
-	return (!s.applied || p != nil && p.unchecked) && shard.Config().RemoteStorage && s.o.Bucket != nil && !s.image().Store.Drill
+	if !shard.Config().RemoteStorage || s.o.Bucket == nil || s.image().Store.Drill {
+		return false
+	}
+	if p := s.partitions[shard.ID()]; p != nil {
+		return p.unchecked
+	}
+	return s.mayBeOldLocked(shard.ID())
+}
+
+// mayBeOldLocked reports whether the store may have records of a partition that is new to this service. That holds for all at
+// the start, and where a state that went back gets a partition, or tiering, for the second time.
+func (s *Service) mayBeOldLocked(id model.ShardID) bool {
+	if !s.applied {
+		return true
+	}
+	topic := s.image().TopicByID(id.Topic)
+	return topic != nil && topic.Created.Before(s.began) && s.o.Bucket != nil && s.o.Bucket.WentBack()
 }

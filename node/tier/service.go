@@ -34,6 +34,8 @@ type Bucket interface {
 	// be older. Neither blocks.
 	Verified() bool
 	Superseded() bool
+	// WentBack reports whether the cluster state is an older one, or was one before a recovery or a restore. It does not block.
+	WentBack() bool
 }
 
 // Options are what a Service works with.
@@ -152,8 +154,9 @@ func (s *Service) followLocked(t *cluster.Topic, disabled bool) {
 
 func (s *Service) newPartitionLocked(id model.ShardID, t *cluster.Topic) *partition {
 	p := &partition{id: id, topic: t.Name, epoch: -1, settledEpoch: -1, sweepState: sweepState{sweptEpoch: -1}}
+	p.unchecked = s.mayBeOldLocked(id)
 	if !s.applied {
-		p.unchecked, p.retentionAtStart = true, new(retentionOf(s.o.Settings().Topic(t.Configs)))
+		p.retentionAtStart = new(retentionOf(s.o.Settings().Topic(t.Configs)))
 	}
 	return p
 }

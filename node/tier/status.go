@@ -2,6 +2,7 @@ package tier
 
 import (
 	"cmp"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -93,6 +94,9 @@ func (s *Service) Summary() (sum Summary) {
 		if status.Err != nil {
 			sum.Failing, sum.Err = sum.Failing+1, status.Err
 		}
+	}
+	if _, ok := errors.AsType[*conflictError](sum.Err); ok { // it lasts, and is not why a reader of another partition fails
+		sum.Err = cmp.Or(s.objects.failure(), sum.Err)
 	}
 	sum.Err = cmp.Or(sum.Err, s.objects.failure())
 	sum.CacheBytes, sum.CacheWaiting = s.cache.usage()

@@ -175,10 +175,14 @@ func (s *Service) settle(p *partition, l lead) error {
 }
 
 // noteConflict remembers an error that only the operator can end, and returns it.
-func (s *Service) noteConflict(p *partition, err error) error {
+func (s *Service) noteConflict(p *partition, cause error) error {
+	err := &conflictError{cause}
 	s.locked(func() { p.conflict = failedRead{err, time.Now()} })
 	return err
 }
+
+// conflictError is an error of noteConflict.
+type conflictError struct{ error }
 
 // recentConflict spares the store the same questions for a minute.
 func (s *Service) recentConflict(p *partition) (err error) {

@@ -135,12 +135,38 @@ func TestO37OldCopyDoesNotApplyItsRetention(t *testing.T) {
 	await(t, b.Log, olderCopy)
 	wantLines(t, bt.Dial(t, b.Addr), topic, 300)
 	s.awaitBackup(row(topic, 300))
-	keepAll()
 	b.Stop(t)
-	recoverDir(t, b.DataDir)
+	want(t, millrace(t, "cluster", "recover", "--data-dir", b.DataDir, "--dry-run=false"), "then remove .*retention.hold", "exit 0")
 	b.Restart(t)
 	uploadEach(t, b, topic, 300, 400)
+	s.awaitBackup(row(topic, 400), b.NewTopic(t, 1, nil).Name)
+	keepAll()
+	bt.Want(t, "end the hold", os.Remove(filepath.Join(b.DataDir, "retention.hold")), nil)
 	wantLines(t, bt.Dial(t, b.Addr), topic, 400)
+}
+
+func TestO37PartitionThatIsAddedAgainFindsItsRecords(t *testing.T) {
+	s := calmSite(t)
+	b := s.start(t.TempDir(), hasty)
+	topic := b.NewTopic(t, 1, tiered("unclean.leader.election.enable=true"))
+	s.awaitBackup(topic.Name)
+	b.Stop(t)
+	saved := copyData(t, b.DataDir)
+	growAndAppend := func() int64 {
+		b.Restart(t)
+		want(t, ask(t, b, "topic", "alter", topic.Name, "--partitions", "2")(), "exit 0")
+		c := bt.Dial(t, b.Addr)
+		bt.Eventually(t, "the partition is served", func() bool { return c.ListOffset(topic, 1, -1).ErrorCode == 0 })
+		return c.MustProduce(topic, 1, bt.LogBatch(bt.None, 0))
+	}
+	growAndAppend()
+	s.awaitBackup(row(topic, 100), b.NewTopic(t, 1, nil).Name)
+	b.Stop(t)
+
+	putBack(t, saved, b.DataDir)
+	recoverDir(t, b.DataDir)
+	bt.Want(t, "offset of the next record", growAndAppend(), 100)
+	s.awaitBackup(row(topic, 200))
 }
 
 func TestO37OldCopyFromEarlierEpochsWaitsForRecovery(t *testing.T) {
