@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 	"testing"
+	"time"
 
 	bt "millrace/cmd/broker/brokertest"
 	"millrace/objstore/objstoretest"
@@ -32,8 +33,14 @@ func (f *fixture) erase() {
 	f.Helper()
 	f.mustAlter("segment.ms=1", "min.cleanable.dirty.ratio=0")
 	f.conn.MustProduce(f.topic, 0, bt.NewBatch(keyed("erased", nil)))
+	// Each tick makes a segment and an object. They come ever more rarely, or a compaction that a busy host starves would
+	// never catch up with them.
+	pause, next := 10*time.Millisecond, time.Now()
 	f.await("the key is compacted away", func() bool {
-		f.conn.MustProduce(f.topic, 0, bt.NewBatch(keyed("ticks", []byte("on"))))
+		if time.Now().After(next) {
+			f.conn.MustProduce(f.topic, 0, bt.NewBatch(keyed("ticks", []byte("on"))))
+			pause, next = min(2*pause, 5*time.Second), time.Now().Add(pause)
+		}
 		return !slices.ContainsFunc(f.read(0, 0), func(r bt.Record) bool { return string(r.Key) == "erased" })
 	})
 	f.awaitUploaded()
