@@ -85,7 +85,8 @@ func PlanRestore(ctx context.Context, o RestoreOptions) (*Restoration, error) {
 	if err := r.findEnds(ctx); err != nil {
 		return nil, err
 	}
-	if r.factors = replicationFactors(r.Image); len(r.factors) > 0 {
+	r.factors = replicationFactors(r.Image)
+	if len(r.factors) > 0 {
 		r.FactorsFile = filepath.Join(o.DataDirs[0], factorsName)
 	}
 	machine.Recover(o.NodeID)

@@ -95,7 +95,8 @@ func (p *ProducerIDs) takeFromNewBlock(ctx context.Context) (int64, error) {
 		if err := result.Err(); err != nil {
 			return 0, err
 		}
-		if p.skip -= skipped; p.skip == 0 {
+		p.skip -= skipped
+		if p.skip == 0 {
 			return p.beginBlock(result.First + skipped), nil
 		}
 	}

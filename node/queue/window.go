@@ -286,7 +286,8 @@ func (w *Window) Cut(end int64) {
 	old := w.detach(0)
 	w.start = min(w.start, end)
 	for _, r := range old {
-		if r.Next = min(r.Next, end); r.Len() > 0 {
+		r.Next = min(r.Next, end)
+		if r.Len() > 0 {
 			w.push(r)
 		}
 	}
