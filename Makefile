@@ -1,4 +1,4 @@
-# Go and make are all that build, run and test need. docs/testing.md lists the other targets and what they need; clients
+# Go and make are all that build, run and test need. docs/contributing/testing.md lists the other targets and what they need; clients
 # and Apache Kafka are installed under ~/.cache.
 
 GO         ?= go
@@ -16,8 +16,8 @@ BENCHTIME  ?= 1s
 # Pinned so that two machines report the same findings.
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.1
 HOT        := ./perf/... ./diskio/... ./netio/... ./engine/... ./kafka/...
-CLUSTERTEST := ./cmd/broker/clustertest
-UNCLUSTERED = $$($(GO) list ./... | grep -v '/clustertest$$')
+CLUSTERTEST := ./test/cluster
+UNCLUSTERED = $$($(GO) list ./... | grep -v '/test/cluster$$')
 # What bench-check compares with (HEAD where the tree has changes, else the commit before), and in which packages;
 # recovering and opening 10,000 shards take long and are S3's affair.
 BASE       ?=
@@ -59,7 +59,7 @@ test-cluster:
 # The object store, and the cases of tiering and restore, on SeaweedFS behind a proxy that delays, fails and loses replies.
 .PHONY: test-s3
 test-s3:
-	CGO_ENABLED=0 .ci/with-s3 $(GO) test -count=1 -vet=off -timeout 15m -parallel 4 ./objstore ./cmd/broker/backuptest ./cmd/broker/tiertest
+	CGO_ENABLED=0 .ci/with-s3 $(GO) test -count=1 -vet=off -timeout 15m -parallel 4 ./objstore ./test/backup ./test/tier
 
 test-e2e: build
 	@if [ -x bench/clients/e2e/run.sh ]; then MILLRACE=$(CURDIR)/bin/millrace bench/clients/e2e/run.sh; fi
@@ -73,7 +73,7 @@ test-backends:
 	CGO_ENABLED=0 .ci/test-backends
 
 # These packages drive a broker in another process. The detector sees it only where that program is built with it.
-BLACKBOX := /cmd/broker/[a-z]+test$$
+BLACKBOX := ^millrace/test/
 # These cluster tests, and those of security and MQTT, run against a broker built with the detector and invariants.
 WATCHED := ^Test(Smoke|N19.*|Nemesis)$$
 # The detector otherwise sleeps for a second whenever a process exits.
@@ -83,11 +83,11 @@ race:
 	CGO_ENABLED=1 $(GO) build -race -tags invariants -o bin/millrace-race ./cmd/millrace
 	rm -f bin/race.*
 	GORACE="$$GORACE log_path=$(CURDIR)/bin/race" MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race CGO_ENABLED=0 \
-		$(GO) test -count=1 -vet=off -short ./cmd/broker/accesstest ./cmd/broker/mqtttest
+		$(GO) test -count=1 -vet=off -short ./test/access ./test/mqtt
 	GORACE="$$GORACE log_path=$(CURDIR)/bin/race" MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race CGO_ENABLED=0 \
-		$(GO) test -count=1 -vet=off -short -run '^TestW[0-9]' ./cmd/broker/protocoltest ./cmd/broker/storagetest
+		$(GO) test -count=1 -vet=off -short -run '^TestW[0-9]' ./test/protocol ./test/storage
 	GORACE="$$GORACE log_path=$(CURDIR)/bin/race" MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race CGO_ENABLED=0 \
-		$(GO) test -count=1 -vet=off -run '^TestO(01|04|09|17|20|21)' ./cmd/broker/tiertest
+		$(GO) test -count=1 -vet=off -run '^TestO(01|04|09|17|20|21)' ./test/tier
 	@! cat bin/race.* 2>/dev/null
 	MILLRACE_TEST_BINARY=$(CURDIR)/bin/millrace-race MILLRACE_TEST_TIME=30s CGO_ENABLED=0 $(GO) test -count=1 -vet=off -timeout 15m -run '$(WATCHED)' $(CLUSTERTEST)
 
@@ -141,7 +141,7 @@ test-rules:
 # SIGSTOP, while it starts, and cleanly; and power cuts on ext4 and XFS on a loop device, which needs root. Each of the
 # five ends after a quarter of CRASH_SECONDS, if not before.
 crash: crash-mqtt crash-transactions crash-shares
-	MILLRACE_TEST_CRASH_ROUNDS=$(CRASH_ROUNDS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 24h -run '^(TestCrashes|TestDevicePowerCuts)$$' ./cmd/broker/storagetest
+	MILLRACE_TEST_CRASH_ROUNDS=$(CRASH_ROUNDS) MILLRACE_TEST_TIME=$$(($(CRASH_SECONDS) / 4))s CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 24h -run '^(TestCrashes|TestDevicePowerCuts)$$' ./test/storage
 
 # MQTT and Kafka clients on the same names under kills, stops, freezes and network cuts, on one node and on three.
 .PHONY: crash-mqtt
@@ -170,21 +170,21 @@ test-upgrade:
 	rm -rf bin/released && mkdir -p bin/released && git archive $(RELEASED) | tar -x -C bin/released && $(MAKE) -C bin/released build
 	rm -rf bin/previous && mkdir -p bin/previous && git archive $(PREVIOUS) | tar -x -C bin/previous && $(MAKE) -C bin/previous build
 	MILLRACE_TEST_RELEASED=$(CURDIR)/bin/released/bin/millrace MILLRACE_TEST_PREVIOUS=$(CURDIR)/bin/previous/bin/millrace \
-		MILLRACE_TEST_UPGRADE=1 CGO_ENABLED=0 $(GO) test -count=1 -run '^TestN62' ./cmd/broker/clustertest
+		MILLRACE_TEST_UPGRADE=1 CGO_ENABLED=0 $(GO) test -count=1 -run '^TestN62' ./test/cluster
 
 # Hostile clients over loopback, HOSTILE_SECONDS of each kind and as long of well-formed requests, with the broker on one
 # core and them on the other: what a producer and a consumer beside them wait, what memory it costs, and what is left.
 hostile:
 	MILLRACE_TEST_HOSTILE_SECONDS=$(HOSTILE_SECONDS) MILLRACE_TEST_FUZZ_TIME=30s CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 2h \
-		-run '^Test(Hostile|Bomb|L0)' -p 1 $(addprefix ./cmd/broker/,limitstest operationstest)
+		-run '^Test(Hostile|Bomb|L0)' -p 1 ./test/limits ./test/operations
 
 # Everything that goes on at a broker at once, for as long; what it takes must not grow.
 soak:
-	MILLRACE_TEST_SOAK_SECONDS=$(SOAK_SECONDS) CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 24h -run '^TestSoak$$' ./cmd/broker/storagetest
+	MILLRACE_TEST_SOAK_SECONDS=$(SOAK_SECONDS) CGO_ENABLED=0 $(GO) test -count=1 -v -timeout 24h -run '^TestSoak$$' ./test/storage
 
 # The admin page and what is behind it, of a broker with 10,000 partitions and 1,000 groups; the page needs chromium.
 large:
-	MILLRACE_TEST_LARGE=1 CGO_ENABLED=0 $(GO) test -count=1 -v -run '^TestPageAtSize$$' -bench '^BenchmarkAdmin$$' -benchtime 20x ./cmd/broker/operationstest
+	MILLRACE_TEST_LARGE=1 CGO_ENABLED=0 $(GO) test -count=1 -v -run '^TestPageAtSize$$' -bench '^BenchmarkAdmin$$' -benchtime 20x ./test/operations
 
 # Side by side with Apache Kafka, which needs Java 17 and Maven: an eighth of the main workloads in three rounds (too few
 # for a verdict), and all of it, which takes many hours. P9 is last, since Kafka is long busy deleting its partitions.
@@ -203,7 +203,7 @@ bench-mqtt: build
 # What an MQTT client costs beside ten times the unrelated data, as ratios.
 .PHONY: bench-mqtt-unrelated
 bench-mqtt-unrelated:
-	CGO_ENABLED=0 $(GO) test -vet=off ./cmd/broker/mqtttest -run '^$$' -bench '^BenchmarkUnrelated$$' -benchtime 1x -timeout 30m
+	CGO_ENABLED=0 $(GO) test -vet=off ./test/mqtt -run '^$$' -bench '^BenchmarkUnrelated$$' -benchtime 1x -timeout 30m
 
 # What tiered storage costs, as ratios, on SeaweedFS with topics of MB megabytes. TIER_BASE is the commit before tiered storage.
 .PHONY: bench-tier
@@ -213,7 +213,7 @@ bench-tier: ROUNDS ?= 3
 bench-tier:
 	rm -rf bin/untiered && mkdir -p bin/untiered && git archive $(TIER_BASE) | tar -x -C bin/untiered && $(MAKE) -C bin/untiered build
 	MILLRACE_TEST_BASE=$(CURDIR)/bin/untiered/bin/millrace MILLRACE_TEST_MB=$(MB) MILLRACE_TEST_ROUNDS=$(ROUNDS) CGO_ENABLED=0 .ci/with-s3 \
-		$(GO) test -vet=off ./cmd/broker/backuptest -run '^$$' -bench '^BenchmarkTier$$/$(ROWS)' -benchtime 1x -timeout 0
+		$(GO) test -vet=off ./test/backup -run '^$$' -bench '^BenchmarkTier$$/$(ROWS)' -benchtime 1x -timeout 0
 
 bench-full: build
 	./bin/millrace bench compare --rounds 7 --placement both --out $(OUT) --resume
@@ -243,7 +243,7 @@ bench-micro:
 # How first records, a neighbour's latency, start and stop grow from 3,000 to 100,000 partitions. MILLRACE_TEST_BINARY
 # names another build to measure.
 bench-growth:
-	CGO_ENABLED=0 $(GO) test ./cmd/broker/storagetest -run '^$$' -bench '^BenchmarkGrowth$$' -benchtime 1x -timeout 1h
+	CGO_ENABLED=0 $(GO) test ./test/storage -run '^$$' -bench '^BenchmarkGrowth$$' -benchtime 1x -timeout 1h
 
 # The cluster state with 100 brokers and up to 1,000,000 partitions.
 bench-state:
@@ -265,15 +265,15 @@ bench-crosscheck: build
 
 # These pages are written from the tables that the broker itself runs on.
 docs: build
-	./bin/millrace docs configuration > docs/configuration.md
-	./bin/millrace docs inactive-settings > docs/inactive-settings.md
-	./bin/millrace docs protocol > docs/protocol.md
+	./bin/millrace docs configuration > docs/reference/configuration.md
+	./bin/millrace docs inactive-settings > docs/reference/inactive-settings.md
+	./bin/millrace docs protocol > docs/reference/protocol.md
 
-# The longer matrix of clients; its result table is docs/clients.md.
+# The longer matrix of clients; its result table is docs/reference/clients.md.
 test-clients: build
 	MILLRACE=$(CURDIR)/bin/millrace bench/clients/run.sh
 
-# The clients' own suites on three and five nodes; the results are the last section of docs/clients.md.
+# The clients' own suites on three and five nodes; the results are the last section of docs/reference/clients.md.
 test-clients-cluster: build
 	MILLRACE=$(CURDIR)/bin/millrace bench/clients/cluster.sh
 
@@ -286,7 +286,7 @@ test-mirror:
 	bench/clients/setup/setup.sh java python
 	for nodes in $(KAFKA_NODES); do \
 		MILLRACE_TEST_KAFKA_NODES=$$nodes MILLRACE_TEST_KILLS=$(MIRROR_KILLS) MILLRACE_TEST_OUTAGE_SECONDS=$(MIRROR_OUTAGE_SECONDS) CGO_ENABLED=0 \
-			$(GO) test -count=1 -vet=off -timeout 2h -parallel 4 -v ./cmd/broker/mirrortest $(ARGS) || exit; \
+			$(GO) test -count=1 -vet=off -timeout 2h -parallel 4 -v ./test/mirror $(ARGS) || exit; \
 	done
 
 # Six clients by TLS, mutual TLS and each SASL mechanism, on one node and on three, and Apache Kafka's tools for users and ACLs.

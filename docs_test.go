@@ -13,7 +13,7 @@ import (
 
 func readPage(t *testing.T, name string) string {
 	t.Helper()
-	text, err := os.ReadFile("docs/" + name)
+	text, err := os.ReadFile("docs/reference/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func constants(t *testing.T) func(dir string) map[string]int64 {
 	}
 }
 
-// formatPhrases gives, by package, phrases of docs/format.md and the constants that fill them.
+// formatPhrases gives, by package, phrases of docs/reference/format.md and the constants that fill them.
 var formatPhrases = map[string]map[string]string{
 	"engine/model": {
 		"Header frame, %d bytes":               "HeaderSize",
@@ -189,7 +189,7 @@ var formatPhrases = map[string]map[string]string{
 	},
 }
 
-// TestTidyFormatPage compares docs/format.md with the code's versions, sizes, keys and kinds.
+// TestTidyFormatPage compares docs/reference/format.md with the code's versions, sizes, keys and kinds.
 func TestTidyFormatPage(t *testing.T) {
 	page := strings.Join(strings.Fields(readPage(t, "format.md")), " ")
 	page = regexp.MustCompile(`(\d),(\d{3})`).ReplaceAllString(page, "$1$2")
@@ -208,18 +208,18 @@ func TestTidyFormatPage(t *testing.T) {
 				delete(values, name)
 			}
 			if want := fmt.Sprintf(phrase, args...); !strings.Contains(page, want) {
-				t.Errorf("docs/format.md lacks %q (%s in %s)", want, names, dir)
+				t.Errorf("docs/reference/format.md lacks %q (%s in %s)", want, names, dir)
 			}
 		}
 		for name := range values {
 			if required.MatchString(name) {
-				t.Errorf("%s in %s: add it to docs/format.md and formatPhrases", name, dir)
+				t.Errorf("%s in %s: add it to docs/reference/format.md and formatPhrases", name, dir)
 			}
 		}
 	}
 }
 
-// TestTidyBehaviourPage checks that every row of docs/behaviour.md has a test, and every id in a test's name a row.
+// TestTidyBehaviourPage checks that every row of docs/reference/behaviour.md has a test, and every id in a test's name a row.
 func TestTidyBehaviourPage(t *testing.T) {
 	page := readPage(t, "behaviour.md")
 	prefix, oneID := regexp.MustCompile(`^Test([A-Z]\d\d)+`), regexp.MustCompile(`[A-Z]\d\d`)
@@ -234,14 +234,14 @@ func TestTidyBehaviourPage(t *testing.T) {
 			for _, id := range oneID.FindAllString(prefix.FindString(f.Name.Name), -1) {
 				tested[id] = true
 				if !strings.Contains(page, "\n| "+id+" |") {
-					t.Errorf("%s: docs/behaviour.md has no row %s for %s", s.name, id, f.Name.Name)
+					t.Errorf("%s: docs/reference/behaviour.md has no row %s for %s", s.name, id, f.Name.Name)
 				}
 			}
 		}
 	}
 	for _, row := range regexp.MustCompile(`(?m)^\| ([A-Z]\d\d) \|`).FindAllStringSubmatch(page, -1) {
 		if !tested[row[1]] {
-			t.Errorf("docs/behaviour.md: no test is named Test%s...", row[1])
+			t.Errorf("docs/reference/behaviour.md: no test is named Test%s...", row[1])
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -11,9 +12,10 @@ import (
 // TestTidyLinks checks that every relative link of the documentation names a file, and a heading in it, that exists.
 func TestTidyLinks(t *testing.T) {
 	top, _ := filepath.Glob("*.md")
-	pages, _ := filepath.Glob("docs/*.md")
+	guides, _ := filepath.Glob("docs/*.md")
+	others, _ := filepath.Glob("docs/*/*.md")
 	link := regexp.MustCompile(`\]\(([^):#]*)(?:#([^)]+))?\)`)
-	for _, page := range append(top, pages...) {
+	for _, page := range slices.Concat(top, guides, others) {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)

@@ -28,17 +28,19 @@ type room struct {
 // rooms says who may import whom, and who owns which third-party package. Tests may import more, see
 // testPackages and testMay.
 var rooms = []room{
+	{dir: "internal"},
+	{dir: "internal/fields", pure: true},
+	{dir: "internal/fifo", pure: true},
+	{dir: "internal/transfer", packages: []string{"golang.org/x/sys"}},
+	{dir: "internal/textfile", packages: []string{"golang.org/x/text"}},
 	{dir: "perf", packages: []string{"golang.org/x/sys"}},
-	{dir: "perf/fields", pure: true},
-	{dir: "perf/fifo", pure: true},
-	{dir: "perf/textfile", packages: []string{"golang.org/x/text"}},
 	{dir: "diskio", may: []string{"perf"}, packages: []string{"golang.org/x/sys"}},
 	{dir: "diskio/disktest", may: []string{"diskio", "perf"}, packages: []string{pebble + "/vfs", "golang.org/x/sys"}},
 	{dir: "diskio/lsm", may: []string{"diskio/."}, packages: []string{pebble}},
 	{dir: "objstore", may: []string{"perf"}, packages: []string{"github.com/minio/minio-go/v7"}},
 	{dir: "objstore/objstoretest", may: []string{"objstore"}},
 	{dir: "netio", may: []string{"perf"}, packages: []string{"github.com/panjf2000/gnet/v2", "golang.org/x/sys"}},
-	{dir: "access/certs", may: []string{"meta/config", "perf/textfile"}, packages: []string{"software.sslmate.com/src/go-pkcs12", "github.com/youmark/pkcs8",
+	{dir: "access/certs", may: []string{"meta/config"}, packages: []string{"software.sslmate.com/src/go-pkcs12", "github.com/youmark/pkcs8",
 		"github.com/pavlo-v-chernykh/keystore-go", "golang.org/x/text"}},
 	{dir: "packed", may: []string{"engine/model", "engine/topicconfig", "perf"}, packages: append(codecs(), "github.com/golang/snappy")},
 	{dir: "engine", may: []string{"packed", "diskio/.", "diskio/lsm", "perf"}, packages: []string{pebble + "/vfs"}},
@@ -58,24 +60,24 @@ var rooms = []room{
 	{dir: "access/scram", may: []string{"access/sasl"}, pure: true},
 	{dir: "access/token", packages: []string{"github.com/go-jose/go-jose/v4"}},
 	{dir: "meta", may: []string{"diskio/.", "diskio/lsm", "engine/model", "perf"}, packages: []string{pebble, "go.etcd.io/raft/v3", "google.golang.org/protobuf"}},
-	{dir: "meta/cluster", may: []string{"access/acl", "access/scram", "engine/model", "engine/tierformat", "meta/config", "perf/fields"}, packages: []string{"github.com/hashicorp/go-immutable-radix/v2"}, pure: true},
+	{dir: "meta/cluster", may: []string{"access/acl", "access/scram", "engine/model", "engine/tierformat", "meta/config"}, packages: []string{"github.com/hashicorp/go-immutable-radix/v2"}, pure: true},
 	{dir: "meta/controller", may: []string{"engine/model", "meta/cluster"}, pure: true},
 	{dir: "meta/config", may: []string{"access/principal", "access/sasl", "access/scram", "engine/model", "engine/topicconfig"}, pure: true},
 	{dir: "node", may: []string{"objstore/.", "access", "packed", "netio", "engine", "meta", "perf"}},
-	{dir: "node/auth", may: []string{"access", "meta/cluster", "meta/config", "perf/fields"}},
+	{dir: "node/auth", may: []string{"access", "meta/cluster", "meta/config"}},
 	{dir: "node/backup", may: []string{"engine/model", "meta/.", "meta/cluster", "node/membership", "objstore/.", "perf"}},
 	{dir: "node/control", may: []string{"engine/.", "engine/model", "meta", "netio/peer", "node/rpc", "perf"}, tests: []string{"node/membership"}},
 	{dir: "node/datadir", may: []string{"diskio/.", "engine", "meta/config"}},
 	{dir: "node/membership", may: []string{"access/audit", "netio/peer", "meta/.", "meta/config", "node/datadir"}},
 	{dir: "node/quota", may: []string{"meta/cluster"}, pure: true},
-	{dir: "node/queue", may: []string{"perf/fields"}, pure: true},
+	{dir: "node/queue", pure: true},
 	{dir: "node/tier", may: []string{"engine/.", "engine/model", "engine/tierformat", "meta/cluster", "meta/config", "objstore/.", "packed", "perf"},
 		tests: []string{"objstore"}},
-	{dir: "node/work", may: []string{"perf/fifo"}},
+	{dir: "node/work"},
 	{dir: "node/rpc", may: []string{"engine/model", "meta/cluster", "netio/peer", "node/work"}},
 	{dir: "node/partition", may: []string{"access/acl", "engine/.", "engine/model", "meta/cluster", "netio/.", "node/.", "node/rpc", "node/tier", "node/work", "packed", "perf"},
 		tests: []string{"engine/tailcache", "meta/config", "netio/peer", "node/datadir", "node/replication"}},
-	{dir: "node/replication", may: []string{"engine/.", "engine/model", "engine/tailcache", "meta/cluster", "meta/config", "netio/peer", "node/replica", "perf/fields"}},
+	{dir: "node/replication", may: []string{"engine/.", "engine/model", "engine/tailcache", "meta/cluster", "meta/config", "netio/peer", "node/replica"}},
 	{dir: "node/replica", may: []string{"engine/model", "meta/cluster", "meta/controller"}, pure: true},
 	{dir: "kafka", may: []string{"access", "packed", "node", "netio", "engine", "meta", "perf"}, packages: kmsg},
 	{dir: "kafka/errcode", may: []string{"node/.", "node/replication", "engine", "meta", "kafka/fetchsession", "kafka/recordbatch"}, packages: kmsg},
@@ -84,11 +86,11 @@ var rooms = []room{
 	{dir: "kafka/groupapi", may: []string{"access/acl", "node", "engine/model", "meta", "perf/.", "kafka/call", "kafka/errcode", "kafka/group", "kafka/txn"}, packages: kmsg},
 	{dir: "kafka/offsetstopic", may: []string{"node", "engine/model", "meta", "kafka/group", "kafka/wire"}, packages: kmsg},
 	{dir: "kafka/delivery", may: []string{"packed", "node", "netio/.", "engine/.", "engine/model", "meta", "perf", "kafka/group", "kafka/recordbatch", "kafka/sharestate"}},
-	{dir: "kafka/sharestate", may: []string{"node", "netio/.", "engine/.", "engine/model", "meta/cluster", "perf/fields"},
+	{dir: "kafka/sharestate", may: []string{"node", "netio/.", "engine/.", "engine/model", "meta/cluster"},
 		tests: []string{"diskio/.", "meta/config", "perf"}},
-	{dir: "kafka/mirror", may: []string{"access/acl", "node", "engine/.", "engine/model", "meta", "packed", "perf", "kafka/errcode", "kafka/group", "kafka/recordbatch"}, packages: clients},
+	{dir: "mirror", may: []string{"access/acl", "node", "engine/.", "engine/model", "meta", "packed", "perf", "kafka/errcode", "kafka/group", "kafka/recordbatch"}, packages: clients},
 	{dir: "kafka/txnapi", may: []string{"access/acl", "node", "engine", "kafka/call", "kafka/errcode", "kafka/group", "kafka/txn"}, packages: kmsg},
-	{dir: "kafka/txn", may: []string{"engine/model", "perf/fields"}, packages: kmsg, pure: true},
+	{dir: "kafka/txn", may: []string{"engine/model"}, packages: kmsg, pure: true},
 	{dir: "kafka/wire", pure: true},
 	{dir: "kafka/layout", may: []string{"kafka/wire"}, packages: kmsg, pure: true},
 	{dir: "kafka/layout/gen", packages: kmsg},
@@ -97,23 +99,30 @@ var rooms = []room{
 	{dir: "kafka/purgatory", may: []string{"engine/model", "perf"}, pure: true},
 	{dir: "kafka/fetchsession", may: []string{"engine/model", "perf"}, pure: true},
 	{dir: "kafka/group/assignor", may: []string{"engine/model"}, pure: true},
-	{dir: "kafka/group/streams", may: []string{"engine/model", "kafka/group/consumer", "kafka/group/reconcile", "perf/fields"}, packages: kmsg, pure: true},
-	{dir: "kafka/group/reconcile", may: []string{"perf/fields"}, pure: true},
-	{dir: "kafka/group/share", may: []string{"kafka/group/assignor", "kafka/group/consumer", "kafka/group/reconcile", "perf/fields"}, packages: kmsg, pure: true},
-	{dir: "kafka/group/consumer", may: []string{"engine/model", "kafka/group/assignor", "kafka/group/reconcile", "perf/fields"}, packages: kmsg, pure: true},
+	{dir: "kafka/group/streams", may: []string{"engine/model", "kafka/group/consumer", "kafka/group/reconcile"}, packages: kmsg, pure: true},
+	{dir: "kafka/group/reconcile", pure: true},
+	{dir: "kafka/group/share", may: []string{"kafka/group/assignor", "kafka/group/consumer", "kafka/group/reconcile"}, packages: kmsg, pure: true},
+	{dir: "kafka/group/consumer", may: []string{"engine/model", "kafka/group/assignor", "kafka/group/reconcile"}, packages: kmsg, pure: true},
 	{dir: "mqtt", may: []string{"access", "node", "netio/.", "engine/model", "meta", "perf"}},
 	{dir: "mqtt/packet", pure: true},
 	{dir: "mqtt/sys", pure: true},
 	{dir: "mqtt/filter", packages: []string{"github.com/RaduBerinde/btreemap"}, pure: true},
-	{dir: "mqtt/session", may: []string{"engine/model", "meta/config", "mqtt/filter", "mqtt/packet", "perf/fields", "perf/fifo"}, pure: true},
+	{dir: "mqtt/session", may: []string{"engine/model", "meta/config", "mqtt/filter", "mqtt/packet"}, pure: true},
 	{dir: "bench", may: []string{"perf", "bench/profile"}, packages: append([]string{"github.com/HdrHistogram/hdrhistogram-go", "golang.org/x/perf", "github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"}, clients...)},
-	{dir: "bench/profile", may: []string{"bench/proc"}, packages: []string{"golang.org/x/exp/trace"}},
-	{dir: "cmd", may: []string{"objstore/.", "packed", "access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "mqtt", "bench", "cmd/schemas", "cmd/verify"}, packages: append([]string{
-		"github.com/spf13/cobra", "github.com/spf13/pflag", "github.com/coreos/go-systemd", "github.com/prometheus", "golang.org/x/sys", "golang.org/x/term", "golang.org/x/text"}, clients...)},
-	{dir: "cmd/schemas", packages: []string{"github.com/twmb/avro", "github.com/bufbuild/protocompile", "google.golang.org/protobuf"}},
-	{dir: "cmd/verify", packages: clients}, // shares no code with what it checks
+	{dir: "bench/profile", may: []string{"perf/proc"}, packages: []string{"golang.org/x/exp/trace"}},
+	{dir: "cmd", may: []string{"objstore/.", "packed", "access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "mqtt", "mirror", "admin", "bench", "cmd"}, packages: append([]string{
+		"github.com/spf13/cobra", "github.com/spf13/pflag", "github.com/coreos/go-systemd", "github.com/prometheus", "golang.org/x/sys", "golang.org/x/term", "golang.org/x/text"}, clients...),
+		tests: []string{"test/brokertest"}},
+	{dir: "cmd/broker", may: []string{"objstore/.", "packed", "access", "perf", "diskio/.", "netio", "engine", "meta", "node", "kafka", "mqtt", "mirror", "admin", "cmd"},
+		packages: append([]string{"github.com/prometheus", "golang.org/x/sys"}, clients...), tests: []string{"test/brokertest"}},
+	{dir: "admin", may: []string{"objstore/.", "packed", "access", "perf", "netio", "engine", "meta", "node", "kafka", "mqtt", "mirror/."},
+		packages: append([]string{"github.com/prometheus", "golang.org/x/sys", "golang.org/x/text"}, clients...)},
+	{dir: "admin/schemas", packages: []string{"github.com/twmb/avro", "github.com/bufbuild/protocompile", "google.golang.org/protobuf"}},
+	{dir: "mirror/verify", packages: clients}, // shares no code with what it checks
 	{dir: "cmd/cli/placement", pure: true},
-	{dir: "cmd/broker/brokertest", may: []string{"objstore", "access", "packed", "perf", "diskio", "netio", "engine", "meta", "node", "kafka", "mqtt", "cmd"}, packages: append(codecs(), clients...)},
+	{dir: "test", may: []string{"objstore", "access", "packed", "perf", "diskio", "netio", "engine", "meta", "node", "kafka", "mqtt", "mirror", "admin", "bench", "cmd"},
+		packages: append([]string{"github.com/prometheus", "github.com/coreos/go-systemd"}, clients...)},
+	{dir: "test/brokertest", may: []string{"objstore", "access", "packed", "perf", "diskio", "netio", "engine", "meta", "node", "kafka", "mqtt", "cmd"}, packages: append(codecs(), clients...)},
 	{dir: "packaging/roots", packages: []string{"golang.org/x/crypto/x509roots/fallback"}},
 	{dir: "", packages: nil},
 }
@@ -250,6 +259,12 @@ func TestTidyTable(t *testing.T) {
 	f("cmd/cli/a.go", "github.com/spf13/cobra", true)
 	f("cmd/cli/a.go", "go.etcd.io/raft/v3", false)
 	f("netio/a.go", "millrace/cmd/cli", false)
+	f("engine/a.go", "millrace/internal/fifo", true)
+	f("internal/logs/a.go", "millrace/meta/config", false)
+	f("kafka/a.go", "millrace/mirror", false)
+	f("admin/a.go", "millrace/bench/wire", false)
+	f("cmd/broker/a.go", "millrace/bench", false)
+	f("cmd/cli/a.go", "millrace/test/brokertest", false)
 }
 
 // refuses returns the rule that an import breaks, or "".
@@ -277,6 +292,9 @@ func refuses(r room, s source, imported string) string {
 func refusesLocal(r room, s source, local string) string {
 	if s.dir != "" && inside(local, s.dir) {
 		return "" // what lies below a package is its own
+	}
+	if inside(local, "internal") {
+		return "" // These helpers import no room, so every room may import them.
 	}
 	if s.test && (anyInside(testMay, local) || anyInside(r.tests, local) || inside(local, r.dir)) {
 		return ""

@@ -12,7 +12,7 @@ import (
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 
-	"millrace/bench/proc"
+	"millrace/perf/proc"
 )
 
 const (

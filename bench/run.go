@@ -15,8 +15,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"millrace/bench/proc"
 	"millrace/bench/wire"
+	"millrace/perf/proc"
 )
 
 // mournEvery is how often it is looked whether the broker still lives.
@@ -39,7 +39,7 @@ type Options struct {
 	DropCaches func() error
 	// Scale is the share of each part's bytes and time that is run; 0: all.
 	Scale float64
-	// FillBytes bounds what F1 writes to read it again and again; 0: as docs/benchmarking.md tells.
+	// FillBytes bounds what F1 writes to read it again and again; 0: as docs/contributing/benchmarking.md tells.
 	FillBytes int64
 	// Histograms keeps the histograms of latencies in the figures, to be pooled with those of other runs.
 	Histograms bool

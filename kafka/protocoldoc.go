@@ -69,7 +69,7 @@ its pending responses for 250 ms is disconnected, and any other after 5 s.
   first and accepts the second.
 `
 
-// WriteProtocol writes docs/protocol.md: the table of APIs with what is particular to each.
+// WriteProtocol writes docs/reference/protocol.md: the table of APIs with what is particular to each.
 func WriteProtocol(w io.Writer) error {
 	list := new(Server).apis()
 	slices.SortFunc(list, func(a, b api) int { return cmp.Compare(a.key, b.key) })

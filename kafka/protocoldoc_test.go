@@ -15,12 +15,12 @@ func TestProtocolDocumentIsCurrent(t *testing.T) {
 	if err := WriteProtocol(&want); err != nil {
 		t.Fatal(err)
 	}
-	got, err := os.ReadFile("../docs/protocol.md")
+	got, err := os.ReadFile("../docs/reference/protocol.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(got, want.Bytes()) {
-		t.Error("docs/protocol.md is not what the table of APIs says: run make docs")
+		t.Error("docs/reference/protocol.md is not what the table of APIs says: run make docs")
 	}
 }
 

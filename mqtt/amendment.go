@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"millrace/internal/fields"
 	"millrace/mqtt/session"
-	"millrace/perf/fields"
 )
 
 // A session with many subscriptions saves an amendment: its state with only the subscriptions that have changed. The

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"millrace/engine/model"
+	"millrace/internal/fields"
 	"millrace/meta/cluster"
-	"millrace/perf/fields"
 )
 
 // claimsKey is the key of the claimTimes in mqtt.sessions, after internalKey.

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"millrace/engine/model"
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 const (

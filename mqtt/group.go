@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"millrace/internal/fields"
+	"millrace/internal/fifo"
 	"millrace/mqtt/packet"
 	"millrace/mqtt/session"
-	"millrace/perf/fields"
-	"millrace/perf/fifo"
 )
 
 const (

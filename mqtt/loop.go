@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"millrace/engine/model"
+	"millrace/internal/fifo"
 	"millrace/mqtt/filter"
 	"millrace/mqtt/packet"
 	"millrace/netio"
@@ -12,7 +13,6 @@ import (
 	"millrace/node/partition"
 	"millrace/node/rpc"
 	"millrace/node/work"
-	"millrace/perf/fifo"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	"sort"
 
 	"millrace/engine/model"
+	"millrace/internal/fifo"
 	"millrace/node/partition"
-	"millrace/perf/fifo"
 )
 
 const (

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"slices"
 
+	"millrace/internal/fifo"
 	"millrace/meta/cluster"
 	"millrace/mqtt/session"
-	"millrace/perf/fifo"
 )
 
 const (

@@ -4,10 +4,10 @@ import (
 	"slices"
 	"strings"
 
+	"millrace/internal/fifo"
 	"millrace/mqtt/filter"
 	"millrace/mqtt/packet"
 	"millrace/mqtt/session"
-	"millrace/perf/fifo"
 )
 
 const (

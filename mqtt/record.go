@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 
 	"millrace/engine/model"
+	"millrace/internal/fields"
 	"millrace/node/partition"
-	"millrace/perf/fields"
 )
 
 // Records are those of node/partition: TimestampDelta holds the whole timestamp.

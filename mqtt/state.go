@@ -5,12 +5,12 @@ import (
 	"slices"
 
 	"millrace/engine/model"
+	"millrace/internal/fields"
 	"millrace/mqtt/packet"
 	"millrace/mqtt/session"
-	"millrace/perf/fields"
 )
 
-// state is the stored form of a reader, and of the packet identifiers of its session. docs/format.md has the encoding.
+// state is the stored form of a reader, and of the packet identifiers of its session. docs/reference/format.md has the encoding.
 type state struct {
 	savedAt       int64      // Unix milliseconds
 	routing       int64      // of the reader; 0: not recorded

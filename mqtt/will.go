@@ -4,10 +4,10 @@ import (
 	"context"
 
 	"millrace/engine/model"
+	"millrace/internal/fields"
 	"millrace/mqtt/packet"
 	"millrace/mqtt/session"
 	"millrace/node/auth"
-	"millrace/perf/fields"
 )
 
 // signedWill begins a stored will that names its author. No PUBLISH begins with it.

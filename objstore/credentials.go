@@ -10,7 +10,7 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"millrace/perf/textfile"
+	"millrace/internal/textfile"
 )
 
 const keyFileBytesMax = 1 << 20

@@ -13,7 +13,9 @@ install -D "$program" "$dir/bin/millrace"
 install "$src/packaging/install.sh" "$dir"
 install -m 644 "$src/cmd/millrace/millrace.service" "$src/cmd/millrace/broker.properties" "$dir"
 install -D -m 644 -t "$dir/share/doc/millrace" "$src/LICENSE" "$src"/*.md
-install -D -m 644 -t "$dir/share/doc/millrace/docs" "$src"/docs/*.*
+for pages in docs docs/reference docs/contributing docs/images; do
+  install -D -m 644 -t "$dir/share/doc/millrace/$pages" "$src/$pages"/*.*
+done
 "$program" docs man "$dir/share/man/man1"
 completion bash bash-completion/completions/millrace
 completion zsh zsh/site-functions/_millrace

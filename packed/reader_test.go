@@ -98,8 +98,8 @@ func TestGoldenBytes(t *testing.T) {
 	if err != nil || strings.ReplaceAll(string(golden), "\n", "") != hex.EncodeToString(got) {
 		t.Fatalf("written %x: %v", got, err)
 	}
-	if document, err := os.ReadFile("../docs/format.md"); err != nil || !bytes.Contains(document, golden) {
-		t.Errorf("docs/format.md does not show the golden bytes: %v", err)
+	if document, err := os.ReadFile("../docs/reference/format.md"); err != nil || !bytes.Contains(document, golden) {
+		t.Errorf("docs/reference/format.md does not show the golden bytes: %v", err)
 	}
 	var r Reader
 	r.Reset(Source{Bytes: got, Identity: identity, UpTo: 2000})

@@ -8,7 +8,7 @@ import (
 )
 
 // GiveWay yields to goroutines that wait for the caller's P and to threads that wait for its CPU. Long work calls it about
-// every 0.1 ms: the kernel would let a woken thread wait for the rest of the time slice (see docs/performance.md).
+// every 0.1 ms: the kernel would let a woken thread wait for the rest of the time slice (see docs/reference/performance.md).
 func GiveWay() {
 	runtime.Gosched()
 	_, _, _ = unix.RawSyscall(unix.SYS_SCHED_YIELD, 0, 0, 0)

@@ -18,8 +18,8 @@ import (
 
 	"github.com/youmark/pkcs8"
 
+	"millrace/internal/textfile"
 	"millrace/meta/config"
-	"millrace/perf/textfile"
 )
 
 const storeBytesMax = 4 << 20

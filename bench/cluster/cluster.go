@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"millrace/bench/peer"
-	"millrace/bench/proc"
+	"millrace/perf/proc"
 )
 
 const pollEvery = 20 * time.Millisecond

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"millrace/bench"
-	"millrace/perf/textfile"
+	"millrace/internal/textfile"
 )
 
 // Format is the version of a report's JSON.

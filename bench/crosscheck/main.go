@@ -19,8 +19,8 @@ import (
 	"millrace/bench"
 	"millrace/bench/compare"
 	"millrace/bench/peer"
-	"millrace/bench/proc"
 	"millrace/perf"
+	"millrace/perf/proc"
 )
 
 const (

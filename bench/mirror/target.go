@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"millrace/bench/peer"
-	"millrace/bench/proc"
+	"millrace/perf/proc"
 )
 
 // makerProperties keep names and leave all that bears on speed at its default, but for a task per processor. In order: the two

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"millrace/bench/proc"
+	"millrace/perf/proc"
 )
 
 const (

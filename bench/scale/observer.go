@@ -7,8 +7,8 @@ import (
 
 	"millrace/bench"
 	"millrace/bench/peer"
-	"millrace/bench/proc"
 	"millrace/bench/profile"
+	"millrace/perf/proc"
 )
 
 // The profile is taken at the end of the warm-up, so that tracing does not slow what is measured.

@@ -24,7 +24,7 @@ type Facts struct {
 	RingReason string
 }
 
-// Tunables returns what is swept on a host. docs/benchmarking.md tells what was tried and left out, since its best
+// Tunables returns what is swept on a host. docs/contributing/benchmarking.md tells what was tried and left out, since its best
 // value is the same everywhere.
 func Tunables(f Facts) []Tunable {
 	loops := Tunable{Name: "event loops", Setting: "millrace.net.loops", Default: strconv.Itoa(max(f.CPUs-1, 1))}

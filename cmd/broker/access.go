@@ -14,7 +14,7 @@ import (
 
 	"millrace/access/acl"
 	"millrace/access/sasl"
-	"millrace/cmd/logs"
+	"millrace/internal/logs"
 	"millrace/kafka"
 	"millrace/meta/cluster"
 	"millrace/meta/config"

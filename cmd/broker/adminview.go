@@ -10,10 +10,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"millrace/access/certs"
-	"millrace/cmd/admin"
+	"millrace/admin"
+	"millrace/admin/schemas"
 	"millrace/cmd/doctor"
-	"millrace/cmd/logs"
-	"millrace/cmd/schemas"
+	"millrace/internal/logs"
 	"millrace/meta/config"
 )
 

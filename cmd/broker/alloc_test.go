@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/cmd/broker/brokertest"
+	"millrace/test/brokertest"
 )
 
 // allocationsMax is what one request may cost on average: nothing, but for what the goroutines of the index

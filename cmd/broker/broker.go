@@ -13,17 +13,17 @@ import (
 	"sync/atomic"
 	"time"
 
-	"millrace/cmd/admin"
-	"millrace/cmd/logs"
+	"millrace/admin"
 	"millrace/engine"
 	"millrace/engine/tailcache"
+	"millrace/internal/logs"
 	"millrace/kafka"
 	"millrace/kafka/group"
-	"millrace/kafka/mirror"
 	"millrace/kafka/offsetstopic"
 	"millrace/meta"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
+	"millrace/mirror"
 	"millrace/mqtt"
 	"millrace/netio"
 	"millrace/netio/peer"
@@ -290,7 +290,7 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 	var err error
 	b.kafka, err = kafka.New(kafka.Options{
 		Node: b.node, Proposer: b.meta, Groups: b.groups, GroupCode: groupMachine, Partitions: b.partitions,
-		Pool: b.pool, Logger: logs.For(b.log, "kafka"), Loops: network.Loops, LogLevels: logs.Levels(b.log),
+		Pool: b.pool, Logger: logs.For(b.log, "kafka"), Loops: network.Loops, LogLevels: logs.LevelsOf(b.log),
 	})
 	if err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/cmd/broker/brokertest"
+	"millrace/test/brokertest"
 )
 
 const (

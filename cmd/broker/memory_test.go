@@ -4,9 +4,9 @@ import (
 	"runtime"
 	"testing"
 
-	"millrace/cmd/broker/brokertest"
 	"millrace/engine/tailcache"
 	"millrace/perf"
+	"millrace/test/brokertest"
 )
 
 // TestMemoryOfABurstIsGivenBack: of what a burst leaves in the pool and as garbage nothing stays after three looks.

@@ -4,8 +4,8 @@ import (
 	"os"
 
 	"millrace/cmd/clientconfig"
-	"millrace/cmd/logs"
-	"millrace/kafka/mirror"
+	"millrace/internal/logs"
+	"millrace/mirror"
 )
 
 func (b *Broker) openMirror() {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"millrace/cmd/logs"
+	"millrace/internal/logs"
 	"millrace/meta/config"
 	"millrace/mqtt"
 )

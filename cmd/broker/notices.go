@@ -19,7 +19,7 @@ func (b *Broker) logNotices(settings *config.Broker) {
 			"remedy", "once all nodes have the new one, restart each without millrace.cluster.previous.secret.file")
 	}
 	if names := settings.Inactive(); len(names) > 0 {
-		b.log.Info("settings have no meaning here; docs/inactive-settings.md says why", "settings", strings.Join(names, ","))
+		b.log.Info("settings have no meaning here; docs/reference/inactive-settings.md says why", "settings", strings.Join(names, ","))
 	}
 }
 

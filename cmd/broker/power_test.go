@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"millrace/cmd/broker/brokertest"
 	"millrace/diskio/disktest"
 	"millrace/engine"
 	"millrace/engine/model"
@@ -23,6 +22,7 @@ import (
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/perf"
+	"millrace/test/brokertest"
 )
 
 const (
@@ -391,7 +391,7 @@ func (h *powerHistory) send(c *powerChange) error {
 	}
 }
 
-// commitCommand encodes one committed offset as docs/format.md says.
+// commitCommand encodes one committed offset as docs/reference/format.md says.
 func commitCommand(c *powerChange) []byte {
 	const version, putOffset = 1, 3
 	text := func(b []byte, s string) []byte { return append(binary.AppendUvarint(b, uint64(len(s))), s...) }

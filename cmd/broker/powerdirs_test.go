@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/cmd/broker/brokertest"
 	"millrace/diskio/disktest"
 	"millrace/engine/model"
+	"millrace/test/brokertest"
 )
 
 // directories finds shards of topics that are not there, those set aside among them: a topic that was deleted is not

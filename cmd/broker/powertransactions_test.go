@@ -13,12 +13,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	bt "millrace/cmd/broker/brokertest"
 	"millrace/diskio/disktest"
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/meta"
 	"millrace/meta/cluster"
+	bt "millrace/test/brokertest"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"strings"
 
-	"millrace/cmd/logs"
+	"millrace/internal/logs"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/netio"
@@ -40,7 +40,7 @@ func checkStatic(image *cluster.Image, static *config.Broker) error {
 func (b *Broker) setLogLevels(r *config.Resolver) {
 	if levels := r.LogLevels(); !maps.Equal(levels, b.levels) { // or levels that clients have set would be reset
 		b.levels = levels
-		logs.Levels(b.log).Store(&levels)
+		logs.LevelsOf(b.log).Store(&levels)
 	}
 }
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/cmd/broker/brokertest"
 	"millrace/engine"
+	"millrace/test/brokertest"
 )
 
 // Fetch v9 never uses the cache.

@@ -12,12 +12,12 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/cmd/broker/brokertest"
 	"millrace/diskio/disktest"
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/meta"
 	"millrace/meta/cluster"
+	"millrace/test/brokertest"
 )
 
 // Outcomes of a start on a damaged directory, as docs/durability.md lists them.

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 	"millrace/meta/cluster"
 )
 

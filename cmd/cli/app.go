@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 )
 
 // Exit codes.

@@ -22,7 +22,7 @@ func (a *App) benchCommand() *cobra.Command {
 		Use:   "bench",
 		Short: "Measure a broker of any make that speaks the Kafka protocol",
 		Long: `Measure a broker of any make that speaks the Kafka protocol: throughput, latency, and what the broker's process
-uses for it. docs/benchmarking.md tells the method and its pitfalls.`,
+uses for it. docs/contributing/benchmarking.md tells the method and its pitfalls.`,
 		Args: noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			return usagef("name what to do: list, run, compare, scale or chart")

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"millrace/bench"
-	"millrace/cmd/broker/brokertest"
+	"millrace/test/brokertest"
 )
 
 func TestBenchUsage(t *testing.T) {

@@ -15,7 +15,7 @@ func (a *App) benchChartCommand() *cobra.Command {
 		Short: "Draw the small chart of a comparison from its JSON",
 		Long: `Draw the small chart of a comparison from its JSON: throughput, processor time and their ratios as an SVG that
 needs nothing else, for a page in light or dark. bench compare leaves the same beside its JSON.`,
-		Example: "  millrace bench chart bench-results/full/compare.json --out docs/bench.svg",
+		Example: "  millrace bench chart bench-results/full/compare.json --out docs/images/bench.svg",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return usagef("name the JSON of one comparison: %s COMPARE.JSON", cmd.CommandPath())

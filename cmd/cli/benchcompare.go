@@ -18,7 +18,7 @@ import (
 	"millrace/bench/compare"
 	"millrace/bench/peer"
 	"millrace/bench/wire"
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 )
 
 // fullBytes is the payload of P1, which --bytes is a share of.

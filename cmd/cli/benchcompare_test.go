@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"millrace/bench/compare"
-	"millrace/cmd/broker/brokertest"
+	"millrace/test/brokertest"
 )
 
 func TestBenchCompareUsage(t *testing.T) {

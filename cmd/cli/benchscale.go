@@ -15,7 +15,7 @@ import (
 	"millrace/bench"
 	"millrace/bench/peer"
 	"millrace/bench/scale"
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 )
 
 func (a *App) benchScaleCommand() *cobra.Command {

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"millrace/bench/scale"
-	"millrace/cmd/broker/brokertest"
+	"millrace/test/brokertest"
 )
 
 func TestBenchScaleUsage(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"millrace/bench"
 	"millrace/bench/compare"
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 )
 
 // benchRow is a line of the table: a name, and what each part has there; empty where it has nothing.

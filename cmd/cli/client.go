@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 	"millrace/node"
 )
 
@@ -196,7 +196,7 @@ func explain(topic string, err error) error {
 	case errors.Is(err, kerr.InvalidPartitions):
 		hint = "the number of partitions must be at least 1, and can only grow"
 	case errors.Is(err, kerr.InvalidConfig):
-		hint = "see docs/configuration.md for the names and values of configs"
+		hint = "see docs/reference/configuration.md for the names and values of configs"
 	case errors.Is(err, kerr.KafkaStorageError):
 		hint = "the broker's disk is full or has failed, or it has closed a damaged partition; its log says which, and `millrace doctor` and `millrace inspect` on its host check both; for a tiered topic, `millrace cluster status` shows whether the object store fails"
 	case errors.Is(err, kerr.MessageTooLarge):

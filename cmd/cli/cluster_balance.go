@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/perf/textfile"
+	"millrace/internal/textfile"
 )
 
 const factorsBytesMax = 64 << 20

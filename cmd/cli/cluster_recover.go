@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/cmd/broker"
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 	"millrace/meta"
 	"millrace/node/datadir"
 )

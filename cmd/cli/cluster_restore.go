@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/cmd/broker"
-	"millrace/cmd/escape"
 	"millrace/cmd/settings"
 	"millrace/engine/model"
+	"millrace/internal/escape"
 	"millrace/meta/config"
 	"millrace/node"
 	"millrace/objstore"

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 	"millrace/objstore"
 )
 

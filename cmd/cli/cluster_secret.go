@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/cmd/escape"
 	"millrace/cmd/owner"
+	"millrace/internal/escape"
 	"millrace/netio/peer"
 )
 

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// A row of docs/commands.md begins like `topic create`, `list`, `describe`: later names share the parent of the first.
+// A row of docs/reference/commands.md begins like `topic create`, `list`, `describe`: later names share the parent of the first.
 func TestCommandsPageHasEveryCommand(t *testing.T) {
-	page, err := os.ReadFile("../../docs/commands.md")
+	page, err := os.ReadFile("../../docs/reference/commands.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func TestCommandsPageHasEveryCommand(t *testing.T) {
 	var check func(*cobra.Command)
 	check = func(cmd *cobra.Command) {
 		if name := strings.TrimPrefix(cmd.CommandPath(), "millrace "); !cmd.HasAvailableSubCommands() && !listed[name] {
-			t.Errorf("docs/commands.md has no row for %s", name)
+			t.Errorf("docs/reference/commands.md has no row for %s", name)
 		}
 		for _, sub := range cmd.Commands() {
 			if sub.IsAvailableCommand() {

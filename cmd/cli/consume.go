@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 )
 
 // consumeFlags are the options of consume.

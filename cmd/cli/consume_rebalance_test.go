@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	bt "millrace/cmd/broker/brokertest"
+	bt "millrace/test/brokertest"
 )
 
 // gatedReader is a run of consume --group whose JoinGroup can be delayed. Its group is named like its topic.

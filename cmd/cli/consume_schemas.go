@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"millrace/cmd/escape"
-	"millrace/cmd/schemas"
+	"millrace/admin/schemas"
+	"millrace/internal/escape"
 	"millrace/meta/config"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/cmd/broker/brokertest"
-	"millrace/cmd/schemas/schemastest"
+	"millrace/admin/schemas/schemastest"
+	"millrace/test/brokertest"
 )
 
 func TestConsumeDecodesBySchemas(t *testing.T) {

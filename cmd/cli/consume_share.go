@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 )
 
 // shareBatchMax is how many records consume holds at a time.

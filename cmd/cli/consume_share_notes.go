@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 )
 
 // noteDelay is how long a queue may take before that is worth a word.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	bt "millrace/cmd/broker/brokertest"
+	bt "millrace/test/brokertest"
 )
 
 // backgroundConsume collects what a consume prints while the test goes on.

@@ -25,11 +25,11 @@ func (a *App) docsCommand() *cobra.Command {
 		},
 	}
 	cmd.AddCommand(
-		&cobra.Command{Use: "configuration", Short: "Print docs/configuration.md", Args: noArgs,
+		&cobra.Command{Use: "configuration", Short: "Print docs/reference/configuration.md", Args: noArgs,
 			RunE: func(*cobra.Command, []string) error { return config.WriteDocumentation(a.Out) }},
-		&cobra.Command{Use: "inactive-settings", Short: "Print docs/inactive-settings.md", Args: noArgs,
+		&cobra.Command{Use: "inactive-settings", Short: "Print docs/reference/inactive-settings.md", Args: noArgs,
 			RunE: func(*cobra.Command, []string) error { return config.WriteInactiveSettings(a.Out) }},
-		&cobra.Command{Use: "protocol", Short: "Print docs/protocol.md", Args: noArgs,
+		&cobra.Command{Use: "protocol", Short: "Print docs/reference/protocol.md", Args: noArgs,
 			RunE: func(*cobra.Command, []string) error { return kafka.WriteProtocol(a.Out) }},
 		&cobra.Command{Use: "man DIR", Short: "Write a man page for each command into a directory", Args: cobra.ExactArgs(1),
 			RunE: func(cmd *cobra.Command, args []string) error { return writeManPages(cmd.Root(), args[0]) }},

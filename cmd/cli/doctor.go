@@ -8,8 +8,8 @@ import (
 
 	"millrace/cmd/broker"
 	"millrace/cmd/doctor"
-	"millrace/cmd/escape"
 	"millrace/cmd/settings"
+	"millrace/internal/escape"
 	"millrace/meta/config"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"millrace/cmd/doctor"
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 	"millrace/meta/config"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 )
 
 // errQuiet ends a command with code 1 after it has said everything itself.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/cmd/escape"
 	"millrace/engine/footprint"
+	"millrace/internal/escape"
 	"millrace/kafka/adminapi"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 )
 
 func (a *App) groupCommand() *cobra.Command {

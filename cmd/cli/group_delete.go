@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 )
 
 // groupResult is what --json prints of a change to a group or to one of its offsets.

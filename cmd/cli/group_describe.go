@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 )
 
 // groupLagRow is one partition of a group; an offset that is not known is null.

@@ -3,7 +3,7 @@ package cli
 import (
 	"testing"
 
-	bt "millrace/cmd/broker/brokertest"
+	bt "millrace/test/brokertest"
 )
 
 func TestW56CommandsNameTheLettersThatTheyWouldLose(t *testing.T) {

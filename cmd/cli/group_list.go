@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 )
 
 // What groups can be, as Apache Kafka 4.4 lists them.

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 )
 
 // resetFlags are the options of reset-offsets.

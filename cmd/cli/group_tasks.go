@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 	"millrace/kafka/groupapi"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	bt "millrace/cmd/broker/brokertest"
+	bt "millrace/test/brokertest"
 )
 
 // commandsAt returns what runs a command against a broker, and demands its exit code and a text in what it prints, with runs of

@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/cmd/broker"
-	"millrace/cmd/escape"
 	"millrace/diskio"
 	"millrace/engine/inspect"
 	"millrace/engine/model"
+	"millrace/internal/escape"
 )
 
 // inspectFlags are the options of inspect.

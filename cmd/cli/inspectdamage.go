@@ -3,9 +3,9 @@ package cli
 import (
 	"fmt"
 
-	"millrace/cmd/escape"
 	"millrace/diskio"
 	"millrace/engine/inspect"
+	"millrace/internal/escape"
 )
 
 const skipDamageAdvice = "consumers stop at damaged records: restore the file from a backup, or move them to the next good offset with " +

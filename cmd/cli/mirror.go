@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/cmd/escape"
-	"millrace/kafka/mirror"
+	"millrace/internal/escape"
+	"millrace/mirror"
 )
 
 func (a *App) mirrorCommand() *cobra.Command {

@@ -15,11 +15,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/cmd/admin"
-	"millrace/cmd/escape"
-	"millrace/cmd/verify"
-	"millrace/kafka/mirror"
+	"millrace/admin"
+	"millrace/internal/escape"
 	"millrace/meta/cluster"
+	"millrace/mirror"
+	"millrace/mirror/verify"
 )
 
 type mirrorStatusFlags struct {

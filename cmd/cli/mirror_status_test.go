@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"millrace/kafka/mirror"
+	"millrace/mirror"
 )
 
 func TestLongMirrorTopicShiftsOnlyItsRow(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"millrace/cmd/escape"
-	"millrace/perf/textfile"
+	"millrace/internal/escape"
+	"millrace/internal/textfile"
 )
 
 const (

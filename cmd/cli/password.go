@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/term"
 
-	"millrace/perf/textfile"
+	"millrace/internal/textfile"
 )
 
 const passwordBytesMax = 1024

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"text/tabwriter"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 	"millrace/meta/config"
 )
 

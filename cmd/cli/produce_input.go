@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/perf/textfile"
+	"millrace/internal/textfile"
 )
 
 // batchOverheadMin is the least that a batch of one record needs beside key, value and headers.

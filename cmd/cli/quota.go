@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 )
 
 func (a *App) quotaCommand() *cobra.Command {

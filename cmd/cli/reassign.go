@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/cmd/cli/placement"
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 )
 
 // move is the reassignment of one partition.

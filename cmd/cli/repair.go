@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 
 	"millrace/cmd/broker"
-	"millrace/cmd/escape"
 	"millrace/cmd/owner"
 	"millrace/diskio"
+	"millrace/internal/escape"
 )
 
 // repair shows, or with --dry-run=false does, what lets a broker start on the directory again.

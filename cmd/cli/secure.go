@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/cmd/escape"
 	"millrace/cmd/secure"
+	"millrace/internal/escape"
 )
 
 const secureHelp = `Write what a secured broker or cluster needs: a certificate authority, certificates for one year, broker settings with

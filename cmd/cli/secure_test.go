@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
-	"millrace/cmd/broker/brokertest"
 	"millrace/meta/config"
+	"millrace/test/brokertest"
 )
 
 // secured is a directory that `millrace secure` wrote. It collects what commands print.

@@ -8,13 +8,13 @@ import (
 	"syscall"
 	"testing"
 
-	"millrace/cmd/broker/brokertest"
+	"millrace/test/brokertest"
 )
 
 func TestForgottenUpgradeDoesNotLockOut(t *testing.T) {
 	s := newSecured(t)
 	os.Mkdir(s.dir+"/data", 0o750)
-	if out, err := exec.Command("tar", "-xzf", "../broker/storagetest/testdata/data-1.tar.gz", "-C", s.dir+"/data").CombinedOutput(); err != nil {
+	if out, err := exec.Command("tar", "-xzf", "../../test/storage/testdata/data-1.tar.gz", "-C", s.dir+"/data").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	c := s.serve("--set", "millrace.clock.check=false")

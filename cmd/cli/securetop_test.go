@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"testing"
 
-	"millrace/cmd/broker/brokertest"
 	"millrace/cmd/clientconfig"
+	"millrace/test/brokertest"
 )
 
 func TestTopAndPageOverHTTPS(t *testing.T) {

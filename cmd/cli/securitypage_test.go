@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"millrace/cmd/broker/brokertest"
+	"millrace/test/brokertest"
 )
 
 // ownHost returns a loopback address that no other test uses.

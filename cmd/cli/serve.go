@@ -42,7 +42,7 @@ and which others changed is logged. SIGQUIT logs the stacks of all goroutines, a
 
 Settings carry Kafka's names; those of millrace alone begin with millrace. They come from the command line
 (--set and the short forms), the environment (MILLRACE_LOG_RETENTION_MS is log.retention.ms; with --kafka-env, so is KAFKA_LOG_RETENTION_MS) and a properties
-file (FILE or --config), in this order of precedence. --print-config lists them all; docs/configuration.md explains them. Those that are defaults of topics' configs,
+file (FILE or --config), in this order of precedence. --print-config lists them all; docs/reference/configuration.md explains them. Those that are defaults of topics' configs,
 as log.retention.ms of retention.ms, stand in the same places; topic create --config sets them for one topic.`,
 		Example: `  millrace serve --data-dir ./data
   millrace serve --data-dir /var/lib/millrace --listen 0.0.0.0:9092 --advertise broker1.example.org:9092

@@ -371,12 +371,12 @@ func TestPrintConfig(t *testing.T) {
 
 func TestConfigurationPagesAreCurrent(t *testing.T) {
 	for _, page := range []string{"configuration", "inactive-settings"} {
-		got, err := os.ReadFile("../../docs/" + page + ".md")
+		got, err := os.ReadFile("../../docs/reference/" + page + ".md")
 		if err != nil {
 			t.Fatal(err)
 		}
 		if _, want, _ := run(t, "", "docs", page); string(got) != want {
-			t.Errorf("docs/%s.md is not what the table of settings says: run make docs", page)
+			t.Errorf("docs/reference/%s.md is not what the table of settings says: run make docs", page)
 		}
 	}
 }

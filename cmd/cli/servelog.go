@@ -7,7 +7,7 @@ import (
 	"sync"
 	"syscall"
 
-	"millrace/cmd/logs"
+	"millrace/internal/logs"
 	"millrace/meta/config"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 )
 
 func (a *App) shardCommand() *cobra.Command {

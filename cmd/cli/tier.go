@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 	"millrace/kafka/adminapi"
 	"millrace/meta/config"
 	"millrace/node"

@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"millrace/cmd/admin"
-	"millrace/cmd/escape"
+	"millrace/admin"
+	"millrace/internal/escape"
 )
 
 // topFlags are those of top.

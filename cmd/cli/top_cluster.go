@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 )
 
 // clusterHealth is what top takes from /api/cluster.

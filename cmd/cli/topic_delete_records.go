@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 )
 
 // deletionRow is what --json prints of a partition whose oldest records were deleted.

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/cmd/escape"
 	"millrace/engine/footprint"
+	"millrace/internal/escape"
 	"millrace/node"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 )
 
 func (a *App) topicListCommand() *cobra.Command {

@@ -6,7 +6,7 @@ import (
 	"io"
 	"slices"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 )
 
 // explainUnavailable says of each partition that gave no offsets why. The cluster is asked only if there is one.

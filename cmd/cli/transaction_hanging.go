@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 )
 
 // hangingRow is a hanging transaction with the command that ends it.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	bt "millrace/cmd/broker/brokertest"
 	"millrace/cmd/doctor"
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
+	bt "millrace/test/brokertest"
 )
 
 // operator runs commands against one broker.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"millrace/perf/transfer"
+	"millrace/internal/transfer"
 )
 
 // transfers tells when a command's exchanges with brokers last made progress. --timeout runs from then.

@@ -16,8 +16,8 @@ import (
 	"millrace/bench"
 	"millrace/bench/compare"
 	"millrace/bench/tune"
-	"millrace/cmd/escape"
 	"millrace/cmd/hostspeed"
+	"millrace/internal/escape"
 	"millrace/perf"
 )
 
@@ -44,7 +44,7 @@ measured a second time, is recommended. Of several directories each is measured,
 
 Everything happens in a directory of its own below each of --data-dir, which is removed at the end, also after Ctrl-C and a
 failure. No broker may run in --data-dir meanwhile. --out FILE writes the settings as a file for serve --config.
-docs/benchmarking.md tells the method.`,
+docs/contributing/benchmarking.md tells the method.`,
 		Example: `  millrace tune --data-dir /var/lib/millrace --out tuned.properties
   millrace tune --data-dir /var/lib/millrace --for durability --json > tune.json`,
 		Args: noArgs,

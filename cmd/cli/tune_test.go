@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"millrace/bench/tune"
-	"millrace/cmd/broker/brokertest"
 	"millrace/cmd/hostspeed"
+	"millrace/test/brokertest"
 )
 
 // tuning starts tune, as short as it can be, in a process of its own.

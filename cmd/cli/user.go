@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/access/scram"
-	"millrace/cmd/escape"
+	"millrace/internal/escape"
 )
 
 const scramIterations = 4096

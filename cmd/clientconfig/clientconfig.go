@@ -16,9 +16,9 @@ import (
 
 	"millrace/access/certs"
 	"millrace/cmd/settings"
+	"millrace/internal/textfile"
 	"millrace/meta/config"
 	"millrace/netio"
-	"millrace/perf/textfile"
 )
 
 const fileBytesMax = 1 << 20

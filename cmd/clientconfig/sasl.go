@@ -18,8 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	access "millrace/access/sasl"
+	"millrace/internal/textfile"
 	"millrace/meta/config"
-	"millrace/perf/textfile"
 )
 
 func (c *Config) loadSASL(file config.Settings) (m sasl.Mechanism, _ error) {

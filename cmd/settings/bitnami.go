@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"millrace/access/scram"
+	"millrace/internal/textfile"
 	"millrace/meta/config"
-	"millrace/perf/textfile"
 )
 
 // takeBitnami reads the variables by which Bitnami's image sets up users and TLS, and returns the settings that they imply. That

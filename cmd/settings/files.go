@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"millrace/internal/textfile"
 	"millrace/meta/config"
-	"millrace/perf/textfile"
 )
 
 const valueFileBytesMax = 1 << 20

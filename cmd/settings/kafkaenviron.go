@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"millrace/access/sasl"
+	"millrace/internal/textfile"
 	"millrace/meta/config"
-	"millrace/perf/textfile"
 )
 
 // The container images of Apache Kafka and Confluent take the setting a.b as KAFKA_A_B, that of Bitnami as KAFKA_CFG_A_B.

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"millrace/internal/textfile"
 	"millrace/meta/config"
-	"millrace/perf/textfile"
 )
 
 const fileBytesMax = 16 << 20

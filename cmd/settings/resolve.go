@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"millrace/internal/textfile"
 	"millrace/meta/config"
-	"millrace/perf/textfile"
 )
 
 const providers = "config.providers"

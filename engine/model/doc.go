@@ -1,5 +1,5 @@
 // Package model is the protocol-neutral form of what a log holds: topic ids, appends, blocks and records,
-// and their bytes on disk (docs/format.md). It is pure: no files, no goroutines, no clock.
+// and their bytes on disk (docs/reference/format.md). It is pure: no files, no goroutines, no clock.
 //
 // An append is what one producer batch brought. On disk it is a header frame with a checksum of its own
 // (AppendHeader), followed by blocks, each with its own checksum over whole records (BlockHeader):

@@ -19,7 +19,7 @@ const identity = 0x5eed1234
 
 var update = flag.Bool("update", false, "write the golden bytes anew")
 
-// goldenHeader and goldenRecords are what testdata/append-v1.hex holds; docs/format.md shows the same bytes.
+// goldenHeader and goldenRecords are what testdata/append-v1.hex holds; docs/reference/format.md shows the same bytes.
 func goldenHeader() AppendHeader {
 	return AppendHeader{Kind: KindData, Flags: FlagTransactional, Codec: CodecLZ4, LeaderEpoch: 3, LastOffset: 4,
 		BaseTimestamp: 1_700_000_000_000, MaxTimestamp: 1_700_000_000_070, ProducerID: 0x0102030405, ProducerEpoch: 6,
@@ -69,7 +69,7 @@ func hexLines(b []byte) string {
 }
 
 func TestGoldenBytes(t *testing.T) {
-	document, err := os.ReadFile("../../docs/format.md")
+	document, err := os.ReadFile("../../docs/reference/format.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +88,7 @@ func TestGoldenBytes(t *testing.T) {
 			t.Errorf("%s: written\n%swant\n%s", name, hexLines(got), want)
 		}
 		if !bytes.Contains(document, want) {
-			t.Errorf("docs/format.md does not show the bytes of %s", path)
+			t.Errorf("docs/reference/format.md does not show the bytes of %s", path)
 		}
 		if _, n, err := ScanAppend(got, identity, -1, 0); err != nil || n != len(got) {
 			t.Errorf("%s: %v", name, err)

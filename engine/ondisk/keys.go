@@ -12,7 +12,7 @@ import (
 
 // Kinds of keys in the index store. A key is its kind, and for all but KeyClean the topic id (16 bytes) and
 // the partition (u32), so that a shard's keys of one kind are adjacent. Integers are
-// big-endian; docs/format.md lists keys and values.
+// big-endian; docs/reference/format.md lists keys and values.
 const (
 	KeyClean      = 'c' // the last stop was clean
 	KeyStart      = 'l' // log start

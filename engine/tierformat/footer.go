@@ -7,8 +7,8 @@ import (
 	"sort"
 
 	"millrace/engine/model"
+	"millrace/internal/fields"
 	"millrace/perf"
-	"millrace/perf/fields"
 )
 
 const (

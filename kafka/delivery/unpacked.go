@@ -6,8 +6,8 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/internal/fifo"
 	"millrace/packed"
-	"millrace/perf/fifo"
 )
 
 // The bounds of the cache, apart from its newest entry.

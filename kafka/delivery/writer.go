@@ -3,11 +3,11 @@ package delivery
 import (
 	"time"
 
+	"millrace/internal/fifo"
 	"millrace/kafka/sharestate"
 	"millrace/netio"
 	"millrace/node/rpc"
 	"millrace/node/work"
-	"millrace/perf/fifo"
 )
 
 // writeBytesMax ends a batch.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"millrace/engine/model"
+	"millrace/internal/fields"
 	"millrace/kafka/txn"
-	"millrace/perf/fields"
 )
 
 // A command is a version and a list of changes, applied together. The kinds stand in the Raft group's log and are

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"millrace/engine/model"
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 // SharePartition is what Raft keeps of one partition of a share group. Which records are delivered is the affair of the

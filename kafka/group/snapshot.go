@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"millrace/engine/model"
+	"millrace/internal/fields"
 	"millrace/kafka/txn"
-	"millrace/perf/fields"
 )
 
 // The versions of Store.Snapshot, by what they add. The lowest one that holds the state is written, so that programs of a lower

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"millrace/engine/model"
+	"millrace/internal/fields"
 	"millrace/kafka/txn"
-	"millrace/perf/fields"
 )
 
 // The store also holds the transactional ids and the offsets that their transactions have staged, so that one change both

@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"millrace/engine/model"
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 const entryVersion = 1

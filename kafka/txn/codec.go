@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"millrace/engine/model"
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 // Size is about what the change takes, encoded or in memory.
@@ -17,7 +17,7 @@ func (c *Change) Size() int {
 	return n
 }
 
-// Append encodes the change; see docs/format.md.
+// Append encodes the change; see docs/reference/format.md.
 func (c *Change) Append(dst []byte) []byte {
 	if dst = fields.AppendBool(fields.AppendText(dst, c.ID), c.Delete); c.Delete {
 		return dst

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"millrace/engine/model"
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 // world is a coordinator with a log and partitions that move only when told to.

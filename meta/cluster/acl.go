@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"millrace/access/acl"
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 // ACLsMax bounds the ACLs of a cluster.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 const minBrokerBytes = 21 // id, rack, incarnation, epoch, endpoints, time

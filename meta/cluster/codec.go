@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"millrace/engine/model"
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 // The bytes of commands, results and snapshots: integers are varints, strings and lists begin with their

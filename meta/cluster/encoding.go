@@ -6,7 +6,7 @@ import (
 	"reflect"
 
 	"millrace/engine/model"
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 // Command is one of the commands of this package.

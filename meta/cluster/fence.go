@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 // Session names one run of a broker. What an earlier run said or confirmed does not count for a later one (KIP-903).

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"millrace/engine/model"
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 // Traits are the settings of a broker that the state machine's rules depend on.

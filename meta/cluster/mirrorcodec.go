@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"millrace/engine/model"
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 // The kinds of the mirror's commands, from LevelMirror on.

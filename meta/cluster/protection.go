@@ -1,8 +1,8 @@
 package cluster
 
 import (
+	"millrace/internal/fields"
 	"millrace/meta/config"
-	"millrace/perf/fields"
 )
 
 // DeclareProtection says what a running member enforces on its clients. The cluster enforces whatever a majority of its brokers

@@ -9,7 +9,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 // Limits of quotas.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"millrace/engine/model"
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 // Reassignment gives a partition other replicas. Without any it cancels the reassignment under way.

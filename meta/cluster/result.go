@@ -3,7 +3,7 @@ package cluster
 import (
 	"encoding/binary"
 
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 func appendOutcomes(dst []byte, outcomes []Outcome) []byte {

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"millrace/engine/model"
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 // snapshotVersion is the format of appendImage. Version 1 had no configs of groups, version 2 no deleted topics, version 3 no

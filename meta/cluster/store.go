@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 const kindClaimStore byte = 29

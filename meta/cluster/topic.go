@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"millrace/engine/model"
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 // Limits of what a cluster holds. They bound what one request and one snapshot can cost.

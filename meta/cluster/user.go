@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"millrace/access/scram"
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 // UsersMax bounds the users of a cluster.

@@ -1,5 +1,5 @@
 // Package config is the one table of settings. It drives how settings are parsed and validated, what
-// DescribeConfigs answers, what --print-config prints and what docs/configuration.md says.
+// DescribeConfigs answers, what --print-config prints and what docs/reference/configuration.md says.
 //
 // Names, defaults and types are those of Apache Kafka 4.4; settings of millrace alone begin with
 // "millrace.". Each definition either takes effect, or is accepted although it has no meaning here and its

@@ -47,7 +47,7 @@ func firstSentence(doc string) string {
 	return doc
 }
 
-// WriteDocumentation writes docs/configuration.md.
+// WriteDocumentation writes docs/reference/configuration.md.
 func WriteDocumentation(w io.Writer) error {
 	var b bytes.Buffer
 	b.WriteString(`# Configuration
@@ -70,7 +70,7 @@ Every setting on this page takes effect. Kafka's other settings are listed in [i
 	return err
 }
 
-// WriteInactiveSettings writes docs/inactive-settings.md.
+// WriteInactiveSettings writes docs/reference/inactive-settings.md.
 func WriteInactiveSettings(w io.Writer) error {
 	var b bytes.Buffer
 	b.WriteString(`# Kafka settings that do nothing here

@@ -6,18 +6,12 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+
+	"millrace/internal/logs"
 )
 
-// LogLevels says what components log at least. What has no level of its own has that of "".
-type LogLevels map[string]slog.Level
-
-// Of returns the level of a component.
-func (l LogLevels) Of(component string) slog.Level {
-	if level, ok := l[component]; ok {
-		return level
-	}
-	return l[""]
-}
+// LogLevels holds the minimum log level of each component.
+type LogLevels = logs.Levels
 
 // RootLogger is what clients call the level of components that have none of their own.
 const RootLogger = "root"

@@ -4,8 +4,8 @@ import (
 	"hash/fnv"
 	"slices"
 
+	"millrace/internal/fifo"
 	"millrace/mqtt/packet"
-	"millrace/perf/fifo"
 )
 
 // answersMax is how many packets of a connection may be unanswered before it is no longer read.

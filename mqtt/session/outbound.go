@@ -4,8 +4,8 @@ import (
 	"hash/crc32"
 	"slices"
 
+	"millrace/internal/fifo"
 	"millrace/mqtt/packet"
-	"millrace/perf/fifo"
 )
 
 // Flow is the protocol state of one delivery.

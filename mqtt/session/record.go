@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 const (
@@ -21,7 +21,7 @@ type Address struct {
 }
 
 // Record is what the coordinator knows of a client id. Its field names are part of the protocol between nodes, and
-// docs/format.md has its encoding.
+// docs/reference/format.md has its encoding.
 type Record struct {
 	Number    uint64 // the token of the connection that began the session
 	Token     uint64 // of the connection that holds it; 0: offline

@@ -3,7 +3,7 @@ package session
 import (
 	"hash/maphash"
 
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 // Table holds the sessions encoded, many to an allocation, so that a million of them cost the garbage collector nothing.

@@ -11,7 +11,7 @@ import (
 	"os"
 	"sync"
 
-	"millrace/perf/textfile"
+	"millrace/internal/textfile"
 )
 
 const (

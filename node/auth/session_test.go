@@ -9,8 +9,8 @@ import (
 	"millrace/access/acl"
 	"millrace/access/principal"
 	"millrace/access/scram"
+	"millrace/internal/fields"
 	"millrace/meta/config"
-	"millrace/perf/fields"
 )
 
 func TestWhoMayRead(t *testing.T) {

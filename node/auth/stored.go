@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"net/netip"
 
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 // Append encodes a user's session, for acting on its behalf later or on another node. It holds no credentials.

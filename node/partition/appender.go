@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"millrace/engine/model"
+	"millrace/internal/fifo"
 	"millrace/node"
 	"millrace/node/rpc"
 	"millrace/node/work"
-	"millrace/perf/fifo"
 )
 
 const batchBytesMax = 512 << 10

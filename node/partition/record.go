@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 
 	"millrace/engine/model"
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 // Records wait for their append, sit in pages and travel between nodes in one flat encoding: offset, timestamp, and four

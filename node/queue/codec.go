@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"math"
 
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 // AppendState appends what survives a change of leader: the start offset, then length, state and deliveries of each run.

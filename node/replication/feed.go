@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"millrace/engine/model"
+	"millrace/internal/fields"
 	"millrace/meta/cluster"
 	"millrace/netio/peer"
-	"millrace/perf/fields"
 )
 
 // newsDelay lets a new high watermark travel with the next records, which under load halves the messages.

@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/internal/fields"
 	"millrace/meta/cluster"
 	"millrace/netio/peer"
-	"millrace/perf/fields"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"millrace/engine/model"
+	"millrace/internal/fields"
 	"millrace/node/replica"
-	"millrace/perf/fields"
 )
 
 // A follower's frame is a pullHeader and pulls. A leader's frame is its clock reading and answers, each followed by its

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"millrace/engine/model"
+	"millrace/internal/fields"
 	"millrace/node/replica"
-	"millrace/perf/fields"
 )
 
 // Nodes of different releases exchange these bytes.

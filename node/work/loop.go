@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"millrace/perf/fifo"
+	"millrace/internal/fifo"
 )
 
 // Loop runs tasks one at a time, in the order of their posting: a protocol's event loop, or a Serial. What belongs to a

@@ -2,7 +2,7 @@
 //
 //	matrix run   -broker NAME -addr HOST:PORT [-suites kgo,kafka-go,librdkafka,idempotent,scripts] -out FILE.json
 //	matrix join  FILE.json... > FILE.json          reports of one broker as one; of two results of a test the later stands
-//	matrix table FILE.json... > docs/clients.md    exits 1 when a test of the first report fails without a reason
+//	matrix table FILE.json... > docs/reference/clients.md    exits 1 when a test of the first report fails without a reason
 //	matrix cluster-table FILE.json...              the same for the last section of that page, from "run -cluster"
 //
 // run wants the broker up, with num.partitions=4 and an advertised address that is ADDR, and runs what the APIs that the

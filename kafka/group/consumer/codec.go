@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"millrace/engine/model"
+	"millrace/internal/fields"
 	"millrace/kafka/group/reconcile"
-	"millrace/perf/fields"
 )
 
 // The kinds of changes as they stand in the log. They are never renumbered. A change is its kind, its

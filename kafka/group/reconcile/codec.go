@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 var errOrder = errors.New("partitions out of order")

@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"millrace/internal/fields"
 	"millrace/kafka/group/consumer"
-	"millrace/perf/fields"
 )
 
 // The kinds of changes as they stand in the log. They are never renumbered.

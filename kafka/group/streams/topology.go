@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"millrace/perf/fields"
+	"millrace/internal/fields"
 )
 
 // Topology is what an application reads, writes and stores. All its lists are sorted, so equal topologies have equal bytes.

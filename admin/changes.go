@@ -1,0 +1,225 @@
+package admin
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"mime"
+	"net/http"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/internal/escape"
+)
+
+// change is what a POST to a path below /api/ asks for, where millrace.admin.write allows it: a request of the Kafka
+// protocol, made of a JSON object and answered by the broker as if a client had sent it.
+type change func(v *view, body []byte) (kmsg.Request, error)
+
+const (
+	changeBytesMax = 64 << 10
+	changeTimeout  = 30_000 // milliseconds
+)
+
+// wanted reads the object of a change.
+func wanted[T any](body []byte) (wish T, err error) {
+	d := json.NewDecoder(bytes.NewReader(body))
+	d.DisallowUnknownFields()
+	if err := d.Decode(&wish); err != nil {
+		return wish, refusef(http.StatusBadRequest, "the object cannot be read: %v", err)
+	}
+	return wish, nil
+}
+
+// readJSON reads a body. It must be declared as JSON, which a form on another site cannot do.
+func readJSON(w http.ResponseWriter, r *http.Request) ([]byte, error) {
+	if kind, _, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err != nil || kind != "application/json" {
+		return nil, refusef(http.StatusUnsupportedMediaType, "send a JSON object as application/json")
+	}
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout)) // the login may have used up the first one
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, changeBytesMax))
+	if err != nil {
+		return nil, refusef(http.StatusBadRequest, "the object cannot be read: %v", err)
+	}
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // or who waits for the answer is taken for gone; tests' writers have none
+	return body, nil
+}
+
+func (s *Server) change(c change) handler {
+	return s.write(func(v *view, r *request) (any, error) {
+		request, err := c(v, r.body)
+		if err != nil {
+			return nil, err
+		}
+		return struct{}{}, v.do(r.Context(), authorOf(r), request)
+	})
+}
+
+// write returns the handler of a POST.
+func (s *Server) write(act func(*view, *request) (any, error)) handler {
+	return func(w http.ResponseWriter, r *request) {
+		body, err := s.carryOut(act, r)
+		reply(w, body, err)
+	}
+}
+
+func (s *Server) carryOut(act func(*view, *request) (any, error), r *request) ([]byte, error) {
+	v, free, err := s.place()
+	if err != nil {
+		return nil, err
+	}
+	defer free()
+	answer, err := act(v, r)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(answer)
+}
+
+// refusal is the first error of a response.
+func refusal(response kmsg.Response) error {
+	var code int16
+	var message *string
+	switch r := response.(type) {
+	case *kmsg.CreateTopicsResponse:
+		code, message = r.Topics[0].ErrorCode, r.Topics[0].ErrorMessage
+	case *kmsg.CreatePartitionsResponse:
+		code, message = r.Topics[0].ErrorCode, r.Topics[0].ErrorMessage
+	case *kmsg.IncrementalAlterConfigsResponse:
+		code, message = r.Resources[0].ErrorCode, r.Resources[0].ErrorMessage
+	case *kmsg.DeleteTopicsResponse:
+		code, message = r.Topics[0].ErrorCode, r.Topics[0].ErrorMessage
+	case *kmsg.DeleteGroupsResponse:
+		code, message = r.Groups[0].ErrorCode, r.Groups[0].ErrorMessage
+	case *kmsg.DeleteRecordsResponse:
+		for _, p := range r.Topics[0].Partitions {
+			if p.ErrorCode != 0 && code == 0 {
+				code = p.ErrorCode
+			}
+		}
+	}
+	return refusalOf(code, message)
+}
+
+func refusalOf(code int16, message *string) error {
+	err := kerr.TypedErrorForCode(code)
+	switch {
+	case err == nil:
+		return nil
+	case message != nil:
+		return refusef(http.StatusBadRequest, "%s: %s", err.Message, *message)
+	}
+	return refusef(http.StatusBadRequest, "%s: %s", err.Message, err.Description)
+}
+
+func createTopic(_ *view, body []byte) (kmsg.Request, error) {
+	wish, err := wanted[struct {
+		Name       string            `json:"name"`
+		Partitions *int32            `json:"partitions"`
+		Configs    map[string]string `json:"configs"`
+	}](body)
+	topic := kmsg.NewCreateTopicsRequestTopic()
+	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = wish.Name, -1, -1
+	if wish.Partitions != nil {
+		topic.NumPartitions = *wish.Partitions
+	}
+	for name, value := range wish.Configs {
+		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
+	}
+	req := kmsg.NewPtrCreateTopicsRequest()
+	req.Topics, req.TimeoutMillis = append(req.Topics, topic), changeTimeout
+	return req, err
+}
+
+func addPartitions(_ *view, body []byte) (kmsg.Request, error) {
+	wish, err := wanted[struct {
+		Name  string `json:"name"`
+		Count int32  `json:"count"`
+	}](body)
+	topic := kmsg.NewCreatePartitionsRequestTopic()
+	topic.Topic, topic.Count = wish.Name, wish.Count
+	req := kmsg.NewPtrCreatePartitionsRequest()
+	req.Topics, req.TimeoutMillis = append(req.Topics, topic), changeTimeout
+	return req, err
+}
+
+func alterConfigs(kind kmsg.ConfigResourceType) change {
+	return func(_ *view, body []byte) (kmsg.Request, error) {
+		wish, err := wanted[struct {
+			Name   string            `json:"name"`
+			Set    map[string]string `json:"set"`
+			Delete []string          `json:"delete"`
+		}](body)
+		resource := kmsg.NewIncrementalAlterConfigsRequestResource()
+		resource.ResourceType, resource.ResourceName = kind, wish.Name
+		add := func(op kmsg.IncrementalAlterConfigOp, name string, value *string) {
+			resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Op: op, Name: name, Value: value})
+		}
+		for name, value := range wish.Set {
+			add(kmsg.IncrementalAlterConfigOpSet, name, &value)
+		}
+		for _, name := range wish.Delete {
+			add(kmsg.IncrementalAlterConfigOpDelete, name, nil)
+		}
+		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+		req.Resources = append(req.Resources, resource)
+		return req, err
+	}
+}
+
+func deleteTopic(_ *view, body []byte) (kmsg.Request, error) {
+	wish, err := wanted[struct {
+		Name string `json:"name"`
+	}](body)
+	topic := kmsg.NewDeleteTopicsRequestTopic()
+	topic.Topic = &wish.Name
+	req := kmsg.NewPtrDeleteTopicsRequest()
+	req.Topics, req.TimeoutMillis = append(req.Topics, topic), changeTimeout
+	return req, err
+}
+
+// deleteRecords asks for the deletion of what lies before an offset, in one partition or, where none is named, in all.
+// -1 is the end of each.
+func deleteRecords(v *view, body []byte) (kmsg.Request, error) {
+	wish, err := wanted[struct {
+		Name      string `json:"name"`
+		Partition *int32 `json:"partition"`
+		Before    *int64 `json:"before"`
+	}](body)
+	if err != nil {
+		return nil, err
+	}
+	t, err := v.topicNamed(wish.Name)
+	if err != nil {
+		return nil, err
+	}
+	if wish.Before == nil || *wish.Before < -1 {
+		return nil, refusef(http.StatusBadRequest, "before must be an offset, or -1 for the end")
+	}
+	topic := kmsg.NewDeleteRecordsRequestTopic()
+	topic.Topic = wish.Name
+	add := func(partition int32) {
+		topic.Partitions = append(topic.Partitions, kmsg.DeleteRecordsRequestTopicPartition{Partition: partition, Offset: *wish.Before})
+	}
+	if wish.Partition != nil {
+		add(*wish.Partition)
+	} else {
+		for p := range t.Partitions {
+			add(int32(p))
+		}
+	}
+	req := kmsg.NewPtrDeleteRecordsRequest()
+	req.Topics, req.TimeoutMillis = append(req.Topics, topic), changeTimeout
+	return req, nil
+}
+
+func deleteGroup(_ *view, body []byte) (kmsg.Request, error) {
+	wish, err := wanted[struct {
+		ID string `json:"id"`
+	}](body)
+	req := kmsg.NewPtrDeleteGroupsRequest()
+	req.Groups = []string{escape.ParseID(wish.ID)}
+	return req, err
+}

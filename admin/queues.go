@@ -1,0 +1,59 @@
+package admin
+
+import (
+	"context"
+
+	"millrace/internal/escape"
+	"millrace/kafka"
+	"millrace/kafka/group"
+)
+
+// queueRow is a partition of a share group in /api/group. Start offset and lag are null while its leader does not answer.
+type queueRow struct {
+	Topic       string `json:"topic"`
+	Partition   int32  `json:"partition"`
+	Start       *int64 `json:"start_offset"` // the oldest unfinished record, if there is lag
+	Lag         *int64 `json:"lag"`
+	Locked      int64  `json:"locked"`
+	Retrying    int64  `json:"awaiting_retry"`
+	DeadLetters int64  `json:"dead_letters_waiting"`
+	Holder      string `json:"holder"`     // of the oldest unfinished record
+	Deliveries  int16  `json:"deliveries"` // of that record
+	Problem     string `json:"problem"`
+}
+
+// measured reports whether a queue's start offset and lag are known.
+func measured(q *kafka.Queue) bool { return !q.Unknown && q.Lag >= 0 }
+
+// queuesOf returns the partitions of share groups, by group. It does not wait for a node that is frozen.
+func (v *view) queuesOf(groups []group.Summary) map[string][]queueRow {
+	var ids []string
+	for _, g := range groups {
+		if g.Type == group.TypeShare {
+			ids = append(ids, g.ID)
+		}
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), surveyTimeout)
+	defer cancel()
+	queues, _ := v.Kafka.Queues(ctx, ids, lagsMax)
+	rows := map[string][]queueRow{}
+	for _, q := range queues {
+		row := queueRow{Topic: q.Topic, Partition: q.Partition, Locked: q.Locked, Retrying: q.Retrying, DeadLetters: q.DeadLetters,
+			Holder: escape.ID(q.Holder), Deliveries: q.Deliveries, Problem: q.Problem}
+		if measured(&q) {
+			row.Start, row.Lag = &q.Start, &q.Lag
+		}
+		rows[q.Group] = append(rows[q.Group], row)
+	}
+	return rows
+}
+
+// sumQueues returns how many of the queues are measured, and the sums of their lags and of their start offsets.
+func sumQueues(queues []queueRow) (n int, lag, starts int64) {
+	for _, q := range queues {
+		if q.Lag != nil {
+			n, lag, starts = n+1, lag+*q.Lag, starts+*q.Start
+		}
+	}
+	return n, lag, starts
+}

@@ -1,0 +1,210 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/access/acl"
+	"millrace/engine/model"
+	"millrace/internal/escape"
+	"millrace/meta/cluster"
+	"millrace/node/partition"
+)
+
+// A reset has two steps, so that what is committed is what was shown: a GET works the offsets out, and a POST names them.
+
+// previewTimeout is how long a preview waits for the leaders of its partitions.
+const previewTimeout = 15 * time.Second
+
+type resetRow struct {
+	Partition int32  `json:"partition"`
+	Current   *int64 `json:"current"` // null: nothing is committed
+	Offset    int64  `json:"offset"`
+	Lag       int64  `json:"lag"` // from Offset on
+}
+
+type resetPreview struct {
+	Rows           []resetRow `json:"rows"`
+	Members        int        `json:"members"` // a reset is refused unless there are none
+	PartitionsLeft int        `json:"partitions_left"`
+}
+
+// resetTopic returns the topic of a reset, on which a commit needs READ as it does on the group.
+func (v *view) resetTopic(c caller, name string) (*cluster.Topic, error) {
+	if err := c.require(acl.Read, acl.Topic, name); err != nil {
+		return nil, err
+	}
+	return v.topicNamed(name)
+}
+
+func (v *view) previewReset(p *parameters) (any, error) {
+	t, err := v.resetTopic(p.caller, p.text("topic"))
+	if err != nil {
+		return nil, err
+	}
+	from, to, left, err := partitionsOf(p, t)
+	if err != nil {
+		return nil, err
+	}
+	target, low := p.choice("to", "earliest", "latest", "time", "offset", "shift"), int64(0)
+	if target == "shift" {
+		low = math.MinInt64 / 2
+	}
+	value := p.number("value", 0, low, math.MaxInt64/2)
+	if p.fault != nil || !p.has("to") || p.has("value") == (target == "earliest" || target == "latest") {
+		return nil, refusef(http.StatusBadRequest, "give to=earliest or to=latest, or to=time, to=offset or to=shift with a value")
+	}
+	id, committed := escape.ParseID(p.text("id")), map[int32]*int64{}
+	v.Kafka.Groups().GroupStore().EachOffset(id, func(topic model.TopicID, number int32, offset int64) {
+		if topic == t.ID {
+			committed[number] = &offset
+		}
+	})
+	ctx, cancel := context.WithTimeout(p.ctx, previewTimeout)
+	defer cancel()
+	queues, _ := v.Kafka.Queues(ctx, []string{id}, lagsMax)
+	for _, q := range queues {
+		if q.Topic == t.Name && measured(&q) {
+			committed[q.Partition] = &q.Start
+		}
+	}
+	out := resetPreview{Rows: []resetRow{}, Members: len(v.Kafka.Groups().GroupMembers(id)), PartitionsLeft: left}
+	for i := from; i < to; i++ {
+		row := resetRow{Partition: i, Current: committed[i]}
+		if target == "shift" && row.Current == nil {
+			continue // there is nothing to shift
+		}
+		if err := v.locate(ctx, &row, t, target, value); err != nil {
+			return nil, refusef(http.StatusServiceUnavailable, "the leader of partition %d does not respond: %v", i, err)
+		}
+		out.Rows = append(out.Rows, row)
+	}
+	return out, nil
+}
+
+// locate fills in the new offset, which is kept within the log.
+func (v *view) locate(ctx context.Context, row *resetRow, t *cluster.Topic, target string, value int64) error {
+	position := partition.Position{Shard: model.ShardID{Topic: t.ID, Partition: row.Partition}, Epoch: -1}
+	switch target {
+	case "latest":
+		position.Offset = math.MaxInt64
+	case "time":
+		position.Offset = -value
+	case "offset":
+		position.Offset = value
+	case "shift":
+		position.Offset = max(min(*row.Current, math.MaxInt64/2)+value, 0)
+	}
+	at, err := partition.LocateCall.Await(ctx, v.RPC, v.RPC.Leader(position.Shard), position)
+	row.Offset = max(at.Offset, at.LogStart)
+	row.Lag = max(at.HighWatermark-row.Offset, 0)
+	return err
+}
+
+// newOffsets is a reset on its way to the coordinator.
+type newOffsets struct {
+	Group   string // escaped
+	Topic   string
+	Offsets map[int32]int64
+}
+
+func resetOffsets(v *view, r *request) (any, error) {
+	wish, err := wanted[struct {
+		ID      string          `json:"id"`
+		Topic   string          `json:"topic"`
+		Offsets map[int32]int64 `json:"offsets"`
+	}](r.body)
+	if err != nil {
+		return nil, err
+	}
+	t, err := v.resetTopic(r.caller, wish.Topic)
+	if err != nil {
+		return nil, err
+	}
+	if len(wish.Offsets) == 0 {
+		return nil, refusef(http.StatusBadRequest, "offsets names no partition")
+	}
+	for number, offset := range wish.Offsets {
+		if t.Partition(number) == nil || offset < 0 {
+			return nil, refusef(http.StatusBadRequest, "topic %q has no partition %d with an offset %d", t.Name, number, offset)
+		}
+	}
+	coordinator := v.ID
+	if v.Clustered() && v.ControllerID() != cluster.NoLeader {
+		coordinator = v.ControllerID()
+	}
+	return v.route(r.Context(), coordinator, routedChange{By: authorOf(r), Reset: &newOffsets{wish.ID, t.Name, wish.Offsets}})
+}
+
+// commitHere commits as an admin client does, from outside the group, which the coordinator allows only while that is empty.
+func (v *view) commitHere(ctx context.Context, by author, n *newOffsets) error {
+	t, err := v.topicNamed(n.Topic)
+	if err != nil {
+		return err
+	}
+	group, session := escape.ParseID(n.Group), by.session(v.Access)
+	req := resetRequest(group, t, n.Offsets, v.Kafka.Groups().GroupStore().IsShareGroup(group))
+	var detail []string
+	for _, number := range slices.Sorted(maps.Keys(n.Offsets)) {
+		detail = append(detail, fmt.Sprintf("%d=%d", number, n.Offsets[number]))
+	}
+	audit := func(note string) {
+		session.AuditChange(kmsg.NameForKey(req.Key()), acl.Group, group, fmt.Sprintf("%s %.1000s%s", t.Name, strings.Join(detail, " "), note))
+	}
+	response, err := v.Kafka.DoAs(ctx, session, req)
+	switch code, answered := resetCode(response); {
+	case !answered:
+		audit(" (not confirmed)")
+		return fmt.Errorf("the broker did not answer: %v", err)
+	case code == kerr.UnknownMemberID.Code || code == kerr.NonEmptyGroup.Code:
+		return refusef(http.StatusConflict, "group %q has members, which would overwrite the offsets: stop them first", group)
+	case code != 0:
+		if altered, ok := response.(*kmsg.AlterShareGroupOffsetsResponse); ok {
+			return refusalOf(code, altered.ErrorMessage)
+		}
+		return refusalOf(code, nil)
+	}
+	audit("")
+	return nil
+}
+
+func resetRequest(group string, t *cluster.Topic, offsets map[int32]int64, share bool) kmsg.Request {
+	commits, starts := kmsg.OffsetCommitRequestTopic{Topic: t.Name, TopicID: t.ID}, kmsg.AlterShareGroupOffsetsRequestTopic{Topic: t.Name}
+	for _, number := range slices.Sorted(maps.Keys(offsets)) {
+		commits.Partitions = append(commits.Partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: number, Offset: offsets[number], LeaderEpoch: -1})
+		starts.Partitions = append(starts.Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: number, StartOffset: offsets[number]})
+	}
+	if share {
+		return &kmsg.AlterShareGroupOffsetsRequest{GroupID: group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{starts}}
+	}
+	return &kmsg.OffsetCommitRequest{Group: group, Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{commits}}
+}
+
+// resetCode returns the first error in the response to a resetRequest.
+func resetCode(response kmsg.Response) (code int16, answered bool) {
+	switch r := response.(type) {
+	case *kmsg.OffsetCommitResponse:
+		for _, p := range r.Topics[0].Partitions {
+			code = cmp.Or(code, p.ErrorCode)
+		}
+	case *kmsg.AlterShareGroupOffsetsResponse:
+		if code = r.ErrorCode; code == 0 {
+			for _, p := range r.Topics[0].Partitions {
+				code = cmp.Or(code, p.ErrorCode)
+			}
+		}
+	default:
+		return 0, false
+	}
+	return code, true
+}

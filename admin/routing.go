@@ -1,0 +1,121 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/internal/escape"
+	"millrace/meta/cluster"
+	"millrace/node/auth"
+)
+
+// author is who asked for a change, in a form that another node can authorize and audit.
+type author struct {
+	User string // escaped; empty where there are no logins
+	From auth.Origin
+}
+
+func authorOf(r *request) author {
+	if r.session == nil {
+		return author{From: originOf(r.Request)}
+	}
+	return author{escape.ID(r.session.User()), originOf(r.Request)}
+}
+
+func (a author) session(access *auth.Service) *auth.Session {
+	if a.User == "" {
+		return access.Trusted("Admin:endpoint", a.From)
+	}
+	return access.Assume(escape.ParseID(a.User), a.From)
+}
+
+// routedChange is a change that only one node can do: the leader of the partitions, or the coordinator of the group.
+type routedChange struct {
+	By      author
+	Records *kmsg.DeleteRecordsRequestTopic
+	Group   *string // escaped, because JSON cannot carry arbitrary bytes
+	Produce *newRecord
+	Reset   *newOffsets
+}
+
+func (c routedChange) apply(ctx context.Context, v *view) (any, error) {
+	switch {
+	case c.Produce != nil:
+		return v.appendHere(ctx, c.By, c.Produce)
+	case c.Reset != nil:
+		return struct{}{}, v.commitHere(ctx, c.By, c.Reset)
+	case c.Records != nil:
+		return nil, v.doHere(ctx, c.By, &kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{*c.Records}, TimeoutMillis: changeTimeout})
+	case c.Group != nil:
+		return nil, v.doHere(ctx, c.By, &kmsg.DeleteGroupsRequest{Groups: []string{escape.ParseID(*c.Group)}})
+	}
+	return nil, errors.New("this release does not know the change")
+}
+
+// route has a node apply a change.
+func (v *view) route(ctx context.Context, nodeID int32, c routedChange) (any, error) {
+	if err := v.Disconnected(); err != nil {
+		return nil, refusef(http.StatusServiceUnavailable, "%v", err)
+	}
+	if nodeID == v.ID {
+		return c.apply(ctx, v)
+	}
+	return forward(ctx, v, nodeID, queryChange, c)
+}
+
+func (v *view) doHere(ctx context.Context, by author, request kmsg.Request) error {
+	response, err := v.Kafka.DoAs(ctx, by.session(v.Access), request)
+	if err != nil {
+		return fmt.Errorf("the broker did not answer: %w", err)
+	}
+	return refusal(response)
+}
+
+// do carries out a change at the nodes that a client would send it to.
+func (v *view) do(ctx context.Context, by author, request kmsg.Request) error {
+	if !v.Clustered() {
+		return v.doHere(ctx, by, request)
+	}
+	if err := v.Disconnected(); err != nil {
+		return refusef(http.StatusServiceUnavailable, "%v", err)
+	}
+	switch r := request.(type) {
+	case *kmsg.DeleteRecordsRequest:
+		return v.deleteAtLeaders(ctx, by, r)
+	case *kmsg.DeleteGroupsRequest:
+		if coordinator := v.ControllerID(); coordinator != cluster.NoLeader {
+			id := escape.ID(r.Groups[0])
+			_, err := forward(ctx, v, coordinator, queryChange, routedChange{By: by, Group: &id})
+			return err
+		}
+	}
+	return v.doHere(ctx, by, request)
+}
+
+func (v *view) deleteAtLeaders(ctx context.Context, by author, r *kmsg.DeleteRecordsRequest) error {
+	t, err := v.topicNamed(r.Topics[0].Topic)
+	if err != nil {
+		return err
+	}
+	led := map[int32][]kmsg.DeleteRecordsRequestTopicPartition{}
+	for _, asked := range r.Topics[0].Partitions {
+		switch p := t.Partition(asked.Partition); {
+		case p == nil:
+			led[v.ID] = append(led[v.ID], asked) // for the protocol's error
+		case p.Leader == cluster.NoLeader:
+			return refusef(http.StatusServiceUnavailable, "partition %d has no leader, so nothing was deleted: start the brokers %v", asked.Partition, p.Replicas)
+		default:
+			led[p.Leader] = append(led[p.Leader], asked)
+		}
+	}
+	for leader, partitions := range led {
+		_, failed := forward(ctx, v, leader, queryChange, routedChange{By: by, Records: &kmsg.DeleteRecordsRequestTopic{Topic: t.Name, Partitions: partitions}})
+		err = cmp.Or(err, failed)
+	}
+	return err
+}

@@ -1,0 +1,136 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"millrace/access/acl"
+	"millrace/engine"
+	"millrace/engine/model"
+	"millrace/internal/escape"
+	"millrace/kafka/txn"
+	"millrace/meta/cluster"
+	"millrace/node"
+)
+
+const (
+	queryHeld = "admin.held"
+	// heldShownMax bounds the partitions in one row.
+	heldShownMax = 50
+	stateHanging = "Hanging"
+)
+
+// heldShard is a partition with open transactions.
+type heldShard struct {
+	ID                        model.ShardID
+	LastStable, HighWatermark int64
+	Open                      []engine.OpenTransaction
+}
+
+// ledHeldShards covers the partitions that this node leads.
+func ledHeldShards(n *node.Node) (list []heldShard) {
+	for shard, open := range n.OpenTransactions {
+		s := shard.State()
+		list = append(list, heldShard{shard.ID(), s.LastStable, s.HighWatermark, open})
+	}
+	return list
+}
+
+func (v *view) ownHeldShards(struct{}) []heldShard { return ledHeldShards(v.Node) }
+
+// transactionRow is a transaction in /api/transactions.
+type transactionRow struct {
+	ID            string          `json:"transactional_id"` // empty if it hangs
+	State         string          `json:"state"`
+	ProducerID    int64           `json:"producer_id"`
+	AgeSeconds    float64         `json:"age_seconds"`
+	TimeoutMillis int32           `json:"timeout_ms"` // 0 if it hangs
+	Held          []heldPartition `json:"held"`
+	HeldLeft      int             `json:"held_left"` // not shown
+	Command       string          `json:"command"`   // that aborts it; empty once it is decided
+}
+
+// heldPartition is a partition in which a transaction has records.
+type heldPartition struct {
+	Topic       string `json:"topic"`
+	Partition   int32  `json:"partition"`
+	StartOffset int64  `json:"start_offset"`
+	Records     int64  `json:"records"` // offsets from there to the high watermark
+}
+
+// transactionState is the response of /api/transactions.
+type transactionState struct {
+	List[transactionRow]
+	Hanging int `json:"hanging"`
+	// Stale says that the coordinator did not answer: the rows are what this node has stored, and none is called hanging.
+	Stale        bool    `json:"stale"`
+	NodesMissing []int32 `json:"nodes_missing"`
+}
+
+// surveyTransactions joins what the coordinator has open with what the leaders have.
+func (v *view) surveyTransactions([]transactionState, float64) []transactionState {
+	state, image := transactionState{NodesMissing: []int32{}}, v.Image()
+	if image.Level < cluster.LevelTransactions {
+		return []transactionState{state}
+	}
+	began := time.Now()
+	unfinished, current := v.Kafka.Groups().UnfinishedTransactions()
+	leaders := survey(v, queryHeld, v.ownHeldShards, struct{}{})
+	// A partition's transaction that is older than this was open before the coordinator answered, and still is.
+	denied := time.Since(began) + time.Second
+	state.Stale = !current
+	byProducer := map[int64]int{}
+	for i, t := range unfinished {
+		row := transactionRow{ID: escape.ID(t.ID), State: t.Phase.String(), ProducerID: t.Marker.ID, AgeSeconds: t.Age.Seconds(), TimeoutMillis: t.Timeout}
+		if t.Phase == txn.Ongoing {
+			row.ProducerID, row.Command = t.Producer.ID, "millrace transaction abort --transactional-id "+escape.Word(row.ID)
+		}
+		byProducer[row.ProducerID], state.Rows = i, append(state.Rows, row)
+	}
+	for _, b := range image.Brokers() {
+		shards, answered := leaders[b.NodeID]
+		if !answered {
+			state.NodesMissing = append(state.NodesMissing, b.NodeID)
+		}
+		for _, h := range shards {
+			topic := image.TopicByID(h.ID.Topic)
+			if topic == nil {
+				continue
+			}
+			for _, o := range h.Open {
+				held := heldPartition{topic.Name, h.ID.Partition, o.First, max(h.HighWatermark-o.First, 0)}
+				if i, ok := byProducer[o.ProducerID]; ok && unfinished[i].Includes(h.ID, o.ProducerEpoch) {
+					state.Rows[i].Held = append(state.Rows[i].Held, held)
+				} else if current && o.Age > denied {
+					state.Rows = append(state.Rows, transactionRow{State: stateHanging, ProducerID: o.ProducerID, AgeSeconds: o.Age.Seconds(), Held: []heldPartition{held},
+						Command: fmt.Sprintf("millrace transaction abort --topic %s --partition %d --start-offset %d", held.Topic, held.Partition, o.First)})
+				}
+			}
+		}
+	}
+	return []transactionState{state}
+}
+
+// transactions lists the hanging ones, then the others by falling age.
+func (v *view) transactions(p *parameters) (any, error) {
+	state := v.transactionBoard.look(v.surveyTransactions)[0]
+	var rows []transactionRow
+	for _, row := range state.Rows {
+		row.Held = append([]heldPartition{}, visible(p.caller, acl.Topic, row.Held, func(h *heldPartition) string { return h.Topic })...)
+		if hangs := row.State == stateHanging; hangs && len(row.Held) > 0 || !hangs && p.sees(acl.TransactionalID, escape.ParseID(row.ID)) {
+			slices.SortFunc(row.Held, func(a, b heldPartition) int {
+				return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+			})
+			shown := min(len(row.Held), heldShownMax)
+			row.Held, row.HeldLeft = row.Held[:shown], len(row.Held)-shown
+			rows, state.Hanging = append(rows, row), state.Hanging+oneIf(hangs)
+		}
+	}
+	state.List = listed(p, rows, func(t *transactionRow) string { return t.ID }, func(a, b *transactionRow) int {
+		return cmp.Or(oneIf(b.State == stateHanging)-oneIf(a.State == stateHanging), cmp.Compare(b.AgeSeconds, a.AgeSeconds), strings.Compare(a.ID, b.ID))
+	})
+	return state, nil
+}

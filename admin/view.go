@@ -1,0 +1,255 @@
+package admin
+
+import (
+	"cmp"
+	"encoding/base64"
+	"maps"
+	"net"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"millrace/access/acl"
+	"millrace/access/certs"
+	"millrace/admin/schemas"
+	"millrace/engine"
+	"millrace/internal/escape"
+	"millrace/kafka"
+	"millrace/meta/cluster"
+	"millrace/mirror"
+	"millrace/mqtt"
+	"millrace/netio"
+	"millrace/node"
+	"millrace/node/datadir"
+	"millrace/perf"
+)
+
+// Source is what the page shows. All of it may be read at any time.
+type Source struct {
+	*node.Node
+	Kafka   *kafka.Server
+	MQTT    *mqtt.Server
+	Mirror  *mirror.Service
+	Net     *netio.Metrics
+	TLS     *certs.Server // of the endpoint, with dynamic configs applied; nil for plain HTTP
+	Pool    *perf.Pool
+	Schemas *schemas.Registry // nil: none
+	Healthy func() error      // what is wrong, nil: nothing
+	Version string
+	Started time.Time
+}
+
+// view answers from a source.
+type view struct {
+	Source
+	history      history
+	clusterBoard board[clusterState]
+	topicBoard   board[TopicRow]
+	packingBoard board[packingRow]
+	groupBoard   board[GroupRow]
+	clientBoard  board[ClientRow]
+	mqttBoard    board[MQTTState]
+
+	transactionBoard board[transactionState]
+}
+
+// engine adds up a figure of the stores of all directories.
+func (v *view) engine(figure func(*engine.Metrics) int64) (sum int64) {
+	for _, s := range v.Dirs.Stores() {
+		sum += figure(s.Metrics())
+	}
+	return sum
+}
+
+// limit adds up a limit of the stores of all directories.
+func (v *view) limit(of func(engine.Limits) int64) (sum int64) {
+	for _, s := range v.Dirs.Stores() {
+		sum += of(s.Limits())
+	}
+	return sum
+}
+
+// Gauge is something that has a limit.
+type Gauge struct {
+	Name  string `json:"name"`
+	Value int64  `json:"value"`
+	Limit int64  `json:"limit"` // 0: none
+	Bytes bool   `json:"bytes"`
+}
+
+// Overview is what /api/overview answers.
+type Overview struct {
+	ClusterID     string         `json:"cluster_id"`
+	NodeID        int32          `json:"node_id"`
+	Version       string         `json:"version"`
+	Started       time.Time      `json:"started"`
+	Now           time.Time      `json:"now"`
+	Health        string         `json:"health"`         // empty: well
+	Write         bool           `json:"write"`          // millrace.admin.write
+	MQTT          bool           `json:"mqtt,omitempty"` // the cluster serves MQTT
+	Topics        int            `json:"topics"`
+	Partitions    int            `json:"partitions"`
+	Groups        int            `json:"groups"`
+	Connections   int64          `json:"connections"`
+	DamagedShards int64          `json:"damaged_shards"`
+	Brokers       []Registered   `json:"brokers"`
+	Disks         []datadir.Disk `json:"disks"`
+	Bounded       []Gauge        `json:"bounded"`           // what has a limit, and how near it is
+	Limited       bool           `json:"limited,omitempty"` // the user may not describe the cluster: Health and the fields from Connections on are empty
+}
+
+// Registered is a broker of the cluster.
+type Registered struct {
+	NodeID     int32     `json:"node_id"`
+	Rack       string    `json:"rack"`
+	Endpoints  []string  `json:"endpoints"`
+	Registered time.Time `json:"registered"`
+}
+
+func (v *view) overview(p *parameters) (any, error) {
+	image := v.Cluster.Image()
+	groups, _ := v.Kafka.Groups().GroupStore().Sizes()
+	out := Overview{
+		ClusterID: image.ClusterID, NodeID: v.Config.NodeID, Version: v.Version, Started: v.Started, Now: time.Now(), Write: v.Config.AdminWrite,
+		Topics: image.TopicCount(), Partitions: image.PartitionCount(), Groups: groups, MQTT: v.usesMQTT(),
+		Brokers: []Registered{}, Disks: []datadir.Disk{}, Bounded: []Gauge{}, Limited: !p.sees(acl.Cluster, acl.ClusterName),
+	}
+	if p.session.Restricted() {
+		out.Topics, out.Partitions, out.Groups = 0, 0, len(visible(p.caller, acl.Group, v.groupRows(), groupID))
+		for t := range image.Topics {
+			if p.sees(acl.Topic, t.Name) {
+				out.Topics++
+				out.Partitions += len(t.Partitions)
+			}
+		}
+	}
+	if !out.Limited {
+		v.describeBroker(&out)
+	}
+	return out, nil
+}
+
+func (v *view) describeBroker(out *Overview) {
+	out.Connections, out.Disks = v.Net.ConnectionsOpen.Load(), v.Dirs.Disks()
+	out.DamagedShards = v.engine(func(m *engine.Metrics) int64 { return m.QuarantinedShards.Load() })
+	out.Bounded = []Gauge{
+		{"connections", v.Net.ConnectionsOpen.Load(), v.Net.ConnectionsMax.Load(), false},
+		{"bytes of requests in flight", v.Net.InflightBytes.Load(), v.Config.QueuedRequestBytesMax, true},
+		{"fetch sessions", int64(v.Kafka.SessionCount()), int64(v.Config.FetchSessionSlots), false},
+		{"bytes of replies that wait", v.Net.OutboundBytes.Load(), 0, true},
+		{"bytes that wait for the disk", v.engine(func(m *engine.Metrics) int64 { return m.GatheredBytes.Load() }), v.limit(func(l engine.Limits) int64 { return l.GatheredBytes }), true},
+		{"segment files open", v.engine(func(m *engine.Metrics) int64 { return m.SegmentsOpen.Load() }), v.limit(func(l engine.Limits) int64 { return l.SegmentsOpen }), false},
+		{"pooled buffers in use", v.Pool.Leased(), 0, true},
+	}
+	for i := range out.Disks {
+		out.Disks[i].Directory = escape.ID(out.Disks[i].Directory)
+	}
+	for _, w := range v.Work.Loads() {
+		out.Bounded = append(out.Bounded, Gauge{w.Kind + " workers", int64(w.Running + w.Waiting), int64(w.Max), false})
+	}
+	if err := v.Healthy(); err != nil {
+		out.Health = err.Error()
+	}
+	for _, b := range v.Image().Brokers() {
+		row := Registered{NodeID: b.NodeID, Rack: b.Rack, Registered: b.Registered, Endpoints: []string{}}
+		for _, e := range b.Endpoints {
+			row.Endpoints = append(row.Endpoints, e.Listener+"://"+net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))))
+		}
+		out.Brokers = append(out.Brokers, row)
+	}
+}
+
+// TopicRow is a topic in /api/topics. Rates are nil where they are not known yet.
+type TopicRow struct {
+	Name       string   `json:"name"`
+	ID         string   `json:"id"`
+	Partitions int      `json:"partitions"`
+	Bytes      int64    `json:"bytes"`   // on disk, of one replica of each partition
+	Offsets    int64    `json:"offsets"` // between log start and high watermark; where no record was compacted away, as many records
+	InRate     *float64 `json:"records_in_per_second"`
+	GrowthRate *float64 `json:"bytes_growth_per_second"`
+	Unknown    int      `json:"partitions_unknown"` // missing from the sums
+
+	sum topicSum
+}
+
+func (v *view) topicRows() []TopicRow {
+	return v.topicBoard.look(func(before []TopicRow, since float64) []TopicRow {
+		old := make(map[string]*TopicRow, len(before))
+		for i := range before {
+			old[before[i].ID] = &before[i]
+		}
+		var rows []TopicRow
+		leaders := survey(v, queryTopics, v.ledTopics, struct{}{})
+		for t := range v.Image().Topics {
+			sum := v.ownSum(t, func(leader int32) bool { return leaders[leader] == nil })
+			for _, led := range leaders {
+				sum.add(led[t.Name])
+			}
+			row := TopicRow{Name: t.Name, ID: base64.RawURLEncoding.EncodeToString(t.ID[:]), Partitions: len(t.Partitions),
+				Bytes: sum.Bytes, Offsets: sum.Offsets, Unknown: max(len(t.Partitions)-sum.Partitions, 0), sum: sum}
+			// A partition that is counted again after a gap would look like a burst.
+			if o := old[row.ID]; o != nil && o.Partitions-o.sum.Partitions == row.Partitions-sum.Partitions {
+				row.InRate, row.GrowthRate = rate(sum.Ends, o.sum.Ends, since), rate(row.Bytes, o.Bytes, since)
+			}
+			rows = append(rows, row)
+		}
+		return rows
+	})
+}
+
+func (v *view) topics(p *parameters) (any, error) {
+	order := p.choice("sort", "name", "rate", "size", "offsets")
+	name := func(t *TopicRow) string { return t.Name }
+	return listed(p, visible(p.caller, acl.Topic, v.topicRows(), name), name, func(a, b *TopicRow) int {
+		switch order {
+		case "rate":
+			return byRate(a.InRate, b.InRate)
+		case "size":
+			return cmp.Compare(b.Bytes, a.Bytes)
+		case "offsets":
+			return cmp.Compare(b.Offsets, a.Offsets)
+		}
+		return strings.Compare(a.Name, b.Name)
+	}), nil
+}
+
+type topicDetail struct {
+	TopicRow
+	Created time.Time      `json:"created"`
+	Configs [][2]string    `json:"configs"` // set on the topic itself
+	Rows    []partitionRow `json:"rows"`
+	Denied  []string       `json:"denied,omitempty"`
+}
+
+func (v *view) topicNamed(name string) (*cluster.Topic, error) {
+	t := v.Cluster.Image().TopicByName([]byte(name))
+	if t == nil {
+		return nil, refusef(http.StatusNotFound, "there is no topic %q", name)
+	}
+	return t, nil
+}
+
+func (v *view) topic(p *parameters) (any, error) {
+	t, err := v.topicNamed(p.text("name"))
+	if err != nil {
+		return nil, err
+	}
+	out := topicDetail{TopicRow: TopicRow{Name: t.Name, Partitions: len(t.Partitions)}, Created: t.Created, Configs: [][2]string{}}
+	for _, row := range v.topicRows() {
+		if row.Name == t.Name {
+			out.TopicRow = row
+		}
+	}
+	out.Denied = p.denied(acl.Topic, t.Name, acl.Read, acl.Write, acl.Alter, acl.Delete, acl.DescribeConfigs, acl.AlterConfigs)
+	if p.session.Rights().Allows(acl.DescribeConfigs, acl.Topic, t.Name) {
+		for _, name := range slices.Sorted(maps.Keys(t.Configs)) {
+			out.Configs = append(out.Configs, [2]string{name, t.Configs[name]})
+		}
+	}
+	from, limit := p.number("from", 0, 0, 1<<31-1), p.number("limit", 200, 1, listMax)
+	out.Rows = v.partitionRows(t, from, from+limit)
+	return out, nil
+}

@@ -1,2 +1,0 @@
-// Package accesstest tests logins, ACLs and quotas by user against broker processes.
-package accesstest

@@ -1,2 +1,0 @@
-// Package limitstest tests that slow, large and hostile clients cost a broker process bounded memory and time, and its quotas.
-package limitstest

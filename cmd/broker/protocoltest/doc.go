@@ -1,3 +1,0 @@
-// Package protocoltest tests the Kafka protocol of a broker process, API by API. The cases are listed by id in docs/behaviour.md;
-// package brokertest says how to run them against another broker.
-package protocoltest

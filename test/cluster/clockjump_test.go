@@ -1,0 +1,103 @@
+package cluster
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/mqtt/packet"
+	bt "millrace/test/brokertest"
+)
+
+// expiring is one of everything that a broker forgets by the wall clock.
+type expiring struct {
+	t         *testing.T
+	node      *bt.Node
+	name      string // of the group, the MQTT session and its topic name
+	topic     bt.Topic
+	compacted bt.Topic
+	batch     *bt.Batch // of an idempotent producer
+	txn       *bt.Transactor
+}
+
+func newExpiring(t *testing.T, n *bt.Node, name string) *expiring {
+	e, conn := &expiring{t: t, node: n, name: name}, bt.Dial(t, n.Addr)
+	e.topic = n.NewTopic(t, 1, map[string]string{"message.timestamp.type": "LogAppendTime"})
+	id, epoch := conn.ProducerID()
+	e.batch = bt.BatchOf("once").Idempotent(id, epoch, 0)
+	conn.MustProduce(e.topic, 0, e.batch)
+	e.txn = conn.NewTransactor(e.topic)
+
+	member := n.NewMember(t, name)
+	member.Generation = -1
+	sees(t, "commit", "0", member.Commit(8, e.topic, 1, nil))
+
+	e.compacted = n.NewTopic(t, 1, map[string]string{"cleanup.policy": "compact", "max.compaction.lag.ms": "1",
+		"message.timestamp.type": "LogAppendTime"})
+	conn.MustProduce(e.compacted, 0, bt.NewBatch(bt.Record{Key: []byte("k"), Value: []byte("v")}, bt.Record{Key: []byte("k")}))
+	bt.Eventually(t, "the tombstone is left", func() bool { return len(conn.Records(e.compacted, 0, 0)) == 1 })
+
+	subscriber := e.connect()
+	subscriber.Expect("20*")
+	subscriber.Subscribe(name, 1).Disconnect()
+	publisher := bt.DialMQTT(t, mqttAddr(n), packet.V5)
+	publisher.Send(bt.MQTTConnect(packet.Connect{Version: packet.V5, CleanStart: true})).Expect("20*")
+	publisher.Publish(packet.Publish{Name: []byte(name), Payload: []byte("queued"), QoS: 1, ID: 1, Retain: true,
+		Properties: packet.Properties(nil).WithNumber(packet.MessageExpiry, 3600)})
+	return e
+}
+
+func (e *expiring) connect() *bt.MQTT {
+	c := bt.DialMQTT(e.t, mqttAddr(e.node), packet.V5)
+	c.Send(bt.MQTTConnect(packet.Connect{Version: packet.V5, ClientID: []byte(e.name),
+		Properties: packet.Properties(nil).WithNumber(packet.SessionExpiry, 3600)}))
+	return c
+}
+
+// check reports each thing that has expired.
+func (e *expiring) check() {
+	conn := bt.Dial(e.t, e.node.Addr)
+	f := func(what, want string, got any) {
+		if fmt.Sprint(got) != want {
+			e.t.Errorf("%s, %s: got %v, want %s", e.name, what, got, want)
+		}
+	}
+	f("offset of a repeated batch", "0", conn.MustProduce(e.topic, 0, e.batch))
+	f("log start", "0", conn.LogStart(e.topic, 0))
+	f("committed offset", "1", conn.Committed(e.name, e.topic).Offset)
+	f("state of the transactional id", "Empty", e.txn.Describe().State)
+	f("tombstones", "1", len(conn.Records(e.compacted, 0, 0)))
+	subscriber := e.connect()
+	if resumed := subscriber.Expect("20*").Body[0] == 1; !resumed {
+		f("MQTT session resumed", "true", resumed)
+		return
+	}
+	subscriber.Expect(e.name + " queued*")
+	subscriber.Subscribe(e.name+"/#", 1).Expect(e.name + " queued*")
+}
+
+func TestK25ClockThatJumpsAndReturnsExpiresNothing(t *testing.T) {
+	t.Parallel()
+	const producerCheck = 3 * time.Second // a sixteenth of the expiration
+	l := &lab{Cluster: bt.NewCluster(t, 1, "log.retention.check.interval.ms=50", "log.cleaner.backoff.ms=50",
+		"offsets.retention.check.interval.ms=50", fmt.Sprint("producer.id.expiration.ms=", 16*producerCheck.Milliseconds())), t: t}
+	n := l.Nodes[0]
+	n.PeerAddr, n.List, n.Settings["millrace.mqtt.listeners"] = "", "", mqttAddr(n)
+	l.need(l.addClocks())
+	l.Start(t)
+
+	l.setClock(n, -9*oneDay)
+	early := newExpiring(t, n, "made-while-behind")
+	l.setClock(n, 0)
+	late := newExpiring(t, n, "made-on-time")
+	l.setClock(n, 9*oneDay)
+	probe := n.NewTopic(t, 1, map[string]string{"message.timestamp.type": "LogAppendTime"})
+	stamped := n.Request(t, bt.ProduceRequest(9, -1, probe, bt.Part{Records: oneRecord().Encode()}), 9).(*kmsg.ProduceResponse)
+	sees(t, "the jump", "216h0m0s", time.Until(time.UnixMilli(producedPart(stamped).LogAppendTime)).Round(time.Hour))
+	time.Sleep(producerCheck + time.Second/2) // nothing tells of a check that finds nothing
+	l.setClock(n, 0)
+	early.check()
+	late.check()
+}

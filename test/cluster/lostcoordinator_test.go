@@ -1,0 +1,107 @@
+package cluster
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	bt "millrace/test/brokertest"
+)
+
+func findGroupCoordinator(t *testing.T, asked *bt.Node) *kmsg.FindCoordinatorResponse {
+	return asked.Request(t, &kmsg.FindCoordinatorRequest{CoordinatorKey: "g"}, 3).(*kmsg.FindCoordinatorResponse)
+}
+
+// awaitGroupCoordinator returns the node that coordinates, once that is none of those that are away.
+func awaitGroupCoordinator(t *testing.T, c *bt.Cluster, away ...*bt.Node) (coordinator *bt.Node) {
+	bt.Eventually(t, "a node coordinates", func() bool {
+		for _, coordinator = range c.Others(away...) {
+			if (wireClient{t: t, node: coordinator}).committed("g")[0] == int16(0) {
+				return true
+			}
+		}
+		time.Sleep(20 * time.Millisecond)
+		return false
+	})
+	return coordinator
+}
+
+// committed returns the code and the offset of an OffsetFetch.
+func (w wireClient) committed(group string) []any {
+	req := &kmsg.OffsetFetchRequest{Group: group, Topics: []kmsg.OffsetFetchRequestTopic{{Topic: w.topic.Name, Partitions: []int32{0}}}}
+	p := w.node.Request(w.t, req, 1).(*kmsg.OffsetFetchResponse).Topics[0].Partitions[0]
+	return []any{p.ErrorCode, p.Offset}
+}
+
+func awaitAdminMatch(t *testing.T, n *bt.Node, path, pattern string) {
+	t.Helper()
+	bt.Eventually(t, fmt.Sprintf("%s of node %d matches %s", path, n.ID, pattern), func() bool {
+		time.Sleep(20 * time.Millisecond)
+		resp, err := http.Get("http://" + n.AdminAddr + path)
+		if err != nil {
+			return false
+		}
+		defer resp.Body.Close()
+		body, _ := io.ReadAll(resp.Body)
+		return regexp.MustCompile(pattern).Match(body)
+	})
+}
+
+func TestN51N52N53CoordinatorMoves(t *testing.T) {
+	t.Parallel()
+	c := newPatientCluster(t)
+	c.Start(t)
+	found := findGroupCoordinator(t, c.Node(3))
+	sees(t, "N52", "0", found.ErrorCode)
+	first := awaitGroupCoordinator(t, c)
+	others := c.Others(first)
+	topic, doomed := c.NewTopic(t, nil, []int32{others[0].ID}), c.NewTopic(t, nil, []int32{1})
+	for range 5 {
+		wireClient{t, others[0], topic}.commit()
+	}
+	classic, modern := first.NewMember(t, "g", topic.Name), first.NewConsumer(t, "h", topic.Name)
+	classic.Enter()()
+	classic.Sync(map[string]string{classic.ID: "mine"})
+	modern.Join()
+	modern.Own()
+	worker := first.NewShareMember(t, "q", topic.Name).Join()
+	sees(t, "commits", "0 0", classic.Commit(8, topic, 1, nil), classic.Commit(8, doomed, 1, nil))
+	for _, n := range others {
+		listed := n.Request(t, kmsg.NewPtrListGroupsRequest(), 4).(*kmsg.ListGroupsResponse)
+		sees(t, "N51", fmt.Sprint(first.ID, 16, 16, 0, 0), findGroupCoordinator(t, n).NodeID,
+			n.NewMember(t, "g").Commit(8, topic, 9, nil), wireClient{t, n, topic}.committed("g")[0], listed.ErrorCode, len(listed.Groups))
+	}
+	awaitAdminMatch(t, others[1], "/api/groups", `"lag":\s*4\b`)
+	carryOn := func(at *bt.Node, offset int64) {
+		t.Helper()
+		epoch := modern.Epoch
+		classic.Conn, modern.Conn = bt.Dial(t, at.Addr), bt.Dial(t, at.Addr)
+		sees(t, "N53 offset", fmt.Sprint(0, offset), wireClient{t, at, topic}.committed("g")...)
+		sees(t, "N53 classic", "0 mine 0", classic.Heartbeat(), string(classic.Sync(nil).MemberAssignment), classic.Commit(8, topic, offset+1, nil))
+		code := modern.Beat().ErrorCode
+		sees(t, "N53 consumer", fmt.Sprint(0, epoch, 1), code, modern.Epoch, modern.Partitions())
+		worker.Conn, epoch = modern.Conn, worker.Epoch
+		code = worker.Beat().ErrorCode
+		sees(t, "N53 share", fmt.Sprint(0, epoch, 1), code, worker.Epoch, len(at.NewShareMember(t, "q").DescribeShareGroup("q").Members))
+	}
+
+	first.Pause(t)
+	awaitAdminMatch(t, others[0], "/api/group?id=g", classic.ID)
+	second := awaitGroupCoordinator(t, c, first)
+	carryOn(second, 1)
+	stale := wireClient{t, first, topic}.begin(&kmsg.OffsetFetchRequest{Version: 7, Group: "g"})
+	first.Resume(t)
+	if r := stale().(*kmsg.OffsetFetchResponse); r.ErrorCode != 16 {
+		sees(t, "offsets at the woken coordinator", "3", r.Topics[0].Partitions[0].Offset+r.Topics[1].Partitions[0].Offset)
+	}
+
+	second.Request(t, bt.DeleteTopicsRequest(doomed.Name), 5)
+	second.Kill(t)
+	carryOn(awaitGroupCoordinator(t, c, second), 2)
+	awaitAdminMatch(t, first, "/metrics", `millrace_group_offsets 1\n`)
+}

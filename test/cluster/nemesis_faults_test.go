@@ -1,0 +1,146 @@
+package cluster
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"millrace/test/brokertest"
+)
+
+// faultScope decides what a fault may overlap with.
+type faultScope uint8
+
+const (
+	keepsData    faultScope = iota // any fault of another node
+	losesData                      // a fault of another node that keeps data
+	wholeCluster                   // nothing
+)
+
+// beyondSession is long enough for a silent node to be fenced.
+const beyondSession = 4 * time.Second
+
+type nemesisFault struct {
+	name    string
+	scope   faultScope
+	typical time.Duration
+	inject  func(*brokertest.Node) (undo func())
+}
+
+func (m *nemesis) kill(nodes ...*brokertest.Node) (restart func()) {
+	for _, n := range nodes {
+		n.Kill(m.t)
+	}
+	return func() {
+		for _, n := range nodes {
+			n.Spawn(m.t)
+		}
+	}
+}
+
+func (m *nemesis) processFaults() []nemesisFault {
+	return []nemesisFault{
+		{"kill", keepsData, time.Second, func(n *brokertest.Node) func() { return m.kill(n) }},
+		{"kill all", wholeCluster, 0, func(*brokertest.Node) func() { return m.kill(m.Nodes...) }},
+		{"clean stop", keepsData, time.Second, func(n *brokertest.Node) func() {
+			n.Stop(m.t)
+			return func() { n.Spawn(m.t) }
+		}},
+		{"pause", keepsData, beyondSession, func(n *brokertest.Node) func() {
+			n.Pause(m.t)
+			return func() { n.Resume(m.t) }
+		}},
+	}
+}
+
+func (m *nemesis) fileFaults() []nemesisFault {
+	whileDown := func(name string, damage func(n *brokertest.Node, dir string)) nemesisFault {
+		return nemesisFault{name, losesData, time.Second / 2, func(n *brokertest.Node) func() {
+			restart := m.kill(n)
+			damage(n, dataDirOf(n))
+			return restart
+		}}
+	}
+	return []nemesisFault{
+		whileDown("wipe", func(n *brokertest.Node, _ string) { n.Wipe(m.t) }),
+		whileDown("lost meta directory", func(_ *brokertest.Node, dir string) { m.check(os.RemoveAll(filepath.Join(dir, "meta"))) }),
+		whileDown("flipped bit", func(_ *brokertest.Node, dir string) { m.flipBit(dir) }),
+	}
+}
+
+// segmentFiles lists the segments of a topic in a data directory that are not empty.
+func (l *lab) segmentFiles(dir string, topic brokertest.Topic) (paths []string) {
+	all, _ := filepath.Glob(fmt.Sprintf("%s/%x-*/*.msg", dir, topic.ID))
+	for _, path := range all {
+		if info, err := os.Stat(path); err == nil && info.Size() > 0 && filepath.Ext(filepath.Dir(path)) == "" {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+func (m *nemesis) flipBit(dir string) {
+	paths := m.segmentFiles(dir, m.load.topic)
+	if len(paths) == 0 {
+		m.t.Fatalf("no segment in %s", dir)
+	}
+	path := paths[m.random.Int()%len(paths)]
+	content, err := os.ReadFile(path)
+	m.check(err)
+	position := m.random.Int() % len(content)
+	m.t.Logf("  byte %d of %d in %s", position, len(content), path[len(dir):])
+	content[position] ^= 1 << m.random.IntN(8)
+	m.check(os.WriteFile(path, content, 0o644))
+}
+
+// addDisks gives each node a disk of its own, or returns nil.
+func (m *nemesis) addDisks() map[*brokertest.Node]*labDisk {
+	disks := map[*brokertest.Node]*labDisk{}
+	for _, n := range m.Nodes {
+		if disks[n] = m.newDisk(); disks[n] == nil {
+			return nil
+		}
+		n.Settings["log.dirs"] = disks[n].dataDir
+	}
+	return disks
+}
+
+func (m *nemesis) diskFaults(disks map[*brokertest.Node]*labDisk) []nemesisFault {
+	if disks == nil {
+		return nil
+	}
+	return []nemesisFault{
+		{"full disk", keepsData, beyondSession, func(n *brokertest.Node) func() { return disks[n].fill() }},
+		{"failed disk", losesData, 2 * time.Second, func(n *brokertest.Node) func() {
+			disks[n].fail()
+			return func() {
+				n.Kill(m.t)
+				disks[n].remount()
+				n.Spawn(m.t)
+			}
+		}},
+	}
+}
+
+func (m *nemesis) volumeFaults(disks map[*brokertest.Node]*labDisk) []nemesisFault {
+	if disks == nil {
+		return nil
+	}
+	return []nemesisFault{
+		{"hung disk", keepsData, 2 * beyondSession, func(n *brokertest.Node) func() { return disks[n].hang() }},
+		{"old snapshot", losesData, 2 * time.Second, func(n *brokertest.Node) func() { return m.restoreSnapshot(n, disks[n]) }},
+	}
+}
+
+// clockFaults leave the clock wrong for the faults that follow. Jumps stay below a day, after which idempotent producers
+// expire and a start is refused.
+func (m *nemesis) clockFaults() []nemesisFault {
+	if !m.addClocks() {
+		return nil
+	}
+	return []nemesisFault{{"clock jump", keepsData, time.Second, func(n *brokertest.Node) func() {
+		m.setClock(n, time.Duration(m.random.IntN(12*3600)-6*3600)*time.Second)
+		return func() {}
+	}}}
+}

@@ -1,0 +1,65 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kversion"
+
+	"millrace/test/brokertest"
+)
+
+// The follower is twelve seconds behind, and a call that writes a marker lasts three. If each wrote its own, a follower that stays
+// behind would keep the transaction from ending.
+func TestT44MarkerWaitsForASlowFollower(t *testing.T) {
+	brokertest.Long(t)
+	inLab(t, 3, func(l *lab) {
+		const recordBytes, backlog, limit = 50_000, 60, "tc qdisc add dev %s root tbf rate 2mbit burst 8k latency 200ms"
+		l.need(l.isolated && exec.Command("sh", "-ec", fmt.Sprintf(limit+"; tc qdisc del dev br0 root", "br0")).Run() == nil)
+		l.set("replica.lag.time.max.ms", "600000")
+		l.start()
+		leader := l.Controller(t, l.Nodes[0])
+		slow := l.Others(leader)[0]
+		topic := l.NewTopic(t, map[string]string{"min.insync.replicas": "1"}, []int32{leader.ID, slow.ID}).Name
+		newClient := func(options ...kgo.Opt) *kgo.Client {
+			client, err := kgo.NewClient(append(options, kgo.SeedBrokers(leader.Addr), kgo.DefaultProduceTopic(topic),
+				kgo.ProducerBatchCompression(kgo.NoCompression()))...)
+			l.check(err)
+			t.Cleanup(client.Close)
+			return client
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), brokertest.Patience)
+		defer cancel()
+
+		// Before KIP-890 nothing in a marker tells that it is a repetition.
+		producer := newClient(kgo.TransactionalID("slow"), kgo.TransactionTimeout(10*time.Minute), kgo.MaxVersions(kversion.V3_5_0()))
+		l.check(producer.BeginTransaction())
+		l.check(producer.ProduceSync(ctx, kgo.StringRecord("a")).FirstErr())
+
+		l.run("sh", "-ec", fmt.Sprintf(limit, fmt.Sprint("node", slow.ID)))
+		writer := newClient(kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
+		write := func() (offset int64) {
+			record, err := writer.ProduceSync(ctx, kgo.SliceRecord(make([]byte, recordBytes))).First()
+			l.check(err)
+			return record.Offset
+		}
+		var last int64
+		for range backlog {
+			last = write()
+		}
+		go func() { _ = producer.EndTransaction(ctx, kgo.TryCommit) }() // the coordinator's state tells
+		l.await("the commit is complete", func() bool {
+			described, _ := kadm.NewClient(writer).DescribeTransactions(ctx, "slow")
+			return described["slow"].State == "CompleteCommit"
+		})
+		// There may be a second if the first is replicated just between two calls.
+		if markers := write() - last - 1; markers > 2 {
+			t.Errorf("the marker was written %d times", markers)
+		}
+	})
+}

@@ -1,0 +1,203 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	workersKilled = "workers killed"
+	workersFrozen = "workers frozen"
+
+	workerSession = 1500 * time.Millisecond
+)
+
+// chain copies numbers from topic to topic, with the consumed offsets in each transaction: first by a classic group with producers of
+// both generations, then by a KIP-848 group. Every topic must have each number once and in order, in the partition where it began.
+type chain struct {
+	*workload             // the first topic, which owns the workers and has all anomalies
+	topics    []*workload // a group is named like the topic that it reads
+	sent      []int64     // by partition
+	read      [][]chainPosition
+}
+
+// chainPosition is how far the reader of a partition is.
+type chainPosition struct{ number, offset atomic.Int64 }
+
+func (l *lab) startChain() *chain {
+	c := &chain{topics: []*workload{l.newWorkload(1, nil), l.newWorkload(1, nil), l.newWorkload(1, nil)}}
+	c.workload, c.sent = c.topics[0], make([]int64, len(c.topics[0].replicas))
+	for i, topic := range c.topics {
+		read := make([]chainPosition, len(c.sent))
+		c.read = append(c.read, read)
+		previous := make([]*kgo.Record, len(c.sent))
+		topic.readCommitted(func(r *kgo.Record) {
+			number, _ := strconv.ParseInt(string(r.Value), 10, 64)
+			read[r.Partition].offset.Store(r.Offset + 1)
+			if last := read[r.Partition].number.Swap(number); number != last+1 {
+				c.report("not exactly once", "partition %d of %s, topic %d of the chain, has %s after %s", r.Partition, topic.topic.Name, i,
+					origin(r), origin(previous[r.Partition]))
+			}
+			previous[r.Partition] = r
+		})
+	}
+	c.shortenSessions(c.topics[1].topic.Name)
+	for i := range 2 {
+		c.startWorkers(0, i, i == 0)
+		c.startWorkers(1, i, false, kgo.ServerSideBalancer())
+	}
+	source := c.client(kgo.DefaultProduceTopic(c.topic.Name), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.UnknownTopicRetries(-1))
+	repeatUntilDone(c.whileProducing, &c.producing, 30*time.Millisecond, func() {
+		p := rand.IntN(len(c.sent))
+		c.sent[p]++
+		source.Produce(c.whileOpen, &kgo.Record{Partition: int32(p), Value: fmt.Append(nil, c.sent[p])}, nil)
+	})
+	return c
+}
+
+// origin says who wrote a number and when, which tells an aborted transaction that was read from one that was committed twice.
+func origin(r *kgo.Record) string {
+	if r == nil {
+		return "nothing"
+	}
+	return fmt.Sprintf("%s (offset %d, producer %d, epoch %d, written %s)", r.Value, r.Offset, r.ProducerID, r.ProducerEpoch, r.Timestamp.Format("15:04:05.000"))
+}
+
+func (c *chain) shortenSessions(group string) {
+	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+			{Name: "consumer.session.timeout.ms", Value: new(fmt.Sprint(workerSession.Milliseconds()))},
+			{Name: "consumer.heartbeat.interval.ms", Value: new("200")}}}}}
+	c.await("the group has short sessions", func() bool {
+		return c.l.Nodes[0].Request(c.l.t, req, 1).(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode == 0
+	})
+}
+
+// workerOptions are those of a client that copies the topic of a stage to the next. Its balancer is eager: a cooperative member of
+// franz-go 1.22.3 that is expelled during a JoinGroup keeps its positions, and copies again what another has committed meanwhile.
+func (c *chain) workerOptions(stage, index int, old bool, more ...kgo.Opt) []kgo.Opt {
+	from, to := c.topics[stage].topic.Name, c.topics[stage+1]
+	options := to.transactional(fmt.Sprint(from, "-", index), old,
+		kgo.ConsumerGroup(from), kgo.ConsumeTopics(from), kgo.Balancers(kgo.StickyBalancer()),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(time.Second/4),
+		kgo.SessionTimeout(workerSession), kgo.HeartbeatInterval(200*time.Millisecond), kgo.RebalanceTimeout(2*workerSession))
+	return append(options, more...)
+}
+
+// startWorkers runs one worker after another under a transactional id. In turn they are killed and frozen.
+func (c *chain) startWorkers(stage, index int, old bool, more ...kgo.Opt) {
+	life := index
+	repeatUntilDone(c.whileOpen, &c.reading, 20*time.Millisecond, func() {
+		life++
+		w := &chainWorker{chain: c, freezes: life%2 == 0}
+		w.alive, w.kill = context.WithCancel(c.whileOpen)
+		defer w.kill()
+		w.requestsLeft.Store(20 + rand.Int64N(min(50*int64(life), 1000)))
+		options := append(c.workerOptions(stage, index, old, more...), kgo.Dialer(w.dial), kgo.WithContext(w.alive))
+		s, err := kgo.NewGroupTransactSession(options...)
+		if err != nil {
+			c.report("client", "%v", err)
+			return
+		}
+		defer s.Close()
+		for w.copy(s) {
+			time.Sleep(50 * time.Millisecond)
+		}
+		w.kill()
+	})
+}
+
+// chainWorker is one life of a worker. At a random request it dies without a word, or stops for longer than its session.
+type chainWorker struct {
+	*chain
+	alive        context.Context
+	kill         context.CancelFunc
+	freezes      bool
+	requestsLeft atomic.Int64
+	thaws        atomic.Int64 // Unix nanoseconds
+}
+
+// copy runs one transaction, and aborts one in ten.
+func (w *chainWorker) copy(s *kgo.GroupTransactSession) bool {
+	records := s.PollRecords(w.alive, 200).Records()
+	if len(records) == 0 {
+		return w.alive.Err() == nil
+	}
+	defer time.AfterFunc(transactionPatience, w.kill).Stop()
+	if s.Begin() != nil {
+		return false
+	}
+	for i, r := range records {
+		records[i] = &kgo.Record{Partition: r.Partition, Value: r.Value}
+	}
+	if !produceAll(w.alive, s.Client(), records) {
+		return false
+	}
+	_, err := s.End(w.alive, rand.IntN(10) > 0)
+	if w.freezes && w.requestsLeft.Load() < -300 { // it has long been back
+		return false
+	}
+	return err == nil
+}
+
+func (w *chainWorker) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	c, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, network, addr)
+	if err != nil {
+		return nil, err
+	}
+	return workerConn{c, w}, nil
+}
+
+type workerConn struct {
+	net.Conn
+	w *chainWorker
+}
+
+func (c workerConn) Write(frame []byte) (int, error) {
+	w := c.w
+	if w.requestsLeft.Add(-1) == 0 && w.whileProducing.Err() == nil {
+		if w.freezes {
+			w.thaws.Store(time.Now().Add(workerSession * 3 / 2).UnixNano())
+			w.count(workersFrozen, 1)
+		} else {
+			w.kill()
+			w.count(workersKilled, 1)
+		}
+	}
+	time.Sleep(time.Until(time.Unix(0, w.thaws.Load())))
+	if w.alive.Err() != nil {
+		return 0, net.ErrClosed
+	}
+	c.SetWriteDeadline(time.Time{}) // a frozen process sends what it was about to
+	return c.Conn.Write(frame)
+}
+
+// awaitOutput waits until more numbers have passed the whole chain.
+func (c *chain) awaitOutput() {
+	last := &c.read[len(c.read)-1][0].number
+	before := last.Load()
+	c.await("the chain has output", func() bool { return last.Load() > before })
+}
+
+func (c *chain) verify() {
+	c.producing.Wait()
+	for i, topic := range c.topics {
+		for p, sent := range c.sent {
+			c.await(fmt.Sprintf("partition %d of topic %d of the chain has all %d numbers", p, i, sent), func() bool { return c.read[i][p].number.Load() == sent })
+			if i == 0 {
+				c.count("numbers through the chain", int(sent))
+			} else if input, end := c.topics[i-1], c.read[i-1][p].offset.Load(); input.committedOffset(input.topic.Name, int32(p)) < end && sent > 0 {
+				c.report("offset", "partition %d of %s is complete, but the offsets of its input are below %d", p, topic.topic.Name, end)
+			}
+		}
+	}
+	c.failOnAnomaly()
+}

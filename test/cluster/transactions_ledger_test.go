@@ -1,0 +1,232 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"millrace/test/brokertest"
+)
+
+// ledger runs transactions that write their name to some partitions, and compares what their producers were told with what
+// readers get.
+type ledger struct {
+	*workload
+	groups []string // of the producers that commit each serial number as an offset, named like them
+	live   *ledgerView
+
+	guard   sync.Mutex
+	entries map[string]*ledgerEntry // by name
+	begun   time.Time               // the latest begin of a committed transaction of franz-go
+	ended   time.Time               // when that one was acknowledged
+}
+
+// ledgerEntry is one transaction.
+type ledgerEntry struct {
+	producer   string
+	serial     int64
+	partitions []int32
+	unchecked  bool // its protocol promises no atomicity under the faults that it meets
+	outcome    outcome
+}
+
+type outcome uint8
+
+const (
+	notCommitted outcome = iota // no commit was sent, or it was refused
+	inDoubt
+	committed
+)
+
+func (e *ledgerEntry) name() string { return fmt.Sprintf("%s/%d", e.producer, e.serial) }
+
+// ledgerView is what one reader got.
+type ledgerView struct {
+	by    string
+	seen  map[*ledgerEntry][]int32
+	last  []map[string]int64 // serial number, by partition and producer
+	reach []int64            // by partition, the offset after the last record
+}
+
+func (l *lab) startLedger() *ledger {
+	// Keys are unique, so compaction may remove only aborted records and markers.
+	configs := map[string]string{"cleanup.policy": "compact", "segment.ms": "3000", "min.cleanable.dirty.ratio": "0", "delete.retention.ms": "0"}
+	return l.startLedgerOn(l.newWorkload(2, configs))
+}
+
+func (l *lab) startLedgerOn(w *workload) *ledger {
+	d := &ledger{workload: w, entries: map[string]*ledgerEntry{}}
+	d.live = d.newView("the live reader")
+	d.readCommitted(func(r *kgo.Record) { d.see(d.live, r.Partition, r.Offset, r.Value) })
+	d.startClients(false)
+	d.startClients(true)
+	return d
+}
+
+func (d *ledger) newView(by string) *ledgerView {
+	v := &ledgerView{by: by, seen: map[*ledgerEntry][]int32{}, reach: make([]int64, len(d.replicas))}
+	for range d.replicas {
+		v.last = append(v.last, map[string]int64{})
+	}
+	return v
+}
+
+// begin enters a transaction of one to four partitions.
+func (d *ledger) begin(e ledgerEntry) *ledgerEntry {
+	for _, p := range rand.Perm(len(d.replicas))[:1+rand.IntN(4)] {
+		e.partitions = append(e.partitions, int32(p))
+	}
+	d.guard.Lock()
+	defer d.guard.Unlock()
+	d.entries[e.name()] = &e
+	return &e
+}
+
+func (d *ledger) settle(e *ledgerEntry, o outcome) {
+	d.guard.Lock()
+	defer d.guard.Unlock()
+	if e.outcome = o; o == committed {
+		d.count("transactions committed", 1)
+	}
+}
+
+// startClients runs franz-go, and replaces it after any error. That fences the old client and ends its transaction.
+func (d *ledger) startClients(old bool) {
+	id, serial := brokertest.FreshName("client"), int64(0)
+	repeatUntilDone(d.whileProducing, &d.producing, 20*time.Millisecond, func() {
+		c, err := kgo.NewClient(d.transactional(id, old)...)
+		if err != nil {
+			d.report("client", "%v", err)
+			return
+		}
+		defer c.Close()
+		for ok := true; ok && d.whileProducing.Err() == nil; time.Sleep(30 * time.Millisecond) {
+			serial++
+			ok = d.transact(c, d.begin(ledgerEntry{producer: id, serial: serial}), serial%3 != 0)
+		}
+	})
+}
+
+func (d *ledger) transact(c *kgo.Client, e *ledgerEntry, commit bool) bool {
+	ctx, cancel := context.WithTimeout(d.whileOpen, transactionPatience)
+	defer cancel()
+	var records []*kgo.Record
+	for _, p := range e.partitions {
+		records = append(records, &kgo.Record{Partition: p, Key: []byte(e.name()), Value: []byte(e.name())})
+	}
+	begun := time.Now()
+	if c.BeginTransaction() != nil || !produceAll(ctx, c, records) {
+		return false
+	}
+	if !commit {
+		return c.EndTransaction(ctx, kgo.TryAbort) == nil
+	}
+	if d.settle(e, inDoubt); c.EndTransaction(ctx, kgo.TryCommit) != nil {
+		return false
+	}
+	d.settle(e, committed)
+	d.guard.Lock()
+	defer d.guard.Unlock()
+	if begun.After(d.begun) {
+		d.begun, d.ended = begun, time.Now()
+	}
+	return true
+}
+
+// awaitCommits waits for the commit of a transaction that has not begun yet, and returns when it was acknowledged.
+func (d *ledger) awaitCommits() (at time.Time) {
+	from := time.Now()
+	d.await("a new transaction commits", func() bool {
+		d.guard.Lock()
+		defer d.guard.Unlock()
+		at = d.ended
+		return d.begun.After(from)
+	})
+	return at
+}
+
+func (d *ledger) see(v *ledgerView, partition int32, offset int64, value []byte) {
+	d.guard.Lock()
+	defer d.guard.Unlock()
+	v.reach[partition] = offset + 1
+	e := d.entries[string(value)]
+	if e == nil || e.unchecked { // the former is a seal
+		return
+	}
+	if e.outcome == notCommitted {
+		d.report("aborted read", "%s got %s at offset %d of partition %d", v.by, value, offset, partition)
+	}
+	if last := v.last[partition][e.producer]; e.serial <= last {
+		d.report("repeated or reordered", "%s got %s after %d at offset %d of partition %d", v.by, value, last, offset, partition)
+	}
+	v.seen[e], v.last[partition][e.producer] = append(v.seen[e], partition), e.serial
+}
+
+// verify waits out the transactions that were left open, and then reads every replica.
+func (d *ledger) verify() {
+	d.producing.Wait()
+	views := []*ledgerView{d.live}
+	for i := range d.replicas[0] {
+		views = append(views, d.newView(fmt.Sprint("the reader of replica ", i)))
+	}
+	for p, replicas := range d.replicas {
+		end := d.seal(int32(p))
+		d.await(fmt.Sprintf("no transaction hangs in partition %d", p), func() bool {
+			d.guard.Lock()
+			defer d.guard.Unlock()
+			return d.live.reach[p] >= end
+		})
+		for i, id := range replicas {
+			d.readReplica(views[1+i], d.l.Node(id), int32(p), end)
+		}
+	}
+	last := d.compare(views)
+	for _, group := range d.groups {
+		if offset := max(d.committedOffset(group, 0), 0); offset != last[group] {
+			d.report("offset", "%s has committed offset %d, and its output ends with %d", group, offset, last[group])
+		}
+	}
+	d.failOnAnomaly()
+}
+
+func (d *ledger) readReplica(v *ledgerView, n *brokertest.Node, partition int32, end int64) {
+	c := brokertest.Dial(d.l.t, n.Addr)
+	defer c.NetConn.Close()
+	for from := int64(0); from < end; {
+		d.await(fmt.Sprintf("node %d serves offset %d of partition %d", n.ID, from, partition), func() bool {
+			req := brokertest.CommittedFetch(d.topic, brokertest.FetchFrom{Partition: partition, Offset: from, BytesMax: 1 + rand.Int32N(20_000)})
+			records, next, err := brokertest.Delivered(d.fetchReplica(c, req), from)
+			d.l.check(err)
+			for _, r := range records {
+				d.see(v, partition, r.Offset, r.Value)
+			}
+			moved := next > from
+			from = next
+			return moved
+		})
+	}
+}
+
+// compare returns each producer's last committed serial number. The first view decides what was in doubt.
+func (d *ledger) compare(views []*ledgerView) map[string]int64 {
+	d.guard.Lock()
+	defer d.guard.Unlock()
+	last := map[string]int64{}
+	for name, e := range d.entries {
+		var want []int32
+		if !e.unchecked && (e.outcome == committed || e.outcome == inDoubt && views[0].seen[e] != nil) {
+			want, last[e.producer] = slices.Sorted(slices.Values(e.partitions)), max(last[e.producer], e.serial)
+		}
+		for _, v := range views {
+			if slices.Sort(v.seen[e]); !slices.Equal(v.seen[e], want) {
+				d.report("lost or torn", "%s got %s from partitions %v, not %v", v.by, name, v.seen[e], want)
+			}
+		}
+	}
+	return last
+}

@@ -1,0 +1,227 @@
+package cluster
+
+import (
+	"context"
+	"encoding/binary"
+	"io"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/test/brokertest"
+)
+
+// What the raw producers count.
+const (
+	framesDelayed  = "frames delayed"
+	framesRepeated = "frames repeated"
+	zombiesFenced  = "zombies fenced"
+	leftOpen       = "transactions left open"
+)
+
+// rawProducer writes to the ledger request by request, so that it can stop between any two. With late, its frames pass a lateProxy;
+// without, it often freezes, and goes on as a zombie after a successor has taken its transactional id.
+type rawProducer struct {
+	old, late bool
+
+	d      *ledger
+	name   string
+	serial int64
+	conns  []*brokertest.Conn // by node; nil if not connected
+	routes map[int32]int      // the node that last served a step's target
+}
+
+// rawStep is one request of a transaction.
+type rawStep struct {
+	target int32 // a partition, or toCoordinator
+	send   func(*brokertest.Transactor) int16
+}
+
+const toCoordinator = -1
+
+func (d *ledger) startRaw(p rawProducer) {
+	p.d, p.name, p.conns, p.routes = d, brokertest.FreshName("raw"), make([]*brokertest.Conn, len(d.l.Nodes)), map[int32]int{}
+	if !p.unchecked() {
+		d.groups = append(d.groups, p.name)
+	}
+	repeatUntilDone(d.whileProducing, &d.producing, 0, p.useOneID)
+}
+
+// unchecked reports whether a late frame may end or join the next transaction. All that is promised then is that none hangs.
+func (p *rawProducer) unchecked() bool { return p.old && p.late }
+
+// useOneID runs a few transactions. The id is not used again, or its later markers would hide a hanging transaction.
+func (p *rawProducer) useOneID() {
+	x := &brokertest.Transactor{Topic: p.d.topic, ID: brokertest.FreshName(p.name), MayBreak: true}
+	takeOver := rawStep{toCoordinator, func(x *brokertest.Transactor) int16 { return x.Init(2000) }}
+	ok, haunt := p.run(x, takeOver), func() {}
+	for n := 1 + rand.IntN(6); ok && n > 0 && p.d.whileProducing.Err() == nil; n-- {
+		time.Sleep(60 * time.Millisecond)
+		e, steps := p.plan()
+		at := rand.IntN(len(steps))
+		ok = p.run(x, steps[:at]...)
+		haunt()
+		haunt = func() {}
+		switch {
+		case ok && at > 0 && p.serial%20 == 7:
+			p.d.count(leftOpen, 1)
+			return
+		case ok && !p.late && rand.IntN(3) == 0:
+			zombie := *x
+			if ok = p.run(x, takeOver); ok {
+				haunt = func() { p.wantFenced(&zombie, e, steps[at:]) }
+			}
+		case ok && p.run(x, steps[at:len(steps)-1]...) && p.serial%3 != 0:
+			ok = p.commit(x, e, steps[len(steps)-1])
+		default:
+			ok = p.run(x, p.end(false))
+		}
+	}
+	haunt()
+}
+
+// plan returns the next transaction, whose last step commits.
+func (p *rawProducer) plan() (e *ledgerEntry, steps []rawStep) {
+	p.serial++
+	e = p.d.begin(ledgerEntry{producer: p.name, serial: p.serial, unchecked: p.unchecked()})
+	produce, stage := int16(12), int16(5)
+	if p.old {
+		produce, stage = 9, 3
+		steps = append(steps, rawStep{toCoordinator, func(x *brokertest.Transactor) int16 { return x.Add(e.partitions...) }},
+			rawStep{toCoordinator, func(x *brokertest.Transactor) int16 { return x.AddGroup(3, p.name) }})
+	}
+	for _, partition := range e.partitions {
+		steps = append(steps, rawStep{partition, func(x *brokertest.Transactor) int16 { return x.Produce(produce, e.name(), partition) }})
+	}
+	return e, append(steps, rawStep{toCoordinator, func(x *brokertest.Transactor) int16 { return x.Stage(stage, p.name, e.serial) }}, p.end(true))
+}
+
+func (p *rawProducer) end(commit bool) rawStep {
+	version := int16(5)
+	if p.old {
+		version = 3
+	}
+	return rawStep{toCoordinator, func(x *brokertest.Transactor) int16 { return x.End(version, commit) }}
+}
+
+// commit takes a refusal at its word, as an application does that then repeats the work.
+func (p *rawProducer) commit(x *brokertest.Transactor, e *ledgerEntry, step rawStep) bool {
+	p.d.settle(e, inDoubt)
+	code := p.send(x, step)
+	if code == brokertest.ErrNone {
+		p.d.settle(e, committed)
+	} else if fenced(code) {
+		p.d.settle(e, notCommitted)
+	}
+	return code == brokertest.ErrNone
+}
+
+func fenced(code int16) bool {
+	return code == kerr.InvalidProducerEpoch.Code || code == kerr.ProducerFenced.Code
+}
+
+func (p *rawProducer) wantFenced(zombie *brokertest.Transactor, e *ledgerEntry, steps []rawStep) {
+	for i, step := range steps {
+		if code := p.send(zombie, step); code == brokertest.ErrNone {
+			p.d.report("zombie", "%s was not fenced %d requests before its end", e.name(), len(steps)-i)
+		}
+	}
+	p.d.count(zombiesFenced, 1)
+}
+
+func (p *rawProducer) run(x *brokertest.Transactor, steps ...rawStep) bool {
+	return !slices.ContainsFunc(steps, func(step rawStep) bool { return p.send(x, step) != brokertest.ErrNone })
+}
+
+// send tries the nodes in turn. It returns ErrNetwork if it gives up, which behind the proxy it may do with a batch under way.
+func (p *rawProducer) send(x *brokertest.Transactor, step rawStep) int16 {
+	for ; p.d.whileOpen.Err() == nil; time.Sleep(25 * time.Millisecond) {
+		node, code := p.routes[step.target], int16(brokertest.ErrNetwork)
+		if x.Conn = p.connect(node); x.Conn != nil {
+			if code = step.send(x); code == brokertest.ErrNetwork {
+				x.Conn.NetConn.Close()
+				p.conns[node] = nil
+			}
+		}
+		switch {
+		case code == brokertest.ErrNone || fenced(code):
+			return code
+		case code == brokertest.ErrNetwork && p.late && step.target != toCoordinator && rand.IntN(2) == 0:
+			return code
+		case !kerr.IsRetriable(kerr.ErrorForCode(code)):
+			if !p.unchecked() {
+				p.d.report("refused", "%s got %v for target %d, at transaction %d", x.ID, kerr.ErrorForCode(code), step.target, p.serial)
+			}
+			return code
+		}
+		p.routes[step.target] = (node + 1) % len(p.conns)
+	}
+	return brokertest.ErrNetwork
+}
+
+func (p *rawProducer) connect(node int) *brokertest.Conn {
+	if p.conns[node] == nil {
+		c, err := p.d.dial(p.d.l.Nodes[node].Addr)
+		if err != nil {
+			return nil
+		}
+		if p.late {
+			c = lateProxy{c, p.d}
+		}
+		p.conns[node] = &brokertest.Conn{NetConn: c}
+	}
+	return p.conns[node]
+}
+
+// dial returns a connection that ends with the workload at the latest.
+func (w *workload) dial(addr string) (net.Conn, error) {
+	c, err := (&net.Dialer{Timeout: time.Second}).DialContext(w.whileOpen, "tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	return ownedConn{c, context.AfterFunc(w.whileOpen, func() { c.Close() })}, nil
+}
+
+type ownedConn struct {
+	net.Conn
+	disown func() bool
+}
+
+func (c ownedConn) Close() error {
+	c.disown()
+	return c.Conn.Close()
+}
+
+// lateProxy stands between a client that writes whole frames and a node. It delivers some Produce and EndTxn requests later, on
+// another connection: in addition, or instead, in which case the client's connection breaks.
+type lateProxy struct {
+	net.Conn
+	d *ledger
+}
+
+func (c lateProxy) Write(frame []byte) (int, error) {
+	key := kmsg.Key(binary.BigEndian.Uint16(frame[4:]))
+	if key != kmsg.Produce && key != kmsg.EndTxn || rand.IntN(4) > 0 {
+		return c.Conn.Write(frame)
+	}
+	late, delay := slices.Clone(frame), rand.N(time.Millisecond<<rand.IntN(10))
+	c.d.producing.Go(func() {
+		time.Sleep(delay)
+		if other, err := c.d.dial(c.RemoteAddr().String()); err == nil {
+			defer other.Close()
+			other.SetDeadline(time.Now().Add(transactionPatience))
+			other.Write(late)
+			other.Read(make([]byte, 1))
+		}
+	})
+	if rand.IntN(2) == 0 {
+		c.d.count(framesRepeated, 1)
+		return c.Conn.Write(frame)
+	}
+	c.d.count(framesDelayed, 1)
+	return 0, io.ErrClosedPipe
+}

@@ -1,0 +1,82 @@
+package cluster
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/test/brokertest"
+)
+
+func TestN62RollingUpgradeFromTheLastRelease(t *testing.T) {
+	released := os.Getenv("MILLRACE_TEST_RELEASED")
+	if released == "" {
+		t.Skip("MILLRACE_TEST_RELEASED does not name the last release: make test-upgrade")
+	}
+	t.Setenv("GOMAXPROCS", "8") // several links to each leader
+	secret := t.TempDir() + "/secret"
+	for name, settings := range map[string][]string{"plain": nil, "TLS": {"millrace.cluster.secret.file=" + secret}} {
+		t.Run(name, func(t *testing.T) {
+			o := operated{t, brokertest.NewCluster(t, 3, settings...)}
+			o.is("secret", os.WriteFile(secret, []byte("the secret of this test"), 0o600), nil)
+			for _, n := range o.Nodes {
+				n.Binary = released
+			}
+			o.Start(t)
+			o.cli(0, "topic create orders -p 12 -r 3 -c min.insync.replicas=2")
+			verify := o.load("orders")
+			roll := func(binary string, n *brokertest.Node) {
+				n.Stop(t)
+				n.Binary = binary
+				n.Restart(t)
+				o.awaitOutput("cluster status --json", `"healthy": true`)
+				for _, replicas := range [][]int32{{1, 2, 3}, {2, 3, 1}, {3, 1, 2}} { // each node leads the two others
+					o.fill(o.NewTopic(t, map[string]string{"min.insync.replicas": "3"}, replicas), 5, 500_000)
+				}
+				o.cli(0, "topic elect --all")
+			}
+			roll("", o.Node(1))
+			roll("", o.Node(2))
+			roll(released, o.Node(1))
+			roll("", o.Node(3))
+			roll("", o.Node(1))
+			o.upgradeToTransactions()
+			verify()
+		})
+	}
+}
+
+// upgradeToTransactions needs all nodes at this release, and the feature level of the last.
+func (o operated) upgradeToTransactions() {
+	for _, n := range o.Nodes {
+		find := &kmsg.FindCoordinatorRequest{CoordinatorType: 1, CoordinatorKey: "a"}
+		refusal := n.Request(o, find, 3).(*kmsg.FindCoordinatorResponse)
+		o.is("FindCoordinator", refusal.ErrorCode, kerr.TransactionalIDAuthorizationFailed.Code)
+		o.is("the refusal names the command", strings.Contains(*refusal.ErrorMessage, "cluster upgrade"), true)
+		x := &brokertest.Transactor{Conn: brokertest.Dial(o, n.Addr), Topic: brokertest.Topic{Name: "orders"}, ID: "a"}
+		for _, code := range []int16{x.Init(1000), x.Add(), x.Produce(12, "refused"), x.Stage(5, "g", 1), x.End(5, true)} {
+			o.is("a transactional request", code, refusal.ErrorCode)
+		}
+		o.is("a join of a streams group", brokertest.Dial(o, n.Addr).NewThread("s", "orders").Beat(), "error 35")
+		brokertest.Eventually(o, "the log names the command", func() bool {
+			return regexp.MustCompile(`a transactional producer was refused.*cluster upgrade`).MatchString(n.Log())
+		})
+	}
+	o.cli(0, "cluster upgrade", "raised the feature level")
+	d := (&lab{Cluster: o.Cluster, t: o.T}).startLedger()
+	defer d.close()
+	for _, n := range o.Nodes {
+		d.awaitCommits()
+		n.Stop(o)
+		n.Restart(o)
+		d.awaitInSync()
+	}
+	d.awaitCommits()
+	d.stopProducing()
+	d.verify()
+	o.Log(d.counted())
+}

@@ -1,0 +1,138 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/test/brokertest"
+)
+
+const oneDay = 24 * time.Hour
+
+// startTrimmed runs a topic whose head is cut off all the time, by DeleteRecords and by an ever shorter retention.
+func (l *lab) startTrimmed(with func(map[string]string) map[string]string) *workload {
+	w := l.newWorkload(1, with(map[string]string{"retention.ms": "-1", "segment.ms": "2000"}))
+	w.finishSparse, w.removal = w.finishTrimmed, "deletion"
+	w.startProducer(recordID{Guarantee: atLeastOnce}, func(id recordID) *kgo.Record {
+		return &kgo.Record{Value: id.value(), Timestamp: time.UnixMilli(id.day() * oneDay.Milliseconds())}
+	})
+	admin := kadm.NewClient(w.client())
+	repeatUntilDone(w.whileProducing, &w.producing, time.Second, func() {
+		ctx, cancel := context.WithTimeout(w.whileProducing, beyondSession)
+		defer cancel()
+		if rand.IntN(2) == 0 {
+			w.deleteRecords(ctx, admin)
+		} else {
+			w.shortenRetention(ctx, admin)
+		}
+	})
+	for _, n := range l.Nodes {
+		w.watchLogStarts(n)
+	}
+	return w
+}
+
+// deleteRecords leaves partition 0 to the retention.
+func (w *workload) deleteRecords(ctx context.Context, admin *kadm.Client) {
+	partition := 1 + rand.Int32N(int32(len(w.replicas)-1))
+	below := logSlot{partition, max(0, w.mark().ends[partition]-rand.Int64N(100))}
+	w.allowDeletion(below)
+	resp, err := admin.DeleteRecords(ctx, kadm.Offsets{w.topic.Name: {partition: {Topic: w.topic.Name, Partition: partition, At: below.offset}}})
+	if p, ok := resp.Lookup(w.topic.Name, partition); err == nil && ok && p.Err == nil {
+		w.deleted(below)
+		w.count("DeleteRecords acknowledged", 1)
+	}
+}
+
+// shortenRetention puts the limit at noon, further from every record than a clock can be wrong.
+func (w *workload) shortenRetention(ctx context.Context, admin *kadm.Client) {
+	day := recordID{Number: uint32(w.mark().acked)}.day() - rand.Int64N(10)
+	w.allowExpiry(day)
+	retention := fmt.Sprint(time.Now().UnixMilli() - day*oneDay.Milliseconds() - oneDay.Milliseconds()/2)
+	resp, err := admin.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Name: "retention.ms", Value: &retention}}, w.topic.Name)
+	if err == nil && len(resp) == 1 && resp[0].Err == nil {
+		w.count("changes of retention.ms acknowledged", 1)
+	}
+}
+
+func (w *workload) watchLogStarts(n *brokertest.Node) {
+	by, node := fmt.Sprint("node ", n.ID), w.direct(n)
+	repeatUntilDone(w.whileOpen, &w.reading, 300*time.Millisecond, func() {
+		before := w.mark()
+		resp, err := w.listOffsetsRequest(-2).RequestWith(w.whileOpen, node)
+		if err != nil {
+			return
+		}
+		for _, p := range resp.Topics[0].Partitions {
+			if p.ErrorCode != 0 {
+				continue
+			}
+			w.listedEarliest(by, logSlot{p.Partition, p.Offset})
+			if deleted := before.deletedBelow[p.Partition]; p.Offset < deleted && w.l.upToDate(n) {
+				w.reportStale("earliest fell back", "%s starts partition %d at %d after a deletion below %d", by, p.Partition, p.Offset, deleted)
+			}
+		}
+	})
+}
+
+// startCompacted runs a topic that is compacted every few seconds, and soon drops its tombstones.
+func (l *lab) startCompacted(with func(map[string]string) map[string]string) *workload {
+	w := l.newWorkload(1, with(map[string]string{"cleanup.policy": "compact", "segment.ms": "5000", "min.cleanable.dirty.ratio": "0.1", "delete.retention.ms": "1000"}))
+	w.finishSparse, w.removal = w.finishCompacted, "compaction"
+	w.startProducer(recordID{Guarantee: exactlyOnce}, func(id recordID) *kgo.Record {
+		r := &kgo.Record{Key: fmt.Append(nil, id.key()), Value: id.value()}
+		if id.tombstone() {
+			r.Value, r.Headers = nil, []kgo.RecordHeader{{Key: "value", Value: r.Value}}
+		}
+		return r
+	})
+	return w
+}
+
+// readSparse reads a node's copy of a partition until two passes agree, since records may go while it reads.
+func (w *workload) readSparse(n *brokertest.Node, partition int32, end int64) (log sparseLog) {
+	c := brokertest.Dial(w.l.t, n.Addr)
+	defer c.NetConn.Close()
+	w.await(fmt.Sprintf("node %d serves partition %d of %s up to %d", n.ID, partition, w.topic.Name, end), func() bool {
+		previous := log
+		log = w.tryReadSparse(fmt.Sprint("node ", n.ID), c, partition, end)
+		return log != nil && maps.Equal(log, previous)
+	})
+	return log
+}
+
+func (w *workload) tryReadSparse(by string, c *brokertest.Conn, partition int32, end int64) sparseLog {
+	earliest := brokertest.ListOffsetsRequest(w.topic, partition, -2)
+	earliest.ReplicaID = -2 // which a follower answers too
+	log := sparseLog{}
+	for next := c.Request(earliest, 7).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset; next < end; {
+		from := next
+		p := w.fetchReplica(c, brokertest.FetchRequest(12, 0, w.topic, brokertest.FetchFrom{Partition: partition, Offset: from}))
+		batches, err := brokertest.DecodeBatches(p.RecordBatches)
+		if err != nil {
+			w.report("corrupt", "partition %d from %d at %s: %v", partition, from, by, err)
+		}
+		for _, batch := range batches {
+			for _, r := range batch.Records {
+				if r.Value == nil && len(r.Headers) == 1 {
+					r.Value = r.Headers[0].Value
+				}
+				if r.Offset >= from {
+					log[r.Offset] = w.readValue(by, logSlot{partition, r.Offset}, r.Value)
+				}
+			}
+			next = max(next, batch.BaseOffset+int64(batch.LastOffsetDelta)+1)
+		}
+		if next == from {
+			return nil
+		}
+	}
+	return log
+}

@@ -1,0 +1,88 @@
+package cluster
+
+import (
+	"maps"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/test/brokertest"
+)
+
+const earliestLocal = -4 // of ListOffsets
+
+// addStore gives the nodes a directory as their object store, to which they upload every two seconds.
+func (l *lab) addStore() {
+	l.set("millrace.tier.url", "file://"+l.t.TempDir())
+	l.set("millrace.tier.upload.interval.ms", "2000")
+	l.set("millrace.tier.delete.delay.ms", "1000")
+	l.set("log.retention.check.interval.ms", "2000")
+}
+
+// tiered returns a topic's configs with tiering. Unless it is compacted, records stay local for a few seconds.
+func tiered(configs map[string]string) map[string]string {
+	all := map[string]string{"remote.storage.enable": "true", "local.retention.ms": "1000", "segment.ms": "5000"}
+	maps.Copy(all, configs)
+	return all
+}
+
+// tieredLoad is the checkers of records and of transactions on topics that evict.
+type tieredLoad struct {
+	records *workload
+	ledger  *ledger
+}
+
+func (l *lab) startTiered() *tieredLoad {
+	w := l.newWorkload(1, tiered(nil))
+	for i, g := range []guarantee{exactlyOnce, atLeastOnce} {
+		w.startProducer(recordID{Producer: uint8(i), Guarantee: g}, func(id recordID) *kgo.Record { return &kgo.Record{Value: id.value()} })
+	}
+	w.startGroup(w.whileOpen, "classic", kgo.WithContext(w.whileOpen))
+	return &tieredLoad{w, l.startLedgerOn(l.newWorkload(2, tiered(nil)))}
+}
+
+func (t *tieredLoad) workloads() []*workload { return []*workload{t.records, t.ledger.workload} }
+
+func (t *tieredLoad) close() {
+	t.records.close()
+	t.ledger.close()
+}
+
+// verify reads everything again, most of it from the store.
+func (t *tieredLoad) verify() {
+	for _, w := range t.workloads() {
+		w.await("records are evicted", func() bool {
+			leader := w.l.Node(w.l.Nodes[0].AwaitPartition(w.l.t, w.topic, 0, brokertest.InSync).Leader)
+			return leader.Request(w.l.t, brokertest.ListOffsetsRequest(w.topic, 0, earliestLocal), 9).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset > 0
+		})
+	}
+	t.records.stopProducing()
+	t.ledger.stopProducing()
+	t.ledger.verify()
+	t.records.verify()
+}
+
+// fetchReplica fetches one partition from a replica. What that has evicted comes from the leader.
+func (w *workload) fetchReplica(c *brokertest.Conn, req *kmsg.FetchRequest) kmsg.FetchResponseTopicPartition {
+	if w.leaders == nil {
+		return c.FetchParts(req)[0]
+	}
+	req.MaxWaitMillis = 5000 // for a load from the store
+	// Asked first, because a node waits for the cluster state before it refuses a fetch.
+	asked := req.Topics[0].Partitions[0]
+	local := brokertest.ListOffsetsRequest(w.topic, asked.Partition, earliestLocal)
+	local.ReplicaID = -2 // which a follower answers too
+	if asked.FetchOffset >= c.Request(local, 9).(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset {
+		return c.FetchParts(req)[0]
+	}
+	if w.leaders[asked.Partition] == nil {
+		leader := w.l.Nodes[0].AwaitPartition(w.l.t, w.topic, asked.Partition, brokertest.InSync).Leader
+		w.leaders[asked.Partition] = brokertest.Dial(w.l.t, w.l.Node(leader).Addr)
+	}
+	p := w.leaders[asked.Partition].FetchParts(req)[0]
+	if p.ErrorCode != 0 {
+		delete(w.leaders, asked.Partition)
+	}
+	w.count("fetches of evicted records", 1)
+	return p
+}

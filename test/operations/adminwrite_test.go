@@ -1,0 +1,171 @@
+package operations
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+
+	bt "millrace/test/brokertest"
+)
+
+// post asks for a change of the broker and returns the status and the error.
+func post(t *testing.T, b *bt.Broker, path, body string, headers ...string) (int, string) {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), "POST", "http://"+b.AdminAddr+path, strings.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.Header.Set("Content-Type", "application/json")
+	for i := 0; i < len(headers); i += 2 {
+		req.Header.Set(headers[i], headers[i+1])
+	}
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	resp, err := client.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	var got struct{ Error string }
+	if err := json.NewDecoder(resp.Body).Decode(&got); err != nil {
+		t.Fatal(err)
+	}
+	return resp.StatusCode, got.Error
+}
+
+// What the page may change it changes as a client would; what is not meant for it, or comes from elsewhere, changes
+// nothing.
+func TestAdminWrites(t *testing.T) {
+	b := bt.Start(t, map[string]string{"millrace.admin.write": "true"})
+	if b.AdminAddr == "" {
+		t.Skip("the broker from outside has no page")
+	}
+	c := bt.Dial(t, b.Addr)
+	f := func(code int, holds, path, body string, headers ...string) {
+		t.Helper()
+		if got, text := post(t, b, "/api/"+path, body, headers...); got != code || !strings.Contains(text, holds) {
+			t.Errorf("%s %.80s %v: %d %q, want %d with %q", path, body, headers, got, text, code, holds)
+		}
+	}
+	f(415, "application/json", "topic/create", `{"name":"a"}`, "Content-Type", "text/plain")
+	f(415, "application/json", "topic/create", `{"name":"a"}`, "Content-Type", "application/x-www-form-urlencoded")
+	f(403, "another site", "topic/create", `{"name":"a"}`, "Sec-Fetch-Site", "cross-site")
+	f(400, "cannot be read", "topic/create", `{"name":"a"`)
+	f(400, "unknown field", "topic/create", `{"name":"a","factor":1}`)
+	f(400, "too large", "topic/create", `{"name":"`+strings.Repeat("a", 70_000)+`"}`)
+	f(400, "INVALID_TOPIC_EXCEPTION", "topic/create", `{"name":"a/b"}`)
+	f(400, "retention.ms", "topic/create", `{"name":"a","configs":{"retention.ms":"soon"}}`)
+	f(404, "no such path", "topic", `{}`)
+	bt.Want(t, "a topic of a refused request", c.TopicExists("a"), false)
+
+	f(200, "", "topic/create", `{"name":"a","partitions":2,"configs":{"retention.ms":"5000"}}`)
+	f(400, "TOPIC_ALREADY_EXISTS", "topic/create", `{"name":"a"}`)
+	bt.Want(t, "retention.ms", *c.TopicConfig(t, "a", "retention.ms").Value, "5000")
+	f(400, "segment.bytes", "topic/configs", `{"name":"a","set":{"segment.bytes":"1"},"delete":["retention.ms"]}`)
+	bt.Want(t, "after a refused change", *c.TopicConfig(t, "a", "retention.ms").Value, "5000")
+	f(200, "", "topic/configs", `{"name":"a","set":{"segment.bytes":"1048576"},"delete":["retention.ms"]}`)
+	bt.Want(t, "segment.bytes", *c.TopicConfig(t, "a", "segment.bytes").Value, "1048576")
+	bt.Want(t, "retention.ms", *c.TopicConfig(t, "a", "retention.ms").Value, "604800000")
+	f(400, "max.connections", "broker/configs", `{"name":"1","set":{"max.connections":"0"}}`)
+	f(400, "INVALID_REQUEST", "broker/configs", `{"name":"7","set":{"max.connections":"1"}}`)
+	f(200, "", "broker/configs", `{"name":"1","set":{"max.connections":"1"}}`) // which keeps all but c out
+	lockedOut, err := net.Dial("tcp", b.Addr)
+	if err == nil {
+		_, err = lockedOut.Read(make([]byte, 1))
+		lockedOut.Close()
+	}
+	bt.Want(t, "a connection beyond the limit", err, io.EOF)
+	f(200, "", "broker/configs", `{"name":"1","delete":["max.connections"]}`)
+	bt.Dial(t, b.Addr).Versions()
+	f(400, "INVALID_PARTITIONS", "topic/partitions", `{"name":"a","count":1}`)
+	f(200, "", "topic/partitions", `{"name":"a","count":3}`)
+
+	topic := bt.Topic{Name: "a"}
+	for p := range int32(3) {
+		c.MustProduce(topic, p, bt.BatchOf("one", "two", "three"))
+	}
+	start := func(want ...int64) {
+		t.Helper()
+		for p, at := range want {
+			if got := c.LogStart(topic, int32(p)); got != at {
+				t.Errorf("partition %d begins at %d, want %d", p, got, at)
+			}
+		}
+	}
+	f(404, "no topic", "records/delete", `{"name":"none","before":-1}`)
+	f(400, "before", "records/delete", `{"name":"a"}`)
+	f(400, "OFFSET_OUT_OF_RANGE", "records/delete", `{"name":"a","partition":0,"before":4}`)
+	f(400, "UNKNOWN_TOPIC_OR_PARTITION", "records/delete", `{"name":"a","partition":2147483647,"before":1}`)
+	start(0, 0, 0)
+	f(200, "", "records/delete", `{"name":"a","partition":1,"before":2}`)
+	start(0, 2, 0)
+	f(200, "", "records/delete", `{"name":"a","before":-1}`)
+	start(3, 3, 3)
+
+	m := b.NewMember(t, "g", "t")
+	m.Generation = -1
+	m.Commit(8, topic, 1, nil)
+	f(400, "GROUP_ID_NOT_FOUND", "group/delete", `{"id":"none"}`)
+	f(200, "", "group/delete", `{"id":"g"}`)
+	f(400, "GROUP_ID_NOT_FOUND", "group/delete", `{"id":"g"}`)
+	f(200, "", "topic/delete", `{"name":"a"}`)
+	f(400, "UNKNOWN_TOPIC_OR_PARTITION", "topic/delete", `{"name":"a"}`)
+	bt.Want(t, "the deleted topic", c.TopicExists("a"), false)
+
+	var overview struct{ Write bool }
+	if b.AdminJSON(t, "overview", &overview); !overview.Write {
+		t.Error("the page is not told that it may write")
+	}
+}
+
+// TestPageWrites makes a topic on the page, changes it and deletes it, by keyboard.
+func TestPageWrites(t *testing.T) {
+	browser := startChromium(t)
+	b := bt.Start(t, map[string]string{"millrace.admin.write": "true"})
+	if b.AdminAddr == "" {
+		t.Skip("the broker from outside has no page")
+	}
+	c := bt.Dial(t, b.Addr)
+	into := func(input, text string, submit bool) {
+		t.Helper()
+		browser.await(input, fmt.Sprintf("%s && !%[1]s.closest('[hidden]')", input))
+		browser.eval(input + ".focus()")
+		for _, r := range text {
+			browser.press(string(r), "", 0, string(r))
+		}
+		if submit {
+			browser.press("Enter", "Enter", 13, "\r")
+		}
+	}
+	browser.show("http://"+b.AdminAddr+"/#/topics", 400, 900, "light")
+	into("document.getElementById('new-topic')", "made/here", true)
+	browser.await("the refusal", "document.getElementById('state').textContent.includes('INVALID_TOPIC_EXCEPTION')")
+	browser.eval("document.getElementById('new-topic').value = ''")
+	into("document.getElementById('new-topic')", "made-here", true)
+	browser.await("the topic in the list", "document.querySelector('main a[href*=made-here]') && !document.getElementById('state').textContent")
+	browser.show("http://"+b.AdminAddr+"/#/topic?name=made-here", 400, 900, "light")
+	into("document.getElementById('config')", "retention.ms", false)
+	into("document.getElementById('value')", "86400000", true)
+	browser.await("the config", `/86400000\s+this topic/.test(document.getElementById('main').innerText)`)
+	bt.Want(t, "retention.ms", *c.TopicConfig(t, "made-here", "retention.ms").Value, "86400000")
+	if wide := browser.eval("document.documentElement.scrollWidth > window.innerWidth"); wide != "false" {
+		t.Error("the forms are wider than the window")
+	}
+	last := "[...document.querySelectorAll('main section input')].at(-1)"
+	into(last, "made", true)
+	browser.await("another name to delete nothing", "document.getElementById('state').textContent.includes('not the name')")
+	bt.Want(t, "it is there", c.TopicExists("made-here"), true)
+	into(last, "-here", true)
+	browser.await("the list", "location.hash === '#/topics'")
+	bt.Want(t, "it is there", c.TopicExists("made-here"), false)
+	for _, fault := range browser.reported() {
+		// A refresh of the topic's page may cross its deletion.
+		gone := strings.Contains(fault, "status of 404") && strings.Contains(fault, "?name=made-here")
+		if !strings.Contains(fault, "status of 400") && !gone {
+			t.Errorf("the browser reports: %s", fault)
+		}
+	}
+}

@@ -1,0 +1,30 @@
+package operations
+
+import (
+	"testing"
+
+	bt "millrace/test/brokertest"
+)
+
+func TestPageShowsALostNode(t *testing.T) {
+	browser := startChromium(t)
+	c := bt.StartCluster(t, 3, "min.insync.replicas=2", "broker.rack=<b>rack</b>")
+	topic, lost := c.NewTopic(t, nil, []int32{2, 1, 3}), c.NewTopic(t, nil, []int32{3})
+	c.Node(3).Kill(t)
+	c.Node(2).AwaitPartition(t, topic, 0, func(p bt.Partition) bool { return len(p.ISR) == 2 })
+	bt.Dial(t, c.Node(2).Addr).MustProduce(topic, 0, bt.BatchOf("a"))
+	f := func(view string, texts ...string) {
+		t.Helper()
+		browser.show("http://"+c.Node(1).AdminAddr+"/#/"+view, 1280, 640, "light")
+		for _, text := range texts {
+			browser.await(text, "document.body?.innerText.includes('"+text+"')")
+		}
+	}
+	f("", "Node 3 is fenced")
+	f("cluster", "Offline partitions: 1", "<b>rack</b>", "0 of 2")
+	f("topic?name="+lost.Name, "offline", "≥ 0")
+	f("topic?name="+topic.Name, "at min ISR", "node 3: 1")
+	if faults := browser.reported(); len(faults) > 0 {
+		t.Error(faults)
+	}
+}

@@ -1,0 +1,80 @@
+package operations
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	bt "millrace/test/brokertest"
+)
+
+// TestPageWorksWithRecords reads, searches, tails and produces records, and resets a group.
+func TestPageWorksWithRecords(t *testing.T) {
+	browser := startChromium(t)
+	b, topic := registryBroker(t)
+	c := bt.Dial(t, b.Addr)
+	sees := func(pattern, shot string) {
+		t.Helper()
+		browser.await(pattern, "/"+pattern+"/s.test(document.body?.innerText)")
+		if dir := os.Getenv("MILLRACE_TEST_SHOTS"); dir != "" && shot != "" {
+			browser.shot(filepath.Join(dir, shot+".png"))
+		}
+	}
+	set := func(id, value string) {
+		browser.eval("(e => { e.value = `" + value + "`; for (const kind of ['input', 'change']) e.dispatchEvent(new Event(kind, {bubbles: true})); })(document.getElementById('" + id + "'))")
+	}
+	click := func(selector string) { browser.eval("document.querySelector('" + selector + "').click()") }
+
+	browser.show("http://"+b.AdminAddr+"/#/records?topic=orders", 1280, 900, "light")
+	sees(`Produce a record.*5 records; that is all.*Avro.*Oslo.*Protobuf.*damaged.*JSON Schema.*shipped.*undecoded`, "")
+	click(".records > :first-child summary")
+	sees(`Value \(Avro, schema 3\)\s*{\n  "order": 1043,\n  "city": "Oslo"`, "decoded")
+	click(".records > :first-child summary")
+	click(".records > :nth-child(4) summary")
+	click(".records > :last-child summary")
+	sees(`"total": 12345678901234567890.50,\n  "2": \[\],\n  "1": "<img src=x>".*Not decoded by schema 99.*404.*AAAAAGP`, "undecoded")
+
+	c.MustProduce(topic, 2, bt.BatchOf(slices.Repeat([]string{"filler"}, 60)...))
+	click("#browse > button")
+	sees(`50 records; 15 offsets are left`, "")
+	click("#more")
+	sees(`65 records; that is all`, "")
+	set("search", "PAID")
+	click("#browse > button")
+	sees(`1 record found, 65 looked at; that is all. 1 could not be decoded.*Oslo`, "search")
+
+	set("search", "")
+	set("order", "tail")
+	click("#browse > button")
+	sees(`0 records; waiting for more`, "")
+	x := c.NewTransactor(topic)
+	bt.Want(t, "produce", x.Produce(12, "pending"), bt.ErrNone)
+	sees(`open transaction\s*pending`, "")
+	bt.Want(t, "abort", x.End(5, false), bt.ErrNone)
+	click(".produce summary")
+	set("new-key", "order-1044")
+	set("new-partition", "1")
+	set("new-value", "<b>typed</b>")
+	set("new-headers", "trace=a=b")
+	click("#produce > button")
+	sees(`Stored in partition 1 at offset 2.*<b>typed<.b>`, "")
+	sees(`abort marker.*aborted\s*pending`, "tail")
+	bt.Want(t, "the header", string(c.Records(topic, 1, 2)[0].Headers[0].Value), "a=b")
+
+	wantPost(t, b, "/api/group/reset", `{"id":"billing","topic":"orders","offsets":{"0":1,"2":40}}`, 200, "")
+	awaitText(t, b, "/api/groups", "billing")
+	browser.eval("location.hash = '#/topic?name=orders'")
+	sees(`billing\s+Empty\s+0\s+2\s+24.*max.message.bytes\s+2000000\s+this topic.*86400000\s+the broker.s settings: log.retention.hours`, "topic")
+	browser.eval("location.hash = '#/group?id=billing'")
+	sees(`orders\s+2\s+40.*Preview`, "")
+	click("#reset > button")
+	sees(`2\s+40\s+0\s+-40\s+61.*Nothing has changed yet`, "reset")
+	bt.Want(t, "the offset after the preview", c.Committed("billing", topic).Offset, 1)
+	click("#reset-apply")
+	sees(`The offsets are reset`, "")
+	bt.Want(t, "the offset after the reset", c.Committed("billing", topic).Offset, 0)
+	for _, fault := range browser.reported() {
+		t.Errorf("the browser reports: %s", fault)
+	}
+}

@@ -1,0 +1,143 @@
+package storage
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"millrace/bench"
+	bt "millrace/test/brokertest"
+)
+
+// BenchmarkProduceBesideCommits sends 500 requests/s of ten records of 1 KB by the clock, alone and beside 1,000
+// commits/s, and tells the latency from the time that each was due.
+func BenchmarkProduceBesideCommits(b *testing.B) {
+	for _, commits := range []int{0, 1000} {
+		b.Run(fmt.Sprintf("commits=%d", commits), func(b *testing.B) {
+			broker := bt.Start(b, nil)
+			benchProduceBeside(b, broker, func(topic bt.Topic, end <-chan struct{}) {
+				if commits == 0 {
+					return
+				}
+				m := broker.NewMember(b, bt.FreshName("beside"), "t")
+				m.Generation = -1
+				tick := time.NewTicker(time.Second / time.Duration(commits))
+				defer tick.Stop()
+				for offset := int64(0); ; offset++ {
+					select {
+					case <-end:
+						return
+					case <-tick.C:
+						m.Commit(8, topic, offset, nil)
+					}
+				}
+			})
+		})
+	}
+}
+
+// BenchmarkProduceBesideCompaction does so alone, while 1 GB of 100-byte records of a million keys is compacted, and while
+// retention deletes a segment of 16 MiB ten times a second besides. Elsewhere another broker of this host does all that:
+// what it costs then is the host's affair.
+func BenchmarkProduceBesideCompaction(b *testing.B) {
+	for _, upkeep := range []string{"none", "compaction", "compaction+retention", "compaction+retention-elsewhere"} {
+		b.Run("upkeep="+upkeep, func(b *testing.B) {
+			settings := map[string]string{"log.cleaner.backoff.ms": "20", "log.retention.check.interval.ms": "20", "log.segment.delete.delay.ms": "0"}
+			broker := bt.Start(b, settings)
+			busy := broker
+			if strings.HasSuffix(upkeep, "elsewhere") {
+				busy = bt.Start(b, settings)
+			}
+			c := bt.Dial(b, busy.Addr)
+			set := func(topic bt.Topic, name, value string) {
+				if code := c.AlterTopic(topic.Name, bt.Change(name, 0, &value)); code != bt.ErrNone {
+					b.Fatalf("%s=%s: code %d", name, value, code)
+				}
+			}
+			fill := func(topic bt.Topic, batches int) {
+				batch := bt.NewBatch(make([]bt.Record, 9000)...)
+				for range batches {
+					for i := range batch.Records {
+						r := &batch.Records[i]
+						r.Key, r.Value = fmt.Appendf(r.Key[:0], "%08d", rand.IntN(1e6)), append(r.Value[:0], make([]byte, 92)...)
+					}
+					c.MustProduce(topic, 0, batch)
+				}
+			}
+			keyed := busy.NewTopic(b, 1, map[string]string{"segment.bytes": "67108864", "min.cleanable.dirty.ratio": "0", "retention.ms": "-1"})
+			old := busy.NewTopic(b, 1, map[string]string{"segment.bytes": fmt.Sprint(trimBytes), "retention.ms": "-1"})
+			fill(keyed, 1000)
+			if strings.Contains(upkeep, "retention") {
+				fill(old, 1000)
+			}
+			pages := bench.NewWarmPages()
+			defer pages.Close()
+			if err := pages.Hold(b.Context(), 4<<30); err != nil { // what a host took back would cost each write, whoever does it
+				b.Fatal(err)
+			}
+			if upkeep != "none" {
+				set(keyed, "cleanup.policy", "compact")
+				bt.Eventually(b, "compaction", func() bool { return busy.Metric(b, "millrace_engine_clean_read_bytes_total") > 0 })
+			}
+			benchProduceBeside(b, broker, func(_ bt.Topic, end <-chan struct{}) {
+				tick := time.NewTicker(100 * time.Millisecond)
+				defer tick.Stop()
+				for left := int64(1 << 30); strings.Contains(upkeep, "retention") && left > trimBytes; left -= trimBytes {
+					select {
+					case <-end:
+						return
+					case <-tick.C:
+						set(old, "retention.bytes", fmt.Sprint(left))
+					}
+				}
+			})
+			b.ReportMetric(busy.Metric(b, "millrace_engine_clean_read_bytes_total")/1e6, "MB-read")
+			b.ReportMetric(busy.Metric(b, "millrace_engine_segments_deleted_total"), "segments-deleted")
+		})
+	}
+}
+
+// trimBytes is the size of the segments that retention deletes.
+const trimBytes = 16 << 20
+
+// benchProduceBeside measures beside what beside does until end.
+func benchProduceBeside(b *testing.B, broker *bt.Broker, beside func(topic bt.Topic, end <-chan struct{})) {
+	const rate = 500
+	topic := broker.NewTopic(b, 1, map[string]string{"retention.ms": "-1"}) // its records are from 1970
+	producer := bt.Dial(b, broker.Addr)
+	values := make([]string, 10)
+	for i := range values {
+		values[i] = strings.Repeat("v", 1000)
+	}
+	batch := bt.NewBatch(bt.Values(1, values...)...).Encode()
+	end := make(chan struct{})
+	var besides sync.WaitGroup
+	besides.Go(func() { beside(topic, end) })
+	took := make([]time.Duration, 0, b.N)
+	runtime.GC()
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // what is measured is not this program's collector
+	b.ResetTimer()
+	due := time.Now()
+	for range b.N {
+		due = due.Add(time.Second / rate)
+		time.Sleep(time.Until(due)) // an open loop
+		producer.Request(bt.ProduceRequest(8, -1, topic, bt.Part{Partition: 0, Records: batch}), 8)
+		took = append(took, time.Since(due))
+	}
+	b.StopTimer()
+	close(end)
+	besides.Wait()
+	slices.Sort(took)
+	for _, q := range []struct {
+		name string
+		at   float64
+	}{{"ms-p50", 0.5}, {"ms-p99", 0.99}} {
+		b.ReportMetric(float64(took[int(float64(len(took)-1)*q.at)].Microseconds())/1000, q.name)
+	}
+}

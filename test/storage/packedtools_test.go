@@ -1,0 +1,140 @@
+package storage
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/engine/footprint"
+	bt "millrace/test/brokertest"
+)
+
+// commandPrints runs a command line and checks its output for texts; those that begin with ! must be absent.
+func commandPrints(t *testing.T, line string, texts ...string) {
+	t.Helper()
+	binary, err := bt.Binary()
+	bt.Want(t, "build", err, nil)
+	out, _ := exec.CommandContext(t.Context(), binary, strings.Fields(line)...).CombinedOutput()
+	for _, text := range texts {
+		if text, absent := strings.CutPrefix(text, "!"); strings.Contains(string(out), text) == absent {
+			t.Errorf("millrace %s: %q absent: %v, want %v:\n%s", line, text, !absent, absent, out)
+		}
+	}
+}
+
+func TestPackedSizesAndAdvice(t *testing.T) {
+	t.Parallel()
+	b := bt.Start(t, map[string]string{"log.retention.ms": "-1"})
+	c, at := bt.Dial(t, b.Addr), " --timeout 60s --broker "+b.Addr
+	kept, decoded := b.NewPackedTopic(t), b.CreateTopic(t, "decoded", 1, nil)
+	plain, content := b.CreateTopic(t, "plain", 1, nil), 0
+	for i := range int64(20) {
+		c.MustProduce(kept, 0, bt.LogBatch(bt.LZ4, 100*i))
+		c.MustProduce(decoded, 0, bt.LogBatch(bt.LZ4, 100*i))
+		c.MustProduce(plain, 0, bt.LogBatch(bt.None, 100*i))
+		content += len(bt.LogBatch(0, 100*i).EncodeRecords())
+	}
+	var list struct{ Rows []footprint.Size }
+	bt.Eventually(t, "all estimates", func() bool { b.AdminJSON(t, "packing", &list); return len(list.Rows) == 3 })
+	near := func(got, want int64) bool { return got > want*9/10 && got < want*11/10 }
+	for _, size := range list.Rows {
+		if !near(size.Content, int64(content)) || !near(list.Rows[0].Packed, min(list.Rows[1].Bytes, list.Rows[2].Bytes)) {
+			t.Errorf("%+v for %d bytes of content", list.Rows, content)
+		}
+	}
+	var found struct{ Records []struct{ Offset int64 } }
+	if b.AdminJSON(t, "records", &found, "topic", kept.Name, "search", `"line":1234}`); len(found.Records) != 1 || found.Records[0].Offset != 1234 {
+		t.Errorf("search: %+v", found)
+	}
+	const advice = "config set topic decoded " + bt.KeepCompressed + "=true"
+	commandPrints(t, "topic describe decoded"+at, advice)
+	commandPrints(t, "topic describe plain "+kept.Name+at, "% of the content", "!config set")
+	commandPrints(t, "shard list --json "+kept.Name+at, `"content_bytes": 2`)
+	commandPrints(t, "doctor --data-dir "+b.DataDir, advice, "!topic plain", "!"+kept.Name)
+	commandPrints(t, advice+at)
+	commandPrints(t, "topic describe decoded"+at, "!config set")
+}
+
+// launchGolden starts a broker on a copy of a golden directory.
+func launchGolden(t *testing.T, file string, keep string) (*bt.Broker, error) {
+	if bt.Outside() != "" {
+		t.Skip("needs a directory of its own")
+	}
+	dir := t.TempDir()
+	bt.Want(t, "unpack", unpack(file, filepath.Join(dir, "data")), nil)
+	b, err := bt.Launch(dir, map[string]string{"millrace.clock.check": "false", bt.KeepCompressed: keep})
+	if err == nil {
+		t.Cleanup(b.End)
+	}
+	return b, err
+}
+
+func namedTopic(c *bt.Conn, name string) bt.Topic {
+	return bt.Topic{Name: name, ID: c.Request(bt.MetadataRequest(name), 12).(*kmsg.MetadataResponse).Topics[0].TopicID}
+}
+
+func TestPackedIsRefusedUntilTheUpgrade(t *testing.T) {
+	t.Parallel()
+	const wayOut, on = "millrace cluster upgrade", bt.KeepCompressed + "=true"
+	if _, err := launchGolden(t, "testdata/data-4.tar.gz", "true"); err == nil || !strings.Contains(err.Error(), wayOut) {
+		t.Errorf("start with the broker-wide default: %v", err)
+	}
+	b, err := launchGolden(t, "testdata/data-4.tar.gz", "false")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, at := bt.Dial(t, b.Addr), " --timeout 60s --broker "+b.Addr
+	for _, line := range []string{"topic create new -c ", "config set topic plain ", "config set broker 1 "} {
+		commandPrints(t, line+on+at, wayOut)
+	}
+	commandPrints(t, "cluster upgrade"+at, "raised")
+	commandPrints(t, "config set broker 1 "+on+at, "!"+wayOut)
+	topic := namedTopic(c, "sequenced")
+	bt.WantRoundTrip(t, c, topic, "after the upgrade", bt.LogBatch(bt.Zstd, 0))
+	bt.Want(t, "codecs", fetchedCodecs(c, topic), "04")
+}
+
+// With MILLRACE_TEST_GOLDEN=FILE this test makes its directory.
+func TestPackedGoldenDirectoryAndDamage(t *testing.T) {
+	t.Parallel()
+	if file := os.Getenv("MILLRACE_TEST_GOLDEN"); file != "" {
+		b := bt.Start(t, nil)
+		topic := b.CreateTopic(t, "packed", 1, map[string]string{bt.KeepCompressed: "true", "retention.ms": "-1"})
+		for codec := bt.None; codec <= bt.Zstd; codec++ {
+			bt.Dial(t, b.Addr).MustProduce(topic, 0, bt.LogBatch(codec, 100*int64(codec)))
+		}
+		b.Kill(t)
+		bt.Want(t, "archive", pack(file, b.DataDir), nil)
+		return
+	}
+	b, err := launchGolden(t, "testdata/packed-1.tar.gz", "false")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := bt.Dial(t, b.Addr)
+	topic := namedTopic(c, "packed")
+	c.MustProduce(topic, 0, bt.LogBatch(bt.Gzip, 500))
+	bt.Want(t, "codecs", fetchedCodecs(c, topic), "012341")
+	for i, batch := range c.Batches(topic, 0, 0) {
+		bt.WantRecords(t, "golden", batch.Records, bt.LogBatch(0, 100*int64(i)).Records, 100*int64(i))
+	}
+	b.Stop(t)
+	commandPrints(t, "inspect --records --data-dir "+b.DataDir, "packed with zstd", "key 437")
+
+	files, _ := filepath.Glob(filepath.Join(b.DataDir, "*-0", "*.msg"))
+	raw, err := os.ReadFile(files[0])
+	bt.Want(t, "read", err, nil)
+	raw[bytes.Index(raw, []byte("SNAPPY"))+60] ^= 1
+	bt.Want(t, "write", os.WriteFile(files[0], raw, 0o644), nil)
+	commandPrints(t, "inspect --data-dir "+b.DataDir, "checksum does not match", "next good offset is 300")
+	b.Restart(t)
+	c = bt.Dial(t, b.Addr)
+	bt.Want(t, "before the damage", c.Fetch(topic, 0, 100).ErrorCode, bt.ErrNone)
+	bt.Want(t, "at the damage", c.Fetch(topic, 0, 200).ErrorCode, bt.ErrCorruptMessage)
+	bt.Want(t, "behind the damage", len(c.Records(topic, 0, 300)), 300)
+}
