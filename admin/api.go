@@ -77,7 +77,8 @@ func (s *Server) place() (v *view, free func(), err error) {
 	default:
 		return nil, nil, refusef(http.StatusTooManyRequests, "%d requests are being answered: ask again", asksMax)
 	}
-	if v, err = s.shown(); err != nil {
+	v, err = s.shown()
+	if err != nil {
 		free()
 		return nil, nil, err
 	}
@@ -197,7 +198,8 @@ func listed[T any](p *parameters, rows []T, name func(*T) string, compare func(a
 	l.Rows = l.Rows[:min(int(limit), len(l.Rows))]
 	room := listBytesMax
 	for i := range l.Rows {
-		if room -= len(name(&l.Rows[i])); room < 0 {
+		room -= len(name(&l.Rows[i]))
+		if room < 0 {
 			l.Rows = l.Rows[:i]
 			break
 		}

@@ -123,7 +123,8 @@ func (v *view) browse(p *parameters) (any, error) {
 	}
 	// A cursor fits one topic, order and first partition.
 	stamp := binary.BigEndian.AppendUint32(append(slices.Clone(t.ID[:4]), order[0]), uint32(from))
-	if q.Positions, err = parseCursor(p.text("cursor"), stamp, from, to); err != nil || p.fault != nil {
+	q.Positions, err = parseCursor(p.text("cursor"), stamp, from, to)
+	if err != nil || p.fault != nil {
 		return nil, err
 	}
 	out := q.join(v.runs(p.ctx, t, q, from, to))

@@ -91,7 +91,8 @@ func (v *view) nodeRows(image *cluster.Image, c *census, reports map[int32]*node
 	}
 	for _, b := range image.Brokers() {
 		row := nodes[b.NodeID]
-		switch row.Rack = b.Rack; {
+		row.Rack = b.Rack
+		switch {
 		case b.Stopped:
 			row.State = "stopped"
 		case b.Fenced:

@@ -38,7 +38,8 @@ func (c *cookies) add(user *cluster.User, now time.Time) (value string) {
 		if now.After(l.expires) {
 			delete(c.logins, key)
 		} else if l.user.Name == user.Name {
-			if own++; own == 1 || l.expires.Before(c.logins[oldest].expires) {
+			own++
+			if own == 1 || l.expires.Before(c.logins[oldest].expires) {
 				oldest = key
 			}
 		}

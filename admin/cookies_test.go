@@ -21,7 +21,8 @@ func TestCookiesExpireAndAreBoundedByUser(t *testing.T) {
 	if valid(first, 0) || !valid(bob, cookieLifetime) || valid(bob, cookieLifetime+1) || valid("", 0) {
 		t.Error("only a user's oldest and expired cookies must end")
 	}
-	if c.add(user("bob"), now.Add(2*cookieLifetime)); len(c.logins) != 1 {
+	c.add(user("bob"), now.Add(2*cookieLifetime))
+	if len(c.logins) != 1 {
 		t.Errorf("%d logins are kept", len(c.logins))
 	}
 }

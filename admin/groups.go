@@ -40,7 +40,8 @@ func (v *view) groupRows() []GroupRow {
 		rows := make([]GroupRow, 0, len(summaries))
 		for _, s := range summaries {
 			row := GroupRow{ID: escape.ID(s.ID), Type: s.Type, State: s.State, Members: s.Members}
-			if row.queues = queues[s.ID]; row.queues != nil {
+			row.queues = queues[s.ID]
+			if row.queues != nil {
 				row.Offsets, row.Lag, row.committed = sumQueues(row.queues)
 			} else {
 				row.Offsets, row.Lag, row.committed = v.Kafka.Groups().GroupLagSum(s.ID)

@@ -49,7 +49,8 @@ func (c *httpsConn) Read(b []byte) (int, error) {
 	if c.started || n == 0 {
 		return n, err
 	}
-	if c.started = true; b[0] < 'A' || b[0] > 'Z' {
+	c.started = true
+	if b[0] < 'A' || b[0] > 'Z' {
 		return n, err
 	}
 	const text = "This port serves HTTPS: use https:// in the address.\n"

@@ -101,14 +101,17 @@ func (m *merge) begin(t *track) (err error) {
 		return errors.New("it is not served by its leader")
 	}
 	state := t.log.State()
-	if t.at = m.q.Positions[t.partition]; t.at == unplaced {
-		if t.at, err = m.q.startIn(m.request, t.log, state); err != nil {
+	t.at = m.q.Positions[t.partition]
+	if t.at == unplaced {
+		t.at, err = m.q.startIn(m.request, t.log, state)
+		if err != nil {
 			return err
 		}
 	}
 	// A position beyond the high watermark stays: this replica may not know yet what another has shown.
 	t.at = max(t.at, state.LogStart)
-	if t.end = max(t.at, state.HighWatermark); m.q.Newest {
+	t.end = max(t.at, state.HighWatermark)
+	if m.q.Newest {
 		t.at, t.end = min(t.at, state.HighWatermark), state.LogStart
 	}
 	for !t.placed && t.at != t.end && err == nil {
@@ -148,7 +151,8 @@ type window struct {
 
 // Visit implements partition.Visitor.
 func (w *window) Visit(r *partition.Record) bool {
-	if w.count++; w.count == 1 {
+	w.count++
+	if w.count == 1 {
 		w.oldest = r.TimestampDelta
 	}
 	before := w.read
@@ -177,7 +181,8 @@ func (m *merge) advance(t *track) error {
 	undecoded := m.undecoded
 	for next < to && !w.interrupted {
 		var err error
-		if next, err = scanOnce(m.request, &m.reader, t.log, next, to, w); err != nil {
+		next, err = scanOnce(m.request, &m.reader, t.log, next, to, w)
+		if err != nil {
 			return err
 		}
 	}
@@ -192,10 +197,12 @@ func (m *merge) advance(t *track) error {
 	if w.count > 0 {
 		t.step, t.placed, t.frontier = min(t.step, max(w.count*readBytes/max(w.bytes, 1), 1)), true, w.newest
 	}
-	if t.at = next; !m.q.Newest {
+	t.at = next
+	if !m.q.Newest {
 		return nil
 	}
-	if t.at = from; w.dropped {
+	t.at = from
+	if w.dropped {
 		t.at, t.frontier = w.matches[0].Offset, w.matches[0].Timestamp
 	} else if w.count > 0 {
 		t.frontier = w.oldest

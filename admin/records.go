@@ -166,7 +166,8 @@ func (v *view) ownRecords(p *parameters) (any, error) {
 	ctx, cancel := withDecodeTimeout(p.ctx)
 	defer cancel()
 	scan := &recordScan{sieve: v.newSieve(ctx, p.text("search"), most), answer: out, limit: int(limit), reader: partition.Reader{Pool: v.Pool}}
-	if err = scan.fill(p.ctx, log); err == nil {
+	err = scan.fill(p.ctx, log)
+	if err == nil {
 		err = markTransactions(p.ctx, log, out.Records, out.Next)
 	}
 	if err != nil {
@@ -221,7 +222,8 @@ func offsetAt(ctx context.Context, log tier.Log, state engine.State, unixMilli i
 func (s *recordScan) fill(ctx context.Context, log tier.Log) (err error) {
 	a, deadline := s.answer, time.Now().Add(searchTimeMax)
 	for a.Next = a.From; a.Next < a.HighWatermark && !s.full() && s.ctx.Err() == nil && time.Now().Before(deadline); {
-		if a.Next, err = scanOnce(ctx, &s.reader, log, a.Next, a.HighWatermark, s); err != nil {
+		a.Next, err = scanOnce(ctx, &s.reader, log, a.Next, a.HighWatermark, s)
+		if err != nil {
 			return fmt.Errorf("topic %s partition %d %w", a.Topic, a.Partition, err)
 		}
 	}

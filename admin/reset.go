@@ -198,7 +198,8 @@ func resetCode(response kmsg.Response) (code int16, answered bool) {
 			code = cmp.Or(code, p.ErrorCode)
 		}
 	case *kmsg.AlterShareGroupOffsetsResponse:
-		if code = r.ErrorCode; code == 0 {
+		code = r.ErrorCode
+		if code == 0 {
 			for _, p := range r.Topics[0].Partitions {
 				code = cmp.Or(code, p.ErrorCode)
 			}

@@ -51,12 +51,14 @@ func (s *Server) admit(w http.ResponseWriter, r *request, n need) (err error) {
 		w.Header().Set("WWW-Authenticate", "Bearer")
 		return refusef(http.StatusUnauthorized, "send millrace.admin.token as 'Authorization: Bearer TOKEN'")
 	default:
-		if r.caller, err = s.identify(w, r.Request); err != nil {
+		r.caller, err = s.identify(w, r.Request)
+		if err != nil {
 			return err
 		}
 	}
 	if strings.HasPrefix(r.Pattern, "POST ") {
-		if r.body, err = readJSON(w, r.Request); err != nil {
+		r.body, err = readJSON(w, r.Request)
+		if err != nil {
 			return err
 		}
 	}

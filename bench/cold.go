@@ -42,10 +42,12 @@ func runCold(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 		f, err = r.cold(ctx, s, nil)
 	case roleBeside:
 		var beside *loadOf
-		if beside, err = r.prepare(ctx, s); err != nil {
+		beside, err = r.prepare(ctx, s)
+		if err != nil {
 			return nil, err
 		}
-		if f, err = r.cold(ctx, s, beside); err != nil {
+		f, err = r.cold(ctx, s, beside)
+		if err != nil {
 			return nil, err
 		}
 		f.Verified, err = r.verify(ctx, beside)

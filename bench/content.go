@@ -128,7 +128,8 @@ func (c *checker) batch(src []byte, next int64) (size int, fresh int64, plain in
 		return 0, 0, 0, fmt.Errorf("control batch at offset %d, where nobody wrote one", h.BaseOffset)
 	}
 	if h.Codec != 0 {
-		if body, err = c.unpack.Decompress(body, kgo.CompressionCodecType(h.Codec)); err != nil {
+		body, err = c.unpack.Decompress(body, kgo.CompressionCodecType(h.Codec))
+		if err != nil {
 			return 0, 0, 0, fmt.Errorf("batch at offset %d: %w", h.BaseOffset, err)
 		}
 	}

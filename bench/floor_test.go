@@ -238,7 +238,8 @@ func readCold(b *testing.B) (stop func()) {
 			}
 			defer unix.Munmap(buf)
 			for at := int64(0); ; at = (at + answer) % size {
-				if receive(b, conn, buf[:1]); buf[0] != 0 {
+				receive(b, conn, buf[:1])
+				if buf[0] != 0 {
 					return
 				}
 				must(b, answer, func() (int, error) { return unix.Pread(f, buf, at) })

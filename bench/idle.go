@@ -142,7 +142,8 @@ func (r *runner) greet(ctx context.Context, address string) error {
 	if err := c.Write(wire.AppendApiVersions(nil)); err != nil {
 		return err
 	}
-	if _, err = c.Read(); errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
+	_, err = c.Read()
+	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
 		err = fmt.Errorf("%w: the broker may have reached its limit of connections or open files: raise it, or lower --idle or --connections", err)
 	}
 	return err

@@ -35,7 +35,8 @@ func (r *runner) prepare(ctx context.Context, s Settings) (*loadOf, error) {
 	r.phase = "preparing"
 	l := &loadOf{settings: s}
 	var err error
-	if l.content, err = s.content(); err != nil {
+	l.content, err = s.content()
+	if err != nil {
 		return nil, err
 	}
 	configs := map[string]string{}
@@ -50,7 +51,8 @@ func (r *runner) prepare(ctx context.Context, s Settings) (*loadOf, error) {
 			return nil, err
 		}
 	}
-	if l.topic, err = r.make(ctx, s.Partitions, configs); err != nil {
+	l.topic, err = r.make(ctx, s.Partitions, configs)
+	if err != nil {
 		return nil, err
 	}
 	return l, nil
@@ -76,11 +78,13 @@ func (r *runner) connect(ctx context.Context, l *loadOf, g *gate) error {
 			p.lag = newHistogram()
 		}
 		if s.Idempotent {
-			if p.producerID, p.producerEpoch, err = r.producerID(ctx); err != nil {
+			p.producerID, p.producerEpoch, err = r.producerID(ctx)
+			if err != nil {
 				return err
 			}
 		}
-		if p.conn, err = r.options.Dialer.Dial(ctx, lane.address); err != nil {
+		p.conn, err = r.options.Dialer.Dial(ctx, lane.address)
+		if err != nil {
 			return err
 		}
 		l.producers = append(l.producers, p)
@@ -109,7 +113,8 @@ func (r *runner) readers(ctx context.Context, l *loadOf, from []int64, ends *ato
 		reader := newReader(l.topic, lane.partitions, offsets)
 		reader.clock, reader.ends, reader.limits = r.clock, ends, follow()
 		reader.check = checker{content: l.content, unpack: kgo.DefaultDecompressor()}
-		if reader.conn, err = r.options.Dialer.Dial(ctx, lane.address); err != nil {
+		reader.conn, err = r.options.Dialer.Dial(ctx, lane.address)
+		if err != nil {
 			return nil, err
 		}
 		all = append(all, reader)

@@ -11,7 +11,8 @@ const (
 // time, each half of 70 % of that.
 func runMixed(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	probe := s
-	if probe.Rate = max(s.Rate, rateMin); s.Window < mixedWindow && !s.Idempotent {
+	probe.Rate = max(s.Rate, rateMin)
+	if s.Window < mixedWindow && !s.Idempotent {
 		probe.Window = mixedWindow
 	}
 	if err := probe.validate(); err != nil {

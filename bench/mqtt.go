@@ -72,12 +72,14 @@ func runMQTT(ctx context.Context, r *runner, s Settings) ([]*Figures, error) {
 	m := r.measurement(s)
 	p := &publisher{clock: r.clock, gate: m.gate, settings: s, name: r.prefix + strconv.Itoa(r.number), progress: make(chan struct{}, 1)}
 	var err error
-	if p.conn, err = wire.DialMQTT(ctx, r.options.Broker, p.name); err != nil {
+	p.conn, err = wire.DialMQTT(ctx, r.options.Broker, p.name)
+	if err != nil {
 		return nil, err
 	}
 	for i := range s.Readers {
 		sub := &subscriber{from: p}
-		if sub.conn, err = r.subscribe(ctx, fmt.Sprint(r.number, "-", i), p.name, s.QoS); err != nil {
+		sub.conn, err = r.subscribe(ctx, fmt.Sprint(r.number, "-", i), p.name, s.QoS)
+		if err != nil {
 			return nil, err
 		}
 		p.subscribers = append(p.subscribers, sub)
@@ -189,7 +191,8 @@ func (s *subscriber) run(ctx context.Context) error {
 		if p.schedule != nil && p.gate.measures(p.schedule.at(0, n)) {
 			record(s.latency, p.clock.now()-p.schedule.at(0, n), 1)
 		}
-		if got = got.plus(counts{requests: 1, records: 1, payloadBytes: int64(len(want)), recvBytes: int64(2 + len(body))}); !s.conn.Drained() {
+		got = got.plus(counts{requests: 1, records: 1, payloadBytes: int64(len(want)), recvBytes: int64(2 + len(body))})
+		if !s.conn.Drained() {
 			continue
 		}
 		if len(acks) > 0 {

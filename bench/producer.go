@@ -282,7 +282,8 @@ func (p *producer) answered(frame []byte, correlation int32, s sent) error {
 	if got != correlation {
 		return fmt.Errorf("answer %d came where %d is due", got, correlation)
 	}
-	if p.acks, err = wire.ParseProduce(p.acks[:0], frame); err != nil {
+	p.acks, err = wire.ParseProduce(p.acks[:0], frame)
+	if err != nil {
 		return fmt.Errorf("answer to a produce request: %w", err)
 	}
 	request := p.encoded[s.request]

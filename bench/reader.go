@@ -139,7 +139,8 @@ func (r *reader) take(frame []byte, correlation int32, now int64) (int, error) {
 		return 0, fmt.Errorf("answer %d came where %d is due", got, correlation)
 	}
 	var code int16
-	if r.parts, code, err = wire.ParseFetch(r.parts[:0], frame); err != nil {
+	r.parts, code, err = wire.ParseFetch(r.parts[:0], frame)
+	if err != nil {
 		return 0, fmt.Errorf("answer to a fetch: %w", err)
 	}
 	if err := kerr.ErrorForCode(code); err != nil {

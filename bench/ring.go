@@ -40,7 +40,8 @@ func (w *written) add(line string) {
 		return
 	}
 	bytes, _ := strconv.ParseFloat(line[strings.LastIndexByte(line, ' ')+1:], 64)
-	if w.all += bytes; strings.Contains(line, `path="ring"`) {
+	w.all += bytes
+	if strings.Contains(line, `path="ring"`) {
 		w.ring += bytes
 	}
 }

@@ -250,7 +250,8 @@ func (r *runner) open(o Options) error {
 		return fmt.Errorf("--broker-pid: %w", err)
 	}
 	var err error
-	if r.process, err = proc.Open(o.BrokerPID); err != nil {
+	r.process, err = proc.Open(o.BrokerPID)
+	if err != nil {
 		return fmt.Errorf("--broker-pid: %w", err)
 	}
 	for _, pid := range o.PeerPIDs {

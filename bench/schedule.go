@@ -43,7 +43,8 @@ func newPacer(c clock) (pacer, error) {
 		return pacer{}, os.NewSyscallError("timerfd_create", err)
 	}
 	p := pacer{clock: c, file: os.NewFile(uintptr(fd), "timer of a schedule")}
-	if p.raw, err = p.file.SyscallConn(); err != nil {
+	p.raw, err = p.file.SyscallConn()
+	if err != nil {
 		p.file.Close()
 	}
 	return p, err

@@ -132,7 +132,8 @@ func (g *shareGroup) form(ctx context.Context, r *runner, l *loadOf) error {
 	if err != nil {
 		return err
 	}
-	if g.coordinator, err = r.options.Dialer.Dial(ctx, address); err != nil {
+	g.coordinator, err = r.options.Dialer.Dial(ctx, address)
+	if err != nil {
 		return err
 	}
 	epochs := map[string]int32{} // of those that have no assignment yet
@@ -241,7 +242,8 @@ func (c *shareConsumer) run(ctx context.Context) error {
 	var counted counts
 	for c.group.left.Load() > 0 && c.gate.take(0) {
 		got, err := c.fetch()
-		if *accepts = (*accepts)[:0]; err != nil && !backedOff(ctx, err) {
+		*accepts = (*accepts)[:0]
+		if err != nil && !backedOff(ctx, err) {
 			return err
 		}
 		records, err := c.verify(got)
@@ -294,7 +296,8 @@ func (c *shareConsumer) verify(got kmsg.ShareFetchResponseTopicPartition) (recor
 				if err != nil || size == 0 {
 					return 0, errors.Join(err, fmt.Errorf("offset %d is acquired, but not in the response", offset))
 				}
-				if _, next, _, err = c.check.batch(rest, h.BaseOffset); err != nil {
+				_, next, _, err = c.check.batch(rest, h.BaseOffset)
+				if err != nil {
 					return 0, err
 				}
 				rest, from, next = rest[size:], h.BaseOffset, h.BaseOffset+next

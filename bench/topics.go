@@ -82,7 +82,8 @@ func (a *admin) make(ctx context.Context, partitions int, configs map[string]str
 	for {
 		missing, err := a.leaders(ctx, t)
 		if err == nil && missing == 0 {
-			if _, err = a.ends(ctx, t); err == nil {
+			_, err = a.ends(ctx, t)
+			if err == nil {
 				return t, nil
 			}
 		}
@@ -111,7 +112,8 @@ func (a *admin) leaders(ctx context.Context, t *topic) (missing int, err error) 
 	t.leaders = make([]string, t.partitions)
 	for i := range t.leaders {
 		p, ok := d.Partitions[int32(i)]
-		if t.leaders[i] = addresses[p.Leader]; !ok || p.Err != nil || t.leaders[i] == "" {
+		t.leaders[i] = addresses[p.Leader]
+		if !ok || p.Err != nil || t.leaders[i] == "" {
 			missing++
 		}
 	}

@@ -79,7 +79,8 @@ func runTransactions(ctx context.Context, r *runner, s Settings) ([]*Figures, er
 		return nil, err
 	}
 	f.describe(r.part, s)
-	if err = r.awaitCommitted(ctx, t, producers); err == nil {
+	err = r.awaitCommitted(ctx, t, producers)
+	if err == nil {
 		f.Verified, err = r.readCommitted(connected, t, batch)
 	}
 	return []*Figures{f}, err
@@ -105,7 +106,8 @@ func (r *runner) readCommitted(ctx context.Context, t *topic, want *content) (re
 		for rest, size := got.RecordBatches, 1; size > 0; rest = rest[size:] {
 			var h wire.Header
 			var body []byte
-			if h, body, size, err = wire.ParseBatch(rest); err != nil {
+			h, body, size, err = wire.ParseBatch(rest)
+			if err != nil {
 				return 0, err
 			}
 			// A broker may split a batch, but the records of each stay together.
@@ -171,7 +173,8 @@ func (p *transactor) connect(ctx context.Context, r *runner, t *topic, n, partit
 		if to == nil {
 			to = &produceTo{request: &kmsg.ProduceRequest{Version: versionTransactionalProduce, TransactionID: &p.id, Acks: -1,
 				TimeoutMillis: int32(stallMax.Milliseconds()), Topics: []kmsg.ProduceRequestTopic{{Topic: t.name}}}}
-			if to.conn, err = r.options.Dialer.Dial(ctx, t.leaders[partition]); err != nil {
+			to.conn, err = r.options.Dialer.Dial(ctx, t.leaders[partition])
+			if err != nil {
 				return err
 			}
 			byAddress[t.leaders[partition]], p.leaders = to, append(p.leaders, to)
@@ -218,7 +221,8 @@ func (p *transactor) run(ctx context.Context) error {
 			return fmt.Errorf("transaction of %s, which needs a broker with KIP-890: %w", p.id, err)
 		}
 		now := p.clock.now()
-		if p.add(each, now); p.gate.measures(at) {
+		p.add(each, now)
+		if p.gate.measures(at) {
 			record(p.latency, now-at, 1)
 		}
 	}
@@ -266,7 +270,8 @@ func (p *transactor) commit(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err = kerr.ErrorForCode(res.ErrorCode); !backedOff(ctx, err) {
+		err = kerr.ErrorForCode(res.ErrorCode)
+		if !backedOff(ctx, err) {
 			p.producerID, p.epoch = res.ProducerID, res.ProducerEpoch
 			return err
 		}

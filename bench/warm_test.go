@@ -21,7 +21,8 @@ func TestWarmPages(t *testing.T) {
 	if bytes := warmBytes(s); bytes != want {
 		t.Fatalf("%d bytes for a second at 8 MB/s", bytes)
 	}
-	if s.Warmup = 0; warmBytes(s) != 0 {
+	s.Warmup = 0
+	if warmBytes(s) != 0 {
 		t.Fatal("memory for a part that says too little of processor time")
 	}
 	if err := w.Hold(t.Context(), aheadBytes+2*warmChunk); err != nil {

@@ -34,7 +34,8 @@ func BenchmarkAppend(b *testing.B) {
 						ops[i].Pos = pos
 					}
 					diskio.WriteAndWait(disk, ring, ops)
-					if pos += int64(size); pos == wrap {
+					pos += int64(size)
+					if pos == wrap {
 						pos = 0
 					}
 				}

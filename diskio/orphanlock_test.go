@@ -26,7 +26,8 @@ func TestLockWaitsForOrphanedChild(t *testing.T) {
 		t.Fatalf("beside a live owner: %v", err)
 	}
 	lock.Close()
-	if lock, err = Plain().Lock(path); err != nil {
+	lock, err = Plain().Lock(path)
+	if err != nil {
 		t.Fatal(err)
 	}
 	defer lock.Close()

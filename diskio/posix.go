@@ -55,7 +55,8 @@ func (p *posixFS) Write(ops []WriteOp) {
 	for i := range ops {
 		op := &ops[i]
 		if failed {
-			if op.Err = earlierError(ops[:i], op.File); op.Err != nil {
+			op.Err = earlierError(ops[:i], op.File)
+			if op.Err != nil {
 				continue
 			}
 		}

@@ -73,7 +73,8 @@ func probe(dir string, entries int) (Report, *ring) {
 
 // RingBytesMin returns FS.RingBytesMin of the directory when it is opened with o.
 func (r *Report) RingBytesMin(o Options) int64 {
-	switch o.EnsureDefaults(); {
+	o.EnsureDefaults()
+	switch {
 	case r.Uring && o.Backend == BackendRing:
 		return 1
 	case r.RingWrites && o.Backend == BackendAuto:

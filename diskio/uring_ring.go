@@ -80,11 +80,13 @@ func (r *ring) attach(params *ringParams) error {
 	queueBytes := max(params.sq.array+params.sqEntries*4, params.cq.cqes+params.cqEntries*uint32(unsafe.Sizeof(cqe{})))
 	var err error
 	const prot, flags = unix.PROT_READ | unix.PROT_WRITE, unix.MAP_SHARED | unix.MAP_POPULATE
-	if r.queues, err = unix.Mmap(r.fd, mmapQueues, int(queueBytes), prot, flags); err != nil {
+	r.queues, err = unix.Mmap(r.fd, mmapQueues, int(queueBytes), prot, flags)
+	if err != nil {
 		return fmt.Errorf("map the queues of io_uring: %w", err)
 	}
 	entryBytes := int(params.sqEntries) * int(unsafe.Sizeof(sqe{}))
-	if r.entries, err = unix.Mmap(r.fd, mmapEntries, entryBytes, prot, flags); err != nil {
+	r.entries, err = unix.Mmap(r.fd, mmapEntries, entryBytes, prot, flags)
+	if err != nil {
 		return fmt.Errorf("map the entries of io_uring: %w", err)
 	}
 	// Sound: the mappings are page aligned, outlive every use (close is the last call), and the offsets and

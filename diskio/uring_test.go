@@ -47,7 +47,8 @@ func (k *fakeKernel) enter(t *testing.T, submit, wait uint32) (uint32, error) {
 	takeMax := int(submit)
 	if k.refuse != nil {
 		var err error
-		if takeMax, err = k.refuse(); err != nil {
+		takeMax, err = k.refuse()
+		if err != nil {
 			return 0, err
 		}
 	}

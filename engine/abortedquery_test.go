@@ -174,7 +174,8 @@ func BenchmarkCatchUpOverAborted(b *testing.B) {
 				b.ReportAllocs()
 				for b.Loop() {
 					for from := int64(0); from < s.next; {
-						if list, from, err = s.shard.AppendAborted(list[:0], from, s.next, true); err != nil {
+						list, from, err = s.shard.AppendAborted(list[:0], from, s.next, true)
+						if err != nil {
 							b.Fatal(err)
 						}
 					}

@@ -46,7 +46,8 @@ func TestAppendDoesNotAllocate(t *testing.T) {
 				if err := sh.Submit(a, b); err != nil {
 					t.Fatal(err)
 				}
-				if a = <-sink.done; a.Err != nil {
+				a = <-sink.done
+				if a.Err != nil {
 					t.Fatal(a.Err)
 				}
 			}

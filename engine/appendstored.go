@@ -45,7 +45,8 @@ func (sh *Shard) AppendStored(stored []byte, done Completion) error {
 		}
 	}
 	sh.mu.Lock()
-	if err = sh.admitStoredLocked(&run); err == nil {
+	err = sh.admitStoredLocked(&run)
+	if err == nil {
 		sh.gatherStoredLocked(stored, done)
 	}
 	sh.unlockAndQueue(err == nil)

@@ -390,7 +390,8 @@ func TestWatchersAreTold(t *testing.T) {
 	if _, err := sh.DeleteRecords(2); err != nil || told(sh) != 2 {
 		t.Fatalf("log start: %v, told %d times", err, told(sh))
 	}
-	if sh.Lead(9, Unreplicated); told(sh) != 3 {
+	sh.Lead(9, Unreplicated)
+	if told(sh) != 3 {
 		t.Fatal("epoch")
 	}
 	if err := s.DropShards(sh.ID()); err != nil || told(sh) != 4 {
@@ -505,7 +506,8 @@ func TestConcurrentAppends(t *testing.T) {
 							t.Error(err)
 							return
 						}
-						if a = <-sinks[loop].(*plainSink).done; a.Err != nil || a.Loop != loop {
+						a = <-sinks[loop].(*plainSink).done
+						if a.Err != nil || a.Loop != loop {
 							t.Error(a.Err)
 						}
 					}

@@ -75,7 +75,8 @@ func (c *chunk) plan(now int64) {
 	}
 	for i := range c.parts {
 		p := &c.parts[i]
-		if p.handle, p.err = sh.store.handles.openToWrite(p.segment); p.err == nil {
+		p.handle, p.err = sh.store.handles.openToWrite(p.segment)
+		if p.err == nil {
 			c.addOp(p)
 		}
 	}
@@ -117,7 +118,8 @@ func (c *chunk) settle(d *deliverer, now int64) {
 		p := &c.parts[i]
 		if p.handle != nil {
 			p.handle.release()
-			if p.err = c.ops[p.op].Err; p.err != nil {
+			p.err = c.ops[p.op].Err
+			if p.err != nil {
 				sh.store.metrics.WriteErrors.Add(1)
 				p.segment.staleEnd = max(p.segment.staleEnd, p.end)
 				sh.store.writeFailed(p.err)

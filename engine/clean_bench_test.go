@@ -26,7 +26,8 @@ func keyedBenchLog(b *testing.B) (s *testStore, sh *Shard, records int) {
 	records = benchKeyedRecords
 	if text := os.Getenv("MILLRACE_TEST_CLEAN_RECORDS"); text != "" {
 		var err error
-		if records, err = strconv.Atoi(text); err != nil {
+		records, err = strconv.Atoi(text)
+		if err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -103,7 +104,8 @@ func BenchmarkCleanFloor(b *testing.B) {
 			if left <= 0 {
 				return
 			}
-			if buffer = append(buffer, piece...); len(buffer) < floorWriteBytes {
+			buffer = append(buffer, piece...)
+			if len(buffer) < floorWriteBytes {
 				return
 			}
 			if _, err := file.WriteAt(buffer, at); err != nil {

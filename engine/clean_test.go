@@ -72,7 +72,8 @@ func putPacked(t testing.TB, s *testStore, sh *Shard, codec model.Codec, produce
 	if err := sh.Submit(a, b); err != nil {
 		t.Fatal(err)
 	}
-	if a = s.sink.wait(t, 1)[0]; a.Err != nil {
+	a = s.sink.wait(t, 1)[0]
+	if a.Err != nil {
 		t.Fatal(a.Err)
 	}
 	return a

@@ -397,7 +397,8 @@ func (h *cleanHistory) restart(clean bool) {
 		if err := h.store.Close(); err != nil && !h.disk.IsCut() {
 			h.t.Errorf("close: %v", err)
 		}
-		if clean = !h.disk.IsCut(); clean {
+		clean = !h.disk.IsCut()
+		if clean {
 			h.disk.CutAfter(-1) // not any more
 		}
 	} else {

@@ -101,7 +101,8 @@ func TestCleanKeepsToItsRate(t *testing.T) {
 	// A rate that rises ends a wait of days.
 	looks := 0
 	slow := throttle{stop: stop, perSecond: func() int64 {
-		if looks++; looks > 3 {
+		looks++
+		if looks > 3 {
 			return 0
 		}
 		return 1

@@ -200,7 +200,8 @@ func (c *compactionScheduler) compact(p *compactionPlan, job *compact.Job) (*com
 			return nil, r.Failure
 		}
 		if r.Segment != nil {
-			if err = c.replace(p, job, r.Segment); err == nil {
+			err = c.replace(p, job, r.Segment)
+			if err == nil {
 				p.replaced = r.Segment.First + r.Segment.Count
 			}
 		}

@@ -29,7 +29,8 @@ type compactionWorker struct {
 func (c *compactionScheduler) employ() *compactionWorker {
 	if c.worker == nil && c.store.opts.CompactCommand != nil {
 		var err error
-		if c.worker, err = startWorker(c.store.opts.CompactCommand(), c.store.lock); err != nil && !c.within {
+		c.worker, err = startWorker(c.store.opts.CompactCommand(), c.store.lock)
+		if err != nil && !c.within {
 			c.within = true
 			c.store.log.Warn("compaction runs within the broker, and slows others more: no process can be started for it", "err", err)
 		}

@@ -391,19 +391,22 @@ func TestInspectFindsDamage(t *testing.T) {
 		t.Fatalf("%d records, damages %v", records, damages)
 	}
 	last := lastSegment(t, o)
-	if b, err = os.ReadFile(last); err != nil {
+	b, err = os.ReadFile(last)
+	if err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(last, b[:len(b)-5], 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if _, damages = seen(); len(damages) != 2 {
+	_, damages = seen()
+	if len(damages) != 2 {
 		t.Fatalf("a segment that is shorter than it was at the clean stop is no damage: %v", damages)
 	}
 	if err := os.RemoveAll(filepath.Join(o.Dir, indexstore.DirName)); err != nil {
 		t.Fatal(err)
 	}
-	if _, damages = seen(); len(damages) != 1 {
+	_, damages = seen()
+	if len(damages) != 1 {
 		t.Fatalf("an unfinished append counts as damage: %v", damages)
 	}
 }

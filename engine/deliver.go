@@ -89,7 +89,8 @@ func (d *deliverer) flush() {
 func (d *deliverer) sortByLoop() {
 	for _, a := range d.done {
 		b := d.batchOf(a.Loop)
-		if a.Next = nil; b.tail == nil {
+		a.Next = nil
+		if b.tail == nil {
 			b.head = a
 		} else {
 			b.tail.Next = a

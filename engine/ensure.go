@@ -23,7 +23,8 @@ func (s *Store) EnsureShard(id model.ShardID, spec ShardSpec) (*Shard, error) {
 	s.mu.Lock()
 	sh, made := s.shards[id], false
 	if sh == nil {
-		if sh = s.orphans[id]; sh != nil {
+		sh = s.orphans[id]
+		if sh != nil {
 			delete(s.orphans, id)
 		} else {
 			made = true

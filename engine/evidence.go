@@ -233,7 +233,8 @@ func (w *witness) saveLocked() error {
 	if err == nil {
 		err = ondisk.ReplaceFile(w.store.fs, w.path(ondisk.EvidenceName), append(b, '\n'), true)
 	}
-	if err = errors.Join(err, w.store.Failed()); err == nil {
+	err = errors.Join(err, w.store.Failed())
+	if err == nil {
 		return nil
 	}
 	if at := (*fs.PathError)(nil); errors.As(err, &at) && at.Op == "sync" && at.Path == w.store.opts.Dir {

@@ -27,15 +27,18 @@ func TestEvidenceHoldsUntilRegistration(t *testing.T) {
 			r.put("a=1")
 			event(r)
 			for i, stop := range []func(){func() { r.crash(killed) }, func() { r.must(r.s.Close()); r.boots++ }, func() {}} {
-				if r.open(); r.s.Evidence(r.id, 5) != want || r.s.Evidence(r.id, 4) != Lost {
+				r.open()
+				if r.s.Evidence(r.id, 5) != want || r.s.Evidence(r.id, 4) != Lost {
 					t.Fatalf("start %d: evidence %d, want %d", i, r.s.Evidence(r.id, 5), want)
 				}
 				stop()
 			}
-			if r.must(r.s.Registered(6)); r.Fault() != nil {
+			r.must(r.s.Registered(6))
+			if r.Fault() != nil {
 				r.must(r.Reset(0))
 			}
-			if r.restart(killed); r.s.Evidence(r.id, 6) != Intact {
+			r.restart(killed)
+			if r.s.Evidence(r.id, 6) != Intact {
 				t.Fatal("not intact after registration and a kill")
 			}
 		})

@@ -94,7 +94,8 @@ func TestD10K09WriteFails(t *testing.T) {
 			if err := sh.Submit(a, b); err != nil {
 				t.Fatal(err)
 			}
-			if a = s.sink.wait(t, 1)[0]; !errors.Is(a.Err, ErrStorage) || a.BaseOffset != -1 {
+			a = s.sink.wait(t, 1)[0]
+			if !errors.Is(a.Err, ErrStorage) || a.BaseOffset != -1 {
 				t.Fatalf("append: %+v", a)
 			}
 			if st := sh.State(); st.LogEnd != 5 {
@@ -117,7 +118,8 @@ func TestD10K09WriteFails(t *testing.T) {
 			if err := sh.Submit(a, b); err != nil {
 				t.Fatal(err)
 			}
-			if a = s.sink.wait(t, 1)[0]; a.Err != nil || a.Duplicate || a.BaseOffset != 6 {
+			a = s.sink.wait(t, 1)[0]
+			if a.Err != nil || a.Duplicate || a.BaseOffset != 6 {
 				t.Fatalf("append again: %+v", a)
 			}
 			again, _ := crashed(t, s, disk, disktest.CrashKeep)
@@ -302,7 +304,8 @@ func TestSyncBesideOneThatFails(t *testing.T) {
 	}
 	eventually(t, "the append is synced", func() bool { return disk.Count(disktest.KindSync) == syncs+3 })
 	close(slow)
-	if a = s.sink.wait(t, 1)[0]; !errors.Is(a.Err, ErrStorage) {
+	a = s.sink.wait(t, 1)[0]
+	if !errors.Is(a.Err, ErrStorage) {
 		t.Errorf("append: %+v", a)
 	}
 	if err := <-checkpoint; !errors.Is(err, ErrStorage) {

@@ -150,10 +150,12 @@ func TestFollowerDeletesOnlyBelowTheLeadersLogStart(t *testing.T) {
 	leader, r := newPair(t, ShardConfig{})
 	leader.put("a=1", "b=2")
 	r.catchUp(leader)
-	if r.must(r.retain(math.MaxInt64/2, true)); r.State().LogStart != 0 {
+	r.must(r.retain(math.MaxInt64/2, true))
+	if r.State().LogStart != 0 {
 		t.Fatal("a follower applied retention")
 	}
-	if r.must(r.FollowLogStart(9)); r.State().LogStart != 2 || r.Reader().Size() != 128 {
+	r.must(r.FollowLogStart(9))
+	if r.State().LogStart != 2 || r.Reader().Size() != 128 {
 		t.Fatalf("%+v, %d bytes", r.State(), r.Reader().Size())
 	}
 }
@@ -183,7 +185,8 @@ func TestCheckpointNeverCommitsRecordsWrittenAfterATruncation(t *testing.T) {
 		r.restart(disktest.CrashKeep)
 		committed := r.Lead(1, 0)
 		r.put("c=3")
-		if r.restart(disktest.CrashKeep); r.State().HighWatermark != committed {
+		r.restart(disktest.CrashKeep)
+		if r.State().HighWatermark != committed {
 			t.Fatalf("cut after %d operations: %+v, want high watermark %d", n, r.State(), committed)
 		}
 	}
@@ -198,13 +201,15 @@ func TestResetHealsDamageWhereverItIsInterrupted(t *testing.T) {
 		r.Reader().Verify(0)
 		r.must(r.Fault())
 		r.overwrite(260)
-		if r.Reader().Verify(0); !errors.Is(r.Fault(), ErrCorrupt) {
+		r.Reader().Verify(0)
+		if !errors.Is(r.Fault(), ErrCorrupt) {
 			t.Fatalf("fault %v", r.Fault())
 		}
 		r.disk.CutAfter(n)
 		finished = r.Reset(0) == nil
 		r.restart(disktest.CrashDrop)
-		if r.Reader().Verify(0); r.Fault() != nil {
+		r.Reader().Verify(0)
+		if r.Fault() != nil {
 			r.must(r.Reset(0))
 		}
 		r.catchUp(leader)
@@ -235,11 +240,13 @@ func TestDroppedReplicaComesBackEmpty(t *testing.T) {
 	leader, r := newPair(t, ShardConfig{})
 	leader.put("a=1")
 	for _, fails := range []bool{false, false, true} {
-		if r.catchUp(leader); fails {
+		r.catchUp(leader)
+		if fails {
 			r.disk.Inject(disktest.Fault{Kind: disktest.KindRename, Path: r.id.String()})
 		}
 		err := r.s.DropShards(r.id)
-		if r.ensure(); (err != nil) != fails || errors.Is(r.Fault(), ErrCorrupt) != fails || r.State().LogEnd != 0 {
+		r.ensure()
+		if (err != nil) != fails || errors.Is(r.Fault(), ErrCorrupt) != fails || r.State().LogEnd != 0 {
 			t.Fatalf("drop: %v, fault %v, %+v", err, r.Fault(), r.State())
 		}
 	}
@@ -284,7 +291,8 @@ func TestLostFirstSegmentIsFetchedAgain(t *testing.T) {
 	r.catchUp(leader)
 	r.crash(disktest.CrashKeep)
 	r.must(r.disk.Remove(r.list.Load().segments[0].path))
-	if r.open(); r.s.Evidence(r.id, 1) != Lost {
+	r.open()
+	if r.s.Evidence(r.id, 1) != Lost {
 		t.Error("the loss is not reported")
 	}
 	r.catchUp(leader)
@@ -301,7 +309,8 @@ func TestScanOfCompactedLogKeepsEpochBoundaries(t *testing.T) {
 	want := r.DescribeState()["epochs"]
 	r.compact()
 	r.must(errors.Join(r.s.Close(), r.disk.RemoveAll("/data/index")))
-	if r.open(); !slices.Equal(r.DescribeState()["epochs"], want) {
+	r.open()
+	if !slices.Equal(r.DescribeState()["epochs"], want) {
 		t.Fatalf("%q, want %q", r.DescribeState()["epochs"], want)
 	}
 }
@@ -318,7 +327,8 @@ func TestMoveSurvivesTruncationAndReset(t *testing.T) {
 		r.must(r.Move(t.Context(), openSimulated(t, disktest.New(3)).Store, duringCopy, new(MoveProgress)))
 		<-moved
 		r.Shard = r.Current()
-		if r.catchUp(leader); len(moved) == 0 || r.tombstoneBound.Load() != 0 {
+		r.catchUp(leader)
+		if len(moved) == 0 || r.tombstoneBound.Load() != 0 {
 			t.Error("the observer or the tombstone bound is lost")
 		}
 	}

@@ -81,13 +81,15 @@ func (s *segment) unpin() { s.pin.Store(unpinned) }
 
 // openToWrite is pinOpen that makes room for the file and opens it where needed.
 func (c *handleCache) openToWrite(s *segment) (h *handle, err error) {
-	if h = s.pinOpen(); h != nil {
+	h = s.pinOpen()
+	if h != nil {
 		return h, nil
 	}
 	c.mu.Lock()
 	s.pin.Store(pinned)
 	c.mu.Unlock()
-	if err = c.makeRoom(); err == nil {
+	err = c.makeRoom()
+	if err == nil {
 		h, err = c.openSegment(s)
 	}
 	if err != nil {

@@ -110,7 +110,8 @@ func TestSyncToMakeRoomFails(t *testing.T) {
 	var err error
 	for i := 0; i < 20 && err == nil; i++ {
 		b := batchOf(3, 100, int64(i))
-		if err = s.shard(i, ShardConfig{}).Submit(appendOf(b), b); err == nil {
+		err = s.shard(i, ShardConfig{}).Submit(appendOf(b), b)
+		if err == nil {
 			err = s.sink.wait(t, 1)[0].Err
 		}
 	}

@@ -102,7 +102,8 @@ func (s *segment) scanHeaders(limit int64, visit func(model.AppendHeader, []byte
 		return nil, err
 	}
 	defer h.release()
-	if scan.mapping, err = h.mapTo(limit); err != nil {
+	scan.mapping, err = h.mapTo(limit)
+	if err != nil {
 		return nil, err
 	}
 	if err := Guard(scan); err != nil {

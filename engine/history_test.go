@@ -567,7 +567,8 @@ func (h *history) restart(clean bool) {
 	}
 	if clean {
 		err := h.store.Close()
-		if clean = !h.disk.IsCut(); clean {
+		clean = !h.disk.IsCut()
+		if clean {
 			if err != nil {
 				h.t.Fatalf("close: %v", err)
 			}

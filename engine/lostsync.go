@@ -58,7 +58,8 @@ func (c *handleCache) writeAgain(s *segment, from, to int64) error {
 	buffer := make([]byte, min(to-from, moveChunkBytes))
 	for from < to {
 		b := buffer[:min(int64(len(buffer)), to-from)]
-		if _, err = h.file.ReadAt(b, from); err == nil {
+		_, err = h.file.ReadAt(b, from)
+		if err == nil {
 			_, err = h.file.WriteAt(b, from)
 		}
 		if err != nil {

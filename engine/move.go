@@ -261,7 +261,8 @@ func (m *shardMove) adopt(k *indexstore.ShardRecord, made bool) (*Shard, error) 
 			return nil, m.to.fail(err)
 		}
 		var err error
-		if moved, err = m.to.findLog(context.WithoutCancel(m.ctx), sh.id, k); err != nil {
+		moved, err = m.to.findLog(context.WithoutCancel(m.ctx), sh.id, k)
+		if err != nil {
 			return nil, err
 		}
 	} else if err := m.to.fs.RemoveAll(m.dir); err != nil {

@@ -24,10 +24,12 @@ func openPair(t *testing.T, disk *disktest.Disk) (p movePair, err error) {
 		s, err := Open(context.Background(), o)
 		return &testStore{Store: s, t: t, dir: dir, fs: disk, sink: sink, opts: o}, err
 	}
-	if p.a, err = open("/a"); err != nil {
+	p.a, err = open("/a")
+	if err != nil {
 		return p, err
 	}
-	if p.b, err = open("/b"); err != nil {
+	p.b, err = open("/b")
+	if err != nil {
 		p.a.Close()
 		return p, err
 	}
@@ -137,11 +139,13 @@ func TestMove(t *testing.T) {
 		t.Errorf("move of a dropped shard: %v", err)
 	}
 	p.close()
-	if p, err = openPair(t, disk); err != nil {
+	p, err = openPair(t, disk)
+	if err != nil {
 		t.Fatal(err)
 	}
 	defer p.close()
-	if s, moved = p.found(t); s != nil && moved.State().LogEnd != 9 {
+	s, moved = p.found(t)
+	if s != nil && moved.State().LogEnd != 9 {
 		t.Errorf("after a stop: %+v", moved.State())
 	}
 }
@@ -164,7 +168,8 @@ func TestMoveCut(t *testing.T) {
 		disk.Cut()
 		p.close()
 		disk = disk.Crash(modes[n%int64(len(modes))])
-		if p, err = openPair(t, disk); err != nil {
+		p, err = openPair(t, disk)
+		if err != nil {
 			t.Fatalf("cut %d: %v", n, err)
 		}
 		s, found := p.found(t)
@@ -320,7 +325,8 @@ func TestMovedShardKeepsItsLogStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.close()
-	if p, err = openPair(t, disk); err != nil {
+	p, err = openPair(t, disk)
+	if err != nil {
 		t.Fatal(err)
 	}
 	defer p.close()
@@ -342,7 +348,8 @@ func TestMoveKeepsToItsRate(t *testing.T) {
 	asked := 0
 	var progress MoveProgress
 	err = sh.Move(ctx, p.b.Store, func() int64 {
-		if asked++; asked > 2 { // beyond the first bytes
+		asked++
+		if asked > 2 { // beyond the first bytes
 			cancel()
 		}
 		return 1

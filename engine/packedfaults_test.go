@@ -34,7 +34,8 @@ func (l *mixedLog) add(codec model.Codec, records int) error {
 	if err := l.sh.Submit(a, b); err != nil {
 		return err
 	}
-	if l.s.sink.wait(l.s.t, 1); a.Err == nil {
+	l.s.sink.wait(l.s.t, 1)
+	if a.Err == nil {
 		for i, value := range b.values {
 			l.acked[a.BaseOffset+int64(i)] = value
 		}

@@ -39,12 +39,14 @@ func TestPaddingIsNotTakenForDamage(t *testing.T) {
 			r := paddedReplica(t, 1)
 			event(r)
 			r.crash(disktest.CrashKeep)
-			if r.open(); r.s.Evidence(r.id, 5) != want {
+			r.open()
+			if r.s.Evidence(r.id, 5) != want {
 				t.Errorf("evidence %d, want %d", r.s.Evidence(r.id, 5), want)
 			}
 			r.Lead(1, Unreplicated)
 			r.put("a=1")
-			if r.restart(disktest.CrashKeep); r.State().LogEnd != int64(records)+1 {
+			r.restart(disktest.CrashKeep)
+			if r.State().LogEnd != int64(records)+1 {
 				t.Errorf("%+v, want %d records and one more", r.State(), records)
 			}
 		})
@@ -68,7 +70,8 @@ func TestPaddingIsNotTakenForDamage(t *testing.T) {
 		r.must(errors.Join(r.s.append(r.Shard, b).Err, inspectDamage(r.disk)))
 	})
 	f("damage before the padding", Lost, 1, func(r *testReplica) {
-		if r.overwrite(r.Reader().Size() - 10); inspectDamage(r.disk) == nil {
+		r.overwrite(r.Reader().Size() - 10)
+		if inspectDamage(r.disk) == nil {
 			r.t.Error("inspect finds nothing")
 		}
 	})
@@ -77,7 +80,8 @@ func TestPaddingIsNotTakenForDamage(t *testing.T) {
 func TestCleanStartTrustsPaddingButNotJunk(t *testing.T) {
 	for _, junk := range []bool{false, true} {
 		r := paddedReplica(t, 1)
-		if r.must(r.s.Close()); junk {
+		r.must(r.s.Close())
+		if junk {
 			r.overwrite(r.Reader().Size() + 9000)
 		}
 		r.open()

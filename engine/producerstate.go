@@ -182,7 +182,8 @@ func (l *producerLog) markUnsaved(id int64) {
 func (l *producerLog) load(c *stateCheckpoint) (err error) {
 	saved := make([]producerState, len(c.entries))
 	for i, e := range c.entries {
-		if saved[i], err = parseProducer(e.Key, e.Value); err != nil {
+		saved[i], err = parseProducer(e.Key, e.Value)
+		if err != nil {
 			return err
 		}
 	}

@@ -93,7 +93,8 @@ func (r *Reader) read(sp *Span, offset, upTo int64, maxBytes int, blocking bool)
 	err := r.readSegment(sp, list.segments[i], max(maxBytes, 1), blocking)
 	for blocking && err != nil && r.list.replaced(&list, err) {
 		// At most once for each compaction that ends meanwhile.
-		if i = list.find(offset); i == len(list.segments) {
+		i = list.find(offset)
+		if i == len(list.segments) {
 			return nil
 		}
 		err = r.readSegment(sp, list.segments[i], max(maxBytes, 1), true)
@@ -122,7 +123,8 @@ func (r *Reader) readSegment(sp *Span, s *segment, maxBytes int, blocking bool) 
 			return ErrNeedsLoad
 		}
 		var err error
-		if h, err = r.shard.store.handles.openSegment(s); err != nil {
+		h, err = r.shard.store.handles.openSegment(s)
+		if err != nil {
 			return err
 		}
 	}
@@ -152,7 +154,8 @@ func (r *Reader) planRead(sp *Span, s *segment, h *handle, maxBytes int, blockin
 			return ErrNeedsLoad
 		}
 		var err error
-		if mapping, err = h.mapTo(limit); err != nil {
+		mapping, err = h.mapTo(limit)
+		if err != nil {
 			return err
 		}
 	}
@@ -168,7 +171,8 @@ func (r *Reader) planRead(sp *Span, s *segment, h *handle, maxBytes int, blockin
 	err := Guard(w)
 	if hinted && errors.Is(err, errBadLanding) {
 		*w = walk{segment: s, mapping: mapping, limit: limit, blocking: blocking, offset: sp.Offset, most: int64(maxBytes)}
-		if err = r.indexFloor(w, blocking); err == nil {
+		err = r.indexFloor(w, blocking)
+		if err == nil {
 			err = Guard(w)
 		}
 	}
@@ -187,7 +191,8 @@ func (r *Reader) planRead(sp *Span, s *segment, h *handle, maxBytes int, blockin
 // indexFloor finds the index entry to begin at, from the index store where it is not in memory.
 func (r *Reader) indexFloor(w *walk, blocking bool) error {
 	var ok bool
-	if w.from, ok = w.segment.index.floor(w.segment.base, w.offset); ok {
+	w.from, ok = w.segment.index.floor(w.segment.base, w.offset)
+	if ok {
 		return nil
 	}
 	if !blocking {

@@ -48,10 +48,12 @@ func (r *readAhead) follow(sp *Span) {
 	h, now := sp.handle, time.Now()
 	a := &h.ahead
 	fast := step != a.step && now.Sub(a.crossed) < readAheadPause
-	if a.step, a.crossed = step, now; !fast {
+	a.step, a.crossed = step, now
+	if !fast {
 		return
 	}
-	if a.to = to; a.from < sp.end || a.from > to {
+	a.to = to
+	if a.from < sp.end || a.from > to {
 		a.from = sp.end
 	}
 	if !a.running && !r.stopped && r.running < readAheadsMax {

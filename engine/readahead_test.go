@@ -36,11 +36,13 @@ func TestOnlyAFastColdReaderStartsReadAhead(t *testing.T) {
 	read(0, 1)
 	h, cold := sp.handle, &coldMapping{Mapping: sp.mapping}
 	h.view.Store(&view{cold})
-	if read(15, 1<<20); cold.end.Load() != 0 {
+	read(15, 1<<20)
+	if cold.end.Load() != 0 {
 		t.Error("a single read started read-ahead")
 	}
 	h.ahead.crossed = time.Now().Add(time.Hour) // however slow the host is
-	if read(35, 1<<20); cold.end.Load() != sh.Reader().Size() {
+	read(35, 1<<20)
+	if cold.end.Load() != sh.Reader().Size() {
 		t.Errorf("read ahead to position %d of %d", cold.end.Load(), sh.Reader().Size())
 	}
 }

@@ -56,7 +56,8 @@ func (r *Reader) ReadStored(s *Stored, offset, upTo int64, maxBytes int) error {
 		if err != nil || in.segment == nil || offset >= upTo {
 			return err
 		}
-		if err = s.lease(in, offset, upTo, int64(maxBytes)); err == nil {
+		err = s.lease(in, offset, upTo, int64(maxBytes))
+		if err == nil {
 			return nil
 		}
 		if !r.changedSince(list) {
@@ -107,7 +108,8 @@ func (s *Stored) lease(in extent, offset, upTo, maxBytes int64) error {
 	if err != nil {
 		return err
 	}
-	if sp.mapping, err = h.mapTo(in.limit); err != nil {
+	sp.mapping, err = h.mapTo(in.limit)
+	if err != nil {
 		return err
 	}
 	s.tail.next = in.next

@@ -34,7 +34,8 @@ func (s *Store) recover(ctx context.Context) error {
 		return err // it is not damaged
 	}
 	if err != nil {
-		if catalogue, err = s.replaceIndexStore(ctx, err); err != nil {
+		catalogue, err = s.replaceIndexStore(ctx, err)
+		if err != nil {
 			return err
 		}
 		fresh = true

@@ -74,7 +74,8 @@ func (r *testReplica) ensure() {
 func (r *testReplica) crash(mode disktest.CrashMode) {
 	r.disk.Cut()
 	r.s.Close()
-	if r.disk = r.disk.Crash(mode); mode != disktest.CrashKeep {
+	r.disk = r.disk.Crash(mode)
+	if mode != disktest.CrashKeep {
 		r.boots++
 	}
 }
@@ -262,11 +263,13 @@ func (h *replicaHistory) check(r *testReplica) map[string]string {
 		if offset >= st.HighWatermark {
 			return
 		}
-		if delete(table, text); record.Value != nil {
+		delete(table, text)
+		if record.Value != nil {
 			table[text] = string(record.Value)
 			text += "=" + string(record.Value)
 		}
-		if found[offset] = true; text != h.log[offset] {
+		found[offset] = true
+		if text != h.log[offset] {
 			h.t.Fatalf("offset %d holds %s, want %s", offset, text, h.log[offset])
 		}
 	}))

@@ -127,7 +127,8 @@ func (sh *Shard) DeleteRecords(before int64) (logStart int64, err error) {
 // FollowLogStart raises the log start to the leader's, but not above the high watermark, and deletes the segments below
 // it, including the active one. It blocks if the log start moves.
 func (sh *Shard) FollowLogStart(offset int64) error {
-	if offset = min(offset, sh.highWatermark.Load()); offset <= sh.logStart.Load() {
+	offset = min(offset, sh.highWatermark.Load())
+	if offset <= sh.logStart.Load() {
 		return nil
 	}
 	if _, err := sh.DeleteRecords(offset); err != nil {

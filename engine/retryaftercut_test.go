@@ -55,7 +55,8 @@ func TestRetryAfterTruncationIsNotStoredTwice(t *testing.T) {
 		s.Close()
 		s = openSimulated(t, disk.Crash(disktest.CrashKeep))
 		defer s.Close()
-		if sh = s.shard(0, config); !finished && sh.State().LogEnd == 15 {
+		sh = s.shard(0, config)
+		if !finished && sh.State().LogEnd == 15 {
 			return false
 		}
 		if got := sh.DescribeState(); !reflect.DeepEqual(got, want) {

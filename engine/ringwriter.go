@@ -55,7 +55,8 @@ func (r *ringWriter) enqueue(sh *Shard) bool {
 	if r.closed || r.ring == nil && !r.openLocked() {
 		return false
 	}
-	if r.queue = append(r.queue, sh); len(r.queue) == 1 {
+	r.queue = append(r.queue, sh)
+	if len(r.queue) == 1 {
 		r.wake()
 	}
 	return true
@@ -67,7 +68,8 @@ func (r *ringWriter) openLocked() bool {
 	}
 	ring, err := r.store.fs.OpenRing()
 	if err == nil {
-		if r.wake, r.detach, err = r.loop.Attach(ring.FD(), r.run, r.close); err == nil {
+		r.wake, r.detach, err = r.loop.Attach(ring.FD(), r.run, r.close)
+		if err == nil {
 			r.ring = ring
 			return true
 		}
@@ -169,7 +171,8 @@ func (r *ringWriter) close() {
 	ring, queue := r.ring, r.queue
 	r.closed, r.ring, r.queue = true, nil, nil
 	r.mu.Unlock()
-	if r.ended = true; ring == nil {
+	r.ended = true
+	if ring == nil {
 		return
 	}
 	r.detach()

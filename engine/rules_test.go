@@ -41,7 +41,8 @@ func TestF09EpochEnds(t *testing.T) {
 	l = l.truncateEnd(140)
 	check(5, 140, 5, 140)
 	check(6, 140, 6, 140)
-	if l = l.assign(7, 140); len(l) != 3 || l.latest() != 7 {
+	l = l.assign(7, 140)
+	if len(l) != 3 || l.latest() != 7 {
 		t.Errorf("an epoch that wrote nothing stays: %v", l)
 	}
 }

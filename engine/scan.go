@@ -53,7 +53,8 @@ func (s *appendScan) step() {
 		s.done = true
 		return
 	}
-	if s.bad = s.load(min(s.position+model.HeaderSize, s.size)); s.bad != nil {
+	s.bad = s.load(min(s.position+model.HeaderSize, s.size))
+	if s.bad != nil {
 		s.done = true
 		return
 	}
@@ -72,7 +73,8 @@ func (s *appendScan) step() {
 	n := 0
 	if err == nil {
 		b := s.mapping.Slice(s.position, min(end, s.size))
-		if h, n, err = ondisk.ScanAppend(b, s.segment.generation, s.shard.identity, s.next, s.epoch); err == nil {
+		h, n, err = ondisk.ScanAppend(b, s.segment.generation, s.shard.identity, s.next, s.epoch)
+		if err == nil {
 			s.take(h, b)
 		}
 	}
@@ -134,7 +136,8 @@ func (sh *Shard) scanSegment(ctx context.Context, s *segment, from, next, limit 
 		position: from, next: next, epoch: epoch,
 	}
 	if from < size {
-		if scan.mapping, err = h.mapTo(size); err != nil {
+		scan.mapping, err = h.mapTo(size)
+		if err != nil {
 			return nil, err
 		}
 	}

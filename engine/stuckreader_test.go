@@ -94,7 +94,8 @@ func TestReadingResumesAtNextGoodOffset(t *testing.T) {
 				next, nextErr := sh.Reader().NextGoodOffset(i * records)
 				sh.reader.cursors.forget(first)
 				values, readErr := readUntil(sh, want, appends*records+1)
-				if err = errors.Join(err, nextErr, readErr); err != nil || next != want || inspected != want || len(values) != int(appends*records+1-want) {
+				err = errors.Join(err, nextErr, readErr)
+				if err != nil || next != want || inspected != want || len(values) != int(appends*records+1-want) {
 					t.Errorf("size %d, byte %d of append %d: offsets %d and %d, want %d; %d records, %v", size, within, i, next, inspected, want, len(values), err)
 				}
 				if _, err := readUntil(sh, i*records, want); !errors.Is(err, ErrCorrupt) {

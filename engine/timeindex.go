@@ -107,7 +107,8 @@ func (s *segment) search(t *timeSearch) error {
 		return err
 	}
 	t.segment, t.limit = s, s.published.Load()
-	if t.mapping, err = h.mapTo(t.limit); err != nil {
+	t.mapping, err = h.mapTo(t.limit)
+	if err != nil {
 		return err
 	}
 	entry, _ := s.index.floorTime(s.base, t.ts)
@@ -116,7 +117,8 @@ func (s *segment) search(t *timeSearch) error {
 	}
 	t.position = entry.Position
 	if entry.Block {
-		if t.position, err = t.headerOf(&entry); err != nil {
+		t.position, err = t.headerOf(&entry)
+		if err != nil {
 			t.position = ondisk.SegmentHeaderSize
 		}
 	}

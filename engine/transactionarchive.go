@@ -61,7 +61,8 @@ func (l *transactionLog) readArchive(list []transaction, a archive, offset int64
 
 // archiveOldest adds to a checkpoint the blocks that are due. It returns the archive that results, and how many transactions enter it.
 func (l *transactionLog) archiveOldest(c *stateCheckpoint) (after archive, moved int) {
-	if after = l.archive; l.staleBlocks {
+	after = l.archive
+	if l.staleBlocks {
 		c.entries = append(c.entries, indexstore.StateEntry{Kind: ondisk.KeyArchive, Key: markerKey(0), UpTo: markerKey(after.start)},
 			indexstore.StateEntry{Kind: ondisk.KeyArchive, Key: markerKey(after.end), UpTo: markerKey(math.MaxInt64)})
 	}
@@ -100,7 +101,8 @@ func (l *transactionLog) unarchive(end int64) (err error) {
 	if a := l.archive; end < a.end && a.holdsFrom(0) {
 		l.shard.mu.Unlock()
 		list, err = l.readArchive(nil, a, a.start, math.MaxInt)
-		if l.shard.mu.Lock(); err != nil {
+		l.shard.mu.Lock()
+		if err != nil {
 			return err
 		}
 	}

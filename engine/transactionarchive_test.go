@@ -20,7 +20,8 @@ func TestOldAbortedTransactionsLeaveMemory(t *testing.T) {
 	f := func(from, upTo int64, want string) {
 		t.Helper()
 		list, end, err := r.AppendAborted(nil, from, upTo, true)
-		if r.must(err); fmt.Sprintf("%d from %d up to %d", len(list), list[0].First, end) != want {
+		r.must(err)
+		if fmt.Sprintf("%d from %d up to %d", len(list), list[0].First, end) != want {
 			t.Errorf("%d to %d: %d from %d up to %d; want %s", from, upTo, len(list), list[0].First, end, want)
 		}
 	}

@@ -22,7 +22,8 @@ func (r *testReplica) headers(from int64) (list []model.AppendHeader) {
 		r.must(r.Reader().ReadStored(&s, from, state.LogEnd, 1<<20))
 		var h model.AppendHeader
 		for b := s.Bytes(); len(b) > 0; b = b[h.Length:] {
-			if r.must(h.Parse(b, r.identity)); h.Kind != model.KindEmpty {
+			r.must(h.Parse(b, r.identity))
+			if h.Kind != model.KindEmpty {
 				list = append(list, h)
 			}
 		}
@@ -94,7 +95,8 @@ func (h *transactionHistory) step() {
 	case n < 30:
 		did("send", producer)
 		a, err := h.send(sent{producer: producer, sequence: h.sequences[producer], key: key, ticket: new(h.Ticket())})
-		if h.must(err); a.Duplicate {
+		h.must(err)
+		if a.Duplicate {
 			h.t.Fatal("a new batch counts as a retry")
 		}
 		h.sequences[producer]++
@@ -161,7 +163,8 @@ func (h *transactionHistory) check() {
 			continue
 		}
 		if e.producer >= 0 && (end < 0 || end >= state.HighWatermark) {
-			if least = min(least, max(offset, state.LogStart)); offset >= state.LogStart {
+			least = min(least, max(offset, state.LogStart))
+			if offset >= state.LogStart {
 				most = min(most, offset)
 			}
 		} else if (e.producer < 0 || h.log[end].commit) && offset < state.LastStable {

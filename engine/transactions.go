@@ -90,10 +90,12 @@ func (t *transactionTable) end(i int, marker int64, aborted bool) {
 	x := t.open[i]
 	t.open = slices.Delete(t.open, i, i+1)
 	delete(t.firstOf, x.producer)
-	if x.marker, x.aborted, x.stableAfter = marker, aborted, marker+1; len(t.open) > 0 {
+	x.marker, x.aborted, x.stableAfter = marker, aborted, marker+1
+	if len(t.open) > 0 {
 		x.stableAfter = t.open[0].first
 	}
-	if t.ending = append(t.ending, x); len(t.ending) > endingMax {
+	t.ending = append(t.ending, x)
+	if len(t.ending) > endingMax {
 		t.settle(t.ending[endingMax/2].marker)
 	}
 }

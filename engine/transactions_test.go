@@ -241,7 +241,8 @@ func TestDurableAppendSurvivesAPowerCut(t *testing.T) {
 	r.must(r.Submit(a, b))
 	r.s.sink.wait(t, 1)
 	r.put("a=1")
-	if r.restart(disktest.CrashDrop); r.State().LogEnd != 1 {
+	r.restart(disktest.CrashDrop)
+	if r.State().LogEnd != 1 {
 		t.Errorf("%+v", r.State())
 	}
 }

@@ -125,7 +125,8 @@ func (w *walk) land(e *ondisk.IndexEntry, h *model.AppendHeader) (position int64
 		if err := block.Parse(b); err != nil {
 			return 0, fmt.Errorf("%w: %s at %d: %w", ErrCorrupt, w.segment.path, e.Position, err)
 		}
-		if position -= int64(block.Back); position < ondisk.SegmentHeaderSize || ondisk.FirstOffset(b) != e.Offset {
+		position -= int64(block.Back)
+		if position < ondisk.SegmentHeaderSize || ondisk.FirstOffset(b) != e.Offset {
 			return 0, fmt.Errorf("%w: %s at %d: block %d back with offset %d instead of %d", ErrCorrupt,
 				w.segment.path, e.Position, block.Back, ondisk.FirstOffset(b), e.Offset)
 		}
@@ -195,7 +196,8 @@ func (w *walk) seekBlock(pos int64) error {
 		if block.Last || next >= w.headerPosition+int64(w.header.Length) {
 			break
 		}
-		if b, err = w.bytes(next, model.BlockHeaderSize+8); err != nil {
+		b, err = w.bytes(next, model.BlockHeaderSize+8)
+		if err != nil {
 			return err
 		}
 		if ondisk.FirstOffset(b) > w.offset {

@@ -26,7 +26,8 @@ func (s *segment) forgetDirty() { s.shard.store.metrics.DirtyBytes.Add(-s.dirtyB
 // not wait for completion, so as with the kernel's own writeback an error is left for the next fsync to report.
 func (s *segment) writeBack(h *handle) {
 	from, to := max(s.writtenBack.Load(), s.synced.Load()), s.written.Load()&^(ondisk.PaddingBytes-1)
-	if s.forgetDirty(); to > from {
+	s.forgetDirty()
+	if to > from {
 		_ = h.file.WriteBack(from, to-from, false)
 		s.writtenBack.Store(to)
 		s.shard.store.metrics.WritebackBytes.Add(to - from)

@@ -99,7 +99,8 @@ func (w *writer) run(shift int64) {
 			own.absorb(&w.round)
 			more := w.head < len(w.queue)
 			w.mu.Unlock()
-			if own.end(); more {
+			own.end()
+			if more {
 				runtime.Gosched() // the loop may need this P to send the acknowledgements
 			}
 			w.mu.Lock()
@@ -113,7 +114,8 @@ func (w *writer) run(shift int64) {
 // has taken over.
 func (w *writer) writeNextLocked(shift int64, own *writeRound) bool {
 	sh := w.queue[w.head]
-	if w.head++; 2*w.head >= len(w.queue) {
+	w.head++
+	if 2*w.head >= len(w.queue) {
 		w.queue, w.head = slices.Delete(w.queue, 0, w.head), 0
 	}
 	w.shareLocked()

@@ -147,7 +147,8 @@ func checkProduce(r wire.Reader, version int16, most int) (size produceSize, who
 		}
 		n := r.Array(6)
 		size.topics++
-		if size.partitions += n; size.topics+size.partitions > most {
+		size.partitions += n
+		if size.topics+size.partitions > most {
 			return size, false
 		}
 		for range n {
@@ -167,7 +168,8 @@ func (p *produceRequest) Appended(a *engine.Append) {
 		a.Next, p.done = p.done, a
 		return
 	}
-	if p.finished(a); p.pending == 0 {
+	p.finished(a)
+	if p.pending == 0 {
 		p.e.conn.loop.produced(p)
 	}
 }
@@ -228,7 +230,8 @@ func (l *loop) replyProduce(p *produceRequest) {
 		b = wire.AppendArrayLength(b, t.slots, flexible)
 		for j := range slots[:t.slots] {
 			s := &slots[j]
-			if b = s.append(b, e.version, flexible); hints.wanted(s.code) {
+			b = s.append(b, e.version, flexible)
+			if hints.wanted(s.code) {
 				b = hints.appendLeader(b, produceHintTag, p.ref(t), s.partition)
 			} else {
 				b = wire.AppendNoTags(b, flexible)

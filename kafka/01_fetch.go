@@ -215,7 +215,8 @@ func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 	if s.found.Topic.Name == node.OffsetsTopic && node.IsInternal(s.found.Topic) {
 		f.loop.server.explainEmptyOffsetsTopic()
 	}
-	if s.cache = (tailcache.View{}); !f.uncached && f.e.version >= cachedFetchVersion && !s.found.Log().Remote(s.offset) {
+	s.cache = (tailcache.View{})
+	if !f.uncached && f.e.version >= cachedFetchVersion && !s.found.Log().Remote(s.offset) {
 		s.cache = s.found.Shard.ConsumerCache().View()
 	}
 	s.state, err = s.found.State(max(s.leaderEpoch, -1))
@@ -224,7 +225,8 @@ func (s *fetchSlot) check(lookup *node.Lookup, f *fetchRequest) {
 	if f.readCommitted {
 		s.upTo = s.state.LastStable
 	}
-	switch s.code = errcode.Of(err); {
+	s.code = errcode.Of(err)
+	switch {
 	case s.state.Deleted && f.usesIDs:
 		s.code = errcode.UnknownTopicID
 	case err != nil:
@@ -265,7 +267,8 @@ func (f *fetchRequest) plan(block bool) (total int, outOfReach bool) {
 	for i := range f.slots {
 		f.giveWayAt(i)
 		s := &f.slots[i]
-		if s.abortedFrom, s.abortedTo = 0, 0; !s.serves() || s.offset >= s.upTo || (left <= 0 && total > 0) {
+		s.abortedFrom, s.abortedTo = 0, 0
+		if !s.serves() || s.offset >= s.upTo || (left <= 0 && total > 0) {
 			continue
 		}
 		if block && total > 0 && s.found.Shard.Store().ShortOfFiles() {
@@ -322,7 +325,8 @@ func (f *fetchRequest) listAborted(s *fetchSlot, block bool) (err error) {
 
 // readFailed notes why a partition gives no records. Those that are being loaded are no error.
 func (f *fetchRequest) readFailed(s *fetchSlot, err error) {
-	if s.loading = err == tier.ErrLoading; !s.loading {
+	s.loading = err == tier.ErrLoading
+	if !s.loading {
 		s.code = f.loop.server.readFailed(f.place(s), err)
 	}
 }
@@ -356,7 +360,8 @@ func (f *fetchRequest) releaseSpans() {
 	f.cached = tailcache.Release(f.cached)
 	for i := range f.slots {
 		s := &f.slots[i]
-		if s.cachedFrom, s.cachedTo = 0, 0; s.spanBytes > 0 {
+		s.cachedFrom, s.cachedTo = 0, 0
+		if s.spanBytes > 0 {
 			s.span.Release()
 			s.spanBytes = 0
 		}
@@ -407,7 +412,8 @@ func (l *loop) sendFetch(f *fetchRequest, reply *perf.Buffer) {
 	if throttled := e.conn.throttle(cluster.ConsumerByteRate, float64(f.bytes)); throttled > 0 {
 		f.putThrottle(reply.B, throttled)
 	}
-	if f.reply = nil; f.stream.request != nil {
+	f.reply = nil
+	if f.stream.request != nil {
 		f.e = nil
 		e.SetStream(&f.stream)
 	} else {

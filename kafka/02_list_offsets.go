@@ -158,7 +158,8 @@ func (s *Server) listOffset(r *call.Request, req *kmsg.ListOffsetsRequest, topic
 	// Until a new leader's high watermark reaches its epoch, the previous leader may have told of more (KIP-207).
 	notFound := nothingListed(errcode.None)
 	if s.node.Clustered() && !debugging && state.HighWatermark < sh.EpochStart() {
-		if notFound.code = errcode.OffsetNotAvailable; r.Version < 5 {
+		notFound.code = errcode.OffsetNotAvailable
+		if r.Version < 5 {
 			notFound.code = errcode.LeaderNotAvailable
 		}
 		if p.Timestamp == offsetLatest || p.Timestamp == offsetMaxTimestamp {

@@ -13,7 +13,8 @@ import (
 
 func (g *login) handshake(e *exchange) {
 	c, req := g.conn, kmsg.SASLHandshakeRequest{Version: e.version}
-	if g.state = loginFailed; req.ReadFrom(e.body) != nil {
+	g.state = loginFailed
+	if req.ReadFrom(e.body) != nil {
 		c.loop.closeConn(e, "malformed SaslHandshake request")
 		return
 	}

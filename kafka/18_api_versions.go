@@ -27,7 +27,8 @@ func (s *Server) apiVersions(r *call.Request) kmsg.Response {
 		return resp
 	}
 	if r.Version >= 5 {
-		if resp.ErrorCode = s.checkExpectedBroker(req); resp.ErrorCode != errcode.None {
+		resp.ErrorCode = s.checkExpectedBroker(req)
+		if resp.ErrorCode != errcode.None {
 			return resp
 		}
 	}

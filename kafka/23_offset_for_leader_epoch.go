@@ -23,7 +23,8 @@ func (s *Server) offsetForLeaderEpoch(r *call.Request) kmsg.Response {
 			answer := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
 			answer.Partition, answer.LeaderEpoch, answer.EndOffset = p.Partition, -1, -1
 			found, _, code := r.Locate(in.Topic, p.Partition, p.CurrentLeaderEpoch)
-			if answer.ErrorCode = code; code == errcode.None && p.LeaderEpoch >= 0 {
+			answer.ErrorCode = code
+			if code == errcode.None && p.LeaderEpoch >= 0 {
 				answer.LeaderEpoch, answer.EndOffset = found.EndOffsetForEpoch(p.LeaderEpoch)
 			}
 			out.Partitions = append(out.Partitions, answer)

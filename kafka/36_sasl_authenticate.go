@@ -32,7 +32,8 @@ func (g *login) authenticate(e *exchange) {
 	if !g.bare {
 		r := wire.NewReader(e.body, e.flexible())
 		message, _ = r.NullableBytes()
-		if r.SkipTags(); r.Bad() {
+		r.SkipTags()
+		if r.Bad() {
 			g.state = loginFailed
 			l.closeConn(e, "malformed SaslAuthenticate request")
 			return

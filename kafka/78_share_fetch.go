@@ -76,7 +76,8 @@ func (f *shareRequest) resolve(lookup *node.Lookup) (stale bool) {
 	for i := range f.slots {
 		if s := &f.slots[i]; s.fetched {
 			var p *delivery.Partition
-			if p, s.code, s.message = f.find(lookup, s); p != s.partition {
+			p, s.code, s.message = f.find(lookup, s)
+			if p != s.partition {
 				s.pass()
 				s.partition, s.place = p, delivery.Place{}
 			}

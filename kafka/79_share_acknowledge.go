@@ -22,7 +22,8 @@ func (l *loop) acknowledge(f *shareRequest) {
 		if !s.acknowledges || s.ackCode != errcode.None {
 			continue
 		}
-		if s.written, s.ackCode, s.ackMessage = f.find(&l.lookup, s); s.written != nil {
+		s.written, s.ackCode, s.ackMessage = f.find(&l.lookup, s)
+		if s.written != nil {
 			var err error
 			s.ticket, err = s.written.Acknowledge(f.session.Member, f.acks[s.acks.from:s.acks.to], l.shareWriter())
 			s.ackCode, s.ackMessage = shareError(err)

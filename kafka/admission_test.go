@@ -155,7 +155,8 @@ func heapOf(expected int64, f func()) int64 {
 		runtime.ReadMemStats(&before)
 		f()
 		runtime.ReadMemStats(&after)
-		if least = min(least, int64(after.TotalAlloc-before.TotalAlloc)); least <= expected {
+		least = min(least, int64(after.TotalAlloc-before.TotalAlloc))
+		if least <= expected {
 			break
 		}
 	}

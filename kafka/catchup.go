@@ -43,7 +43,8 @@ func (c *catchUp) needed(e *exchange) bool {
 func (c *catchUp) then(resume func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.waiting = append(c.waiting, resume); len(c.waiting) == 1 {
+	c.waiting = append(c.waiting, resume)
+	if len(c.waiting) == 1 {
 		c.deadline = time.Now().Add(c.waitMax)
 	}
 	if !c.running {

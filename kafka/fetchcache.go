@@ -36,7 +36,8 @@ func (c *producer) cacheProduced(view tailcache.View, to node.Partition, records
 	if !to.Shard.ConsumerCache().Wanted() || a.Duplicate || !view.Admits(size) {
 		return
 	}
-	if view.Form = cacheForm(to.Config, h.LeaderEpoch); !c.decoder.Relayable(h, model.Codec(view.Form.Codec)) {
+	view.Form = cacheForm(to.Config, h.LeaderEpoch)
+	if !c.decoder.Relayable(h, model.Codec(view.Form.Codec)) {
 		return
 	}
 	b := c.server.o.Pool.Get(size)

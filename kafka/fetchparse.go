@@ -59,7 +59,8 @@ func (l *loop) parseFetch(f *fetchRequest, r *wire.Reader) fetchParsed {
 	if !whole {
 		return fetchMalformed
 	}
-	if partitions += l.server.sessions.Follows(id); partitions > wideRequest &&
+	partitions += l.server.sessions.Follows(id)
+	if partitions > wideRequest &&
 		!l.afford(f.e, int64(partitions)*fetchedPartitionBytes) {
 		return fetchNotNow
 	}
@@ -74,7 +75,8 @@ func (l *loop) parseFetch(f *fetchRequest, r *wire.Reader) fetchParsed {
 func checkFetch(r *wire.Reader, version int16, most int) (partitions int, rack []byte, whole bool) {
 	ok := true
 	count := func() {
-		if partitions++; partitions > most {
+		partitions++
+		if partitions > most {
 			r.Fail(wire.ErrElements)
 		}
 	}

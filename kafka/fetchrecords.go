@@ -87,7 +87,8 @@ func (f *fetchRequest) collectRecords(c *fetchEncoder, s *fetchSlot) {
 
 // encodeSpan encodes the span of s piece by piece, and returns the position in it at which it stopped.
 func (f *fetchRequest) encodeSpan(c *fetchEncoder, s *fetchSlot) (at int, err error) {
-	if c.compresses = f.needsCompressor(&c.in, s); c.compresses {
+	c.compresses = f.needsCompressor(&c.in, s)
+	if c.compresses {
 		c.compressor.Method = packed.Configured(s.found.Config)
 	}
 	in, span := &c.in, s.span.Bytes()

@@ -25,7 +25,8 @@ func (s *Server) knownRack(rack []byte) string {
 
 // locate finds the replica to read. A long poll that began at the leader does not go on at a follower.
 func (s *fetchSlot) locate(lookup *node.Lookup, f *fetchRequest) (err error) {
-	if s.found, err = lookup.Partition(f.topicOf(s), s.partition); err == nil {
+	s.found, err = lookup.Partition(f.topicOf(s), s.partition)
+	if err == nil {
 		s.atLeader = true
 	} else if err == node.ErrNotLeader && !s.atLeader && f.e.version >= followerFetchVersion {
 		s.found, err = lookup.InSyncReplica(f.topicOf(s), s.partition)

@@ -100,7 +100,8 @@ func (h *hole) pad(b []byte) []byte {
 		return b
 	}
 	padding := b[len(b):min(h.bytes, cap(b))]
-	if clear(padding); !h.padded {
+	clear(padding)
+	if !h.padded {
 		recordbatch.PutCutBatch(padding, h.offset, h.bytes-len(b))
 	}
 	h.padded = true

@@ -52,7 +52,8 @@ func (l *loop) poll(f *fetchRequest) {
 	f.wait.Owner = f
 	l.polls.Add(&f.wait, until, l.keys)
 	c := f.e.conn
-	if f.connNext = c.polls; f.connNext != nil {
+	f.connNext = c.polls
+	if f.connNext != nil {
 		f.connNext.connPrev = f
 	}
 	c.polls = f

@@ -26,7 +26,8 @@ type metadataRequest struct {
 // ReadFrom implements kmsg.Request. src must outlive the response.
 func (m *metadataRequest) ReadFrom(src []byte) error {
 	var ok bool
-	if m.asked, ok = parseMetadata(m.Version, src); !ok {
+	m.asked, ok = parseMetadata(m.Version, src)
+	if !ok {
 		return errors.New("not a whole Metadata request")
 	}
 	return nil

@@ -99,7 +99,8 @@ func (c *producer) partition(p *produceRequest) bool {
 	s := produceSlot{partition: p.rest.Int32(), code: p.refusal, baseOffset: -1, appendTime: -1, logStart: -1}
 	records, _ := p.rest.NullableBytes()
 	p.rest.SkipTags()
-	if p.work += partitionWork; c.loop != nil && p.work > loopWorkMax {
+	p.work += partitionWork
+	if c.loop != nil && p.work > loopWorkMax {
 		return false
 	}
 	t, first := &p.topics[len(p.topics)-1], &p.e.conn.first
@@ -108,7 +109,8 @@ func (c *producer) partition(p *produceRequest) bool {
 	}
 	if s.code == errcode.None {
 		to, err := c.lookup.Partition(p.ref(t), s.partition)
-		if s.code = errcode.Of(err); err == nil && !c.append(p, &s, to, records) {
+		s.code = errcode.Of(err)
+		if err == nil && !c.append(p, &s, to, records) {
 			return false
 		}
 		if err != nil && c.loop != nil && c.server.partitionCatchUp.needed(p.e) {
@@ -144,11 +146,13 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 	if c.loop != nil {
 		c.loop.freeAppend(a)
 	}
-	if p.enrols = err == engine.ErrNotEnrolled; p.enrols || err == errNotOnLoop {
+	p.enrols = err == engine.ErrNotEnrolled
+	if p.enrols || err == errNotOnLoop {
 		return false
 	}
 	s.code = c.server.codeOfAppend(to.Shard, err)
-	if s.message = err.Error(); s.code == errcode.MessageTooLarge && c.server.largeBatches.due(c.server.o.Now()) {
+	s.message = err.Error()
+	if s.code == errcode.MessageTooLarge && c.server.largeBatches.due(c.server.o.Now()) {
 		c.server.o.Logger.Warn("batch refused", "topic", to.Topic.Name, "err", s.message) // few clients show the message
 	}
 	return true
@@ -246,7 +250,8 @@ func (c *producer) open(p *produceRequest, s *produceSlot) error {
 		if packs {
 			most *= 2 // the records are only validated
 		}
-		if most = min(most, loopWorkMax-p.work-records); most < limits.DecodedBytesMax {
+		most = min(most, loopWorkMax-p.work-records)
+		if most < limits.DecodedBytesMax {
 			limits.UnpackBytesMax = most
 		}
 	}

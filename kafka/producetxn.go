@@ -37,7 +37,8 @@ func (p *produceRequest) beginTransactional(id []byte) int16 {
 	if c.transactionalID != string(id) {
 		c.transactionalID = string(id)
 	}
-	if p.transactionalID, p.transactional = c.transactionalID, true; c.loop.server.node.CheckTransactions() != nil ||
+	p.transactionalID, p.transactional = c.transactionalID, true
+	if c.loop.server.node.CheckTransactions() != nil ||
 		!c.session.Authorize(acl.Write, acl.TransactionalID, p.transactionalID) {
 		return errcode.TransactionalIDAuthorizationFailed
 	}
@@ -60,7 +61,8 @@ func (p *produceRequest) enrol() {
 	defer p.e.conn.loop.net.Post(p)
 	q := txn.Enrolment{ID: p.transactionalID, VerifyOnly: p.e.version < implicitEnrolmentVersion}
 	result := txn.Result{}
-	if p.enrolments = map[model.ShardID]*enrolment{}; !p.drawTickets(&q) {
+	p.enrolments = map[model.ShardID]*enrolment{}
+	if !p.drawTickets(&q) {
 		result.Code = errcode.InvalidProducerIDMapping
 	}
 	ctx, cancel := context.WithDeadline(s.serving, p.e.Received.Add(min(max(p.timeout, enrolmentWaitMin), enrolmentWaitMax)))

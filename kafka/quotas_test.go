@@ -22,7 +22,8 @@ func (h *handlerTest) limitQuotas(validateOnly bool, entity string, quotas ...st
 	for _, part := range strings.Fields(entity) {
 		p := kmsg.NewAlterClientQuotasRequestEntryEntity()
 		kind, name, _ := strings.Cut(part, "=")
-		if p.Type = kind; name != "*" {
+		p.Type = kind
+		if name != "*" {
 			p.Name = &name
 		}
 		entry.Entity = append(entry.Entity, p)
@@ -30,7 +31,8 @@ func (h *handlerTest) limitQuotas(validateOnly bool, entity string, quotas ...st
 	for _, q := range quotas {
 		op := kmsg.NewAlterClientQuotasRequestEntryOp()
 		key, value, _ := strings.Cut(q, "=")
-		if op.Key, op.Remove = key, value == ""; value != "" {
+		op.Key, op.Remove = key, value == ""
+		if value != "" {
 			fmt.Sscan(value, &op.Value)
 		}
 		entry.Ops = append(entry.Ops, op)

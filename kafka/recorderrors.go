@@ -46,7 +46,8 @@ func (c *producer) listBadRecords(p *produceRequest, s *produceSlot, err error) 
 		if len(s.bad.messages) < explained {
 			s.bad.messages = append(s.bad.messages, bad.Refusal().Error())
 		}
-		if s.bad.indexes = append(s.bad.indexes, bad.Index()); len(s.bad.indexes) == listed {
+		s.bad.indexes = append(s.bad.indexes, bad.Index())
+		if len(s.bad.indexes) == listed {
 			break
 		}
 	}

@@ -144,7 +144,8 @@ func (s *Server) OnOpen(c *netio.Conn) {
 		l.net, l.inbox.Loop = c.Loop(), c.Loop()
 	}
 	st := &conn{net: c, loop: l, opened: s.o.Now()}
-	if c.State = st; s.node.Config.Access.Enabled {
+	c.State = st
+	if s.node.Config.Access.Enabled {
 		st.identify()
 	}
 }

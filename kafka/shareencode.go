@@ -65,7 +65,8 @@ func (f *shareRequest) encode(throttle int32, splits int) *perf.Buffer {
 }
 
 func appendError(b []byte, code int16, message string) []byte {
-	if b = wire.AppendInt16(b, code); message == "" {
+	b = wire.AppendInt16(b, code)
+	if message == "" {
 		return wire.AppendNullString(b, true)
 	}
 	return wire.AppendString(b, message, true)
@@ -99,7 +100,8 @@ func (f *shareRequest) encodeTopic(w *replyWriter, hints *leaderHints, topics *c
 }
 
 func (f *shareRequest) encodePartition(w *replyWriter, hints *leaderHints, s *shareSlot) {
-	if w.b = wire.AppendInt32(w.b, s.id.Partition); f.fetches {
+	w.b = wire.AppendInt32(w.b, s.id.Partition)
+	if f.fetches {
 		w.b = appendError(w.b, s.code, s.message)
 	}
 	w.b = appendError(w.b, s.ackCode, s.ackMessage)
@@ -107,7 +109,8 @@ func (f *shareRequest) encodePartition(w *replyWriter, hints *leaderHints, s *sh
 	if hints.wanted(s.code) || hints.wanted(s.ackCode) {
 		leader, epoch, _ = hints.leader(f.topicOf(s), s.id.Partition)
 	}
-	if w.b = wire.AppendNoTags(wire.AppendInt32(wire.AppendInt32(w.b, leader), epoch), true); f.fetches {
+	w.b = wire.AppendNoTags(wire.AppendInt32(wire.AppendInt32(w.b, leader), epoch), true)
+	if f.fetches {
 		f.encodeRecords(w, s)
 	}
 	w.b = wire.AppendNoTags(w.b, true)

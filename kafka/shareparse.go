@@ -34,7 +34,8 @@ func (f *shareRequest) parse() (group, member []byte, ok bool) {
 	r := wire.NewReader(f.e.body, true)
 	group, _ = r.NullableString()
 	member, _ = r.NullableString()
-	if f.epoch = r.Int32(); f.fetches {
+	f.epoch = r.Int32()
+	if f.fetches {
 		f.parseLimits(&r)
 	}
 	f.renews = f.e.version >= shareRenewVersion && r.Int8() != 0
@@ -51,7 +52,8 @@ func (f *shareRequest) parse() (group, member []byte, ok bool) {
 	if f.code != errcode.None {
 		return group, member, !r.Bad()
 	}
-	if f.eachPartition(&r, 6, func(id model.ShardID) { f.parseSlot(&r, id) }); f.fetches {
+	f.eachPartition(&r, 6, func(id model.ShardID) { f.parseSlot(&r, id) })
+	if f.fetches {
 		f.eachPartition(&r, 4, func(id model.ShardID) { f.forgotten = append(f.forgotten, id) })
 	}
 	if f.code != errcode.None {
@@ -73,7 +75,8 @@ func (f *shareRequest) parseLimits(r *wire.Reader) {
 	if f.e.version >= shareRenewVersion {
 		mode = r.Int8()
 	}
-	if f.fetch.Whole = mode == acquireBatchOptimized; !f.fetch.Whole && mode != acquireRecordLimit {
+	f.fetch.Whole = mode == acquireBatchOptimized
+	if !f.fetch.Whole && mode != acquireRecordLimit {
 		f.refuse(errcode.InvalidRequest, "the acquire mode is neither batch_optimized (0) nor record_limit (1)")
 	}
 }
@@ -85,7 +88,8 @@ func (f *shareRequest) eachPartition(r *wire.Reader, elementBytes int, visit fun
 		copy(id.Topic[:], r.Take(len(id.Topic)))
 		for partitions := r.Array(elementBytes); partitions > 0 && !r.Bad(); partitions-- {
 			id.Partition = r.Int32()
-			if visit(id); len(f.slots)+len(f.forgotten) > sharePartitionsMax || len(f.acks) > shareAcksMax {
+			visit(id)
+			if len(f.slots)+len(f.forgotten) > sharePartitionsMax || len(f.acks) > shareAcksMax {
 				f.refuse(errcode.InvalidRequest, "the request has more than 16,384 partitions or 262,144 ranges of acknowledgements")
 				return
 			}
@@ -101,10 +105,12 @@ func (f *shareRequest) parseSlot(r *wire.Reader, id model.ShardID) {
 		first, last := r.Int64(), r.Int64()
 		verdicts := r.Take(r.Array(1))
 		r.SkipTags()
-		if s.acknowledges = true; s.ackCode != errcode.None {
+		s.acknowledges = true
+		if s.ackCode != errcode.None {
 			continue
 		}
-		if s.ackMessage = f.addAcks(s, first, last, verdicts); s.ackMessage != "" {
+		s.ackMessage = f.addAcks(s, first, last, verdicts)
+		if s.ackMessage != "" {
 			s.ackCode = errcode.InvalidRequest
 		}
 	}

@@ -97,10 +97,12 @@ func (l *loop) startShare(e *exchange, fetches bool) {
 		return
 	}
 	c.alone++
-	if c.share = f; f.code == errcode.None {
+	c.share = f
+	if f.code == errcode.None {
 		f.enterSession(group, member)
 	}
-	if e.forget(); f.code != errcode.None {
+	e.forget()
+	if f.code != errcode.None {
 		l.sendShare(f)
 		return
 	}
@@ -140,7 +142,8 @@ func (f *shareRequest) enterSession(group, member []byte) {
 	case f.epoch == shareEpochOpen && !f.fetches:
 		err = delivery.ErrSessionEpoch
 	case f.epoch == shareEpochOpen:
-		if session, err = service.OpenSession(string(group), string(member)); err == nil {
+		session, err = service.OpenSession(string(group), string(member))
+		if err == nil {
 			c.shareSessions = append(slices.DeleteFunc(c.shareSessions, (*delivery.Session).Over), session)
 		}
 	case session == nil:

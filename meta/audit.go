@@ -48,10 +48,12 @@ func (l *loop) hashState() error {
 // noteHash fails the node if a majority of several voters agrees on another state.
 func (l *loop) noteHash(from uint64, h stateHash) {
 	n, sender := l.node, l.roster.find(from)
-	if l.audit.others[from] = h; h.index != l.audit.own.index || sender == nil {
+	l.audit.others[from] = h
+	if h.index != l.audit.own.index || sender == nil {
 		return
 	}
-	if n.metrics.Audits.Add(1); h == l.audit.own {
+	n.metrics.Audits.Add(1)
+	if h == l.audit.own {
 		return
 	}
 	n.metrics.AuditMismatches.Add(1)

@@ -151,7 +151,8 @@ func (l *loop) admit(a *Admission) reply {
 func (l *loop) update(m Member) reply {
 	next := l.roster.clone()
 	s := next.find(m.ID)
-	if m.Voter = false; s == nil || s.NodeID != m.NodeID {
+	m.Voter = false
+	if s == nil || s.NodeID != m.NodeID {
 		return reply{Refusal: fmt.Sprintf("node %d is not a member", m.NodeID)}
 	}
 	if s.Member == m {

@@ -55,7 +55,8 @@ func parseCopy(b []byte) (c *stateCopy, err error) {
 		return nil, fmt.Errorf("version %d is unknown", b[4])
 	}
 	c = &stateCopy{index: binary.BigEndian.Uint64(b[5:]), term: binary.BigEndian.Uint64(b[13:]), state: b[end:]}
-	if c.id, err = parseIdentity(b[copyHeaderBytes:end]); err != nil {
+	c.id, err = parseIdentity(b[copyHeaderBytes:end])
+	if err != nil {
 		return nil, err
 	}
 	return c, nil

@@ -49,7 +49,8 @@ func TestCommandsApplyOnceUnderFaults(t *testing.T) {
 		h.cut.Store(true)
 		goal := progress.Load() + 20 + rand.Uint64N(80)
 		g.await("progress", func() bool { return progress.Load() > goal })
-		if h.cut.Store(false); step%2 == 1 {
+		h.cut.Store(false)
+		if step%2 == 1 {
 			h.crash()
 			h.start()
 		}
@@ -132,7 +133,8 @@ func TestN61LeaderWithABadDiskGivesWay(t *testing.T) {
 			g.others(old)[0].propose(1)
 			g.leader(g.others(old)...).propose(2)
 			g.await("the old leader knows", func() bool { return !old.n().IsLeader() })
-			if fault.Store(false); kind == "broken" {
+			fault.Store(false)
+			if kind == "broken" {
 				old.crash()
 				old.start()
 			}

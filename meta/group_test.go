@@ -102,7 +102,8 @@ func (g *group) must(err error) {
 func (g *group) await(what string, cond func() bool) {
 	g.t.Helper()
 	for !cond() {
-		if time.Sleep(time.Millisecond); g.ctx.Err() != nil {
+		time.Sleep(time.Millisecond)
+		if g.ctx.Err() != nil {
 			g.t.Fatal("timeout: " + what)
 		}
 	}

@@ -41,7 +41,8 @@ func (n *Node) Deliver(ctx context.Context, from uint64, message []byte) error {
 	}
 	return n.post(ctx, func(l *loop) {
 		l.heard[from] = time.Now()
-		if event(l); n.majorityDown.Load() {
+		event(l)
+		if n.majorityDown.Load() {
 			l.countDown()
 		}
 	})
@@ -90,7 +91,8 @@ func (l *loop) step(from uint64, m *raftpb.Message) {
 		drop = l.outranks(from, m)
 	case raftpb.MsgHeartbeat:
 		// A heartbeat commits only what this member has acknowledged.
-		if drop = m.GetCommit() > l.lastIndex(); drop {
+		drop = m.GetCommit() > l.lastIndex()
+		if drop {
 			dir := l.node.options.Dir
 			l.node.fence.Freeze(fmt.Errorf("%s ends at entry %d, but this node has acknowledged entry %d, so it is an old copy; %s",
 				dir, l.lastIndex(), m.GetCommit(), RejoinAdvice(dir)))

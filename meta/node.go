@@ -171,7 +171,8 @@ func (n *Node) await(ctx context.Context, p *proposal) (result []byte, err error
 	for err == nil {
 		var changed <-chan struct{}
 		if v := n.view.Load(); p.fenced && n.options.Cluster != nil {
-			if changed = v.changed; v.leadingIn != p.term {
+			changed = v.changed
+			if v.leadingIn != p.term {
 				err = cmp.Or(n.ended(), errNotLeaderIn(p.term))
 				break
 			}

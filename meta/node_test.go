@@ -141,7 +141,8 @@ func TestRefusesAnotherIdentity(t *testing.T) {
 		t.Errorf("another node id: %v", err)
 	}
 	o.NodeID, o.ClusterID = 1, "AAAAAAAAAAAAAAAAAAAAAA"
-	if _, err = Open(t.Context(), o); !errors.Is(err, ErrIdentity) || !strings.Contains(err.Error(), "belongs to cluster "+clusterID) {
+	_, err = Open(t.Context(), o)
+	if !errors.Is(err, ErrIdentity) || !strings.Contains(err.Error(), "belongs to cluster "+clusterID) {
 		t.Errorf("another cluster id: %v", err)
 	}
 	o.ClusterID = clusterID
@@ -378,7 +379,8 @@ func TestEveryFaultKeepsWhatWasAnswered(t *testing.T) {
 		var err error
 		for range 40 {
 			var b []byte
-			if b, err = node.Propose(t.Context(), 1, number(1)); err != nil {
+			b, err = node.Propose(t.Context(), 1, number(1))
+			if err != nil {
 				break
 			}
 			answered = binary.BigEndian.Uint64(b)

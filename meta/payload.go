@@ -41,7 +41,8 @@ func appendSnapshot(dst []byte, machines map[uint8]Machine) ([]byte, error) {
 		at := len(dst)
 		dst = binary.BigEndian.AppendUint64(dst, 0)
 		var err error
-		if dst, err = machines[number].Snapshot(dst); err != nil {
+		dst, err = machines[number].Snapshot(dst)
+		if err != nil {
 			return nil, fmt.Errorf("snapshot of machine %d: %w", number, err)
 		}
 		binary.BigEndian.PutUint64(dst[at:], uint64(len(dst)-at-8))

@@ -33,7 +33,8 @@ func TestFailedNodeReopensInTheSameProcess(t *testing.T) {
 			disk.Inject(fault)
 			var err error
 			waitFor(t, func() bool {
-				if _, err = n.Propose(t.Context(), 1, command); err == nil {
+				_, err = n.Propose(t.Context(), 1, command)
+				if err == nil {
 					acknowledged++
 				}
 				return err != nil || acknowledged > 1000

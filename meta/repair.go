@@ -53,7 +53,8 @@ func RepairDir(ctx context.Context, o Options, apply bool) (*Repair, error) {
 	r := &Repair{Damage: damage, Aside: asideName(o.Dir)}
 	o.used = true
 	read, err := openClone(ctx, o, nil, needless)
-	if r.Rejoin = o.Member || saved != nil && saved.id.member != 0 || err == nil && read.id.member != 0; r.Rejoin {
+	r.Rejoin = o.Member || saved != nil && saved.id.member != 0 || err == nil && read.id.member != 0
+	if r.Rejoin {
 		// A member that forgot entries or a vote must not count as that member again. The copy stays, for Recover.
 		if !apply {
 			return r, nil
@@ -62,7 +63,8 @@ func RepairDir(ctx context.Context, o Options, apply bool) (*Repair, error) {
 	}
 	var promised uint64
 	if saved != nil {
-		if promised, unfit = saved.check(&o); unfit != nil {
+		promised, unfit = saved.check(&o)
+		if unfit != nil {
 			saved = nil
 		}
 	}

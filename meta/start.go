@@ -18,7 +18,8 @@ const replayTarget = 100 * time.Millisecond
 func (l *loop) open() error {
 	n, began := l.node, time.Now()
 	var err error
-	if l.store, err = openStore(&n.options, n.fence, &n.metrics); err != nil {
+	l.store, err = openStore(&n.options, n.fence, &n.metrics)
+	if err != nil {
 		return err
 	}
 	if err := l.identify(); err != nil {
@@ -90,7 +91,8 @@ func (l *loop) identify() error {
 	}
 	var member uint64
 	if l.clustered() {
-		if member, err = l.enroll(id); err != nil {
+		member, err = l.enroll(id)
+		if err != nil {
 			return err
 		}
 	}
@@ -116,7 +118,8 @@ func (l *loop) enroll(id *identity) (member uint64, err error) {
 	} else if saved := readCopy(o); saved != nil {
 		stored = Identity{ClusterID: saved.id.clusterID, NodeID: saved.id.nodeID}
 	}
-	if l.enrolled, err = o.Cluster.Enroll(stored); err != nil {
+	l.enrolled, err = o.Cluster.Enroll(stored)
+	if err != nil {
 		return 0, err
 	}
 	o.NodeID, o.ClusterID = l.enrolled.Member.NodeID, l.enrolled.ClusterID
@@ -188,7 +191,8 @@ func (l *loop) verify() error {
 	}
 	if o.Sync {
 		var promised uint64
-		if l.store.durable, promised, err = openDurable(o, l.node.id.clusterID); err != nil {
+		l.store.durable, promised, err = openDurable(o, l.node.id.clusterID)
+		if err != nil {
 			return err
 		}
 		if saved != nil {

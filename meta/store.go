@@ -63,7 +63,8 @@ func openStore(o *Options, fence *lsm.Fence, metrics *Metrics) (*store, error) {
 		return nil, fmt.Errorf("%w: lock %s: %w", ErrInUse, o.Dir, err)
 	}
 	s := &store{lock: lock, metrics: metrics, held: &heldLogs{fs: fence}, fs: o.FS, path: o.FS.PathJoin(o.Dir, lockFile)}
-	if err = markFormat(fence, o.Dir); err == nil {
+	err = markFormat(fence, o.Dir)
+	if err == nil {
 		s.db, err = lsm.Open(o.Dir, lsm.Options{
 			Name:          "meta store",
 			Fence:         fence,
@@ -193,7 +194,8 @@ func (s *store) append(hard *raftpb.HardState, entries []*raftpb.Entry, last uin
 	}
 	for _, e := range entries {
 		var err error
-		if s.scratch, err = (proto.MarshalOptions{}).MarshalAppend(s.scratch[:0], e); err != nil {
+		s.scratch, err = (proto.MarshalOptions{}).MarshalAppend(s.scratch[:0], e)
+		if err != nil {
 			return fmt.Errorf("encode entry %d: %w", e.GetIndex(), err)
 		}
 		if err := b.Set(entryKey(e.GetIndex()), s.scratch, nil); err != nil {
@@ -285,7 +287,8 @@ func (s *store) load() (*loaded, error) {
 	if err := proto.Unmarshal(b, l.hard); err != nil {
 		return nil, fmt.Errorf("decode hard state: %w: %w", ErrDamaged, err)
 	}
-	if b, err = s.get(keySnapshot); err != nil {
+	b, err = s.get(keySnapshot)
+	if err != nil {
 		return nil, fmt.Errorf("read snapshot: %w", err)
 	}
 	if len(b) < 4 || int64(binary.BigEndian.Uint32(b)) > int64(len(b)-4) {

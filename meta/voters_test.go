@@ -16,7 +16,8 @@ func TestN09CrashWhileVotersGrow(t *testing.T) {
 			founder := g.add()
 			g.add().propose(1)
 			g.add()
-			if founder.propose(2); round >= 3 {
+			founder.propose(2)
+			if round >= 3 {
 				for view := founder.n().Membership(); len(founder.voters()) == 1; view = founder.n().Membership() {
 					<-view.Changed() // until the joint change begins
 				}

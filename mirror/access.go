@@ -45,7 +45,8 @@ func (s *Service) syncAccess(ctx context.Context, src *source) (notes []TopicNot
 	}
 	var quotaErr error
 	command.Quotas, quotaErr = src.quotas(ctx)
-	if command.KeepQuotas = quotaErr != nil; errors.Is(quotaErr, kerr.ClusterAuthorizationFailed) {
+	command.KeepQuotas = quotaErr != nil
+	if errors.Is(quotaErr, kerr.ClusterAuthorizationFailed) {
 		note("quotas are not copied: that needs DESCRIBE_CONFIGS on the source's cluster")
 		quotaErr = nil
 	}
@@ -60,7 +61,8 @@ func (s *Service) syncAccess(ctx context.Context, src *source) (notes []TopicNot
 	if changes {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
-		if _, err = s.node.Controller.OperateMirror(ctx, command); err == nil {
+		_, err = s.node.Controller.OperateMirror(ctx, command)
+		if err == nil {
 			s.o.Logger.Info("ACLs and quotas copied from the source", "acls", len(command.ACLs), "quota_entities", len(command.Quotas))
 		}
 	}

@@ -112,7 +112,8 @@ func (c *controller) timedRound(ctx context.Context) time.Duration {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	c.mu.Lock()
-	if c.endRound = cancel; c.succeeded.IsZero() {
+	c.endRound = cancel
+	if c.succeeded.IsZero() {
 		c.succeeded = began
 	}
 	report := c.last
@@ -123,11 +124,13 @@ func (c *controller) timedRound(ctx context.Context) time.Duration {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.last = report; err == nil {
+	c.last = report
+	if err == nil {
 		c.succeeded, c.last.Error = began, ""
 		return time.Since(began)
 	}
-	if c.last.Error = err.Error(); report.Error == "" {
+	c.last.Error = err.Error()
+	if report.Error == "" {
 		c.o.Logger.Warn("the mirror cannot read all of its source; it keeps trying", "err", err)
 	}
 	return 0
@@ -192,7 +195,8 @@ func (c *controller) unseal(ctx context.Context) error {
 // stopMissing stops the topics that the source has not had in two rounds. One could be the word of a broker that lags.
 func (c *controller) stopMissing(ctx context.Context, src *source, missing []*cluster.Topic) error {
 	before := c.gone
-	if c.gone = map[string]error{}; len(missing) == 0 {
+	c.gone = map[string]error{}
+	if len(missing) == 0 {
 		return nil
 	}
 	md, err := src.metadata(ctx, namesOf(missing)) // by name, since a list of all also leaves out what may not be seen
@@ -201,7 +205,8 @@ func (c *controller) stopMissing(ctx context.Context, src *source, missing []*cl
 	}
 	for _, t := range missing {
 		if _, why := md.origin(t); why == errDeleted || why == errRemade {
-			if c.gone[t.Name] = why; before[t.Name] != nil {
+			c.gone[t.Name] = why
+			if before[t.Name] != nil {
 				err = errors.Join(err, c.stop(ctx, t, why.Error()))
 			}
 		}

@@ -120,7 +120,8 @@ func (c *copier) follow(image *cluster.Image) {
 			if leader != c.node.ID {
 				continue
 			}
-			if led[id] = old[id]; led[id] == nil {
+			led[id] = old[id]
+			if led[id] == nil {
 				led[id] = &mirrored{id: id, at: topicPartition{t.Name, id.Partition}, sourceID: t.Mirror.SourceID, route: route{-1, -1},
 					progress: progress{sourceStart: -1, sourceEnd: -1, fresh: t.Mirror.Current}}
 			}
@@ -160,11 +161,13 @@ func (c *copier) reroute(ctx context.Context) {
 	}
 	failures, routes := map[model.TopicID]error{}, map[topicPartition]route{}
 	for id, t := range topics {
-		if failures[id] = err; err != nil {
+		failures[id] = err
+		if err != nil {
 			continue
 		}
 		origin, err := md.origin(t)
-		if failures[id] = err; err == nil {
+		failures[id] = err
+		if err == nil {
 			maps.Copy(routes, routesOf(origin))
 		}
 	}
@@ -226,7 +229,8 @@ func (c *copier) upkeep(ctx context.Context) {
 		} else if shard.Leads() {
 			err = c.node.Log(shard).FollowLogStart(ctx, known.sourceStart)
 		}
-		if err = errors.Join(known.problem, err); err != nil && time.Since(c.warned) > warnEvery {
+		err = errors.Join(known.problem, err)
+		if err != nil && time.Since(c.warned) > warnEvery {
 			c.warned = time.Now()
 			c.o.Logger.Warn("mirror partition is held up; `millrace mirror status` shows all", "topic", t.Name, "partition", id.Partition, "err", err)
 		}

@@ -63,7 +63,8 @@ func (c *cursor) prepare(now time.Time) bool {
 		return false
 	}
 	c.placed = c.placed && local.Shard == c.local.Shard && local.LeaderEpoch == c.local.LeaderEpoch && local.Shard.NextOffset() == c.end
-	if c.local = local; local.UnderMinISR {
+	c.local = local
+	if local.UnderMinISR {
 		c.setProblem(node.ErrUnderMinISR)
 		return false
 	}
@@ -75,7 +76,8 @@ func (c *cursor) prepare(now time.Time) bool {
 	if !settled {
 		return false
 	}
-	if c.tail, err = readTail(local.Log(), end, c.fetcher.o.Pool); err != nil {
+	c.tail, err = readTail(local.Log(), end, c.fetcher.o.Pool)
+	if err != nil {
 		c.fail(err)
 		return false
 	}
@@ -129,7 +131,8 @@ func (c *cursor) strike(err error) {
 	c.fail(err)
 	c.retryAt = time.Now().Add(strikePause)
 	c.fetcher.staleRoutes.Store(true)
-	if c.strikes++; c.strikes >= strikesMax {
+	c.strikes++
+	if c.strikes >= strikesMax {
 		c.halt("%v", err)
 	}
 }

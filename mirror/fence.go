@@ -45,7 +45,8 @@ func (p *promotion) fenceAgain(ctx context.Context) (err error) {
 	if !p.Fence || p.DryRun || len(promoted) == 0 {
 		return nil
 	}
-	if p.src, err = p.connected(); err != nil {
+	p.src, err = p.connected()
+	if err != nil {
 		return err
 	}
 	md, err := p.src.metadata(ctx, namesOf(promoted)) // nothing is changed in another cluster, or in another topic of that name

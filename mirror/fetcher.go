@@ -98,7 +98,8 @@ func (f *fetcher) round(ctx context.Context) {
 	asked, wait := time.Now(), fetchWait
 	var wanted []*cursor
 	for _, c := range f.cursors {
-		if c.wanted = c.prepare(asked); c.wanted && c.ahead() {
+		c.wanted = c.prepare(asked)
+		if c.wanted && c.ahead() {
 			c.wanted, wait = false, heldWait
 		}
 		if c.wanted {
@@ -208,10 +209,12 @@ func (f *fetcher) take(response *kmsg.FetchResponse) (bytes int, lost []*cursor)
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
 			c := f.cursors[topicPartition{t.Topic, p.Partition}]
-			if bytes += len(p.RecordBatches); c == nil || !c.wanted {
+			bytes += len(p.RecordBatches)
+			if c == nil || !c.wanted {
 				continue
 			}
-			switch c.answered = true; {
+			c.answered = true
+			switch {
 			case p.ErrorCode == kerr.OffsetOutOfRange.Code:
 				lost = append(lost, c)
 			case p.ErrorCode != 0:
@@ -219,7 +222,8 @@ func (f *fetcher) take(response *kmsg.FetchResponse) (bytes int, lost []*cursor)
 			case p.DivergingEpoch.EndOffset >= 0 && p.DivergingEpoch.Epoch >= 0:
 				c.diverged(p.DivergingEpoch.EndOffset)
 			default:
-				if c.take(p); c.wanted && p.HighWatermark < c.end {
+				c.take(p)
+				if c.wanted && p.HighWatermark < c.end {
 					lost = append(lost, c)
 				}
 			}

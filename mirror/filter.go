@@ -26,10 +26,12 @@ type filter struct {
 }
 
 func newFilter(settings cluster.MirrorSource) (f filter, err error) {
-	if f.topics, err = compileWhole(cmp.Or(settings.Topics, ".*")); err != nil {
+	f.topics, err = compileWhole(cmp.Or(settings.Topics, ".*"))
+	if err != nil {
 		return f, fmt.Errorf("--topics: %w", err)
 	}
-	if f.exclude, err = compileWhole(settings.Exclude); err != nil {
+	f.exclude, err = compileWhole(settings.Exclude)
+	if err != nil {
 		return f, fmt.Errorf("--exclude: %w", err)
 	}
 	tree, err := syntax.Parse(f.topics.String(), syntax.Perl)

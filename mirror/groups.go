@@ -95,7 +95,8 @@ func (g sourceGroups) subscriptions(ctx context.Context, src *source) (map[strin
 		if l.GroupState == "Empty" || l.GroupState == "Dead" {
 			continue
 		}
-		if live[l.Group] = nil; l.GroupType == "consumer" {
+		live[l.Group] = nil
+		if l.GroupType == "consumer" {
 			modern.Groups = append(modern.Groups, l.Group)
 		} else if l.ProtocolType == "consumer" {
 			classic.Groups = append(classic.Groups, l.Group)

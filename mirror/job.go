@@ -109,7 +109,8 @@ func (c *controller) jobOf(request jobRequest) (*job, error) {
 		defer cancel()
 		p := &promotion{controller: c, PromoteRequest: request.Request}
 		err := p.inTurn(ctx)
-		if j.result = (jobResult{Done: true, Promotion: p.result()}); err != nil {
+		j.result = (jobResult{Done: true, Promotion: p.result()})
+		if err != nil {
 			j.result.Error = err.Error()
 			errors.As(err, &j.result.CatchingUp)
 		}

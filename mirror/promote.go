@@ -98,7 +98,8 @@ func (p *promotion) inTurn(ctx context.Context) error {
 	if err := p.fenceAgain(ctx); err != nil {
 		return err
 	}
-	if p.out.Ended = !p.node.Image().Mirror.Active(); len(p.topics) == 0 && (!p.All || p.out.Ended) {
+	p.out.Ended = !p.node.Image().Mirror.Active()
+	if len(p.topics) == 0 && (!p.All || p.out.Ended) {
 		return nil
 	}
 	if p.Force {
@@ -114,7 +115,8 @@ func (p *promotion) inTurn(ctx context.Context) error {
 // choose takes the topics from the newest cluster state.
 func (p *promotion) choose() error {
 	image := p.node.Image()
-	if p.topics, p.out.Already = nil, nil; p.All {
+	p.topics, p.out.Already = nil, nil
+	if p.All {
 		p.topics = topicsWhere(image, (*cluster.Topic).Mirroring)
 	}
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(p.Topics))) {
@@ -142,7 +144,8 @@ func (p *promotion) change(ctx context.Context, state cluster.MirrorState, reaso
 	}
 	image := p.node.Image()
 	for i, t := range p.topics {
-		if p.topics[i] = image.TopicByID(t.ID); p.topics[i] == nil || p.topics[i].Mirror.State != state {
+		p.topics[i] = image.TopicByID(t.ID)
+		if p.topics[i] == nil || p.topics[i].Mirror.State != state {
 			return fmt.Errorf("topic %s has changed meanwhile: repeat the command", t.Name)
 		}
 	}
@@ -200,7 +203,8 @@ func (p *promotion) promote(ctx context.Context) error {
 
 // prepare copies topics, configs, ACLs and quotas a last time.
 func (p *promotion) prepare(ctx context.Context) (err error) {
-	if p.src, err = p.connected(); err != nil {
+	p.src, err = p.connected()
+	if err != nil {
 		return err
 	}
 	md, err := p.src.metadata(ctx, nil)
@@ -252,7 +256,8 @@ func (p *promotion) quiet(ctx context.Context) (snapshot, error) {
 		return first, err
 	}
 	if p.Fence {
-		if err = p.fence(ctx, p.topics); err == nil {
+		err = p.fence(ctx, p.topics)
+		if err == nil {
 			first, err = p.snapshot(ctx)
 		}
 		if err != nil {
@@ -265,7 +270,8 @@ func (p *promotion) quiet(ctx context.Context) (snapshot, error) {
 		if err != nil {
 			return first, err
 		}
-		if err = second.differs(first); err == nil || !p.Fence || time.Now().After(deadline) {
+		err = second.differs(first)
+		if err == nil || !p.Fence || time.Now().After(deadline) {
 			return first, err
 		}
 		first = second
@@ -287,7 +293,8 @@ func (p *promotion) finish(ctx context.Context, leaders survey, groups int, limi
 	for i, t := range p.topics {
 		command.Topics[i].Ends = mirroredEnds(t, leaders)
 	}
-	if command.End = p.All; p.Force {
+	command.End = p.All
+	if p.Force {
 		command.Reason = forced
 	}
 	if err := p.propose(ctx, command); err != nil {
@@ -315,7 +322,8 @@ func (p *promotion) describe(leaders survey, groups int) {
 			if !p.DryRun {
 				r.HighWatermark = r.MirroredEnd // without our markers
 			}
-			if *lag += r.lag(); !answered || r.SourceEnd < 0 {
+			*lag += r.lag()
+			if !answered || r.SourceEnd < 0 {
 				lag = nil
 			}
 		}

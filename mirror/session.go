@@ -32,7 +32,8 @@ func (s *session) resend(at topicPartition) {
 }
 
 func (s *session) answered(id int32) {
-	if s.id = id; id == 0 {
+	s.id = id
+	if id == 0 {
 		s.epoch = 0
 	} else {
 		s.epoch = s.epoch%math.MaxInt32 + 1
@@ -42,7 +43,8 @@ func (s *session) answered(id int32) {
 // request names the partitions that are new or have moved, and those that are no longer wanted.
 func (s *session) request(wanted []*cursor) *kmsg.FetchRequest {
 	request := kmsg.NewPtrFetchRequest()
-	if request.SessionID, request.SessionEpoch = s.id, s.epoch; s.epoch == 0 {
+	request.SessionID, request.SessionEpoch = s.id, s.epoch
+	if s.epoch == 0 {
 		s.sent = make(map[topicPartition]position, len(wanted))
 	}
 	index := map[string]int{}

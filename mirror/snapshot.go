@@ -36,12 +36,14 @@ func (p *promotion) snapshot(ctx context.Context) (snapshot, error) {
 }
 
 func (p *promotion) trySnapshot(ctx context.Context) (s snapshot, err error) {
-	if s.metadata, err = p.src.metadata(ctx, nil); err != nil {
+	s.metadata, err = p.src.metadata(ctx, nil)
+	if err != nil {
 		return s, err
 	}
 	origins := make([]*kmsg.MetadataResponseTopic, len(p.topics))
 	for i, t := range p.topics {
-		if origins[i], err = s.metadata.origin(t); err != nil {
+		origins[i], err = s.metadata.origin(t)
+		if err != nil {
 			return s, refusef("topic %s: %w", t.Name, err)
 		}
 		if n := len(origins[i].Partitions); n != len(t.Partitions) {
@@ -50,7 +52,8 @@ func (p *promotion) trySnapshot(ctx context.Context) (s snapshot, err error) {
 	}
 	routes := routesOf(origins...)
 	// In this order, a write in between cannot look like an open transaction.
-	if s.ends, err = p.src.offsets(ctx, routes, highWatermark()); err != nil {
+	s.ends, err = p.src.offsets(ctx, routes, highWatermark())
+	if err != nil {
 		return s, err
 	}
 	stable, err := p.src.offsets(ctx, routes, lastStable())
@@ -62,7 +65,8 @@ func (p *promotion) trySnapshot(ctx context.Context) (s snapshot, err error) {
 			return s, refusef("%s has %w on the source, from offset %d: let its producer end it, or wait for its timeout", at, errOpenTransaction, stable[at])
 		}
 	}
-	if s.groups, err = readGroups(ctx, p.src, p.topics, true); err != nil {
+	s.groups, err = readGroups(ctx, p.src, p.topics, true)
+	if err != nil {
 		return s, err
 	}
 	live, err := s.groups.subscriptions(ctx, p.src)

@@ -140,7 +140,8 @@ type metadata struct {
 
 func metadataRequest(names []string) *kmsg.MetadataRequest {
 	request := kmsg.NewPtrMetadataRequest()
-	if request.AllowAutoTopicCreation = false; names != nil {
+	request.AllowAutoTopicCreation = false
+	if names != nil {
 		request.Topics = make([]kmsg.MetadataRequestTopic, len(names))
 	}
 	for i := range names {

@@ -61,13 +61,15 @@ func (s *Service) Status(ctx context.Context, visible func(topic string) bool) S
 	ctx, cancel := s.node.RPC.WithTimeout(ctx, 2*surveyTimeout)
 	defer cancel()
 	out := Status{State: "none", Addresses: []string{}, Topics: []TopicStatus{}, Skipped: []TopicNote{}, Notes: []TopicNote{}, Faults: []TopicNote{}}
-	if out.Undo = undoCommands(s.node.Image().Mirror, visible); s.node.Image().Mirror == nil {
+	out.Undo = undoCommands(s.node.Image().Mirror, visible)
+	if s.node.Image().Mirror == nil {
 		return out
 	}
 	leaders, image := s.survey(ctx, reportRequest{}), s.node.Image()
 	m := image.Mirror
 	out.ClusterID, out.Addresses, out.ConfigFile, out.Filter, out.Exclude, out.Throttle = m.ClusterID, m.Addresses, m.ConfigFile, m.Topics, m.Exclude, m.BytesPerSecond
-	if out.State = "ended"; m.Active() {
+	out.State = "ended"
+	if m.Active() {
 		out.State, out.BytesPerSecond = "active", leaders.bytesPerSecond
 	}
 	s.addRound(ctx, &out, m, visible)
@@ -93,7 +95,8 @@ func (s *Service) addRound(ctx context.Context, out *Status, m *cluster.Mirror, 
 	round := roundReport{Error: "this cluster has no controller"}
 	if at := s.node.ControllerID(); at != cluster.NoLeader {
 		var err error
-		if round, err = roundQuery.Ask(ctx, s.node.RPC, at, struct{}{}); err != nil {
+		round, err = roundQuery.Ask(ctx, s.node.RPC, at, struct{}{})
+		if err != nil {
 			round.Error = err.Error()
 		}
 	}
@@ -140,7 +143,8 @@ func holdUpOf(t *cluster.Topic, leaders survey) holdUp {
 			r.Problem = "it has no leader that answers"
 		}
 		if cause := cmp.Or(r.Halt, r.Problem); cause != "" {
-			if h.count++; h.count == 1 {
+			h.count++
+			if h.count == 1 {
 				h.first, h.cause = i, cause
 			}
 		}
@@ -176,10 +180,12 @@ func topicStatus(t *cluster.Topic, leaders survey) (row TopicStatus, faults []st
 		Missed: append([]cluster.OffsetRange{}, m.Missed...), Strays: append([]cluster.OffsetRange{}, m.Strays...)}
 	for i := 0; i < len(t.Partitions) && t.Mirroring(); i++ {
 		r, answered := leaders.of(t, i)
-		if row.Copied += r.HighWatermark - r.LogStart; m.State == cluster.MirrorStopped {
+		row.Copied += r.HighWatermark - r.LogStart
+		if m.State == cluster.MirrorStopped {
 			continue
 		}
-		if row.Lag += r.lag(); !answered || r.SourceEnd < 0 || r.Problem != "" {
+		row.Lag += r.lag()
+		if !answered || r.SourceEnd < 0 || r.Problem != "" {
 			row.Unknown++
 		}
 	}
@@ -208,7 +214,8 @@ type Metrics struct {
 func (s *Service) Metrics() Metrics {
 	m, image := Metrics{Topics: map[cluster.MirrorState]int{}, FetchedBytes: s.copier.meter.bytes.Load(), Lag: map[string]int64{}}, s.node.Image()
 	for _, t := range topicsWhere(image, func(*cluster.Topic) bool { return true }) {
-		if m.Topics[t.Mirror.State]++; t.Mirroring() {
+		m.Topics[t.Mirror.State]++
+		if t.Mirroring() {
 			m.Missed += offsetsIn(t.Mirror.Unacknowledged(t.Mirror.Missed))
 		} else if watched(t) {
 			m.Strays += offsetsIn(t.Mirror.Unacknowledged(t.Mirror.Strays))
@@ -225,7 +232,8 @@ func (s *Service) Metrics() Metrics {
 		if t == nil || !t.Following() {
 			continue
 		}
-		if m.Lag[t.Name] += p.lag(); p.Problem != "" {
+		m.Lag[t.Name] += p.lag()
+		if p.Problem != "" {
 			m.HeldUp++
 		}
 		m.Behind = max(m.Behind, cmp.Or(p.CurrentAge, time.Since(t.Mirror.Current)))

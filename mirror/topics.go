@@ -164,7 +164,8 @@ func (s *Service) sourceTopic(origin *kmsg.MetadataResponseTopic, configs *kmsg.
 	}
 	var left []string
 	t.Partitions = int32(len(origin.Partitions))
-	if t.Configs, left = copiedConfigs(configs.Configs, s.unfencedLimit(t.Name, local)); len(left) > 0 {
+	t.Configs, left = copiedConfigs(configs.Configs, s.unfencedLimit(t.Name, local))
+	if len(left) > 0 {
 		r.notes = append(r.notes, TopicNote{t.Name, "configs that are not copied: " + strings.Join(left, ", ")})
 	}
 	return t, s.node.Settings().CheckTopic(t.Configs)

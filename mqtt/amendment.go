@@ -31,7 +31,8 @@ func (c *conn) encodeAmendment() []byte {
 	var changed []*subscription
 	b := appendCount(nil, len(c.index.changed))
 	for _, filter := range c.index.changed {
-		if b = fields.AppendText(b, filter); c.index.byFilter[filter] != nil {
+		b = fields.AppendText(b, filter)
+		if c.index.byFilter[filter] != nil {
 			changed = append(changed, c.index.byFilter[filter])
 		}
 	}
@@ -122,7 +123,8 @@ func (co *coordinator) loadAmendment(key string, value []byte) {
 
 // loadSession applies a session's record, which supersedes its earlier amendments.
 func (co *coordinator) loadSession(id string, value []byte) {
-	if co.table.Put(id, value); co.amendments[id].keys > 0 {
+	co.table.Put(id, value)
+	if co.amendments[id].keys > 0 {
 		co.amendments[id] = amendments{keys: co.amendments[id].keys}
 	}
 }

@@ -49,7 +49,8 @@ func (a *appender) add(r *model.Record, w waiter) {
 // Prepare implements partition.Owner. It drops the messages of fenced connections.
 func (a *appender) Prepare() {
 	l := a.feed.loop
-	if l.sync(); a.fencings != l.fencings {
+	l.sync()
+	if a.fencings != l.fencings {
 		a.fencings = l.fencings
 		a.Abandon(func(w waiter) bool { return w.conn != nil && w.conn.session.Fenced() })
 	}

@@ -141,7 +141,8 @@ func (m *backlogMeter) topic(l *loop, topic *cluster.Topic) *topicExtent {
 		e := f.extent()
 		t.partitions, t.records = append(t.partitions, e), t.records+e.end-e.start
 	}
-	if m.topics[topic.ID] = t; t.open {
+	m.topics[topic.ID] = t
+	if t.open {
 		m.openRecords += t.records
 	}
 	return t

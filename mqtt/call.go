@@ -178,7 +178,8 @@ func (s *Server) loopFor(q *request) *loop {
 
 // serve calls reply once, possibly before it returns.
 func (l *loop) serve(q *request, reply func(*response)) {
-	switch l.sync(); {
+	l.sync()
+	switch {
 	case q.Op == opEvict:
 		l.evict(q.Session.Token, reply)
 	case !l.ready() || l.coordinator == nil || !l.coordinator.loaded:
@@ -195,7 +196,8 @@ type countdown struct {
 }
 
 func (c *countdown) done() {
-	if c.left--; c.left == 0 {
+	c.left--
+	if c.left == 0 {
 		c.then()
 	}
 }

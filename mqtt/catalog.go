@@ -111,7 +111,8 @@ func (l *loop) followTopics(old *cluster.Image) {
 
 func (l *loop) listTopics() {
 	for id, f := range l.feeds {
-		if f.describe(); f.topic == nil {
+		f.describe()
+		if f.topic == nil {
 			f.forgetSummaries()
 			delete(l.feeds, id)
 		}
@@ -167,7 +168,8 @@ func (l *loop) ready() bool {
 			err, pause := s.createTopics(ctx), time.Duration(0)
 			if err == nil && needsID {
 				var next int64
-				if next, err = s.node.ProducerIDs.Next(ctx); err == nil {
+				next, err = s.node.ProducerIDs.Next(ctx)
+				if err == nil {
 					id = next
 				}
 			}
@@ -226,7 +228,8 @@ func (l *loop) place(p *packet.Publish, spread uint64, r *model.Record) (*feed, 
 	topic := l.fallback
 	if rest, ok := bytes.CutPrefix(p.Name, []byte(kafkaPrefix)); ok {
 		rest, r.Key, _ = bytes.Cut(rest, []byte("/"))
-		if topic = l.image.TopicByName(rest); topic == nil {
+		topic = l.image.TopicByName(rest)
+		if topic == nil {
 			return nil, packet.InvalidName
 		} else if isInternal(topic) {
 			return nil, packet.NotAuthorized

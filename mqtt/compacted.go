@@ -77,7 +77,8 @@ func (v *retainedView) suspend(t *compactedTopic) {
 // covers reports whether the index has what a look-up needs of the records below some positions. It starts the
 // indexing of the compacted topics that claim the filter's names.
 func (v *retainedView) covers(filter string, positions []position) bool {
-	if v.followCompacted(); len(v.compacted) == 0 {
+	v.followCompacted()
+	if len(v.compacted) == 0 {
 		return v.reached(positions)
 	}
 	related := v.loop.topicsOf(filter)

@@ -158,7 +158,8 @@ func (co *coordinator) store(id string, s session.Record, done func(status)) {
 		co.write(id, value, done)
 		co.dropAmendments(id)
 	}
-	if co.office.follow(id, value); !s.Logged() && done != nil {
+	co.office.follow(id, value)
+	if !s.Logged() && done != nil {
 		done(statusOK)
 	}
 }
@@ -213,7 +214,8 @@ func (co *coordinator) serve(q *request, reply func(*response)) {
 }
 
 func (co *coordinator) acquire(q *request, reply func(*response)) {
-	if co.mergeAmendments(q.ClientID); !q.Clean {
+	co.mergeAmendments(q.ClientID)
+	if !q.Clean {
 		co.office.handOver(q.ClientID)
 	}
 	d := co.table.Acquire(co.loop.millis(), q.ClientID, q.Session, q.Clean, q.Evicted)

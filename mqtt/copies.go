@@ -118,10 +118,12 @@ func (cs *copies) hold(c *messageCopy) {
 func (cs *copies) release(list []*messageCopy) {
 	for _, c := range list {
 		cs.bytes -= holdBytes
-		if c.holders--; c.holders > 0 {
+		c.holders--
+		if c.holders > 0 {
 			continue
 		}
-		if delete(cs.byOffset, c.offset); cs.bySource[c.source] == c {
+		delete(cs.byOffset, c.offset)
+		if cs.bySource[c.source] == c {
 			delete(cs.bySource, c.source)
 		}
 		cs.bytes -= int64(c.size)
@@ -139,7 +141,8 @@ func (cs *copies) settle(id string, deliveries []delivery) {
 		}
 	}
 	cs.release(cs.held[id])
-	if cs.held[id] = slices.Clip(list); len(list) == 0 {
+	cs.held[id] = slices.Clip(list)
+	if len(list) == 0 {
 		delete(cs.held, id)
 	}
 }
@@ -155,7 +158,8 @@ func (m *message) loadOwed(d delivery, r *model.Record) {
 			return
 		}
 	}
-	if m.load(f, r); d.flags&flagViaKafka != 0 {
+	m.load(f, r)
+	if d.flags&flagViaKafka != 0 {
 		m.nameViaKafka()
 	}
 }

@@ -95,7 +95,8 @@ func (r *reader) position(f *feed) position {
 // setFeeds makes the reader follow a sorted list of feeds, which it keeps. start places it in the new ones.
 func (r *reader) setFeeds(feeds []*feed, start func(*feed) position) {
 	old := r.feeds
-	if r.feeds = feeds; slices.Equal(old, feeds) {
+	r.feeds = feeds
+	if slices.Equal(old, feeds) {
 		return
 	}
 	for _, f := range old {
@@ -133,7 +134,8 @@ func (r *reader) begin(f *feed, p position) {
 }
 
 func (r *reader) leaveTail(c *cursor, next int64) {
-	if c.next = next; c.live {
+	c.next = next
+	if c.live {
 		c.live = false
 		c.feed.live--
 		r.behind++
@@ -165,10 +167,12 @@ func (r *reader) locate(c *cursor) bool {
 	}
 	c.loading = true
 	c.feed.locate(r.position(c.feed), &c.dropped, func(found partition.Location, err error) {
-		if r.wake(); err != nil || c.dropped {
+		r.wake()
+		if err != nil || c.dropped {
 			return
 		}
-		if c.feed.note(found.HighWatermark, found.LeaderEpoch); found.Offset < c.next {
+		c.feed.note(found.HighWatermark, found.LeaderEpoch)
+		if found.Offset < c.next {
 			r.truncate(c.feed, found.Offset)
 		}
 		c.next, c.located, c.loading = found.Offset, true, false

@@ -145,7 +145,8 @@ func (l *loop) propertiesOf(d delivery, m *message, c *conn) packet.Properties {
 			}
 		}
 	}
-	if list = append(list, m.properties...); m.expires != 0 {
+	list = append(list, m.properties...)
+	if m.expires != 0 {
 		list = list.WithNumber(packet.MessageExpiry, uint32(min(max(m.expires-l.millis()+999, 0)/1000, math.MaxUint32)))
 	}
 	l.properties = slices.Grow(list, 3) // for an alias

@@ -47,7 +47,8 @@ func (l *loop) feed(id model.ShardID) *feed {
 	if f == nil {
 		f = &feed{loop: l, id: id, epoch: -1}
 		f.appender = newAppender(f, -1, true)
-		if f.describe(); f.topic != nil {
+		f.describe()
+		if f.topic != nil {
 			l.feeds[id] = f
 		}
 	}
@@ -56,7 +57,8 @@ func (l *loop) feed(id model.ShardID) *feed {
 
 func (f *feed) describe() {
 	topic, p := f.loop.image.Partition(f.id)
-	if f.topic, f.open = nil, false; p != nil {
+	f.topic, f.open = nil, false
+	if p != nil {
 		f.topic, f.config, f.open = topic, f.loop.settings.Topic(topic.Configs), isOpen(topic)
 	}
 }
@@ -70,7 +72,8 @@ func (f *feed) note(end int64, epoch int32) { f.end, f.epoch = max(f.end, end), 
 
 // since returns where to start in a feed that a reader did not have at the given time.
 func (f *feed) since(ms int64) position {
-	if ms -= claimSlack.Milliseconds(); f.topic.Created.UnixMilli() >= ms {
+	ms -= claimSlack.Milliseconds()
+	if f.topic.Created.UnixMilli() >= ms {
 		return f.at(0)
 	}
 	return f.at(-ms)
@@ -96,7 +99,8 @@ func (f *feed) locate(p position, cancelled *bool, done func(partition.Location,
 // replay is partition.Client.Replay.
 func (f *feed) replay(from int64, cancelled *bool, visit func(*model.Record) bool, done func()) {
 	f.loop.partitions.Replay(partition.Position(f.at(from)), cancelled, visit, func() {
-		if f.loop.sync(); !*cancelled {
+		f.loop.sync()
+		if !*cancelled {
 			done()
 		}
 	})
@@ -115,7 +119,8 @@ func (f *feed) tail() {
 			return
 		}
 		p, ok := l.partitions.Tail(f.id, f.next, isolation, l.tailPage.bytes)
-		if l.tailPage.set(p); !ok {
+		l.tailPage.set(p)
+		if !ok {
 			f.poll()
 		} else if f.dispatch(&l.tailPage); f.next >= p.Limit {
 			return
@@ -142,7 +147,8 @@ func (f *feed) poll() {
 }
 
 func (f *feed) dispatch(p *page) {
-	if f.note(p.end, p.epoch); p.end < p.from {
+	f.note(p.end, p.epoch)
+	if p.end < p.from {
 		f.truncate(p.end)
 		return
 	}

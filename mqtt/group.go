@@ -84,7 +84,8 @@ func (co *coordinator) serveGroup(q *request, s *session.Record, reply func(*res
 	switch {
 	case q.Op != opTake:
 		if m != nil {
-			if m.settle(q.Positions, q.Missed); q.Op == opLeave {
+			m.settle(q.Positions, q.Missed)
+			if q.Op == opLeave {
 				m.follow(&session.Record{})
 			}
 		}
@@ -102,12 +103,14 @@ func (co *coordinator) serveGroup(q *request, s *session.Record, reply func(*res
 			m = g.join(q.ClientID, s.Number)
 		}
 		m.token, m.window = s.Token, q.Window
-		if g.wake(); !q.Wait {
+		g.wake()
+		if !q.Wait {
 			g.save(done)
 			return
 		}
 		m.endPoll(statusOK)
-		if m.poll, m.polledAt = reply, co.loop.now; q.Repeated {
+		m.poll, m.polledAt = reply, co.loop.now
+		if q.Repeated {
 			m.told = 0 // the last response may be lost
 		}
 	}
@@ -119,7 +122,8 @@ func (g *group) subscription() *subscription {
 
 func (g *group) start(ends []position) {
 	requests := g.starting
-	if g.starting = nil; !g.coordinator.closed {
+	g.starting = nil
+	if !g.coordinator.closed {
 		g.add(g.subscription())
 		g.attachAt(ends, g.subscriptions)
 	}
@@ -243,7 +247,8 @@ func (m *member) settle(positions, missed []position) {
 			continue
 		}
 		d := m.leased.Take(i)
-		if m.stalled = false; i < m.told {
+		m.stalled = false
+		if i < m.told {
 			m.told--
 		}
 		if slices.Contains(missed, p) {
@@ -273,7 +278,8 @@ func (m *member) follow(s *session.Record) {
 	}
 	if m.number != s.Number {
 		m.unlist()
-		if g.members, g.changed = slices.DeleteFunc(g.members, m.is), true; len(g.members) == 0 {
+		g.members, g.changed = slices.DeleteFunc(g.members, m.is), true
+		if len(g.members) == 0 {
 			g.dissolve()
 		}
 	}
@@ -283,7 +289,8 @@ func (m *member) is(other *member) bool { return m == other }
 
 func (m *member) unlist() {
 	joined := m.group.coordinator.joined
-	if joined[m.clientID] = slices.DeleteFunc(joined[m.clientID], m.is); len(joined[m.clientID]) == 0 {
+	joined[m.clientID] = slices.DeleteFunc(joined[m.clientID], m.is)
+	if len(joined[m.clientID]) == 0 {
 		delete(joined, m.clientID)
 	}
 }

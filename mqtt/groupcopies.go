@@ -26,7 +26,8 @@ func (g *group) findStalls() {
 	for _, m := range g.members {
 		var oldest position
 		if leases := m.leased.All(); len(leases) > 0 {
-			if oldest = leases[0].feed.at(leases[0].offset); oldest == m.oldest && !m.stalled {
+			oldest = leases[0].feed.at(leases[0].offset)
+			if oldest == m.oldest && !m.stalled {
 				m.stalled, g.uncopied = true, true
 				g.wake()
 			}
@@ -74,12 +75,14 @@ func (g *group) keepQueued() {
 		return
 	}
 	wanted := g.exposedMessages()
-	if g.uncopied = false; len(wanted) == 0 {
+	g.uncopied = false
+	if len(wanted) == 0 {
 		return
 	}
 	g.copying = true
 	co.office.rescue(g.key(), wanted, func(made rescued) {
-		if g.copying = false; co.closed || co.groups[g.filter] != g {
+		g.copying = false
+		if co.closed || co.groups[g.filter] != g {
 			co.office.copies.discard(made)
 			return
 		}

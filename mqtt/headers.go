@@ -206,7 +206,8 @@ func (m *mapper) appendProperties(dst packet.Properties, msg *message) packet.Pr
 	}
 	for headers, seen := model.ReadHeaders(msg.Headers), 1; headers.Next(&h); {
 		if id := meaning(&h); seen>>id&1 == 0 {
-			switch seen |= 1 << id; id {
+			seen |= 1 << id
+			switch id {
 			case packet.PayloadFormat:
 				dst = dst.WithNumber(id, uint32(h.Value[0]-'0'))
 			case packet.ContentType, packet.ResponseTopic, packet.CorrelationData:

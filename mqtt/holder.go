@@ -34,7 +34,8 @@ func (c *conn) save() {
 	commitsOutput := c.session.BeginSave()
 	if c.session.Persistent() {
 		// Saves that nothing waits for are rare, and let the coordinator release the copies that are delivered.
-		if q.Positions = c.takeStalled(); commitsOutput && len(q.Positions) == 0 && c.index != nil && c.index.tracking {
+		q.Positions = c.takeStalled()
+		if commitsOutput && len(q.Positions) == 0 && c.index != nil && c.index.tracking {
 			q.Op, q.Session.Body = opAmend, c.encodeAmendment()
 		} else {
 			q.Session.Body = c.encodeState(c.subscriptions)

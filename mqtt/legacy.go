@@ -115,7 +115,8 @@ func (legacyCodec) WriteResponse(out *gob.Encoder, h rpc.Header, body any) error
 	w := legacyResponse{Status: statusRetry}
 	switch r := body.(type) {
 	case *partition.AppendResponse:
-		if w = (legacyResponse{Offset: r.Offset}); r.Full {
+		w = (legacyResponse{Offset: r.Offset})
+		if r.Full {
 			w.Status = statusFull
 		} else if r.OutOfOrder {
 			w.Status = legacyOutOfOrder

@@ -77,7 +77,8 @@ func fill(target any, names ...string) {
 	n := 0
 	var set func(reflect.Value)
 	set = func(v reflect.Value) {
-		switch n++; {
+		n++
+		switch {
 		case v.CanInt():
 			v.SetInt(int64(n))
 		case v.CanUint():
@@ -109,7 +110,8 @@ func relay[T any](t *testing.T, sent T, body any, read func(*gob.Decoder) (rpc.H
 	var got T
 	err := gob.NewEncoder(&in).Encode(sent)
 	h, decode, readErr := read(gob.NewDecoder(&in))
-	if err = errors.Join(err, readErr, decode(body), write(gob.NewEncoder(&out), h, body), gob.NewDecoder(&out).Decode(&got)); err != nil || !reflect.DeepEqual(got, sent) {
+	err = errors.Join(err, readErr, decode(body), write(gob.NewEncoder(&out), h, body), gob.NewDecoder(&out).Decode(&got))
+	if err != nil || !reflect.DeepEqual(got, sent) {
 		t.Errorf("through %T\n%+v became\n%+v: %v", body, sent, got, err)
 	}
 	return h
@@ -120,7 +122,8 @@ func TestLegacyRequestsLoseNothing(t *testing.T) {
 	f := func(op uint8, method string, body any, names ...string) {
 		t.Helper()
 		q := releasedRequest{Op: op}
-		if fill(&q, append(names, "Link", "ID", "Version", "Repeated", "Position")...); op != 3 {
+		fill(&q, append(names, "Link", "ID", "Version", "Repeated", "Position")...)
+		if op != 3 {
 			q.Position.Epoch = 0
 		}
 		if op == 1 {

@@ -107,7 +107,8 @@ func (x *listing) addReaders(l *loop) {
 			info.ClientID, info.Group, info.Connected = owner.filter, true, owner.attended()
 		}
 		if info.ClientID != "" && strings.HasPrefix(info.ClientID, x.prefix) {
-			if x.add(info, r.subscriptions); len(x.items) > 2*x.limit {
+			x.add(info, r.subscriptions)
+			if len(x.items) > 2*x.limit {
 				x.cut()
 			}
 		}
@@ -120,7 +121,8 @@ func (x *listing) addOffline(l *loop, from int) {
 			if s.Token != 0 || !hasPrefix(id, x.prefix) {
 				return
 			}
-			if x.more = len(x.items) == x.limit; x.more {
+			x.more = len(x.items) == x.limit
+			if x.more {
 				return
 			}
 			state, _ := l.parseState(s.Body)

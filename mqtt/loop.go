@@ -164,7 +164,8 @@ func (l *loop) RunOnLoop(*netio.Loop) {
 
 // mayScan reports whether r may scan another page in this turn. If not, it runs again in a later one.
 func (l *loop) mayScan(r *reader) bool {
-	if l.turnPages++; l.turnPages <= turnPagesMax {
+	l.turnPages++
+	if l.turnPages <= turnPagesMax {
 		return true
 	}
 	if l.turnPages == turnPagesMax+1 {
@@ -197,7 +198,8 @@ func (l *loop) tick() {
 		l.coordinator.tick()
 	}
 	l.statistics.tick(l)
-	if l.ticks++; l.ticks%ticksPerSweep != 0 {
+	l.ticks++
+	if l.ticks%ticksPerSweep != 0 {
 		return
 	}
 	for _, c := range l.conns {

@@ -111,7 +111,8 @@ func (m *mailbox) fetchRetained() {
 	}
 	m.waiting = true
 	m.office.coordinator.view.serve(&request{Filter: s.filter, From: s.owed.from, Positions: s.owed.before}, func(r *response) {
-		if m.waiting = false; r.Status != statusOK || m.closed {
+		m.waiting = false
+		if r.Status != statusOK || m.closed {
 			m.office.stall(m)
 			return
 		}
@@ -120,7 +121,8 @@ func (m *mailbox) fetchRetained() {
 				m.queue.Push(d)
 			}
 		}
-		if s.owed.from, m.changed = r.From, true; r.From == "" {
+		s.owed.from, m.changed = r.From, true
+		if r.From == "" {
 			s.owed, m.owing = nil, s.owed.next
 			m.placeBarrier(m.owing)
 		}

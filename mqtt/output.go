@@ -57,7 +57,8 @@ func (o *output) discard(l *loop) {
 
 // detach takes a buffer, or nil, out of an output.
 func (l *loop) detach(field **perf.Buffer) (b *perf.Buffer) {
-	if b, *field = *field, nil; b != nil {
+	b, *field = *field, nil
+	if b != nil {
 		l.bufferedBytes -= cap(b.B)
 	}
 	return b

@@ -81,7 +81,8 @@ func (r *reader) page(f *feed, offset int64, loading *bool) *page {
 	if _, leads := l.partitions.TryEnd(f.id); leads {
 		p := l.pages.evict()
 		got, ok := l.partitions.TryRead(f.id, offset, isolation, p.bytes)
-		if p.set(got); ok && p.next > offset {
+		p.set(got)
+		if ok && p.next > offset {
 			p.feed = f
 			f.note(p.end, p.epoch)
 			return p

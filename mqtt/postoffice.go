@@ -100,7 +100,8 @@ func (o *postOffice) adopt(id string, s *session.Record) {
 	}
 	m := &mailbox{office: o, id: id, cost: int32(cost), followed: state.followed}
 	m.loop, m.sink, m.number, m.offline, o.open[id] = l, m, s.Number, true, m
-	if o.bytes += cost; state.followed {
+	o.bytes += cost
+	if state.followed {
 		state.positions = o.advance(state)
 	}
 	m.restore(state, o.coordinator.claims, nil)
@@ -135,7 +136,8 @@ func (o *postOffice) refresh(id string, s *session.Record) {
 		complete := false
 		m.followed = m.following()
 		s.Body, complete = m.encode(s.Body, m.followed)
-		if m.changed = !complete; m.changed {
+		m.changed = !complete
+		if m.changed {
 			o.list(m)
 		}
 		o.debt += len(s.Body)
@@ -225,7 +227,8 @@ func (o *postOffice) tick() {
 		m.stalled = false
 		m.wake()
 	}
-	if o.debt = max(o.debt-tickBytesMax, 0); o.adoptAll() {
+	o.debt = max(o.debt-tickBytesMax, 0)
+	if o.adoptAll() {
 		o.checkpoint()
 	}
 }
@@ -238,7 +241,8 @@ func (o *postOffice) adoptAll() bool {
 			return false
 		}
 		table.Each(o.bucket, func(id []byte, s session.Record) {
-			if seen++; o.open[string(id)] == nil && len(s.Body) > 0 {
+			seen++
+			if o.open[string(id)] == nil && len(s.Body) > 0 {
 				o.adopt(string(id), &s)
 			}
 		})
@@ -281,7 +285,8 @@ func (o *postOffice) flush(done func(status)) {
 	for _, m := range o.open {
 		o.save(m)
 	}
-	if o.next = nil; adopted { // sessions that are not yet examined rest on the last checkpoint
+	o.next = nil
+	if adopted { // sessions that are not yet examined rest on the last checkpoint
 		o.tails = o.takeTails()
 	}
 	o.coordinator.write(internalKey+tailsKey, encodePositions(o.tails), done)

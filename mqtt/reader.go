@@ -102,7 +102,8 @@ func (r *reader) wake() {
 
 func (r *reader) add(s *subscription) {
 	s.reader, r.subscriptions = r, append(r.subscriptions, s)
-	if r.count(s, 1); r.tree(s) != nil {
+	r.count(s, 1)
+	if r.tree(s) != nil {
 		r.tree(s).Add(s.filter, s)
 	}
 }
@@ -110,7 +111,8 @@ func (r *reader) add(s *subscription) {
 func (r *reader) remove(i int) {
 	s := r.subscriptions[i]
 	r.subscriptions = slices.Delete(r.subscriptions, i, i+1)
-	if r.count(s, -1); r.tree(s) != nil {
+	r.count(s, -1)
+	if r.tree(s) != nil {
 		r.tree(s).Remove(s.filter, s)
 	}
 }
@@ -220,7 +222,8 @@ func (r *reader) catchUp() {
 			}
 		}
 	}
-	if r.dropIdleCursors(); r.order.Idle() {
+	r.dropIdleCursors()
+	if r.order.Idle() {
 		r.order = nil
 	}
 }
@@ -241,7 +244,8 @@ func (r *reader) scan(c *cursor) {
 		}
 		records, accepted := l.matcher.records, l.matcher.accepted
 		finished := r.scanPage(c, p)
-		if l.server.metrics.scanned.Add(int64(l.matcher.records - records)); !finished {
+		l.server.metrics.scanned.Add(int64(l.matcher.records - records))
+		if !finished {
 			return
 		}
 		// Summaries would only slow down a reader that wants most records.
@@ -255,11 +259,13 @@ func (r *reader) scan(c *cursor) {
 func (r *reader) scanPage(c *cursor, p *page) bool {
 	l, record := r.loop, &r.loop.matcher.record
 	for rest, n := p.seek(c.next), 1; nextRecord(&rest, record); n++ {
-		if c.next = record.Offset; r.sink.full() || n%stepRecords == 0 && !l.mayScan(r) {
+		c.next = record.Offset
+		if r.sink.full() || n%stepRecords == 0 && !l.mayScan(r) {
 			return false
 		}
 		l.matcher.refused = false
-		if l.route(c.feed, record, r); l.matcher.refused {
+		l.route(c.feed, record, r)
+		if l.matcher.refused {
 			return false
 		}
 	}
@@ -343,7 +349,8 @@ func (r *reader) truncate(f *feed, end int64) {
 		c.index.track(false)
 	}
 	for _, s := range r.subscriptions {
-		if lower(s.since); s.owed != nil {
+		lower(s.since)
+		if s.owed != nil {
 			lower(s.owed.before)
 		}
 	}

@@ -43,7 +43,8 @@ func (o *origin) append(dst []byte) []byte {
 
 // parse gives a record of another protocol QoS 2, so that the subscription decides.
 func (o *origin) parse(data []byte) {
-	if *o = (origin{qos: 2}); len(data) < 2 || data[0] != protocolTag {
+	*o = (origin{qos: 2})
+	if len(data) < 2 || data[0] != protocolTag {
 		return
 	}
 	o.qos = min(data[1]&3, 2)
@@ -59,7 +60,8 @@ type position partition.Position
 
 // append leaves out the topic id if it is that of the previous position.
 func (p position) append(dst []byte, previous *model.TopicID) []byte {
-	if dst = fields.AppendBool(dst, p.Shard.Topic != *previous); p.Shard.Topic != *previous {
+	dst = fields.AppendBool(dst, p.Shard.Topic != *previous)
+	if p.Shard.Topic != *previous {
 		dst, *previous = append(dst, p.Shard.Topic[:]...), p.Shard.Topic
 	}
 	return appendVarints(dst, int64(p.Shard.Partition), p.Offset, int64(p.Epoch))

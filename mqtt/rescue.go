@@ -25,7 +25,8 @@ func (o *postOffice) rescue(id string, wanted []position, done func(rescued)) {
 	r.loop, r.sink = l, r
 	r.writes = countdown{left: 1, then: func() { l.later(func() { done(r.made) }) }}
 	r.count, r.bytes = o.copies.usage(id)
-	if r.run(); !r.over {
+	r.run()
+	if !r.over {
 		l.after(locateTimeout, r.stop) // a partition without a leader must not hold up the session
 	}
 }

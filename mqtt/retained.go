@@ -74,7 +74,8 @@ func (v *retainedView) load(checkpoint []byte) {
 func (v *retainedView) loadCopies(ends map[model.ShardID]int64, checkpoint []byte) {
 	m := &v.loop.message
 	v.copies.feed.replay(0, &v.coordinator.closed, func(r *model.Record) bool {
-		if m.load(v.copies.feed, r); m.name != nil {
+		m.load(v.copies.feed, r)
+		if m.name != nil {
 			end, known := ends[m.source.Shard]
 			v.index(m, retained{source: m.source, copy: r.Offset, truncated: known && m.source.Offset >= end})
 		}
@@ -95,7 +96,8 @@ func (v *retainedView) full() bool { return v.copies.backlogged() }
 
 func (v *retainedView) run() {
 	v.followCompacted()
-	if v.catchUp(); v.loaded && v.behind == 0 {
+	v.catchUp()
+	if v.loaded && v.behind == 0 {
 		v.cleared = nil
 	}
 }
@@ -153,7 +155,8 @@ func (v *retainedView) index(m *message, value retained) *retained {
 	s, name := v.loop.server, string(m.name)
 	e := v.names.Get(name)
 	value.timestamp, value.expires, value.qos = m.TimestampDelta, m.expires, m.qos
-	switch delete(v.cleared, name); {
+	delete(v.cleared, name)
+	switch {
 	case len(m.Value) == 0:
 		if e != nil {
 			v.forget(name, e)
@@ -280,11 +283,13 @@ func (v *retainedView) flush(done func(status)) {
 func (v *retainedView) prune() {
 	for i := 0; i < retainedPartMax && !v.full(); i++ {
 		name, e := v.names.Next(v.pruned)
-		if v.pruned = name; e == nil {
+		v.pruned = name
+		if e == nil {
 			return
 		}
 		if v.obsolete(e) {
-			if v.forget(name, e); !e.inTable {
+			v.forget(name, e)
+			if !e.inTable {
 				v.copy(&model.Record{Key: []byte(name), TimestampDelta: v.loop.millis()}, nil)
 			}
 		}

@@ -80,7 +80,8 @@ func (r *rights) refuse(op acl.Operation, name string) packet.Reason {
 
 // topicOf returns the Kafka topic that a name outside $kafka/ belongs to.
 func (l *loop) topicOf(name []byte) string {
-	if l.claimed = l.claims.AppendMatches(l.claimed[:0], name); len(l.claimed) > 0 {
+	l.claimed = l.claims.AppendMatches(l.claimed[:0], name)
+	if len(l.claimed) > 0 {
 		return l.claimed[0].Name
 	}
 	return DefaultTopic
@@ -116,7 +117,8 @@ func (l *loop) placeAs(r *rights, p *packet.Publish, spread uint64, record *mode
 			m.record.Key = append(m.key[:0], record.Key...)
 		}
 		m.load(f, &m.record)
-		if m.nameViaKafka(); !r.allows(acl.Write, &m.message) {
+		m.nameViaKafka()
+		if !r.allows(acl.Write, &m.message) {
 			return nil, r.refuse(acl.Write, string(m.name))
 		}
 	}

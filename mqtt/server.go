@@ -93,7 +93,8 @@ func (s *Server) start() error {
 			listener.Framing, listener.ReadToEnd = packet.Framing, true
 			o.Listeners, o.Loops = append(o.Listeners, listener), min(len(o.Beside.Loops()), loopsMax)
 		}
-		if s.net, s.startErr = netio.Start(o); s.startErr != nil {
+		s.net, s.startErr = netio.Start(o)
+		if s.startErr != nil {
 			return
 		}
 		for _, n := range s.net.Loops() {

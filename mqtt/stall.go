@@ -28,7 +28,8 @@ func (f *feed) noteGrowth(bytes int) {
 	if f.topic == nil || f.config.RetentionBytes < 0 || !f.config.CleanupDelete {
 		return
 	}
-	if f.grown += int64(bytes); f.grown >= max(f.config.RetentionBytes/4, stallBytesMin) {
+	f.grown += int64(bytes)
+	if f.grown >= max(f.config.RetentionBytes/4, stallBytesMin) {
 		f.grown = 0
 		f.loop.later(f.loop.findStalls)
 	}
@@ -51,7 +52,8 @@ func (l *loop) findStalls() {
 		case s.oldest != oldest:
 			l.stalls[token] = stall{oldest: oldest}
 		default:
-			if s.looks++; bits.OnesCount(s.looks) == 1 { // back off from what cannot be copied
+			s.looks++
+			if bits.OnesCount(s.looks) == 1 { // back off from what cannot be copied
 				s.due = true
 				c.session.RequestSave()
 				c.wake()

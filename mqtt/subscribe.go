@@ -233,7 +233,8 @@ func (c *conn) fetchRetained() {
 	q, owed := c.request(opRetained), s.owed
 	q.Filter, q.From, q.Positions, c.fetching = s.filter, owed.from, owed.before, true
 	c.loop.ask(q, &c.closed, func(r *response) {
-		if c.fetching = false; r.Status != statusOK {
+		c.fetching = false
+		if r.Status != statusOK {
 			c.end(r.Status.reason())
 			return
 		}
@@ -241,7 +242,8 @@ func (c *conn) fetchRetained() {
 			c.queue.Push(c.loop.deliveryOf(m, s, flagRetain))
 		}
 		c.noteChange(s)
-		if owed.from = r.From; r.From == "" && s.owed == owed && s == c.owing {
+		owed.from = r.From
+		if r.From == "" && s.owed == owed && s == c.owing {
 			s.owed, c.owing = nil, owed.next
 			c.session.Touch()
 			c.placeBarrier(c.owing)

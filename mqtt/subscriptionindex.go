@@ -46,7 +46,8 @@ func (c *conn) filtersCost() (cost int) {
 }
 
 func (c *conn) addSubscription(s *subscription) {
-	if c.add(s); c.index != nil {
+	c.add(s)
+	if c.index != nil {
 		c.index.byFilter[s.filter] = s
 		c.index.cost += filterCost(s.filter)
 	}
@@ -54,7 +55,8 @@ func (c *conn) addSubscription(s *subscription) {
 }
 
 func (c *conn) removeSubscription(s *subscription) {
-	if c.remove(slices.Index(c.subscriptions, s)); c.index != nil {
+	c.remove(slices.Index(c.subscriptions, s))
+	if c.index != nil {
 		delete(c.index.byFilter, s.filter)
 		c.index.cost -= filterCost(s.filter)
 	}

@@ -12,7 +12,8 @@ import (
 
 // hold calls retry once the last stable offset has left stable. All readers of the feed share one long poll.
 func (f *feed) hold(stable int64, retry func()) {
-	if f.held = append(f.held, retry); len(f.held) == 1 {
+	f.held = append(f.held, retry)
+	if len(f.held) == 1 {
 		f.awaitStable(stable)
 	}
 }

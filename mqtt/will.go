@@ -125,7 +125,8 @@ func (w *wills) appender(f *feed) *appender {
 
 func (w *wills) sweep() {
 	for f, a := range w.appenders {
-		if a.Trim(); f.topic == nil {
+		a.Trim()
+		if f.topic == nil {
 			delete(w.appenders, f)
 		}
 	}

@@ -47,7 +47,8 @@ func (r *addressRates) take(a netip.Addr) (hold time.Duration, ok bool) {
 		b.set(rate)
 		r.buckets[a] = b
 	}
-	if hold = b.wait(now); hold > holdMax {
+	hold = b.wait(now)
+	if hold > holdMax {
 		return 0, false
 	}
 	b.take()

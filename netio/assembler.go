@@ -32,7 +32,8 @@ type assembler struct {
 // not zero, is returned and ends the stream.
 func (a *assembler) next(pool *perf.Pool, chunk []byte, check func(size int) Cause) (frame []byte, owned *perf.Buffer, rest []byte, fault Cause) {
 	if !a.sized {
-		if chunk, fault = a.takeHead(chunk, check); !a.sized {
+		chunk, fault = a.takeHead(chunk, check)
+		if !a.sized {
 			return nil, nil, chunk, fault
 		}
 	}

@@ -115,7 +115,8 @@ func (b *budget) resume() {
 func (b *budget) queue(c *Conn, need int64, begun bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if c.wait.need = int32(need); begun {
+	c.wait.need = int32(need)
+	if begun {
 		b.push(c, &b.begun)
 	} else {
 		b.push(c, &b.fresh)
@@ -196,7 +197,8 @@ func (b *budget) leave(c *Conn) {
 // insert puts c behind after, or first if that is nil.
 func (q *line) insert(c, after *Conn) {
 	w := &c.wait
-	if w.previous = after; after == nil {
+	w.previous = after
+	if after == nil {
 		w.next, q.first = q.first, c
 	} else {
 		w.next, after.wait.next = after.wait.next, c

@@ -199,7 +199,8 @@ func (c *Conn) stopped() bool {
 		now = pauseExchanges
 	}
 	if now != c.paused {
-		switch c.paused = now; now {
+		c.paused = now
+		switch now {
 		case pauseOutbound:
 			c.loop.server.metrics.PausesOutbound.Add(1)
 		case pauseExchanges:

@@ -85,7 +85,8 @@ func (n *limits) leave(a netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.open--
-	if n.by[a]--; n.by[a] == 0 {
+	n.by[a]--
+	if n.by[a] == 0 {
 		delete(n.by, a)
 	}
 }

@@ -85,7 +85,8 @@ func newLoop(s *Server, index int) (*Loop, error) {
 	l.timer.fd = -1
 	binary.NativeEndian.PutUint64(l.wake[:], 1)
 	l.chunk, l.outChunk = make([]byte, chunkBytes), make([]byte, 0, chunkBytes)
-	if l.wakeFD, err = unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC); err == nil {
+	l.wakeFD, err = unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC)
+	if err == nil {
 		err = p.AddRead(&netpoll.PollAttachment{FD: l.wakeFD}, true)
 	}
 	if err == nil {

@@ -80,7 +80,8 @@ func TestListenersHaveTheirOwnFramingHandlerAndTimer(t *testing.T) {
 		handlers[i].onTimer = func(*Loop) { held[i].Reply(reply(held[i], append([]byte{byte(i), held[i].Kind}, held[i].Frame...))) }
 		handlers[i].onFrame = func(x *Exchange) {
 			x.Retain()
-			if held[i] = x; held[1-i] != nil {
+			held[i] = x
+			if held[1-i] != nil {
 				x.Conn.Loop().SetTimer(&handlers[0], time.Now().Add(5*time.Millisecond))
 				x.Conn.Loop().SetTimer(&handlers[1], time.Now())
 			}
@@ -120,7 +121,8 @@ func TestHeadsOfVaryingSizeInEveryCut(t *testing.T) {
 		for chunk := range slices.Chunk(stream, cut) {
 			for len(chunk) > 0 {
 				frame, owned, rest, _ := a.next(pool, chunk, func(int) Cause { return 0 })
-				if chunk = rest; frame != nil {
+				chunk = rest
+				if frame != nil {
 					got = appendTyped(got, frame)
 				}
 				owned.Release()

@@ -66,7 +66,8 @@ func (l *Loop) readHeader(c *Conn) {
 		}
 		l.forgetProxied(c)
 		_ = l.poller.Delete(c.socket.fd) // it cannot fail for a descriptor that is registered
-		if c.socket = (socket{fd: c.socket.fd}); client.IsValid() {
+		c.socket = (socket{fd: c.socket.fd})
+		if client.IsValid() {
 			c.address = client
 		}
 		l.server.admit(c)

@@ -251,7 +251,8 @@ func (l *Loop) closeStalled(now time.Time) {
 	for c := l.slow.expired(now, timeout); c != nil; c = l.slow.expired(now, timeout) {
 		taken := c.takenBytes
 		c.socket.writable = true // the poller reports room only in large steps
-		if l.pump(c); c.phase != phaseClosed && c.takenBytes == taken {
+		l.pump(c)
+		if c.phase != phaseClosed && c.takenBytes == taken {
 			l.server.cutOff.Add(1)
 			l.close(c, CauseStop)
 		}

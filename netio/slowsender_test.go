@@ -37,7 +37,8 @@ func testSlowSendersHoldUpNobody(t *testing.T, w protocol) {
 			_, err := c.Write(frame[140_000:])
 			if err == nil {
 				var got []byte
-				if got, err = w.readFrame(c); err == nil && !bytes.Equal(got, large) {
+				got, err = w.readFrame(c)
+				if err == nil && !bytes.Equal(got, large) {
 					err = io.ErrUnexpectedEOF
 				}
 			}

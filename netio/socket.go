@@ -80,7 +80,8 @@ func (s *socket) readKernel(p []byte) (int, error) {
 		switch {
 		case n > 0:
 			if !s.heard {
-				if s.heard = true; isClientHello(p[:n]) {
+				s.heard = true
+				if isClientHello(p[:n]) {
 					return 0, errTLSClient
 				} else if isProxyHeader(p[:n]) {
 					return 0, errProxyUnexpected

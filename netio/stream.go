@@ -28,12 +28,14 @@ func (s *streaming) write(to *socket, v *perf.Vector) (n int, err error) {
 	if s.piece == nil {
 		s.piece = s.source.Next()
 	}
-	if v.Fill(s.piece, s.sent, writeBytesMax); to.layer != nil {
+	v.Fill(s.piece, s.sent, writeBytesMax)
+	if to.layer != nil {
 		n, err = to.write(v.Slices[0])
 	} else {
 		n, err = to.writeVector(v)
 	}
-	if s.sent += n; s.sent == len(s.piece.B) {
+	s.sent += n
+	if s.sent == len(s.piece.B) {
 		s.piece.Release()
 		s.piece, s.sent = nil, 0
 	}

@@ -27,7 +27,8 @@ type handlerTimer struct {
 }
 
 func (t *timer) open(p *netpoll.Poller) (err error) {
-	if t.fd, err = unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC); err != nil {
+	t.fd, err = unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
+	if err != nil {
 		return err
 	}
 	return p.AddRead(&netpoll.PollAttachment{FD: t.fd}, true)

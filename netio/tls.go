@@ -91,7 +91,8 @@ func (t *tlsLayer) decrypt(p []byte) (total int, _ error) {
 		n, err := t.conn.Read(p[total:])
 		total += n
 		t.decrypted = total == len(p)
-		if t.unusable += before - len(m.in); n > 0 {
+		t.unusable += before - len(m.in)
+		if n > 0 {
 			t.unusable = 0
 		}
 		if err != nil && err != (wouldBlock{}) {
@@ -105,11 +106,13 @@ func (t *tlsLayer) write(p []byte) (int, error) {
 	t.memory.out = t.loop.cipherOut[:0]
 	var err error
 	if t.uncounted == 0 {
-		if t.uncounted, err = t.conn.Write(p[:min(len(p), cipherChunkBytes)]); err != nil {
+		t.uncounted, err = t.conn.Write(p[:min(len(p), cipherChunkBytes)])
+		if err != nil {
 			return 0, err
 		}
 	}
-	if err = t.send(); err != nil || !t.socket.writable {
+	err = t.send()
+	if err != nil || !t.socket.writable {
 		return 0, err
 	}
 	n := min(max(0, t.uncounted-t.unsentBytes()), len(p))
@@ -182,17 +185,20 @@ func (m *memoryConn) Read(p []byte) (n int, _ error) {
 	available := m.in[:min(len(m.in), len(p))]
 	if m.missing == 0 {
 		n = copy(m.head[m.headLength:], available)
-		if m.headLength += n; m.headLength == recordHeadBytes {
+		m.headLength += n
+		if m.headLength == recordHeadBytes {
 			m.headLength, m.size = 0, recordSize(m.head[:])
 			m.missing = m.size
 		}
 	}
 	body := min(m.missing, len(available)-n)
-	if m.missing -= body; m.missing == 0 {
+	m.missing -= body
+	if m.missing == 0 {
 		m.size = 0
 	}
 	n = copy(p, available[:n+body])
-	if m.in = m.in[n:]; len(m.in) == 0 {
+	m.in = m.in[n:]
+	if len(m.in) == 0 {
 		m.in = nil
 	}
 	return n, nil

@@ -226,7 +226,8 @@ func (l *Loop) sweepHandshakes(now time.Time) {
 	}
 	for n := all.answered.first; n != nil && all.queued.first != nil && n.at.Age(now) >= handshakeGrace; {
 		c := n.conn
-		if n = n.next; !c.handshake.lent {
+		n = n.next
+		if !c.handshake.lent {
 			c.failTLS(errHandshakeEvicted)
 		}
 	}

@@ -67,7 +67,8 @@ func (w *webSocket) unframe(out, in []byte) []byte {
 	for len(in) > 0 && w.status == 0 {
 		if w.headLength < w.headBytes() {
 			w.head[w.headLength], in = in[0], in[1:]
-			if w.headLength++; w.headLength == 2 {
+			w.headLength++
+			if w.headLength == 2 {
 				w.status = w.checkHead()
 			}
 			if w.headLength < w.headBytes() {
@@ -182,7 +183,8 @@ func (w *webSocket) send() error {
 		if err != nil {
 			return err
 		}
-		if w.sent += n; w.sent == len(w.unsent.B) {
+		w.sent += n
+		if w.sent == len(w.unsent.B) {
 			w.unsent.Release()
 			w.unsent = nil
 		}

@@ -25,7 +25,8 @@ func (w *webSocket) upgrade(in []byte) []byte {
 		return nil
 	}
 	var response string
-	if response, w.open = answerUpgrade(w.pending, w.conn.listener.WebSocket); !w.open {
+	response, w.open = answerUpgrade(w.pending, w.conn.listener.WebSocket)
+	if !w.open {
 		w.status = closeProtocolError
 		w.conn.loop.logClose(w.conn, "not a WebSocket upgrade")
 	}

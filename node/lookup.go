@@ -154,7 +154,8 @@ func (l *Lookup) Partition(topic TopicRef, index int32) (Partition, error) {
 func (l *Lookup) AnyReplica(topic TopicRef, index int32) (Partition, error) {
 	p, err := l.Partition(topic, index)
 	if err == ErrNotLeader && l.node.Clustered() && slices.Contains(p.Topic.Partition(index).Replicas, l.node.ID) {
-		if p.Shard = l.shard(l.last, index); p.Shard != nil {
+		p.Shard = l.shard(l.last, index)
+		if p.Shard != nil {
 			return p, nil
 		}
 	}

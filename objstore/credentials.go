@@ -77,7 +77,8 @@ var (
 func parseKey(text string) Key {
 	values, wanted := map[string]string{}, true
 	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(comment.ReplaceAllString(line, "")); strings.HasPrefix(line, "[") {
+		line = strings.TrimSpace(comment.ReplaceAllString(line, ""))
+		if strings.HasPrefix(line, "[") {
 			wanted = line == "[default]"
 		} else if wanted {
 			for _, match := range assignment.FindAllStringSubmatch(line, -1) {

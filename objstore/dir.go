@@ -34,7 +34,8 @@ func (d Dir) Put(ctx context.Context, name string, body io.ReaderAt, size int64)
 		}
 		defer os.Remove(staged)
 		for attempt := 0; ; attempt++ {
-			if err = os.MkdirAll(filepath.Dir(file), 0o750); err == nil {
+			err = os.MkdirAll(filepath.Dir(file), 0o750)
+			if err == nil {
 				err = os.Rename(staged, file)
 			}
 			// A Delete removes directories that it leaves empty.
@@ -65,7 +66,8 @@ func (d Dir) stage(body io.ReaderAt, size int64) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if _, err = io.CopyN(f, io.NewSectionReader(body, 0, size), size); err == nil {
+	_, err = io.CopyN(f, io.NewSectionReader(body, 0, size), size)
+	if err == nil {
 		err = f.Sync()
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
@@ -97,7 +99,8 @@ func (d Dir) GetRange(ctx context.Context, name string, position int64, dst []by
 			}
 			position = max(0, info.Size()-int64(len(dst)))
 		}
-		if n, err = f.ReadAt(dst, position); err == io.EOF {
+		n, err = f.ReadAt(dst, position)
+		if err == io.EOF {
 			return nil
 		}
 		return err

@@ -45,7 +45,8 @@ func (s intercepted) List(ctx context.Context, prefix, after string) iter.Seq2[O
 				if err != nil {
 					return err
 				}
-				if more = yield(o, nil); !more {
+				more = yield(o, nil)
+				if !more {
 					break
 				}
 			}

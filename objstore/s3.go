@@ -89,11 +89,13 @@ func NewS3(o S3Options) (*S3, error) {
 	case SSES3:
 		s.encryption = encrypt.NewSSE()
 	case SSEKMS:
-		if s.encryption, err = encrypt.NewSSEKMS(o.KMSKeyID, nil); err != nil {
+		s.encryption, err = encrypt.NewSSEKMS(o.KMSKeyID, nil)
+		if err != nil {
 			return nil, err
 		}
 	}
-	if s.transport, err = newTransport(o); err != nil {
+	s.transport, err = newTransport(o)
+	if err != nil {
 		return nil, err
 	}
 	client, err := minio.NewCore(endpoint.Host, &minio.Options{Creds: credentials.New(o.provider()), Secure: endpoint.Scheme == "https",

@@ -58,7 +58,8 @@ func TestRefusalsAreNamed(t *testing.T) {
 				fmt.Fprintf(w, "<Error><Code>%s</Code><Message>%s</Message></Error>", code, objstoretest.KeySecret)
 			}
 		})
-		if wantAll(t, requests(t.Context(), open(t, options(endpoint))), class, text); asked.Load() != 4 {
+		wantAll(t, requests(t.Context(), open(t, options(endpoint))), class, text)
+		if asked.Load() != 4 {
 			t.Errorf("%s: four calls made %d requests", code, asked.Load())
 		}
 	}

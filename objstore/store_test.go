@@ -75,7 +75,8 @@ func TestListing(t *testing.T) {
 			var got []string
 			for o, err := range s.List(t.Context(), prefix, after) {
 				must(t, err)
-				if got = append(got, o.Name); o.Size != int64(len(o.Name)) || o.Modified.IsZero() {
+				got = append(got, o.Name)
+				if o.Size != int64(len(o.Name)) || o.Modified.IsZero() {
 					t.Errorf("listed %+v", o)
 				}
 			}

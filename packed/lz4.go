@@ -203,7 +203,8 @@ func lz4EndsProperly(block []byte) bool {
 	for at := 0; at < len(block); {
 		token := block[at]
 		literals, at = lz4Length(block, at+1, token>>4)
-		if at += literals; at == len(block) {
+		at += literals
+		if at == len(block) {
 			return match == 0 || literals >= lastLiteralsMin && match+literals >= lastMatchToEndMin
 		}
 		match, at = lz4Length(block, at+offsetSize, token&0xf)

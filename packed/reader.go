@@ -78,11 +78,13 @@ func (r *Reader) Next() bool {
 	for r.err == nil && s.From < s.UpTo {
 		switch {
 		case r.left > 0:
-			if r.err = r.parse(); r.err != nil {
+			r.err = r.parse()
+			if r.err != nil {
 				return false
 			}
 			wanted := r.Record.Offset >= s.From && r.Record.Offset < s.UpTo
-			if s.From = max(s.From, r.least); wanted {
+			s.From = max(s.From, r.least)
+			if wanted {
 				return true
 			}
 		case len(s.Bytes) == 0:
@@ -101,7 +103,8 @@ func (r *Reader) parse() (err error) {
 	var n int
 	if h.Packed() {
 		var delta int64
-		if delta, n = ParseRecord(r.records, record); delta == BadRecord {
+		delta, n = ParseRecord(r.records, record)
+		if delta == BadRecord {
 			return fmt.Errorf("append at offset %d: %w: record lengths", h.BaseOffset, model.ErrMalformed)
 		}
 		record.Offset = h.BaseOffset + delta
@@ -148,7 +151,8 @@ func (r *Reader) enterAppend() error {
 		s.Bytes, s.AtBlock = s.Bytes[model.HeaderSize:], true
 		return nil
 	}
-	if r.unpacked += int64(h.ContentLength); s.UnpackBytesMax > 0 && r.unpacked > s.UnpackBytesMax {
+	r.unpacked += int64(h.ContentLength)
+	if s.UnpackBytesMax > 0 && r.unpacked > s.UnpackBytesMax {
 		return ErrBudget
 	}
 	body, err := h.Body(s.Bytes)

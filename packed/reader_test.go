@@ -84,7 +84,8 @@ func TestReaderFindsEveryFlippedByte(t *testing.T) {
 		log[i] ^= 4
 		for r.Reset(Source{Bytes: log, Identity: identity, UpTo: 50}); r.Next(); {
 		}
-		if log[i] ^= 4; r.Err() == nil {
+		log[i] ^= 4
+		if r.Err() == nil {
 			t.Errorf("byte %d", i)
 		}
 	}

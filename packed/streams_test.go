@@ -284,7 +284,8 @@ func TestBombs(t *testing.T) {
 			if _, _, err := u.Unpack(codec, body, limit); !errors.Is(err, ErrTooLarge) {
 				t.Errorf("%s %d: %v", codec, i, err)
 			}
-			if u.Release(); held != 0 || most > 2*limit {
+			u.Release()
+			if held != 0 || most > 2*limit {
 				t.Errorf("%s %d: %d bytes held, %d at most", codec, i, held, most)
 			}
 		}

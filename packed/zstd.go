@@ -80,7 +80,8 @@ func oneZstdFrame(src []byte) bool {
 		if block>>1&3 == runLengthBlock {
 			size = 1
 		}
-		if at += blockHeaderSize + size; block&1 != 0 {
+		at += blockHeaderSize + size
+		if block&1 != 0 {
 			return at == end
 		}
 	}

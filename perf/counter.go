@@ -100,7 +100,8 @@ func (g *Gauge) TryAdd(n, limit int64) bool {
 	if g.Exceeds(limit - n) {
 		return false
 	}
-	if g.Add(n); g.Exceeds(limit) {
+	g.Add(n)
+	if g.Exceeds(limit) {
 		g.Add(-n)
 		return false
 	}

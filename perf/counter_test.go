@@ -13,7 +13,8 @@ func TestCounterLosesNothing(t *testing.T) {
 	for i := range 8 {
 		adders.Go(func() {
 			for n := range 10_000 {
-				if c.Add(3); i == 0 && n == 5000 {
+				c.Add(3)
+				if i == 0 && n == 5000 {
 					c.split()
 				}
 			}

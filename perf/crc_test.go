@@ -53,7 +53,8 @@ func checkCopier(t *testing.T, dst, src, plan []byte) {
 			break
 		}
 		to, from = to+copy(dst[to:], src[n:n+min(dstGap, len(src)-n)]), from+srcGap
-		if c.Copy(dst, to, src, from, n); !bytes.Equal(dst[to:to+n], src[from:from+n]) {
+		c.Copy(dst, to, src, from, n)
+		if !bytes.Equal(dst[to:to+n], src[from:from+n]) {
 			t.Fatalf("run of %d bytes at %d is not copied", n, from)
 		}
 		to, from = to+n, from+n

@@ -53,7 +53,8 @@ func (v *Vector) Fill(b *Buffer, skip, limit int) {
 	add := func(p []byte) {
 		n := min(skip, len(p))
 		skip -= n
-		if p = p[n:min(len(p), n+limit)]; len(p) > 0 && len(v.Slices) < vectorMax {
+		p = p[n:min(len(p), n+limit)]
+		if len(p) > 0 && len(v.Slices) < vectorMax {
 			v.Slices = append(v.Slices, p)
 			limit -= len(p)
 		}
@@ -64,7 +65,8 @@ func (v *Vector) Fill(b *Buffer, skip, limit int) {
 			return
 		}
 		add(b.B[at:s.At])
-		switch at = s.At; {
+		at = s.At
+		switch {
 		case s.Buffer != nil:
 			add(s.Bytes())
 		case skip < s.Len():

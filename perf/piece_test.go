@@ -24,7 +24,8 @@ func TestSplicedBufferIsReadInOrderAndReleasedOnce(t *testing.T) {
 			}
 		}
 	}
-	if outer.Release(); pool.Leased() != 0 {
+	outer.Release()
+	if pool.Leased() != 0 {
 		t.Errorf("%d bytes are still leased", pool.Leased())
 	}
 }

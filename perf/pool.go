@@ -122,7 +122,8 @@ func (l *freeList) pop() *Buffer {
 func (l *freeList) push(b *Buffer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.free = append(l.free, b); len(l.free) == 1 {
+	l.free = append(l.free, b)
+	if len(l.free) == 1 {
 		l.stocked.Store(true)
 	}
 }

@@ -35,7 +35,8 @@ func (b *Buffer) Discard(n int) {
 	if b == nil || !b.mapped {
 		return
 	}
-	if n -= n % DiscardStepBytes; n > b.discarded {
+	n -= n % DiscardStepBytes
+	if n > b.discarded {
 		_ = unix.Madvise(b.full[b.discarded:n], unix.MADV_DONTNEED) // on failure the pages stay until Release
 		b.discarded = n
 	}

@@ -155,7 +155,8 @@ func (r Rights) AllowsAny(op Operation, resource Resource) bool {
 			return
 		}
 		for name, v := range x.literals {
-			if allowed = v.Allow.Has(op) && r.Allows(op, resource, name); allowed {
+			allowed = v.Allow.Has(op) && r.Allows(op, resource, name)
+			if allowed {
 				return
 			}
 		}

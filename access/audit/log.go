@@ -69,7 +69,8 @@ func (l *Log) Count(e Event) {
 func (l *Log) Flush() {
 	l.mu.Lock()
 	repeats := l.repeats
-	if l.repeats = nil; repeats != nil {
+	l.repeats = nil
+	if repeats != nil {
 		l.timer.Stop()
 	}
 	l.mu.Unlock()

@@ -56,7 +56,8 @@ func TestKeystoreAsTruststoreTrustsWhatJavaDoes(t *testing.T) {
 		for _, c := range trusted {
 			names = append(names, c.Subject.CommonName)
 		}
-		if slices.Sort(names); !strings.Contains(fmt.Sprint(names, err), want) {
+		slices.Sort(names)
+		if !strings.Contains(fmt.Sprint(names, err), want) {
 			t.Errorf("%s: got %v, %v, want %s", file, names, err, want)
 		}
 	}

@@ -63,12 +63,14 @@ func pkcs12KeyPair(s store, password config.Secret) ([]*pem.Block, error) {
 
 // pkcs12Certificates returns the trusted entries of a store, and the certificates of its keys.
 func pkcs12Certificates(s store, password config.Secret) (trusted, own []*x509.Certificate, err error) {
-	if trusted, err = pkcs12.DecodeTrustStore([]byte(s.Content), password.Reveal()); err == nil {
+	trusted, err = pkcs12.DecodeTrustStore([]byte(s.Content), password.Reveal())
+	if err == nil {
 		return trusted, nil, nil
 	}
 	// The library verifies a store that also has keys, but does not tell its trusted entries from the issuers in a chain.
 	_, _, _, err = pkcs12.DecodeChain([]byte(s.Content), password.Reveal())
-	if err = pkcs12Cause(err); err != nil && err != errSeveralKeys && err != errNoKey {
+	err = pkcs12Cause(err)
+	if err != nil && err != errSeveralKeys && err != errNoKey {
 		return nil, nil, err
 	}
 	bags, err := readBags([]byte(s.Content), password)
@@ -136,7 +138,8 @@ func readBags(content []byte, password config.Secret) (all []bag, err error) {
 		}
 		var plain []byte
 		if safe.Type.String() == oidEncryptedData && unmarshals(safe.Content.Bytes, &encrypted) {
-			if plain, err = decrypt(encrypted.Info.Algorithm, encrypted.Info.Data, password); err != nil {
+			plain, err = decrypt(encrypted.Info.Algorithm, encrypted.Info.Data, password)
+			if err != nil {
 				return nil, err
 			}
 		} else if !unmarshals(safe.Content.Bytes, &plain) {

@@ -43,7 +43,8 @@ func (s *Server) Load(settings config.TLS) (changed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if err = next.checkDates(); err != nil && previous != nil {
+	err = next.checkDates()
+	if err != nil && previous != nil {
 		return false, err
 	}
 	s.current.Store(next)
@@ -68,7 +69,8 @@ func loadServer(m material) (*loaded, error) {
 	if len(c.Certificates) == 0 {
 		return nil, errors.New("TLS needs a certificate: set ssl.keystore.location, or create one with `millrace secure --host NAME`")
 	}
-	if c.ClientAuth, c.ClientCAs = clientAuth(m.Settings), c.RootCAs; c.ClientAuth != tls.NoClientCert && c.ClientCAs == nil {
+	c.ClientAuth, c.ClientCAs = clientAuth(m.Settings), c.RootCAs
+	if c.ClientAuth != tls.NoClientCert && c.ClientCAs == nil {
 		return nil, errors.New("ssl.client.auth needs the authority that signs client certificates: set ssl.truststore.location")
 	}
 	pair := c.Certificates[0]

@@ -48,7 +48,8 @@ func readMaterial(s config.TLS) (m material, err error) {
 		return m, err
 	}
 	m.Settings = s
-	if m.Keys, err = readStore("ssl.keystore.location", s.KeystoreLocation, "ssl.keystore.key and ssl.keystore.certificate.chain", s.Key+s.Chain); err == nil {
+	m.Keys, err = readStore("ssl.keystore.location", s.KeystoreLocation, "ssl.keystore.key and ssl.keystore.certificate.chain", s.Key+s.Chain)
+	if err == nil {
 		m.Trust, err = readStore("ssl.truststore.location", s.TruststoreLocation, "ssl.truststore.certificates", s.Trusted)
 	}
 	return m, err
@@ -71,7 +72,8 @@ func rereadFiles(s *config.TLS) error {
 			continue
 		}
 		content, err := readFile(f.path)
-		switch content = bytes.TrimSpace(content); {
+		content = bytes.TrimSpace(content)
+		switch {
 		case err != nil && strings.HasSuffix(f.setting, ".password"): // it may be removed on purpose after the start
 		case err != nil:
 			return fmt.Errorf("%s.file: %w", f.setting, err)
@@ -169,7 +171,8 @@ func (m material) keyPair() (pair tls.Certificate, err error) {
 	var key *pem.Block
 	for _, block := range blocks {
 		if block.Type == "ENCRYPTED PRIVATE KEY" {
-			if block, err = decryptKey(block, m.Settings.KeyPassword); err != nil {
+			block, err = decryptKey(block, m.Settings.KeyPassword)
+			if err != nil {
 				return pair, err
 			}
 		}

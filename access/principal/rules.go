@@ -29,13 +29,15 @@ func ParseRules(text string) (rules Rules, err error) {
 		}
 		r := rule{letters: m[4]}
 		if m[1] == "" {
-			if _, err = regexp.Compile(m[2]); err == nil { // alone first: a stray parenthesis would escape the anchors
+			_, err = regexp.Compile(m[2])
+			if err == nil { // alone first: a stray parenthesis would escape the anchors
 				r.pattern, err = regexp.Compile(`\A(?:` + m[2] + `)\z`)
 			}
 			if err != nil {
 				return nil, fmt.Errorf("patterns have the syntax of RE2: %w", err)
 			}
-			if r.template, err = template(m[3], r.pattern); err != nil {
+			r.template, err = template(m[3], r.pattern)
+			if err != nil {
 				return nil, err
 			}
 		}

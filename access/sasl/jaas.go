@@ -12,7 +12,8 @@ const jaasQuoted = `"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'`
 func JAASOptions(text string) map[string]string {
 	options, escaped := map[string]string{}, regexp.MustCompile(`\\(.)`)
 	for _, m := range regexp.MustCompile(`([^\s=;"']+)\s*=\s*(?:(`+jaasQuoted+`)|([^\s;"']+))`).FindAllStringSubmatch(withoutComments(text), -1) {
-		if options[m[1]] = m[3]; m[2] != "" {
+		options[m[1]] = m[3]
+		if m[2] != "" {
 			options[m[1]] = escaped.ReplaceAllString(m[2][1:len(m[2])-1], "$1")
 		}
 	}

@@ -102,7 +102,8 @@ func (k *keySource) load(ctx context.Context) (set jose.JSONWebKeySet, err error
 		return set, errors.New(strings.Join(slices.Insert(faults, 0, "the key set has no public signing key"), "; "))
 	}
 	if text := strings.Join(faults, "; "); text != k.faults {
-		if k.faults = text; text != "" {
+		k.faults = text
+		if text != "" {
 			k.log.Warn("keys at sasl.oauthbearer.jwks.endpoint.url cannot be used, so the tokens that they sign are refused", "keys", text)
 		}
 	}

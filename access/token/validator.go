@@ -81,7 +81,8 @@ func (v *Validator) Validate(ctx context.Context, text string, now time.Time) (i
 			if strings.TrimSpace(id.Subject) == "" || len(id.Subject) > nameBytesMax {
 				return id, fmt.Errorf("the token's claim %s must be a string of 1 to %d bytes", v.o.SubjectClaim, nameBytesMax)
 			}
-			if id.Expires, err = v.checkClaims(claims, now); err == nil && v.o.GroupsClaim != "" {
+			id.Expires, err = v.checkClaims(claims, now)
+			if err == nil && v.o.GroupsClaim != "" {
 				id.Groups, err = groupsOf(all, v.o.GroupsClaim)
 			}
 			return id, err

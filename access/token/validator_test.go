@@ -23,7 +23,8 @@ func TestKeysRotateAndSurviveAnOutage(t *testing.T) {
 	var current atomic.Pointer[tokentest.Issuer]
 	var loads atomic.Int32
 	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if loads.Add(1); current.Load() == nil {
+		loads.Add(1)
+		if current.Load() == nil {
 			http.Redirect(w, r, "/elsewhere", http.StatusFound)
 			return
 		}

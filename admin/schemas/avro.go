@@ -36,12 +36,14 @@ func compileAvro(sources []source) (_ decoder, err error) {
 		if longName.MatchString(s.text) {
 			return nil, errors.New("it has a name of 1000 bytes or more")
 		}
-		if d.schema, err = named.Parse(s.text, avro.CustomType{Decode: d.convert}); err != nil {
+		d.schema, err = named.Parse(s.text, avro.CustomType{Decode: d.convert})
+		if err != nil {
 			return nil, err
 		}
 	}
 	root := d.schema.Root()
-	if d.noteFields(root); root.Type == "bytes" { // serializers write these without a length
+	d.noteFields(root)
+	if root.Type == "bytes" { // serializers write these without a length
 		return func(payload []byte, _ *budget) ([]byte, error) { return json.Marshal(payload) }, nil
 	}
 	return d.decode, nil

@@ -64,7 +64,8 @@ func (r *Registry) Decode(ctx context.Context, data []byte) *Decoded {
 		return d
 	}
 	s := r.schema(ctx, d.SchemaID)
-	if d.Format, d.Err = s.format, s.err; d.Err == nil {
+	d.Format, d.Err = s.format, s.err
+	if d.Err == nil {
 		left := budget(expandedBytesMax)
 		d.JSON, d.Err = guarded(func() ([]byte, error) { return s.decode(data[headerBytes:], &left) })
 		d.Work = max(expandedBytesMax-int(left), len(d.JSON))
@@ -113,7 +114,8 @@ func compactJSON(payload []byte) ([]byte, error) {
 type budget int
 
 func (b *budget) charge(bytes int) error {
-	if *b -= budget(bytes); *b < 0 {
+	*b -= budget(bytes)
+	if *b < 0 {
 		return errExpands
 	}
 	return nil

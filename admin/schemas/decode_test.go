@@ -107,7 +107,8 @@ func TestHostileInputCostsLittle(t *testing.T) {
 		got := outcome(t.Context(), r, data)
 		runtime.ReadMemStats(&after)
 		allocated := (after.TotalAlloc - before.TotalAlloc) >> 20
-		if t.Logf("%s: %d MiB", name, allocated); !strings.HasPrefix(got, "error: ") || !strings.Contains(got, want) || len(got) > 500 || allocated > 256 {
+		t.Logf("%s: %d MiB", name, allocated)
+		if !strings.HasPrefix(got, "error: ") || !strings.Contains(got, want) || len(got) > 500 || allocated > 256 {
 			t.Errorf("%s: %.600s after allocating %d MiB, want an error with %q", name, got, allocated, want)
 		}
 	}

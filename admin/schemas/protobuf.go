@@ -114,7 +114,8 @@ func checkShape(s source) error {
 	}
 	depth := 0
 	enter := ast.WithBefore(func(ast.Node) error {
-		if depth++; depth > 2*nestingMax {
+		depth++
+		if depth > 2*nestingMax {
 			return errors.New("it is nested too deep")
 		}
 		return nil
@@ -171,7 +172,8 @@ func (d *protobufDecoder) messageOf(payload []byte) (kind protoreflect.MessageDe
 	for i, among := int64(0), d.file.Messages(); i < max(count, 1); i, among = i+1, kind.Messages() {
 		var index int64
 		if count > 0 {
-			if index, n = binary.Varint(rest); n <= 0 {
+			index, n = binary.Varint(rest)
+			if n <= 0 {
 				return nil, nil, errIndex
 			}
 			rest = rest[n:]
@@ -199,9 +201,11 @@ func (d *protobufDecoder) measure(left *budget, kind protoreflect.MessageDescrip
 		}
 		_, _, tagBytes := protowire.ConsumeTag(b)
 		value := b[tagBytes:n]
-		switch b = b[n:]; wire {
+		b = b[n:]
+		switch wire {
 		case protowire.BytesType:
-			if value, _ = protowire.ConsumeBytes(value); isAny && number == 1 {
+			value, _ = protowire.ConsumeBytes(value)
+			if isAny && number == 1 {
 				typeURL = value
 			} else if isAny && number == 2 {
 				packed = value
@@ -214,7 +218,8 @@ func (d *protobufDecoder) measure(left *budget, kind protoreflect.MessageDescrip
 		case field.Message() == nil:
 			err = left.charge(len(field.Name()) + scalarBytes(field, value))
 		case wire == protowire.BytesType || wire == protowire.StartGroupType:
-			if err = left.charge(len(field.Name())); err == nil {
+			err = left.charge(len(field.Name()))
+			if err == nil {
 				err = d.measure(left, field.Message(), value, depth+1)
 			}
 		}
@@ -240,7 +245,8 @@ func scalarBytes(field protoreflect.FieldDescriptor, value []byte) (size int) {
 		return valueBytes * len(value) / 4
 	}
 	for number, n := protowire.ConsumeVarint(value); n > 0 && size <= expandedBytesMax; number, n = protowire.ConsumeVarint(value) {
-		if size, value = size+valueBytes, value[n:]; field.Enum() != nil {
+		size, value = size+valueBytes, value[n:]
+		if field.Enum() != nil {
 			symbols := field.Enum().Values()
 			size += symbols.Len() / 16 // they are searched one by one
 			if symbol := symbols.ByNumber(protoreflect.EnumNumber(number)); symbol != nil {

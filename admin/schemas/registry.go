@@ -110,7 +110,8 @@ func (r *Registry) cached(id int32) *schema {
 func (r *Registry) remember(id int32, s *schema) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if s.expires = time.Now().Add(retryPause); errors.Is(s.err, errUnreachable) {
+	s.expires = time.Now().Add(retryPause)
+	if errors.Is(s.err, errUnreachable) {
 		r.outage = s
 		return
 	}
@@ -140,7 +141,8 @@ func (r *Registry) load(ctx context.Context, id int32) *schema {
 		return &schema{err: err, bytes: entryBytes}
 	}
 	s := &schema{format: fmt.Sprintf("%.20s", format), bytes: entryBytes + c.bytes}
-	if s.decode, err = guarded(func() (decoder, error) { return compile(ctx, format, c.sources) }); err != nil {
+	s.decode, err = guarded(func() (decoder, error) { return compile(ctx, format, c.sources) })
+	if err != nil {
 		s.err = fmt.Errorf("the schema cannot be used: %w", err)
 	}
 	return s
@@ -162,7 +164,8 @@ func (c *collection) collect(ctx context.Context, name, path string) (format str
 	if err != nil {
 		return "", err
 	}
-	if c.bytes += len(name) + len(doc.Schema); c.bytes > schemaBytesMax {
+	c.bytes += len(name) + len(doc.Schema)
+	if c.bytes > schemaBytesMax {
 		return "", errSchemaSize
 	}
 	if doc.SchemaType == JSON { // its values describe themselves
@@ -172,7 +175,8 @@ func (c *collection) collect(ctx context.Context, name, path string) (format str
 		if c.seen[ref.Name] {
 			continue
 		}
-		if c.seen[ref.Name] = true; len(c.seen) > referencesMax {
+		c.seen[ref.Name] = true
+		if len(c.seen) > referencesMax {
 			return "", fmt.Errorf("the schema has more than %d references", referencesMax)
 		}
 		if _, err := c.collect(ctx, ref.Name, fmt.Sprintf("/subjects/%s/versions/%d?deleted=true", url.PathEscape(ref.Subject), ref.Version)); err != nil {

@@ -52,7 +52,8 @@ func parse(args []string) (options, error) {
 	if err := flags.Parse(args); err != nil {
 		return o, err
 	}
-	if o.packages = flags.Args(); o.rounds < compare.RoundsMin {
+	o.packages = flags.Args()
+	if o.rounds < compare.RoundsMin {
 		return o, fmt.Errorf("-rounds %d: %d are the least for a verdict", o.rounds, compare.RoundsMin)
 	}
 	return o, nil

@@ -67,14 +67,16 @@ func (c *cluster) start(ctx context.Context) (err error) {
 	if c.nodes != nil {
 		return nil
 	}
-	if c.dir, err = os.MkdirTemp(c.parent, "millrace-bench-cluster-"); err != nil {
+	c.dir, err = os.MkdirTemp(c.parent, "millrace-bench-cluster-")
+	if err != nil {
 		return err
 	}
 	count := 3
 	if c.system == single {
 		count = 1
 	}
-	if c.nodes, err = c.spec.Cluster(ctx, c.dir, count); err != nil {
+	c.nodes, err = c.spec.Cluster(ctx, c.dir, count)
+	if err != nil {
 		return err
 	}
 	began := time.Now()

@@ -99,7 +99,8 @@ func (c *cluster) probes(ctx context.Context, victim int32, records int) (probes
 	survivor := next(victim)
 	var topics [2]string
 	for i, name := range []string{"a partition it led", "a partition it followed"} {
-		if topics[i], err = c.createTopic(ctx, ledBy(ledBy(victim)[i])); err != nil {
+		topics[i], err = c.createTopic(ctx, ledBy(ledBy(victim)[i]))
+		if err != nil {
 			return nil, err
 		}
 		probes = append(probes, &probe{name: name, send: producer(topics[i], records), locate: func(ctx context.Context) string {

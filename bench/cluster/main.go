@@ -135,7 +135,8 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 		peerTLS:  peer.Millrace(millrace, o.binary, "", slices.Concat(common, []string{"millrace.cluster.secret.file=" + secret}, o.settings)),
 	}
 	if slices.Contains(o.systems, kafka) {
-		if specs[kafka], err = peer.Kafka(ctx, o.kafkaHome, common, func(line string) { fmt.Fprintln(progress, line) }); err != nil {
+		specs[kafka], err = peer.Kafka(ctx, o.kafkaHome, common, func(line string) { fmt.Fprintln(progress, line) })
+		if err != nil {
 			return fmt.Errorf("%w\n-systems single,millrace,tls runs without Kafka", err)
 		}
 		fmt.Fprintln(out, "Apache Kafka", specs[kafka].Version)

@@ -50,7 +50,8 @@ func (p *probe) sendTo(ctx context.Context, address string) {
 		defer cancel()
 		conn, err := wire.Dial(ctx, address)
 		for err == nil {
-			if err = p.send(conn); err == nil {
+			err = p.send(conn)
+			if err == nil {
 				p.acknowledged()
 				sleep(ctx, probeEvery)
 			}

@@ -80,7 +80,8 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		return nil, &bench.UsageError{Err: err}
 	}
 	var err error
-	if c.allowed, err = perf.AllowedCPUs(); err != nil {
+	c.allowed, err = perf.AllowedCPUs()
+	if err != nil {
 		return nil, err
 	}
 	if slices.Contains(o.Plan.Placements, Pinned) && len(c.allowed) < 2 {
@@ -97,7 +98,8 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	}
 	c.say("%d workloads, %d rounds%s: --workloads, --rounds and --bytes make it shorter, Ctrl-C ends it, --resume goes on",
 		len(c.Plan.Workloads), c.Plan.Rounds, c.leftText())
-	if c.dir, err = os.MkdirTemp(c.Dir, "millrace-bench-"); err != nil {
+	c.dir, err = os.MkdirTemp(c.Dir, "millrace-bench-")
+	if err != nil {
 		return nil, err
 	}
 	defer Place(nil, c.allowed)

@@ -62,7 +62,8 @@ func (l load) record(ctx context.Context, o *options, binary, parent string) (re
 	}
 	defer func() {
 		for _, n := range nodes {
-			if n.Kill(); err != nil && ctx.Err() == nil {
+			n.Kill()
+			if err != nil && ctx.Err() == nil {
 				err = n.Blame(err)
 			}
 		}

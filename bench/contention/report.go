@@ -30,7 +30,8 @@ func report(out io.Writer, title string, p *profile.Profile, s *sections, top in
 	alike := map[string][]time.Duration{}
 	var names []string
 	for _, g := range p.Goroutines {
-		if sampled += g.CPU; alike[g.Name] == nil {
+		sampled += g.CPU
+		if alike[g.Name] == nil {
 			names = append(names, g.Name)
 		}
 		alike[g.Name] = append(alike[g.Name], g.CPU)

@@ -50,7 +50,8 @@ func findSections(ctx context.Context) (*sections, error) {
 		if err := decoder.Decode(&p); err != nil {
 			return nil, err
 		}
-		if exports[p.ImportPath] = p.Export; !p.Module.Main {
+		exports[p.ImportPath] = p.Export
+		if !p.Module.Main {
 			continue
 		}
 		var parsed []*ast.File

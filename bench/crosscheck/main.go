@@ -148,7 +148,8 @@ func measure(ctx context.Context, o options, c client, work string, cpus []int) 
 	}
 	defer p.Kill()
 	t := &target{address: p.Address, topic: topicName, records: o.records}
-	if t.process, err = proc.Open(p.PID); err != nil {
+	t.process, err = proc.Open(p.PID)
+	if err != nil {
 		return produced, fetched, err
 	}
 	blame := func(err error) error {
@@ -165,13 +166,15 @@ func measure(ctx context.Context, o options, c client, work string, cpus []int) 
 	if err = pages.Hold(ctx, int64(o.records)*recordBytes); err != nil {
 		return produced, fetched, blame(err)
 	}
-	if produced, err = t.account(ctx, c.produce); err == nil && !c.own {
+	produced, err = t.account(ctx, c.produce)
+	if err == nil && !c.own {
 		err = t.whole(ctx)
 	}
 	if err != nil {
 		return produced, fetched, blame(fmt.Errorf("producing: %w", err))
 	}
-	if fetched, err = t.account(ctx, c.fetch); err != nil {
+	fetched, err = t.account(ctx, c.fetch)
+	if err != nil {
 		return produced, fetched, blame(fmt.Errorf("fetching: %w", err))
 	}
 	return produced, fetched, nil

@@ -77,14 +77,16 @@ func run(ctx context.Context, o *options) error {
 	}
 	defer os.RemoveAll(dir)
 	b := &bench{options: o, dir: dir}
-	if b.maker, err = peer.MirrorMaker(ctx, say); err != nil {
+	b.maker, err = peer.MirrorMaker(ctx, say)
+	if err != nil {
 		return err
 	}
 	spec, err := peer.Kafka(ctx, o.kafkaHome, []string{"offsets.topic.num.partitions=1"}, say)
 	if err != nil {
 		return err
 	}
-	if b.source, err = spec.Start(ctx, dir, nil); err != nil {
+	b.source, err = spec.Start(ctx, dir, nil)
+	if err != nil {
 		return err
 	}
 	defer b.source.Kill()

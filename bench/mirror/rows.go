@@ -87,7 +87,8 @@ func (b *bench) firstCopy(ctx context.Context) error {
 		early, err := t.await(ctx, topic, 1)
 		began := time.Now()
 		before, cpuErr := t.cpu()
-		if err = cmp.Or(err, cpuErr); err != nil || early >= records {
+		err = cmp.Or(err, cpuErr)
+		if err != nil || early >= records {
 			return cmp.Or(err, fmt.Errorf("-mb %d is too little to measure", b.megabytes))
 		}
 		_, err = t.await(ctx, topic, records)

@@ -57,16 +57,19 @@ func (b *bench) withTarget(ctx context.Context, measure func(context.Context, *t
 	}
 	defer os.RemoveAll(dir)
 	t := &target{bench: b, dir: dir}
-	if t.broker, err = peer.Millrace("millrace", b.binary, "", []string{"millrace.admin.write=true"}).Start(ctx, dir, nil); err != nil {
+	t.broker, err = peer.Millrace("millrace", b.binary, "", []string{"millrace.admin.write=true"}).Start(ctx, dir, nil)
+	if err != nil {
 		return err
 	}
 	defer t.broker.Kill()
-	if t.admin, err = kadm.NewOptClient(kgo.SeedBrokers(t.broker.Address), kgo.MetadataMinAge(pollEvery)); err != nil {
+	t.admin, err = kadm.NewOptClient(kgo.SeedBrokers(t.broker.Address), kgo.MetadataMinAge(pollEvery))
+	if err != nil {
 		return err
 	}
 	defer t.admin.Close()
 	err = measure(ctx, t)
-	if cancel(); t.maker != nil {
+	cancel()
+	if t.maker != nil {
 		_ = t.maker.Wait() // it was killed
 		if log, _ := os.ReadFile(t.makerLog()); err != nil {
 			err = fmt.Errorf("%w\nthe end of MirrorMaker's log:\n%s", err, log[max(len(log)-2000, 0):])

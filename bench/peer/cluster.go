@@ -40,7 +40,8 @@ func (s *Spec) Cluster(ctx context.Context, dir string, count int) ([]*Process, 
 		if err := os.Mkdir(p.dir, 0o755); err != nil {
 			return nil, err
 		}
-		if p.argv, err = s.prepare(ctx, p.dir, at); err != nil {
+		p.argv, err = s.prepare(ctx, p.dir, at)
+		if err != nil {
 			return nil, fmt.Errorf("prepare node %d of %s: %w", at.id, s.Name, err)
 		}
 		nodes = append(nodes, p)

@@ -73,12 +73,15 @@ func (s *Spec) Start(ctx context.Context, dir string, cpus []int, protocols ...w
 		}
 		if slices.Contains(protocols, wire.KafkaTLS) {
 			p.seat.tlsPort = ports[3]
-			if p.Roots, err = writeKeystore(home); err != nil {
+			p.Roots, err = writeKeystore(home)
+			if err != nil {
 				return nil, err
 			}
 		}
-		if p.argv, err = s.prepare(ctx, home, p.seat); err == nil {
-			if err = p.Launch(ctx); err == nil {
+		p.argv, err = s.prepare(ctx, home, p.seat)
+		if err == nil {
+			err = p.Launch(ctx)
+			if err == nil {
 				err = p.AwaitReady(ctx)
 			}
 		}
@@ -132,7 +135,8 @@ func (p *Process) Launch(ctx context.Context) error {
 // thread that starts it, and is told to die when that thread ends.
 func (p *Process) own(command *exec.Cmd, log io.Closer, started chan<- error, ended chan<- struct{}) {
 	// A changed thread ends with this goroutine. Any other stays, or the processes that it started earlier would die too.
-	if runtime.LockOSThread(); p.cpus == nil {
+	runtime.LockOSThread()
+	if p.cpus == nil {
 		defer runtime.UnlockOSThread()
 	}
 	defer log.Close()

@@ -68,7 +68,8 @@ func (r *Recording) Parse() (*Profile, error) {
 			if id := e.Goroutine(); id > 0 {
 				// Some stacks are cut short, so a goroutine gets the name that most of its samples have.
 				g, name := goroutines[id], nameOf(e.Stack())
-				if votes[vote{id, name}]++; votes[vote{id, name}] > votes[vote{id, g.Name}] {
+				votes[vote{id, name}]++
+				if votes[vote{id, name}] > votes[vote{id, g.Name}] {
 					g.Name = name
 				}
 				g.CPU += SampleTime

@@ -179,7 +179,8 @@ func commonLimit(points []Point) Limit {
 	counts := map[string]int{}
 	var most Limit
 	for _, p := range points {
-		if counts[p.Limit.Kind]++; counts[p.Limit.Kind] > counts[most.Kind] {
+		counts[p.Limit.Kind]++
+		if counts[p.Limit.Kind] > counts[most.Kind] {
 			most = p.Limit
 		}
 	}

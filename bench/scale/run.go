@@ -94,10 +94,12 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	}
 	s := &scaling{Options: o}
 	var err error
-	if s.cpus, err = perf.AllowedCPUs(); err != nil {
+	s.cpus, err = perf.AllowedCPUs()
+	if err != nil {
 		return nil, err
 	}
-	if s.Cores = slices.Compact(slices.Sorted(slices.Values(o.Cores))); len(s.Cores) == 0 {
+	s.Cores = slices.Compact(slices.Sorted(slices.Values(o.Cores)))
+	if len(s.Cores) == 0 {
 		s.Cores = Steps(len(s.cpus))
 	}
 	if err := s.prepare(); err != nil {
@@ -119,7 +121,8 @@ func (s *scaling) prepare() (err error) {
 		s.Dir = s.Out
 	}
 	room := compare.FreeRoom(s.Dir)
-	if s.bytes = room / roomShare; room < roomMin {
+	s.bytes = room / roomShare
+	if room < roomMin {
 		return fmt.Errorf("%s has %d MB free and %d are needed: name another --dir", s.Dir, room/1e6, int(roomMin/1e6))
 	}
 	s.report = &Report{Format: Format, Command: s.Command, Began: time.Now().UTC(), Plan: s.Plan, Host: compare.HostOf(s.Dir)}
@@ -220,7 +223,8 @@ func (s *scaling) measure(ctx context.Context, id string, at Point, label string
 	var points []Point
 	for i, f := range result.Parts {
 		at.Workload, at.Figures = id, f
-		if at.Usage, err = watch.usage(i, f, len(watch.cpus)+len(watch.load)-len(s.cpus)); err != nil {
+		at.Usage, err = watch.usage(i, f, len(watch.cpus)+len(watch.load)-len(s.cpus))
+		if err != nil {
 			return nil, err
 		}
 		at.Limit = at.Usage.Limit()

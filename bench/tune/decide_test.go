@@ -181,14 +181,17 @@ func TestSearchOrder(t *testing.T) {
 		t.Errorf("%d trials, %+v", len(r.Trials), r.Starts)
 	}
 	h = host{fails: map[string]error{"defaults": errCannotStart}}
-	if _, err = h.search(t, 4); err == nil || !strings.Contains(err.Error(), "sweep, round 1, defaults: it does not start") {
+	_, err = h.search(t, 4)
+	if err == nil || !strings.Contains(err.Error(), "sweep, round 1, defaults: it does not start") {
 		t.Errorf("%v", err)
 	}
 	h = host{factors: map[string]float64{"a=1": 1}, fails: map[string]error{"a=1": errors.New("died")}}
-	if _, err = h.search(t, 4); err == nil || !strings.Contains(err.Error(), "a=1: died") {
+	_, err = h.search(t, 4)
+	if err == nil || !strings.Contains(err.Error(), "a=1: died") {
 		t.Errorf("%v", err)
 	}
-	if r, err = (&host{factors: map[string]float64{"a=1": 2, "a=2": 2, "b=1": 2}}).search(t, 2); err != nil || r.Outcome != FewRounds || len(r.Settings) != 0 {
+	r, err = (&host{factors: map[string]float64{"a=1": 2, "a=2": 2, "b=1": 2}}).search(t, 2)
+	if err != nil || r.Outcome != FewRounds || len(r.Settings) != 0 {
 		t.Errorf("%v %+v", err, r)
 	}
 }

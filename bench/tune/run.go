@@ -87,7 +87,8 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	}
 	bytes := int64(bytesMax)
 	for _, dir := range o.DataDirs {
-		if bytes = min(bytes, compare.FreeRoom(dir)/roomShare); bytes < bytesMin {
+		bytes = min(bytes, compare.FreeRoom(dir)/roomShare)
+		if bytes < bytesMin {
 			return nil, &bench.UsageError{Err: fmt.Errorf("--data-dir %s: there is too little room on its file system: %d MB are needed", dir, bytesMin*roomShare/1_000_000)}
 		}
 	}

@@ -153,11 +153,13 @@ func (r *Records) Next() (delta int64, value []byte, err error) {
 		return 0, nil, fmt.Errorf("a record of %d bytes", size)
 	}
 	b = b[1:] // attributes
-	if _, n = binary.Varint(b); n <= 0 {
+	_, n = binary.Varint(b)
+	if n <= 0 {
 		return 0, nil, fmt.Errorf("a record without a time")
 	}
 	b = b[n:]
-	if delta, n = binary.Varint(b); n <= 0 {
+	delta, n = binary.Varint(b)
+	if n <= 0 {
 		return 0, nil, fmt.Errorf("a record without an offset")
 	}
 	b = b[n:]
@@ -165,7 +167,8 @@ func (r *Records) Next() (delta int64, value []byte, err error) {
 	if !ok {
 		return 0, nil, fmt.Errorf("record %d has a broken key", delta)
 	}
-	if value, b, ok = lengthPrefixed(b); !ok {
+	value, b, ok = lengthPrefixed(b)
+	if !ok {
 		return 0, nil, fmt.Errorf("record %d has a broken value", delta)
 	}
 	if len(b) == 0 {

@@ -19,7 +19,8 @@ func (c *Conn) login(ctx context.Context, mechanism sasl.Mechanism) error {
 	for done := false; !done && err == nil; {
 		var resp *kmsg.SASLAuthenticateResponse
 		resp, err = Call[*kmsg.SASLAuthenticateResponse](c, &kmsg.SASLAuthenticateRequest{SASLAuthBytes: message})
-		if err = errors.Join(err, kerr.ErrorForCode(resp.ErrorCode)); err == nil {
+		err = errors.Join(err, kerr.ErrorForCode(resp.ErrorCode))
+		if err == nil {
 			done, message, err = session.Challenge(resp.SASLAuthBytes)
 		}
 	}

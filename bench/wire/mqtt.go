@@ -55,7 +55,8 @@ func (c *Conn) exchange(kind byte, body []byte, wantKind byte, want ...byte) err
 // ReadPacket returns the next MQTT packet. The body is valid until the next call.
 func (c *Conn) ReadPacket() (kind byte, body []byte, err error) {
 	var size uint64
-	if kind, err = c.in.ReadByte(); err == nil {
+	kind, err = c.in.ReadByte()
+	if err == nil {
 		size, err = binary.ReadUvarint(c.in)
 	}
 	if err == nil && size > frameBytesMax {
@@ -77,7 +78,8 @@ func (c *Conn) Drained() bool { return c.in.Buffered() == 0 }
 // AppendPublish appends a PUBLISH of QoS 0 or 1.
 func AppendPublish(dst []byte, name string, qos byte, id uint16, payload []byte) []byte {
 	dst = binary.AppendUvarint(append(dst, MQTTPublish|qos<<1), uint64(2+len(name)+2*int(qos)+len(payload)))
-	if dst = appendString(dst, name); qos > 0 {
+	dst = appendString(dst, name)
+	if qos > 0 {
 		dst = binary.BigEndian.AppendUint16(dst, id)
 	}
 	return append(dst, payload...)

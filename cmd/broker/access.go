@@ -41,11 +41,13 @@ type accessParts struct {
 
 func (b *Broker) openAudit() error {
 	a := &b.access
-	if a.audit = logs.For(b.log, config.AuditLogger); b.config.Access.AuditFile == "" {
+	a.audit = logs.For(b.log, config.AuditLogger)
+	if b.config.Access.AuditFile == "" {
 		return nil
 	}
 	var err error
-	if a.auditFile, err = os.OpenFile(b.config.Access.AuditFile, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600); err != nil {
+	a.auditFile, err = os.OpenFile(b.config.Access.AuditFile, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	if err != nil {
 		return fmt.Errorf("millrace.audit.log: %w; name a file in a directory that the broker can write", err)
 	}
 	a.auditOutput = logs.NewOutput(a.auditFile, false)
@@ -61,7 +63,8 @@ func (a *accessParts) close() error {
 	}
 	a.bootstrap.Wait()
 	output := a.auditOutput
-	if a.auditOutput = nil; output == nil {
+	a.auditOutput = nil
+	if output == nil {
 		return nil
 	}
 	output.Flush()
@@ -135,7 +138,8 @@ func (b *Broker) createBootstrapUsers(ctx context.Context) error {
 	command.Secret = rand.Text()
 	outcomes, err := b.node.Controller.AlterUsers(ctx, command)
 	for i, outcome := range outcomes {
-		if err = errors.Join(err, outcome.Err()); err == nil {
+		err = errors.Join(err, outcome.Err())
+		if err == nil {
 			b.node.Access.Internal().AuditChange("millrace.bootstrap.users", acl.User, command.Changes[i].Name, "")
 		}
 	}

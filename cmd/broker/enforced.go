@@ -63,7 +63,8 @@ func (b *Broker) watchProtection(start context.Context) {
 			case <-changed:
 			case <-time.After(protectionCheck):
 			}
-			if declare(ctx); b.machine.Image().Level < cluster.LevelEnforced {
+			declare(ctx)
+			if b.machine.Image().Level < cluster.LevelEnforced {
 				maps.Copy(surveyed, b.membership.SurveyProtection(ctx)) // a node that is down keeps what it last said
 				b.node.SetSurveyedProtection(maps.Clone(surveyed))
 			}

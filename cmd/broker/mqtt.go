@@ -32,7 +32,8 @@ func (b *Broker) serveMQTT() (err error) {
 		}
 		o.Listeners = append(o.Listeners, listener)
 	}
-	if b.mqtt, err = mqtt.Start(o); err != nil {
+	b.mqtt, err = mqtt.Start(o)
+	if err != nil {
 		return fmt.Errorf("--mqtt (millrace.mqtt.listeners): %w", err)
 	}
 	for i, address := range b.mqtt.Addresses() {

@@ -85,7 +85,8 @@ func (b *Broker) warnOfOffsetsBeyondLogs() {
 			}
 			b.log.Warn("group's offset is beyond the log's end, so it may skip new records: run `millrace group reset-offsets`",
 				"group", id, "topic", o.Name, "partition", o.Partition, "offset", o.Offset.Offset, "log_end", shard.State().LogEnd)
-			if warned++; warned == groupsWarnedMax {
+			warned++
+			if warned == groupsWarnedMax {
 				return
 			}
 		}

@@ -158,7 +158,8 @@ func (h *powerHistory) fault(format string, args ...any) {
 func (h *powerHistory) open(cuts bool) {
 	settings := parse(h.t, h.dirs)
 	for {
-		if cuts = cuts && h.random.IntN(4) == 0; cuts {
+		cuts = cuts && h.random.IntN(4) == 0
+		if cuts {
 			h.disk.CutAfter(int64(h.random.IntN(60)))
 		}
 		h.sink = newPowerSink()

@@ -31,7 +31,8 @@ func (h *powerHistory) directories() {
 			if id, suffix, _ := strings.Cut(name, "."); !strings.Contains(id, "-") || suffix != "" && !strings.HasSuffix(suffix, "orphan") {
 				continue
 			}
-			if left[name]--; left[name] < 0 {
+			left[name]--
+			if left[name] < 0 {
 				h.fault("%s belongs to no topic, or is in another directory too", filepath.Join(dir, name))
 			}
 		}

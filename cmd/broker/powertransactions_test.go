@@ -103,7 +103,8 @@ func (h *cutHistory) open() bool {
 	b, ctx := simulated(parse(h.T, []string{"/data", "/data,/more"}[h.seed%2]), h.disk, newPowerSink(), slog.New(slog.DiscardHandler)), context.Background()
 	simulate := b.simulate
 	b.simulate = func(e *engine.Options, m *meta.Options) {
-		if simulate(e, m); h.seed%4 < 3 { // frequent snapshots and checkpoints would hide a missing fsync
+		simulate(e, m)
+		if h.seed%4 < 3 { // frequent snapshots and checkpoints would hide a missing fsync
 			e.CheckpointBytes, m.SnapshotEntries, m.SnapshotBytes = 1<<30, 1<<20, 1<<30
 		}
 	}
@@ -146,7 +147,8 @@ func (h *cutHistory) run() {
 			h.open()
 			h.crash()
 		}
-		if h.open(); h.random.IntN(3) > 0 { // otherwise the producers meet a broker that still owes markers
+		h.open()
+		if h.random.IntN(3) > 0 { // otherwise the producers meet a broker that still owes markers
 			h.verify()
 		}
 	}
@@ -193,7 +195,8 @@ func (h *cutHistory) loadUntilCut() {
 	}
 	running.Wait()
 	for _, p := range h.producers {
-		if p.spans = true; h.random.IntN(5) == 0 {
+		p.spans = true
+		if h.random.IntN(5) == 0 {
 			p.restart()
 		}
 	}
@@ -208,7 +211,8 @@ func (h *cutHistory) produce(p *cutProducer) {
 		}
 		switch code := p.pending[0](); {
 		case code == bt.ErrNone:
-			if p.pending = p.pending[1:]; len(p.pending) == 0 {
+			p.pending = p.pending[1:]
+			if len(p.pending) == 0 {
 				p.spans = false
 			}
 		case h.disk.IsCut(), slices.Contains([]int16{14, 15, 16, 19, 51}, code): // retriable
@@ -240,7 +244,8 @@ func (h *cutHistory) plan(p *cutProducer) {
 		then(func() int16 { return p.Produce(produce, name, partitions...) })
 	}
 	if p.random.IntN(3) > 0 {
-		if x.group = p.ID; p.old {
+		x.group = p.ID
+		if p.old {
 			then(func() int16 { return p.AddGroup(3, x.group) })
 		}
 		then(func() int16 { return p.Stage(stage, x.group, x.offset) })
@@ -258,7 +263,8 @@ func (h *cutHistory) plan(p *cutProducer) {
 }
 
 func (h *cutHistory) acknowledged(x *cutTransaction, spans bool) {
-	if x.must, h.commits = true, h.commits+1; spans {
+	x.must, h.commits = true, h.commits+1
+	if spans {
 		h.resumed++
 	}
 }
@@ -357,7 +363,8 @@ func (h *cutHistory) committedIn(partition int32) (names []string) {
 	}
 	below := 0
 	for _, r := range committed {
-		if names = append(names, string(r.Value)); r.Offset < end {
+		names = append(names, string(r.Value))
+		if r.Offset < end {
 			below++
 		}
 	}

@@ -53,7 +53,8 @@ func checkMajorityLost(ctx context.Context, s *meta.Survivor) error {
 		if !m.Voter && !s.FromCopy { // the copy does not say who votes
 			continue
 		}
-		if voters++; m.ID == s.Member {
+		voters++
+		if m.ID == s.Member {
 			own = 1
 		} else if c, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", m.Address); err == nil {
 			c.Close()

@@ -130,11 +130,13 @@ func checkUnused(dir string) error {
 
 // readState fills the machines, and returns the epochs of the owner objects.
 func (r *Restoration) readState(ctx context.Context) (owners []uint64, err error) {
-	if r.ClusterID, err = chooseCluster(ctx, r.o.Store, r.o.ClusterID); err != nil {
+	r.ClusterID, err = chooseCluster(ctx, r.o.Store, r.o.ClusterID)
+	if err != nil {
 		return nil, err
 	}
 	r.store = objstore.Sub(r.o.Store, r.ClusterID)
-	if owners, err = backup.Owners(ctx, r.store); err != nil {
+	owners, err = backup.Owners(ctx, r.store)
+	if err != nil {
 		return nil, err
 	}
 	epochMax := uint64(math.MaxUint64)
@@ -235,7 +237,8 @@ func (r *Restoration) findEnds(ctx context.Context) error {
 				if damage != nil {
 					r.Damage[ids[i]] = damage
 				}
-				if r.Tiers[ids[i]] = newest; ctx.Err() == nil {
+				r.Tiers[ids[i]] = newest
+				if ctx.Err() == nil {
 					r.o.Progress(len(r.Tiers), len(ids))
 				}
 				mu.Unlock()
@@ -248,7 +251,8 @@ func (r *Restoration) findEnds(ctx context.Context) error {
 
 func (r *Restoration) findEnd(ctx context.Context, id model.ShardID) (newest cluster.Tier, damage []error, err error) {
 	known := r.Image.Tier(id)
-	if newest, err = tier.Newest(ctx, r.store, id, known); err == nil {
+	newest, err = tier.Newest(ctx, r.store, id, known)
+	if err == nil {
 		damage, err = tier.Verify(ctx, r.store, id, known, newest)
 	}
 	return newest, damage, err

@@ -131,7 +131,8 @@ func (c *cacheTest) compare(after string) {
 }
 
 func (c *cacheTest) must(err error) {
-	if c.Helper(); err != nil {
+	c.Helper()
+	if err != nil {
 		c.Fatal(err)
 	}
 }
@@ -202,7 +203,8 @@ func TestCachedFetchEqualsDiskFetch(t *testing.T) {
 	for seed := range brokertest.Number(t, "MILLRACE_TEST_CACHE_SEEDS", 3) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			c := newCacheTest(t, seed, []int{64 << 20, 1 << 20, 100_000}[seed%3])
-			if c.history(); c.cache.Consumers.HitBytes.Load() == 0 {
+			c.history()
+			if c.cache.Consumers.HitBytes.Load() == 0 {
 				t.Error("nothing came from the cache")
 			}
 		})
@@ -220,7 +222,8 @@ func TestCacheIsFilledOnlyWhileAConsumerKeepsUp(t *testing.T) {
 	keepUp := func() {
 		c.read(cachedFetch, 0, 1<<20)
 		misses := c.cache.Consumers.MissBytes.Load()
-		if c.read(cachedFetch, produce(), 1<<20); c.cache.Consumers.MissBytes.Load() != misses {
+		c.read(cachedFetch, produce(), 1<<20)
+		if c.cache.Consumers.MissBytes.Load() != misses {
 			t.Fatal("a consumer at the end read the segment")
 		}
 	}

@@ -237,7 +237,8 @@ func sweepStart(t *testing.T, h *powerHistory, disk *disktest.Disk, clean bool, 
 		return lines
 	}
 	disk = disk.Crash(disktest.CrashKeep) // a failed store stays locked until its process ends
-	if repair(false); len(repair(true)) == 0 {
+	repair(false)
+	if len(repair(true)) == 0 {
 		t.Errorf("%s: refused, and there is nothing to repair: %v", what, err)
 	}
 	b, log, err = sweepOpen(h, disk)

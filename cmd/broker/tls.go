@@ -46,7 +46,8 @@ func (b *Broker) openTLS(network *netio.Options, listeners []config.Listener) er
 			if wanted != static {
 				err = fmt.Errorf("%w; the listener has dynamic configs, which override the settings and change only while the broker runs: put back the files that they name", err)
 			}
-			if _ = b.loadCertificate(l, wanted.WithKeystoreOf(static)); !server.Loaded() {
+			_ = b.loadCertificate(l, wanted.WithKeystoreOf(static))
+			if !server.Loaded() {
 				return fmt.Errorf("listener %s: %w", l.Name, err)
 			}
 		}

@@ -189,7 +189,8 @@ func deleteACLs(ctx context.Context, s *session, filters []aclRule) (deleted []a
 	for _, result := range resp.Results {
 		err = cmp.Or(err, refusal(result.ErrorCode, result.ErrorMessage))
 		for _, r := range result.MatchingACLs {
-			if err = cmp.Or(err, refusal(r.ErrorCode, r.ErrorMessage)); r.ErrorCode == 0 {
+			err = cmp.Or(err, refusal(r.ErrorCode, r.ErrorMessage))
+			if r.ErrorCode == 0 {
 				deleted = append(deleted, aclRule{r.Principal, r.PermissionType, r.Operation, r.ResourceType, r.ResourcePatternType, r.ResourceName, r.Host})
 			}
 		}

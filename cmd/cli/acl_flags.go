@@ -134,7 +134,8 @@ func (f *aclFlags) rules(permission kmsg.ACLPermissionType) (rules []aclRule, _ 
 		}
 		r.Permission, r.Host = permission, f.host
 		for _, user := range users {
-			if r.Principal = user; user != "" && !strings.HasPrefix(user, "Group:") {
+			r.Principal = user
+			if user != "" && !strings.HasPrefix(user, "Group:") {
 				r.Principal = "User:" + strings.TrimPrefix(user, "User:")
 			}
 			for _, r.Operation = range operations {

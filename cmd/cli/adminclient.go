@@ -50,7 +50,8 @@ func (c *adminClient) prepare(cmd *cobra.Command, environ []string) (err error) 
 			c.token = token
 		}
 	}
-	if c.config, err = (&clientFlags{cmd: cmd, configFile: c.configFile}).access(cmd.Context()); err != nil {
+	c.config, err = (&clientFlags{cmd: cmd, configFile: c.configFile}).access(cmd.Context())
+	if err != nil {
 		return err
 	}
 	if c.config.User != "" { // a redirect could carry the password to plain HTTP
@@ -77,7 +78,8 @@ func hostIn(address string) string {
 // explicit http://.
 func (c *adminClient) base() string {
 	address, _, _ := strings.Cut(c.address, "#")
-	switch address = strings.TrimRight(address, "/"); {
+	address = strings.TrimRight(address, "/")
+	switch {
 	case strings.Contains(address, "://"):
 		return address
 	case c.config.TLS != nil, c.config.User != "" && !config.IsLoopback(hostIn(address)):

@@ -180,7 +180,8 @@ func (f *benchFlags) options(flags *pflag.FlagSet) (bench.Options, error) {
 		return o, usagef("--broker-pid %d is no process", f.pid)
 	}
 	if flags.Changed("bytes") {
-		if f.settings.Bytes, err = parseSize(f.bytes); err != nil {
+		f.settings.Bytes, err = parseSize(f.bytes)
+		if err != nil {
 			return o, usagef("--bytes: %w", err)
 		}
 	}

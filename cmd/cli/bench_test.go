@@ -66,7 +66,8 @@ func TestBenchList(t *testing.T) {
 		t.Errorf("code %d, %s", code, out)
 	}
 	var rows []map[string]string
-	if code, out, _ = run(t, "", "bench", "list", "--json"); code != 0 || json.Unmarshal([]byte(out), &rows) != nil || rows[0]["workload"] != "P1" {
+	code, out, _ = run(t, "", "bench", "list", "--json")
+	if code != 0 || json.Unmarshal([]byte(out), &rows) != nil || rows[0]["workload"] != "P1" {
 		t.Errorf("code %d, %s", code, out)
 	}
 }

@@ -121,10 +121,12 @@ func TestBenchCompare(t *testing.T) {
 	if got := names(t, out); !slices.Equal(got, []string{compare.PageFile, compare.ReportFile, compare.ChartFile}) {
 		t.Errorf("left: %v", got)
 	}
-	if code, _, stderr = do(plan...); code != 2 || !strings.Contains(stderr, "--resume") {
+	code, _, stderr = do(plan...)
+	if code != 2 || !strings.Contains(stderr, "--resume") {
 		t.Errorf("over an earlier comparison: code %d, %s", code, stderr)
 	}
-	if code, _, stderr = do(append(plan, "--resume", "--rounds", "3")...); code != 2 || !strings.Contains(stderr, "rounds: 2 then, 3 now") {
+	code, _, stderr = do(append(plan, "--resume", "--rounds", "3")...)
+	if code != 2 || !strings.Contains(stderr, "rounds: 2 then, 3 now") {
 		t.Errorf("another plan: code %d, %s", code, stderr)
 	}
 	// One start is taken away; it alone is done again.

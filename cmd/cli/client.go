@@ -79,7 +79,8 @@ func (f *clientFlags) client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client,
 	if err != nil {
 		return nil, err
 	}
-	if f.user = access.User; access.SASL != nil {
+	f.user = access.User
+	if access.SASL != nil {
 		opts = append(slices.Clip(opts), kgo.SASL(access.SASL))
 	}
 	if access.Socket != "" {

@@ -51,7 +51,8 @@ func (f *clientFlags) access(ctx context.Context) (c clientconfig.Config, err er
 	if f.configFile == "" {
 		return c, nil
 	}
-	if c, err = clientconfig.Load(f.configFile, environ); err != nil {
+	c, err = clientconfig.Load(f.configFile, environ)
+	if err != nil {
 		return c, usagef("client config: %w", err)
 	}
 	if len(c.Brokers) > 0 && !f.given("broker") {

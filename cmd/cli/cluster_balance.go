@@ -120,8 +120,10 @@ func (a *App) balance(ctx context.Context, s *session, f balanceFlags, factors m
 	if err == nil && !f.asJSON {
 		err = a.table(r.write)
 	}
-	if r.Executed = f.execute; err == nil && f.execute {
-		if err = a.reassign(ctx, s, pl.clusterView, r.Moves, f.throttle); err == nil {
+	r.Executed = f.execute
+	if err == nil && f.execute {
+		err = a.reassign(ctx, s, pl.clusterView, r.Moves, f.throttle)
+		if err == nil {
 			err = s.elect(ctx, r.Elections, false)
 		}
 	}
@@ -160,7 +162,8 @@ func planBalance(pl *planner) (r balanceResult, err error) {
 			leader.Leaders++
 		}
 		preferred := pl.Replicas(i)[0]
-		if loads[preferred].LeadersAfter++; preferred != p.Leader {
+		loads[preferred].LeadersAfter++
+		if preferred != p.Leader {
 			r.Elections = append(r.Elections, p.topicPartition)
 		}
 	}

@@ -76,7 +76,8 @@ func (a *App) remove(ctx context.Context, s *session, r *removal) error {
 			return fmt.Errorf("the cluster has no node %d, or no longer; `millrace cluster status` lists its nodes", r.Node)
 		}
 		moves, err := r.plan(pl, q)
-		if r.Moves = append(r.Moves, moves...); len(moves) > 0 && !r.asJSON {
+		r.Moves = append(r.Moves, moves...)
+		if len(moves) > 0 && !r.asJSON {
 			err = a.table(func(w *tabwriter.Writer) { writeMoves(w, moves) })
 		}
 		switch {

@@ -120,7 +120,8 @@ func (s *session) status(ctx context.Context) (*clusterStatus, error) {
 		return cmp.Or(cmp.Compare(min(a.Leader, 0), min(b.Leader, 0)), len(a.ISR)-len(b.ISR))
 	})
 	c.Store = sumStores(s.storeReports(ctx, slices.Collect(maps.Keys(supported))))
-	if c.advise(); c.Store != nil { // healthy all the same: a rolling restart must not wait for the store
+	c.advise()
+	if c.Store != nil { // healthy all the same: a rolling restart must not wait for the store
 		c.Advice = append(c.Advice, c.Store.advice()...)
 	}
 	return c, nil
@@ -146,7 +147,8 @@ func nodeStatuses(v *clusterView, q *quorumView, supported map[int32]int16) (lis
 	for role, members := range map[string][]raftMember{"voter": q.CurrentVoters, "learner": q.Observers} {
 		for _, m := range members {
 			n, lag := get(m.ReplicaID), max(0, q.HighWatermark-m.LogEndOffset)
-			if n.Role = role; n.ID == q.LeaderID {
+			n.Role = role
+			if n.ID == q.LeaderID {
 				n.Role = "controller"
 			}
 			if m.LogEndOffset >= 0 && q.LeaderID >= 0 {
@@ -156,7 +158,8 @@ func nodeStatuses(v *clusterView, q *quorumView, supported map[int32]int16) (lis
 	}
 	for _, p := range v.partitions {
 		for _, id := range p.Replicas {
-			if get(id).Replicas++; id == p.Leader {
+			get(id).Replicas++
+			if id == p.Leader {
 				get(id).Leaders++
 			}
 		}

@@ -18,7 +18,8 @@ func TestCommandsPageHasEveryCommand(t *testing.T) {
 	listed := map[string]bool{}
 	for _, row := range regexp.MustCompile("(?m)^\\| `([a-z-]+)( [a-z-]+)?[^|]*").FindAllStringSubmatch(string(page), -1) {
 		parent := ""
-		if listed[row[1]+row[2]] = true; row[2] != "" {
+		listed[row[1]+row[2]] = true
+		if row[2] != "" {
 			parent = row[1] + " "
 		}
 		for _, name := range regexp.MustCompile(", `([a-z-]+)`").FindAllStringSubmatch(row[0], -1) {

@@ -296,7 +296,8 @@ func (f *consumeFlags) bounds(ctx context.Context, adm *session, topic string, f
 		}
 	}
 	set := kadm.TopicsSet{}
-	if set.Add(topic, f.partitions...); len(f.partitions) == 0 {
+	set.Add(topic, f.partitions...)
+	if len(f.partitions) == 0 {
 		set.Add(topic, d.Partitions.Numbers()...)
 	}
 	first, err := adm.allOffsets(ctx, offsetQuery{at: logStart}, set)
@@ -309,7 +310,8 @@ func (f *consumeFlags) bounds(ctx context.Context, adm *session, topic string, f
 	}
 	var timed map[topicPartition]kadm.ListedOffset
 	if from.kind == fromTime {
-		if timed, err = adm.allOffsets(ctx, offsetQuery{at: from.number}, set); err != nil {
+		timed, err = adm.allOffsets(ctx, offsetQuery{at: from.number}, set)
+		if err != nil {
 			return nil, nil, err
 		}
 	}
@@ -383,7 +385,8 @@ func (c *consumption) run(ctx context.Context) error {
 		}
 		if c.member != nil {
 			var err error
-			if started, err = c.member.join(c); err != nil {
+			started, err = c.member.join(c)
+			if err != nil {
 				return err
 			}
 		}

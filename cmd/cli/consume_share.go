@@ -44,7 +44,8 @@ func (f *shareFlags) check(cmd *cobra.Command) error {
 		}
 		return nil
 	}
-	if f.status = map[string]kgo.AckStatus{"accept": kgo.AckAccept, "release": kgo.AckRelease, "reject": kgo.AckReject}[f.acknowledge]; f.status == 0 {
+	f.status = map[string]kgo.AckStatus{"accept": kgo.AckAccept, "release": kgo.AckRelease, "reject": kgo.AckReject}[f.acknowledge]
+	if f.status == 0 {
 		return usagef("--acknowledge %q is none of accept, release, reject", f.acknowledge)
 	}
 	if follow, _ := cmd.Flags().GetBool("follow"); follow && f.status == kgo.AckRelease {
@@ -119,7 +120,8 @@ func (a *App) consumeShared(parent context.Context, topic string, f *consumeFlag
 	}
 	defer client.Close()
 	s.consumption = a.newConsumption(topic, client, f, starts, ends)
-	if err = a.print(ctx, s.consumption, f, s.run); err == nil && s.taken > 0 {
+	err = a.print(ctx, s.consumption, f, s.run)
+	if err == nil && s.taken > 0 {
 		s.noteOutcome(ctx)
 	}
 	return err
@@ -145,7 +147,8 @@ func (s *sharing) run(ctx context.Context) error {
 			return err
 		}
 		if s.left > 0 {
-			if s.left -= int64(len(records)); s.left == 0 {
+			s.left -= int64(len(records))
+			if s.left == 0 {
 				return nil
 			}
 		}
@@ -228,7 +231,8 @@ func (s *sharing) deliver(ctx context.Context, records []*kgo.Record) (err error
 	s.client.MarkAcks(s.flags.status)
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	if err = s.client.FlushAcks(ctx); err == nil {
+	err = s.client.FlushAcks(ctx)
+	if err == nil {
 		if refused := s.refused.Swap(nil); refused != nil && !mayComeAgain(*refused) {
 			err = *refused
 		}
@@ -267,7 +271,8 @@ func (s *sharing) drained(ctx context.Context) (bool, error) {
 		if r.Topic != s.topic {
 			continue
 		}
-		if joined = true; r.fault != nil && unfinished {
+		joined = true
+		if r.fault != nil && unfinished {
 			if time.Since(s.answered) > s.timeout {
 				err = r.problem()
 			}

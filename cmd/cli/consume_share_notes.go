@@ -28,7 +28,8 @@ func (s *sharing) noteWait(rows []groupLagRow) {
 			retrying, locked = retrying+r.Queue.Retrying, locked+r.Queue.Locked
 		}
 	}
-	if s.toldOfWait = retrying+locked > 0; s.toldOfWait {
+	s.toldOfWait = retrying+locked > 0
+	if s.toldOfWait {
 		s.notef("has %s awaiting a retry (see millrace.share.retry.backoff.ms) and %d with other members; waiting for them", count(retrying, "record"), locked)
 	}
 }

@@ -116,7 +116,8 @@ func viewGroup(ctx context.Context, adm *session, name string) (groupView, error
 	if !errors.Is(err, kerr.GroupIDNotFound) {
 		return v, err
 	}
-	if v, err = viewShareGroup(ctx, adm, name); errors.Is(err, kerr.GroupIDNotFound) {
+	v, err = viewShareGroup(ctx, adm, name)
+	if errors.Is(err, kerr.GroupIDNotFound) {
 		v, err = viewStreamsGroup(ctx, adm, name)
 	}
 	return v, explainGroup(name, err)

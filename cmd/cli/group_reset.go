@@ -199,7 +199,8 @@ func (f *resetFlags) plan(ctx context.Context, adm *session, group string, commi
 	}
 	var timed map[topicPartition]kadm.ListedOffset
 	if f.target == "to-datetime" || f.target == "by-duration" {
-		if timed, err = adm.allOffsets(ctx, offsetQuery{at: max(f.fromMilli, 0)}, set); err != nil {
+		timed, err = adm.allOffsets(ctx, offsetQuery{at: max(f.fromMilli, 0)}, set)
+		if err != nil {
 			return nil, err
 		}
 	}

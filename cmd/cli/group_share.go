@@ -66,7 +66,8 @@ func (s *session) queues(ctx context.Context, name string) ([]groupLagRow, error
 
 func queueRow(topic string, p *kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition) groupLagRow {
 	row := groupLagRow{topicPartition: topicPartition{topic, p.Partition}}
-	if row.fault = kerr.ErrorForCode(p.ErrorCode); row.fault != nil {
+	row.fault = kerr.ErrorForCode(p.ErrorCode)
+	if row.fault != nil {
 		row.Queue = &queueDetails{Problem: cmp.Or(deref(p.ErrorMessage), brief(row.fault))}
 		return row
 	}

@@ -309,7 +309,8 @@ func (i *inspection) record(_ *inspect.SegmentInfo, h *model.AppendHeader, r *mo
 	j.Key, j.KeyBase64 = toText(r.Key)
 	j.Value, j.ValueBase64 = toText(r.Value)
 	var err error
-	if j.Headers, err = storedHeaders(r.Headers); err != nil {
+	j.Headers, err = storedHeaders(r.Headers)
+	if err != nil {
 		return fmt.Errorf("record %d: %w", r.Offset, err)
 	}
 	return i.encoder.Encode(j)

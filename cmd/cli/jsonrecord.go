@@ -151,10 +151,12 @@ func (j *jsonRecord) record() (*kgo.Record, error) {
 		return nil, errors.New(`neither value nor value_base64 is given (a null value is "value":null)`)
 	}
 	var err error
-	if r.Key, err = toBytes("key", j.Key, j.KeyBase64); err != nil {
+	r.Key, err = toBytes("key", j.Key, j.KeyBase64)
+	if err != nil {
 		return nil, err
 	}
-	if r.Value, err = toBytes("value", j.Value, j.ValueBase64); err != nil {
+	r.Value, err = toBytes("value", j.Value, j.ValueBase64)
+	if err != nil {
 		return nil, err
 	}
 	if j.Partition != nil {
@@ -179,7 +181,8 @@ func (j *jsonRecord) record() (*kgo.Record, error) {
 		default:
 			return nil, fmt.Errorf("header %d has no key", i)
 		}
-		if header.Value, err = toBytes("value", h.Value, h.ValueBase64); err != nil {
+		header.Value, err = toBytes("value", h.Value, h.ValueBase64)
+		if err != nil {
 			return nil, fmt.Errorf("header %d: %w", i, err)
 		}
 		r.Headers = append(r.Headers, header)

@@ -200,7 +200,8 @@ changes the source.`,
   millrace mirror promote --all --force`,
 		Args: topicsOrAll(&request.All),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if request.Topics = args; request.Fence && request.Force {
+			request.Topics = args
+			if request.Fence && request.Force {
 				return usagef("--force does not ask the source, so it cannot --fence it")
 			}
 			ctx, stop := interruptible(cmd.Context())

@@ -81,7 +81,8 @@ func (a *App) mirrorStatus(ctx context.Context, f *mirrorStatusFlags) error {
 	}
 	if f.verify {
 		var result verify.Result
-		if result, err = f.compare(ctx, report.MirrorStatus); err != nil {
+		result, err = f.compare(ctx, report.MirrorStatus)
+		if err != nil {
 			report.Difference, err = err.Error(), fmt.Errorf("not verified: %w", err)
 		} else if report.Verified = &result; !f.asJSON {
 			_, err = fmt.Fprintf(a.Out, "verified: %s in %s, their configs and %s are the source's\n",
@@ -164,7 +165,8 @@ func mirrorTable(topics []mirror.TopicStatus) string {
 			state += ", source was fenced"
 		}
 		escape.Fprintf(w, "%s\t%d\t%s\t%s\t%s\n", state, t.Partitions, copied, lag, progress)
-		if names = append(names, t.Name); len(t.Name) <= topicWidthMax {
+		names = append(names, t.Name)
+		if len(t.Name) <= topicWidthMax {
 			width = max(width, len(t.Name))
 		}
 	}

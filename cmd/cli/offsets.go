@@ -58,7 +58,8 @@ func (s *session) replicaOffsets(ctx context.Context, q offsetQuery, replicas []
 		if err != nil {
 			err = fmt.Errorf("%w (broker %d: %w)", kerr.LeaderNotAvailable, id, err)
 			for r, o := range listed {
-				if o.Err = err; r.broker == id {
+				o.Err = err
+				if r.broker == id {
 					listed[r] = o
 				}
 			}

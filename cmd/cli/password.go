@@ -48,7 +48,8 @@ func (a *App) askPassword(in *os.File) ([]byte, error) {
 	}{in, a.Err}, "")
 	var typed [2]string
 	for i, prompt := range []string{"Password: ", "Again: "} {
-		if typed[i], err = terminal.ReadPassword(prompt); err != nil {
+		typed[i], err = terminal.ReadPassword(prompt)
+		if err != nil {
 			return nil, errors.New("interrupted")
 		}
 	}

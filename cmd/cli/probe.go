@@ -82,7 +82,8 @@ func (p *prober) answers(ctx context.Context, address string) bool {
 		return false
 	}
 	context.AfterFunc(ctx, func() { conn.Close() })
-	if _, err = conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 0)); err == nil {
+	_, err = conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 0))
+	if err == nil {
 		_, err = conn.Read(make([]byte, 4096))
 	}
 	return err == nil

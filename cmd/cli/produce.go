@@ -133,7 +133,8 @@ func (f *produceFlags) template() (*template, error) {
 	}
 	if f.timestamp != "" {
 		var err error
-		if t.timestamp, err = parseTime(f.timestamp); err != nil {
+		t.timestamp, err = parseTime(f.timestamp)
+		if err != nil {
 			return nil, usagef("--timestamp: %w", err)
 		}
 	}

@@ -91,7 +91,8 @@ func (in *input) checkFile(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, nil
 	}
-	if err = in.each(ctx, in.in, func(*kgo.Record) {}); err == nil {
+	err = in.each(ctx, in.in, func(*kgo.Record) {})
+	if err == nil {
 		_, err = seeker.Seek(start, io.SeekStart)
 	}
 	return true, err
@@ -201,7 +202,8 @@ func (l *topicLimits) sizeBatches(ctx context.Context, given bool) int32 {
 			l.describe(ctx, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(cluster.Brokers[0].NodeID)), "message.max.bytes")
 		}
 	}
-	if l.follows = !given && l.messageBytes > messageBytesDefault; l.follows {
+	l.follows = !given && l.messageBytes > messageBytesDefault
+	if l.follows {
 		l.batchBytes = min(l.messageBytes, requestBytesMax-requestOverheadMax)
 		return int32(l.batchBytes + lengthPrefix)
 	}

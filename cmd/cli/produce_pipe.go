@@ -70,7 +70,8 @@ func (p *pipeReader) peek(ctx context.Context) io.Reader {
 func (p *pipeReader) Read(b []byte) (int, error) {
 	for len(p.unread) == 0 {
 		var ok bool
-		if p.unread, ok = <-p.chunks; !ok {
+		p.unread, ok = <-p.chunks
+		if !ok {
 			return 0, p.err
 		}
 	}

@@ -47,7 +47,8 @@ func newQuotaCommand(use, short string, flags *clientFlags, entity quotaEntity) 
 			if _, twice := entity[kind]; twice || name == "" {
 				return errors.New("give exactly one name")
 			}
-			if entity[kind] = &name; name == "*" {
+			entity[kind] = &name
+			if name == "*" {
 				entity[kind] = nil
 			}
 			return nil

@@ -81,7 +81,8 @@ func writeMoves(w *tabwriter.Writer, moves []move) {
 func (a *App) reassign(ctx context.Context, s *session, v *clusterView, moves []move, rate rateFlag) (err error) {
 	var before throttles
 	if rate > 0 {
-		if before, err = s.throttles(ctx, v); err != nil {
+		before, err = s.throttles(ctx, v)
+		if err != nil {
 			return err
 		}
 		err = s.setThrottles(ctx, before.with(v, moves, rate))

@@ -51,7 +51,8 @@ func (a *App) secureCommand() *cobra.Command {
 			for i := range nodes {
 				nodes[i].MQTT = mqtt
 			}
-			if nodes, err = d.Create(nodes); err == nil {
+			nodes, err = d.Create(nodes)
+			if err == nil {
 				a.printNextSteps(dir, nodes)
 			}
 			return err

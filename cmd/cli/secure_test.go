@@ -38,7 +38,8 @@ func (s *secured) want(code int, pattern, in, line string) {
 	s.Helper()
 	line = regexp.MustCompile(`@(\w+)`).ReplaceAllString(line, "--timeout 1m --client-config DIR/$1.properties")
 	got, out, errOut := run(s.T, in, strings.Fields(strings.ReplaceAll(line, "DIR", s.dir))...)
-	if s.printed += out + errOut; got != code || !regexp.MustCompile(pattern).MatchString(out+errOut) {
+	s.printed += out + errOut
+	if got != code || !regexp.MustCompile(pattern).MatchString(out+errOut) {
 		s.Errorf("%s: code %d, want %d and %q:\n%s%s", line, got, code, pattern, out, errOut)
 	}
 }
@@ -205,7 +206,8 @@ func (s *secured) get(url string, authorizations ...string) {
 		}
 		body, _ := io.ReadAll(resp.Body)
 		resp.Body.Close()
-		if s.printed += string(body); resp.StatusCode == http.StatusOK {
+		s.printed += string(body)
+		if resp.StatusCode == http.StatusOK {
 			return
 		}
 	}

@@ -60,7 +60,8 @@ func runScript(t *testing.T, script string) {
 	shell.Cancel = func() error { return syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) }
 	err := shell.Run()
 	log, _ := os.ReadFile(dir + "/log")
-	if t.Logf("%s", log); err != nil {
+	t.Logf("%s", log)
+	if err != nil {
 		t.Fatal(err)
 	}
 }

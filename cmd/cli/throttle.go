@@ -98,7 +98,8 @@ func (t throttles) with(v *clusterView, moves []move, rate rateFlag) throttles {
 			list = append(list, strings.Split(t[key], ",")...)
 		}
 		slices.Sort(list)
-		if changes[key] = strings.Join(slices.Compact(list), ","); t[key] == "*" || len(changes[key]) > math.MaxInt16 {
+		changes[key] = strings.Join(slices.Compact(list), ",")
+		if t[key] == "*" || len(changes[key]) > math.MaxInt16 {
 			changes[key] = "*"
 		}
 	}

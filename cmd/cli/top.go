@@ -102,7 +102,8 @@ func (a *App) top(ctx context.Context, flags *topFlags) error {
 			return errors.New("interrupted")
 		case <-tick.C:
 		}
-		if look, err = flags.look(ctx); err != nil {
+		look, err = flags.look(ctx)
+		if err != nil {
 			if live && ctx.Err() != nil {
 				return nil
 			}

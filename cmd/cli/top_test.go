@@ -55,11 +55,13 @@ func TestTop(t *testing.T) {
 		t.Fatal(err)
 	}
 	nobody.Close()
-	if code, _, errOut = run(t, "", "top", "--admin", nobody.Addr().String()); code != exitFailed || !strings.Contains(errOut, "millrace.admin.listen") {
+	code, _, errOut = run(t, "", "top", "--admin", nobody.Addr().String())
+	if code != exitFailed || !strings.Contains(errOut, "millrace.admin.listen") {
 		t.Errorf("nobody there: %d %s", code, errOut)
 	}
 	for _, args := range [][]string{{"--interval", "10ms"}, {"--rows", "0"}, {"--timeout", "0s"}, {"--admin", "a b"}} {
-		if code, _, errOut = run(t, "", append([]string{"top"}, args...)...); code != exitUsage {
+		code, _, errOut = run(t, "", append([]string{"top"}, args...)...)
+		if code != exitUsage {
 			t.Errorf("%v: %d %s", args, code, errOut)
 		}
 	}

@@ -100,7 +100,8 @@ func (a *App) elect(ctx context.Context, s *session, names []string, f electFlag
 		moved := slices.DeleteFunc(slices.Clone(rows), func(r election) bool { return r.Leader == r.Before })
 		_, err = fmt.Fprintf(a.Out, "%d of %d partitions changed their leader; --json lists them\n", len(moved), len(rows))
 	default:
-		if err = a.table(func(w *tabwriter.Writer) { writeElections(w, rows) }); !f.execute {
+		err = a.table(func(w *tabwriter.Writer) { writeElections(w, rows) })
+		if !f.execute {
 			fmt.Fprintln(a.Err, "nothing is changed yet: --execute elects; records that the new leader lacks are then lost")
 		}
 	}

@@ -28,7 +28,8 @@ func (s *session) explainUnavailable(ctx context.Context, topics []topicDescript
 	}
 	for _, p := range v.partitions {
 		if row := rows[p.topicPartition]; row != nil {
-			if row.Unavailable = v.whyUnavailable(p); v.controller < 0 { // it does not answer, and no other can be elected
+			row.Unavailable = v.whyUnavailable(p)
+			if v.controller < 0 { // it does not answer, and no other can be elected
 				row.Leader = -1
 			}
 		}

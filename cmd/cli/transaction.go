@@ -103,7 +103,8 @@ func explainTransaction(id string, err error) error {
 func (s *session) transaction(ctx context.Context, id string) (transactionView, error) {
 	described, err := s.DescribeTransactions(ctx, id)
 	d, ok := described[id]
-	if err = cmp.Or(err, d.Err); err == nil && !ok {
+	err = cmp.Or(err, d.Err)
+	if err == nil && !ok {
 		err = errors.New("the broker did not answer for it")
 	}
 	return transactionViewOf(d), explainTransaction(id, err)
@@ -142,7 +143,8 @@ func (s *session) transactions(ctx context.Context, filters *kmsg.ListTransactio
 			}
 		}
 	}
-	if silent.AllFailed = len(silent.Errs) == len(shards); len(silent.Errs) > 0 {
+	silent.AllFailed = len(silent.Errs) == len(shards)
+	if len(silent.Errs) > 0 {
 		return views, silent
 	}
 	return views, nil

@@ -62,7 +62,8 @@ transactional ids.`,
 				} else {
 					err = a.printHanging(rows, len(partitionsOf(set))-len(scan.unread))
 				}
-				if err = cmp.Or(err, scan.fault()); err == nil && len(rows) > 0 {
+				err = cmp.Or(err, scan.fault())
+				if err == nil && len(rows) > 0 {
 					return errQuiet
 				}
 				return err

@@ -52,7 +52,8 @@ func (s transactionScan) fault() error {
 	for tp := range s.unread {
 		list = append(list, tp)
 	}
-	if sortPartitions(list); len(list) == 0 {
+	sortPartitions(list)
+	if len(list) == 0 {
 		return nil
 	}
 	first := explain(list[0].Topic, fmt.Errorf("partition %d: %w", list[0].Partition, s.unread[list[0]]))
@@ -72,7 +73,8 @@ func (s *session) scanProducers(ctx context.Context, set kadm.TopicsSet) (transa
 	requests := map[int32]*kmsg.DescribeProducersRequest{}
 	for _, tp := range partitionsOf(set) {
 		p, ok := details[tp.Topic].Partitions[tp.Partition]
-		if scan.unread[tp] = kerr.LeaderNotAvailable; !ok {
+		scan.unread[tp] = kerr.LeaderNotAvailable
+		if !ok {
 			scan.unread[tp] = kerr.UnknownTopicOrPartition
 		} else if p.Leader >= 0 {
 			req := cmp.Or(requests[p.Leader], kmsg.NewPtrDescribeProducersRequest())
@@ -98,7 +100,8 @@ func (s *transactionScan) add(leader int32, resp *kmsg.DescribeProducersResponse
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			tp := topicPartition{t.Topic, p.Partition}
-			if s.unread[tp] = kerr.ErrorForCode(p.ErrorCode); p.ErrorCode == 0 {
+			s.unread[tp] = kerr.ErrorForCode(p.ErrorCode)
+			if p.ErrorCode == 0 {
 				delete(s.unread, tp)
 			}
 			for _, a := range p.ActiveProducers {
@@ -169,7 +172,8 @@ func (s *session) attribute(ctx context.Context, open []openTransaction) error {
 	}
 	for i := range open {
 		o := &open[i]
-		if o.Transaction = owners[o.ProducerID]; o.Transaction == nil && o.ProducerEpoch == lastEpoch && err == nil {
+		o.Transaction = owners[o.ProducerID]
+		if o.Transaction == nil && o.ProducerEpoch == lastEpoch && err == nil {
 			var ending []transactionView
 			ending, err = s.transactions(ctx, byState)
 			if at := slices.IndexFunc(ending, func(t transactionView) bool { return t.ProducerEpoch == 0 && o.partOf(&t) }); at >= 0 {
@@ -226,7 +230,8 @@ func topicPartitions(ctx context.Context, adm *session, names []string, numbers 
 				return nil, fmt.Errorf("topic %s has no partition %d: it has %s, numbered from 0", t.Topic, p, count(int64(len(t.Partitions)), "partition"))
 			}
 		}
-		if set.Add(t.Topic, numbers...); len(numbers) == 0 {
+		set.Add(t.Topic, numbers...)
+		if len(numbers) == 0 {
 			set.Add(t.Topic, t.Partitions.Numbers()...)
 		}
 	}

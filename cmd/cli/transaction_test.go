@@ -189,7 +189,8 @@ func TestFindHangingSparesTransactionsThatAreEnding(t *testing.T) {
 		go func() {
 			var err error
 			for err == nil && busy.Err() == nil {
-				if err = begin(c, topic.Name, "v", 0, 1); err == nil {
+				err = begin(c, topic.Name, "v", 0, 1)
+				if err == nil {
 					err = c.EndTransaction(context.Background(), i > 0)
 				}
 			}

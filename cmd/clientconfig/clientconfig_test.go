@@ -63,7 +63,8 @@ func TestUncheckedNameStillNeedsTheAuthority(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err = c.Dial(t.Context(), server.Listener.Addr().String()); (err == nil) != want {
+		_, err = c.Dial(t.Context(), server.Listener.Addr().String())
+		if (err == nil) != want {
 			t.Errorf("algorithm %q: %v", algorithm, err)
 		}
 	}

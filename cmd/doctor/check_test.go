@@ -160,7 +160,8 @@ func TestAppendsNamesThePath(t *testing.T) {
 		{Backend: diskio.BackendRing}:  "io_uring",
 		{Backend: diskio.BackendPosix}: "plain writes",
 	} {
-		if h.Disk = o; appends(h, &h.Directories[0]).Found != want {
+		h.Disk = o
+		if appends(h, &h.Directories[0]).Found != want {
 			t.Errorf("%+v: %+v", o, appends(h, &h.Directories[0]))
 		}
 	}

@@ -38,7 +38,8 @@ func Peers(ctx context.Context, settings *config.Broker, configured bool) []Find
 	if err != nil {
 		return []Finding{{Check: "cluster membership", Level: Serious, Found: "unreadable", Says: err.Error()}}
 	}
-	if addresses = append(addresses, settings.Cluster.Addresses...); len(addresses) == 0 {
+	addresses = append(addresses, settings.Cluster.Addresses...)
+	if len(addresses) == 0 {
 		return replicaShortage(settings, 1)
 	}
 	secret, err := membership.Secret(settings.Cluster)
@@ -107,7 +108,8 @@ func (v *visit) run(ctx context.Context, secret []byte) error {
 func judgePeers(visits []*visit, clusterID string, own *setup) (found []Finding) {
 	expected, spread := peer.Identity{ClusterID: clusterID}, false
 	for _, v := range visits {
-		if expected.ClusterID = cmp.Or(expected.ClusterID, v.identity.ClusterID); expected.ClusterID == v.identity.ClusterID {
+		expected.ClusterID = cmp.Or(expected.ClusterID, v.identity.ClusterID)
+		if expected.ClusterID == v.identity.ClusterID {
 			expected.Recovery = max(expected.Recovery, v.identity.Recovery)
 		}
 		host, _, _ := net.SplitHostPort(v.address)

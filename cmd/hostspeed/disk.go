@@ -57,7 +57,8 @@ func (d *disk) backend(name string) error {
 	defer fs.Close()
 	var ring diskio.Ring
 	if name == diskio.BackendRing {
-		if ring, err = fs.OpenRing(); err != nil {
+		ring, err = fs.OpenRing()
+		if err != nil {
 			return err
 		}
 		defer ring.Close()

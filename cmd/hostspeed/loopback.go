@@ -50,7 +50,8 @@ func pings(ctx context.Context, address string, each time.Duration) (trips int, 
 	message := make([]byte, pingBytes)
 	began := time.Now()
 	for (trips == 0 || time.Since(began) < each) && ctx.Err() == nil {
-		if _, err = c.Write(message); err == nil {
+		_, err = c.Write(message)
+		if err == nil {
 			_, err = io.ReadFull(c, message)
 		}
 		if err != nil {

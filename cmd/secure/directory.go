@@ -92,7 +92,8 @@ func (d *Directory) Create(nodes []Node) (added []Node, err error) {
 }
 
 func (d *Directory) found(nodes []Node) (users string, secret []byte, err error) {
-	if d.authority, err = certs.NewAuthority("millrace authority "+rand.Text()[:8], time.Now().AddDate(authorityYears, 0, 0)); err != nil {
+	d.authority, err = certs.NewAuthority("millrace authority "+rand.Text()[:8], time.Now().AddDate(authorityYears, 0, 0))
+	if err != nil {
 		return "", nil, err
 	}
 	key, err := certs.KeystorePEM(d.authority)
@@ -197,7 +198,8 @@ func (d *Directory) replaceMissing(moreNames []string) error {
 				names = append(names, host)
 			}
 		}
-		if names = append(names, moreNames...); len(names) == 0 {
+		names = append(names, moreNames...)
+		if len(names) == 0 {
 			return fmt.Errorf("%s is missing, and the settings beside it advertise no name: give one with --host", d.path(dir, brokerKeystore))
 		}
 		if err := d.issueBroker(dir, names); err != nil {
@@ -209,7 +211,8 @@ func (d *Directory) replaceMissing(moreNames []string) error {
 }
 
 func (d *Directory) loadAuthority() (err error) {
-	if d.authority, err = certs.ReadKeyPair(d.path(authorityKey)); err != nil {
+	d.authority, err = certs.ReadKeyPair(d.path(authorityKey))
+	if err != nil {
 		return fmt.Errorf("the authority's key: %w; --dir names the directory that `millrace secure` wrote", err)
 	}
 	trusted := x509.NewCertPool()

@@ -25,7 +25,8 @@ func (v variables) takeBitnami() (config.Settings, error) {
 	for _, name := range []string{"KAFKA_CLIENT_USERS", "KAFKA_CLIENT_PASSWORDS", "KAFKA_CERTIFICATE_PASSWORD"} {
 		if file := v.take(name + "_FILE"); file.Value != "" {
 			text, err := textfile.Read(file.Value, valueFileBytesMax)
-			if v[name] = strings.TrimSpace(string(text)); err != nil {
+			v[name] = strings.TrimSpace(string(text))
+			if err != nil {
 				faults = append(faults, fmt.Errorf("%s: %w", file.Origin, err))
 			}
 		}

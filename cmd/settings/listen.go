@@ -59,7 +59,8 @@ func named(name, addresses string) string {
 		name = plaintextName
 	}
 	for i, part := range parts {
-		if parts[i] = strings.TrimSpace(part); !strings.Contains(part, "://") {
+		parts[i] = strings.TrimSpace(part)
+		if !strings.Contains(part, "://") {
 			parts[i] = name + "://" + parts[i]
 		}
 	}

@@ -80,7 +80,8 @@ func Merge(flags Flags, environ []string) (config.Settings, error) {
 	}
 	faults = append(faults, err, resolveFiles(fromFlags))
 	maps.Copy(merged, fromFlags)
-	if bindAdvertised(merged); flags.Container {
+	bindAdvertised(merged)
+	if flags.Container {
 		addContainerDefaults(merged)
 	}
 	if flags.KafkaEnv || flags.Container {

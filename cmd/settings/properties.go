@@ -93,7 +93,8 @@ func splitProperty(line string) (key, value string, err error) {
 	if rest != "" && (rest[0] == '=' || rest[0] == ':') {
 		rest = strings.TrimLeft(rest[1:], " \t\f")
 	}
-	if key, err = unescape(line[:end]); err != nil {
+	key, err = unescape(line[:end])
+	if err != nil {
 		return "", "", err
 	}
 	value, err = unescape(rest)

@@ -55,10 +55,12 @@ func (d *Disk) Write(ops []diskio.WriteOp) {
 			op.Err = diskio.ErrForeignFile
 			continue
 		}
-		if op.Err = failed[f]; op.Err != nil {
+		op.Err = failed[f]
+		if op.Err != nil {
 			continue
 		}
-		if op.Err = f.writeLocked(op); op.Err != nil {
+		op.Err = f.writeLocked(op)
+		if op.Err != nil {
 			failed[f] = op.Err
 		}
 	}

@@ -108,7 +108,8 @@ func (p pebbleFS) OpenReadWrite(name string, _ vfs.DiskWriteCategory, opts ...vf
 	f, err := p.openLocked(name, p.disk.findFile)
 	if err == syscall.ENOENT {
 		var n *node
-		if n, err = p.disk.createLocked(name); err == nil {
+		n, err = p.disk.createLocked(name)
+		if err == nil {
 			f = p.handleLocked(n, name, true)
 		}
 	}

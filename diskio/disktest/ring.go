@@ -70,7 +70,8 @@ type EventLoop struct{}
 func (EventLoop) Attach(fd int, run, _ func()) (wake, detach func(), err error) {
 	var events [2]int // wake, detach
 	for i := range events {
-		if events[i], err = unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC); err != nil {
+		events[i], err = unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC)
+		if err != nil {
 			return nil, nil, err
 		}
 	}

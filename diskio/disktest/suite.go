@@ -81,7 +81,8 @@ func suiteRing(t *testing.T, disk diskio.FS, dir string) {
 	}
 	got := make([]byte, len(want))
 	_, err = f.ReadAt(got, 0)
-	if noError(t, err); !bytes.Equal(got, want) {
+	noError(t, err)
+	if !bytes.Equal(got, want) {
 		t.Error("the file holds other bytes than were written")
 	}
 }
@@ -178,7 +179,8 @@ func suiteNames(t *testing.T, disk diskio.FS, dir string) {
 	f, err = disk.OpenReadOnly(path("a/b/another"))
 	noError(t, err)
 	wantContent(t, f, []byte("hello"))
-	if _, err = f.WriteAt([]byte("x"), 0); err == nil {
+	_, err = f.WriteAt([]byte("x"), 0)
+	if err == nil {
 		t.Error("a file opened for reading was written")
 	}
 	noError(t, f.Close())

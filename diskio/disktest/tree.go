@@ -29,7 +29,8 @@ func (d *Disk) find(path string) (*node, error) {
 		if !n.isDir() {
 			return nil, syscall.ENOTDIR
 		}
-		if n = n.entries[part]; n == nil {
+		n = n.entries[part]
+		if n == nil {
 			return nil, syscall.ENOENT
 		}
 	}

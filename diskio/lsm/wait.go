@@ -46,7 +46,8 @@ func (w *WaitFS) Waiting() error {
 func (w *WaitFS) begin(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.waits++; w.waits == 1 {
+	w.waits++
+	if w.waits == 1 {
 		err = fmt.Errorf("%s waits for %s since %s: %w", w.what, diskio.ShortOf(err), time.Now().UTC().Format(time.RFC3339), err)
 		w.cause.Store(&err)
 	}
@@ -55,7 +56,8 @@ func (w *WaitFS) begin(err error) {
 func (w *WaitFS) end() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.waits--; w.waits == 0 {
+	w.waits--
+	if w.waits == 0 {
 		w.cause.Store(nil)
 	}
 }
@@ -78,7 +80,8 @@ func (w *WaitFS) Try(op func() error) error {
 			return err
 		case <-time.After(waitRetry):
 		}
-		if err = op(); err == nil {
+		err = op()
+		if err == nil {
 			w.log.Info(w.what+" goes on", "waited_ms", time.Since(began).Milliseconds())
 		}
 		if !diskio.Short(err) {

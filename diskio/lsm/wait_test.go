@@ -23,7 +23,8 @@ func TestWaitSaysWhereAndSinceWhen(t *testing.T) {
 	tries := 0
 	var during error
 	err := w.Try(func() error {
-		if tries++; tries == 1 {
+		tries++
+		if tries == 1 {
 			return &os.PathError{Op: "write", Path: path, Err: syscall.ENOSPC}
 		}
 		during = w.Waiting()
@@ -68,7 +69,8 @@ func TestReuseWithoutFilesToOpen(t *testing.T) {
 		t.Fatal(err)
 	}
 	disk.Inject(disktest.Fault{Kind: disktest.KindOpen, Path: "/new", Err: syscall.EMFILE, Times: 2})
-	if f, err = w.ReuseForWrite("/old", "/new", vfs.WriteCategoryUnspecified); err != nil {
+	f, err = w.ReuseForWrite("/old", "/new", vfs.WriteCategoryUnspecified)
+	if err != nil {
 		t.Fatal(err)
 	}
 	if err := f.Close(); err != nil {

@@ -177,7 +177,8 @@ func (j *Job) group(first int, end int64) (count int) {
 	bytes := j.Segments[first].Meta.Bytes
 	for count = 1; first+count < len(j.Segments); count++ {
 		m := &j.Segments[first+count].Meta
-		if bytes += m.Bytes; bytes > j.SegmentBytes || m.Base >= end {
+		bytes += m.Bytes
+		if bytes > j.SegmentBytes || m.Base >= end {
 			break
 		}
 	}

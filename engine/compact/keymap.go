@@ -111,7 +111,8 @@ func (m *keyMap) find(high, low uint64) *keySlot {
 		if slot.next == 0 || slot.high == high && slot.low == low {
 			return slot
 		}
-		if at++; at == uint64(len(m.slots)) {
+		at++
+		if at == uint64(len(m.slots)) {
 			at = 0
 		}
 	}

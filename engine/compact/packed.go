@@ -42,7 +42,8 @@ func (p *repacker) addKept(b *model.Builder, codec model.Codec, kept []bool) (er
 			count++
 		}
 	}
-	if p.body, err = p.packer.Pack(p.body[:0], packed.Default(codec), p.content); err != nil {
+	p.body, err = p.packer.Pack(p.body[:0], packed.Default(codec), p.content)
+	if err != nil {
 		return err
 	}
 	b.AddPacked(codec, count, len(p.content), p.body)

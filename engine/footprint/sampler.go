@@ -36,7 +36,8 @@ type sampler struct {
 func (s *sampler) probe(path string, from, to int64) (sum Size) {
 	perf.GiveWay()
 	var err error
-	if s.file, err = os.Open(path); err != nil {
+	s.file, err = os.Open(path)
+	if err != nil {
 		return sum
 	}
 	defer s.file.Close()
@@ -88,7 +89,8 @@ func (s *sampler) measure(h *model.AppendHeader, position int64) Size {
 	size.Content = int64(len(s.content)) * all / seen
 	if codec := packed.Kept(s.config, h.Codec).Codec; codec != model.CodecNone && !s.config.KeepCompressed {
 		var err error
-		if s.body, err = s.packer.Pack(s.body[:0], packed.Default(codec), s.content); err == nil {
+		s.body, err = s.packer.Pack(s.body[:0], packed.Default(codec), s.content)
+		if err == nil {
 			size.Packed = model.HeaderSize + int64(len(s.body))*all/seen
 		}
 	}

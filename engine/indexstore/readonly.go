@@ -22,7 +22,8 @@ const recordReads = 3
 // running broker may delete files meanwhile.
 func ReadRecords(dir string) (records map[model.ShardID]*ShardRecord, err error) {
 	for range recordReads {
-		if records, err = tryReadRecords(dir); err == nil {
+		records, err = tryReadRecords(dir)
+		if err == nil {
 			return records, nil
 		}
 	}

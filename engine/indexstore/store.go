@@ -72,7 +72,8 @@ func Open(ctx context.Context, o *Options) (x *Store, fresh bool, err error) {
 	if err := o.FS.Rename(dir, aside); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, false, fmt.Errorf("set index store %s aside: %w", dir, err)
 	}
-	if x, err = tryOpen(ctx, o, dir); err != nil {
+	x, err = tryOpen(ctx, o, dir)
+	if err != nil {
 		return nil, true, err
 	}
 	if err := o.FS.Remove(marker); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -19,7 +19,8 @@ func (w *segmentWalk) unverified(length int64, cause error) error {
 	if !w.last || s.Bytes < w.recorded || !ondisk.MayBePadding(min(end, s.FileBytes)-1, s.FileBytes) || w.rereads == rereadsMax {
 		return w.broken(cause)
 	}
-	if w.done = end > s.FileBytes || ondisk.EndsInPadding(w.file, s.Bytes, end, s.FileBytes); !w.done {
+	w.done = end > s.FileBytes || ondisk.EndsInPadding(w.file, s.Bytes, end, s.FileBytes)
+	if !w.done {
 		w.rereads++
 		time.Sleep(rereadPause)
 	}

@@ -31,7 +31,8 @@ func (in *inspection) readRecords(names []string) (err error) {
 		}
 		return nil
 	}
-	if in.records, err = indexstore.ReadRecords(filepath.Join(in.dir, indexstore.DirName)); err != nil {
+	in.records, err = indexstore.ReadRecords(filepath.Join(in.dir, indexstore.DirName))
+	if err != nil {
 		return in.note(fmt.Sprintf("the segments are not compared with what is on record: %v", err))
 	}
 	return nil
@@ -49,7 +50,8 @@ func (in *inspection) note(text string) error {
 func (in *inspection) stillRecorded(id model.ShardID, number uint64) bool {
 	if in.again == nil {
 		var err error
-		if in.again, err = indexstore.ReadRecords(filepath.Join(in.dir, indexstore.DirName)); err != nil {
+		in.again, err = indexstore.ReadRecords(filepath.Join(in.dir, indexstore.DirName))
+		if err != nil {
 			in.again = in.records
 		}
 	}

@@ -183,7 +183,8 @@ func (d *shardInspection) readSegments(names []string) {
 		if err != nil {
 			d.found(path, -1, err)
 			var recorded bool
-			if h, recorded = d.recordedHeader(number); !recorded {
+			h, recorded = d.recordedHeader(number)
+			if !recorded {
 				continue
 			}
 		}
@@ -266,7 +267,8 @@ func (d *shardInspection) walk(s *SegmentInfo, last bool) error {
 		return v.damage(&Damage{Path: s.Path, Offset: -1, Err: err})
 	}
 	defer f.Close()
-	if s.FileBytes, err = f.Size(); err != nil {
+	s.FileBytes, err = f.Size()
+	if err != nil {
 		return v.damage(&Damage{Path: s.Path, Offset: -1, Err: err})
 	}
 	if v.Segment != nil {
@@ -369,7 +371,8 @@ func (w *segmentWalk) step() error {
 		return w.broken(err)
 	}
 	expect := s.EndOffset
-	if h, _, err = ondisk.ScanAppend(b, s.Generation, s.Shard.Identity(), expect, w.epoch); err != nil {
+	h, _, err = ondisk.ScanAppend(b, s.Generation, s.Shard.Identity(), expect, w.epoch)
+	if err != nil {
 		return w.unverified(int64(len(b)), err)
 	}
 	if err := w.visit(&h, b); err != nil {

@@ -38,11 +38,13 @@ func (r *HeaderReader) Next(h *Header) bool {
 		return false
 	}
 	var ok bool
-	if h.Name, ok = r.bytes(); !ok || h.Name == nil {
+	h.Name, ok = r.bytes()
+	if !ok || h.Name == nil {
 		r.bad = true
 		return false
 	}
-	if h.Value, ok = r.bytes(); !ok {
+	h.Value, ok = r.bytes()
+	if !ok {
 		r.bad = true
 		return false
 	}

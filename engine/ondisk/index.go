@@ -45,7 +45,8 @@ func nextBlock(b []byte, pos int) int {
 	if pos >= len(b) || block.Parse(b[pos:]) != nil || block.Last {
 		return 0
 	}
-	if pos += block.Size(); pos+model.BlockHeaderSize+8 > len(b) {
+	pos += block.Size()
+	if pos+model.BlockHeaderSize+8 > len(b) {
 		return 0
 	}
 	return pos

@@ -51,7 +51,8 @@ func ShardKeyEnd(kind byte, id model.ShardID) []byte {
 // prefixEnd returns the first key after all that begin with prefix, which is changed.
 func prefixEnd(prefix []byte) []byte {
 	for i := len(prefix) - 1; i >= 0; i-- {
-		if prefix[i]++; prefix[i] != 0 {
+		prefix[i]++
+		if prefix[i] != 0 {
 			return prefix[:i+1]
 		}
 	}

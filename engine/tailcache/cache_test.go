@@ -58,7 +58,8 @@ func TestLeasesSurviveEvictionAndNothingLeaks(t *testing.T) {
 		t.Errorf("%d bytes leased but %d counted", pool.Leased(), c.Bytes.Load())
 	}
 	c.Sweep()
-	if c.Sweep(); pool.Leased() != 0 || c.Bytes.Load() != 0 {
+	c.Sweep()
+	if pool.Leased() != 0 || c.Bytes.Load() != 0 {
 		t.Errorf("idle: %d bytes leased, %d counted", pool.Leased(), c.Bytes.Load())
 	}
 }

@@ -119,7 +119,8 @@ func (l *Log) evictLocked() {
 		l.wanted.Store(false)
 	}
 	l.stripe.removeLocked(e)
-	if l.head++; 2*l.head >= len(l.entries) {
+	l.head++
+	if 2*l.head >= len(l.entries) {
 		l.entries, l.head = slices.Delete(l.entries, 0, l.head), 0
 	}
 	if len(l.entries) == 0 && cap(l.entries) > indexKept {

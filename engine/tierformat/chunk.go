@@ -39,7 +39,8 @@ func (d Decoder) Decode(dst, src []byte, c Chunk, identity uint32) (_ []byte, er
 	}
 	var h model.AppendHeader
 	for rest := dst; err == nil && len(rest) > 0; {
-		if err = h.Verify(rest, identity); err == nil {
+		err = h.Verify(rest, identity)
+		if err == nil {
 			rest = rest[h.Length:]
 		}
 	}
@@ -77,7 +78,8 @@ func Seek(appends []byte, identity uint32, offset int64, maxBytes int) (p Part) 
 		}
 	}
 	for p.End < len(appends) {
-		if length, _ = model.PeekAppend(appends[p.End:]); p.End+length-p.Start > maxBytes {
+		length, _ = model.PeekAppend(appends[p.End:])
+		if p.End+length-p.Start > maxBytes {
 			break
 		}
 		p.End += length

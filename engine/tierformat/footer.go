@@ -71,7 +71,8 @@ func (f *Footer) ownEntry() Entry {
 	for _, c := range f.Chunks {
 		e.Bytes, e.MaxTimestamp = e.Bytes+c.Bytes, max(e.MaxTimestamp, c.MaxTimestamp)
 	}
-	if e.Time = e.MaxTimestamp; e.Time < 0 {
+	e.Time = e.MaxTimestamp
+	if e.Time < 0 {
 		e.Time = f.Uploaded
 	}
 	return e

@@ -58,7 +58,8 @@ func read(object []byte, id ID) (f *Footer, chunks [][]byte, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if f, err = ParseFooter(object[size-n:], shard, Ref{id, size, n}); err != nil {
+	f, err = ParseFooter(object[size-n:], shard, Ref{id, size, n})
+	if err != nil {
 		return nil, nil, err
 	}
 	for _, c := range f.Chunks {

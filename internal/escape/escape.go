@@ -54,7 +54,8 @@ func Word(s string) string {
 	plain := func(r rune) bool {
 		return r < utf8.RuneSelf && (unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune("._-:,/@+", r))
 	}
-	if s = Line(s); s != "" && strings.TrimFunc(s, plain) == "" {
+	s = Line(s)
+	if s != "" && strings.TrimFunc(s, plain) == "" {
 		return s
 	}
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"

@@ -18,7 +18,8 @@ func (q *Queue[T]) Push(items ...T) { q.items = append(q.items, items...) }
 
 // Drop removes the first n items.
 func (q *Queue[T]) Drop(n int) {
-	if q.head += n; 2*q.head >= len(q.items) {
+	q.head += n
+	if 2*q.head >= len(q.items) {
 		kept := copy(q.items, q.All())
 		clear(q.items[kept:])
 		q.items, q.head = q.items[:kept], 0

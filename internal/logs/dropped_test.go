@@ -38,7 +38,8 @@ func TestStalledReaderLosesCountedLines(t *testing.T) {
 		if err := json.Unmarshal(line, &record); err != nil || record.Lines == 0 && record.N != written {
 			t.Fatalf("line %d is %.100s: %v", written, line, err)
 		}
-		if reported += record.Lines; record.Lines == 0 {
+		reported += record.Lines
+		if record.Lines == 0 {
 			written++
 		}
 	}
@@ -52,7 +53,8 @@ func TestLogResumesAfterFailedWrite(t *testing.T) {
 	room := 3
 	o := NewOutput(writerFunc(func(p []byte) (int, error) {
 		n, _ := got.Write(p[:min(len(p), room)])
-		if room -= n; n < len(p) {
+		room -= n
+		if n < len(p) {
 			return n, syscall.ENOSPC
 		}
 		return n, nil

@@ -34,7 +34,8 @@ func TestLevelsOfComponents(t *testing.T) {
 	set(engine, Levels{"": slog.LevelError, "engine": slog.LevelDebug, "netio": slog.LevelInfo})
 	f(two, three)
 	plain := slog.New(slog.DiscardHandler)
-	if set(plain, Levels{"": slog.LevelDebug}); For(plain, "engine") != plain {
+	set(plain, Levels{"": slog.LevelDebug})
+	if For(plain, "engine") != plain {
 		t.Error("a logger of another kind was changed")
 	}
 }

@@ -73,7 +73,8 @@ func (o *Output) DumpGoroutines() {
 			log.Info("goroutine", "stack", stack)
 		}
 		// A dump may be larger than the queue, and must leave room for other lines.
-		if queued += len(stack); reading && queued > queueBytesMax/4 {
+		queued += len(stack)
+		if reading && queued > queueBytesMax/4 {
 			queued, reading = 0, o.Flush()
 		}
 	}

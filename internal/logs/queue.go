@@ -57,7 +57,8 @@ func (q *queue) drain() {
 				q.dropped.Add(1)
 			}
 		}
-		if dropped = q.dropped.Load(); dropped > q.reported && q.send(q.notice(dropped-q.reported)) {
+		dropped = q.dropped.Load()
+		if dropped > q.reported && q.send(q.notice(dropped-q.reported)) {
 			q.reported = dropped
 		}
 		q.mu.Lock()

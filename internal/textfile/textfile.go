@@ -43,7 +43,8 @@ func (r *reader) Read(p []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		if r.decoded = r.raw; first[0] >= 0xef {
+		r.decoded = r.raw
+		if first[0] >= 0xef {
 			r.detect()
 		}
 	}

@@ -126,7 +126,8 @@ func judgeDeletions(r *call.Request, image *cluster.Image, asked []namedTopic) [
 				continue
 			}
 			byName[*a.name] = len(list)
-			if d.found = image.TopicByName([]byte(*a.name)); d.found == nil {
+			d.found = image.TopicByName([]byte(*a.name))
+			if d.found == nil {
 				d.refuse(errcode.UnknownTopicOrPartition, "there is no topic of that name")
 			}
 		default:
@@ -135,7 +136,8 @@ func judgeDeletions(r *call.Request, image *cluster.Image, asked []namedTopic) [
 				continue
 			}
 			byID[a.id] = len(list)
-			if d.found = image.TopicByID(a.id); d.found == nil {
+			d.found = image.TopicByID(a.id)
+			if d.found == nil {
 				d.refuse(errcode.UnknownTopicID, "there is no topic with that id")
 			}
 		}

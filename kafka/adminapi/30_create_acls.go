@@ -27,7 +27,8 @@ func (s *Service) CreateACLs(r *call.Request) kmsg.Response {
 		rule := acl.Rule{Principal: in.Principal, Host: in.Host, Name: in.ResourceName, Resource: acl.Resource(in.ResourceType),
 			Pattern: acl.Pattern(in.ResourcePatternType), Operation: acl.Operation(in.Operation), Permission: acl.Permission(in.PermissionType)}
 		out := &resp.Results[i]
-		if out.ErrorCode, out.ErrorMessage = s.aclRefusal(rule.Check()); out.ErrorCode == errcode.None {
+		out.ErrorCode, out.ErrorMessage = s.aclRefusal(rule.Check())
+		if out.ErrorCode == errcode.None {
 			command.Rules, proposed = append(command.Rules, rule), append(proposed, out)
 		}
 	}

@@ -32,11 +32,13 @@ func (s *Service) DeleteACLs(r *call.Request) kmsg.Response {
 		if i*len(rules) > aclComparisonsMax || len(command.Rules) > cluster.ACLsMax {
 			invalid = errors.New("too many filters or matches: send this filter in another request")
 		}
-		if out.ErrorCode, out.ErrorMessage = s.aclRefusal(invalid); out.ErrorCode != errcode.None {
+		out.ErrorCode, out.ErrorMessage = s.aclRefusal(invalid)
+		if out.ErrorCode != errcode.None {
 			continue
 		}
 		for n, rule := range rules {
-			if perf.GiveWayAt(n); filter.Matches(rule) {
+			perf.GiveWayAt(n)
+			if filter.Matches(rule) {
 				command.Rules = append(command.Rules, rule)
 				out.MatchingACLs = append(out.MatchingACLs, kmsg.DeleteACLsResponseResultMatchingACL{Principal: rule.Principal, Host: rule.Host,
 					ResourceName: rule.Name, ResourceType: kmsg.ACLResourceType(rule.Resource), ResourcePatternType: kmsg.ACLResourcePatternType(rule.Pattern),

@@ -31,7 +31,8 @@ const (
 func (s *Service) UpdateFeatures(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.UpdateFeaturesRequest)
 	resp := req.ResponseKind().(*kmsg.UpdateFeaturesResponse)
-	if resp.ErrorCode, resp.ErrorMessage = s.updateFeatures(r, req); resp.ErrorCode == errcode.None {
+	resp.ErrorCode, resp.ErrorMessage = s.updateFeatures(r, req)
+	if resp.ErrorCode == errcode.None {
 		for _, u := range req.FeatureUpdates {
 			resp.Results = append(resp.Results, kmsg.UpdateFeaturesResponseResult{Feature: u.Feature})
 		}

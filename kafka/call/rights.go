@@ -22,7 +22,8 @@ func (r *Request) May(resource acl.Resource, name string) bool {
 
 // Denial returns the code and the message for a resource that May has refused.
 func (r *Request) Denial(resource acl.Resource) (code int16, message string) {
-	switch code = errcode.ClusterAuthorizationFailed; resource {
+	code = errcode.ClusterAuthorizationFailed
+	switch resource {
 	case acl.Topic:
 		code = errcode.TopicAuthorizationFailed
 	case acl.Group:

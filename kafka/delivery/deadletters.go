@@ -56,7 +56,8 @@ func (p *Partition) writeLetters() {
 func (p *Partition) nextLetters() (due []queue.Letter, c *config.Share) {
 	defer p.unlock()
 	if p.lock() {
-		if due = p.window.Letters(lettersMax); p.window.Rules.DeadLetters {
+		due = p.window.Letters(lettersMax)
+		if p.window.Rules.DeadLetters {
 			c = p.config
 		}
 	}
@@ -144,13 +145,15 @@ func (b *letterBatch) add(due queue.Letter) error {
 			next = min(next, start)
 		} else if b.config.CopyRecord || b.config.CopyHeaders {
 			var err error
-			if next, err = b.reader.Scan(b.p.log(), partition.Scan{From: b.at, To: due.Next, BytesMax: b.bytesMax, Blocking: true}, b); err != nil {
+			next, err = b.reader.Scan(b.p.log(), partition.Scan{From: b.at, To: due.Next, BytesMax: b.bytesMax, Blocking: true}, b)
+			if err != nil {
 				return err
 			}
 		}
 		b.putBare(next)
 	}
-	if due.Next = b.at; due.Len() > 0 {
+	due.Next = b.at
+	if due.Len() > 0 {
 		b.sent = append(b.sent, due)
 	}
 	return nil
@@ -158,7 +161,8 @@ func (b *letterBatch) add(due queue.Letter) error {
 
 // Visit implements partition.Visitor.
 func (b *letterBatch) Visit(r *partition.Record) bool {
-	if b.putBare(r.Offset); !b.full() {
+	b.putBare(r.Offset)
+	if !b.full() {
 		b.put(&r.Record)
 	}
 	return !b.full()

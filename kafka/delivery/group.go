@@ -52,7 +52,8 @@ func (s *Service) release(g *Group) {
 }
 
 func (s *Service) releaseLocked(g *Group) {
-	if g.holders--; g.holders == 0 {
+	g.holders--
+	if g.holders == 0 {
 		delete(s.groups, g.Name)
 	}
 }
@@ -133,13 +134,15 @@ func (p *Partition) drop() {
 	}
 	delete(g.partitions, p.id)
 	s.releaseLocked(g)
-	if s.byShard[shard] = slices.DeleteFunc(s.byShard[shard], func(other *Partition) bool { return other == p }); len(s.byShard[shard]) == 0 {
+	s.byShard[shard] = slices.DeleteFunc(s.byShard[shard], func(other *Partition) bool { return other == p })
+	if len(s.byShard[shard]) == 0 {
 		delete(s.byShard, shard)
 		shard.Unwatch(s.sink)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.endAttemptLocked(); p.window != nil {
+	p.endAttemptLocked()
+	if p.window != nil {
 		s.retired.Add(p.window.Tally)
 		p.timer.Stop()
 		p.countRunsLocked(0)

@@ -37,7 +37,8 @@ func (s *Service) load(partitions ...*Partition) {
 	l := &s.loader
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.pending = append(l.pending, partitions...); !l.running {
+	l.pending = append(l.pending, partitions...)
+	if !l.running {
 		l.running = true
 		s.spawn(s.loadPending)
 	}
@@ -80,7 +81,8 @@ func (s *Service) loadBatch(batch []*Partition) (failed []*Partition) {
 		}
 		failed = append(failed, p)
 		p.mu.Lock()
-		if p.problem = "its state cannot be loaded: " + strings.ReplaceAll(err.Error(), "\n", ": "); sealing == nil && err != errOutdated {
+		p.problem = "its state cannot be loaded: " + strings.ReplaceAll(err.Error(), "\n", ": ")
+		if sealing == nil && err != errOutdated {
 			p.endAttemptLocked() // the other failures pass soon, or hold for all share-partitions
 		}
 		p.mu.Unlock()

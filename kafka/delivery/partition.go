@@ -68,7 +68,8 @@ func (p *Partition) current(found node.Partition) bool {
 // lock takes the mutex and brings the window up to date. It reports whether there is one.
 func (p *Partition) lock() bool {
 	c := p.group.Config()
-	if p.mu.Lock(); p.window == nil {
+	p.mu.Lock()
+	if p.window == nil {
 		return false
 	}
 	p.window.Cramped = p.service.extraRuns.Load() >= extraRunsMax

@@ -174,7 +174,8 @@ func (r *Reader) Offers(p *Partition, at *Place, f *Fetch, enough int) int {
 		}
 	}
 	p.lookedLocked(at)
-	if p.unlock(); count == 0 {
+	p.unlock()
+	if count == 0 {
 		return 0
 	}
 	defer r.span.Release()
@@ -187,7 +188,8 @@ func (r *Reader) Offers(p *Partition, at *Place, f *Fetch, enough int) int {
 // step accounts for offsets from r.at on, or sets r.full.
 func (r *Reader) step(c *queue.Claim) error {
 	defer r.span.Release()
-	if r.reads++; r.reads > readsMax || r.f.Bytes <= 0 && r.f.Size() > 0 {
+	r.reads++
+	if r.reads > readsMax || r.f.Bytes <= 0 && r.f.Size() > 0 {
 		r.full = true
 		return nil
 	}
@@ -224,7 +226,8 @@ func (r *Reader) fallBack(err error) error {
 func (r *Reader) read(next int64) (upTo int64, err error) {
 	log, block := r.p.log(), r.effort > OnLoop
 	// The list comes first: the shard forgets a transaction once its records are gone, but a span would keep them.
-	if upTo, r.aborted = next, r.aborted[:0]; r.committed {
+	upTo, r.aborted = next, r.aborted[:0]
+	if r.committed {
 		r.aborted, upTo, err = log.AppendAborted(r.aborted, r.at, next, block)
 	}
 	recordBytes := r.p.recordBytes.Load()
@@ -250,7 +253,8 @@ func (r *Reader) sendPacked(c *queue.Claim, upTo int64) error {
 	h := &r.span.Header
 	whole := r.at == h.BaseOffset && int64(h.RecordCount) == h.LastOffset+1-h.BaseOffset
 	if whole && r.f.Whole && h.LastOffset >= c.Next && upTo == c.Next {
-		if r.full = r.delivered() && c.Deliveries == 1; r.full { // the next fetch takes it whole
+		r.full = r.delivered() && c.Deliveries == 1
+		if r.full { // the next fetch takes it whole
 			return nil
 		}
 		r.widen(c, h.LastOffset+1)
@@ -291,7 +295,8 @@ func (r *Reader) send(c *queue.Claim, upTo int64, content []byte) (err error) {
 	}
 	wanted := f.Records
 	r.account(before, c.Deliveries)
-	if f.Bytes -= f.Size() - before; f.Records < wanted {
+	f.Bytes -= f.Size() - before
+	if f.Records < wanted {
 		r.p.recordBytes.Store(int64(f.Size()-before) / (wanted - f.Records))
 	}
 	r.full = r.at == from
@@ -359,7 +364,8 @@ func (r *Reader) deliver(first, next int64, deliveries int16) {
 
 // skip notes that there is nothing to deliver from r.at up to next.
 func (r *Reader) skip(next int64) {
-	if next = min(next, r.limit); next > r.at {
+	next = min(next, r.limit)
+	if next > r.at {
 		r.unsent, r.at = append(r.unsent, queue.Unsent{Range: queue.Range{First: r.at, Next: next}, Absent: true}), next
 	}
 }

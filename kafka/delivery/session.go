@@ -135,7 +135,8 @@ func (x *Session) Update(dst, added, forgotten []model.ShardID) ([]model.ShardID
 		}
 		slices.SortFunc(x.partitions, CompareIDs)
 	}
-	if had = len(x.partitions); len(forgotten) > 0 {
+	had = len(x.partitions)
+	if len(forgotten) > 0 {
 		x.partitions = slices.Clone(slices.DeleteFunc(x.partitions, func(id model.ShardID) bool {
 			_, gone := slices.BinarySearchFunc(forgotten, id, CompareIDs)
 			return gone

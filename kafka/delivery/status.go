@@ -99,7 +99,8 @@ func (s *Service) localStatus(ctx context.Context, refs []statusRequest) ([]Stat
 	lookup, all, partitions := n.Lookup(), make([]Status, len(refs)), make([]*Partition, len(refs))
 	for i, ref := range refs {
 		var err error
-		if partitions[i], err = s.open(&lookup, ref.Group, ref.ID); err == ErrUnassigned {
+		partitions[i], err = s.open(&lookup, ref.Group, ref.ID)
+		if err == ErrUnassigned {
 			all[i] = Status{Start: -1, Lag: -1}
 		} else if err != nil {
 			all[i] = Status{Unknown: true, Problem: err.Error()}
@@ -155,7 +156,8 @@ func (s *Service) Totals() Totals {
 	t := Totals{Tally: s.retired, Sessions: s.sessions.Load()}
 	for _, partitions := range s.byShard {
 		for _, p := range partitions {
-			if p.mu.Lock(); p.window != nil {
+			p.mu.Lock()
+			if p.window != nil {
 				t.Add(p.window.Tally)
 				t.Locks, t.DeadLetters = t.Locks+p.window.Counts().Locked, t.DeadLetters+p.window.Counts().Archiving
 			}

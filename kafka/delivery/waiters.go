@@ -18,7 +18,8 @@ func (p *Partition) Wait(at *Place, wake func()) {
 		wake()
 		return
 	}
-	if at.wake, at.prev, at.queued = wake, p.last, true; p.last == nil {
+	at.wake, at.prev, at.queued = wake, p.last, true
+	if p.last == nil {
 		p.first = at
 	} else {
 		p.last.next = at

@@ -72,7 +72,8 @@ func (w *Writer) send() {
 			w.batch, bytes = append(w.batch, p), bytes+len(e.Key)+len(e.Window)
 		}
 	}
-	if w.busy = len(w.batch) > 0; w.busy {
+	w.busy = len(w.batch) > 0
+	if w.busy {
 		w.out.Write(w.entries[:len(w.batch)])
 	} else {
 		w.written()
@@ -100,7 +101,8 @@ func (w *Writer) done(err error) {
 	}
 	clear(w.batch)
 	if err != nil {
-		if w.pause = rpc.Backoff(w.pause); w.pause == rpc.PauseMax {
+		w.pause = rpc.Backoff(w.pause)
+		if w.pause == rpc.PauseMax {
 			w.service.repairState()
 		}
 		work.After(w.loop, w.pause, w.flush)

@@ -223,7 +223,8 @@ func (c *Coordinator) Applied(now Now, upTo uint64, result []byte) {
 		c.waiting[n].run()
 		c.waiting[n] = effect{}
 	}
-	if c.waiting = c.waiting[n:]; len(c.waiting) == 0 {
+	c.waiting = c.waiting[n:]
+	if len(c.waiting) == 0 {
 		c.waiting = nil
 	}
 }

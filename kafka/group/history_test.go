@@ -299,7 +299,8 @@ func (cl *client) act() {
 	case cl.step == out:
 		cl.join()
 	case cl.step == holds:
-		if cl.heartbeat(); cl.step == holds && w.rnd.IntN(3) == 0 {
+		cl.heartbeat()
+		if cl.step == holds && w.rnd.IntN(3) == 0 {
 			cl.commit()
 		}
 	}
@@ -411,13 +412,15 @@ func (w *world) settled() bool {
 
 func (w *world) run() {
 	for range 80 + w.rnd.IntN(80) {
-		if w.turn(); w.fault != "" {
+		w.turn()
+		if w.fault != "" {
 			return
 		}
 	}
 	w.failing = false
 	for range 600 {
-		if w.turn(); w.fault != "" || w.settled() {
+		w.turn()
+		if w.fault != "" || w.settled() {
 			return
 		}
 	}

@@ -424,13 +424,15 @@ func (w *mixed) settled() bool {
 
 func (w *mixed) run() {
 	for range 60 + w.rnd.IntN(100) {
-		if w.turn(); w.fault != "" {
+		w.turn()
+		if w.fault != "" {
 			return
 		}
 	}
 	w.failing = false
 	for range 800 {
-		if w.turn(); w.fault != "" {
+		w.turn()
+		if w.fault != "" {
 			return
 		}
 		if w.settled() {

@@ -21,7 +21,8 @@ func TestRecover(t *testing.T) {
 		t.Fatalf("%+v, %v", got, err)
 	}
 	snapshot := snapshotOf(t, s)
-	if s = NewStore(); s.Restore(snapshot) != nil || !bytes.Equal(snapshotOf(t, s), snapshot) {
+	s = NewStore()
+	if s.Restore(snapshot) != nil || !bytes.Equal(snapshotOf(t, s), snapshot) {
 		t.Fatal("the recovered state does not survive a snapshot")
 	}
 	for partition, want := range map[int32]Offset{1: {40, 3, "", 9000, 0}, 7: {40, -1, "m", 9000, -1}} {

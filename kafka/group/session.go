@@ -113,7 +113,8 @@ func (c *Coordinator) leave(g *classic, id string, instance *string) error {
 	}
 	m, err := g.byInstance[text(instance)], error(nil)
 	if instance == nil || id != "" || m == nil {
-		if m, err = g.validate(id, instance); err != nil {
+		m, err = g.validate(id, instance)
+		if err != nil {
 			return err
 		}
 	}

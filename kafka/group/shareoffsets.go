@@ -104,7 +104,8 @@ func (c *Coordinator) DeleteShareOffsets(now Now, id string, topics []model.Topi
 			return nil, c.notFound(id, TypeShare)
 		}
 		for i, topic := range topics {
-			if known[i] = g.entries[topic] != nil; known[i] {
+			known[i] = g.entries[topic] != nil
+			if known[i] {
 				g.forgetEntries(c, topic)
 				c.emit(&g.written, Change{kind: kindDeleteShares, Group: id, Topic: topic})
 			}

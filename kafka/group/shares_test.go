@@ -38,7 +38,8 @@ func (s *sharing) beat(member string, epoch int32, ends map[model.ShardID]int64)
 	s.c.ShareHeartbeat(s.now, req, Client{}, ends, func(r kmsg.Response) { resp = r.(*kmsg.ShareGroupHeartbeatResponse) })
 	s.apply()
 	members, size := s.c.members, s.c.metadataBytes
-	if s.c.recount(); members != s.c.members || size != s.c.metadataBytes {
+	s.c.recount()
+	if members != s.c.members || size != s.c.metadataBytes {
 		s.Fatalf("%d members and %d bytes are counted, %d and %d are there", members, size, s.c.members, s.c.metadataBytes)
 	}
 	return resp

@@ -46,7 +46,8 @@ func (s *Store) Snapshot(dst []byte) ([]byte, error) {
 	ids := s.idsLocked()
 	dst = binary.AppendUvarint(dst, uint64(len(ids)))
 	for _, id := range ids {
-		if dst = appendStored(fields.AppendText(dst, id), s.groups[id], version); version >= snapshotTransactions {
+		dst = appendStored(fields.AppendText(dst, id), s.groups[id], version)
+		if version >= snapshotTransactions {
 			dst = appendStaged(dst, s.groups[id].staged)
 		}
 		if version >= snapshotKinds {

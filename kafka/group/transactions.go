@@ -32,7 +32,8 @@ func (s *Store) applyTransactionLocked(c *txn.Change) {
 		state = new(txn.State)
 		s.transactions[c.ID] = state
 	}
-	if state.Apply(c); !c.Phase.Decided() {
+	state.Apply(c)
+	if !c.Phase.Decided() {
 		return
 	}
 	for _, id := range state.Groups() {
@@ -68,7 +69,8 @@ func (s *Store) endStagedLocked(g *stored, transaction string, commit bool) {
 			s.putOffsetLocked(g, place, list[i].offset)
 			overtake(list[:i])
 		}
-		if g.staged[place] = slices.Delete(list, i, i+1); len(list) == 1 {
+		g.staged[place] = slices.Delete(list, i, i+1)
+		if len(list) == 1 {
 			delete(g.staged, place)
 		}
 	}

@@ -23,7 +23,8 @@ func TestWatchMergesChangesAndStaysBounded(t *testing.T) {
 	want(0, true)
 	commit := Change{kind: kindPutOffset, Group: "g", Topic: [16]byte{1}, TopicName: "t"}
 	apply(commit, commit)
-	if want(1, false); notified != 1 {
+	want(1, false)
+	if notified != 1 {
 		t.Errorf("notified %d times", notified)
 	}
 	apply(Change{kind: kindDeleteTopic, Topic: commit.Topic})

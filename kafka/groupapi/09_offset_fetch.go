@@ -54,7 +54,8 @@ func (s *Service) OffsetFetch(r *call.Request) kmsg.Response {
 	if !r.May(acl.Group, req.Group) {
 		code = errcode.GroupAuthorizationFailed
 	}
-	if resp.ErrorCode = code; code != errcode.None && (r.Version >= 2 || req.Topics == nil) {
+	resp.ErrorCode = code
+	if code != errcode.None && (r.Version >= 2 || req.Topics == nil) {
 		return resp
 	}
 	asked := kmsg.NewOffsetFetchRequestGroup()

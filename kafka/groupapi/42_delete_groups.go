@@ -48,7 +48,8 @@ func (s *Service) DeleteGroups(r *call.Request) {
 			out := &resp.Groups[i]
 			c.DeleteGroup(now, out.Group, func(err error) {
 				out.ErrorCode, out.ErrorMessage = codeOfGroup(err)
-				if left--; left == 0 {
+				left--
+				if left == 0 {
 					r.Reply(resp)
 				}
 			})

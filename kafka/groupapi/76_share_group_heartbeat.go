@@ -22,7 +22,8 @@ func (s *Service) ShareGroupHeartbeat(r *call.Request) {
 	req := r.Body.(*kmsg.ShareGroupHeartbeatRequest)
 	resp := req.ResponseKind().(*kmsg.ShareGroupHeartbeatResponse)
 	hidden := func(topic string) bool { return !r.Session.Authorize(acl.Describe, acl.Topic, topic) }
-	switch resp.ErrorCode, resp.ErrorMessage = s.requireShareGroups(); {
+	resp.ErrorCode, resp.ErrorMessage = s.requireShareGroups()
+	switch {
 	case resp.ErrorCode != errcode.None:
 	case r.Session.Restricted() && slices.ContainsFunc(req.SubscribedTopicNames, hidden):
 		resp.ErrorCode = errcode.TopicAuthorizationFailed

@@ -19,7 +19,8 @@ import (
 func (s *Service) AlterShareGroupOffsets(r *call.Request) {
 	req := r.Body.(*kmsg.AlterShareGroupOffsetsRequest)
 	resp := req.ResponseKind().(*kmsg.AlterShareGroupOffsetsResponse)
-	if resp.ErrorCode, resp.ErrorMessage = s.requireShareGroups(); resp.ErrorCode != errcode.None {
+	resp.ErrorCode, resp.ErrorMessage = s.requireShareGroups()
+	if resp.ErrorCode != errcode.None {
 		r.Reply(resp)
 		return
 	}
@@ -47,13 +48,15 @@ func (s *Service) AlterShareGroupOffsets(r *call.Request) {
 		}
 		resp.Topics = append(resp.Topics, out)
 	}
-	if resp.ErrorCode, resp.ErrorMessage = s.protectLetters(r.Ctx, req.GroupID, byPartition); resp.ErrorCode != errcode.None {
+	resp.ErrorCode, resp.ErrorMessage = s.protectLetters(r.Ctx, req.GroupID, byPartition)
+	if resp.ErrorCode != errcode.None {
 		resp.Topics = nil
 		r.Reply(resp)
 		return
 	}
 	done := func(err error) {
-		if resp.ErrorCode, resp.ErrorMessage = codeOfGroup(err); err != nil {
+		resp.ErrorCode, resp.ErrorMessage = codeOfGroup(err)
+		if err != nil {
 			resp.Topics = nil
 		}
 		r.Reply(resp)

@@ -26,14 +26,16 @@ func (s *Service) DeleteShareGroupOffsets(r *call.Request) {
 	for i, in := range req.Topics {
 		out := &resp.Topics[i]
 		topic, err := node.TopicRef{Name: []byte(in.Topic), Session: r.Session, Operation: acl.Read}.Find(image)
-		if out.Topic, out.ErrorCode = in.Topic, errcode.Of(err); err == nil {
+		out.Topic, out.ErrorCode = in.Topic, errcode.Of(err)
+		if err == nil {
 			out.TopicID = topic.ID
 			topics, at = append(topics, topic.ID), append(at, out)
 			named[topic.ID] = true
 		}
 	}
 	forgotten := s.neverAgain(req.GroupID, func(id model.TopicID) bool { return named[id] })
-	if resp.ErrorCode, resp.ErrorMessage = s.protectLetters(r.Ctx, req.GroupID, forgotten); resp.ErrorCode != errcode.None {
+	resp.ErrorCode, resp.ErrorMessage = s.protectLetters(r.Ctx, req.GroupID, forgotten)
+	if resp.ErrorCode != errcode.None {
 		resp.Topics = nil
 		r.Reply(resp)
 		return
@@ -44,7 +46,8 @@ func (s *Service) DeleteShareGroupOffsets(r *call.Request) {
 				at[i].ErrorCode, at[i].ErrorMessage = errcode.UnknownTopicOrPartition, new("The group has no offsets in this topic.")
 			}
 		}
-		if resp.ErrorCode, resp.ErrorMessage = codeOfGroup(err); err != nil {
+		resp.ErrorCode, resp.ErrorMessage = codeOfGroup(err)
+		if err != nil {
 			resp.Topics = nil
 		}
 		r.Reply(resp)

@@ -44,7 +44,8 @@ func (w *replicator) send() {
 	if w.busy {
 		return
 	}
-	if w.command, w.upTo = w.coordinator.Take(w.command[:0]); len(w.command) == 0 {
+	w.command, w.upTo = w.coordinator.Take(w.command[:0])
+	if len(w.command) == 0 {
 		return
 	}
 	w.busy, w.lost = true, false

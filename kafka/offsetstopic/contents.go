@@ -19,7 +19,8 @@ func newContents() *contents {
 func (c *contents) note(id string, r record) {
 	keys := c.groups[id]
 	if r.value == nil {
-		if delete(keys, string(r.key)); len(keys) == 0 {
+		delete(keys, string(r.key))
+		if len(keys) == 0 {
 			delete(c.groups, id)
 		}
 		return

@@ -153,7 +153,8 @@ func (s *Service) prepare(ctx context.Context) error {
 	configs["cleanup.policy"] = "compact"
 	if t == nil {
 		wanted := n.AutoTopic(node.OffsetsTopic)
-		if wanted.Configs = configs; n.Clustered() { // a cluster that is being founded has not all its brokers yet
+		wanted.Configs = configs
+		if n.Clustered() { // a cluster that is being founded has not all its brokers yet
 			wanted.ReplicationFactor = int16(min(3, len(n.Raft.Members())))
 		}
 		results, err := n.CreateTopics(ctx, cluster.CreateTopics{Time: time.Now(), Topics: []cluster.NewTopic{wanted}}, false)

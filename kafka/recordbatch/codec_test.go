@@ -79,7 +79,8 @@ func TestChargeRefused(t *testing.T) {
 			calls := 0
 			d := NewDecoder(perf.NewPool(0), func(n int64) bool {
 				if n > 0 {
-					if calls++; calls > allowed {
+					calls++
+					if calls > allowed {
 						return false
 					}
 				}

@@ -58,7 +58,8 @@ func (c *Copier) Open(b *Batch, from int64, pack packed.Method) error {
 		limits.Pack = pack
 	}
 	produced := *b
-	if produced.Attributes &= attributeCodec; b.Count == 0 {
+	produced.Attributes &= attributeCodec
+	if b.Count == 0 {
 		produced.Attributes, produced.Records = 0, nil
 	}
 	if err := c.decoder.Open(&produced, &limits); err != nil {
@@ -104,7 +105,8 @@ func (c *Copier) EncodeAppend(b *model.Builder, baseOffset int64) error {
 		b.Add(r)
 		count, latest = count+1, max(latest, timestamp)
 	})
-	if b.Header.MaxTimestamp = latest; count == 0 {
+	b.Header.MaxTimestamp = latest
+	if count == 0 {
 		b.Header.Kind, b.Header.Flags = model.KindEmpty, b.Header.Flags&^model.FlagControl
 	}
 	return err

@@ -164,7 +164,8 @@ func TestC21CreateTime(t *testing.T) {
 		t.Error("max timestamp", h.MaxTimestamp)
 	}
 	b = newTestBatch([]testRecord{{timestamp: -5}, {timestamp: -7}})
-	if h, _, _ = model.ScanAppend(storeBatch(t, b.encode(), 0), testIdentity, 0, 0); h.MaxTimestamp != -1 {
+	h, _, _ = model.ScanAppend(storeBatch(t, b.encode(), 0), testIdentity, 0, 0)
+	if h.MaxTimestamp != -1 {
 		t.Error("max timestamp of times below -1", h.MaxTimestamp)
 	}
 	limits := testLimits()

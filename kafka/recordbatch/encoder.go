@@ -148,7 +148,8 @@ func (e *encoding) header(dst, rest []byte, res *Result) (out []byte, more bool,
 // block serves the block at the start of rest.
 func (e *encoding) block(dst, rest []byte, appendStart int64, res *Result) (out []byte, more bool, err error) {
 	var b model.BlockHeader
-	if e.fused = nil; e.fuses(&b, rest) {
+	e.fused = nil
+	if e.fuses(&b, rest) {
 		e.fused = rest[:b.Size()]
 	} else if err := b.Verify(rest, e.in.Identity); err != nil {
 		return dst, false, err
@@ -175,7 +176,8 @@ func (e *encoding) block(dst, rest []byte, appendStart int64, res *Result) (out 
 	if e.records == 0 && (e.bounded || b.Last && from <= e.in.Header.LastOffset) {
 		// All that this append still had was removed: readers are led over it.
 		var ok bool
-		if dst, ok = e.emptyBatch(dst, from); !ok {
+		dst, ok = e.emptyBatch(dst, from)
+		if !ok {
 			return dst, false, nil
 		}
 		e.next = e.in.Header.LastOffset + 1

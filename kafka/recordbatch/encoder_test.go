@@ -133,7 +133,8 @@ func TestE01AtLeastOne(t *testing.T) {
 	}
 	one := len(wire)
 	for _, c := range []struct{ bytes, want int }{{one - 1, 0}, {one, 1}, {one + 1, 1}} {
-		if _, res, _ = serve(t, Input{Span: span, Identity: testIdentity, UpTo: 3, MaxBytes: c.bytes}); res.Records != c.want {
+		_, res, _ = serve(t, Input{Span: span, Identity: testIdentity, UpTo: 3, MaxBytes: c.bytes})
+		if res.Records != c.want {
 			t.Error(c, res)
 		}
 	}

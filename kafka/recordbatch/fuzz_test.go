@@ -104,7 +104,8 @@ func FuzzRoundTrip(f *testing.F) {
 	var compressors [model.CodecZstd + 1]*Compressor
 	for codec := range compressors {
 		var err error
-		if compressors[codec], err = newCompressor(model.Codec(codec), 1); err != nil {
+		compressors[codec], err = newCompressor(model.Codec(codec), 1)
+		if err != nil {
 			f.Fatal(err)
 		}
 	}

@@ -77,7 +77,8 @@ func hexFiles(t *testing.T, pattern string) map[string][]byte {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if files[path], err = hex.DecodeString(string(bytes.Join(bytes.Fields(digits), nil))); err != nil {
+		files[path], err = hex.DecodeString(string(bytes.Join(bytes.Fields(digits), nil)))
+		if err != nil {
 			t.Fatal(path, err)
 		}
 	}

@@ -28,13 +28,15 @@ func (d *Decoder) Prepare() (err error) {
 		return nil
 	}
 	k := &d.kept
-	if k.maxTimestamp, err = d.walkRecords(nil, 0); err != nil {
+	k.maxTimestamp, err = d.walkRecords(nil, 0)
+	if err != nil {
 		return err
 	}
 	if d.Compresses() {
 		return d.compress()
 	}
-	if k.stream = d.batch.Records; d.form == packed.Bare {
+	k.stream = d.batch.Records
+	if d.form == packed.Bare {
 		k.framing = packed.AppendFraming(k.framing, k.stream)
 	}
 	return nil
@@ -49,7 +51,8 @@ func (d *Decoder) compress() (err error) {
 		k.charged = int64(size)
 	}
 	k.buffer = d.pool.Get(size)
-	if k.stream, err = d.packer.Pack(k.buffer.B, method, d.records); err != nil {
+	k.stream, err = d.packer.Pack(k.buffer.B, method, d.records)
+	if err != nil {
 		return err
 	}
 	// As in Kafka, max.message.bytes applies again after a change of codec.

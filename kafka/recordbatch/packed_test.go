@@ -30,13 +30,15 @@ func TestPackedBatchLeavesAsItCame(t *testing.T) {
 	}
 	for bit := range 8 * len(stored) {
 		stored[bit/8] ^= 1 << (bit % 8)
-		if fetch(); err == nil || len(out) > 0 {
+		fetch()
+		if err == nil || len(out) > 0 {
 			t.Fatalf("bit %d was served", bit)
 		}
 		stored[bit/8] ^= 1 << (bit % 8)
 	}
 	in.MaxBytes--
-	if fetch(); err != nil || len(out) > 0 {
+	fetch()
+	if err != nil || len(out) > 0 {
 		t.Errorf("%d bytes above the limit: %v", len(out), err)
 	}
 }

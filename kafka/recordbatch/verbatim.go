@@ -67,7 +67,8 @@ func (e *encoding) unpacked(dst, rest []byte, res *Result) (out []byte, more boo
 	putHeader(out[len(dst):], h, model.CodecNone, h.BaseOffset, next-1-h.BaseOffset, maxTimestamp, count)
 	putSum(out[len(dst):])
 	res.Records += count
-	if res.NextOffset = next; next <= h.LastOffset {
+	res.NextOffset = next
+	if next <= h.LastOffset {
 		return out, false, nil
 	}
 	res.Consumed += int(h.Length)

@@ -53,7 +53,8 @@ func (l *Log) write(p node.Partition, index int32, s *partition.Submission, entr
 			stored = new(Entry)
 			k.entries[string(in.Key)] = stored
 		}
-		if in.Refused = !stored.merge(in); !in.Refused && len(in.Window) == 0 {
+		in.Refused = !stored.merge(in)
+		if !in.Refused && len(in.Window) == 0 {
 			in.merge(stored)
 		}
 		k.value = stored.appendValue(k.value[:0])
@@ -86,7 +87,8 @@ func (l *Log) load(k *keeper, t tenure) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.tenure == t && k.entries == nil {
-		if k.entries = entries; err != nil {
+		k.entries = entries
+		if err != nil {
 			k.tenure = tenure{}
 		}
 	}
@@ -98,7 +100,8 @@ func (l *Log) scan(t tenure) (map[string]*Entry, error) {
 	v := &loader{entries: map[string]*Entry{}}
 	for offset := int64(0); l.ctx.Err() == nil; {
 		state := t.shard.State()
-		switch offset = max(offset, state.LogStart); {
+		offset = max(offset, state.LogStart)
+		switch {
 		case state.LeaderEpoch > t.epoch || !t.shard.Leads():
 			return nil, node.ErrNotLeader
 		case state.LeaderEpoch == t.epoch && offset >= t.shard.NextOffset():

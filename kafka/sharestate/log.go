@@ -125,7 +125,8 @@ func (l *Log) Prepare(ctx context.Context) (*cluster.Topic, error) {
 		if err == nil {
 			err = results[0].Err()
 		}
-		if t = n.Image().TopicByName([]byte(node.ShareStateTopic)); t == nil { // another node may have been first
+		t = n.Image().TopicByName([]byte(node.ShareStateTopic))
+		if t == nil { // another node may have been first
 			return nil, fmt.Errorf("create %s: %w", node.ShareStateTopic, errors.Join(err, errNoTopic))
 		}
 	}

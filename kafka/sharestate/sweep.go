@@ -55,7 +55,8 @@ func (l *Log) sweep(ctx context.Context) {
 		}
 		k.mu.Unlock()
 		// The writer's group store may be ahead of this node's.
-		if l.dropLive(epochs); len(epochs) > 0 && (!l.o.Node.Clustered() || l.o.Node.Raft.Barrier(ctx) == nil) {
+		l.dropLive(epochs)
+		if len(epochs) > 0 && (!l.o.Node.Clustered() || l.o.Node.Raft.Barrier(ctx) == nil) {
 			l.dropLive(epochs)
 			l.loop.Post(func() { l.bury(k, epochs) })
 		}

@@ -21,7 +21,8 @@ func TestT49IDsAreBounded(t *testing.T) {
 		t.Helper()
 		w.c.Init(w.now, Init{ID: id, Producer: nobody, Timeout: 10_000, SpareID: idsMax}, w.done)
 		w.c.Enrol(w.now, Enrolment{ID: id, Producer: Producer{idsMax, 0}, Groups: []string{"g"}}, nil, w.done)
-		if w.sees(want); w.c.ids[gone] != nil || len(w.c.ids) != idsMax {
+		w.sees(want)
+		if w.c.ids[gone] != nil || len(w.c.ids) != idsMax {
 			t.Fatalf("%d ids, with %+v", len(w.c.ids), w.c.ids[gone])
 		}
 	}

@@ -19,7 +19,8 @@ func (c *Change) Size() int {
 
 // Append encodes the change; see docs/reference/format.md.
 func (c *Change) Append(dst []byte) []byte {
-	if dst = fields.AppendBool(fields.AppendText(dst, c.ID), c.Delete); c.Delete {
+	dst = fields.AppendBool(fields.AppendText(dst, c.ID), c.Delete)
+	if c.Delete {
 		return dst
 	}
 	dst = append(dst, byte(c.Phase))
@@ -49,7 +50,8 @@ func ParseChange(r *fields.Reader) *Change {
 	if c.Delete {
 		return c
 	}
-	if c.Phase, c.Forced, c.Committed, c.Raises = Phase(r.Byte()), r.Bool(), r.Bool(), r.Bool(); c.Phase >= phaseCount {
+	c.Phase, c.Forced, c.Committed, c.Raises = Phase(r.Byte()), r.Bool(), r.Bool(), r.Bool()
+	if c.Phase >= phaseCount {
 		r.Fail(fmt.Errorf("a transaction in phase %d", c.Phase))
 	}
 	for _, p := range [...]*Producer{&c.Producer, &c.Previous, &c.Marker} {

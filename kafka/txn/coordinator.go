@@ -170,13 +170,15 @@ func (c *Coordinator) apply(change *Change) *entry {
 		e.bytes = header
 	}
 	e.Apply(change)
-	if c.owners[e.Producer.ID] = e; e.Marker != nobody {
+	c.owners[e.Producer.ID] = e
+	if e.Marker != nobody {
 		c.owners[e.Marker.ID] = e
 	}
 	e.bytes += change.Size() - header
 	c.bytes += e.bytes
 	c.byUse.MoveToBack(e.use)
-	if e.unsaved = false; e.Phase == Ongoing || e.Phase.Decided() {
+	e.unsaved = false
+	if e.Phase == Ongoing || e.Phase.Decided() {
 		c.active[e] = struct{}{}
 	}
 	return e
@@ -204,7 +206,8 @@ func (c *Coordinator) makeRoom(ids, bytes int, keep *entry) bool {
 	full := func() bool { return len(c.ids)+ids > idsMax || c.bytes+bytes > bytesMax }
 	for at := c.byUse.Front(); at != nil && full(); {
 		e := at.Value.(*entry)
-		if at = at.Next(); e != keep {
+		at = at.Next()
+		if e != keep {
 			c.forgetIdle(e)
 		}
 	}
@@ -227,7 +230,8 @@ func (c *Coordinator) Deadline() (at time.Duration, ok bool) {
 
 // Tick aborts transactions that have timed out, ends waits, records completions and forgets expired ids.
 func (c *Coordinator) Tick(now Now) {
-	if c.now = now; now.Monotonic < c.ticked+tickInterval {
+	c.now = now
+	if now.Monotonic < c.ticked+tickInterval {
 		return
 	}
 	c.ticked = now.Monotonic
@@ -236,7 +240,8 @@ func (c *Coordinator) Tick(now Now) {
 	}
 	for at := c.byUse.Front(); at != nil; {
 		e := at.Value.(*entry)
-		if at = at.Next(); now.Earliest()-e.Updated < c.o.Expiration.Milliseconds() {
+		at = at.Next()
+		if now.Earliest()-e.Updated < c.o.Expiration.Milliseconds() {
 			break
 		}
 		c.forgetIdle(e)

@@ -145,7 +145,8 @@ func TestInitBumpsOnceForARepetition(t *testing.T) {
 
 func TestMarkersFollowTheDecisionAndRequestsWaitForThem(t *testing.T) {
 	w, p := open(t, 0)
-	if w.end(p, true, true); len(w.events) > 0 {
+	w.end(p, true, true)
+	if len(w.events) > 0 {
 		t.Fatalf("before the decision is applied: %v", w.events)
 	}
 	w.enrol(Producer{101, 1}, 2).sees("markers {101 1} commit=true in 2")
@@ -183,7 +184,8 @@ func TestTimeoutOutlastsAFailoverAndFencesTheCommit(t *testing.T) {
 	w.pass(9 * time.Second).failOver().sees("")
 	w.pass(time.Second).write().sees("markers {101 1} commit=false in 2")
 	w.enrol(p, 0).end(p, true, true).end(p, false, true).init(p).sees("code 90; code 90; {101 1}; {101 1}")
-	if w.pass(time.Hour).sees(""); len(w.store) != 0 || w.c.bytes != 0 {
+	w.pass(time.Hour).sees("")
+	if len(w.store) != 0 || w.c.bytes != 0 {
 		t.Errorf("not expired: %v, %d bytes", w.store, w.c.bytes)
 	}
 }
@@ -208,7 +210,8 @@ func TestIdleIDsMakeRoomAndOpenOnesStay(t *testing.T) {
 	w.c.Init(w.now, Init{ID: "next", Producer: nobody, Timeout: 1, SpareID: 2}, w.done)
 	w.sees("{1 0}; {2 0}")
 	w.c.Init(w.now, Init{ID: strings.Repeat("x", 1000), Producer: nobody, Timeout: 1, SpareID: 3}, w.done)
-	if w.sees("code 15"); !reflect.DeepEqual(w.store, map[string]*State{"a": w.store["a"]}) || w.store["a"].Phase != Ongoing {
+	w.sees("code 15")
+	if !reflect.DeepEqual(w.store, map[string]*State{"a": w.store["a"]}) || w.store["a"].Phase != Ongoing {
 		t.Errorf("%v", w.store)
 	}
 }

@@ -57,7 +57,8 @@ func completion(commit bool) Phase {
 
 func (c *Coordinator) decideAndReply(e *entry, q End, done func(Result)) {
 	next := e.Record
-	if next.Phase, next.Marker, next.Committed, next.Raises = PrepareAbort, e.Producer, q.Commit, q.Raises; q.Commit {
+	next.Phase, next.Marker, next.Committed, next.Raises = PrepareAbort, e.Producer, q.Commit, q.Raises
+	if q.Commit {
 		next.Phase = PrepareCommit
 		c.ends.Commit++
 	} else {
@@ -95,7 +96,8 @@ func (c *Coordinator) decide(next Record, applied, lost func()) {
 func (c *Coordinator) writeMarkers(e *entry) {
 	m := Markers{Producer: e.Marker, Commit: e.Phase == PrepareCommit, Raises: e.Raises, Partitions: e.Whole().Partitions}
 	e.cancel = c.o.WriteMarkers(m, func(now Now) {
-		if c.now = now; e.cancel != nil { // or the coordinator is closed
+		c.now = now
+		if e.cancel != nil { // or the coordinator is closed
 			c.complete(e, m.Commit)
 		}
 	})

@@ -172,7 +172,8 @@ func (r *run) Settle(applied, lost func()) {
 
 func (r *run) writeMarkers(m Markers, written func(Now)) (cancel func()) {
 	left, partitions := len(m.Partitions), m.Partitions
-	if m.Partitions = nil; left == 0 {
+	m.Partitions = nil
+	if left == 0 {
 		left, partitions = 1, []model.ShardID{{Partition: inGroup}}
 	}
 	for _, id := range partitions {
@@ -215,7 +216,8 @@ func (r *run) steps() (steps []step) {
 
 func (r *run) pass(d time.Duration) {
 	r.now = Now{Monotonic: r.now.Monotonic + d, Unix: r.now.Unix + d.Milliseconds()}
-	if r.c.now = r.now; r.ownIDs && r.c.ids["b"] != nil {
+	r.c.now = r.now
+	if r.ownIDs && r.c.ids["b"] != nil {
 		r.c.tend(r.c.ids["a"]) // first, since Tick has no fixed order and a path must replay
 	}
 	r.c.Tick(r.now)
@@ -225,7 +227,8 @@ func (r *run) pass(d time.Duration) {
 func (r *run) applyNext() {
 	for first := true; len(r.log) > 0 && (first || r.log[0].change == nil); first = false {
 		next := r.log[0]
-		if r.log = r.log[1:]; next.applied != nil {
+		r.log = r.log[1:]
+		if next.applied != nil {
 			next.applied()
 		}
 		r.keep(next)
@@ -244,7 +247,8 @@ func (r *run) keep(l logged) {
 			r.store[c.ID] = new(State)
 		}
 		s := r.store[c.ID]
-		if s.Apply(c); s.Phase.Decided() && len(s.groups) > 0 {
+		s.Apply(c)
+		if s.Phase.Decided() && len(s.groups) > 0 {
 			r.end(inGroup, s.Marker.ID, s.Phase == PrepareCommit)
 		}
 	}
@@ -285,7 +289,8 @@ func (r *run) mark(m *owedMarker) {
 		}
 	}
 	if m.left != nil {
-		if *m.left--; *m.left == 0 {
+		*m.left--
+		if *m.left == 0 {
 			m.written(r.now)
 		}
 	}
@@ -314,7 +319,8 @@ func (r *run) ask(i int, what string) {
 	c.asking, c.waits = what, true
 	done := func(result Result) {
 		r.require(c.waits, "a request is answered once")
-		if c.waits = false; result.Code != kerr.NotCoordinator.Code && result.Code != kerr.ConcurrentTransactions.Code {
+		c.waits = false
+		if result.Code != kerr.NotCoordinator.Code && result.Code != kerr.ConcurrentTransactions.Code {
 			r.answered(i, result)
 		}
 	}
@@ -410,7 +416,8 @@ func (r *run) rest() {
 	r.trace = append(r.trace, "rest")
 	for range 3 {
 		for len(r.log)+len(r.owed) > 0 {
-			if r.applyNext(); len(r.owed) > 0 {
+			r.applyNext()
+			if len(r.owed) > 0 {
 				r.mark(r.owed[0])
 			}
 		}
@@ -443,7 +450,8 @@ func (r *run) describe() string {
 		}
 	}
 	for _, l := range r.log {
-		if b = fmt.Append(b, l.stage, ";"); l.change != nil {
+		b = fmt.Append(b, l.stage, ";")
+		if l.change != nil {
 			change(*l.change)
 		}
 	}

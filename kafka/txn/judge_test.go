@@ -15,11 +15,13 @@ func TestT50VerdictOnAnOldTransaction(t *testing.T) {
 		for _, when := range []string{"", " after a failover"} {
 			got := "no answer"
 			w.replicate(true).c.Judge([]Suspect{{first, model.ShardID{Partition: partition}}}, func(verdicts []*Markers, _ Result) {
-				if got = "live"; verdicts[0] != nil {
+				got = "live"
+				if verdicts[0] != nil {
 					got = fmt.Sprintf("epoch %d commit=%v", verdicts[0].Producer.Epoch, verdicts[0].Commit)
 				}
 			})
-			if w.replicate(true).failOver(); got != want {
+			w.replicate(true).failOver()
+			if got != want {
 				t.Errorf("%s%s: %s, want %s", what, when, got, want)
 			}
 		}

@@ -20,7 +20,8 @@ func (s *Service) InitProducerID(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.InitProducerIDRequest)
 	resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
 	result := s.initProducer(r, req)
-	if resp.ErrorCode = fencedFor(req, 4, result.Code); resp.ErrorCode != errcode.None {
+	resp.ErrorCode = fencedFor(req, 4, result.Code)
+	if resp.ErrorCode != errcode.None {
 		result.Producer = txn.Producer{ID: -1, Epoch: -1}
 	}
 	resp.ProducerID, resp.ProducerEpoch = result.Producer.ID, result.Producer.Epoch

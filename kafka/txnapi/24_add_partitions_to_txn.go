@@ -65,7 +65,8 @@ func (s *Service) addPartitions(r *call.Request, t kmsg.AddPartitionsToTxnReques
 		out[i] = answeredPartitions{Topic: in.Topic, Partitions: make([]answeredPartition, len(in.Partitions))}
 		for j, index := range in.Partitions {
 			p := &out[i].Partitions[j]
-			if p.Partition, p.ErrorCode = index, code; code == errcode.None && topic.Partition(index) == nil {
+			p.Partition, p.ErrorCode = index, code
+			if code == errcode.None && topic.Partition(index) == nil {
 				p.ErrorCode = errcode.UnknownTopicOrPartition
 			}
 			if p.ErrorCode != errcode.None {

@@ -15,7 +15,8 @@ import (
 func (s *Service) AddOffsets(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.AddOffsetsToTxnRequest)
 	resp := req.ResponseKind().(*kmsg.AddOffsetsToTxnResponse)
-	if resp.ErrorCode = mayUseGroup(r, req.TransactionalID, req.Group); resp.ErrorCode == errcode.None {
+	resp.ErrorCode = mayUseGroup(r, req.TransactionalID, req.Group)
+	if resp.ErrorCode == errcode.None {
 		q := txn.Enrolment{ID: req.TransactionalID, Producer: txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, Groups: []string{req.Group}}
 		resp.ErrorCode = fencedFor(req, 2, s.enrol(r.Ctx, q).Code)
 	}

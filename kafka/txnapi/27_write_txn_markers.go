@@ -56,7 +56,8 @@ func (s *Service) writeMarker(ctx context.Context, r *call.Request, m kmsg.Write
 				code = errcode.RequestTimedOut
 			default:
 				q.Partitions = []model.ShardID{{Topic: topic.ID, Partition: index}}
-				if code = s.markers.append(ctx, q)[0]; code == errcode.None {
+				code = s.markers.append(ctx, q)[0]
+				if code == errcode.None {
 					s.node.Logger.Warn("a transaction was ended by hand in one partition", "topic", in.Topic, "partition", index,
 						"producer_id", m.ProducerID, "commit", m.Committed, "remote", r.Remote)
 				}

@@ -33,7 +33,8 @@ func (s *Service) CommitOffsets(r *call.Request) kmsg.Response {
 		out.Topic, out.TopicID, out.Partitions = in.Topic, in.TopicID, make([]kmsg.TxnOffsetCommitResponseTopicPartition, len(in.Partitions))
 		for j, p := range in.Partitions {
 			answer := &out.Partitions[j]
-			switch answer.Partition, answer.ErrorCode = p.Partition, cmp.Or(refusal, errcode.Of(err)); {
+			answer.Partition, answer.ErrorCode = p.Partition, cmp.Or(refusal, errcode.Of(err))
+			switch {
 			case answer.ErrorCode != errcode.None:
 			case topic.Partition(p.Partition) == nil:
 				answer.ErrorCode = errcode.UnknownTopicOrPartition
@@ -69,7 +70,8 @@ func (s *Service) stage(r *call.Request, req *kmsg.TxnOffsetCommitRequest, commi
 		code = errcode.CoordinatorLoadInProgress
 	}
 	for i := range at {
-		if *at[i] = code; code == errcode.None {
+		*at[i] = code
+		if code == errcode.None {
 			*at[i] = codes[i]
 		}
 	}

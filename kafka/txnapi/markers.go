@@ -102,7 +102,8 @@ func (w *MarkerWriter) round(ctx context.Context, q markerCall) (owed []model.Sh
 	}
 	left := len(byLeader)
 	for leader := range byLeader {
-		if left--; left > 0 {
+		left--
+		if left > 0 {
 			calls.Go(func() { call(leader) })
 		} else {
 			call(leader)
@@ -140,7 +141,8 @@ func (w *MarkerWriter) append(ctx context.Context, q markerCall) []int16 {
 			a := &engine.Append{Loop: w.sink, ExpectedEpoch: p.LeaderEpoch, Durable: w.node.FlushesTransactions(p), Owner: done, Slot: int32(i)}
 			err = p.Shard.SubmitMarker(a, marker)
 		}
-		if codes[i] = errcode.Of(err); err == nil {
+		codes[i] = errcode.Of(err)
+		if err == nil {
 			codes[i], waiting[int32(i)] = errcode.RequestTimedOut, p.Shard
 		}
 	}

@@ -52,7 +52,8 @@ func (s *Service) rescue(ctx context.Context) {
 		}
 		version := s.node.Image().Version
 		changed, isRound := s.node.Clustered() && version != versions[0], time.Now().After(due)
-		if versions = [2]uint64{versions[1], version}; !changed && !isRound {
+		versions = [2]uint64{versions[1], version}
+		if !changed && !isRound {
 			continue
 		}
 		logEnds := s.sightings()
@@ -64,7 +65,8 @@ func (s *Service) rescue(ctx context.Context) {
 		for some := range slices.Chunk(suspects, suspectsPerCall) {
 			s.rescueSome(round, some, logEnds)
 		}
-		if cancel(); isRound {
+		cancel()
+		if isRound {
 			before, due = logEnds, time.Now().Add(interval)
 		}
 	}

@@ -162,7 +162,8 @@ func (r *Reader) NullableBytes() (b []byte, ok bool) {
 // NullableArray reads the length of an array whose elements take at least elementBytes each; ok is false for null. A
 // length that the rest of the frame cannot hold is a fault.
 func (r *Reader) NullableArray(elementBytes int) (n int, ok bool) {
-	switch n = r.length(false); {
+	n = r.length(false)
+	switch {
 	case n > arrayElementsMax:
 		r.Fail(ErrElements)
 	case n*elementBytes > len(r.b):
@@ -185,7 +186,8 @@ func (r *Reader) TagCount() int {
 		return 0
 	}
 	n := int(r.uvarint())
-	if r.tagsLeft -= n; n > structTagsMax || r.tagsLeft < 0 {
+	r.tagsLeft -= n
+	if n > structTagsMax || r.tagsLeft < 0 {
 		r.Fail(ErrTags)
 		return 0
 	}

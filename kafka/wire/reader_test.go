@@ -32,7 +32,8 @@ func TestKnownTagHoldsExactlyItsValue(t *testing.T) {
 		r := NewReader(b, true)
 		_, value := r.Tag()
 		value.Int16()
-		if r.EndTag(&value); r.Err() != want {
+		r.EndTag(&value)
+		if r.Err() != want {
 			t.Errorf("% x: %v, want %v", b, r.Err(), want)
 		}
 	}

@@ -53,7 +53,8 @@ func (c AlterACLs) apply(t *transaction) []byte {
 	merged := make([]acl.Rule, 0, len(rest)+len(changed))
 	for _, rule := range slices.SortedFunc(maps.Keys(changed), acl.Compare) {
 		at, _ := slices.BinarySearchFunc(rest, rule, acl.Compare)
-		if merged, rest = append(merged, rest[:at]...), rest[at:]; c.Remove {
+		merged, rest = append(merged, rest[:at]...), rest[at:]
+		if c.Remove {
 			rest = rest[1:]
 		} else {
 			merged = append(merged, rule)

@@ -128,7 +128,8 @@ func (r *reader) assignments() [][]int32 {
 	if n == 0 {
 		return nil
 	}
-	if n--; n > uint64(len(r.Rest())) {
+	n--
+	if n > uint64(len(r.Rest())) {
 		r.Fail(fields.ErrTruncated)
 		return nil
 	}

@@ -128,7 +128,8 @@ func TestN16MinISRIsCappedByTheReplicas(t *testing.T) {
 	if m.partition().UnderMinISR(3) {
 		t.Error("both replicas are not enough")
 	}
-	if m.fence(2); !m.partition().UnderMinISR(3) {
+	m.fence(2)
+	if !m.partition().UnderMinISR(3) {
 		t.Error("one replica is enough")
 	}
 }

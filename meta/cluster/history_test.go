@@ -154,7 +154,8 @@ func randomQuotas(rng *rand.Rand) AlterQuotas {
 	for range 1 + rng.IntN(3) {
 		var change QuotaChange
 		for i := range change.Entity {
-			if change.Entity[i].Match = QuotaMatch(rng.IntN(3)); change.Entity[i].Match == QuotaNamed {
+			change.Entity[i].Match = QuotaMatch(rng.IntN(3))
+			if change.Entity[i].Match == QuotaNamed {
 				change.Entity[i].Name = []string{"u", "10.0.0.1", ""}[rng.IntN(3)]
 			}
 			if rng.IntN(2) == 0 { // of an address, more often than chance has it

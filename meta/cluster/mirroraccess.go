@@ -77,7 +77,8 @@ func (t *transaction) syncQuotas(source map[QuotaEntity]Quotas) (outcomes []Outc
 			}
 		}
 		o := AlterQuotas{[]QuotaChange{change}}.run(t)[0]
-		if outcomes = append(outcomes, o); o.Failed() {
+		outcomes = append(outcomes, o)
+		if o.Failed() {
 			taken = copied[e]
 		}
 		if taken != (Quotas{}) {

@@ -153,7 +153,8 @@ func parseSyncMirrorAccess(r *reader) SyncMirrorAccess {
 // appendMirror writes the mirror's part of a snapshot.
 func appendMirror(dst []byte, i *Image) []byte {
 	m := i.Mirror
-	if dst = fields.AppendBool(dst, m != nil); m == nil {
+	dst = fields.AppendBool(dst, m != nil)
+	if m == nil {
 		return dst
 	}
 	dst = appendMirrorSource(binary.AppendVarint(dst, i.producerIDFloor), m.MirrorSource)

@@ -55,7 +55,8 @@ func TestPlacementIsEvenAndSpansRacks(t *testing.T) {
 			if len(used) != wantRacks || m.Image().checkReplicas(p.Replicas, nil).Failed() {
 				t.Errorf("%s: replicas %v", layout, p.Replicas)
 			}
-			if leaders[p.Leader]++; p.Leader == 1 {
+			leaders[p.Leader]++
+			if p.Leader == 1 {
 				heirs[p.Replicas[1]] = true
 			}
 		}

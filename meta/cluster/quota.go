@@ -140,7 +140,8 @@ func (t *transaction) alterQuotas(c *QuotaChange) Outcome {
 	}
 	if !t.delta.Quotas {
 		t.delta.Quotas = true
-		if t.next.quotas = maps.Clone(t.next.quotas); t.next.quotas == nil {
+		t.next.quotas = maps.Clone(t.next.quotas)
+		if t.next.quotas == nil {
 			t.next.quotas = make(map[QuotaEntity]Quotas)
 		}
 	}
@@ -213,7 +214,8 @@ func appendQuotaEntity(dst []byte, e QuotaEntity) []byte {
 
 func (r *reader) quotaEntity() (e QuotaEntity) {
 	for i := range e {
-		if e[i].Match = QuotaMatch(r.Byte()); e[i].Match == QuotaNamed {
+		e[i].Match = QuotaMatch(r.Byte())
+		if e[i].Match == QuotaNamed {
 			e[i].Name = r.Text()
 		}
 	}

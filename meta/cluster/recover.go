@@ -15,7 +15,8 @@ func (m *Machine) Recover(survivor int32) {
 	t.next.nextProducerID += recoveryIDs
 	for _, b := range t.before.brokers {
 		t.editBroker(b.Session(), func(b *Broker) {
-			if b.Incarnation = [16]byte{}; b.NodeID != survivor {
+			b.Incarnation = [16]byte{}
+			if b.NodeID != survivor {
 				b.Epoch, b.Fenced, b.Stopped = int64(t.next.Version), true, true
 			}
 		})

@@ -177,7 +177,8 @@ func appendReplication(dst []byte, i *Image) []byte {
 }
 
 func (r *reader) replication(i *Image) {
-	if i.Level = Level(r.Byte()); i.Level < LevelCluster {
+	i.Level = Level(r.Byte())
+	if i.Level < LevelCluster {
 		r.Fail(fmt.Errorf("feature level %d", i.Level))
 	}
 	for _, b := range i.brokers {

@@ -94,7 +94,8 @@ func TestEndOfTieringVoidsUploadsAndLeavesATombstone(t *testing.T) {
 	if deleted := p.restored().DeletedTiers(); len(deleted) != 1 || p.Image().Tier(p.id) != (Tier{}) {
 		t.Errorf("tombstones %v", deleted)
 	}
-	if p.do(ForgetTier{p.id.Topic}, OK); len(p.Image().DeletedTiers()) > 0 {
+	p.do(ForgetTier{p.id.Topic}, OK)
+	if len(p.Image().DeletedTiers()) > 0 {
 		t.Error("the tombstone stays")
 	}
 }
@@ -113,7 +114,8 @@ func TestRecoveryMarksTiersAsBehind(t *testing.T) {
 	p.commit(OK, func(c *CommitTier) { c.Tier = exampleTier() })
 	p.machine.Recover(1)
 	want := exampleTier()
-	if want.Revision, want.Behind = 2, true; p.restored().Tier(p.id) != want {
+	want.Revision, want.Behind = 2, true
+	if p.restored().Tier(p.id) != want {
 		t.Errorf("%+v", p.Image().Tier(p.id))
 	}
 }

@@ -22,7 +22,8 @@ func (b *Broker) AdminListeners() []Listener {
 }
 
 func splitAdminAddress(text string) (address string, https bool) {
-	if address, https = strings.CutPrefix(text, "https://"); !https {
+	address, https = strings.CutPrefix(text, "https://")
+	if !https {
 		address = strings.TrimPrefix(text, "http://")
 	}
 	return strings.TrimSuffix(address, "/"), https

@@ -156,7 +156,8 @@ func parsePeerAddress(element string) (string, error) {
 	text := regexp.MustCompile(`^(\d+@)?(\w+://)?|/$`).ReplaceAllString(element, "")
 	host, port := text, DefaultPeerPort
 	if _, err := parseAddress(text); err != nil && strings.Contains(text, ":") {
-		if host, port, err = splitHostPort(text); err != nil {
+		host, port, err = splitHostPort(text)
+		if err != nil {
 			return "", err
 		}
 	}

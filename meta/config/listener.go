@@ -17,7 +17,8 @@ const plaintext = "PLAINTEXT"
 func splitList(text string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for element := range strings.SplitSeq(text, ",") {
-			if element = strings.TrimSpace(element); element != "" && !yield(element) {
+			element = strings.TrimSpace(element)
+			if element != "" && !yield(element) {
 				return
 			}
 		}

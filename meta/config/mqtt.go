@@ -87,7 +87,8 @@ func parseMQTTListeners(list []string) (listeners []MQTTListener, err error) {
 		} else if l.Scheme != "mqtt" && l.Scheme != "mqtts" {
 			return nil, fmt.Errorf("%q has an unsupported scheme; use HOST:PORT, alone or after mqtt://, mqtts://, ws:// or wss://", text)
 		}
-		if l.Host, l.Port, err = splitHostPort(address); err != nil {
+		l.Host, l.Port, err = splitHostPort(address)
+		if err != nil {
 			return nil, err
 		}
 		listeners = append(listeners, l)

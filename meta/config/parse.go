@@ -43,7 +43,8 @@ func parseWithout(settings Settings, waived map[string]string, member bool) (*Br
 		}
 	}
 	p.fitRequestQueue()
-	if p.clustered = member || len(p.peerAddresses()) > 0 && !p.standsAlone(); p.clustered {
+	p.clustered = member || len(p.peerAddresses()) > 0 && !p.standsAlone()
+	if p.clustered {
 		p.fitQuorum()
 	}
 	b := p.broker()
@@ -257,7 +258,8 @@ func (p *brokerParser) dataDirs() []string {
 	dirs := p.value(name).List
 	if !p.isSet(name) {
 		name = "log.dir"
-		if dirs = nonEmpty(p.value(name).Text); p.isSet(processRoles) { // Kafka reads it as a list
+		dirs = nonEmpty(p.value(name).Text)
+		if p.isSet(processRoles) { // Kafka reads it as a list
 			dirs = slices.Collect(splitList(p.value(name).Text))
 		}
 	}

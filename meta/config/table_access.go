@@ -109,7 +109,8 @@ func checkAuthorizer(v Parsed) error {
 
 func splitSuperUsers(text string) (list []string) {
 	for name := range strings.SplitSeq(text, ";") {
-		if name = strings.TrimSpace(name); name != "" {
+		name = strings.TrimSpace(name)
+		if name != "" {
 			list = append(list, name)
 		}
 	}

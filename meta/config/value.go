@@ -29,17 +29,20 @@ func (d *Definition) parse(value string) (Parsed, error) {
 			return v, d.invalid(value, "expected true or false")
 		}
 	case Int, Short, Long:
-		if v.Number, ok = parseNumber(v.Text, d.Type); !ok {
+		v.Number, ok = parseNumber(v.Text, d.Type)
+		if !ok {
 			return v, d.invalid(value, "not a number of type "+d.Type.String())
 		}
 	case Double:
 		var err error
-		if v.Double, err = strconv.ParseFloat(v.Text, 64); err != nil || math.IsNaN(v.Double) {
+		v.Double, err = strconv.ParseFloat(v.Text, 64)
+		if err != nil || math.IsNaN(v.Double) {
 			return v, d.invalid(value, "not a number of type double")
 		}
 	case List:
 		for element := range strings.SplitSeq(v.Text, ",") {
-			if element = strings.TrimSpace(element); element != "" {
+			element = strings.TrimSpace(element)
+			if element != "" {
 				v.List = append(v.List, element)
 			}
 		}

@@ -48,7 +48,8 @@ func (r *Rebalancer) Due(image *cluster.Image, now time.Duration) (ids []model.S
 	if len(r.steps) > 0 {
 		ids, r.steps = r.steps[0], r.steps[1:]
 	}
-	if r.next = now + r.interval; len(r.steps) > 0 {
+	r.next = now + r.interval
+	if len(r.steps) > 0 {
 		r.next = now + time.Second
 	}
 	return ids

@@ -85,7 +85,8 @@ func (s side) describe(ctx context.Context, name string) (t topicInfo, err error
 	t.compacted = strings.Contains(policy.MaybeValue(), "compact")
 	for into, list := range map[*kadm.ListedOffsets]func(context.Context, ...string) (kadm.ListedOffsets, error){
 		&t.starts: s.admin.ListStartOffsets, &t.stable: s.admin.ListCommittedOffsets, &t.ends: s.admin.ListEndOffsets} {
-		if *into, err = list(ctx, name); cmp.Or(err, into.Error()) != nil {
+		*into, err = list(ctx, name)
+		if cmp.Or(err, into.Error()) != nil {
 			return t, cmp.Or(err, into.Error())
 		}
 		if len((*into)[name]) < len(t.leaders) {
@@ -115,7 +116,8 @@ func (s side) open(t topicInfo, partition int32, committed bool) *log {
 }
 
 func (l *log) adopt(t topicInfo) {
-	if l.topic, l.start, l.end = t, t.starts[t.name][l.partition].Offset, t.ends[t.name][l.partition].Offset; l.committed {
+	l.topic, l.start, l.end = t, t.starts[t.name][l.partition].Offset, t.ends[t.name][l.partition].Offset
+	if l.committed {
 		l.end = t.stable[t.name][l.partition].Offset
 	}
 }

@@ -72,7 +72,8 @@ func (s side) commits(ctx context.Context, topics []string) (map[commit]int64, e
 		err = cmp.Or(err, fetched.Err)
 		for _, topic := range topics {
 			for partition, o := range fetched.Fetched[topic] {
-				if err = cmp.Or(err, o.Err); o.At >= 0 {
+				err = cmp.Or(err, o.Err)
+				if o.At >= 0 {
 					all[commit{id, topic, partition}] = o.At
 				}
 			}

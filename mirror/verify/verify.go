@@ -50,7 +50,8 @@ func Compare(ctx context.Context, source, copied *kgo.Client, topics []Topic) (R
 		if err := c.topic(ctx, t); err != nil {
 			return c.result, fmt.Errorf("topic %s: %w", t.Name, err)
 		}
-		if c.result.Topics++; t.Ends == nil {
+		c.result.Topics++
+		if t.Ends == nil {
 			following = append(following, t.Name)
 		}
 	}
@@ -75,7 +76,8 @@ func (c *comparison) topic(ctx context.Context, t Topic) error {
 		var other error
 		theirs, err = c.source.describe(ctx, t.Name)
 		ours, other = c.copied.describe(ctx, t.Name)
-		if err = cmp.Or(err, other); err == nil && t.Ends == nil && len(theirs.leaders) != len(ours.leaders) {
+		err = cmp.Or(err, other)
+		if err == nil && t.Ends == nil && len(theirs.leaders) != len(ours.leaders) {
 			err = fmt.Errorf("it has %d partitions on the source and %d in the copy", len(theirs.leaders), len(ours.leaders))
 		}
 		return err
@@ -93,7 +95,8 @@ func (c *comparison) topic(ctx context.Context, t Topic) error {
 		p, number := &partitions[i], int32(i)
 		p.compacted, p.lone = theirs.compacted || ours.compacted, map[string]error{}
 		p.theirs, p.ours = c.source.open(theirs, number, p.compacted), c.copied.open(ours, number, p.compacted)
-		if p.end = min(p.theirs.end, p.ours.end); t.Ends != nil {
+		p.end = min(p.theirs.end, p.ours.end)
+		if t.Ends != nil {
 			p.end = min(p.end, t.Ends[i])
 		}
 		turns <- struct{}{}
@@ -178,7 +181,8 @@ func (p *partition) takeLone(l *log) error {
 	if !p.compacted {
 		return err
 	}
-	if p.supersede(r); r.Key != nil && r.Value != nil {
+	p.supersede(r)
+	if r.Key != nil && r.Value != nil {
 		p.lone[string(r.Key)] = fmt.Errorf("%w, the last value of its key", err)
 	}
 	return nil

@@ -128,8 +128,10 @@ func (x *Index[T]) Search(filter, from string, seeksMax int, visit func(name str
 		if agreed == 0 && seeks > 0 && (!more || seeks >= seeksMax) {
 			return candidate
 		}
-		if agreed++; agreed == len(terms) {
-			if x.name = append(x.name[:0], e.name...); Match(filter, x.name) {
+		agreed++
+		if agreed == len(terms) {
+			x.name = append(x.name[:0], e.name...)
+			if Match(filter, x.name) {
 				more = visit(e.name, &e.value)
 			}
 			candidate, agreed = successor(e.name), 0

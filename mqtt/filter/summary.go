@@ -16,7 +16,8 @@ func AppendKeys[T string | []byte](dst []uint32, text T) []uint32 {
 		key := uint32(0)
 		if word := text[start:end]; len(word) != 1 || word[0] != '+' && word[0] != '#' {
 			key = hash(level, word)
-			if dst = append(dst, key); previous != 0 {
+			dst = append(dst, key)
+			if previous != 0 {
 				dst = append(dst, previous*31+key)
 			}
 		}

@@ -48,7 +48,8 @@ func (t *Tree[T]) Add(filter string, value T) {
 // Remove undoes an Add.
 func (t *Tree[T]) Remove(filter string, value T) {
 	if !Wild(filter) {
-		if t.exact[filter] = without(t.exact[filter], value); len(t.exact[filter]) == 0 {
+		t.exact[filter] = without(t.exact[filter], value)
+		if len(t.exact[filter]) == 0 {
 			delete(t.exact, filter)
 		}
 		return
@@ -56,7 +57,8 @@ func (t *Tree[T]) Remove(filter string, value T) {
 	n := &t.root
 	for level := range strings.SplitSeq(filter, "/") {
 		child := t.child(n, level)
-		if child.filters--; child.filters == 0 {
+		child.filters--
+		if child.filters == 0 {
 			t.setChild(n, level, nil)
 		}
 		n = child

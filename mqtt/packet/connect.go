@@ -21,13 +21,15 @@ func (c *Connect) Parse(first byte, body []byte) Reason {
 	*c = Connect{}
 	r := reader{rest: body}
 	protocol, v := string(r.field()), Version(r.number(1))
-	if c.Bridge = v == V31|bridgeBit || v == V311|bridgeBit; c.Bridge {
+	c.Bridge = v == V31|bridgeBit || v == V311|bridgeBit
+	if c.Bridge {
 		v &^= bridgeBit
 	}
 	if r.fault != Success || Type(v, first) != TypeConnect || protocol != "MQTT" && protocol != "MQIsdp" {
 		return Malformed
 	}
-	if c.Version = min(max(v, V31), V5); c.Version != v || (v == V31) != (protocol == "MQIsdp") {
+	c.Version = min(max(v, V31), V5)
+	if c.Version != v || (v == V31) != (protocol == "MQIsdp") {
 		return UnsupportedVersion
 	}
 	flags := byte(r.number(1))

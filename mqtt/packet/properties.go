@@ -132,7 +132,8 @@ func (r *reader) properties(v Version, allowed uint64) Properties {
 	in := reader{rest: list}
 	var p Property
 	for seen := uint64(0); len(in.rest) > 0; seen |= 1 << p.ID {
-		if in.property(&p); p.ID != UserProperty {
+		in.property(&p)
+		if p.ID != UserProperty {
 			// PUBLISH may carry a subscription identifier, but only from the server.
 			in.require(p.ID != SubscriptionID || allowed != ofPublish, ProtocolError)
 			in.require(allowed>>p.ID&1 == 1, Malformed)

@@ -24,7 +24,8 @@ func (r *reader) end() Reason {
 }
 
 func (r *reader) take(n int) (b []byte) {
-	if r.require(n <= len(r.rest), Malformed); r.fault == Success {
+	r.require(n <= len(r.rest), Malformed)
+	if r.fault == Success {
 		b, r.rest = r.rest[:n:n], r.rest[n:]
 	}
 	return b
@@ -39,7 +40,8 @@ func (r *reader) number(size int) (n uint32) {
 
 func (r *reader) varint() uint32 {
 	n, size := binary.Uvarint(r.rest)
-	if r.require(n <= BodyBytesMax && size == varintSize(int(n)), Malformed); r.fault != Success {
+	r.require(n <= BodyBytesMax && size == varintSize(int(n)), Malformed)
+	if r.fault != Success {
 		return 0
 	}
 	r.take(size)

@@ -36,12 +36,14 @@ type Subscribe struct {
 // Parse reads the packet from its first byte and its body, and validates every filter.
 func (s *Subscribe) Parse(v Version, first byte, body []byte) Reason {
 	r, allowed := reader{rest: body}, uint64(0)
-	if s.hasOptions = first == TypeSubscribe; s.hasOptions {
+	s.hasOptions = first == TypeSubscribe
+	if s.hasOptions {
 		allowed = 1 << SubscriptionID
 	}
 	s.ID, s.Properties = r.packetID(), r.properties(v, allowed)
 	s.filters = r.rest
-	if s.unused = 0; v == V31 {
+	s.unused = 0
+	if v == V31 {
 		s.unused = ^Options(3)
 	}
 	r.require(len(r.rest) > 0 || v == V31, ProtocolError)

@@ -9,7 +9,8 @@ func TestEveryByteOfATextIsChecked(t *testing.T) {
 	for at := range 20 {
 		for c := range 256 {
 			text := bytes.Repeat([]byte("~ "), 10)
-			if text[at] = byte(c); IsText(text) != (c >= ' ' && c <= '~') {
+			text[at] = byte(c)
+			if IsText(text) != (c >= ' ' && c <= '~') {
 				t.Errorf("%q: %v", text, IsText(text))
 			}
 		}

@@ -74,7 +74,8 @@ func (o *Order[P]) Admits(p P, offset, timestamp int64) bool {
 	case !o.Merging(), p == o.turn && o.upTo != noTurn && timestamp <= o.upTo:
 		return true
 	}
-	if o.heads[p] = timestamp; p == o.turn {
+	o.heads[p] = timestamp
+	if p == o.turn {
 		o.upTo = noTurn
 	}
 	return false

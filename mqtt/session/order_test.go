@@ -39,7 +39,8 @@ func (w *orderWorld) grow(partitions int) {
 func (w *orderWorld) publish(m logged, retain bool) {
 	w.now++
 	m.timestamp, m.offset = w.now, int64(len(w.logs[m.partition]))
-	if w.logs[m.partition] = append(w.logs[m.partition], m); retain {
+	w.logs[m.partition] = append(w.logs[m.partition], m)
+	if retain {
 		m.text += " (retained)"
 		w.retained = append(slices.DeleteFunc(w.retained, func(old logged) bool { return old.name == m.name }), m)
 	}
@@ -115,7 +116,8 @@ func (w *orderWorld) command(t *testing.T, d *datadriven.TestData) (out string) 
 	switch d.Cmd {
 	case "partitions":
 		d.ScanArgs(t, "count", &numbers)
-		if w.grow(numbers[0]); w.now > 0 {
+		w.grow(numbers[0])
+		if w.now > 0 {
 			w.order.Merge(w.now)
 		}
 	case "publish": // lines of: partition name payload [retain] [qos0]

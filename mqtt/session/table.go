@@ -39,7 +39,8 @@ func (t *Table) find(id string) (bucket, start, end int, value []byte) {
 		var key []byte
 		key, rest = fields.CutNullable(rest)
 		value, rest = fields.CutNullable(rest)
-		if end = len(all) - len(rest); string(key) == id {
+		end = len(all) - len(rest)
+		if string(key) == id {
 			return bucket, start, end, value
 		}
 	}

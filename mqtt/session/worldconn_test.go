@@ -433,7 +433,8 @@ func (c *conn) send(d owed) {
 		return
 	}
 	p := wire{kind: packet.TypePublish, message: m, offset: d.offset, dup: d.flow.ID != 0}
-	if p.qos = d.flow.QoS; p.qos > 0 {
+	p.qos = d.flow.QoS
+	if p.qos > 0 {
 		p.id = c.Send(d)
 	}
 	c.write(p)

@@ -123,7 +123,8 @@ func (c *Conn) TrySend(frame []byte) bool {
 	c.backlog = append(binary.BigEndian.AppendUint32(c.backlog, uint32(len(frame))), frame...)
 	if c.encrypter != nil {
 		var ok bool
-		if c.backlog, ok = c.encrypter.seal(c.backlog[:start], c.backlog[start:]); !ok {
+		c.backlog, ok = c.encrypter.seal(c.backlog[:start], c.backlog[start:])
+		if !ok {
 			return false
 		}
 	}
@@ -160,7 +161,8 @@ func (c *Conn) SendParts(parts []Part) error {
 	}
 	if inFiles > 0 {
 		if c.files == nil {
-			if c.files, err = newFileSender(c.socket); err != nil {
+			c.files, err = newFileSender(c.socket)
+			if err != nil {
 				return c.closeOn(err)
 			}
 		}
@@ -182,7 +184,8 @@ func (c *Conn) SendParts(parts []Part) error {
 func (c *Conn) beginLocked(size int64) error {
 	if len(c.backlog) > 0 {
 		_, err := c.socket.Write(c.backlog)
-		if c.backlog = nil; err != nil {
+		c.backlog = nil
+		if err != nil {
 			return c.closeOn(err)
 		}
 	}
@@ -220,7 +223,8 @@ func (c *Conn) Receive(buf []byte) ([]byte, error) {
 	for have := 0; err == nil && have < int(size); have = len(buf) {
 		buf = slices.Grow(buf, min(int(size)-have, max(have, growBytes)))
 		buf = buf[:min(int(size), cap(buf))]
-		if _, err = io.ReadFull(c.reader, buf[have:]); err == io.EOF {
+		_, err = io.ReadFull(c.reader, buf[have:])
+		if err == io.EOF {
 			err = io.ErrUnexpectedEOF
 		}
 	}

@@ -176,7 +176,8 @@ func (n *Network) Close() error {
 	var err error
 	// The port closes first: a peer that sees its link end then finds the port refusing.
 	if n.listener != nil {
-		if err = n.listener.Close(); errors.Is(err, net.ErrClosed) {
+		err = n.listener.Close()
+		if errors.Is(err, net.ErrClosed) {
 			err = nil
 		}
 	}
@@ -271,7 +272,8 @@ func (n *Network) forget(c *Conn) {
 func (n *Network) beginHandshake(c *Conn) *Conn {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.handshakes = append(n.handshakes, c); len(n.handshakes) > handshakesMax {
+	n.handshakes = append(n.handshakes, c)
+	if len(n.handshakes) > handshakesMax {
 		return n.handshakes[0]
 	}
 	return nil

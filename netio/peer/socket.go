@@ -31,7 +31,8 @@ func newEagerWriter(socket net.Conn) *eagerWriter {
 
 // write leaves errors to the blocking write of the rest.
 func (w *eagerWriter) write(b []byte) (taken int) {
-	if w.bytes, w.taken = b, 0; w.raw != nil {
+	w.bytes, w.taken = b, 0
+	if w.raw != nil {
 		_ = w.raw.Write(w.attempt)
 	}
 	return max(w.taken, 0)

@@ -40,7 +40,8 @@ func newAuthority(secret []byte) (*authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	if a.certificate, err = x509.ParseCertificate(der); err != nil {
+	a.certificate, err = x509.ParseCertificate(der)
+	if err != nil {
 		return nil, err
 	}
 	a.pool.AddCert(a.certificate)
@@ -118,7 +119,8 @@ func (e *encrypter) add(part Part) {
 		return
 	}
 	if len(part.Bytes) < recordBytes {
-		if e.pending = append(e.pending, part.Bytes...); len(e.pending) >= batchBytes {
+		e.pending = append(e.pending, part.Bytes...)
+		if len(e.pending) >= batchBytes {
 			e.sendPending()
 		}
 		return
@@ -145,7 +147,8 @@ func (e *encrypter) addFile(part Part) {
 			return
 		}
 		part.Position, part.Length = part.Position+int64(n), part.Length-int64(n)
-		if e.pending = e.pending[:have+n]; len(e.pending) == batchBytes {
+		e.pending = e.pending[:have+n]
+		if len(e.pending) == batchBytes {
 			e.sendPending()
 		}
 	}
@@ -168,7 +171,8 @@ func (e *encrypter) send(b []byte) {
 	if len(b) > 0 && e.err == nil {
 		_, e.err = e.session.Write(b)
 	}
-	if e.sealed += len(b); e.sealed >= batchBytes {
+	e.sealed += len(b)
+	if e.sealed >= batchBytes {
 		e.write()
 	}
 }

@@ -130,7 +130,8 @@ func TestTrySendKeepsFramesWholeAndInOrderOnAFullSocket(t *testing.T) {
 			}
 		}
 		must(0, <-finished)
-		if c.Close(); c.TrySend(nil) || c.Send() == nil {
+		c.Close()
+		if c.TrySend(nil) || c.Send() == nil {
 			t.Error("a closed link takes frames")
 		}
 	}

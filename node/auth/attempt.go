@@ -42,7 +42,8 @@ func (s *Service) try(ctx context.Context, a attempt) (*Session, error) {
 	} else if s.o.Image().User(a.user) == nil {
 		a.user = "" // it may be a password in the wrong field, and random names would flood the log
 	}
-	if s.record(a.from, a.mechanism, a.user, err); err != nil {
+	s.record(a.from, a.mechanism, a.user, err)
+	if err != nil {
 		sleep(ctx, s.o.Config.FailureDelay-time.Since(began))
 	}
 	return session, err

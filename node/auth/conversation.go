@@ -87,7 +87,8 @@ func (c *Conversation) plain(ctx context.Context, message []byte) (*Session, err
 }
 
 func (c *Conversation) challenge(ctx context.Context, message []byte) (reply []byte, err error) {
-	if c.exchange, err = scram.Begin(message); err != nil {
+	c.exchange, err = scram.Begin(message)
+	if err != nil {
 		return nil, c.fail(ctx, err)
 	}
 	c.service.o.CatchUp(ctx)
@@ -129,7 +130,8 @@ func (c *Conversation) bearer(ctx context.Context, message []byte) ([]byte, *Ses
 		}
 		return c.service.sessionOfToken(id, c.from), nil
 	}})
-	if c.tokenRefused = err != nil && !errors.Is(err, ErrBusy); c.tokenRefused {
+	c.tokenRefused = err != nil && !errors.Is(err, ErrBusy)
+	if c.tokenRefused {
 		return []byte(`{"status":"invalid_token"}`), nil, nil
 	}
 	return nil, session, err

@@ -31,11 +31,13 @@ func (f *fixture) loginSCRAM(user, password string, between func()) (challenge s
 		f.t.Fatalf("the first message of %s ended the conversation: %v", user, err)
 	}
 	challenge = string(reply)
-	if _, message, err = peer.Challenge(reply); err != nil {
+	_, message, err = peer.Challenge(reply)
+	if err != nil {
 		f.t.Fatal(err)
 	}
 	between()
-	if reply, session, err = c.Step(ctx, message); err == nil {
+	reply, session, err = c.Step(ctx, message)
+	if err == nil {
 		if done, _, err := peer.Challenge(reply); !done || err != nil {
 			f.t.Errorf("the client refuses the server's signature: %v", err)
 		}

@@ -41,7 +41,8 @@ func (p *pacer) admit(host netip.Addr, user string, now time.Time) (t turn, ok b
 		t.account.user = ""
 	}
 	if paidAt := p.paidAt[t.account]; paidAt.After(now.Add(debtFree)) {
-		if t.wait = paidAt.Sub(now) - debtFree; t.wait > paceWaitMax {
+		t.wait = paidAt.Sub(now) - debtFree
+		if t.wait > paceWaitMax {
 			return turn{}, false
 		}
 		p.chargeLocked(t.account, failureCost, now)

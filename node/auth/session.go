@@ -109,7 +109,8 @@ func (s *Service) LoginCertificate(from Origin, certificate *x509.Certificate) (
 	if err == nil && user == "" {
 		err = fmt.Errorf("ssl.principal.mapping.rules give no user name for %.300q: add a rule, or DEFAULT", subject)
 	}
-	if s.record(from, "certificate", user, err); err != nil {
+	s.record(from, "certificate", user, err)
+	if err != nil {
 		return nil, err
 	}
 	return s.Assume(user, from), nil

@@ -251,7 +251,8 @@ func (b *Bucket) round(ctx context.Context) error {
 func (b *Bucket) warnOfOthers(ctx context.Context) {
 	ids, err := Clusters(ctx, b.o.Store)
 	ids = slices.DeleteFunc(ids, func(id string) bool { return id == b.o.Raft.ClusterID() })
-	if b.newcomer = err != nil && !errors.Is(err, objstore.ErrDenied); len(ids) > 0 {
+	b.newcomer = err != nil && !errors.Is(err, objstore.ErrDenied)
+	if len(ids) > 0 {
 		b.o.Logger.Warn("this cluster is new to its object store, which holds backups of others; if it replaces one that lost its disks, "+
 			"stop it and run `millrace cluster restore`", "clusters", strings.Join(ids, ","))
 	}

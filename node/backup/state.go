@@ -97,7 +97,8 @@ func NewestState(ctx context.Context, store objstore.Store, epochMax uint64, ski
 		if err == nil {
 			return s, nil
 		}
-		if err = fmt.Errorf("%s: %w", o.Name, err); !errors.Is(err, errDamaged) && !errors.Is(err, objstore.ErrMissing) {
+		err = fmt.Errorf("%s: %w", o.Name, err)
+		if !errors.Is(err, errDamaged) && !errors.Is(err, objstore.ErrMissing) {
 			return nil, err
 		}
 		skipped(err)
@@ -114,7 +115,8 @@ func readState(ctx context.Context, store objstore.Store, o objstore.Object) (s 
 	s.Epoch, _ = stateEpoch(o.Name)
 	for range 2 {
 		var data []byte
-		if data, err = objstore.Get(ctx, store, o); err == nil {
+		data, err = objstore.Get(ctx, store, o)
+		if err == nil {
 			err = s.decode(data)
 		}
 		if !errors.Is(err, errDamaged) {

@@ -51,7 +51,8 @@ func (t *term) electOffline(image *cluster.Image) bool {
 		return false
 	}
 	elections := t.a.compareLogs(t.ctx, image, ids, func(id model.TopicID) bool { return unclean[id] })
-	if elections = slices.DeleteFunc(elections, func(e cluster.Election) bool { return e.Leader.NodeID == cluster.NoLeader }); len(elections) > 0 {
+	elections = slices.DeleteFunc(elections, func(e cluster.Election) bool { return e.Leader.NodeID == cluster.NoLeader })
+	if len(elections) > 0 {
 		_, _ = t.a.elect(t.ctx, t.client, image, elections) // the next round retries
 	}
 	return true

@@ -49,7 +49,8 @@ func (a *Agent) heartbeatTo(ctx context.Context, controller int32) error {
 		dialing, cancel := context.WithTimeout(ctx, a.o.Config.SessionTimeout/2)
 		defer cancel()
 		var err error
-		if conn, err = a.o.Peers.DialNode(dialing, controller, a.o.Address(controller), peer.Control); err != nil {
+		conn, err = a.o.Peers.DialNode(dialing, controller, a.o.Address(controller), peer.Control)
+		if err != nil {
 			return err
 		}
 		context.AfterFunc(ctx, func() { conn.Close() })
@@ -115,7 +116,8 @@ func (a *Agent) reportLease() {
 			continue
 		}
 		was := leased
-		if leased = a.Leased(); was && !leased {
+		leased = a.Leased()
+		if was && !leased {
 			a.o.Logger.Warn("no contact with a controller: partitions that another broker could lead answer NOT_LEADER_OR_FOLLOWER, " +
 				"and clients are disconnected so that they ask another broker")
 		} else if leased && !was {

@@ -18,7 +18,8 @@ func twoDisks(t *testing.T) (*Set, []*disktest.Disk, *engine.Shard) {
 	d := &Set{list: []*directory{{path: "/first"}, {path: "/second"}}}
 	for i, at := range d.list {
 		var err error
-		if at.store, err = engine.Open(t.Context(), engine.Options{Dir: at.path, FS: disks[i], IndexFS: disks[i].PebbleFS()}); err != nil {
+		at.store, err = engine.Open(t.Context(), engine.Options{Dir: at.path, FS: disks[i], IndexFS: disks[i].PebbleFS()})
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -72,7 +72,8 @@ func Start(ctx context.Context, o Options) (*Agent, error) {
 	a.self = meta.Member{NodeID: -1, Rack: o.Settings.Rack, VotersWanted: o.Settings.Cluster.Voters}
 	a.audit = audit.New(cmp.Or(o.Audit, o.Logger))
 	var err error
-	if a.record, err = readRecord(a.recordPath()); err != nil {
+	a.record, err = readRecord(a.recordPath())
+	if err != nil {
 		return nil, err
 	}
 	secret, err := Secret(o.Settings.Cluster)
@@ -91,7 +92,8 @@ func Start(ctx context.Context, o Options) (*Agent, error) {
 	a.lifetime, a.cancel = context.WithCancel(context.Background())
 	a.transport = newTransport(a)
 	if err := a.start(ctx); err != nil {
-		if a.Close(); a.Meta != nil {
+		a.Close()
+		if a.Meta != nil {
 			err = errors.Join(err, a.Meta.Close())
 		}
 		return nil, err
@@ -108,7 +110,8 @@ func (a *Agent) start(ctx context.Context) (err error) {
 		e, refusal = a.enroll(ctx, stored)
 		return e, refusal
 	}}
-	if a.Meta, err = meta.Open(ctx, o); err != nil {
+	a.Meta, err = meta.Open(ctx, o)
+	if err != nil {
 		return cmp.Or(refusal, err)
 	}
 	a.self.ID = a.Meta.Identity().Member

@@ -76,7 +76,8 @@ func TestLargeStateTravelsAndRemovedNodesLearnIt(t *testing.T) {
 		}
 		select {
 		case err := <-gone.Expelled():
-			if gone.Close(); !errors.Is(err, meta.ErrRemoved) {
+			gone.Close()
+			if !errors.Is(err, meta.ErrRemoved) {
 				t.Error(err)
 			}
 		case <-ctx.Done():

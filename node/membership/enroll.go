@@ -64,7 +64,8 @@ func (a *Agent) claim(id meta.Identity) (meta.Identity, error) {
 	id.Member = cmp.Or(id.Member, 1<<32+rand.Uint64N(1<<62)) // above the ids that founders derive from their node ids
 	switch {
 	case id.ClusterID == "":
-		if id.NodeID = -1; s.NodeIDSet {
+		id.NodeID = -1
+		if s.NodeIDSet {
 			id.NodeID = s.NodeID
 		}
 		if err := a.options.CheckEmpty(); err != nil {

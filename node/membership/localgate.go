@@ -41,7 +41,8 @@ func (g *localGate) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		// Most dialers have IPv4 sockets. The second look also finds a line that was skipped while the table changed.
-		if batch = g.judge(batch, tableIPv4); len(batch) > 0 {
+		batch = g.judge(batch, tableIPv4)
+		if len(batch) > 0 {
 			batch = g.judge(batch, tableIPv4, tableIPv6)
 		}
 		for _, c := range batch {

@@ -30,7 +30,8 @@ func TestLocalGateAdmitsOnlyTheUsersOfNodes(t *testing.T) {
 	}
 	listen := func(uid int, address string) (l net.Listener) {
 		var err error
-		if asUser(uid, func() { l, err = net.Listen("tcp", address) }); err != nil {
+		asUser(uid, func() { l, err = net.Listen("tcp", address) })
+		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { l.Close() })
@@ -46,7 +47,8 @@ func TestLocalGateAdmitsOnlyTheUsersOfNodes(t *testing.T) {
 		refused: func(_ net.Addr, reason error) { refusals <- reason }}
 	dial := func(uid int) (c net.Conn) {
 		var err error
-		if asUser(uid, func() { c, err = net.Dial("tcp", gate.Addr().String()) }); err != nil {
+		asUser(uid, func() { c, err = net.Dial("tcp", gate.Addr().String()) })
+		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { c.Close() })

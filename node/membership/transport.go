@@ -115,7 +115,8 @@ func (t *transport) run(ctx context.Context, o *outbox) {
 		if err == nil {
 			opened := time.Now()
 			o.pump(ctx, c, first)
-			if first = nil; time.Since(opened) > pollInterval {
+			first = nil
+			if time.Since(opened) > pollInterval {
 				failures = -1
 				continue
 			}
@@ -180,7 +181,8 @@ func (t *transport) dial(ctx context.Context, to uint64, service peer.Service) (
 func sendMessage(c *peer.Conn, message []byte) error {
 	for len(message) > 0 {
 		piece, last := message[:min(len(message), pieceBytes)], byte(0)
-		if message = message[len(piece):]; len(message) == 0 {
+		message = message[len(piece):]
+		if len(message) == 0 {
 			last = 1
 		}
 		if err := c.Send(piece, []byte{last}); err != nil {
@@ -199,10 +201,12 @@ func (t *transport) receive(c *peer.Conn) {
 	}
 	var message []byte
 	for {
-		if frame, err = c.Receive(frame); err != nil || len(frame) == 0 || len(frame) > messageBytesMax-len(message) {
+		frame, err = c.Receive(frame)
+		if err != nil || len(frame) == 0 || len(frame) > messageBytesMax-len(message) {
 			return
 		}
-		if message = append(message, frame[:len(frame)-1]...); frame[len(frame)-1] == 0 {
+		message = append(message, frame[:len(frame)-1]...)
+		if frame[len(frame)-1] == 0 {
 			continue
 		}
 		if err := a.Meta.Deliver(a.lifetime, from, message); errors.Is(err, meta.ErrFailed) {

@@ -118,14 +118,16 @@ func (a *Appender[W]) send() {
 		a.fail()
 		return
 	}
-	if a.busy = a.Len() > 0; !a.busy {
+	a.busy = a.Len() > 0
+	if !a.busy {
 		return
 	}
 	if !a.inDoubt {
 		a.cutBatch(min(batchBytesMax, p.Config.MessageBytesMax))
 	}
 	q := AppendRequest{Shard: a.id, Version: version, Producer: Producer{a.ProducerID, a.producerEpoch, a.sequence}, Records: a.records.All()[:a.batchBytes]}
-	if a.verbatim = err == nil && !p.Config.LogAppendTime; err == nil || a.LeaderEpoch != anyEpoch {
+	a.verbatim = err == nil && !p.Config.LogAppendTime
+	if err == nil || a.LeaderEpoch != anyEpoch {
 		a.local.Submit(q, a.LeaderEpoch)
 		return
 	}

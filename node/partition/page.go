@@ -50,7 +50,8 @@ func (r *Reader) page(log tier.Log, scan Scan, buffer []byte) (p Page, err error
 	}
 	scan.From, scan.To, scan.BytesMax, r.filler.records = p.Next, p.Limit, pageReadBytes, p.Records
 	p.Next, err = r.Scan(log, scan, &r.filler)
-	if p.Records, r.filler.records = r.filler.records, nil; p.Next > scan.From {
+	p.Records, r.filler.records = r.filler.records, nil
+	if p.Next > scan.From {
 		err = nil // the next read meets the error again
 	}
 	return p, err

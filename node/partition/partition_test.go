@@ -127,7 +127,8 @@ func TestLeaderTailsWithoutCallsOrAllocations(t *testing.T) {
 	a.expect(t, "0=a")
 	var p Page
 	var ok bool
-	if c.nodes[1].do(func() { _, ok = c.nodes[1].client.Tail(c.id, 0, ReadCommitted, nil) }); ok {
+	c.nodes[1].do(func() { _, ok = c.nodes[1].client.Tail(c.id, 0, ReadCommitted, nil) })
+	if ok {
 		t.Error("a follower served a read")
 	}
 	leader.do(func() { p, ok = leader.client.Tail(c.id, 1, ReadCommitted, nil) })

@@ -93,8 +93,10 @@ func (r *Reader) scanSpan(log tier.Log, scan Scan, v Visitor) (next int64, err e
 	s := &r.step
 	s.span.Release()
 	// The list comes first: the shard forgets a transaction once its records are gone, but a span would keep them.
-	if s.aborted, s.judged = s.aborted[:0], -1; scan.Isolation == ReadCommitted {
-		if s.aborted, scan.To, err = log.AppendAborted(s.aborted, scan.From, scan.To, scan.Blocking); err != nil {
+	s.aborted, s.judged = s.aborted[:0], -1
+	if scan.Isolation == ReadCommitted {
+		s.aborted, scan.To, err = log.AppendAborted(s.aborted, scan.From, scan.To, scan.Blocking)
+		if err != nil {
 			return scan.From, err
 		}
 	}
@@ -108,7 +110,8 @@ func (r *Reader) scanSpan(log tier.Log, scan Scan, v Visitor) (next int64, err e
 	s.records.Reset(packed.Source{Bytes: s.span.Bytes(), AtBlock: s.span.AtBlock, Header: s.span.Header, Identity: log.Shard.Identity(),
 		From: scan.From, UpTo: scan.To, UnpackBytesMax: scan.UnpackBytesMax})
 	defer s.records.Close()
-	if err = engine.Guard(s); err != nil && scan.Blocking {
+	err = engine.Guard(s)
+	if err != nil && scan.Blocking {
 		err = fmt.Errorf("%s: %w", s.span.Place(), err)
 	}
 	return min(s.next, scan.To), err
@@ -124,7 +127,8 @@ func (s *step) RunGuarded() error {
 		r.Record, r.StoredBytes = s.records.Record, len(s.records.Raw())
 		r.TimestampDelta = s.records.Timestamp()
 		more := s.visitor.Visit(r)
-		if s.next = r.Offset + 1; !more {
+		s.next = r.Offset + 1
+		if !more {
 			return nil
 		}
 	}

@@ -36,7 +36,8 @@ func (s *Submission) Submit(q AppendRequest, leaderEpoch int32) {
 	h := model.AppendHeader{ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LastSequence: -1}
 	s.count = 0
 	for rest := q.Records; NextRecord(&rest, &r); s.count++ {
-		if h.MaxTimestamp = max(h.MaxTimestamp, r.TimestampDelta); s.count == 0 {
+		h.MaxTimestamp = max(h.MaxTimestamp, r.TimestampDelta)
+		if s.count == 0 {
 			h.BaseTimestamp = r.TimestampDelta
 		}
 	}
@@ -55,7 +56,8 @@ func (s *Submission) Submit(q AppendRequest, leaderEpoch int32) {
 	s.append = engine.Append{Loop: c.sink, Owner: s, ExpectedEpoch: p.LeaderEpoch, RequireHighWatermark: true, Header: h}
 	s.shard, s.records = p.Shard, q.Records
 	err = p.Shard.Submit(&s.append, s)
-	if s.records = nil; err != nil {
+	s.records = nil
+	if err != nil {
 		s.done(outcomeOf(err, -1))
 	} else if c.net != nil {
 		c.net.Yield()

@@ -68,7 +68,8 @@ func TestCommittedReadShowsNeitherOpenNorAbortedRecords(t *testing.T) {
 	f(ReadUncommitted, 0, "[0=first 1=aborted 2=committed 3=plain] 4 4 4")
 	f(ReadCommitted, 0, "[0=first] 1 1 4")
 	f(ReadCommitted, 2, "[] 2 1 4")
-	if a.node.do(func() {}); a.committed != nil {
+	a.node.do(func() {})
+	if a.committed != nil {
 		t.Errorf("%v was offered to the tail ahead of an open transaction", a.committed)
 	}
 	replayed := 0
@@ -110,7 +111,8 @@ func TestCommittedReadAgreesWithAModel(t *testing.T) {
 			continue
 		}
 		commit := random.IntN(3) == 0
-		if x.end(int64(10+p), commit); commit {
+		x.end(int64(10+p), commit)
+		if commit {
 			committed = append(committed, open[p]...)
 		}
 		open[p] = nil

@@ -43,11 +43,13 @@ func (w *Window) Acknowledge(owner string, acks []Ack, now time.Duration) error 
 			return
 		}
 		verdict := acks[i].Verdict
-		switch w.Tally.Acknowledged[verdict] += piece.Len(); verdict {
+		w.Tally.Acknowledged[verdict] += piece.Len()
+		switch verdict {
 		case Gap, Accept:
 			piece.status = status{state: finished}
 		case Release:
-			if w.release(piece); piece.state == available && w.Rules.Backoff > 0 {
+			w.release(piece)
+			if piece.state == available && w.Rules.Backoff > 0 {
 				piece.deadline = now + w.backoff(piece.deliveries)
 			}
 		case Reject:
@@ -88,7 +90,8 @@ func (w *Window) backoff(deliveries int16) time.Duration {
 // SetRules changes the rules. Records that wait longer than the new backoff lets them wait only that long from now on.
 func (w *Window) SetRules(rules Rules, now time.Duration) {
 	shorter := rules.Backoff < w.Rules.Backoff
-	if w.Rules = rules; shorter {
+	w.Rules = rules
+	if shorter {
 		w.rewriteBelow(w.End(), func(piece *run) {
 			if piece.state == available {
 				piece.deadline = min(piece.deadline, now+w.backoff(piece.deliveries))

@@ -24,7 +24,8 @@ func TestWindowAgainstModel(t *testing.T) {
 		for step := range 400 {
 			m.now++
 			steps[m.random.IntN(len(steps))]()
-			if m.compare(); t.Failed() {
+			m.compare()
+			if t.Failed() {
 				t.Fatalf("seed %d, step %d: %+v", seed, step, m.w.runs)
 			}
 		}
@@ -48,7 +49,8 @@ func (m *model) fetch() {
 	lowest, ready := int64(-1), int64(0)
 	for o, s := range m.offsets {
 		if s.ready() {
-			if ready++; lowest < 0 {
+			ready++
+			if lowest < 0 {
 				lowest = int64(o)
 			}
 		}
@@ -64,7 +66,8 @@ func (m *model) fetch() {
 	var unsent []Unsent
 	for i := range claims {
 		c := &claims[i]
-		if wanted -= c.Len(); wanted < 0 {
+		wanted -= c.Len()
+		if wanted < 0 {
 			m.Errorf("%v are too many", claims)
 		}
 		if c.Next < m.end() && m.random.IntN(4) == 0 {
@@ -83,7 +86,8 @@ func (m *model) fetch() {
 	m.w.Settle(lease, unsent)
 	for _, u := range unsent {
 		m.each(u.Range, func(s *status) {
-			if *s = (status{deliveries: s.deliveries - 1}); u.Absent {
+			*s = (status{deliveries: s.deliveries - 1})
+			if u.Absent {
 				*s = status{state: finished}
 			}
 		})
@@ -102,7 +106,8 @@ func (m *model) fail(s *status, backoff time.Duration) {
 }
 
 func (m *model) giveUp(s *status, cause state) {
-	if *s = (status{state: cause, deliveries: s.deliveries}); !m.w.Rules.DeadLetters {
+	*s = (status{state: cause, deliveries: s.deliveries})
+	if !m.w.Rules.DeadLetters {
 		*s = status{state: finished}
 	}
 }
@@ -146,7 +151,8 @@ func (m *model) expire() {
 	m.w.Expire(m.now)
 	m.all(func(s *status) {
 		if s.deadline != 0 && s.deadline <= m.now {
-			if s.deadline = 0; s.state == acquired {
+			s.deadline = 0
+			if s.state == acquired {
 				m.fail(s, 0)
 			}
 		}
@@ -197,7 +203,8 @@ func (m *model) reload() {
 	m.offsets = m.offsets[:max(m.end()-m.random.Int64N(2)*m.random.Int64N(30), 0)]
 	w.Cut(m.end())
 	m.all(func(s *status) {
-		if s.deadline = 0; s.state == acquired {
+		s.deadline = 0
+		if s.state == acquired {
 			*s = status{deliveries: s.deliveries - 1}
 		}
 	})

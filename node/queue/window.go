@@ -185,7 +185,8 @@ func (w *Window) rewrite(n int, rangeAt func(i int) Range, change func(i int, pi
 	for _, rest := range old {
 		for rest.Len() > 0 {
 			for i < n && at.Next <= rest.First {
-				if i++; i < n {
+				i++
+				if i < n {
 					at = rangeAt(i)
 				}
 			}

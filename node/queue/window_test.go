@@ -66,7 +66,8 @@ func TestBackoffDoubles(t *testing.T) {
 	for _, pause := range []time.Duration{20 * time.Minute, 40 * time.Minute, backoffMax, backoffMax} {
 		take(w, "a", 1, 1, now)
 		ack(t, w, 0, 1, Release, now)
-		if now += pause; w.Deadline() != now || w.Expire(now-1) || len(take(w, "a", 1, 1, now-1)) > 0 || !w.Expire(now) {
+		now += pause
+		if w.Deadline() != now || w.Expire(now-1) || len(take(w, "a", 1, 1, now-1)) > 0 || !w.Expire(now) {
 			t.Fatalf("deadline %v, want %v", w.Deadline(), now)
 		}
 	}

@@ -45,7 +45,8 @@ func TestIdleFollowersStayInSync(t *testing.T) {
 	w := loadedWorld()
 	w.load = 0
 	for i := range 6 * lagMax / tick {
-		if w.step(); i == 3*lagMax/tick {
+		w.step()
+		if i == 3*lagMax/tick {
 			w.load = 1
 		}
 	}

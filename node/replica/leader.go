@@ -119,7 +119,8 @@ func (l *Leader) Pull(image *cluster.Image, from cluster.Session, p Pull, now ti
 		f.Session, f.LogEnd = from, -1
 	}
 	f.number, f.Connected = p.Number, true
-	if a = l.match(f, p); a.Kind == Records {
+	a = l.match(f, p)
+	if a.Kind == Records {
 		l.confirm(f, p, now)
 	}
 	l.bound()

@@ -27,7 +27,8 @@ func TestScriptedCommitWhileAFollowerJoins(t *testing.T) {
 	w, n := withNewcomer()
 	calls := 0
 	n.log.race = func() {
-		if calls++; calls > 1 { // the first reading is Review's own
+		calls++
+		if calls > 1 { // the first reading is Review's own
 			n.produce()
 		}
 	}
@@ -141,7 +142,8 @@ func TestScriptedReplicaThatWasAwayKeepsItsLog(t *testing.T) {
 	log.compact()
 	w.heal()
 	w.await("equal logs", w.converged)
-	if w.checkDeletedKeys(); !slices.Contains(away.log.records, kept) {
+	w.checkDeletedKeys()
+	if !slices.Contains(away.log.records, kept) {
 		t.Errorf("it started over: %v", away.log)
 	}
 }
@@ -155,7 +157,8 @@ func TestScriptedMinISRRisesDuringAHandover(t *testing.T) {
 	w.commit(w.minISRChange(2))
 	n.catchUp()
 	n.log.submit(r)
-	if w.step(); w.partition().Leader != 2 || r.acked {
+	w.step()
+	if w.partition().Leader != 2 || r.acked {
 		t.Errorf("leader %d; the record that only the old one has is acknowledged: %t", w.partition().Leader, r.acked)
 	}
 }

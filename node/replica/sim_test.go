@@ -93,7 +93,8 @@ func (w *world) run() (failure violation) {
 
 func (w *world) await(what string, reached func() bool) {
 	for range healingTicks {
-		if w.step(); reached() {
+		w.step()
+		if reached() {
 			return
 		}
 	}

@@ -133,7 +133,8 @@ func (w *world) checkMatching(n, other *node) {
 		case a[0].offset > b[0].offset:
 			b = b[1:]
 		default:
-			if diverged = diverged || a[0] != b[0]; diverged && a[0].epoch == b[0].epoch {
+			diverged = diverged || a[0] != b[0]
+			if diverged && a[0].epoch == b[0].epoch {
 				w.fail("log matching: %d and %d differ at or below %v", n.id, other.id, a[0])
 			}
 			a, b = a[1:], b[1:]

@@ -190,7 +190,8 @@ func (l *listLog) reset(start int64) {
 }
 
 func (l *listLog) trim(start int64) {
-	if start = min(start, l.high); start <= l.start {
+	start = min(start, l.high)
+	if start <= l.start {
 		return
 	}
 	l.records, l.start, l.changed = l.between(start, l.end), start, true

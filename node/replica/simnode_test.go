@@ -92,7 +92,8 @@ func (n *node) step() {
 func (n *node) catchUp() {
 	w := n.w
 	for n.image.Version < w.image().Version && w.now >= n.behindUntil && w.reachesRaft(n) && !w.hiccup() {
-		if n.image = w.images[n.image.Version+1]; n.image != w.image() && w.oneIn(4) {
+		n.image = w.images[n.image.Version+1]
+		if n.image != w.image() && w.oneIn(4) {
 			n.image = w.restored()
 		}
 		if n.session.Epoch != 0 {

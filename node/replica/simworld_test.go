@@ -120,7 +120,8 @@ func (w *world) transmit(from, to *node, deliver func()) (punctual bool) {
 	if !w.connected(from, to) {
 		return false
 	}
-	if punctual = !w.hiccup(); punctual {
+	punctual = !w.hiccup()
+	if punctual {
 		w.after(1, deliver)
 	}
 	if w.hiccup() {

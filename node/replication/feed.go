@@ -69,7 +69,8 @@ func (f *feed) runPulls() {
 	r.locked(func() { r.feeds[f] = true })
 	var buf []byte
 	for first, err := true, error(nil); err == nil; first = false {
-		if buf, err = conn.Receive(buf); err == nil {
+		buf, err = conn.Receive(buf)
+		if err == nil {
 			err = f.takeFrame(buf, first)
 		}
 	}
@@ -179,7 +180,8 @@ func (f *feed) queueNews(s *seat) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if s.news, f.news = true, append(f.news, s); len(f.news) == 1 {
+	s.news, f.news = true, append(f.news, s)
+	if len(f.news) == 1 {
 		f.timer.Reset(newsDelay)
 	}
 }
@@ -188,7 +190,8 @@ func (f *feed) queueNews(s *seat) {
 func (f *feed) delay(s *seat, d time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if s.due, f.delayed = true, append(f.delayed, s); len(f.delayed) == 1 {
+	s.due, f.delayed = true, append(f.delayed, s)
+	if len(f.delayed) == 1 {
 		f.timer.Reset(d)
 	}
 }

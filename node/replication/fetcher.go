@@ -78,7 +78,8 @@ func (r *Replicator) assign(p *partition, leader int32) {
 	} else {
 		p.stripe, r.nextStripe[leader] = r.nextStripe[leader], (r.nextStripe[leader]+1)%r.stripes
 	}
-	if p.fetcher = nil; leader == cluster.NoLeader {
+	p.fetcher = nil
+	if leader == cluster.NoLeader {
 		return
 	}
 	to := route{leader, p.lane, p.stripe}
@@ -169,7 +170,8 @@ func (f *fetcher) receive(conn *peer.Conn) (err error) {
 	received := r.frames.Get().(*frame).hold()
 	received.fetcher = f
 	defer received.release()
-	if received.bytes, err = conn.Receive(received.bytes); err != nil {
+	received.bytes, err = conn.Receive(received.bytes)
+	if err != nil {
 		return err
 	}
 	in := fields.New(received.bytes)

@@ -146,7 +146,8 @@ func (p *partition) finish(err error) {
 	if err != nil && p.failure == nil && !passing {
 		p.report(slog.LevelWarn, "replica cannot follow its leader, retrying", "leader", p.state.Leader, "err", err)
 	}
-	if p.failure = err; err == nil {
+	p.failure = err
+	if err == nil {
 		p.resume()
 	} else {
 		p.pause(retryPause)
@@ -166,7 +167,8 @@ func (p *partition) pause(d time.Duration) {
 func (p *partition) resume() {
 	epoch := p.state.LeaderEpoch
 	p.busy = false
-	if p.update(); p.state.LeaderEpoch == epoch { // a new epoch has pulled already
+	p.update()
+	if p.state.LeaderEpoch == epoch { // a new epoch has pulled already
 		p.pull()
 	}
 }

@@ -91,7 +91,8 @@ func (p *partition) propose(change *cluster.ISRChange) {
 	r := p.r
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if p.proposal = change; change == nil {
+	p.proposal = change
+	if change == nil {
 		delete(r.proposals, p)
 	} else {
 		r.proposals[p] = change

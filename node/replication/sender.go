@@ -64,7 +64,8 @@ func (s *sender) add(a answer) {
 func (s *sender) addNews() {
 	for _, at := range s.told {
 		at.p.mu.Lock()
-		if at.news = false; at.standing && !at.due {
+		at.news = false
+		if at.standing && !at.due {
 			at.pull.Marks = at.p.leader.Marks()
 			s.add(answer{id: at.p.id, Answer: replica.Answer{Number: at.pull.Number, Kind: replica.News, Marks: at.pull.Marks}})
 		}
@@ -101,13 +102,15 @@ func (s *sender) plan(at *seat) (job read, ok bool) {
 	p := at.p
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if at.due = false; !at.standing {
+	at.due = false
+	if !at.standing {
 		return job, false
 	}
 	job = read{answer: answer{id: p.id, Answer: at.answer}, epoch: p.state.LeaderEpoch, from: at.pull.Next, upTo: p.leader.ReadLimit(), most: answerBytes}
 	job.Marks = p.leader.Marks()
 	if job.Kind == replica.Records && job.from < job.upTo {
-		if job.throttles = s.throttlesOf(p); job.throttles != [2]*throttle{} {
+		job.throttles = s.throttlesOf(p)
+		if job.throttles != [2]*throttle{} {
 			job.lane = throttledLane
 		} else if p.shard().Reader().Behind(job.from) > bulkBytes {
 			job.lane = bulkLane
@@ -153,7 +156,8 @@ func (s *sender) addCached(job *read) bool {
 		return false
 	}
 	var run tailcache.Run
-	if s.cached, run = view.Read(s.cached, job.from, job.upTo, job.most); run.Bytes == 0 {
+	s.cached, run = view.Read(s.cached, job.from, job.upTo, job.most)
+	if run.Bytes == 0 {
 		return false
 	}
 	cache.Cache().Followers.HitBytes.Add(int64(run.Bytes))

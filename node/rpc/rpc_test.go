@@ -302,7 +302,8 @@ func TestBelowTheLevelOnlyTheOlderProtocolsAreSpoken(t *testing.T) {
 	expect(t, result{text, err}, "one", nil)
 	text, err = name.AskAt(t.Context(), from.o.Peers, to.address, struct{}{})
 	expect(t, result{text, err}, "one", nil)
-	if _, err = name.Ask(t.Context(), from.Endpoint, 2, struct{}{}); !strings.HasPrefix(fmt.Sprint(err), "ask broker 2 for name: it is starting") {
+	_, err = name.Ask(t.Context(), from.Endpoint, 2, struct{}{})
+	if !strings.HasPrefix(fmt.Sprint(err), "ask broker 2 for name: it is starting") {
 		t.Errorf("a query without a handler got %v", err)
 	}
 

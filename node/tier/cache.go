@@ -233,7 +233,8 @@ func (c *cache) takeLocked(bytes int64) bool {
 	now := time.Now()
 	for e := c.recent.Front(); e != nil && c.used+bytes > c.limit; {
 		old := e.Value.(*chunk)
-		if e = e.Next(); old.leases == 0 && (now.Sub(old.loaded) > keepLoaded || old.served && now.Sub(old.used) > keepServed) {
+		e = e.Next()
+		if old.leases == 0 && (now.Sub(old.loaded) > keepLoaded || old.served && now.Sub(old.used) > keepServed) {
 			c.dropLocked(old)
 		}
 	}
@@ -248,7 +249,8 @@ func (c *cache) takeLocked(bytes int64) bool {
 func (c *cache) dropLocked(old *chunk) {
 	c.settleLocked(old)
 	old.log.remove(old)
-	if c.used -= old.room(); old.element != nil {
+	c.used -= old.room()
+	if old.element != nil {
 		c.recent.Remove(old.element)
 	}
 	if old.buffer != nil {
@@ -264,7 +266,8 @@ func (c *cache) expire() {
 	defer c.mu.Unlock()
 	for e := c.recent.Front(); e != nil; {
 		old := e.Value.(*chunk)
-		if e = e.Next(); old.leases == 0 && now.Sub(old.used) > keepIdle {
+		e = e.Next()
+		if old.leases == 0 && now.Sub(old.used) > keepIdle {
 			c.dropLocked(old)
 		} else if now.Sub(old.loaded) > keepLoaded {
 			c.settleLocked(old)

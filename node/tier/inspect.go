@@ -40,7 +40,8 @@ func Newest(ctx context.Context, store objstore.Store, id model.ShardID, known c
 		if err != nil && !lost(err) {
 			return known, err
 		}
-		if found = err == nil && !f.Partial && f.End >= known.End && f.End > known.Start; found {
+		found = err == nil && !f.Partial && f.End >= known.End && f.End > known.Start
+		if found {
 			t.Start, t.End, t.Head, t.LastEpoch = max(known.Start, f.Start), f.End, f.Ref, f.LastEpoch
 			summarize(&t, f.Manifest.From(t.Start))
 		}

@@ -42,7 +42,8 @@ func (l *limiter) release(throttled bool) {
 	most := l.max()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.running--; throttled {
+	l.running--
+	if throttled {
 		l.withheld = most - max((most-l.withheld)/2, 1)
 	} else {
 		l.withheld = max(l.withheld-1, 0)

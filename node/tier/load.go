@@ -30,7 +30,8 @@ func (c *cache) loadMiss(l *cachedLog, offset, local int64) {
 		sleep(c.s.ctx, backoff(getAttempts-1)) // the reader asks again at once
 	}
 	c.update(l, func() {
-		if c.misses--; lasting(err) {
+		c.misses--
+		if lasting(err) {
 			l.misses[offset] = miss{fmt.Errorf("%w: %w", engine.ErrStorage, err), time.Now().Add(keepFailure)}
 		} else {
 			delete(l.misses, offset)
@@ -77,7 +78,8 @@ func (c *cache) decode(next *chunk, stored []byte) (appends []byte, err error) {
 		next.buffer = new(chunkBuffer)
 		appends = next.buffer[:0]
 	}
-	if appends, err = c.decoder().Decode(appends, stored, next.Chunk, next.log.shard.Identity()); err != nil {
+	appends, err = c.decoder().Decode(appends, stored, next.Chunk, next.log.shard.Identity())
+	if err != nil {
 		err = fmt.Errorf("%s: %w", next.object, err)
 		c.s.objects.note(err)
 	}

@@ -62,7 +62,8 @@ func (l Log) Read(sp *engine.Span, offset, upTo int64, maxBytes int, block bool)
 			return err
 		}
 	}
-	if sp.Release(); offset >= upTo {
+	sp.Release()
+	if offset >= upTo {
 		return nil
 	}
 	c, err := l.lease(offset)
@@ -170,7 +171,8 @@ func (l Log) DeleteRecords(ctx context.Context, before int64) (logStart int64, e
 			return -1, err
 		}
 	}
-	if logStart, err = l.Shard.DeleteRecords(before); err != nil {
+	logStart, err = l.Shard.DeleteRecords(before)
+	if err != nil {
 		return -1, err
 	}
 	return l.Tier().LogStart(logStart), nil
@@ -179,7 +181,8 @@ func (l Log) DeleteRecords(ctx context.Context, before int64) (logStart int64, e
 // FollowLogStart is that of engine.Shard, for a leader that copies another log.
 func (l Log) FollowLogStart(ctx context.Context, offset int64) error {
 	state := l.State()
-	if offset = min(offset, state.HighWatermark); l.tiers != nil && offset > state.LogStart {
+	offset = min(offset, state.HighWatermark)
+	if l.tiers != nil && offset > state.LogStart {
 		if err := l.tiers.raiseStart(ctx, l.Shard.ID(), state.LeaderEpoch, offset); err != nil {
 			return err
 		}

@@ -38,7 +38,8 @@ func (o *objects) manifest(ctx context.Context, id model.ShardID, e tierformat.E
 			if ref.Sequence >= e.Sequence || ref.Base >= e.Base {
 				continue
 			}
-			if f, err = getListedFooter(ctx, store, id, ref); err != nil || f.End == e.Base {
+			f, err = getListedFooter(ctx, store, id, ref)
+			if err != nil || f.End == e.Base {
 				return err
 			} else if f.End < e.Base {
 				break
@@ -55,7 +56,8 @@ func (o *objects) manifest(ctx context.Context, id model.ShardID, e tierformat.E
 // walk calls visit for the objects of a tier that end above offset, in their order, until it returns false. It first calls
 // it for each run, and enters that only if it returns true.
 func (o *objects) walk(ctx context.Context, id model.ShardID, t cluster.Tier, offset int64, visit func(tierformat.Entry) bool) error {
-	if offset = max(offset, t.Start); offset >= t.End {
+	offset = max(offset, t.Start)
+	if offset >= t.End {
 		return nil
 	}
 	manifest, err := o.manifest(ctx, id, headOf(t))
@@ -64,7 +66,8 @@ func (o *objects) walk(ctx context.Context, id model.ShardID, t cluster.Tier, of
 		if e.Run && !visit(e) {
 			continue
 		} else if e.Run {
-			if objects, err = o.manifest(ctx, id, e); err != nil {
+			objects, err = o.manifest(ctx, id, e)
+			if err != nil {
 				return err
 			}
 		}

@@ -102,7 +102,8 @@ func (o *objects) note(err error) {
 
 // noteOffsets adds to the error of an object the offsets [from, end) that it holds, also for failure if it is lost.
 func (o *objects) noteOffsets(err error, from, end int64) error {
-	if err = fmt.Errorf("offsets %d to %d: %w", from, end-1, err); lost(err) {
+	err = fmt.Errorf("offsets %d to %d: %w", from, end-1, err)
+	if lost(err) {
 		o.setFailure(err)
 	}
 	return err
@@ -111,7 +112,8 @@ func (o *objects) noteOffsets(err error, from, end int64) error {
 func (o *objects) setFailure(err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.outage = (failedRead{err, time.Now()}); lost(err) {
+	o.outage = (failedRead{err, time.Now()})
+	if lost(err) {
 		o.loss, o.outage = o.outage, failedRead{}
 	}
 }
@@ -137,7 +139,8 @@ func (o *objects) get(ctx context.Context, name string, position, size int64) (b
 		b, err = getRange(ctx, store, name, position, size)
 		return err
 	})
-	if o.s.Metrics.ReadBytes.Add(int64(len(b))); lost(err) {
+	o.s.Metrics.ReadBytes.Add(int64(len(b)))
+	if lost(err) {
 		if f := o.cached(name); f != nil {
 			err = o.noteOffsets(err, f.Base, f.End)
 		}
@@ -186,7 +189,8 @@ func getListedFooter(ctx context.Context, store objstore.Store, id model.ShardID
 	if err != nil {
 		return nil, err
 	}
-	if ref.FooterSize, err = tierformat.FooterSize(trailer, ref.Size); err != nil {
+	ref.FooterSize, err = tierformat.FooterSize(trailer, ref.Size)
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", ref.Name(id), err)
 	}
 	return getFooter(ctx, store, id, ref)
@@ -247,7 +251,8 @@ func (o *objects) loadFooter(c *cachedFooter, id model.ShardID, ref tierformat.R
 	})
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if close(c.loaded); c.err != nil {
+	close(c.loaded)
+	if c.err != nil {
 		delete(o.footers, c.name)
 		return
 	}

@@ -10,7 +10,8 @@ func TestLostObjectIsStillReportedAfterAnOutage(t *testing.T) {
 	var o objects
 	f := func(outcome, want error) {
 		t.Helper()
-		if o.setFailure(outcome); o.failure() != want {
+		o.setFailure(outcome)
+		if o.failure() != want {
 			t.Errorf("after %v: %v, want %v", outcome, o.failure(), want)
 		}
 	}

@@ -63,7 +63,8 @@ func (s *Service) Prepare(ctx context.Context, shard *engine.Shard, epoch int32)
 		}
 	}()
 	if mustCheck || s.image().Tier(p.id).Behind {
-		if idsAreSafe, err = s.rollForward(ctx, p, shard, epoch); err != nil {
+		idsAreSafe, err = s.rollForward(ctx, p, shard, epoch)
+		if err != nil {
 			return err
 		}
 	}

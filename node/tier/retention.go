@@ -36,7 +36,8 @@ func (m limits) cut(segments []engine.SegmentInfo, from, highWatermark int64, ti
 		rest += s.Bytes
 	}
 	for _, s := range segments {
-		if rest -= s.Bytes; s.End <= from {
+		rest -= s.Bytes
+		if s.End <= from {
 			continue
 		}
 		if s.Bytes == 0 || s.End > highWatermark || !m.expired(timeOf(s)) && !m.exceeded(rest) {
@@ -70,7 +71,8 @@ func (s *Service) retain(clock *engine.ClockWatch) {
 		if !held && s.trusts(p, retentionOf(&l.config)) {
 			err = s.expire(l, total, &storeUp)
 		}
-		if l, leads = s.leading(p.id); leads && l.config.RemoteStorage {
+		l, leads = s.leading(p.id)
+		if leads && l.config.RemoteStorage {
 			err = errors.Join(err, s.evict(p, l, at(l.config.LocalRetentionAge, l.config.LocalRetentionBytes)))
 		}
 		if err != nil && !errors.Is(err, errOvertaken) && s.ctx.Err() == nil {
@@ -102,7 +104,8 @@ func (s *Service) expire(l lead, m limits, storeUp *bool) error {
 	}
 	start, pending, err := t.LogStart(l.state.LogStart), int64(0), error(nil)
 	if m.bytes >= 0 {
-		if pending, err = r.BytesFrom(l.uploadFrom()); err != nil {
+		pending, err = r.BytesFrom(l.uploadFrom())
+		if err != nil {
 			return err
 		}
 	}
@@ -159,7 +162,8 @@ func (s *Service) trim(l lead, kept tierformat.Manifest) error {
 		if t.End < l.tier.End { // tiering was switched off and on
 			return false
 		}
-		if raise(t, start); unchanged && len(kept) > 0 {
+		raise(t, start)
+		if unchanged && len(kept) > 0 {
 			summarize(t, kept)
 		}
 		return true

@@ -117,7 +117,8 @@ func (q search) first(ctx context.Context, timestamp int64) (found *Found, err e
 			return e.From < q.upTo
 		}
 		var f *tierformat.Footer
-		if f, err = objects.footer(ctx, id, e.Ref); err != nil {
+		f, err = objects.footer(ctx, id, e.Ref)
+		if err != nil {
 			return false
 		}
 		for _, c := range f.ChunksFrom(q.tier.Start) {

@@ -112,7 +112,8 @@ func (s *Service) sweepPartition(p *partition, delay time.Duration) error {
 			p.sweepsDue, p.sweepAt = p.sweepsDue-1, now.Add(delay)
 		}
 		// A new chain and the end of tiering free objects of any sequence.
-		if due = soon || full; !full && l.config.RemoteStorage && !l.config.CleanupCompact {
+		due = soon || full
+		if !full && l.config.RemoteStorage && !l.config.CleanupCompact {
 			above = p.sweepAbove
 		}
 	})

@@ -87,7 +87,8 @@ func (s *Service) uploadDueLocked(p *partition, l lead, interval time.Duration) 
 	}
 	upkeep := l.uploads() && (s.renewsLocked(l) || s.ledgerLocked(l).comparisonDue(l))
 	if !l.uploads() || from >= l.state.LastStable {
-		if p.wanted = false; !l.uploads() || from >= l.state.HighWatermark {
+		p.wanted = false
+		if !l.uploads() || from >= l.state.HighWatermark {
 			p.pendingSince = time.Time{}
 		} else if p.pendingSince.IsZero() { // an open transaction holds them back
 			p.pendingSince = now
@@ -317,7 +318,8 @@ func (s *Service) put(p *partition, name string, object []byte, wanted func() bo
 		if err == nil || attempt+1 == putAttempts || s.writable() != nil {
 			return err
 		}
-		if s.noteUpload(p, err); !sleep(s.ctx, backoff(attempt)) {
+		s.noteUpload(p, err)
+		if !sleep(s.ctx, backoff(attempt)) {
 			return err
 		}
 	}

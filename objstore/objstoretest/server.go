@@ -30,11 +30,13 @@ func (s dirServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		Refuse(w, http.StatusForbidden, "InvalidAccessKeyId")
 	case r.Method == http.MethodPut:
 		body, _ := io.ReadAll(r.Body) // it is in memory
-		if err = objstore.PutBytes(r.Context(), s.dir, name, body); err == nil {
+		err = objstore.PutBytes(r.Context(), s.dir, name, body)
+		if err == nil {
 			w.Header().Set("ETag", fmt.Sprintf(`"%x"`, md5.Sum(body)))
 		}
 	case r.Method == http.MethodDelete:
-		if err = s.dir.Delete(r.Context(), name); err == nil {
+		err = s.dir.Delete(r.Context(), name)
+		if err == nil {
 			w.WriteHeader(http.StatusNoContent)
 		}
 	case name == "":
@@ -70,7 +72,8 @@ func (s dirServer) list(w http.ResponseWriter, r *http.Request) error {
 		if err != nil {
 			return err
 		}
-		if page.IsTruncated = len(page.Contents) == pageObjects; page.IsTruncated {
+		page.IsTruncated = len(page.Contents) == pageObjects
+		if page.IsTruncated {
 			break
 		}
 		page.Contents, page.NextContinuationToken = append(page.Contents, entry{o.Name, o.Size, o.Modified}), o.Name

@@ -112,7 +112,8 @@ func TestParsing(t *testing.T) {
 		t.Errorf("%+v, %v", u, err)
 	}
 	write("io", "rchar: 1\nread_bytes: 4096\nwrite_bytes: 8192\n")
-	if u, _ = p.Usage(); u != (Usage{CPU: u.CPU, ReadBytes: 4096, WrittenBytes: 8192, HasIO: true}) {
+	u, _ = p.Usage()
+	if u != (Usage{CPU: u.CPU, ReadBytes: 4096, WrittenBytes: 8192, HasIO: true}) {
 		t.Errorf("%+v", u)
 	}
 	if m, err := p.Memory(); err != nil || m != (Memory{Own: 13 << 10, MappedFile: 20 << 10}) {

@@ -144,7 +144,8 @@ func TestS59EveryAdminRouteNeedsItsRight(t *testing.T) {
 			t.Fatalf("%s has no row in adminRoutes", pattern)
 		}
 		var got string
-		switch f.only(); route.needs {
+		f.only()
+		switch route.needs {
 		case "nothing":
 			f.wantWeb("", line, "200")
 			continue

@@ -91,7 +91,8 @@ func TestS32S48S59EveryAPINeedsItsRight(t *testing.T) {
 			return slices.Index([]string{"transactional_id", "group", "topic"}, resource)
 		}
 		slices.SortFunc(rights, func(a, b string) int { return order(a) - order(b) })
-		if try(rights[0]); rights[0] == "" {
+		try(rights[0])
+		if rights[0] == "" {
 			continue
 		}
 		try("", rights...)

@@ -123,7 +123,8 @@ func (f *fixture) only(rules ...string) {
 
 // codesIn lists all error codes of a response, depth first.
 func codesIn(v reflect.Value) (codes []int16) {
-	switch v = reflect.Indirect(v); v.Kind() {
+	v = reflect.Indirect(v)
+	switch v.Kind() {
 	case reflect.Slice:
 		for i := range v.Len() {
 			codes = append(codes, codesIn(v.Index(i))...)

@@ -100,7 +100,8 @@ func TestS09S10PipeliningAndFrameSize(t *testing.T) {
 		}
 		c.SendFrame(frames)
 		f.codes(c.Receive(requests[0], 0), 0)
-		if c.Receive(requests[1], 1); tried == password {
+		c.Receive(requests[1], 1)
+		if tried == password {
 			f.codes(c.Receive(requests[2], 2), 0)
 		} else {
 			c.MustClose()

@@ -98,7 +98,8 @@ func (b *bench) must(err error) {
 // bucket returns one behind the proxy, or one that brokers reach directly.
 func (b *bench) bucket(proxied bool) *objstoretest.Bucket {
 	bucket := objstoretest.NewS3(b)
-	if bucket.Calm(); !proxied {
+	bucket.Calm()
+	if !proxied {
 		bucket.Endpoint = objstoretest.RealS3()
 	}
 	b.Cleanup(func() { // the server's disk would fill over the rounds

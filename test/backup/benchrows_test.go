@@ -46,7 +46,8 @@ func (b *bench) produceLatency() {
 		n := b.alone("", bucket.Settings(prompt...)...)
 		defer n.Wipe(b)
 		c, topic, sent := bt.Dial(b, n.Addr), n.NewTopic(b, 1, configs), 0
-		if b.fill(n, topic, 10); configs != nil {
+		b.fill(n, topic, 10)
+		if configs != nil {
 			b.awaitOffset(c, topic, firstPending, 10*batchRecords)
 		}
 		if outage {
@@ -165,7 +166,8 @@ func (b *bench) tail() {
 		n := b.alone("", b.bucket(false).Settings(prompt...)...)
 		defer n.Wipe(b)
 		old, live := n.NewTopic(b, 1, configs), n.NewTopic(b, 1, nil)
-		if b.fill(n, old, b.batches); configs != nil {
+		b.fill(n, old, b.batches)
+		if configs != nil {
 			b.awaitOffset(bt.Dial(b, n.Addr), old, localStart, b.end())
 		}
 		n.Stop(b)
@@ -181,7 +183,8 @@ func (b *bench) tail() {
 				time.Sleep(time.Duration(i) * time.Second / readers)
 				for offset, end, tick := b.end()*i/readers, b.end()*(i+1)/readers, time.Tick(time.Second); offset < end; {
 					var bytes int
-					if offset, bytes = b.fetch(c, old, offset, 1<<20); bytes > 0 && offset < end {
+					offset, bytes = b.fetch(c, old, offset, 1<<20)
+					if bytes > 0 && offset < end {
 						<-tick
 					}
 				}
@@ -205,7 +208,8 @@ func (b *bench) addReplica() {
 	n := c.Node(1)
 	run := func(configs map[string]string) float64 {
 		topic := c.NewTopic(b, configs, []int32{1})
-		if b.fill(n, topic, b.batches); configs != nil {
+		b.fill(n, topic, b.batches)
+		if configs != nil {
 			b.awaitOffset(bt.Dial(b, n.Addr), topic, firstPending, b.end())
 			b.awaitOffset(bt.Dial(b, n.Addr), topic, localStart, b.end()*87/100)
 		}

@@ -49,7 +49,8 @@ func launch(t testing.TB, dir string, settings map[string]string) *bt.Broker {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if b.End(); t.Failed() {
+		b.End()
+		if t.Failed() {
 			t.Logf("end of the log of %s:\n%s", b.Addr, b.LogTail(3000))
 		}
 	})

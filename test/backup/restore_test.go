@@ -70,7 +70,8 @@ func TestO22Restore(t *testing.T) {
 	c = bt.Dial(t, b.Addr)
 	bt.Want(t, "config", *c.TopicConfig(t, ahead.Name, "max.message.bytes").Value, "123456")
 	want(t, ask(t, b, "quota", "list")(), "reports .*12345")
-	if open.Conn = c; open.End(5, true) == bt.ErrNone {
+	open.Conn = c
+	if open.End(5, true) == bt.ErrNone {
 		t.Error("a transaction of the lost cluster was committed")
 	}
 	if id, _ := c.ProducerID(); id <= open.ProducerID {

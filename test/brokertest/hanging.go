@@ -20,7 +20,8 @@ func (b *Broker) HangTransaction(t testing.TB, topic Topic) *Transactor {
 	b.Stop(t)
 	must(os.CopyFS(saved, os.DirFS(state)))
 	b.Restart(t)
-	if x.Conn = Dial(t, b.Addr); x.Produce(12, "hanging") != ErrNone {
+	x.Conn = Dial(t, b.Addr)
+	if x.Produce(12, "hanging") != ErrNone {
 		t.Fatal("the transaction did not begin")
 	}
 	b.Stop(t)

@@ -103,12 +103,14 @@ func appendProperties(dst []byte, v packet.Version, list packet.Properties) []by
 func MQTTConnect(p packet.Connect) []byte {
 	const flags = 7
 	b := append([]byte("\x00\x04MQTT"), byte(p.Version), 0, byte(p.KeepAlive>>8), byte(p.KeepAlive))
-	if b = packet.AppendField(appendProperties(b, p.Version, p.Properties), p.ClientID); p.CleanStart {
+	b = packet.AppendField(appendProperties(b, p.Version, p.Properties), p.ClientID)
+	if p.CleanStart {
 		b[flags] |= 2
 	}
 	if w := p.Will; w != nil {
 		b = packet.AppendField(packet.AppendField(appendProperties(b, p.Version, w.Properties), w.Name), w.Payload)
-		if b[flags] |= 4 | w.QoS<<3; w.Retain {
+		b[flags] |= 4 | w.QoS<<3
+		if w.Retain {
 			b[flags] |= 0x20
 		}
 	}
@@ -161,7 +163,8 @@ func ReadMQTT(in *bufio.Reader, v packet.Version) (p MQTTPacket, err error) {
 	if _, err := io.ReadFull(in, b); err != nil {
 		return p, err
 	}
-	if p.First, p.Body = first, b; first&0xF0 != packet.TypePublish {
+	p.First, p.Body = first, b
+	if first&0xF0 != packet.TypePublish {
 		return p, nil
 	}
 	end := 2 + int(binary.BigEndian.Uint16(b))
@@ -219,7 +222,8 @@ func (c *MQTT) Subscribe(filter string, o packet.Options, properties ...byte) *M
 func (c *MQTT) Publish(messages ...packet.Publish) *MQTT {
 	c.t.Helper()
 	for _, m := range messages {
-		if c.Send(m.Append(nil, c.Version)); m.QoS == 0 {
+		c.Send(m.Append(nil, c.Version))
+		if m.QoS == 0 {
 			c.Ping()
 		} else if p := c.Expect(fmt.Sprintf("%d0 %04x*", 3+m.QoS, m.ID)); len(p.Body) > 2 && p.Body[2] >= 0x80 {
 			c.t.Fatalf("publish to %.100s: %s", m.Name, p)

@@ -36,7 +36,8 @@ func AwaitOffsetsTopic(t testing.TB, want string, leader func() *Conn) (records 
 			t.Fatal(err)
 		}
 		for _, r := range fetched {
-			if state[string(r.Key)] = describeGroupRecord(t, r); r.Value == nil {
+			state[string(r.Key)] = describeGroupRecord(t, r)
+			if r.Value == nil {
 				delete(state, string(r.Key))
 			}
 		}

@@ -42,7 +42,8 @@ func claimPort(port int) error {
 
 // bindSocket does not listen: a child that is being forked could keep a listener open, and the broker out.
 func bindSocket(domain int, addr syscall.Sockaddr) (fd int, err error) {
-	if fd, err = syscall.Socket(domain, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0); err != nil {
+	fd, err = syscall.Socket(domain, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	if err != nil {
 		return -1, err
 	}
 	if err = errors.Join(syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1), syscall.Bind(fd, addr)); err != nil {

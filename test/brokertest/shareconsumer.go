@@ -97,7 +97,8 @@ func (c *ShareConsumer) Begin(options ...ShareOption) func() string {
 	correlation := c.Send(q, q.Version)
 	return func() string {
 		c.t.Helper()
-		if c.Last, c.Records = c.Receive(q, correlation).(*kmsg.ShareFetchResponse), nil; c.Last.ErrorCode != ErrNone {
+		c.Last, c.Records = c.Receive(q, correlation).(*kmsg.ShareFetchResponse), nil
+		if c.Last.ErrorCode != ErrNone {
 			return fmt.Sprint("error ", c.Last.ErrorCode)
 		}
 		c.Epoch = q.ShareSessionEpoch + 1

@@ -33,10 +33,12 @@ func (m *Thread) Beat() string {
 	if m.Epoch == 0 {
 		r.Topology, r.ProcessID, r.RebalanceTimeoutMillis = &m.Topology, &m.ID, 60_000
 	}
-	if m.Last = m.Request(r, 1).(*kmsg.StreamsGroupHeartbeatResponse); m.Last.ErrorCode != 0 {
+	m.Last = m.Request(r, 1).(*kmsg.StreamsGroupHeartbeatResponse)
+	if m.Last.ErrorCode != 0 {
 		return fmt.Sprint("error ", m.Last.ErrorCode)
 	}
-	if m.Epoch = m.Last.MemberEpoch; m.Last.ActiveTasks != nil {
+	m.Epoch = m.Last.MemberEpoch
+	if m.Last.ActiveTasks != nil {
 		m.Active, m.Standby = m.Last.ActiveTasks, m.Last.StandbyTasks
 	}
 	count := func(list []kmsg.TaskIDs) (n int) {
@@ -55,7 +57,8 @@ func (m *Thread) Beat() string {
 // Leave sends the last heartbeat.
 func (m *Thread) Leave() {
 	m.t.Helper()
-	if m.Epoch = -1; strings.HasPrefix(m.Beat(), "error") {
+	m.Epoch = -1
+	if strings.HasPrefix(m.Beat(), "error") {
 		m.t.Fatalf("leave: error %d", m.Last.ErrorCode)
 	}
 }

@@ -33,7 +33,8 @@ func (o operated) step(name string, run func(operated)) {
 }
 
 func (o operated) is(what string, got, want any) {
-	if o.Helper(); fmt.Sprint(got) != fmt.Sprint(want) {
+	o.Helper()
+	if fmt.Sprint(got) != fmt.Sprint(want) {
 		o.Fatalf("%s: got %v, want %v", what, got, want)
 	}
 }

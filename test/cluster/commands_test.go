@@ -66,7 +66,8 @@ func (o operated) until(line, text string) *exec.Cmd {
 	stderr, _ := cmd.StderrPipe()
 	o.is("start", cmd.Start(), nil)
 	for lines := bufio.NewScanner(stderr); lines.Scan(); {
-		if o.Log(lines.Text()); strings.Contains(lines.Text(), text) {
+		o.Log(lines.Text())
+		if strings.Contains(lines.Text(), text) {
 			return cmd
 		}
 	}

@@ -104,7 +104,8 @@ func TestSameListSufficesAndIsRemembered(t *testing.T) {
 	last := c.Nodes[2].PeerAddr
 	for i, n := range c.Nodes {
 		n.PeerAddr = ""
-		if n.Spawn(t); i < 2 {
+		n.Spawn(t)
+		if i < 2 {
 			awaitNotReady(t, n, last)
 		}
 	}

@@ -108,7 +108,8 @@ func TestHistoryAllowsOnlyWhatWasRemoved(t *testing.T) {
 		h, log := newHistory(), sparseLog{}
 		for offset, number := range numbers {
 			id := recordID{Number: number}
-			if h.ack(logSlot{0, int64(offset)}, id); slices.Contains(kept, int64(offset)) {
+			h.ack(logSlot{0, int64(offset)}, id)
+			if slices.Contains(kept, int64(offset)) {
 				log[int64(offset)] = id
 			}
 		}

@@ -63,7 +63,8 @@ func (p labPartition) values(n *brokertest.Node) string {
 	for {
 		req := brokertest.FetchRequest(12, 0, p.topic, brokertest.FetchFrom{Offset: int64(len(values))})
 		batches, err := brokertest.DecodeBatches(n.Request(p.t, req, 12).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches)
-		if p.check(err); len(batches) == 0 {
+		p.check(err)
+		if len(batches) == 0 {
 			return strings.Join(values, " ")
 		}
 		for _, batch := range batches {

@@ -133,7 +133,8 @@ func checkCleanStopUnderLoad(t *testing.T, c *bt.Cluster, w wireClient, sequence
 			continue
 		}
 		sees(t, "N20", fmt.Sprint(0, sequence), p.ErrorCode, p.BaseOffset)
-		if sequence++; w.node != stopping {
+		sequence++
+		if w.node != stopping {
 			moved++
 		}
 	}

@@ -37,10 +37,12 @@ func (s *mqttSession) run(ctx context.Context, handle func(brokertest.MQTTPacket
 			return
 		}
 		defer context.AfterFunc(ctx, func() { c.Close() })()
-		if failures++; s.serve(c, time.Duration(failures)*time.Second/2, handle) > 1 {
+		failures++
+		if s.serve(c, time.Duration(failures)*time.Second/2, handle) > 1 {
 			failures = 0
 		}
-		if c.Close(); s.roams && rand.IntN(4) == 0 {
+		c.Close()
+		if s.roams && rand.IntN(4) == 0 {
 			time.Sleep(rand.N(time.Second / 2))
 		}
 	})
@@ -73,7 +75,8 @@ func (s *mqttSession) serve(c net.Conn, patience time.Duration, handle func(brok
 			s.established = true
 		case p.First >= packet.TypePuback && p.First <= packet.TypePubcomp:
 			var reason packet.Reason
-			if p.ID, reason, _ = packet.ParseAck(s.version, p.First, p.Body); reason >= packet.Unspecified && p.First < packet.TypePubrel {
+			p.ID, reason, _ = packet.ParseAck(s.version, p.First, p.Body)
+			if reason >= packet.Unspecified && p.First < packet.TypePubrel {
 				s.load.report("refused", "%s got %s", s.name, p)
 			}
 		}
@@ -107,7 +110,8 @@ func (s *mqttPublisher) handle(p brokertest.MQTTPacket) {
 	switch i := s.find(p.ID); {
 	case p.First == packet.TypeConnack:
 		for _, f := range s.inflight {
-			if f.Duplicate = true; f.released {
+			f.Duplicate = true
+			if f.released {
 				s.ack(packet.TypePubrel, f.ID)
 			} else {
 				s.out = f.Append(s.out, s.version)
@@ -174,7 +178,8 @@ type mqttInbox struct {
 func (in *mqttInbox) add(id recordID) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.counts[id]++; in.counts[id] == 1 {
+	in.counts[id]++
+	if in.counts[id] == 1 {
 		in.firsts = append(in.firsts, id)
 	}
 }

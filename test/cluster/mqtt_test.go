@@ -159,7 +159,8 @@ func (l *lab) startMQTTLoad() *mqttLoad {
 	w.startSubscribers(ctx)
 	for i, qos := range []byte{1, 1, 1, 2, 2, 2, 2, 2} {
 		p := &mqttPublisher{mqttSession: w.session("publisher", i, qos), mqttSource: w.source([]guarantee{1: atLeastOnce, 2: exactlyOnce}[qos])}
-		if p.run(ctx, p.handle); p.roams {
+		p.run(ctx, p.handle)
+		if p.roams {
 			w.roaming = append(w.roaming, p.mqttSource)
 		}
 	}
@@ -209,7 +210,8 @@ func (w *mqttLoad) startKafkaClients(ctx context.Context) {
 				r.Headers = []kgo.RecordHeader{{Key: "mqtt.retain", Value: []byte("1")}}
 			}
 			producer.Produce(ctx, r, func(_ *kgo.Record, err error) {
-				if source.acked.Add(1); err != nil {
+				source.acked.Add(1)
+				if err != nil {
 					w.report("refused", "the Kafka producer got %v", err)
 				}
 			})

@@ -98,7 +98,8 @@ func (m *nemesis) flipBit(dir string) {
 func (m *nemesis) addDisks() map[*brokertest.Node]*labDisk {
 	disks := map[*brokertest.Node]*labDisk{}
 	for _, n := range m.Nodes {
-		if disks[n] = m.newDisk(); disks[n] == nil {
+		disks[n] = m.newDisk()
+		if disks[n] == nil {
 			return nil
 		}
 		n.Settings["log.dirs"] = disks[n].dataDir

@@ -107,7 +107,8 @@ func (m *nemesis) cloneFaults() []nemesisFault {
 		return func() {
 			m.repairs = append(m.repairs, func() {
 				m.await("the clone ends", func() bool { return !clone.Alive() })
-				if clone.CheckLog(m.t); !strings.Contains(clone.Log(), "is a copy") {
+				clone.CheckLog(m.t)
+				if !strings.Contains(clone.Log(), "is a copy") {
 					m.t.Fatalf("the clone ended with:\n%s", clone.LogTail(4000))
 				}
 				m.check(cmp.Or(os.RemoveAll(clone.DataDir), os.Remove(clone.DataDir+".log")))

@@ -102,7 +102,8 @@ func (m *nemesis) prepare() {
 
 func (m *nemesis) choose(faults []nemesisFault) {
 	chosen := regexp.MustCompile(os.Getenv("MILLRACE_TEST_FAULTS"))
-	if m.faults = slices.DeleteFunc(faults, func(f nemesisFault) bool { return !chosen.MatchString(f.name) }); len(m.faults) == 0 {
+	m.faults = slices.DeleteFunc(faults, func(f nemesisFault) bool { return !chosen.MatchString(f.name) })
+	if len(m.faults) == 0 {
 		m.t.Fatal("MILLRACE_TEST_FAULTS matches no fault")
 	}
 }
@@ -171,7 +172,8 @@ func (m *nemesis) round() {
 		m.discard(w)
 	}
 	for _, n := range m.Nodes {
-		if n.CheckLog(m.t); m.t.Failed() {
+		n.CheckLog(m.t)
+		if m.t.Failed() {
 			m.t.FailNow()
 		}
 		m.check(os.Truncate(n.DataDir+".log", 0))

@@ -109,7 +109,8 @@ func (p *pauses) judge(faults []string, undone, now time.Time) (longest map[stri
 			tooLong = append(tooLong, fmt.Sprintf("%s: the %s stood still in partition %d for %v from %s", name, e.client, e.partition, length, e.from.Format(time.TimeOnly)))
 		}
 	}
-	if p.ended = nil; len(faults) > 1 {
+	p.ended = nil
+	if len(faults) > 1 {
 		name = "two at once"
 	}
 	if p.longest[name] == nil {
@@ -140,7 +141,8 @@ func TestPausesAreJudgedByTheirFaults(t *testing.T) {
 		t.Helper()
 		p := newPauses()
 		for second := range int64(200) {
-			if p.progress("client", 0, at(second)); second == 0 || second >= resumed {
+			p.progress("client", 0, at(second))
+			if second == 0 || second >= resumed {
 				p.progress("client", 1, at(second))
 			}
 		}

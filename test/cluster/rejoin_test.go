@@ -21,7 +21,8 @@ func runOffline(t *testing.T, n *brokertest.Node, want string, args ...string) {
 		t.Fatal(err)
 	}
 	out, err := exec.Command(binary, append(args, "--data-dir", n.DataDir)...).CombinedOutput()
-	if t.Logf("%s", out); !strings.Contains(string(out), want) {
+	t.Logf("%s", out)
+	if !strings.Contains(string(out), want) {
 		t.Fatalf("%v: %v, want %q", args, err, want)
 	}
 }

@@ -174,7 +174,8 @@ func (c *shareConsumer) step() {
 	verdicts, sent := c.held, time.Now()
 	c.held = nil
 	got, ok := c.send(ctx, verdicts)
-	if c.epoch++; !ok || got.ErrorCode != 0 {
+	c.epoch++
+	if !ok || got.ErrorCode != 0 {
 		c.epoch, c.nodes = 0, append(c.nodes[1:], c.nodes[0])
 	}
 	if !ok {
@@ -240,7 +241,8 @@ func (c *shareConsumer) take(got kmsg.ShareFetchResponseTopicPartition, sent tim
 	for _, a := range got.AcquiredRecords {
 		for at := (logSlot{c.partition, a.FirstOffset}); at.offset <= a.LastOffset; at.offset++ {
 			var finished time.Time
-			if c.with(at, func(f *fate) { finished = f.finished }); !finished.IsZero() && finished.Before(sent) {
+			c.with(at, func(f *fate) { finished = f.finished })
+			if !finished.IsZero() && finished.Before(sent) {
 				c.report("came back", "%+v, delivery %d, for a fetch sent %v after it was confirmed as finished", at, a.DeliveryCount, sent.Sub(finished))
 			}
 			if a.DeliveryCount > shareDeliveryLimit {

@@ -90,7 +90,8 @@ func (d *ledger) begin(e ledgerEntry) *ledgerEntry {
 func (d *ledger) settle(e *ledgerEntry, o outcome) {
 	d.guard.Lock()
 	defer d.guard.Unlock()
-	if e.outcome = o; o == committed {
+	e.outcome = o
+	if o == committed {
 		d.count("transactions committed", 1)
 	}
 }
@@ -126,7 +127,8 @@ func (d *ledger) transact(c *kgo.Client, e *ledgerEntry, commit bool) bool {
 	if !commit {
 		return c.EndTransaction(ctx, kgo.TryAbort) == nil
 	}
-	if d.settle(e, inDoubt); c.EndTransaction(ctx, kgo.TryCommit) != nil {
+	d.settle(e, inDoubt)
+	if c.EndTransaction(ctx, kgo.TryCommit) != nil {
 		return false
 	}
 	d.settle(e, committed)
@@ -223,7 +225,8 @@ func (d *ledger) compare(views []*ledgerView) map[string]int64 {
 			want, last[e.producer] = slices.Sorted(slices.Values(e.partitions)), max(last[e.producer], e.serial)
 		}
 		for _, v := range views {
-			if slices.Sort(v.seen[e]); !slices.Equal(v.seen[e], want) {
+			slices.Sort(v.seen[e])
+			if !slices.Equal(v.seen[e], want) {
 				d.report("lost or torn", "%s got %s from partitions %v, not %v", v.by, name, v.seen[e], want)
 			}
 		}

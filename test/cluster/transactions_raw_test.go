@@ -72,7 +72,8 @@ func (p *rawProducer) useOneID() {
 			return
 		case ok && !p.late && rand.IntN(3) == 0:
 			zombie := *x
-			if ok = p.run(x, takeOver); ok {
+			ok = p.run(x, takeOver)
+			if ok {
 				haunt = func() { p.wantFenced(&zombie, e, steps[at:]) }
 			}
 		case ok && p.run(x, steps[at:len(steps)-1]...) && p.serial%3 != 0:
@@ -141,8 +142,10 @@ func (p *rawProducer) run(x *brokertest.Transactor, steps ...rawStep) bool {
 func (p *rawProducer) send(x *brokertest.Transactor, step rawStep) int16 {
 	for ; p.d.whileOpen.Err() == nil; time.Sleep(25 * time.Millisecond) {
 		node, code := p.routes[step.target], int16(brokertest.ErrNetwork)
-		if x.Conn = p.connect(node); x.Conn != nil {
-			if code = step.send(x); code == brokertest.ErrNetwork {
+		x.Conn = p.connect(node)
+		if x.Conn != nil {
+			code = step.send(x)
+			if code == brokertest.ErrNetwork {
 				x.Conn.NetConn.Close()
 				p.conns[node] = nil
 			}

@@ -48,7 +48,8 @@ func killUnderTransactions(t *testing.T, nodes int) {
 		}
 		killed := time.Now()
 		victim.Kill(t)
-		if kills++; nodes == 1 {
+		kills++
+		if nodes == 1 {
 			victim.Spawn(t)
 		}
 		if next := w.ledger.awaitCommits(); victim == coordinator {

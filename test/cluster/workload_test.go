@@ -209,7 +209,8 @@ func (w *workload) startCommitter(ctx context.Context) {
 			Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset, LeaderEpoch: -1}}}}
 		resp, err := req.RequestWith(ctx, nodes[at])
 		ok := err == nil && resp.Topics[0].Partitions[0].ErrorCode == 0
-		if w.commit(offset, ok); !ok {
+		w.commit(offset, ok)
+		if !ok {
 			at = (at + 1) % len(nodes)
 		}
 	})

@@ -50,7 +50,8 @@ func TestManyGroups(t *testing.T) {
 	inParallel(groups/2, workers, func(worker, i int) {
 		m := classic[worker]
 		m.Group, m.ID = fmt.Sprintf("many-classic-%d", i), ""
-		if m.Join(); m.ID == "" || m.Join().ErrorCode != bt.ErrNone || m.Sync(map[string]string{m.ID: "all"}).ErrorCode != bt.ErrNone {
+		m.Join()
+		if m.ID == "" || m.Join().ErrorCode != bt.ErrNone || m.Sync(map[string]string{m.ID: "all"}).ErrorCode != bt.ErrNone {
 			t.Errorf("group %s: no member", m.Group)
 		}
 	})
@@ -129,7 +130,8 @@ func TestGroupsOfAThousand(t *testing.T) {
 	for i, wait := range waits {
 		r := wait()
 		bt.Want(t, "join", r.ErrorCode, bt.ErrNone)
-		if generation = max(generation, r.Generation); r.Generation != generation {
+		generation = max(generation, r.Generation)
+		if r.Generation != generation {
 			t.Fatalf("member %d is in generation %d of %d", i, r.Generation, generation)
 		}
 	}

@@ -36,7 +36,8 @@ func securedSource(t *testing.T, ca *certstest.CA) (src *side, secured string) {
 	listeners := "listeners=PLAINTEXT://" + addrs[0] + ",SASL_SSL://" + addrs[1]
 	settings := append(sourceSettings(), "sasl.enabled.mechanisms=SCRAM-SHA-512", "listener.name.sasl_ssl.ssl.client.auth=required",
 		"ssl.keystore.type=PEM", "ssl.keystore.location="+ca.Keystore(ca.Server()), "ssl.truststore.type=PEM", "ssl.truststore.location="+ca.File)
-	if src = (&side{t: t, addrs: addrs[:1]}); kafka == nil {
+	src = (&side{t: t, addrs: addrs[:1]})
+	if kafka == nil {
 		src.brokers = []*bt.Broker{bt.Start(t, pairs(append(settings, listeners)...))}
 		return src.connect(), addrs[1]
 	}

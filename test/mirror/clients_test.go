@@ -75,7 +75,8 @@ func TestX14StreamsCountsExactlyOnce(t *testing.T) {
 		in, err := cmd.StdinPipe()
 		must(t, err, cmd.Start())
 		await(t, "the counts", func() error { return equal(min(len(s.read(output, 0, true)), until), until) })
-		if in.Close(); cmd.Wait() != nil {
+		in.Close()
+		if cmd.Wait() != nil {
 			t.Fatalf("the application failed:\n%s", &said)
 		}
 	}

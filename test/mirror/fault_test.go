@@ -79,7 +79,8 @@ func TestX09KillsOnBothSides(t *testing.T) {
 		if i%2 == 1 {
 			partition.Leader = p.dst.cluster.Controller(t, p.dst.cluster.Nodes[0]).ID
 		}
-		if p.dst.kill(int(partition.Leader - 1)); i%10 == 2 {
+		p.dst.kill(int(partition.Leader - 1))
+		if i%10 == 2 {
 			p.src.kill(rand.IntN(len(p.src.addrs)))
 			p.src.revive()
 		}
@@ -97,7 +98,8 @@ func TestX09KillsOnBothSides(t *testing.T) {
 }
 
 func TestX10UncleanElection(t *testing.T) {
-	if exclusive(t); len(kafka) == 1 {
+	exclusive(t)
+	if len(kafka) == 1 {
 		t.Skip("needs three nodes")
 	}
 	clustered(t)
@@ -298,7 +300,8 @@ func TestX25DisasterRecovery(t *testing.T) {
 		fetches := group.PollFetches(ctx)
 		must(t, ctx.Err())
 		for r := range fetches.RecordsAll() {
-			if done = done || string(r.Value) == "own"; r.Partition == 0 {
+			done = done || string(r.Value) == "own"
+			if r.Partition == 0 {
 				offsets[r.Offset] = true
 			}
 		}

@@ -50,7 +50,8 @@ func (g *gateway) serve(client *slowConn) {
 	}()
 	exchange := func(request []byte) (_ []byte, err error) {
 		if server == nil {
-			if server, err = net.Dial("tcp", g.source); err != nil {
+			server, err = net.Dial("tcp", g.source)
+			if err != nil {
 				return nil, err
 			}
 		}

@@ -30,7 +30,8 @@ func parallel(t *testing.T) {
 }
 
 func exclusive(t *testing.T) {
-	if bt.Long(t); kafka == nil {
+	bt.Long(t)
+	if kafka == nil {
 		t.Parallel()
 	}
 }
@@ -103,7 +104,8 @@ func (p *pair) want(code int, pattern string, args ...string) (out string) {
 	p.t.Helper()
 	await(p.t, "a command", func() (err error) {
 		p.t.Helper()
-		if out, err = p.try(code, pattern, args...); !timedOut.MatchString(out) {
+		out, err = p.try(code, pattern, args...)
+		if !timedOut.MatchString(out) {
 			must(p.t, err)
 		}
 		return err

@@ -42,7 +42,8 @@ func consumeByFranz(s *side, group, name, protocol string, n int) (values []stri
 			return values, err
 		}
 		for r := range fetches.RecordsAll() {
-			if values = append(values, string(r.Value)); n == 0 || len(values) == n {
+			values = append(values, string(r.Value))
+			if n == 0 || len(values) == n {
 				err = client.CommitUncommittedOffsets(ctx)
 			}
 		}
@@ -395,7 +396,8 @@ func TestX21TransactionBeginsBeforeTheFence(t *testing.T) {
 		must(t, late.BeginTransaction())
 		killed := make(chan struct{})
 		x.before(kmsg.IncrementalAlterConfigs, always, func() {
-			if late.ProduceSync(t.Context(), &kgo.Record{Topic: names[0], Value: []byte("late")}); crash {
+			late.ProduceSync(t.Context(), &kgo.Record{Topic: names[0], Value: []byte("late")})
+			if crash {
 				p.dst.kill(0)
 				close(killed)
 			}

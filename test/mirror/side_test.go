@@ -261,7 +261,8 @@ func (s *side) produce(name string, partition int32, values ...string) {
 	for _, value := range values {
 		r := &kgo.Record{Topic: name, Partition: partition, Value: []byte(value)}
 		if key, value, keyed := strings.Cut(value, "="); keyed {
-			if r.Key, r.Value = []byte(key), []byte(value); value == "" {
+			r.Key, r.Value = []byte(key), []byte(value)
+			if value == "" {
 				r.Value = nil
 			}
 		}
@@ -368,7 +369,8 @@ func (s *side) commit(group, name string, partition int32, offset int64) {
 func (s *side) committed(group, name string, partition int32) string {
 	var fetched kadm.OffsetResponses
 	await(s.t, "the offsets of "+group, func() (err error) {
-		if fetched, err = s.admin.FetchOffsets(s.ctx(), group); errors.Is(err, kerr.GroupIDNotFound) {
+		fetched, err = s.admin.FetchOffsets(s.ctx(), group)
+		if errors.Is(err, kerr.GroupIDNotFound) {
 			return nil
 		}
 		return err

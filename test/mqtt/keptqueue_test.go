@@ -17,7 +17,8 @@ func (f *fixture) awaitCopies(count int) {
 	bt.Eventually(f, fmt.Sprint(count, " copies"), func() bool {
 		for end := k.LogEnd(topic, 0); offset < end; {
 			for _, r := range k.Records(topic, 0, offset) {
-				if offset = r.Offset + 1; r.Value == nil {
+				offset = r.Offset + 1
+				if r.Value == nil {
 					delete(copies, string(r.Key))
 				} else if strings.HasPrefix(string(r.Key), "\x00copy") {
 					copies[string(r.Key)] = true

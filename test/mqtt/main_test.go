@@ -65,7 +65,8 @@ func shared(t *testing.T) *fixture {
 	}
 	t.Parallel()
 	common.once.Do(func() {
-		if common.dir, common.err = os.MkdirTemp("", "mqtttest"); common.err == nil {
+		common.dir, common.err = os.MkdirTemp("", "mqtttest")
+		if common.err == nil {
 			common.broker, common.err = bt.Launch(common.dir, settings())
 		}
 	})
@@ -195,7 +196,8 @@ func (f *fixture) consume(name string, partition int32, key string) (records []b
 	c, topic := f.kafka(name)
 	for offset, end := int64(0), c.LogEnd(topic, partition); offset < end; {
 		for _, r := range c.Records(topic, partition, offset) {
-			if offset = r.Offset + 1; string(r.Key) == key {
+			offset = r.Offset + 1
+			if string(r.Key) == key {
 				records = append(records, r)
 			}
 		}

@@ -14,7 +14,8 @@ func (f *fixture) sessionsLog() (bytes, amendments int) {
 	live := map[string]bool{}
 	for offset, end := int64(0), k.LogEnd(topic, 0); offset < end; {
 		for _, r := range k.Records(topic, 0, offset) {
-			if offset, bytes = r.Offset+1, bytes+len(r.Value); r.Value == nil {
+			offset, bytes = r.Offset+1, bytes+len(r.Value)
+			if r.Value == nil {
 				delete(live, string(r.Key))
 			} else if strings.HasPrefix(string(r.Key), "\x00amend") {
 				live[string(r.Key)] = true

@@ -49,7 +49,8 @@ func TestBacklogShowsInAPIMetricsAndTop(t *testing.T) {
 	}
 	binary, _ := bt.Binary()
 	out, err := exec.Command(binary, "top", "--admin", f.broker.AdminAddr, "--interval", "1s", "--timeout", "1m").CombinedOutput()
-	if t.Logf("%s", out); err != nil || !regexp.MustCompile(`(?s)MQTT: 2 clients.*offline: 1 subscription, 0 queued, lag 3 .*\nslow +connected +\S+ +1 +3 `).Match(out) {
+	t.Logf("%s", out)
+	if err != nil || !regexp.MustCompile(`(?s)MQTT: 2 clients.*offline: 1 subscription, 0 queued, lag 3 .*\nslow +connected +\S+ +1 +3 `).Match(out) {
 		t.Errorf("top lacks the backlog: %v", err)
 	}
 }

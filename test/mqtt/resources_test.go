@@ -85,7 +85,8 @@ func TestQ50StalledSubscriberCostsLittleMemory(t *testing.T) {
 	before := memory()
 	var raw []byte
 	for i := range 20_000 {
-		if raw = new(message("a", fmt.Sprint(i, padding), 0)).Append(raw, v3); i%20 == 19 {
+		raw = new(message("a", fmt.Sprint(i, padding), 0)).Append(raw, v3)
+		if i%20 == 19 {
 			c.Send(raw).Ping()
 			raw = raw[:0]
 		}

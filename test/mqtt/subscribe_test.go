@@ -60,7 +60,8 @@ func TestQ34RetainOptions(t *testing.T) {
 	for options, times := range map[packet.Options]int{0: 2, packet.RetainedIfNew: 1, packet.RetainedNever: 0} {
 		s := f.client(v5)
 		for i := range 2 {
-			if s.Subscribe("q34", options); i < times {
+			s.Subscribe("q34", options)
+			if i < times {
 				s.Expect("q34 r q0 retain")
 			}
 		}

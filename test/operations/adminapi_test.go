@@ -171,7 +171,8 @@ func TestAdminRecords(t *testing.T) {
 		Total, Matches int
 		Rows           []struct{ Name string }
 	}
-	if b.AdminJSON(t, "topics", &list, "filter", topic.Name[3:], "sort", "size"); list.Matches != 1 || list.Rows[0].Name != topic.Name {
+	b.AdminJSON(t, "topics", &list, "filter", topic.Name[3:], "sort", "size")
+	if list.Matches != 1 || list.Rows[0].Name != topic.Name {
 		t.Errorf("topics: %+v", list)
 	}
 	var clients struct {
@@ -180,7 +181,8 @@ func TestAdminRecords(t *testing.T) {
 			Produced int64 `json:"produced_bytes"`
 		}
 	}
-	if b.AdminJSON(t, "clients", &clients); len(clients.Rows) != 1 || clients.Rows[0].Produced < 600_000 {
+	b.AdminJSON(t, "clients", &clients)
+	if len(clients.Rows) != 1 || clients.Rows[0].Produced < 600_000 {
 		t.Errorf("clients: %+v", clients)
 	}
 }

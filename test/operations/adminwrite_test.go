@@ -116,7 +116,8 @@ func TestAdminWrites(t *testing.T) {
 	bt.Want(t, "the deleted topic", c.TopicExists("a"), false)
 
 	var overview struct{ Write bool }
-	if b.AdminJSON(t, "overview", &overview); !overview.Write {
+	b.AdminJSON(t, "overview", &overview)
+	if !overview.Write {
 		t.Error("the page is not told that it may write")
 	}
 }

@@ -31,7 +31,8 @@ type look struct {
 func browse(t *testing.T, b *bt.Broker, topic bt.Topic, cursor string, parameters ...string) (values []string, last look, looks int) {
 	t.Helper()
 	for ; !last.End; cursor = last.Cursor {
-		if looks++; looks > 2000 {
+		looks++
+		if looks > 2000 {
 			t.Fatalf("%v makes no progress: %+v", parameters, last)
 		}
 		last = look{}

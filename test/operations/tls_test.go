@@ -93,7 +93,8 @@ func TestS23S24S25WrongProtocolIsTold(t *testing.T) {
 
 	for version := uint16(tls.VersionTLS10); version <= tls.VersionTLS13; version++ {
 		config := b.ca.ClientConfig()
-		if config.MinVersion, config.MaxVersion = version, version; version < tls.VersionTLS12 {
+		config.MinVersion, config.MaxVersion = version, version
+		if version < tls.VersionTLS12 {
 			wantAlert(t, b.tlsAddr, config, "protocol version")
 			continue
 		}

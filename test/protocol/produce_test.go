@@ -233,7 +233,8 @@ func TestC18BatchLargerThanASegment(t *testing.T) {
 	topic := b.NewTopic(t, 1, map[string]string{"segment.bytes": "1048576", "max.message.bytes": "3000000"})
 	large := bt.BatchOf(string(make([]byte, 2<<20)))
 	rp := c.Produce(topic, 0, large.Encode())
-	if bt.WantOneOf(t, "error", rp.ErrorCode, bt.ErrNone, bt.ErrRecordListTooLarge); rp.ErrorCode == bt.ErrNone {
+	bt.WantOneOf(t, "error", rp.ErrorCode, bt.ErrNone, bt.ErrRecordListTooLarge)
+	if rp.ErrorCode == bt.ErrNone {
 		bt.WantRecords(t, "batch", c.Records(topic, 0, 0), large.Records, 0)
 	} else {
 		bt.Want(t, "log end", c.LogEnd(topic, 0), 0)
@@ -259,7 +260,8 @@ func TestC20TimestampTypeBitOfAClient(t *testing.T) {
 	bt.WantRefused(t, c, b.NewTopic(t, 1, map[string]string{"message.timestamp.type": "LogAppendTime"}), "log append time", spoiled.Encode(), bt.ErrInvalidTimestamp)
 	topic := b.NewTopic(t, 1, nil)
 	rp := c.Produce(topic, 0, spoiled.Encode())
-	if bt.WantOneOf(t, "create time", rp.ErrorCode, bt.ErrNone, bt.ErrInvalidTimestamp); rp.ErrorCode == bt.ErrNone {
+	bt.WantOneOf(t, "create time", rp.ErrorCode, bt.ErrNone, bt.ErrInvalidTimestamp)
+	if rp.ErrorCode == bt.ErrNone {
 		bt.Want(t, "served bit", c.Batches(topic, 0, 0)[0].Attributes&bt.TimestampTypeBit, 0)
 	} else {
 		bt.Want(t, "log end", c.LogEnd(topic, 0), 0)

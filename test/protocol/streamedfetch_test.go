@@ -54,7 +54,8 @@ func (l backlog) request(version int16, offsets [2]int64) *kmsg.FetchRequest {
 // take checks the records of a partition from offset next on, and returns the offset after them and the bytes of a cut batch.
 func (l backlog) take(t *testing.T, p kmsg.FetchResponseTopicPartition, next int64) (after int64, cut int) {
 	t.Helper()
-	if cut = len(p.RecordBatches); cut > backlogFetchBytes {
+	cut = len(p.RecordBatches)
+	if cut > backlogFetchBytes {
 		t.Errorf("%d bytes exceed the limit", cut)
 	}
 	for _, batch := range decoded(t, "records", p.RecordBatches) {
@@ -74,7 +75,8 @@ func (l backlog) advance(t *testing.T, version int16, next [2]int64) (after [2]i
 	t.Helper()
 	for i, p := range l.conn.FetchParts(l.request(version, next)) {
 		var cut int
-		if after[i], cut = l.take(t, p, next[i]); p.ErrorCode != bt.ErrNone || after[i] == next[i] && after[i] < backlogRecords {
+		after[i], cut = l.take(t, p, next[i])
+		if p.ErrorCode != bt.ErrNone || after[i] == next[i] && after[i] < backlogRecords {
 			t.Fatalf("offset %d: error %d, records up to %d", next[i], p.ErrorCode, after[i])
 		}
 		wasted = max(wasted, cut)

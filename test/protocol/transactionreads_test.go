@@ -151,7 +151,8 @@ func TestT36CommitIsReadableWhenItReturns(t *testing.T) {
 	for i := range int64(30) {
 		codes(t, "produce", "[0]", x.Produce(12, "a"))
 		began := time.Now()
-		if codes(t, "commit", "[0]", x.End(5, true)); time.Since(began) < 50*time.Millisecond {
+		codes(t, "commit", "[0]", x.End(5, true))
+		if time.Since(began) < 50*time.Millisecond {
 			bt.Want(t, "at once", readFrom(t, x, 2*i), "a")
 		}
 	}

@@ -165,7 +165,8 @@ func (m *crashMachine) freeze() {
 		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", m.b.Pid))
 		for _, thread := range threads {
 			var raw []byte
-			if raw, err = os.ReadFile(thread); err != nil {
+			raw, err = os.ReadFile(thread)
+			if err != nil {
 				break
 			}
 			// Behind the name in brackets; D waits in the kernel, and stops before it gets back.

@@ -188,7 +188,8 @@ func TestK23TwoBrokersOnOneDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if second, err = bt.Launch(filepath.Dir(b.DataDir), nil); err == nil {
+	second, err = bt.Launch(filepath.Dir(b.DataDir), nil)
+	if err == nil {
 		second.End()
 		t.Fatal("a second broker runs on the same directory without locks")
 	}
@@ -252,7 +253,8 @@ func TestK17FewDescriptors(t *testing.T) {
 		parts := c.FetchParts(bt.FetchRequest(12, 0, topic, unread...))
 		unread = unread[:0]
 		for _, p := range parts {
-			if bt.Want(t, "wide fetch", p.ErrorCode, bt.ErrNone); len(p.RecordBatches) == 0 {
+			bt.Want(t, "wide fetch", p.ErrorCode, bt.ErrNone)
+			if len(p.RecordBatches) == 0 {
 				unread = append(unread, bt.FetchFrom{Partition: p.Partition})
 			}
 		}

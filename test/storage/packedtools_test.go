@@ -48,7 +48,8 @@ func TestPackedSizesAndAdvice(t *testing.T) {
 		}
 	}
 	var found struct{ Records []struct{ Offset int64 } }
-	if b.AdminJSON(t, "records", &found, "topic", kept.Name, "search", `"line":1234}`); len(found.Records) != 1 || found.Records[0].Offset != 1234 {
+	b.AdminJSON(t, "records", &found, "topic", kept.Name, "search", `"line":1234}`)
+	if len(found.Records) != 1 || found.Records[0].Offset != 1234 {
 		t.Errorf("search: %+v", found)
 	}
 	const advice = "config set topic decoded " + bt.KeepCompressed + "=true"

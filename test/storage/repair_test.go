@@ -41,7 +41,8 @@ func newStoppedLog(t *testing.T) *stoppedLog {
 		t.Fatalf("segments: %v", l.segments)
 	}
 	var err error
-	if l.middle, err = os.ReadFile(l.segments[1]); err != nil {
+	l.middle, err = os.ReadFile(l.segments[1])
+	if err != nil {
 		t.Fatal(err)
 	}
 	return l

@@ -320,7 +320,8 @@ func (f *fixture) holdPut(after bool) heldPut {
 			err = send()
 		}
 		h.arrived <- r.Name
-		if <-released; !after {
+		<-released
+		if !after {
 			err = send()
 		}
 		return err

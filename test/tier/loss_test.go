@@ -45,7 +45,8 @@ func (f *fixture) restore() {
 func (f *fixture) lastValues() map[string]string {
 	last := map[string]string{}
 	for _, r := range f.read(f.offset(-2), 1) {
-		if last[string(r.Key)] = strings.TrimRight(string(r.Value), "."); r.Value == nil {
+		last[string(r.Key)] = strings.TrimRight(string(r.Value), ".")
+		if r.Value == nil {
 			delete(last, string(r.Key))
 		}
 	}

@@ -324,7 +324,8 @@ func TestO25MQTTAndTheAdminPageReadEvictedRecords(t *testing.T) {
 	connect("sleeper", "20 0000*").Subscribe("tiered/#", 1).Disconnect()
 	publisher := connect("publisher", "20 0000*")
 	for i := range 30 {
-		if publisher.Publish(packet.Publish{Name: []byte("tiered/a"), Payload: fmt.Append(nil, i), QoS: 1, ID: 1}); i%10 == 9 {
+		publisher.Publish(packet.Publish{Name: []byte("tiered/a"), Payload: fmt.Append(nil, i), QoS: 1, ID: 1})
+		if i%10 == 9 {
 			f.awaitEvicted()
 		}
 	}

@@ -55,7 +55,8 @@ func TestO43ExpiryListsNothing(t *testing.T) {
 		f.awaitDeleted(oldest.name)
 	}
 	// The three sweeps that begin a leader's epoch may come late.
-	if lists, gets = count(objstore.OpList)-lists, count(objstore.OpGet)-gets; lists > 3 || gets > 0 {
+	lists, gets = count(objstore.OpList)-lists, count(objstore.OpGet)-gets
+	if lists > 3 || gets > 0 {
 		t.Errorf("%d uploads and expiries took %d listings and %d reads", expiries, lists, gets)
 	}
 }

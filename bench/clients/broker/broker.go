@@ -55,7 +55,8 @@ func freePort() (net.Listener, error) {
 	var err error
 	for range 100 {
 		var listen net.Listener
-		if listen, err = net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", 12_000+rand.IntN(20_000))); err == nil {
+		listen, err = net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", 12_000+rand.IntN(20_000)))
+		if err == nil {
 			return listen, nil
 		}
 	}

@@ -174,7 +174,8 @@ func (r *run) buildInputs(t *testing.T, dir string) {
 	root := filepath.Join(strings.TrimSpace(string(goroot)), "src")
 	whole := bounds{everyFile: 1, linesMax: -1}
 	if text := os.Getenv("MILLRACE_TEST_E2E_LINES"); text != "" {
-		if whole.linesMax, err = strconv.Atoi(text); err != nil {
+		whole.linesMax, err = strconv.Atoi(text)
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

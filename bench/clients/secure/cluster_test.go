@@ -58,7 +58,8 @@ func startCluster(t *testing.T, size int) *cluster {
 	var starting sync.WaitGroup
 	for i, node := range c.nodes {
 		starting.Go(func() { // no node is ready without a quorum
-			if errs[i] = node.Start(); errs[i] == nil {
+			errs[i] = node.Start()
+			if errs[i] == nil {
 				t.Cleanup(func() { stop(t, node) })
 			}
 		})

@@ -33,7 +33,8 @@ type Plan struct {
 func New(brokers []Broker, partitions []Partition) *Plan {
 	p := &Plan{partitions: slices.Clone(partitions), racks: map[int32]string{}, load: map[int32]int{}, topicLoad: map[string]map[int32]int{}}
 	for _, b := range brokers {
-		if p.racks[b.ID] = b.Rack; b.Open {
+		p.racks[b.ID] = b.Rack
+		if b.Open {
 			p.open = append(p.open, b.ID)
 		}
 	}

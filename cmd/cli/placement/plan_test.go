@@ -21,7 +21,8 @@ func worlds(t *testing.T, racks bool, check func(world, *Plan)) {
 	for seed := range uint64(400) {
 		w := world{Rand: rand.New(rand.NewPCG(seed, 0))}
 		for id := range 1 + w.Int32N(7) {
-			if w.brokers = append(w.brokers, Broker{ID: id, Open: true}); racks {
+			w.brokers = append(w.brokers, Broker{ID: id, Open: true})
+			if racks {
 				w.brokers[id].Rack = fmt.Sprint(w.IntN(3))
 			}
 		}
@@ -37,7 +38,8 @@ func worlds(t *testing.T, racks bool, check func(world, *Plan)) {
 		}
 		p := New(w.brokers, w.partitions)
 		w.must = func(ok bool, what string) {
-			if t.Helper(); !ok {
+			t.Helper()
+			if !ok {
 				t.Fatalf("seed %d: want %s\nbrokers %v\nbefore %v\nafter %v", seed, what, w.brokers, w.partitions, p.partitions)
 			}
 		}

@@ -145,7 +145,8 @@ func checkUniform(t *testing.T, h *history, got []Assignment) {
 		}
 		best += min(had, each)
 	}
-	if best += min(longer, extra); kept != best {
+	best += min(longer, extra)
+	if kept != best {
 		t.Fatalf("kept %d partitions where they were, %d could have stayed", kept, best)
 	}
 }

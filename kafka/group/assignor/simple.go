@@ -57,14 +57,16 @@ func shareTopic(previous [][]int32, partitions int) [][]int32 {
 		keep(m, quota)
 	}
 	for m := 0; m < len(held) && extra > 0; m++ {
-		if keep(m, quota+1); len(held[m]) > quota {
+		keep(m, quota+1)
+		if len(held[m]) > quota {
 			extra--
 		}
 	}
 	p := int32(0)
 	for m := range held {
 		for len(held[m]) < quota {
-			if seat(m, p); free[p] == 0 {
+			seat(m, p)
+			if free[p] == 0 {
 				p++
 			}
 		}

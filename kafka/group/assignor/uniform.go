@@ -92,7 +92,8 @@ func (p *plan) deal() {
 			}
 			m := ring[at]
 			topic.owners[partition] = m
-			if p.loads[m]++; p.loads[m] == quotas[m] {
+			p.loads[m]++
+			if p.loads[m] == quotas[m] {
 				ring = append(ring[:at], ring[at+1:]...)
 			} else {
 				at++

@@ -175,7 +175,8 @@ func selectProtocol(members []*Member) string {
 			if support[p.Name] != len(members) {
 				continue
 			}
-			if votes[p.Name]++; best == "" || votes[p.Name] > votes[best] {
+			votes[p.Name]++
+			if best == "" || votes[p.Name] > votes[best] {
 				best = p.Name
 			}
 			break

@@ -239,14 +239,16 @@ func (s *sim) classicStep(c *simClient) {
 		}
 		req.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: s.metadata(c)}}
 		var resp *kmsg.JoinGroupResponse
-		if resp, o, err = s.g.JoinGroup(s.now, Client{}, req); err == nil {
+		resp, o, err = s.g.JoinGroup(s.now, Client{}, req)
+		if err == nil {
 			c.id, c.epoch, c.joined, c.synced = resp.MemberID, resp.Generation, true, false
 		}
 	case !c.synced:
 		req := kmsg.NewPtrSyncGroupRequest()
 		req.Version, req.MemberID, req.InstanceID, req.Generation = 5, c.id, instance, c.epoch
 		var resp *kmsg.SyncGroupResponse
-		if resp, err = s.g.SyncGroup(s.now, req); err == nil {
+		resp, err = s.g.SyncGroup(s.now, req)
+		if err == nil {
 			got, bad := parseAssignment(resp.MemberAssignment, s.topics)
 			if bad != nil {
 				s.t.Fatal(bad)
@@ -360,7 +362,8 @@ func (s *sim) converge() {
 			c.ack()
 			s.heartbeat(c, false)
 		}
-		if quiet++; s.changed != before || round < 7 {
+		quiet++
+		if s.changed != before || round < 7 {
 			quiet = 0
 		}
 	}

@@ -93,7 +93,8 @@ func (s *State) countNames(old, now []string) {
 		s.names[name]++
 	}
 	for _, name := range old {
-		if s.names[name]--; s.names[name] == 0 {
+		s.names[name]--
+		if s.names[name] == 0 {
 			delete(s.names, name)
 		}
 	}

@@ -131,7 +131,8 @@ func Match(regexes []string, names func(func(name string) bool), over func() boo
 		done := true
 		if e, err := regexp.Compile(`\A(?:` + regex + `)\z`); err == nil {
 			names(func(name string) bool {
-				if done = !over(); done && e.MatchString(name) {
+				done = !over()
+				if done && e.MatchString(name) {
 					list = append(list, name)
 				}
 				return done

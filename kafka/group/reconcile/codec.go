@@ -38,7 +38,8 @@ func (c Codec[K]) append(dst []byte, lists map[K][]int32, epochs Owned[K]) []byt
 	for _, key := range slices.SortedFunc(maps.Keys(lists), c.Compare) {
 		dst = binary.AppendUvarint(c.AppendKey(dst, key), uint64(len(lists[key])))
 		for _, p := range lists[key] {
-			if dst = binary.AppendVarint(dst, int64(p)); epochs != nil {
+			dst = binary.AppendVarint(dst, int64(p))
+			if epochs != nil {
 				dst = binary.AppendVarint(dst, int64(epochs[key][p]))
 			}
 		}
@@ -63,7 +64,8 @@ func (c Codec[K]) read(r *fields.Reader, epochs Owned[K]) map[K][]int32 {
 		key := c.ReadKey(r)
 		list := make([]int32, r.Count(1))
 		for i := range list {
-			if list[i] = r.Int32(); list[i] < 0 || i > 0 && list[i] <= list[i-1] {
+			list[i] = r.Int32()
+			if list[i] < 0 || i > 0 && list[i] <= list[i-1] {
 				r.Fail(errOrder)
 			}
 			if epochs != nil {

@@ -136,7 +136,8 @@ func (p *Progress[K]) CheckEpoch(epoch int32, owned Reported[K]) error {
 
 // Since returns the epoch since which the member holds a partition, assigned or pending revocation.
 func (p *Progress[K]) Since(key K, partition int32) (epoch int32, ok bool) {
-	if epoch, ok = p.Assigned.Has(key, partition); !ok {
+	epoch, ok = p.Assigned.Has(key, partition)
+	if !ok {
 		epoch, ok = p.Pending.Has(key, partition)
 	}
 	return epoch, ok

@@ -102,7 +102,8 @@ func (g *Group) remove(members ...string) Outcome {
 		delete(g.connections, id)
 		delete(g.absent, id)
 	}
-	if g.outcome.Removed = members; len(members) > 0 {
+	g.outcome.Removed = members
+	if len(members) > 0 {
 		g.rebalance(true)
 	}
 	return g.finish()

@@ -159,7 +159,8 @@ func (p *plan) placeActive(tasks []*placement, total int) {
 				continue
 			}
 			if t := choose(task); t != nil && fits(t) {
-				if task.active = t; t.load == quota {
+				task.active = t
+				if t.load == quota {
 					extra--
 				}
 				p.add(t, 1)

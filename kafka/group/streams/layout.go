@@ -41,7 +41,8 @@ type layout struct {
 // protocol keeps its internal topics.
 func (t *Topology) layout(topics consumer.Topics) *layout {
 	l := &layout{partitions: map[string]int32{}}
-	if l.obstacle = l.countSources(t, topics); l.obstacle != nil {
+	l.obstacle = l.countSources(t, topics)
+	if l.obstacle != nil {
 		return l
 	}
 	sources := maps.Clone(l.partitions)
@@ -49,7 +50,8 @@ func (t *Topology) layout(topics consumer.Topics) *layout {
 	tasks, total := map[string]int32{}, 0
 	for _, s := range t.Subtopologies {
 		for _, group := range s.Copartitions {
-			if l.obstacle = l.copartition(group, flexible); l.obstacle != nil {
+			l.obstacle = l.copartition(group, flexible)
+			if l.obstacle != nil {
 				return l
 			}
 		}
@@ -71,7 +73,8 @@ func (t *Topology) layout(topics consumer.Topics) *layout {
 			}
 		}
 	}
-	if l.obstacle = l.findInternal(internal, topics); l.obstacle == nil {
+	l.obstacle = l.findInternal(internal, topics)
+	if l.obstacle == nil {
 		h := fnv.New64a()
 		fmt.Fprint(h, tasks) // prints maps in the order of their keys
 		l.tasks, l.tasksHash = tasks, h.Sum64()
@@ -165,7 +168,8 @@ func (l *layout) findInternal(internal map[string]kmsg.TopicInfo, topics consume
 			return newStatus(statusWrongPartitions, "Internal topic %s has %d partitions, but the topology needs %d.", name, topic.Partitions, want.NumPartitions)
 		}
 	}
-	if l.missing = missing; len(missing) > 0 {
+	l.missing = missing
+	if len(missing) > 0 {
 		return newStatus(statusMissingInternals, "Internal topics %s are missing.", summarize(namesOf(missing)))
 	}
 	return nil

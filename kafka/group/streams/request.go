@@ -114,7 +114,8 @@ func checkSizes(req *kmsg.StreamsGroupHeartbeatRequest) error {
 	for _, tasks := range slices.Concat(req.ActiveTasks, req.StandbyTasks, req.WarmupTasks) {
 		n += max(len(tasks.Partitions), 1)
 	}
-	if n = max(n, len(req.TaskOffsets), len(req.TaskEndOffsets)); n > tasksMax {
+	n = max(n, len(req.TaskOffsets), len(req.TaskEndOffsets))
+	if n > tasksMax {
 		return refuse(kerr.InvalidRequest, "The request names %d tasks, %d are allowed.", n, tasksMax)
 	}
 	return nil

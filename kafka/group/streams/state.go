@@ -167,7 +167,8 @@ func (c PutMember) apply(s *State) error {
 		m.Progress = old.Progress
 		delete(s.statics, old.InstanceID)
 	}
-	if s.members[c.MemberID] = m; c.InstanceID != "" {
+	s.members[c.MemberID] = m
+	if c.InstanceID != "" {
 		s.statics[c.InstanceID] = c.MemberID
 	}
 	return nil
@@ -220,7 +221,8 @@ func (c CurrentAssignment) apply(s *State) error {
 func (s *State) release(m *Member) {
 	m.Held().All(func(key Key, partition, _ int32) {
 		task := Task{key.Subtopology, partition}
-		if s.holders[task] = slices.DeleteFunc(s.holders[task], func(h holder) bool { return h.member == m.MemberID }); len(s.holders[task]) == 0 {
+		s.holders[task] = slices.DeleteFunc(s.holders[task], func(h holder) bool { return h.member == m.MemberID })
+		if len(s.holders[task]) == 0 {
 			delete(s.holders, task)
 		}
 	})

@@ -51,12 +51,14 @@ func (g *Group) reconcile(m *Member, sent int32, owned reported, now time.Time) 
 	}
 	next.Assigned.All(func(key Key, partition, _ int32) {
 		if _, active := next.Assigned.Has(Key{key.Subtopology, Active}, partition); active && key.Role == Standby {
-			if delete(next.Assigned[key], partition); len(next.Assigned[key]) == 0 {
+			delete(next.Assigned[key], partition)
+			if len(next.Assigned[key]) == 0 {
 				delete(next.Assigned, key)
 			}
 		}
 	})
-	if next.KeepValid(sent, &m.Progress); !next.Equal(&m.Progress) {
+	next.KeepValid(sent, &m.Progress)
+	if !next.Equal(&m.Progress) {
 		g.emit(CurrentAssignment{m.MemberID, next})
 		g.timeRevocation(g.state.members[m.MemberID], now)
 	}

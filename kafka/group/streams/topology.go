@@ -154,7 +154,8 @@ func (t *Topology) checkInputs() error {
 	counts := map[string]int32{}
 	for _, s := range t.Subtopologies {
 		for _, name := range s.Inputs() {
-			if counts[name]++; counts[name] > 1 {
+			counts[name]++
+			if counts[name] > 1 {
 				return invalidTopology("Topic %s is read twice.", name)
 			}
 		}

@@ -128,7 +128,8 @@ func (w *world) send(req *beat) *kmsg.StreamsGroupHeartbeatResponse {
 		r.Attempted, r.Failure = true, w.failure
 		resp, o, err = w.g.Heartbeat(w.now, r)
 	}
-	if w.keep(o); err != nil {
+	w.keep(o)
+	if err != nil {
 		resp = &kmsg.StreamsGroupHeartbeatResponse{}
 		resp.ErrorCode, _ = consumer.CodeOf(err)
 	}
@@ -168,10 +169,12 @@ func (c *client) beat(changes ...func(*beat)) string {
 	for _, change := range changes {
 		change(r)
 	}
-	if c.last = c.w.send(r); c.last.ErrorCode != 0 {
+	c.last = c.w.send(r)
+	if c.last.ErrorCode != 0 {
 		return fmt.Sprint("error ", c.last.ErrorCode)
 	}
-	if c.epoch = max(c.last.MemberEpoch, 0); c.last.ActiveTasks != nil || c.epoch == 0 {
+	c.epoch = max(c.last.MemberEpoch, 0)
+	if c.last.ActiveTasks != nil || c.epoch == 0 {
 		c.active, c.standby = c.last.ActiveTasks, c.last.StandbyTasks
 	}
 	words := slices.Concat(taskNames("%s_%d", c.active), taskNames("(%s_%d)", c.standby))
