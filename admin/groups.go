@@ -10,8 +10,8 @@ import (
 	"millrace/access/acl"
 	"millrace/engine/model"
 	"millrace/internal/escape"
+	"millrace/kafka/coordinator"
 	"millrace/kafka/group"
-	"millrace/kafka/groupapi"
 )
 
 // GroupRow is a group in /api/groups. Rates are nil where they are not known yet.
@@ -86,8 +86,8 @@ func (v *view) withoutHiddenTopics(c caller, rows []GroupRow) []GroupRow {
 	return rows
 }
 
-func (v *view) visibleLags(c caller, id string) []groupapi.GroupLag {
-	return visible(c, acl.Topic, v.Kafka.Groups().GroupLagsOf(id), func(l *groupapi.GroupLag) string { return l.Topic })
+func (v *view) visibleLags(c caller, id string) []coordinator.GroupLag {
+	return visible(c, acl.Topic, v.Kafka.Groups().GroupLagsOf(id), func(l *coordinator.GroupLag) string { return l.Topic })
 }
 
 func (v *view) groups(p *parameters) (any, error) {

@@ -5,13 +5,13 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"millrace/kafka/groupapi"
+	"millrace/kafka/coordinator"
 	"millrace/node"
 )
 
 // Transactions exports the transaction coordinator, where it runs, and what holds up readers of the partitions led here. No
 // series names a transactional id or a partition, and all are counted when they are scraped.
-func Transactions(s *groupapi.Service, n *node.Node) prometheus.Collector {
+func Transactions(s *coordinator.Service, n *node.Node) prometheus.Collector {
 	c := &collector{}
 	c.transactionCoordinator(s)
 	c.heldPartitions(n)
@@ -22,7 +22,7 @@ func gaugeOf[N int | int64 | float64](d *prometheus.Desc, n N) prometheus.Metric
 	return prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(n))
 }
 
-func (c *collector) transactionCoordinator(s *groupapi.Service) {
+func (c *collector) transactionCoordinator(s *coordinator.Service) {
 	ids := c.describe("transactional_ids", "Transactional ids that are kept.")
 	idsLimit := c.describe("transactional_ids_limit", "Limit of transactional ids; beyond it the longest idle is forgotten.")
 	open := c.describe("transactions_open", "Transactions that have begun and are not decided.")

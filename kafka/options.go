@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/kafka/coordinator"
 	"millrace/kafka/group"
-	"millrace/kafka/groupapi"
 	"millrace/meta/config"
 	"millrace/node"
 	"millrace/node/partition"
@@ -17,7 +17,7 @@ import (
 // Options wire a Server.
 type Options struct {
 	Node       *node.Node
-	Proposer   groupapi.Proposer
+	Proposer   coordinator.Proposer
 	Groups     *group.Store // registered with Proposer as the machine GroupCode
 	GroupCode  uint8
 	Partitions *partition.Service

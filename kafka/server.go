@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"millrace/kafka/adminapi"
+	"millrace/kafka/coordinator"
 	"millrace/kafka/delivery"
 	"millrace/kafka/fetchsession"
 	"millrace/kafka/groupapi"
@@ -30,6 +31,7 @@ type Server struct {
 	table        [keyMax]*api
 	loops        []*loop
 	sessions     *fetchsession.Cache
+	coordinator  *coordinator.Service
 	groups       *groupapi.Service
 	transactions *txnapi.Service
 	delivery     *delivery.Service
@@ -92,9 +94,11 @@ func New(o Options) (*Server, error) {
 	s.admin = adminapi.New(o.Node, o.LogLevels, o.Logger)
 	s.delivery = delivery.Start(delivery.Options{Node: o.Node, Groups: o.Groups, GroupCode: o.GroupCode, Partitions: o.Partitions, Logger: o.Logger})
 	markers := txnapi.NewMarkerWriter(o.Node)
-	s.groups = groupapi.Start(ctx, groupapi.Options{Node: o.Node, Proposer: o.Proposer, Groups: o.Groups, GroupCode: o.GroupCode,
-		WriteMarkers: markers.Write, CreateTopics: s.admin.Create, CheckDiscard: s.delivery.CheckDiscard, Logger: o.Logger, Now: o.Now})
-	s.transactions = txnapi.New(s.serving, o.Node, s.groups, markers)
+	s.coordinator = coordinator.Start(ctx, coordinator.Options{Node: o.Node, Proposer: o.Proposer, Groups: o.Groups, GroupCode: o.GroupCode,
+		WriteMarkers: markers.Write, Logger: o.Logger, Now: o.Now})
+	s.groups = groupapi.New(groupapi.Options{Node: o.Node, Coordinator: s.coordinator,
+		CreateTopics: s.admin.Create, CheckDiscard: s.delivery.CheckDiscard, Logger: o.Logger})
+	s.transactions = txnapi.New(s.serving, o.Node, s.coordinator, markers)
 	for _, a := range s.apis() {
 		if a.needs == (right{}) {
 			s.Close()
@@ -110,7 +114,7 @@ func New(o Options) (*Server, error) {
 }
 
 // Groups returns the coordinator of consumer groups.
-func (s *Server) Groups() *groupapi.Service { return s.groups }
+func (s *Server) Groups() *coordinator.Service { return s.coordinator }
 
 // Delivery returns what hands out records to share groups.
 func (s *Server) Delivery() *delivery.Service { return s.delivery }
@@ -120,12 +124,12 @@ func (s *Server) Delivery() *delivery.Service { return s.delivery }
 func (s *Server) Drain() {
 	s.stopServing()
 	s.delivery.Drain()
-	s.groups.Stop()
+	s.coordinator.Stop()
 }
 
 // Close ends what workers still do and waits for them.
 func (s *Server) Close() {
-	s.groups.Stop()
+	s.coordinator.Stop()
 	s.cancel()
 	s.loginSteps.Wait()
 	s.partitionCatchUp.rounds.Wait()

@@ -24,7 +24,7 @@ type Access struct {
 	SASL sasl.Mechanism // nil: no login
 }
 
-// Groups is the group coordinator; *groupapi.Service is one.
+// Groups is the group coordinator; *coordinator.Service is one.
 type Groups interface {
 	Run(func(*group.Coordinator, group.Now)) bool
 	GroupStore() *group.Store

@@ -59,7 +59,7 @@ func (s *Service) OffsetCommit(r *call.Request) {
 		}
 		r.Reply(resp)
 	}
-	if !s.Run(func(c *group.Coordinator, now group.Now) { c.Commit(now, commit, done) }) {
+	if !s.coordinator.Run(func(c *group.Coordinator, now group.Now) { c.Commit(now, commit, done) }) {
 		for i := range at {
 			*at[i] = errcode.NotCoordinator
 		}

@@ -27,7 +27,7 @@ func (s *Service) OffsetFetch(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.OffsetFetchRequest)
 	resp := req.ResponseKind().(*kmsg.OffsetFetchResponse)
 	code := errcode.None
-	if !s.Confirmed() {
+	if !s.coordinator.Confirmed() {
 		code = errcode.NotCoordinator
 	}
 	if r.Version >= 8 {
@@ -42,7 +42,7 @@ func (s *Service) OffsetFetch(r *call.Request) kmsg.Response {
 				if r.Version >= 9 {
 					memberID = in.MemberID
 				}
-				out.ErrorCode, _ = consumer.CodeOf(s.o.Groups.CheckFetch(in.Group, memberID, in.MemberEpoch))
+				out.ErrorCode, _ = consumer.CodeOf(s.store.CheckFetch(in.Group, memberID, in.MemberEpoch))
 			}
 			if out.ErrorCode == errcode.None {
 				out.Topics = s.offsetsOf(r, in)
@@ -119,7 +119,7 @@ func (s *Service) offsetsOf(r *call.Request, asked *kmsg.OffsetFetchRequestGroup
 func (s *Service) allOffsetsOf(r *call.Request, image *cluster.Image, id string) []kmsg.OffsetFetchResponseGroupTopic {
 	list := []kmsg.OffsetFetchResponseGroupTopic{}
 	var last model.TopicID
-	for _, o := range s.o.Groups.Offsets(id) {
+	for _, o := range s.store.Offsets(id) {
 		if image.TopicByID(o.Topic) == nil {
 			continue
 		}
@@ -136,12 +136,12 @@ func (s *Service) allOffsetsOf(r *call.Request, image *cluster.Image, id string)
 
 // offsetOf looks for a staged offset first: the other way round, a transaction could commit in between unnoticed.
 func (s *Service) offsetOf(r *call.Request, id string, p group.Place) kmsg.OffsetFetchResponseGroupTopicPartition {
-	if r.Body.(*kmsg.OffsetFetchRequest).RequireStable && s.o.Groups.Unstable(id, p) {
+	if r.Body.(*kmsg.OffsetFetchRequest).RequireStable && s.store.Unstable(id, p) {
 		unstable := fetchedOffset(p.Partition, group.Offset{}, false)
 		unstable.ErrorCode = errcode.UnstableOffsetCommit
 		return unstable
 	}
-	o, found := s.o.Groups.Offset(id, p.Topic, p.Partition)
+	o, found := s.store.Offset(id, p.Topic, p.Partition)
 	return fetchedOffset(p.Partition, o, found)
 }
 

@@ -19,7 +19,7 @@ func (s *Service) JoinGroup(r *call.Request) {
 	}
 	r.Forget()
 	client := clientOf(r)
-	if !s.Run(func(c *group.Coordinator, now group.Now) { c.Join(now, req, client, r.Reply) }) {
+	if !s.coordinator.Run(func(c *group.Coordinator, now group.Now) { c.Join(now, req, client, r.Reply) }) {
 		resp := req.ResponseKind().(*kmsg.JoinGroupResponse)
 		resp.ErrorCode, resp.MemberID, resp.Generation = errcode.NotCoordinator, req.MemberID, -1
 		r.Reply(resp)

@@ -13,7 +13,7 @@ import (
 // Heartbeat keeps a member's session and tells whether it has to join again.
 func (s *Service) Heartbeat(r *call.Request) {
 	req := r.Body.(*kmsg.HeartbeatRequest)
-	if !s.Run(func(c *group.Coordinator, now group.Now) { c.Heartbeat(now, req, r.Reply) }) {
+	if !s.coordinator.Run(func(c *group.Coordinator, now group.Now) { c.Heartbeat(now, req, r.Reply) }) {
 		resp := req.ResponseKind().(*kmsg.HeartbeatResponse)
 		resp.ErrorCode = errcode.NotCoordinator
 		r.Reply(resp)

@@ -13,7 +13,7 @@ import (
 // LeaveGroup takes members out.
 func (s *Service) LeaveGroup(r *call.Request) {
 	req := r.Body.(*kmsg.LeaveGroupRequest)
-	if !s.Run(func(c *group.Coordinator, now group.Now) { c.Leave(now, req, r.Reply) }) {
+	if !s.coordinator.Run(func(c *group.Coordinator, now group.Now) { c.Leave(now, req, r.Reply) }) {
 		resp := req.ResponseKind().(*kmsg.LeaveGroupResponse)
 		resp.ErrorCode = errcode.NotCoordinator
 		r.Reply(resp)

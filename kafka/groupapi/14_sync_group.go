@@ -27,7 +27,7 @@ func (s *Service) SyncGroup(r *call.Request) {
 		req.GroupAssignment[i].MemberAssignment = r.Own(req.GroupAssignment[i].MemberAssignment)
 	}
 	r.Forget()
-	if !s.Run(func(c *group.Coordinator, now group.Now) { c.Sync(now, req, r.Reply) }) {
+	if !s.coordinator.Run(func(c *group.Coordinator, now group.Now) { c.Sync(now, req, r.Reply) }) {
 		refuse(errcode.NotCoordinator)
 	}
 }

@@ -24,14 +24,14 @@ func (s *Service) ListGroups(r *call.Request) {
 		}
 		r.Reply(resp)
 	}
-	if s.Run(list) {
+	if s.coordinator.Run(list) {
 		return
 	}
 	switch coordinator := s.node.ControllerID(); {
 	case coordinator < 0:
 		resp.ErrorCode = errcode.CoordinatorNotAvailable
 	case coordinator != s.node.ID:
-	case s.running.Err() != nil:
+	case s.coordinator.Context().Err() != nil:
 		resp.ErrorCode = errcode.NotCoordinator
 	default:
 		resp.ErrorCode = errcode.CoordinatorLoadInProgress

@@ -55,7 +55,7 @@ func (s *Service) DeleteGroups(r *call.Request) {
 			})
 		}
 	}
-	if !s.Run(remove) {
+	if !s.coordinator.Run(remove) {
 		r.Reply(resp)
 	}
 }

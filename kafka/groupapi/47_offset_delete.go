@@ -48,7 +48,7 @@ func (s *Service) OffsetDelete(r *call.Request) {
 		}
 		r.Reply(resp)
 	}
-	if !s.Run(func(c *group.Coordinator, now group.Now) { c.DeleteOffsets(now, req.Group, places, done) }) {
+	if !s.coordinator.Run(func(c *group.Coordinator, now group.Now) { c.DeleteOffsets(now, req.Group, places, done) }) {
 		resp.ErrorCode, resp.Topics = errcode.NotCoordinator, nil
 		r.Reply(resp)
 	}

@@ -30,7 +30,7 @@ func (s *Service) ConsumerGroupHeartbeat(r *call.Request) {
 		rights := session.Rights()
 		client.Sees = func(topic string) bool { return rights.Allows(acl.Describe, acl.Topic, topic) }
 	}
-	if !s.Run(func(c *group.Coordinator, now group.Now) { c.ConsumerHeartbeat(now, req, client, r.Reply) }) {
+	if !s.coordinator.Run(func(c *group.Coordinator, now group.Now) { c.ConsumerHeartbeat(now, req, client, r.Reply) }) {
 		refuse(errcode.NotCoordinator)
 	}
 }

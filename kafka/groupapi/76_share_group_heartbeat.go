@@ -33,7 +33,7 @@ func (s *Service) ShareGroupHeartbeat(r *call.Request) {
 			c.ShareHeartbeat(now, req, client, ends, r.Reply)
 			c.ShareConnected(req.GroupID, req.MemberID, connection)
 		}
-		if s.Run(heartbeat) {
+		if s.coordinator.Run(heartbeat) {
 			return
 		}
 		resp.ErrorCode = errcode.NotCoordinator
@@ -43,7 +43,7 @@ func (s *Service) ShareGroupHeartbeat(r *call.Request) {
 
 // ShareConnectionClosed tells that a connection has ended which carried heartbeats to a share group. It does not block.
 func (s *Service) ShareConnectionClosed(id string, connection uint64) {
-	s.Run(func(c *group.Coordinator, now group.Now) { c.ShareDisconnected(now, id, connection) })
+	s.coordinator.Run(func(c *group.Coordinator, now group.Now) { c.ShareDisconnected(now, id, connection) })
 }
 
 // requireShareGroups returns the refusal of a request below the feature level of share groups.
@@ -70,17 +70,11 @@ func (s *Service) endsAtJoin(req *kmsg.ShareGroupHeartbeatRequest) map[model.Sha
 			continue
 		}
 		for p := range t.Partitions {
-			if _, known := s.o.Groups.SharePartition(req.GroupID, t.ID, int32(p)); !known {
+			if _, known := s.store.SharePartition(req.GroupID, t.ID, int32(p)); !known {
 				fresh = append(fresh, t)
 				break
 			}
 		}
 	}
-	return s.leadersWatermarks(fresh)
-}
-
-func (s *Service) shareConfig(id string) share.Config {
-	c := s.node.ShareConfig(id)
-	return share.Config{SessionTimeout: c.Session, HeartbeatInterval: c.Heartbeat, MembersMax: s.node.Config.ShareMembersMax,
-		FromLatest: c.Reset == config.ResetLatest}
+	return s.coordinator.LeaderWatermarks(fresh)
 }

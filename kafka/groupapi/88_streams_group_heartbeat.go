@@ -56,12 +56,12 @@ func (s *Service) checkStreamsJoin(r *call.Request, topics []string) error {
 
 func (s *Service) streamsHeartbeat(r *call.Request, beat *streams.Request) {
 	create := func(topics []kmsg.TopicInfo) {
-		s.creations.Go(func() {
+		s.coordinator.Go(func() {
 			beat.Attempted, beat.Failure = true, s.createInternalTopics(r, topics)
 			s.streamsHeartbeat(r, beat)
 		})
 	}
-	if !s.Run(func(c *group.Coordinator, now group.Now) { c.StreamsHeartbeat(now, beat, r.Reply, create) }) {
+	if !s.coordinator.Run(func(c *group.Coordinator, now group.Now) { c.StreamsHeartbeat(now, beat, r.Reply, create) }) {
 		r.Reply(group.StreamsRefusal(&consumer.Refusal{Code: kerr.NotCoordinator, Message: kerr.NotCoordinator.Description}))
 	}
 }
@@ -79,7 +79,7 @@ func (s *Service) createInternalTopics(r *call.Request, topics []kmsg.TopicInfo)
 		req.Topics = append(req.Topics, topic)
 	}
 	creation := *r
-	creation.Ctx, creation.Body, creation.Version, creation.Operation = s.running, req, req.Version, acl.Create
+	creation.Ctx, creation.Body, creation.Version, creation.Operation = s.coordinator.Context(), req, req.Version, acl.Create
 	resp := s.o.CreateTopics(&creation)
 	r.Throttle = creation.Throttle
 	for _, t := range resp.Topics {
@@ -89,11 +89,4 @@ func (s *Service) createInternalTopics(r *call.Request, topics []kmsg.TopicInfo)
 		}
 	}
 	return ""
-}
-
-// streamsConfig returns what takes effect for a streams group.
-func (s *Service) streamsConfig(id string) streams.Config {
-	c := s.node.Settings().Streams(s.node.Image().GroupConfigs(id).Configs)
-	return streams.Config{SessionTimeout: c.Session, HeartbeatInterval: c.Heartbeat, AssignmentInterval: c.Assignment,
-		InitialDelay: c.InitialDelay, Standbys: c.Standbys, MembersMax: c.MembersMax}
 }

@@ -61,7 +61,7 @@ func (s *Service) AlterShareGroupOffsets(r *call.Request) {
 		}
 		r.Reply(resp)
 	}
-	if !s.Run(func(c *group.Coordinator, now group.Now) { c.AlterShareOffsets(now, req.GroupID, starts, done) }) {
+	if !s.coordinator.Run(func(c *group.Coordinator, now group.Now) { c.AlterShareOffsets(now, req.GroupID, starts, done) }) {
 		done(kerr.NotCoordinator)
 	}
 }

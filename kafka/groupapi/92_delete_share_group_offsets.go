@@ -52,7 +52,7 @@ func (s *Service) DeleteShareGroupOffsets(r *call.Request) {
 		}
 		r.Reply(resp)
 	}
-	if !s.Run(func(c *group.Coordinator, now group.Now) { c.DeleteShareOffsets(now, req.GroupID, topics, done) }) {
+	if !s.coordinator.Run(func(c *group.Coordinator, now group.Now) { c.DeleteShareOffsets(now, req.GroupID, topics, done) }) {
 		done(kerr.NotCoordinator, nil)
 	}
 }

@@ -27,7 +27,7 @@ func (s *Service) protectLetters(ctx context.Context, group string, starts map[m
 	if err == nil {
 		return errcode.None, nil
 	}
-	if len(s.GroupMembers(group)) > 0 { // nobody is to give letters up for a change that is refused anyway
+	if len(s.coordinator.GroupMembers(group)) > 0 { // nobody is to give letters up for a change that is refused anyway
 		return codeOfGroup(kerr.NonEmptyGroup)
 	}
 	// Older versions of DeleteGroups have no room for the message.
@@ -38,7 +38,7 @@ func (s *Service) protectLetters(ctx context.Context, group string, starts map[m
 // neverAgain returns the starts for protectLetters if a group forgets some of its topics.
 func (s *Service) neverAgain(group string, forgets func(model.TopicID) bool) map[model.ShardID]int64 {
 	starts := map[model.ShardID]int64{}
-	for _, e := range s.o.Groups.SharePartitions(group) {
+	for _, e := range s.store.SharePartitions(group) {
 		if forgets(e.Topic) {
 			starts[model.ShardID{Topic: e.Topic, Partition: e.Partition}] = math.MaxInt64
 		}

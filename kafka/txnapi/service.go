@@ -1,7 +1,7 @@
 // Package txnapi answers the Kafka APIs of transactions, one file for each API key, and makes the calls between brokers that
 // they need: a partition's leader enrols it with the coordinator (enrol.go) and asks about transactions that seem to hang (rescue.go),
 // and the coordinator has markers written (markers.go).
-// The pure coordinator of kafka/txn runs on the goroutine of kafka/groupapi.
+// The pure coordinator of kafka/txn runs on the goroutine of kafka/coordinator.
 package txnapi
 
 import (
@@ -17,7 +17,7 @@ import (
 	"millrace/node"
 )
 
-// Coordinator is the way to the coordinators of this node: a groupapi.Service.
+// Coordinator is the way to the coordinators of this node: a coordinator.Service.
 type Coordinator interface {
 	// Run runs f on the coordinators' goroutine. It returns false, and f never runs, unless this node coordinates.
 	Run(f func(*group.Coordinator, group.Now)) bool

@@ -1,4 +1,4 @@
-package groupapi
+package coordinator
 
 import (
 	"context"
@@ -57,9 +57,9 @@ func (s *Service) watermarksOf(_ context.Context, topics []model.TopicID) (list 
 	return list, nil
 }
 
-// leadersWatermarks asks the leaders of topics for their high watermarks, past the cache. It leaves out those that do not answer
+// LeaderWatermarks asks the leaders of topics for their high watermarks, past the cache. It leaves out those that do not answer
 // within joinWait.
-func (s *Service) leadersWatermarks(topics []*cluster.Topic) map[model.ShardID]int64 {
+func (s *Service) LeaderWatermarks(topics []*cluster.Topic) map[model.ShardID]int64 {
 	var ids []model.TopicID
 	led := map[int32]map[model.ShardID]bool{}
 	for _, t := range topics {

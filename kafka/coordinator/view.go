@@ -1,4 +1,4 @@
-package groupapi
+package coordinator
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package groupapi
+package coordinator
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"millrace/kafka/group"
-	"millrace/kafka/txn"
 )
 
 // serve coordinates whenever this node leads Raft. A broker alone always does, so that its offsets can be read even after
@@ -97,35 +96,6 @@ func (s *Service) coordinate(tenure context.Context, term func() uint64) {
 		raft.arrived(<-raft.result, s.now())
 	}
 	c.Lost(s.now())
-}
-
-func (s *Service) groupOptions(topics *groupTopics) group.Options {
-	o := s.node.Config
-	return group.Options{
-		SessionTimeoutMin: o.GroupSessionMin, SessionTimeoutMax: o.GroupSessionMax, InitialDelay: o.GroupInitialDelay,
-		MembersMax: o.GroupMembersMax, OffsetMetadataMax: o.OffsetMetadataMax,
-		OffsetsRetention: o.OffsetsRetention, OffsetsCheck: o.OffsetsCheck, NewID: newMemberID,
-		Topics: topics, Resolve: s.regexes.resolve, ConsumerConfig: s.consumerConfig, ShareConfig: s.shareConfig, SetAside: s.logSetAside,
-		StreamsConfig: s.streamsConfig,
-	}
-}
-
-func (s *Service) transactionOptions(tenure context.Context, term func() uint64) txn.Options {
-	write := func(m txn.Markers, written func(txn.Now)) (cancel func()) {
-		ctx, cancel := context.WithCancel(tenure)
-		s.markers.Go(func() {
-			defer cancel()
-			if s.o.WriteMarkers(ctx, m, term(), s.Confirmed) == nil {
-				s.Run(func(_ *group.Coordinator, now group.Now) { written(now) })
-			}
-		})
-		return cancel
-	}
-	forced := func(id, reason string) {
-		s.o.Logger.Info("transaction aborted and its producer fenced", "transactional_id", id[:min(len(id), 256)], "reason", reason)
-	}
-	return txn.Options{TimeoutMax: s.node.Config.TransactionTimeoutMax, Expiration: s.node.Config.TransactionalIDExpiration,
-		Forced: forced, WriteMarkers: write}
 }
 
 // Confirmed reports whether this node coordinates and its store has every commit acknowledged so far. A node that was

@@ -1,16 +1,13 @@
-// Package groupapi answers the Kafka APIs of consumer groups and committed offsets, one file for each API key. It runs
-// the pure coordinator of kafka/group, and with it that of kafka/txn, on one goroutine and replicates its decisions through Raft.
-package groupapi
+// Package coordinator is the runtime of the group coordinator and the transaction coordinator. While this node is the Raft
+// leader, it runs the pure rules of kafka/group and kafka/txn on one goroutine and replicates their decisions through Raft.
+// The handlers in kafka/groupapi and kafka/txnapi submit work with Service.Run; the admin page and the metrics read views.
+package coordinator
 
 import (
 	"context"
 	"log/slog"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"millrace/engine/model"
-	"millrace/kafka/call"
 	"millrace/kafka/group"
 	"millrace/kafka/txn"
 	"millrace/node"
@@ -35,9 +32,6 @@ type Options struct {
 	GroupCode uint8
 	// WriteMarkers ends a transaction in its partitions, and fails only when ctx ends. confirmed is Service.Confirmed.
 	WriteMarkers func(ctx context.Context, m txn.Markers, term uint64, confirmed func() bool) error
-	CreateTopics func(*call.Request) *kmsg.CreateTopicsResponse // for the internal topics of streams groups
-	// CheckDiscard returns why a share group's state in some partitions must not be replaced by these start offsets. It blocks.
-	CheckDiscard func(ctx context.Context, group string, starts map[model.ShardID]int64) error
 	Logger       *slog.Logger
 	Now          func() time.Time
 }
