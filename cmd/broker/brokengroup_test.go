@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/cmd/offline"
 	"millrace/kafka/group/consumer"
 	"millrace/meta/config"
 )
@@ -51,7 +52,7 @@ func TestConsumerResumesAfterItsGroupIsSetAside(t *testing.T) {
 
 	// The store loses the group behind the coordinator's back, and so refuses the rebalance that a new member causes.
 	for i := 0; !strings.Contains(log.String(), "group set aside"); i++ {
-		_, err = b.meta.Propose(ctx, groupMachine, groupStep(consumer.DeleteGroup{}))
+		_, err = b.meta.Propose(ctx, offline.GroupMachine, groupStep(consumer.DeleteGroup{}))
 		check(err)
 		_, err = client.Request(ctx, &kmsg.ConsumerGroupHeartbeatRequest{Group: "g", MemberID: strconv.Itoa(i),
 			SubscribedTopicNames: []string{"t"}, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}})

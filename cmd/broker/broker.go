@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"millrace/admin"
+	"millrace/cmd/offline"
 	"millrace/engine"
 	"millrace/engine/tailcache"
 	"millrace/internal/logs"
@@ -33,13 +34,6 @@ import (
 	"millrace/node/partition"
 	"millrace/perf"
 )
-
-// clusterMachine is the number of the cluster state among the machines of the Raft group. It stands in the
-// group's log and never changes.
-const clusterMachine uint8 = 1
-
-// groupMachine is that of the consumer groups.
-const groupMachine uint8 = 2
 
 // poolRetainBytes bounds the idle buffers that are kept for the next burst. The buffer of the largest batch that
 // may be decompressed by default fits beside the small ones: without it each would be garbage of 64 MiB.
@@ -174,7 +168,7 @@ func (b *Broker) open(ctx context.Context) error {
 func (b *Broker) openStores(ctx context.Context) error {
 	metaOptions := meta.Options{
 		Dir: b.dirs.StateDir(), NodeID: b.config.NodeID, Sync: b.config.MetaFsync,
-		Machines: map[uint8]meta.Machine{clusterMachine: b.machine, groupMachine: b.groups}, Logger: logs.For(b.log, "meta"),
+		Machines: map[uint8]meta.Machine{offline.ClusterMachine: b.machine, offline.GroupMachine: b.groups}, Logger: logs.For(b.log, "meta"),
 		Watch: b.start.watch,
 	}
 	engineOptions := b.dirs.EngineOptions(b.config)
@@ -222,7 +216,7 @@ func (b *Broker) openAlone(ctx context.Context, engineOptions engine.Options, me
 // checkOrphans refuses to make a new cluster over the shards of an old one: their topics would be unknown,
 // and taken for deleted ones.
 func (b *Broker) checkOrphans() error {
-	if !isNew(b.machine.Image()) {
+	if !offline.IsNew(b.machine.Image()) {
 		return nil
 	}
 	return b.dirs.CheckEmpty()
@@ -231,7 +225,7 @@ func (b *Broker) checkOrphans() error {
 // join makes this broker a part of the cluster and its shards follow the cluster's state.
 func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 	defer context.AfterFunc(ctx, b.giveUp)()
-	client := cluster.NewClient(patient{b}, clusterMachine, b.machine)
+	client := cluster.NewClient(patient{b}, offline.ClusterMachine, b.machine)
 	if b.peers == nil {
 		if err := settleLevel(ctx, client); err != nil {
 			return err
@@ -256,7 +250,7 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 		}
 	}
 	b.node = node.New(node.Options{Bucket: b.objects.bucket, Config: b.config, Advertised: endpoints, Dirs: &b.dirs, Cluster: b.machine,
-		Controller: cluster.NewClient(b.meta, clusterMachine, b.machine), Raft: b.meta, Peers: b.peers, Logger: b.log, Audit: b.access.audit})
+		Controller: cluster.NewClient(b.meta, offline.ClusterMachine, b.machine), Raft: b.meta, Peers: b.peers, Logger: b.log, Audit: b.access.audit})
 	b.node.OnSettings(b.setLogLevels)
 	if err := b.node.RemoveOrphans(); err != nil {
 		return err
@@ -289,7 +283,7 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 	b.partitions = partition.Start(partition.Options{Node: b.node, Pool: b.pool, Logger: logs.For(b.log, "mqtt"), Fences: mqtt.CoordinatorChanged})
 	var err error
 	b.kafka, err = kafka.New(kafka.Options{
-		Node: b.node, Proposer: b.meta, Groups: b.groups, GroupCode: groupMachine, Partitions: b.partitions,
+		Node: b.node, Proposer: b.meta, Groups: b.groups, GroupCode: offline.GroupMachine, Partitions: b.partitions,
 		Pool: b.pool, Logger: logs.For(b.log, "kafka"), Loops: network.Loops, LogLevels: logs.LevelsOf(b.log),
 	})
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"millrace/cmd/offline"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/node/backup"
@@ -114,7 +115,7 @@ func (b *Broker) openObjectStore() error {
 		return err
 	}
 	b.objects = objectStore{close: closeStore, bucket: backup.New(backup.Options{Store: store, Raft: b.meta,
-		Cluster: cluster.NewClient(b.meta, clusterMachine, b.machine), Protection: sharedProtection(b.config), Decode: backedUpImage,
+		Cluster: cluster.NewClient(b.meta, offline.ClusterMachine, b.machine), Protection: sharedProtection(b.config), Decode: offline.BackedUpImage,
 		StaleFile: filepath.Join(filepath.Dir(b.dirs.StateDir()), staleName), Logger: b.log})}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"millrace/cmd/offline"
 	"millrace/diskio/disktest"
 	"millrace/engine"
 	"millrace/engine/model"
@@ -361,7 +362,7 @@ func (h *powerHistory) propose(c *powerChange) {
 
 func (h *powerHistory) send(c *powerChange) error {
 	ctx := context.Background()
-	client := cluster.NewClient(h.broker.meta, clusterMachine, h.broker.machine)
+	client := cluster.NewClient(h.broker.meta, offline.ClusterMachine, h.broker.machine)
 	switch c.what {
 	case "create":
 		configs := map[string]string{}
@@ -387,7 +388,7 @@ func (h *powerHistory) send(c *powerChange) error {
 		}
 		return err
 	default:
-		_, err := h.broker.meta.Propose(ctx, groupMachine, commitCommand(c))
+		_, err := h.broker.meta.Propose(ctx, offline.GroupMachine, commitCommand(c))
 		return err
 	}
 }

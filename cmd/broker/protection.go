@@ -10,15 +10,12 @@ import (
 	"slices"
 	"strings"
 
+	"millrace/cmd/offline"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/node/datadir"
 	"millrace/node/membership"
 )
-
-// protectionName is the file that keeps a forgotten --config from opening a secured broker. It holds before a cluster
-// enforces anything, and through a repair of the cluster state.
-const protectionName = "secured.json"
 
 type protection = membership.Protection
 
@@ -57,7 +54,7 @@ func sharedProtection(c *config.Broker) protection {
 }
 
 func (b *Broker) protectionPath() string {
-	return filepath.Join(filepath.Dir(b.dirs.StateDir()), protectionName)
+	return filepath.Join(filepath.Dir(b.dirs.StateDir()), offline.ProtectionName)
 }
 
 // checkProtection refuses settings that enforce less than those of the last run.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"millrace/cmd/offline"
 	"millrace/kafka/group/consumer"
 	"millrace/meta"
 	"millrace/meta/cluster"
@@ -21,9 +22,9 @@ func groupStep(step consumer.Change) []byte {
 func sampleCommands(t *testing.T, machine uint8) (accepted, refused []byte) {
 	t.Helper()
 	switch machine {
-	case clusterMachine:
+	case offline.ClusterMachine:
 		return cluster.AllocateProducerIDs{Count: 1}.AppendCommand(nil), cluster.AllocateProducerIDs{Count: -1}.AppendCommand(nil)
-	case groupMachine:
+	case offline.GroupMachine:
 		return groupStep(consumer.GroupEpoch{Epoch: 1}), groupStep(consumer.DeleteMember{MemberID: "nobody"})
 	}
 	t.Fatalf("machine %d needs sample commands", machine)
@@ -33,7 +34,7 @@ func sampleCommands(t *testing.T, machine uint8) (accepted, refused []byte) {
 // withMetaNode runs f between a start and a stop of a node. Each start is a new term.
 func withMetaNode(t *testing.T, fs vfs.FS, machine uint8, f func(n *meta.Node, state func() []byte)) {
 	t.Helper()
-	machines := newMachines()
+	machines := offline.NewMachines()
 	n, err := meta.Open(t.Context(), meta.Options{Dir: "meta", FS: fs, Sync: true, Machines: machines})
 	if err != nil {
 		t.Fatal(err)
@@ -49,7 +50,7 @@ func withMetaNode(t *testing.T, fs vfs.FS, machine uint8, f func(n *meta.Node, s
 }
 
 func TestRefusedCommandStopsNoMachine(t *testing.T) {
-	for machine := range newMachines() {
+	for machine := range offline.NewMachines() {
 		accepted, refused := sampleCommands(t, machine)
 		fs := vfs.NewMem()
 		var want []byte
@@ -62,7 +63,7 @@ func TestRefusedCommandStopsNoMachine(t *testing.T) {
 			}
 			want = state()
 		})
-		if _, err := repairMeta(t.Context(), meta.Options{Dir: "meta", FS: fs}, false, func(line string) { t.Error(line) }); err != nil {
+		if _, err := offline.RepairMeta(t.Context(), meta.Options{Dir: "meta", FS: fs}, false, func(line string) { t.Error(line) }); err != nil {
 			t.Error(err)
 		}
 		withMetaNode(t, fs, machine, func(_ *meta.Node, state func() []byte) {
@@ -74,7 +75,7 @@ func TestRefusedCommandStopsNoMachine(t *testing.T) {
 }
 
 func TestLateCommandChangesNoMachine(t *testing.T) {
-	for machine := range newMachines() {
+	for machine := range offline.NewMachines() {
 		command, _ := sampleCommands(t, machine)
 		fs := vfs.NewMem()
 		var old uint64

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"millrace/cmd/offline"
 	"millrace/diskio/disktest"
 	"millrace/engine"
 	"millrace/engine/model"
@@ -231,7 +232,7 @@ func sweepStart(t *testing.T, h *powerHistory, disk *disktest.Disk, clean bool, 
 	}
 	repair := func(apply bool) (lines []string) {
 		o := meta.Options{Dir: "/data/meta", FS: disk.PebbleFS()}
-		if _, err := repairMeta(context.Background(), o, apply, func(line string) { lines = append(lines, line) }); err != nil {
+		if _, err := offline.RepairMeta(context.Background(), o, apply, func(line string) { lines = append(lines, line) }); err != nil {
 			t.Errorf("%s: repair: %v", what, err)
 		}
 		return lines

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/cmd/broker"
+	"millrace/cmd/offline"
 	"millrace/internal/escape"
 	"millrace/meta"
 	"millrace/node/datadir"
@@ -44,7 +45,7 @@ the original's was, so the command makes a file retention.hold, which you remove
 			list := strings.Split(dirs, ",")
 			dir := list[max(slices.IndexFunc(list, holdsClusterState), 0)]
 			defer a.restoreOwner(dir)
-			if err := broker.Recover(cmd.Context(), dir, !dryRun, a.printSurvivor); err != nil {
+			if err := offline.Recover(cmd.Context(), dir, !dryRun, a.printSurvivor); err != nil {
 				return err
 			}
 			switch member := broker.IsMember([]string{dir}); {

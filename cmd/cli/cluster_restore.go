@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/cmd/broker"
+	"millrace/cmd/offline"
 	"millrace/cmd/settings"
 	"millrace/engine/model"
 	"millrace/internal/escape"
@@ -23,7 +24,7 @@ import (
 func (a *App) clusterRestoreCommand() *cobra.Command {
 	var (
 		flags  settings.Flags
-		o      broker.RestoreOptions
+		o      offline.RestoreOptions
 		from   string
 		dryRun bool
 	)
@@ -75,7 +76,7 @@ The endpoint and the credentials come from --config, --set and the environment, 
 	return cmd
 }
 
-func (a *App) restore(parent context.Context, loaded *config.Broker, o broker.RestoreOptions, dryRun bool) error {
+func (a *App) restore(parent context.Context, loaded *config.Broker, o offline.RestoreOptions, dryRun bool) error {
 	ctx, stop := interruptible(parent)
 	defer stop()
 	store, closeStore, err := broker.OpenStore(loaded.Tier, a.Environ)
@@ -86,7 +87,7 @@ func (a *App) restore(parent context.Context, loaded *config.Broker, o broker.Re
 	progress := newRestoreProgress(a.Err, loaded.Tier.URL)
 	o.Store, o.DataDirs, o.NodeID = objstore.Intercept(store, progress.request), loaded.DataDirs, loaded.NodeID
 	o.Warn, o.Progress = progress.warn, progress.found
-	r, err := broker.PlanRestore(ctx, o)
+	r, err := offline.PlanRestore(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -125,7 +126,7 @@ func (a *App) restore(parent context.Context, loaded *config.Broker, o broker.Re
 	return nil
 }
 
-func writeRestoration(w *tabwriter.Writer, r *broker.Restoration) {
+func writeRestoration(w *tabwriter.Writer, r *offline.Restoration) {
 	escape.Fprintf(w, "cluster %s, state of %s\n\n", r.ClusterID, r.State.Taken.UTC().Format(time.RFC3339))
 	fmt.Fprintln(w, "TOPIC\tPARTITIONS\tOFFSETS\tSIZE\tRECORDS\tLAST RECORD")
 	var damage []string

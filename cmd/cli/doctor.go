@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"millrace/cmd/broker"
 	"millrace/cmd/doctor"
+	"millrace/cmd/offline"
 	"millrace/cmd/settings"
 	"millrace/internal/escape"
 	"millrace/meta/config"
@@ -50,7 +50,7 @@ or at the one that --broker or --client-config names.`,
 			host := doctor.System(loaded.DataDirs)
 			host.Disk.Backend, host.Disk.RingBytesMin = loaded.IOBackend, loaded.RingBytesMin
 			findings := slices.Concat(doctor.Check(host), doctor.Settings(loaded), doctor.Peers(cmd.Context(), loaded, configured))
-			findings = append(findings, doctor.Packing(loaded.DataDirs, broker.StoredTopicConfigs(cmd.Context(), loaded))...)
+			findings = append(findings, doctor.Packing(loaded.DataDirs, offline.StoredTopicConfigs(cmd.Context(), loaded))...)
 			findings = slices.Concat(findings, a.checkStore(cmd.Context(), loaded), checkUploads(cmd.Context(), &client, loaded))
 			findings = append(findings, checkTransactions(cmd.Context(), &client, loaded)...)
 			findings = append(findings, checkQueues(cmd.Context(), &client, loaded)...)

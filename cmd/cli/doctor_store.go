@@ -8,6 +8,7 @@ import (
 
 	"millrace/cmd/broker"
 	"millrace/cmd/doctor"
+	"millrace/cmd/offline"
 	"millrace/meta/config"
 )
 
@@ -19,7 +20,7 @@ func (a *App) checkStore(ctx context.Context, settings *config.Broker) (found []
 			return []doctor.Finding{{Check: "object store", Level: doctor.Serious, Found: "unusable", Says: err.Error()}}
 		}
 		defer closeStore()
-		found = doctor.Store(ctx, store, settings, broker.StoredImage(ctx, settings.DataDirs))
+		found = doctor.Store(ctx, store, settings, offline.StoredImage(ctx, settings.DataDirs))
 	} else if t.Enabled || slices.ContainsFunc(settings.DataDirs, func(dir string) bool {
 		entries, _ := os.ReadDir(filepath.Join(dir, broker.TierDirName))
 		return len(entries) > 0

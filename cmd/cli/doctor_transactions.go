@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"millrace/cmd/broker"
 	"millrace/cmd/doctor"
+	"millrace/cmd/offline"
 	"millrace/meta/config"
 )
 
@@ -51,7 +51,7 @@ func checkTransactions(ctx context.Context, flags *clientFlags, settings *config
 
 // atRunningBroker points the flags at the broker that runs on the data directories, and calls do. Without one it does nothing.
 func atRunningBroker(ctx context.Context, flags *clientFlags, dataDirs []string, do func() error) error {
-	dir, brokers, running := broker.Running(ctx, dataDirs)
+	dir, brokers, running := offline.Running(ctx, dataDirs)
 	if !running {
 		return nil
 	}

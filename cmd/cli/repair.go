@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"millrace/cmd/broker"
+	"millrace/cmd/offline"
 	"millrace/cmd/owner"
 	"millrace/diskio"
 	"millrace/internal/escape"
@@ -24,11 +24,11 @@ func (a *App) repair(f *inspectFlags, fs diskio.FS) error {
 	}
 	var err error
 	if f.skipEntry != 0 {
-		err = broker.SkipEntry(a.Context, f.dir, fs, f.skipEntry, !f.dryRun, report)
+		err = offline.SkipEntry(a.Context, f.dir, fs, f.skipEntry, !f.dryRun, report)
 	}
 	// After a dry run the entry is still there, and would hide whatever else needs repair.
 	if err == nil && (f.skipEntry == 0 || !f.dryRun) {
-		err = broker.Repair(a.Context, f.dir, fs, !f.dryRun, report)
+		err = offline.Repair(a.Context, f.dir, fs, !f.dryRun, report)
 	}
 	damaged := false
 	if err == nil && (!found || !f.dryRun) { // or what is yet to be repaired would be listed as beyond repair

@@ -1,4 +1,4 @@
-package broker
+package offline
 
 import (
 	"context"
@@ -27,7 +27,7 @@ func Recover(ctx context.Context, dir string, apply bool, report func(*meta.Surv
 		return err
 	}
 	defer unlock()
-	o := meta.Options{Dir: filepath.Join(dir, datadir.StateName), Machines: newMachines(), Member: membership.IsMember(dir)}
+	o := meta.Options{Dir: filepath.Join(dir, datadir.StateName), Machines: NewMachines(), Member: membership.IsMember(dir)}
 	survivor, err := meta.ReadSurvivor(ctx, o)
 	if err != nil {
 		return err
@@ -42,8 +42,8 @@ func Recover(ctx context.Context, dir string, apply bool, report func(*meta.Surv
 			return err
 		}
 	}
-	o.Machines = newMachines()
-	return meta.Recover(ctx, o, survivor, func() { o.Machines[clusterMachine].(*cluster.Machine).Recover(survivor.NodeID) })
+	o.Machines = NewMachines()
+	return meta.Recover(ctx, o, survivor, func() { o.Machines[ClusterMachine].(*cluster.Machine).Recover(survivor.NodeID) })
 }
 
 func checkMajorityLost(ctx context.Context, s *meta.Survivor) error {

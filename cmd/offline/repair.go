@@ -1,4 +1,4 @@
-package broker
+package offline
 
 import (
 	"context"
@@ -10,9 +10,7 @@ import (
 
 	"millrace/diskio"
 	"millrace/engine/inspect"
-	"millrace/kafka/group"
 	"millrace/meta"
-	"millrace/meta/cluster"
 	"millrace/node/datadir"
 	"millrace/node/membership"
 )
@@ -25,12 +23,12 @@ func Repair(ctx context.Context, dir string, fsys diskio.FS, apply bool, report 
 	if err != nil {
 		return err
 	}
-	damaged, err := repairMeta(ctx, meta.Options{Dir: filepath.Join(dir, datadir.StateName), Member: membership.IsMember(dir)}, apply, report)
+	damaged, err := RepairMeta(ctx, meta.Options{Dir: filepath.Join(dir, datadir.StateName), Member: membership.IsMember(dir)}, apply, report)
 	if err == nil {
 		err = inspect.Repair(dir, fsys, apply, report)
 	}
 	if err == nil && !membership.IsMember(dir) && (apply || !damaged) {
-		if image := storedImage(ctx, dir); image == nil || isNew(image) {
+		if image := storedImage(ctx, dir); image == nil || IsNew(image) {
 			err = datadir.CheckNoShards(dir)
 		}
 	}
@@ -43,7 +41,7 @@ func SkipEntry(ctx context.Context, dir string, fsys diskio.FS, index uint64, ap
 	if err != nil {
 		return err
 	}
-	repaired, err := meta.SkipEntry(ctx, meta.Options{Dir: filepath.Join(dir, datadir.StateName), Machines: newMachines()}, index, apply)
+	repaired, err := meta.SkipEntry(ctx, meta.Options{Dir: filepath.Join(dir, datadir.StateName), Machines: NewMachines()}, index, apply)
 	if err == nil {
 		reportMetaRepair(repaired, apply, report)
 	}
@@ -78,15 +76,10 @@ func lockOffline(dir string) (unlock func(), err error) {
 	}, nil
 }
 
-// newMachines returns every machine of the cluster state, empty.
-func newMachines() map[uint8]meta.Machine {
-	return map[uint8]meta.Machine{clusterMachine: cluster.NewMachine(), groupMachine: group.NewStore()}
-}
-
-// repairMeta repairs the cluster state in o.Dir.
-func repairMeta(ctx context.Context, o meta.Options, apply bool, report func(string)) (damaged bool, _ error) {
+// RepairMeta repairs the cluster state in o.Dir.
+func RepairMeta(ctx context.Context, o meta.Options, apply bool, report func(string)) (damaged bool, _ error) {
 	o.Logger = slog.New(slog.DiscardHandler)
-	o.Machines = newMachines()
+	o.Machines = NewMachines()
 	repaired, err := meta.RepairDir(ctx, o, apply)
 	if err != nil {
 		return false, fmt.Errorf("cluster state: %w", err)
@@ -115,9 +108,3 @@ func reportMetaRepair(repaired *meta.Repair, apply bool, report func(string)) {
 		report(fmt.Sprintf("  the damaged state %s kept in %s", verb, repaired.Aside))
 	}
 }
-
-// Role is what a data directory is to its broker.
-type Role = datadir.Role
-
-// RoleOf reads the role of a data directory; see datadir.RoleOf.
-func RoleOf(path string) (Role, error) { return datadir.RoleOf(path) }

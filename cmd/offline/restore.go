@@ -1,4 +1,4 @@
-package broker
+package offline
 
 import (
 	"context"
@@ -21,12 +21,17 @@ import (
 	"millrace/meta/config"
 	"millrace/node/backup"
 	"millrace/node/datadir"
+	"millrace/node/membership"
 	"millrace/node/tier"
 	"millrace/objstore"
 )
 
 // restoreReaders is how many partitions are looked up in the store at a time.
 const restoreReaders = 16
+
+// ProtectionName is the file in a data directory that records which security the last run enforced, so that a forgotten --config
+// cannot open a secured broker. It is kept apart from the cluster state, so it also survives a repair of that state.
+const ProtectionName = "secured.json"
 
 // factorsName is the file in which a restore leaves the replication factors of the lost cluster. No broker reads it.
 const factorsName = "replication-factors.json"
@@ -72,13 +77,13 @@ func PlanRestore(ctx context.Context, o RestoreOptions) (*Restoration, error) {
 	}
 	// Each request is repeated by itself: of the hundreds that a step may take, a throttling store refuses some every time.
 	o.Store = objstore.Retrying(o.Store)
-	r := &Restoration{o: o, machines: newMachines(), Tiers: map[model.ShardID]cluster.Tier{}, Damage: map[model.ShardID][]error{}}
+	r := &Restoration{o: o, machines: NewMachines(), Tiers: map[model.ShardID]cluster.Tier{}, Damage: map[model.ShardID][]error{}}
 	owners, err := r.readState(ctx)
 	if err != nil {
 		return nil, err
 	}
-	machine := r.machines[clusterMachine].(*cluster.Machine)
-	r.Image, r.Groups = machine.Image(), r.machines[groupMachine].(*group.Store)
+	machine := r.machines[ClusterMachine].(*cluster.Machine)
+	r.Image, r.Groups = machine.Image(), r.machines[GroupMachine].(*group.Store)
 	if err := r.findUnknown(ctx); err != nil {
 		return nil, err
 	}
@@ -148,7 +153,7 @@ func (r *Restoration) readState(ctx context.Context) (owners []uint64, err error
 		return nil, fmt.Errorf("cluster %s: %w", r.ClusterID, err)
 	}
 	err = meta.LoadBackup(r.State.Machines, r.machines)
-	switch image := r.machines[clusterMachine].(*cluster.Machine).Image(); {
+	switch image := r.machines[ClusterMachine].(*cluster.Machine).Image(); {
 	case err != nil: // its checksum is right
 		return nil, fmt.Errorf("%s: %w (%w)", r.State.Name, backup.ErrNewerFormat, err)
 	case image.Level > cluster.LevelMax:
@@ -179,7 +184,7 @@ func chooseCluster(ctx context.Context, store objstore.Store, named string) (str
 
 // describeBackup tells a lost cluster from the empty one that a blank node has founded since.
 func describeBackup(ctx context.Context, store objstore.Store) string {
-	machines := newMachines()
+	machines := NewMachines()
 	s, err := backup.NewestState(ctx, store, math.MaxUint64, func(error) {})
 	if err == nil {
 		err = meta.LoadBackup(s.Machines, machines)
@@ -187,7 +192,7 @@ func describeBackup(ctx context.Context, store objstore.Store) string {
 	if err != nil {
 		return ": " + err.Error()
 	}
-	image, bytes, example := machines[clusterMachine].(*cluster.Machine).Image(), int64(0), ""
+	image, bytes, example := machines[ClusterMachine].(*cluster.Machine).Image(), int64(0), ""
 	for t := range image.Topics {
 		example = ", such as " + t.Name
 		for i := range t.Partitions {
@@ -275,12 +280,12 @@ func (r *Restoration) Apply(ctx context.Context) (err error) {
 	}
 	defer func() {
 		if err != nil { // the next attempt needs an empty directory
-			_ = os.Remove(filepath.Join(dir, protectionName))
+			_ = os.Remove(filepath.Join(dir, ProtectionName))
 			_ = os.Remove(filepath.Join(dir, factorsName))
 		}
 	}()
-	if r.State.Protection != (protection{}) {
-		if err := datadir.WriteJSON(filepath.Join(dir, protectionName), r.State.Protection); err != nil {
+	if r.State.Protection != (membership.Protection{}) {
+		if err := datadir.WriteJSON(filepath.Join(dir, ProtectionName), r.State.Protection); err != nil {
 			return err
 		}
 	}

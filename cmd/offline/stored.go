@@ -1,4 +1,4 @@
-package broker
+package offline
 
 import (
 	"context"
@@ -12,25 +12,25 @@ import (
 	"millrace/node/datadir"
 )
 
-// isNew reports whether no start has got past checkOrphans with this state. The first meta.copy has a feature level, but no broker.
-func isNew(image *cluster.Image) bool {
+// IsNew reports whether no start has got past checkOrphans with this state. The first meta.copy has a feature level, but no broker.
+func IsNew(image *cluster.Image) bool {
 	return len(image.Brokers()) == 0 && image.Level == cluster.LevelAlone
 }
 
 // storedImage reads the cluster state of a data directory, whether or not a broker runs on it. It returns nil if it cannot.
 func storedImage(ctx context.Context, dir string) *cluster.Image {
-	o := meta.Options{Dir: filepath.Join(dir, datadir.StateName), Machines: newMachines()}
+	o := meta.Options{Dir: filepath.Join(dir, datadir.StateName), Machines: NewMachines()}
 	if meta.Peek(ctx, o) != nil {
 		return nil
 	}
-	return o.Machines[clusterMachine].(*cluster.Machine).Image()
+	return o.Machines[ClusterMachine].(*cluster.Machine).Image()
 }
 
-// backedUpImage returns the cluster state in a backup.
-func backedUpImage(state []byte) (*cluster.Image, error) {
-	machines := newMachines()
+// BackedUpImage returns the cluster state in a backup.
+func BackedUpImage(state []byte) (*cluster.Image, error) {
+	machines := NewMachines()
 	err := meta.LoadBackup(state, machines)
-	return machines[clusterMachine].(*cluster.Machine).Image(), err
+	return machines[ClusterMachine].(*cluster.Machine).Image(), err
 }
 
 // Running reports whether a broker runs on the data directories. If its cluster state can be read, it also returns the directory
