@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/kafka/txn"
 )
 
 // openTransaction is a transaction as one partition has it.
@@ -31,7 +33,10 @@ type openTransaction struct {
 // live reports whether the coordinator is going to end it.
 func (o *openTransaction) live() bool {
 	t := o.Transaction
-	return t != nil && (t.ending() || t.State == "Ongoing" && t.ProducerEpoch == o.ProducerEpoch) && o.partOf(t)
+	if t == nil {
+		return false
+	}
+	return !txn.Coverage{Phase: txn.ParsePhase(t.State), Listed: o.partOf(t), SameEpoch: t.ProducerEpoch == o.ProducerEpoch}.Hangs()
 }
 
 func (o *openTransaction) partOf(t *transactionView) bool {

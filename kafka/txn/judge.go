@@ -28,9 +28,12 @@ func (e *entry) judge(s Suspect) *Markers {
 	}
 	_, listed := e.partitions[s.Partition]
 	decided := e.Marker == s.Producer && !e.Raises || e.Marker == fence.Producer && e.Raises
+	coverage := Coverage{Phase: e.Phase, Listed: listed, SameEpoch: e.Producer == s.Producer}
 	switch {
-	case listed && e.Phase.Decided(), e.Phase == Ongoing && e.Producer == s.Producer && (listed || !decided):
+	case !coverage.Hangs():
 		return nil
+	case e.Phase == Ongoing && coverage.SameEpoch && !decided:
+		return nil // It hangs for now, but the producer may still enrol the partition, and aborting it would tear the transaction.
 	case decided:
 		return &Markers{Producer: e.Marker, Commit: e.Committed, Raises: e.Raises}
 	}

@@ -55,7 +55,7 @@ type Unfinished struct {
 // Includes reports whether its end also ends what its producer has open in a partition at an epoch.
 func (u *Unfinished) Includes(partition model.ShardID, epoch int16) bool {
 	_, listed := slices.BinarySearchFunc(u.Partitions, partition, compareShards)
-	return listed && (u.Phase.Decided() || u.Producer.Epoch == epoch)
+	return !Coverage{Phase: u.Phase, Listed: listed, SameEpoch: u.Producer.Epoch == epoch}.Hangs()
 }
 
 // Unfinished lists them in no order.
