@@ -17,6 +17,7 @@ import (
 	"millrace/access/acl"
 	"millrace/engine/model"
 	"millrace/internal/escape"
+	"millrace/kafka/group/reset"
 	"millrace/meta/cluster"
 	"millrace/node/partition"
 )
@@ -25,6 +26,11 @@ import (
 
 // previewTimeout is how long a preview waits for the leaders of its partitions.
 const previewTimeout = 15 * time.Second
+
+// resetKinds maps the values of the query parameter "to" to kinds of reset.
+var resetKinds = map[string]reset.Kind{
+	"earliest": reset.Earliest, "latest": reset.Latest, "time": reset.Time, "offset": reset.Offset, "shift": reset.Shift,
+}
 
 type resetRow struct {
 	Partition int32  `json:"partition"`
@@ -37,6 +43,8 @@ type resetPreview struct {
 	Rows           []resetRow `json:"rows"`
 	Members        int        `json:"members"` // a reset is refused unless there are none
 	PartitionsLeft int        `json:"partitions_left"`
+	// Skipped lists the partitions that a shift leaves unchanged because the group has no committed offset in them.
+	Skipped []int32 `json:"skipped"`
 }
 
 // resetTopic returns the topic of a reset, on which a commit needs READ as it does on the group.
@@ -56,12 +64,14 @@ func (v *view) previewReset(p *parameters) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	target, low := p.choice("to", "earliest", "latest", "time", "offset", "shift"), int64(0)
-	if target == "shift" {
+	target := reset.Target{Kind: resetKinds[p.choice("to", "earliest", "latest", "time", "offset", "shift")]}
+	low := int64(0)
+	if target.Kind == reset.Shift {
 		low = math.MinInt64 / 2
 	}
-	value := p.number("value", 0, low, math.MaxInt64/2)
-	if p.fault != nil || !p.has("to") || p.has("value") == (target == "earliest" || target == "latest") {
+	target.Value = p.number("value", 0, low, math.MaxInt64/2)
+	needsValue := target.Kind != reset.Earliest && target.Kind != reset.Latest
+	if p.fault != nil || !p.has("to") || p.has("value") != needsValue {
 		return nil, refusef(http.StatusBadRequest, "give to=earliest or to=latest, or to=time, to=offset or to=shift with a value")
 	}
 	id, committed := escape.ParseID(p.text("id")), map[int32]*int64{}
@@ -78,13 +88,14 @@ func (v *view) previewReset(p *parameters) (any, error) {
 			committed[q.Partition] = &q.Start
 		}
 	}
-	out := resetPreview{Rows: []resetRow{}, Members: len(v.Kafka.Groups().GroupMembers(id)), PartitionsLeft: left}
+	out := resetPreview{Rows: []resetRow{}, Skipped: []int32{}, Members: len(v.Kafka.Groups().GroupMembers(id)), PartitionsLeft: left}
 	for i := from; i < to; i++ {
 		row := resetRow{Partition: i, Current: committed[i]}
-		if target == "shift" && row.Current == nil {
-			continue // there is nothing to shift
+		if target.Check(row.Current) != nil {
+			out.Skipped = append(out.Skipped, i)
+			continue
 		}
-		if err := v.locate(ctx, &row, t, target, value); err != nil {
+		if err := v.locate(ctx, &row, t, target); err != nil {
 			return nil, refusef(http.StatusServiceUnavailable, "the leader of partition %d does not respond: %v", i, err)
 		}
 		out.Rows = append(out.Rows, row)
@@ -92,22 +103,18 @@ func (v *view) previewReset(p *parameters) (any, error) {
 	return out, nil
 }
 
-// locate fills in the new offset, which is kept within the log.
-func (v *view) locate(ctx context.Context, row *resetRow, t *cluster.Topic, target string, value int64) error {
+// locate asks the partition's leader for its offsets, and fills in the row's new offset and lag.
+func (v *view) locate(ctx context.Context, row *resetRow, t *cluster.Topic, target reset.Target) error {
 	position := partition.Position{Shard: model.ShardID{Topic: t.ID, Partition: row.Partition}, Epoch: -1}
-	switch target {
-	case "latest":
-		position.Offset = math.MaxInt64
-	case "time":
-		position.Offset = -value
-	case "offset":
-		position.Offset = value
-	case "shift":
-		position.Offset = max(min(*row.Current, math.MaxInt64/2)+value, 0)
+	if target.Kind == reset.Time {
+		position.Offset = -target.Value // A negative position is a timestamp.
 	}
 	at, err := partition.LocateCall.Await(ctx, v.RPC, v.RPC.Leader(position.Shard), position)
-	row.Offset = max(at.Offset, at.LogStart)
-	row.Lag = max(at.HighWatermark-row.Offset, 0)
+	if err != nil {
+		return err
+	}
+	move, err := target.Apply(row.Current, reset.Log{Start: at.LogStart, HighWatermark: at.HighWatermark, AtTime: at.Offset})
+	row.Offset, row.Lag = move.Offset, max(at.HighWatermark-move.Offset, 0)
 	return err
 }
 

@@ -35,11 +35,13 @@ export function resetForm(kit, id) {
   async function preview() {
     clear();
     const asked = edits, name = topic.value;
-    /** @type {{rows: Move[], members: number, partitions_left: number}} */
-    const { rows, members, partitions_left } = await kit.ask("group/reset", { id, topic: name, partitions: partitions.value, to: to.value, value: fit()() });
+    /** @type {{rows: Move[], members: number, partitions_left: number, skipped: number[]}} */
+    const { rows, members, partitions_left, skipped } =
+      await kit.ask("group/reset", { id, topic: name, partitions: partitions.value, to: to.value, value: fit()() });
     if (asked !== edits) return;
     moves.update(rows, "The group has no offsets there to shift.");
     kit.setText(told, (members ? "The group has members: stop them, and preview again." : "Nothing has changed yet.") +
+      (skipped.length ? ` Partitions that are not shifted, because they have no committed offset: ${skipped.join(", ")}.` : "") +
       (partitions_left ? ` The last ${whole(partitions_left)} partitions are left out: name them under Partitions.` : ""));
     apply.hidden = members > 0 || rows.length === 0;
     apply.onclick = () => reporting(async () => {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"millrace/internal/escape"
+	"millrace/kafka/group/reset"
 )
 
 // resetFlags are the options of reset-offsets.
@@ -206,20 +207,24 @@ func (f *resetFlags) plan(ctx context.Context, adm *session, group string, commi
 	}
 	rows := []resetRow{}
 	for _, tp := range partitionsOf(set) {
-		first, last := low[tp], high[tp]
 		row := resetRow{topicPartition: tp}
 		if c, ok := commits.Lookup(tp.Topic, tp.Partition); ok && c.Err == nil && c.At >= 0 {
 			row.Before = &c.At
 		} else if c.Err != nil && (f.target == "to-current" || f.target == "shift-by") {
 			return nil, explainGroup(group, fmt.Errorf("offset of topic %s partition %d: %w", tp.Topic, tp.Partition, c.Err))
 		}
-		if f.target == "shift-by" && row.Before == nil {
-			return nil, fmt.Errorf("group %s has committed nothing for %s:%d that --shift-by could begin at; give --to-earliest, --to-latest or --to-offset", escape.Label(group), tp.Topic, tp.Partition)
+		log := reset.Log{Start: low[tp].Offset, HighWatermark: high[tp].Offset, AtTime: -1}
+		if at, ok := timed[tp]; ok && at.Err == nil {
+			log.AtTime = at.Offset
 		}
-		wanted := f.wanted(row, first.Offset, last.Offset, timed[tp])
-		row.After = min(max(wanted, first.Offset), last.Offset)
-		if row.After != wanted {
-			row.Note = fmt.Sprintf("%d is outside of the log, %d to %d", wanted, first.Offset, last.Offset)
+		move, err := f.targetOf(tp).Apply(row.Before, log)
+		if err != nil {
+			return nil, fmt.Errorf("group %s has committed nothing for %s:%d that --shift-by could begin at; "+
+				"give --to-earliest, --to-latest or --to-offset", escape.Label(group), tp.Topic, tp.Partition)
+		}
+		row.After = move.Offset
+		if move.Offset != move.Requested {
+			row.Note = fmt.Sprintf("%d is outside of the log, %d to %d", move.Requested, log.Start, log.HighWatermark)
 		}
 		if row.Before != nil {
 			change := row.After - *row.Before
@@ -248,24 +253,21 @@ func (f *resetFlags) scope(ctx context.Context, adm *session, group string, comm
 	return set, nil
 }
 
-func (f *resetFlags) wanted(row resetRow, low, high int64, timed kadm.ListedOffset) int64 {
+// targetOf returns the reset that the flags request for a partition.
+func (f *resetFlags) targetOf(tp topicPartition) reset.Target {
 	switch f.target {
 	case "to-earliest":
-		return low
-	case "to-offset":
-		return f.offset
-	case "shift-by":
-		return *row.Before + f.shift
-	case "from-file":
-		return f.file.offsets[row.topicPartition].offset
+		return reset.Target{Kind: reset.Earliest}
 	case "to-current":
-		if row.Before != nil {
-			return *row.Before
-		}
+		return reset.Target{Kind: reset.Current}
+	case "to-offset":
+		return reset.Target{Kind: reset.Offset, Value: f.offset}
+	case "from-file":
+		return reset.Target{Kind: reset.Offset, Value: f.file.offsets[tp].offset}
+	case "shift-by":
+		return reset.Target{Kind: reset.Shift, Value: f.shift}
 	case "to-datetime", "by-duration":
-		if timed.Err == nil && timed.Offset >= 0 {
-			return timed.Offset
-		}
+		return reset.Target{Kind: reset.Time, Value: f.fromMilli}
 	}
-	return high
+	return reset.Target{Kind: reset.Latest}
 }

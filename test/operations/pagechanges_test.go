@@ -62,6 +62,8 @@ func TestAdminResetsOffsets(t *testing.T) {
 		"offset&value=7": 7, "offset&value=99": 10, "shift&value=-1": 5, "shift&value=-99": 2} {
 		wantGet(t, b, "/api/group/reset?id=g&topic=t&to="+query, fmt.Sprintf(`200 {"rows":\[{"partition":0,"current":6,"offset":%d,"lag":%d}`, offset, 10-offset))
 	}
+	wantGet(t, b, "/api/group/reset?id=g&topic=t&to=shift&value=-1", `200 {"rows":\[{[^}]*}\],.*"skipped":\[1\]`)
+	wantGet(t, b, "/api/group/reset?id=g&topic=t&to=latest", `200 .*"skipped":\[\]`)
 	for _, query := range []string{"", "&to=time", "&to=latest&value=1", "&to=offset&value=-1", "&to=noon"} {
 		wantGet(t, b, "/api/group/reset?id=g&topic=t"+query, "400")
 	}
