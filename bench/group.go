@@ -13,6 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/internal/sleep"
 )
 
 const (
@@ -86,10 +88,8 @@ func (r *runner) coordinator(ctx context.Context, kind int8, key string, probe f
 		if try == coordinatorTries || !kerr.IsRetriable(err) {
 			return "", fmt.Errorf("find the coordinator of %s: %w", key, err)
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, settleEvery) {
 			return "", context.Cause(ctx)
-		case <-time.After(settleEvery):
 		}
 	}
 }
@@ -187,10 +187,8 @@ func (m *member) awaitOthers(ctx context.Context, generations []atomic.Int32) er
 		if err := m.beat(); err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, pollEvery) {
 			return context.Cause(ctx)
-		case <-time.After(pollEvery):
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"millrace/bench/wire"
+	"millrace/internal/sleep"
 )
 
 const (
@@ -100,10 +101,8 @@ func (r *runner) restingMemory(ctx context.Context) (int64, error) {
 			return m.Own, nil
 		}
 		before = m.Own
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, settleEvery) {
 			return 0, context.Cause(ctx)
-		case <-time.After(settleEvery):
 		}
 	}
 	return before, nil

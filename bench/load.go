@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"millrace/internal/sleep"
 )
 
 const (
@@ -178,10 +180,8 @@ func (r *runner) settle(ctx context.Context, l *loadOf) error {
 		} else if time.Since(moved) > reachTimeout {
 			return missing(l.topic, ends, want)
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, pollEvery) {
 			return context.Cause(ctx)
-		case <-time.After(pollEvery):
 		}
 	}
 }

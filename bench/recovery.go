@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"millrace/internal/sleep"
 )
 
 const (
@@ -82,10 +84,8 @@ func (r *runner) await(ctx context.Context, h holding) error {
 		if err == nil {
 			return fmt.Errorf("after SIGKILL: %w", missing(h.topic, ends, h.ends))
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, recoveryPoll) {
 			return fmt.Errorf("%w (%v)", context.Cause(ctx), err)
-		case <-time.After(recoveryPoll):
 		}
 	}
 }
@@ -97,10 +97,8 @@ func (r *runner) revive(ctx context.Context) error {
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, recoveryPoll) {
 			return fmt.Errorf("%w (%v)", context.Cause(ctx), err)
-		case <-time.After(recoveryPoll):
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"millrace/bench/wire"
+	"millrace/internal/sleep"
 	"millrace/perf/proc"
 )
 
@@ -219,10 +220,7 @@ func (r *runner) explain(parent, ctx context.Context, err error) error {
 		return nil
 	}
 	if ctx.Err() == nil && r.process != nil {
-		select {
-		case <-ctx.Done():
-		case <-time.After(2 * mournEvery):
-		}
+		sleep.For(ctx, 2*mournEvery)
 	}
 	switch ended := errors.Is(err, context.Canceled) || errors.Is(err, net.ErrClosed); {
 	case ended && parent.Err() != nil:

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/internal/sleep"
 )
 
 const (
@@ -87,10 +89,8 @@ func (a *admin) make(ctx context.Context, partitions int, configs map[string]str
 				return t, nil
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, pollEvery) {
 			return nil, fmt.Errorf("topic %s: %d of %d partitions have no leader, or it does not answer yet (%v): %w", t.name, missing, partitions, err, context.Cause(ctx))
-		case <-time.After(pollEvery):
 		}
 	}
 }

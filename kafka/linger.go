@@ -3,6 +3,8 @@ package kafka
 import (
 	"context"
 	"time"
+
+	"millrace/internal/sleep"
 )
 
 const (
@@ -20,9 +22,7 @@ func (s *Server) Linger(ctx context.Context) {
 	}
 	for seen := int64(0); served() != seen; {
 		seen = served()
-		select {
-		case <-time.After(lingerQuiet):
-		case <-ctx.Done():
+		if !sleep.For(ctx, lingerQuiet) {
 			return
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 )
 
@@ -74,7 +75,7 @@ func (p *promotion) await(ctx context.Context, limit time.Duration, request repo
 				}
 			}
 		}
-		if pending == nil || time.Now().After(deadline) || !sleep(ctx, surveyPause) {
+		if pending == nil || time.Now().After(deadline) || !sleep.For(ctx, surveyPause) {
 			return leaders, pending
 		}
 	}

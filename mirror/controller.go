@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 	"millrace/node/rpc"
 )
@@ -77,7 +78,7 @@ func (c *controller) run(ctx context.Context) {
 		}
 		<-c.turn
 		if busy {
-			sleep(ctx, pause)
+			sleep.For(ctx, pause)
 			continue
 		}
 		select {

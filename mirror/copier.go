@@ -14,6 +14,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 )
 
@@ -104,7 +105,7 @@ func (c *copier) run(ctx context.Context) {
 			c.reroute(ctx)
 		}
 		c.meter.sample()
-		sleep(ctx, tick)
+		sleep.For(ctx, tick)
 	}
 }
 

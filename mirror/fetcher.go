@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/engine/model"
+	"millrace/internal/sleep"
 	"millrace/kafka/recordbatch"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
@@ -107,7 +108,7 @@ func (f *fetcher) round(ctx context.Context) {
 		}
 	}
 	if len(wanted) == 0 {
-		sleep(ctx, min(wait, tick/5))
+		sleep.For(ctx, min(wait, tick/5))
 		return
 	}
 	connections := f.source.traffic.connections(f.broker)

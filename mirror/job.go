@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 	"millrace/node/rpc"
 )
@@ -64,7 +65,7 @@ func (s *Service) Promote(ctx context.Context, request PromoteRequest) (Promotio
 			return result.Promotion, errors.New(result.Error)
 		case result.Done:
 			return result.Promotion, nil
-		case err != nil && (!sleep(ctx, tick) || s.ctx.Err() != nil):
+		case err != nil && (!sleep.For(ctx, tick) || s.ctx.Err() != nil):
 			return Promotion{}, fmt.Errorf("the outcome is not known, so repeat the command: %w", err)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 )
 
@@ -265,7 +266,7 @@ func (p *promotion) quiet(ctx context.Context) (snapshot, error) {
 		}
 	}
 	for deadline := time.Now().Add(settleTime); ; {
-		sleep(ctx, quietTime-time.Since(first.at))
+		sleep.For(ctx, quietTime-time.Since(first.at))
 		second, err := p.snapshot(ctx)
 		if err != nil {
 			return first, err
@@ -308,7 +309,7 @@ func (p *promotion) finish(ctx context.Context, leaders survey, groups int, limi
 	// A producer that comes at once to a node that lags would be refused, and does not try again.
 	version := p.node.Image().Version
 	for deadline := time.Now().Add(surveyTimeout); p.survey(ctx, reportRequest{}).version < version && time.Now().Before(deadline); {
-		sleep(ctx, surveyPause)
+		sleep.For(ctx, surveyPause)
 	}
 	return nil
 }

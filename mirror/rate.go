@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"millrace/internal/sleep"
 )
 
 const (
@@ -70,7 +72,7 @@ func (l *limiter) pay(ctx context.Context, bytes int, asked time.Time) {
 	l.paid = l.paid.Add(time.Duration(float64(bytes) / float64(rate) * float64(time.Second)))
 	due := l.paid
 	l.mu.Unlock()
-	for time.Now().Before(due) && l.rate.Load() == rate && sleep(ctx, min(time.Until(due), tick)) {
+	for time.Now().Before(due) && l.rate.Load() == rate && sleep.For(ctx, min(time.Until(due), tick)) {
 	}
 }
 

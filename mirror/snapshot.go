@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 )
 
@@ -29,7 +30,7 @@ var errOpenTransaction = errors.New("an open transaction")
 func (p *promotion) snapshot(ctx context.Context) (snapshot, error) {
 	for deadline := time.Now().Add(settleTime); ; {
 		s, err := p.trySnapshot(ctx)
-		if err == nil || errors.As(err, new(refusal)) || time.Now().After(deadline) || !sleep(ctx, tick) {
+		if err == nil || errors.As(err, new(refusal)) || time.Now().After(deadline) || !sleep.For(ctx, tick) {
 			return s, err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"millrace/engine/model"
+	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 	"millrace/node/replication"
 )
@@ -86,9 +87,7 @@ func (n *Node) AwaitLogStart(ctx context.Context, id model.ShardID, offset int64
 // poll waits for a condition of a rare operation.
 func poll(ctx context.Context, done func() bool) error {
 	for pause := time.Millisecond; !done(); pause = min(2*pause, 20*time.Millisecond) {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause) {
 			return context.Cause(ctx)
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"iter"
 	"math/rand/v2"
 	"time"
+
+	"millrace/internal/sleep"
 )
 
 const (
@@ -97,10 +99,5 @@ func (p *patience) pause(ctx context.Context, err error) (again bool) {
 	// The jitter keeps requests that were throttled together from returning together.
 	pause := p.next/2 + rand.N(p.next)
 	p.next = min(2*p.next, pauseMax)
-	select {
-	case <-time.After(pause):
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return sleep.For(ctx, pause)
 }

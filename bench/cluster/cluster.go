@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"millrace/bench/peer"
+	"millrace/internal/sleep"
 	"millrace/perf/proc"
 )
 
@@ -145,17 +146,8 @@ func (c *cluster) await(ctx context.Context, check func() error) error {
 			return nil
 		case c.running() < max(running, 1):
 			return fmt.Errorf("a node has exited: %w", err)
-		case !sleep(ctx, pollEvery):
+		case !sleep.For(ctx, pollEvery):
 			return fmt.Errorf("%w: %w", ctx.Err(), err)
 		}
 	}
-}
-
-// sleep reports false if ctx ended first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

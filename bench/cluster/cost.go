@@ -9,6 +9,7 @@ import (
 	"millrace/bench"
 	"millrace/bench/compare"
 	"millrace/bench/wire"
+	"millrace/internal/sleep"
 )
 
 const (
@@ -29,10 +30,10 @@ func (c *cluster) startCost(context.Context) error {
 }
 
 func (c *cluster) idle(ctx context.Context) error {
-	sleep(ctx, settleTime)
+	sleep.For(ctx, settleTime)
 	began := time.Now()
 	before, err := c.cpuTime()
-	sleep(ctx, idleTime)
+	sleep.For(ctx, idleTime)
 	after, failed := c.cpuTime()
 	if err := errors.Join(err, failed, ctx.Err()); err != nil {
 		return err

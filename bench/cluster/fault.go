@@ -7,6 +7,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"millrace/internal/sleep"
 )
 
 // fault is a signal that a node gets while probes run.
@@ -62,7 +64,7 @@ func (f fault) strike(ctx context.Context, c *cluster, victim int32, label strin
 		return err
 	}
 	for f.signal != syscall.SIGSTOP && c.node(victim).Alive() {
-		if !sleep(ctx, probeEvery) {
+		if !sleep.For(ctx, probeEvery) {
 			return fmt.Errorf("node %d does not exit", victim)
 		}
 	}
@@ -148,7 +150,7 @@ func (c *cluster) manyPartitions(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	sleep(ctx, settleTime)
+	sleep.For(ctx, settleTime)
 	victim, err := c.raftLeader(ctx)
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"millrace/bench/wire"
+	"millrace/internal/sleep"
 )
 
 const (
@@ -33,7 +34,7 @@ type probe struct {
 }
 
 func (p *probe) run(ctx context.Context) {
-	for sleep(ctx, probeEvery) {
+	for sleep.For(ctx, probeEvery) {
 		if address := p.locate(ctx); address != "" {
 			p.sendTo(ctx, address)
 		}
@@ -53,14 +54,14 @@ func (p *probe) sendTo(ctx context.Context, address string) {
 			err = p.send(conn)
 			if err == nil {
 				p.acknowledged()
-				sleep(ctx, probeEvery)
+				sleep.For(ctx, probeEvery)
 			}
 		}
 		if ctx.Err() == nil {
 			p.failed(err)
 		}
 	})
-	for sleep(ctx, pollEvery) {
+	for sleep.For(ctx, pollEvery) {
 		if p.stalled() {
 			if now := p.locate(ctx); now != "" && now != address {
 				return

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"millrace/bench/peer"
+	"millrace/internal/sleep"
 	"millrace/perf/proc"
 )
 
@@ -128,9 +129,7 @@ func (t *target) await(ctx context.Context, topic string, records int64) (int64,
 		if sum >= records {
 			return sum, nil
 		}
-		select {
-		case <-time.After(pollEvery):
-		case <-ctx.Done():
+		if !sleep.For(ctx, pollEvery) {
 			return sum, fmt.Errorf("%d of %d records were copied: %w", sum, records, ctx.Err())
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"millrace/internal/sleep"
 	"millrace/perf/proc"
 )
 
@@ -38,10 +39,7 @@ func Record(ctx context.Context, pid int, admin string, seconds int) (*Recording
 	url := fmt.Sprintf("http://%s/debug/pprof/%%s?seconds=%d", admin, seconds)
 	asking.Go(func() { r.trace, traced = get(ctx, fmt.Sprintf(url, "trace")) })
 	asking.Go(func() { _, sampled = get(ctx, fmt.Sprintf(url, "profile")) })
-	select {
-	case <-time.After(r.wall):
-	case <-ctx.Done():
-	}
+	sleep.For(ctx, r.wall)
 	after, err := proc.CPUTime(pid)
 	asking.Wait()
 	r.cpu = after - before

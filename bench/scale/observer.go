@@ -8,6 +8,7 @@ import (
 	"millrace/bench"
 	"millrace/bench/peer"
 	"millrace/bench/profile"
+	"millrace/internal/sleep"
 	"millrace/perf/proc"
 )
 
@@ -40,9 +41,7 @@ func (o *observer) probe(ctx context.Context) error {
 	if o.broker.Admin == "" || len(o.cpus) == 1 {
 		return nil
 	}
-	select {
-	case <-time.After(o.warmup - profileSeconds*time.Second):
-	case <-ctx.Done():
+	if !sleep.For(ctx, o.warmup-profileSeconds*time.Second) {
 		return context.Cause(ctx)
 	}
 	r, err := profile.Record(ctx, o.broker.PID, o.broker.Admin, profileSeconds)

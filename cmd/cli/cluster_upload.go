@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/internal/escape"
+	"millrace/internal/sleep"
 	"millrace/kafka/adminapi"
 	"millrace/meta/config"
 	"millrace/node"
@@ -145,12 +146,10 @@ func (a *App) uploadRecords(ctx context.Context, s *session, names []string, wai
 }
 
 func pauseUpload(ctx context.Context) error {
-	select {
-	case <-time.After(uploadPoll):
-		return nil
-	case <-ctx.Done():
+	if !sleep.For(ctx, uploadPoll) {
 		return errors.New("interrupted; the uploads that have begun go on")
 	}
+	return nil
 }
 
 func recordsOf(left []*awaitedUpload) (records int64) {

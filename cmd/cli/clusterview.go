@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"millrace/internal/sleep"
 	"millrace/kafka/adminapi"
 	"millrace/node"
 )
@@ -110,7 +111,7 @@ func (s *session) currentView(ctx context.Context) (*clusterView, error) {
 		if v, err := s.view(ctx); err != nil || v.controller >= 0 {
 			return v, err
 		}
-		if time.Since(began) > s.timeout/2 || pause(ctx, 100*time.Millisecond) != nil {
+		if time.Since(began) > s.timeout/2 || !sleep.For(ctx, 100*time.Millisecond) {
 			return nil, errNoQuorum
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"millrace/cmd/settings"
+	"millrace/internal/sleep"
 	"millrace/meta/config"
 )
 
@@ -58,7 +59,7 @@ func untilOrphaned(outer context.Context) (_ context.Context, stop func()) {
 	parent := os.Getppid()
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
-		for pause(ctx, 100*time.Millisecond) == nil {
+		for sleep.For(ctx, 100*time.Millisecond) {
 			if os.Getppid() != parent {
 				cancel()
 			}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"millrace/internal/escape"
+	"millrace/internal/sleep"
 	"millrace/mirror"
 )
 
@@ -237,9 +238,7 @@ func (a *App) promote(cmd *cobra.Command, admin *adminClient, request mirror.Pro
 		case errors.As(err, new(tooEarlyError)) && !request.DryRun:
 			progress, _, _ := strings.Cut(err.Error(), "\n") // without the commands that lift fences
 			escape.Fprintf(a.Err, "%s\n", progress)
-			select {
-			case <-time.After(promotePause):
-			case <-ctx.Done():
+			if !sleep.For(ctx, promotePause) {
 				return promotion, fmt.Errorf("interrupted, and nothing is promoted: %w", err)
 			}
 		case errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, context.DeadlineExceeded) || err != nil && ctx.Err() != nil:

@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/internal/sleep"
 )
 
 // Timestamps of ListOffsets that stand for a place in the log.
@@ -110,7 +112,7 @@ func (s *session) allOffsets(ctx context.Context, q offsetQuery, set kadm.Topics
 		tp := partitions[at]
 		err = listed[tp].Err
 		moving := errors.Is(err, kerr.LeaderNotAvailable) || errors.Is(err, kerr.NotLeaderForPartition) || errors.Is(err, kerr.OffsetNotAvailable)
-		if !moving || time.Since(began) > s.timeout/2 || pause(ctx, 100*time.Millisecond) != nil {
+		if !moving || time.Since(began) > s.timeout/2 || !sleep.For(ctx, 100*time.Millisecond) {
 			return nil, s.explainOffset(ctx, q, tp, err)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"millrace/cmd/cli/placement"
 	"millrace/internal/escape"
+	"millrace/internal/sleep"
 )
 
 // move is the reassignment of one partition.
@@ -186,7 +187,7 @@ func (a *App) await(ctx context.Context, look func() (string, error)) error {
 			logged = time.Now()
 			fmt.Fprintln(a.Err, escape.Line(line))
 		}
-		if pause(ctx, min(50*time.Millisecond+time.Since(began)/50, 2*time.Second)) != nil {
+		if !sleep.For(ctx, min(50*time.Millisecond+time.Since(began)/50, 2*time.Second)) {
 			return errors.New("interrupted; repeat the command to finish")
 		}
 	}

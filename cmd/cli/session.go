@@ -113,12 +113,3 @@ func refusal(code int16, message *string) error {
 }
 
 func hostPort(host string, port int32) string { return net.JoinHostPort(host, fmt.Sprint(port)) }
-
-// pause sleeps unless ctx ends first.
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err()
-}

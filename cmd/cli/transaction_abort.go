@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"millrace/internal/escape"
+	"millrace/internal/sleep"
 )
 
 // abortResult is what --json prints of an abort.
@@ -117,7 +118,7 @@ func (s *session) initProducer(ctx context.Context, id string, timeoutMillis int
 		if err == nil {
 			err = kerr.ErrorForCode(resp.ErrorCode)
 		}
-		if !errors.Is(err, kerr.ConcurrentTransactions) || time.Since(began) > s.timeout || pause(ctx, 50*time.Millisecond) != nil {
+		if !errors.Is(err, kerr.ConcurrentTransactions) || time.Since(began) > s.timeout || !sleep.For(ctx, 50*time.Millisecond) {
 			return err
 		}
 	}

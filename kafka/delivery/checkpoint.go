@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"millrace/internal/sleep"
 	"millrace/kafka/group"
 	"millrace/node/backup"
 )
@@ -18,7 +19,7 @@ const (
 // share-partition delivers again from its last checkpoint.
 func (s *Service) checkpointForever() {
 	s.o.Node.Tier.OnCheckpoint(s.checkpoint)
-	for s.pause(backup.Interval(s.o.Node.Settings().Tiering().UploadInterval)) {
+	for sleep.For(s.ctx, backup.Interval(s.o.Node.Settings().Tiering().UploadInterval)) {
 		if err := s.checkpoint(s.ctx); err != nil {
 			s.warn("the start offsets of share groups are not backed up, retrying", "err", err)
 		}

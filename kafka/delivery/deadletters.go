@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"millrace/engine/model"
+	"millrace/internal/sleep"
 	"millrace/meta/config"
 	"millrace/node/partition"
 	"millrace/node/queue"
@@ -47,7 +48,7 @@ func (p *Partition) writeLetters() {
 		p.lettersSent(due, err)
 		if err != nil {
 			s.warn("dead letters wait", "group", p.group.Name, "topic", p.found.Topic.Name, "partition", p.id.Partition, "reason", err)
-			s.pause(letterRetry)
+			sleep.For(s.ctx, letterRetry)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"millrace/engine/model"
+	"millrace/internal/sleep"
 	"millrace/meta/config"
 )
 
@@ -45,7 +46,7 @@ func (s *Service) CheckDiscard(ctx context.Context, group string, starts map[mod
 		if waiting == 0 {
 			return nil
 		}
-		if problem != "" || !s.pause(lettersPoll) || ctx.Err() != nil {
+		if problem != "" || !sleep.For(s.ctx, lettersPoll) || ctx.Err() != nil {
 			return fmt.Errorf("unwritten dead letters would be lost, %d in all (%s). %s",
 				waiting, cmp.Or(problem, "they are being written"), wayOut)
 		}

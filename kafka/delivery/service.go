@@ -11,6 +11,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/internal/sleep"
 	"millrace/kafka/group"
 	"millrace/kafka/sharestate"
 	"millrace/meta/cluster"
@@ -120,16 +121,6 @@ func (s *Service) spawn(f func()) {
 	}
 }
 
-// pause reports whether the service still runs.
-func (s *Service) pause(d time.Duration) bool {
-	select {
-	case <-s.ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}
-
 func (s *Service) now() time.Duration { return time.Since(s.started) }
 
 // warn logs at most once a minute, since everything here is retried.
@@ -178,7 +169,7 @@ func (s *Service) reviewSoon() {
 // reviewForever drops what this node has lost, and loads the share-partitions that may owe dead letters: those are due even
 // if nobody fetches.
 func (s *Service) reviewForever() {
-	for s.pause(reviewPause) {
+	for sleep.For(s.ctx, reviewPause) {
 		lookup := s.o.Node.Lookup()
 		for _, p := range s.all() {
 			if found, err := lookup.Partition(s.o.Node.OwnRef(p.id.Topic), p.id.Partition); err != nil || !p.current(found) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"millrace/engine/model"
+	"millrace/internal/sleep"
 	"millrace/kafka/group"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
@@ -130,14 +131,7 @@ func (s *Service) persist(ctx context.Context, attempt func(context.Context) err
 		if err := attempt(ctx); err != nil && ctx.Err() == nil && tries%60 == 10 {
 			s.o.Logger.Warn(node.OffsetsTopic+" is not filled", "reason", err)
 		}
-		pause(ctx, retryPause)
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
+		sleep.For(ctx, retryPause)
 	}
 }
 

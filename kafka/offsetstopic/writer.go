@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"millrace/engine/model"
+	"millrace/internal/sleep"
 	"millrace/kafka/group"
 	"millrace/node"
 	"millrace/node/partition"
@@ -92,7 +93,7 @@ func (w *writer) follow(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		pause(ctx, max(roundPause, pauseFactor*worked))
+		sleep.For(ctx, max(roundPause, pauseFactor*worked))
 		select {
 		case <-changes:
 		case <-ctx.Done():

@@ -7,6 +7,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/internal/sleep"
 	"millrace/node"
 	"millrace/node/partition"
 	"millrace/node/rpc"
@@ -82,7 +83,7 @@ func (l *Log) load(k *keeper, t tenure) {
 	if err != nil && l.ctx.Err() == nil && t.shard.Leads() {
 		l.o.Logger.Error("share groups cannot load their state; if it is damaged for good, delete the topic and reset their offsets",
 			"topic", node.ShareStateTopic, "partition", t.shard.ID().Partition, "err", err)
-		l.pause(loadRetry)
+		sleep.For(l.ctx, loadRetry)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -107,7 +108,7 @@ func (l *Log) scan(t tenure) (map[string]*Entry, error) {
 		case state.LeaderEpoch == t.epoch && offset >= t.shard.NextOffset():
 			return v.entries, nil
 		case offset >= state.LogEnd:
-			l.pause(time.Millisecond)
+			sleep.For(l.ctx, time.Millisecond)
 			continue
 		}
 		next, err := reader.Scan(tier.Log{Shard: t.shard}, partition.Scan{From: offset, To: state.LogEnd, BytesMax: loadReadBytes, Blocking: true}, v)
@@ -119,13 +120,6 @@ func (l *Log) scan(t tenure) (map[string]*Entry, error) {
 		offset = next
 	}
 	return nil, l.ctx.Err()
-}
-
-func (l *Log) pause(d time.Duration) {
-	select {
-	case <-l.ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 type loader struct {

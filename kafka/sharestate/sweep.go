@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"millrace/engine/model"
+	"millrace/internal/sleep"
 	"millrace/node/partition"
 )
 
@@ -24,7 +25,7 @@ func (l *Log) SweepSoon() {
 }
 
 func (l *Log) sweepForever() {
-	for ; l.ctx.Err() == nil; l.pause(sweepPause) {
+	for ; l.ctx.Err() == nil; sleep.For(l.ctx, sweepPause) {
 		select {
 		case <-l.ctx.Done():
 			return

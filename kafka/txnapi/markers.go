@@ -9,6 +9,7 @@ import (
 	"millrace/access/acl"
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/internal/sleep"
 	"millrace/kafka/errcode"
 	"millrace/kafka/txn"
 	"millrace/node"
@@ -66,10 +67,7 @@ func (w *MarkerWriter) Write(ctx context.Context, m txn.Markers, term uint64, co
 			w.node.Logger.Warn("a transaction cannot end until a partition takes writes again; its producer waits", "producer_id", m.Producer.ID,
 				"topic", topic.Name, "partition", owed[0].Partition, "partitions", len(owed))
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		sleep.For(ctx, pause)
 	}
 	return ctx.Err()
 }

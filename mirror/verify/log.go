@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"millrace/internal/sleep"
 )
 
 const (
@@ -32,9 +34,7 @@ func eventually(ctx context.Context, check func() error) error {
 		if err == nil || errors.Is(err, kerr.OffsetOutOfRange) || time.Now().After(deadline) {
 			return err
 		}
-		select {
-		case <-time.After(retryPause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, retryPause) {
 			return ctx.Err()
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"millrace/access/acl"
+	"millrace/internal/sleep"
 )
 
 // pendingMax bounds the logins that wait or run.
@@ -44,7 +45,7 @@ func (s *Service) try(ctx context.Context, a attempt) (*Session, error) {
 	}
 	s.record(a.from, a.mechanism, a.user, err)
 	if err != nil {
-		sleep(ctx, s.o.Config.FailureDelay-time.Since(began))
+		sleep.For(ctx, s.o.Config.FailureDelay-time.Since(began))
 	}
 	return session, err
 }
@@ -60,7 +61,7 @@ func (s *Service) paced(ctx context.Context, a attempt) (*Session, error) {
 	turn, ok := s.pacer.admit(a.from.Host, a.user, time.Now())
 	if turn.wait > 0 {
 		leave()
-		sleep(ctx, turn.wait)
+		sleep.For(ctx, turn.wait)
 		enter()
 	}
 	if !ok || ctx.Err() != nil {
@@ -69,13 +70,6 @@ func (s *Service) paced(ctx context.Context, a attempt) (*Session, error) {
 	session, err := a.check()
 	s.pacer.settle(turn, a.user, err == nil, time.Now())
 	return session, err
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 func (s *Service) record(from Origin, mechanism, user string, err error) {

@@ -88,12 +88,3 @@ func (a *Agent) refuses(ctx context.Context, nodeID int32) bool {
 	defer cancel()
 	return a.o.Peers.Refuses(ctx, a.o.Address(nodeID))
 }
-
-// sleep reports whether ctx outlived the pause.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
-}

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"millrace/engine/model"
+	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 	"millrace/meta/controller"
 	"millrace/node/rpc"
@@ -18,7 +19,7 @@ func (t *term) runElections() {
 	a := t.a
 	rebalancer := controller.NewRebalancer(a.o.Config.LeaderImbalanceCheck, a.now())
 	var settled *cluster.Image // has no partition to elect for
-	for sleep(t.ctx, 2*reviewEvery) {
+	for sleep.For(t.ctx, 2*reviewEvery) {
 		image := t.client.Image()
 		if image != settled && !t.electOffline(image) {
 			settled = image

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 	"millrace/netio/peer"
 )
@@ -34,7 +35,7 @@ func (a *Agent) runHeartbeats() {
 		if leader, ok := a.o.Raft.Leader(); ok {
 			a.o.Logger.Debug("heartbeats interrupted", "controller", leader, "err", a.heartbeatTo(ctx, leader))
 		}
-		if !sleep(ctx, pause) || a.lease.Load() != before {
+		if !sleep.For(ctx, pause) || a.lease.Load() != before {
 			pause = heartbeatRetry
 		} else {
 			pause = min(pause+heartbeatRetry, a.o.Config.HeartbeatInterval)
@@ -61,7 +62,7 @@ func (a *Agent) heartbeatTo(ctx context.Context, controller int32) error {
 			return err
 		}
 		a.lease.Store(&lease{began + a.o.Config.SessionTimeout, controller})
-		if !sleep(ctx, began+a.o.Config.HeartbeatInterval-a.now()) {
+		if !sleep.For(ctx, began+a.o.Config.HeartbeatInterval-a.now()) {
 			return ctx.Err()
 		}
 	}
@@ -111,7 +112,7 @@ func (a *Agent) serveHeartbeats(conn *peer.Conn) {
 
 // reportLease logs the loss of the lease and its return.
 func (a *Agent) reportLease() {
-	for leased := true; sleep(a.ctx, a.o.Config.HeartbeatInterval); {
+	for leased := true; sleep.For(a.ctx, a.o.Config.HeartbeatInterval); {
 		if a.lease.Load().grantor == cluster.NoLeader {
 			continue
 		}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"millrace/internal/sleep"
 	"millrace/meta"
 	"millrace/meta/cluster"
 	"millrace/meta/controller"
@@ -137,7 +138,7 @@ func (t *term) probe(s cluster.Session) {
 			t.note(func() { t.refused[s] = true })
 			return
 		}
-		if !sleep(t.ctx, pause) {
+		if !sleep.For(t.ctx, pause) {
 			return
 		}
 	}

@@ -254,12 +254,3 @@ func (a *Agent) Close() {
 	a.running.Wait()
 	a.audit.Flush()
 }
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(d):
-		return nil
-	}
-}

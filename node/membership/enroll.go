@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"millrace/internal/sleep"
 	"millrace/meta"
 	"millrace/netio/peer"
 )
@@ -49,8 +50,8 @@ func (a *Agent) enroll(ctx context.Context, stored meta.Identity) (e meta.Enroll
 			return e, err
 		}
 		a.wait(err)
-		if err := pause(ctx, min(pollInterval+time.Since(began)/20, 5*pollInterval)); err != nil {
-			return e, err
+		if !sleep.For(ctx, min(pollInterval+time.Since(began)/20, 5*pollInterval)) {
+			return e, context.Cause(ctx)
 		}
 	}
 }

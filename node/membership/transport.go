@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/internal/sleep"
 	"millrace/meta"
 	"millrace/netio/peer"
 )
@@ -129,7 +130,7 @@ func (t *transport) run(ctx context.Context, o *outbox) {
 				o.next(ctx) // stale by now
 			}
 		}
-		_ = pause(ctx, min(redialPause<<min(failures, redials), pollInterval))
+		sleep.For(ctx, min(redialPause<<min(failures, redials), pollInterval))
 	}
 }
 

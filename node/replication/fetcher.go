@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"millrace/internal/fields"
+	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 	"millrace/netio/peer"
 )
@@ -106,7 +107,7 @@ func (f *fetcher) run() {
 		if err == nil {
 			failures, err = 0, f.serve(conn)
 		}
-		if !r.sleep(min(time.Duration(failures+1)*10*time.Millisecond, retryPause)) {
+		if !sleep.For(r.ctx, min(time.Duration(failures+1)*10*time.Millisecond, retryPause)) {
 			return
 		}
 		if failures == 20 {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 	"millrace/node/replica"
 )
@@ -158,7 +159,7 @@ func (p *partition) pause(d time.Duration) {
 	p.busy = true
 	p.follower.Cancel()
 	p.r.spawn(func() {
-		if p.r.sleep(d) {
+		if sleep.For(p.r.ctx, d) {
 			p.locked(p.resume)
 		}
 	})

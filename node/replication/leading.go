@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"millrace/engine"
+	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 	"millrace/node/replica"
 )
@@ -68,7 +69,7 @@ func (p *partition) prepare() {
 	}
 	p.busy = true
 	r.spawn(func() {
-		if r.o.Tier.Prepare(r.ctx, shard, epoch) == nil || r.sleep(prepareRetry) {
+		if r.o.Tier.Prepare(r.ctx, shard, epoch) == nil || sleep.For(r.ctx, prepareRetry) {
 			p.locked(p.resume)
 		}
 	})

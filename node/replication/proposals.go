@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 )
 
@@ -14,7 +15,7 @@ const proposalPause = 10 * time.Millisecond
 
 // runProposals takes the partitions' changes to Raft, one command at a time.
 func (r *Replicator) runProposals() {
-	for pause := time.Duration(0); r.sleep(pause); {
+	for pause := time.Duration(0); sleep.For(r.ctx, pause); {
 		select {
 		case <-r.propose:
 		case <-r.ctx.Done():

@@ -14,6 +14,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/netio/peer"
@@ -150,7 +151,7 @@ func (r *Replicator) eachPartition(f func(*partition)) {
 
 // runSweeps looks for what no event announces: lagging followers, disk faults and progress of compaction.
 func (r *Replicator) runSweeps() {
-	for r.sleep(sweepEvery) {
+	for sleep.For(r.ctx, sweepEvery) {
 		r.eachPartition((*partition).sweep)
 	}
 }
@@ -188,16 +189,6 @@ func (r *Replicator) goLocked(f func()) {
 
 // spawn is goLocked for callers without the replicator's lock.
 func (r *Replicator) spawn(f func()) { r.locked(func() { r.goLocked(f) }) }
-
-// sleep reports whether the replicator is still open.
-func (r *Replicator) sleep(d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-r.ctx.Done():
-		return false
-	}
-}
 
 // signal wakes one goroutine; raising it never blocks.
 type signal chan struct{}

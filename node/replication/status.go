@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"millrace/engine/model"
+	"millrace/internal/sleep"
 )
 
 // Follower is a leader's view of one follower.
@@ -75,7 +76,7 @@ func (r *Replicator) Drain(ctx context.Context) {
 				drained = drained && p.leader.Drained()
 			}
 		})
-		if drained || ctx.Err() != nil || !r.sleep(time.Millisecond) {
+		if drained || ctx.Err() != nil || !sleep.For(r.ctx, time.Millisecond) {
 			return
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
+	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 )
 
@@ -176,7 +177,7 @@ func (r *replay) store(ctx context.Context, appends []byte) error {
 		if err == nil {
 			return <-r.done
 		}
-		if !errors.Is(err, engine.ErrBackpressure) || !sleep(ctx, backoff(attempt)) {
+		if !errors.Is(err, engine.ErrBackpressure) || !sleep.For(ctx, backoff(attempt)) {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"millrace/engine/model"
+	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 )
 
@@ -109,7 +110,7 @@ func (s *Service) UploadAtStop(ctx context.Context) {
 		if sum > uploaded {
 			progressed, uploaded = time.Now(), sum
 		}
-		if open == 0 || failing == open && time.Since(progressed) > stopPatience || !sleep(ctx, stopPoll) {
+		if open == 0 || failing == open && time.Since(progressed) > stopPatience || !sleep.For(ctx, stopPoll) {
 			break
 		}
 	}

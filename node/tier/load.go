@@ -6,6 +6,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/tierformat"
+	"millrace/internal/sleep"
 	"millrace/perf"
 )
 
@@ -27,7 +28,7 @@ func (c *cache) loadMiss(l *cachedLog, offset, local int64) {
 		}
 	}
 	if err != nil && !lasting(err) {
-		sleep(c.s.ctx, backoff(getAttempts-1)) // the reader asks again at once
+		sleep.For(c.s.ctx, backoff(getAttempts-1)) // the reader asks again at once
 	}
 	c.update(l, func() {
 		c.misses--

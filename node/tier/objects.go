@@ -13,6 +13,7 @@ import (
 
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
+	"millrace/internal/sleep"
 	"millrace/objstore"
 )
 
@@ -87,7 +88,7 @@ func (o *objects) do(ctx context.Context, request func(objstore.Store) error) (e
 		if !errors.Is(ctx.Err(), context.Canceled) {
 			o.note(err)
 		}
-		if err == nil || lasting(err) || attempt+1 == getAttempts || !sleep(ctx, backoff(attempt)) {
+		if err == nil || lasting(err) || attempt+1 == getAttempts || !sleep.For(ctx, backoff(attempt)) {
 			return err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"millrace/engine/tierformat"
+	"millrace/internal/sleep"
 )
 
 // pieceBytes is how much of a section one request reads, so that even a slow link shows progress.
@@ -18,7 +19,7 @@ func whileGrowing(parent context.Context, idle time.Duration, counter func() int
 	go func() {
 		defer close(done)
 		defer cancel()
-		for sleep(ctx, idle) && counter() != last {
+		for sleep.For(ctx, idle) && counter() != last {
 			last = counter()
 		}
 	}()

@@ -12,6 +12,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
 	"millrace/objstore"
@@ -294,20 +295,10 @@ func (s *Service) goLocked(f func()) {
 
 func (s *Service) everyLocked(pause func() time.Duration, f func()) {
 	s.goLocked(func() {
-		for sleep(s.ctx, max(pause(), time.Millisecond)) {
+		for sleep.For(s.ctx, max(pause(), time.Millisecond)) {
 			f()
 		}
 	})
-}
-
-// sleep reports whether ctx has outlasted d.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // backoff returns the pause after a failure, given how many came before it.

@@ -12,6 +12,7 @@ import (
 	"millrace/engine"
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
+	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 	"millrace/objstore"
 	"millrace/perf"
@@ -319,7 +320,7 @@ func (s *Service) put(p *partition, name string, object []byte, wanted func() bo
 			return err
 		}
 		s.noteUpload(p, err)
-		if !sleep(s.ctx, backoff(attempt)) {
+		if !sleep.For(s.ctx, backoff(attempt)) {
 			return err
 		}
 	}
@@ -336,7 +337,7 @@ func (s *Service) pace(bytes int) {
 	u.next = time.Now().Add(wait + time.Duration(float64(bytes)/float64(rate)*float64(time.Second)))
 	u.mu.Unlock()
 	// In steps, since the limit may be changed meanwhile.
-	for ; wait > 0 && sleep(s.ctx, min(wait, time.Second)); wait -= time.Second {
+	for ; wait > 0 && sleep.For(s.ctx, min(wait, time.Second)); wait -= time.Second {
 		if s.settings().CopyBytesPerSecond != rate {
 			u.mu.Lock()
 			u.next = time.Time{}
@@ -371,7 +372,7 @@ func (s *Service) commitChain(p *partition, l lead, chain []*tierformat.Footer, 
 	}
 	// Until the outcome is known, or nobody would know whether the objects are garbage.
 	err := s.commit(s.ctx, l.id, l.state.LeaderEpoch, add)
-	for attempt := 0; err != nil && !errors.Is(err, errOvertaken) && sleep(s.ctx, backoff(attempt)); attempt++ {
+	for attempt := 0; err != nil && !errors.Is(err, errOvertaken) && sleep.For(s.ctx, backoff(attempt)); attempt++ {
 		s.noteUpload(p, err)
 		err = s.commit(s.ctx, l.id, l.state.LeaderEpoch, add)
 	}

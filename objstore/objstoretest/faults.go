@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"millrace/internal/sleep"
 	"millrace/objstore"
 )
 
@@ -34,12 +35,10 @@ func Down() objstore.Interceptor { return Fail(objstore.ErrUnavailable) }
 // Delay holds each request back.
 func Delay(d time.Duration) objstore.Interceptor {
 	return func(ctx context.Context, _ objstore.Request, send func() error) error {
-		select {
-		case <-time.After(d):
-			return send()
-		case <-ctx.Done():
+		if !sleep.For(ctx, d) {
 			return ctx.Err()
 		}
+		return send()
 	}
 }
 
