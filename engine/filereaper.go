@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"millrace/diskio"
+	"millrace/internal/logs"
 )
 
 // fileReaper is the goroutine that closes unused files, deletes files after their delay, and releases the preallocated
@@ -16,7 +17,7 @@ type fileReaper struct {
 	wake  chan struct{}
 	stop  chan struct{}
 
-	warnings logLimit
+	warnings logs.Limiter
 
 	mu       sync.Mutex
 	removals []removal // by time; the next start finds those left at a stop by their names
@@ -111,7 +112,7 @@ func (f *fileReaper) carryOut(r *removal) {
 		remove = f.store.fs.RemoveAll
 	}
 	if err := remove(r.path); diskio.Short(err) {
-		if suppressed, ok := f.warnings.allow(time.Now()); ok {
+		if suppressed, ok := f.warnings.Allow(time.Now(), logLimitInterval); ok {
 			f.store.log.Warn("removal will be retried", "path", r.path, "err", err, "suppressed", suppressed)
 		}
 		f.remove(r.path, r.tree, removalRetry)

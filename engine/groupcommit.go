@@ -215,7 +215,7 @@ func (s *Store) openLater(err error) bool {
 	if !diskio.Short(err) || !errors.As(err, &at) || at.Op != "open" || s.closing.Load() {
 		return false
 	}
-	if suppressed, ok := s.openWarnings.allow(time.Now()); ok {
+	if suppressed, ok := s.openWarnings.Allow(time.Now(), logLimitInterval); ok {
 		s.log.Warn("sync waits: no file can be opened", "err", err, "suppressed", suppressed)
 	}
 	time.Sleep(openRetry)

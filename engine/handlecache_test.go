@@ -167,22 +167,3 @@ func TestFailedAppendsDoNotFloodTheLog(t *testing.T) {
 		t.Fatalf("%d lines, want at most %d", n, most)
 	}
 }
-
-func TestLogLimit(t *testing.T) {
-	var l logLimit
-	at := time.Unix(1000, 0)
-	f := func(after time.Duration, want int64, wantOK bool) {
-		t.Helper()
-		at = at.Add(after)
-		if got, ok := l.allow(at); got != want || ok != wantOK {
-			t.Fatalf("%d %v, want %d %v", got, ok, want, wantOK)
-		}
-	}
-	f(0, 0, true)
-	f(0, 0, false)
-	f(logLimitInterval-1, 0, false)
-	f(1, 2, true)
-	f(1, 0, false)
-	f(time.Hour, 1, true)
-	f(time.Hour, 0, true)
-}

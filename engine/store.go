@@ -16,6 +16,7 @@ import (
 	"millrace/engine/indexstore"
 	"millrace/engine/model"
 	"millrace/engine/ondisk"
+	"millrace/internal/logs"
 	"millrace/perf"
 )
 
@@ -62,9 +63,9 @@ type Store struct {
 	tasks        sync.WaitGroup // the goroutines that write
 	helpers      sync.WaitGroup // all others
 
-	appendWarnings logLimit
-	openWarnings   logLimit
-	damageWarnings logLimit
+	appendWarnings logs.Limiter
+	openWarnings   logs.Limiter
+	damageWarnings logs.Limiter
 
 	failed  atomic.Pointer[error] // a fsync failed: no more writes
 	refused atomic.Pointer[error] // the last write of log bytes, for want of what there may be again

@@ -3,6 +3,7 @@ package kafka
 import (
 	"log/slog"
 	"math"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -138,7 +139,7 @@ func (s *Server) autoCreate(r *call.Request, names []string) map[string]int16 {
 
 // logRefusedTopic logs the reason that a Metadata response has no field for. Clients retry, so it logs once a minute.
 func (s *Server) logRefusedTopic(name, reason string) {
-	if s.refusedTopics.due(s.o.Now()) {
+	if s.refusedTopics.Due(time.Minute) {
 		s.o.Logger.Warn("automatic creation of a topic was refused", "topic", name, "reason", reason)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/internal/logs"
 	"millrace/kafka/errcode"
 )
 
@@ -15,10 +16,9 @@ const damageLogInterval = time.Second
 // damageLog counts reads that met bytes which do not verify or which the disk cannot give, and tells the
 // operator of them, at most one each damageLogInterval: readers try again and again. The zero value is ready.
 type damageLog struct {
-	last       atomic.Int64 // nanoseconds since the epoch; 0: never
-	suppressed atomic.Int64
-	search     sync.WaitGroup
-	searching  atomic.Bool // a goroutine is looking for the next good offset
+	limiter   logs.Limiter
+	search    sync.WaitGroup
+	searching atomic.Bool // a goroutine is looking for the next good offset
 }
 
 // readPlace is what was read. segment is empty where the error names it.
@@ -38,10 +38,8 @@ func (s *Server) readFailed(p readPlace, err error) int16 {
 		return code
 	}
 	s.metrics.CorruptReads.Add(1)
-	now, last := s.o.Now().UnixNano(), s.damage.last.Load()
-	// A clock that was set back may not silence it.
-	if last != 0 && now >= last && now-last < int64(damageLogInterval) || !s.damage.last.CompareAndSwap(last, now) {
-		s.damage.suppressed.Add(1)
+	suppressed, ok := s.damage.limiter.Allow(s.o.Now(), damageLogInterval)
+	if !ok {
 		return code
 	}
 	fields := []any{"topic", p.topic, "partition", p.partition}
@@ -51,7 +49,7 @@ func (s *Server) readFailed(p readPlace, err error) int16 {
 	if p.segment != "" {
 		fields = append(fields, "segment", p.segment, "position", p.position)
 	}
-	fields = append(fields, "err", err, "suppressed", s.damage.suppressed.Swap(0))
+	fields = append(fields, "err", err, "suppressed", suppressed)
 	s.logDamage(p, fields)
 	return code
 }

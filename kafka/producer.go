@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"errors"
+	"time"
 
 	"millrace/engine"
 	"millrace/engine/model"
@@ -152,7 +153,7 @@ func (c *producer) append(p *produceRequest, s *produceSlot, to node.Partition, 
 	}
 	s.code = c.server.codeOfAppend(to.Shard, err)
 	s.message = err.Error()
-	if s.code == errcode.MessageTooLarge && c.server.largeBatches.due(c.server.o.Now()) {
+	if s.code == errcode.MessageTooLarge && c.server.largeBatches.Due(time.Minute) {
 		c.server.o.Logger.Warn("batch refused", "topic", to.Topic.Name, "err", s.message) // few clients show the message
 	}
 	return true

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/internal/logs"
 	"millrace/kafka/adminapi"
 	"millrace/kafka/coordinator"
 	"millrace/kafka/delivery"
@@ -55,19 +56,11 @@ type Server struct {
 	wide      wideReplies
 	overdrawn atomic.Bool // a request runs beyond queued.max.request.bytes
 
-	refusedLogged atomic.Int64 // second in which a refusal was logged last
-	damage        damageLog
-	slow          slowLog
+	damage damageLog
+	slow   slowLog
 
-	refusedTopics, largeBatches, largeRequests, offsetsFetches oncePerMinute
-}
-
-// oncePerMinute limits a log line about something that clients retry.
-type oncePerMinute struct{ minute atomic.Int64 }
-
-func (o *oncePerMinute) due(now time.Time) bool {
-	minute := now.Unix() / 60
-	return o.minute.Swap(minute) != minute
+	// These limit log lines about things that clients retry.
+	refusedRequests, refusedTopics, largeBatches, largeRequests, offsetsFetches logs.Limiter
 }
 
 // New returns a server for o.Loops event loops.
@@ -189,7 +182,7 @@ func (s *Server) OnFault(c *netio.Conn, cause netio.Cause) {
 	case c.FrameBytesMax() > 0:
 		setting, limit = "sasl.server.max.receive.size, or less while many clients log in", int64(c.FrameBytesMax())
 	}
-	if s.largeRequests.due(s.o.Now()) {
+	if s.largeRequests.Due(time.Minute) {
 		s.o.Logger.Warn("request too large or of another protocol, closing connection", "limit", setting, "bytes_max", limit,
 			"remote", c.RemoteAddress(), "listener", c.Listener())
 	}
@@ -219,15 +212,14 @@ func (a *api) admits(version int16) bool {
 
 // explainEmptyOffsetsTopic tells the operator why a lag monitor sees nothing.
 func (s *Server) explainEmptyOffsetsTopic() {
-	if s.offsetsFetches.due(s.o.Now()) && !s.node.Settings().FillsOffsetsTopic() {
+	if s.offsetsFetches.Due(time.Minute) && !s.node.Settings().FillsOffsetsTopic() {
 		s.o.Logger.Warn("a client fetches " + node.OffsetsTopic + ", which gets no records unless " + config.FillOffsetsTopic + "=true")
 	}
 }
 
 // logRefused logs that a connection was closed for what it sent, at most once a second.
 func (s *Server) logRefused(c *netio.Conn, h *wire.Header, reason string) {
-	now := int64(time.Since(s.started)/time.Second) + 1
-	if s.refusedLogged.Swap(now) == now {
+	if !s.refusedRequests.Due(time.Second) {
 		return
 	}
 	s.o.Logger.Info("request refused, closing connection", slog.String("reason", reason),

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"millrace/internal/logs"
 	"millrace/netio"
 )
 
@@ -15,14 +16,8 @@ const slowLogInterval = time.Second
 // most one each slowLogInterval: where one is slow, many are.
 type slowLog struct {
 	least   atomic.Int64 // nanoseconds from which on a request is slow; 0: none is
-	request slowKind
-	client  slowKind
-}
-
-// slowKind is what one kind of lines remembers. The zero value is ready.
-type slowKind struct {
-	last       atomic.Int64 // nanoseconds since the server's start; 0: never
-	suppressed atomic.Int64
+	request logs.Limiter
+	client  logs.Limiter
 }
 
 // phases are where the time of a request went. What it waited for records, or for its peer to read what is there before,
@@ -67,10 +62,9 @@ func (s *Server) OnSent(x *netio.Exchange) {
 	}
 }
 
-func (s *Server) logSlow(kind *slowKind, message string, x *netio.Exchange, p phases) {
-	since, last := int64(time.Since(s.started)), kind.last.Load()
-	if last != 0 && since-last < int64(slowLogInterval) || !kind.last.CompareAndSwap(last, since) {
-		kind.suppressed.Add(1)
+func (s *Server) logSlow(limiter *logs.Limiter, message string, x *netio.Exchange, p phases) {
+	suppressed, ok := limiter.Allow(time.Now(), slowLogInterval)
+	if !ok {
 		return
 	}
 	key, work := int16(x.Notes[0]>>16), "work_ms"
@@ -85,5 +79,5 @@ func (s *Server) logSlow(kind *slowKind, message string, x *netio.Exchange, p ph
 		slog.String("client_id", x.Conn.State.(*conn).client.ID), slog.String("remote", x.Conn.RemoteAddress()),
 		slog.Int64("took_ms", total.Milliseconds()), slog.Int64("read_ms", p.read.Milliseconds()), slog.Int64("queue_ms", p.queue.Milliseconds()),
 		slog.Int64(work, p.work.Milliseconds()), slog.Int64("wait_ms", p.wait.Milliseconds()), slog.Int64("send_ms", p.send.Milliseconds()),
-		slog.Bool("client_left", x.Conn.Closed()), slog.Int64("suppressed", kind.suppressed.Swap(0)))
+		slog.Bool("client_left", x.Conn.Closed()), slog.Int64("suppressed", suppressed))
 }

@@ -14,6 +14,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/internal/logs"
 	"millrace/internal/sleep"
 	"millrace/meta/cluster"
 )
@@ -77,7 +78,7 @@ type copier struct {
 	source   *source
 	fetchers map[int32]*fetcher
 	routed   time.Time
-	warned   time.Time
+	warnings logs.Limiter
 }
 
 func newCopier(s *Service) *copier {
@@ -231,8 +232,7 @@ func (c *copier) upkeep(ctx context.Context) {
 			err = c.node.Log(shard).FollowLogStart(ctx, known.sourceStart)
 		}
 		err = errors.Join(known.problem, err)
-		if err != nil && time.Since(c.warned) > warnEvery {
-			c.warned = time.Now()
+		if err != nil && c.warnings.Due(warnEvery) {
 			c.o.Logger.Warn("mirror partition is held up; `millrace mirror status` shows all", "topic", t.Name, "partition", id.Partition, "err", err)
 		}
 	}

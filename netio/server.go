@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"millrace/internal/logs"
 )
 
 // Server accepts connections and spreads them over event loops.
@@ -23,7 +25,7 @@ type Server struct {
 	ids       uint64 // given out on loop 0
 	rate      bucket // of all listeners; on loop 0
 	byAddress addressRates
-	refusal   time.Time // when one was logged last; on loop 0
+	refusals  logs.Limiter
 
 	handshakeCPU  chan struct{} // a token for each handshake that computes: half of the CPUs at most
 	tlsFailures   failureLog
@@ -140,8 +142,7 @@ func (s *Server) entered(c *Conn) bool {
 // refuse counts a connection that is closed at once, logs one a minute with the setting that forbids it, and returns false.
 func (s *Server) refuse(c *Conn, count *atomic.Int64, limit string) bool {
 	count.Add(1)
-	if now := time.Now(); now.Sub(s.refusal) >= time.Minute {
-		s.refusal = now
+	if s.refusals.Due(time.Minute) {
 		s.options.Logger.Warn("connections refused", slog.String("limit", limit), slog.String("remote", c.RemoteAddress()),
 			slog.Int64("open", s.metrics.ConnectionsOpen.Load()))
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"millrace/engine"
+	"millrace/internal/logs"
 	"millrace/meta"
 	"millrace/meta/cluster"
 	"millrace/meta/config"
@@ -69,7 +70,7 @@ type Node struct {
 	mu      sync.Mutex
 	inboxes []engine.Sink
 
-	refusedTransaction atomic.Int64 // minute in which CheckTransactions last logged
+	refusedTransactions logs.Limiter
 }
 
 // New returns a node whose shards match the cluster state and follow it until Close.

@@ -11,10 +11,8 @@ import (
 // is logged once a minute. It does not block.
 func (n *Node) CheckTransactions() error {
 	err := n.Image().Require(cluster.LevelTransactions, "a transactional id")
-	if err != nil {
-		if minute := time.Now().Unix() / 60; n.refusedTransaction.Swap(minute) != minute {
-			n.Logger.Warn("a transactional producer was refused", "reason", err)
-		}
+	if err != nil && n.refusedTransactions.Due(time.Minute) {
+		n.Logger.Warn("a transactional producer was refused", "reason", err)
 	}
 	return err
 }

@@ -11,6 +11,7 @@ import (
 
 	"millrace/engine"
 	"millrace/engine/model"
+	"millrace/internal/logs"
 	"millrace/internal/sleep"
 	"millrace/kafka/group"
 	"millrace/kafka/sharestate"
@@ -54,7 +55,7 @@ type Service struct {
 	loader    loader
 	letters   chan struct{} // turns at writing dead letters
 	unpacked  unpackedCache
-	lastWarn  atomic.Int64 // Unix minutes
+	warnings  logs.Limiter
 
 	sessions, sessionPartitions atomic.Int64
 	writeMicros                 engine.Histogram
@@ -125,7 +126,7 @@ func (s *Service) now() time.Duration { return time.Since(s.started) }
 
 // warn logs at most once a minute, since everything here is retried.
 func (s *Service) warn(message string, fields ...any) {
-	if minute := time.Now().Unix() / 60; s.ctx.Err() == nil && s.lastWarn.Swap(minute) != minute {
+	if s.ctx.Err() == nil && s.warnings.Due(time.Minute) {
 		s.o.Logger.Warn(message, fields...)
 	}
 }

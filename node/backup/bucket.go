@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"millrace/internal/logs"
 	"millrace/meta"
 	"millrace/meta/cluster"
 	"millrace/node/membership"
@@ -59,7 +60,7 @@ type Bucket struct {
 	prunable bool
 	newcomer bool   // it made the cluster's first claim, and has yet to look for other clusters
 	logged   string // the trouble in the log
-	loggedAt time.Time
+	warnings logs.Limiter
 
 	mu       sync.Mutex
 	started  time.Time
@@ -282,16 +283,17 @@ func (b *Bucket) StateAge() (age time.Duration, known bool) {
 
 // report logs a trouble when it begins and ends, and each minute between.
 func (b *Bucket) report() {
-	trouble, due := b.Trouble(), time.Since(b.loggedAt) >= time.Minute
+	trouble := b.Trouble()
+	due := trouble != nil && b.warnings.Due(time.Minute)
 	switch {
 	case trouble == nil && b.logged != "":
 		b.o.Logger.Info("object store works again")
 		b.logged = ""
 	case errors.Is(trouble, objstore.ErrFenced) && (due || trouble.Error() != b.logged):
 		b.o.Logger.Error("nothing is uploaded or evicted", "err", trouble)
-		b.logged, b.loggedAt = trouble.Error(), time.Now()
-	case trouble != nil && due:
+		b.logged = trouble.Error()
+	case due:
 		b.o.Logger.Warn("object store is failing; tiered topics stay on local disks until it is back", "err", trouble)
-		b.logged, b.loggedAt = trouble.Error(), time.Now()
+		b.logged = trouble.Error()
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"millrace/access/audit"
+	"millrace/internal/logs"
 	"millrace/meta"
 	"millrace/meta/config"
 	"millrace/netio/peer"
@@ -49,7 +50,8 @@ type Agent struct {
 	firstSurvey []answer
 	transport   *transport
 	serving     atomic.Bool // Meta is open
-	waitLogAt   time.Time
+	began       time.Time
+	waitLog     logs.Limiter
 	expelled    chan error
 
 	lifetime context.Context
@@ -68,7 +70,7 @@ const (
 // Start returns when this node is a member and has applied everything that the cluster had committed. It waits for other nodes
 // until ctx ends. The caller closes Meta after the Agent.
 func Start(ctx context.Context, o Options) (*Agent, error) {
-	a := &Agent{options: o, list: o.Settings.Cluster.Addresses, expelled: make(chan error, 1), waitLogAt: time.Now().Add(time.Second)}
+	a := &Agent{options: o, list: o.Settings.Cluster.Addresses, expelled: make(chan error, 1), began: time.Now()}
 	a.self = meta.Member{NodeID: -1, Rack: o.Settings.Rack, VotersWanted: o.Settings.Cluster.Voters}
 	a.audit = audit.New(cmp.Or(o.Audit, o.Logger))
 	var err error
@@ -179,8 +181,7 @@ const recoverAdvice = "if a majority is lost for good, see `millrace cluster rec
 
 func (a *Agent) wait(reason error) {
 	a.options.OnWait(reason)
-	if time.Now().After(a.waitLogAt) {
-		a.waitLogAt = time.Now().Add(waitLogInterval)
+	if time.Since(a.began) > time.Second && a.waitLog.Due(waitLogInterval) {
 		a.options.Logger.Warn("start waits for other nodes", "reason", reason)
 	}
 }

@@ -5,10 +5,10 @@ import (
 	"log/slog"
 	"runtime"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"millrace/engine/model"
+	"millrace/internal/logs"
 	"millrace/meta/cluster"
 	"millrace/node"
 	"millrace/node/work"
@@ -29,12 +29,12 @@ type Options struct {
 
 // Service answers the calls to the partitions that this node leads. It is safe for concurrent use.
 type Service struct {
-	o       Options
-	leaders []*leader
-	jobs    sync.WaitGroup  // on the node's workers
-	ctx     context.Context // ends with Close
-	stop    context.CancelFunc
-	warned  atomic.Int64 // Unix seconds
+	o        Options
+	leaders  []*leader
+	jobs     sync.WaitGroup  // on the node's workers
+	ctx      context.Context // ends with Close
+	stop     context.CancelFunc
+	warnings logs.Limiter
 }
 
 // Start returns a service that runs until Close.
@@ -88,8 +88,8 @@ func (s *Service) run(class work.Class, job func()) {
 
 // warnUnreadable logs at most once a minute.
 func (s *Service) warnUnreadable(q ReadRequest, err error) {
-	topic, now, last := s.o.Node.Image().TopicByID(q.Shard.Topic), time.Now().Unix(), s.warned.Load()
-	if topic != nil && now-last >= 60 && s.warned.CompareAndSwap(last, now) {
+	topic := s.o.Node.Image().TopicByID(q.Shard.Topic)
+	if topic != nil && s.warnings.Due(time.Minute) {
 		s.o.Logger.Warn("subscribers cannot read records; damaged ones are skipped",
 			"topic", topic.Name, "partition", q.Shard.Partition, "offset", q.Offset, "err", err)
 	}

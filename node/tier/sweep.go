@@ -11,6 +11,7 @@ import (
 
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
+	"millrace/internal/logs"
 	"millrace/meta/cluster"
 	"millrace/objstore"
 )
@@ -33,7 +34,7 @@ type sweeper struct {
 	purges   map[model.TopicID]purge
 	failures int
 	retryAt  time.Time
-	warned   time.Time
+	warnings logs.Limiter
 }
 
 // sweepState is when a partition is listed next, and how much of it. Service.mu guards it.
@@ -81,8 +82,7 @@ func (s *Service) sweep() {
 		w.failures = 0
 		return
 	}
-	if time.Since(w.warned) >= sweepWarnInterval && s.ctx.Err() == nil {
-		w.warned = time.Now()
+	if s.ctx.Err() == nil && w.warnings.Due(sweepWarnInterval) {
 		s.o.Logger.Warn("objects that are no longer needed stay in the store, retrying", "err", failed)
 	}
 	w.retryAt, w.failures = time.Now().Add(backoff(w.failures)), w.failures+1
