@@ -88,7 +88,7 @@ func TestCleanUnderLoad(t *testing.T) {
 func TestCleanKeepsToItsRate(t *testing.T) {
 	stop := make(chan struct{})
 	rate := int64(1 << 20)
-	limit := throttle{perSecond: func() int64 { return rate }, stop: stop}
+	limit := ioThrottle{perSecond: func() int64 { return rate }, stop: stop}
 	start := time.Now()
 	for range 10 {
 		if err := limit.wait(10 << 10); err != nil {
@@ -100,7 +100,7 @@ func TestCleanKeepsToItsRate(t *testing.T) {
 	}
 	// A rate that rises ends a wait of days.
 	looks := 0
-	slow := throttle{stop: stop, perSecond: func() int64 {
+	slow := ioThrottle{stop: stop, perSecond: func() int64 {
 		looks++
 		if looks > 3 {
 			return 0

@@ -10,6 +10,7 @@ import (
 
 	"millrace/engine/compact"
 	"millrace/engine/ondisk"
+	"millrace/internal/throttle"
 )
 
 // errCleanStopped ends a compaction that is not wanted any more: the store closes, or the shard was dropped,
@@ -37,7 +38,7 @@ type compactionScheduler struct {
 	reconfigured chan struct{}
 
 	clock    ClockWatch
-	throttle throttle
+	throttle ioThrottle
 	worker   *compactionWorker // nil while there is nothing to do
 	within   bool              // the fallback to compacting in this process was logged
 }
@@ -258,35 +259,34 @@ func (c *compactionScheduler) pause(sh *Shard, bytes int64) error {
 	return c.throttle.wait(bytes)
 }
 
-// throttle keeps bytes below a rate.
-type throttle struct {
+// ioThrottle limits the disk traffic of compaction, or of a move between directories, to a rate.
+type ioThrottle struct {
 	perSecond func() int64 // bytes, as it is now; 0: no bound
 	stop      <-chan struct{}
-	owed      float64 // bytes that were let go before their time, at
-	at        time.Time
+	bucket    throttle.Bucket
 }
 
 // throttleStep is how long a wait goes on at most before the rate is looked at again.
 const throttleStep = 100 * time.Millisecond
 
-// wait returns when so many more bytes may be read or written.
-func (t *throttle) wait(bytes int64) error {
+// wait blocks until the earlier bytes are paid for, and then books the given ones. It returns errCleanStopped if stop is closed.
+func (t *ioThrottle) wait(bytes int64) error {
 	for {
-		rate := float64(t.perSecond())
+		rate := t.perSecond()
 		if rate == 0 {
-			t.owed = 0
+			t.bucket.Reset()
 			return nil
 		}
 		now := time.Now()
-		t.owed, t.at = max(t.owed-rate*now.Sub(t.at).Seconds(), 0), now
-		if t.owed == 0 {
-			t.owed = float64(bytes)
+		free, _ := t.bucket.Reserve(now, 0, rate)
+		if !free.After(now) {
+			t.bucket.Reserve(now, bytes, rate)
 			return nil
 		}
 		select {
 		case <-t.stop:
 			return errCleanStopped
-		case <-time.After(min(time.Duration(t.owed/rate*float64(time.Second))+1, throttleStep)):
+		case <-time.After(min(free.Sub(now), throttleStep)):
 		}
 	}
 }

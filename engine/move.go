@@ -38,7 +38,7 @@ type MoveProgress struct {
 // many bytes may be copied in a second, 0 for any number; it does not hold while producers wait. It blocks.
 func (sh *Shard) Move(ctx context.Context, to *Store, rate func() int64, progress *MoveProgress) error {
 	m := shardMove{ctx: ctx, from: sh, to: to, dir: filepath.Join(to.opts.Dir, sh.id.String()+futureSuffix),
-		copied: make(map[string]int64), progress: progress, rate: rate, throttle: throttle{perSecond: rate, stop: ctx.Done()}}
+		copied: make(map[string]int64), progress: progress, rate: rate, throttle: ioThrottle{perSecond: rate, stop: ctx.Done()}}
 	err := m.run()
 	if err != nil && !m.done {
 		left := to.fs.RemoveAll(m.dir)
@@ -63,7 +63,7 @@ type shardMove struct {
 	buffer   []byte
 	progress *MoveProgress
 	rate     func() int64 // nil: none
-	throttle throttle
+	throttle ioThrottle
 	named    bool // the copy's directory has its name
 	done     bool // the shard is in the other store
 }

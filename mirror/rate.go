@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"millrace/internal/sleep"
+	"millrace/internal/throttle"
 )
 
 const (
@@ -33,10 +34,8 @@ func (s fetchSize) after(bytes int, took time.Duration, throttled bool) fetchSiz
 
 // limiter keeps a node's fetchers to its share of the mirror's throttle.
 type limiter struct {
-	rate atomic.Int64 // bytes per second; 0: no limit
-
-	mu   sync.Mutex
-	paid time.Time // when the bytes so far have had their time
+	rate   atomic.Int64 // bytes per second; 0: no limit
+	bucket throttle.Bucket
 }
 
 // set shares a rate equally between the nodes that copy.
@@ -45,9 +44,7 @@ func (l *limiter) set(bytesPerSecond int64, nodes int) {
 		bytesPerSecond = max(bytesPerSecond/int64(max(nodes, 1)), 1)
 	}
 	if l.rate.Swap(bytesPerSecond) != bytesPerSecond {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.paid = time.Time{}
+		l.bucket.Reset()
 	}
 }
 
@@ -65,13 +62,7 @@ func (l *limiter) pay(ctx context.Context, bytes int, asked time.Time) {
 	if rate == 0 || bytes == 0 {
 		return
 	}
-	l.mu.Lock()
-	if l.paid.Before(asked) {
-		l.paid = asked
-	}
-	l.paid = l.paid.Add(time.Duration(float64(bytes) / float64(rate) * float64(time.Second)))
-	due := l.paid
-	l.mu.Unlock()
+	_, due := l.bucket.Reserve(asked, int64(bytes), rate)
 	for time.Now().Before(due) && l.rate.Load() == rate && sleep.For(ctx, min(time.Until(due), tick)) {
 	}
 }

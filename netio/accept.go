@@ -121,8 +121,9 @@ func (a *acceptor) accept() {
 		default: // EAGAIN, or an error of the network that belongs to one connection
 			return
 		}
-		a.rate.take()
-		s.rate.take()
+		now := time.Now()
+		a.rate.take(now)
+		s.rate.take(now)
 		c := &Conn{socket: socket{fd: fd}, listener: a.listener, asm: assembler{framing: a.listener.Framing}, address: addressOf(sa)}
 		if a.listener.expectsHeaderFrom(c.address.Addr()) {
 			s.loops[0].awaitHeader(c)

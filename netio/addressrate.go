@@ -44,14 +44,14 @@ func (r *addressRates) take(a netip.Addr) (hold time.Duration, ok bool) {
 	if b == nil {
 		r.makeRoom(now)
 		b = &bucket{}
-		b.set(rate)
+		b.set(now, rate)
 		r.buckets[a] = b
 	}
 	hold = b.wait(now)
 	if hold > holdMax {
 		return 0, false
 	}
-	b.take()
+	b.take(now)
 	return hold, true
 }
 
@@ -62,8 +62,7 @@ func (r *addressRates) makeRoom(now time.Time) {
 		return
 	}
 	maps.DeleteFunc(r.buckets, func(_ netip.Addr, b *bucket) bool {
-		b.wait(now)
-		return b.tokens >= b.rate
+		return b.limiter.TokensAt(now) >= float64(b.limiter.Burst())
 	})
 	if len(r.buckets) >= ratedAddressesMax {
 		clear(r.buckets)

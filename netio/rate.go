@@ -3,42 +3,44 @@ package netio
 import (
 	"maps"
 	"time"
+
+	"golang.org/x/time/rate"
 )
 
 // rateDelayMin is the least time that accepting waits for its rate: then some connections come at once.
 const rateDelayMin = 10 * time.Millisecond
 
-// bucket lets so many things happen in a second, and after a quiet second as many at once. The zero value lets any
-// number.
-type bucket struct {
-	rate   float64 // a second; 0: any
-	tokens float64
-	filled time.Time
-}
+// bucket limits new connections per second, with a burst of one second's worth. The zero value has no limit.
+type bucket struct{ limiter *rate.Limiter }
 
-// set changes the rate. Whoever made use of the one before is not let through at once.
-func (b *bucket) set(rate int) {
-	if b.rate == 0 {
-		b.tokens = float64(rate)
+// set changes the rate; 0 removes the limit. Changing from one rate to another does not refill the bucket.
+func (b *bucket) set(now time.Time, perSecond int) {
+	switch {
+	case perSecond == 0:
+		b.limiter = nil
+	case b.limiter == nil:
+		b.limiter = rate.NewLimiter(rate.Limit(perSecond), perSecond)
+	default:
+		b.limiter.SetLimitAt(now, rate.Limit(perSecond))
+		b.limiter.SetBurstAt(now, perSecond)
 	}
-	b.rate = float64(rate)
-	b.tokens = min(b.tokens, b.rate)
 }
 
-// wait returns how long it takes until one more may happen, 0 where it may now.
+// wait returns the time until one more connection is allowed, or 0 if it is allowed now.
 func (b *bucket) wait(now time.Time) time.Duration {
-	if b.rate == 0 {
+	if b.limiter == nil {
 		return 0
 	}
-	b.tokens = min(b.tokens+b.rate*now.Sub(b.filled).Seconds(), b.rate)
-	b.filled = now
-	if b.tokens >= 1 {
-		return 0
-	}
-	return time.Duration((1 - b.tokens) / b.rate * float64(time.Second))
+	missing := max(1-b.limiter.TokensAt(now), 0)
+	return time.Duration(missing / float64(b.limiter.Limit()) * float64(time.Second))
 }
 
-func (b *bucket) take() { b.tokens-- }
+// take counts a connection, even if it exceeds the rate.
+func (b *bucket) take(now time.Time) {
+	if b.limiter != nil {
+		b.limiter.ReserveN(now, 1)
+	}
+}
 
 // Limits bound connections. The first three are those of Options.
 type Limits struct {
@@ -59,9 +61,10 @@ func (s *Server) Limit(to Limits) error {
 	s.metrics.ConnectionRateMax.Store(int64(to.Rate))
 	listeners := maps.Clone(to.ListenerRate)
 	s.loops[0].Post(taskFunc(func(l *Loop) {
-		s.rate.set(to.Rate)
+		now := time.Now()
+		s.rate.set(now, to.Rate)
 		for _, a := range l.acceptors {
-			a.rate.set(listeners[a.listener.Name])
+			a.rate.set(now, listeners[a.listener.Name])
 		}
 	}))
 	return nil
@@ -69,7 +72,7 @@ func (s *Server) Limit(to Limits) error {
 
 // held pauses accepting until the rates allow one more connection, and tells whether it did.
 func (a *acceptor) held() bool {
-	if a.rate.rate == 0 && a.server.rate.rate == 0 {
+	if a.rate.limiter == nil && a.server.rate.limiter == nil {
 		return false
 	}
 	now := time.Now()

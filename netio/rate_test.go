@@ -75,12 +75,12 @@ func TestBucket(t *testing.T) {
 			t.Errorf("wait of %v, want %v", wait, want)
 		}
 		if wait == 0 {
-			b.take()
+			b.take(now)
 		}
 	}
 	f(0, 0)
 	f(0, 0)
-	b.set(2)
+	b.set(now, 2)
 	f(0, 0)
 	f(0, 0)
 	f(0, 500*time.Millisecond)
@@ -89,8 +89,8 @@ func TestBucket(t *testing.T) {
 	f(time.Hour, 0) // no more than two gather
 	f(0, 0)
 	f(0, 500*time.Millisecond)
-	b.set(10) // does not let through at once
+	b.set(now, 10) // does not let through at once
 	f(0, 100*time.Millisecond)
-	b.set(0)
+	b.set(now, 0)
 	f(0, 0)
 }

@@ -13,6 +13,7 @@ import (
 	"millrace/engine/model"
 	"millrace/engine/tierformat"
 	"millrace/internal/sleep"
+	"millrace/internal/throttle"
 	"millrace/meta/cluster"
 	"millrace/objstore"
 	"millrace/perf"
@@ -39,8 +40,7 @@ type uploader struct {
 	stopping   bool
 	checkpoint func(context.Context) error
 
-	mu   sync.Mutex
-	next time.Time // until which the rate is used up
+	bucket throttle.Bucket // Limits the bytes per second of all uploads.
 }
 
 // staging is the memory of one upload.
@@ -332,16 +332,11 @@ func (s *Service) pace(bytes int) {
 	if rate == 0 {
 		return
 	}
-	u.mu.Lock()
-	wait := max(time.Until(u.next), 0)
-	u.next = time.Now().Add(wait + time.Duration(float64(bytes)/float64(rate)*float64(time.Second)))
-	u.mu.Unlock()
+	start, _ := u.bucket.Reserve(time.Now(), int64(bytes), rate)
 	// In steps, since the limit may be changed meanwhile.
-	for ; wait > 0 && sleep.For(s.ctx, min(wait, time.Second)); wait -= time.Second {
+	for wait := time.Until(start); wait > 0 && sleep.For(s.ctx, min(wait, time.Second)); wait -= time.Second {
 		if s.settings().CopyBytesPerSecond != rate {
-			u.mu.Lock()
-			u.next = time.Time{}
-			u.mu.Unlock()
+			u.bucket.Reset()
 			return
 		}
 	}
