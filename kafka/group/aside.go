@@ -10,8 +10,8 @@ import (
 // stateSetAside is the state that metrics and summaries show for a group that is set aside. Clients see it as empty.
 const stateSetAside = "SetAside"
 
-// contain is deferred by everything that runs a group's rules. After a panic it sets the group aside and calls refuse, if
-// not nil, to answer the request. The request may have been answered already: see once.
+// contain is deferred by every function that runs a group's rules. It recovers from a panic, sets the group aside and calls
+// refuse, if not nil, to answer the request. The request may have been answered already, so callers wrap their reply in once.
 func (c *Coordinator) contain(group string, refuse func()) {
 	fault := recover()
 	if fault == nil {
@@ -37,8 +37,8 @@ func once[T any](f func(T)) func(T) {
 // setAside replaces a group whose state cannot be trusted by an empty one with the same offsets. Nobody may join for one
 // session timeout, so that the former members learn of their removal before their partitions are assigned again.
 //
-// A managed group keeps its kind. A classic one becomes one of the consumer protocol: that type answers members of both protocols
-// with UNKNOWN_MEMBER_ID, which makes them rejoin, and it becomes what the next member asks for.
+// A managed group keeps its kind. A classic group becomes a consumer-protocol group, because that kind answers members of both
+// protocols with UNKNOWN_MEMBER_ID, which makes them rejoin. It then takes on the protocol of the next member to join.
 func (c *Coordinator) setAside(id, reason string) {
 	if c.o.SetAside == nil {
 		panic(fmt.Sprintf("group %q: %s", id, reason))
@@ -67,7 +67,7 @@ func (c *Coordinator) isAside(id string) bool {
 	return ok && c.now.Monotonic < until
 }
 
-// shown is a group's summary for operators.
+// shown returns a group's summary for operators, with the state SetAside where that applies.
 func (c *Coordinator) shown(g anyGroup) Summary {
 	s := g.summary()
 	if s.Type != typeClassic && c.isAside(s.ID) {

@@ -10,8 +10,8 @@ import (
 	"millrace/kafka/txn"
 )
 
-// A command is a version and a list of changes, applied together. The kinds stand in the Raft group's log and are
-// never renumbered.
+// A command is a version byte followed by a list of changes that are applied together. The kinds of change are stored in the
+// Raft log and must never be renumbered.
 const (
 	commandVersion byte = 1
 
@@ -27,42 +27,43 @@ const (
 	kindShare
 	kindPutShare
 	kindDeleteShares // of one topic
-	kindStreams
+	kindStreams      // Deletes a share group's entries for one topic.
 	kindShareCheckpoint
 )
 
-// ErrMalformed is for bytes that are no command or snapshot of this package.
+// ErrMalformed is returned for bytes that are not a valid command or snapshot.
 var ErrMalformed = errors.New("malformed group state")
 
 // Change is one change of durable state. Only the fields of its kind are set.
 type Change struct {
-	kind       byte
-	Group      string
-	Classic    *Classic      // put; of a group of the consumer protocol: what it becomes, nil where it stays one
-	Generation int32         // put: it has begun
-	steps      []step        // of an operation on a managed group
-	Topic      model.TopicID // of an offset, or of a deleted topic
+	kind  byte
+	Group string
+	// Classic is the new state of a classic group. With kindConsumer it is set only if the group is downgraded to classic.
+	Classic    *Classic
+	Generation int32         // The newest generation that has started.
+	steps      []step        // The steps of one operation on a managed group.
+	Topic      model.TopicID // The topic of an offset, or the deleted topic.
 	TopicName  string
 	Partition  int32
 	Offset     Offset
 	Share      SharePartition
 
-	TransactionalID string // of a staged offset
+	TransactionalID string // The transaction that stages an offset.
 	Transaction     *txn.Change
 }
 
 // Offset is a committed offset.
 type Offset struct {
 	Offset      int64
-	LeaderEpoch int32 // -1: none
+	LeaderEpoch int32 // -1 if unknown.
 	Metadata    string
 	Committed   int64 // Unix milliseconds
-	Expires     int64 // Unix milliseconds, negative: by the broker's retention
+	Expires     int64 // Unix milliseconds; if negative, the broker's retention applies.
 }
 
 // Classic is the durable state of a classic group: the last generation whose assignment was made.
 type Classic struct {
-	ProtocolType string // empty: no member ever joined
+	ProtocolType string // Empty if no member has ever joined.
 	Protocol     string
 	Generation   int32
 	Leader       string
@@ -70,15 +71,15 @@ type Classic struct {
 	Members      []ClassicMember
 }
 
-// ClassicMember is a member as it is kept.
+// ClassicMember is the durable state of a member of a classic group.
 type ClassicMember struct {
-	ID, InstanceID, ClientID, Host string // an empty instance id is none
+	ID, InstanceID, ClientID, Host string // InstanceID is empty unless the member is static.
 	RebalanceTimeout               int32  // milliseconds
 	SessionTimeout                 int32
 	Metadata, Assignment           []byte
 }
 
-// size is about what the change takes in a command.
+// size estimates the encoded size of the change in bytes.
 func (c *Change) size() int {
 	n := 64 + len(c.Group) + len(c.TopicName) + len(c.Offset.Metadata) + len(c.TransactionalID)
 	if c.kind == kindTransaction {
@@ -152,11 +153,12 @@ func appendChange(dst []byte, c *Change) []byte {
 	return dst
 }
 
-// parseCommand decodes a command. It keeps nothing of src.
+// parseCommand decodes a command. The result does not alias src.
 func parseCommand(src []byte) ([]Change, error) {
 	r := reader{fields.New(src)}
 	if v := r.Byte(); r.Err() == nil && v != commandVersion {
-		return nil, fmt.Errorf("group command of version %d (this program knows %d): it was written by a newer one", v, commandVersion)
+		return nil, fmt.Errorf("group command has version %d, but this build supports only %d: it was written by a newer one",
+			v, commandVersion)
 	}
 	changes := make([]Change, 0, 16)
 	for range r.Count(2) {
@@ -183,7 +185,7 @@ func parseRefusals(result []byte) (list []refusal) {
 	return list
 }
 
-// appendSteps appends the steps of one operation on a managed group, with their number.
+// appendSteps appends the steps of one operation on a managed group, preceded by their count.
 func appendSteps(dst []byte, changes []step) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(changes)))
 	for _, c := range changes {
@@ -221,7 +223,7 @@ func appendOffset(dst []byte, o *Offset) []byte {
 	return binary.AppendVarint(dst, o.Expires)
 }
 
-// reader reads what the append functions wrote.
+// reader decodes the encodings of the append functions above.
 type reader struct{ fields.Reader }
 
 func (r *reader) change() Change {
@@ -270,7 +272,7 @@ func (r *reader) change() Change {
 func (r *reader) steps(change byte) []step {
 	k, ok := kindOf(change)
 	if !ok {
-		r.Fail(fmt.Errorf("a change of kind %d", change))
+		r.Fail(fmt.Errorf("unknown change kind %d", change))
 		return nil
 	}
 	changes := make([]step, r.Count(2))

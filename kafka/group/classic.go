@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// state is where a classic group is in the life of a generation.
+// state is the phase of a classic group's rebalance cycle.
 type state uint8
 
 const (
@@ -32,34 +32,34 @@ type classic struct {
 	stateSince   int64 // Unix milliseconds
 	generation   int32
 	protocolType string
-	protocol     string // of the generation
-	leader       string // member id, empty: none
+	protocol     string // The protocol chosen for the current generation.
+	leader       string // The leader's member ID, or empty.
 	members      []*member
 	byID         map[string]*member
 	byInstance   map[string]*member
-	pending      map[string]*timer // ids that were given out and not yet used (KIP-394)
-	unsynced     map[string]bool   // members of the generation that have not sent their Sync
-	added        bool              // a member came during the initial delay
-	rebalance    timer             // ends the join, or the initial delay
-	syncs        timer             // ends the wait for Sync requests
-	subscribed   map[string]bool   // topics of the members; nil: not known
+	pending      map[string]*timer // Member IDs that were handed out but have not joined yet (KIP-394).
+	unsynced     map[string]bool   // Members of the generation that have not sent SyncGroup yet.
+	added        bool              // Whether a member joined during the initial rebalance delay.
+	rebalance    timer             // Ends the join phase or the initial delay.
+	syncs        timer             // Ends the wait for SyncGroup requests.
+	subscribed   map[string]bool   // The topics that the members subscribe to, or nil if unknown.
 	written
 }
 
-// member of a classic group.
+// member is a member of a classic group.
 type member struct {
 	id, instance, clientID, host string
 	rebalanceTimeout             time.Duration
 	sessionTimeout               time.Duration
 	protocols                    []protocol
 	assignment                   []byte
-	fresh                        bool  // has not seen an answer to a join yet
-	join                         Reply // waits for the generation
-	sync                         Reply // waits for the assignment
+	fresh                        bool  // Whether its first JoinGroup is still unanswered.
+	join                         Reply // Answers its pending JoinGroup, or is nil.
+	sync                         Reply // Answers its pending SyncGroup, or is nil.
 	session                      timer
 }
 
-// protocol is one that a member can be led by, with what it says to the leader.
+// protocol is an assignment protocol that a member supports, with the metadata that the member sends to the group leader.
 type protocol struct {
 	name     string
 	metadata []byte
@@ -72,9 +72,10 @@ func (c *Coordinator) newGroup(id string) *classic {
 	return g
 }
 
-// loadGroup brings a group back as it was when its last assignment was made. Every member has a new session.
+// loadGroup restores a group as of its last completed assignment. Every member starts a new session.
 func (c *Coordinator) loadGroup(g *classic, kept *Classic) {
-	g.protocolType, g.protocol, g.generation, g.leader, g.stateSince = kept.ProtocolType, kept.Protocol, kept.Generation, kept.Leader, kept.Changed
+	g.protocolType, g.protocol = kept.ProtocolType, kept.Protocol
+	g.generation, g.leader, g.stateSince = kept.Generation, kept.Leader, kept.Changed
 	for i := range kept.Members {
 		k := &kept.Members[i]
 		m := &member{id: k.ID, instance: k.InstanceID, clientID: k.ClientID, host: k.Host,
@@ -91,8 +92,8 @@ func (c *Coordinator) loadGroup(g *classic, kept *Classic) {
 	g.subscribed = g.subscriptions()
 }
 
-// resume goes on from the newest generation that has begun. Where its assignment was not made the members must join
-// again: what they hold is of an older one.
+// resume advances a loaded group to the newest generation that had started. If that generation never got its assignment, the
+// members must rejoin, because the assignments that they hold belong to an older one.
 func (c *Coordinator) resume(g *classic, generation int32) {
 	if generation <= g.generation {
 		return
@@ -108,7 +109,7 @@ func (c *Coordinator) transition(g *classic, to state) {
 	g.state, g.stateSince = to, c.now.Unix
 }
 
-// addMember puts m into g. The first becomes its leader.
+// addMember adds m to g. The first member becomes the leader.
 func (c *Coordinator) addMember(g *classic, m *member) {
 	if len(g.members) == 0 && g.leader == "" {
 		g.leader = m.id
@@ -122,7 +123,7 @@ func (c *Coordinator) addMember(g *classic, m *member) {
 	c.metadataBytes += m.bytes()
 }
 
-// dropMember takes m out of g and answers what it waits for.
+// dropMember removes m from g and fails its pending JoinGroup and SyncGroup requests.
 func (c *Coordinator) dropMember(g *classic, m *member) {
 	m.answerJoin(failedJoin(m.id, kerr.UnknownMemberID.Code))
 	m.answerSync(failedSync(kerr.UnknownMemberID.Code))
@@ -159,7 +160,7 @@ func (g *classic) usage() (members, bytes int) {
 	return len(g.members) + len(g.pending), bytes
 }
 
-// A classic group's members watch the topics themselves, and bring their own timeouts.
+// Classic groups ignore topic and config changes: their members watch the topics themselves and choose their own timeouts.
 func (g *classic) topicsChanged(*Coordinator)  {}
 func (g *classic) configsChanged(*Coordinator) {}
 
@@ -186,7 +187,7 @@ func (m *member) bytes() int {
 	return n
 }
 
-// metadata returns what m says under a protocol.
+// metadata returns m's metadata for the named protocol, or nil.
 func (m *member) metadata(name string) []byte {
 	for i := range m.protocols {
 		if m.protocols[i].name == name {
@@ -196,7 +197,7 @@ func (m *member) metadata(name string) []byte {
 	return nil
 }
 
-// matches tells whether m can be led by just these protocols, with the same metadata.
+// matches reports whether m supports exactly these protocols, with the same metadata.
 func (m *member) matches(list []protocol) bool {
 	return slices.EqualFunc(m.protocols, list, func(a, b protocol) bool {
 		return a.name == b.name && bytes.Equal(a.metadata, b.metadata)
@@ -227,7 +228,7 @@ func (g *classic) refuseWaiting() {
 	}
 }
 
-// supports tells whether a member with these protocols can be in g.
+// supports reports whether a member with these protocols may join g.
 func (g *classic) supports(protocolType string, list []protocol) bool {
 	if g.state == empty || len(g.members) == 0 {
 		return protocolType != "" && len(list) > 0
@@ -241,12 +242,12 @@ func (g *classic) allSupport(name string) bool {
 	})
 }
 
-// choose returns the protocol that most members like best of those that all support; of equals the first by name.
+// choose returns the protocol that most members prefer among those that all support. Ties go to the first by name.
 func (g *classic) choose() string {
 	supporters, votes := map[string]int{}, map[string]int{}
 	for i, m := range g.members {
 		for _, p := range m.protocols {
-			if supporters[p.name] == i { // all before it, and it has not named this one yet
+			if supporters[p.name] == i { // All earlier members support it, and m is not counted yet.
 				supporters[p.name]++
 			}
 		}
@@ -268,7 +269,7 @@ func (g *classic) choose() string {
 	return best
 }
 
-// joining counts the members whose Join waits.
+// joining counts the members with a pending JoinGroup.
 func (g *classic) joining() int {
 	n := 0
 	for _, m := range g.members {
@@ -279,10 +280,10 @@ func (g *classic) joining() int {
 	return n
 }
 
-// complete tells whether nobody is missing who could still join.
+// complete reports whether every member has joined and no member ID is still pending.
 func (g *classic) complete() bool { return len(g.pending) == 0 && g.joining() == len(g.members) }
 
-// rebalanceTimeout is that of the slowest member.
+// rebalanceTimeout returns the longest rebalance timeout of any member.
 func (g *classic) rebalanceTimeout() time.Duration {
 	var most time.Duration
 	for _, m := range g.members {
@@ -291,7 +292,7 @@ func (g *classic) rebalanceTimeout() time.Duration {
 	return most
 }
 
-// validate tells whether a request comes from a member (KIP-345 for those with an instance id).
+// validate returns the member that a request names, or the protocol error. Static members are found by instance ID (KIP-345).
 func (g *classic) validate(id string, instance *string) (*member, error) {
 	if instance != nil {
 		m := g.byInstance[*instance]
@@ -309,8 +310,9 @@ func (g *classic) validate(id string, instance *string) (*member, error) {
 	return nil, kerr.UnknownMemberID
 }
 
-// subscriptions returns the topics that the members of a consumer group read, nil where that cannot be told: the
-// metadata is the clients' own affair and only read here, so that offsets of topics they left can expire.
+// subscriptions returns the topics that the members of a consumer group subscribe to, or nil if that cannot be determined.
+// Member metadata is otherwise opaque to the broker. It is parsed here only so that the offsets of unsubscribed topics can
+// expire.
 func (g *classic) subscriptions() map[string]bool {
 	if g.protocolType != "consumer" || g.protocol == "" {
 		return nil
@@ -333,7 +335,7 @@ func (c *Coordinator) keep(g *classic) {
 	c.emit(&g.written, Change{kind: kindPutClassic, Group: g.id, Classic: g.durable()})
 }
 
-// durable is what is kept of g.
+// durable returns the part of g that is stored.
 func (g *classic) durable() *Classic {
 	k := &Classic{ProtocolType: g.protocolType, Protocol: g.protocol, Generation: g.generation, Leader: g.leader, Changed: g.stateSince}
 	for _, m := range g.members {

@@ -7,8 +7,7 @@ import (
 	"millrace/kafka/group/consumer"
 )
 
-// consumerGroup is a group of the consumer protocol (KIP-848): package consumer has its rules, here is its place in
-// the coordinator.
+// consumerGroup adapts a consumer-protocol group (KIP-848) to the coordinator. Its rules are in package consumer.
 type consumerGroup struct {
 	*consumer.Group
 	managed
@@ -35,8 +34,8 @@ func (c *Coordinator) consumerOptions(id string) consumer.Options {
 	return consumer.Options{Config: c.o.ConsumerConfig(id), Topics: c.o.Topics, Resolve: resolve, NewID: c.o.NewID}
 }
 
-// Resolved tells what regular expressions of a group stand for. Those that were given up, since it took too long to
-// find out, are counted.
+// Resolved delivers the topics that a group's regular expressions match. givenUp is the number of expressions that took too
+// long to evaluate; they are counted as refusals.
 func (c *Coordinator) Resolved(now Now, group string, found map[string][]string, givenUp int) {
 	c.now = now
 	defer c.contain(group, nil)
@@ -66,7 +65,7 @@ func (c *Coordinator) addConsumer(g *consumerGroup) {
 	}
 }
 
-// measure counts a member as it is now.
+// measure updates the size that a member counts against the coordinator's limits.
 func (c *Coordinator) measure(g *consumerGroup, member string) {
 	m, ok := g.State().Member(member)
 	if !ok {
@@ -85,7 +84,7 @@ func (c *Coordinator) measure(g *consumerGroup, member string) {
 	g.setSize(c, member, size)
 }
 
-// arm sets the timer of a group to when it has something to do.
+// arm sets a group's timer to its next deadline.
 func (c *Coordinator) arm(g *consumerGroup) {
 	at, ok := g.Deadline()
 	g.wakeAt(c, at, ok, func() {
@@ -95,8 +94,8 @@ func (c *Coordinator) arm(g *consumerGroup) {
 	})
 }
 
-// conclude takes over what an operation has done, and returns where the changes of the group are counted: it may
-// have become a classic one. heard is the member that the request was from.
+// conclude records the outcome of an operation and returns the group's change tracker, which is a new one if the group was
+// downgraded to classic. heard is the member that sent the request, or empty.
 func (c *Coordinator) conclude(g *consumerGroup, o consumer.Outcome, heard string) *written {
 	if o.Classic != nil {
 		return c.downgrade(g, o)
@@ -112,7 +111,7 @@ func (c *Coordinator) conclude(g *consumerGroup, o consumer.Outcome, heard strin
 	return &g.written
 }
 
-// ConsumerHeartbeat answers a ConsumerGroupHeartbeat request, once what it changed is kept.
+// ConsumerHeartbeat answers a ConsumerGroupHeartbeat request once its changes are durable.
 func (c *Coordinator) ConsumerHeartbeat(now Now, req *kmsg.ConsumerGroupHeartbeatRequest, client Client, reply Reply) {
 	c.now = now
 	reply = once(reply)
@@ -148,8 +147,8 @@ func (c *Coordinator) ConsumerHeartbeat(now Now, req *kmsg.ConsumerGroupHeartbea
 	c.settle(w, func() { reply(resp) }, func() { refuse(notCoordinator()) })
 }
 
-// consumerFor returns the group that a heartbeat is for. One that is not in c.groups yet takes the place of what is there,
-// where it takes the heartbeat. Only a member that joins can make one.
+// consumerFor returns the group that a heartbeat is for. Only a joining member can create a group. A new group is not in
+// c.groups yet: the caller puts it there, in place of any other group with that ID, once it has accepted the heartbeat.
 func (c *Coordinator) consumerFor(req *kmsg.ConsumerGroupHeartbeatRequest) (*consumerGroup, error) {
 	g, joins := c.consumer(req.Group), req.MemberEpoch == 0
 	if g == nil && !joins {
@@ -173,7 +172,8 @@ func (c *Coordinator) consumerFor(req *kmsg.ConsumerGroupHeartbeatRequest) (*con
 	return newConsumer(rules), nil
 }
 
-// fitsConsumer tells whether there is room for what a heartbeat brings. One that brings nothing has its room.
+// fitsConsumer reports whether a heartbeat's subscription fits the coordinator's limits. A heartbeat of a known member that
+// carries no subscription always fits.
 func (c *Coordinator) fitsConsumer(g *consumerGroup, req *kmsg.ConsumerGroupHeartbeatRequest) bool {
 	var sizes map[string]int
 	if g != nil {

@@ -17,17 +17,17 @@ import (
 // Now is the time of a call.
 type Now = txn.Now
 
-// Client is who sends a request.
+// Client identifies the sender of a request.
 type Client struct {
 	ID   string
-	Host string                  // as it is shown, "/10.0.0.1"
-	Sees func(topic string) bool // limits what its regular expression matches; nil: every topic
+	Host string                  // The address in Kafka's display form, "/10.0.0.1".
+	Sees func(topic string) bool // Limits the topics that its regular expression matches; nil allows all.
 }
 
-// Reply gives a request its answer, once.
+// Reply sends the response to a request. It is called once.
 type Reply func(kmsg.Response)
 
-// Options are the bounds of groups, with the broker settings that they are.
+// Options configure a Coordinator. The comments name the corresponding broker settings.
 type Options struct {
 	SessionTimeoutMin, SessionTimeoutMax time.Duration // group.min.session.timeout.ms, group.max.session.timeout.ms
 	InitialDelay                         time.Duration // group.initial.rebalance.delay.ms
@@ -37,20 +37,20 @@ type Options struct {
 	OffsetsCheck                         time.Duration // offsets.retention.check.interval.ms
 	Transactions                         txn.Options
 
-	// NewID returns a text that no other member has been given.
+	// NewID returns a unique string for use in a member ID.
 	NewID func() string
-	// Topics are those that exist: the same ones for the length of a call.
+	// Topics lists the topics that exist. It must not change during a call of the coordinator.
 	Topics consumer.Topics
-	// Resolve tells, by Resolved and some time later, what regular expressions of a group stand for.
+	// Resolve starts matching a group's regular expressions against the topics. The result arrives later, through Resolved.
 	Resolve func(group string, regexes []string)
-	// ConsumerConfig returns the bounds of a group of the consumer protocol.
+	// ConsumerConfig returns the settings of a consumer-protocol group.
 	ConsumerConfig func(group string) consumer.Config
-	// ShareConfig returns the bounds of a share group.
+	// ShareConfig returns the settings of a share group.
 	ShareConfig func(group string) share.Config
 	// StreamsConfig returns the settings of a streams group.
 	StreamsConfig func(group string) streams.Config
-	// SetAside is told when a group is set aside, why, and for how long; after a panic it is called on the panicking stack.
-	// If it is nil, the fault is a panic of the coordinator, so that simulations cannot miss one.
+	// SetAside is called when a group is set aside, with the reason and the length of the pause. After a panic it runs on the
+	// panicking stack. If it is nil, the coordinator panics instead, so that simulations cannot miss a fault.
 	SetAside func(group, reason string, pause time.Duration)
 }
 
@@ -59,7 +59,7 @@ type Coordinator struct {
 	o       Options
 	store   *Store
 	groups  map[string]anyGroup
-	started time.Time // of the monotonic clock, as managed groups see it
+	started time.Time // The origin of the monotonic clock, as a time.Time for managed groups.
 	timers  timers
 	now     Now
 	expiry  timer
@@ -68,61 +68,61 @@ type Coordinator struct {
 	transactions   *txn.Coordinator
 	transactionLog transactionLog
 
-	changes []Change // not yet taken by Take
-	emitted uint64   // number of the last change
-	taken   uint64   // of the last that Take gave away
-	applied uint64   // of the last that is in the store
-	waiting []effect // in order of after
+	changes []Change // Changes that Take has not returned yet.
+	emitted uint64   // Sequence number of the last change emitted.
+	taken   uint64   // Sequence number of the last change that Take returned.
+	applied uint64   // Sequence number of the last change applied to the store.
+	waiting []effect // Sorted by effect.after.
 
-	members       int // of all groups, and ids that were given out
-	metadataBytes int // of all members
+	members       int // Members of all groups, including pending member IDs.
+	metadataBytes int // Metadata and assignment bytes of all members.
 	metrics       Metrics
 }
 
-// effect is what happens once the changes up to after are applied.
+// effect is a callback that runs once the changes up to sequence number after are applied.
 type effect struct {
 	group string
 	after uint64
 	run   func()
-	lost  func() // instead, when they are not
+	lost  func() // Runs instead of run if the changes are lost.
 
-	ofTransaction bool // and of no group
+	ofTransaction bool // Whether it belongs to the transaction coordinator rather than to a group.
 }
 
 func (e *effect) isOf(group string) bool { return e.group == group && !e.ofTransaction }
 
-// Metrics count what happened since the coordinator was made, and what there is.
+// Metrics holds counters since the coordinator was created, and current gauges.
 type Metrics struct {
 	Rebalances     int64
-	Commits        int64 // offsets
-	Expired        int64 // offsets
+	Commits        int64 // Offsets committed.
+	Expired        int64 // Offsets expired.
 	MembersExpired int64
-	Refused        int64 // for a limit of this package
+	Refused        int64 // Requests refused by a limit of this package.
 	Members        int
 	MembersMax     int
-	KeptBytes      int                // of what members say, and are assigned
-	KeptBytesMax   int                // what is assigned may pass it a little
-	States         map[GroupState]int // groups
+	KeptBytes      int                // Bytes of member metadata and assignments.
+	KeptBytesMax   int                // The limit of KeptBytes; assignments may exceed it slightly.
+	States         map[GroupState]int // The number of groups in each state.
 }
 
-// GroupState tells groups apart for Metrics.
+// GroupState is the key by which Metrics counts groups.
 type GroupState struct{ Type, State string }
 
-// written is the part of a group that knows of its changes.
+// written tracks the changes that a group has emitted, so that its replies can wait until those are applied.
 type written struct {
 	group     string
-	changed   uint64 // number of the last change that was emitted
+	changed   uint64 // Sequence number of the group's last emitted change.
 	operation byte   // the kind of change that carries its operations; 0 for a classic group
 }
 
 func (w *written) log() *written { return w }
 
-// Bounds on what clients can make a coordinator keep.
+// Limits on the state that clients can make a coordinator hold.
 const (
 	groupsMax        = 200_000
 	membersMax       = 200_000
 	metadataBytesMax = 128 << 20
-	recordBytesMax   = 16 << 20 // of what a group's members say, and as much for what they are assigned
+	recordBytesMax   = 16 << 20 // Per group for member metadata, and the same again for assignments.
 )
 
 // New returns a coordinator of the groups in store.
@@ -132,7 +132,7 @@ func New(o Options, store *Store, now Now) *Coordinator {
 	return c
 }
 
-// load makes the memory anew from the store.
+// load rebuilds the in-memory state from the store.
 func (c *Coordinator) load(now Now) {
 	c.now = now
 	c.groups = make(map[string]anyGroup)
@@ -163,7 +163,7 @@ func (c *Coordinator) loadKept(k kept) {
 	c.resume(g, k.generation)
 }
 
-// Tick does what is due.
+// Tick fires the timers that are due.
 func (c *Coordinator) Tick(now Now) {
 	c.now = now
 	for e := c.timers.due(now.Monotonic); e != nil; e = c.timers.due(now.Monotonic) {
@@ -181,8 +181,8 @@ func (c *Coordinator) Deadline() (at time.Duration, ok bool) {
 	return at, ok
 }
 
-// Take returns the changes that are to be applied next, encoded as one command appended to dst, and the number to
-// call Applied with; nil when there are none.
+// Take appends the next changes to dst, encoded as one command, and returns it with the sequence number to pass to Applied. The
+// command is nil if there are no changes.
 func (c *Coordinator) Take(dst []byte) (command []byte, upTo uint64) {
 	if len(c.changes) == 0 {
 		return nil, c.taken
@@ -203,14 +203,14 @@ func (c *Coordinator) Take(dst []byte) (command []byte, upTo uint64) {
 	return command, c.taken
 }
 
-// Bounds on one command: it ends with the change that reaches one of them.
+// Limits on one command. It ends with the change that reaches either of them.
 const (
 	takeMax      = 10_000
 	takeBytesMax = 8 << 20
 )
 
-// Applied tells that the changes up to a number are in the store, and gives the replies that waited for them.
-// result is that of Store.Apply: groups whose changes it refused are set aside.
+// Applied notifies the coordinator that the changes up to sequence number upTo are in the store, and sends the replies that
+// waited for them. result is the result of Store.Apply; groups whose changes the store refused are set aside.
 func (c *Coordinator) Applied(now Now, upTo uint64, result []byte) {
 	c.now = now
 	for _, r := range parseRefusals(result) {
@@ -229,8 +229,8 @@ func (c *Coordinator) Applied(now Now, upTo uint64, result []byte) {
 	}
 }
 
-// Lost tells that changes may not have been applied, or that this node is not the leader any more: all who wait
-// are refused with NOT_COORDINATOR, and the memory is loaded from the store.
+// Lost notifies the coordinator that changes may not have been applied, or that this node is no longer the leader. All pending
+// requests fail with NOT_COORDINATOR, and the in-memory state is reloaded from the store.
 func (c *Coordinator) Lost(now Now) {
 	waiting := c.waiting
 	c.waiting = nil
@@ -246,10 +246,11 @@ func (c *Coordinator) Lost(now Now) {
 	c.load(now)
 }
 
-// emit adds a change of a group.
+// emit queues a change of a group for Take.
 func (c *Coordinator) emit(of *written, change Change) {
 	if change.steps != nil {
-		// Steps have values that encode but do not decode. In the log one would stop every node; here it costs its group.
+		// Some values of steps can be encoded but not decoded. In the Raft log such a step would stop every node, whereas a
+		// panic here only sets its group aside.
 		if _, err := parseCommand(AppendCommand(nil, []Change{change})); err != nil {
 			panic(err)
 		}
@@ -259,7 +260,7 @@ func (c *Coordinator) emit(of *written, change Change) {
 	c.changes = append(c.changes, change)
 }
 
-// settle runs f once all that was emitted for a group is applied. Where that fails lost runs instead.
+// settle runs f once all changes emitted for a group are applied. If they are lost, lost runs instead.
 func (c *Coordinator) settle(of *written, f, lost func()) {
 	if of.changed <= c.applied {
 		f()
@@ -274,7 +275,7 @@ func (c *Coordinator) DeleteTopic(topic model.TopicID) {
 	c.changes = append(c.changes, Change{kind: kindDeleteTopic, Topic: topic})
 }
 
-// SweepTopics forgets the offsets of topics that are no more: those deleted while nobody coordinated.
+// SweepTopics deletes the offsets of topics that no longer exist, that is, those deleted while no coordinator was running.
 func (c *Coordinator) SweepTopics(exists func(model.TopicID) bool) {
 	for _, id := range c.store.TopicsKept() {
 		if !exists(id) {
@@ -283,7 +284,7 @@ func (c *Coordinator) SweepTopics(exists func(model.TopicID) bool) {
 	}
 }
 
-// Metrics returns the figures of now.
+// Metrics returns the current metrics.
 func (c *Coordinator) Metrics() Metrics {
 	m := c.metrics
 	m.Members, m.MembersMax = c.members, membersMax
@@ -304,10 +305,10 @@ func (c *Coordinator) Metrics() Metrics {
 	return m
 }
 
-// TopicsChanged tells that topics came, went or grew.
+// TopicsChanged notifies all groups that topics were created, deleted or given more partitions.
 func (c *Coordinator) TopicsChanged() { c.tellAll(anyGroup.topicsChanged) }
 
-// ConfigsChanged tells that the configs of groups may be others.
+// ConfigsChanged notifies all groups that their configs may have changed.
 func (c *Coordinator) ConfigsChanged() { c.tellAll(anyGroup.configsChanged) }
 
 func (c *Coordinator) tellAll(news func(anyGroup, *Coordinator)) {
@@ -319,7 +320,7 @@ func (c *Coordinator) tellAll(news func(anyGroup, *Coordinator)) {
 	}
 }
 
-// code returns the number of a protocol error, 0 for nil.
+// code returns the Kafka error code of err, or 0 if it has none.
 func code(err error) int16 {
 	var e *kerr.Error
 	if errors.As(err, &e) {

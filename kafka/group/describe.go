@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Describe fills in a group of a DescribeGroups response, in a version of the request.
+// Describe returns one group of a DescribeGroups response for the given request version.
 func (c *Coordinator) Describe(id string, version int16) (out kmsg.DescribeGroupsResponseGroup) {
 	out = kmsg.NewDescribeGroupsResponseGroup()
 	out.Group = id
@@ -43,8 +43,7 @@ func (c *Coordinator) Describe(id string, version int16) (out kmsg.DescribeGroup
 	return out
 }
 
-// List returns the groups in any of the states and of any of the types, without regard to case; an empty list
-// is no condition.
+// List returns the groups that are in one of the states and of one of the types, ignoring case. An empty filter matches all.
 func (c *Coordinator) List(states, types []string) []kmsg.ListGroupsResponseGroup {
 	has := func(list []string, name string) bool {
 		return len(list) == 0 || slices.ContainsFunc(list, func(s string) bool { return strings.EqualFold(strings.TrimSpace(s), name) })
@@ -61,7 +60,7 @@ func (c *Coordinator) List(states, types []string) []kmsg.ListGroupsResponseGrou
 	return list
 }
 
-// Summary is what a list shows of a group.
+// Summary is one row in a list of groups.
 type Summary struct {
 	ID, Type, State string
 	Members         int
@@ -82,12 +81,12 @@ type Member struct {
 	ID, InstanceID, ClientID, Host string
 	Assigned                       []Assigned
 
-	// Of a member of a streams group, whose Assigned is what its active tasks read.
+	// These fields are set for members of streams groups, for which Assigned lists the input partitions of the active tasks.
 	Process         string
 	Active, Standby []Tasks
 }
 
-// Assigned is what a member has of one topic.
+// Assigned lists the partitions of one topic that are assigned to a member.
 type Assigned struct {
 	Topic      string
 	Partitions []int32
@@ -112,7 +111,8 @@ func (g *classic) memberViews() (list []Member) {
 	for _, m := range g.members {
 		out := Member{ID: m.id, InstanceID: m.instance, ClientID: m.clientID, Host: m.host}
 		var assigned kmsg.ConsumerMemberAssignment
-		if g.state == stable && assigned.ReadFrom(m.assignment) == nil { // the members' own affair: it may hold anything
+		// Assignments are opaque to the broker, so one may fail to parse.
+		if g.state == stable && assigned.ReadFrom(m.assignment) == nil {
 			for _, t := range assigned.Topics {
 				out.Assigned = append(out.Assigned, Assigned{t.Topic, t.Partitions})
 			}

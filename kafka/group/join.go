@@ -8,11 +8,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// freshTimeout is how long a member is kept that has not seen an answer to its first Join: it has no id yet to
-// send heartbeats with, and where its connection broke it comes again as another one.
+// freshTimeout is how long a member is kept while its first JoinGroup is unanswered. Such a member has no ID to send heartbeats
+// with, and if its connection breaks it comes back as a different member.
 const freshTimeout = 5 * time.Minute
 
-// joining is a Join on its way.
+// joining is a JoinGroup request in progress.
 type joining struct {
 	req       *kmsg.JoinGroupRequest
 	client    Client
@@ -20,7 +20,7 @@ type joining struct {
 	reply     Reply
 }
 
-// Join answers a JoinGroup request, when the generation begins. The metadata in req becomes the group's.
+// Join answers a JoinGroup request once the next generation starts. The group takes ownership of the metadata in req.
 func (c *Coordinator) Join(now Now, req *kmsg.JoinGroupRequest, client Client, reply Reply) {
 	c.now = now
 	reply = once(reply)
@@ -76,14 +76,14 @@ func (c *Coordinator) Join(now Now, req *kmsg.JoinGroupRequest, client Client, r
 	}
 }
 
-// forgetUnused drops a group that only a refused request has made.
+// forgetUnused drops a group that was created only by a request that was then refused.
 func (c *Coordinator) forgetUnused(g *classic) {
 	if g.generation == 0 && len(g.members) == 0 && len(g.pending) == 0 && g.state == empty && g.changed == 0 && !c.store.has(g.id) {
 		g.drop(c)
 	}
 }
 
-// size is what one that joins says of itself.
+// size returns the bytes of IDs and metadata that the joining member sends.
 func (j *joining) size() int {
 	size := len(j.req.MemberID) + len(text(j.req.InstanceID)) + len(j.client.ID)
 	for i := range j.req.Protocols {
@@ -92,10 +92,10 @@ func (j *joining) size() int {
 	return size
 }
 
-// admits tells whether there is room for one that joins g.
+// admits reports whether the limits allow the member to join g, which may be nil.
 func (c *Coordinator) admits(g *classic, j *joining) bool {
 	size := j.size()
-	if c.metadataBytes+size > metadataBytesMax || g.said(j.req.MemberID)+size > recordBytesMax {
+	if c.metadataBytes+size > metadataBytesMax || g.metadataBytesWithout(j.req.MemberID)+size > recordBytesMax {
 		return false
 	}
 	if g != nil && g.byID[j.req.MemberID] != nil {
@@ -107,12 +107,12 @@ func (c *Coordinator) admits(g *classic, j *joining) bool {
 	if g == nil {
 		return len(c.groups) < groupsMax
 	}
-	waits := g.pending[j.req.MemberID] != nil // has its place already
+	waits := g.pending[j.req.MemberID] != nil // A pending member ID is counted already.
 	return waits || len(g.pending) < c.o.MembersMax && (g.state == empty || len(g.members) < c.o.MembersMax)
 }
 
-// said counts what the members say of themselves, all but one: their part of the group's durable state.
-func (g *classic) said(but string) int {
+// metadataBytesWithout returns the bytes of IDs and metadata that all members but one add to the group's durable state.
+func (g *classic) metadataBytesWithout(but string) int {
 	if g == nil {
 		return 0
 	}
@@ -178,7 +178,7 @@ func (c *Coordinator) joinKnown(g *classic, j *joining) {
 		g.state == stable && (g.leader == m.id || !m.matches(j.protocols)):
 		c.rejoin(g, m, j)
 	case g.state == completing || g.state == stable:
-		// Its answer got lost: it is told again what it was told.
+		// The member missed its response, so send the same one again.
 		c.armSession(g, m, m.sessionTimeout)
 		r := g.joined(m)
 		c.settle(&g.written, func() { j.reply(r) }, j.lost)
@@ -207,18 +207,18 @@ func (c *Coordinator) join(g *classic, id string, j *joining) {
 	c.rebalance(g)
 }
 
-// adopt takes over what a Join says of its member, but for the protocols.
+// adopt copies the timeouts of a JoinGroup into m and makes it m's pending request. It does not set the protocols.
 func (m *member) adopt(j *joining) {
 	m.sessionTimeout = time.Duration(j.req.SessionTimeoutMillis) * time.Millisecond
 	m.rebalanceTimeout = time.Duration(j.req.RebalanceTimeoutMillis) * time.Millisecond
 	if j.req.Version < 1 {
 		m.rebalanceTimeout = m.sessionTimeout
 	}
-	m.answerJoin(failedJoin(m.id, kerr.RebalanceInProgress.Code)) // of a connection that was given up
+	m.answerJoin(failedJoin(m.id, kerr.RebalanceInProgress.Code)) // Fail an earlier request that the client abandoned.
 	m.join = j.reply
 }
 
-// rejoin lets a member join again.
+// rejoin handles a JoinGroup of an existing member that requires a rebalance.
 func (c *Coordinator) rejoin(g *classic, m *member, j *joining) {
 	c.setProtocols(m, j.protocols)
 	m.adopt(j)
@@ -231,7 +231,7 @@ func (c *Coordinator) setProtocols(m *member, list []protocol) {
 	c.metadataBytes += m.bytes()
 }
 
-// replaceStatic puts a static member that came back without its id into the place of its former self (KIP-345).
+// replaceStatic lets a static member that rejoined without its member ID take over its previous membership (KIP-345).
 func (c *Coordinator) replaceStatic(g *classic, old *member, id string, j *joining) {
 	leader := g.leader
 	old.answerJoin(failedJoin(old.id, kerr.FencedInstanceID.Code))
@@ -253,7 +253,8 @@ func (c *Coordinator) replaceStatic(g *classic, old *member, id string, j *joini
 		c.rebalance(g)
 		return
 	}
-	// Nothing changes for the others. Kafka tells a leader before v9 the id it had, so that it does not assign.
+	// The other members are unaffected, so there is no rebalance. Before v9 Kafka names the old member ID as the leader, so
+	// that a returning leader does not compute an assignment.
 	c.keep(g)
 	g.subscribed = g.subscriptions()
 	r := g.joined(old)
@@ -266,7 +267,7 @@ func (c *Coordinator) replaceStatic(g *classic, old *member, id string, j *joini
 	c.settle(&g.written, func() { reply(r) }, func() { reply(failedJoin(id, kerr.NotCoordinator.Code)) })
 }
 
-// rebalance begins a new generation, or ends its join where all are there.
+// rebalance starts a rebalance. If one is in progress and all members have joined, it completes the join phase instead.
 func (c *Coordinator) rebalance(g *classic) {
 	if g.state == preparing {
 		c.completeWhenAllJoined(g)
@@ -295,8 +296,8 @@ func (c *Coordinator) rebalance(g *classic) {
 	c.completeWhenAllJoined(g)
 }
 
-// delayInitial lets the first generation wait for others to come, and again while some do, for no longer than a
-// rebalance may take (KIP-134).
+// delayInitial delays the first generation so that more members can join. The delay is extended while members keep arriving, up
+// to the rebalance timeout (KIP-134).
 func (c *Coordinator) delayInitial(g *classic, delay, left time.Duration) {
 	c.schedule(g.id, &g.rebalance, c.now.Monotonic+delay, func() {
 		if g.added && left > 0 {
@@ -308,14 +309,14 @@ func (c *Coordinator) delayInitial(g *classic, delay, left time.Duration) {
 	})
 }
 
-// completeWhenAllJoined ends the join early, but not that of the first generation.
+// completeWhenAllJoined ends the join phase early if all members have joined, except for the first generation.
 func (c *Coordinator) completeWhenAllJoined(g *classic) {
 	if g.state == preparing && g.generation != 0 && g.complete() {
 		c.completeJoin(g)
 	}
 }
 
-// completeJoin begins the generation with those who have joined. The others are out, but for static members.
+// completeJoin starts the generation with the members that have joined. The others are removed unless they are static.
 func (c *Coordinator) completeJoin(g *classic) {
 	c.timers.stop(&g.rebalance)
 	for _, m := range slices.Clone(g.members) {
@@ -324,7 +325,7 @@ func (c *Coordinator) completeJoin(g *classic) {
 		}
 	}
 	if len(g.members) > 0 && !g.elect() {
-		// Only static members are left, and all of them away: their sessions decide.
+		// Only static members are left and none of them has joined. Wait until they join or their sessions expire.
 		c.schedule(g.id, &g.rebalance, c.now.Monotonic+g.rebalanceTimeout(), func() { c.completeJoin(g) })
 		return
 	}
@@ -362,7 +363,7 @@ func (c *Coordinator) emptied(g *classic) {
 	c.keep(g)
 }
 
-// elect makes sure that the leader is one who has joined.
+// elect makes sure that the leader is a member that has joined. It returns false if none has.
 func (g *classic) elect() bool {
 	if m := g.byID[g.leader]; m != nil && m.join != nil {
 		return true
@@ -376,7 +377,7 @@ func (g *classic) elect() bool {
 	return false
 }
 
-// joined is the answer that tells m of the generation, and the leader of the members.
+// joined returns m's JoinGroup response. The leader's response also lists the members.
 func (g *classic) joined(m *member) *kmsg.JoinGroupResponse {
 	r := kmsg.NewPtrJoinGroupResponse()
 	r.Generation, r.LeaderID, r.MemberID = g.generation, g.leader, m.id

@@ -10,26 +10,26 @@ const (
 	TypeStreams  = "streams"
 )
 
-// kinds lists the kinds of managed groups: those whose assignment the coordinator computes. Their rules are a package each,
-// and their place in coordinator and store is a file of this one.
+// kinds lists the kinds of managed groups, which are those whose assignment the coordinator computes. Each kind has a package
+// with its rules, and a file in this package that connects it to the coordinator and the store.
 func kinds() []kind { return []kind{consumerKind(), shareKind(), streamsKind()} }
 
-// kind is what coordinator and store need to know of a kind of managed group.
+// kind describes a kind of managed group to the coordinator and the store.
 type kind struct {
 	name   string   // its type in ListGroups
 	change byte     // the kind of the Change that carries one operation on such a group
-	states []string // that its groups can be in
+	states []string // The states that its groups can be in.
 
 	parse    func(src []byte) (s step, n int, err error)
-	newState func() durable           // of a group that does not exist
+	newState func() durable           // Returns the state of a group that does not exist.
 	end      step                     // removes the group, but not its offsets
-	empty    func(epoch int32) []step // make a group without members from nothing
+	empty    func(epoch int32) []step // Returns the steps that create a group without members.
 
-	// load puts the group that the steps add up to into the coordinator. Every member has a new session.
+	// load adds the group that results from the steps to the coordinator. Every member starts a new session.
 	load func(c *Coordinator, id string, steps []step)
 }
 
-// kindOf returns the kind whose operations are changes of that kind.
+// kindOf returns the kind of managed group that uses the given kind of Change.
 func kindOf(change byte) (kind, bool) {
 	all := kinds()
 	if i := slices.IndexFunc(all, func(k kind) bool { return k.change == change }); i >= 0 {
@@ -40,13 +40,13 @@ func kindOf(change byte) (kind, bool) {
 
 // anyGroup is a group in the coordinator's memory, classic or managed.
 type anyGroup interface {
-	// log returns where its changes are counted.
+	// log returns the group's change tracker.
 	log() *written
 	summary() Summary
 	// protocolName is its protocol type in ListGroups.
 	protocolName() string
 	memberViews() []Member
-	// usage returns its part of Coordinator.members and Coordinator.metadataBytes.
+	// usage returns the group's share of Coordinator.members and Coordinator.metadataBytes.
 	usage() (members, bytes int)
 
 	IsEmpty() bool
@@ -56,17 +56,17 @@ type anyGroup interface {
 	expendable(c *Coordinator) bool
 	// drop takes it out of the coordinator's memory, with its timers.
 	drop(c *Coordinator)
-	// refuseWaiting answers the requests that it holds with NOT_COORDINATOR.
+	// refuseWaiting fails the group's pending requests with NOT_COORDINATOR.
 	refuseWaiting()
 
 	topicsChanged(c *Coordinator)
 	configsChanged(c *Coordinator)
 
-	// mayCommit judges the sender of offsets.
+	// mayCommit returns an error unless the sender may commit these offsets.
 	mayCommit(c *Coordinator, req *Commit) error
-	// reads returns the test for topics whose offsets must not be deleted, or why none may be.
+	// reads returns a predicate for the topics whose offsets must not be deleted, or an error if none may be deleted.
 	reads() (func(topic string) bool, error)
-	// unneeded returns since when nobody needs an offset.
+	// unneeded returns the time from which an offset's retention is counted. ok is false while the group needs the offset.
 	unneeded(o *Committed) (since int64, ok bool)
 }
 
@@ -79,18 +79,18 @@ func groupAs[G anyGroup](c *Coordinator, id string) G {
 // step is one durable change of a managed group, as its rules define it. The steps of an operation are applied together.
 type step interface{ Append(dst []byte) []byte }
 
-// durable is what the steps of a managed group add up to.
+// durable is the state that results from applying the steps of a managed group.
 type durable interface {
 	Exists() bool
 	Epoch() int32
 	apply(s step) error
-	// steps returns those that make this state from nothing.
+	// steps returns the steps that rebuild this state from an empty one.
 	steps() []step
 	// rules returns its rulesState.
 	rules() any
 }
 
-// rulesState is the durable state in a package of rules whose steps are of type S.
+// rulesState is the durable state as a rules package defines it, with steps of type S.
 type rulesState[S step] interface {
 	Exists() bool
 	Epoch() int32
@@ -98,7 +98,7 @@ type rulesState[S step] interface {
 	Changes() []S
 }
 
-// durableOf makes a durable of a rulesState.
+// durableOf adapts a rulesState to the durable interface.
 type durableOf[S step] struct{ rulesState[S] }
 
 func (d durableOf[S]) apply(s step) error { return d.Apply(s.(S)) }
@@ -113,16 +113,16 @@ func stepsOf[S step](changes []S) []step {
 	return steps
 }
 
-// parserOf makes a kind's parse of that of its rules.
+// parserOf adapts the parse function of a rules package to kind.parse.
 func parserOf[S step](parse func([]byte) (S, int, error)) func([]byte) (step, int, error) {
 	return func(src []byte) (step, int, error) { return parse(src) }
 }
 
-// replay applies the steps that a state gave of itself to an empty one.
+// replay applies the steps that describe a state to an empty state. It panics if one is refused.
 func replay[S step](state rulesState[S], steps []step) {
 	for _, s := range steps {
 		if err := state.Apply(s.(S)); err != nil {
-			panic("group: what a state says of itself does not make it: " + err.Error())
+			panic("group: cannot rebuild a state from its own steps: " + err.Error())
 		}
 	}
 }

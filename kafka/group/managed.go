@@ -9,20 +9,20 @@ import (
 	"millrace/kafka/group/consumer"
 )
 
-// managed is what the groups of all kinds but the classic one have in common. Embedding it gives part of anyGroup.
+// managed holds the fields common to all groups except classic ones. Embedding it implements part of anyGroup.
 type managed struct {
 	written
 	expire  timer
-	sizes   map[string]int // what each member says of itself, as counted in Coordinator.metadataBytes
-	target  int32          // epoch of the assignment when it was looked at last
-	emptied int64          // Unix milliseconds since when nobody is in it; 0: somebody is, or it was loaded so
+	sizes   map[string]int // Each member's bytes, as counted in Coordinator.metadataBytes.
+	target  int32          // The last target assignment epoch seen, for counting rebalances.
+	emptied int64          // Unix milliseconds when it became empty; 0 if it has members or was loaded empty.
 }
 
 func newManaged(id string, change byte) managed {
 	return managed{written: written{group: id, operation: change}, sizes: make(map[string]int)}
 }
 
-// rulesTime is now for the rules of managed groups: it goes with the monotonic clock.
+// rulesTime returns the current time for the rules of managed groups. It follows the monotonic clock.
 func (c *Coordinator) rulesTime() time.Time { return c.started.Add(c.now.Monotonic) }
 
 func (g *managed) base() *managed { return g }
@@ -49,7 +49,7 @@ func (g *managed) drop(c *Coordinator) {
 // refuseWaiting has nothing to do: requests to a managed group wait only for its changes.
 func (g *managed) refuseWaiting() {}
 
-// setSize counts a member, and the bytes that are kept of it, against the coordinator's limits.
+// setSize counts a member and its size in bytes against the coordinator's limits.
 func (g *managed) setSize(c *Coordinator, member string, size int) {
 	g.unmeasure(c, member)
 	g.sizes[member] = size
@@ -65,7 +65,8 @@ func (g *managed) unmeasure(c *Coordinator, member string) {
 	}
 }
 
-// hasRoom reports whether the coordinator's limits allow a member of that size, who may be one of sizes already.
+// hasRoom reports whether the coordinator's limits allow a member of that size. If it is in sizes already, its old size is
+// deducted.
 func (c *Coordinator) hasRoom(sizes map[string]int, member string, size int) bool {
 	had, known := sizes[member]
 	return (known || c.members < membersMax) && c.metadataBytes-had+size <= metadataBytesMax
@@ -80,7 +81,8 @@ func (g *managed) wakeAt(c *Coordinator, at time.Time, ok bool, expire func()) {
 	}
 }
 
-// record emits the steps of an operation, and notes what it has led to. The members must be measured by then.
+// record emits the steps of an operation and updates the rebalance count and g.emptied. The caller must have measured the
+// members.
 func (g *managed) record(c *Coordinator, steps []step, targetEpoch int32) {
 	if len(steps) > 0 {
 		c.emit(&g.written, Change{kind: g.operation, Group: g.group, steps: steps})
@@ -96,7 +98,7 @@ func (g *managed) record(c *Coordinator, steps []step, targetEpoch int32) {
 	}
 }
 
-// vacate ends a group that yields to one of another kind. Its offsets stay.
+// vacate removes a group so that one of another kind can take its ID. Its offsets stay.
 func (c *Coordinator) vacate(g anyGroup) {
 	if k, ok := kindOf(g.log().operation); ok {
 		c.emit(g.log(), Change{kind: k.change, Group: g.log().group, steps: []step{k.end}})
@@ -110,7 +112,7 @@ func refusalOf(code *kerr.Error, message string) error {
 
 func notCoordinator() error { return refusalOf(kerr.NotCoordinator, kerr.NotCoordinator.Description) }
 
-// notFound is the refusal of a request for a group of one type, where the id is unused or that of another type.
+// notFound returns the error for a request that expects a group of the wanted type, when the ID is unused or has another type.
 func (c *Coordinator) notFound(id, wanted string) error {
 	if c.groups[id] == nil {
 		return refusalOf(kerr.GroupIDNotFound, "Group "+id+" not found.")
@@ -118,17 +120,20 @@ func (c *Coordinator) notFound(id, wanted string) error {
 	return refusalOf(kerr.GroupIDNotFound, "Group "+id+" is not a "+wanted+" group.")
 }
 
-// occupied is notFound for a member that cannot join because a group of another type has the id. It says what frees the id.
+// occupied is like notFound, for a member that cannot join because a group of another type has the ID. Its message explains how
+// to free the ID.
 func (c *Coordinator) occupied(id, wanted string) error {
 	s := c.groups[id].summary()
-	remedy := fmt.Sprintf("that still has members (%d). Stop them and wait until it is Empty: a member that does not leave stays for its session timeout.", s.Members)
+	remedy := fmt.Sprintf("that still has members (%d). Stop them and wait until it is Empty: "+
+		"a member that does not leave stays for its session timeout.", s.Members)
 	if s.Type == TypeShare || wanted == TypeShare {
 		remedy = "and keeps its id until it is deleted. Use another group id."
 	}
 	return refusalOf(kerr.GroupIDNotFound, fmt.Sprintf("Group %s is not a %s group. It is a %s group %s", id, wanted, s.Type, remedy))
 }
 
-// admit returns why a heartbeat cannot go to the rules of its group. fits is what hasRoom says of its member.
+// admit returns an error if a heartbeat must be refused before it reaches its group's rules. fits is the result of hasRoom for
+// its member.
 func (c *Coordinator) admit(id string, joins, fits bool) error {
 	switch {
 	case joins && c.isAside(id):
@@ -136,12 +141,12 @@ func (c *Coordinator) admit(id string, joins, fits bool) error {
 			"Group "+id+" is set aside for one session timeout after an internal error; see the broker's log and retry.")
 	case !fits || c.groups[id] == nil && len(c.groups) >= groupsMax:
 		c.metrics.Refused++
-		return refusalOf(kerr.GroupMaxSizeReached, "The broker holds as many groups, members or subscriptions as it can.")
+		return refusalOf(kerr.GroupMaxSizeReached, "The broker has reached its limit of groups, members or subscriptions.")
 	}
 	return nil
 }
 
-// errorFields returns the code and the message of a response that refuses.
+// errorFields returns the error code and message that a response carries for err.
 func errorFields(err error) (int16, *string) {
 	code, message := consumer.CodeOf(err)
 	return code, &message

@@ -10,11 +10,10 @@ import (
 	"millrace/kafka/group/consumer"
 )
 
-// A group changes its protocol online, member by member (KIP-848): a classic group becomes one of the consumer
-// protocol when the first member joins it with that, and goes back when the last such member is gone. A group
-// without members becomes what the first member asks for.
+// A group changes its protocol online, member by member (KIP-848). A classic group is upgraded when the first consumer-protocol
+// member joins, and downgraded when the last such member leaves. An empty group takes on the protocol of its first member.
 
-// described is the group as the other protocol takes it over.
+// described returns the group in the form that package consumer upgrades.
 func (g *classic) described() consumer.ClassicGroup {
 	d := consumer.ClassicGroup{Generation: g.generation, Protocol: g.protocol}
 	for _, m := range g.members {
@@ -29,8 +28,7 @@ func (g *classic) described() consumer.ClassicGroup {
 	return d
 }
 
-// dissolve forgets a classic group whose members are in one of the consumer protocol now. Who waits is told to join
-// again.
+// dissolve drops a classic group that a managed group has replaced. Members with pending requests are told to rejoin.
 func (c *Coordinator) dissolve(g *classic) {
 	for _, m := range g.members {
 		m.answerJoin(failedJoin(m.id, kerr.RebalanceInProgress.Code))
@@ -43,7 +41,7 @@ func (c *Coordinator) dissolve(g *classic) {
 	g.drop(c)
 }
 
-// downgrade makes a classic group of what is left of one of the consumer protocol, with one change.
+// downgrade converts a consumer-protocol group that has only classic members left into a classic group, in a single change.
 func (c *Coordinator) downgrade(old *consumerGroup, o consumer.Outcome) *written {
 	old.drop(c)
 	d := o.Classic
@@ -61,8 +59,8 @@ func (c *Coordinator) downgrade(old *consumerGroup, o consumer.Outcome) *written
 	}
 	c.transition(g, stable)
 	g.subscribed = g.subscriptions()
-	// Where the group must rebalance it is kept as one whose next generation has begun, so that it does so too when
-	// it is loaded before that is done.
+	// If the group must rebalance, store it as if its next generation had started. It then also rebalances if it is reloaded
+	// before this rebalance completes.
 	begun := g.generation
 	if d.Rebalance {
 		begun++
@@ -74,7 +72,7 @@ func (c *Coordinator) downgrade(old *consumerGroup, o consumer.Outcome) *written
 	return &g.written
 }
 
-// joinConsumer answers a Join of a classic member to a group of the consumer protocol.
+// joinConsumer answers a classic member's JoinGroup for a consumer-protocol group.
 func (c *Coordinator) joinConsumer(g *consumerGroup, j *joining) {
 	resp, o, err := g.JoinGroup(c.rulesTime(), consumer.Client(j.client), j.req)
 	if err != nil {
@@ -87,7 +85,7 @@ func (c *Coordinator) joinConsumer(g *consumerGroup, j *joining) {
 	c.settle(w, func() { j.reply(resp) }, j.lost)
 }
 
-// syncConsumer answers a Sync of a classic member of a group of the consumer protocol.
+// syncConsumer answers a classic member's SyncGroup for a consumer-protocol group.
 func (c *Coordinator) syncConsumer(g *consumerGroup, req *kmsg.SyncGroupRequest, reply Reply) {
 	resp, err := g.SyncGroup(c.rulesTime(), req)
 	c.arm(g)
@@ -99,7 +97,7 @@ func (c *Coordinator) syncConsumer(g *consumerGroup, req *kmsg.SyncGroupRequest,
 	c.settle(&g.written, func() { reply(resp) }, func() { reply(failedSync(kerr.NotCoordinator.Code)) })
 }
 
-// heartbeatConsumer answers a Heartbeat of a classic member of a group of the consumer protocol.
+// heartbeatConsumer answers a classic member's Heartbeat for a consumer-protocol group.
 func (c *Coordinator) heartbeatConsumer(g *consumerGroup, req *kmsg.HeartbeatRequest, reply func(code int16)) {
 	o, err := g.ClassicHeartbeat(c.rulesTime(), req.MemberID, req.InstanceID, req.Generation)
 	code, _ := consumer.CodeOf(err)
@@ -107,8 +105,7 @@ func (c *Coordinator) heartbeatConsumer(g *consumerGroup, req *kmsg.HeartbeatReq
 	c.settle(w, func() { reply(code) }, func() { reply(kerr.NotCoordinator.Code) })
 }
 
-// leaveConsumer takes members out of a group of the consumer protocol, at the request of a classic client or of an
-// administrator.
+// leaveConsumer removes members from a consumer-protocol group at the request of a classic client or an administrator.
 func (c *Coordinator) leaveConsumer(g *consumerGroup, req *kmsg.LeaveGroupRequest, reply Reply) {
 	list := req.Members
 	if req.Version < 3 {

@@ -12,13 +12,15 @@ import (
 // mirroredExpiry is the Expires of an offset that was copied from a mirror's source. Like -1 it leaves the expiry to the broker.
 const mirroredExpiry = -2
 
-// mirroredAgeMax is when a copied offset is written again, since its group may be alive on the source.
+// mirroredAgeMax is the age at which a copied offset is rewritten even if unchanged, so that it does not expire while its group
+// is active on the source.
 const mirroredAgeMax = 10 * time.Minute
 
 // Mirrored reports whether the offset was copied from a mirror's source, rather than committed here.
 func (o Offset) Mirrored() bool { return o.Expires == mirroredExpiry }
 
-// committedHere reports whether a partition has an offset of the group's own, which no copied one replaces.
+// committedHere reports whether the group has committed or staged an offset for the partition in this cluster. A copied offset
+// never replaces such an offset.
 func (g *stored) committedHere(p Place) bool {
 	if t := g.topics[p.Topic]; t != nil {
 		if o, ok := t.partitions[p.Partition]; ok && !o.Mirrored() {
@@ -28,8 +30,8 @@ func (g *stored) committedHere(p Place) bool {
 	return len(g.staged[p]) > 0
 }
 
-// MirrorOffsets keeps offsets that a group has on a mirror's source, for the partitions in which it has committed none here. done
-// runs once they are kept.
+// MirrorOffsets stores a group's offsets from a mirror's source, for the partitions in which it has committed none here. done
+// runs once they are durable.
 func (c *Coordinator) MirrorOffsets(now Now, group string, offsets []CommitOffset, done func(error)) {
 	var changes []Change
 	for _, o := range offsets {
@@ -43,19 +45,21 @@ func (c *Coordinator) MirrorOffsets(now Now, group string, offsets []CommitOffse
 	c.putFromOutside(now, group, changes, done)
 }
 
-// LowerOffsets brings a group's offsets down to the ends of the topics' partitions, where they are above.
+// LowerOffsets lowers each offset of a group that is beyond its partition's end, as given by ends, to that end.
 func (c *Coordinator) LowerOffsets(now Now, group string, ends map[model.TopicID][]int64, done func(error)) {
 	var changes []Change
 	for _, o := range c.store.Offsets(group) {
 		if end := ends[o.Topic]; int(o.Partition) < len(end) && o.Offset.Offset > end[o.Partition] {
 			o.Offset.Offset, o.LeaderEpoch = end[o.Partition], -1
-			changes = append(changes, Change{kind: kindPutOffset, Group: group, Topic: o.Topic, TopicName: o.Name, Partition: o.Partition, Offset: o.Offset})
+			changes = append(changes, Change{
+				kind: kindPutOffset, Group: group, Topic: o.Topic, TopicName: o.Name, Partition: o.Partition, Offset: o.Offset,
+			})
 		}
 	}
 	c.putFromOutside(now, group, changes, done)
 }
 
-// putFromOutside emits offsets whether or not the group has members, which may be there for other topics.
+// putFromOutside emits offsets even if the group has members, because those may be consuming other topics.
 func (c *Coordinator) putFromOutside(now Now, group string, changes []Change, done func(error)) {
 	c.now = now
 	done = once(done)

@@ -11,20 +11,20 @@ import (
 	"millrace/kafka/group/consumer"
 )
 
-// Commit is a request to keep offsets.
+// Commit is a request to commit offsets.
 type Commit struct {
 	Group      string
 	MemberID   string
 	InstanceID *string
-	Generation int32 // below 0: of nobody's, for clients that only keep offsets here
-	Version    int16 // of the OffsetCommit request
-	Retention  int64 // milliseconds; -1: the broker's
+	Generation int32 // Negative for clients that store offsets without being members.
+	Version    int16 // The version of the OffsetCommit request.
+	Retention  int64 // In milliseconds; -1 uses the broker's setting.
 	Offsets    []CommitOffset
 
-	transactionalID string // the offsets are staged
+	transactionalID string // If set, the offsets are staged in this transaction.
 }
 
-// CommitOffset is one offset of a Commit, of a partition that exists.
+// CommitOffset is one offset of a Commit. Its partition must exist.
 type CommitOffset struct {
 	Topic       model.TopicID
 	Name        string
@@ -34,7 +34,7 @@ type CommitOffset struct {
 	Metadata    string
 }
 
-// Commit keeps offsets. done gets the code of each, in order, once they are kept.
+// Commit stores offsets. Once they are durable, done receives the error code of each, in order.
 func (c *Coordinator) Commit(now Now, req *Commit, done func(codes []int16)) {
 	c.now = now
 	done = once(done)
@@ -68,8 +68,14 @@ func (c *Coordinator) putOffsets(req *Commit) (codes []int16, w *written) {
 			continue
 		}
 		c.metrics.Commits++
-		c.emit(w, Change{kind: kind, Group: req.Group, Topic: o.Topic, TopicName: o.Name, Partition: o.Partition, TransactionalID: req.transactionalID,
-			Offset: Offset{Offset: o.Offset, LeaderEpoch: o.LeaderEpoch, Metadata: strings.Clone(o.Metadata), Committed: c.now.Unix, Expires: expires}})
+		offset := Offset{
+			Offset: o.Offset, LeaderEpoch: o.LeaderEpoch, Metadata: strings.Clone(o.Metadata),
+			Committed: c.now.Unix, Expires: expires,
+		}
+		c.emit(w, Change{
+			kind: kind, Group: req.Group, Topic: o.Topic, TopicName: o.Name, Partition: o.Partition,
+			Offset: offset, TransactionalID: req.transactionalID,
+		})
 	}
 	if g := c.classic(req.Group); g != nil {
 		c.forgetUnused(g)
@@ -77,7 +83,7 @@ func (c *Coordinator) putOffsets(req *Commit) (codes []int16, w *written) {
 	return codes, w
 }
 
-// longer tells whether s has more characters than most, as Java counts them: in units of UTF-16.
+// longer reports whether s has more than most characters, counted in UTF-16 code units as Java does.
 func longer(s string, most int) bool {
 	if len(s) <= most {
 		return false
@@ -89,8 +95,8 @@ func longer(s string, most int) bool {
 	return n > most
 }
 
-// committer returns where the changes are counted of the group that a commit is for, when its sender may commit
-// there.
+// committer checks that the sender may commit, and returns the group's change tracker. A commit without a generation creates
+// the group if necessary.
 func (c *Coordinator) committer(req *Commit) (*written, error) {
 	switch g := c.groups[req.Group]; {
 	case g != nil:
@@ -106,7 +112,7 @@ func (c *Coordinator) committer(req *Commit) (*written, error) {
 	return c.newGroup(req.Group).log(), nil
 }
 
-// mayCommit refuses the whole request where one partition is not the sender's own.
+// mayCommit refuses the whole request if the sender does not own one of the partitions.
 func (g *consumerGroup) mayCommit(_ *Coordinator, req *Commit) error {
 	check, err := g.State().CheckCommit(req.MemberID, req.InstanceID, req.Generation, req.transactionalID != "", req.Version)
 	for i := 0; err == nil && i < len(req.Offsets); i++ {
@@ -143,14 +149,14 @@ func (g *classic) mayCommit(c *Coordinator, req *Commit) error {
 	return nil
 }
 
-// Place names a committed offset.
+// Place identifies the partition of a committed offset.
 type Place struct {
 	Topic     model.TopicID
 	Name      string
 	Partition int32
 }
 
-// DeleteOffsets forgets offsets of a group. done gets the error of all, or the code of each.
+// DeleteOffsets deletes offsets of a group. done receives either an error for the whole request or a code for each offset.
 func (c *Coordinator) DeleteOffsets(now Now, group string, places []Place, done func(err error, codes []int16)) {
 	c.now = now
 	var codes []int16
@@ -195,7 +201,7 @@ func (g *classic) reads() (func(string) bool, error) {
 	return func(topic string) bool { return g.state != empty && (g.subscribed == nil || g.subscribed[topic]) }, nil
 }
 
-// DeleteGroup forgets a group without members, with its offsets. done gets why not.
+// DeleteGroup deletes an empty group and its offsets. done receives the result.
 func (c *Coordinator) DeleteGroup(now Now, group string, done func(err error)) {
 	c.now = now
 	done = once(done)
@@ -215,7 +221,7 @@ func (c *Coordinator) DeleteGroup(now Now, group string, done func(err error)) {
 	c.settle(w, func() { done(nil) }, func() { done(kerr.NotCoordinator) })
 }
 
-// expireOffsets forgets what nobody needs any more (KIP-211), and empty groups of which nothing is left.
+// expireOffsets deletes expired offsets (KIP-211), and empty groups that have no offsets left.
 func (c *Coordinator) expireOffsets() {
 	c.timers.set(&c.expiry, c.now.Monotonic+c.o.OffsetsCheck, c.expireOffsets)
 	for id, g := range c.groups {
@@ -229,8 +235,8 @@ func (c *Coordinator) expireOffsets() {
 	}
 }
 
-// expireIn forgets the offsets of a group that have had their time, and tells how many are left; that is not known
-// while the store does not show what the group will be. unneeded returns since when nobody needs an offset.
+// expireIn deletes a group's expired offsets and returns how many are left. It does nothing and returns known == false while
+// the group has unapplied changes or staged offsets. unneeded is the group's anyGroup.unneeded.
 func (c *Coordinator) expireIn(id string, w *written, unneeded func(*Committed) (since int64, ok bool)) (left int, known bool) {
 	defer c.contain(id, nil)
 	if w.changed > c.applied || c.store.hasStaged(id) {
@@ -251,7 +257,7 @@ func (c *Coordinator) expireIn(id string, w *written, unneeded func(*Committed) 
 	return left, true
 }
 
-// expired tells whether an offset that is not needed has had its time.
+// expired reports whether an offset that has not been needed since the given time has expired.
 func (o *Committed) expired(since, now, retention int64) bool {
 	if o.Expires >= 0 {
 		return now >= o.Expires
@@ -259,8 +265,8 @@ func (o *Committed) expired(since, now, retention int64) bool {
 	return now-since >= retention
 }
 
-// unneeded: since the group lost its last member, since it was committed in a group that never had any, or since it
-// was committed of a topic that the members do not read.
+// unneeded counts retention from when the group lost its last member. It counts from the commit if the group never had members,
+// or if they do not subscribe to the topic.
 func (g *classic) unneeded(o *Committed) (since int64, ok bool) {
 	switch {
 	case g.state == empty && g.protocolType != "":
@@ -271,8 +277,8 @@ func (g *classic) unneeded(o *Committed) (since int64, ok bool) {
 	return 0, false
 }
 
-// unneeded: since nobody is in the group as far as that is known, or since it was committed of a topic that the
-// members do not read.
+// unneeded applies to topics that no member subscribes to. It counts retention from the commit or, if that is known and later,
+// from when the group became empty.
 func (g *consumerGroup) unneeded(o *Committed) (since int64, ok bool) {
 	return max(o.Committed, g.emptied), !g.State().Subscribed(o.Name)
 }

@@ -10,13 +10,14 @@ const recoveryEpochs = 10_000
 
 // Recovered says what Store.Recover changed.
 type Recovered struct {
-	Lowered int // offsets
-	Aborted int // open transactions
+	Lowered int // Offsets that were lowered to the log end.
+	Aborted int // Open transactions that were discarded.
 }
 
-// Recover fits the state to logs that were restored from a backup and end where end says. It runs offline; now is in Unix
-// milliseconds. Offsets beyond an end are lowered to it. Groups lose their members and all transactional ids are forgotten, with
-// the offsets that they had staged, so that a client which outlived the cluster can commit nothing that rests on lost records.
+// Recover adjusts the state to logs that were restored from a backup; end returns each log's end offset. It runs offline, and
+// now is in Unix milliseconds. Offsets beyond a log's end are lowered to it. Groups lose their members, and all transactional
+// IDs are deleted with their staged offsets, so that a client that outlived the cluster cannot commit anything based on lost
+// records.
 func (s *Store) Recover(now int64, end func(model.ShardID) int64) (r Recovered, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -37,7 +38,7 @@ func (s *Store) Recover(now int64, end func(model.ShardID) int64) (r Recovered, 
 					o.Offset, o.LeaderEpoch = last, -1
 					r.Lowered++
 				}
-				o.Committed = max(o.Committed, now) // or an old backup's offsets would expire at once
+				o.Committed = max(o.Committed, now) // Otherwise an old backup's offsets would expire at once.
 				t.partitions[partition] = o
 			}
 		}

@@ -7,10 +7,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// armSession gives m a time by which it must be heard of again.
+// armSession restarts m's session timer, which removes m unless it is heard from within d.
 func (c *Coordinator) armSession(g *classic, m *member, d time.Duration) {
 	c.schedule(g.id, &m.session, c.now.Monotonic+d, func() {
-		// Who waits for the group cannot send heartbeats meanwhile; a fresh member has waited long enough.
+		// A member with a pending request cannot send heartbeats, so it stays. A fresh member has used up freshTimeout.
 		if !m.fresh && (m.join != nil || m.sync != nil) {
 			return
 		}
@@ -19,7 +19,7 @@ func (c *Coordinator) armSession(g *classic, m *member, d time.Duration) {
 	})
 }
 
-// remove takes a member out, and lets the others divide its part.
+// remove removes a member and rebalances the rest of the group.
 func (c *Coordinator) remove(g *classic, m *member) {
 	c.dropMember(g, m)
 	switch g.state {
@@ -71,7 +71,7 @@ func (c *Coordinator) heartbeat(req *kmsg.HeartbeatRequest) error {
 	return nil
 }
 
-// Leave answers a LeaveGroup request, each member apart from v3 on.
+// Leave answers a LeaveGroup request. From v3 on, each member gets its own error code.
 func (c *Coordinator) Leave(now Now, req *kmsg.LeaveGroupRequest, reply Reply) {
 	c.now = now
 	reply = once(reply)

@@ -36,8 +36,8 @@ type startFunc func(t consumer.Topic, partition int32) int64
 func fromFirstRecord(consumer.Topic, int32) int64 { return 0 }
 func fromResetConfig(consumer.Topic, int32) int64 { return -1 }
 
-// completeTopic makes the entries that a topic lacks. A group has all partitions of a topic or none, so one that is missing later
-// was added since.
+// completeTopic creates the missing entries of a topic. A group gets entries for all partitions of a topic at once, so a
+// partition that is missing later must have been added since.
 func (g *shareGroup) completeTopic(c *Coordinator, t consumer.Topic, start startFunc) {
 	for p := int32(0); p < t.Partitions && len(g.entries[t.ID]) < int(t.Partitions); p++ {
 		if !g.entries[t.ID][p] {
@@ -56,15 +56,16 @@ func (g *shareGroup) followGrowth(c *Coordinator) {
 	}
 }
 
-// ShareStart is a start offset that an operator sets, of a partition that exists.
+// ShareStart is a start offset that an operator sets. Its partition must exist.
 type ShareStart struct {
 	Topic     model.TopicID
 	Partition int32
 	Offset    int64
 }
 
-// AlterShareOffsets sets start offsets of a share group without members, which it makes if the id is unused. What the group had
-// delivered in those partitions is forgotten. The other partitions of a topic that is new to it begin by share.auto.offset.reset.
+// AlterShareOffsets sets start offsets of an empty share group, and creates the group if the ID is unused. The delivery state
+// of those partitions is discarded. If a topic is new to the group, its other partitions start according to
+// share.auto.offset.reset.
 func (c *Coordinator) AlterShareOffsets(now Now, id string, starts []ShareStart, done func(error)) {
 	c.onEmptyShare(now, id, done, func(g *shareGroup) (*shareGroup, error) {
 		if g == nil && c.groups[id] != nil {
@@ -85,7 +86,8 @@ func (c *Coordinator) AlterShareOffsets(now Now, id string, starts []ShareStart,
 			g = c.createShare(id)
 		}
 		for _, s := range starts {
-			if _, exists := c.o.Topics.TopicByID(s.Topic); exists { // else its deletion has passed, and nothing would remove the entry
+			// Skip a topic that was deleted meanwhile, because nothing would ever remove its entry.
+			if _, exists := c.o.Topics.TopicByID(s.Topic); exists {
 				g.putEntry(c, s.Topic, s.Partition, SharePartition{Start: s.Offset, Altered: true})
 			}
 		}
@@ -96,7 +98,8 @@ func (c *Coordinator) AlterShareOffsets(now Now, id string, starts []ShareStart,
 	})
 }
 
-// DeleteShareOffsets has a share group without members forget topics. done gets the error of all, or whether it knew each.
+// DeleteShareOffsets deletes the entries of topics from an empty share group. done receives an error for the whole request, or
+// whether the group had entries for each topic.
 func (c *Coordinator) DeleteShareOffsets(now Now, id string, topics []model.TopicID, done func(err error, known []bool)) {
 	known := make([]bool, len(topics))
 	c.onEmptyShare(now, id, func(err error) { done(err, known) }, func(g *shareGroup) (*shareGroup, error) {
@@ -114,8 +117,8 @@ func (c *Coordinator) DeleteShareOffsets(now Now, id string, topics []model.Topi
 	})
 }
 
-// onEmptyShare runs an operator's change unless the share group has members, and calls done once it is kept. change is given nil
-// if there is no such group, and returns the one that it changed.
+// onEmptyShare runs an operator's change unless the share group has members, and calls done once the change is durable. change
+// receives nil if there is no such group, and returns the group that it changed.
 func (c *Coordinator) onEmptyShare(now Now, id string, done func(error), change func(*shareGroup) (*shareGroup, error)) {
 	c.now = now
 	done = once(done)

@@ -11,8 +11,8 @@ import (
 	"millrace/internal/fields"
 )
 
-// SharePartition is what Raft keeps of one partition of a share group. Which records are delivered is the affair of the
-// partition's leader.
+// SharePartition is the state of one partition of a share group that is stored in Raft. The partition's leader tracks which
+// records have been delivered.
 type SharePartition struct {
 	// StateEpoch is higher than that of any earlier entry of the store. Delivery state of another epoch is void.
 	StateEpoch int64
@@ -25,7 +25,7 @@ type SharePartition struct {
 	Altered bool
 }
 
-// ShareEntry is a SharePartition with its place.
+// ShareEntry is a SharePartition with its topic and partition.
 type ShareEntry struct {
 	Topic     model.TopicID
 	Partition int32
@@ -59,15 +59,15 @@ func (s *Store) IsShareGroup(group string) bool {
 	return kind == kindShare
 }
 
-// OnShareChange has f called after a SharePartition was replaced or removed. f runs on the goroutine that applies Raft's log; it
-// may read the store, and must not block.
+// OnShareChange registers f to be called after a SharePartition is replaced or removed. f runs on the goroutine that applies
+// the Raft log; it may read the store but must not block.
 func (s *Store) OnShareChange(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.onShareChange = append(s.onShareChange, f)
 }
 
-// unlockAndTell ends a change of the store.
+// unlockAndTell unlocks the store after a change, and calls the OnShareChange listeners if share entries changed.
 func (s *Store) unlockAndTell() {
 	changed, listeners := s.sharesChanged, s.onShareChange
 	s.sharesChanged = false
@@ -90,7 +90,7 @@ func (g *stored) shareEntries() []ShareEntry {
 	return list
 }
 
-// putShareLocked makes an entry. Only an operator replaces one.
+// putShareLocked creates an entry. An existing entry is replaced only by an operator's change.
 func (s *Store) putShareLocked(c *Change) {
 	g, id := s.groupLocked(c.Group), model.ShardID{Topic: c.Topic, Partition: c.Partition}
 	_, had := g.shares[id]
@@ -109,7 +109,10 @@ func (s *Store) putShareLocked(c *Change) {
 // ShareCheckpoint returns the change that records a share-partition's start offset, which any node may propose. It has no effect
 // once the state epoch has ended.
 func ShareCheckpoint(group string, id model.ShardID, stateEpoch, start int64) Change {
-	return Change{kind: kindShareCheckpoint, Group: group, Topic: id.Topic, Partition: id.Partition, Share: SharePartition{StateEpoch: stateEpoch, Start: start}}
+	return Change{
+		kind: kindShareCheckpoint, Group: group, Topic: id.Topic, Partition: id.Partition,
+		Share: SharePartition{StateEpoch: stateEpoch, Start: start},
+	}
 }
 
 func (s *Store) checkpointShareLocked(c *Change) {
@@ -129,7 +132,7 @@ func (s *Store) dropSharesLocked(g *stored, topic model.TopicID) {
 	s.sharesChanged = s.sharesChanged || len(g.shares) < had
 }
 
-// appendShare appends an entry without its state epoch, which the store gives out.
+// appendShare appends an entry without its state epoch, which the store assigns.
 func appendShare(dst []byte, e ShareEntry) []byte {
 	dst = binary.AppendVarint(append(dst, e.Topic[:]...), int64(e.Partition))
 	return fields.AppendBool(binary.AppendVarint(binary.AppendVarint(dst, e.Start), e.Since), e.Altered)

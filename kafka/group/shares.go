@@ -9,14 +9,15 @@ import (
 	"millrace/kafka/group/share"
 )
 
-// shareGroup is a share group (KIP-932): package share has the rules of its membership, here is its place in the coordinator.
+// shareGroup adapts a share group (KIP-932) to the coordinator. Its membership rules are in package share.
 type shareGroup struct {
 	*share.Group
 	managed
-	entries map[model.TopicID]map[int32]bool // the partitions that have a SharePartition, or will have when all is applied
+	entries map[model.TopicID]map[int32]bool // Partitions that have a SharePartition, including unapplied ones.
 }
 
-// shareEntryBytes is what a SharePartition counts in Coordinator.metadataBytes: one small heartbeat can make very many.
+// shareEntryBytes is the size charged to Coordinator.metadataBytes for each SharePartition. Entries must be counted because one
+// small heartbeat can create very many.
 const shareEntryBytes = 128
 
 func shareKind() kind {
@@ -42,7 +43,7 @@ func (c *Coordinator) loadShare(id string, steps []step) {
 	g.followGrowth(c)
 }
 
-// addShare makes a group without entries.
+// addShare adds a share group to the coordinator, without loading its entries.
 func (c *Coordinator) addShare(id string, steps []step) *shareGroup {
 	state := &share.State{}
 	replay(state, steps)
@@ -56,8 +57,9 @@ func (c *Coordinator) addShare(id string, steps []step) *shareGroup {
 	return g
 }
 
-// createShare makes a share group without members. That is a change of its own, so that a SharePartition is never stored without
-// its group, wherever a command ends. Entries that the store still has are those of a group whose deletion is in flight.
+// createShare creates an empty share group. It emits a separate change, so that a SharePartition is never stored without its
+// group, however the changes are split into commands. Any entries still in the store belong to a group whose deletion is in
+// flight.
 func (c *Coordinator) createShare(id string) *shareGroup {
 	g := c.addShare(id, emptyShare(1))
 	g.record(c, emptyShare(1), 1)
@@ -67,7 +69,7 @@ func (c *Coordinator) createShare(id string) *shareGroup {
 func shareMemberBytes(id, rack string, client Client, topics []string) int {
 	size := len(id) + len(rack) + len(client.ID) + len(client.Host)
 	for _, name := range topics {
-		size += len(name) + shareEntryBytes // for its part of the topic
+		size += len(name) + shareEntryBytes // Allow for its assignment in the topic.
 	}
 	return size
 }
@@ -87,8 +89,8 @@ func (g *shareGroup) arm(c *Coordinator) {
 	})
 }
 
-// conclude takes over what an operation has done. Partitions get their entries before anybody is assigned them. latest returns
-// where a partition ended when the group subscribed to it, or -1.
+// conclude records the outcome of an operation. Partitions get their entries before they are assigned to a member. latest
+// returns a partition's end offset at the time the group subscribed to it, or -1.
 func (g *shareGroup) conclude(c *Coordinator, o share.Outcome, latest startFunc) {
 	for _, t := range o.Assigned {
 		switch {
@@ -107,9 +109,11 @@ func (g *shareGroup) conclude(c *Coordinator, o share.Outcome, latest startFunc)
 	g.arm(c)
 }
 
-// ShareHeartbeat answers a ShareGroupHeartbeat request, once what it changed is kept. ends has the high watermarks, as far as they
-// are known, of the topics that the group may not have read yet.
-func (c *Coordinator) ShareHeartbeat(now Now, req *kmsg.ShareGroupHeartbeatRequest, client Client, ends map[model.ShardID]int64, reply Reply) {
+// ShareHeartbeat answers a ShareGroupHeartbeat request once its changes are durable. ends holds the known high watermarks of
+// the topics that may be new to the group.
+func (c *Coordinator) ShareHeartbeat(
+	now Now, req *kmsg.ShareGroupHeartbeatRequest, client Client, ends map[model.ShardID]int64, reply Reply,
+) {
 	c.now = now
 	reply = once(reply)
 	refuse := func(err error) {
@@ -137,7 +141,7 @@ func (c *Coordinator) ShareHeartbeat(now Now, req *kmsg.ShareGroupHeartbeatReque
 	}
 	g.conclude(c, o, func(t consumer.Topic, p int32) int64 {
 		if subscribed == nil || subscribed[t.Name] {
-			return 0 // the topic is younger than the subscription
+			return 0 // The topic was created after the subscription.
 		}
 		if end, known := ends[model.ShardID{Topic: t.ID, Partition: p}]; known {
 			return end
@@ -147,7 +151,7 @@ func (c *Coordinator) ShareHeartbeat(now Now, req *kmsg.ShareGroupHeartbeatReque
 	c.settle(&g.written, func() { reply(resp) }, func() { refuse(notCoordinator()) })
 }
 
-// ShareConnected notes the connection on which a member's last heartbeat came.
+// ShareConnected records the connection on which a member's last heartbeat arrived.
 func (c *Coordinator) ShareConnected(id, member string, connection uint64) {
 	defer c.contain(id, nil)
 	if g := c.share(id); g != nil {
@@ -155,7 +159,7 @@ func (c *Coordinator) ShareConnected(id, member string, connection uint64) {
 	}
 }
 
-// ShareDisconnected gives the partitions of the members whose last heartbeat came on a closed connection to the others.
+// ShareDisconnected reassigns the partitions of the members whose last heartbeat arrived on a connection that has closed.
 func (c *Coordinator) ShareDisconnected(now Now, id string, connection uint64) {
 	c.now = now
 	defer c.contain(id, nil)
@@ -164,7 +168,8 @@ func (c *Coordinator) ShareDisconnected(now Now, id string, connection uint64) {
 	}
 }
 
-// shareFor returns the group that a heartbeat is for. A member that joins makes it, unless the id is in use, if only for offsets.
+// shareFor returns the group that a heartbeat is for. A joining member creates it unless the ID is in use, even if only for
+// offsets.
 func (c *Coordinator) shareFor(req *kmsg.ShareGroupHeartbeatRequest, client Client) (*shareGroup, error) {
 	if err := share.CheckHeartbeat(req); err != nil {
 		return nil, err
@@ -182,7 +187,7 @@ func (c *Coordinator) shareFor(req *kmsg.ShareGroupHeartbeatRequest, client Clie
 	return c.createShare(req.GroupID), nil
 }
 
-// fitsShare tells whether there is room for what a heartbeat brings. g may be nil.
+// fitsShare reports whether a heartbeat's subscription fits the coordinator's limits. g may be nil.
 func (c *Coordinator) fitsShare(g *shareGroup, req *kmsg.ShareGroupHeartbeatRequest, client Client) bool {
 	if req.SubscribedTopicNames == nil || req.MemberEpoch < 0 {
 		return true
@@ -242,7 +247,7 @@ func (g *shareGroup) usage() (members, bytes int) {
 
 func (g *shareGroup) yields() bool { return false }
 
-// expendable keeps a group that has read anything: without its entries, records that wait for it would be skipped.
+// expendable is false for a group that has entries: without them, its unread records would be skipped.
 func (g *shareGroup) expendable(c *Coordinator) bool {
 	return len(g.entries) == 0 && g.managed.expendable(c)
 }

@@ -12,8 +12,8 @@ import (
 	"millrace/kafka/txn"
 )
 
-// The versions of Store.Snapshot, by what they add. The lowest one that holds the state is written, so that programs of a lower
-// feature level get the same bytes.
+// Snapshot versions, named by what each adds. Store.Snapshot writes the lowest version that can hold the state, so that nodes
+// at a lower feature level get the same bytes.
 const (
 	snapshotConsumers    byte = 2
 	snapshotTransactions byte = 3
@@ -106,7 +106,8 @@ func (s *Store) Restore(snapshot []byte) error {
 	r := reader{fields.New(snapshot)}
 	version := r.Byte()
 	if r.Err() == nil && (version < 1 || version > snapshotVersion) {
-		return fmt.Errorf("restore groups: version %d (this program knows 1 to %d): it was written by a newer one", version, snapshotVersion)
+		return fmt.Errorf("restore groups: snapshot has version %d, but this build supports 1 to %d: it was written by a newer one",
+			version, snapshotVersion)
 	}
 	groups, offsets := make(map[string]*stored), 0
 	for range r.Count(4) {

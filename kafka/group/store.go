@@ -11,27 +11,27 @@ import (
 	"millrace/kafka/txn"
 )
 
-// Store is the durable state of all groups: a machine of the cluster's Raft group. Apply, Snapshot and Restore
-// belong to one goroutine; everything else may be called from anywhere.
+// Store is the durable state of all groups. It is a state machine of the cluster's Raft group. Apply, Snapshot and Restore must
+// be called from one goroutine; the other methods are safe for concurrent use.
 type Store struct {
 	mu      sync.RWMutex
 	groups  map[string]*stored
-	offsets int // of all groups
+	offsets int // The number of committed offsets in all groups.
 
 	transactions map[string]*txn.State
-	watch        *Watch // nil: none
+	watch        *Watch // May be nil.
 
-	stateEpoch    int64 // of the newest SharePartition that was ever made
-	sharesChanged bool  // by the change under way
+	stateEpoch    int64 // The highest SharePartition.StateEpoch assigned so far.
+	sharesChanged bool  // Whether the current change replaced or removed a SharePartition.
 	onShareChange []func()
 }
 
-// stored is what is kept of one group.
+// stored is the durable state of one group.
 type stored struct {
-	classic    *Classic // nil: no generation ever got its assignment
-	generation int32    // the newest that has begun
-	managed    durable  // nil: it is not a managed group
-	kind       byte     // of the changes that made managed
+	classic    *Classic // Nil until a generation has completed its assignment.
+	generation int32    // The newest generation that has started.
+	managed    durable  // Nil unless it is a managed group.
+	kind       byte     // The kind of Change that built managed.
 	topics     map[model.TopicID]*topicOffsets
 	staged     map[Place][]staged
 	shares     map[model.ShardID]SharePartition
@@ -148,8 +148,8 @@ func (s *Store) putOffsetLocked(g *stored, p Place, o Offset) {
 	s.offsets += len(t.partitions) - had
 }
 
-// operateLocked applies an operation on a managed group, which takes the place of a group of another kind, and may give way
-// to a classic one. The offsets stay.
+// operateLocked applies an operation on a managed group. The group replaces any group of another kind, and may itself be
+// downgraded to a classic one. The offsets stay.
 //
 // An operation that is refused halfway leaves the group without members: half an operation is unusable, and a rollback
 // would cost every operation a copy of the group.
@@ -209,7 +209,7 @@ func (s *Store) dropLocked(g *stored, topic model.TopicID, partition int32) {
 	}
 }
 
-// forgetLocked drops a group of which nothing is left.
+// forgetLocked deletes a group that has no state left.
 func (s *Store) forgetLocked(id string, g *stored) {
 	if g.classic == nil && g.generation == 0 && g.managed == nil && len(g.topics) == 0 && len(g.staged) == 0 && len(g.shares) == 0 {
 		delete(s.groups, id)
@@ -237,7 +237,7 @@ func (s *Store) Offset(group string, topic model.TopicID, partition int32) (Offs
 	return Offset{}, false
 }
 
-// Committed is one committed offset with its place.
+// Committed is a committed offset with its topic and partition.
 type Committed struct {
 	Topic     model.TopicID
 	Name      string
@@ -245,7 +245,7 @@ type Committed struct {
 	Offset
 }
 
-// Offsets returns all that a group has committed, by topic name and partition.
+// Offsets returns all committed offsets of a group, sorted by topic name and partition.
 func (s *Store) Offsets(group string) []Committed {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -287,21 +287,21 @@ func (s *Store) Sizes() (groups, offsets int) {
 	return len(s.groups), s.offsets
 }
 
-// IDs returns the ids of all groups that anything is kept of, in order.
+// IDs returns the sorted IDs of all groups in the store.
 func (s *Store) IDs() []string {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.idsLocked()
 }
 
-// has tells whether anything is kept of a group.
+// has reports whether the store has any state for a group.
 func (s *Store) has(group string) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.groups[group] != nil
 }
 
-// epoch returns the kind of a managed group, and a group's epoch or generation; 0 for what it has not.
+// epoch returns a group's kind and its epoch or generation. The kind is 0 for a classic group; both are 0 for an unknown group.
 func (s *Store) epoch(group string) (kind byte, epoch int32) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -315,16 +315,16 @@ func (s *Store) epoch(group string) (kind byte, epoch int32) {
 	}
 }
 
-// kept is what a coordinator begins with of one group.
+// kept is the stored state from which a coordinator loads one group.
 type kept struct {
 	id         string
 	generation int32
-	classic    *Classic // may be nil; not to be changed
-	kind       byte     // of a managed group, else 0
+	classic    *Classic // May be nil. Read-only.
+	kind       byte     // The kind of a managed group, or 0.
 	steps      []step
 }
 
-// all returns what is kept of every group but for the offsets, by id.
+// all returns the stored state of every group except its offsets, sorted by ID.
 func (s *Store) all() []kept {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -340,13 +340,13 @@ func (s *Store) all() []kept {
 	return list
 }
 
-// fetchChecker is a rulesState that judges who fetches its group's offsets.
+// fetchChecker is a rulesState that validates the member in an OffsetFetch request.
 type fetchChecker interface {
 	CheckFetch(memberID *string, epoch int32) error
 }
 
-// CheckFetch judges who fetches offsets of a group, if its state is a fetchChecker. Other groups, and those that do not exist,
-// take anybody.
+// CheckFetch validates the member that fetches a group's offsets, if the group's state is a fetchChecker. Other groups, and
+// groups that do not exist, accept any caller.
 func (s *Store) CheckFetch(group string, memberID *string, epoch int32) error {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -367,7 +367,7 @@ func (s *Store) idsLocked() []string {
 	return ids
 }
 
-// TopicsKept returns the topics that any group has offsets or share-partitions of.
+// TopicsKept returns the topics for which any group has offsets or share-partitions.
 func (s *Store) TopicsKept() []model.TopicID {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -9,7 +9,7 @@ import (
 	"millrace/kafka/group/streams"
 )
 
-// streamsGroup is a streams group (KIP-1071): package streams has its rules, here is its place in the coordinator.
+// streamsGroup adapts a streams group (KIP-1071) to the coordinator. Its rules are in package streams.
 type streamsGroup struct {
 	*streams.Group
 	managed
@@ -46,7 +46,7 @@ func (c *Coordinator) loadStreams(id string, steps []step) {
 	g.arm(c)
 }
 
-// measure counts the topology and some members as they are now.
+// measure updates the sizes that the topology and the given members count against the coordinator's limits.
 func (g *streamsGroup) measure(c *Coordinator, members []string) {
 	c.metadataBytes += g.TopologyBytes() - g.topologyBytes
 	g.topologyBytes = g.TopologyBytes()
@@ -68,15 +68,15 @@ func (g *streamsGroup) arm(c *Coordinator) {
 	})
 }
 
-// conclude takes over what an operation has done. heard is the member that a request was from.
+// conclude records the outcome of an operation. heard is the member that sent the request, if any.
 func (g *streamsGroup) conclude(c *Coordinator, o streams.Outcome, heard ...string) {
 	g.measure(c, append(o.Removed, heard...))
 	g.record(c, stepsOf(o.Changes), g.State().TargetEpoch())
 	g.arm(c)
 }
 
-// StreamsHeartbeat answers a StreamsGroupHeartbeat request, once what it changed is kept. Where internal topics are to be
-// created first it calls create instead; see streams.TopicsMissing.
+// StreamsHeartbeat answers a StreamsGroupHeartbeat request once its changes are durable. If internal topics must be created
+// first, it calls create instead of reply; see streams.TopicsMissing.
 func (c *Coordinator) StreamsHeartbeat(now Now, r *streams.Request, reply Reply, create func([]kmsg.TopicInfo)) {
 	c.now = now
 	reply = once(reply)
@@ -164,7 +164,7 @@ func (g *streamsGroup) memberViews() (list []Member) {
 	return list
 }
 
-// Tasks is what a member of a streams group has of one subtopology.
+// Tasks lists a streams member's tasks in one subtopology.
 type Tasks struct {
 	Subtopology string
 	Partitions  []int32
@@ -191,7 +191,7 @@ func (g *streamsGroup) topicsChanged(*Coordinator) { g.TopicsChanged() }
 
 func (g *streamsGroup) configsChanged(c *Coordinator) { g.SetConfig(c.o.StreamsConfig(g.group)) }
 
-// mayCommit refuses the whole request where one partition is not the sender's.
+// mayCommit refuses the whole request if the sender does not own one of the partitions.
 func (g *streamsGroup) mayCommit(_ *Coordinator, req *Commit) error {
 	by := streams.Committer{MemberID: req.MemberID, Epoch: req.Generation, Transactional: req.transactionalID != "", Version: req.Version}
 	for _, o := range req.Offsets {

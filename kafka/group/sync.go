@@ -5,8 +5,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Sync answers a SyncGroup request, when the leader has sent the assignment. The assignments in req become the
-// group's.
+// Sync answers a SyncGroup request once the leader has sent the assignment. The group takes ownership of the assignments in
+// req.
 func (c *Coordinator) Sync(now Now, req *kmsg.SyncGroupRequest, reply Reply) {
 	c.now = now
 	reply = once(reply)
@@ -43,7 +43,7 @@ func (c *Coordinator) Sync(now Now, req *kmsg.SyncGroupRequest, reply Reply) {
 		c.settle(&g.written, func() { reply(r) }, func() { refuse(kerr.NotCoordinator) })
 	default:
 		delete(g.unsynced, m.id)
-		m.answerSync(failedSync(kerr.RebalanceInProgress.Code)) // of a connection that was given up
+		m.answerSync(failedSync(kerr.RebalanceInProgress.Code)) // Fail an earlier request that the client abandoned.
 		m.sync = reply
 		if m.id == g.leader {
 			c.assign(g, req.GroupAssignment)
@@ -51,14 +51,14 @@ func (c *Coordinator) Sync(now Now, req *kmsg.SyncGroupRequest, reply Reply) {
 	}
 }
 
-// assign takes the leader's assignment: the generation is stable, and all who wait are told their part of it.
+// assign accepts the leader's assignment. The group becomes stable, and each waiting member is sent its part.
 func (c *Coordinator) assign(g *classic, list []kmsg.SyncGroupRequestGroupAssignment) {
 	total := 0
 	for i := range list {
 		total += len(list[i].MemberAssignment)
 	}
 	if total > recordBytesMax || c.metadataBytes+total > metadataBytesMax+recordBytesMax {
-		// As with a record that Kafka's log does not take: the assignment fails, and the group tries again.
+		// Do as Kafka does when the record is too large for its log: fail the assignment and rebalance again.
 		c.metrics.Refused++
 		for _, m := range g.members {
 			m.answerSync(failedSync(kerr.UnknownServerError.Code))
@@ -106,7 +106,7 @@ func (c *Coordinator) expireSyncs(g *classic, generation int32) {
 	c.rebalance(g)
 }
 
-// synced is the answer that gives m its assignment.
+// synced returns m's SyncGroup response.
 func (g *classic) synced(m *member) *kmsg.SyncGroupResponse {
 	r := kmsg.NewPtrSyncGroupResponse()
 	r.ProtocolType, r.Protocol = kmsg.StringPtr(g.protocolType), kmsg.StringPtr(g.protocol)

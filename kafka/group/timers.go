@@ -8,12 +8,12 @@ import (
 // timer fires once when its time is reached. The zero value is not set.
 type timer struct {
 	at    time.Duration
-	index int // in the heap, plus one; 0: not set
+	index int // Position in the heap plus one, or 0 if the timer is not set.
 	fire  func()
-	group string // whose timer it is, for all but Coordinator.expiry
+	group string // The owning group; unused for Coordinator.expiry.
 }
 
-// timers are those of all groups, on the monotonic clock that comes in with each call.
+// timers is a heap of the timers of all groups. It runs on the monotonic time that each call passes in.
 type timers struct{ heap []*timer }
 
 func (t *timers) Len() int           { return len(t.heap) }
@@ -39,7 +39,7 @@ func (t *timers) Pop() any {
 	return e
 }
 
-// set lets e fire at a time, instead of when it was set to before.
+// set schedules e to fire at the given time, replacing any earlier schedule.
 func (t *timers) set(e *timer, at time.Duration, fire func()) {
 	e.at, e.fire = at, fire
 	if e.index > 0 {
@@ -80,7 +80,7 @@ func (t *timers) next() (at time.Duration, ok bool) {
 	return t.heap[0].at, true
 }
 
-// due takes the first timer off that is due.
+// due removes and returns the earliest timer if it is due, or else returns nil.
 func (t *timers) due(now time.Duration) *timer {
 	if len(t.heap) == 0 || t.heap[0].at > now {
 		return nil

@@ -19,7 +19,7 @@ import (
 type staged struct {
 	transaction string
 	offset      Offset
-	overtaken   bool // by an offset that was written later and is committed
+	overtaken   bool // Whether a later offset has been committed, so this one must not be applied.
 }
 
 func (s *Store) applyTransactionLocked(c *txn.Change) {
@@ -45,8 +45,8 @@ func (s *Store) applyTransactionLocked(c *txn.Change) {
 	}
 }
 
-// stageLocked keeps a partition's staged offsets in the order of their writing. One whose transaction is not open is dropped: nothing
-// would ever end it.
+// stageLocked stages an offset, keeping each partition's staged offsets in write order. An offset whose transaction is not open
+// is dropped, because nothing would ever commit or abort it.
 func (s *Store) stageLocked(c *Change) {
 	if t := s.transactions[c.TransactionalID]; t == nil || t.Phase != txn.Ongoing {
 		return
@@ -82,7 +82,7 @@ func overtake(list []staged) {
 	}
 }
 
-// dropStaged removes the staged offsets of a topic: of one partition, or with -1 of all.
+// dropStaged removes the staged offsets of one partition, or of the whole topic if partition is -1.
 func (g *stored) dropStaged(topic model.TopicID, partition int32) {
 	maps.DeleteFunc(g.staged, func(p Place, _ []staged) bool { return p.Topic == topic && (partition < 0 || p.Partition == partition) })
 }
@@ -102,7 +102,7 @@ func (s *Store) hasStaged(group string) bool {
 	return g != nil && len(g.staged) > 0
 }
 
-// allTransactions returns the transactional ids, in order.
+// allTransactions returns the state of every transactional ID, sorted by ID.
 func (s *Store) allTransactions() []txn.Change {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

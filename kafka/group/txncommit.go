@@ -8,13 +8,13 @@ import (
 	"millrace/kafka/txn"
 )
 
-// Transactions returns the transaction coordinator. It is another one after Lost.
+// Transactions returns the transaction coordinator. Lost replaces it with a new one.
 func (c *Coordinator) Transactions() *txn.Coordinator { return c.transactions }
 
-// transactionLog puts the transaction coordinator's changes between those of the groups.
+// transactionLog interleaves the transaction coordinator's changes with those of the groups.
 type transactionLog struct {
 	c       *Coordinator
-	changed uint64 // number of its last change
+	changed uint64 // Sequence number of its last change.
 }
 
 // Emit implements txn.Log.
@@ -32,8 +32,9 @@ func (l *transactionLog) Settle(applied, lost func()) {
 	l.c.waiting = append(l.c.waiting, effect{ofTransaction: true, after: l.c.emitted, run: applied, lost: lost})
 }
 
-// CommitInTransaction stages offsets, which the end of a transaction commits or drops. q enrols the group, or verifies that it is
-// enrolled. done gets the transaction's result, and if that has no error the code of each offset.
+// CommitInTransaction stages offsets, to be committed or dropped when the transaction ends. q adds the group to the
+// transaction, or verifies that it was added. done receives the transaction's result and, if that is not an error, the code of
+// each offset.
 func (c *Coordinator) CommitInTransaction(now Now, q txn.Enrolment, req *Commit, done func(txn.Result, []int16)) {
 	c.now, req.transactionalID = now, q.ID
 	var codes []int16
@@ -50,8 +51,8 @@ func (c *Coordinator) CommitInTransaction(now Now, q txn.Enrolment, req *Commit,
 	})
 }
 
-// transactionalCommitter judges the sender of staged offsets in a classic group. A rebalance refuses nobody, and a sender need not
-// name a member (KIP-447).
+// transactionalCommitter validates the sender of staged offsets in a classic group. Such commits are accepted during a
+// rebalance, and the sender need not name a member (KIP-447).
 func (g *classic) transactionalCommitter(req *Commit) error {
 	if req.MemberID != "" || req.InstanceID != nil {
 		if _, err := g.validate(req.MemberID, req.InstanceID); err != nil {

@@ -13,11 +13,12 @@ type Watch struct {
 	all     bool // any group may have changed
 }
 
-// watchedGroupsMax bounds the ids that a Watch remembers: groups may come and go while its reader is stuck.
+// watchedGroupsMax limits the IDs that a Watch remembers, since any number of groups may be created and deleted while its
+// reader is stuck.
 const watchedGroupsMax = 1 << 16
 
-// Watch returns the store's one watch, for which all groups count as changed. notify is called under the store's lock when
-// there is something to Take again; it must not block.
+// Watch installs and returns the store's only watch. Initially all groups count as changed. notify is called under the store's
+// lock when Take has something new to return; it must not block.
 func (s *Store) Watch(notify func()) *Watch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -32,7 +33,7 @@ func (w *Watch) Close() {
 	w.store.watch = nil
 }
 
-// Take returns the groups that changed since the last call, or that any group may have, also one that no longer exists.
+// Take returns the groups that changed since the last call. If all is true, any group may have changed or been deleted.
 func (w *Watch) Take() (changed map[string]struct{}, all bool) {
 	w.store.mu.Lock()
 	defer w.store.mu.Unlock()
@@ -41,7 +42,7 @@ func (w *Watch) Take() (changed map[string]struct{}, all bool) {
 	return changed, all
 }
 
-// note may be called on a nil Watch, as may noteAll.
+// note marks a group as changed. Like noteAll, it may be called on a nil Watch.
 func (w *Watch) note(id string) {
 	switch {
 	case w == nil || w.all:
@@ -62,8 +63,8 @@ func (w *Watch) noteAll() {
 	}
 }
 
-// Membership returns a group's last generation, or the changes that add up to its state in the consumer protocol. It has
-// neither if it never had members, or is of another kind. The results must not be changed.
+// Membership returns the last generation of a classic group, or the changes that rebuild a consumer-protocol group. It returns
+// neither if the group never had members or is of another kind. The caller must not modify the results.
 func (s *Store) Membership(id string) (*Classic, []consumer.Change) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

@@ -19,11 +19,12 @@ const (
 type Assignment map[model.TopicID][]int32
 
 // Member is what an assignor knows of one member.
+// Member is an assignor's input for one member.
 type Member struct {
 	ID         string          // unique in the group
-	InstanceID string          // of a static member, else empty
+	InstanceID string          // Empty unless the member is static.
 	Topics     []model.TopicID // subscribed, without duplicates, in any order
-	Previous   Assignment      // what it was given last time, which may have been overtaken in any way
+	Previous   Assignment      // Its previous assignment, which may be stale in any way.
 }
 
 // Topic is a subscribed topic that exists.
@@ -32,9 +33,8 @@ type Topic struct {
 	Partitions int32
 }
 
-// Func divides the partitions of topics among members. The result is parallel to members. Topics that a
-// member names and topics does not list get no partition. The result belongs to the caller; the input is
-// only read.
+// Func divides the partitions of topics among members. The result is parallel to members. A subscribed topic that is missing
+// from topics is ignored. The caller owns the result, and the input is not modified.
 type Func func(members []Member, topics []Topic) []Assignment
 
 // ByName returns the assignor of that name.
@@ -48,9 +48,9 @@ func ByName(name string) (Func, bool) {
 	return nil, false
 }
 
-// Range is the range assignor: of each topic, its members in order take ranges of equal length, the first
-// ones one longer where the count does not divide. Static members come first, by instance id, so that a
-// restart with a new member id changes nothing; the others follow by member id.
+// Range is the range assignor. Each topic is split into equal contiguous ranges, one per subscriber, and the first subscribers
+// get one more partition if the count does not divide evenly. Static members come first, ordered by instance ID, so that a
+// restart with a new member ID changes nothing. The others follow by member ID.
 func Range(members []Member, topics []Topic) []Assignment {
 	p := newPlan(members, topics, func(a, b Member) int {
 		switch {
@@ -84,20 +84,19 @@ func Range(members []Member, topics []Topic) []Assignment {
 	return p.result()
 }
 
-// plan is an assignment in the making. Members are numbers in it: their rank in the order that the assignor
-// asked for.
+// plan is an assignment under construction. It identifies each member by its rank in the assignor's sort order.
 type plan struct {
 	members []Member
-	ranks   []int32 // of the caller's members
+	ranks   []int32 // The rank of each member, in the caller's order.
 	topics  []planTopic
-	loads   []int32 // partitions of each member; kept by take and give
-	whole   int     // partitions of all topics that have a member
+	loads   []int32 // The number of partitions of each member, by rank.
+	whole   int     // The total number of partitions in topics that have a subscriber.
 }
 
 type planTopic struct {
 	id      model.TopicID
-	members []int32 // subscribed, ascending
-	owners  []int32 // by partition; nobody where it has none
+	members []int32 // Ranks of the subscribers, ascending.
+	owners  []int32 // The owner's rank for each partition, or nobody.
 }
 
 const nobody = int32(-1)
@@ -138,8 +137,8 @@ func newPlan(members []Member, topics []Topic, order func(a, b Member) int) *pla
 	return p
 }
 
-// keep gives every member what it had, where it is still subscribed, the partition exists and no other
-// member claims it too: then the first in order keeps it.
+// keep gives every member its previous partitions, provided that they exist and it is still subscribed. If several members
+// claim a partition, the one with the lowest rank keeps it.
 func (p *plan) keep() {
 	index := make(map[model.TopicID]int, len(p.topics))
 	for t := range p.topics {

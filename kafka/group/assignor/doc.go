@@ -1,6 +1,5 @@
-// Package assignor divides the partitions of a consumer group's topics among its members, as the broker's
-// own assignors of KIP-848 do. It is pure: the same input gives the same output, whatever the order of the
-// members.
+// Package assignor implements the server-side assignors of KIP-848, which divide the partitions of a consumer group's topics
+// among its members. It is pure: the same input gives the same output, whatever the order of the members.
 //
 // Two assignors exist, under the names that clients ask for:
 //
@@ -10,5 +9,5 @@
 //     topic where subscriptions and partition counts are alike, so that such topics are co-partitioned. It
 //     is not sticky.
 //
-// Racks are not looked at, as in Apache Kafka 4.4.
+// As in Apache Kafka 4.4, the assignors are not rack-aware.
 package assignor

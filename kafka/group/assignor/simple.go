@@ -8,9 +8,10 @@ import (
 // NameSimple is the assignor of share groups.
 const NameSimple = "simple"
 
-// Simple is the assignor of share groups, whose members may read the same partition. Topic by topic, every partition gets
-// ceil(subscribers / partitions) readers and the subscribers' counts differ by at most one. So each subscriber reads each of its
-// topics, and a busy topic has all of them. Members keep what they had as far as that allows.
+// Simple is the assignor of share groups, whose members may read the same partition. Within each topic, every partition gets
+// ceil(subscribers / partitions) readers, and the subscribers' partition counts differ by at most one. Every subscriber
+// therefore reads every one of its topics, so a busy topic is served by all of them. Members keep their previous partitions
+// where that allows.
 func Simple(members []Member, topics []Topic) []Assignment {
 	p := newPlan(members, topics, byID)
 	byRank := make([]Assignment, len(members))
@@ -36,13 +37,15 @@ func Simple(members []Member, topics []Topic) []Assignment {
 	return p.inCallersOrder(byRank)
 }
 
-// shareTopic divides the seats of one topic, of which each partition has equally many, among subscribers that had previous.
+// shareTopic assigns the partitions of one topic to its subscribers; previous holds each subscriber's previous partitions.
+// Every partition has the same number of seats, one for each reader.
 func shareTopic(previous [][]int32, partitions int) [][]int32 {
 	readers := (len(previous) + partitions - 1) / partitions
 	quota, extra := readers*partitions/len(previous), readers*partitions%len(previous)
 	free, held := slices.Repeat([]int{readers}, partitions), make([][]int32, len(previous))
 	seat := func(m int, p int32) {
-		// With one reader a free partition is nobody's; with more, a member holds two at most.
+		// With one seat per partition, a free partition cannot be held already. With more, a member holds at most two
+		// partitions, so the search is short.
 		if p >= 0 && int(p) < partitions && free[p] > 0 && (readers == 1 || !slices.Contains(held[m], p)) {
 			free[p]--
 			held[m] = append(held[m], p)

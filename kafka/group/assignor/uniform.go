@@ -2,9 +2,9 @@ package assignor
 
 import "slices"
 
-// Uniform is the uniform assignor. Where all members subscribe to the same topics, their counts differ by at
-// most one and the number of partitions that move is the least that this allows. Where subscriptions differ,
-// no partition could move from a member to another subscriber of its topic that has at least two fewer.
+// Uniform is the uniform assignor. If all members subscribe to the same topics, their partition counts differ by at most one,
+// and as few partitions move as possible. If subscriptions differ, no member holds a partition whose topic has another
+// subscriber with at least two fewer partitions.
 func Uniform(members []Member, topics []Topic) []Assignment {
 	p := newPlan(members, topics, byID)
 	p.keep()
@@ -18,7 +18,7 @@ func Uniform(members []Member, topics []Topic) []Assignment {
 	return p.result()
 }
 
-// alike says whether every topic that has a subscriber has all of them.
+// alike reports whether all members subscribe to the same topics.
 func (p *plan) alike() bool {
 	for t := range p.topics {
 		if n := len(p.topics[t].members); n != 0 && n != len(p.members) {
@@ -28,8 +28,8 @@ func (p *plan) alike() bool {
 	return true
 }
 
-// quotas are the counts at the end of an assignment of alike members. The longer share goes to those who
-// have more than the shorter one already, since each of them would lose one partition otherwise.
+// quotas returns each member's final partition count when all subscriptions are alike. The extra partitions go first to members
+// that already hold more than the base count, since each of those would otherwise lose one more partition.
 func (p *plan) quotas() []int32 {
 	if len(p.members) == 0 {
 		return nil
@@ -52,8 +52,7 @@ func (p *plan) quotas() []int32 {
 	return quotas
 }
 
-// trim takes from members what is above their quota, evenly over topics as far as the last partitions of
-// each go.
+// trim unassigns the partitions that members hold above their quota, starting from the last partition of the last topic.
 func (p *plan) trim() {
 	quotas := p.quotas()
 	for t := len(p.topics) - 1; t >= 0; t-- {
@@ -67,8 +66,8 @@ func (p *plan) trim() {
 	}
 }
 
-// deal hands the free partitions to the members below their quota, one after the other in a ring, so that
-// the partitions of one topic spread.
+// deal assigns the free partitions round-robin to the members below their quota, so that each topic is spread over many
+// members.
 func (p *plan) deal() {
 	quotas := p.quotas()
 	var ring []int32
@@ -102,8 +101,8 @@ func (p *plan) deal() {
 	}
 }
 
-// fill gives each free partition to the subscriber that has the fewest. Topics with few subscribers come
-// first: the others have more ways to make up for them.
+// fill gives each free partition to the subscriber with the fewest partitions. Topics with few subscribers come first, because
+// the other topics have more freedom to even out the result.
 func (p *plan) fill() {
 	order := make([]int, len(p.topics))
 	for t := range order {
@@ -125,7 +124,7 @@ func (p *plan) fill() {
 	}
 }
 
-// least is the subscriber of the topic with the fewest partitions; the first of several.
+// least returns the topic's subscriber with the fewest partitions. Ties go to the first.
 func (p *plan) least(topic *planTopic) int32 {
 	best := topic.members[0]
 	for _, m := range topic.members[1:] {
@@ -136,9 +135,8 @@ func (p *plan) least(topic *planTopic) int32 {
 	return best
 }
 
-// level moves single partitions from the fullest holder of a topic to its emptiest subscriber until none of
-// these moves makes two members more alike. Each move lowers the sum of the squares of the counts, so it
-// ends.
+// level moves single partitions from a topic's most loaded owner to its least loaded subscriber until no such move improves the
+// balance. It terminates because each move lowers the sum of the squared counts.
 func (p *plan) level() {
 	for moved := true; moved; {
 		moved = false

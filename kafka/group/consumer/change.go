@@ -2,9 +2,8 @@ package consumer
 
 import "millrace/kafka/group/assignor"
 
-// Change is one durable change of a group, a value of one of the types below. The changes of an operation
-// belong together: all of them become durable, in order, or none. Their slices and maps are shared with the
-// group that made them and must not be written to.
+// Change is one durable change of a group, a value of one of the types below. The changes of an operation are atomic: either
+// all become durable, in order, or none does. Their slices and maps are shared with the group and must not be modified.
 type Change interface {
 	// Append appends the encoded change to dst.
 	Append(dst []byte) []byte
@@ -14,19 +13,19 @@ type Change interface {
 // GroupEpoch sets the epoch of the group.
 type GroupEpoch struct {
 	Epoch        int32
-	MetadataHash uint64 // of the topics that members are subscribed to
+	MetadataHash uint64 // Hash of the subscribed topics.
 }
 
-// PutMember sets the subscription of a member, and adds the member where it is new.
+// PutMember sets the subscription of a member, and adds the member if it is new.
 type PutMember struct{ Subscription }
 
-// DeleteMember removes a member with all that is its own.
+// DeleteMember removes a member with its subscription and assignments.
 type DeleteMember struct{ MemberID string }
 
-// TargetEpoch sets the epoch that the target assignment is of.
+// TargetEpoch sets the epoch of the target assignment.
 type TargetEpoch struct {
 	Epoch      int32
-	TimeMillis int64 // when it was computed; 0: not at all, since the group was empty
+	TimeMillis int64 // When it was computed, or 0 if the group was empty.
 }
 
 // TargetAssignment sets the target assignment of one member.
@@ -35,13 +34,13 @@ type TargetAssignment struct {
 	Partitions assignor.Assignment
 }
 
-// CurrentAssignment sets how far a member is.
+// CurrentAssignment sets a member's progress towards its target assignment.
 type CurrentAssignment struct {
 	MemberID string
 	Progress
 }
 
-// PutRegex sets the topics that a regular expression stands for.
+// PutRegex sets the topics that a regular expression matches.
 type PutRegex struct {
 	Regex  string
 	Topics []string // ascending

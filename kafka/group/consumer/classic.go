@@ -10,12 +10,11 @@ import (
 	"millrace/kafka/group/reconcile"
 )
 
-// JoinGroup answers a JoinGroup of the classic protocol to this group, which must have members: an empty
-// group is deleted for a classic one instead. It never waits. The error is of the request: CodeOf has its
-// code; with MEMBER_ID_REQUIRED the response carries the new id.
+// JoinGroup answers a classic-protocol JoinGroup. It never waits. The group must have members; an empty group is replaced by a
+// classic one instead. CodeOf returns the code of the error. With MEMBER_ID_REQUIRED, the response carries the new ID.
 //
-// The caller has checked what does not depend on the group: group id and session timeout. The generation is
-// the member epoch, the reply names no members, and whoever gets a reply may sync at once.
+// The caller must have checked the group ID and the session timeout. The generation is the member epoch, the response lists no
+// members, and the member may send SyncGroup at once.
 func (g *Group) JoinGroup(now time.Time, client Client, req *kmsg.JoinGroupRequest) (*kmsg.JoinGroupResponse, Outcome, error) {
 	resp := kmsg.NewPtrJoinGroupResponse()
 	resp.Version, resp.Generation, resp.MemberID = req.Version, -1, req.MemberID
@@ -32,7 +31,8 @@ func (g *Group) JoinGroup(now time.Time, client Client, req *kmsg.JoinGroupReque
 	}
 	if req.MemberID == "" && instance == "" && req.Version >= 4 {
 		resp.MemberID = id
-		return resp, Outcome{}, refuse(kerr.MemberIDRequired, "The group member needs to have a valid member id before actually entering a consumer group.")
+		return resp, Outcome{}, refuse(kerr.MemberIDRequired,
+			"The group member needs to have a valid member id before actually entering a consumer group.")
 	}
 	e, err := g.checkMetadata(req, id)
 	if err != nil {
@@ -42,7 +42,7 @@ func (g *Group) JoinGroup(now time.Time, client Client, req *kmsg.JoinGroupReque
 	if err != nil {
 		return resp, Outcome{}, err
 	}
-	// A static member of the consumer protocol that comes back with the classic one may be the last of its kind.
+	// A static member that rejoins with the classic protocol may have been the last consumer-protocol member.
 	downgrade := false
 	if holder, ok := g.state.StaticMember(instance); ok && holder.Classic == nil {
 		downgrade = g.downgradesWith(holder.MemberID)
@@ -71,16 +71,17 @@ func (g *Group) JoinGroup(now time.Time, client Client, req *kmsg.JoinGroupReque
 	return resp, o, nil
 }
 
-// checkJoin refuses a join that this group cannot take.
+// checkJoin returns an error if the group cannot accept the JoinGroup.
 func (g *Group) checkJoin(req *kmsg.JoinGroupRequest, id, instance string) error {
 	if g.opts.Config.Policy == Disabled {
-		return refuse(kerr.InconsistentGroupProtocol, "Cannot join the consumer group %s with the classic protocol because the group migration is disabled.", g.id)
+		return refuse(kerr.InconsistentGroupProtocol,
+			"Cannot join the consumer group %s with the classic protocol because the group migration is disabled.", g.id)
 	}
 	if err := g.checkRoom(req.MemberID, instance); err != nil {
 		return err
 	}
 	if len(id) > stringBytesMax || len(instance) > stringBytesMax {
-		return refuse(kerr.InvalidRequest, "An id has more than %d bytes.", stringBytesMax)
+		return refuse(kerr.InvalidRequest, "A member or instance id is longer than %d bytes.", stringBytesMax)
 	}
 	if !g.supports(req.ProtocolType, req.Protocols) {
 		return refuse(kerr.InconsistentGroupProtocol, "Member %s's protocols are not supported.", id)
@@ -88,15 +89,16 @@ func (g *Group) checkJoin(req *kmsg.JoinGroupRequest, id, instance string) error
 	return nil
 }
 
-// checkMetadata reads what a join says with each of its protocols, and returns that of the first: which of them
-// counts is known only when the group becomes a classic one.
+// checkMetadata parses the metadata of every protocol in a JoinGroup and returns that of the first. All are checked because the
+// protocol is not chosen until the group is downgraded to classic.
 func (g *Group) checkMetadata(req *kmsg.JoinGroupRequest, id string) (embedded, error) {
 	size := 0
 	for _, p := range req.Protocols {
 		size += len(p.Name) + len(p.Metadata)
 	}
 	if size > metadataBytesMax || len(req.Protocols) > topicNamesMax {
-		return embedded{}, refuse(kerr.UnknownServerError, "The metadata of the protocols has %d bytes, %d are allowed.", size, metadataBytesMax)
+		return embedded{}, refuse(kerr.UnknownServerError,
+			"The metadata of the protocols has %d bytes, %d are allowed.", size, metadataBytesMax)
 	}
 	var first embedded
 	for i, p := range req.Protocols {
@@ -111,8 +113,8 @@ func (g *Group) checkMetadata(req *kmsg.JoinGroupRequest, id string) (embedded, 
 	return first, nil
 }
 
-// supports says whether a classic member with these protocols fits: one of them must be known to all classic
-// members that are there.
+// supports reports whether a classic member with these protocols may join: all current classic members must support one of
+// them.
 func (g *Group) supports(protocolType string, protocols []kmsg.JoinGroupRequestProtocol) bool {
 	if protocolType != ProtocolType || len(protocols) == 0 {
 		return false
@@ -134,14 +136,14 @@ func (g *Group) supports(protocolType string, protocols []kmsg.JoinGroupRequestP
 	return false
 }
 
-// classicMemberFor finds or makes the member that a join is from. owns says that it still works on partitions.
+// classicMemberFor finds or creates the member that sent a JoinGroup. owns is whether it reports that it still owns partitions.
 func (g *Group) classicMemberFor(req *kmsg.JoinGroupRequest, id, instance string, owns bool) (m *Member, replaced string, err error) {
 	if instance == "" {
 		if m := g.state.members[id]; m != nil {
 			return m, "", nil
 		}
-		// A member that was removed meanwhile must not come back with partitions that others may have by now.
-		// Kafka lets it; the code makes clients drop all and join anew.
+		// A member that was removed must not return with partitions that others may own by now. Kafka allows that; this error
+		// code makes the client drop its partitions and join as a new member.
 		if owns && req.MemberID != "" {
 			return nil, "", refuse(kerr.UnknownMemberID, "Member %s is not a member of group %s any more.", id, g.id)
 		}
@@ -160,7 +162,7 @@ func (g *Group) classicMemberFor(req *kmsg.JoinGroupRequest, id, instance string
 	return holder, "", checkInstance(holder, id)
 }
 
-// downgradesWith says whether the group becomes a classic one when that member uses the classic protocol.
+// downgradesWith reports whether the group is downgraded if the given member switches to the classic protocol.
 func (g *Group) downgradesWith(id string) bool {
 	for other, m := range g.state.members {
 		if other != id && m.Classic == nil {
@@ -170,7 +172,7 @@ func (g *Group) downgradesWith(id string) bool {
 	return g.opts.Config.Policy.DowngradeEnabled() && len(g.state.members) <= g.opts.Config.ClassicMax
 }
 
-// joined is what a classic member says of itself.
+// joined returns a classic member's subscription as updated by its JoinGroup.
 func joined(m *Member, client Client, req *kmsg.JoinGroupRequest, e embedded) Subscription {
 	s := m.Subscription
 	if req.InstanceID != nil {
@@ -184,12 +186,13 @@ func joined(m *Member, client Client, req *kmsg.JoinGroupRequest, e embedded) Su
 	s.ClientID, s.ClientHost = keep(s.ClientID, client.ID), keep(s.ClientHost, client.Host)
 	s.Classic = &ClassicMember{SessionTimeout: time.Duration(max(req.SessionTimeoutMillis, 0)) * time.Millisecond}
 	for _, p := range req.Protocols {
-		s.Classic.Protocols = append(s.Classic.Protocols, Protocol{Name: strings.Clone(p.Name), Metadata: append([]byte(nil), p.Metadata...)})
+		protocol := Protocol{Name: strings.Clone(p.Name), Metadata: append([]byte(nil), p.Metadata...)}
+		s.Classic.Protocols = append(s.Classic.Protocols, protocol)
 	}
 	return s
 }
 
-// rebalanceMillis is the rebalance timeout, which version 0 does not have.
+// rebalanceMillis returns the rebalance timeout. Version 0 has none and uses the session timeout.
 func rebalanceMillis(req *kmsg.JoinGroupRequest) int32 {
 	if req.Version == 0 || req.RebalanceTimeoutMillis < 0 {
 		return req.SessionTimeoutMillis
@@ -217,12 +220,13 @@ func (g *Group) classicMember(id string, instanceID *string, generation int32) (
 		return nil, refuse(kerr.UnknownMemberID, "Member %s does not use the classic protocol.", id)
 	}
 	if m.Epoch != generation {
-		return nil, refuse(kerr.IllegalGeneration, "The request generation id %d is not equal to the member epoch %d of member %s.", generation, m.Epoch, id)
+		return nil, refuse(kerr.IllegalGeneration,
+			"The request generation id %d is not equal to the member epoch %d of member %s.", generation, m.Epoch, id)
 	}
 	return m, nil
 }
 
-// SyncGroup answers a SyncGroup of a classic member with the partitions that it has by now.
+// SyncGroup answers a classic member's SyncGroup with its current assignment.
 func (g *Group) SyncGroup(now time.Time, req *kmsg.SyncGroupRequest) (*kmsg.SyncGroupResponse, error) {
 	m, err := g.classicMember(req.MemberID, req.InstanceID, req.Generation)
 	if err != nil {
@@ -230,18 +234,23 @@ func (g *Group) SyncGroup(now time.Time, req *kmsg.SyncGroupRequest) (*kmsg.Sync
 	}
 	first := m.Classic.Protocols[0]
 	if req.ProtocolType != nil && *req.ProtocolType != ProtocolType {
-		return nil, refuse(kerr.InconsistentGroupProtocol, "The protocol type %s from member %s request is not equal to the group protocol type %s.", *req.ProtocolType, m.MemberID, ProtocolType)
+		return nil, refuse(kerr.InconsistentGroupProtocol,
+			"The protocol type %s from member %s request is not equal to the group protocol type %s.",
+			*req.ProtocolType, m.MemberID, ProtocolType)
 	}
 	if req.Protocol != nil && *req.Protocol != first.Name {
-		return nil, refuse(kerr.InconsistentGroupProtocol, "The protocol name %s from member %s request is not equal to the protocol name %s returned in the join response.", *req.Protocol, m.MemberID, first.Name)
+		return nil, refuse(kerr.InconsistentGroupProtocol,
+			"The protocol name %s from member %s request is not equal to the protocol name %s returned in the join response.",
+			*req.Protocol, m.MemberID, first.Name)
 	}
-	// Who gives up partitions has rejoined already and finishes that first.
+	// A member that is revoking partitions has already rejoined, and finishes the revocation first.
 	if g.state.targetEpoch > m.Epoch && m.State != UnrevokedPartitions {
 		g.timers.StartIfStopped(m.MemberID, reconcile.Join, now.Add(m.RebalanceTimeout))
-		return nil, refuse(kerr.RebalanceInProgress, "A new rebalance is triggered in group %s and member %s should rejoin to catch up.", g.id, m.MemberID)
+		return nil, refuse(kerr.RebalanceInProgress,
+			"A new rebalance is triggered in group %s and member %s should rejoin to catch up.", g.id, m.MemberID)
 	}
 	e, err := parseMetadata(first.Metadata)
-	g.must(err) // it was read when the member joined
+	g.must(err) // The metadata was validated when the member joined.
 	g.timers.Stop(m.MemberID, reconcile.Sync)
 	g.startSession(m, now)
 	resp := kmsg.NewPtrSyncGroupResponse()
@@ -250,16 +259,16 @@ func (g *Group) SyncGroup(now time.Time, req *kmsg.SyncGroupRequest) (*kmsg.Sync
 	return resp, nil
 }
 
-// ClassicHeartbeat answers a Heartbeat of a classic member. REBALANCE_IN_PROGRESS tells it to rejoin: there
-// is a newer target, it must give up partitions, or those that it waited for are free. The Outcome holds with
-// that error too.
+// ClassicHeartbeat answers a classic member's Heartbeat. REBALANCE_IN_PROGRESS tells the member to rejoin because there is a
+// newer target, it must revoke partitions, or the partitions that it waited for are free. The Outcome is valid with that error
+// too.
 func (g *Group) ClassicHeartbeat(now time.Time, memberID string, instanceID *string, generation int32) (Outcome, error) {
 	m, err := g.classicMember(memberID, instanceID, generation)
 	if err != nil {
 		return Outcome{}, err
 	}
-	// Members of the consumer protocol move the target on. Where there is none, and the policy keeps the group,
-	// nobody else would.
+	// Normally the heartbeats of consumer-protocol members update the target assignment. If there are none and the policy
+	// forbids a downgrade, classic heartbeats must do it.
 	if g.state.epoch > g.state.targetEpoch && g.OnlyClassicWithout() {
 		g.updateTarget(now)
 	}
@@ -271,8 +280,8 @@ func (g *Group) ClassicHeartbeat(now time.Time, memberID string, instanceID *str
 	return g.finish(), nil
 }
 
-// LeaveGroup removes members at the request of a classic client or an administrator. Each member has its own
-// code in the response; the caller puts the only one's code on top for versions below 3.
+// LeaveGroup removes members at the request of a classic client or an administrator. Each member gets its own error code. For
+// versions below 3, the caller copies the single member's code to the top level of the response.
 func (g *Group) LeaveGroup(now time.Time, members []kmsg.LeaveGroupRequestMember) ([]kmsg.LeaveGroupResponseMember, Outcome) {
 	var list []*Member
 	seen := map[string]bool{}

@@ -12,9 +12,9 @@ import (
 	"millrace/kafka/group/reconcile"
 )
 
-// The kinds of changes as they stand in the log. They are never renumbered. A change is its kind, its
-// version and its fields; integers are varints, strings and lists begin with their length, a partition
-// list is in ascending order.
+// The kinds of change. They are stored in the Raft log and must never be renumbered. A change is encoded as its kind, its
+// version and its fields. Integers are varints, strings and lists are length-prefixed, and partition lists are in ascending
+// order.
 const (
 	kindGroupEpoch byte = iota + 1
 	kindPutMember
@@ -30,7 +30,7 @@ const (
 // changeVersion is the version of every change so far.
 const changeVersion = 1
 
-var errMalformed = errors.New("bytes say what cannot be")
+var errMalformed = errors.New("malformed data")
 
 // Append implements Change.
 func (c GroupEpoch) Append(dst []byte) []byte {
@@ -97,13 +97,12 @@ func (c DeleteRegex) Append(dst []byte) []byte {
 // Append implements Change.
 func (c DeleteGroup) Append(dst []byte) []byte { return append(dst, kindDeleteGroup, changeVersion) }
 
-// ParseChange reads the change that src begins with and returns how many bytes it took. The change does not
-// share memory with src.
+// ParseChange decodes the change at the start of src and returns its length in bytes. The change does not alias src.
 func ParseChange(src []byte) (Change, int, error) {
 	r := &reader{fields.New(src)}
 	kind, version := r.Byte(), r.Byte()
 	if r.Err() == nil && version != changeVersion {
-		return nil, 0, fmt.Errorf("change of kind %d has version %d, known is %d", kind, version, changeVersion)
+		return nil, 0, fmt.Errorf("change of kind %d has version %d, but this build supports only %d", kind, version, changeVersion)
 	}
 	c := r.change(kind)
 	if r.Err() != nil {
@@ -133,7 +132,7 @@ func (r *reader) change(kind byte) Change {
 	case kindDeleteGroup:
 		return DeleteGroup{}
 	}
-	r.Fail(fmt.Errorf("no such kind: %w", errMalformed))
+	r.Fail(fmt.Errorf("unknown kind: %w", errMalformed))
 	return nil
 }
 
@@ -164,7 +163,7 @@ func appendStrings(dst []byte, list []string) []byte {
 	return dst
 }
 
-// Assignments is the durable form of partitions by topic.
+// Assignments returns the codec for partitions keyed by topic ID.
 func Assignments() reconcile.Codec[model.TopicID] {
 	return reconcile.Codec[model.TopicID]{
 		Compare:     func(a, b model.TopicID) int { return bytes.Compare(a[:], b[:]) },
@@ -174,7 +173,7 @@ func Assignments() reconcile.Codec[model.TopicID] {
 	}
 }
 
-// reader reads what the append functions wrote.
+// reader decodes the encodings of the Append methods above.
 type reader struct{ fields.Reader }
 
 func (r *reader) millis() time.Duration { return time.Duration(r.Int32()) * time.Millisecond }

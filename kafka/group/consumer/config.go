@@ -28,26 +28,26 @@ func ParsePolicy(name string) (Policy, bool) {
 	return 0, false
 }
 
-// UpgradeEnabled says whether a classic group may become a consumer group.
+// UpgradeEnabled reports whether a classic group may become a consumer group.
 func (p Policy) UpgradeEnabled() bool { return p == Bidirectional || p == Upgrade }
 
-// DowngradeEnabled says whether a consumer group may become a classic group.
+// DowngradeEnabled reports whether a consumer group may become a classic group.
 func (p Policy) DowngradeEnabled() bool { return p == Bidirectional || p == Downgrade }
 
-// Config is what the settings of broker and group say about one group.
+// Config holds the broker and group settings that apply to one group.
 type Config struct {
-	SessionTimeout    time.Duration // of members of the consumer protocol
-	HeartbeatInterval time.Duration // told to them
-	// AssignmentInterval is the least time between two computations of the target assignment; changes within
-	// it are answered by one computation at the first heartbeat after it. Zero computes at once.
+	SessionTimeout    time.Duration // Applies to consumer-protocol members.
+	HeartbeatInterval time.Duration // Sent to consumer-protocol members.
+	// AssignmentInterval is the minimum time between two computations of the target assignment. Changes within the interval are
+	// handled together at the first heartbeat after it. Zero means no delay.
 	AssignmentInterval time.Duration
-	// RegexInterval is how long a resolved expression is used although no topic came or went.
+	// RegexInterval is how often regular expressions are resolved again if no topics change.
 	RegexInterval time.Duration
-	// RegexIntervalMin is the least time between two resolutions because topics came or went.
+	// RegexIntervalMin is the minimum time between two resolutions triggered by topic changes.
 	RegexIntervalMin time.Duration
 	MembersMax       int      // group.consumer.max.size
-	ClassicMax       int      // group.max.size: a larger group is not turned into a classic one
-	Assignors        []string // that members may ask for; the first is the default
+	ClassicMax       int      // group.max.size: a larger group is not downgraded.
+	Assignors        []string // The assignors that members may ask for; the first is the default.
 	Policy           Policy
 }
 
@@ -65,16 +65,16 @@ func DefaultConfig() Config {
 	}
 }
 
-// What a member may cost. Requests above these are refused.
+// Limits on a member. A request that exceeds one is refused with the error named beside it.
 const (
-	stringBytesMax   = 4096    // of a member, instance, rack or client id: INVALID_REQUEST
-	topicNamesMax    = 20_000  // of one member: INVALID_REQUEST
-	ownedMax         = 1 << 20 // partitions that a request may name: INVALID_REQUEST
-	regexBytesMax    = 4096    // INVALID_REGULAR_EXPRESSION
-	regexSizeMax     = 10_000  // of an expression with its repetitions written out: INVALID_REGULAR_EXPRESSION
-	regexesMax       = 100     // different ones in a group: INVALID_REGULAR_EXPRESSION
-	metadataBytesMax = 1 << 20 // of all protocols of a classic member: UNKNOWN_SERVER_ERROR, as Kafka's record too large
-	// metadataRefresh is how long the partition counts of subscribed topics are trusted without news.
+	stringBytesMax   = 4096    // Bytes in a member, instance, rack or client ID: INVALID_REQUEST.
+	topicNamesMax    = 20_000  // Topics that a member subscribes to: INVALID_REQUEST.
+	ownedMax         = 1 << 20 // Partitions that a request reports: INVALID_REQUEST.
+	regexBytesMax    = 4096    // Bytes in a regular expression: INVALID_REGULAR_EXPRESSION.
+	regexSizeMax     = 10_000  // Size of an expression with repetitions expanded: INVALID_REGULAR_EXPRESSION.
+	regexesMax       = 100     // Distinct expressions in a group: INVALID_REGULAR_EXPRESSION.
+	metadataBytesMax = 1 << 20 // Bytes in a classic member's protocols: UNKNOWN_SERVER_ERROR, as in Kafka.
+	// metadataRefresh is how often the subscribed topics are checked again if TopicsChanged is not called.
 	metadataRefresh = time.Hour
 )
 
@@ -85,8 +85,8 @@ type Topic struct {
 	Partitions int32
 }
 
-// Topics is the view of the topics that exist, the same one for the length of a call of a Group's method.
-// When topics came, went or grew, tell the Group by TopicsChanged.
+// Topics is a view of the existing topics. It must not change during a call of a Group's method. Call Group.TopicsChanged after
+// topics are created, deleted or given more partitions.
 type Topics interface {
 	// Topic looks a topic up by name.
 	Topic(name string) (Topic, bool)
@@ -94,20 +94,20 @@ type Topics interface {
 	TopicByID(id model.TopicID) (Topic, bool)
 }
 
-// Options is what a Group is made with.
+// Options configure a Group.
 type Options struct {
 	Config Config
 	Topics Topics
-	// Resolve returns the topics that regular expressions stand for, as Match does. Those that it leaves out are
-	// not known yet: they stand for what they did before until Resolved says otherwise.
+	// Resolve returns the topics that regular expressions match, as Match does. It may leave out expressions that it has not
+	// evaluated yet; those keep their previous topics until Group.Resolved is called.
 	Resolve func(regexes []string) map[string][]string
-	// NewID makes a member id for a member that has none. It must be unlike all others.
+	// NewID returns a unique ID for a member that has none.
 	NewID func() string
 }
 
-// Client says who sent a request.
+// Client identifies the sender of a request.
 type Client struct {
 	ID   string                  // client id
 	Host string                  // address, as DescribeGroups shows it
-	Sees func(topic string) bool // limits what its regular expression matches; nil: every topic
+	Sees func(topic string) bool // Limits the topics that its regular expression matches; nil allows all.
 }

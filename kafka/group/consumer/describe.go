@@ -6,7 +6,7 @@ import (
 	"millrace/kafka/group/assignor"
 )
 
-// Describe returns the group as ConsumerGroupDescribe 0-1 shows it. Authorized operations are the caller's.
+// Describe returns the group for ConsumerGroupDescribe v0-1. The caller fills in the authorized operations.
 func (g *Group) Describe() kmsg.ConsumerGroupDescribeResponseGroup {
 	d := kmsg.NewConsumerGroupDescribeResponseGroup()
 	d.Group, d.State, d.Epoch, d.AssignmentEpoch = g.id, g.Phase(), g.state.epoch, g.state.targetEpoch
@@ -15,7 +15,8 @@ func (g *Group) Describe() kmsg.ConsumerGroupDescribeResponseGroup {
 		m := g.state.members[id]
 		r := kmsg.NewConsumerGroupDescribeResponseGroupMember()
 		r.MemberID, r.MemberEpoch, r.ClientID, r.ClientHost = id, m.Epoch, m.ClientID, m.ClientHost
-		r.InstanceID, r.RackID, r.SubscribedTopicRegex = optional(m.InstanceID), optional(m.RackID), kmsg.StringPtr(m.Regex) // not null, as in Kafka
+		r.InstanceID, r.RackID = optional(m.InstanceID), optional(m.RackID)
+		r.SubscribedTopicRegex = kmsg.StringPtr(m.Regex) // Never null, as in Kafka.
 		r.SubscribedTopics = m.Topics
 		r.Assignment = g.described(m.Held().Lists())
 		r.TargetAssignment = g.described(g.state.target[id])
@@ -35,7 +36,7 @@ func optional(s string) *string {
 	return &s
 }
 
-// described is an assignment with names, without the topics that are gone.
+// described converts an assignment to its wire form, adding topic names and leaving out deleted topics.
 func (g *Group) described(a assignor.Assignment) kmsg.Assignment {
 	d := kmsg.NewAssignment()
 	for _, id := range SortedIDs(a) {

@@ -1,30 +1,27 @@
-// Package consumer is one consumer group of the protocol of KIP-848, as pure rules: requests and the time
-// come in, replies and changes go out. It knows of no coordinator, store, connection or clock.
+// Package consumer implements one consumer group of the KIP-848 protocol as pure rules: requests and the time come in,
+// replies and changes go out. It knows nothing of the coordinator, the store, connections or clocks.
 //
-// A Group answers the requests of its members with the checks, their order and the codes of Apache Kafka
-// 4.4. It holds three things:
+// A Group answers its members' requests with the same checks, in the same order, and the same error codes as Apache
+// Kafka 4.4. It holds three things:
 //
-//   - a State, which is durable: epochs, members, the target assignment, the current assignments, resolved
-//     regular expressions. It only changes by Changes, which each operation returns next to its reply. Whoever
-//     applies the same changes in the same order to an empty State has the same group;
-//   - timers, which are not: sessions, revocations that members owe, joins and syncs of classic members.
-//     Deadline tells when the next one ends, Expire removes the members whose time is up. A Group made of a
-//     loaded State gives every member a new session;
-//   - what the caller decides: a Config, and a view of the topics that exist.
+//   - A durable State: epochs, members, the target assignment, the current assignments and resolved regular expressions.
+//     It is modified only by Changes, which each operation returns with its reply. Applying the same changes in the
+//     same order to an empty State rebuilds the same group.
+//   - Timers, which are not durable: sessions, pending revocations, and the joins and syncs of classic members. Deadline
+//     returns when the next one expires, and Expire removes the members that timed out. A Group created from a loaded
+//     State gives every member a new session.
+//   - Inputs from the caller: a Config and a view of the existing topics.
 //
-// A Group's memory runs ahead of what is stored: it has applied the changes it returns. The caller sends a
-// reply only when they are durable, and when they cannot be made so it drops the Group and loads another
-// one from what is stored.
+// A Group runs ahead of the stored state, since it has already applied the changes that it returns. The caller sends a
+// reply only once those are durable. If they cannot be made durable, it discards the Group and reloads it from the store.
 //
-// A partition never has two owners: a member counts as the owner of what it was told to revoke until it has
-// reported without it, has left or was removed, and nobody else is given it before that.
+// A partition never has two owners. A member that was told to revoke a partition remains its owner until it reports that
+// it no longer holds it, leaves or is removed. Only then is the partition given to another member.
 //
-// Members of the classic protocol may be in a Group while a group moves from one protocol to the other
-// (FromClassic, JoinGroup, SyncGroup, ClassicHeartbeat, LeaveGroup). For them the member epoch is the generation.
-// When the last member of the consumer protocol goes, and the policy allows it, the Group ends and an
-// Outcome carries the ClassicGroup that takes its place.
+// While a group migrates between protocols it may contain classic members (see FromClassic, JoinGroup, SyncGroup,
+// ClassicHeartbeat and LeaveGroup), whose generation is their member epoch. When the last consumer-protocol member leaves
+// and the policy allows a downgrade, the Group ends and the Outcome carries the ClassicGroup that replaces it.
 //
-// Nothing here is safe for concurrent use, except that what a State hands out is never written to: Members,
-// Assignments and Changes may be read anywhere. Requests may be reused after a call: what is kept of them is
-// copied.
+// Nothing here is safe for concurrent use, except that the Members, Assignments and Changes that a State returns are
+// immutable and may be read from any goroutine. Requests may be reused after a call, because retained data is copied.
 package consumer

@@ -7,16 +7,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Refusal is a request's outcome other than success. It unwraps to the error of the protocol.
+// Refusal is the error for a refused request. It unwraps to the Kafka protocol error.
 type Refusal struct {
 	Code    *kerr.Error
-	Message string // for ErrorMessage fields of replies; says what was wrong with this request
+	Message string // What was wrong with the request, for the ErrorMessage field of the response.
 }
 
 // Error implements error.
 func (r *Refusal) Error() string { return r.Code.Message + ": " + r.Message }
 
-// Unwrap returns the error of the protocol.
+// Unwrap returns the Kafka protocol error.
 func (r *Refusal) Unwrap() error { return r.Code }
 
 // CodeOf returns the wire code and the message of an error of this package.

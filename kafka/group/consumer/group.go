@@ -16,29 +16,27 @@ type Group struct {
 	opts   Options
 	state  *State
 	timers reconcile.Timers
-	views  map[string]view // by member; only of those with a regular expression and limited rights
+	views  map[string]view // By member ID; only for members with a regular expression and restricted access.
 
-	refreshAt   time.Time // when the topics of the subscriptions are looked at again; zero: at the next heartbeat
-	regexAt     time.Time // when the expressions were resolved last
-	topicsMoved bool      // topics changed since then
-	changes     []Change  // of the operation under way
+	refreshAt   time.Time // When to check the subscribed topics again; zero means at the next heartbeat.
+	regexAt     time.Time // When the regular expressions were last resolved.
+	topicsMoved bool      // Whether topics have changed since regexAt.
+	changes     []Change  // The changes of the current operation.
 }
 
-// Outcome is what an operation did beside its reply.
+// Outcome describes the effects of an operation other than its reply.
 type Outcome struct {
-	// Changes are to be made durable, in order and together; none: nothing durable changed, and the reply need
-	// not wait.
+	// Changes must be made durable atomically and in order. If there are none, the reply need not wait.
 	Changes []Change
-	// Removed are the members that the operation or a timer took from the group, in no order.
+	// Removed lists the members that the operation or a timer removed, in no order.
 	Removed []string
-	// Classic is set where the group ended and a classic group takes its place. The Changes end with
-	// DeleteGroup then, and the Group must not be used any more.
+	// Classic is set if the group was downgraded to a classic group. Changes then ends with DeleteGroup, and the Group must not
+	// be used again.
 	Classic *ClassicGroup
 }
 
-// New makes a group of what was stored of it; nil or an empty State makes one without members. The State is
-// copied. Every member has a new session from now on, and those who must revoke partitions have their
-// rebalance timeout for it.
+// New creates a group from a copy of its stored state. A nil or empty State gives a group without members. Every member starts
+// a new session, and members that must revoke partitions get a full rebalance timeout to do so.
 func New(id string, opts Options, stored *State, now time.Time) *Group {
 	g := &Group{id: id, opts: opts, state: &State{}}
 	if stored != nil {
@@ -58,23 +56,22 @@ func New(id string, opts Options, stored *State, now time.Time) *Group {
 // ID is the group id.
 func (g *Group) ID() string { return g.id }
 
-// State is the group's durable side, to read; it changes with the group.
+// State returns the group's durable state. It is read-only, and changes as the group does.
 func (g *Group) State() *State { return g.state }
 
 // Config is the group's configuration.
 func (g *Group) Config() Config { return g.opts.Config }
 
-// SetConfig replaces the configuration. It holds from the next operation on: running sessions keep the
-// timeout they started with.
+// SetConfig replaces the configuration from the next operation on. Running sessions keep the timeout that they started with.
 func (g *Group) SetConfig(c Config) { g.opts.Config = c }
 
 // MemberCount returns the number of members.
 func (g *Group) MemberCount() int { return len(g.state.members) }
 
-// IsEmpty says whether the group has no member.
+// IsEmpty reports whether the group has no member.
 func (g *Group) IsEmpty() bool { return len(g.state.members) == 0 }
 
-// What Phase returns: the states as clients see them.
+// The results of Phase, which are the group states that clients see.
 const (
 	PhaseEmpty       = "Empty"
 	PhaseAssigning   = "Assigning"
@@ -82,7 +79,7 @@ const (
 	PhaseStable      = "Stable"
 )
 
-// Phases returns all that Phase can return.
+// Phases returns every value that Phase can return.
 func Phases() []string {
 	return []string{PhaseEmpty, PhaseAssigning, PhaseReconciling, PhaseStable}
 }
@@ -104,11 +101,10 @@ func (g *Group) Phase() string {
 	return PhaseStable
 }
 
-// Delete removes the group, which must be empty, and returns the change that does so. Changes for the
-// offsets of the group are the caller's.
+// Delete removes the group, which must be empty, and returns the change that does so. The caller deletes the group's offsets.
 func (g *Group) Delete() []Change {
 	if !g.IsEmpty() {
-		panic("consumer: a group with members is deleted")
+		panic("consumer: cannot delete a group that has members")
 	}
 	if !g.state.Exists() {
 		return nil
@@ -117,7 +113,7 @@ func (g *Group) Delete() []Change {
 	return g.finish().Changes
 }
 
-// ValidateDelete reports NON_EMPTY_GROUP where DeleteGroups must refuse the group.
+// ValidateDelete returns NON_EMPTY_GROUP if DeleteGroups must refuse the group.
 func (g *Group) ValidateDelete() error {
 	if !g.IsEmpty() {
 		return refuse(kerr.NonEmptyGroup, "The group is not empty.")
@@ -125,8 +121,8 @@ func (g *Group) ValidateDelete() error {
 	return nil
 }
 
-// TopicsChanged tells that topics were created or deleted, or grew. The next heartbeat of a member looks at
-// the subscriptions again.
+// TopicsChanged notifies the group that topics were created, deleted or given more partitions. The next heartbeat checks the
+// subscriptions again.
 func (g *Group) TopicsChanged() {
 	g.refreshAt, g.topicsMoved = time.Time{}, true
 }

@@ -12,12 +12,12 @@ import (
 	"millrace/kafka/group/reconcile"
 )
 
-// CheckHeartbeat refuses a ConsumerGroupHeartbeat that no group could answer. Heartbeat does it too; callers
-// need it where there is no group to ask, since these codes come before GROUP_ID_NOT_FOUND.
+// CheckHeartbeat validates a ConsumerGroupHeartbeat independently of any group. Heartbeat calls it too. Callers need it when
+// the group does not exist, because these errors take precedence over GROUP_ID_NOT_FOUND.
 func CheckHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, c Config) error {
 	empty := func(s *string) bool { return s != nil && strings.TrimSpace(*s) == "" }
 	invalid := func(format string, args ...any) error { return refuse(kerr.InvalidRequest, format, args...) }
-	// From version 1 on, members make their ids themselves.
+	// From version 1 on, members generate their own IDs.
 	needsID := req.Version >= 1 || req.MemberEpoch > 0 || req.MemberEpoch == epochLeave
 	switch {
 	case needsID && empty(&req.MemberID):
@@ -39,12 +39,13 @@ func CheckHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest, c Config) error {
 	case req.MemberEpoch < epochLeaveStatic:
 		return invalid("MemberEpoch is invalid.")
 	case req.ServerAssignor != nil && !slices.Contains(c.Assignors, *req.ServerAssignor):
-		return refuse(kerr.UnsupportedAssignor, "ServerAssignor %s is not supported. Supported assignors: %s.", *req.ServerAssignor, strings.Join(c.Assignors, ", "))
+		return refuse(kerr.UnsupportedAssignor, "ServerAssignor %s is not supported. Supported assignors: %s.",
+			*req.ServerAssignor, strings.Join(c.Assignors, ", "))
 	}
 	return checkSizes(req)
 }
 
-// checkSizes holds the limits of this broker, which are far above what clients send.
+// checkSizes enforces this broker's limits, which are far above what real clients send.
 func checkSizes(req *kmsg.ConsumerGroupHeartbeatRequest) error {
 	for _, s := range []*string{&req.MemberID, req.InstanceID, req.RackID} {
 		if s != nil && len(*s) > stringBytesMax {
@@ -64,12 +65,14 @@ func checkSizes(req *kmsg.ConsumerGroupHeartbeatRequest) error {
 	return nil
 }
 
-// Heartbeat answers a ConsumerGroupHeartbeat. A group without a State comes into being by one with member
-// epoch 0; the caller answers GROUP_ID_NOT_FOUND to others where it has no group, and drops a new group
-// again whose State does not exist afterwards.
+// Heartbeat answers a ConsumerGroupHeartbeat. A heartbeat with member epoch 0 creates the group. If the group does not exist,
+// the caller answers other heartbeats with GROUP_ID_NOT_FOUND, and discards a new Group whose State still does not exist
+// afterwards.
 //
-// The reply is without error code; an error has it (CodeOf) and says that nothing changed.
-func (g *Group) Heartbeat(now time.Time, client Client, req *kmsg.ConsumerGroupHeartbeatRequest) (*kmsg.ConsumerGroupHeartbeatResponse, Outcome, error) {
+// The response never carries an error code. Failures are returned as errors (see CodeOf) and leave the group unchanged.
+func (g *Group) Heartbeat(
+	now time.Time, client Client, req *kmsg.ConsumerGroupHeartbeatRequest,
+) (*kmsg.ConsumerGroupHeartbeatResponse, Outcome, error) {
 	if err := CheckHeartbeat(req, g.opts.Config); err != nil {
 		return nil, Outcome{}, err
 	}
@@ -143,8 +146,8 @@ func responseAssignment(o Owned) *kmsg.ConsumerGroupHeartbeatResponseAssignment 
 	return &a
 }
 
-// memberFor finds or makes the member that a heartbeat is from. Nothing is emitted yet. replaced is the
-// member whose instance id and place a new static member takes.
+// memberFor finds or creates the member that sent a heartbeat, without emitting changes. If a new static member takes over an
+// instance ID, replaced is the ID of the previous holder.
 func (g *Group) memberFor(req *kmsg.ConsumerGroupHeartbeatRequest, owned reported) (m *Member, replaced string, err error) {
 	instance := ""
 	if req.InstanceID != nil {
@@ -174,13 +177,14 @@ func newMember(id string) *Member {
 	return &Member{Subscription: Subscription{MemberID: strings.Clone(id)}}
 }
 
-// checkRoom refuses a member that would be one too many.
+// checkRoom refuses a new member if the group is full.
 func (g *Group) checkRoom(memberID, instanceID string) error {
 	if _, ok := g.state.StaticMember(instanceID); ok {
 		return nil
 	}
 	if _, ok := g.state.members[memberID]; !ok && len(g.state.members) >= g.opts.Config.MembersMax {
-		return refuse(kerr.GroupMaxSizeReached, "The consumer group has reached its maximum capacity of %d members.", g.opts.Config.MembersMax)
+		return refuse(kerr.GroupMaxSizeReached,
+			"The consumer group has reached its maximum capacity of %d members.", g.opts.Config.MembersMax)
 	}
 	return nil
 }
@@ -203,16 +207,18 @@ func (g *Group) staticMemberFor(id, instance string, epoch int32, owned reported
 		return newMember(id), "", nil
 	}
 	if holder.MemberID == id && holder.Epoch != epochLeaveStatic {
-		return holder, "", nil // it asks again: the reply to its join may have been lost
+		return holder, "", nil // A retry: the response to its join may have been lost.
 	}
 	// A member of the consumer protocol holds its instance id until it has left or its session ends.
 	if holder.Classic == nil && holder.Epoch != epochLeaveStatic {
-		return nil, "", refuse(kerr.UnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because the instance id is owned by %s member.", id, instance, holder.MemberID)
+		return nil, "", refuse(kerr.UnreleasedInstanceID,
+			"Static member %s with instance id %s cannot join the group because the instance id is owned by %s member.",
+			id, instance, holder.MemberID)
 	}
 	return g.successor(holder, id), holder.MemberID, nil
 }
 
-// successor is the member that takes the place of a static member.
+// successor returns a copy of a static member with a new member ID and its epochs reset.
 func (g *Group) successor(holder *Member, id string) *Member {
 	m := *holder
 	m.MemberID = keep(m.MemberID, id)
@@ -222,7 +228,8 @@ func (g *Group) successor(holder *Member, id string) *Member {
 
 func checkInstance(holder *Member, memberID string) error {
 	if holder.MemberID != memberID {
-		return refuse(kerr.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.", memberID, holder.InstanceID, holder.MemberID)
+		return refuse(kerr.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.",
+			memberID, holder.InstanceID, holder.MemberID)
 	}
 	return nil
 }
@@ -234,7 +241,7 @@ func checkEpoch(m *Member, epoch int32, owned reported) error {
 	return nil
 }
 
-// admit puts a member in the place of the one it replaces and returns what it is assigned.
+// admit substitutes m for the member that it replaces, if any, and returns m's assigned partitions.
 func (g *Group) admit(m *Member, replaced string) Owned {
 	if replaced != "" {
 		target := g.state.target[replaced]
@@ -247,7 +254,7 @@ func (g *Group) admit(m *Member, replaced string) Owned {
 	return m.Assigned
 }
 
-// updated is what the member says of itself after this request.
+// updated returns the member's subscription with the fields of the request applied.
 func updated(m *Member, client Client, req *kmsg.ConsumerGroupHeartbeatRequest) Subscription {
 	s := m.Subscription
 	set := func(to *string, from *string) {
@@ -270,8 +277,8 @@ func updated(m *Member, client Client, req *kmsg.ConsumerGroupHeartbeatRequest) 
 	return s
 }
 
-// subscribe sets what a member said of itself and raises the group epoch where others must hear of it. It
-// says whether the member's own subscription changed.
+// subscribe stores a member's subscription, and bumps the group epoch if that can affect the assignment. It reports whether the
+// member's subscribed topics may have changed.
 func (g *Group) subscribe(now time.Time, id string, to Subscription) (changed bool) {
 	var old Subscription
 	if m := g.state.members[id]; m != nil {

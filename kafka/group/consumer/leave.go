@@ -9,8 +9,8 @@ import (
 	"millrace/kafka/group/reconcile"
 )
 
-// leave answers a heartbeat with epoch -1 or -2. A static member that goes with -2 keeps its place until its
-// session ends: only what it was to revoke is free at once.
+// leave answers a heartbeat with epoch -1 or -2. A static member that leaves with -2 keeps its membership and assignment until
+// its session expires. Only the partitions that it was revoking are released at once.
 func (g *Group) leave(now time.Time, req *kmsg.ConsumerGroupHeartbeatRequest) (*kmsg.ConsumerGroupHeartbeatResponse, Outcome, error) {
 	m := g.state.members[req.MemberID]
 	if req.InstanceID == nil {
@@ -42,7 +42,7 @@ func (g *Group) leave(now time.Time, req *kmsg.ConsumerGroupHeartbeatRequest) (*
 	return resp, g.finish(), nil
 }
 
-// remove takes members from the group: the group becomes a classic one, or its epoch rises.
+// remove removes members, and then either downgrades the group or bumps its epoch.
 func (g *Group) remove(list []*Member, now time.Time) Outcome {
 	removed := make([]string, len(list))
 	gone := map[string]bool{}
@@ -62,7 +62,7 @@ func (g *Group) remove(list []*Member, now time.Time) Outcome {
 	g.dropRegexes(g.usedRegexes())
 	g.emit(GroupEpoch{Epoch: g.state.epoch + 1, MetadataHash: g.hashTopics()})
 	if g.IsEmpty() {
-		// Nothing is left to assign, so an empty group is not behind.
+		// An empty group has nothing to assign, so its target assignment is up to date.
 		g.emit(TargetEpoch{Epoch: g.state.epoch})
 	}
 	o := g.finish()

@@ -10,10 +10,10 @@ import (
 	"millrace/kafka/group/reconcile"
 )
 
-// Owned is partitions with the epoch at which each was assigned to its member.
+// Owned is a set of partitions, each with the epoch at which it was assigned to its member.
 type Owned = reconcile.Owned[model.TopicID]
 
-// Progress is how far a member is with its assignment.
+// Progress is a member's progress towards its target assignment.
 type Progress = reconcile.Progress[model.TopicID]
 
 type reported = reconcile.Reported[model.TopicID]
@@ -56,7 +56,7 @@ type Protocol struct {
 	Metadata []byte
 }
 
-// ClassicMember is what makes a member one of the classic protocol.
+// ClassicMember holds the fields that only classic-protocol members have.
 type ClassicMember struct {
 	SessionTimeout time.Duration // whole milliseconds
 	Protocols      []Protocol    // in the member's order of preference; at least one
@@ -71,17 +71,17 @@ func (c *ClassicMember) equal(other *ClassicMember) bool {
 	})
 }
 
-// Subscription is what a member said of itself.
+// Subscription holds the fields that a member sets through its requests.
 type Subscription struct {
 	MemberID         string
-	InstanceID       string // empty: not static
+	InstanceID       string // Empty unless the member is static.
 	RackID           string
 	ClientID         string
 	ClientHost       string
 	RebalanceTimeout time.Duration // whole milliseconds
 	Topics           []string      // ascending, without duplicates
-	Regex            string        // empty: none
-	Assignor         string        // empty: whatever the group uses
+	Regex            string        // May be empty.
+	Assignor         string        // Empty if the member has no preference.
 	Classic          *ClassicMember
 }
 
@@ -91,7 +91,7 @@ func (s *Subscription) equal(o *Subscription) bool {
 		s.Regex == o.Regex && s.Assignor == o.Assignor && s.Classic.equal(o.Classic)
 }
 
-// Member is one member. A Member that State hands out is not changed any more: the next change replaces it.
+// Member is one member of the group. A Member that State returns is immutable: the next change replaces it.
 type Member struct {
 	Subscription
 	Progress

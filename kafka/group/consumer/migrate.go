@@ -10,22 +10,21 @@ import (
 	"millrace/kafka/group/reconcile"
 )
 
-// ClassicGroup is what a classic group of consumers and a consumer group can tell each other.
+// ClassicGroup describes a classic group of consumers. It is the input of an upgrade and the output of a downgrade.
 type ClassicGroup struct {
 	Generation int32
-	// Protocol is the chosen protocol. Of a classic group that never chose one it is empty.
+	// Protocol is the chosen protocol, or empty if the classic group never chose one.
 	Protocol string
-	Leader   string // only of a group that a consumer group became
-	// Rebalance says that the classic group must rebalance at once: its members have to rejoin. Otherwise it is
-	// stable.
+	Leader   string // Set only by a downgrade.
+	// Rebalance is set if the members must rejoin at once. Otherwise the classic group is stable.
 	Rebalance bool
-	Members   []ClassicGroupMember // in the order of their ids
+	Members   []ClassicGroupMember // Sorted by member ID.
 }
 
 // ClassicGroupMember is a member of the classic protocol with its assignment.
 type ClassicGroupMember struct {
 	MemberID         string
-	InstanceID       string // empty: not static
+	InstanceID       string // Empty unless the member is static.
 	ClientID         string
 	ClientHost       string
 	SessionTimeout   time.Duration
@@ -34,18 +33,18 @@ type ClassicGroupMember struct {
 	Assignment       []byte
 }
 
-// CanUpgrade says whether a classic group of that many members may become a consumer group. The caller also
-// looks whether its protocol type is ProtocolType.
+// CanUpgrade reports whether a classic group with that many members may be upgraded. The caller must also check that its
+// protocol type is ProtocolType.
 func (c Config) CanUpgrade(members int) bool {
 	return c.Policy.UpgradeEnabled() && members <= c.MembersMax
 }
 
-// FromClassic makes a consumer group of a classic one. The members keep their assignments; the group epoch is
-// the generation. Its changes are those of the first operation on it, the heartbeat that brought the change
-// about, so when that is refused the Group is thrown away and the classic group lives on. The caller deletes the
-// classic group together with these changes, and answers its waiting joins and syncs REBALANCE_IN_PROGRESS.
+// FromClassic upgrades a classic group. The members keep their assignments, and the generation becomes the group epoch. The
+// changes are returned by the first operation on the Group, which is the heartbeat that triggered the upgrade. If that
+// heartbeat is refused, the caller discards the Group and keeps the classic one. Otherwise it deletes the classic group
+// together with these changes, and fails its pending joins and syncs with REBALANCE_IN_PROGRESS.
 //
-// GROUP_ID_NOT_FOUND says that a member's metadata or assignment cannot be read.
+// It returns GROUP_ID_NOT_FOUND if a member's metadata or assignment cannot be parsed.
 func FromClassic(id string, opts Options, c ClassicGroup, now time.Time) (*Group, error) {
 	g := New(id, opts, nil, now)
 	epoch := max(c.Generation, 0)
@@ -61,8 +60,11 @@ func FromClassic(id string, opts Options, c ClassicGroup, now time.Time) (*Group
 		if err != nil {
 			return nil, refuse(kerr.GroupIDNotFound, "Cannot upgrade classic group %s to consumer group: %v.", id, err)
 		}
-		g.emit(PutMember{Subscription{MemberID: m.MemberID, InstanceID: m.InstanceID, RackID: e.rack, ClientID: m.ClientID, ClientHost: m.ClientHost,
-			RebalanceTimeout: m.RebalanceTimeout, Topics: e.topics, Classic: &ClassicMember{SessionTimeout: m.SessionTimeout, Protocols: m.Protocols}}})
+		g.emit(PutMember{Subscription{
+			MemberID: m.MemberID, InstanceID: m.InstanceID, RackID: e.rack, ClientID: m.ClientID, ClientHost: m.ClientHost,
+			RebalanceTimeout: m.RebalanceTimeout, Topics: e.topics,
+			Classic: &ClassicMember{SessionTimeout: m.SessionTimeout, Protocols: m.Protocols},
+		}})
 		// A leader may have given a partition to two members. The first keeps it.
 		owned := Owned{}
 		for topic, list := range partitions {
@@ -77,14 +79,15 @@ func FromClassic(id string, opts Options, c ClassicGroup, now time.Time) (*Group
 			}
 		}
 		g.emit(TargetAssignment{MemberID: m.MemberID, Partitions: owned.Lists()})
-		g.emit(CurrentAssignment{MemberID: m.MemberID, Progress: Progress{Epoch: epoch, PreviousEpoch: epoch, Assigned: owned, Pending: Owned{}}})
+		progress := Progress{Epoch: epoch, PreviousEpoch: epoch, Assigned: owned, Pending: Owned{}}
+		g.emit(CurrentAssignment{MemberID: m.MemberID, Progress: progress})
 		g.startSession(g.state.members[m.MemberID], now)
 	}
 	g.emit(TargetEpoch{Epoch: epoch})
 	return g, nil
 }
 
-// metadata is the member's metadata for the protocol, or for its first one.
+// metadata returns the member's metadata for the protocol, falling back to that of its first protocol.
 func (m *ClassicGroupMember) metadata(protocol string) []byte {
 	for _, p := range m.Protocols {
 		if p.Name == protocol {
@@ -97,8 +100,7 @@ func (m *ClassicGroupMember) metadata(protocol string) []byte {
 	return m.Protocols[0].Metadata
 }
 
-// OnlyClassicWithout says whether members are left without those named, and all of them use the classic
-// protocol.
+// OnlyClassicWithout reports whether, leaving out the named members, the group has members and all of them are classic.
 func (g *Group) OnlyClassicWithout(gone ...string) bool {
 	left := 0
 	for id, m := range g.state.members {
@@ -113,7 +115,8 @@ func (g *Group) OnlyClassicWithout(gone ...string) bool {
 	return left > 0
 }
 
-// downgrade is the classic group that is left when members go, or nil where there is none.
+// downgrade returns the classic group that remains once the members in gone have left, or nil if the group cannot be
+// downgraded.
 func (g *Group) downgrade(gone map[string]bool) *ClassicGroup {
 	left := 0
 	for id, m := range g.state.members {
@@ -131,11 +134,11 @@ func (g *Group) downgrade(gone map[string]bool) *ClassicGroup {
 	return g.classicGroup(gone, true)
 }
 
-// classicGroup is the group without some members as a classic one. All that stay use the classic protocol.
+// classicGroup converts the group, without the members in gone, to a classic group. All remaining members must be classic.
 //
-// The assignments are what the members own, not their targets as in Kafka: were the group to come back
-// before its rebalance is done, a target could name what another member still works on. Where owned and
-// target differ, the group must rebalance, or something would stay unowned.
+// Members are assigned the partitions that they own, not their targets as in Kafka. If the group were upgraded again before its
+// rebalance completed, a target could name a partition that another member is still consuming. If any member's partitions
+// differ from its target, the group must rebalance, or some partitions would stay unowned.
 func (g *Group) classicGroup(gone map[string]bool, rebalance bool) *ClassicGroup {
 	c := &ClassicGroup{Generation: g.state.epoch, Rebalance: rebalance}
 	var members []*Member
@@ -149,7 +152,7 @@ func (g *Group) classicGroup(gone map[string]bool, rebalance bool) *ClassicGroup
 		cm := ClassicGroupMember{MemberID: m.MemberID, InstanceID: m.InstanceID, ClientID: m.ClientID, ClientHost: m.ClientHost,
 			SessionTimeout: m.Classic.SessionTimeout, RebalanceTimeout: m.RebalanceTimeout, Protocols: m.Classic.Protocols}
 		e, err := parseMetadata(cm.metadata(c.Protocol))
-		g.must(err) // it was read when the member joined
+		g.must(err) // The metadata was validated when the member joined.
 		owned := m.Held().Lists()
 		if !equalAssignments(owned, g.state.target[m.MemberID]) {
 			c.Rebalance = true
@@ -160,7 +163,7 @@ func (g *Group) classicGroup(gone map[string]bool, rebalance bool) *ClassicGroup
 	return c
 }
 
-// selectProtocol is the protocol that most members like best of those that all support.
+// selectProtocol returns the protocol that most members prefer among those that all support.
 func selectProtocol(members []*Member) string {
 	support := map[string]int{}
 	for _, m := range members {
@@ -197,7 +200,7 @@ func (g *Group) end(c *ClassicGroup) Outcome {
 	return o
 }
 
-// waitsForOthers says whether somebody still owns a partition of the member's target.
+// waitsForOthers reports whether another member still owns a partition in m's target assignment.
 func (s *State) waitsForOthers(m *Member) bool {
 	for topic, partitions := range s.target[m.MemberID] {
 		for _, p := range partitions {

@@ -6,18 +6,18 @@ import (
 	"millrace/engine/model"
 )
 
-// CommitCheck judges the partitions of an offset commit. The zero value accepts all.
+// CommitCheck validates the partitions of an offset commit. The zero value accepts all.
 type CommitCheck struct {
 	member *Member
 	epoch  int32
 }
 
-// CheckCommit judges who commits: any caller without a member id and epoch while the group is empty, a
-// transaction that names no member, or a member. version is the version of OffsetCommit; it does not count for
-// a transactional commit. A member of the consumer protocol needs 9.
+// CheckCommit validates the sender of an offset commit. It accepts a caller without an epoch while the group is empty, a
+// transaction that names no member, or a member. version is the OffsetCommit version, which must be at least 9 for a
+// consumer-protocol member; it is ignored for a transactional commit.
 //
-// A member that is behind by some epochs may commit what it has been assigned since: each partition of the
-// commit then goes through Partition, and where one is refused the whole request is.
+// A member with an older epoch may commit for the partitions that it has held since that epoch. The caller must pass each
+// partition to CommitCheck.Partition, and refuse the whole request if one fails.
 func (s *State) CheckCommit(memberID string, instanceID *string, epoch int32, transactional bool, version int16) (CommitCheck, error) {
 	if epoch < 0 && len(s.members) == 0 {
 		return CommitCheck{}, nil
@@ -30,7 +30,8 @@ func (s *State) CheckCommit(memberID string, instanceID *string, epoch int32, tr
 		return CommitCheck{}, refuse(kerr.UnknownMemberID, "Member %s is not a member of the group.", memberID)
 	}
 	if !transactional && m.Classic == nil && version < 9 {
-		return CommitCheck{}, refuse(kerr.UnsupportedVersion, "OffsetCommit version 9 or above must be used by members using the consumer group protocol")
+		return CommitCheck{}, refuse(kerr.UnsupportedVersion,
+			"OffsetCommit version 9 or above must be used by members using the consumer group protocol")
 	}
 	if epoch == m.Epoch {
 		return CommitCheck{}, nil
@@ -41,7 +42,7 @@ func (s *State) CheckCommit(memberID string, instanceID *string, epoch int32, tr
 	return CommitCheck{member: m, epoch: epoch}, nil
 }
 
-// Partition refuses the commit where the member's epoch is older than its hold of the partition.
+// Partition returns an error unless the member has held the partition since the epoch of the commit.
 func (c CommitCheck) Partition(topic model.TopicID, partition int32) error {
 	if c.member == nil {
 		return nil
@@ -56,8 +57,8 @@ func (c CommitCheck) Partition(topic model.TopicID, partition int32) error {
 	return nil
 }
 
-// CheckFetch judges who fetches offsets: anybody without a member id and epoch, or a member at its epoch.
-// memberID is nil in versions of OffsetFetch below 9, and epoch -1.
+// CheckFetch validates the sender of an OffsetFetch. It accepts a caller without a member ID and epoch, or a member with its
+// current epoch. Below version 9, memberID is nil and epoch is -1.
 func (s *State) CheckFetch(memberID *string, epoch int32) error {
 	if memberID == nil && epoch < 0 {
 		return nil
@@ -76,7 +77,7 @@ func (s *State) CheckFetch(memberID *string, epoch int32) error {
 	return nil
 }
 
-// stale is the code for a wrong epoch in the words of the member's protocol.
+// stale returns the error for a wrong epoch, with the code that the member's protocol uses.
 func (m *Member) stale(format string, args ...any) error {
 	if m.Classic != nil {
 		return refuse(kerr.IllegalGeneration, format, args...)

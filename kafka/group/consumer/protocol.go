@@ -12,7 +12,7 @@ import (
 // ProtocolType is the protocol type of classic groups of consumers.
 const ProtocolType = "consumer"
 
-// embedded is what the metadata of a classic consumer says, versions 0 to 3.
+// embedded is the parsed metadata of a classic consumer (the embedded consumer protocol), versions 0 to 3.
 type embedded struct {
 	version int16
 	topics  []string
@@ -20,8 +20,8 @@ type embedded struct {
 	rack    string
 }
 
-// parseMetadata reads the metadata that a classic member gives with a protocol. Later versions are read as
-// version 3: they may only add fields.
+// parseMetadata parses a classic member's metadata for one protocol. Versions above 3 are read as version 3, since they may
+// only add fields.
 func parseMetadata(src []byte) (embedded, error) {
 	var m kmsg.ConsumerMemberMetadata
 	if err := m.ReadFrom(src); err != nil {
@@ -37,7 +37,7 @@ func parseMetadata(src []byte) (embedded, error) {
 	return e, nil
 }
 
-// ownedTopics is what the metadata says the member owns, of the topics that exist.
+// ownedTopics returns the partitions that the metadata reports as owned, leaving out unknown topics.
 func (g *Group) ownedTopics(e embedded) reported {
 	owned := reported{}
 	for _, t := range e.owned {
@@ -48,8 +48,8 @@ func (g *Group) ownedTopics(e embedded) reported {
 	return owned
 }
 
-// parseAssignment reads the assignment that a classic leader gave to a member. Topics that do not exist are
-// left out. No bytes are no partitions.
+// parseAssignment parses the assignment that a classic leader gave to a member, leaving out unknown topics. Empty input is an
+// empty assignment.
 func parseAssignment(src []byte, topics Topics) (map[model.TopicID][]int32, error) {
 	if len(src) == 0 {
 		return nil, nil

@@ -10,9 +10,8 @@ import (
 	"millrace/kafka/group/reconcile"
 )
 
-// reconcile moves a member towards its target assignment as far as it can go now. subscriptionChanged says
-// that topics it is no longer subscribed to must be revoked although there is no new target. sent is the epoch in
-// the member's request.
+// reconcile moves a member as far towards its target assignment as is possible now. If subscriptionChanged is set, topics that
+// it no longer subscribes to are revoked even without a new target. sent is the epoch in the member's request.
 func (g *Group) reconcile(m *Member, sent int32, owned reported, subscriptionChanged bool, now time.Time) {
 	if !subscriptionChanged && m.Reconciled(g.state.targetEpoch) {
 		return
@@ -32,16 +31,16 @@ func (g *Group) reconcile(m *Member, sent int32, owned reported, subscriptionCha
 	}
 }
 
-// checkKnown refuses a member whose stored state this version does not know: it starts again without
-// partitions.
+// checkKnown fences a member whose stored state is unknown to this version, so that it rejoins without partitions.
 func checkKnown(m *Member, owned reported) error {
 	if m.State == Unknown && (owned == nil || len(owned) > 0) {
-		return refuse(kerr.FencedMemberEpoch, "The consumer group member is in a unknown state. The member must abandon all its partitions and rejoin.")
+		return refuse(kerr.FencedMemberEpoch,
+			"The consumer group member is in a unknown state. The member must abandon all its partitions and rejoin.")
 	}
 	return nil
 }
 
-// progress is the member's next step.
+// progress returns the member's next reconciliation step.
 func (g *Group) progress(m *Member, owned reported, subscriptionChanged bool) Progress {
 	next, moves := m.Step(g.state.targetEpoch, func() reconcile.Target[model.TopicID] { return g.targetOf(m) }, owned)
 	if !moves && subscriptionChanged {
@@ -50,7 +49,7 @@ func (g *Group) progress(m *Member, owned reported, subscriptionChanged bool) Pr
 	return next
 }
 
-// targetOf is the member's target assignment, as far as it is still subscribed to it.
+// targetOf returns the member's target assignment, restricted to the topics that it still subscribes to.
 func (g *Group) targetOf(m *Member) reconcile.Target[model.TopicID] {
 	subscribed, partitions := g.topicsOf(m), maps.Clone(g.state.target[m.MemberID])
 	maps.DeleteFunc(partitions, func(topic model.TopicID, _ []int32) bool {
@@ -63,7 +62,7 @@ func (g *Group) targetOf(m *Member) reconcile.Target[model.TopicID] {
 	}}
 }
 
-// withoutUnsubscribed takes topics from the member that it is no longer subscribed to.
+// withoutUnsubscribed revokes the member's partitions in topics that it no longer subscribes to.
 func (g *Group) withoutUnsubscribed(m *Member, owned reported) Progress {
 	subscribed := g.topicsOf(m)
 	kept, pending := Owned{}, Owned{}

@@ -10,23 +10,22 @@ import (
 	"millrace/kafka/group/assignor"
 )
 
-// State is the durable side of a group: what its changes add up to. The zero State is a group that does not
-// exist.
+// State is the durable state of a group, built by applying its changes. The zero State is a group that does not exist.
 type State struct {
 	epoch        int32
 	metadataHash uint64
 	targetEpoch  int32
 	targetMillis int64
 	members      map[string]*Member
-	statics      map[string]string // member by instance id
+	statics      map[string]string // Member ID by instance ID.
 	target       map[string]assignor.Assignment
-	owners       map[model.TopicID]map[int32]string // member by partition, assigned or pending revocation
+	owners       map[model.TopicID]map[int32]string // Owner of each partition, assigned or pending revocation.
 	regexes      map[string][]string
-	names        map[string]int // how often members and expressions name a topic
+	names        map[string]int // Per topic, the number of members and regular expressions that name it.
 }
 
 var (
-	errNoMember   = errors.New("change for a member that is not there")
+	errNoMember   = errors.New("member does not exist")
 	errTwoOwners  = errors.New("partition would have two owners")
 	errTwoStatics = errors.New("instance id would have two members")
 )
@@ -34,8 +33,8 @@ var (
 // EmptyState returns a group without members at an epoch, at least 1.
 func EmptyState(epoch int32) *State { return &State{epoch: max(epoch, 1), targetEpoch: max(epoch, 1)} }
 
-// Apply applies one change. An error says that the change does not belong to this group's history; the State
-// is as it was then.
+// Apply applies one change. It returns an error, and leaves the State unchanged, if the change is inconsistent with the group's
+// history.
 func (s *State) Apply(c Change) error {
 	if s.members == nil {
 		s.members, s.statics, s.target = map[string]*Member{}, map[string]string{}, map[string]assignor.Assignment{}
@@ -45,7 +44,7 @@ func (s *State) Apply(c Change) error {
 	return c.apply(s)
 }
 
-// Exists says whether the group exists: whether there is anything to store of it.
+// Exists reports whether the group has any state to store.
 func (s *State) Exists() bool { return s.epoch > 0 || len(s.members) > 0 }
 
 // Epoch is the group epoch; it rises with each change of members, subscriptions or their topics.
@@ -78,13 +77,13 @@ func (s *State) StaticMember(instanceID string) (*Member, bool) {
 // Target returns the target assignment of a member. It must not be written to.
 func (s *State) Target(memberID string) assignor.Assignment { return s.target[memberID] }
 
-// Owner returns who owns the partition, whether assigned or pending revocation, or "".
+// Owner returns the member that holds the partition, assigned or pending revocation, or "".
 func (s *State) Owner(topic model.TopicID, partition int32) string { return s.owners[topic][partition] }
 
-// Subscribed says whether some member is subscribed to the topic, by name or by regular expression.
+// Subscribed reports whether some member is subscribed to the topic, by name or by regular expression.
 func (s *State) Subscribed(topic string) bool { return s.names[topic] > 0 }
 
-// countNames replaces the names of a member or an expression in the counts.
+// countNames updates s.names when the topics of a member or a regular expression change from old to now.
 func (s *State) countNames(old, now []string) {
 	if slices.Equal(old, now) {
 		return
@@ -100,7 +99,7 @@ func (s *State) countNames(old, now []string) {
 	}
 }
 
-// Changes returns changes that make an empty State like this one. They share memory with it.
+// Changes returns the changes that rebuild this State from an empty one. They share memory with it.
 func (s *State) Changes() []Change {
 	if !s.Exists() {
 		return nil
@@ -125,7 +124,7 @@ func (s *State) Changes() []Change {
 	return list
 }
 
-// Equal says whether both are the same group.
+// Equal reports whether both are the same group.
 func (s *State) Equal(o *State) bool {
 	return s.epoch == o.epoch && s.metadataHash == o.metadataHash && s.targetEpoch == o.targetEpoch && s.targetMillis == o.targetMillis &&
 		maps.EqualFunc(s.members, o.members, func(a, b *Member) bool {
@@ -217,7 +216,7 @@ func (c CurrentAssignment) apply(s *State) error {
 	return nil
 }
 
-// release takes what the member owns from the index of owners.
+// release removes the member's partitions from s.owners.
 func (s *State) release(m *Member) {
 	for _, owned := range []Owned{m.Assigned, m.Pending} {
 		for topic, partitions := range owned {

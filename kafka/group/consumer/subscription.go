@@ -25,7 +25,7 @@ func SortedNames(names []string) []string {
 	return slices.Compact(list)
 }
 
-// keep returns a string that outlives the bytes of a request; the old one where it is the same.
+// keep returns a copy of now that does not alias the request's bytes. If old is equal, it returns old and does not allocate.
 func keep(old, now string) string {
 	if old == now {
 		return old
@@ -33,7 +33,7 @@ func keep(old, now string) string {
 	return strings.Clone(now)
 }
 
-// topicsOf are the existing topics that a member is subscribed to.
+// topicsOf returns the existing topics that a member subscribes to.
 func (g *Group) topicsOf(m *Member) map[model.TopicID]struct{} {
 	ids := make(map[model.TopicID]struct{}, len(m.Topics))
 	add := func(names []string, named bool) {
@@ -50,29 +50,29 @@ func (g *Group) topicsOf(m *Member) map[model.TopicID]struct{} {
 	return ids
 }
 
-// hashTopics is a number that changes when what members are subscribed to comes, goes or grows. It is 0 for
-// no existing topic.
+// hashTopics returns a hash that changes when a subscribed topic is created, deleted or given more partitions. It is 0 if no
+// subscribed topic exists.
 func (g *Group) hashTopics() uint64 {
 	sum := uint64(0)
 	for name := range g.state.names {
 		if t, ok := g.opts.Topics.Topic(name); ok {
-			sum += t.Hash() // in no order
+			sum += t.Hash() // A sum does not depend on the map's order.
 		}
 	}
 	return sum
 }
 
-// Hash is a number that changes when the topic grows or is created again.
+// Hash returns a value that changes when the topic gets more partitions or is recreated.
 func (t Topic) Hash() uint64 {
 	h := fnv.New64a()
 	h.Write(binary.BigEndian.AppendUint32(append(t.ID[:], t.Name...), uint32(t.Partitions)))
 	return h.Sum64()
 }
 
-// firstEpoch is the epoch that a group counts from: the first member of a new group gets the next one.
+// firstEpoch is a group's initial epoch. The first member of a new group gets the next one.
 const firstEpoch = 1
 
-// refreshEpoch raises the group epoch where bump says so or the subscribed topics changed.
+// refreshEpoch bumps the group epoch if bump is set or the subscribed topics have changed.
 func (g *Group) refreshEpoch(bump bool, now time.Time) {
 	if !bump && now.Before(g.refreshAt) {
 		return
@@ -84,7 +84,7 @@ func (g *Group) refreshEpoch(bump bool, now time.Time) {
 	g.refreshAt = now.Add(metadataRefresh)
 }
 
-// checkRegex refuses an expression that a member asks for.
+// checkRegex returns an error if a member's regular expression is invalid or exceeds a limit.
 func (g *Group) checkRegex(regex string) error {
 	if regex == "" {
 		return nil
@@ -102,18 +102,18 @@ func (g *Group) checkRegex(regex string) error {
 	if err != nil {
 		return refuse(kerr.InvalidRegularExpression, "SubscribedTopicRegex `%s` is not a valid regular expression: %v.", regex, err)
 	}
-	if written(parsed) > regexSizeMax {
-		return refuse(kerr.InvalidRegularExpression, "SubscribedTopicRegex `%s` is too large with its repetitions written out.", regex)
+	if expandedSize(parsed) > regexSizeMax {
+		return refuse(kerr.InvalidRegularExpression, "SubscribedTopicRegex `%s` is too large when its repetitions are expanded.", regex)
 	}
 	return nil
 }
 
-// written is about how large an expression is when its repetitions are written out, which is what it costs to compile
-// and to match it.
-func written(r *syntax.Regexp) int {
+// expandedSize estimates the size of an expression with its repetitions expanded, which determines the cost of compiling
+// and matching it.
+func expandedSize(r *syntax.Regexp) int {
 	n := 1 + len(r.Rune)/2
 	for _, sub := range r.Sub {
-		n += written(sub)
+		n += expandedSize(sub)
 	}
 	if r.Op == syntax.OpRepeat {
 		n *= max(r.Min, r.Max, 1)
@@ -121,9 +121,9 @@ func written(r *syntax.Regexp) int {
 	return min(n, 1<<30)
 }
 
-// Match returns, for each expression, the names that it matches as a whole, in order. It leaves out what it has not
-// got through when over, which it asks between names, says so; an expression that does not compile, which only a
-// stored one may be, matches none. It may take long and be called anywhere.
+// Match returns, for each expression, the sorted names that it matches in full. It calls over between names, and once that
+// returns true it leaves out the expressions that it has not finished. An expression that does not compile, which can only be a
+// stored one, matches nothing. Match may be slow, and may be called from any goroutine.
 func Match(regexes []string, names func(func(name string) bool), over func() bool) map[string][]string {
 	found := make(map[string][]string, len(regexes))
 	for _, regex := range regexes {
@@ -146,9 +146,9 @@ func Match(regexes []string, names func(func(name string) bool), over func() boo
 	return found
 }
 
-// updateRegexes resolves the expressions that are new and drops those without a subscriber, where a member
-// changed its own, and resolves all again when topics came or went, though not too often, or after a long
-// time. It says whether what some expression stands for changed.
+// updateRegexes resolves new regular expressions and drops unused ones if a member changed its expression. It resolves all of
+// them again after topics have changed, at most once per RegexIntervalMin, and otherwise once per RegexInterval. It reports
+// whether the topics of any expression changed.
 func (g *Group) updateRegexes(memberChanged bool, now time.Time) (changed bool) {
 	age := now.Sub(g.regexAt)
 	all := g.topicsMoved && age >= g.opts.Config.RegexIntervalMin || age >= g.opts.Config.RegexInterval || age < 0
@@ -186,8 +186,8 @@ func (g *Group) updateRegexes(memberChanged bool, now time.Time) (changed bool) 
 	return changed
 }
 
-// Resolved tells what regular expressions stand for that Options.Resolve did not know. The members hear of it with
-// their next heartbeats.
+// Resolved delivers the topics of regular expressions that Options.Resolve left out. The members see the result in their next
+// heartbeats.
 func (g *Group) Resolved(now time.Time, found map[string][]string) Outcome {
 	changed := false
 	for _, regex := range slices.Sorted(maps.Keys(found)) {

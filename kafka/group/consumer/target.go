@@ -9,7 +9,7 @@ import (
 	"millrace/kafka/group/assignor"
 )
 
-// assignorName is the assignor that most members ask for, of several the first by name, or the default.
+// assignorName returns the assignor that most members ask for, or the default. Ties go to the first by name.
 func (g *Group) assignorName() string {
 	votes := map[string]int{}
 	for _, m := range g.state.members {
@@ -29,7 +29,7 @@ func (g *Group) assignorName() string {
 	return best
 }
 
-// updateTarget computes the target assignment where the group has moved on from the last one.
+// updateTarget computes a new target assignment if the group epoch is ahead of the current one.
 func (g *Group) updateTarget(now time.Time) {
 	s := g.state
 	if s.epoch <= s.targetEpoch {

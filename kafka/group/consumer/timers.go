@@ -14,11 +14,11 @@ func (g *Group) startSession(m *Member, now time.Time) {
 	g.timers.Start(m.MemberID, reconcile.Session, now.Add(timeout))
 }
 
-// Deadline is when Expire must be called at the latest; false: no timer runs. It may be earlier than the end
-// of any timer, but not later.
+// Deadline returns when Expire must next be called, or false if no timer is running. It may be earlier than the first expiry,
+// but never later.
 func (g *Group) Deadline() (time.Time, bool) { return g.timers.Deadline() }
 
-// Expire removes the members whose time is up. It is cheap before the Deadline.
+// Expire removes the members that have timed out. It is cheap before the Deadline.
 func (g *Group) Expire(now time.Time) Outcome {
 	var late []*Member
 	for _, id := range g.timers.Due(now) {

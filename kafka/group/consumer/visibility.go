@@ -5,11 +5,11 @@ import (
 	"maps"
 )
 
-// view is what a member may see of the topics that its regular expression matches. It is not stored: a member gets assignments
-// only in response to a heartbeat, and each heartbeat renews it first.
+// view restricts the topics matched by a member's regular expression to those that it is authorized to see. It need not be
+// stored, because a member gets assignments only in response to a heartbeat, and each heartbeat refreshes its view first.
 type view struct {
 	sees   func(topic string) bool
-	hidden uint32 // checksum of the matched names that it does not see
+	hidden uint32 // Checksum of the matched topics that the member may not see.
 }
 
 func (g *Group) sees(m *Member, topic string) bool {
@@ -17,7 +17,7 @@ func (g *Group) sees(m *Member, topic string) bool {
 	return !restricted || v.sees(topic)
 }
 
-// updateView notes a member's current rights, and reports whether they change its subscription.
+// updateView records a member's current permissions, and reports whether they change its subscription.
 func (g *Group) updateView(memberID, regex string, sees func(string) bool) (changed bool) {
 	before, known := g.views[memberID]
 	if sees == nil || regex == "" {
@@ -37,5 +37,5 @@ func (g *Group) updateView(memberID, regex string, sees func(string) bool) (chan
 		maps.DeleteFunc(g.views, func(id string, _ view) bool { return g.state.members[id] == nil })
 	}
 	g.views[memberID] = now
-	return !known || now.hidden != before.hidden // after a failover, the stored assignment may rest on older rights
+	return !known || now.hidden != before.hidden // After a failover, the stored assignment may be based on older permissions.
 }

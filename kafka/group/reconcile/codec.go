@@ -11,8 +11,8 @@ import (
 
 var errOrder = errors.New("partitions out of order")
 
-// Codec is the durable form of assignments with keys of one type: the number of keys, and in their order each key with the
-// number of its partitions and these, ascending. Integers are varints.
+// Codec encodes and decodes assignments with keys of type K. The encoding is the number of keys, followed by each key in sorted
+// order with its partition count and its partitions, ascending. Integers are varints.
 type Codec[K comparable] struct {
 	Compare     func(a, b K) int
 	AppendKey   func(dst []byte, key K) []byte
@@ -25,7 +25,7 @@ func (c Codec[K]) AppendLists(dst []byte, lists map[K][]int32) []byte {
 	return c.append(dst, lists, nil)
 }
 
-// AppendProgress appends both epochs, the state, and what is assigned and pending, with an epoch behind each partition.
+// AppendProgress appends both epochs, the state, and the assigned and pending partitions, each followed by its epoch.
 func (c Codec[K]) AppendProgress(dst []byte, p *Progress[K]) []byte {
 	dst = binary.AppendVarint(dst, int64(p.Epoch))
 	dst = binary.AppendVarint(dst, int64(p.PreviousEpoch))
@@ -52,7 +52,10 @@ func (c Codec[K]) ReadLists(r *fields.Reader) map[K][]int32 { return c.read(r, n
 
 // ReadProgress reads what AppendProgress wrote.
 func (c Codec[K]) ReadProgress(r *fields.Reader) Progress[K] {
-	p := Progress[K]{Epoch: r.Int32(), PreviousEpoch: r.Int32(), State: min(State(r.Byte()), Unknown), Assigned: Owned[K]{}, Pending: Owned[K]{}}
+	p := Progress[K]{
+		Epoch: r.Int32(), PreviousEpoch: r.Int32(), State: min(State(r.Byte()), Unknown),
+		Assigned: Owned[K]{}, Pending: Owned[K]{},
+	}
 	c.read(r, p.Assigned)
 	c.read(r, p.Pending)
 	return p

@@ -1,6 +1,7 @@
-// Package reconcile is the reconciliation of KIP-848, by which a member of a group moves from what it has to its target
-// assignment: it first gives up what is too much, and is then given what nobody else holds any more.
+// Package reconcile implements the reconciliation of KIP-848, which moves a group member from its current assignment to its
+// target. The member first revokes the partitions that are not in its target, and then receives new ones as their previous
+// owners release them.
 //
-// What is assigned is a partition number under a key: a topic in consumer groups, a subtopology with a role in streams
-// groups (KIP-1071). The package is pure, and nothing in it is safe for concurrent use.
+// The unit of assignment is a partition number under a key. The key is a topic in consumer groups, and a subtopology with a
+// role in streams groups (KIP-1071). The package is pure, and nothing in it is safe for concurrent use.
 package reconcile

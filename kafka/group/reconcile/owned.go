@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// Owned is partitions with the epoch at which each was assigned to its member.
+// Owned is a set of partitions, each with the epoch at which it was assigned to its member.
 type Owned[K comparable] map[K]map[int32]int32
 
-// Has says whether the partition is in it, and since which epoch.
+// Has reports whether the set contains the partition, and returns its epoch.
 func (o Owned[K]) Has(key K, partition int32) (epoch int32, ok bool) {
 	epoch, ok = o[key][partition]
 	return epoch, ok
@@ -31,12 +31,12 @@ func (o Owned[K]) All(f func(key K, partition, epoch int32)) {
 	}
 }
 
-// Equal says whether both hold the same partitions since the same epochs.
+// Equal reports whether both sets hold the same partitions with the same epochs.
 func (o Owned[K]) Equal(other Owned[K]) bool {
 	return maps.EqualFunc(o, other, func(a, b map[int32]int32) bool { return maps.Equal(a, b) })
 }
 
-// Same says whether both hold the same partitions, whatever their epochs.
+// Same reports whether both hold the same partitions, whatever their epochs.
 func (o Owned[K]) Same(other Owned[K]) bool {
 	return maps.EqualFunc(o, other, func(a, b map[int32]int32) bool {
 		return maps.EqualFunc(a, b, func(int32, int32) bool { return true })
@@ -52,10 +52,10 @@ func (o Owned[K]) Lists() map[K][]int32 {
 	return lists
 }
 
-// Reported is what a request says that its member owns; nil: it does not say.
+// Reported holds the partitions that a member reports as owned in a request. It is nil if the request does not report them.
 type Reported[K comparable] map[K][]int32
 
-// MayHold says whether the member may still hold any of the partitions.
+// MayHold reports whether the member may still hold any of the partitions.
 func (r Reported[K]) MayHold(o Owned[K]) bool {
 	for key, partitions := range r {
 		for _, p := range partitions {
@@ -67,7 +67,7 @@ func (r Reported[K]) MayHold(o Owned[K]) bool {
 	return r == nil
 }
 
-// within says whether the member is known to hold nothing else.
+// within reports whether the member is known to hold only partitions in o.
 func (r Reported[K]) within(o Owned[K]) bool {
 	for key, partitions := range r {
 		if _, ok := o[key]; !ok {

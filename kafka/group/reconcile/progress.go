@@ -2,15 +2,15 @@ package reconcile
 
 import "fmt"
 
-// State is where a member is on its way to its target assignment.
+// State is a member's reconciliation state.
 type State uint8
 
-// The states. Their numbers stand in the durable form.
+// The states. Their values are stored and must not change.
 const (
-	Stable     State = iota // has its assignment of its epoch
-	Unrevoked               // must give up partitions first
-	Unreleased              // waits for partitions that others give up
-	Unknown                 // written by a version that knows more states
+	Stable     State = iota // Holds the full assignment of its epoch.
+	Unrevoked               // Must revoke partitions first.
+	Unreleased              // Waits for other members to release partitions.
+	Unknown                 // Written by a newer version with more states.
 )
 
 // String returns the state's name.
@@ -18,28 +18,29 @@ func (s State) String() string {
 	return [...]string{"Stable", "UnrevokedPartitions", "UnreleasedPartitions", "Unknown"}[min(s, Unknown)]
 }
 
-// The member epochs that are no numbers of an assignment.
+// Member epochs with a special meaning.
 const (
 	EpochJoin        int32 = 0
 	EpochLeave       int32 = -1
 	EpochLeaveStatic int32 = -2
 )
 
-// Progress is how far a member is with its assignment.
+// Progress is a member's progress towards its target assignment.
 type Progress[K comparable] struct {
-	Epoch         int32 // EpochLeaveStatic: a static member that is away
+	Epoch         int32 // EpochLeaveStatic for a static member that has left temporarily.
 	PreviousEpoch int32
 	State         State
-	Assigned      Owned[K] // what it may use
-	Pending       Owned[K] // what it was told to revoke; still its own
+	Assigned      Owned[K] // Partitions that it may use.
+	Pending       Owned[K] // Partitions that it was told to revoke but still owns.
 }
 
-// Equal says whether both are the same.
+// Equal reports whether both are the same.
 func (p *Progress[K]) Equal(o *Progress[K]) bool {
-	return p.Epoch == o.Epoch && p.PreviousEpoch == o.PreviousEpoch && p.State == o.State && p.Assigned.Equal(o.Assigned) && p.Pending.Equal(o.Pending)
+	return p.Epoch == o.Epoch && p.PreviousEpoch == o.PreviousEpoch && p.State == o.State &&
+		p.Assigned.Equal(o.Assigned) && p.Pending.Equal(o.Pending)
 }
 
-// Held is what the member owns, with what it has yet to revoke.
+// Held returns the partitions that the member owns, both assigned and pending revocation.
 func (p *Progress[K]) Held() Owned[K] {
 	o := Owned[K]{}
 	p.Assigned.All(o.Put)
@@ -47,14 +48,14 @@ func (p *Progress[K]) Held() Owned[K] {
 	return o
 }
 
-// Reconciled says whether the member has what the target assignment of that epoch gives it.
+// Reconciled reports whether the member has reached the target assignment of the given epoch.
 func (p *Progress[K]) Reconciled(epoch int32) bool { return p.State == Stable && p.Epoch == epoch }
 
-// Target is where one member is to go.
+// Target is the target assignment of one member.
 type Target[K comparable] struct {
 	Partitions map[K][]int32
-	// Taken says whether another member keeps this one from being given the partition. What the member itself has yet to
-	// revoke does not: it is asked for nothing before it has given that up.
+	// Taken reports whether another member's hold on the partition prevents assigning it to this one. The member's own pending
+	// revocations do not count: Taken is not called until it has completed them.
 	Taken func(key K, partition int32) bool
 }
 
@@ -71,7 +72,7 @@ func (p *Progress[K]) Step(targetEpoch int32, target func() Target[K], owned Rep
 		if owned.MayHold(p.Pending) {
 			return *p, false
 		}
-		// Where the state was entered for a changed subscription, there may be no newer target yet.
+		// If the revocation was caused by a subscription change, there may be no newer target yet.
 		epoch = min(p.Epoch+1, targetEpoch)
 	case Unknown:
 		epoch = targetEpoch
@@ -79,7 +80,8 @@ func (p *Progress[K]) Step(targetEpoch int32, target func() Target[K], owned Rep
 	return p.towards(target(), targetEpoch, epoch, owned), true
 }
 
-// towards compares what the member has with its target. epoch is the one that it is in while it gives up partitions.
+// towards compares the member's assignment with its target and returns its next state. epoch is the member's epoch for as long
+// as it revokes partitions.
 func (p *Progress[K]) towards(target Target[K], targetEpoch, epoch int32, owned Reported[K]) Progress[K] {
 	wanted, kept, pending, added := Owned[K]{}, Owned[K]{}, Owned[K]{}, Owned[K]{}
 	state := Stable
@@ -110,17 +112,17 @@ func (p *Progress[K]) towards(target Target[K], targetEpoch, epoch int32, owned 
 	return Progress[K]{Epoch: targetEpoch, PreviousEpoch: p.Epoch, State: state, Assigned: kept, Pending: Owned[K]{}}
 }
 
-// KeepValid keeps the epoch valid that a member sent with the request that takes it from before to p. A member that missed the
-// last reply may miss this one too, and knows no other.
+// KeepValid keeps sent, the epoch in the request that moves the member from before to p, valid as its previous epoch. A member
+// that missed the last response may miss this one too, and would then send the same epoch again.
 func (p *Progress[K]) KeepValid(sent int32, before *Progress[K]) {
 	if sent != EpochJoin && sent == before.PreviousEpoch {
 		p.PreviousEpoch = sent
 	}
 }
 
-// CheckEpoch says why a member must be fenced that is not where the group knows it to be. The previous epoch is good where
-// the reply with the new one may have been lost. Unlike in Apache Kafka, the member may then still own what that reply
-// revoked: fencing it would make it drop its partitions without a commit.
+// CheckEpoch returns an error if the member must be fenced because its epoch is not the expected one. The previous epoch is
+// accepted, because the response with the new one may have been lost. Unlike in Apache Kafka, the member may then still own
+// partitions that the lost response revoked: fencing it would make it drop its partitions without committing.
 func (p *Progress[K]) CheckEpoch(epoch int32, owned Reported[K]) error {
 	relation := "smaller"
 	switch {

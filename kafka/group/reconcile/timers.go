@@ -2,25 +2,25 @@ package reconcile
 
 import "time"
 
-// Timer is what a member has time for.
+// Timer identifies one of a member's timeouts.
 type Timer uint8
 
 // The timers of a member.
 const (
-	Session Timer = iota // to be heard of
-	Revoke               // to give up partitions
-	Join                 // to rejoin, for a classic member that was told to
-	Sync                 // to sync after its join, for a classic member
+	Session Timer = iota // Time to send the next heartbeat.
+	Revoke               // Time to revoke partitions.
+	Join                 // Time for a classic member to rejoin after being told to.
+	Sync                 // Time for a classic member to send SyncGroup after joining.
 	timerCount
 )
 
-// Timers are when the times of a group's members end. In the zero value none runs.
+// Timers holds the deadlines of a group's members. The zero value has no running timers.
 type Timers struct {
-	members map[string]*[timerCount]time.Time // zero: does not run
-	next    time.Time                         // no timer ends before it; zero: none runs
+	members map[string]*[timerCount]time.Time // A zero time means that the timer is stopped.
+	next    time.Time                         // A lower bound of all deadlines, or zero if no timer is running.
 }
 
-// Start starts a timer anew.
+// Start starts or restarts a timer.
 func (t *Timers) Start(member string, timer Timer, end time.Time) {
 	if t.members == nil {
 		t.members = map[string]*[timerCount]time.Time{}
@@ -51,11 +51,11 @@ func (t *Timers) Stop(member string, timer Timer) {
 // Forget stops all timers of a member.
 func (t *Timers) Forget(member string) { delete(t.members, member) }
 
-// Deadline is when Due must be called at the latest; false: no timer runs. It may be earlier than the end of any timer.
+// Deadline returns when Due must next be called, or false if no timer is running. It may be earlier than the first expiry.
 func (t *Timers) Deadline() (time.Time, bool) { return t.next, !t.next.IsZero() }
 
-// Due returns the members whose time is up, in no order; the caller forgets them. It is cheap before the Deadline. Otherwise
-// it looks at each member, which heartbeats postpone by a session timeout at a time.
+// Due returns the members that have timed out, in no order; the caller must Forget them. It is cheap before the Deadline. After
+// that it scans all members, which in a group with regular heartbeats happens about once per session timeout.
 func (t *Timers) Due(now time.Time) (late []string) {
 	if t.next.IsZero() || now.Before(t.next) {
 		return nil

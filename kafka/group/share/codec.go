@@ -8,7 +8,7 @@ import (
 	"millrace/kafka/group/consumer"
 )
 
-// The kinds of changes as they stand in the log. They are never renumbered.
+// The kinds of change. They are stored in the Raft log and must never be renumbered.
 const (
 	kindGroupEpoch byte = iota + 1
 	kindPutMember
@@ -58,12 +58,12 @@ func (c DeleteMember) Append(dst []byte) []byte {
 // Append implements Change.
 func (DeleteGroup) Append(dst []byte) []byte { return append(dst, kindDeleteGroup, changeVersion) }
 
-// ParseChange reads the change that src begins with and returns how many bytes it took. It shares no memory with src.
+// ParseChange decodes the change at the start of src and returns its length in bytes. The change does not alias src.
 func ParseChange(src []byte) (c Change, n int, err error) {
 	r := fields.New(src)
 	kind, version := r.Byte(), r.Byte()
 	if version != changeVersion {
-		r.Fail(fmt.Errorf("version %d, known is %d", version, changeVersion))
+		r.Fail(fmt.Errorf("version is %d, but this build supports only %d", version, changeVersion))
 	}
 	switch kind {
 	case kindGroupEpoch:
@@ -83,7 +83,7 @@ func ParseChange(src []byte) (c Change, n int, err error) {
 	case kindDeleteGroup:
 		c = DeleteGroup{}
 	default:
-		r.Fail(fmt.Errorf("no kind %d", kind))
+		r.Fail(fmt.Errorf("unknown kind %d", kind))
 	}
 	if r.Err() != nil {
 		return nil, 0, fmt.Errorf("parse change of a share group: %w", r.Err())

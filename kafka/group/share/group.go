@@ -13,50 +13,50 @@ import (
 	"millrace/kafka/group/reconcile"
 )
 
-// ProtocolType is that of share groups in ListGroups.
+// ProtocolType is the protocol type of share groups in ListGroups.
 const ProtocolType = "share"
 
-// What Phase returns: the states as clients see them.
+// The results of Phase, which are the group states that clients see.
 const (
 	PhaseEmpty  = "Empty"
 	PhaseStable = "Stable"
 )
 
-// Config is what the settings of broker and group say about one group.
+// Config holds the broker and group settings that apply to one group.
 type Config struct {
 	SessionTimeout    time.Duration
-	HeartbeatInterval time.Duration // told to the members
+	HeartbeatInterval time.Duration // Sent to the members.
 	MembersMax        int
 	FromLatest        bool // share.auto.offset.reset is latest
 }
 
 // Group is one share group: a State with its sessions.
 type Group struct {
-	// Config holds from the next operation on: running sessions keep the timeout they started with.
+	// Config may be changed between operations. Running sessions keep the timeout that they started with.
 	Config Config
 
 	id          string
 	topics      consumer.Topics
 	state       State
 	timers      reconcile.Timers
-	topicsKnown bool    // no topic came, went or grew since the assignment was compared with them
-	outcome     Outcome // of the operation under way
+	topicsKnown bool    // Whether no topic has changed since the assignment was last checked.
+	outcome     Outcome // The outcome of the current operation.
 
-	connections map[string]uint64 // by member: that of its last heartbeat, while it is open
+	connections map[string]uint64 // The connection of each member's last heartbeat, while it is open.
 	absent      map[string]bool   // see Disconnected
 }
 
-// Outcome is what an operation did beside its reply.
+// Outcome describes the effects of an operation other than its reply.
 type Outcome struct {
-	// Changes are to be made durable, in order and together.
+	// Changes must be made durable atomically and in order.
 	Changes []Change
 	// Removed are the members that left or expired.
 	Removed []string
-	// Assigned are the topics of the assignment, if that was computed anew.
+	// Assigned lists the topics in the assignment, if it was recomputed.
 	Assigned []consumer.Topic
 }
 
-// New makes a group of a State, which it takes over. Every member has a new session from now on.
+// New creates a group from a State and takes ownership of it. Every member starts a new session.
 func New(id string, config Config, topics consumer.Topics, state *State, now time.Time) *Group {
 	g := &Group{Config: config, id: id, topics: topics, state: *state, connections: map[string]uint64{}, absent: map[string]bool{}}
 	for member := range g.state.members {
@@ -65,13 +65,13 @@ func New(id string, config Config, topics consumer.Topics, state *State, now tim
 	return g
 }
 
-// State is the group's durable side, to read.
+// State returns the group's durable state, which is read-only.
 func (g *Group) State() *State { return &g.state }
 
 // MemberCount returns the number of members.
 func (g *Group) MemberCount() int { return len(g.state.members) }
 
-// IsEmpty says whether the group has no member.
+// IsEmpty reports whether the group has no member.
 func (g *Group) IsEmpty() bool { return len(g.state.members) == 0 }
 
 // Phase is the name of the group's state.
@@ -82,10 +82,11 @@ func (g *Group) Phase() string {
 	return PhaseStable
 }
 
-// TopicsChanged tells that topics came, went or grew. The next heartbeat looks at the subscriptions again.
+// TopicsChanged notifies the group that topics were created, deleted or given more partitions. The next heartbeat checks the
+// subscriptions again.
 func (g *Group) TopicsChanged() { g.topicsKnown = false }
 
-// Deadline is when Expire must be called at the latest; false: no session runs.
+// Deadline returns when Expire must next be called, or false if there are no sessions.
 func (g *Group) Deadline() (time.Time, bool) { return g.timers.Deadline() }
 
 // Expire removes the members whose session has ended.
@@ -141,7 +142,7 @@ func (g *Group) rebalance(membersChanged bool) {
 	}
 }
 
-// assign divides all partitions of their topics among some members.
+// assign divides all partitions of the subscribed topics among the given members.
 func (g *Group) assign(ids []string, sizes []assignor.Topic) map[string]assignor.Assignment {
 	var members []assignor.Member
 	for _, id := range ids {
@@ -173,21 +174,25 @@ func (g *Group) finish() (o Outcome) {
 	return o
 }
 
-// Describe returns the group as ShareGroupDescribe shows it. Authorized operations are the caller's.
+// Describe returns the group for ShareGroupDescribe. The caller fills in the authorized operations.
 func (g *Group) Describe() kmsg.ShareGroupDescribeResponseGroup {
 	d := kmsg.NewShareGroupDescribeResponseGroup()
-	d.GroupID, d.GroupState, d.GroupEpoch, d.AssignmentEpoch, d.Assignor = g.id, g.Phase(), g.state.epoch, g.state.epoch, assignor.NameSimple
+	d.GroupID, d.GroupState, d.Assignor = g.id, g.Phase(), assignor.NameSimple
+	d.GroupEpoch, d.AssignmentEpoch = g.state.epoch, g.state.epoch
 	for _, id := range g.state.MemberIDs() {
 		m := g.state.members[id]
-		out := kmsg.ShareGroupDescribeResponseGroupMember{MemberID: id, MemberEpoch: m.Epoch, ClientID: m.ClientID, ClientHost: m.ClientHost,
-			SubscribedTopicNames: m.Topics}
+		out := kmsg.ShareGroupDescribeResponseGroupMember{
+			MemberID: id, MemberEpoch: m.Epoch, ClientID: m.ClientID, ClientHost: m.ClientHost, SubscribedTopicNames: m.Topics,
+		}
 		if m.RackID != "" {
 			out.RackID = new(m.RackID)
 		}
 		for _, topic := range consumer.SortedIDs(m.Assigned) {
 			if t, ok := g.topics.TopicByID(topic); ok {
-				out.Assignment.TopicPartitions = append(out.Assignment.TopicPartitions,
-					kmsg.ShareGroupDescribeResponseGroupMemberAssignmentTopicPartition{TopicID: topic, Topic: t.Name, Partitions: m.Assigned[topic]})
+				assigned := kmsg.ShareGroupDescribeResponseGroupMemberAssignmentTopicPartition{
+					TopicID: topic, Topic: t.Name, Partitions: m.Assigned[topic],
+				}
+				out.Assignment.TopicPartitions = append(out.Assignment.TopicPartitions, assigned)
 			}
 		}
 		d.Members = append(d.Members, out)

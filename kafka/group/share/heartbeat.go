@@ -13,13 +13,13 @@ import (
 	"millrace/kafka/group/reconcile"
 )
 
-// Member epochs with a meaning of their own.
+// Member epochs with a special meaning.
 const (
 	epochJoin  = 0
 	epochLeave = -1
 )
 
-// What a member may cost. A request above these gets INVALID_REQUEST.
+// Limits on a member. A request that exceeds one gets INVALID_REQUEST.
 const (
 	idBytesMax    = 4096
 	topicNamesMax = 20_000
@@ -29,7 +29,7 @@ func refuse(code *kerr.Error, format string, args ...any) error {
 	return &consumer.Refusal{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
-// CheckHeartbeat refuses a ShareGroupHeartbeat that no group could answer.
+// CheckHeartbeat validates a ShareGroupHeartbeat independently of any group.
 func CheckHeartbeat(req *kmsg.ShareGroupHeartbeatRequest) error {
 	blank := func(s string) bool { return strings.TrimSpace(s) == "" }
 	switch {
@@ -44,15 +44,18 @@ func CheckHeartbeat(req *kmsg.ShareGroupHeartbeatRequest) error {
 	case req.MemberEpoch < epochLeave:
 		return refuse(kerr.InvalidRequest, "MemberEpoch is invalid.")
 	case len(req.MemberID) > idBytesMax || req.RackID != nil && len(*req.RackID) > idBytesMax:
-		return refuse(kerr.InvalidRequest, "An id may have %d bytes.", idBytesMax)
+		return refuse(kerr.InvalidRequest, "A member or rack id is longer than %d bytes.", idBytesMax)
 	case len(req.SubscribedTopicNames) > topicNamesMax:
-		return refuse(kerr.InvalidRequest, "SubscribedTopicNames has %d names, %d are allowed.", len(req.SubscribedTopicNames), topicNamesMax)
+		return refuse(kerr.InvalidRequest, "SubscribedTopicNames has %d names, %d are allowed.",
+			len(req.SubscribedTopicNames), topicNamesMax)
 	}
 	return nil
 }
 
 // Heartbeat answers a ShareGroupHeartbeat that CheckHeartbeat has passed. After an error nothing has changed.
-func (g *Group) Heartbeat(now time.Time, client consumer.Client, req *kmsg.ShareGroupHeartbeatRequest) (*kmsg.ShareGroupHeartbeatResponse, Outcome, error) {
+func (g *Group) Heartbeat(
+	now time.Time, client consumer.Client, req *kmsg.ShareGroupHeartbeatRequest,
+) (*kmsg.ShareGroupHeartbeatResponse, Outcome, error) {
 	if err := g.checkMember(req); err != nil {
 		return nil, Outcome{}, err
 	}
@@ -66,7 +69,7 @@ func (g *Group) Heartbeat(now time.Time, client consumer.Client, req *kmsg.Share
 	g.rebalance(changed || returned)
 	m := g.state.members[id]
 	if m.Epoch != g.state.epoch {
-		// The previous epoch is the one that the member knows, so that it may miss any number of replies.
+		// Store the epoch that the member sent as its previous one, so that it can miss any number of responses.
 		g.emit(MemberEpoch{id, g.state.epoch, req.MemberEpoch})
 	}
 	g.timers.Start(id, reconcile.Session, now.Add(g.Config.SessionTimeout))
@@ -88,12 +91,13 @@ func (g *Group) checkMember(req *kmsg.ShareGroupHeartbeatRequest) error {
 	case m == nil && len(g.state.members) >= g.Config.MembersMax:
 		return refuse(kerr.GroupMaxSizeReached, "The share group has reached its maximum capacity of %d members.", g.Config.MembersMax)
 	case m != nil && epoch > epochJoin && epoch != m.Epoch && epoch != m.PreviousEpoch:
-		return refuse(kerr.FencedMemberEpoch, "The share group member has epoch %d, and the coordinator knows %d. The member must rejoin.", epoch, m.Epoch)
+		return refuse(kerr.FencedMemberEpoch,
+			"The share group member has epoch %d, and the coordinator knows %d. The member must rejoin.", epoch, m.Epoch)
 	}
 	return nil
 }
 
-// subscribe takes over what a member says of itself, and reports whether that calls for a new assignment.
+// subscribe stores the member's subscription from the request, and reports whether a new assignment is needed.
 func (g *Group) subscribe(id string, client consumer.Client, req *kmsg.ShareGroupHeartbeatRequest) bool {
 	var old Subscription
 	if m := g.state.members[id]; m != nil {

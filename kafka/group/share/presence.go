@@ -2,18 +2,19 @@ package share
 
 import "strings"
 
-// Connected notes the connection on which a member's last heartbeat came.
+// Connected records the connection on which a member's last heartbeat arrived.
 func (g *Group) Connected(member string, connection uint64) {
 	if known, ok := g.connections[member]; g.state.members[member] != nil && (!ok || known != connection) {
 		g.connections[strings.Clone(member)] = connection
 	}
 }
 
-// Disconnected takes the members of a closed connection for absent until their next heartbeat, and divides all partitions among the
-// others. They have probably crashed, and their partitions would have no reader until the session timeout.
+// Disconnected marks the members of a closed connection as absent until their next heartbeat, and divides all partitions among
+// the other members. The absent ones have probably crashed, and their partitions would otherwise have no reader until the
+// session timeout.
 //
-// An absent member keeps its place and its part of the partitions, which harms nobody since partitions can be shared. So one that has
-// only lost its connection goes on reading, even if a new coordinator knows nothing of its absence.
+// An absent member keeps its membership and its own assignment, which is harmless because partitions can be shared. A member
+// that only lost its connection therefore keeps reading, even under a new coordinator that does not know of its absence.
 func (g *Group) Disconnected(connection uint64) Outcome {
 	had := len(g.absent)
 	for member, known := range g.connections {

@@ -8,7 +8,7 @@ import (
 	"millrace/kafka/group/assignor"
 )
 
-// Subscription is what a member says of itself.
+// Subscription holds the fields that a member sets through its requests.
 type Subscription struct {
 	MemberID, RackID, ClientID, ClientHost string
 	Topics                                 []string // ascending
@@ -21,7 +21,7 @@ type Member struct {
 	Assigned             assignor.Assignment
 }
 
-// State is what the changes of a group add up to. The zero State is a group that does not exist.
+// State is the durable state of a group, built by applying its changes. The zero State is a group that does not exist.
 type State struct {
 	epoch      int32
 	topicsHash uint64
@@ -38,13 +38,13 @@ type Change interface {
 // GroupEpoch sets the epoch of the group, which is also that of its assignment.
 type GroupEpoch struct {
 	Epoch      int32
-	TopicsHash uint64 // of the topics that members are subscribed to
+	TopicsHash uint64 // Hash of the subscribed topics.
 }
 
-// PutMember sets the subscription of a member, and adds the member where it is new.
+// PutMember sets the subscription of a member, and adds the member if it is new.
 type PutMember struct{ Subscription }
 
-// MemberEpoch sets the epoch that a member is told, and the one that it had.
+// MemberEpoch sets a member's current and previous epochs.
 type MemberEpoch struct {
 	MemberID        string
 	Epoch, Previous int32
@@ -62,10 +62,11 @@ type DeleteMember struct{ MemberID string }
 // DeleteGroup removes everything.
 type DeleteGroup struct{}
 
-// Apply applies one change. After an error, which says that the change is not of this group's history, the State is as it was.
+// Apply applies one change. It returns an error, and leaves the State unchanged, if the change is inconsistent with the group's
+// history.
 func (s *State) Apply(c Change) error { return c.apply(s) }
 
-// Exists says whether there is anything to store of the group.
+// Exists reports whether the group has any state to store.
 func (s *State) Exists() bool { return s.epoch > 0 || len(s.members) > 0 }
 
 // Epoch rises with each change of members, subscriptions or their topics.
@@ -88,7 +89,7 @@ func (s *State) Subscribed() map[string]bool {
 	return names
 }
 
-// Changes returns changes that make an empty State like this one. They share memory with it.
+// Changes returns the changes that rebuild this State from an empty one. They share memory with it.
 func (s *State) Changes() []Change {
 	if !s.Exists() {
 		return nil
@@ -104,7 +105,7 @@ func (s *State) Changes() []Change {
 func (s *State) update(id string, change func(m *Member)) error {
 	m := s.members[id]
 	if m == nil {
-		return fmt.Errorf("change for member %q, which is not there", id)
+		return fmt.Errorf("member %q does not exist", id)
 	}
 	change(m)
 	return nil

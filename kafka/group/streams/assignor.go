@@ -7,14 +7,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// assignorName is the name of the one assignor, as in Apache Kafka.
+// assignorName is the name of the only assignor, as in Apache Kafka.
 const assignorName = "sticky"
 
-// applicant is what the assignor knows of a member.
+// applicant is the assignor's input for one member.
 type applicant struct {
 	process  string
-	previous Assignment        // its last target, which may name tasks that are gone
-	offsets  []kmsg.TaskOffset // of the state that its process has on disk
+	previous Assignment        // Its previous target, which may name tasks that no longer exist.
+	offsets  []kmsg.TaskOffset // Offsets of the task state that its process has on disk.
 }
 
 // taskSet is the tasks of one subtopology.
@@ -29,19 +29,19 @@ type placement struct {
 	Task
 	wasActive  *thread
 	wasStandby []*thread
-	warm       []warmth // who has state of it, the best first
+	warm       []warmth // The threads that have state for the task, best first.
 	active     *thread
 	standbys   []*thread
 }
 
-// warmth is state that a thread, and so its process, has of a task.
+// warmth describes the local state that a thread, and thus its process, has for a task.
 type warmth struct {
 	thread *thread
-	rank   int // 2: it was active there, 1: a standby, 0: only reported
+	rank   int // 2 if the task was active there, 1 if a standby, 0 if only an offset was reported.
 	offset int64
 }
 
-// plan is an assignment in the making.
+// plan is an assignment under construction.
 type plan struct {
 	*loads
 	stateful, stateless []*placement // by subtopology and partition
@@ -49,9 +49,9 @@ type plan struct {
 
 // assign divides tasks among members; the result is parallel to them.
 //
-// Members differ by at most one in their numbers of active tasks, and of stateful active tasks. Within that, a task stays
-// where it is, or else goes to a process that has its state. Each stateful task gets that many standbys, as far as there are
-// other processes. Given its own result, assign changes nothing.
+// The members' numbers of active tasks differ by at most one, as do their numbers of stateful active tasks. Within that
+// constraint a task stays where it is, or else moves to a process that has its state. Each stateful task gets the requested
+// number of standbys, if there are enough other processes. Running assign on its own result changes nothing.
 func assign(members []applicant, sets []taskSet, standbys int) []Assignment {
 	if len(members) == 0 {
 		return nil
@@ -105,7 +105,9 @@ func newPlan(members []applicant, sets []taskSet) *plan {
 		}
 	}
 	for _, task := range tasks {
-		slices.SortStableFunc(task.warm, func(a, b warmth) int { return cmp.Or(cmp.Compare(b.rank, a.rank), cmp.Compare(b.offset, a.offset)) })
+		slices.SortStableFunc(task.warm, func(a, b warmth) int {
+			return cmp.Or(cmp.Compare(b.rank, a.rank), cmp.Compare(b.offset, a.offset))
+		})
 	}
 	return p
 }
@@ -118,7 +120,7 @@ func (task *placement) remember(t *thread, role Role) {
 	}
 }
 
-// isIn says whether the plan has the task in a process.
+// isIn reports whether the task is placed in process p, as active or standby.
 func (task *placement) isIn(p *process) bool {
 	return task.active.process == p || slices.ContainsFunc(task.standbys, func(t *thread) bool { return t.process == p })
 }
@@ -136,7 +138,7 @@ func (task *placement) warmThread(fits func(*thread) bool) *thread {
 	return nil
 }
 
-// mobility is 1 if another member than its active one has state of the task, else 0.
+// mobility is 1 if a member other than the previously active one has state for the task, and 0 otherwise.
 func (task *placement) mobility() int {
 	if slices.ContainsFunc(task.warm, func(w warmth) bool { return w.thread != task.wasActive }) {
 		return 1
@@ -144,9 +146,9 @@ func (task *placement) mobility() int {
 	return 0
 }
 
-// placeActive places tasks so that, with those placed before, the members share total evenly.
+// placeActive places active tasks evenly. total is their number plus that of the tasks placed before.
 func (p *plan) placeActive(tasks []*placement, total int) {
-	quota, extra := total/len(p.threads), total%len(p.threads) // so many members get one more
+	quota, extra := total/len(p.threads), total%len(p.threads) // extra members get one task more than quota.
 	for _, t := range p.threads {
 		if t.load > quota {
 			extra--
@@ -167,7 +169,7 @@ func (p *plan) placeActive(tasks []*placement, total int) {
 			}
 		}
 	}
-	// A member that has too many keeps those of which nobody else has state, and some of each subtopology.
+	// An overloaded member keeps the tasks for which no other member has state, and some tasks of each subtopology.
 	keepOrder := slices.SortedStableFunc(slices.Values(tasks), func(a, b *placement) int {
 		return cmp.Or(cmp.Compare(a.mobility(), b.mobility()), cmp.Compare(a.Partition, b.Partition))
 	})
@@ -176,7 +178,7 @@ func (p *plan) placeActive(tasks []*placement, total int) {
 	place(tasks, func(*placement) *thread { return p.least(nil) })
 }
 
-// placeStandbys gives each stateful task count standbys, for which there are processes enough.
+// placeStandbys gives each stateful task count standbys. There must be more than count processes.
 func (p *plan) placeStandbys(count int) {
 	total := len(p.stateless) + len(p.stateful)*(1+count)
 	quota := (total + len(p.threads) - 1) / len(p.threads)
@@ -206,7 +208,7 @@ func (p *plan) placeStandbys(count int) {
 	}
 }
 
-// moveStandbys moves those standbys whose move evens the loads, and says whether there was one.
+// moveStandbys moves standbys where that evens out the load, and reports whether it moved any.
 func (p *plan) moveStandbys() (moved bool) {
 	for _, task := range p.stateful {
 		for i, from := range task.standbys {

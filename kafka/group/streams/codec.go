@@ -12,8 +12,8 @@ import (
 	"millrace/kafka/group/reconcile"
 )
 
-// The kinds of changes as they stand in the log. They are never renumbered. A change is its kind, its version and its
-// fields; integers are varints, strings and lists begin with their length.
+// The kinds of change. They are stored in the Raft log and must never be renumbered. A change is encoded as its kind, its
+// version and its fields. Integers are varints, and strings and lists are length-prefixed.
 const (
 	kindGroupEpoch byte = iota + 1
 	kindPutMember
@@ -28,7 +28,7 @@ const (
 
 const changeVersion = 1
 
-var errMalformed = errors.New("bytes say what cannot be")
+var errMalformed = errors.New("malformed data")
 
 // Append implements Change.
 func (c GroupEpoch) Append(dst []byte) []byte {
@@ -111,7 +111,7 @@ func assignments() reconcile.Codec[Key] {
 		ReadKey: func(r *fields.Reader) Key {
 			k := Key{r.Text(), Role(r.Byte())}
 			if k.Role > Standby {
-				r.Fail(fmt.Errorf("no such role: %w", errMalformed))
+				r.Fail(fmt.Errorf("unknown role: %w", errMalformed))
 			}
 			return k
 		},
@@ -119,12 +119,12 @@ func assignments() reconcile.Codec[Key] {
 	}
 }
 
-// ParseChange reads the change that src begins with and returns how many bytes it took. The change does not share memory with src.
+// ParseChange decodes the change at the start of src and returns its length in bytes. The change does not alias src.
 func ParseChange(src []byte) (Change, int, error) {
 	r := &reader{fields.New(src)}
 	kind, version := r.Byte(), r.Byte()
 	if r.Err() == nil && version != changeVersion {
-		return nil, 0, fmt.Errorf("streams change of kind %d has version %d, known is %d", kind, version, changeVersion)
+		return nil, 0, fmt.Errorf("streams change of kind %d has version %d, but this build supports only %d", kind, version, changeVersion)
 	}
 	c := r.change(kind)
 	if r.Err() != nil {
@@ -133,7 +133,7 @@ func ParseChange(src []byte) (Change, int, error) {
 	return c, len(src) - len(r.Rest()), nil
 }
 
-// reader reads what the append functions wrote.
+// reader decodes the encodings of the Append methods above.
 type reader struct{ fields.Reader }
 
 func (r *reader) change(kind byte) Change {
@@ -141,9 +141,13 @@ func (r *reader) change(kind byte) Change {
 	case kindGroupEpoch:
 		return GroupEpoch{r.Int32(), r.Uint64()}
 	case kindPutMember:
-		return PutMember{Metadata{MemberID: r.Text(), InstanceID: r.Text(), RackID: r.Text(), ClientID: r.Text(), ClientHost: r.Text(),
-			ProcessID: r.Text(), RebalanceTimeout: time.Duration(r.Int32()) * time.Millisecond, Endpoint: Endpoint{r.Text(), uint16(r.Int32())},
-			Tags: readList(r, func() Tag { return Tag{r.Text(), r.Text()} })}}
+		return PutMember{Metadata{
+			MemberID: r.Text(), InstanceID: r.Text(), RackID: r.Text(),
+			ClientID: r.Text(), ClientHost: r.Text(), ProcessID: r.Text(),
+			RebalanceTimeout: time.Duration(r.Int32()) * time.Millisecond,
+			Endpoint:         Endpoint{r.Text(), uint16(r.Int32())},
+			Tags:             readList(r, func() Tag { return Tag{r.Text(), r.Text()} }),
+		}}
 	case kindDeleteMember:
 		return DeleteMember{r.Text()}
 	case kindTargetEpoch:
@@ -159,7 +163,7 @@ func (r *reader) change(kind byte) Change {
 	case kindDeleteGroup:
 		return DeleteGroup{}
 	}
-	r.Fail(fmt.Errorf("no such kind: %w", errMalformed))
+	r.Fail(fmt.Errorf("unknown kind: %w", errMalformed))
 	return nil
 }
 

@@ -9,30 +9,30 @@ import (
 	"millrace/kafka/group/consumer"
 )
 
-// Config is what the settings of broker and group say about one group.
+// Config holds the broker and group settings that apply to one group.
 type Config struct {
 	SessionTimeout     time.Duration
 	HeartbeatInterval  time.Duration
-	AssignmentInterval time.Duration // the least time between two computations of the target assignment
+	AssignmentInterval time.Duration // The minimum time between two computations of the target assignment.
 	InitialDelay       time.Duration // how long an empty group waits for more members before it assigns tasks
-	Standbys           int           // of each stateful task
+	Standbys           int           // The number of standbys for each stateful task.
 	MembersMax         int
 }
 
-// What a group may cost.
+// Limits on a group. A request that exceeds one gets the error or status named beside it.
 const (
-	stringBytesMax        = 4096    // of an id, a host or a tag: INVALID_REQUEST
-	tagsMax               = 64      // of one member: INVALID_REQUEST
-	subtopologyIDBytesMax = 64      // it is repeated in every assignment: STREAMS_INVALID_TOPOLOGY
-	topologyBytesMax      = 1 << 20 // in its durable form: STREAMS_INVALID_TOPOLOGY
-	tasksMax              = 100_000 // of a group: status INCORRECTLY_PARTITIONED_TOPICS; in a list of a request: INVALID_REQUEST
+	stringBytesMax        = 4096    // Bytes in an ID, host or tag: INVALID_REQUEST.
+	tagsMax               = 64      // Tags of a member: INVALID_REQUEST.
+	subtopologyIDBytesMax = 64      // Small because every assignment repeats the ID: STREAMS_INVALID_TOPOLOGY.
+	topologyBytesMax      = 1 << 20 // Encoded size of the topology: STREAMS_INVALID_TOPOLOGY.
+	tasksMax              = 100_000 // Tasks in a group: INCORRECTLY_PARTITIONED_TOPICS; in a request: INVALID_REQUEST.
 )
 
-// waitingInterval replaces a longer heartbeat interval while a member waits for an assignment: nobody processes a task between its
-// revocation and the next heartbeat of its new member.
+// waitingInterval caps the heartbeat interval while a member waits for an assignment, because a task is not processed between
+// its revocation and the next heartbeat of its new owner.
 const waitingInterval = 500 * time.Millisecond
 
-// What members are told about reporting their state, as by Apache Kafka.
+// Settings for reporting task offsets that are sent to members, with Apache Kafka's values.
 const (
 	taskOffsetInterval    = time.Minute
 	acceptableRecoveryLag = 10_000

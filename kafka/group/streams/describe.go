@@ -6,12 +6,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Describe returns the group as StreamsGroupDescribe shows it. Authorized operations are the caller's.
+// Describe returns the group for StreamsGroupDescribe. The caller fills in the authorized operations.
 func (g *Group) Describe() kmsg.StreamsGroupDescribeResponseGroup {
 	s := g.state
 	d := kmsg.NewStreamsGroupDescribeResponseGroup()
 	d.Group, d.State, d.Epoch, d.AssignmentEpoch, d.AssignorName = g.id, g.Phase(), s.Epoch(), s.TargetEpoch(), kmsg.StringPtr(assignorName)
-	d.Topology = &kmsg.StreamsGroupDescribeResponseGroupTopology{Epoch: s.topology.Epoch, Subtopologies: []kmsg.StreamsGroupDescribeResponseGroupTopologySubtopology{}}
+	d.Topology = &kmsg.StreamsGroupDescribeResponseGroupTopology{
+		Epoch:         s.topology.Epoch,
+		Subtopologies: []kmsg.StreamsGroupDescribeResponseGroupTopologySubtopology{},
+	}
 	for _, sub := range s.topology.Subtopologies {
 		d.Topology.Subtopologies = append(d.Topology.Subtopologies, kmsg.StreamsGroupDescribeResponseGroupTopologySubtopology{
 			SubtopologyID: sub.ID, SourceTopics: sub.Sources, RepartitionSinkTopics: sub.Sinks,
@@ -20,7 +23,8 @@ func (g *Group) Describe() kmsg.StreamsGroupDescribeResponseGroup {
 	for _, id := range s.MemberIDs() {
 		m := s.members[id]
 		out := kmsg.StreamsGroupDescribeResponseGroupMember{MemberID: id, MemberEpoch: m.Epoch, InstanceID: optional(m.InstanceID),
-			RackID: optional(m.RackID), ClientID: m.ClientID, ClientHost: m.ClientHost, TopologyEpoch: s.topology.Epoch, ProcessID: m.ProcessID,
+			RackID: optional(m.RackID), ClientID: m.ClientID, ClientHost: m.ClientHost,
+			TopologyEpoch: s.topology.Epoch, ProcessID: m.ProcessID,
 			TaskOffsets: g.offsets[id].current, TaskEndOffsets: g.offsets[id].end,
 			Assignment: described(m.Held().Lists()), TargetAssignment: described(s.target[id])}
 		if m.Endpoint != (Endpoint{}) {
@@ -34,11 +38,11 @@ func (g *Group) Describe() kmsg.StreamsGroupDescribeResponseGroup {
 	return d
 }
 
-// Obstacle is why a group is NotReady, as its members are told.
+// Obstacle is the reason why a group is NotReady, as reported to its members.
 type Obstacle struct {
-	Status string   // as KIP-1071 names it
-	Detail string   // sentences
-	Topics []string // of the topology: those that Detail may name
+	Status string   // The name of the status in KIP-1071.
+	Detail string   // A human-readable explanation.
+	Topics []string // The topology's topics, which Detail may mention.
 }
 
 // String returns status and detail, or "" if there is no obstacle.
@@ -49,7 +53,7 @@ func (o Obstacle) String() string {
 	return o.Status + ": " + o.Detail
 }
 
-// Obstacle is zero unless the group is NotReady.
+// Obstacle returns why the group is NotReady, or the zero value if it is in another state.
 func (g *Group) Obstacle() Obstacle {
 	if g.Phase() != phaseNotReady {
 		return Obstacle{}
@@ -60,7 +64,7 @@ func (g *Group) Obstacle() Obstacle {
 	return Obstacle{names[s.StatusCode], s.StatusDetail, g.state.topology.Topics()}
 }
 
-// obstacle is that of the layout, with the reason why internal topics could not be created.
+// obstacle returns the layout's obstacle, adding the reason why internal topics could not be created.
 func (g *Group) obstacle() *status {
 	s := g.layout().obstacle
 	if s != nil && s.StatusCode == statusMissingInternals && g.failure != "" {

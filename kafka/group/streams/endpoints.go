@@ -13,17 +13,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// endpoints tells members where to send interactive queries. A change of a member costs only the entry of its own endpoint,
-// because a group that forms changes with almost every heartbeat.
+// endpoints is the routing table that tells members where to send interactive queries. When a member changes, only its
+// endpoint's entry is rebuilt, because a group that is forming changes with almost every heartbeat.
 type endpoints struct {
-	tasks map[Endpoint]map[string]owned // what is assigned, by member
-	stale map[Endpoint]bool             // those whose entries are to be made again
+	tasks map[Endpoint]map[string]owned // The assigned tasks at each endpoint, by member ID.
+	stale map[Endpoint]bool             // Endpoints whose entries must be rebuilt.
 
 	// list has each endpoint once, ordered by address. Replies share it, so it is replaced and never written to.
 	list      []endpointEntry
-	checksums []uint32 // of the entries
-	// epoch is a checksum of the list, and 0 for an empty one. Members only send it back, and unlike a counter it means the
-	// same to the next coordinator.
+	checksums []uint32 // One for each entry of list.
+	// epoch is a checksum of the list, or 0 if it is empty. Members only echo it back. Unlike a counter, a checksum stays valid
+	// under the next coordinator.
 	epoch int32
 }
 
@@ -37,7 +37,7 @@ func newEndpoints(members map[string]*Member) *endpoints {
 	return e
 }
 
-// replace notes the change of a member. before is nil for one that comes, after for one that goes.
+// replace records a change of a member. before is nil for a new member, and after is nil for a removed one.
 func (e *endpoints) replace(before, after *Member) {
 	if before != nil && after != nil && before.Endpoint == after.Endpoint && before.Assigned.Same(after.Assigned) {
 		return
@@ -68,7 +68,8 @@ func (g *Group) currentEndpoints() *endpoints {
 		return e
 	}
 	e.list = append(make([]endpointEntry, 0, len(e.list)+len(e.stale)), e.list...)
-	for _, at := range slices.SortedFunc(maps.Keys(e.stale), compareEndpoints) { // in order, so that a new list only grows at its end
+	// Sorting makes every insertion into a new list an append.
+	for _, at := range slices.SortedFunc(maps.Keys(e.stale), compareEndpoints) {
 		i, listed := slices.BinarySearchFunc(e.list, at, func(entry endpointEntry, at Endpoint) int {
 			return compareEndpoints(Endpoint{entry.UserEndpoint.Host, entry.UserEndpoint.Port}, at)
 		})
@@ -121,14 +122,14 @@ func (g *Group) entryOf(at Endpoint, members map[string]owned) (entry endpointEn
 	return entry, crc32.ChecksumIEEE(fmt.Append(nil, at, active, standby))
 }
 
-// Input is partitions of one topic.
+// Input lists partitions of one input topic.
 type Input struct {
 	Topic      string
 	Partitions []int32
 }
 
-// InputsOf returns the partitions that tasks of this group read, whose lists are ascending. A topic that is narrower than its
-// subtopology has none for the last tasks.
+// InputsOf returns the partitions that the given tasks read; their partition lists must be ascending. A topic with fewer
+// partitions than its subtopology has tasks contributes nothing to the last tasks.
 func (g *Group) InputsOf(tasks []kmsg.TaskIDs) (inputs []Input) {
 	for _, t := range tasks {
 		for _, topic := range g.state.topology.subtopology(t.SubtopologyID).Inputs() {

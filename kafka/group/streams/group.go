@@ -8,38 +8,38 @@ import (
 	"millrace/kafka/group/reconcile"
 )
 
-// Options is what a Group is made with.
+// Options configure a Group.
 type Options struct {
 	Config Config
 	Topics consumer.Topics
-	// Admit returns why a member may not come, or make the group keep so many more bytes.
+	// Admit returns an error if the member may not join, or may not grow the group's state by growth bytes.
 	Admit func(r *Request, growth int) error
 }
 
-// Group is one streams group: a State with what is not durable.
+// Group is one streams group: a durable State plus timers and other transient state.
 type Group struct {
 	id     string
 	opts   Options
 	state  *State
 	timers reconcile.Timers
 
-	encoded      []byte                 // the topology
-	offsets      map[string]taskOffsets // by member
-	delayedUntil time.Time              // the first assignment waits for more members
-	derived      *layout                // nil: to be derived again
-	failure      string                 // of the last attempt to create internal topics
-	endpoints    *endpoints             // nil: to be collected again
-	outcome      Outcome                // of the operation under way
+	encoded      []byte                 // The encoded topology.
+	offsets      map[string]taskOffsets // By member ID.
+	delayedUntil time.Time              // Until when the first assignment waits for more members.
+	derived      *layout                // Cached; nil if it must be derived again.
+	failure      string                 // Why the last attempt to create internal topics failed.
+	endpoints    *endpoints             // Cached; nil if it must be rebuilt.
+	outcome      Outcome                // The outcome of the current operation.
 }
 
-// Outcome is what an operation did beside its reply.
+// Outcome describes the effects of an operation other than its reply.
 type Outcome struct {
-	Changes []Change // to be made durable before the reply is sent
-	Removed []string // members
+	Changes []Change // Must be durable before the reply is sent.
+	Removed []string // IDs of the removed members.
 }
 
-// New makes a group of what was stored of it, which it owns from now on; an empty State makes one that does not exist yet.
-// Every member has a new session, and those who must revoke tasks have their rebalance timeout for it.
+// New creates a group from its stored state and takes ownership of it. An empty State gives a group that does not exist yet.
+// Every member starts a new session, and members that must revoke tasks get a full rebalance timeout to do so.
 func New(id string, opts Options, state *State, now time.Time) *Group {
 	g := &Group{id: id, opts: opts, state: state, offsets: map[string]taskOffsets{}}
 	if state.Exists() {
@@ -52,25 +52,25 @@ func New(id string, opts Options, state *State, now time.Time) *Group {
 	return g
 }
 
-// State is the group's durable side, to read; it changes with the group.
+// State returns the group's durable state. It is read-only, and changes as the group does.
 func (g *Group) State() *State { return g.state }
 
 // SetConfig replaces the configuration from the next heartbeat on.
 func (g *Group) SetConfig(c Config) { g.opts.Config = c }
 
-// TopicsChanged tells that topics were created or deleted, or grew.
+// TopicsChanged notifies the group that topics were created, deleted or given more partitions.
 func (g *Group) TopicsChanged() { g.derived, g.endpoints = nil, nil }
 
 // MemberCount returns the number of members.
 func (g *Group) MemberCount() int { return len(g.state.members) }
 
-// IsEmpty says whether the group has no member.
+// IsEmpty reports whether the group has no member.
 func (g *Group) IsEmpty() bool { return len(g.state.members) == 0 }
 
 // TopologyBytes is the size of the topology, which an empty group keeps too.
 func (g *Group) TopologyBytes() int { return len(g.encoded) }
 
-// MemberBytes is about what is kept of a member; false if there is none of that id.
+// MemberBytes estimates the memory held for a member. It returns false if there is no such member.
 func (g *Group) MemberBytes(id string) (int, bool) {
 	m := g.state.members[id]
 	if m == nil {
@@ -81,7 +81,7 @@ func (g *Group) MemberBytes(id string) (int, bool) {
 
 const phaseNotReady = "NotReady"
 
-// Phases returns all that Phase can return.
+// Phases returns every value that Phase can return.
 func Phases() []string { return append(consumer.Phases(), phaseNotReady) }
 
 // Phase is the name of the group's state.
@@ -110,10 +110,10 @@ func (g *Group) layout() *layout {
 	return g.derived
 }
 
-// Deadline is when Expire must be called at the latest; false: no timer runs.
+// Deadline returns when Expire must next be called, or false if no timer is running.
 func (g *Group) Deadline() (time.Time, bool) { return g.timers.Deadline() }
 
-// Expire removes the members whose time is up.
+// Expire removes the members that have timed out.
 func (g *Group) Expire(now time.Time) Outcome {
 	if late := g.timers.Due(now); len(late) > 0 {
 		g.remove(late...)
@@ -121,13 +121,13 @@ func (g *Group) Expire(now time.Time) Outcome {
 	return g.finish()
 }
 
-// remove takes members from the group, whose tasks go to others.
+// remove removes members and bumps the group epoch, so that their tasks are reassigned.
 func (g *Group) remove(ids ...string) {
 	for _, id := range ids {
 		g.forget(id)
 	}
 	g.emit(GroupEpoch{g.state.Epoch() + 1, g.state.epoch.LayoutHash})
-	if g.IsEmpty() { // nothing is left to assign, so the group is not behind
+	if g.IsEmpty() { // An empty group has nothing to assign, so its target is up to date.
 		g.emit(TargetEpoch{Epoch: g.state.Epoch()})
 	}
 	g.endShutdown()

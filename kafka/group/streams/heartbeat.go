@@ -13,8 +13,8 @@ import (
 	"millrace/kafka/group/reconcile"
 )
 
-// TopicsMissing is the error of a heartbeat that is in order, but for which the caller should first try to create internal
-// topics. It then repeats the heartbeat with Request.Attempted, so the member need not wait for its next one.
+// TopicsMissing is the error for a valid heartbeat whose internal topics do not exist yet. The caller should try to create them
+// and then repeat the heartbeat with Request.Attempted set, so that the member need not wait for its next one.
 type TopicsMissing struct{ Topics []kmsg.TopicInfo }
 
 // Error implements error.
@@ -22,8 +22,8 @@ func (e *TopicsMissing) Error() string {
 	return "internal topics are missing: " + summarize(namesOf(e.Topics))
 }
 
-// Heartbeat answers a StreamsGroupHeartbeat. A group that does not exist comes into being by one that joins; the caller
-// answers others with GROUP_ID_NOT_FOUND. After an error nothing has changed.
+// Heartbeat answers a StreamsGroupHeartbeat. A joining heartbeat creates the group; if the group does not exist, the caller
+// answers other heartbeats with GROUP_ID_NOT_FOUND. An error leaves the group unchanged.
 func (g *Group) Heartbeat(now time.Time, r *Request) (*kmsg.StreamsGroupHeartbeatResponse, Outcome, error) {
 	m, replaced, err := g.memberFor(r)
 	if err != nil {
@@ -37,7 +37,8 @@ func (g *Group) Heartbeat(now time.Time, r *Request) (*kmsg.StreamsGroupHeartbea
 	}
 	owned := m.promoted(r.owned)
 	if err := m.CheckEpoch(r.MemberEpoch, owned); err != nil {
-		return nil, Outcome{}, refuse(kerr.FencedMemberEpoch, "The streams group %v. The member must abandon all its tasks and rejoin.", err)
+		return nil, Outcome{}, refuse(kerr.FencedMemberEpoch,
+			"The streams group %v. The member must abandon all its tasks and rejoin.", err)
 	}
 	topology, l, err := g.layoutFor(r)
 	if err != nil {
@@ -68,8 +69,8 @@ func (g *Group) Heartbeat(now time.Time, r *Request) (*kmsg.StreamsGroupHeartbea
 	return resp, g.finish(), nil
 }
 
-// memberFor finds or makes the member that a heartbeat is from; nothing is emitted yet. replaced is the static member whose
-// place it takes.
+// memberFor finds or creates the member that sent a heartbeat, without emitting changes. replaced is the static member that it
+// takes over from, or nil.
 func (g *Group) memberFor(r *Request) (m, replaced *Member, err error) {
 	m = g.state.members[r.MemberID]
 	var holder *Member
@@ -80,7 +81,8 @@ func (g *Group) memberFor(r *Request) (m, replaced *Member, err error) {
 	case !r.Joins() && r.InstanceID != nil && holder == nil:
 		return nil, nil, refuse(kerr.UnknownMemberID, "Instance id %s is unknown.", *r.InstanceID)
 	case !r.Joins() && holder != nil && holder != m:
-		return nil, nil, refuse(kerr.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.", r.MemberID, holder.InstanceID, holder.MemberID)
+		return nil, nil, refuse(kerr.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.",
+			r.MemberID, holder.InstanceID, holder.MemberID)
 	case !r.Joins() && m == nil:
 		return nil, nil, refuse(kerr.UnknownMemberID, "Member %s is not a member of group %s.", r.MemberID, g.id)
 	case r.Joins() && holder != nil && holder.isAway() && (m == nil || m == holder):
@@ -92,13 +94,14 @@ func (g *Group) memberFor(r *Request) (m, replaced *Member, err error) {
 	case m != nil:
 		return m, nil, nil
 	case len(g.state.members) >= g.opts.Config.MembersMax:
-		return nil, nil, refuse(kerr.GroupMaxSizeReached, "The streams group has reached its maximum capacity of %d members.", g.opts.Config.MembersMax)
+		return nil, nil, refuse(kerr.GroupMaxSizeReached,
+			"The streams group has reached its maximum capacity of %d members.", g.opts.Config.MembersMax)
 	}
 	return &Member{Metadata: Metadata{MemberID: strings.Clone(r.MemberID)}}, nil, nil
 }
 
-// leave removes a member. A static member that goes with epoch -2 keeps its place until its session ends: only what it was to
-// revoke is free at once.
+// leave removes a member. A static member that leaves with epoch -2 keeps its membership and assignment until its session
+// expires. Only the tasks that it was revoking are released at once.
 func (g *Group) leave(m *Member, r *Request) {
 	g.noteShutdown(r)
 	if r.MemberEpoch == reconcile.EpochLeave {
@@ -122,17 +125,18 @@ func (g *Group) noteShutdown(r *Request) {
 func (g *Group) layoutFor(r *Request) (*Topology, *layout, error) {
 	if r.topology != nil && !bytes.Equal(r.encoded, g.encoded) {
 		if !g.IsEmpty() {
-			return nil, nil, refuse(kerr.InvalidRequest, "The topology differs from that of group %s. Stop all its members before you change it.", g.id)
+			return nil, nil, refuse(kerr.InvalidRequest,
+				"The topology differs from that of group %s. Stop all its members before you change it.", g.id)
 		}
 		return r.topology, r.topology.layout(g.opts.Topics), nil
 	}
-	if r.Attempted { // the news of the new topics may be behind this request
+	if r.Attempted { // The notification about the new topics may arrive after this request.
 		g.TopicsChanged()
 	}
 	return g.state.topology, g.layout(), nil
 }
 
-// checkTasks refuses a member that says it has a task which does not exist, and which it was not given while it did.
+// checkTasks refuses a member that reports a nonexistent task, unless the task was assigned to it while it existed.
 func checkTasks(r *Request, m *Member, t *Topology, l *layout) error {
 	for _, tasks := range slices.Concat(r.ActiveTasks, r.StandbyTasks, r.WarmupTasks) {
 		id := tasks.SubtopologyID
@@ -150,7 +154,7 @@ func checkTasks(r *Request, m *Member, t *Topology, l *layout) error {
 	return nil
 }
 
-// admit asks for room for a member of that size, and for its topology.
+// admit checks that the coordinator's limits allow a member of that size, and its topology.
 func (g *Group) admit(r *Request, size int) error {
 	had, _ := g.MemberBytes(r.MemberID)
 	if r.topology != nil {
@@ -172,7 +176,7 @@ func (g *Group) begin(r *Request, now time.Time) {
 	g.delayedUntil = now.Add(g.opts.Config.InitialDelay)
 }
 
-// put sets what a member said of itself, and says whether that calls for a new target assignment.
+// put stores a member's metadata, and reports whether a new target assignment is needed.
 func (g *Group) put(m, replaced *Member, said Metadata) (rebalance bool) {
 	id := m.MemberID
 	isNew := g.state.members[id] == nil && replaced == nil
@@ -189,7 +193,7 @@ func (g *Group) put(m, replaced *Member, said Metadata) (rebalance bool) {
 	return isNew || said.ProcessID != m.ProcessID
 }
 
-// fill completes a reply. before is what the member was assigned when the request came.
+// fill completes a response. before is the member's assignment when the request arrived.
 func (g *Group) fill(resp *kmsg.StreamsGroupHeartbeatResponse, r *Request, before owned, now time.Time) {
 	m, interval := g.state.members[r.MemberID], g.opts.Config.HeartbeatInterval
 	switch obstacle := g.obstacle(); {
@@ -202,7 +206,8 @@ func (g *Group) fill(resp *kmsg.StreamsGroupHeartbeatResponse, r *Request, befor
 		interval = min(interval, waitingInterval)
 	}
 	if by := g.state.shutdown; by != "" {
-		resp.Status = append(resp.Status, *newStatus(statusShutdown, "Streams group member %s encountered a fatal error and requested a shutdown for the entire application.", by))
+		resp.Status = append(resp.Status, *newStatus(statusShutdown,
+			"Streams group member %s encountered a fatal error and requested a shutdown for the entire application.", by))
 	}
 	resp.MemberEpoch, resp.HeartbeatIntervalMillis = m.Epoch, int32(interval.Milliseconds())
 	resp.TaskOffsetIntervalMillis = int32(taskOffsetInterval.Milliseconds())

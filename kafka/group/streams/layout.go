@@ -28,11 +28,11 @@ func newStatus(code int8, format string, args ...any) *status {
 	return &status{StatusCode: code, StatusDetail: fmt.Sprintf(format, args...)}
 }
 
-// layout is what a topology comes to with the topics that exist.
+// layout is the result of resolving a topology against the existing topics: partition counts, tasks and missing topics.
 type layout struct {
-	obstacle   *status          // why no task can be assigned; nil: the group is ready
-	partitions map[string]int32 // that each topic has or should have, as far as that is known
-	tasks      map[string]int32 // by subtopology; empty unless ready
+	obstacle   *status          // Why no task can be assigned, or nil if the group is ready.
+	partitions map[string]int32 // The actual or required partition count of each topic, where known.
+	tasks      map[string]int32 // The number of tasks in each subtopology; empty unless ready.
 	tasksHash  uint64
 	missing    []kmsg.TopicInfo // the internal topics to create, with their partition counts
 }
@@ -106,9 +106,10 @@ func widest(names []string, partitions map[string]int32) (n int32) {
 	return n
 }
 
-// countRepartitions adds the repartition topics to the partition counts of the sources, and returns those that have no count of
-// their own. Such a topic gets that of its widest writer, or none if no source leads to it. The widest subtopologies pass their
-// counts on first, so each is visited once.
+// countRepartitions adds the repartition topics to partitions, which holds the counts of the source topics. It returns the
+// flexible topics, those for which the topology sets no count. A flexible topic gets the count of the writing subtopology with
+// the most partitions, or 0 if no source leads to it. The largest counts are propagated first, so each subtopology is visited
+// once.
 func (t *Topology) countRepartitions(partitions map[string]int32) (flexible map[string]bool) {
 	flexible = map[string]bool{}
 	readers, widths := map[string]*Subtopology{}, map[*Subtopology]int32{}
@@ -139,7 +140,8 @@ func (t *Topology) countRepartitions(partitions map[string]int32) (flexible map[
 	return flexible
 }
 
-// copartition gives the flexible topics of a group the partition count of the others, or without others that of the widest.
+// copartition gives the flexible topics of a copartition group the partition count of its other topics. If all are flexible,
+// they get the largest count among them.
 func (l *layout) copartition(group []string, flexible map[string]bool) *status {
 	count, by := widest(group, l.partitions), ""
 	for _, name := range group {
@@ -148,7 +150,8 @@ func (l *layout) copartition(group []string, flexible map[string]bool) *status {
 		case by == "":
 			count, by = n, name
 		case n != count:
-			return newStatus(statusWrongPartitions, "Topics %s and %s must be copartitioned, but have %d and %d partitions.", by, name, count, n)
+			return newStatus(statusWrongPartitions,
+				"Topics %s and %s must be copartitioned, but have %d and %d partitions.", by, name, count, n)
 		}
 	}
 	for _, name := range group {
@@ -165,7 +168,8 @@ func (l *layout) findInternal(internal map[string]kmsg.TopicInfo, topics consume
 		if topic, ok := topics.Topic(name); !ok {
 			missing = append(missing, want)
 		} else if topic.Partitions != want.NumPartitions {
-			return newStatus(statusWrongPartitions, "Internal topic %s has %d partitions, but the topology needs %d.", name, topic.Partitions, want.NumPartitions)
+			return newStatus(statusWrongPartitions, "Internal topic %s has %d partitions, but the topology needs %d.",
+				name, topic.Partitions, want.NumPartitions)
 		}
 	}
 	l.missing = missing
@@ -175,7 +179,7 @@ func (l *layout) findInternal(internal map[string]kmsg.TopicInfo, topics consume
 	return nil
 }
 
-// summarize names the first few.
+// summarize lists the first few names and counts the rest.
 func summarize(names []string) string {
 	const shown = 3
 	if len(names) <= shown {
@@ -184,7 +188,7 @@ func summarize(names []string) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
 }
 
-// hash changes with everything but the members that the target assignment depends on.
+// hash covers every input of the target assignment except the members.
 func (l *layout) hash(standbys int) uint64 {
 	return l.tasksHash + uint64(standbys)
 }

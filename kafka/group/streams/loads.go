@@ -41,7 +41,7 @@ func newLoads(members []applicant) *loads {
 		if p == nil {
 			p = &process{threads: ranking[*thread]{compare: byLoad}}
 			byID[m.process] = p
-			l.processes.Push(p) // without loads, the order of arrival is that of the heap
+			l.processes.Push(p) // All loads are 0, so insertion order is a valid heap.
 		}
 		l.threads = append(l.threads, &thread{member: i, process: p})
 		p.threads.Push(l.threads[i])
@@ -56,8 +56,8 @@ func (l *loads) add(t *thread, tasks int) {
 	heap.Fix(&l.processes, t.process.index)
 }
 
-// least returns the least loaded thread outside the excluded processes, of equals that of the least loaded process. At least
-// one process must be left. excluded may be nil.
+// least returns the least loaded thread outside the excluded processes. Ties go to the least loaded process. excluded may be
+// nil, and must not exclude every process.
 func (l *loads) least(excluded func(*process) bool) *thread {
 	for excluded != nil && excluded(l.processes.items[0]) {
 		defer heap.Push(&l.processes, heap.Pop(&l.processes))
@@ -65,12 +65,12 @@ func (l *loads) least(excluded func(*process) bool) *thread {
 	return l.processes.items[0].least()
 }
 
-// ranked is the place of an item in its ranking.
+// ranked holds an item's index in its ranking.
 type ranked struct{ index int }
 
 func (r *ranked) setIndex(i int) { r.index = i }
 
-// ranking is a heap.Interface whose items know their places.
+// ranking is a heap.Interface whose items track their own index.
 type ranking[T interface{ setIndex(int) }] struct {
 	items   []T
 	compare func(a, b T) int

@@ -12,7 +12,7 @@ import (
 	"millrace/kafka/group/reconcile"
 )
 
-// Role is what a member does with a task. The numbers stand in the durable form.
+// Role is what a member does with a task. Its values are stored and must not change.
 type Role uint8
 
 // The roles.
@@ -27,7 +27,7 @@ type Task struct {
 	Partition   int32
 }
 
-// Key is what the partition numbers of an assignment are listed under.
+// Key groups the partition numbers in an assignment.
 type Key struct {
 	Subtopology string
 	Role        Role
@@ -40,7 +40,7 @@ func compareKeys(a, b Key) int {
 // Assignment is the tasks of one member, each list ascending and not empty.
 type Assignment = map[Key][]int32
 
-// Progress is how far a member is with its assignment.
+// Progress is a member's progress towards its target assignment.
 type Progress = reconcile.Progress[Key]
 
 type (
@@ -48,7 +48,7 @@ type (
 	reported = reconcile.Reported[Key]
 )
 
-// taskIDs lists the tasks of one role as they go out; never nil, which would say that they are unchanged.
+// taskIDs returns the tasks of one role in wire form. The result is never nil, because null on the wire means unchanged.
 func taskIDs(a Assignment, role Role) []kmsg.TaskIDs {
 	list := []kmsg.TaskIDs{}
 	for _, key := range slices.SortedFunc(maps.Keys(a), compareKeys) {
@@ -61,7 +61,7 @@ func taskIDs(a Assignment, role Role) []kmsg.TaskIDs {
 
 func equalAssignments(a, b Assignment) bool { return maps.EqualFunc(a, b, slices.Equal) }
 
-// Endpoint is where a process answers interactive queries. The zero value is none.
+// Endpoint is where a process answers interactive queries. The zero value means that it has none.
 type Endpoint struct {
 	Host string
 	Port uint16
@@ -70,10 +70,10 @@ type Endpoint struct {
 // Tag is a client tag.
 type Tag struct{ Key, Value string }
 
-// Metadata is what a member said of itself.
+// Metadata holds the fields that a member sets through its requests.
 type Metadata struct {
 	MemberID         string
-	InstanceID       string // empty: not static
+	InstanceID       string // Empty unless the member is static.
 	RackID           string
 	ClientID         string
 	ClientHost       string
@@ -83,14 +83,15 @@ type Metadata struct {
 	Tags             []Tag
 }
 
-// Member is one member. A Member that State hands out is not changed any more: the next change replaces it.
+// Member is one member of the group. A Member that State returns is immutable: the next change replaces it.
 type Member struct {
 	Metadata
 	Progress
 }
 
-// isAway says whether it is a static member that has left and keeps its place.
+// isAway reports whether m is a static member that has left temporarily and keeps its assignment.
 func (m *Member) isAway() bool { return m.Epoch == reconcile.EpochLeaveStatic }
 
-// process names those who share a state directory. A member that names no process is one by itself.
+// process returns the ID of the member's process, whose threads share a state directory. A member without a process ID counts
+// as a process of its own.
 func (m *Member) process() string { return cmp.Or(m.ProcessID, m.MemberID) }

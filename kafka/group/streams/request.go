@@ -11,21 +11,21 @@ import (
 	"millrace/kafka/group/reconcile"
 )
 
-// Request is a StreamsGroupHeartbeat that some group could answer.
+// Request is a StreamsGroupHeartbeat that has passed the checks that do not depend on a group.
 type Request struct {
 	*kmsg.StreamsGroupHeartbeatRequest
 	ClientID, ClientHost string
 
-	// Attempted says that the caller has tried to create what a TopicsMissing named, and Failure why it could not.
+	// Attempted is set once the caller has tried to create the topics of a TopicsMissing error. Failure is why that failed.
 	Attempted bool
 	Failure   string
 
-	topology *Topology // of a member that joins
-	encoded  []byte    // its durable form
+	topology *Topology // Set only if the member is joining.
+	encoded  []byte    // The encoded topology.
 	owned    reported
 }
 
-// NewRequest checks what does not depend on a group. It may be called anywhere.
+// NewRequest runs the checks that do not depend on a group. It may be called from any goroutine.
 func NewRequest(req *kmsg.StreamsGroupHeartbeatRequest, clientID, clientHost string) (r *Request, err error) {
 	if fault := faultOf(req); fault != "" {
 		return nil, refuse(kerr.InvalidRequest, "%s", fault)
@@ -53,7 +53,7 @@ func NewRequest(req *kmsg.StreamsGroupHeartbeatRequest, clientID, clientHost str
 	return r, err
 }
 
-// Topics returns those that the request's topology names.
+// Topics returns the topics that the request's topology names.
 func (r *Request) Topics() []string {
 	if r.topology == nil {
 		return nil
@@ -61,7 +61,7 @@ func (r *Request) Topics() []string {
 	return r.topology.Topics()
 }
 
-// Joins says whether the request may make a member, and a group.
+// Joins reports whether the request is a join, which may create a member and a group.
 func (r *Request) Joins() bool { return r.MemberEpoch == reconcile.EpochJoin }
 
 func faultOf(req *kmsg.StreamsGroupHeartbeatRequest) string {
@@ -121,7 +121,7 @@ func checkSizes(req *kmsg.StreamsGroupHeartbeatRequest) error {
 	return nil
 }
 
-// updated is what a member says of itself after this request. A member that joins says all anew.
+// updated returns m with the fields of the request applied. A join starts from empty metadata.
 func (r *Request) updated(m Metadata) Metadata {
 	if r.Joins() {
 		m = Metadata{MemberID: m.MemberID}
@@ -151,10 +151,11 @@ func (r *Request) updated(m Metadata) Metadata {
 	return m
 }
 
-// taskOffsets is what a member has reported of its state. It is not durable: members report it again every minute.
+// taskOffsets holds the offsets that a member has reported for its task state. They are not durable, since members report them
+// every minute.
 type taskOffsets struct{ current, end []kmsg.TaskOffset }
 
-// updatedOffsets is o after this request, without subtopologies that t does not have.
+// updatedOffsets returns o with the request's offsets applied, leaving out subtopologies that are not in t.
 func (r *Request) updatedOffsets(o taskOffsets, t *Topology) taskOffsets {
 	set := func(to *[]kmsg.TaskOffset, from []kmsg.TaskOffset) {
 		if from != nil {
@@ -171,7 +172,7 @@ func (r *Request) updatedOffsets(o taskOffsets, t *Topology) taskOffsets {
 	return o
 }
 
-// memberBytes is about what is kept of a member, beside its tasks.
+// memberBytes estimates the memory held for a member, excluding its tasks.
 func memberBytes(m Metadata, o taskOffsets) int {
 	const offsetBytes = 40
 	return len(PutMember{m}.Append(nil)) + offsetBytes*(len(o.current)+len(o.end))

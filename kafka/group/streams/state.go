@@ -7,18 +7,18 @@ import (
 	"slices"
 )
 
-// State is the durable side of a group: what its changes add up to. The zero State is a group that does not exist.
+// State is the durable state of a group, built by applying its changes. The zero State is a group that does not exist.
 type State struct {
 	epoch    GroupEpoch
 	assigned TargetEpoch
 	topology *Topology
-	shutdown string // the member that asked for it
+	shutdown string // The member that requested a shutdown of the application, if any.
 	members  map[string]*Member
 	target   map[string]Assignment
 
-	statics map[string]string // member by instance id
-	holders map[Task][]holder // assigned or pending revocation
-	readers map[string]string // subtopology by input topic
+	statics map[string]string // Member ID by instance ID.
+	holders map[Task][]holder // The members that hold each task, assigned or pending revocation.
+	readers map[string]string // Subtopology ID by input topic.
 }
 
 type holder struct {
@@ -37,22 +37,22 @@ type Change interface {
 // GroupEpoch sets the epoch of the group.
 type GroupEpoch struct {
 	Epoch      int32
-	LayoutHash uint64 // of the tasks and the number of standbys
+	LayoutHash uint64 // Hash of the tasks and the number of standbys.
 }
 
 // PutTopology sets the topology.
 type PutTopology struct{ *Topology }
 
-// PutMember sets what a member said of itself, and adds the member where it is new.
+// PutMember sets a member's metadata, and adds the member if it is new.
 type PutMember struct{ Metadata }
 
-// DeleteMember removes a member with all that is its own.
+// DeleteMember removes a member with its metadata and assignments.
 type DeleteMember struct{ MemberID string }
 
-// TargetEpoch sets the epoch that the target assignment is of.
+// TargetEpoch sets the epoch of the target assignment.
 type TargetEpoch struct {
 	Epoch      int32
-	TimeMillis int64 // when it was computed; 0: there was nothing to compute
+	TimeMillis int64 // When it was computed, or 0 if there was nothing to assign.
 }
 
 // TargetAssignment sets the target assignment of one member.
@@ -61,21 +61,21 @@ type TargetAssignment struct {
 	Tasks    Assignment
 }
 
-// CurrentAssignment sets how far a member is.
+// CurrentAssignment sets a member's progress towards its target assignment.
 type CurrentAssignment struct {
 	MemberID string
 	Progress
 }
 
-// Shutdown sets which member has asked all to shut down; empty: none.
+// Shutdown records the member that requested a shutdown of the application. An empty MemberID clears the request.
 type Shutdown struct{ MemberID string }
 
 // DeleteGroup removes everything.
 type DeleteGroup struct{}
 
 var (
-	errNoTopology = errors.New("member of a group without a topology")
-	errNoMember   = errors.New("change for a member that is not there")
+	errNoTopology = errors.New("group has no topology")
+	errNoMember   = errors.New("member does not exist")
 	errTwoActives = errors.New("task would be active twice")
 	errTwoStatics = errors.New("instance id would have two members")
 )
@@ -86,10 +86,11 @@ func EmptyState(epoch int32) *State {
 	return &State{topology: &Topology{}, epoch: GroupEpoch{Epoch: epoch}, assigned: TargetEpoch{Epoch: epoch}}
 }
 
-// firstEpoch is that of a new group, and of its members until their first assignment.
+// firstEpoch is the epoch of a new group, and of its members until their first assignment.
 const firstEpoch = 1
 
-// Apply applies one change. An error says that the change does not belong to this group's history; the State is as it was then.
+// Apply applies one change. It returns an error, and leaves the State unchanged, if the change is inconsistent with the group's
+// history.
 func (s *State) Apply(c Change) error {
 	if s.members == nil {
 		s.members, s.target, s.statics, s.holders = map[string]*Member{}, map[string]Assignment{}, map[string]string{}, map[Task][]holder{}
@@ -97,7 +98,7 @@ func (s *State) Apply(c Change) error {
 	return c.apply(s)
 }
 
-// Exists says whether there is anything to store of the group.
+// Exists reports whether the group has any state to store.
 func (s *State) Exists() bool { return s.topology != nil }
 
 // Epoch is the group epoch; it rises with each change of members, tasks or standbys.
@@ -109,10 +110,10 @@ func (s *State) TargetEpoch() int32 { return s.assigned.Epoch }
 // MemberIDs returns the ids of the members in order.
 func (s *State) MemberIDs() []string { return slices.Sorted(maps.Keys(s.members)) }
 
-// Subscribed says whether the group has members and its topology reads the topic.
+// Subscribed reports whether the group has members and its topology reads the topic.
 func (s *State) Subscribed(topic string) bool { return len(s.members) > 0 && s.readers[topic] != "" }
 
-// Changes returns changes that make an empty State like this one. They share memory with it.
+// Changes returns the changes that rebuild this State from an empty one. They share memory with it.
 func (s *State) Changes() []Change {
 	if !s.Exists() {
 		return nil
@@ -217,7 +218,7 @@ func (c CurrentAssignment) apply(s *State) error {
 	return nil
 }
 
-// release takes what the member holds from the index of holders.
+// release removes the member's tasks from s.holders.
 func (s *State) release(m *Member) {
 	m.Held().All(func(key Key, partition, _ int32) {
 		task := Task{key.Subtopology, partition}
@@ -228,8 +229,8 @@ func (s *State) release(m *Member) {
 	})
 }
 
-// taken says whether another member keeps m from being given a task: by being its active member, if m is to become that, or
-// by holding it in m's process, whose threads share one state directory.
+// taken reports whether another member prevents assigning a task to m. That is so if both would be active, or if the other
+// member holds the task in m's process, whose threads share one state directory.
 func (s *State) taken(m *Member, key Key, partition int32) bool {
 	return slices.ContainsFunc(s.holders[Task{key.Subtopology, partition}], func(h holder) bool {
 		return h.member != m.MemberID && (h.role == Active && key.Role == Active || s.members[h.member].process() == m.process())

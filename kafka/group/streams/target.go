@@ -8,8 +8,8 @@ import (
 	"millrace/kafka/group/reconcile"
 )
 
-// updateTarget computes the target assignment where the group has moved on from the last one. Without a ready layout nobody
-// has tasks.
+// updateTarget computes a new target assignment if the group epoch is ahead of the current one. If the layout is not ready, no
+// tasks are assigned.
 func (g *Group) updateTarget(now time.Time) {
 	s, l := g.state, g.layout()
 	if s.Epoch() <= s.TargetEpoch() {
@@ -40,7 +40,7 @@ func (g *Group) updateTarget(now time.Time) {
 	g.emit(done)
 }
 
-// reconcile moves a member towards its target assignment as far as it can go now. sent is the epoch in its request.
+// reconcile moves a member as far towards its target assignment as is possible now. sent is the epoch in its request.
 //
 // A standby that is to become active stays a standby until the task is free, and then changes its role in one step. Revoking
 // it first would close its stores, and one that is held in memory would have to be restored from the start.
@@ -64,7 +64,7 @@ func (g *Group) reconcile(m *Member, sent int32, owned reported, now time.Time) 
 	}
 }
 
-// targetOf is the member's target assignment, with the standbys that it is to promote.
+// targetOf returns the member's target assignment, plus the standbys that it must keep until they are promoted.
 func (g *Group) targetOf(m *Member) reconcile.Target[Key] {
 	target := g.state.target[m.MemberID]
 	wanted := Assignment{}
@@ -81,7 +81,8 @@ func (g *Group) targetOf(m *Member) reconcile.Target[Key] {
 	return reconcile.Target[Key]{Partitions: wanted, Taken: func(key Key, partition int32) bool { return g.state.taken(m, key, partition) }}
 }
 
-// promoted returns what the member reports, with the standbys as active that it has been told to promote: it may have missed that.
+// promoted returns the member's reported tasks, counting as active the standbys that it was told to promote, because it may
+// have missed that response.
 func (m *Member) promoted(r reported) reported {
 	if r == nil {
 		return nil

@@ -11,17 +11,18 @@ import (
 	"millrace/internal/fields"
 )
 
-// Topology is what an application reads, writes and stores. All its lists are sorted, so equal topologies have equal bytes.
+// Topology describes the topics that an application reads, writes and stores its state in. All lists are sorted, so equal
+// topologies have equal encodings.
 type Topology struct {
 	Epoch         int32
 	Subtopologies []Subtopology
 }
 
-// Subtopology is a part of a topology, of which there is one task for each partition of its widest input.
+// Subtopology is a part of a topology. It has as many tasks as its largest input topic has partitions.
 type Subtopology struct {
 	ID           string
 	Sources      []string
-	Repartitions []kmsg.TopicInfo // that it reads
+	Repartitions []kmsg.TopicInfo // The repartition topics that it reads.
 	Sinks        []string         // the repartition topics that it writes
 	Changelogs   []kmsg.TopicInfo
 	Copartitions [][]string // inputs that must have the same number of partitions
@@ -63,8 +64,8 @@ func invalidTopology(format string, args ...any) error {
 	return refuse(kerr.StreamsInvalidTopology, format, args...)
 }
 
-// newTopology checks the topology of a request as far as it does not depend on the topics that exist, and returns a sorted
-// copy with its durable form.
+// newTopology runs the checks of a request's topology that do not depend on the existing topics. It returns a sorted copy and
+// its encoding.
 func newTopology(in *kmsg.StreamsGroupHeartbeatRequestTopology) (*Topology, []byte, error) {
 	t := &Topology{Epoch: in.Epoch}
 	room := topologyBytesMax
@@ -92,7 +93,8 @@ func newTopology(in *kmsg.StreamsGroupHeartbeatRequestTopology) (*Topology, []by
 	return r.topology(), encoded, nil
 }
 
-// newSubtopology takes the names in its copartition groups from room, since an index of two bytes may stand for hundreds.
+// newSubtopology validates and converts a subtopology. It deducts the topic names in the copartition groups from the byte
+// budget in room, because a two-byte index in the request can expand to hundreds of bytes.
 func newSubtopology(in *kmsg.StreamsGroupHeartbeatRequestTopologySubtopology, room *int) (Subtopology, error) {
 	s := Subtopology{ID: in.SubtopologyID, Sources: sorted(in.SourceTopics), Sinks: sorted(in.RepartitionSinkTopics),
 		Repartitions: sortedTopics(in.RepartitionSourceTopics), Changelogs: sortedTopics(in.StateChangelogTopics)}
@@ -100,13 +102,15 @@ func newSubtopology(in *kmsg.StreamsGroupHeartbeatRequestTopologySubtopology, ro
 	case s.ID == "" || len(s.ID) > subtopologyIDBytesMax:
 		return s, invalidTopology("A subtopology id must have 1 to %d bytes.", subtopologyIDBytesMax)
 	case len(in.SourceTopicRegex) > 0:
-		return s, refuse(kerr.InvalidRequest, "Regular expressions for source topics are not supported by the streams protocol; use group.protocol=classic.")
+		return s, refuse(kerr.InvalidRequest,
+			"Regular expressions for source topics are not supported by the streams protocol; use group.protocol=classic.")
 	case len(s.Sources)+len(s.Repartitions) == 0:
 		return s, invalidTopology("Subtopology %s has no source topic.", s.ID)
 	}
 	for _, t := range s.Changelogs {
 		if t.NumPartitions != 0 {
-			return s, invalidTopology("Changelog topic %s must have an undefined partition count, but it is set to %d.", t.Topic, t.NumPartitions)
+			return s, invalidTopology("Changelog topic %s must have an undefined partition count, but it is set to %d.",
+				t.Topic, t.NumPartitions)
 		}
 	}
 	repartitions := namesOf(in.RepartitionSourceTopics)
@@ -142,14 +146,15 @@ func pick(names []string, indexes []int16) (picked []string, ok bool) {
 func sortedTopics(topics []kmsg.TopicInfo) []kmsg.TopicInfo {
 	topics = slices.Clone(topics)
 	for i := range topics {
-		topics[i].Configs = slices.SortedStableFunc(slices.Values(topics[i].Configs), func(a, b kmsg.TopicInfoConfig) int { return strings.Compare(a.Key, b.Key) })
+		byKey := func(a, b kmsg.TopicInfoConfig) int { return strings.Compare(a.Key, b.Key) }
+		topics[i].Configs = slices.SortedStableFunc(slices.Values(topics[i].Configs), byKey)
 	}
 	slices.SortStableFunc(topics, func(a, b kmsg.TopicInfo) int { return strings.Compare(a.Topic, b.Topic) })
 	return topics
 }
 
-// checkInputs refuses a topology that reads a topic twice, which Kafka Streams does not allow either, or in which a repartition
-// topic could not get a partition count, whatever the sources have.
+// checkInputs refuses a topology that reads a topic twice, which Kafka Streams does not allow either, or that has a repartition
+// topic whose partition count cannot be derived from any source.
 func (t *Topology) checkInputs() error {
 	counts := map[string]int32{}
 	for _, s := range t.Subtopologies {
