@@ -23,22 +23,23 @@ const (
 	retryMin, retryMax       = 50 * time.Millisecond, 10 * time.Second
 	// lastSaveTimeout is how long a clean stop waits for the store.
 	lastSaveTimeout = 2 * time.Second
-	// graceAfterStart keeps the first claim, and a node that looked before it, out of the log and the status.
+	// graceAfterStart is how long after the start an unclaimed store is not reported as a problem. That covers the first claim,
+	// and a node that checked before it.
 	graceAfterStart = 5 * time.Second
 )
 
-// Interval returns how often the owner is looked at and the state is uploaded, given the upload interval of records.
+// Interval returns how often the store's owner is checked and the state is uploaded, given the upload interval of records.
 func Interval(upload time.Duration) time.Duration { return min(max(upload, intervalMin), intervalMax) }
 
-// Options are the parts that a Bucket is made of. All are required.
+// Options holds the dependencies of a Bucket. All are required.
 type Options struct {
-	Store      objstore.Store // what the URL names
+	Store      objstore.Store // the store that millrace.tier.url names
 	Cluster    *cluster.Client
 	Raft       *meta.Node
-	Protection membership.Protection // kept with the state, so that a restored broker cannot start with less
+	Protection membership.Protection // saved with the state, so that a restored broker cannot start less secured
 	// Decode returns the cluster's image in State.Machines.
 	Decode    func(machines []byte) (*cluster.Image, error)
-	StaleFile string // where the finding that the state is an older copy outlasts a restart
+	StaleFile string // records across restarts that the state was found to be an old copy
 	Logger    *slog.Logger
 }
 
@@ -48,7 +49,7 @@ type Bucket struct {
 	Monitor objstore.Monitor
 
 	o        Options
-	observed objstore.Store // without the fence
+	observed objstore.Store // the store without the check of Writable
 	wake     chan struct{}
 	stop     context.CancelFunc
 	ended    sync.WaitGroup
@@ -57,21 +58,21 @@ type Bucket struct {
 	// Owned by run.
 	claimed  uint64 // the epoch that this node has proposed, until its owner object is written
 	saved    string // the state object that it wrote last
-	prunable bool
-	newcomer bool   // it made the cluster's first claim, and has yet to look for other clusters
-	logged   string // the trouble in the log
+	prunable bool   // a backup was written since the last pruning
+	newcomer bool   // this node made the cluster's first claim, and has yet to check for other clusters
+	logged   string // the problem that was logged last
 	warnings logs.Limiter
 
 	mu       sync.Mutex
 	started  time.Time
-	looked   time.Time // when the look that verdict rests on began
-	verdict  error
-	verified bool      // a look has found nothing wrong
+	looked   time.Time // when the check that produced verdict began
+	verdict  error     // why this node must not write, or nil
+	verified bool      // some check has found nothing wrong
 	stale    error     // set once the state is known to be an older copy
-	backedUp time.Time // the store has the state as of then; zero unless this node is the controller
+	backedUp time.Time // the time of the state's last backup; zero unless this node is the controller
 }
 
-// New returns a bucket that can be read. Writing needs Start.
+// New returns a bucket that can be read. It cannot be written until Start is called.
 func New(o Options) *Bucket {
 	b := &Bucket{o: o, wake: make(chan struct{}, 1), verdict: fmt.Errorf("%w: it has not reached it yet", objstore.ErrFenced)}
 	b.observed = objstore.Intercept(objstore.Sub(o.Store, o.Raft.ClusterID()), b.Monitor.Observe)
@@ -95,7 +96,7 @@ func (b *Bucket) Start(uploadInterval func() time.Duration) {
 	b.ended.Go(func() { b.run(ctx, uploadInterval) })
 }
 
-// Wake has the owner looked at and the state uploaded without waiting for the interval. It does not block.
+// Wake triggers a check of the owner and an upload of the state, without waiting for the interval. It does not block.
 func (b *Bucket) Wake() {
 	select {
 	case b.wake <- struct{}{}:
@@ -103,7 +104,7 @@ func (b *Bucket) Wake() {
 	}
 }
 
-// Close ends what Start began. The controller uploads the state once more, unless the store is failing.
+// Close stops the background work. The controller uploads the state once more, unless the store is failing.
 func (b *Bucket) Close() {
 	if b.stop == nil {
 		return
@@ -119,16 +120,17 @@ func (b *Bucket) Close() {
 	}
 }
 
-// Writable returns why this node must not upload, delete or evict, or nil. It does not block. While the store cannot be reached,
-// the last finding holds.
+// Writable returns why this node must not upload, delete or evict, or nil. It does not block. While the store is unreachable,
+// the result of the last check remains in effect.
 func (b *Bucket) Writable() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.verdict
 }
 
-// Verified reports whether the cluster state was found to be no older than the store since this node started. Until then its
-// retention may be that of an old copy. A drill and a cluster that has not used a store have nothing to lose there.
+// Verified reports whether, since this node started, the cluster state was found to be no older than the store. Until then its
+// retention settings may be those of an old copy. A drill and a cluster that has never used a store count as verified, since
+// they have nothing to lose there.
 func (b *Bucket) Verified() bool {
 	claim := b.o.Cluster.Image().Store
 	b.mu.Lock()
@@ -146,11 +148,11 @@ func superseded(verdict error) bool {
 	return errors.Is(verdict, ErrStale) || errors.Is(verdict, ErrOutranked)
 }
 
-// Confirm is Writable after a fresh look at the owner objects and the backups.
+// Confirm is like Writable, but first checks the owner objects and the backups.
 func (b *Bucket) Confirm(ctx context.Context) error { return b.look(ctx, false, true) }
 
-// look renews the verdict. Only the controller may claim the store. Without thorough, the backups are read only until the
-// state is verified.
+// look checks the store and updates the verdict. Only the controller may set mayClaim. Unless thorough is set, the backups are
+// read only until the state is verified.
 func (b *Bucket) look(ctx context.Context, mayClaim, thorough bool) error {
 	began := time.Now()
 	owners, err := Owners(ctx, b.observed)
@@ -158,8 +160,8 @@ func (b *Bucket) look(ctx context.Context, mayClaim, thorough bool) error {
 		return err
 	}
 	highest := Highest(owners)
-	if highest > b.o.Cluster.Image().Store.Epoch { // this node may only be behind
-		_ = b.catchUp(ctx) // without a quorum it stops writing all the same
+	if highest > b.o.Cluster.Image().Store.Epoch { // this node's state may merely be lagging
+		_ = b.catchUp(ctx) // without a quorum the node stops writing anyway
 	}
 	if mayClaim {
 		highest, err = b.claim(ctx, highest)
@@ -178,13 +180,13 @@ func (b *Bucket) look(ctx context.Context, mayClaim, thorough bool) error {
 				verdict, began = Judge(b.o.Cluster.Image(), highest), time.Now()
 			}
 		} else if verdict != nil && !errors.Is(verdict, objstore.ErrFenced) {
-			return verdict // the store has failed, so the last finding holds
+			return verdict // the store has failed, so the previous verdict remains
 		}
 	}
 	return cmp.Or(err, b.settle(began, verdict))
 }
 
-// settle records the verdict of a look unless a later one has ended first, and returns it. ErrStale is never taken back.
+// settle records the verdict of a check, unless a later check has already finished, and returns it. ErrStale is permanent.
 func (b *Bucket) settle(began time.Time, verdict error) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -233,7 +235,7 @@ func (b *Bucket) round(ctx context.Context) error {
 	if !controller {
 		b.backedUp = time.Time{}
 	} else if b.backedUp.IsZero() {
-		b.backedUp = time.Now() // its predecessor's last upload is not known
+		b.backedUp = time.Now() // the time of the previous controller's last upload is unknown
 	}
 	b.mu.Unlock()
 	if err := b.look(ctx, controller, controller); err != nil || !controller {
@@ -248,7 +250,8 @@ func (b *Bucket) round(ctx context.Context) error {
 	return b.pruneStates(ctx)
 }
 
-// warnOfOthers is for a node that has lost its disk and was started blank, as a service manager does.
+// warnOfOthers warns if the store holds backups of other clusters. That happens when a node loses its disk and is restarted
+// blank, for example by a service manager.
 func (b *Bucket) warnOfOthers(ctx context.Context) {
 	ids, err := Clusters(ctx, b.o.Store)
 	ids = slices.DeleteFunc(ids, func(id string) bool { return id == b.o.Raft.ClusterID() })
@@ -259,7 +262,7 @@ func (b *Bucket) warnOfOthers(ctx context.Context) {
 	}
 }
 
-// Trouble returns what keeps this node from using the store, or nil. A drill is none.
+// Trouble returns the problem that keeps this node from using the store, or nil. A drill does not count as a problem.
 func (b *Bucket) Trouble() error {
 	b.mu.Lock()
 	verdict, starting := b.verdict, b.started.IsZero() || time.Since(b.started) < graceAfterStart
@@ -273,15 +276,15 @@ func (b *Bucket) Trouble() error {
 	return cmp.Or(b.Monitor.Failure(), verdict)
 }
 
-// StateAge returns for how long changes of the cluster state may have gone without a backup. Only the controller knows, and a
-// drill has none.
+// StateAge returns how long changes to the cluster state may have gone without a backup. It is known only on the controller,
+// and not during a drill.
 func (b *Bucket) StateAge() (age time.Duration, known bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return time.Since(b.backedUp), !b.backedUp.IsZero() && !b.o.Cluster.Image().Store.Drill
 }
 
-// report logs a trouble when it begins and ends, and each minute between.
+// report logs a problem when it begins and ends, and once a minute in between.
 func (b *Bucket) report() {
 	trouble := b.Trouble()
 	due := trouble != nil && b.warnings.Due(time.Minute)

@@ -13,18 +13,18 @@ import (
 	"millrace/objstore"
 )
 
-// rivalAgeMax is for how long after its start a copy is shut out by the cluster that was running before it. An older copy may
-// have replaced a cluster that was frozen or cut off, so that cluster gives way instead.
+// rivalAgeMax is how long after its start a copy of a cluster is fenced by the original that was already running. A copy that
+// has run for longer may have replaced an original that was frozen or cut off, so the original gives way instead.
 const rivalAgeMax = 3 * intervalMax
 
 // lineage is what a node knows of the backups that were written under its own owner epoch.
 type lineage struct {
-	mu    sync.Mutex      // is held while the backups are listed and read
+	mu    sync.Mutex      // held while the backups are listed and read
 	known map[string]bool // the backups that need no check; nil before the first listing
 }
 
-// missingFrom names a change that a backup has and image lacks. It returns "" if image can be the backup's state or a later one.
-// Versions alone prove nothing, since those of an old copy rise too while it runs.
+// missingFrom describes a change that backup has and image lacks. It returns "" if image could be the backup's state or a later
+// one. Versions alone prove nothing, since an old copy's version also increases while it runs.
 func missingFrom(image, backup *cluster.Image) string {
 	for topic := range backup.Topics {
 		if change := missingFromTopic(image, backup, topic); change != "" {
@@ -58,21 +58,23 @@ func missingFromTopic(image, backup *cluster.Image, topic *cluster.Topic) string
 	for i := range topic.Partitions {
 		id := model.ShardID{Topic: topic.ID, Partition: int32(i)}
 		ours, theirs := image.Tier(id), backup.Tier(id)
-		if ours.Sequence < theirs.Sequence || ours.Holds() && theirs.Holds() && ours.Head.Sequence == theirs.Head.Sequence && ours.Head != theirs.Head {
+		otherHead := ours.Holds() && theirs.Holds() && ours.Head.Sequence == theirs.Head.Sequence && ours.Head != theirs.Head
+		if ours.Sequence < theirs.Sequence || otherHead {
 			return fmt.Sprintf("uploads of %s-%d up to offset %d", topic.Name, i, theirs.End)
 		}
 	}
 	return ""
 }
 
-// startedBeside reports whether a backup is of a copy of this node that was started lately, while this node was running.
+// startedBeside reports whether a backup comes from a copy of this node that was started recently, while this node was running.
 func startedBeside(image, backup *cluster.Image, nodeID int32, now time.Time) bool {
 	own, other := image.Broker(nodeID), backup.Broker(nodeID)
 	return own != nil && other != nil && other.Registered.After(own.Registered) && now.Sub(other.Registered).Abs() < rivalAgeMax
 }
 
-// checkLineage compares the cluster state with the backups that this node has not seen yet. It returns an error that wraps
-// ErrStale if one of them is of another history, errRival if the controller can shut that history out, or the store's error.
+// checkLineage compares the cluster state with the backups that this node has not seen yet. If one of them comes from a
+// different history, it returns errRival if the controller can fence that history, and otherwise an error that wraps ErrStale.
+// It may also return the store's error.
 func (b *Bucket) checkLineage(ctx context.Context) error {
 	l := &b.lineage
 	l.mu.Lock()
@@ -112,7 +114,7 @@ func (b *Bucket) checkLineage(ctx context.Context) error {
 	return nil
 }
 
-// remember spares checkLineage the reading of a backup that this node writes.
+// remember marks a backup that this node wrote as known, so that checkLineage need not read it.
 func (l *lineage) remember(name string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -121,7 +123,7 @@ func (l *lineage) remember(name string) {
 	}
 }
 
-// compareWith checks one backup. running says that an earlier check has passed.
+// compareWith checks one backup. running is true if an earlier check has passed.
 func (b *Bucket) compareWith(ctx context.Context, o objstore.Object, running bool) error {
 	state, err := readState(ctx, b.observed, o)
 	if err != nil {
@@ -134,7 +136,7 @@ func (b *Bucket) compareWith(ctx context.Context, o objstore.Object, running boo
 	if missingFrom(b.o.Cluster.Image(), backup) == "" {
 		return nil
 	}
-	// This node may only be behind its controller.
+	// This node may merely be lagging behind its controller.
 	if err := b.catchUp(ctx); err != nil {
 		return fmt.Errorf("compare the cluster state with its backup: %w", err)
 	}
@@ -153,7 +155,7 @@ func (b *Bucket) compareWith(ctx context.Context, o objstore.Object, running boo
 	return staleError(finding)
 }
 
-// hasOwnState reports whether the newest backup in the store was written under an epoch.
+// hasOwnState reports whether the newest backup in the store was written under the given epoch.
 func (b *Bucket) hasOwnState(ctx context.Context, epoch uint64) (bool, error) {
 	states, err := listStates(ctx, b.observed, ^uint64(0))
 	return slices.IndexFunc(states, func(o objstore.Object) bool {

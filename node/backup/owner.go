@@ -14,16 +14,16 @@ import (
 
 const ownerPrefix = "owner/"
 
-// Why a node does not write. Each wraps objstore.ErrFenced.
+// The reasons why a node must not write to the store. Each wraps objstore.ErrFenced.
 var (
-	// ErrDrill is the state of a cluster that was restored for a drill.
+	// ErrDrill means that the cluster was restored for a drill, and only reads the store.
 	ErrDrill = fmt.Errorf("%w: it was restored for a drill", objstore.ErrFenced)
-	// ErrOutranked lasts until an operator acts.
+	// ErrOutranked means that the store has a newer owner. It persists until an operator acts.
 	ErrOutranked = fmt.Errorf("%w: the cluster was restored or recovered elsewhere", objstore.ErrFenced)
-	// ErrNoOwner says that the store is not the one that the cluster has written to.
+	// ErrNoOwner means that the store is not the one that the cluster has written to.
 	ErrNoOwner = fmt.Errorf("%w: its cluster's owner object is not there", objstore.ErrFenced)
 
-	// ErrStale lasts until an operator acts.
+	// ErrStale means that the store has backups of changes that the cluster state lacks. It persists until an operator acts.
 	ErrStale = fmt.Errorf("%w: its cluster state is an older copy", objstore.ErrFenced)
 
 	errRival     = fmt.Errorf("%w: a copy of this cluster was started beside it", objstore.ErrFenced)
@@ -51,12 +51,12 @@ func Highest(owners []uint64) uint64 {
 	return owners[len(owners)-1]
 }
 
-// PutOwner adds an owner object. Its content is for people.
+// PutOwner writes an owner object. Its content is only informational.
 func PutOwner(ctx context.Context, store objstore.Store, epoch uint64, by string) error {
 	return objstore.PutBytes(ctx, store, ownerName(epoch), fmt.Appendf(nil, "%s at %s\n", by, time.Now().UTC().Format(time.RFC3339)))
 }
 
-// Judge returns why a cluster with this state must not write to a store whose highest owner object is that of an epoch, or nil.
+// Judge returns why a cluster with this state must not write to a store whose highest owner epoch is highest, or nil.
 func Judge(image *cluster.Image, highest uint64) error {
 	if err := image.Require(cluster.LevelTiering, "tiered storage"); err != nil {
 		return fmt.Errorf("%w: %w", objstore.ErrFenced, err)
@@ -78,7 +78,7 @@ func Judge(image *cluster.Image, highest uint64) error {
 	return nil
 }
 
-// claim writes the owner object, if that is due, and returns the highest one.
+// claim writes the owner object if necessary, and returns the highest owner epoch.
 func (b *Bucket) claim(ctx context.Context, highest uint64) (uint64, error) {
 	image, recovery := b.o.Cluster.Image(), b.o.Raft.Identity().Recovery
 	epoch := image.Store.Epoch
@@ -93,7 +93,7 @@ func (b *Bucket) claim(ctx context.Context, highest uint64) (uint64, error) {
 			}
 		}
 		return recovery, b.o.Cluster.ClaimStore(ctx, cluster.ClaimStore{Epoch: recovery})
-	case highest > 0 && (highest >= epoch || epoch == recovery): // the latter: an operator has taken a restore back
+	case highest > 0 && (highest >= epoch || epoch == recovery): // epoch == recovery: an operator has undone a restore
 		return highest, nil
 	case epoch > 0 && epoch == b.claimed: // an earlier attempt got as far as Raft
 		return b.putOwner(ctx, highest, epoch)
@@ -103,8 +103,8 @@ func (b *Bucket) claim(ctx context.Context, highest uint64) (uint64, error) {
 		if own, err := b.hasOwnState(ctx, epoch); err != nil {
 			return highest, err
 		} else if own {
-			b.o.Logger.Warn("the owner object is gone from the object store, and is written again; check that no lifecycle rule expires objects",
-				"object", image.ClusterID+"/"+ownerName(epoch))
+			b.o.Logger.Warn("the owner object is gone from the object store, and is written again; "+
+				"check that no lifecycle rule expires objects", "object", image.ClusterID+"/"+ownerName(epoch))
 			return b.putOwner(ctx, highest, epoch)
 		}
 	}
@@ -114,8 +114,8 @@ func (b *Bucket) claim(ctx context.Context, highest uint64) (uint64, error) {
 	return b.claimNext(ctx, highest)
 }
 
-// claimNext takes the next epoch, which stops every node that has another state or sees another store. Raft comes first, or the
-// object would outrank its own cluster.
+// claimNext claims the next epoch, which fences every node that has a different state or sees a different store. The epoch is
+// committed to Raft first; otherwise the owner object would outrank its own cluster.
 func (b *Bucket) claimNext(ctx context.Context, highest uint64) (uint64, error) {
 	epoch := b.o.Cluster.Image().Store.Epoch + 1
 	if err := b.o.Cluster.ClaimStore(ctx, cluster.ClaimStore{Epoch: epoch}); err != nil {
@@ -125,7 +125,7 @@ func (b *Bucket) claimNext(ctx context.Context, highest uint64) (uint64, error) 
 	return b.putOwner(ctx, highest, epoch)
 }
 
-// putOwner returns the highest owner object after it has tried to write that of an epoch.
+// putOwner writes the owner object of an epoch, and returns the resulting highest owner epoch.
 func (b *Bucket) putOwner(ctx context.Context, highest, epoch uint64) (uint64, error) {
 	if err := PutOwner(ctx, b.observed, epoch, fmt.Sprint("claimed by node ", b.o.Raft.NodeID())); err != nil {
 		return highest, err

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// An old copy adopts the store's records and its version rises, so after a restart it may no longer differ from the backup in
-// anything that missingFrom sees. The finding is therefore kept in a file, for as long as the owner epoch stays.
+// An old copy adopts the store's records and its version increases, so after a restart missingFrom may no longer see any
+// difference from the backup. The finding is therefore kept in a file for as long as the owner epoch is unchanged.
 
 func staleError(finding string) error {
 	return fmt.Errorf("%w (%s). If the original still runs, stop this copy. Otherwise stop all nodes and run `millrace cluster recover` "+
@@ -18,7 +18,7 @@ func recordStale(path string, epoch uint64, finding string) error {
 	return os.WriteFile(path, fmt.Appendf(nil, "%s: %s\n", ownerName(epoch), finding), 0o640)
 }
 
-// recallStale returns what recordStale has written under an epoch. It removes the file of another epoch.
+// recallStale returns the finding that recordStale wrote for an epoch. It removes a file written for another epoch.
 func recallStale(path string, epoch uint64) (finding string, found bool) {
 	text, err := os.ReadFile(path)
 	if err != nil {

@@ -20,15 +20,15 @@ const (
 	statesKept       = 10
 )
 
-// ErrNewerFormat is for a backup that a later release wrote.
+// ErrNewerFormat means that a backup was written by a later release.
 var ErrNewerFormat = errors.New("it was written by a newer release: restore with that one")
 
 var errDamaged = errors.New("it is damaged")
 
 // State is one backup of the cluster state.
 type State struct {
-	Name       string // of its object
-	Epoch      uint64 // under which it was written
+	Name       string // the name of its object
+	Epoch      uint64 // the owner epoch under which it was written
 	Taken      time.Time
 	Protection membership.Protection // what the controller enforced
 	Machines   []byte                // for meta.LoadBackup
@@ -85,8 +85,8 @@ func listStates(ctx context.Context, store objstore.Store, epochMax uint64) ([]o
 	}), err
 }
 
-// NewestState reads the newest backup up to an epoch in a cluster's part of a store. It passes over those that are damaged or
-// gone, and tells skipped of each.
+// NewestState reads the newest backup up to an epoch in a cluster's part of a store. It skips backups that are damaged or
+// missing, and calls skipped for each.
 func NewestState(ctx context.Context, store objstore.Store, epochMax uint64, skipped func(error)) (*State, error) {
 	objects, err := listStates(ctx, store, epochMax)
 	if err != nil {
@@ -109,7 +109,7 @@ func NewestState(ctx context.Context, store objstore.Store, epochMax uint64, ski
 	return nil, errors.New("there is no backup of the cluster state")
 }
 
-// readState reads a backup. One that looks damaged is read once more, since that may have happened on the way.
+// readState reads a backup. One that looks damaged is read a second time, since the damage may have happened in transit.
 func readState(ctx context.Context, store objstore.Store, o objstore.Object) (s *State, err error) {
 	s = &State{Name: o.Name}
 	s.Epoch, _ = stateEpoch(o.Name)
@@ -142,7 +142,7 @@ func Clusters(ctx context.Context, store objstore.Store) ([]string, error) {
 	return ids, err
 }
 
-// saveState uploads the cluster state unless the store has it.
+// saveState uploads the cluster state, unless the store already has this version.
 func (b *Bucket) saveState(ctx context.Context) error {
 	began, epoch := time.Now(), b.o.Cluster.Image().Store.Epoch
 	if b.saved != stateName(epoch, uint64(b.o.Raft.Metrics().Applied.Load())) {
@@ -163,8 +163,8 @@ func (b *Bucket) saveState(ctx context.Context) error {
 	return nil
 }
 
-// pruneStates deletes all but the newest backups. The last of each earlier epoch stays: after the recovery of an old copy it is
-// all that knows the topics which that copy lacks.
+// pruneStates deletes all but the newest backups. It keeps the last backup of each earlier epoch: after the recovery of an old
+// copy, that is the only record of the topics which the copy lacks.
 func (b *Bucket) pruneStates(ctx context.Context) error {
 	if !b.prunable {
 		return nil

@@ -13,19 +13,20 @@ import (
 )
 
 const (
-	// A loaded chunk waits keepLoaded for its reader, however many loads wait for room. After a read it stays for keepServed,
-	// since a small reply takes only a part of it, but not beyond keepLoaded. Unused, it goes after keepIdle.
+	// A loaded chunk is protected from eviction for keepLoaded, so that its reader gets it however many loads are waiting for
+	// space. After a read it is protected for keepServed, since a small reply uses only part of it, but never beyond
+	// keepLoaded. An unused chunk is dropped after keepIdle.
 	keepLoaded = 2 * time.Second
 	keepServed = 50 * time.Millisecond
 	keepIdle   = time.Minute
-	// keepFailure is how long a missing or damaged object is not asked for again.
+	// keepFailure is how long the error for a missing or damaged object is cached.
 	keepFailure = 2 * time.Second
-	// missesMax bounds the offsets that are being looked for. Readers beyond it are not woken, and ask again by themselves.
+	// missesMax limits the cache misses in progress. Readers beyond the limit are not woken, and must retry by themselves.
 	missesMax = 4096
 )
 
-// cache holds decoded chunks, within a number of bytes that includes those being loaded. Only a chunk that is larger than
-// all of it exceeds that, and is then alone.
+// cache holds decoded chunks up to a byte limit, which includes the chunks being loaded. The limit is exceeded only by a single
+// chunk that is larger than the whole cache, and that chunk is then the only one.
 type cache struct {
 	s       *Service
 	limit   int64
@@ -34,40 +35,41 @@ type cache struct {
 
 	substitutes substitutes
 
-	mu      sync.Mutex // a leaf; event loops take it
+	mu      sync.Mutex // A leaf lock. Event loops acquire it.
 	logs    map[logKey]*cachedLog
-	recent  list.List // of the loaded chunks, the least recently used first
+	recent  list.List // loaded chunks, least recently used first
 	used    int64
-	ahead   int64 // of used: prefetched, and not read yet
+	ahead   int64 // the part of used that is prefetched and not yet read
 	waiting []roomRequest
 	misses  int
 	changed chan struct{} // closed when a load ends
 }
 
-// chunkBuffer has room for what the decoder writes beyond the end.
+// chunkBuffer holds one decoded chunk, with slack for the bytes that the decoder writes past the end.
 type chunkBuffer [tierformat.ChunkBytes + 64]byte
 
-// logKey has the leader epoch, since only within one does an offset always mean the same record.
+// logKey identifies a partition's log in one leader epoch, since only within an epoch does an offset always refer to the same
+// record.
 type logKey struct {
 	shard *engine.Shard
 	epoch int32
 }
 
-// cachedLog is what the cache has of one partition.
+// cachedLog holds the cached chunks of one partition.
 type cachedLog struct {
 	logKey
-	chunks      []*chunk // by offset, without overlaps; some are being loaded
+	chunks      []*chunk // sorted by offset, without overlaps; some may still be loading
 	misses      map[int64]miss
-	prefetching bool // the next ranges are being looked for
+	prefetching bool // a prefetch is locating the next ranges
 }
 
-// miss is an offset whose chunk is being looked for, or was found to be lost.
+// miss is an offset whose chunk is being loaded or, if err is set, was found to be lost.
 type miss struct {
 	err   error
 	until time.Time
 }
 
-// chunk implements engine.Lease.
+// chunk is a cached chunk of an object. It implements engine.Lease.
 type chunk struct {
 	tierformat.Chunk
 	cache   *cache
@@ -104,7 +106,7 @@ func (c *chunk) pooled() bool {
 // empty reports whether the chunk is one append without records.
 func (c *chunk) empty() bool { return c.Bytes == model.HeaderSize }
 
-// room returns the memory that the chunk takes once it is loaded.
+// room returns the memory that the chunk occupies once it is loaded.
 func (c *chunk) room() int64 {
 	if c.pooled() {
 		return tierformat.ChunkBytes
@@ -131,7 +133,7 @@ func (l *cachedLog) find(offset int64) (int, *chunk) {
 	return i, nil
 }
 
-// insert adds a chunk in place of those that it overlaps, which are of a chain that has ended.
+// insert adds a chunk, replacing any that it overlaps. Those belong to a chain that has been superseded.
 func (l *cachedLog) insert(c *chunk) {
 	i, _ := l.find(c.Base)
 	j := i
@@ -147,7 +149,7 @@ func (l *cachedLog) remove(c *chunk) {
 	}
 }
 
-// lease returns the chunk that holds offset, or starts to load it and returns ErrLoading. Offsets from local on are not
+// lease returns the chunk that holds offset, or starts to load it and returns ErrLoading. Offsets at or above local are not
 // prefetched. It does not block.
 func (c *cache) lease(key logKey, offset, local int64) (*chunk, error) {
 	found, start, err := c.leaseOrPlan(key, offset, local)
@@ -196,7 +198,7 @@ func (c *cache) settleLocked(found *chunk) {
 	}
 }
 
-// reserve waits for room, in turn. It reports whether the service is still open.
+// reserve waits, in FIFO order, until bytes of cache space are reserved. It returns false if the service has closed.
 func (c *cache) reserve(bytes int64) bool {
 	r := roomRequest{bytes, make(chan struct{})}
 	c.mu.Lock()
@@ -213,7 +215,8 @@ func (c *cache) reserve(bytes int64) bool {
 	}
 }
 
-// admitLocked gives room to the first in line. Chunks become evictable by the clock, so it tries again until nobody waits.
+// admitLocked grants space to the waiters at the head of the queue. Chunks become evictable as time passes, so it retries on a
+// timer until nobody is waiting.
 func (c *cache) admitLocked() {
 	for len(c.waiting) > 0 && c.takeLocked(c.waiting[0].bytes) {
 		close(c.waiting[0].granted)
@@ -228,7 +231,7 @@ func (c *cache) admitLocked() {
 	}
 }
 
-// takeLocked reserves room if evictions can make it.
+// takeLocked reserves space, evicting chunks if necessary, and reports whether it could.
 func (c *cache) takeLocked(bytes int64) bool {
 	now := time.Now()
 	for e := c.recent.Front(); e != nil && c.used+bytes > c.limit; {
@@ -245,7 +248,7 @@ func (c *cache) takeLocked(bytes int64) bool {
 	return true
 }
 
-// dropLocked forgets a chunk that has room, loaded or not, and no lease.
+// dropLocked removes a chunk, loaded or not, and frees its reservation. The chunk must have no leases.
 func (c *cache) dropLocked(old *chunk) {
 	c.settleLocked(old)
 	old.log.remove(old)
@@ -259,7 +262,7 @@ func (c *cache) dropLocked(old *chunk) {
 	old.appends, old.buffer = nil, nil
 }
 
-// expire forgets what nobody has asked for lately.
+// expire drops idle chunks and expired errors.
 func (c *cache) expire() {
 	now := time.Now()
 	c.mu.Lock()
@@ -285,7 +288,7 @@ func (c *cache) expire() {
 	}
 }
 
-// forget keeps readers from the chunks of a chain that was replaced. They go like others that nobody asks for.
+// forget hides the chunks of a replaced chain from readers. They are later evicted like any other idle chunk.
 func (c *cache) forget(key logKey) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -294,7 +297,7 @@ func (c *cache) forget(key logKey) {
 	}
 }
 
-// update changes the cache under its lock, and then has the readers of a log try again.
+// update calls change under the cache's lock, and then wakes the log's readers so that they retry.
 func (c *cache) update(l *cachedLog, change func()) {
 	c.mu.Lock()
 	change()

@@ -11,9 +11,9 @@ import (
 	"millrace/engine/model"
 )
 
-// localDamage is the error for records that the local disk does not give. The object store has no part in it.
+// localDamage is the error for records that cannot be read from the local disk. It is not a failure of the object store.
 type localDamage struct {
-	from, end int64 // offsets; end is from if the extent is not known
+	from, end int64 // The damaged offsets. end equals from if the extent is unknown.
 	cause     error
 	remedy    string
 }
@@ -35,8 +35,9 @@ func asLocalDamage(err error) *localDamage {
 	return d
 }
 
-// passDamage lets an upload go on behind records that do not verify, by a chunk without records in their place. It refuses while
-// a good copy of them may exist, since the chunk would be final: replicas evict what the store is known to hold.
+// passDamage lets an upload continue past records that fail verification, by writing an empty chunk in their place. It refuses
+// while a good copy of them may exist, since the empty chunk would be final: replicas evict the records that the store is known
+// to hold.
 func (s *Service) passDamage(st *staging, l lead, from int64, cause error) error {
 	// This reads the bytes once more, and makes a damaged replica resign if another can lead.
 	next, err := l.shard.Reader().NextGoodOffset(from)
@@ -83,7 +84,7 @@ func (s *Service) awaitsReplica(l lead) bool {
 	return p == nil || image.CanResign(p, s.o.Config.NodeID) || len(p.Replicas) > 1 && !l.config.UncleanLeaderElection
 }
 
-// noteSkipped tells of records that an uploaded object goes without.
+// noteSkipped logs and records the damaged ranges that were left out of an uploaded object.
 func (s *Service) noteSkipped(p *partition, l lead, skipped []*localDamage) {
 	for _, d := range skipped {
 		s.o.Logger.Error("damaged local records are lost: the uploads go on without them", "topic", p.topic, "partition", p.id.Partition,
@@ -92,7 +93,7 @@ func (s *Service) noteSkipped(p *partition, l lead, skipped []*localDamage) {
 	}
 }
 
-// noteUpload records how an attempt ended, and blames the local disk or the store.
+// noteUpload records the outcome of an upload attempt, and attributes a failure to the local disk or to the store.
 func (s *Service) noteUpload(p *partition, err error) {
 	if asLocalDamage(err) == nil {
 		if err != nil {
@@ -102,7 +103,7 @@ func (s *Service) noteUpload(p *partition, err error) {
 		return
 	}
 	s.locked(func() {
-		if asLocalDamage(p.err) == nil { // or an earlier failure of the store would keep this one out of the log
+		if asLocalDamage(p.err) == nil { // otherwise an earlier store failure would suppress the log line
 			p.err = nil
 		}
 	})
@@ -113,12 +114,12 @@ func (s *Service) noteUpload(p *partition, err error) {
 type Damage struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	Text      string `json:"text"`   // the offsets, the cause and what follows
-	Blocks    bool   `json:"blocks"` // the partition's uploads wait
+	Text      string `json:"text"`   // the offsets, the cause and the remedy
+	Blocks    bool   `json:"blocks"` // the damage blocks the partition's uploads
 }
 
-// Damage lists what uploads and readers have met in the partitions that this node leads, in the present leader epochs.
-// It does not block.
+// Damage lists the damage that uploads and readers have found in the partitions that this node leads, in their current leader
+// epochs. It does not block.
 func (s *Service) Damage() (all []Damage) {
 	for _, p := range s.all() {
 		l, leads := s.leading(p.id)

@@ -16,8 +16,8 @@ import (
 	"millrace/meta/cluster"
 )
 
-// download replaces a compacted log by its backup. An interrupted one leaves the log short, so it is begun again. A lost object
-// is passed over only if the topic allows unclean elections, since older values and deleted keys then return.
+// download replaces a compacted log with its backup in the store. An interrupted download leaves the log short, so it starts
+// over. A lost object is skipped only if the topic allows unclean elections, since older values and deleted keys then reappear.
 func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shard, epoch int32, t cluster.Tier) error {
 	entries, err := s.objects.entries(ctx, p.id, t)
 	if err != nil {
@@ -36,7 +36,8 @@ func (s *Service) download(ctx context.Context, p *partition, shard *engine.Shar
 			return fmt.Errorf("offsets %d to %d are lost: put the object back, or go on without them by the topic config "+
 				"unclean.leader.election.enable=true: %w", e.From, e.End-1, err)
 		default:
-			s.report(p, slog.LevelError, "records are lost: consumers skip their offsets", "offset", d.next, "next_good_offset", e.End, "err", err)
+			s.report(p, slog.LevelError, "records are lost: consumers skip their offsets",
+				"offset", d.next, "next_good_offset", e.End, "err", err)
 		}
 	}
 	if d.next >= t.End {
@@ -71,8 +72,9 @@ func (s *Service) downloadObject(ctx context.Context, p *partition, d *replay, e
 	return nil
 }
 
-// awaitChunk leases a chunk through the cache, for its bound on memory and its prefetch. It has no deadline, since a download that
-// gives up begins again from nothing, and would never end on a slow link. The store's own deadlines find a request that stalls.
+// awaitChunk leases a chunk through the cache, to benefit from its memory limit and prefetching. It has no deadline, since a
+// download that times out starts from scratch, and would never finish on a slow link. The store's own deadlines detect a
+// stalled request.
 func (s *Service) awaitChunk(ctx context.Context, p *partition, key logKey, offset, end int64) (*chunk, error) {
 	for {
 		if _, err := s.tierIn(p.id, key.epoch); err != nil {
@@ -84,7 +86,7 @@ func (s *Service) awaitChunk(ctx context.Context, p *partition, key logKey, offs
 		}
 		select {
 		case <-changed:
-		case <-time.After(time.Second): // for the end of the epoch, and for a cache that had too many misses to take this one
+		case <-time.After(time.Second): // recheck the epoch, and retry if the cache was at missesMax
 		case <-ctx.Done():
 			return nil, s.objects.gaveUp(ctx)
 		}
@@ -94,7 +96,7 @@ func (s *Service) awaitChunk(ctx context.Context, p *partition, key logKey, offs
 // replay appends the chunks of a backup to an empty log.
 type replay struct {
 	shard *engine.Shard
-	next  int64           // offset
+	next  int64           // the next offset to append
 	open  map[int64]int16 // the epoch of each producer whose transaction has no marker yet
 	done  chan error
 }
@@ -113,8 +115,8 @@ func (r *replay) storeChunk(ctx context.Context, c *chunk, f *tierformat.Footer,
 	return r.store(ctx, appends)
 }
 
-// lostAborts returns the abort markers among the damaged records that an empty chunk stands for. Without them, the producer's next
-// commit would take the aborted records along.
+// lostAborts recreates the abort markers that were among the damaged records which an empty chunk replaces. Without them, the
+// producer's next commit would also commit the aborted records.
 func (r *replay) lostAborts(c *chunk) (markers []byte) {
 	var gap model.AppendHeader
 	_ = gap.Parse(c.appends, r.shard.Identity()) // verified before
@@ -127,7 +129,7 @@ func (r *replay) lostAborts(c *chunk) (markers []byte) {
 	return markers
 }
 
-// take returns the appends of a chunk that the log does not have, and notes their transactions.
+// take returns those appends of a chunk that the log does not have yet, and tracks their transactions.
 func (r *replay) take(appends []byte) []byte {
 	var h model.AppendHeader
 	skipped := 0
@@ -147,8 +149,8 @@ func (r *replay) take(appends []byte) []byte {
 	return appends[skipped:]
 }
 
-// appendMarkers ends the transactions whose markers were not uploaded. All had ended, since the head stops at the last stable
-// offset, and its footer lists the aborted ones.
+// appendMarkers appends the markers that were not uploaded, for all transactions that are still open. They had all ended, since
+// the head stops at the last stable offset, and its footer lists the aborted ones.
 func (r *replay) appendMarkers(dst []byte, head *tierformat.Footer, epoch int32) []byte {
 	for _, producer := range slices.Sorted(maps.Keys(r.open)) {
 		aborted := slices.ContainsFunc(head.Aborted, func(a model.Aborted) bool { return a.ProducerID == producer && a.Last >= head.End })
@@ -170,7 +172,7 @@ func (r *replay) appendMarker(dst []byte, producer int64, commit bool, epoch int
 	return b.Finish(&h)
 }
 
-// store waits until the shard has the appends.
+// store writes appends to the shard and waits until they are stored.
 func (r *replay) store(ctx context.Context, appends []byte) error {
 	for attempt := 0; len(appends) > 0; attempt++ {
 		err := r.shard.AppendStored(appends, r)

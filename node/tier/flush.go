@@ -13,26 +13,28 @@ import (
 )
 
 const (
-	// While somebody waits for the uploads, so many more of up to smallBytesMax run at once. Their time is that of a round trip.
+	// While someone is waiting for the uploads, up to smallUploadsMax additional uploads of at most smallBytesMax run
+	// concurrently. Their duration is dominated by the round trip.
 	smallUploadsMax = 16
 	smallBytesMax   = 1 << 20
-	// hurryLasts is for how long a request counts as somebody who waits.
+	// hurryLasts is how long after a request for an upload someone is assumed to be waiting for it.
 	hurryLasts = 2 * time.Second
 
 	stopPoll = 10 * time.Millisecond
-	// stopPatience is how long a stop goes on without progress once every upload that is left has failed.
+	// stopPatience is how long a shutdown keeps trying without progress once all remaining uploads have failed.
 	stopPatience = 2 * time.Second
-	// leftLinesMax bounds the partitions that a stop names one by one.
+	// leftLinesMax limits how many unfinished partitions a shutdown logs individually.
 	leftLinesMax = 20
 )
 
 var (
-	errHeld     = errors.New("they are behind the start of an open transaction")
+	errHeld     = errors.New("the records come after the start of an open transaction")
 	errNoSequel = errors.New("the local log does not continue what the object store has")
-	errNoTime   = errors.New("the time for the stop is over")
+	errNoTime   = errors.New("the shutdown timed out")
 )
 
-// UploadNow makes the records that wait in these partitions due, as far as this node leads them. It does not block.
+// UploadNow triggers the upload of the pending records of those of the given partitions that this node leads. It does not
+// block.
 func (s *Service) UploadNow(ids []model.ShardID) {
 	s.locked(func() {
 		s.hurryLocked()
@@ -53,7 +55,7 @@ func (s *Service) hurryLocked() {
 	}
 }
 
-// slotsLocked returns the slots of which the partition's next upload needs one.
+// slotsLocked returns the semaphore that the partition's next upload must acquire.
 func (s *Service) slotsLocked(l lead) chan struct{} {
 	if time.Now().Before(s.uploads.hurryUntil) && l.small() && !s.renewsLocked(l) {
 		return s.uploads.smallSlots
@@ -63,12 +65,13 @@ func (s *Service) slotsLocked(l lead) chan struct{} {
 
 func (l lead) small() bool { return l.shard.Reader().Behind(l.uploadFrom()) <= smallBytesMax }
 
-// OnCheckpoint sets what Checkpoint calls.
+// OnCheckpoint sets the function that Checkpoint calls.
 func (s *Service) OnCheckpoint(checkpoint func(context.Context) error) {
 	s.locked(func() { s.uploads.checkpoint = checkpoint })
 }
 
-// Checkpoint copies the progress of readers that is kept outside the cluster state into it, for its next backup. It blocks.
+// Checkpoint copies the reader progress that is kept outside the cluster state into that state, so that its next backup
+// includes it. It blocks.
 func (s *Service) Checkpoint(ctx context.Context) error {
 	var checkpoint func(context.Context) error
 	s.locked(func() { checkpoint = s.uploads.checkpoint })
@@ -78,16 +81,17 @@ func (s *Service) Checkpoint(ctx context.Context) error {
 	return checkpoint(ctx)
 }
 
-// remainder is a partition whose waiting records are this node's to upload before it stops. Service.mu guards end and failed.
+// remainder is a partition whose pending records this node must upload before it stops. Service.mu guards end and failed.
 type remainder struct {
 	*partition
 	lead   lead
-	end    int64 // the store has the offsets below
-	failed bool  // for good
+	end    int64 // the store has all offsets below this
+	failed bool  // the upload has failed permanently
 }
 
-// UploadAtStop uploads the waiting records of the partitions that no other node has taken over, and logs what it has to leave. It
-// returns when ctx ends, or earlier if the store fails. Nothing may be appended any more, and only Close may follow.
+// UploadAtStop uploads the pending records of the partitions that no other node has taken over, and logs any that it could not
+// upload. It returns at the latest when ctx ends, and earlier if the store keeps failing. Appends must have stopped, and only
+// Close may be called afterwards.
 func (s *Service) UploadAtStop(ctx context.Context) {
 	if s.image().Store.Drill {
 		return
@@ -100,7 +104,7 @@ func (s *Service) UploadAtStop(ctx context.Context) {
 	if len(all) == 0 {
 		return
 	}
-	s.o.Logger.Info("uploading the records that wait before the stop", "partitions", len(all))
+	s.o.Logger.Info("uploading pending records before the stop", "partitions", len(all))
 	if !s.o.Alone {
 		s.startUncommitted(all)
 	}
@@ -117,7 +121,7 @@ func (s *Service) UploadAtStop(ctx context.Context) {
 	s.reportLeft(all, began)
 }
 
-// remainders returns the partitions with waiting records that this node leads, or that have no leader and could be led by it.
+// remainders returns the partitions with pending records that this node leads, or that have no leader and could be led by it.
 func (s *Service) remainders() (all []*remainder) {
 	image, self := s.image(), s.o.Config.NodeID
 	for _, p := range s.all() {
@@ -147,8 +151,8 @@ func (s *Service) remainders() (all []*remainder) {
 	return all
 }
 
-// pollRemainders keeps the uploads going. It counts those that are not done, those of them whose last attempt failed, and the
-// offsets that are uploaded.
+// pollRemainders keeps the uploads going. It returns the number of unfinished partitions, how many of those failed their last
+// attempt, and the number of offsets uploaded so far.
 func (s *Service) pollRemainders(all []*remainder) (open, failing int, uploaded int64) {
 	var ids []model.ShardID
 	s.locked(func() {
@@ -172,10 +176,10 @@ func (s *Service) pollRemainders(all []*remainder) (open, failing int, uploaded 
 	return len(ids), failing, uploaded
 }
 
-// startUncommitted is the stop of a cluster's member. It can commit nothing, since it has handed its leadership in or has no
-// majority left. A restore finds the objects by listing them.
+// startUncommitted starts the final uploads of a cluster member that is stopping. It cannot commit them, since it has handed
+// over its leadership or has no quorum left. A restore finds the objects by listing the store.
 func (s *Service) startUncommitted(all []*remainder) {
-	large := make(chan struct{}, uploadsMax) // uploads that wait for a commit keep their slots for good
+	large := make(chan struct{}, uploadsMax) // uploads that are waiting for a commit never release the regular slots
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range all {
@@ -205,7 +209,7 @@ func (s *Service) putUncommitted(r *remainder, slots chan struct{}) error {
 		return err
 	}
 	l := r.lead
-	// A restore would prefer these objects to earlier ones, so the log must have all that those hold.
+	// A restore would prefer these objects to earlier ones, so the log must have every record that those hold.
 	if found, err := s.findSurplus(s.ctx, l.shard, l.tier); err != nil {
 		return err
 	} else if found.relation != covered {
@@ -215,7 +219,7 @@ func (s *Service) putUncommitted(r *remainder, slots chan struct{}) error {
 	if err != nil {
 		return err
 	}
-	next.Sequence++ // an upload from before the stop may yet arrive with the sequence in between, and must not count as newer
+	next.Sequence++ // Skip one: an earlier upload may still complete with it, and must not count as newer.
 	st := s.uploads.getStaging()
 	defer s.uploads.staging.Put(st)
 	for next.Base < l.state.LastStable {
@@ -233,7 +237,7 @@ func (s *Service) putUncommitted(r *remainder, slots chan struct{}) error {
 	return nil
 }
 
-// reportLeft logs the outcome of a stop's uploads.
+// reportLeft logs the outcome of the uploads at shutdown.
 func (s *Service) reportLeft(all []*remainder, began time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -255,7 +259,7 @@ func (s *Service) reportLeft(all []*remainder, began time.Time) {
 		}
 	}
 	if partitions == 0 {
-		s.o.Logger.Info("the records that waited are uploaded", "partitions", len(all), "took_ms", time.Since(began).Milliseconds())
+		s.o.Logger.Info("the pending records are uploaded", "partitions", len(all), "took_ms", time.Since(began).Milliseconds())
 		return
 	}
 	s.o.Logger.Warn("the stop leaves records that the object store does not have: keep the data directory, since a restore would lack them",

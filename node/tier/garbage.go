@@ -14,34 +14,34 @@ import (
 )
 
 const (
-	// garbageMax bounds the names that wait for their deletion. Others are found again.
+	// garbageMax limits the object names queued for deletion. Any others are found again by a later sweep.
 	garbageMax = 200_000
 	// leftoversMax does the same for the objects of failed uploads.
 	leftoversMax = 10_000
-	// deletesPerRound is how many objects are deleted between two looks at who owns the store.
+	// deletesPerRound is how many objects are deleted between two checks that this cluster still owns the store.
 	deletesPerRound = 1000
 	deletesAtOnce   = 8
-	// failuresInRowMax is how many failed deletions in a row are taken for an outage, which ends the round.
+	// failuresInRowMax is how many consecutive failures are treated as an outage, which ends the round.
 	failuresInRowMax = 2
-	// deleteRetryMax bounds the pause before an object that the store refuses to delete is tried again.
+	// deleteRetryMax caps the backoff before retrying an object that the store refuses to delete.
 	deleteRetryMax = time.Hour
 )
 
-// garbage is an object that no tier has or will have.
+// garbage is an object that no tier references or ever will.
 type garbage struct {
 	found    time.Time
 	failures int
 	retryAt  time.Time
 }
 
-// leftover is an object of an upload that has failed or was overtaken.
+// leftover is an object from an upload that failed or was superseded.
 type leftover struct {
 	shard  model.ShardID
 	object tierformat.ID
 }
 
-// discard has the objects of an upload deleted once the tier has passed them in sequence without leading to them. Until then
-// another leader may adopt them.
+// discard schedules the objects of an upload for deletion once the tier's sequence has passed theirs without referencing them.
+// Until then another leader may adopt them.
 func (s *Service) discard(id model.ShardID, chain []*tierformat.Footer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -52,7 +52,7 @@ func (s *Service) discard(id model.ShardID, chain []*tierformat.Footer) {
 	}
 }
 
-// judgeLeftovers decides on the leftovers that their tiers have passed.
+// judgeLeftovers handles the leftovers whose sequence their tier has passed: those that it does not reference become garbage.
 func (s *Service) judgeLeftovers() error {
 	var all []leftover
 	s.locked(func() { all = slices.Collect(maps.Keys(s.sweeper.leftovers)) })
@@ -74,7 +74,8 @@ func (s *Service) judgeLeftovers() error {
 	return nil
 }
 
-// addGarbage has an object deleted one delay after found. It reports whether there was room for the name.
+// addGarbage queues an object for deletion once the delete delay has elapsed since found. It returns false if the queue is
+// full.
 func (s *Service) addGarbage(name string, found time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -85,8 +86,8 @@ func (s *Service) addGarbage(name string, found time.Time) bool {
 	return len(all) < garbageMax
 }
 
-// deleteGarbage deletes what has waited for the delay, as long as this cluster owns the store. An object that cannot be deleted
-// waits longer each time, and holds up no other.
+// deleteGarbage deletes the objects whose delay has elapsed, as long as this cluster owns the store. An object that cannot be
+// deleted is retried with backoff, and does not hold up the others.
 func (s *Service) deleteGarbage(delay time.Duration) (first error) {
 	var due []string
 	s.locked(func() {
@@ -131,7 +132,7 @@ func (s *Service) deleteObject(name string) error {
 	}
 	g := s.sweeper.garbage[name]
 	pause := backoff(g.failures)
-	if errors.Is(err, objstore.ErrDenied) { // as under a legal hold, which lasts
+	if errors.Is(err, objstore.ErrDenied) { // probably long-lived, such as a legal hold
 		pause = min(backoffMin<<min(g.failures, 20), deleteRetryMax)
 	}
 	g.failures, g.retryAt = g.failures+1, time.Now().Add(pause)

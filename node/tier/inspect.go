@@ -13,7 +13,8 @@ import (
 	"millrace/objstore"
 )
 
-// Newest returns a partition's tier as the store has it, given what a cluster state knows that may be older. It only reads.
+// Newest returns a partition's tier according to the store, starting from known, which comes from a cluster state that may be
+// older. It only reads.
 func Newest(ctx context.Context, store objstore.Store, id model.ShardID, known cluster.Tier) (cluster.Tier, error) {
 	refs, err := listObjects(ctx, store, id)
 	if err == nil && known.Holds() && !slices.ContainsFunc(refs, func(ref tierformat.Ref) bool { return ref.ID == known.Head.ID }) {
@@ -34,7 +35,7 @@ func Newest(ctx context.Context, store objstore.Store, id model.ShardID, known c
 			continue
 		}
 		f, err := getListedFooter(ctx, store, id, ref)
-		if errors.Is(err, tierformat.ErrDamaged) { // the object is given up for this, and the damage may have happened on the way
+		if errors.Is(err, tierformat.ErrDamaged) { // retry before giving up the object: the damage may have happened in transit
 			f, err = getListedFooter(ctx, store, id, ref)
 		}
 		if err != nil && !lost(err) {
@@ -47,7 +48,7 @@ func Newest(ctx context.Context, store objstore.Store, id model.ShardID, known c
 		}
 	}
 	oldest := slices.MinFunc(refs, func(a, b tierformat.Ref) int { return cmp.Compare(a.Base, b.Base) })
-	if t.Start < oldest.Base && oldest.Base < t.End { // retention has deleted what was below
+	if t.Start < oldest.Base && oldest.Base < t.End { // retention has deleted the earlier objects
 		if err := confirmOldest(ctx, store, id, oldest); err != nil {
 			return known, err
 		}
@@ -62,26 +63,29 @@ func confirmOldest(ctx context.Context, store objstore.Store, id model.ShardID, 
 	switch {
 	case err != nil && !lost(err):
 		return err
-	case err != nil || len(f.Manifest) < 2: // nothing names that object
+	case err != nil || len(f.Manifest) < 2: // no manifest names the previous object
 		return nil
 	}
 	return confirmGone(ctx, store, f.Manifest[len(f.Manifest)-2].Name(id))
 }
 
-// confirmGone asks for an object that a listing lacks. If it is there, the listing may lack others too, and nothing is built on it.
+// confirmGone checks that an object which is missing from a listing really does not exist. If it does exist, the listing may be
+// missing others too, and must not be trusted.
 func confirmGone(ctx context.Context, store objstore.Store, name string) error {
 	_, err := store.GetRange(ctx, name, 0, make([]byte, 1))
 	switch {
 	case err == nil:
-		return fmt.Errorf("%w: its listing lacks %s, which can be read; listings must be complete and up to date", objstore.ErrUnavailable, name)
+		return fmt.Errorf("%w: its listing lacks %s, which can be read; listings must be complete and up to date",
+			objstore.ErrUnavailable, name)
 	case errors.Is(err, objstore.ErrMissing):
 		return nil
 	}
 	return err
 }
 
-// Verify compares the store with what Newest made of a known tier, and returns an error for each object that is missing, has the
-// wrong size or an unreadable manifest. It reads a footer for each run and no records, so it finds no flipped bit in those.
+// Verify checks the store against newest, the result of Newest for known. It returns an error for each object that is missing,
+// has the wrong size or has an unreadable manifest. It reads one footer per run and no records, so it does not detect corrupt
+// records.
 func Verify(ctx context.Context, store objstore.Store, id model.ShardID, known, newest cluster.Tier) (damage []error, err error) {
 	refs, err := listObjects(ctx, store, id)
 	if err != nil {
@@ -90,7 +94,7 @@ func Verify(ctx context.Context, store objstore.Store, id model.ShardID, known, 
 	v := &verifier{ctx: ctx, store: store, id: id, start: newest.Start, sizes: map[tierformat.ID]int64{}}
 	for _, ref := range refs {
 		v.sizes[ref.ID] = ref.Size
-		if ref.Sequence > max(known.Sequence, newest.Head.Sequence) && ref.Base >= newest.End { // Newest has passed over it
+		if ref.Sequence > max(known.Sequence, newest.Head.Sequence) && ref.Base >= newest.End { // Newest has skipped it
 			if _, err := getListedFooter(ctx, store, id, ref); lost(err) && !errors.Is(err, objstore.ErrMissing) {
 				v.damage = append(v.damage, fmt.Errorf("offsets from %d on: %w", ref.Base, err))
 			} else if err != nil && !lost(err) {
@@ -103,7 +107,7 @@ func Verify(ctx context.Context, store objstore.Store, id model.ShardID, known, 
 	}
 	head, err := v.check(headOf(newest), true)
 	if head != nil && max(known.Start, head.Start) < newest.Start {
-		v.damage = append(v.damage, fmt.Errorf("offsets %d to %d: their objects are gone, so the log begins behind them; "+
+		v.damage = append(v.damage, fmt.Errorf("offsets %d to %d: their objects are gone, so the log begins after them; "+
 			"that is right only if retention deleted them after the backup", max(known.Start, head.Start), newest.Start-1))
 	}
 	return v.damage, err
@@ -118,7 +122,7 @@ type verifier struct {
 	damage []error
 }
 
-// check looks at an entry's object and, if it lists others, at those. It returns the footer if it has read one.
+// check verifies an entry's object and, if lists is set, the objects in its manifest. It returns the footer if it has read one.
 func (v *verifier) check(e tierformat.Entry, lists bool) (f *tierformat.Footer, err error) {
 	switch size, listed := v.sizes[e.ID]; {
 	case !listed:

@@ -6,13 +6,14 @@ import (
 	"sync"
 )
 
-// limiter bounds the requests in flight, first come first served. A throttled request halves the bound, and any other raises it by one.
+// limiter limits the requests in flight, admitting them in FIFO order. A throttled request halves the limit, and any other
+// request raises it by one, up to max.
 type limiter struct {
 	max func() int
 
 	mu       sync.Mutex
 	running  int
-	withheld int // of max, because of throttling
+	withheld int // how far throttling has lowered the limit below max
 	waiting  []chan struct{}
 }
 

@@ -10,7 +10,7 @@ import (
 	"millrace/perf"
 )
 
-// loadMiss loads the one chunk that holds offset. Offsets from local on are not prefetched.
+// loadMiss loads the chunk that holds offset. Offsets at or above local are not prefetched.
 func (c *cache) loadMiss(l *cachedLog, offset, local int64) {
 	id := l.shard.ID()
 	f, err := c.s.objects.locate(c.s.ctx, id, c.s.image().Tier(id), offset)
@@ -28,7 +28,7 @@ func (c *cache) loadMiss(l *cachedLog, offset, local int64) {
 		}
 	}
 	if err != nil && !lasting(err) {
-		sleep.For(c.s.ctx, backoff(getAttempts-1)) // the reader asks again at once
+		sleep.For(c.s.ctx, backoff(getAttempts-1)) // back off here, since the reader retries at once
 	}
 	c.update(l, func() {
 		c.misses--
@@ -44,7 +44,8 @@ func (c *cache) newChunk(l *cachedLog, f *tierformat.Footer, of tierformat.Chunk
 	return &chunk{Chunk: of, cache: c, log: l, object: f.Name(f.Shard), aborted: tierformat.AppendAborted(nil, f.Aborted, of.Base, of.End)}
 }
 
-// load gets neighbouring chunks of an object with one request. Room is reserved for them both as stored and as decoded.
+// load fetches adjacent chunks of an object with one request. The caller has reserved space for both their stored and decoded
+// sizes.
 func (c *cache) load(l *cachedLog, chunks []*chunk) error {
 	first, last := chunks[0], chunks[len(chunks)-1]
 	size := last.Position + last.Size - first.Position
@@ -71,13 +72,14 @@ func (c *cache) load(l *cachedLog, chunks []*chunk) error {
 }
 
 func (c *cache) decode(next *chunk, stored []byte) (appends []byte, err error) {
-	if !next.pooled() {
-		appends = make([]byte, 0, next.Bytes)
-	} else if next.buffer, _ = c.buffers.Get().(*chunkBuffer); next.buffer != nil {
+	if next.pooled() {
+		next.buffer, _ = c.buffers.Get().(*chunkBuffer)
+		if next.buffer == nil {
+			next.buffer = new(chunkBuffer)
+		}
 		appends = next.buffer[:0]
 	} else {
-		next.buffer = new(chunkBuffer)
-		appends = next.buffer[:0]
+		appends = make([]byte, 0, next.Bytes)
 	}
 	appends, err = c.decoder().Decode(appends, stored, next.Chunk, next.log.shard.Identity())
 	if err != nil {

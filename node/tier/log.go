@@ -11,15 +11,15 @@ import (
 	"millrace/meta/cluster"
 )
 
-// Log is a partition's whole log: what is in the object store, then the shard. It is a small value, and safe for concurrent
-// use. Its methods are those of the shard and its reader, with one more error, ErrLoading. Only those that take a context
-// wait for the store. The zero value with a Shard is the log of a topic that is not tiered.
+// Log is a partition's whole log: the records in the object store, followed by those in the shard. It is a small value, and
+// safe for concurrent use. Its methods mirror those of the shard and its reader, but may also return ErrLoading. Only methods
+// that take a context wait for the store. A Log with only Shard set is the log of a topic that is not tiered.
 type Log struct {
 	Shard *engine.Shard
 	tiers *Service
 }
 
-// Log returns the log of a shard whose topic is tiered or not.
+// Log returns the whole log of a shard. tiered says whether the shard's topic is tiered.
 func (s *Service) Log(shard *engine.Shard, tiered bool) Log {
 	if !tiered {
 		return Log{Shard: shard}
@@ -27,11 +27,12 @@ func (s *Service) Log(shard *engine.Shard, tiered bool) Log {
 	return Log{shard, s}
 }
 
-// State returns the shard's, with the start of the whole log. It does not block or allocate.
+// State returns the shard's state, with the log start offset of the whole log. It does not block or allocate.
 func (l Log) State() engine.State {
 	state := l.Shard.State()
 	if l.tiers != nil {
-		// A committed start was below the high watermark of the time, which a new leader may not have reached again.
+		// A committed start was below the high watermark at the time, but a new leader's high watermark may not have reached it
+		// yet.
 		start := l.Tier().LogStart(state.LogStart)
 		state.LogStart, state.LastStable = start, max(state.LastStable, start)
 		state.HighWatermark, state.LogEnd = max(state.HighWatermark, start), max(state.LogEnd, start)
@@ -39,7 +40,7 @@ func (l Log) State() engine.State {
 	return state
 }
 
-// Tier returns what the store holds. Call it after reading the shard's state, since eviction follows the commit.
+// Tier returns the partition's committed tier. Call it after reading the shard's state, since eviction follows the commit.
 func (l Log) Tier() cluster.Tier {
 	if l.tiers == nil {
 		return cluster.Tier{}
@@ -52,12 +53,13 @@ func (l Log) Remote(offset int64) bool {
 	return l.tiers != nil && (offset < l.Shard.State().LogStart || l.substituted(offset))
 }
 
-// Read leases bytes as engine.Reader.Read does, all of them in memory. Without block, local ones that are not make it fail with
-// engine.ErrNeedsLoad. A span is either remote or local. A reader that finds a local one damaged calls FallBack.
+// Read leases bytes like engine.Reader.Read, but they are always resident in memory. Unless block is set, it fails with
+// engine.ErrNeedsLoad if local bytes are not resident. A span is either entirely remote or entirely local. A reader that finds
+// a local span damaged should call FallBack.
 func (l Log) Read(sp *engine.Span, offset, upTo int64, maxBytes int, block bool) error {
 	if l.tiers == nil || !l.substituted(offset) {
 		err := l.readLocal(sp, offset, upTo, maxBytes, block)
-		// Afterwards: a read that races with an eviction skips to the next segment.
+		// Check Remote after the read, because a read that races with an eviction skips to the next segment.
 		if !l.Remote(offset) && !l.FallBack(sp, offset, err) {
 			return err
 		}
@@ -93,7 +95,7 @@ func (l Log) readLocal(sp *engine.Span, offset, upTo int64, maxBytes int, block 
 	return err
 }
 
-// AppendAborted is that of engine.Shard. It comes before the Read that it belongs to, which must not go beyond end.
+// AppendAborted is like engine.Shard.AppendAborted. Call it before the corresponding Read, which must not go beyond end.
 func (l Log) AppendAborted(dst []model.Aborted, from, upTo int64, block bool) (_ []model.Aborted, end int64, err error) {
 	if !l.Remote(from) {
 		if all, end, err := l.Shard.AppendAborted(dst, from, upTo, block); !l.Remote(from) { // an eviction shortens the list
@@ -124,7 +126,7 @@ func (l Log) lease(offset int64) (*chunk, error) {
 	}
 }
 
-// NextGoodOffset is that of engine.Reader. Remote records are never skipped, since an object can be put back.
+// NextGoodOffset is like engine.Reader.NextGoodOffset. Remote records are never skipped, since a lost object can be put back.
 func (l Log) NextGoodOffset(offset int64) (int64, error) {
 	if !l.Remote(offset) {
 		if next, err := l.Shard.Reader().NextGoodOffset(offset); !l.Remote(offset) {
@@ -159,7 +161,7 @@ func (s *Service) limit(ctx context.Context) (context.Context, context.CancelFun
 	return context.WithTimeout(ctx, s.settings().ListOffsetsTimeout)
 }
 
-// DeleteRecords is that of engine.Shard, at the leader. It needs Raft, but not the store.
+// DeleteRecords is like engine.Shard.DeleteRecords, and must be called on the leader. It needs Raft, but not the store.
 func (l Log) DeleteRecords(ctx context.Context, before int64) (logStart int64, err error) {
 	if state := l.State(); l.tiers != nil && before > state.LogStart && before <= state.HighWatermark {
 		if !l.Shard.Leads() {
@@ -178,7 +180,7 @@ func (l Log) DeleteRecords(ctx context.Context, before int64) (logStart int64, e
 	return l.Tier().LogStart(logStart), nil
 }
 
-// FollowLogStart is that of engine.Shard, for a leader that copies another log.
+// FollowLogStart is like engine.Shard.FollowLogStart, for a leader that mirrors another log.
 func (l Log) FollowLogStart(ctx context.Context, offset int64) error {
 	state := l.State()
 	offset = min(offset, state.HighWatermark)

@@ -12,13 +12,13 @@ import (
 	"millrace/objstore"
 )
 
-// headOf returns the entry that stands for all of a tier.
+// headOf returns a manifest entry that covers a whole tier.
 func headOf(t cluster.Tier) tierformat.Entry {
 	return tierformat.Entry{Ref: t.Head, From: t.Start, End: t.End, MaxTimestamp: t.MaxTimestamp, Time: t.NewestTime}
 }
 
-// manifest returns that of a head, or of a run's last object. If that object is lost, the one before it stands in, so
-// that one loss does not hide all earlier records.
+// manifest returns the manifest of a head, or of a run's last object. If that object is lost, it uses the previous object's
+// manifest instead, so that one loss does not hide all earlier records.
 func (o *objects) manifest(ctx context.Context, id model.ShardID, e tierformat.Entry) (tierformat.Manifest, error) {
 	f, cause := o.footer(ctx, id, e.Ref)
 	if cause == nil {
@@ -27,7 +27,7 @@ func (o *objects) manifest(ctx context.Context, id model.ShardID, e tierformat.E
 		return nil, cause
 	}
 	cause = o.noteOffsets(cause, max(e.Base, e.From), e.End)
-	// Its Bytes stay 0 and its times are upper bounds, so retention is never early.
+	// The lost object's Bytes stay 0 and its times are upper bounds, so retention never deletes early.
 	own := tierformat.Manifest{{Ref: e.Ref, From: e.Base, End: e.End, ObjectBytes: e.Size, MaxTimestamp: e.MaxTimestamp, Time: e.Time}}
 	if e.Base <= e.From {
 		return own, nil
@@ -53,8 +53,8 @@ func (o *objects) manifest(ctx context.Context, id model.ShardID, e tierformat.E
 	return slices.Concat(f.Manifest.Next(e.From), own), nil
 }
 
-// walk calls visit for the objects of a tier that end above offset, in their order, until it returns false. It first calls
-// it for each run, and enters that only if it returns true.
+// walk calls visit, in order, for the objects of a tier that end above offset, until it returns false. For a run, it first
+// calls visit with the run's entry, and descends into the run only if that returns true.
 func (o *objects) walk(ctx context.Context, id model.ShardID, t cluster.Tier, offset int64, visit func(tierformat.Entry) bool) error {
 	offset = max(offset, t.Start)
 	if offset >= t.End {
@@ -80,12 +80,12 @@ func (o *objects) walk(ctx context.Context, id model.ShardID, t cluster.Tier, of
 	return err
 }
 
-// entries returns those of all objects of a tier.
+// entries returns the manifest entries of all objects of a tier.
 func (o *objects) entries(ctx context.Context, id model.ShardID, t cluster.Tier) (tierformat.Manifest, error) {
 	return o.entriesFrom(ctx, id, t, t.Start)
 }
 
-// entriesFrom returns those of the objects that end above offset.
+// entriesFrom returns the manifest entries of the objects that end above offset.
 func (o *objects) entriesFrom(ctx context.Context, id model.ShardID, t cluster.Tier, offset int64) (all tierformat.Manifest, err error) {
 	offset = max(offset, t.Start)
 	err = o.walk(ctx, id, t, offset, func(e tierformat.Entry) bool {
@@ -95,12 +95,13 @@ func (o *objects) entriesFrom(ctx context.Context, id model.ShardID, t cluster.T
 		return true
 	})
 	if sum := all.Sum(); err == nil && offset < t.End && (sum.From > offset || sum.End != t.End) {
-		err = fmt.Errorf("%s: %w: it leads to the offsets %d to %d, not %d to %d", t.Head.Name(id), tierformat.ErrDamaged, sum.From, sum.End, offset, t.End)
+		err = fmt.Errorf("%s: %w: its manifest covers the offsets %d to %d, not %d to %d",
+			t.Head.Name(id), tierformat.ErrDamaged, sum.From, sum.End, offset, t.End)
 	}
 	return all, err
 }
 
-// live returns the objects that a tier needs and that end above offset.
+// live returns the objects that a tier references and that end above offset.
 func (o *objects) live(ctx context.Context, id model.ShardID, t cluster.Tier, offset int64) (map[tierformat.ID]bool, error) {
 	all, err := o.entriesFrom(ctx, id, t, offset)
 	live := make(map[tierformat.ID]bool, len(all))
@@ -110,7 +111,7 @@ func (o *objects) live(ctx context.Context, id model.ShardID, t cluster.Tier, of
 	return live, err
 }
 
-// locate returns the footer of the object that holds offset, or nil if the tier does not.
+// locate returns the footer of the object that holds offset, or nil if the tier does not cover that offset.
 func (o *objects) locate(ctx context.Context, id model.ShardID, t cluster.Tier, offset int64) (*tierformat.Footer, error) {
 	var found *tierformat.Entry
 	err := o.walk(ctx, id, t, offset, func(e tierformat.Entry) bool {

@@ -18,25 +18,25 @@ import (
 )
 
 const (
-	// footerShare is the part of the cache that footers get.
+	// Footers get 1/footerShare of the cache.
 	footerShare = 8
-	// getAttempts is how often a request is sent before whoever needs it has to ask again.
+	// getAttempts is how many times a read is attempted before its error is returned.
 	getAttempts = 5
-	// failureLasts is how long a failed read is reported if no other follows.
+	// failureLasts is how long a failed read is reported if no further read follows.
 	failureLasts = time.Minute
 )
 
-// objects reads the store with a bounded number of requests, and caches footers. Its methods block.
+// objects reads from the store with a limited number of concurrent requests, and caches footers. Its methods block.
 type objects struct {
 	s        *Service
 	requests limiter
 
 	mu      sync.Mutex
 	footers map[string]*cachedFooter // by name
-	recent  list.List                // of the loaded ones, the least recently used first
+	recent  list.List                // loaded footers, least recently used first
 	bytes   int64
-	outage  failedRead // ends with the next read that succeeds
-	loss    failedRead // of a missing or damaged object, which reading another does not mend
+	outage  failedRead // the last failure of the store; cleared by the next successful read
+	loss    failedRead // the last missing or damaged object; not cleared by other reads
 }
 
 type failedRead struct {
@@ -44,7 +44,7 @@ type failedRead struct {
 	at  time.Time
 }
 
-// recent returns the error for failureLasts.
+// recent returns the error if it occurred within failureLasts, and otherwise nil.
 func (f failedRead) recent() error {
 	if time.Since(f.at) > failureLasts {
 		return nil
@@ -69,12 +69,12 @@ func lost(err error) bool {
 	return errors.Is(err, objstore.ErrMissing) || errors.Is(err, tierformat.ErrDamaged)
 }
 
-// lasting reports whether asking the store again would not help.
+// lasting reports whether an error is permanent, so that retrying would not help.
 func lasting(err error) bool {
 	return lost(err) || errors.Is(err, tierformat.ErrVersion) || errors.Is(err, errNoStore)
 }
 
-// do sends a request that only reads, with retries.
+// do sends a read-only request, with retries.
 func (o *objects) do(ctx context.Context, request func(objstore.Store) error) (err error) {
 	if o.s.o.Bucket == nil {
 		return errNoStore
@@ -101,7 +101,8 @@ func (o *objects) note(err error) {
 	o.setFailure(err)
 }
 
-// noteOffsets adds to the error of an object the offsets [from, end) that it holds, also for failure if it is lost.
+// noteOffsets adds an object's offsets [from, end) to its error. If the object is lost, it also records the result for failure
+// to report.
 func (o *objects) noteOffsets(err error, from, end int64) error {
 	err = fmt.Errorf("offsets %d to %d: %w", from, end-1, err)
 	if lost(err) {
@@ -113,7 +114,7 @@ func (o *objects) noteOffsets(err error, from, end int64) error {
 func (o *objects) setFailure(err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.outage = (failedRead{err, time.Now()})
+	o.outage = failedRead{err, time.Now()}
 	if lost(err) {
 		o.loss, o.outage = o.outage, failedRead{}
 	}
@@ -126,7 +127,7 @@ func (o *objects) failure() error {
 	return cmp.Or(o.outage.recent(), o.loss.recent())
 }
 
-// gaveUp returns the error of a wait for the store that ctx has ended, with the likely cause.
+// gaveUp returns the error for a wait on the store that ctx has cut short, together with the likely cause.
 func (o *objects) gaveUp(ctx context.Context) error {
 	if cause := o.failure(); cause != nil {
 		return fmt.Errorf("%w: %w", ctx.Err(), cause)
@@ -197,12 +198,12 @@ func getListedFooter(ctx context.Context, store objstore.Store, id model.ShardID
 	return getFooter(ctx, store, id, ref)
 }
 
-// listObjects returns a partition's objects without their FooterSize, the newest first. Foreign names are left out.
+// listObjects returns a partition's objects, newest first, with FooterSize unset. Names that do not parse are skipped.
 func listObjects(ctx context.Context, store objstore.Store, id model.ShardID) ([]tierformat.Ref, error) {
 	return listFrom(ctx, store, id, "")
 }
 
-// listObjectsAfter is listObjects for those above a sequence.
+// listObjectsAfter is like listObjects, but returns only the objects above a sequence.
 func listObjectsAfter(ctx context.Context, store objstore.Store, id model.ShardID, sequence int64) ([]tierformat.Ref, error) {
 	return listFrom(ctx, store, id, tierformat.ID{Sequence: sequence, LeaderEpoch: math.MaxInt32}.Name(id))
 }
@@ -222,7 +223,7 @@ func listFrom(ctx context.Context, store objstore.Store, id model.ShardID, after
 	return refs, nil
 }
 
-// footer returns that of an object. Callers that need the same one share a request, which outlives them.
+// footer returns an object's footer. Concurrent callers share one request, which continues even if they give up.
 func (o *objects) footer(ctx context.Context, id model.ShardID, ref tierformat.Ref) (*tierformat.Footer, error) {
 	name := ref.Name(id)
 	o.mu.Lock()

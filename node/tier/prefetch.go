@@ -6,18 +6,19 @@ import (
 	"millrace/engine/tierformat"
 )
 
-// A reader that goes from one chunk to the next has up to prefetchBytes loaded ahead of it, in parallel requests for up to
-// rangeBytes. Both count decoded bytes. All readers together get half of the cache for that.
+// A sequential reader has up to prefetchBytes loaded ahead of it, in parallel requests of up to rangeBytes each. Both count
+// decoded bytes. Prefetching by all readers together may use half of the cache.
 const (
 	prefetchBytes = 128 << 20
 	rangeBytes    = 8 << 20
 )
 
-// prefetchCost is what a chunk counts in a reader's window. A small one counts more, which bounds the requests too.
+// prefetchCost is the chunk's weight in a reader's prefetch window. Small chunks have a minimum weight, which also limits the
+// number of requests.
 func (c *chunk) prefetchCost() int64 { return max(c.room(), tierformat.ChunkBytes/4) }
 
-// planPrefetchLocked returns the job that loads more ahead of the i-th chunk, or nil if its reader did not come from the one
-// before, or enough is there.
+// planPrefetchLocked returns a job that prefetches beyond the i-th chunk. It returns nil if the reader is not sequential,
+// meaning that the previous chunk was not read, or if enough is already loaded.
 func (c *cache) planPrefetchLocked(l *cachedLog, i int, local int64) func() {
 	if i == 0 || !l.chunks[i-1].served || l.chunks[i-1].End != l.chunks[i].Base || l.prefetching || len(c.waiting) > 0 {
 		return nil
@@ -29,7 +30,7 @@ func (c *cache) planPrefetchLocked(l *cachedLog, i int, local int64) func() {
 		}
 		from, own = next.End, own+next.prefetchCost()
 	}
-	// A reader takes what the others leave, and makes way for them down to a quarter of the cache.
+	// A reader's window is the prefetch budget that other readers leave unused, but at least a quarter of the cache.
 	others := max(c.ahead-own, 0)
 	window := min(prefetchBytes, max(c.limit/2-others, c.limit/4))
 	most := min(rangeBytes, window/2)
@@ -40,7 +41,7 @@ func (c *cache) planPrefetchLocked(l *cachedLog, i int, local int64) func() {
 	return func() { c.prefetch(l, from, local, window-own, most) }
 }
 
-// prefetchBehind starts the prefetch for a chunk that its reader still waits for.
+// prefetchBehind starts prefetching beyond a chunk that is itself still loading.
 func (c *cache) prefetchBehind(wanted *chunk, local int64) {
 	var job func()
 	c.mu.Lock()
@@ -53,7 +54,8 @@ func (c *cache) prefetchBehind(wanted *chunk, local int64) {
 	}
 }
 
-// prefetch loads so many bytes from an offset on, as far as nobody else needs the room. Errors are left to the reader who gets there.
+// prefetch loads up to bytes starting at the offset from, in requests of at most most bytes, as long as nobody else needs the
+// space. It ignores errors; the reader sees them when it gets there.
 func (c *cache) prefetch(l *cachedLog, from, local, bytes, most int64) {
 	var loads sync.WaitGroup
 	var entered *tierformat.Footer
@@ -68,7 +70,7 @@ func (c *cache) prefetch(l *cachedLog, from, local, bytes, most int64) {
 		}
 		from, bytes = chunks[len(chunks)-1].End, bytes-cost
 		loads.Go(func() { _ = c.load(l, chunks) })
-		if f != entered && f.End < local { // or the window would stop at each object, for a round trip
+		if f != entered && f.End < local { // fetch the next footer early, to avoid a stall at each object boundary
 			entered = f
 			loads.Go(func() { _, _ = c.s.objects.locate(c.s.ctx, id, c.s.image().Tier(id), f.End) })
 		}
@@ -79,7 +81,7 @@ func (c *cache) prefetch(l *cachedLog, from, local, bytes, most int64) {
 	loads.Wait()
 }
 
-// claimRange reserves room for the chunks of one request.
+// claimRange reserves cache space for the chunks of one request.
 func (c *cache) claimRange(l *cachedLog, f *tierformat.Footer, from, local, most int64) (chunks []*chunk, cost int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -13,16 +13,17 @@ import (
 )
 
 const (
-	// producersTimeout bounds how long a partition stays without a leader for the sake of its producers' sequences. After a
-	// restore, the requests of all partitions queue up within it.
+	// producersTimeout limits how long a partition stays leaderless while it waits for its producer state and reads from the
+	// store make no progress. After a restore, the requests of all partitions queue up at once.
 	producersTimeout = 15 * time.Second
-	// checkTimeout bounds how long a partition stays without a leader after a start, to learn whether its log is an old copy.
+	// checkTimeout limits how long a partition stays leaderless after a start, to check whether its log is an old copy.
 	checkTimeout = 2 * time.Second
-	// followedAfter is the time after a start by which a leader that did not come back with the others has been replaced.
+	// followedAfter is the time after a start by which a leader that did not restart with the others will have been replaced.
 	followedAfter = 10 * time.Second
 )
 
-// Ready reports whether a shard may lead as it is. Otherwise it has to follow until Prepare has succeeded. It does not block.
+// Ready reports whether a shard may lead in its current state. If not, it must remain a follower until Prepare has succeeded.
+// It does not block.
 func (s *Service) Ready(shard *engine.Shard) bool {
 	t, waits := s.image().Tier(shard.ID()), false
 	if t.Revision == 0 && !shard.Config().RemoteStorage {
@@ -34,13 +35,15 @@ func (s *Service) Ready(shard *engine.Shard) bool {
 	return !waits && !t.Behind && !t.CatchingUp && (t.Revision == 0 || !s.lacks(shard, t))
 }
 
-// lacks reports whether a log does not continue what is in the store, as after an unclean election, a power cut or a restore.
+// lacks reports whether a log fails to continue the records in the store, as can happen after an unclean election, a power cut
+// or a restore.
 func (s *Service) lacks(shard *engine.Shard, t cluster.Tier) bool {
 	state := shard.State()
 	if state.Quarantined || state.LogEnd < t.End {
 		return !state.Quarantined
 	}
-	// A single broker has no other history. Compaction blurs where epochs end, so there the log wins: see lead.foreign.
+	// A standalone broker cannot diverge. Compaction blurs where epochs end, so a compacted log wins over the store; see
+	// lead.foreign.
 	if s.o.Alone || shard.Config().CleanupCompact || !t.Holds() || state.LogStart >= t.End {
 		return false
 	}
@@ -48,8 +51,9 @@ func (s *Service) lacks(shard *engine.Shard, t cluster.Tier) bool {
 	return epoch >= 0 && t.LastEpoch >= 0 && epoch != t.LastEpoch
 }
 
-// Prepare makes a following shard ready to lead in an epoch. The store wins: a log that lacks its records is emptied and goes on
-// behind them, or downloads them if it is compacted. It blocks, and nothing else may change the log meanwhile.
+// Prepare makes a follower shard ready to lead in an epoch. The store wins any conflict: a log that lacks records of the store
+// is emptied and continues after them, or downloads them if it is compacted. Prepare blocks, and nothing else may change the
+// log meanwhile.
 func (s *Service) Prepare(ctx context.Context, shard *engine.Shard, epoch int32) (err error) {
 	var p *partition
 	mustCheck, idsAreSafe := false, true
@@ -86,8 +90,9 @@ func (s *Service) setCatchingUp(ctx context.Context, id model.ShardID, epoch int
 	})
 }
 
-// catchUp replaces a log that lacks records of the store. Tiering cannot be switched off meanwhile. Unless idsAreSafe, the
-// store's producers are left out: a new producer with the id of an old one would have its batches dropped as duplicates.
+// catchUp replaces a log that lacks records of the store. Tiering cannot be switched off meanwhile. Unless idsAreSafe is set,
+// the producer state in the store is not restored: a new producer with the id of an old one would have its batches dropped as
+// duplicates.
 func (s *Service) catchUp(ctx context.Context, p *partition, shard *engine.Shard, epoch int32, t cluster.Tier, idsAreSafe bool) error {
 	if err := s.setCatchingUp(ctx, p.id, epoch, true); err != nil {
 		return err
@@ -97,7 +102,7 @@ func (s *Service) catchUp(ctx context.Context, p *partition, shard *engine.Shard
 		level = slog.LevelWarn
 	}
 	s.locked(func() {
-		if p.err == nil { // not for each retry
+		if p.err == nil { // log only the first attempt
 			s.report(p, level, "the local log lacks records of the object store, and catches up", "log_end", end, "tiered_end", t.End)
 		}
 	})
@@ -119,7 +124,7 @@ func (s *Service) tierIn(id model.ShardID, epoch int32) (cluster.Tier, error) {
 	return image.Tier(id), nil
 }
 
-// prepareAllAlone spares a single broker's partitions the wait for the first tick.
+// prepareAllAlone prepares a standalone broker's partitions immediately, so that they need not wait for the first tick.
 func (s *Service) prepareAllAlone() {
 	for _, p := range s.all() {
 		if shard := s.o.Shard(p.id); s.o.Alone && shard != nil && !shard.Leads() {
@@ -128,7 +133,7 @@ func (s *Service) prepareAllAlone() {
 	}
 }
 
-// prepareAlone does for a single broker what replication does in a cluster.
+// prepareAlone prepares a shard of a standalone broker and makes it the leader. In a cluster, replication does this.
 func (s *Service) prepareAlone(p *partition, shard *engine.Shard) {
 	_, assigned := s.image().Partition(p.id)
 	s.mu.Lock()
@@ -145,7 +150,8 @@ func (s *Service) prepareAlone(p *partition, shard *engine.Shard) {
 	})
 }
 
-// producers returns those of the head, or none if the store fails, or gives this node nothing for producersTimeout.
+// producers returns the encoded producer state in the tier's head object. It returns nil if the store fails, or if this node
+// reads nothing from it for producersTimeout.
 func (s *Service) producers(ctx context.Context, p *partition, t cluster.Tier) (encoded []byte) {
 	if !t.Holds() {
 		return nil
@@ -163,8 +169,8 @@ func (s *Service) producers(ctx context.Context, p *partition, t cluster.Tier) (
 	return encoded
 }
 
-// rollForward makes the tier of a shard that does not lead yet what the store has. It returns whether producer ids in the store
-// are known not to be handed out again.
+// rollForward advances the tier of a shard that does not lead yet to match the store. It reports whether the producer ids in
+// the store are guaranteed not to be assigned again.
 func (s *Service) rollForward(ctx context.Context, p *partition, shard *engine.Shard, epoch int32) (idsAreSafe bool, err error) {
 	if err := s.recentConflict(p); err != nil {
 		return false, err
@@ -180,11 +186,11 @@ func (s *Service) rollForward(ctx context.Context, p *partition, shard *engine.S
 	case err != nil && (known.Behind || s.o.Bucket.Superseded() || ctx.Err() != nil):
 		return false, err
 	case err != nil, !known.Behind && (found.relation == covered || found.relation == diverged):
-		return true, nil // the leader settles it before its first upload
+		return true, nil // the leader resolves it before its first upload; see settle
 	case found.relation != evicted && found.newest.Head.LeaderEpoch > epoch && !s.image().Store.Drill:
-		return false, s.noteConflict(p, fmt.Errorf("the object store has records of %s-%d up to offset %d from leader epoch %d, and this older "+
-			"cluster state is at %d: stop all nodes and run `millrace cluster recover`", p.topic, p.id.Partition, found.newest.End,
-			found.newest.Head.LeaderEpoch, epoch))
+		return false, s.noteConflict(p, fmt.Errorf("the object store has records of %s-%d up to offset %d from leader epoch %d, "+
+			"and this older cluster state is at %d: stop all nodes and run `millrace cluster recover`",
+			p.topic, p.id.Partition, found.newest.End, found.newest.Head.LeaderEpoch, epoch))
 	case found.relation == diverged:
 		s.report(p, slog.LevelError, "the local log has other records than the object store at the same offsets, and is set aside",
 			"from", known.End, "log_end", shard.State().LogEnd, "tiered_end", found.newest.End)
@@ -192,11 +198,12 @@ func (s *Service) rollForward(ctx context.Context, p *partition, shard *engine.S
 			return false, err
 		}
 	}
-	// Only a restore or a recovery moves the producer ids past those of the lost changes, and it moves the epochs too.
+	// Only a restore or a recovery advances the producer ids past those in the lost changes, and it advances the epochs too.
 	return known.Behind && found.newest.Head.LeaderEpoch < epoch, s.adopt(ctx, p, epoch, found)
 }
 
-// hasFollowed reports whether another node leads a partition, this long after the start. Its log is then that leader's.
+// hasFollowed reports whether another node leads a partition at least followedAfter after the start. The local log is then a
+// copy of that leader's.
 func (s *Service) hasFollowed(id model.ShardID) bool {
 	_, p := s.image().Partition(id)
 	return p != nil && p.Leader != cluster.NoLeader && p.Leader != s.o.Config.NodeID && time.Since(s.began) > followedAfter
@@ -213,8 +220,8 @@ func (s *Service) mustCheckLocked(shard *engine.Shard) bool {
 	return s.mayBeOldLocked(shard.ID())
 }
 
-// mayBeOldLocked reports whether the store may have records of a partition that is new to this service. That holds for all at
-// the start, and where a state that went back gets a partition, or tiering, for the second time.
+// mayBeOldLocked reports whether the store may have records of a partition that is new to this service. That is true of every
+// partition at startup, and later if a rolled-back cluster state creates a partition, or enables tiering, for the second time.
 func (s *Service) mayBeOldLocked(id model.ShardID) bool {
 	if !s.applied {
 		return true

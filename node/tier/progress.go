@@ -12,7 +12,8 @@ import (
 // pieceBytes is how much of a section one request reads, so that even a slow link shows progress.
 const pieceBytes = 256 << 10
 
-// whileGrowing returns a context that ends once a counter has stood still for the time of idle, or up to twice as long.
+// whileGrowing returns a context that is cancelled once counter has not changed for idle. Detection can take up to twice as
+// long.
 func whileGrowing(parent context.Context, idle time.Duration, counter func() int64) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(parent)
 	done, last := make(chan struct{}), counter()

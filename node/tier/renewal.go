@@ -8,28 +8,28 @@ import (
 	"millrace/engine/model"
 )
 
-// Objects never change, so records that compaction has removed from the log leave the store only when the partition's whole
-// chain is uploaded anew: a renewal.
+// Objects are immutable, so records that compaction has removed from the log leave the store only when the partition's whole
+// chain is uploaded again. This is called a renewal.
 
 // renewBytesMin is the size below which a renewal is not worth the space that it frees.
 const renewBytesMin = 1 << 20
 
-// ledger is what a leader has found out about a partition's chain in one leader epoch. Service.mu guards it.
+// ledger is what a leader has learned about a partition's chain in one leader epoch. Service.mu guards it.
 type ledger struct {
 	logKey
-	compared int64 // the shard's rewrites when the chain was last compared with the log; -1: never
-	differs  bool  // the result
-	// dirtySince is the log's engine.CompactionProgress.DirtySince when the chain last equalled it, or 0 if that is not known.
-	// What has since been removed from the log was superseded after that time.
+	compared int64 // the shard's rewrite count when the chain was last compared with the log, or -1
+	differs  bool  // whether that comparison found a difference
+	// dirtySince is the log's engine.CompactionProgress.DirtySince when the chain last matched the log, or 0 if unknown. Any
+	// record removed from the log since then was superseded after that time.
 	dirtySince int64
 
 	skipped   *localDamage // the last records that were left out of the chain
-	preserved *localDamage // records that only the chain may have whole, which rules a renewal out
+	preserved *localDamage // damaged records that may be intact only in the chain, which rules out a renewal
 }
 
 func (l lead) key() logKey { return logKey{l.shard, l.state.LeaderEpoch} }
 
-// ledgerLocked returns the ledger of the epoch.
+// ledgerLocked returns the partition's ledger for the current leader epoch, creating it if necessary.
 func (s *Service) ledgerLocked(l lead) *ledger {
 	u := &s.uploads
 	if k := u.ledgers[l.id]; k != nil && k.logKey == l.key() {
@@ -51,7 +51,7 @@ func (l lead) whollyLocal() bool { return l.state.LogStart <= l.tier.LogStart(l.
 // backup reports whether the partition is compacted and wholly local.
 func (l lead) backup() bool { return l.config.CleanupCompact && l.whollyLocal() }
 
-// foreign reports whether a backup is from another history than the log, as after an unclean election.
+// foreign reports whether the backup comes from a different history than the log, as after an unclean election.
 func (l lead) foreign() bool {
 	if !l.backup() || !l.tier.Holds() {
 		return false
@@ -65,13 +65,14 @@ func (l lead) compacted() bool {
 	return l.config.CleanupCompact || l.shard.CompactionProgress().End > l.state.LogStart
 }
 
-// comparisonDue reports whether compaction may have changed the log since k.differs was found.
+// comparisonDue reports whether compaction may have changed the log since k.differs was computed.
 func (k *ledger) comparisonDue(l lead) bool {
 	return k.compared != l.shard.Rewrites() && l.whollyLocal() && l.compacted()
 }
 
-// renewalDue reports whether the chain is to be replaced: it is from another history, it is mostly superseded records, or it has
-// removed ones that max.compaction.lag.ms no longer allows or that an eviction would show to consumers again.
+// renewalDue reports whether the chain must be replaced: because it comes from a different history, consists mostly of
+// superseded records, or holds compacted-away records that violate max.compaction.lag.ms or that an eviction would expose to
+// consumers again.
 func (k *ledger) renewalDue(l lead, now time.Time) bool {
 	t := l.tier
 	switch {
@@ -88,7 +89,7 @@ func (k *ledger) renewalDue(l lead, now time.Time) bool {
 	return k.differs && late || t.Bytes > max(2*l.shard.Reader().Size(), renewBytesMin)
 }
 
-// noteComparison records how the chain compares with the log as it was at some progress of compaction.
+// noteComparison records the result of comparing the chain with the log at the given compaction progress.
 func (k *ledger) noteComparison(progress engine.CompactionProgress, differs bool) {
 	k.compared, k.differs = progress.Rewrites, differs
 	if !differs {
@@ -96,8 +97,8 @@ func (k *ledger) noteComparison(progress engine.CompactionProgress, differs bool
 	}
 }
 
-// compare finds out, if that is due, whether the chain still has the same appends as the log. Their sizes tell that without a
-// request to the store, also after a restart. It blocks, and no upload of the partition may be under way.
+// compare checks, if a comparison is due, whether the chain still has the same appends as the log. It compares sizes, which
+// needs no request to the store and also works after a restart. It blocks, and no upload of the partition may be in progress.
 func (s *Service) compare(l lead) {
 	var due bool
 	s.locked(func() { due = s.ledgerLocked(l).comparisonDue(l) })

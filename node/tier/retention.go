@@ -14,10 +14,10 @@ import (
 	"millrace/meta/config"
 )
 
-// manifestTimeout bounds how long a failing store holds up one round of retention.
+// manifestTimeout limits how long a failing store can delay one round of retention.
 const manifestTimeout = 5 * time.Second
 
-// limits is a retention in force at one moment.
+// limits is a retention policy evaluated at one moment.
 type limits struct {
 	now   int64 // milliseconds
 	age   time.Duration
@@ -26,10 +26,11 @@ type limits struct {
 
 func (m limits) expired(time int64) bool { return m.age >= 0 && m.now-time > m.age.Milliseconds() }
 
-// exceeded reports whether so many bytes are enough without what is before them.
+// exceeded reports whether rest bytes alone reach the size limit, so that the data before them can be deleted.
 func (m limits) exceeded(rest int64) bool { return m.bytes >= 0 && rest >= m.bytes }
 
-// cut returns the offset below which segments go, given that those below from do. timeOf says how old one is.
+// cut returns the offset below which segments are to be deleted, given that those below from already are. timeOf returns the
+// time by which a segment's age is measured.
 func (m limits) cut(segments []engine.SegmentInfo, from, highWatermark int64, timeOf func(engine.SegmentInfo) int64) int64 {
 	var rest int64
 	for _, s := range segments {
@@ -81,7 +82,7 @@ func (s *Service) retain(clock *engine.ClockWatch) {
 	}
 }
 
-// retention is how much of a partition is kept.
+// retention holds a partition's retention settings.
 type retention struct {
 	age   time.Duration
 	bytes int64
@@ -89,14 +90,14 @@ type retention struct {
 
 func retentionOf(c *config.Topic) retention { return retention{c.RetentionAge, c.RetentionBytes} }
 
-// trusts reports whether a retention may be applied. That of an old copy may be shorter than the original had last, so one from
-// before the start waits until the cluster state is verified.
+// trusts reports whether retention settings may be applied. An old copy of the cluster state may have a shorter retention than
+// the original had in the end, so settings from before the start are not applied until the state is verified.
 func (s *Service) trusts(p *partition, r retention) bool {
 	return s.o.Bucket == nil || p.retentionAtStart == nil || *p.retentionAtStart != r || s.o.Bucket.Verified()
 }
 
-// expire commits the log start that the total retention gives. It reads manifests only if some objects go and others stay, and
-// no more once *storeUp is false.
+// expire commits the log start that follows from the total retention. It reads manifests only if some objects expire and others
+// do not, and stops reading them once *storeUp is false.
 func (s *Service) expire(l lead, m limits, storeUp *bool) error {
 	t, r := l.tier, l.shard.Reader()
 	localFrom := func(offset int64) int64 {
@@ -131,7 +132,8 @@ func (s *Service) expire(l lead, m limits, storeUp *bool) error {
 	return s.trim(l, kept)
 }
 
-// keptObjects returns the manifest of what retention leaves, with the first run opened. pending is the bytes that are only local.
+// keptObjects returns the manifest of the objects that retention keeps, with the first run expanded. pending is the number of
+// bytes that exist only locally.
 func (s *Service) keptObjects(ctx context.Context, l lead, m limits, pending int64) (tierformat.Manifest, error) {
 	kept, err := s.objects.manifest(ctx, l.id, headOf(l.tier))
 	kept = kept.From(l.tier.Start)
@@ -151,7 +153,7 @@ func (s *Service) keptObjects(ctx context.Context, l lead, m limits, pending int
 	return kept, err
 }
 
-// trim commits that only some objects are left, and their sums.
+// trim commits a tier that holds only the kept objects, with updated totals.
 func (s *Service) trim(l lead, kept tierformat.Manifest) error {
 	start := l.tier.End
 	if len(kept) > 0 {
@@ -170,7 +172,7 @@ func (s *Service) trim(l lead, kept tierformat.Manifest) error {
 	})
 }
 
-// raiseStart commits a higher log start, which may pass what is uploaded.
+// raiseStart commits a higher log start, which may be beyond the uploaded records.
 func (s *Service) raiseStart(ctx context.Context, id model.ShardID, epoch int32, start int64) error {
 	return s.commit(ctx, id, epoch, func(t *cluster.Tier) bool {
 		raise(t, start)
@@ -203,7 +205,7 @@ func (s *Service) evict(p *partition, l lead, m limits) error {
 		s.locked(func() { p.wanted = true })
 	}
 	target, largest, bytes := local, t.EvictedTimestamp, int64(0)
-	if local > max(t.Evicted, t.Start) { // a restore or an election has emptied the log
+	if local > max(t.Evicted, t.Start) { // a restore or an election has emptied the local log
 		largest = max(largest, t.MaxTimestamp)
 	}
 	for _, segment := range segments {
@@ -214,7 +216,8 @@ func (s *Service) evict(p *partition, l lead, m limits) error {
 	if !t.Holds() || target <= t.Start || target == local && local <= t.Evicted {
 		return nil
 	}
-	// From this commit on, the topic cannot become compacted. It also proves that this node leads and that the objects count.
+	// After this commit the topic cannot become compacted. The commit also proves that this node is the leader and that the
+	// objects are part of the tier.
 	if err := s.commit(s.ctx, l.id, l.state.LeaderEpoch, func(now *cluster.Tier) bool {
 		now.Evicted, now.EvictedTimestamp = max(now.Evicted, target), max(now.EvictedTimestamp, largest)
 		return now.Holds() && now.End >= t.End

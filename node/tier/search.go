@@ -12,20 +12,20 @@ import (
 	"millrace/packed"
 )
 
-// Found is the record that a look-up by time has found.
+// Found is the result of a lookup by timestamp.
 type Found struct {
 	Offset, Timestamp int64
 	LeaderEpoch       int32
 }
 
-// Evicted reports whether a look-up by time may have to wait for the store.
+// Evicted reports whether a lookup by timestamp may have to wait for the store.
 func (l Log) Evicted() bool { return l.Remote(l.State().LogStart) }
 
-// OffsetForTimestamp finds the first record that is not older than a time, or returns nil. It blocks.
+// OffsetForTimestamp returns the first record at or after a timestamp, or nil if there is none. It blocks.
 func (l Log) OffsetForTimestamp(ctx context.Context, timestamp int64) (*Found, error) {
 	local, err := l.searchLocal(l.Shard.Reader().OffsetForTimestamp(timestamp))
 	q, remote := l.evicted(timestamp)
-	// An index that was made anew leaves damaged appends out, so the local search may have passed them without an error.
+	// A rebuilt index omits damaged appends, so the local search may have skipped them without an error.
 	if l.tiers != nil && (unreadable(err) || errors.Is(l.Shard.Fault(), engine.ErrCorrupt)) {
 		if at, leads := l.tiers.leading(l.Shard.ID()); leads && l.tiers.hasCopy(at, at.tier.Start) {
 			q, remote = search{l, at.tier, at.tier.End}, true
@@ -48,7 +48,7 @@ func (l Log) OffsetForTimestamp(ctx context.Context, timestamp int64) (*Found, e
 // MaxTimestamp finds the first record with the largest timestamp, or returns nil. It blocks.
 func (l Log) MaxTimestamp(ctx context.Context) (*Found, error) {
 	local, err := l.searchLocal(l.Shard.Reader().MaxTimestamp())
-	least := int64(0) // -1 is no time
+	least := int64(0) // -1 means that a record has no timestamp
 	if local != nil {
 		least = local.Timestamp
 	}
@@ -69,7 +69,7 @@ func (l Log) MaxTimestamp(ctx context.Context) (*Found, error) {
 	return found, storeFailed(err)
 }
 
-// searchLocal takes the result of the shard, which may not have deleted what is below the log start yet.
+// searchLocal converts the result of a search in the shard, which may still hold records below the log start.
 func (l Log) searchLocal(offset, timestamp int64, epoch int32, found bool, err error) (*Found, error) {
 	if !found {
 		return nil, err
@@ -77,7 +77,7 @@ func (l Log) searchLocal(offset, timestamp int64, epoch int32, found bool, err e
 	return &Found{max(offset, l.Tier().Start), timestamp, epoch}, nil
 }
 
-// storeFailed makes an error one that clients retry.
+// storeFailed turns a store error into one that clients retry.
 func storeFailed(err error) error {
 	if err == nil || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, engine.ErrShardDeleted) {
 		return err
@@ -92,8 +92,8 @@ type search struct {
 	upTo int64 // the local log start or, if the local log is damaged, the end of the tier
 }
 
-// evicted reports whether an evicted record may be as young as timestamp. It follows the local search, so that what was
-// evicted meanwhile is not missed.
+// evicted reports whether an evicted record may be at or after timestamp. Call it after the local search, so that records
+// evicted meanwhile are not missed.
 func (l Log) evicted(timestamp int64) (search, bool) {
 	if l.tiers == nil {
 		return search{}, false
@@ -107,7 +107,7 @@ func (l Log) evicted(timestamp int64) (search, bool) {
 	return search{l, t, local}, t.Holds() && t.Start < local && timestamp <= largest
 }
 
-// first finds the first record that is not older than timestamp.
+// first returns the first record at or after timestamp.
 func (q search) first(ctx context.Context, timestamp int64) (found *Found, err error) {
 	objects, id := q.tiers.objects, q.Shard.ID()
 	walked := objects.walk(ctx, id, q.tier, q.tier.Start, func(e tierformat.Entry) bool {
@@ -136,7 +136,7 @@ func (q search) first(ctx context.Context, timestamp int64) (found *Found, err e
 	return found, errors.Join(err, walked)
 }
 
-// largest returns the largest timestamp. It opens only what reaches below the log start.
+// largest returns the largest timestamp. It reads only the run and the object that straddle the log start.
 func (q search) largest(ctx context.Context) (largest int64, err error) {
 	objects, id, start := q.tiers.objects, q.Shard.ID(), q.tier.Start
 	var cut *tierformat.Entry

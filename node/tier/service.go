@@ -29,30 +29,31 @@ type Bucket interface {
 	objstore.Store
 	// Writable returns why this node must not upload, evict or delete, or nil. It does not block.
 	Writable() error
-	// Confirm is Writable after a fresh look at the store.
+	// Confirm is like Writable, but checks the store first.
 	Confirm(context.Context) error
 	// Verified reports whether the cluster state is known to be no older than the store, and Superseded whether it is known to
 	// be older. Neither blocks.
 	Verified() bool
 	Superseded() bool
-	// WentBack reports whether the cluster state is an older one, or was one before a recovery or a restore. It does not block.
+	// WentBack reports whether the cluster state is older than the store, or was before a recovery or a restore. It does not
+	// block.
 	WentBack() bool
 }
 
-// Options are what a Service works with.
+// Options holds the dependencies of a Service.
 type Options struct {
 	Config     *config.Broker
-	Bucket     Bucket // nil: there is no store
-	Alone      bool   // no replication gives the shards their roles
+	Bucket     Bucket // nil if there is no store
+	Alone      bool   // the broker is standalone, so replication does not assign roles to the shards
 	Controller *cluster.Client
-	Controls   func() bool // this node is the controller
-	Held       func() bool // the operator holds retention
+	Controls   func() bool // reports whether this node is the controller
+	Held       func() bool // reports whether retention is on hold
 	Settings   func() *config.Resolver
-	Shard      func(model.ShardID) *engine.Shard // nil while there is none
+	Shard      func(model.ShardID) *engine.Shard // returns nil if the shard does not exist
 	Logger     *slog.Logger
 }
 
-// Service does one node's part of tiered storage. It has no goroutine until a topic is tiered, and is safe for concurrent use.
+// Service runs tiered storage on one node. It starts no goroutine until a topic is tiered, and is safe for concurrent use.
 type Service struct {
 	Metrics Metrics
 
@@ -74,27 +75,27 @@ type Service struct {
 
 // partition is a replica on this node of a topic that is or was tiered. Service.mu guards it.
 type partition struct {
-	// These never change. retentionAtStart is nil for a partition that came later.
+	// These fields never change. retentionAtStart is nil for a partition that was added after the start.
 	id               model.ShardID
 	topic            string
 	retentionAtStart *retention
 
-	epoch     int32 // in which it was last seen to be led here
+	epoch     int32 // the leader epoch in which this node was last seen to lead it
 	preparing bool
-	err       error // of the last attempt to upload or prepare
-	failures  int   // in a row
+	err       error // the error of the last attempt to upload or prepare
+	failures  int   // consecutive failures
 	retryAt   time.Time
 
 	uploading    bool
 	wanted       bool      // an upload is due, whatever its size and age
-	pendingSince time.Time // zero: nothing waits
+	pendingSince time.Time // zero if no records await upload
 	renewing     bool      // a new chain is being uploaded
 	sweepState
 
-	// unchecked is set while the log may be an old copy: it is from before the start, and was compared with neither the store
+	// unchecked is set while the log may be an old copy: it predates the start, and has been compared with neither the store
 	// nor another leader.
 	unchecked    bool
-	settledEpoch int32      // in which the store was found to have nothing that the log lacks
+	settledEpoch int32      // the epoch in which the store was found to have nothing that the log lacks
 	conflict     failedRead // see noteConflict
 }
 
@@ -108,13 +109,13 @@ func New(o Options) *Service {
 	return s
 }
 
-// Close ends all work and waits for it. Reads from the store never finish afterwards.
+// Close stops all work and waits for it. Reads from the store never complete afterwards.
 func (s *Service) Close() {
 	s.locked(s.stop)
 	s.workers.Wait()
 }
 
-// Apply follows a change of the cluster state, after its shards were created.
+// Apply applies a change to the cluster state, after its shards have been created.
 func (s *Service) Apply(d cluster.Delta) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -162,7 +163,7 @@ func (s *Service) newPartitionLocked(id model.ShardID, t *cluster.Topic) *partit
 	return p
 }
 
-// tick is the time between two looks at the partitions.
+// tick returns the interval at which the partitions are polled.
 func (s *Service) tick() time.Duration {
 	return min(max(s.settings().UploadInterval/2, 10*time.Millisecond), time.Second)
 }
@@ -178,7 +179,7 @@ func (s *Service) writable() error {
 	return s.o.Bucket.Writable()
 }
 
-// look starts what is due of each partition. It waits for nothing.
+// look polls all partitions and starts any work that is due. It does not wait for that work.
 func (s *Service) look() {
 	interval := s.settings().UploadInterval
 	for _, p := range s.all() {
@@ -208,7 +209,7 @@ func (s *Service) look() {
 	s.cache.expire()
 }
 
-// lead is a partition that this node leads, at one moment.
+// lead is a snapshot of a partition that this node leads.
 type lead struct {
 	id     model.ShardID
 	shard  *engine.Shard
@@ -222,15 +223,16 @@ func (s *Service) leading(id model.ShardID) (l lead, ok bool) {
 	if shard == nil || !shard.Leads() {
 		return l, false
 	}
-	// In this order, since segments are evicted after their upload is committed.
+	// Read the shard's state before the image, since segments are evicted after their upload is committed.
 	state, image := shard.State(), s.image()
 	_, p := image.Partition(id)
 	l = lead{id, shard, state, shard.Config(), image.Tier(id)}
-	return l, p != nil && p.Leader == s.o.Config.NodeID && p.LeaderEpoch == state.LeaderEpoch && !state.Deleted && !state.Quarantined && !l.tier.Behind
+	leads := p != nil && p.Leader == s.o.Config.NodeID && p.LeaderEpoch == state.LeaderEpoch
+	return l, leads && !state.Deleted && !state.Quarantined && !l.tier.Behind
 }
 
-// commit changes a partition's tier through Raft. change is called again after a conflict, and may refuse. With errOvertaken
-// the change was refused; after any other error it may still take effect.
+// commit changes a partition's tier through Raft. change is called again after a conflict, and returns false to abort.
+// errOvertaken means that the change was not applied; after any other error it may still take effect.
 func (s *Service) commit(ctx context.Context, id model.ShardID, epoch int32, change func(*cluster.Tier) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
@@ -252,7 +254,7 @@ func (s *Service) commit(ctx context.Context, id model.ShardID, epoch int32, cha
 	}
 }
 
-// note records how an attempt to upload or prepare ended, and logs the first of a row of failures.
+// note records the outcome of an attempt to upload or prepare, and logs the first of a series of failures.
 func (s *Service) note(p *partition, failure string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -266,7 +268,8 @@ func (s *Service) note(p *partition, failure string, err error) {
 	p.err, p.failures, p.retryAt = err, p.failures+1, time.Now().Add(backoff(p.failures))
 }
 
-// report logs an event. The store fails for all partitions at once, so a topic's first few stand for the rest.
+// report logs an event. The store fails for all partitions at once, so events up to warnings are logged at their level only for
+// a topic's first few partitions.
 func (s *Service) report(p *partition, level slog.Level, message string, attributes ...any) {
 	if level <= slog.LevelWarn && p.id.Partition >= 4 {
 		level = slog.LevelDebug

@@ -9,25 +9,25 @@ import (
 	"millrace/engine/model"
 )
 
-// Metrics count what the service did.
+// Metrics holds the counters of tiered storage.
 type Metrics struct {
-	UploadedBytes, UploadedObjects atomic.Int64 // committed ones, after compression
+	UploadedBytes, UploadedObjects atomic.Int64 // committed objects only, after compression
 	UploadErrors                   atomic.Int64
 	ReadBytes, ReadErrors          atomic.Int64
 	DeletedObjects                 atomic.Int64
 	EvictedBytes                   atomic.Int64
 }
 
-// Status is how far the upload of a partition is behind.
+// Status describes how far a partition's uploads lag behind.
 type Status struct {
-	PendingBytes int64     // an estimate of what is not uploaded
-	PendingSince time.Time // zero: nothing waits, or uploads are off
-	Held         bool      // all that waits is behind the start of an open transaction
+	PendingBytes int64     // an estimate of the bytes not yet uploaded
+	PendingSince time.Time // zero if nothing is pending, or uploads are off
+	Held         bool      // all pending records come after the start of an open transaction
 	Disabled     bool      // by remote.log.copy.disable
-	Err          error     // why the last attempt failed, unless that is for Service.Damage to tell
+	Err          error     // why the last attempt failed, except for local damage; see Service.Damage
 }
 
-// Status returns that of a partition that this node leads, and otherwise the zero value. It does not block.
+// Status returns the status of a partition that this node leads, and otherwise the zero value. It does not block.
 func (s *Service) Status(id model.ShardID) (status Status) {
 	if l, ok := s.leading(id); ok {
 		status = s.statusOf(l)
@@ -62,10 +62,10 @@ type Summary struct {
 	Waiting                  int       // partitions that are not served until they have caught up with the store
 	Err                      error     // one of the current failures
 	CacheBytes               int64
-	CacheWaiting             int // loads that wait for room
+	CacheWaiting             int // loads that are waiting for cache space
 }
 
-// Summary does not block.
+// Summary returns the current totals. It does not block.
 func (s *Service) Summary() (sum Summary) {
 	for _, p := range s.all() {
 		l, leads := s.leading(p.id)
@@ -95,7 +95,7 @@ func (s *Service) Summary() (sum Summary) {
 			sum.Failing, sum.Err = sum.Failing+1, status.Err
 		}
 	}
-	if _, ok := errors.AsType[*conflictError](sum.Err); ok { // it lasts, and is not why a reader of another partition fails
+	if _, ok := errors.AsType[*conflictError](sum.Err); ok { // a conflict persists, and must not hide why reads of other partitions fail
 		sum.Err = cmp.Or(s.objects.failure(), sum.Err)
 	}
 	sum.Err = cmp.Or(sum.Err, s.objects.failure())

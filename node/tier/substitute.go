@@ -10,14 +10,14 @@ import (
 	"millrace/engine/model"
 )
 
-// substitutesMax bounds the offsets that are remembered. One that is forgotten costs its next reader another local attempt.
+// substitutesMax limits the offsets that are remembered. Forgetting one costs its next reader another local attempt.
 const substitutesMax = 256
 
 // substitute is a local offset at which a read has failed, and that is therefore read from the store.
 type substitute struct {
 	logKey
 	offset   int64
-	rewrites int64 // of the shard; after another, the store's copy may have records that the log no longer has
+	rewrites int64 // the shard's rewrite count; after another rewrite the store may have records that the log dropped
 	cause    error
 	absent   bool // the store does not have the records either: they were damaged before their upload
 }
@@ -26,7 +26,7 @@ func (s *substitute) appliesTo(shard *engine.Shard) bool {
 	return s.shard == shard && s.rewrites == shard.Rewrites() && s.epoch == shard.State().LeaderEpoch
 }
 
-// substitutes is a list that is replaced under Service.mu, so that every read can consult it without a lock.
+// substitutes is a copy-on-write list, replaced under Service.mu, so that every read can consult it without a lock.
 type substitutes struct{ list atomic.Pointer[[]substitute] }
 
 func (s *substitutes) all() []substitute {
@@ -62,14 +62,14 @@ func (s *substitutes) first(l lead) *localDamage {
 	return nil
 }
 
-// substituted reports whether a local offset is read from the store. The topic is tiered.
+// substituted reports whether a local offset is read from the store. The topic must be tiered.
 func (l Log) substituted(offset int64) bool {
 	e := l.tiers.cache.substitutes.find(l.Shard, offset)
 	return e != nil && !e.absent
 }
 
-// FallBack is for a reader whose span from Read has failed at offset. It reports whether the object store has the records, and
-// then the next Read of that offset takes them from there. It does not block.
+// FallBack is called by a reader whose span from Read has failed at offset. It reports whether the object store has the
+// records; if so, the next Read of that offset gets them from there. It does not block.
 func (l Log) FallBack(sp *engine.Span, offset int64, cause error) bool {
 	if l.tiers == nil || cause == nil || sp.Borrowed() || !unreadable(cause) {
 		return false
@@ -95,7 +95,7 @@ func (l Log) FallBack(sp *engine.Span, offset int64, cause error) bool {
 	return true
 }
 
-// unreadable reports whether an error says that stored bytes are damaged, or that the disk does not give them.
+// unreadable reports whether an error says that stored bytes are damaged, or that the disk cannot read them.
 func unreadable(err error) bool {
 	for _, kind := range [...]error{engine.ErrCorrupt, model.ErrChecksum, model.ErrNotAppend, model.ErrForeign, model.ErrMalformed,
 		model.ErrShort, model.ErrVersion} {
@@ -107,7 +107,7 @@ func unreadable(err error) bool {
 	return errors.Is(err, engine.ErrStorage) && !hostIsShort
 }
 
-// hasCopy reports whether the store has just the records that the log should have at an offset. Where compaction has been, it may
+// hasCopy reports whether the store has exactly the records that the log should have at an offset. In a compacted range it may
 // have more, and would bring deleted keys back.
 func (s *Service) hasCopy(l lead, offset int64) bool {
 	if offset < l.tier.Start || offset >= l.tier.End || l.foreign() {
@@ -116,14 +116,14 @@ func (s *Service) hasCopy(l lead, offset int64) bool {
 	if !l.compacted() {
 		return true
 	}
-	// A replica cannot tell how far the log was compacted that it has copied.
+	// A replica cannot know how far the log that it copied had been compacted.
 	if _, p := s.image().Partition(l.id); p != nil && len(p.Replicas) == 1 && offset >= l.shard.CompactionProgress().End {
 		return true
 	}
 	return l.whollyLocal() && !s.holdsRemoved(l)
 }
 
-// giveUpSubstitute has an offset read locally again, so that its reader learns of the damage instead of skipping it.
+// giveUpSubstitute makes an offset be read locally again, so that its reader learns of the damage instead of skipping it.
 func (l Log) giveUpSubstitute(e substitute) {
 	e.absent = true
 	l.tiers.locked(func() { l.tiers.cache.substitutes.addLocked(e) })

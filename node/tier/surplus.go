@@ -14,22 +14,22 @@ import (
 	"millrace/objstore"
 )
 
-// surplus is what the store holds of a partition beyond its tier. That is either an upload that was never committed, or the
-// cluster state has lost commits, as an old copy has. The objects look the same, so only the local log can tell whether they
-// are needed.
+// surplus is the data that the store holds for a partition beyond its committed tier. Either an upload was never committed, or
+// the cluster state has lost commits, for example because it is an old copy. The objects look the same in both cases, so only
+// the local log can show whether they are needed.
 type surplus struct {
-	known, newest cluster.Tier // as the cluster state has it, and as the store has it
+	known, newest cluster.Tier // the tier according to the cluster state, and according to the store
 	relation      relation
 }
 
-// relation is how the local log stands to a surplus.
+// relation describes how the local log compares with a surplus.
 type relation int
 
 const (
-	covered  relation = iota // the log has all its records, or there is none
-	evicted                  // the log reaches its end, but no longer has all its records
-	short                    // the log agrees with it, but ends earlier
-	diverged                 // the log has other records at its offsets
+	covered  relation = iota // the log has all of the surplus's records, or there is no surplus
+	evicted                  // the log reaches the end of the surplus, but no longer has all its records
+	short                    // the log agrees with the surplus, but ends earlier
+	diverged                 // the log has different records at the surplus's offsets
 )
 
 // findSurplus compares the store with a tier and a log. It costs one short listing unless there is a surplus.
@@ -99,8 +99,8 @@ func (s *Service) sameAt(ctx context.Context, shard *engine.Shard, t cluster.Tie
 		ours.LeaderEpoch == theirs.LeaderEpoch && ours.MaxTimestamp == theirs.MaxTimestamp && ours.ProducerID == theirs.ProducerID, nil
 }
 
-// remoteAppend returns a tier's appends from the one that holds offset, or the next. It passes the cache by, which holds only
-// what is committed.
+// remoteAppend returns a tier's appends, starting with the one that holds offset or the next one. It bypasses the cache, which
+// holds only committed data.
 func (s *Service) remoteAppend(ctx context.Context, shard *engine.Shard, t cluster.Tier, offset int64) ([]byte, error) {
 	f, err := s.objects.locate(ctx, shard.ID(), t, offset)
 	if f == nil {
@@ -136,7 +136,7 @@ func (s *Service) adopt(ctx context.Context, p *partition, epoch int32, found su
 	})
 }
 
-// settleOnce is settle, unless that has succeeded in this leader epoch. It comes before a leader's first upload.
+// settleOnce calls settle, unless that has already succeeded in this leader epoch. It must precede a leader's first upload.
 func (s *Service) settleOnce(p *partition, l lead) error {
 	settled := false
 	s.locked(func() { settled = p.settledEpoch == l.state.LeaderEpoch })
@@ -146,9 +146,9 @@ func (s *Service) settleOnce(p *partition, l lead) error {
 	return s.settle(p, l)
 }
 
-// settle returns nil if a leader may pass the sequence of every object beyond its tier, which makes those garbage. It adopts
-// the objects that its log needs, and then returns errOvertaken. The log of a leader cannot be replaced, so if the store has
-// records that it lacks, both stay as they are until the operator chooses.
+// settle resolves a leader's surplus. It returns nil if the leader may advance its sequence past every object beyond its tier,
+// which makes those objects garbage. If the log needs them, it adopts them and returns errOvertaken. A leader's log cannot be
+// replaced, so if the store has records that the log lacks, both stay as they are until the operator chooses.
 func (s *Service) settle(p *partition, l lead) error {
 	if err := s.recentConflict(p); err != nil && !l.config.UncleanLeaderElection {
 		return err
@@ -163,9 +163,10 @@ func (s *Service) settle(p *partition, l lead) error {
 		}
 		return errOvertaken
 	case found.relation != covered && !l.config.UncleanLeaderElection:
-		return s.noteConflict(p, fmt.Errorf("%s-%d is not uploaded, since the object store has records at the offsets %d to %d that its log "+
-			"lacks: to go on from the store, stop all nodes and run `millrace cluster recover`, which sets the local log aside; to give up "+
-			"the store's records, set the topic config unclean.leader.election.enable=true", p.topic, p.id.Partition, found.known.End, found.newest.End-1))
+		return s.noteConflict(p, fmt.Errorf("%s-%d is not uploaded, since the object store has records at the offsets %d to %d "+
+			"that its log lacks: to go on from the store, stop all nodes and run `millrace cluster recover`, "+
+			"which sets the local log aside; to give up the store's records, set the topic config unclean.leader.election.enable=true",
+			p.topic, p.id.Partition, found.known.End, found.newest.End-1))
 	case found.relation != covered:
 		s.report(p, slog.LevelError, "records that only the object store has are given up, as unclean.leader.election.enable allows",
 			"from", found.known.End, "to", found.newest.End)
@@ -174,17 +175,18 @@ func (s *Service) settle(p *partition, l lead) error {
 	return nil
 }
 
-// noteConflict remembers an error that only the operator can end, and returns it.
+// noteConflict records an error that only the operator can resolve, and returns it.
 func (s *Service) noteConflict(p *partition, cause error) error {
 	err := &conflictError{cause}
 	s.locked(func() { p.conflict = failedRead{err, time.Now()} })
 	return err
 }
 
-// conflictError is an error of noteConflict.
+// conflictError marks an error returned by noteConflict.
 type conflictError struct{ error }
 
-// recentConflict spares the store the same questions for a minute.
+// recentConflict returns the conflict recorded within the last minute, if any, which avoids repeating the same requests to the
+// store.
 func (s *Service) recentConflict(p *partition) (err error) {
 	s.locked(func() { err = p.conflict.recent() })
 	return err

@@ -17,15 +17,16 @@ import (
 )
 
 const (
-	// A partition is listed in full once a sweepInterval for each objectsPerSweep objects that it has, so that the requests of a
-	// day do not grow with its retention. That finds what a crash has left; other garbage is known when it arises.
+	// The interval between full listings of a partition is one sweepInterval for every objectsPerSweep objects that it has, so
+	// that the requests per day do not grow with its retention. Full listings find the garbage that a crash left behind; other
+	// garbage is known as soon as it arises.
 	sweepInterval   = 24 * time.Hour
 	objectsPerSweep = 1000
 	// sweepWarnInterval is the time between two warnings of a sweep that keeps failing.
 	sweepWarnInterval = time.Minute
 )
 
-// sweeper is what the goroutine that deletes objects keeps.
+// sweeper is the state of the goroutine that deletes objects.
 type sweeper struct {
 	// Service.mu guards these two.
 	garbage   map[string]garbage // by name
@@ -37,24 +38,25 @@ type sweeper struct {
 	warnings logs.Limiter
 }
 
-// sweepState is when a partition is listed next, and how much of it. Service.mu guards it.
+// sweepState schedules the listings of a partition. Service.mu guards it.
 type sweepState struct {
-	sweepAt   time.Time // of the next short listing
+	sweepAt   time.Time // time of the next partial listing
 	sweepsDue int
-	// sweepAbove is the sequence above which the due listings look for what uploads have left.
+	// sweepAbove is the sequence above which partial listings look for the leftovers of uploads.
 	sweepAbove  int64
 	fullSweepAt time.Time
-	swept       cluster.Tier // as the sweeper saw it last, while this node led the partition
+	swept       cluster.Tier // the tier as the sweeper last saw it while this node led the partition
 	sweptEpoch  int32
 }
 
-// purge is how far the objects of a deleted topic are removed.
+// purge tracks the removal of a deleted topic's objects.
 type purge struct {
-	looked time.Time // or when the deletion was first seen
+	looked time.Time // time of the last listing, or when the deletion was first seen
 	empty  bool
 }
 
-// sweepSoonLocked asks for some listings of the partition, one delay apart. The second finds what a late request has left.
+// sweepSoonLocked schedules a number of listings of the partition, one delete delay apart. A second listing finds objects
+// written by requests that completed late.
 func (p *partition) sweepSoonLocked(times int) {
 	if p.sweepsDue == 0 {
 		p.sweepAt, p.sweepAbove = time.Time{}, p.swept.Sequence-1
@@ -62,7 +64,7 @@ func (p *partition) sweepSoonLocked(times int) {
 	p.sweepsDue = max(p.sweepsDue, times)
 }
 
-// sweep finds garbage and deletes what has waited for millrace.tier.delete.delay.ms.
+// sweep finds garbage, and deletes the garbage that is older than millrace.tier.delete.delay.ms.
 func (s *Service) sweep() {
 	w, delay := &s.sweeper, s.settings().DeleteDelay
 	if s.writable() != nil || time.Now().Before(w.retryAt) {
@@ -96,7 +98,7 @@ func (s *Service) sweepPartition(p *partition, delay time.Duration) error {
 	}
 	var before cluster.Tier
 	s.locked(func() {
-		if p.sweptEpoch != l.state.LeaderEpoch { // what the last leader has left is not known
+		if p.sweptEpoch != l.state.LeaderEpoch { // the previous leader may have left unknown garbage
 			p.sweptEpoch, p.swept, p.sweepAbove, p.fullSweepAt = l.state.LeaderEpoch, l.tier, l.tier.Sequence-1, time.Time{}
 		}
 		before, p.swept = p.swept, l.tier
@@ -141,8 +143,8 @@ func (s *Service) sweepPartition(p *partition, delay time.Duration) error {
 	return err
 }
 
-// noteExpired marks the objects as garbage that an earlier tier leads to and that lie below the start of a later one. It reads
-// only their manifests, which are mostly cached. It returns false if that may not be all that was freed between the two.
+// noteExpired marks as garbage the objects that the tier before references and that lie below the start of the tier now. It
+// reads only their manifests, which are usually cached. It returns false if other objects may have been freed between the two.
 func (s *Service) noteExpired(id model.ShardID, before, now cluster.Tier) (complete bool) {
 	// The head of a new chain has a lower base than the end of the old one.
 	if now.Head != before.Head && before.Holds() && now.Holds() && now.Head.Base < before.End {
@@ -165,8 +167,9 @@ func (s *Service) noteExpired(id model.ShardID, before, now cluster.Tier) (compl
 	return complete && err == nil
 }
 
-// findGarbage notes the objects above a sequence that the tier has passed and does not lead to. Those stay garbage however stale
-// the tier is, since later manifests only add later objects. It returns how many it listed; done is false if another look is needed.
+// findGarbage lists the objects above a sequence, and marks as garbage those that the tier has passed and does not reference.
+// They stay garbage however stale the tier is, since later manifests only add later objects. It returns how many objects it
+// listed; done is false if another listing is needed.
 func (s *Service) findGarbage(p *partition, l lead, above int64) (objects int, done bool, err error) {
 	var refs []tierformat.Ref
 	if err := s.objects.do(s.ctx, func(store objstore.Store) (err error) {
@@ -200,8 +203,8 @@ func (s *Service) findGarbage(p *partition, l lead, above int64) (objects int, d
 	return len(refs), highest <= t.Sequence, nil
 }
 
-// passUncommitted raises a tier's sequence to that of objects which no upload will commit, and so makes them garbage, if the
-// local log has their records.
+// passUncommitted raises a tier's sequence to that of objects which no upload will commit, which makes them garbage. It does so
+// only if the local log has their records.
 func (s *Service) passUncommitted(p *partition, sequence int64) error {
 	l, leads := s.leading(p.id)
 	uploading := false
@@ -211,7 +214,7 @@ func (s *Service) passUncommitted(p *partition, sequence int64) error {
 	}
 	if err := s.settle(p, l); err != nil {
 		if errors.Is(err, s.recentConflict(p)) {
-			return nil // the partition's status tells of it
+			return nil // reported by the partition's status
 		}
 		return err
 	}
@@ -221,8 +224,8 @@ func (s *Service) passUncommitted(p *partition, sequence int64) error {
 	})
 }
 
-// purgeTopics has the objects of deleted topics removed after the delay, on the controller. A tombstone goes once its prefix was
-// empty twice, one delay apart.
+// purgeTopics runs on the controller, and removes the objects of deleted topics after the delay. A topic's tombstone is dropped
+// once its prefix has been found empty twice, one delay apart.
 func (s *Service) purgeTopics(delay time.Duration) (first error) {
 	w, deleted := &s.sweeper, s.image().DeletedTiers()
 	if !s.o.Controls() {

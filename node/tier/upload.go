@@ -20,36 +20,37 @@ import (
 )
 
 const (
-	// objectBytesMax bounds the appends of an object, unless it has only one. Objects are built in memory, because a full
-	// disk must not stop the uploads that would free it.
+	// objectBytesMax limits the total size of an object's appends, unless it has only one. Objects are built in memory, because
+	// a full disk must not stop the uploads that would free it.
 	objectBytesMax = 64 << 20
 	uploadsMax     = 2
-	// putAttempts is how often an object is sent before its place goes to the next partition. Building it again costs CPU.
+	// putAttempts is how many times an object is sent before its upload slot passes to the next partition. It is high because
+	// rebuilding the object costs CPU.
 	putAttempts = 12
 )
 
-// uploader is what the uploads of all partitions share.
+// uploader is the state that the uploads of all partitions share.
 type uploader struct {
 	slots   chan struct{}
 	staging sync.Pool // of *staging
 
 	// Service.mu guards these.
 	ledgers    map[model.ShardID]*ledger
-	hurryUntil time.Time     // somebody waits for the uploads
-	smallSlots chan struct{} // for the time of a hurry
+	hurryUntil time.Time     // until then, someone is waiting for the uploads
+	smallSlots chan struct{} // extra slots for small uploads until hurryUntil
 	stopping   bool
 	checkpoint func(context.Context) error
 
 	bucket throttle.Bucket // Limits the bytes per second of all uploads.
 }
 
-// staging is the memory of one upload.
+// staging holds the buffers of one upload.
 type staging struct {
 	writer  tierformat.Writer
 	stored  engine.Stored
 	appends []byte
 	aborted []model.Aborted
-	skipped []*localDamage // what the object goes without
+	skipped []*localDamage // damaged ranges left out of the object
 }
 
 func (u *uploader) getStaging() *staging {
@@ -70,19 +71,21 @@ func (l lead) uploads() bool { return l.config.RemoteStorage && !l.config.Remote
 // uploadFrom returns the first offset that is not uploaded.
 func (l lead) uploadFrom() int64 { return max(l.tier.End, l.state.LogStart) }
 
-// renewsLocked reports whether the next upload is a renewal. A stop has time only for one that the waiting records depend on.
+// renewsLocked reports whether the next upload is a renewal. A shutdown has time only for a renewal that the pending records
+// depend on.
 func (s *Service) renewsLocked(l lead) bool {
 	return s.ledgerLocked(l).renewalDue(l, time.Now()) && (!s.uploads.stopping || l.foreign())
 }
 
-// uploadDueLocked also keeps track of the epoch, and of how long records have waited.
+// uploadDueLocked reports whether the partition should be uploaded now. It also tracks the leader epoch, and how long records
+// have been pending.
 func (s *Service) uploadDueLocked(p *partition, l lead, interval time.Duration) bool {
 	if s.uploads.stopping && !s.o.Alone { // see startUncommitted
 		return false
 	}
 	now, from := time.Now(), l.uploadFrom()
 	if p.epoch != l.state.LeaderEpoch {
-		// How long records waited at the last leader is not known, nor what it left in the store.
+		// It is unknown how long records were pending at the previous leader, and what it left in the store.
 		p.epoch, p.wanted, p.pendingSince, p.err = l.state.LeaderEpoch, true, time.Time{}, nil
 		p.sweepSoonLocked(2)
 	}
@@ -108,7 +111,8 @@ func (s *Service) uploadDueLocked(p *partition, l lead, interval time.Duration) 
 	return now.After(p.retryAt) && (upkeep || full || p.wanted || now.Sub(p.pendingSince) >= interval)
 }
 
-// uploadAll uploads while that is due. Partitions take turns after each object.
+// uploadAll uploads objects for as long as an upload is due. It releases its slot after each object, so that partitions take
+// turns.
 func (s *Service) uploadAll(p *partition) {
 	for slots := s.nextUpload(p, true); slots != nil; {
 		select {
@@ -128,7 +132,7 @@ func (s *Service) uploadAll(p *partition) {
 	}
 }
 
-// nextUpload returns the slots that the partition's next upload waits for, or nil if none is to follow now.
+// nextUpload returns the semaphore for the partition's next upload, or nil if no upload is due now.
 func (s *Service) nextUpload(p *partition, goOn bool) chan struct{} {
 	l, leads := s.leading(p.id)
 	if leads && goOn {
@@ -144,7 +148,7 @@ func (s *Service) nextUpload(p *partition, goOn bool) chan struct{} {
 	return s.slotsLocked(l)
 }
 
-// upload puts the next object into the store and commits it; in a renewal, a whole new chain.
+// upload writes the next object to the store and commits it. In a renewal it writes and commits a whole new chain.
 func (s *Service) upload(p *partition) error {
 	began := time.Now()
 	l, leads := s.leading(p.id)
@@ -193,13 +197,13 @@ func (s *Service) upload(p *partition) error {
 	return nil
 }
 
-// plan returns the beginning of the next object's footer.
+// plan returns the initial fields of the next object's footer.
 func (s *Service) plan(p *partition, l lead, renews bool) (next tierformat.Footer, err error) {
 	t := l.tier
 	next = tierformat.Footer{Shard: l.id, Start: t.LogStart(l.state.LogStart)}
 	next.ID = tierformat.ID{Sequence: t.Sequence + 1, LeaderEpoch: l.state.LeaderEpoch, Base: next.Start}
 	if renews {
-		// A tombstone that went meanwhile would leave its key's value in the new chain.
+		// Keep tombstones meanwhile: if one were purged, its key's old value would remain in the new chain.
 		s.locked(func() {
 			p.renewing = true
 			l.shard.SetBackedUp(0)
@@ -217,8 +221,8 @@ func (s *Service) plan(p *partition, l lead, renews bool) (next tierformat.Foote
 	return next, err
 }
 
-// putChain uploads one object or, if it renews, as many as it takes to pass the old chain, and returns the damaged records that
-// they go without. After an error it returns the objects that may be in the store.
+// putChain uploads one object or, in a renewal, as many as it takes to reach the end of the old chain. It also returns the
+// damaged ranges that were left out. After an error, chain holds the objects that may have reached the store.
 func (s *Service) putChain(p *partition, l lead, next tierformat.Footer, renews bool) (
 	chain []*tierformat.Footer, skipped []*localDamage, err error) {
 	st := s.uploads.getStaging()
@@ -243,13 +247,13 @@ func (s *Service) putChain(p *partition, l lead, next tierformat.Footer, renews 
 	}
 }
 
-// following returns the beginning of the footer that comes after f, which began as last.
+// following returns the initial fields of the footer after f. last holds the initial fields of f itself.
 func following(last tierformat.Footer, f *tierformat.Footer) tierformat.Footer {
 	last.Sequence, last.Base, last.Manifest = f.Sequence+1, f.End, f.Manifest.Next(last.Start)
 	return last
 }
 
-// build makes an object, whose bytes belong to st.
+// build builds an object. The returned bytes belong to st.
 func (s *Service) build(st *staging, l lead, next tierformat.Footer, renews bool) ([]byte, *tierformat.Footer, error) {
 	next.Random, next.Uploaded = rand.Uint64(), time.Now().UnixMilli()
 	st.skipped = nil
@@ -268,7 +272,7 @@ func (s *Service) fill(st *staging, l lead) (err error) {
 	w := &st.writer
 	for w.End() < l.state.LastStable && s.ctx.Err() == nil {
 		from, upTo := max(w.End(), l.state.LogStart), l.state.LastStable
-		// The list comes first: the shard forgets a transaction once its records are gone.
+		// Get the aborted transactions first: the shard forgets a transaction once its records are deleted.
 		st.aborted, upTo, err = l.shard.AppendAborted(st.aborted[:0], from, upTo, true)
 		listed := err == nil
 		if listed {
@@ -278,7 +282,7 @@ func (s *Service) fill(st *staging, l lead) (err error) {
 		case errors.Is(err, engine.ErrOffsetOutOfRange) || errors.Is(err, engine.ErrShardDeleted):
 			return errOvertaken
 		case !listed:
-			return &localDamage{from, from, err, "the list of their aborted transactions is at fault; check the disk"}
+			return &localDamage{from, from, err, "the list of their aborted transactions cannot be read; check the disk"}
 		case w.Bytes() > 0 && w.Bytes()+int64(st.stored.Len()) > objectBytesMax:
 			return nil
 		case err == nil:
@@ -292,7 +296,7 @@ func (s *Service) fill(st *staging, l lead) (err error) {
 			w.AddAborted(st.aborted)
 			perf.GiveWay()
 		case w.Bytes() > 0:
-			return nil // the next upload meets the same
+			return nil // upload what there is; the next upload hits the error again
 		default:
 			return cmp.Or(err, errOvertaken)
 		}
@@ -300,7 +304,7 @@ func (s *Service) fill(st *staging, l lead) (err error) {
 	return s.ctx.Err()
 }
 
-// addStored adds the leased appends to the object, as far as they verify.
+// addStored adds the leased appends to the object, up to the first that fails verification.
 func (st *staging) addStored(upTo int64) error {
 	if err := engine.Guard(st); err != nil {
 		return err
@@ -308,7 +312,7 @@ func (st *staging) addStored(upTo int64) error {
 	return st.writer.AddChunk(st.appends, upTo)
 }
 
-// put sends an object until the store has it, as long as it is wanted.
+// put uploads an object, with retries, for as long as wanted returns true.
 func (s *Service) put(p *partition, name string, object []byte, wanted func() bool) error {
 	s.pace(len(object))
 	for attempt := 0; ; attempt++ {
@@ -326,14 +330,14 @@ func (s *Service) put(p *partition, name string, object []byte, wanted func() bo
 	}
 }
 
-// pace waits until so many bytes may be sent.
+// pace waits until the upload rate limit allows sending the given number of bytes.
 func (s *Service) pace(bytes int) {
 	rate, u := s.settings().CopyBytesPerSecond, &s.uploads
 	if rate == 0 {
 		return
 	}
 	start, _ := u.bucket.Reserve(time.Now(), int64(bytes), rate)
-	// In steps, since the limit may be changed meanwhile.
+	// Wait in steps, since the limit may be changed meanwhile.
 	for wait := time.Until(start); wait > 0 && sleep.For(s.ctx, min(wait, time.Second)); wait -= time.Second {
 		if s.settings().CopyBytesPerSecond != rate {
 			u.bucket.Reset()
@@ -342,7 +346,7 @@ func (s *Service) pace(bytes int) {
 	}
 }
 
-// continues reports whether an object that was begun for one tier still follows another.
+// continues reports whether an object that was planned for the tier then can still be added to the tier now.
 func continues(now, then cluster.Tier) bool {
 	return now.Sequence == then.Sequence && now.End == then.End
 }
@@ -352,7 +356,7 @@ func (s *Service) commitChain(p *partition, l lead, chain []*tierformat.Footer, 
 	s.objects.remember(head)
 	add := func(t *cluster.Tier) bool {
 		if !continues(*t, l.tier) {
-			return t.Head == head.Ref // by an earlier attempt
+			return t.Head == head.Ref // an earlier attempt has committed it
 		}
 		if t.Holds() && !renews {
 			own := head.Manifest[len(head.Manifest)-1]
@@ -365,7 +369,7 @@ func (s *Service) commitChain(p *partition, l lead, chain []*tierformat.Footer, 
 		t.End, t.Sequence, t.Head, t.LastEpoch = head.End, head.Sequence, head.Ref, head.LastEpoch
 		return true
 	}
-	// Until the outcome is known, or nobody would know whether the objects are garbage.
+	// Retry until the outcome is known; otherwise nobody would know whether the objects are garbage.
 	err := s.commit(s.ctx, l.id, l.state.LeaderEpoch, add)
 	for attempt := 0; err != nil && !errors.Is(err, errOvertaken) && sleep.For(s.ctx, backoff(attempt)); attempt++ {
 		s.noteUpload(p, err)
@@ -377,7 +381,7 @@ func (s *Service) commitChain(p *partition, l lead, chain []*tierformat.Footer, 
 	return err
 }
 
-// summarize sets the sums of a tier from the manifest of its range, which is not empty.
+// summarize sets a tier's totals from the manifest of its range, which must not be empty.
 func summarize(t *cluster.Tier, m tierformat.Manifest) {
 	sum := m.Sum()
 	t.Bytes, t.ObjectBytes, t.OldestTime, t.NewestTime, t.MaxTimestamp = sum.Bytes, sum.ObjectBytes, m[0].Time, sum.Time, sum.MaxTimestamp
