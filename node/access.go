@@ -9,8 +9,9 @@ import (
 	"millrace/meta/cluster"
 )
 
-// authorized decides on the topic that the reference names, which is nil if it does not exist. A name is refused whether it
-// exists or not; an unknown id has no name to decide on.
+// authorized reports whether the session may perform its operation on topic, which is nil if the topic does not exist. A
+// missing topic is authorized by the requested name, so that a denial does not reveal whether it exists. An unknown id has no
+// name to check, and passes.
 func (r *TopicRef) authorized(topic *cluster.Topic) bool {
 	if topic != nil {
 		return r.Session.Authorize(r.Operation, acl.Topic, topic.Name)
@@ -18,7 +19,7 @@ func (r *TopicRef) authorized(topic *cluster.Topic) bool {
 	return r.ByID || r.Session.Authorize(r.Operation, acl.Topic, string(r.Name[:min(len(r.Name), acl.NameBytesMax+1)]))
 }
 
-// admits is TopicRef.authorized through the cache of a view, which is nil for an unknown topic.
+// admits is TopicRef.authorized, with read and write grants cached in the view. v is nil for an unknown topic.
 func (v *topicView) admits(ref *TopicRef) bool {
 	if ref.Session == nil {
 		return false
@@ -42,7 +43,7 @@ const loginCatchUpMax = 500 * time.Millisecond
 type loginBarrier struct {
 	node    *Node
 	mu      sync.Mutex // held over the barrier
-	covered time.Time  // start of the last one
+	covered time.Time  // When the last barrier started.
 }
 
 func (b *loginBarrier) pass(ctx context.Context) {

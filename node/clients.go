@@ -9,24 +9,24 @@ import (
 	"millrace/perf"
 )
 
-// clientsMax bounds the client ids that are counted apart. Beyond it those without a connection make room; where there
-// are none, the rest is counted as one.
+// clientsMax limits the client ids that are counted individually. At the limit, ids without a connection are evicted; if there
+// are none, further ids share one entry.
 const clientsMax = 1000
 
-// clientNameMax bounds what is kept of a client id.
+// clientNameMax is the length in bytes at which a client id is truncated.
 const clientNameMax = 256
 
-// Client is what the connections with one client id have done since its first one.
+// Client holds the traffic totals of all connections that have used one client id.
 type Client struct {
-	ID            string // cut at 256 bytes; "(others)" sums the clients beyond clientsMax
-	Address       string // of the newest connection, without port
+	ID            string // Truncated to 256 bytes. "(others)" sums the clients beyond clientsMax.
+	Address       string // The host of the newest connection.
 	Connections   int
 	Requests      int64
-	ProducedBytes int64 // of batches accepted, as on the wire
-	FetchedBytes  int64 // of batches sent
+	ProducedBytes int64 // Size of the accepted batches, as on the wire.
+	FetchedBytes  int64 // Size of the batches sent.
 }
 
-// ClientCounts is what event loops add to.
+// ClientCounts holds the live counters of one client id, which event loops update.
 type ClientCounts struct {
 	Requests, Produced, Fetched perf.Counter
 
@@ -35,7 +35,7 @@ type ClientCounts struct {
 	ID          string
 }
 
-// Clients knows the clients by id. Loops ask it when a connection sends another client id than before.
+// Clients tracks traffic by client id. An event loop calls Join whenever a connection's client id changes.
 type Clients struct {
 	mu     sync.Mutex
 	byID   map[string]*ClientCounts
@@ -79,19 +79,19 @@ func (t *Clients) add(id string) *ClientCounts {
 	return c
 }
 
-// Leave takes a closed connection out.
+// Leave stops counting a connection that has closed.
 func (t *Clients) Leave(c *ClientCounts) {
 	t.mu.Lock()
 	c.connections--
 	t.mu.Unlock()
 }
 
-// Is tells whether a client id is that of c.
+// Is reports whether c counts the given client id.
 func (c *ClientCounts) Is(id []byte) bool {
 	return c != nil && c.ID == string(id[:min(len(id), clientNameMax)])
 }
 
-// List returns what is counted, by id.
+// List returns the totals of all clients, sorted by id.
 func (t *Clients) List() []Client {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,6 +1,6 @@
-// Package node is what one broker has, whatever protocol asks for it: its partitions and their leaders, the settings
-// in force, the creation of topics, quotas, clients and workers. It keeps the engine's shards in line with the cluster
-// state and knows no wire format.
+// Package node holds the protocol-independent state of one broker: its partitions and their leaders, the effective settings,
+// topic creation, quotas, clients and workers. It keeps the engine's shards in line with the cluster state and knows no wire
+// format.
 //
 // A protocol needs two things on each event loop: a Lookup, the only way from a client's topic and partition to a
 // shard, and an Inbox, through which finished appends and moved watermarks come back.

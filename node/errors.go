@@ -2,7 +2,8 @@ package node
 
 import "errors"
 
-// Why a partition cannot be used here. They are returned unwrapped, so the hot path can compare them.
+// These errors say why a partition cannot be used on this broker. They are returned unwrapped, so the hot path can compare
+// them.
 var (
 	ErrUnknownTopic     = errors.New("no topic has that name")
 	ErrDenied           = errors.New("the ACLs do not allow this operation on the topic")
@@ -11,7 +12,10 @@ var (
 	ErrNotLeader        = errors.New("this broker does not lead the partition")
 	ErrInternalTopic    = errors.New(OffsetsTopic + " is read-only: offsets are committed through a consumer group")
 	ErrShareStateTopic  = errors.New(ShareStateTopic + " is read-only: records are acknowledged through a share group")
-	ErrMQTTTopic        = errors.New("only the MQTT server writes this topic: to retain a message, produce it to mqtt with the header mqtt.retain=1")
-	ErrMirrorTopic      = errors.New("this is a mirror topic, which only its source writes: produce there, or first run `millrace mirror promote`")
-	ErrUnderMinISR      = errors.New("the partition has fewer in-sync replicas than min.insync.replicas: bring a replica back, or lower the setting")
+	ErrMQTTTopic        = errors.New("only the MQTT server writes this topic: " +
+		"to retain a message, produce it to mqtt with the header mqtt.retain=1")
+	ErrMirrorTopic = errors.New("this is a mirror topic, which only its source writes: " +
+		"produce there, or first run `millrace mirror promote`")
+	ErrUnderMinISR = errors.New("the partition has fewer in-sync replicas than min.insync.replicas: " +
+		"bring a replica back, or lower the setting")
 )

@@ -7,10 +7,10 @@ import (
 	"millrace/netio"
 )
 
-// Inbox brings the engine's results to one protocol on one event loop, with one wake for all that has gathered. Each
-// finished append goes to its Owner.
+// Inbox delivers the engine's results to one protocol on one event loop. It batches them, so that the loop is woken once for
+// all that have accumulated. Each finished append is passed to its Owner.
 type Inbox struct {
-	// Index is what Append.Loop and Shard.Watch take to reach this inbox.
+	// Index identifies this inbox in Append.Loop and Shard.Watch.
 	Index int
 	// Loop must be set, once, before the first append or watch.
 	Loop *netio.Loop
@@ -31,7 +31,7 @@ func (n *Node) NewInbox(onAdvance func(*engine.Shard)) *Inbox {
 	return in
 }
 
-// AddSink registers where the engine's results for a loop go, and returns what Append.Loop and Shard.Watch take to reach it.
+// AddSink registers a receiver of the engine's results for one loop, and returns its index for Append.Loop and Shard.Watch.
 func (n *Node) AddSink(sink engine.Sink) (index int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -15,16 +15,17 @@ import (
 // the topic gets a read-only stand-in, which is empty unless config.FillOffsetsTopic is on.
 const OffsetsTopic = "__consumer_offsets"
 
-// ShareStateTopic keeps what share groups have acknowledged, in ShareStatePartitions partitions. With these, up to as many
-// nodes and event loops each write to one of their own.
+// ShareStateTopic stores the acknowledgements of share groups, in ShareStatePartitions partitions. That many nodes or event
+// loops can each write to a partition of their own.
 const (
 	ShareStateTopic      = "__share_group_state"
 	ShareStatePartitions = 8
-	// shareStateSegmentBytes bounds what compaction cannot reach, and a new leader has to read.
+	// shareStateSegmentBytes limits the active segment, which is not compacted and which a new leader has to read in full.
 	shareStateSegmentBytes = "16777216"
 )
 
-// internalIDPrefix begins the ids of both topics. Their names cannot identify them, because users may own such topics.
+// internalIDPrefix is the prefix of the topic ids of both internal topics. The names alone cannot identify them, because users
+// may have created ordinary topics with those names.
 const internalIDPrefix = "internal"
 
 // IsInternal reports whether t is the stand-in for OffsetsTopic, or ShareStateTopic.
@@ -32,14 +33,14 @@ func IsInternal(t *cluster.Topic) bool {
 	return (t.Name == OffsetsTopic || t.Name == ShareStateTopic) && string(t.ID[:len(internalIDPrefix)]) == internalIDPrefix
 }
 
-// CheckOffsetsTopic returns why config.FillOffsetsTopic cannot take effect. Below its feature level the topic's leader
-// might run a program that does not fill it.
+// CheckOffsetsTopic returns an error if config.FillOffsetsTopic cannot take effect. Below its feature level, the topic's leader
+// might run a version that does not fill it.
 func CheckOffsetsTopic(image *cluster.Image) error {
 	return cmp.Or(checkOffsetsTopicName(image), image.Require(cluster.LevelOffsetsTopic, config.FillOffsetsTopic))
 }
 
-// CheckStaticOffsetsTopic refuses config.FillOffsetsTopic among a broker's own settings while the name is taken. It does not ask
-// for the feature level, so that a node can be upgraded with the setting.
+// CheckStaticOffsetsTopic refuses config.FillOffsetsTopic in a broker's static settings while an ordinary topic is named
+// OffsetsTopic. It does not check the feature level, so that a node can be upgraded with the setting in place.
 func CheckStaticOffsetsTopic(image *cluster.Image, static *config.Broker) error {
 	if !config.NewResolver(static, nil, nil).FillsOffsetsTopic() {
 		return nil
@@ -49,13 +50,14 @@ func CheckStaticOffsetsTopic(image *cluster.Image, static *config.Broker) error 
 
 func checkOffsetsTopicName(image *cluster.Image) error {
 	if t := image.TopicByName([]byte(OffsetsTopic)); t != nil && !IsInternal(t) {
-		return fmt.Errorf("%s is refused: %s is an ordinary topic here, whose records stay untouched; leave the setting out, or first delete that topic",
-			config.FillOffsetsTopic, OffsetsTopic)
+		return fmt.Errorf("%s is refused: %s is an ordinary topic here, whose records stay untouched; "+
+			"leave the setting out, or first delete that topic", config.FillOffsetsTopic, OffsetsTopic)
 	}
 	return nil
 }
 
-// CheckWritable refuses producers mirror topics and those that the broker keeps for itself. Without MQTT, its names are anybody's.
+// CheckWritable returns an error if producers may not write to t, because it is a mirror topic or one of the broker's internal
+// topics. The MQTT state topics count as internal only if MQTT is enabled.
 func (n *Node) CheckWritable(t *cluster.Topic) error {
 	switch {
 	case IsInternal(t) && t.Name == ShareStateTopic:
@@ -70,7 +72,7 @@ func (n *Node) CheckWritable(t *cluster.Topic) error {
 	return nil
 }
 
-// CheckClaims refuses MQTT claims of the topics that the broker keeps for itself, which take no messages.
+// CheckClaims refuses configs that map MQTT topic names to one of the broker's internal topics, which accept no messages.
 func CheckClaims(topic string, configs map[string]string) error {
 	if configs[config.MQTTTopics] != "" && IsOwnTopic(topic) {
 		return fmt.Errorf("topic %s is the broker's own and cannot claim MQTT names: set %s on another topic", topic, config.MQTTTopics)
@@ -78,7 +80,7 @@ func CheckClaims(topic string, configs map[string]string) error {
 	return nil
 }
 
-// IsOwnTopic reports whether the name is that of a topic which the broker keeps for itself.
+// IsOwnTopic reports whether name is that of one of the broker's internal topics.
 func IsOwnTopic(name string) bool {
 	return name == OffsetsTopic || name == ShareStateTopic || isMQTTState(name)
 }
@@ -98,7 +100,8 @@ func (n *Node) AutoTopic(name string) cluster.NewTopic {
 		copy(t.ID[:], internalIDPrefix)
 		t.Partitions, t.ReplicationFactor = ShareStatePartitions, int16(min(3, n.placeable()))
 		t.Configs = map[string]string{"cleanup.policy": "compact", "segment.bytes": shareStateSegmentBytes, "min.compaction.lag.ms": "0"}
-		if t.ReplicationFactor == 3 { // a queue may ask for more than the brokers' default, and its accepts must be as durable
+		// A share group's topic may require more in-sync replicas than the default, and its acknowledgements must be as durable.
+		if t.ReplicationFactor == 3 {
 			t.Configs["min.insync.replicas"] = strconv.Itoa(max(2, n.Settings().Topic(nil).MinInsyncReplicas))
 		}
 	}
@@ -110,7 +113,7 @@ func (n *Node) OwnRef(id model.TopicID) TopicRef {
 	return TopicRef{ID: id, ByID: true, Session: n.Access.Internal(), Operation: acl.Read}
 }
 
-// placeable counts the brokers that take new partitions.
+// placeable counts the brokers that accept new partitions.
 func (n *Node) placeable() (count int) {
 	for _, b := range n.Image().Brokers() {
 		if !b.Cordoned {

@@ -11,8 +11,8 @@ import (
 	"millrace/node/replication"
 )
 
-// LeaderOf returns the leader that clients are to be told. A broker that is cut off from the controller, or is resigning,
-// does not name itself where another may have taken over. It does not block.
+// LeaderOf returns the leader to report to clients. A broker that is cut off from the controller, or is resigning, does not
+// name itself if another broker may have taken over. It does not block.
 func (n *Node) LeaderOf(id model.ShardID, p *cluster.Partition) int32 {
 	if n.Control == nil || p.Leader != n.ID {
 		return p.Leader
@@ -34,7 +34,7 @@ func (n *Node) ControllerID() int32 {
 	return cluster.NoLeader
 }
 
-// ElectPreferred hands partitions to their first replicas, and waits until those lead.
+// ElectPreferred moves the leadership of each partition to its preferred (first) replica, and waits until it has moved.
 func (n *Node) ElectPreferred(ctx context.Context, ids []model.ShardID) ([]cluster.Outcome, error) {
 	outcomes, err := n.Controller.Operate(ctx, cluster.PreferLeaders{IDs: ids})
 	for i := 0; err == nil && i < len(ids); i++ {
@@ -65,7 +65,7 @@ func (n *Node) ElectUnclean(ctx context.Context, ids []model.ShardID) ([]cluster
 	return n.Image().Check(cluster.ElectLeaders{Elections: elections})
 }
 
-// AwaitLogStart waits until the live followers of a partition that this broker leads have deleted what is below offset.
+// AwaitLogStart waits until the live followers of a partition that this broker leads have deleted the records below offset.
 func (n *Node) AwaitLogStart(ctx context.Context, id model.ShardID, offset int64) error {
 	if !n.Clustered() {
 		return nil
@@ -84,7 +84,7 @@ func (n *Node) AwaitLogStart(ctx context.Context, id model.ShardID, offset int64
 	return err
 }
 
-// poll waits for a condition of a rare operation.
+// poll calls done, with backoff, until it returns true or ctx ends. It is meant for infrequent operations.
 func poll(ctx context.Context, done func() bool) error {
 	for pause := time.Millisecond; !done(); pause = min(2*pause, 20*time.Millisecond) {
 		if !sleep.For(ctx, pause) {

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	viewsMax          = 1 << 16 // topics that a Lookup caches; beyond it the cache starts over
+	viewsMax          = 1 << 16 // Topics cached per Lookup. At the limit the cache is cleared.
 	topicNameBytesMax = 249
 )
 
@@ -21,9 +21,9 @@ const (
 type TopicRef struct {
 	Name []byte
 	ID   model.TopicID
-	ByID bool // ID counts rather than Name
+	ByID bool // Selects the topic by ID rather than by Name.
 
-	// Who wants to do what with it. Under an authorizer a Lookup refuses a reference without a session.
+	// The requested operation and the client that requests it. With an authorizer, a Lookup refuses a nil Session.
 	Operation acl.Operation
 	Session   *auth.Session
 }
@@ -63,7 +63,7 @@ func (r *TopicRef) names(t *cluster.Topic) bool {
 type Partition struct {
 	Shard       *engine.Shard
 	Topic       *cluster.Topic
-	Config      *config.Topic // in force
+	Config      *config.Topic // The effective settings.
 	Leader      int32
 	LeaderEpoch int32
 	UnderMinISR bool // acks=all is refused
@@ -74,7 +74,7 @@ type Partition struct {
 // Log returns the partition's whole log, which is what readers use. The shard has only the local part.
 func (p Partition) Log() tier.Log { return p.tiers.Log(p.Shard, p.tiers != nil) }
 
-// Log is Partition.Log for any replica.
+// Log is like Partition.Log, for any replica.
 func (n *Node) Log(shard *engine.Shard) tier.Log {
 	return n.Tier.Log(shard, shard.Config().RemoteStorage)
 }
@@ -99,9 +99,9 @@ func (p Partition) State(knownEpoch int32) (engine.State, error) {
 // Lookup finds the partitions that this broker serves. It never blocks, and belongs to one goroutine at a time.
 type Lookup struct {
 	node  *Node
-	views map[model.TopicID]*topicView // nil: only last is kept
-	last  *topicView                   // requests name a topic's partitions in a row
-	image *cluster.Image               // in which last was found
+	views map[model.TopicID]*topicView // If nil, only last is cached.
+	last  *topicView                   // The most recent view. Requests list a topic's partitions consecutively.
+	image *cluster.Image               // The image in which last was found.
 }
 
 // topicView is one version of a topic under one version of the settings.
@@ -109,8 +109,8 @@ type topicView struct {
 	topic    *cluster.Topic
 	settings *config.Resolver
 	config   *config.Topic
-	granted  [2]auth.Stamp   // who was last allowed to read, and to write
-	minISR   int             // in Lookup.image
+	granted  [2]auth.Stamp   // The sessions last granted read and write access.
+	minISR   int             // min.insync.replicas according to Lookup.image.
 	shards   []*engine.Shard // by partition, filled on demand; nil without a cache
 }
 
@@ -122,8 +122,8 @@ func (n *Node) CachedLookup() Lookup {
 	return Lookup{node: n, views: make(map[model.TopicID]*topicView)}
 }
 
-// Partition returns a partition that clients may use here, or one of this package's errors. With ErrNotLeader all but
-// the shard is set.
+// Partition returns a partition that this broker leads and the client may use, or one of this package's errors. With
+// ErrNotLeader, every field but Shard is set.
 func (l *Lookup) Partition(topic TopicRef, index int32) (Partition, error) {
 	v, err := l.view(&topic)
 	if l.node.Config.Access.Authorizer && !v.admits(&topic) {

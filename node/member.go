@@ -16,14 +16,15 @@ import (
 )
 
 const (
-	foundersWait = 2 * time.Second         // for the other founders to register
-	leaveWait    = 1500 * time.Millisecond // for each step of a clean stop that needs other nodes
+	foundersWait = 2 * time.Second         // How long to wait for the other founding nodes to register.
+	leaveWait    = 1500 * time.Millisecond // Timeout of each step of a clean stop that needs other nodes.
 )
 
-// Clustered reports whether the broker is a member of a cluster rather than alone.
+// Clustered reports whether the broker is a member of a cluster rather than standalone.
 func (n *Node) Clustered() bool { return n.Peers != nil }
 
-// Join registers a member whose image is up to date, and starts replication. Until then its shards lead nothing.
+// Join registers the broker with the controller and starts replication. The image must be up to date. Until Join is called, the
+// broker leads no partition.
 func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.RegisterBroker) error {
 	registration := cluster.RegisterMember{RegisterBroker: broker, Traits: n.traits(), LevelMax: cluster.LevelMax}
 	n.Cluster.Between(func(image *cluster.Image) { n.addEvidence(&registration, image) })
@@ -39,8 +40,10 @@ func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.
 	}
 	n.session = cluster.Session{NodeID: n.ID, Epoch: registered.Epoch}
 	n.RPC.Join(registered.Epoch)
-	n.Control = control.New(control.Options{Session: n.session, Config: n.Config.Cluster, Raft: n.Raft, Peers: n.Peers, RPC: n.RPC, Client: n.Controller,
-		Address: n.peerAddress, Shard: n.reconciler.shard, Settings: n.Settings, Traits: n.traits, Logger: n.Logger})
+	n.Control = control.New(control.Options{
+		Session: n.session, Config: n.Config.Cluster, Raft: n.Raft, Peers: n.Peers, RPC: n.RPC, Client: n.Controller,
+		Address: n.peerAddress, Shard: n.reconciler.shard, Settings: n.Settings, Traits: n.traits, Logger: n.Logger,
+	})
 	n.Cluster.Between(func(image *cluster.Image) {
 		n.Replication = replication.New(replication.Options{Session: n.session, Config: n.Config.Cluster, Peers: n.Peers,
 			Address: n.peerAddress, Shard: n.reconciler.shard, Tier: n.Tier, Controller: n.Controller, Logger: n.Logger})
@@ -49,7 +52,7 @@ func (n *Node) Join(ctx context.Context, client *cluster.Client, broker cluster.
 	return nil
 }
 
-// addEvidence says which logs still have all that this broker confirmed in its last run.
+// addEvidence records in r which logs still hold every record that this broker acknowledged in its previous run.
 func (n *Node) addEvidence(r *cluster.RegisterMember, image *cluster.Image) {
 	previous := image.Broker(n.ID)
 	n.newcomer = previous == nil || previous.LevelMax < cluster.LevelCluster
@@ -79,9 +82,11 @@ func (n *Node) addEvidence(r *cluster.RegisterMember, image *cluster.Image) {
 	}
 	if len(lost) > 0 && r.Blank {
 		n.Logger.Warn("the data directory has none of this broker's partitions: they are copied from their leaders, and those without "+
-			"another eligible replica stay offline; start on the right --data-dir, or give them up with `millrace topic elect --unclean`", "partitions", len(lost))
+			"another eligible replica stay offline; start on the right --data-dir, or give them up with `millrace topic elect --unclean`",
+			"partitions", len(lost))
 	} else if len(lost) > 0 && !n.newcomer {
-		n.Logger.Warn("replicas may have lost records by a reboot, a remount, damage or a new disk: they catch up before they lead", "partitions", len(lost))
+		n.Logger.Warn("replicas may have lost records by a reboot, a remount, damage or a new disk: they catch up before they lead",
+			"partitions", len(lost))
 	}
 }
 
@@ -91,7 +96,8 @@ func (n *Node) Announce(ctx context.Context) error {
 	if err := poll(ctx, func() bool { return n.Disconnected() == nil }); err != nil {
 		return err
 	}
-	if n.newcomer { // or the first topics would get fewer replicas than the cluster has nodes
+	// Wait for the other founders, or the first topics would get fewer replicas than the cluster has nodes.
+	if n.newcomer {
 		ctx, cancel := context.WithTimeout(ctx, foundersWait)
 		defer cancel()
 		_ = poll(ctx, func() bool {
@@ -101,21 +107,22 @@ func (n *Node) Announce(ctx context.Context) error {
 	return nil
 }
 
-// Disconnected returns why a member that has joined takes no full part in its cluster, or nil.
+// Disconnected returns the reason why a broker that has joined is not a fully working member of its cluster, or nil.
 func (n *Node) Disconnected() error {
 	switch image := n.Image(); {
 	case !n.Clustered():
 	case !image.Current(n.session):
 		return fmt.Errorf("broker %d was unregistered, or another process registered under its id: stop this one", n.ID)
 	case !n.Control.Leased():
-		return errors.New("no contact with a controller: a majority of the voters must be running and reachable (`millrace cluster status`)")
+		return errors.New("no contact with a controller: " +
+			"a majority of the voters must be running and reachable (`millrace cluster status`)")
 	case !image.Live(n.ID):
 		return fmt.Errorf("broker %d is fenced until the controller gets its heartbeat", n.ID)
 	}
 	return nil
 }
 
-// Leave begins a clean stop: other brokers take over Raft and the partitions. It reports whether they did.
+// Leave begins a clean stop by handing Raft and partition leadership to other brokers. It reports whether that succeeded.
 func (n *Node) Leave(ctx context.Context) bool {
 	if n.Replication == nil || !n.Config.Cluster.ControlledShutdown || n.Disconnected() != nil {
 		return false
@@ -124,7 +131,7 @@ func (n *Node) Leave(ctx context.Context) bool {
 	defer cancel()
 	transfer, cancel := context.WithTimeout(ctx, leaveWait)
 	defer cancel()
-	_ = n.Raft.TransferLeadership(transfer) // otherwise the others elect a leader once the port refuses
+	_ = n.Raft.TransferLeadership(transfer) // On failure the others elect a leader once the peer port is closed.
 	err := n.Raft.Barrier(transfer)
 	if err == nil {
 		n.Replication.Drain(ctx)
@@ -148,7 +155,7 @@ func (n *Node) Leave(ctx context.Context) bool {
 	return true
 }
 
-// StopPeers ends all calls, the work on the object store, and what Join started.
+// StopPeers stops RPC, tiered storage, and the services that Join started.
 func (n *Node) StopPeers() {
 	defer n.RPC.Close()
 	defer n.Tier.Close()

@@ -7,15 +7,16 @@ import (
 	"millrace/meta/config"
 )
 
-// EndOffsetForEpoch is Shard.EndOffsetForEpoch for clients. One that comes from a mirror's source has an epoch below all of this
-// log. It is told where the mirrored records end, or else it would take its records for truncated and read them again.
+// EndOffsetForEpoch is Shard.EndOffsetForEpoch for clients. A client that switches over from a mirror's source has a leader
+// epoch below every epoch of this log. It gets the end of the mirrored records; otherwise it would assume a truncation and read
+// them again.
 func (p Partition) EndOffsetForEpoch(epoch int32) (int32, int64) {
 	m := p.Topic.Mirror
 	switch {
 	case m == nil || epoch < 0 || epoch >= m.EpochFloor:
 		return p.Shard.EndOffsetForEpoch(epoch)
 	case m.State != cluster.MirrorPromoted:
-		return epoch, math.MaxInt64 // it may have read more than is copied so far
+		return epoch, math.MaxInt64 // The client may have read more at the source than has been copied.
 	}
 	_, end := p.Shard.EndOffsetForEpoch(m.EndEpoch - 1)
 	return epoch, end

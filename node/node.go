@@ -25,21 +25,21 @@ import (
 	"millrace/node/work"
 )
 
-// Options are the parts that a Node is made of. All but Peers, Bucket and Audit are required.
+// Options holds the dependencies of a Node. All but Peers, Bucket and Audit are required.
 type Options struct {
-	Config     *config.Broker     // as read at the start; Node.Settings has what can change
+	Config     *config.Broker     // As read at startup. Node.Settings has the dynamic settings.
 	Advertised []cluster.Endpoint // one per listener
-	Dirs       *datadir.Set       // opened
+	Dirs       *datadir.Set       // Already open.
 	Cluster    *cluster.Machine
-	Controller *cluster.Client // proposes changes of Cluster
+	Controller *cluster.Client // Proposes changes to Cluster.
 	Raft       *meta.Node
-	Peers      *peer.Network  // nil for a broker alone
+	Peers      *peer.Network  // nil for a standalone broker
 	Bucket     *backup.Bucket // nil without an object store
 	Logger     *slog.Logger
 	Audit      *slog.Logger // default: Logger
 }
 
-// Node is one broker's share of the cluster. It is safe for concurrent use.
+// Node is the runtime state of one broker. It is safe for concurrent use.
 type Node struct {
 	Options
 	ID          int32
@@ -51,7 +51,7 @@ type Node struct {
 	RPC         *rpc.Endpoint
 	Tier        *tier.Service
 
-	// Set by Join; nil for a broker alone.
+	// Set by Join; nil for a standalone broker.
 	Control     *control.Agent
 	Replication *replication.Replicator
 	session     cluster.Session
@@ -62,10 +62,10 @@ type Node struct {
 	reconciler *reconciler
 
 	// Guarded by the lock under which Cluster publishes changes.
-	static     *config.Broker // as read last
+	static     *config.Broker // The broker's own settings, as last read.
 	onSettings []func(*config.Resolver)
 
-	estimating sync.Mutex // keeps Footprints to one CPU
+	estimating sync.Mutex // Limits Footprints to one CPU.
 
 	mu      sync.Mutex
 	inboxes []engine.Sink
@@ -81,7 +81,7 @@ func New(o Options) *Node {
 	n.Access = auth.New(auth.Options{Config: o.Config.Access, Image: n.Image, CatchUp: (&loginBarrier{node: n}).pass,
 		Logger: o.Logger, Audit: cmp.Or(o.Audit, o.Logger)})
 	n.RPC = rpc.New(rpc.Options{NodeID: n.ID, Image: n.Image, Controller: n.ControllerID, Peers: o.Peers, Address: n.peerAddress,
-		Timeout: max(o.Config.Cluster.SessionTimeout, time.Second)}) // a single broker takes any session timeout
+		Timeout: max(o.Config.Cluster.SessionTimeout, time.Second)}) // A standalone broker's session timeout is not validated.
 	n.reconciler = newReconciler(n)
 	var bucket tier.Bucket
 	if o.Bucket != nil {
@@ -111,7 +111,7 @@ func (n *Node) onChange(d cluster.Delta) {
 	}
 }
 
-// everyTopic is a change that names all topics.
+// everyTopic returns a delta that lists every topic as changed.
 func everyTopic(image *cluster.Image) cluster.Delta {
 	d := cluster.Delta{Image: image}
 	for t := range image.Topics {
@@ -135,7 +135,7 @@ type Endpoint struct {
 	Node int32
 	Host string
 	Port int32
-	Rack string // empty: none
+	Rack string // Empty if the broker has no rack.
 }
 
 // Endpoints returns the live brokers that have a listener of that name, ordered by id. This broker is among them unless

@@ -43,7 +43,8 @@ func CheckStaticPacking(image *cluster.Image, static *config.Broker) error {
 	return fmt.Errorf("%w; until then, start without the setting", err)
 }
 
-// Footprints estimates those of the shards that are on this broker. It blocks for about the time limit at most.
+// Footprints estimates the storage footprint of those of the given shards that are on this broker. It blocks for at most about
+// limit.
 func (n *Node) Footprints(shards []model.ShardID, limit time.Duration) []footprint.Log {
 	deadline, image, settings := time.Now().Add(limit), n.Image(), n.Settings()
 	configs := map[model.TopicID]*config.Topic{}
@@ -56,7 +57,9 @@ func (n *Node) Footprints(shards []model.ShardID, limit time.Duration) []footpri
 		if configs[t.ID] == nil {
 			configs[t.ID] = settings.Topic(t.Configs)
 		}
-		logs = append(logs, footprint.Log{DataDir: sh.Store().Dir(), ID: id, Topic: t.Name, Config: configs[t.ID], Stored: sh.Reader().Size()})
+		logs = append(logs, footprint.Log{
+			DataDir: sh.Store().Dir(), ID: id, Topic: t.Name, Config: configs[t.ID], Stored: sh.Reader().Size(),
+		})
 	}
 	n.estimating.Lock()
 	defer n.estimating.Unlock()

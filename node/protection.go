@@ -7,7 +7,8 @@ import (
 	"millrace/meta/config"
 )
 
-// DeclareProtection records in the cluster state what this member enforces, unless that is current or the level is too low.
+// DeclareProtection records in the cluster state which security measures this broker enforces. It does nothing if the record is
+// up to date or the feature level is too low.
 func (n *Node) DeclareProtection(ctx context.Context, waived config.Protection) error {
 	image, own := n.Image(), n.Config.Protection()
 	if image.Level < cluster.LevelEnforced || !image.Current(n.session) {
@@ -23,10 +24,12 @@ func (n *Node) DeclareProtection(ctx context.Context, waived config.Protection) 
 	return outcomes[0].Err()
 }
 
-// SetSurveyedProtection notes what the members say that they enforce, while the cluster state cannot hold it. It keeps the map.
+// SetSurveyedProtection stores the security measures that the members report when asked, for use while the feature level is too
+// low to record them in the cluster state. It retains the map.
 func (n *Node) SetSurveyedProtection(nodes map[int32]config.Protection) { n.surveyed.Store(&nodes) }
 
-// Unprotected names, by node id, what a broker does not enforce although another does. It is empty unless the cluster is half secured.
+// Unprotected returns, by node id, the security measures that a broker does not enforce although another broker does. The map
+// is empty unless the cluster is only partly secured.
 func (n *Node) Unprotected() map[int32]string {
 	image, surveyed := n.Image(), n.surveyed.Load()
 	nodes, names := map[int32]config.Protection{}, map[int32]string{}

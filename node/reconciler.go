@@ -12,17 +12,17 @@ import (
 	"millrace/meta/config"
 )
 
-// reconciler makes the engine's shards follow the cluster state: those that this node is a replica of exist, with the
-// epoch and configs of their topic; others do not.
+// reconciler keeps the engine's shards in line with the cluster state. It creates a shard for each partition that this node is
+// a replica of, updates its leader epoch and configs, and deletes all other shards.
 type reconciler struct {
 	node    *Node
-	started bool // the first delta, which holds everything from before the start, was applied
+	started bool // Set once the first delta, which holds the whole state at startup, has been applied.
 
 	// Deleting shards and fsyncing the placement of new ones wait for the disk, which the goroutine that applies Raft
 	// entries must not do. Both are queued for run.
 	mu       sync.Mutex
-	dropping map[model.ShardID]bool // true: it was assigned here again, and is created once it is gone
-	made     bool
+	dropping map[model.ShardID]bool // Shards to delete. True if reassigned here meanwhile, to be recreated afterwards.
+	made     bool                   // Set if shards were created whose placement is not yet fsynced.
 	wake     chan struct{}
 	stop     chan struct{} // closed by close
 	ended    sync.WaitGroup
@@ -36,7 +36,7 @@ func newReconciler(n *Node) *reconciler {
 
 func (r *reconciler) apply(d cluster.Delta, settings *config.Resolver) {
 	changes := d.Topics
-	if d.BrokerConfigs { // they hold the defaults of every topic
+	if d.BrokerConfigs { // Broker configs hold the defaults of every topic.
 		changes = slices.Concat(changes, everyTopic(d.Image).Topics)
 	}
 	for _, change := range changes {
@@ -79,8 +79,9 @@ func (r *reconciler) ensure(t *cluster.Topic, partition int32, settings *config.
 		r.leadAlone(sh, epoch)
 		return
 	}
-	if _, err := r.node.Dirs.Ensure(id, engine.ShardSpec{TopicName: t.Name, LeaderEpoch: epoch, Config: settings, Replicated: r.node.Clustered()}, !r.started); err != nil {
-		// Clients get an error for this partition; the others go on.
+	spec := engine.ShardSpec{TopicName: t.Name, LeaderEpoch: epoch, Config: settings, Replicated: r.node.Clustered()}
+	if _, err := r.node.Dirs.Ensure(id, spec, !r.started); err != nil {
+		// Clients get an error for this partition; the others are unaffected.
 		r.node.Logger.Error("partition cannot be served", "topic", t.Name, "partition", partition, "shard", id.String(), "err", err)
 	}
 	if sh := r.node.Dirs.Shard(id); sh != nil && settings.RemoteStorage {
@@ -89,13 +90,13 @@ func (r *reconciler) ensure(t *cluster.Topic, partition int32, settings *config.
 	r.later(func() { r.made = true })
 }
 
-// leadAlone gives a single broker's shard its role. In a cluster replication does.
+// leadAlone sets the role of a shard on a standalone broker. In a cluster, replication sets it.
 func (r *reconciler) leadAlone(sh *engine.Shard, epoch int32) {
 	switch {
 	case r.node.Clustered():
 	case r.node.Tier.Ready(sh):
 		sh.Lead(epoch, engine.Unreplicated)
-	case sh.Leads(): // package tier has it lead again
+	case sh.Leads(): // Package tier makes it the leader again once it is ready.
 		sh.Follow(epoch)
 	}
 }
@@ -104,7 +105,8 @@ func (r *reconciler) drop(id model.ShardID) {
 	r.later(func() { r.dropping[id] = false })
 }
 
-// afterDrop reports whether a shard's previous copy is still being deleted, and has the shard ensured after that.
+// afterDrop reports whether a shard's previous copy is still being deleted. If so, it schedules the shard to be recreated
+// afterwards.
 func (r *reconciler) afterDrop(id model.ShardID) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -138,7 +140,7 @@ func (r *reconciler) dropped(ids []model.ShardID) {
 	}
 }
 
-// later notes what run is to do.
+// later calls note under r.mu to queue work, and wakes run.
 func (r *reconciler) later(note func()) {
 	r.mu.Lock()
 	note()
@@ -198,7 +200,7 @@ func (n *Node) RemoveOrphans() error {
 		}
 	}
 	if orphans > 0 {
-		n.Logger.Info("shards of topics that do not exist taken away", "shards", orphans)
+		n.Logger.Info("removed shards of topics that do not exist", "shards", orphans)
 	}
 	return nil
 }

@@ -5,11 +5,11 @@ import (
 	"millrace/meta/config"
 )
 
-// Settings returns the settings in force: the cluster's dynamic configs over this broker's own. The result is
-// immutable; a change makes a new one.
+// Settings returns the effective settings: the cluster's dynamic configs layered over this broker's static ones. The result is
+// immutable; a change creates a new one.
 func (n *Node) Settings() *config.Resolver { return n.settings.Load() }
 
-// OnSettings calls f with the settings in force, now and after each change. Changes of the cluster state wait for f.
+// OnSettings calls f with the effective settings, now and after each change. Changes to the cluster state wait for f to return.
 func (n *Node) OnSettings(f func(*config.Resolver)) {
 	n.Cluster.Between(func(*cluster.Image) {
 		n.onSettings = append(n.onSettings, f)
@@ -17,7 +17,7 @@ func (n *Node) OnSettings(f func(*config.Resolver)) {
 	})
 }
 
-// Reread puts this broker's own settings in force after they were read again.
+// Reread applies this broker's static settings after they have been reloaded.
 func (n *Node) Reread(static *config.Broker) {
 	n.Cluster.Between(func(image *cluster.Image) {
 		n.static = static
@@ -34,8 +34,8 @@ func (n *Node) resolveSettings(image *cluster.Image) {
 	}
 }
 
-// ShareConfig returns the values in force for a share group. It takes some microseconds and allocates; the result holds until the
-// settings or the group configs change.
+// ShareConfig returns the effective settings of a share group. It takes some microseconds and allocates; the result is valid
+// until the settings or the group configs change.
 func (n *Node) ShareConfig(group string) config.Share {
 	return n.Settings().Share(n.Image().GroupConfigs(group).Configs)
 }

@@ -14,18 +14,26 @@ import (
 type TierFigures struct {
 	LocalBytes     int64   `json:"local_bytes"`
 	RemoteBytes    int64   `json:"remote_bytes"` // before compression, as retention.bytes counts them
-	ObjectBytes    int64   `json:"object_bytes"` // what they take in the store
+	ObjectBytes    int64   `json:"object_bytes"` // compressed size in the object store
 	PendingBytes   int64   `json:"pending_bytes"`
-	PendingSeconds float64 `json:"pending_seconds"`     // how long the oldest of them has waited for its upload
-	Held           int     `json:"held_partitions"`     // whose upload waits for an open transaction
-	Disabled       int     `json:"disabled_partitions"` // under remote.log.copy.disable; their records have no PendingSeconds
+	PendingSeconds float64 `json:"pending_seconds"`     // age of the oldest data that awaits upload
+	Held           int     `json:"held_partitions"`     // partitions whose upload waits for an open transaction
+	Disabled       int     `json:"disabled_partitions"` // partitions with remote.log.copy.disable; not in PendingSeconds
 	Error          string  `json:"error,omitempty"`
 }
 
-// Plus adds up two.
+// Plus returns the figures of f and o combined.
 func (f TierFigures) Plus(o TierFigures) TierFigures {
-	return TierFigures{f.LocalBytes + o.LocalBytes, f.RemoteBytes + o.RemoteBytes, f.ObjectBytes + o.ObjectBytes,
-		f.PendingBytes + o.PendingBytes, max(f.PendingSeconds, o.PendingSeconds), f.Held + o.Held, f.Disabled + o.Disabled, cmp.Or(f.Error, o.Error)}
+	return TierFigures{
+		LocalBytes:     f.LocalBytes + o.LocalBytes,
+		RemoteBytes:    f.RemoteBytes + o.RemoteBytes,
+		ObjectBytes:    f.ObjectBytes + o.ObjectBytes,
+		PendingBytes:   f.PendingBytes + o.PendingBytes,
+		PendingSeconds: max(f.PendingSeconds, o.PendingSeconds),
+		Held:           f.Held + o.Held,
+		Disabled:       f.Disabled + o.Disabled,
+		Error:          cmp.Or(f.Error, o.Error),
+	}
 }
 
 // TierReport describes one tiered partition.
@@ -37,13 +45,14 @@ type TierReport struct {
 
 // StoreReport describes a node's use of the object store. The figures are of the partitions that it leads.
 type StoreReport struct {
-	URL        string `json:"url"` // empty: tier/ in the data directory
+	URL        string `json:"url"` // Empty if the store is tier/ in the data directory.
 	Drill      bool   `json:"drill"`
-	Fenced     bool   `json:"fenced"` // Error is about the owner object, so waiting does not help
+	Fenced     bool   `json:"fenced"` // Error concerns the owner object, so waiting does not help.
 	Partitions int    `json:"partitions"`
-	Waiting    int    `json:"waiting"` // not served until their last upload is found, or downloaded
+	Waiting    int    `json:"waiting"` // Partitions not served until their last upload is found or downloaded.
 	TierFigures
-	// StateSeconds is for how long changes of the cluster state may have had no backup. Only the controller has it.
+	// StateSeconds is the longest time for which a change to the cluster state may have been without a backup. Only the
+	// controller sets it.
 	StateSeconds *float64 `json:"state_seconds,omitempty"`
 }
 
@@ -66,9 +75,22 @@ func (n *Node) StoreReport() *StoreReport {
 		return nil
 	}
 	image, sum, trouble := n.Image(), n.Tier.Summary(), n.StoreTrouble()
-	r := &StoreReport{URL: n.Config.Tier.URL, Drill: image.Store.Drill, Fenced: errors.Is(trouble, objstore.ErrFenced), Partitions: sum.Partitions,
-		Waiting: sum.Waiting, TierFigures: TierFigures{0, sum.RemoteBytes, sum.ObjectBytes, sum.PendingBytes, secondsSince(sum.PendingSince),
-			sum.Held, sum.Disabled, errorText(trouble)}}
+	r := &StoreReport{
+		URL:        n.Config.Tier.URL,
+		Drill:      image.Store.Drill,
+		Fenced:     errors.Is(trouble, objstore.ErrFenced),
+		Partitions: sum.Partitions,
+		Waiting:    sum.Waiting,
+		TierFigures: TierFigures{
+			RemoteBytes:    sum.RemoteBytes,
+			ObjectBytes:    sum.ObjectBytes,
+			PendingBytes:   sum.PendingBytes,
+			PendingSeconds: secondsSince(sum.PendingSince),
+			Held:           sum.Held,
+			Disabled:       sum.Disabled,
+			Error:          errorText(trouble),
+		},
+	}
 	for t := range image.Topics {
 		if !config.Tiered(t.Configs) {
 			continue
@@ -85,7 +107,7 @@ func (n *Node) StoreReport() *StoreReport {
 	return r
 }
 
-// StoreTrouble returns what is wrong with the object store or with a partition's use of it, or nil.
+// StoreTrouble returns the current error of the object store or of a partition that uses it, or nil.
 func (n *Node) StoreTrouble() error {
 	if n.Bucket == nil {
 		return nil
@@ -93,7 +115,7 @@ func (n *Node) StoreTrouble() error {
 	if err := n.Bucket.Trouble(); err != nil {
 		return err
 	}
-	if err := n.Tier.Summary().Err; !errors.Is(err, objstore.ErrFenced) { // Trouble has judged that
+	if err := n.Tier.Summary().Err; !errors.Is(err, objstore.ErrFenced) { // Bucket.Trouble decides whether the store is fenced.
 		return err
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 	"millrace/meta/cluster"
 )
 
-// ReservedTopic is a name that nobody can have: Kafka's tools take it for the log of the cluster state.
+// ReservedTopic is a name that no topic may have, because Kafka's tools treat it as the metadata log.
 const ReservedTopic = "__cluster_metadata"
 
 // NewTopic returns a topic to create, with a fresh id and this broker's default partitions and replication factor.
@@ -20,8 +20,8 @@ func (n *Node) NewTopic(name string) cluster.NewTopic {
 	return cluster.NewTopic{Name: name, ID: newTopicID(), Partitions: n.Config.NumPartitions, ReplicationFactor: factor}
 }
 
-// newTopicID returns a random id. Ids whose text begins with a dash are passed over, as in Kafka, since
-// they are a nuisance on command lines.
+// newTopicID returns a random id. As in Kafka, it skips ids whose text form begins with a dash, since they are a nuisance on
+// command lines.
 func newTopicID() model.TopicID {
 	for {
 		var id model.TopicID
@@ -32,7 +32,7 @@ func newTopicID() model.TopicID {
 	}
 }
 
-// CreateTopics creates topics, or with validateOnly tells whether they could be created. It blocks until their shards
+// CreateTopics creates topics, or with validateOnly reports whether they could be created. It blocks until their shards
 // can be used.
 func (n *Node) CreateTopics(ctx context.Context, command cluster.CreateTopics, validateOnly bool) ([]cluster.CreateTopicResult, error) {
 	cordoned := n.cordoned()
@@ -47,18 +47,19 @@ func (n *Node) CreateTopics(ctx context.Context, command cluster.CreateTopics, v
 	return n.explainShortage(command, results), nil
 }
 
-// explainShortage names default.replication.factor in the refusals that it causes.
+// explainShortage rewrites the errors that default.replication.factor caused, so that they name the setting.
 func (n *Node) explainShortage(command cluster.CreateTopics, results []cluster.CreateTopicResult) []cluster.CreateTopicResult {
 	reason := n.Config.ReplicaShortage(len(n.Image().Brokers()))
 	for i, result := range results {
-		if reason != "" && result.Code == cluster.ErrInvalidReplicationFactor && command.Topics[i].ReplicationFactor == n.Config.DefaultReplicationFactor {
+		if reason != "" && result.Code == cluster.ErrInvalidReplicationFactor &&
+			command.Topics[i].ReplicationFactor == n.Config.DefaultReplicationFactor {
 			results[i].Message = reason
 		}
 	}
 	return results
 }
 
-// CreatePartitions is CreateTopics for more partitions of existing topics.
+// CreatePartitions is like CreateTopics, but adds partitions to existing topics.
 func (n *Node) CreatePartitions(ctx context.Context, command cluster.CreatePartitions, validateOnly bool) ([]cluster.Outcome, error) {
 	cordoned := n.cordoned()
 	if !validateOnly && !cordoned {
@@ -71,15 +72,19 @@ func (n *Node) CreatePartitions(ctx context.Context, command cluster.CreateParti
 	return outcomes, nil
 }
 
-// cordoned reports whether a broker alone takes no partitions. In a cluster the placement avoids such brokers.
+// cordoned reports whether this is a standalone broker whose data directories are all cordoned. In a cluster, replica placement
+// avoids such brokers.
 func (n *Node) cordoned() bool {
 	_, all := n.Dirs.Cordoned(nil)
 	return all && !n.Clustered()
 }
 
-// refuseCordoned fails an otherwise valid change when no directory takes new partitions (KIP-1066).
+// refuseCordoned fails an otherwise valid change when no directory accepts new partitions (KIP-1066).
 func refuseCordoned(o *cluster.Outcome, cordoned bool) {
 	if cordoned && !o.Failed() {
-		*o = cluster.Outcome{Code: cluster.ErrInvalidReplicationFactor, Message: "all data directories are cordoned: take one out of cordoned.log.dirs"}
+		*o = cluster.Outcome{
+			Code:    cluster.ErrInvalidReplicationFactor,
+			Message: "all data directories are cordoned: take one out of cordoned.log.dirs",
+		}
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"millrace/meta/cluster"
 )
 
-// CheckTransactions returns why the feature level allows no transactions, or nil. Clients show no reason for the refusal, so it
-// is logged once a minute. It does not block.
+// CheckTransactions returns an error if the feature level does not allow transactions. Clients do not display the reason for
+// the refusal, so it is also logged, at most once a minute. It does not block.
 func (n *Node) CheckTransactions() error {
 	err := n.Image().Require(cluster.LevelTransactions, "a transactional id")
 	if err != nil && n.refusedTransactions.Due(time.Minute) {
@@ -18,13 +18,13 @@ func (n *Node) CheckTransactions() error {
 }
 
 // FlushesTransactions reports whether a partition's transactional appends are fsynced before they are acknowledged. Without another
-// replica, a power cut could otherwise take records of a transaction whose commit is durable.
+// replica, a power cut could otherwise lose records of a transaction whose commit is durable.
 func (n *Node) FlushesTransactions(p Partition) bool {
 	return n.Config.TransactionsFlush && len(p.Topic.Partition(p.Shard.ID().Partition).Replicas) == 1
 }
 
-// OpenTransactions yields the partitions led here that have open transactions, with those. The transactions of mirror topics are
-// the source's to end, and are left out.
+// OpenTransactions yields each partition led by this broker that has open transactions, together with those transactions. It
+// skips mirror topics, whose transactions only the source can end.
 func (n *Node) OpenTransactions(yield func(*engine.Shard, []engine.OpenTransaction) bool) {
 	for t := range n.Image().Topics {
 		for i := range t.Partitions {

@@ -9,10 +9,10 @@ import (
 	"millrace/internal/sleep"
 )
 
-// pendingMax bounds the logins that wait or run.
+// pendingMax limits the logins that are queued or in progress.
 const pendingMax = 4096
 
-// Why a login fails.
+// The errors of a failed login.
 var (
 	// ErrCredentials is the same for a wrong password and an unknown user.
 	ErrCredentials = errors.New("invalid user name or password")
@@ -24,12 +24,12 @@ var (
 type attempt struct {
 	from      Origin
 	mechanism string
-	user      string // as claimed; empty if only check can tell
-	derives   bool   // check takes milliseconds of CPU
+	user      string // The claimed user name. Empty if only check can determine it.
+	derives   bool   // Set if check derives a key, which takes milliseconds of CPU.
 	check     func() (*Session, error)
 }
 
-// try runs an attempt at the pace that its address has earned, audits it, and delays a failure.
+// try runs a login attempt under the rate limit of its address, audits it, and delays the response if it fails.
 func (s *Service) try(ctx context.Context, a attempt) (*Session, error) {
 	defer s.Metrics.LoginsPending.Add(-1)
 	if s.Metrics.LoginsPending.Add(1) > pendingMax {
@@ -50,7 +50,8 @@ func (s *Service) try(ctx context.Context, a attempt) (*Session, error) {
 	return session, err
 }
 
-// paced asks the pacer only once it has a place to derive in, so that a burst sees the failures of its first attempts.
+// paced runs the check under the pacer's rate limit. It acquires a key derivation slot before it consults the pacer, so that
+// the later attempts of a burst are slowed by the failures of the first.
 func (s *Service) paced(ctx context.Context, a attempt) (*Session, error) {
 	enter, leave := func() {}, func() {}
 	if a.derives {
@@ -89,7 +90,7 @@ func (s *Service) record(from Origin, mechanism, user string, err error) {
 	s.audit.Count(e)
 }
 
-// RefuseAnonymous audits, and returns the error for, a client that shows no credentials where they are required.
+// RefuseAnonymous audits, and returns the error for, a client that presents no credentials where they are required.
 func (s *Service) RefuseAnonymous(from Origin) error {
 	err := errors.New("the client sent neither a password nor a certificate")
 	s.record(from, "none", "", err)

@@ -31,7 +31,7 @@ type Conversation struct {
 	tokenRefused bool
 }
 
-// Converse begins a login by a mechanism that is enabled on the listener. previous is the session to renew, or nil.
+// Converse begins a login with a mechanism that is enabled on the listener. previous is the session to re-authenticate, or nil.
 func (s *Service) Converse(from Origin, mechanism string, previous *Session) *Conversation {
 	return &Conversation{service: s, from: from, mechanism: mechanism, previous: previous}
 }

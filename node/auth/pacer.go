@@ -9,9 +9,9 @@ import (
 
 const (
 	failureCost = 100 * time.Millisecond // ten failures a second
-	debtFree    = time.Second            // the first ten need not wait
+	debtFree    = time.Second            // The first ten failures cause no wait.
 	paceWaitMax = 5 * time.Second
-	accountsMax = 50_000 // beyond it a random one is forgotten
+	accountsMax = 50_000 // At the limit a random account is evicted.
 )
 
 // pacer limits failed logins by address. A user who has logged in from an address gets a separate account there, so a broken
@@ -26,7 +26,7 @@ type account struct {
 	user    string
 }
 
-// turn is an admitted attempt. One that waits has paid in advance.
+// turn is an attempt that the pacer has admitted. If it has to wait, it has been charged for a failure in advance.
 type turn struct {
 	account account
 	wait    time.Duration
@@ -78,6 +78,6 @@ func (p *pacer) chargeLocked(a account, cost time.Duration, now time.Time) {
 	if paidAt.Before(now) {
 		paidAt = now
 	}
-	a.user = strings.Clone(a.user) // not the message that it came in
+	a.user = strings.Clone(a.user) // Do not retain the message that the name points into.
 	p.paidAt[a] = paidAt.Add(cost)
 }

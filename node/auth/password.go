@@ -11,14 +11,14 @@ import (
 	"millrace/meta/cluster"
 )
 
-// verifiedPassword spares a user's reconnects the key derivation.
+// verifiedPassword caches a successful password check, so that a user's reconnects skip the key derivation.
 type verifiedPassword struct {
 	user *cluster.User // replaced by any change of its credentials
 	hash []byte
 }
 
-// LoginPassword returns a user's session, ErrCredentials or ErrBusy. It blocks, under a storm for seconds, and bounds its own CPU
-// and waiters: call it on a goroutine of its own, not on an event loop or a worker.
+// LoginPassword returns a user's session, ErrCredentials or ErrBusy. It blocks, for seconds during a login storm, and limits
+// its own CPU use and queue length. Call it on a dedicated goroutine, not on an event loop or a worker.
 func (s *Service) LoginPassword(ctx context.Context, from Origin, name, password string) (*Session, error) {
 	s.o.CatchUp(ctx)
 	mac := hmac.New(sha256.New, []byte(s.secret+name))
@@ -61,8 +61,8 @@ func (s *Service) sessionOf(user *cluster.User, from Origin) *Session {
 	return session
 }
 
-// credential returns a user with its credential of a mechanism, or with the one set last if m is 0. If there is none it returns
-// nil and a decoy that looks like a real one.
+// credential returns a user and the user's credential for mechanism m, or the most recently set credential if m is 0. If there
+// is none, it returns nil and a decoy that looks like a real credential.
 func (s *Service) credential(name string, m scram.Mechanism) (*cluster.User, scram.Credential) {
 	image := s.o.Image()
 	model, ok := firstCredential(m, image.Users()...)

@@ -1,5 +1,5 @@
-// Package auth identifies clients and decides what they may do, for every protocol. A login yields a Session, whose rights
-// follow the cluster state. Logins and refusals go to the audit log from here.
+// Package auth authenticates and authorizes clients, for every protocol. A login yields a Session, whose permissions follow the
+// cluster state. The package also writes logins and denials to the audit log.
 package auth
 
 import (
@@ -20,7 +20,7 @@ import (
 	"millrace/meta/config"
 )
 
-// Options wire a Service. All are required.
+// Options holds the dependencies of a Service. All are required.
 type Options struct {
 	Config        config.Access
 	Image         func() *cluster.Image
@@ -28,7 +28,7 @@ type Options struct {
 	Logger, Audit *slog.Logger
 }
 
-// Metrics counts decisions.
+// Metrics counts logins and denials.
 type Metrics struct {
 	Logins, LoginsFailed atomic.Int64
 	LoginsShed           atomic.Int64 // ended with ErrBusy
@@ -36,7 +36,7 @@ type Metrics struct {
 	Denials              atomic.Int64
 }
 
-// Service is a broker's logins and rights. It is safe for concurrent use.
+// Service authenticates and authorizes a broker's clients. It is safe for concurrent use.
 type Service struct {
 	Metrics Metrics
 
@@ -45,19 +45,19 @@ type Service struct {
 	internal    *Session
 	validators  map[string]*token.Validator // by listener
 	policy      atomic.Pointer[acl.Policy]
-	version     atomic.Uint64 // rises after policy has changed
-	secret      string        // keys the hashes in verified
+	version     atomic.Uint64 // incremented after each change of policy
+	secret      string        // HMAC key of the hashes in verified
 	verified    sync.Map      // user name -> verifiedPassword
-	derivations chan struct{} // a place for each key derivation that runs
+	derivations chan struct{} // semaphore that limits concurrent key derivations
 	pacer       pacer
 	hasGroups   bool // some listener takes groups from tokens
-	idleRules   int  // as last logged; Apply's own
+	idleRules   int  // ACLs that match no client, at the last check; used only by Apply
 
 	mu       sync.Mutex
 	watchers []func()
 }
 
-// New returns a service without rules; Apply brings them.
+// New returns a service without ACLs. Apply installs them.
 func New(o Options) *Service {
 	s := &Service{o: o, audit: audit.New(o.Audit), validators: map[string]*token.Validator{}, secret: rand.Text(),
 		derivations: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/4))}
@@ -85,7 +85,7 @@ func (s *Service) CheckKeys(ctx context.Context) error {
 // Close writes the audit log's pending counts.
 func (s *Service) Close() { s.audit.Flush() }
 
-// Apply puts a change of the cluster state in force.
+// Apply brings the service up to date with a change to the cluster state.
 func (s *Service) Apply(d cluster.Delta) {
 	if !d.ACLs && !d.Users {
 		return

@@ -15,10 +15,10 @@ import (
 	"millrace/meta/cluster"
 )
 
-// Anonymous is the user of a client that has not identified itself.
+// Anonymous is the user name of a client that has not authenticated.
 const Anonymous = "ANONYMOUS"
 
-// Origin is where a client connects from and to.
+// Origin is the listener that a client connected to and the host that it connected from.
 type Origin struct {
 	Listener string
 	Host     netip.Addr
@@ -30,21 +30,21 @@ func OriginOf(listener, remote string) Origin {
 	return Origin{listener, address.Addr().Unmap().WithZone("")}
 }
 
-// Session is an identified client. It is immutable, and its methods never block. On a broker without config.Access.Enabled a
-// protocol may use nil, which is anonymous, unrestricted and not audited.
+// Session is an authenticated client. It is immutable, and its methods never block. On a broker without config.Access.Enabled a
+// protocol may use a nil Session, which is anonymous, unrestricted and not audited.
 type Session struct {
 	service  *Service
 	identity unique.Handle[identity]
 	user     string
 	groups   []string    // as principals
-	event    audit.Event // who and where
+	event    audit.Event // template for audit events: principal, listener and address
 	super    bool
 	created  uint64 // cluster.User.Created; 0 unless the login was by password
 	account  *cluster.User
 	expires  time.Time
 }
 
-// identity is all that rights depend on.
+// identity holds everything about a client that its permissions depend on.
 type identity struct {
 	principal string
 	host      netip.Addr
@@ -63,7 +63,8 @@ func (o Origin) event(principal string) audit.Event {
 	return e
 }
 
-// Assume returns a session of a user without a login: for Anonymous, or for a user whom another node has identified.
+// Assume returns a session for a user without checking credentials: for Anonymous, or for a user whom another node has
+// authenticated.
 func (s *Service) Assume(user string, from Origin) *Session {
 	session := s.newSession(acl.UserPrefix+user, from)
 	session.user, session.super = user, s.IsSuperUser(user)
@@ -92,7 +93,7 @@ func (s *Service) Trusted(principal string, from Origin) *Session {
 	return session
 }
 
-// Internal returns the session for what the broker does on its own behalf.
+// Internal returns the session that the broker uses when it acts on its own behalf.
 func (s *Service) Internal() *Session { return s.internal }
 
 // LoginCertificate returns the session of a certificate that TLS has verified, or an anonymous one for nil. It does not block.
@@ -116,7 +117,7 @@ func (s *Service) LoginCertificate(from Origin, certificate *x509.Certificate) (
 	return s.Assume(user, from), nil
 }
 
-// User returns the name that quotas go by: the principal without its type.
+// User returns the principal without its type prefix. Quotas are keyed by this name.
 func (s *Session) User() string {
 	if s == nil {
 		return Anonymous
@@ -124,7 +125,7 @@ func (s *Session) User() string {
 	return s.user
 }
 
-// Account returns the user as it was when this node checked its password; nil for any other session.
+// Account returns the user record against which this node checked the password, or nil if the login was not by password.
 func (s *Session) Account() *cluster.User { return s.account }
 
 // Super reports whether the session is trusted or its user is in super.users.
@@ -151,7 +152,7 @@ func (s *Session) Revoked() bool {
 // Restricted reports whether ACLs apply to the session.
 func (s *Session) Restricted() bool { return s != nil && !s.super && s.service.o.Config.Authorizer }
 
-// Rights returns a snapshot of the rights in force, for filtering lists. Nothing is audited.
+// Rights returns a snapshot of the session's current permissions, for filtering lists. Checks against it are not audited.
 func (s *Session) Rights() acl.Rights {
 	if !s.Restricted() {
 		return acl.Unrestricted()
@@ -160,16 +161,17 @@ func (s *Session) Rights() acl.Rights {
 	return s.service.policy.Load().Rights(who.principal, who.host, s.groups...)
 }
 
-// Stamp is comparable: equal stamps mean equal rights. No session has the zero value.
+// Stamp identifies a set of permissions: sessions with equal stamps have equal permissions. No session has the zero Stamp.
 type Stamp struct {
 	identity unique.Handle[identity]
 	version  uint64
 }
 
-// Stamp returns the key under which a decision may be cached. Take it before the decision. The session must not be nil.
+// Stamp returns the key under which an authorization decision may be cached. Call it before making the decision. The session
+// must not be nil.
 func (s *Session) Stamp() Stamp { return Stamp{s.identity, s.service.version.Load()} }
 
-// Authorize decides on something that the client asked for by name, and audits a refusal.
+// Authorize reports whether the client may perform op on a resource that it named explicitly, and audits a denial.
 func (s *Session) Authorize(op acl.Operation, resource acl.Resource, name string) bool {
 	if !s.Restricted() || s.Rights().Allows(op, resource, name) {
 		return true
@@ -178,7 +180,7 @@ func (s *Session) Authorize(op acl.Operation, resource acl.Resource, name string
 	return false
 }
 
-// AuditDenial records a refusal that the caller decided.
+// AuditDenial records a denial that the caller has decided on.
 func (s *Session) AuditDenial(op acl.Operation, resource acl.Resource, name string) {
 	if s != nil {
 		e := s.event

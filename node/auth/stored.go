@@ -15,7 +15,7 @@ func (s *Session) Append(dst []byte) []byte {
 	return binary.AppendUvarint(dst, s.created)
 }
 
-// ParseSession reverses Session.Append. Only a broker may have written the bytes.
+// ParseSession decodes the output of Session.Append. The bytes are trusted, so they must come from a broker.
 func (s *Service) ParseSession(r *fields.Reader) *Session {
 	user, listener := r.Text(), r.Text()
 	host, _ := netip.ParseAddr(r.Text()) // empty if there was none

@@ -16,7 +16,7 @@ import (
 	"millrace/node/rpc"
 )
 
-// Options are what an Agent works with. All are required.
+// Options holds the dependencies of an Agent. All are required.
 type Options struct {
 	Session  cluster.Session
 	Config   config.Cluster
@@ -24,7 +24,7 @@ type Options struct {
 	Peers    *peer.Network
 	RPC      *rpc.Endpoint
 	Client   *cluster.Client
-	Address  func(nodeID int32) string // of a node's peer port
+	Address  func(nodeID int32) string // returns the address of a node's peer port
 	Shard    func(model.ShardID) *engine.Shard
 	Settings func() *config.Resolver
 	Traits   func() cluster.Traits

@@ -14,11 +14,12 @@ import (
 
 const tailsQuery rpc.Query[[]model.ShardID, []controller.Tail] = "tails"
 
-// runElections makes the elections that the state machine cannot: by longest log, and back to preferred replicas.
+// runElections runs the elections that the state machine cannot decide by itself: by longest log, and back to preferred
+// replicas.
 func (t *term) runElections() {
 	a := t.a
 	rebalancer := controller.NewRebalancer(a.o.Config.LeaderImbalanceCheck, a.now())
-	var settled *cluster.Image // has no partition to elect for
+	var settled *cluster.Image // the last image in which no partition needed an election
 	for sleep.For(t.ctx, 2*reviewEvery) {
 		image := t.client.Image()
 		if image != settled && !t.electOffline(image) {
@@ -33,7 +34,8 @@ func (t *term) runElections() {
 	}
 }
 
-// electOffline reports whether it found a partition to elect for.
+// electOffline tries to elect leaders for offline partitions by comparing logs. It reports whether any partition was a
+// candidate.
 func (t *term) electOffline(image *cluster.Image) bool {
 	var ids []model.ShardID
 	unclean := map[model.TopicID]bool{}
@@ -68,7 +70,9 @@ func (a *Agent) ElectUnclean(ctx context.Context, ids []model.ShardID) ([]cluste
 	return a.elect(ctx, a.o.Client, image, a.compareLogs(ctx, image, ids, func(model.TopicID) bool { return true }))
 }
 
-func (a *Agent) elect(ctx context.Context, client *cluster.Client, image *cluster.Image, elections []cluster.Election) ([]cluster.Outcome, error) {
+func (a *Agent) elect(
+	ctx context.Context, client *cluster.Client, image *cluster.Image, elections []cluster.Election,
+) ([]cluster.Outcome, error) {
 	outcomes, err := client.Operate(ctx, cluster.ElectLeaders{Elections: elections})
 	for i, outcome := range outcomes {
 		if e := elections[i]; !outcome.Failed() {
@@ -80,7 +84,9 @@ func (a *Agent) elect(ctx context.Context, client *cluster.Client, image *cluste
 }
 
 // compareLogs returns an election for each partition, with NoLeader where none can be chosen.
-func (a *Agent) compareLogs(ctx context.Context, image *cluster.Image, ids []model.ShardID, unclean func(model.TopicID) bool) []cluster.Election {
+func (a *Agent) compareLogs(
+	ctx context.Context, image *cluster.Image, ids []model.ShardID, unclean func(model.TopicID) bool,
+) []cluster.Election {
 	tails := a.collectTails(ctx, image, ids)
 	elections := make([]cluster.Election, len(ids))
 	for i, id := range ids {

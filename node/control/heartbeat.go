@@ -15,17 +15,17 @@ import (
 
 const heartbeatRetry = 20 * time.Millisecond
 
-// lease is the time during which the controller does not fence this broker for silence.
+// lease is the period during which the controller will not fence this broker for missed heartbeats.
 type lease struct {
 	until   time.Duration
 	grantor int32
 }
 
-// Leased reports whether the broker may trust its image about what it leads. It reads the clock, so a process that was
-// frozen finds out before it answers. Only acks=1 and the freshness of reads depend on it.
+// Leased reports whether the broker may trust its image about which partitions it leads. It reads the clock, so a process that
+// was paused notices the expiry before it answers. Only acks=1 and the freshness of reads depend on it.
 //
-// A controller fences a broker at once whose port refuses. If the cause is a firewall, that broker is refused too, and so gives
-// up its lease early.
+// The controller fences a broker immediately if its peer port refuses connections. If a firewall is the cause, that broker's
+// own connections are refused too, so it gives up its lease early.
 func (a *Agent) Leased() bool { return a.now() < a.lease.Load().until && !a.o.Raft.MajorityDown() }
 
 func (a *Agent) runHeartbeats() {
@@ -45,7 +45,7 @@ func (a *Agent) runHeartbeats() {
 }
 
 func (a *Agent) heartbeatTo(ctx context.Context, controller int32) error {
-	var conn *peer.Conn // nil: this node is the controller
+	var conn *peer.Conn // nil if this node is the controller
 	if controller != a.o.Session.NodeID {
 		dialing, cancel := context.WithTimeout(ctx, a.o.Config.SessionTimeout/2)
 		defer cancel()
@@ -68,8 +68,8 @@ func (a *Agent) heartbeatTo(ctx context.Context, controller int32) error {
 	}
 }
 
-// heartbeat passes a barrier first: a broker that cannot apply the cluster state must not count as alive, and a deposed
-// controller must not grant a lease.
+// heartbeat sends one heartbeat. It passes a Raft barrier first: a broker that cannot apply the cluster state must not count as
+// alive, and a deposed controller must not grant a lease.
 func (a *Agent) heartbeat(ctx context.Context, conn *peer.Conn) error {
 	deadline := time.Now().Add(a.o.Config.SessionTimeout)
 	ctx, cancel := context.WithDeadline(ctx, deadline)

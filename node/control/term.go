@@ -48,8 +48,8 @@ func (t *term) Propose(ctx context.Context, machine uint8, command []byte) ([]by
 
 func (t *term) run() {
 	a, config := t.a, t.a.o.Config
-	// The previous controller renewed its own lease only with a quorum, so that ends early: about with this broker's, unless
-	// a lossy link has left this one's much older.
+	// The previous controller could renew its own lease only with a quorum, so its session can be expired early. Its lease ends
+	// at about the same time as this broker's, unless a lossy link has left this broker's much older.
 	last := a.lease.Load()
 	if b := t.client.Image().Broker(last.grantor); b != nil {
 		atMost := max(config.SessionTimeout-a.o.Raft.SilenceBeforeElection(), 2*config.HeartbeatInterval)
@@ -90,7 +90,7 @@ func (t *term) review(stalled bool) {
 	t.mu.Unlock()
 	for _, command := range commands {
 		if _, err := t.client.Operate(t.ctx, command); err != nil {
-			return // the next review finds the same
+			return // the next review retries
 		}
 		fenced, _ := command.(cluster.FenceBrokers)
 		for _, s := range fenced.Brokers {
@@ -107,7 +107,7 @@ func (t *term) review(stalled bool) {
 	}
 }
 
-// note changes what the controller knows of sessions and has it reviewed.
+// note calls change under t.mu to update the session state, and triggers a review.
 func (t *term) note(change func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -130,8 +130,8 @@ func (a *Agent) takeHeartbeat(s cluster.Session) error {
 	return nil
 }
 
-// probe ends a session at once if the process is gone. It tries for half a second, because a dying process may close its
-// links before its listener.
+// probe expires a broker's session immediately if its process is gone. It tries for half a second, because a dying process may
+// close its links before its listener.
 func (t *term) probe(s cluster.Session) {
 	for pause := time.Millisecond; pause < time.Second && s != t.a.o.Session && t.client.Image().Live(s.NodeID); pause *= 2 {
 		if t.a.refuses(t.ctx, s.NodeID) {

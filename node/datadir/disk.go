@@ -2,13 +2,13 @@ package datadir
 
 import "syscall"
 
-// Disk is a data directory.
+// Disk describes a data directory and its file system.
 type Disk struct {
 	Directory  string `json:"directory"`
-	Backend    string `json:"backend"` // how it is written
-	Reason     string `json:"reason"`  // why so
+	Backend    string `json:"backend"` // the I/O backend used for writes
+	Reason     string `json:"reason"`  // why that backend was chosen
 	TotalBytes int64  `json:"total_bytes"`
-	FreeBytes  int64  `json:"free_bytes"` // for the broker
+	FreeBytes  int64  `json:"free_bytes"` // available to the broker
 	Cordoned   bool   `json:"cordoned"`   // it gets no new partitions
 	Error      string `json:"error,omitempty"`
 }

@@ -7,7 +7,7 @@ import (
 	"millrace/engine/model"
 )
 
-// Evidence says how much a replica still has of what it confirmed. More is better.
+// Evidence says how much of the data that a replica acknowledged it is known to still have. Higher is better.
 type Evidence = engine.Evidence
 
 // The levels of Evidence.
@@ -17,8 +17,8 @@ const (
 	Intact = engine.Intact
 )
 
-// Evidence judges an ensured shard against the broker's last registration. A shard without files may have been in any
-// directory, so the worst one counts. It may block.
+// Evidence returns the Evidence of a shard, on which Ensure must have been called, relative to the broker's last registration.
+// A shard without files may have been in any directory, so it gets the lowest level of all directories. It may block.
 func (d *Set) Evidence(id model.ShardID, previousBrokerEpoch int64) Evidence {
 	if sh := d.Shard(id); sh != nil && sh.HasFiles() {
 		return sh.Store().Evidence(id, previousBrokerEpoch)
@@ -30,8 +30,8 @@ func (d *Set) Evidence(id model.ShardID, previousBrokerEpoch int64) Evidence {
 	return worst
 }
 
-// Registered records that the cluster has acted on the evidence. Call it before replicas confirm anything under
-// brokerEpoch. After an error the broker may go on: that directory is Lost at the next start. It blocks.
+// Registered records that the cluster has acted on the evidence. Call it before replicas acknowledge anything under
+// brokerEpoch. After an error the broker may continue; the directory that failed counts as Lost at the next start. It blocks.
 func (d *Set) Registered(brokerEpoch int64) error {
 	var errs []error
 	for _, at := range d.list {

@@ -8,11 +8,11 @@ import (
 	"path/filepath"
 )
 
-// Both files lie beside the cluster state, so that they stay when it is replaced by an older one.
+// Both files are stored next to the cluster state, not in it, so that they survive when it is replaced by an older copy.
 const (
 	// HoldName stops retention and compaction for as long as it exists. Only the operator removes it.
 	HoldName = "retention.hold"
-	// configsName has the version of the cluster state in which configs last changed.
+	// configsName records the version of the cluster state in which configs last changed.
 	configsName = "configs.json"
 )
 
@@ -29,9 +29,10 @@ func (d *Set) RetentionHeld() bool {
 	return err == nil
 }
 
-// Hold stops retention and compaction in the data directory that has the cluster state, which may lack changes of configs.
+// Hold stops retention and compaction, for use when the cluster state may be missing config changes. dir is the data directory
+// that holds the cluster state.
 func Hold(dir string) error {
-	return writeJSON(filepath.Join(dir, HoldName), map[string]string{"reason": "the cluster state may lack changes of configs"})
+	return writeJSON(filepath.Join(dir, HoldName), map[string]string{"reason": "the cluster state may be missing config changes"})
 }
 
 // NoteConfigChange durably records that configs changed in a version of the cluster state.
@@ -39,8 +40,8 @@ func (d *Set) NoteConfigChange(stateVersion uint64) error {
 	return writeJSON(filepath.Join(d.list[0].path, configsName), configsFile{stateVersion})
 }
 
-// HoldIfConfigsWereLost stops retention and compaction if the cluster state is older than the last change of configs, or if that
-// cannot be told. A limit that was raised, or a policy that was changed, would otherwise be back in force.
+// HoldIfConfigsWereLost stops retention and compaction if the cluster state is older than the last config change, or if that
+// cannot be determined. Otherwise an older retention limit or cleanup policy would apply again and could delete records.
 func (d *Set) HoldIfConfigsWereLost(stateVersion uint64) error {
 	content, err := os.ReadFile(filepath.Join(d.list[0].path, configsName))
 	if errors.Is(err, fs.ErrNotExist) {

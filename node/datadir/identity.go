@@ -11,16 +11,16 @@ import (
 	"slices"
 )
 
-// Files that keep the data directories of a broker together. The first directory is the one with the cluster state,
-// wherever it stands in log.dirs. It lists the further ones, and each of
-// these tells whose it is: a disk that is not mounted is not taken for a new one, and no partition begins anew because
-// its directory was left out of the settings or stands elsewhere.
+// These files tie a broker's data directories together. The "first" directory is the one that holds the cluster state, whatever
+// its position in log.dirs; the others are "further" directories. The first lists the further ones, and each of those records
+// which broker it belongs to. As a result an unmounted disk is not mistaken for a new one, and no partition restarts empty
+// because its directory was moved or left out of the settings.
 const (
 	furtherName  = "directories.json" // in the first
 	identityName = "directory.json"   // in each further one
 )
 
-// furtherFile is what the first directory says.
+// furtherFile is the first directory's list of the further directories.
 type furtherFile struct {
 	Version int            `json:"version"`
 	Further []furtherEntry `json:"further"`
@@ -28,10 +28,11 @@ type furtherFile struct {
 
 type furtherEntry struct {
 	ID   string `json:"id"`
-	Path string `json:"path"` // where it was last
+	Path string `json:"path"` // last known path
 }
 
-// identityFile is what a further directory says. Only the id decides; the rest is for people.
+// identityFile identifies a further directory. Normally only the id matters; the other fields serve error messages and the
+// recovery of a lost furtherFile.
 type identityFile struct {
 	Version int    `json:"version"`
 	ID      string `json:"id"`
@@ -39,18 +40,18 @@ type identityFile struct {
 	First   string `json:"first_directory"`
 }
 
-// Role is what a data directory is to its broker.
+// Role describes a data directory's relation to its broker's other directories.
 type Role struct {
-	// First is the path of the first directory as a further one knows it; empty: this is the first one.
+	// First is the path of the first directory, as recorded in a further one. It is empty if this is the first directory.
 	First string
-	// NodeID is the broker's, as a further directory knows it.
+	// NodeID is the broker's id, as recorded in a further directory.
 	NodeID int32
-	// Further are the paths of the further directories as the first one knows them.
+	// Further holds the paths of the further directories, as recorded in the first one.
 	Further []string
 }
 
-// RoleOf reads the role of a data directory, whether a broker runs on it or not. The error is fs.ErrNotExist where none
-// ever has.
+// RoleOf reads the role of a data directory, whether or not a broker is running on it. It returns fs.ErrNotExist if no broker
+// has ever used the directory.
 func RoleOf(path string) (r Role, err error) {
 	if id, err := readIdentity(path); err == nil || !errors.Is(err, fs.ErrNotExist) {
 		return Role{First: id.First, NodeID: id.NodeID}, err
@@ -70,17 +71,19 @@ func RoleOf(path string) (r Role, err error) {
 	return r, nil
 }
 
-// errMissing: a directory that is known holds nothing.
+// errMissing reports that a known directory is unexpectedly empty.
 var errMissing = errors.New("it is empty, but held partitions: is its disk mounted?")
 
-// lostDiskAdvice is the way out when a further directory will never come back.
+// lostDiskAdvice returns the remedy for a further directory that will never come back.
 func lostDiskAdvice(first string) string {
-	return fmt.Sprintf("Only if its disk is lost for good, take its entry out of %s: its partitions then start empty", filepath.Join(first, furtherName))
+	return fmt.Sprintf("Only if its disk is lost for good, take its entry out of %s: its partitions then start empty",
+		filepath.Join(first, furtherName))
 }
 
-// identify finds out whose the further directories are, adds new ones to what the first knows, and refuses what cannot
-// be meant. opened are those that can be read, by their place in paths; for the others the path decides. It returns
-// which are known and, of these, which are to be left alone and why.
+// identify matches the further directories against the first directory's list, adds new ones to the list, and refuses
+// inconsistent setups. opened and both results are indexed like paths. opened marks the readable directories; the others are
+// matched by path alone. known marks the directories that are in the list, and missing holds the reason why a directory must
+// not be used.
 func identify(nodeID int32, paths []string, opened []bool) (known []bool, missing []error, err error) {
 	first := absolute(paths[0])
 	if id, err := readIdentity(first); err == nil && id.ID != "" {
@@ -93,8 +96,8 @@ func identify(nodeID int32, paths []string, opened []bool) (known []bool, missin
 	}
 	before := slices.Clone(list.Further)
 	known, missing = make([]bool, len(paths)), make([]error, len(paths))
-	unnamed := map[string]bool{} // ids that their directories do not tell yet, or any more
-	found := 0                   // of those that a lost list had
+	unnamed := map[string]bool{} // ids whose directories need their identity file written
+	found := 0                   // directories recovered from their identity files after the list was lost
 	for i := 1; i < len(paths); i++ {
 		path := absolute(paths[i])
 		at := slices.IndexFunc(list.Further, func(e furtherEntry) bool { return e.Path == path })
@@ -115,8 +118,9 @@ func identify(nodeID int32, paths []string, opened []bool) (known []bool, missin
 			case !empty && id.ID != "" && id.First != first:
 				return nil, nil, errStateElsewhere(path, id)
 			case !empty:
-				return nil, nil, fmt.Errorf("data directory %s holds files, but is not known to belong with %s (%s there does not list it): "+
-					"name only one of the two in log.dirs; to add a disk, name a new subdirectory on it", path, first, furtherName)
+				return nil, nil, fmt.Errorf("data directory %s holds files, but is not known to belong with %s "+
+					"(%s there does not list it): name only one of the two in log.dirs; "+
+					"to add a disk, name a new subdirectory on it", path, first, furtherName)
 			case at >= 0:
 				missing[i] = fmt.Errorf("%w %s", errMissing, lostDiskAdvice(first))
 			default:
@@ -132,8 +136,9 @@ func identify(nodeID int32, paths []string, opened []bool) (known []bool, missin
 		list.Further[at].Path = path
 	}
 	if lost != nil && (found == 0 && !errors.Is(lost, fs.ErrNotExist) || found > 0 && found < len(paths)-1) {
-		return nil, nil, fmt.Errorf("data directory %s: which further ones it has is lost, and only %d of log.dirs say that they are: "+
-			"name and mount all that there were, and add new ones after a start without them: %w", first, found, lost)
+		return nil, nil, fmt.Errorf("data directory %s has lost its list of the other data directories, and only %d in log.dirs "+
+			"identify as belonging to it: list and mount all previous ones, and add new ones only after a start without them: %w",
+			first, found, lost)
 	}
 	if err := checkListed(list.Further, paths, first); err != nil {
 		return nil, nil, err
@@ -153,22 +158,23 @@ func identify(nodeID int32, paths []string, opened []bool) (known []bool, missin
 	return known, missing, writeJSON(filepath.Join(first, furtherName), list)
 }
 
-// checkListed refuses a known directory that the settings leave out or name by two paths.
+// checkListed returns an error if a known directory is missing from log.dirs, or two known directories have the same path.
 func checkListed(further []furtherEntry, paths []string, first string) error {
 	for i, e := range further {
 		if !slices.ContainsFunc(paths, func(p string) bool { return absolute(p) == e.Path }) {
-			return fmt.Errorf("data directory %s belongs to this broker and is not in log.dirs, and its partitions would begin anew: put it back, "+
-				"also where it cannot be read. %s", e.Path, lostDiskAdvice(first))
+			return fmt.Errorf("data directory %s belongs to this broker and is not in log.dirs, so its partitions would start empty: "+
+				"put it back, even if it cannot be read. %s", e.Path, lostDiskAdvice(first))
 		}
 		if slices.ContainsFunc(further[:i], func(o furtherEntry) bool { return o.Path == e.Path }) {
-			return fmt.Errorf("data directory %s stands in the place of another one of this broker: put each back where it was", e.Path)
+			return fmt.Errorf("data directory %s is at the path of another of this broker's directories: "+
+				"put each back where it was", e.Path)
 		}
 	}
 	return nil
 }
 
-// whose returns what a directory says of itself, nothing where that is missing or damaged, whether there is nothing of a
-// broker in it, and whether what is in it is that of a further directory.
+// whose inspects a directory. id is its identity file, or zero if that is missing or damaged. empty reports that it holds no
+// broker data, and further that its contents look like those of a further directory.
 func whose(path string) (id identityFile, empty, further bool, err error) {
 	entries, err := os.ReadDir(path)
 	if err != nil {
@@ -194,7 +200,7 @@ func readIdentity(path string) (id identityFile, err error) {
 	return id, err
 }
 
-// absolute returns the path that does not depend on the working directory.
+// absolute returns path as an absolute path, or merely cleaned if the working directory is unknown.
 func absolute(path string) string {
 	if full, err := filepath.Abs(path); err == nil {
 		return full

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 )
 
-// CheckNotKafka refuses a log directory of Apache Kafka, on which the broker would come up without any of the topics. A
-// directory that already holds millrace's data beside Kafka's stays usable.
+// CheckNotKafka refuses a log directory of Apache Kafka, on which the broker would start without any of the topics. A directory
+// that already holds millrace's data beside Kafka's stays usable.
 func CheckNotKafka(dir string) error {
 	if _, err := RoleOf(dir); err == nil {
 		return nil
@@ -19,16 +19,19 @@ func CheckNotKafka(dir string) error {
 	if found == "" {
 		return nil
 	}
-	return fmt.Errorf("data directory %s belongs to Apache Kafka (it holds %s), whose files millrace cannot read; nothing in it was changed: "+
-		"set log.dirs (--data-dir) to a new directory, and copy topics, records and offsets with MirrorMaker 2 as docs/migration.md describes", dir, found)
+	return fmt.Errorf("data directory %s belongs to Apache Kafka (it holds %s), whose files millrace cannot read; "+
+		"nothing in it was changed: set log.dirs (--data-dir) to a new directory, "+
+		"and copy topics, records and offsets with MirrorMaker 2 as docs/migration.md describes", dir, found)
 }
 
-// kafkaFile returns a file that only Kafka writes, or nothing. Read errors are left to the opening of the directory.
+// kafkaFile returns the name of a file in dir that only Kafka writes, or "". It ignores read errors, which are reported when
+// the directory is opened.
 func kafkaFile(dir string) string {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
 		switch e.Name() {
-		case "meta.properties", "bootstrap.checkpoint", "recovery-point-offset-checkpoint", "replication-offset-checkpoint", ".kafka_cleanshutdown":
+		case "meta.properties", "bootstrap.checkpoint", "recovery-point-offset-checkpoint", "replication-offset-checkpoint",
+			".kafka_cleanshutdown":
 			return e.Name()
 		}
 	}

@@ -12,15 +12,15 @@ import (
 	"millrace/engine/model"
 )
 
-// moves carries out moves of shards between directories, one after the other. The zero value takes none; begin starts
-// it. What is asked is kept in memory: a stop ends all moves, and the shards are where they were.
+// moves runs the moves of shards between directories, one at a time. It must be started with begin. Requests are kept only in
+// memory: a stop cancels all moves, and the shards stay where they were.
 type moves struct {
 	mu      sync.Mutex
 	due     []*move
-	of      map[model.ShardID]*move // asked and not done
+	of      map[model.ShardID]*move // moves that are queued or running
 	running *move
 	begun   atomic.Int64 // counts the moves that were carried out or are running
-	rate    atomic.Int64 // bytes a second, 0: any number
+	rate    atomic.Int64 // bytes per second; 0 means unlimited
 	wake    chan struct{}
 	stop    context.CancelFunc
 	ended   sync.WaitGroup
@@ -34,7 +34,7 @@ type move struct {
 	cancel   context.CancelFunc
 }
 
-// StartMoves settles the moves that a crash interrupted and carries out new ones until StopMoves.
+// StartMoves resolves the moves that a crash interrupted, and then runs new ones until StopMoves.
 func (d *Set) StartMoves(log *slog.Logger) error {
 	if err := engine.SettleMoves(d.Stores()); err != nil {
 		return err
@@ -77,7 +77,7 @@ func (m *moves) next() *move {
 	}
 	next := m.due[0]
 	m.due = m.due[1:]
-	next.shard = next.shard.Current() // the move before may have taken it elsewhere
+	next.shard = next.shard.Current() // an earlier move may have relocated it
 	m.running = next
 	m.begun.Add(1)
 	return next
@@ -94,7 +94,7 @@ func (m *moves) carryOut(ctx context.Context, next *move, log *slog.Logger) {
 		case err == nil:
 			log.Info("shard moved", append(fields, "bytes", next.progress.Bytes.Load())...)
 		case next.ctx.Err() != nil || errors.Is(err, engine.ErrShardDeleted):
-			log.Info("move of a shard ended: it was taken back, or the shard was deleted", fields...)
+			log.Info("shard move stopped: it was cancelled, or the shard was deleted", fields...)
 		default:
 			log.Error("shard not moved", append(fields, "err", err)...)
 		}
@@ -107,14 +107,14 @@ func (m *moves) carryOut(ctx context.Context, next *move, log *slog.Logger) {
 	}
 }
 
-// swappingLocked tells whether the shard is about to change stores in a move that may be past cancelling.
+// swappingLocked reports whether the shard is about to change stores, in a move that may be too far along to cancel.
 func (m *moves) swappingLocked(id model.ShardID) bool {
 	r := m.running
 	return r != nil && r.shard.ID() == id && r.progress.Swapping.Load() && !r.shard.Gone()
 }
 
-// Move asks that a shard ends up in a store, whatever was asked before and wherever it has moved since it was looked up.
-// It does not block.
+// Move requests that a shard be moved to a store. It supersedes any earlier request, and works even if the shard has moved
+// since the caller looked it up. It does not block.
 func (d *Set) Move(sh *engine.Shard, to *engine.Store) {
 	m := &d.moves
 	m.mu.Lock()
@@ -141,7 +141,7 @@ func (d *Set) Move(sh *engine.Shard, to *engine.Store) {
 	}
 }
 
-// Moving returns where a shard is moved to and how far that came, nil where it is not.
+// Moving returns the destination and progress of a shard's move, or nils if the shard is not being moved.
 func (d *Set) Moving(id model.ShardID) (*engine.Store, *engine.MoveProgress) {
 	d.moves.mu.Lock()
 	defer d.moves.mu.Unlock()

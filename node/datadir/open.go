@@ -16,8 +16,8 @@ import (
 	"millrace/meta/config"
 )
 
-// Find makes the data directories where they are missing, locks them, probes their file systems and finds out whose
-// they are. There is no start without the one that holds the cluster state; another that cannot be read is left out.
+// Find creates any missing data directories, locks them, probes their file systems and checks their identity. It fails if the
+// directory that holds the cluster state cannot be used; any other unusable directory is left offline.
 func (d *Set) Find(settings *config.Broker, log *slog.Logger) error {
 	for _, dir := range settings.DataDirs {
 		if err := CheckNotKafka(dir); err != nil {
@@ -48,13 +48,14 @@ func (d *Set) Find(settings *config.Broker, log *slog.Logger) error {
 			at.cause = missing[i]
 		}
 		if at.cause != nil {
-			log.Error("data directory cannot be used: its partitions answer KAFKA_STORAGE_ERROR until a start finds it well", "dir", at.path, "err", at.cause)
+			log.Error("data directory cannot be used: its partitions answer KAFKA_STORAGE_ERROR "+
+				"until it is repaired and the broker restarts", "dir", at.path, "err", at.cause)
 		}
 	}
 	return nil
 }
 
-// open makes, probes and locks the directory.
+// open creates, probes and locks the directory.
 func (at *directory) open(settings *config.Broker, further bool, log *slog.Logger) error {
 	dir := at.path
 	if err := diskio.MakeHostDir(dir); err != nil {
@@ -68,32 +69,39 @@ func (at *directory) open(settings *config.Broker, further bool, log *slog.Logge
 	at.lock, err = fs.Lock(filepath.Join(dir, LockName))
 	switch {
 	case errors.Is(err, diskio.ErrLocked) && further:
-		return fmt.Errorf("data directory %s is in use by another broker, or is another one of log.dirs by a second path: %w; give each broker directories of its own, each once", dir, err)
+		return fmt.Errorf("data directory %s is in use by another broker, or is listed in log.dirs under a second path: %w; "+
+			"give each broker its own directories, and list each once", dir, err)
 	case errors.Is(err, diskio.ErrLocked):
-		return fmt.Errorf("data directory %s is in use by another broker; stop that one, or start this one with another --data-dir: %w", dir, err)
+		return fmt.Errorf("data directory %s is in use by another broker; stop that one, or start this one with another --data-dir: %w",
+			dir, err)
 	case err != nil:
 		return unwritable(dir, fmt.Errorf("data directory: lock: %w", err))
 	}
 	return nil
 }
 
-// unwritable adds the remedy where the data directory may not be written.
+// unwritable adds a remedy to err if it means that the data directory is not writable.
 func unwritable(dir string, err error) error {
 	if errors.Is(err, os.ErrPermission) || errors.Is(err, syscall.EROFS) {
-		return fmt.Errorf("%w; give %s and what is in it to the user that runs the broker (chown -R), mount it writable, or set log.dirs (--data-dir) to another directory", err, dir)
+		return fmt.Errorf("%w; give %s and what is in it to the user that runs the broker (chown -R), mount it writable, "+
+			"or set log.dirs (--data-dir) to another directory", err, dir)
 	}
 	return err
 }
 
-// Add takes a directory on a given file system, in place of Find, without locking or identifying it.
+// Add adds a directory on a given file system, without locking or identifying it. It is an alternative to Find.
 func (d *Set) Add(path string, fs diskio.FS) {
 	d.list = append(d.list, &directory{path: path, fs: fs, known: len(d.list) > 0})
 }
 
-// EngineOptions returns each directory's share of the limits that hold for the whole broker.
+// EngineOptions returns the engine options for one directory, with the broker-wide limits divided among the directories.
 func (d *Set) EngineOptions(settings *config.Broker) engine.Options {
-	o := engine.Options{CheckClock: settings.ClockCheck, RetentionCheckInterval: settings.RetentionCheckInterval, Upkeep: d.upkeep(settings.Upkeep)}
-	o.Held = d.RetentionHeld
+	o := engine.Options{
+		CheckClock:             settings.ClockCheck,
+		RetentionCheckInterval: settings.RetentionCheckInterval,
+		Upkeep:                 d.upkeep(settings.Upkeep),
+		Held:                   d.RetentionHeld,
+	}
 	if n := len(d.list); n > 1 {
 		o.EnsureDefaults()
 		o.OpenSegmentsMax = max(o.OpenSegmentsMax/n, 16)
@@ -125,7 +133,7 @@ func (d *Set) Open(ctx context.Context, o engine.Options) error {
 				return
 			}
 			if errors.Is(at.cause, engine.ErrClock) {
-				errs[i] = fmt.Errorf("%w; set the clock, or, where it is right, start with --set millrace.clock.check=false", at.cause)
+				errs[i] = fmt.Errorf("%w; set the clock, or, if it is correct, start with --set millrace.clock.check=false", at.cause)
 				return
 			}
 			if i == 0 || ctx.Err() != nil {

@@ -7,13 +7,13 @@ import (
 	"millrace/engine"
 )
 
-// roomInterval is how long the room of a directory is believed.
+// roomInterval is how long a measurement of a directory's free space is cached.
 const roomInterval = time.Second
 
-// sameRoom is the part of the most room by which another may be smaller and counts as much.
+// sameRoom sets the tolerance of placement: a directory within 1/sameRoom of the most free space counts as equally free.
 const sameRoom = 64
 
-// Cordoned tells whether a store gets no new partitions, and whether none of all does.
+// Cordoned reports whether the given store is cordoned, meaning that it gets no new partitions, and whether all stores are.
 func (d *Set) Cordoned(store *engine.Store) (it, all bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -25,10 +25,10 @@ func (d *Set) Cordoned(store *engine.Store) (it, all bool) {
 	return it, all
 }
 
-// pick chooses where a new shard goes: to the directory with the most room of those that are not cordoned, and of those
-// with about as much to the one with the fewest shards: two directories of one file system differ by what other
-// programs write and free between two looks. Since a shard takes none before its first append, a segment is put aside
-// for it at once, or all shards of a topic would go to one disk.
+// pick chooses the directory for a new shard: the uncordoned one with the most free space. Among directories with about the
+// same free space it prefers the one with the fewest shards, because two directories on one file system differ only by what
+// other programs wrote between the measurements. A shard uses no space before its first append, so pick reserves a segment for
+// it at once; otherwise all shards of a topic would go to one disk.
 func (d *Set) pick(segmentBytes int64) *directory {
 	if len(d.list) == 1 {
 		return d.list[0]
@@ -53,7 +53,8 @@ func (d *Set) pick(segmentBytes int64) *directory {
 	return best
 }
 
-// look finds the room once in a while: what is free less a segment for each shard without one.
+// look refreshes the directory's room, at most once per roomInterval: the free space, less one segment for each shard that has
+// none yet.
 func (at *directory) look(segmentBytes int64) {
 	if now := time.Now(); at.looked.IsZero() || now.Sub(at.looked) > roomInterval {
 		at.looked = now

@@ -14,17 +14,17 @@ import (
 	"millrace/meta/config"
 )
 
-// Names in a data directory beside those of shards.
+// The names of entries in a data directory that are not shards.
 const (
 	LockName  = "broker.lock"
 	StateName = "meta" // the cluster state
 )
 
-// Set is a broker's data directories. The one that holds the cluster state comes first, the others follow in the order
-// of log.dirs. Its life is Find, Open, Close, Release; the last two may follow a failure of the first two.
+// Set is a broker's data directories. The one that holds the cluster state comes first, and the others follow in the order of
+// log.dirs. Call Find, Open, Close and Release in that order; the last two may be called even if one of the first two failed.
 type Set struct {
 	list []*directory
-	mu   sync.Mutex // guards what is believed of their room, and which are cordoned
+	mu   sync.Mutex // Guards each directory's looked, room, shards and cordoned.
 
 	moves    moves
 	dropping sync.Map // model.ShardID to a channel that closes when its Drop ends
@@ -33,20 +33,20 @@ type Set struct {
 // directory is one data directory.
 type directory struct {
 	path  string
-	fs    diskio.FS // nil where it cannot be opened
+	fs    diskio.FS // nil if the directory cannot be opened
 	lock  io.Closer
 	store *engine.Store
 	known bool  // it may hold partitions from before the start
 	cause error // why it cannot be opened
 
-	looked time.Time // when room and shards were found
+	looked time.Time // when room and shards were last measured
 	room   int64
 	shards int
 
 	cordoned bool // it gets no new partitions
 }
 
-// Shard returns a shard that was ensured, nil where there is none. It does not block or allocate.
+// Shard returns a shard that Ensure has opened, or nil. It does not block or allocate.
 func (d *Set) Shard(id model.ShardID) *engine.Shard {
 	// A move to an earlier directory can slip past one pass, but not past two.
 	for {
@@ -73,13 +73,14 @@ func (d *Set) Stores() []*engine.Store {
 	return stores
 }
 
-// Ensure returns the shard from where it is, or makes it. One that was there before the start and is not found lies
-// in the directory that cannot be opened, where there is one. It waits for a running Drop of the same shard.
+// Ensure returns the shard from the directory that holds it, or creates it. before says that the shard existed before this
+// start; if it is not found, it is then assumed to be in an offline directory, if there is one. Ensure waits for a running Drop
+// of the same shard.
 func (d *Set) Ensure(id model.ShardID, spec engine.ShardSpec, before bool) (*engine.Shard, error) {
 	if done, ok := d.dropping.Load(id); ok {
 		<-done.(chan struct{})
 	}
-	if sh := d.Shard(id); sh != nil { // asking its store could race with a move and make a second one
+	if sh := d.Shard(id); sh != nil { // Asking its store could race with a move and create a duplicate.
 		sh.SetConfig(spec.Config)
 		return sh, nil
 	}
@@ -96,7 +97,7 @@ func (d *Set) Ensure(id model.ShardID, spec engine.ShardSpec, before bool) (*eng
 	return at.store.EnsureShard(id, spec)
 }
 
-// Drop deletes a shard wherever it is.
+// Drop deletes shards from whichever directories hold them.
 func (d *Set) Drop(ids []model.ShardID) error {
 	done := make(chan struct{})
 	for _, id := range ids {
@@ -109,7 +110,7 @@ func (d *Set) Drop(ids []model.ShardID) error {
 		close(done)
 	}()
 	var errs []error
-	for range len(d.list) { // it may come to the one before while the one after is asked
+	for range len(d.list) { // Repeat, since a shard may move to a directory that was already visited.
 		for _, at := range d.list {
 			errs = append(errs, at.store.DropShards(ids...))
 		}
@@ -117,25 +118,25 @@ func (d *Set) Drop(ids []model.ShardID) error {
 	return errors.Join(errs...)
 }
 
-// SyncRecords makes durable which directory new shards are in. Of a lost one the next start knows nothing, and takes
-// it to be in the directory that cannot be opened, where there is one then.
+// SyncRecords fsyncs the records of which directory each new shard is in. If a record is lost in a crash, the next start
+// assumes that the shard is in an offline directory, if there is one.
 func (d *Set) SyncRecords(log *slog.Logger) {
 	if len(d.list) == 1 {
 		return
 	}
 	for _, at := range d.list {
 		if err := at.store.SyncRecords(); err != nil {
-			log.Warn("where new shards are is not durable", "dir", at.path, "err", err)
+			log.Warn("the placement of new shards could not be fsynced", "dir", at.path, "err", err)
 		}
 	}
 }
 
-// Clean tells whether the last stop was clean in every directory.
+// Clean reports whether the last stop was clean in every directory.
 func (d *Set) Clean() bool {
 	return !slices.ContainsFunc(d.list, func(at *directory) bool { return !at.store.Clean() })
 }
 
-// Failed returns what is wrong with which directory. With all, nothing can be served.
+// Failed returns the errors of the directories that have failed. If all have, nothing can be served.
 func (d *Set) Failed() (errs []error, all bool) {
 	for _, at := range d.list {
 		if err := at.store.Failed(); err != nil {
@@ -145,7 +146,7 @@ func (d *Set) Failed() (errs []error, all bool) {
 	return errs, len(errs) == len(d.list)
 }
 
-// upkeep is the part of each directory in what bounds the whole broker.
+// upkeep returns one directory's share of the broker-wide compaction limits.
 func (d *Set) upkeep(u config.Upkeep) engine.Upkeep {
 	n := int64(len(d.list))
 	part := engine.Upkeep{CleanInterval: u.CleanInterval, CleanMemoryBytes: max(u.CleanMemoryBytes/n, 1<<20),
@@ -156,7 +157,7 @@ func (d *Set) upkeep(u config.Upkeep) engine.Upkeep {
 	return part
 }
 
-// Close closes the stores at once: each syncs.
+// Close closes the stores in parallel, since each of them fsyncs.
 func (d *Set) Close() error {
 	errs := make([]error, len(d.list))
 	var closing sync.WaitGroup
@@ -169,7 +170,7 @@ func (d *Set) Close() error {
 	return errors.Join(errs...)
 }
 
-// Release gives up what the stores were opened on.
+// Release closes the directories' file systems and releases their locks.
 func (d *Set) Release() error {
 	var errs []error
 	for _, at := range d.list {
@@ -183,7 +184,7 @@ func (d *Set) Release() error {
 	return errors.Join(errs...)
 }
 
-// Configure puts dynamic settings in force: cordons, the rate of moves, compaction and producer expiry.
+// Configure applies the dynamic settings: cordons, the rate limit of moves, compaction and producer expiry.
 func (d *Set) Configure(r *config.Resolver) {
 	d.moves.rate.Store(r.MoveRate())
 	d.mu.Lock()

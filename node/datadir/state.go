@@ -10,7 +10,8 @@ import (
 	"syscall"
 )
 
-// MemberName is the file that marks a cluster's member. It lies beside the cluster state so that it outlives it.
+// MemberName is the file that marks a member of a cluster. It is stored next to the cluster state, not in it, so that it
+// survives the loss of that state.
 const MemberName = "member.json"
 
 // stateFirst returns log.dirs with the directory that holds the cluster state in front. If none does, the order stays and
@@ -22,7 +23,7 @@ func stateFirst(paths []string) ([]string, error) {
 		if holds {
 			return slices.Concat(paths[i:i+1], paths[:i], paths[i+1:]), nil
 		}
-		if err != nil && i > 0 { // opening the first reports its own faults
+		if err != nil && i > 0 { // errors of the first directory are reported when it is opened
 			unknown = fmt.Errorf("data directory %s cannot be read and may hold the cluster state, which no other one does: %w; "+
 				"make it readable or, if it is new, leave it out of log.dirs", path, err)
 		}
@@ -48,8 +49,9 @@ func (d *Set) StateDir() string { return filepath.Join(d.list[0].path, StateName
 
 // errStateElsewhere refuses a further directory whose cluster state is not the one in log.dirs.
 func errStateElsewhere(path string, id identityFile) error {
-	return fmt.Errorf("data directory %s belongs to broker %d, whose cluster state was in %s: mount that directory and add it to log.dirs, "+
-		"or, if that is another broker, leave %s out of log.dirs", path, id.NodeID, id.First, path)
+	return fmt.Errorf("data directory %s belongs to broker %d, whose cluster state was in %s: "+
+		"mount that directory and add it to log.dirs, or, if that is another broker, leave %s out of log.dirs",
+		path, id.NodeID, id.First, path)
 }
 
 // CheckNoShards is CheckEmpty for a directory that is not open, and whose cluster state is missing or new.
@@ -64,14 +66,14 @@ func CheckNoShards(dir string) error {
 	return stateLost(dir, len(shards), filepath.Join(dir, StateName))
 }
 
-// stateLost says that nobody knows the topics of the shards in a directory.
+// stateLost returns the error for a directory that holds shards but has no cluster state to describe them.
 func stateLost(dir string, shards int, state string) error {
 	return fmt.Errorf("data directory %s holds %d shards, but no cluster state says which topics they are: %s is missing or new; "+
 		"mount its disk or restore it from a backup; a new cluster needs another --data-dir",
 		dir, shards, state)
 }
 
-// CheckEmpty refuses to found a new cluster over the shards of an old one, whose topics would be taken for deleted.
+// CheckEmpty refuses to found a new cluster over the shards of an old one, whose topics would be treated as deleted.
 func (d *Set) CheckEmpty() error {
 	for _, at := range d.list {
 		if found := at.store.Orphans(); len(found) > 0 {

@@ -40,7 +40,8 @@ func (a *Agent) bind(ctx context.Context) (net.Listener, error) {
 		listener, err = a.listenOn(ctx, ":"+portOf(a.listen), a.self.Address)
 	}
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, fmt.Errorf("peer port: %w; is this node, or a copy of it, already running? `ss -ltnp` shows the process, and %s", err, listenAdvice)
+		return nil, fmt.Errorf("peer port: %w; is this node, or a copy of it, already running? "+
+			"`ss -ltnp` shows the process, and %s", err, listenAdvice)
 	} else if err != nil {
 		return nil, fmt.Errorf("peer port: %w; %s", err, listenAdvice)
 	}
@@ -93,17 +94,18 @@ func isLocal(ctx context.Context, address string) bool {
 	return err == nil && probe.Close() == nil
 }
 
-// checkReachable refuses settings that work on one machine only, given a peer on another.
+// checkReachable refuses settings that work only on a single machine, given that the peer remote is on another one.
 func checkReachable(s *config.Broker, remote string) error {
 	var remedies []string
 	if !s.Cluster.HasSecret() {
-		remedies = append(remedies, "it needs the cluster's secret: add --cluster-secret FILE (`millrace cluster secret FILE` creates one), "+
+		remedies = append(remedies, "it needs the cluster's secret: add --cluster-secret FILE "+
+			"(`millrace cluster secret FILE` creates one), "+
 			"or in a compose file the same line for every node: `MILLRACE_CLUSTER_SECRET: SECRET`, made by `openssl rand -hex 32`")
 	}
 	if !slices.ContainsFunc(s.Listeners, func(l config.Listener) bool { return !config.IsLoopback(l.AdvertisedHost) }) {
 		l := s.Listeners[0]
-		remedies = append(remedies, fmt.Sprintf("it must not advertise %s to clients: use --listen 0.0.0.0:%d, or set advertised.listeners (--advertise)",
-			l.AdvertisedHost, l.Port))
+		remedies = append(remedies, fmt.Sprintf("it must not advertise %s to clients: "+
+			"use --listen 0.0.0.0:%d, or set advertised.listeners (--advertise)", l.AdvertisedHost, l.Port))
 	}
 	if len(remedies) == 0 {
 		return nil
@@ -111,9 +113,10 @@ func checkReachable(s *config.Broker, remote string) error {
 	return fmt.Errorf("this node's peer %s is on another host, or misspelled, so %s", remote, strings.Join(remedies, "; and "))
 }
 
-// locate returns this node's address: the listed entry at which it reached itself, else what it advertises or is bound to, else the
-// IP address from which it reaches the others. While patient, it returns nothing if a silent entry may yet turn out to be its own,
-// as a name that is still being published does.
+// locate determines this node's peer address. In order of preference, that is the --cluster entry at which it reached itself,
+// the address that it advertises or is bound to, or the IP address from which it reaches the others. If patient is set, it
+// returns "" while an entry that does not answer may yet turn out to be its own, such as a DNS name that is still being
+// published.
 func (a *Agent) locate(answers []answer, patient bool) (string, error) {
 	var own []string
 	source, unsure := "", false
@@ -150,8 +153,9 @@ func (a *Agent) locate(answers []answer, patient bool) (string, error) {
 	return net.JoinHostPort(source, portOf(a.listen)), nil
 }
 
-// settled returns the listed entry that is this node's even if a stale name of another member leads here too, or nothing. own are
-// the entries that lead here. Before there is a cluster nothing is settled, since two such entries are then a mistake in the list.
+// settled returns the --cluster entry that is known to be this node's, even if the stale name of another member resolves to
+// this node too, or "". own holds the entries that reach this node. Before a cluster exists it returns "", since two such
+// entries are then a mistake in the list.
 func (a *Agent) settled(answers []answer, own []string) string {
 	if a.record.Address == "" && !slices.ContainsFunc(answers, func(r answer) bool { return r.id.ClusterID != "" }) {
 		return ""
@@ -167,7 +171,7 @@ func (a *Agent) settled(answers []answer, own []string) string {
 	return ""
 }
 
-// advertised returns the peer address that the settings name beside the one to listen on, or nothing.
+// advertised returns the configured advertised peer address if it differs from the listen address, or "".
 func (a *Agent) advertised() string {
 	l := a.options.Settings.Cluster.Listener
 	if l == nil || l.AdvertisedHost == "" || l.AdvertisedPort == 0 || l.AdvertisedHost == l.Host && l.AdvertisedPort == l.Port {

@@ -21,22 +21,25 @@ func Secret(c config.Cluster) ([]byte, error) {
 		return peer.ReadSecret(c.SecretFile)
 	}
 	if _, err := os.Stat(c.Secret.Reveal()); err == nil {
-		return nil, errors.New("millrace.cluster.secret is the secret itself, but names a file: use millrace.cluster.secret.file (MILLRACE_CLUSTER_SECRET_FILE)")
+		return nil, errors.New("millrace.cluster.secret is the secret itself, but names a file: " +
+			"use millrace.cluster.secret.file (MILLRACE_CLUSTER_SECRET_FILE)")
 	}
 	return peer.ParseSecret("millrace.cluster.secret", []byte(c.Secret.Reveal()))
 }
 
-// LacksSecret reports whether a node enforces logins or ACLs on clients, but has no secret to tell other nodes by.
+// LacksSecret reports whether a node enforces logins or ACLs on clients, but has no secret with which to authenticate other
+// nodes.
 func LacksSecret(s *config.Broker) bool {
 	return !s.Cluster.HasSecret() && s.Protection().Secured()
 }
 
-// guard puts a localGate before the peer port if the node lacks a secret.
+// guard wraps the peer listener in a localGate if the node lacks a secret.
 func (a *Agent) guard(listener net.Listener) net.Listener {
 	if !LacksSecret(a.options.Settings) {
 		return listener
 	}
-	a.options.Logger.Warn("this secured node has no cluster secret, so it trusts the local users who listen at its peers' addresses", "remedy", secretAdvice)
+	a.options.Logger.Warn("this secured node has no cluster secret, so it trusts the local users who listen at its peers' addresses",
+		"remedy", secretAdvice)
 	remembered := a.record.Peers
 	return &localGate{TCPListener: listener.(*net.TCPListener), peers: func() []string {
 		if a.serving.Load() && len(a.Meta.Members()) > 0 {
@@ -48,13 +51,14 @@ func (a *Agent) guard(listener net.Listener) net.Listener {
 	}}
 }
 
-// vet decides by this member's settings and the cluster's state whether a node may join. Nothing that the node sets overrides it.
+// vet decides whether a node may join, based on this member's settings and the cluster state. No setting of the joining node
+// can override the decision.
 func (a *Agent) vet(q question) error {
 	address := q.Join.Member.Address
 	known := address != a.self.Address && (slices.Contains(a.list, address) || slices.Contains(addresses(a.Meta.Members()), address))
 	if LacksSecret(a.options.Settings) && !known {
-		return fmt.Errorf("%w: the cluster is secured and has no secret, so a member admits only the addresses in its own --cluster, which lacks %s: "+
-			"add it there and restart the members, or %s", meta.ErrRefused, address, secretAdvice)
+		return fmt.Errorf("%w: the cluster is secured and has no secret, so a member admits only the addresses in its own --cluster, "+
+			"which lacks %s: add it there and restart the members, or %s", meta.ErrRefused, address, secretAdvice)
 	}
 	if a.options.CheckJoiner != nil {
 		if err := a.options.CheckJoiner(q.Enforces); err != nil {

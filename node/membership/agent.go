@@ -20,23 +20,25 @@ import (
 // Options configure an Agent.
 type Options struct {
 	Settings *config.Broker
-	Meta     meta.Options // without Cluster
+	Meta     meta.Options // Start fills in Cluster.
 	// CheckEmpty returns an error if the data directories hold partitions. Only a node that knows its cluster may have any.
 	CheckEmpty func() error
-	// OnWait is told what the start waits for, and nil when that is over.
+	// OnWait is called with the reason why the start is waiting, and with nil when the wait is over.
 	OnWait func(reason error)
 	Logger *slog.Logger
-	// RequireTLS is that of peer.Options.
+	// RequireTLS is passed on to peer.Options.
 	RequireTLS func() bool
-	// Protection is told to joining nodes. BeforeJoin gets that of the running members; an error keeps this node out.
+	// Protection is reported to joining nodes. When this node joins, BeforeJoin is called with the combined Protection of the
+	// running members; an error aborts the join.
 	Protection Protection
 	BeforeJoin func(Protection) error
-	// CheckJoiner gets what a node that asks this member for admission enforces, or nil if it does not say; an error keeps it out.
+	// CheckJoiner is called when a node asks this member for admission, with the security measures that the node enforces, or
+	// nil if it does not report them. An error refuses the node.
 	CheckJoiner func(*config.Protection) error
-	Audit       *slog.Logger // nil: Logger
+	Audit       *slog.Logger // defaults to Logger
 }
 
-// Agent keeps one node in its cluster.
+// Agent maintains one node's membership in its cluster.
 type Agent struct {
 	Network *peer.Network
 	Meta    *meta.Node
@@ -49,7 +51,7 @@ type Agent struct {
 	self        meta.Member // final once serving
 	firstSurvey []answer
 	transport   *transport
-	serving     atomic.Bool // Meta is open
+	serving     atomic.Bool // set once Meta is open
 	began       time.Time
 	waitLog     logs.Limiter
 	expelled    chan error
@@ -63,7 +65,7 @@ const (
 	pollInterval    = 50 * time.Millisecond
 	watchInterval   = time.Second
 	waitLogInterval = 10 * time.Second
-	// settleTimeout bounds how long a start waits for a change of voters that may depend on a node that is down.
+	// settleTimeout limits how long a start waits for a change of voters that may depend on a node that is down.
 	settleTimeout = 3 * time.Second
 )
 
@@ -90,7 +92,9 @@ func Start(ctx context.Context, o Options) (*Agent, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.Network = peer.New(peer.Options{Listener: a.guard(listener), Secret: secret, PreviousSecret: previous, RequireTLS: o.RequireTLS, Logger: o.Logger})
+	a.Network = peer.New(peer.Options{
+		Listener: a.guard(listener), Secret: secret, PreviousSecret: previous, RequireTLS: o.RequireTLS, Logger: o.Logger,
+	})
 	a.lifetime, a.cancel = context.WithCancel(context.Background())
 	a.transport = newTransport(a)
 	if err := a.start(ctx); err != nil {
@@ -138,7 +142,7 @@ func (a *Agent) catchUp(ctx context.Context, peers []string) error {
 	var reached time.Time
 	for {
 		attempt, cancel := context.WithTimeout(ctx, watchInterval)
-		// Taken before the barrier, whose heartbeats then tell the other voters that this membership is committed.
+		// Read the membership before the barrier, whose heartbeats then tell the other voters that it is committed.
 		view := a.Meta.Membership()
 		err := cmp.Or(a.Meta.Barrier(attempt), a.Meta.UpdateMember(attempt, a.self))
 		if err == nil {
@@ -186,7 +190,8 @@ func (a *Agent) wait(reason error) {
 	}
 }
 
-// watch keeps the record current. Without a leader it asks around: the others may have moved, or gone on without this node.
+// watch keeps the on-disk record up to date. While there is no leader it polls the known addresses, because the other nodes may
+// have changed address or continued without this node.
 func (a *Agent) watch() {
 	for view := (*meta.Membership)(nil); ; {
 		if now := a.Meta.Membership(); now != view {
@@ -243,7 +248,8 @@ func (a *Agent) learnFrom(answers []answer) {
 // Address returns the address at which the other nodes reach this one.
 func (a *Agent) Address() string { return a.self.Address }
 
-// Expelled delivers, once, why this node is no longer a member and must stop. After a removal that is meta.ErrRemoved.
+// Expelled returns a channel that delivers, once, the reason why this node is no longer a member and must stop. After a removal
+// that is meta.ErrRemoved.
 func (a *Agent) Expelled() <-chan error { return a.expelled }
 
 // Close closes the peer port and all links, and waits for their handlers.
@@ -251,7 +257,7 @@ func (a *Agent) Close() {
 	a.transport.mu.Lock() // no goroutine starts after this
 	a.cancel()
 	a.transport.mu.Unlock()
-	_ = a.Network.Close() // a listener has nothing to lose
+	_ = a.Network.Close() // closing a listener loses no data
 	a.running.Wait()
 	a.audit.Flush()
 }

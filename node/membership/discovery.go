@@ -19,33 +19,33 @@ import (
 const (
 	dialTimeout = time.Second
 	joinTimeout = 3 * time.Second
-	// replaceAfter is how long a member that does not answer keeps its node id from a new node at another address.
+	// replaceAfter is how long a member must be unresponsive before a new node at another address may take over its node id.
 	replaceAfter = 10 * time.Second
 )
 
-// question is the one frame that the dialer of a discovery link sends. The handshake has told both identities.
+// question is the single frame that the dialer of a discovery link sends. The handshake has already exchanged both identities.
 type question struct {
-	Address  string // of a member that is serving
+	Address  string // The sender's peer address, if it is a serving member.
 	Join     *meta.Admission
-	Enforces *config.Protection // with Join; nil from a program below feature level 6
+	Enforces *config.Protection // Set with Join. nil from a release below feature level 6.
 }
 
-// answer is the reply to a question, with what the asker saw of the link.
+// answer is the reply to a question. The unexported fields hold the asker's own observations of the link.
 type answer struct {
-	List    []string // its --cluster
-	Address string   // empty until it serves Raft, as are the following
+	List    []string // the responder's --cluster
+	Address string   // This and the next three are zero until the responder serves Raft.
 	Members []meta.Member
 	Applied int64
 	Former  bool // the asker was removed or replaced
 
 	Protection Protection
-	Enforces   *config.Protection // nil from a program below feature level 6
+	Enforces   *config.Protection // nil from a release below feature level 6
 
 	Admitted *meta.Member
-	Refusal  string // final
+	Refusal  string // why the asker is refused permanently
 	Delay    string // why the asker should try again
 
-	asked  string // address
+	asked  string // the address that was dialed
 	err    error
 	id     peer.Identity
 	self   bool
@@ -88,7 +88,7 @@ func (a *Agent) ask(ctx context.Context, address string, q question) answer {
 	return r
 }
 
-// absentees names the nodes that do not serve the cluster, on one line.
+// absentees describes, on one line, the nodes that are unreachable or do not serve the cluster.
 func absentees(answers []answer, clusterID string) string {
 	var reasons []string
 	for _, r := range answers {
@@ -126,13 +126,15 @@ func (a *Agent) serveDiscovery(c *peer.Conn) {
 	}
 }
 
-// admit lets a node in. It takes over the node id of the member that had its address or id, provided that this one is gone.
+// admit adds a node to the cluster. If an existing member has the same address or node id and is gone, the new node replaces it
+// and takes over its node id.
 func (a *Agent) admit(join meta.Admission) (meta.Member, error) {
 	ctx, cancel := context.WithTimeout(a.lifetime, joinTimeout)
 	defer cancel()
 	m := join.Member
 	if r := a.ask(ctx, m.Address, question{}); r.id.Member != m.ID {
-		return m, fmt.Errorf("it cannot reach this node at %s (%w); %s", m.Address, cmp.Or(r.err, errors.New("another node answers there")), listenAdvice)
+		cause := cmp.Or(r.err, errors.New("another node answers there"))
+		return m, fmt.Errorf("it cannot reach this node at %s (%w); %s", m.Address, cause, listenAdvice)
 	}
 	q, err := a.Meta.Quorum(ctx)
 	if err != nil || q.Leader < 0 {
@@ -144,11 +146,12 @@ func (a *Agent) admit(join meta.Admission) (meta.Member, error) {
 		}
 		r := a.ask(ctx, old.Address, question{})
 		if r.id.Member == old.ID {
-			return m, fmt.Errorf("%w: node.id %d is in use by the running node at %s (DUPLICATE_BROKER_REGISTRATION); set another node.id, or none",
-				meta.ErrRefused, old.NodeID, old.Address)
+			return m, fmt.Errorf("%w: node.id %d is in use by the running node at %s (DUPLICATE_BROKER_REGISTRATION); "+
+				"set another node.id, or none", meta.ErrRefused, old.NodeID, old.Address)
 		}
 		if r.err != nil && !errors.Is(r.err, peer.ErrRefused) && old.Silent >= 0 && old.Silent < replaceAfter {
-			return m, fmt.Errorf("node %d at %s was running a moment ago, and is replaced only after %v of silence", old.NodeID, old.Address, replaceAfter)
+			return m, fmt.Errorf("node %d at %s was running a moment ago, and is replaced only after %v of silence",
+				old.NodeID, old.Address, replaceAfter)
 		}
 		join.Member.NodeID, join.Replaces = old.NodeID, old.ID
 	}

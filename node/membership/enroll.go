@@ -18,12 +18,12 @@ import (
 // locateTimeout is how long a node on a wildcard address looks for itself in the list before it joins as an unlisted one.
 const locateTimeout = time.Minute
 
-// delay is a reason to try again.
+// delay marks an error after which enrollment is retried.
 type delay struct{ error }
 
 func delayf(format string, args ...any) error { return delay{fmt.Errorf(format, args...)} }
 
-// enroll finds this node's place in the cluster; see meta.ClusterOptions.
+// enroll determines this node's identity, and joins or founds the cluster if necessary; see meta.ClusterOptions.
 func (a *Agent) enroll(ctx context.Context, stored meta.Identity) (e meta.Enrollment, err error) {
 	id, err := a.claim(stored)
 	if err != nil {
@@ -56,7 +56,8 @@ func (a *Agent) enroll(ctx context.Context, stored meta.Identity) (e meta.Enroll
 	}
 }
 
-// claim returns who this node says it is. Without a log it is a new member, and its node id is negative if the cluster chooses.
+// claim returns the identity that this node presents to the others. A node without a Raft log is a new member, and its node id
+// is negative if the cluster is to choose one.
 func (a *Agent) claim(id meta.Identity) (meta.Identity, error) {
 	s, r := a.options.Settings, a.record
 	if id.ClusterID == "" {
@@ -74,7 +75,8 @@ func (a *Agent) claim(id meta.Identity) (meta.Identity, error) {
 				"empty: it copies its replicas from their leaders", err)
 		}
 	case r.ClusterID != "" && (r.ClusterID != id.ClusterID || r.NodeID != id.NodeID):
-		return id, fmt.Errorf("%s is of node %d of cluster %s, but the cluster state beside it is of node %d of cluster %s; put back the files that belong together",
+		return id, fmt.Errorf("%s belongs to node %d of cluster %s, but the cluster state beside it belongs to node %d of cluster %s; "+
+			"put back the files that belong together",
 			a.recordPath(), r.NodeID, r.ClusterID, id.NodeID, id.ClusterID)
 	case s.NodeIDSet && s.NodeID != id.NodeID:
 		return id, fmt.Errorf("%s belongs to node %d of cluster %s, not to node %d; leave node.id out, or start with another --data-dir",
@@ -83,7 +85,8 @@ func (a *Agent) claim(id meta.Identity) (meta.Identity, error) {
 	return id, nil
 }
 
-// joinOrFound makes one attempt for a node without a log. clusterID is set if it has been a member before.
+// joinOrFound makes one attempt to join or found a cluster, for a node without a Raft log. clusterID is set if the node has
+// been a member before.
 func (a *Agent) joinOrFound(ctx context.Context, clusterID string, answers []answer) (e meta.Enrollment, err error) {
 	if clusterID != "" {
 		err = a.checkList(clusterID, answers)
@@ -133,7 +136,8 @@ func onlyCluster(answers []answer) (string, error) {
 	return first.id.ClusterID, nil
 }
 
-// admission asks for the node id that is this node's place in the list, and leaves other nodes theirs.
+// admission builds a join request. It prefers the node id that matches this node's position in --cluster, and avoids the ids
+// that other nodes have or would prefer.
 func (a *Agent) admission(answers []answer) *meta.Admission {
 	join := &meta.Admission{Member: a.self, Prefer: int32(slices.Index(a.list, a.self.Address) + 1)}
 	for _, r := range answers {
@@ -146,7 +150,7 @@ func (a *Agent) admission(answers []answer) *meta.Admission {
 	return join
 }
 
-// found makes this node the founder if it is its turn.
+// found makes this node the founder of a new cluster if all listed nodes agree and its address sorts first.
 func (a *Agent) found(answers []answer) (e meta.Enrollment, err error) {
 	for _, r := range answers {
 		switch {

@@ -16,9 +16,9 @@ import (
 	"time"
 )
 
-// localGate stands in for the cluster secret at the peer port of a secured node. Without a secret every link is on loopback, so
-// the kernel knows whose process dials. Admitted are root and the node's own user, who can read its data anyway, and the users who
-// listen at the addresses of its peers.
+// localGate is a listener that substitutes for the cluster secret on the peer port of a secured node. Without a secret every
+// link is on loopback, so the kernel knows which user's process has dialed. The gate admits root and the node's own user, who
+// can read its data anyway, and the users who listen at the addresses of its peers.
 type localGate struct {
 	*net.TCPListener
 	peers   func() []string
@@ -27,20 +27,21 @@ type localGate struct {
 	admitted []net.Conn
 }
 
-// Reading the kernel's table takes milliseconds. Done for each link, a backlog would grow until every dialer has given up.
+// Connections are checked in batches, because reading the kernel's socket table takes milliseconds. With one read per
+// connection, the backlog would grow until every dialer had timed out.
 const (
 	batchMax  = 1024
 	batchWait = time.Millisecond
 )
 
-// Accept implements net.Listener, for one goroutine.
+// Accept implements net.Listener. It is not safe for concurrent use.
 func (g *localGate) Accept() (net.Conn, error) {
 	for len(g.admitted) == 0 {
 		batch, err := g.acceptBatch()
 		if len(batch) == 0 {
 			return nil, err
 		}
-		// Most dialers have IPv4 sockets. The second look also finds a line that was skipped while the table changed.
+		// Most dialers have IPv4 sockets. The second pass also finds an entry that was skipped because the table changed.
 		batch = g.judge(batch, tableIPv4)
 		if len(batch) > 0 {
 			batch = g.judge(batch, tableIPv4, tableIPv6)
@@ -66,7 +67,7 @@ func (g *localGate) acceptBatch() (batch []net.Conn, _ error) {
 	return batch, nil
 }
 
-// judge admits or refuses the links that the tables decide, and returns the others.
+// judge admits or refuses the connections for which the socket tables are conclusive, and returns the others.
 func (g *localGate) judge(batch []net.Conn, tables ...string) (undecided []net.Conn) {
 	sockets, err := readSockets(tables)
 	for _, c := range batch {
@@ -80,7 +81,7 @@ func (g *localGate) judge(batch []net.Conn, tables ...string) (undecided []net.C
 			c.Close()
 		case i >= 0 && g.trusts(sockets, sockets[i].uid):
 			g.admitted = append(g.admitted, c)
-		case i >= 0 && slices.Contains(tables, tableIPv6): // where its listener may be
+		case i >= 0 && slices.Contains(tables, tableIPv6): // its listener could have been in the IPv6 table
 			g.refused(c.RemoteAddr(), fmt.Errorf("user %d runs no node of this cluster", sockets[i].uid))
 			c.Close()
 		default:
@@ -91,10 +92,11 @@ func (g *localGate) judge(batch []net.Conn, tables ...string) (undecided []net.C
 }
 
 func (g *localGate) trusts(sockets []socket, uid int) bool {
-	return uid == 0 || uid == os.Geteuid() || slices.ContainsFunc(g.peers(), func(peer string) bool { return listensAt(sockets, peer) == uid })
+	return uid == 0 || uid == os.Geteuid() ||
+		slices.ContainsFunc(g.peers(), func(peer string) bool { return listensAt(sockets, peer) == uid })
 }
 
-// listensAt returns the user who gets the connections to an address, or -1.
+// listensAt returns the uid that owns the socket listening at an address, or -1.
 func listensAt(sockets []socket, address string) int {
 	resolved, err := net.ResolveTCPAddr("tcp", address) // to the one address that Listen would take
 	if err != nil {
@@ -131,7 +133,8 @@ type socket struct {
 	uid           int
 }
 
-// readSockets leaves out the sockets that no process holds any more, which the kernel lists as root's.
+// readSockets parses the kernel's socket tables. It omits sockets that no process holds any more, which the kernel lists as
+// root's.
 func readSockets(tables []string) (sockets []socket, _ error) {
 	for _, path := range tables {
 		file, err := os.Open(path)
@@ -156,8 +159,8 @@ func readSockets(tables []string) (sockets []socket, _ error) {
 	return sockets, nil
 }
 
-// parseSocketAddress reads HOST:PORT in hexadecimal, where the host is words in the machine's byte order. What is malformed
-// equals no address.
+// parseSocketAddress parses HOST:PORT in hexadecimal, where the host consists of 32-bit words in native byte order. Malformed
+// input yields an address that matches no connection.
 func parseSocketAddress(text string) netip.AddrPort {
 	hostText, portText, _ := strings.Cut(text, ":")
 	raw, _ := hex.DecodeString(hostText)

@@ -6,7 +6,8 @@ import (
 	"millrace/meta/config"
 )
 
-// Protection is what a node's settings enforce on clients. Members tell theirs to a node that is about to join.
+// Protection lists the security measures that a node enforces on clients. Members report theirs to a node that is about to
+// join.
 type Protection struct {
 	Logins bool `json:"logins"` // for MQTT and the admin endpoint
 	Kafka  bool `json:"kafka"`  // logins on a Kafka listener
@@ -41,7 +42,8 @@ func (a *Agent) SurveyProtection(ctx context.Context) map[int32]config.Protectio
 	return nodes
 }
 
-// enforces gives an older program the benefit of the doubt on its listeners, of which it tells nothing.
+// enforces returns the security measures that the responder enforces. An older release does not report on each listener, so if
+// it requires logins, all its listeners are assumed to.
 func (r answer) enforces() (p config.Protection) {
 	if r.Enforces != nil {
 		return *r.Enforces

@@ -16,7 +16,7 @@ import (
 
 const recordVersion = 1
 
-// record is what a node needs to find its cluster again.
+// record is the on-disk information that a node needs to find its cluster after a restart.
 type record struct {
 	Version   int      `json:"version"`
 	ClusterID string   `json:"cluster_id"`
@@ -79,7 +79,7 @@ func addresses(members []meta.Member) (list []string) {
 	return list
 }
 
-// distinct returns the addresses of all lists, sorted and each once.
+// distinct returns the sorted union of the lists, without empty addresses.
 func distinct(lists ...[]string) []string {
 	all := slices.DeleteFunc(slices.Concat(lists...), func(s string) bool { return s == "" })
 	slices.Sort(all)

@@ -10,7 +10,8 @@ import (
 	"millrace/netio/peer"
 )
 
-// checkReturn refuses a node with a log that must not go on as the member it was.
+// checkReturn returns an error if a node that has a Raft log must not resume its membership: because it is already running
+// elsewhere, --cluster lists another cluster, or the cluster has continued without it.
 func (a *Agent) checkReturn(ctx context.Context, id meta.Identity, answers []answer) error {
 	var elsewhere []string
 	for _, r := range answers {
@@ -29,10 +30,12 @@ func (a *Agent) checkReturn(ctx context.Context, id meta.Identity, answers []ans
 	return cmp.Or(a.checkList(id.ClusterID, answers), a.checkStanding(id, answers))
 }
 
-// checkList refuses the list of another cluster. A stranger on the address of a known peer is that node's fault, not this one's.
+// checkList refuses a --cluster list that names a node of another cluster. Addresses of known peers are exempt: if a foreign
+// node answers at one, that node is misconfigured, not this one.
 func (a *Agent) checkList(clusterID string, answers []answer) error {
 	for _, r := range answers {
-		if r.id.ClusterID != "" && r.id.ClusterID != clusterID && slices.Contains(a.list, r.asked) && !slices.Contains(a.record.Peers, r.asked) {
+		if r.id.ClusterID != "" && r.id.ClusterID != clusterID &&
+			slices.Contains(a.list, r.asked) && !slices.Contains(a.record.Peers, r.asked) {
 			return fmt.Errorf("%s belongs to cluster %s, but %s in --cluster belongs to cluster %s (INCONSISTENT_CLUSTER_ID); "+
 				"correct --cluster, or join with an empty --data-dir", a.dataDir(), clusterID, r.asked, r.id.ClusterID)
 		}
@@ -40,7 +43,7 @@ func (a *Agent) checkList(clusterID string, answers []answer) error {
 	return nil
 }
 
-// checkStanding returns an error if the cluster has gone on without this member.
+// checkStanding returns an error if this member was removed, or the cluster was recovered without it.
 func (a *Agent) checkStanding(id meta.Identity, answers []answer) error {
 	for _, r := range answers {
 		switch {
@@ -61,15 +64,16 @@ func (a *Agent) errRemoved() error {
 		meta.ErrRemoved, a.self.NodeID, a.dataDir())
 }
 
-// checkSoleVoter refuses a backup from before the cluster grew, which would lead a second cluster of the same id. A true single
-// voter knows every member and every entry.
+// checkSoleVoter refuses to start from a backup taken before the cluster grew, which would lead a second cluster with the same
+// id. A genuine sole voter knows every member and every log entry.
 func (a *Agent) checkSoleVoter() error {
 	id, view := a.Meta.Identity(), a.Meta.Membership()
 	for _, r := range a.firstSurvey {
 		if !a.Meta.IsLeader() || r.id.ClusterID != id.ClusterID || r.id.Recovery != id.Recovery || len(r.Members) == 0 {
 			continue
 		}
-		known := slices.Contains(view.Former, r.id.Member) || slices.ContainsFunc(view.Members, func(m meta.Member) bool { return m.ID == r.id.Member })
+		known := slices.Contains(view.Former, r.id.Member) ||
+			slices.ContainsFunc(view.Members, func(m meta.Member) bool { return m.ID == r.id.Member })
 		if !known || r.Applied >= a.Meta.Metrics().Applied.Load() {
 			dir := a.options.Meta.Dir
 			return fmt.Errorf("%s is an old copy: %s knows a later state of the cluster; %s", dir, r.asked, meta.RejoinAdvice(dir))

@@ -15,19 +15,19 @@ import (
 	"millrace/netio/peer"
 )
 
-// A Raft or snapshot link goes one way. Its first frame is the sender's address. Each further frame is a piece of a message,
-// followed by a byte that is 1 on the last piece. An empty frame asks the receiver to close the link.
+// A Raft or snapshot link is unidirectional. Its first frame is the sender's address. Each further frame is a piece of a
+// message, followed by a byte that is 1 on the last piece. An empty frame asks the receiver to close the link.
 const (
 	pieceBytes      = 1 << 20
 	messageBytesMax = math.MaxInt32
 
-	// Beyond these bounds, messages to a member are dropped.
+	// Beyond these limits, messages to a member are dropped.
 	queueMessages = 4096
 	queueBytes    = 16 << 20
 
 	redialPause = 5 * time.Millisecond
-	// redials follow the end of a link without waiting for a message, with doubling pauses: a dying process may close its
-	// connections before its port.
+	// redials is how many times a broken link is redialed, with exponential backoff, without waiting for a message to send.
+	// Once is not enough, because a dying process may close its connections before its listener.
 	redials = 7
 )
 
@@ -37,12 +37,12 @@ type transport struct {
 
 	mu       sync.Mutex
 	outboxes map[uint64]*outbox
-	// learned are the addresses that members have told themselves. They win over the cluster state's, which can only change once
-	// Raft works.
+	// learned holds the addresses that members have reported for themselves. They override those in the cluster state, which
+	// can only be updated once Raft works.
 	learned map[uint64]string
 }
 
-// outbox is the queue to one member.
+// outbox is the queue of messages for one member.
 type outbox struct {
 	to     uint64
 	queue  chan []byte
@@ -59,7 +59,7 @@ func (t *transport) Send(to uint64, message []byte) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.agent.serving.Load() || t.agent.lifetime.Err() != nil {
-		return true // lost like any message to or from a node that is down
+		return true // Dropped silently, like any message to or from a node that is down.
 	}
 	o := t.outboxes[to]
 	if o == nil {
@@ -81,7 +81,7 @@ func (t *transport) SendSnapshot(to uint64, message []byte, done func(error)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.agent.lifetime.Err() != nil {
-		return // the node is closed next
+		return // the node is shutting down
 	}
 	t.agent.running.Go(func() {
 		c, err := t.dial(t.agent.lifetime, to, peer.Snapshot)
@@ -92,7 +92,8 @@ func (t *transport) SendSnapshot(to uint64, message []byte, done func(error)) {
 	})
 }
 
-// sendSnapshot returns when the member has the message, not when the kernel has: on a slow link Raft would send another.
+// sendSnapshot returns only when the member has received the message, not when the kernel has buffered it. Otherwise Raft would
+// send another snapshot over a slow link.
 func sendSnapshot(ctx context.Context, c *peer.Conn, message []byte) error {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
@@ -134,7 +135,7 @@ func (t *transport) run(ctx context.Context, o *outbox) {
 	}
 }
 
-// next returns nil when ctx ends.
+// next waits for the next queued message. It returns nil when ctx ends.
 func (o *outbox) next(ctx context.Context) (message []byte) {
 	select {
 	case message = <-o.queue:
@@ -150,7 +151,7 @@ func (o *outbox) pump(ctx context.Context, c *peer.Conn, first []byte) {
 	context.AfterFunc(ctx, func() { c.Close() }) // a send to a frozen member blocks
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		_, _ = c.Receive(nil) // nothing comes but the end
+		_, _ = c.Receive(nil) // the peer sends nothing, so this returns when the link closes
 		cancel()
 	})
 	for message := first; sendMessage(c, message) == nil && ctx.Err() == nil; {
@@ -211,7 +212,7 @@ func (t *transport) receive(c *peer.Conn) {
 			continue
 		}
 		if err := a.Meta.Deliver(a.lifetime, from, message); errors.Is(err, meta.ErrFailed) {
-			a.Network.Handle(peer.Raft, nil) // the others take that for the end of this member, and elect at once
+			a.Network.Handle(peer.Raft, nil) // the others treat this member as down, and hold an election at once
 			return
 		} else if err != nil {
 			if a.lifetime.Err() == nil {
@@ -235,7 +236,7 @@ func (t *transport) address(member uint64) string {
 	return address
 }
 
-// learn notes a member's address. It refuses a new one while another process answers as that member at the old one.
+// learn records a member's address. It refuses a new address while another process still answers as that member at the old one.
 func (t *transport) learn(member uint64, address string) bool {
 	a := t.agent
 	if old := t.address(member); old != "" && old != address {
@@ -249,7 +250,7 @@ func (t *transport) learn(member uint64, address string) bool {
 	return true
 }
 
-// forget ends the links to former members, after a moment in which they can still learn of their removal.
+// forget closes the links to former members, after a grace period in which they can still learn of their removal.
 func (t *transport) forget(former []uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -14,24 +14,24 @@ import (
 
 const batchBytesMax = 512 << 10
 
-// Owner is who an Appender works for. W is what it keeps with each record.
+// Owner is the user of an Appender. W is the value that it associates with each record.
 type Owner[W any] interface {
 	// Prepare runs before each attempt, when no batch is in flight. It may call Abandon, or set ProducerID.
 	Prepare()
 	// Expendable reports whether a record is to be shed when the disk is full. The others wait for space.
 	Expendable(W) bool
-	// Done takes the outcome of a record, in the order of Add unless err is ErrShed. size is its RecordSize. It may call
+	// Done receives the outcome of a record, in the order of Add unless err is ErrShed. size is its RecordSize. Done may call
 	// Add unless err is ErrShed.
 	Done(w W, size int, offset int64, err error)
-	// Committed follows the calls of Done for a batch that this node has stored as it was given, unless an open
-	// transaction precedes it. The page, valid during the call, spares a tail the read.
+	// Committed is called after the Done calls of a batch that this node has stored unmodified, unless an open transaction
+	// precedes the batch. The page is valid only during the call; it saves a tailing reader from reading the batch back.
 	Committed(Page)
 }
 
-// Appender writes records to one partition in order, wherever its leader is. One batch is in flight at a time, and is
-// repeated until its outcome is known; the next one gathers meanwhile. The owner bounds that backlog.
+// Appender writes records to one partition in order, wherever its leader is. One batch is in flight at a time, and is retried
+// until its outcome is known; the next batch accumulates meanwhile. The owner must limit that backlog.
 type Appender[W any] struct {
-	// ProducerID, unless -1, keeps a repeated batch from being stored twice. No other appender of the partition may use it.
+	// ProducerID, unless -1, keeps a retried batch from being stored twice. No other appender of the partition may use it.
 	ProducerID int64
 	// LeaderEpoch, unless -1, lets only this node append, and only under this epoch.
 	LeaderEpoch int32
@@ -68,7 +68,7 @@ func NewAppender[W any](c *Client, id model.ShardID, owner Owner[W]) *Appender[W
 	return a
 }
 
-// Add copies a record. All that is added in one turn of the loop becomes one batch, if it fits.
+// Add copies a record and queues it. All records added in one iteration of the loop become one batch, if they fit.
 func (a *Appender[W]) Add(r *model.Record, w W) {
 	a.records.Extend(func(records []byte) []byte { return AppendRecord(records, r) })
 	a.entries.Push(entry[W]{w, uint32(RecordSize(r))})
@@ -84,7 +84,8 @@ func (a *Appender[W]) Len() int { return a.entries.Len() }
 // Bytes returns the size of those records.
 func (a *Appender[W]) Bytes() int { return a.records.Len() }
 
-// InDoubt reports whether the next attempt repeats a batch that may be in the log. ProducerID must stay until it is over.
+// InDoubt reports whether the next attempt retries a batch that may already be in the log. ProducerID must not change until
+// that is resolved.
 func (a *Appender[W]) InDoubt() bool { return a.inDoubt }
 
 // Close fails all records with ErrClosed, once the batch in flight has returned.
@@ -96,10 +97,10 @@ func (a *Appender[W]) Trim() {
 	a.entries.Trim(2048)
 }
 
-// Abandon sheds the chosen records, even of a batch whose outcome is unknown: these may be in the log, and the others
-// of that batch may get there twice. Only Owner.Prepare may call it.
+// Abandon drops the chosen records, even from a batch whose outcome is unknown. In that case they may be in the log anyway, and
+// the other records of the batch may be written twice. Only Owner.Prepare may call it.
 func (a *Appender[W]) Abandon(chosen func(W) bool) {
-	if a.inDoubt { // the next batch must not pass for a repeat of this one
+	if a.inDoubt { // the next batch must not be mistaken for a retry of this one
 		a.restartSequence()
 		a.inDoubt = false
 	}
@@ -110,7 +111,7 @@ func (a *Appender[W]) restartSequence() { a.producerEpoch, a.sequence = a.produc
 
 func (a *Appender[W]) send() {
 	c := a.client
-	version := c.node.Image().Version // before Prepare, which thus knows at least as much
+	version := c.node.Image().Version // Read first, so that Prepare sees at least this version.
 	a.owner.Prepare()
 	p, err := c.find(a.id)
 	gone := err != nil && err != node.ErrNotLeader
@@ -125,7 +126,12 @@ func (a *Appender[W]) send() {
 	if !a.inDoubt {
 		a.cutBatch(min(batchBytesMax, p.Config.MessageBytesMax))
 	}
-	q := AppendRequest{Shard: a.id, Version: version, Producer: Producer{a.ProducerID, a.producerEpoch, a.sequence}, Records: a.records.All()[:a.batchBytes]}
+	q := AppendRequest{
+		Shard:    a.id,
+		Version:  version,
+		Producer: Producer{a.ProducerID, a.producerEpoch, a.sequence},
+		Records:  a.records.All()[:a.batchBytes],
+	}
 	a.verbatim = err == nil && !p.Config.LogAppendTime
 	if err == nil || a.LeaderEpoch != anyEpoch {
 		a.local.Submit(q, a.LeaderEpoch)
@@ -179,7 +185,7 @@ func (a *Appender[W]) commit(offset int64) {
 	a.records.Drop(a.batchBytes)
 }
 
-// fail gives up all records, including those that the owner adds meanwhile.
+// fail fails all records with ErrClosed, including those that the owner adds meanwhile.
 func (a *Appender[W]) fail() {
 	for a.Len() > 0 {
 		e := a.entries.Take(0)

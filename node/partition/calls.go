@@ -12,7 +12,7 @@ var (
 	LocateCall = rpc.Method[Position, Location]{Name: "partition.locate", Sync: rpc.SyncCallee}
 )
 
-// Producer makes an append idempotent, so that it can be repeated after a change of leader. ID is -1 for none.
+// Producer makes an append idempotent, so that it can be retried after a leader change. ID is -1 if there is no producer.
 type Producer struct {
 	ID       int64
 	Epoch    int16
@@ -22,15 +22,15 @@ type Producer struct {
 // AppendRequest is one batch. It is answered when the high watermark has passed it.
 type AppendRequest struct {
 	Shard    model.ShardID
-	Version  uint64 // of the cluster state under which the sender checked the batch; see fence
+	Version  uint64 // The cluster state version under which the sender checked the batch; see fence.
 	Producer Producer
 	Records  []byte
 }
 
 // AppendResponse is the outcome of a batch.
 type AppendResponse struct {
-	Offset int64 // of the first record, unless refused
-	// The refusals.
+	Offset int64 // The offset of the first record, unless the batch was refused.
+	// The reasons for which a batch can be refused.
 	Full       bool // a disk is full or has failed
 	OutOfOrder bool // the leader does not accept the producer's epoch or sequence
 }
@@ -40,17 +40,17 @@ type ReadRequest struct {
 	Shard     model.ShardID
 	Offset    int64
 	Isolation Isolation
-	Wait      bool // if there is nothing to read yet, until the log changes or for half a second at most
+	Wait      bool // If there is nothing to read yet, wait up to half a second for the log to change.
 }
 
-// Position is a place in a partition.
+// Position identifies a record in a partition, by offset or by timestamp.
 type Position struct {
 	Shard  model.ShardID
-	Offset int64 // if negative, minus a timestamp: the first record that is not older
-	Epoch  int32 // the leader epoch under which Offset was valid, which detects a truncation; -1: unknown
+	Offset int64 // If negative, a negated timestamp that selects the first record at or after it.
+	Epoch  int32 // The leader epoch in which Offset was valid, to detect truncation; -1 if unknown.
 }
 
-// Location is a Position in the log as it is now.
+// Location is a Position resolved against the current log.
 type Location struct {
 	Offset        int64 // at most HighWatermark; below the position's if the log was truncated
 	LogStart      int64

@@ -14,7 +14,7 @@ import (
 	"millrace/node/work"
 )
 
-// Client is one loop's way to all partitions.
+// Client gives one loop access to all partitions.
 type Client struct {
 	node     *node.Node
 	loop     work.Loop
@@ -25,9 +25,9 @@ type Client struct {
 	reader   Reader
 }
 
-// NewClient returns the client of a loop; any goroutine may call it. If the loop runs on an event loop, net is that, and
-// otherwise nil. advanced runs on the loop when a partition that Tail has read changes, and reports whether to keep
-// watching it; it may be nil without Tail.
+// NewClient returns a client for loop; any goroutine may call it. net is the event loop that loop runs on, or nil if there is
+// none. advanced runs on the loop when a partition that Tail has read changes, and reports whether to keep watching it. It may
+// be nil if Tail is not used.
 func (s *Service) NewClient(loop work.Loop, net *netio.Loop, advanced func(model.ShardID) bool) *Client {
 	n := s.o.Node
 	c := &Client{node: n, loop: loop, net: net, advanced: advanced, lookup: n.CachedLookup(), reader: Reader{Pool: s.o.Pool}}
@@ -78,13 +78,13 @@ func (c *Client) readable(id model.ShardID) *engine.Shard {
 	return nil
 }
 
-// TryRead returns a page in the memory of buffer, if this node leads the partition and need not wait for the disk or
-// decompress much. Otherwise Read gets it.
+// TryRead reads a page into buffer. It succeeds only if this node leads the partition and can read the page without waiting for
+// the disk or decompressing much. Otherwise use Read.
 func (c *Client) TryRead(id model.ShardID, offset int64, isolation Isolation, buffer []byte) (Page, bool) {
 	return c.tryRead(c.readable(id), offset, isolation, buffer)
 }
 
-// Tail is TryRead that also watches the partition, so that the loop hears of any record beyond the page's limit.
+// Tail is like TryRead, but also watches the partition, so that the loop is notified of any record beyond the page's limit.
 func (c *Client) Tail(id model.ShardID, offset int64, isolation Isolation, buffer []byte) (Page, bool) {
 	shard := c.readable(id)
 	if shard != nil {
@@ -101,7 +101,7 @@ func (c *Client) tryRead(shard *engine.Shard, offset int64, isolation Isolation,
 	return p, err == nil
 }
 
-// Read gets a page from the leader, as rpc.Method.Ask does. Damaged records are logged there and skipped.
+// Read gets a page from the leader, retrying like rpc.Method.Ask. The leader logs and skips damaged records.
 func (c *Client) Read(q ReadRequest, cancelled *bool, done func(Page, error)) {
 	ReadCall.Ask(c.node.RPC, c.loop, c.node.RPC.Leader(q.Shard), q, cancelled, func(p Page, err error) {
 		p.From = q.Offset
@@ -125,7 +125,7 @@ func (c *Client) ReplicaEnd(id model.ShardID) (Location, bool) {
 	return Location{}, false
 }
 
-// Locate has the leader find a position, as rpc.Method.Ask does.
+// Locate asks the leader to resolve a position, retrying like rpc.Method.Ask.
 func (c *Client) Locate(p Position, cancelled *bool, done func(Location, error)) {
 	if shard := c.readable(p.Shard); shard != nil && p.Offset >= 0 {
 		c.loop.Later(func() { done(locateOffset(c.node.Log(shard), p), nil) })
@@ -164,7 +164,7 @@ func (c *Client) Replay(from Position, cancelled *bool, visit func(*model.Record
 			read(p.Next, end, epoch)
 		})
 	}
-	// Even at the leader this is a call, which takes its turn with the appends of other nodes.
+	// Use a call even on the leader, so that it is ordered with the appends from other nodes.
 	LocateCall.Ask(c.node.RPC, c.loop, c.node.RPC.Leader(from.Shard), from, cancelled, func(at Location, _ error) {
 		read(at.Offset, at.LogEnd, at.LeaderEpoch)
 	})
@@ -185,7 +185,7 @@ func locateOffset(log tier.Log, p Position) Location {
 	return at
 }
 
-// locateTime blocks.
+// locateTime finds the first record at or after a timestamp. It blocks.
 func locateTime(ctx context.Context, log tier.Log, unixMilli int64) (Location, error) {
 	at := endOf(log)
 	at.LogEnd = log.Shard.NextOffset()

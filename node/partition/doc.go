@@ -1,5 +1,5 @@
-// Package partition appends to and reads partitions at their leaders, on whichever node those are. It deals in neutral
-// records and knows no client protocol.
+// Package partition appends to and reads from partitions at their leaders, on whichever nodes those are. It works with
+// protocol-neutral records and knows no client protocol.
 //
 // Each loop has a Client, which uses the local shard where this node leads, and otherwise calls the leader's Service
 // through node/rpc. An Appender writes in order and, with a producer id, exactly once across changes of leader. Reads

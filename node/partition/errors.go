@@ -2,7 +2,7 @@ package partition
 
 import "errors"
 
-// Why an Appender gives a record up. Reads fail with the errors of package rpc.
+// The errors with which an Appender fails a record. Reads fail with the errors of package rpc.
 var (
 	// ErrClosed means that the appender was closed or its partition deleted. The record may be in the log.
 	ErrClosed = errors.New("the appender is closed")

@@ -12,10 +12,10 @@ import (
 	"millrace/packed"
 )
 
-// pollTimeMax bounds a read that waits, so that its link is seen to be alive and a lost leadership is noticed.
+// pollTimeMax limits a long-polling read, so that its link is seen to be alive and a loss of leadership is noticed.
 const pollTimeMax = 500 * time.Millisecond
 
-// leader serves the calls about some partitions, on a loop of its own.
+// leader serves the calls for a subset of the partitions, on a loop of its own.
 type leader struct {
 	service  *Service
 	serial   *work.Serial
@@ -56,7 +56,7 @@ func (l *leader) locate(p Position, reply func(Location, error)) {
 			at, err := locateTime(l.service.ctx, log, -p.Offset)
 			l.serial.Post(func() { reply(at, err) })
 		}
-		if log.Evicted() { // waiting for the object store must not take a worker
+		if log.Evicted() { // waiting for the object store must not occupy a worker
 			l.service.jobs.Go(job)
 		} else {
 			l.service.run(work.Ordinary, job)
@@ -83,7 +83,7 @@ func (l *leader) read(q ReadRequest, reply func(Page, error)) {
 	}
 }
 
-// load reads a page on a worker. It moves to one for CPU-heavy jobs where it has much to decompress.
+// load reads a page on a worker. It switches to a worker for CPU-heavy jobs if there is much to decompress.
 func (l *leader) load(shard *engine.Shard, q ReadRequest, unpackBytesMax int64, reply func(Page, error)) {
 	reader, log := Reader{Pool: l.service.o.Pool}, l.service.o.Node.Log(shard)
 	p, err := reader.page(log, Scan{From: q.Offset, Isolation: q.Isolation, Blocking: true, UnpackBytesMax: unpackBytesMax}, nil)
@@ -122,7 +122,7 @@ func (l *leader) sweep() {
 	}
 }
 
-// answerPolls reports whether there were any.
+// answerPolls answers the parked reads of a partition, and reports whether there were any.
 func (l *leader) answerPolls(id model.ShardID) bool {
 	polls := l.polls[id]
 	delete(l.polls, id)

@@ -7,21 +7,21 @@ import (
 
 const (
 	pageReadBytes = 32 << 10
-	// pageBytesMax cuts a page short, after at least one record.
+	// pageBytesMax limits the size of a page, which always holds at least one record.
 	pageBytesMax = 512 << 10
-	// lightUnpackBytesMax is what a page decompresses on a loop, or on a worker that is not meant for much CPU.
+	// lightUnpackBytesMax limits how much is decompressed for a page on a loop or on an Ordinary worker.
 	lightUnpackBytesMax = 1 << 20
 )
 
-// Page is a copy of the data records in [From, Next) that the read's isolation shows. Unlike mapped bytes it
+// Page is a copy of the data records in [From, Next) that are visible at the read's isolation level. Unlike mapped bytes, it
 // cannot fault while it is used.
 type Page struct {
 	From, Next int64
-	Records    []byte // for NextRecord
+	Records    []byte // decode with NextRecord
 
-	// The log at the time. Only a HighWatermark below From means that it was truncated.
+	// The state of the log at the time of the read. The log was truncated only if HighWatermark is below From.
 	LogStart      int64
-	Limit         int64 // of the read's isolation
+	Limit         int64 // the first offset not visible at the read's isolation level
 	HighWatermark int64
 	LeaderEpoch   int32
 }
@@ -37,7 +37,7 @@ func (f *filler) Visit(r *Record) bool {
 	return len(f.records) < pageBytesMax
 }
 
-// page reads from scan.From on, in the memory of buffer. With an error the page has no records.
+// page reads a page starting at scan.From, reusing the memory of buffer. On error the page has no records.
 func (r *Reader) page(log tier.Log, scan Scan, buffer []byte) (p Page, err error) {
 	state := log.State()
 	if cap(buffer) > 4*pageBytesMax {
@@ -52,7 +52,7 @@ func (r *Reader) page(log tier.Log, scan Scan, buffer []byte) (p Page, err error
 	p.Next, err = r.Scan(log, scan, &r.filler)
 	p.Records, r.filler.records = r.filler.records, nil
 	if p.Next > scan.From {
-		err = nil // the next read meets the error again
+		err = nil // the next read hits the error again
 	}
 	return p, err
 }

@@ -11,7 +11,7 @@ import (
 	"millrace/perf"
 )
 
-// Isolation is how far a read goes. The numbers are Kafka's, and part of the protocol between nodes.
+// Isolation is the isolation level of a read. The values are Kafka's, and are part of the protocol between nodes.
 type Isolation uint8
 
 // The isolation levels.
@@ -20,7 +20,7 @@ const (
 	ReadCommitted                    // up to the last stable offset, without the records of aborted transactions
 )
 
-// Limit returns the first offset that the level does not show.
+// Limit returns the first offset that is not visible at this level.
 func (i Isolation) Limit(state engine.State) int64 {
 	if i == ReadCommitted {
 		return state.LastStable
@@ -28,27 +28,28 @@ func (i Isolation) Limit(state engine.State) int64 {
 	return state.HighWatermark
 }
 
-// Scan says what one step of a Reader takes.
+// Scan holds the parameters of one call to Reader.Scan.
 type Scan struct {
 	From, To  int64 // To is at most Isolation.Limit
 	Isolation Isolation
-	BytesMax  int // of the log, rounded up to a block
+	BytesMax  int // log bytes to read, rounded up to a block
 	// Blocking allows waiting for the disk. Without it, such a step fails with engine.ErrNeedsLoad.
 	Blocking bool
 	// UnpackBytesMax, if positive, ends the step with packed.ErrBudget rather than decompress more.
 	UnpackBytesMax int64
 }
 
-// Record is what a Reader yields. Its bytes may be mapped: a fault in them ends the visit.
+// Record is a record that a Reader yields. Its bytes may be memory-mapped; a fault while reading them ends the scan with an
+// error.
 type Record struct {
 	model.Record
-	Append      *model.AppendHeader // tells control records from data
+	Append      *model.AppendHeader // distinguishes control records from data
 	StoredBytes int                 // before compression
 }
 
-// Visitor takes the records of a scan.
+// Visitor receives the records of a scan.
 type Visitor interface {
-	// Visit reports whether it wants more. The record is valid during the call.
+	// Visit reports whether the scan should continue. The record is valid only during the call.
 	Visit(*Record) bool
 }
 
@@ -92,7 +93,8 @@ func (r *Reader) Scan(log tier.Log, scan Scan, v Visitor) (next int64, err error
 func (r *Reader) scanSpan(log tier.Log, scan Scan, v Visitor) (next int64, err error) {
 	s := &r.step
 	s.span.Release()
-	// The list comes first: the shard forgets a transaction once its records are gone, but a span would keep them.
+	// Get the aborted transactions first: the shard forgets a transaction once its records are deleted, but a span would keep
+	// those records readable.
 	s.aborted, s.judged = s.aborted[:0], -1
 	if scan.Isolation == ReadCommitted {
 		s.aborted, scan.To, err = log.AppendAborted(s.aborted, scan.From, scan.To, scan.Blocking)

@@ -7,8 +7,8 @@ import (
 	"millrace/internal/fields"
 )
 
-// Records wait for their append, sit in pages and travel between nodes in one flat encoding: offset, timestamp, and four
-// nullable fields. In this package, TimestampDelta holds the whole timestamp.
+// This package uses one flat encoding for records that await their append, fill pages or travel between nodes: offset,
+// timestamp, and four nullable fields. TimestampDelta holds the absolute timestamp here.
 
 // RecordSize returns how many bytes AppendRecord adds.
 func RecordSize(r *model.Record) int {
@@ -23,7 +23,8 @@ func AppendRecord(dst []byte, r *model.Record) []byte {
 	return fields.AppendNullable(fields.AppendNullable(dst, r.Headers), r.ProtocolData)
 }
 
-// NextRecord moves the first record of *src into r, which shares its bytes, and reports whether there was a whole one.
+// NextRecord decodes the first record of *src into r, which aliases its bytes, and advances *src. It reports whether there was
+// a complete record.
 func NextRecord(src *[]byte, r *model.Record) bool {
 	b := *src
 	if len(b) < 16 {

@@ -17,13 +17,13 @@ import (
 
 const leadersMax = 16 // loops that serve calls
 
-// Options are the parts of a Service.
+// Options holds the dependencies of a Service.
 type Options struct {
 	Node   *node.Node
 	Pool   *perf.Pool
 	Logger *slog.Logger
-	// Fences, if set, reports whether a change of the cluster state voids the appends that were sent without knowledge of
-	// it. A change of the brokers always does.
+	// Fences, if set, reports whether a change to the cluster state invalidates the appends that were sent without knowledge of
+	// it. A change to the brokers always does.
 	Fences func(old, new *cluster.Image) bool
 }
 
@@ -31,8 +31,8 @@ type Options struct {
 type Service struct {
 	o        Options
 	leaders  []*leader
-	jobs     sync.WaitGroup  // on the node's workers
-	ctx      context.Context // ends with Close
+	jobs     sync.WaitGroup  // jobs running on the node's workers
+	ctx      context.Context // cancelled by Close
 	stop     context.CancelFunc
 	warnings logs.Limiter
 }
@@ -54,7 +54,7 @@ func Start(o Options) *Service {
 	return s
 }
 
-// leaderOf gives all calls about a partition to one loop.
+// leaderOf returns the leader that serves all calls for a partition.
 func (s *Service) leaderOf(id model.ShardID) *leader {
 	return s.leaders[(uint(id.Topic[0])+uint(id.Partition))%uint(len(s.leaders))]
 }

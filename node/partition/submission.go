@@ -12,7 +12,7 @@ import (
 
 const anyEpoch = -1
 
-// Submission is a batch on its way through the local engine. It is reusable once done has run.
+// Submission appends one batch to the local engine. It can be reused once done has run.
 type Submission struct {
 	client  *Client
 	append  engine.Append
@@ -27,8 +27,8 @@ func NewSubmission(c *Client, done func(AppendResponse, error)) *Submission {
 	return &Submission{client: c, done: done}
 }
 
-// Submit gives a batch its offsets at once, if this node leads under the leader epoch; -1 is any. Unlike an Appender it never
-// repeats the batch, and done may run before it returns.
+// Submit assigns offsets to a batch immediately, provided that this node leads the partition in leaderEpoch; -1 matches any
+// epoch. Unlike an Appender it never retries the batch, and done may run before it returns.
 func (s *Submission) Submit(q AppendRequest, leaderEpoch int32) {
 	c := s.client
 	p, err := c.find(q.Shard)
@@ -41,7 +41,8 @@ func (s *Submission) Submit(q AppendRequest, leaderEpoch int32) {
 			h.BaseTimestamp = r.TimestampDelta
 		}
 	}
-	if err != nil || p.UnderMinISR || p.Topic.Mirroring() || s.count == 0 || p.Shard.Occupied() || leaderEpoch != anyEpoch && leaderEpoch != p.LeaderEpoch {
+	if err != nil || p.UnderMinISR || p.Topic.Mirroring() || s.count == 0 || p.Shard.Occupied() ||
+		leaderEpoch != anyEpoch && leaderEpoch != p.LeaderEpoch {
 		s.done(AppendResponse{}, rpc.ErrRetry)
 		return
 	}

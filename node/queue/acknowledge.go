@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// backoffMax bounds the doubling of Rules.Backoff, unless that is longer itself.
+// backoffMax caps the exponential growth of Rules.Backoff, unless Rules.Backoff itself is longer.
 const backoffMax = time.Hour
 
-// Verdict is what a consumer says about records. The numbers are Kafka's.
+// Verdict is the type of a consumer's acknowledgement. The values are those of Kafka's protocol.
 type Verdict int8
 
 // The verdicts.
@@ -20,7 +20,7 @@ const (
 	Renew                  // still being worked on
 )
 
-// Ack is a verdict on a range.
+// Ack acknowledges a range of offsets with one verdict.
 type Ack struct {
 	Range
 	Verdict Verdict
@@ -33,7 +33,8 @@ var (
 	ErrRenewDisabled = errors.New("the group does not allow renewing locks: set share.renew.acknowledge.enable=true")
 )
 
-// Acknowledge applies ascending, disjoint acks: all of them, or with an error none. Offsets below the start are ignored.
+// Acknowledge applies acks, which must be ascending and disjoint. It applies all of them, or none if it returns an error.
+// Offsets below the start offset are ignored.
 func (w *Window) Acknowledge(owner string, acks []Ack, now time.Duration) error {
 	if err := w.check(owner, acks); err != nil {
 		return err
@@ -87,7 +88,7 @@ func (w *Window) backoff(deliveries int16) time.Duration {
 	return pause
 }
 
-// SetRules changes the rules. Records that wait longer than the new backoff lets them wait only that long from now on.
+// SetRules changes the rules. If the backoff has become shorter, waiting records wait at most the new backoff from now.
 func (w *Window) SetRules(rules Rules, now time.Duration) {
 	shorter := rules.Backoff < w.Rules.Backoff
 	w.Rules = rules
@@ -110,7 +111,7 @@ func (w *Window) release(piece *run) {
 	w.archive(piece, exhausted)
 }
 
-// abandon ends a delivery that got no verdict.
+// abandon ends a delivery that was never acknowledged.
 func (w *Window) abandon(piece *run) {
 	if w.Unreachable {
 		piece.status = status{deliveries: piece.deliveries - 1}
@@ -128,7 +129,7 @@ func (w *Window) archive(piece *run, cause state) {
 	}
 }
 
-// Expire ends the locks and backoffs that are due, and reports whether there were any.
+// Expire expires the locks and backoffs that are due, and reports whether there were any.
 func (w *Window) Expire(now time.Duration) bool {
 	if now < w.deadline {
 		return false
@@ -146,7 +147,7 @@ func (w *Window) Expire(now time.Duration) bool {
 	return true
 }
 
-// ReleaseOwner releases all that a consumer holds, and reports whether there was anything.
+// ReleaseOwner releases all records that a consumer has locked, and reports whether there were any.
 func (w *Window) ReleaseOwner(owner string) bool {
 	locked := w.counts.Locked
 	if locked == 0 {
@@ -160,14 +161,14 @@ func (w *Window) ReleaseOwner(owner string) bool {
 	return w.counts.Locked < locked
 }
 
-// Letter is a range of records that wait for their dead letters.
+// Letter is a range of records that are waiting to be written to the dead letter topic.
 type Letter struct {
 	Range
 	Deliveries int16
-	Rejected   bool // or else exhausted
+	Rejected   bool // false if they reached the delivery limit instead
 }
 
-// Letters returns the lowest offsets that wait for their dead letters, at most so many.
+// Letters returns the lowest offsets that are waiting to be written to the dead letter topic, up to most of them.
 func (w *Window) Letters(most int64) (letters []Letter) {
 	for _, r := range w.runs {
 		if most == 0 {
@@ -181,7 +182,7 @@ func (w *Window) Letters(most int64) (letters []Letter) {
 	return letters
 }
 
-// Archived finishes the offsets of a range that waited for their dead letters.
+// Archived marks offsets as finished once their dead letters have been written.
 func (w *Window) Archived(sent []Letter) {
 	w.rewrite(len(sent), func(i int) Range { return sent[i].Range }, func(_ int, piece *run) {
 		if piece.archiving() {

@@ -2,13 +2,13 @@ package queue
 
 import "time"
 
-// Lease is the locks that one fetch takes.
+// Lease identifies the locks that one fetch acquires.
 type Lease struct {
 	Owner    string
 	deadline time.Duration
 }
 
-// Lease returns the lease of a fetch at a time.
+// Lease returns the lease for a fetch by owner at the time now.
 func (w *Window) Lease(owner string, now time.Duration) Lease {
 	return Lease{owner, now + w.Rules.LockDuration}
 }
@@ -23,8 +23,8 @@ type Claim struct {
 	Deliveries int16 // this one included
 }
 
-// Acquire locks the lowest available offsets below limit, as many as records and the lock limit allow, and appends them to
-// claims within its capacity.
+// Acquire locks the lowest available offsets below limit, up to the given number of records and the lock limit. It appends them
+// to claims, without exceeding that slice's capacity.
 func (w *Window) Acquire(claims []Claim, lease Lease, records, limit int64) []Claim {
 	from := len(claims)
 	records = min(records, w.Rules.LocksMax-w.counts.Locked)
@@ -47,7 +47,8 @@ func (w *Window) Acquire(claims []Claim, lease Lease, records, limit int64) []Cl
 	return claims
 }
 
-// candidate returns what can be acquired of run i. The one behind the last is the offsets beyond the window.
+// candidate returns the part of run i below limit, and whether it can be acquired. Index len(w.runs) denotes the offsets beyond
+// the window.
 func (w *Window) candidate(i int, limit int64) (r run, ok bool) {
 	if i < len(w.runs) {
 		r = w.runs[i]
@@ -74,28 +75,28 @@ func (w *Window) Next(limit int64) (offset, count int64) {
 	return offset, min(count, room)
 }
 
-// suspect reports whether records have failed so often that one of them may be poison. They are then delivered apart
-// from others and in ever smaller claims, so that it does not take its neighbours to the limit.
+// suspect reports whether records have failed so often that one of them may be a poison record. They are then delivered
+// separately and in ever smaller claims, so that the poison record does not drive its neighbours to the delivery limit.
 func (w *Window) suspect(deliveries int16) bool {
 	return deliveries >= max(1, (w.Rules.DeliveriesMax+1)/2)
 }
 
-// Isolation says what else a consumer may have when it acquires some records. A Window keeps its own records apart; its owner
-// does that across partitions.
+// Isolation says which other records a consumer may hold when it acquires some records. A Window isolates records within its
+// partition; the window's owner must do so across partitions.
 type Isolation uint8
 
 // The degrees of isolation.
 const (
-	// Shared records go with any others.
+	// Shared records may be delivered together with any others.
 	Shared Isolation = iota
-	// Apart is for records of which one may be poison. Their fetch has no others.
+	// Apart is for records of which one may be a poison record. The fetch that delivers them contains no others.
 	Apart
-	// Exclusive is for the last delivery of a record whose consumer has vanished before. The next one holds nothing else
-	// meanwhile, not even what it has fetched ahead: if it dies too, only this record can be the cause.
+	// Exclusive is for the last delivery of a record whose previous consumer vanished. The next consumer may hold nothing else
+	// meanwhile, not even prefetched records, so that if it dies too, only this record can be the cause.
 	Exclusive
 )
 
-// Isolation returns that of the records which Acquire would take.
+// Isolation returns the isolation required by the records that Acquire would lock next.
 func (w *Window) Isolation(limit int64) Isolation {
 	if w.counts.Retrying == 0 || w.counts.Locked >= w.Rules.LocksMax {
 		return Shared
@@ -125,7 +126,8 @@ func (r *run) lock(lease Lease) {
 	r.status = status{acquired, r.deliveries + 1, lease.Owner, lease.deadline}
 }
 
-// Widen extends a claim of first deliveries that ends the window up to next, and reports whether the lock limit allowed it.
+// Widen extends a claim up to the offset next, and reports whether it could. The claim must be a first delivery at the end of
+// the window, and the lock limit must allow the extension.
 func (w *Window) Widen(c *Claim, lease Lease, next int64) bool {
 	more := Range{c.Next, next}
 	if c.Deliveries != 1 || c.Next != w.End() || w.counts.Locked+more.Len() > w.Rules.LocksMax {
@@ -144,7 +146,8 @@ type Unsent struct {
 	Absent bool
 }
 
-// Settle finishes the absent offsets and gives the others back without counting a delivery. The ranges ascend.
+// Settle marks the absent offsets as finished, and makes the others available again without counting a delivery. The ranges
+// must be ascending.
 func (w *Window) Settle(lease Lease, unsent []Unsent) {
 	w.rewrite(len(unsent), func(i int) Range { return unsent[i].Range }, func(i int, piece *run) {
 		switch held := lease.holds(piece.status); {

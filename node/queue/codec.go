@@ -9,8 +9,8 @@ import (
 	"millrace/internal/fields"
 )
 
-// AppendState appends what survives a change of leader: the start offset, then length, state and deliveries of each run.
-// Locks, their deliveries and backoffs are left out.
+// AppendState appends the state that survives a leader change: the start offset, then the length, state and delivery count of
+// each run. Locks, deliveries in progress and backoffs are left out.
 func (w *Window) AppendState(dst []byte) []byte {
 	dst = binary.AppendVarint(dst, w.start)
 	var open run
@@ -61,6 +61,6 @@ func ParseState(src []byte) (*Window, error) {
 	if err := r.End(); err != nil {
 		return nil, fmt.Errorf("delivery state: %w", err)
 	}
-	w.abandoned = w.End() // it is not stored how deliveries have ended
+	w.abandoned = w.End() // The encoding does not say how deliveries ended, so assume the worst.
 	return w, nil
 }

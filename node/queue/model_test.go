@@ -86,7 +86,7 @@ func (m *model) fetch() {
 	m.w.Settle(lease, unsent)
 	for _, u := range unsent {
 		m.each(u.Range, func(s *status) {
-			*s = (status{deliveries: s.deliveries - 1})
+			*s = status{deliveries: s.deliveries - 1}
 			if u.Absent {
 				*s = status{state: finished}
 			}
@@ -106,7 +106,7 @@ func (m *model) fail(s *status, backoff time.Duration) {
 }
 
 func (m *model) giveUp(s *status, cause state) {
-	*s = (status{state: cause, deliveries: s.deliveries})
+	*s = status{state: cause, deliveries: s.deliveries}
 	if !m.w.Rules.DeadLetters {
 		*s = status{state: finished}
 	}

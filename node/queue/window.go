@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// The acquisition of new offsets pauses at RunsMax runs, and in a Cramped window at RunsGranted. Acknowledgements can still split
-// runs, at most two for each lock. A record that waits between finished ones, for its dead letter or its backoff, takes two runs.
+// A window stops acquiring new offsets at RunsMax runs, or at RunsGranted runs if it is Cramped. Acknowledgements can still
+// split runs, adding at most two for each lock. A record that waits between finished ones, for its dead letter or its backoff,
+// costs two runs.
 const (
 	RunsMax     = 1 << 17
 	RunsGranted = 4096
@@ -23,29 +24,29 @@ type Range struct{ First, Next int64 }
 // Len returns the number of offsets.
 func (r Range) Len() int64 { return r.Next - r.First }
 
-// state is what holds for a run. The numbers are stored.
+// state is the delivery state of a run. The values are persisted.
 type state uint8
 
 const (
 	available state = iota
 	finished
-	rejected  // and waits for its dead letter
-	exhausted // likewise, after its last delivery
+	rejected  // rejected by the consumer; its dead letter is not yet written
+	exhausted // reached the delivery limit; its dead letter is not yet written
 	acquired
 )
 
-// run is a range of offsets whose fields are all the same.
+// run is a range of offsets that all have the same status.
 type run struct {
 	Range
 	status
-	earliest time.Duration // deadline of the window's runs up to this one, or Never
+	earliest time.Duration // the earliest deadline of the window's runs up to this one, or Never
 }
 
 type status struct {
 	state      state
 	deliveries int16
 	owner      string        // if acquired
-	deadline   time.Duration // of the lock, or of the backoff of an available run; 0: none
+	deadline   time.Duration // when the lock, or the backoff of an available run, expires; 0 if neither applies
 }
 
 // Rules are a group's settings.
@@ -63,7 +64,7 @@ type Tally struct {
 	Acknowledged [Renew + 1]int64
 	TimedOut     int64
 	Exhausted    int64 // reached the delivery limit
-	Removed      int64 // left the log unfinished
+	Removed      int64 // deleted from the log before they were finished
 }
 
 // Add adds another tally.
@@ -74,7 +75,7 @@ func (t *Tally) Add(more Tally) {
 	t.TimedOut, t.Exhausted, t.Removed = t.TimedOut+more.TimedOut, t.Exhausted+more.Exhausted, t.Removed+more.Removed
 }
 
-// Counts are the offsets of a window by state.
+// Counts holds the number of a window's offsets in each state.
 type Counts struct {
 	Locked    int64
 	Retrying  int64 // available after a delivery, now or after a backoff
@@ -99,30 +100,30 @@ func (c *Counts) add(s status, offsets int64) {
 type Window struct {
 	Rules Rules // see SetRules
 	Tally Tally
-	// Unreachable says that consumers cannot acknowledge, through no fault of theirs. A delivery that ends without a verdict is
+	// Unreachable is set while consumers cannot acknowledge, through no fault of theirs. A delivery that ends unacknowledged is
 	// then not counted.
 	Unreachable bool
 	// Cramped says that the owner has no memory for more than RunsGranted runs.
 	Cramped bool
 
 	start    int64
-	runs     []run // from start on; the first is not finished, the last is not fresh
-	unready  int   // so many of the first runs cannot be acquired
+	runs     []run // begin at start; the first is never finished, the last is never fresh
+	unready  int   // the number of leading runs that cannot be acquired
 	spare    []run
-	piece    run // of rewrite; a local one would escape
+	piece    run // scratch space for rewrite; a local variable would escape to the heap
 	counts   Counts
 	deadline time.Duration
 
-	abandoned int64 // no delivery from this offset on is known to have ended without a verdict
+	abandoned int64 // no delivery at or above this offset is known to have ended unacknowledged
 }
 
 // New returns a window in which everything from start on is available.
 func New(start int64) *Window { return &Window{start: start, deadline: Never} }
 
-// Start returns the start offset: all below it is finished.
+// Start returns the start offset. All offsets below it are finished.
 func (w *Window) Start() int64 { return w.start }
 
-// End returns the offset from which on nothing was delivered or finished.
+// End returns the offset after the last one that was delivered or finished.
 func (w *Window) End() int64 {
 	if len(w.runs) == 0 {
 		return w.start
@@ -130,10 +131,10 @@ func (w *Window) End() int64 {
 	return w.runs[len(w.runs)-1].Next
 }
 
-// Counts returns the offsets by state.
+// Counts returns the number of offsets in each state.
 func (w *Window) Counts() Counts { return w.counts }
 
-// Runs returns the number of runs, which is what the window costs.
+// Runs returns the number of runs, which determines the window's memory use.
 func (w *Window) Runs() int { return len(w.runs) }
 
 // Paused reports whether there are too many runs to acquire new offsets.
@@ -141,7 +142,7 @@ func (w *Window) Paused() bool {
 	return len(w.runs) >= RunsMax || w.Cramped && len(w.runs) >= RunsGranted
 }
 
-// Deadline returns when Expire has something to do.
+// Deadline returns the time at which Expire next needs to be called.
 func (w *Window) Deadline() time.Duration { return w.deadline }
 
 // Lag returns how many offsets below the log's high watermark are not finished (KIP-1226).
@@ -149,7 +150,7 @@ func (w *Window) Lag(highWatermark int64) int64 {
 	return max(highWatermark-w.start-w.counts.Finished, 0)
 }
 
-// Oldest returns who holds the record at the start offset, if anybody, and how often it was delivered.
+// Oldest returns the consumer that holds the record at the start offset, if any, and the record's delivery count.
 func (w *Window) Oldest() (owner string, deliveries int16) {
 	if len(w.runs) == 0 {
 		return "", 0
@@ -162,7 +163,7 @@ func (w *Window) Holds(owner string) bool {
 	return w.counts.Locked > 0 && slices.ContainsFunc(w.runs, func(r run) bool { return r.state == acquired && r.owner == owner })
 }
 
-// fresh reports whether a run is like the offsets beyond the window.
+// fresh reports whether a run is available and was never delivered, like the offsets beyond the window.
 func (s status) fresh() bool { return s == status{} }
 
 // ready reports whether a run can be acquired.
@@ -170,8 +171,8 @@ func (s status) ready() bool { return s.state == available && s.deadline == 0 }
 
 func (s status) archiving() bool { return s.state == rejected || s.state == exhausted }
 
-// rewrite passes each piece of a run that lies in one of n ascending ranges through change. The ranges may reach beyond
-// the window on both sides.
+// rewrite splits the runs at the boundaries of n ascending ranges, and calls change for each piece that lies within a range.
+// The ranges may extend beyond the window on both sides.
 func (w *Window) rewrite(n int, rangeAt func(i int) Range, change func(i int, piece *run)) {
 	if n == 0 {
 		return
@@ -206,13 +207,13 @@ func (w *Window) rewrite(n int, rangeAt func(i int) Range, change func(i int, pi
 	w.finishRewrite(old)
 }
 
-// indexOf returns the index of the first run that ends behind an offset, or the number of runs.
+// indexOf returns the index of the first run that ends after an offset, or the number of runs.
 func (w *Window) indexOf(offset int64) int {
 	return sort.Search(len(w.runs), func(i int) bool { return w.runs[i].Next > offset })
 }
 
-// detach takes the runs from an index on out of the window, for push to put back. Those before it are not visited, so records that
-// wait for long cost nothing to the work at the window's end.
+// detach removes the runs starting at index from, and returns them for push to add back. Earlier runs are not visited, so
+// records that wait for a long time do not slow down the work at the window's end.
 func (w *Window) detach(from int) []run {
 	tail := append(w.spare[:0], w.runs[from:]...)
 	for i := range tail {
@@ -225,7 +226,8 @@ func (w *Window) detach(from int) []run {
 	return tail
 }
 
-// finishRewrite keeps what detach has returned for the next time, unless the window has shrunk far below that size.
+// finishRewrite drops a trailing fresh run, and keeps the slice that detach returned for reuse, unless the window has shrunk
+// far below that size.
 func (w *Window) finishRewrite(detached []run) {
 	if last := len(w.runs) - 1; last >= 0 && w.runs[last].fresh() {
 		w.runs = w.runs[:last]
@@ -269,7 +271,7 @@ func (w *Window) Trim(logStart int64) {
 		return
 	}
 	if logStart <= w.End() && w.counts.Retrying == 0 && w.unready == len(w.runs) {
-		return // nothing is available: dead letters can hold the start below the log's for long
+		return // Nothing to trim. Pending dead letters can keep w.start below logStart for a long time.
 	}
 	w.rewriteBelow(logStart, func(piece *run) {
 		if piece.state == available {
@@ -279,7 +281,7 @@ func (w *Window) Trim(logStart int64) {
 	})
 }
 
-// Cut forgets all about the offsets from end on, which a truncated log gives to other records.
+// Cut discards the state of the offsets at and above end, which a truncated log reassigns to other records.
 func (w *Window) Cut(end int64) {
 	if end >= w.End() {
 		return

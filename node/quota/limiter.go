@@ -1,5 +1,5 @@
-// Package quota measures what clients do against their quotas, and says for how long each of them has to wait, as Apache
-// Kafka does: rates over the last windows, and a bucket of tokens for changes of topics.
+// Package quota measures client activity against quotas and computes throttle times. Like Apache Kafka, it measures rates over
+// a sliding set of sample windows, and uses a token bucket for topic mutations.
 package quota
 
 import (
@@ -11,19 +11,19 @@ import (
 )
 
 const (
-	// metersMax bounds the clients that are measured apart. Those beyond it that one quota makes a client each are measured
-	// together.
+	// metersMax limits the clients that are measured individually. Beyond it, new clients that fall under the same quota rule
+	// share one meter.
 	metersMax = 10_000
-	// meterIdle is how long a client is remembered that does nothing; where there are metersMax, only as long as it makes a
-	// difference. It is looked for such no more often than meterSweep, or meterSweepFull.
+	// meterIdle is how long the meter of an idle client is kept. At metersMax, a meter is evicted as soon as its past usage no
+	// longer affects throttling. Sweeps for such meters run at most every meterSweep, or every meterSweepFull at the limit.
 	meterIdle      = time.Hour
 	meterSweep     = time.Minute
 	meterSweepFull = time.Second
-	// waitMax bounds how long a client has to wait.
+	// waitMax caps the throttle time.
 	waitMax = time.Hour
 )
 
-// Windows say how something is measured: over so many windows of so long, of which the last is under way.
+// Windows describes a measurement period: Number sample windows of Length each, the last of which is in progress.
 type Windows struct {
 	Number int
 	Length time.Duration
@@ -36,38 +36,38 @@ type Options struct {
 	Now       func() time.Time
 }
 
-// Limiter knows the quotas in force and what clients have used of them. It is safe for concurrent use.
+// Limiter tracks the current quotas and each client's usage. It is safe for concurrent use.
 type Limiter struct {
 	o       Options
 	started time.Time
-	rules   atomic.Pointer[rules] // nil: there are none
+	rules   atomic.Pointer[rules] // nil if there are no quotas
 
 	mu     sync.Mutex
 	meters map[meterKey]*meter
 	swept  time.Duration
 }
 
-// rules are quotas of users and client ids. They are immutable; whoever looked something up does so again when they are others.
+// rules is an immutable set of user and client id quotas. A Client is looked up again when the Limiter's rules pointer changes.
 type rules struct {
 	of map[cluster.QuotaEntity]cluster.Quotas
 }
 
-// meterKey is what is measured together. The client is empty where a quota is shared by all clients of a user.
+// meterKey identifies the clients that share a meter. client is empty if a quota is shared by all clients of a user.
 type meterKey struct {
 	quota  cluster.QuotaKey
 	rule   cluster.QuotaEntity
-	user   string // empty where a quota is shared by all users
+	user   string // empty if a quota is shared by all users
 	client string
 }
 
-// New returns a limiter of no quotas.
+// New returns a limiter without quotas.
 func New(o Options) *Limiter {
 	return &Limiter{o: o, started: o.Now(), meters: make(map[meterKey]*meter)}
 }
 
 func (k *Limiter) now() time.Duration { return k.o.Now().Sub(k.started) }
 
-// Set puts the quotas of an image in force. What clients have used stays.
+// Set installs the quotas of an image. The usage recorded so far is kept.
 func (k *Limiter) Set(image *cluster.Image) {
 	of := make(map[cluster.QuotaEntity]cluster.Quotas)
 	for _, e := range image.QuotaEntities() {
@@ -88,15 +88,16 @@ func (k *Limiter) Set(image *cluster.Image) {
 // Any reports whether there are quotas at all.
 func (k *Limiter) Any() bool { return k.rules.Load() != nil }
 
-// Client is a user's client id with what is measured of it. It is safe for concurrent use; nil is a client without quotas.
+// Client holds the meters that apply to one pair of user and client id. It is safe for concurrent use. A nil Client has no
+// quotas.
 type Client struct {
 	user, id string
 	rules    *rules
-	meters   [cluster.ConnectionCreationRate]*meter // by quota; nil: there is none
+	meters   [cluster.ConnectionCreationRate]*meter // indexed by quota; nil if that quota does not apply
 }
 
-// Client returns the client of a user and an id. was is what it returned before, perhaps for another id: as long as nothing changed it
-// is returned again, at the cost of an atomic load. It returns nil while there are no quotas at all.
+// Client returns the Client for a user and a client id, or nil while there are no quotas at all. was is the caller's previous
+// result, possibly for another id. If it is still valid it is returned again, at the cost of one atomic load.
 func (k *Limiter) Client(was *Client, user string, id []byte) *Client {
 	r := k.rules.Load()
 	if r == nil {
@@ -123,7 +124,7 @@ func (k *Limiter) client(user, id string) *Client {
 	return c
 }
 
-// sweep forgets who did nothing for long.
+// sweep evicts the meters of idle clients.
 func (k *Limiter) sweep() {
 	now, every, full := k.now(), meterSweep, len(k.meters) >= metersMax
 	if full {
@@ -140,7 +141,7 @@ func (k *Limiter) sweep() {
 		}
 	}
 	if r := k.rules.Load(); r != nil && len(k.meters) < before {
-		k.rules.Store(&rules{r.of}) // nobody goes on with what was forgotten
+		k.rules.Store(&rules{r.of}) // Invalidates cached Clients, which may point to evicted meters.
 	}
 }
 
@@ -172,12 +173,17 @@ func (k *Limiter) meter(r *rules, quota cluster.QuotaKey, user, id string) *mete
 	return m
 }
 
-// find returns the quota that counts for a client id of a user: of those that are set for it the one that says most of whom
-// it is for, in the order of Kafka; 0 where there is none.
+// find returns the quota that applies to a user and client id: the most specific one that is set, in Kafka's order of
+// precedence. limit is 0 if there is none.
 func (r *rules) find(quota cluster.QuotaKey, user, id string) (rule cluster.QuotaEntity, limit float64) {
 	none, other := cluster.QuotaPart{}, cluster.QuotaPart{Match: cluster.QuotaDefault}
 	u, c := cluster.QuotaPart{Match: cluster.QuotaNamed, Name: user}, cluster.QuotaPart{Match: cluster.QuotaNamed, Name: id}
-	for _, rule := range [...]cluster.QuotaEntity{{u, c}, {u, other}, {u, none}, {other, c}, {other, other}, {other, none}, {none, c}, {none, other}} {
+	precedence := [...]cluster.QuotaEntity{
+		{u, c}, {u, other}, {u, none},
+		{other, c}, {other, other}, {other, none},
+		{none, c}, {none, other},
+	}
+	for _, rule := range precedence {
 		if limit := r.of[rule][quota]; limit != 0 {
 			return rule, limit
 		}
@@ -185,14 +191,15 @@ func (r *rules) find(quota cluster.QuotaKey, user, id string) (rule cluster.Quot
 	return rule, 0
 }
 
-// Measured returns how many clients are measured, and the bound of that.
+// Measured returns the number of meters in use and their limit.
 func (k *Limiter) Measured() (n, most int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return len(k.meters), metersMax
 }
 
-// Record counts a value, which may be 0, against a rate and returns for how long the client has to wait until it is within.
+// Record counts a value, which may be 0, against a rate quota. It returns how long the client must wait to be back within the
+// quota.
 func (c *Client) Record(quota cluster.QuotaKey, value float64) time.Duration {
 	if c == nil || c.meters[quota] == nil {
 		return 0
@@ -216,8 +223,8 @@ func (c *Client) During(work func()) {
 	m.record(100 * (m.now() - began).Seconds())
 }
 
-// Mutate counts changes of partitions, and returns for how long the client has to wait. Where it still has to wait for
-// changes before these, and strict, these are not counted and not to be made.
+// Mutate counts partition mutations, and returns how long the client must wait. If strict is set and the client is still
+// throttled for earlier mutations, ok is false: the new ones are not counted and must be refused.
 func (c *Client) Mutate(partitions int, strict bool) (wait time.Duration, ok bool) {
 	if c == nil || c.meters[cluster.ControllerMutationRate] == nil {
 		return 0, true
@@ -225,7 +232,7 @@ func (c *Client) Mutate(partitions int, strict bool) (wait time.Duration, ok boo
 	return c.meters[cluster.ControllerMutationRate].take(float64(partitions), strict)
 }
 
-// Burst returns the most that can be used of a rate at once without waiting, after a time without use.
+// Burst returns how much of a rate quota an idle client can use at once without being throttled.
 func (c *Client) Burst(quota cluster.QuotaKey) (most float64, limited bool) {
 	if c == nil || c.meters[quota] == nil {
 		return 0, false

@@ -11,13 +11,13 @@ type meter struct {
 	windows Windows
 
 	mu    sync.Mutex
-	limit float64 // a second
+	limit float64 // per second
 	used  time.Duration
 
-	sums   []float64 // of the last windows, each at its number modulo their count
-	newest int64     // number of the window under way
+	sums   []float64 // ring buffer of the totals of recent windows, indexed by window number
+	newest int64     // number of the current window
 
-	tokens float64 // for take, as of filled
+	tokens float64 // balance of the token bucket at the time filled
 	filled time.Duration
 }
 
@@ -35,7 +35,8 @@ func (m *meter) setLimit(limit float64) {
 	m.tokens = min(m.tokens, m.tokensMax())
 }
 
-// idle tells whether the client did nothing for long or, with atOnce, whether nothing counts any more of what it did.
+// idle reports whether the meter has been unused for meterIdle or, if atOnce is set, whether its past usage no longer affects
+// throttling.
 func (m *meter) idle(now time.Duration, atOnce bool) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -45,7 +46,7 @@ func (m *meter) idle(now time.Duration, atOnce bool) bool {
 	return now-m.used >= meterIdle
 }
 
-// record adds a value to the window under way and returns how long it takes until the rate is within the limit.
+// record adds a value to the current window and returns how long it takes until the rate is within the limit.
 func (m *meter) record(value float64) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -65,7 +66,7 @@ func (m *meter) record(value float64) time.Duration {
 	return m.wait(sum - m.limit*span.Seconds())
 }
 
-// wait returns how long the limit takes to make up for so much.
+// wait returns how long it takes to work off the excess above at the rate limit.
 func (m *meter) wait(above float64) time.Duration {
 	if above <= 0 {
 		return 0
@@ -73,8 +74,8 @@ func (m *meter) wait(above float64) time.Duration {
 	return time.Duration(min(above/m.limit, waitMax.Seconds()) * float64(time.Second))
 }
 
-// take takes tokens, of which there may be fewer; then the client has to wait until there are none too few. Where there are
-// too few already, and strict, none are taken.
+// take removes n tokens from the bucket, which may go into debt, and returns how long it takes to repay the debt. If strict is
+// set, it instead succeeds without a wait unless the bucket is already in debt, in which case it removes nothing.
 func (m *meter) take(n float64, strict bool) (wait time.Duration, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -87,7 +88,7 @@ func (m *meter) take(n float64, strict bool) (wait time.Duration, ok bool) {
 	}
 	m.tokens -= n
 	if strict {
-		return 0, true // who comes next is refused
+		return 0, true // any debt is charged to the next request
 	}
 	return m.wait(-m.tokens), true
 }

@@ -1,12 +1,12 @@
 package replica
 
-// Follower is the following side of one partition. The zero value has no pull out.
+// Follower is the follower's side of one partition. The zero value has no outstanding pull.
 type Follower struct {
-	number     uint64 // of the standing pull
+	number     uint64 // the number of the outstanding pull, or 0
 	tombstones int64
 }
 
-// Pull supersedes the standing pull. No write to the log may be pending.
+// Pull returns a new pull, which supersedes the outstanding one. No write to the log may be pending.
 func (f *Follower) Pull(log Log, number uint64, epoch, lastEpoch int32) Pull {
 	start, high, end := log.Offsets()
 	f.number = number
@@ -14,10 +14,10 @@ func (f *Follower) Pull(log Log, number uint64, epoch, lastEpoch int32) Pull {
 	return Pull{Number: number, Epoch: epoch, Next: end, LastEpoch: lastEpoch, Cleaned: log.Cleaned(), Marks: own}
 }
 
-// Cancel voids the standing pull. A change of the leader epoch requires it.
+// Cancel invalidates the outstanding pull. It must be called when the leader epoch changes.
 func (f *Follower) Cancel() { f.number = 0 }
 
-// Accept reports whether an answer is to the standing pull. Any other may describe a log that has changed since.
+// Accept reports whether a is the answer to the outstanding pull. Any other answer may describe a log that has changed since.
 func (f *Follower) Accept(a Answer) bool {
 	if a.Number != f.number {
 		return false
@@ -28,11 +28,12 @@ func (f *Follower) Accept(a Answer) bool {
 	return true
 }
 
-// Adopt takes the marks of accepted News, or of Records once they are stored: only then is the log known to match.
+// Adopt applies the marks of an accepted answer: at once for News, and for Records once they are stored, since only then is the
+// log known to match.
 func (f *Follower) Adopt(log Log, m Marks) {
 	_, _, end := log.Offsets()
 	log.SetReplicatedEnd(min(m.HighWatermark, end))
-	log.RaisePurged(m.Purged) // what the leader's log lacks, its copy lacks too
+	log.RaisePurged(m.Purged) // a copy lacks whatever was purged from the leader's log
 	f.tombstones = m.TombstoneBound
 }
 
@@ -41,7 +42,7 @@ func (f *Follower) Adopt(log Log, m Marks) {
 func Cut(log Log, a Answer) (offset int64, reset bool) {
 	_, ownEnd := log.EndOffsetForEpoch(a.Epoch)
 	offset = min(a.EpochEnd, ownEnd)
-	// After an unclean election the cut may remove records in favour of which compaction has dropped others.
+	// After an unclean election, truncation may remove records that compaction has kept in place of older ones.
 	if a.Kind == Restart || offset < log.Cleaned() {
 		return a.LogStart, true
 	}

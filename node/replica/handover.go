@@ -6,12 +6,12 @@ import (
 	"millrace/meta/cluster"
 )
 
-// HandoverWait bounds how long a planned move waits for the in-sync followers to reach the log end.
+// HandoverWait limits how long a planned leader change waits for the in-sync followers to reach the log end.
 const HandoverWait = time.Second
 
-// handover is a planned move of the leadership. The leader goes on taking appends, but neither acknowledges nor replicates
-// those past the barrier. They fail when the new leader is known, so clients get its address with the error, and no record
-// is lost or doubled whatever its acks.
+// handover is a planned leader change. The leader keeps accepting appends, but neither acknowledges nor replicates those past
+// the barrier. They fail once the new leader is known, so clients get its address with the error, and no record is lost or
+// duplicated, whatever its acks setting.
 type handover struct {
 	stopping bool
 	holding  bool
@@ -25,7 +25,7 @@ func (l *Leader) Stop(now time.Duration) {
 	l.reviewHandover(now)
 }
 
-// Drained reports whether the in-sync followers have all that was acknowledged, or were waited for long enough.
+// Drained reports whether the in-sync followers have every acknowledged record, or the wait for them has timed out.
 func (l *Leader) Drained() bool {
 	h := &l.handover
 	return h.holding && (h.barrier == unbounded || l.confirmed() >= h.barrier)
@@ -40,15 +40,15 @@ func (l *Leader) ReadLimit() int64 {
 	return end
 }
 
-// reviewHandover returns who should lead now.
+// reviewHandover starts or ends a handover as needed, and returns the broker that should lead now.
 func (l *Leader) reviewHandover(now time.Duration) int32 {
 	h, successor := &l.handover, l.state.Successor(l.minISR)
-	// A higher min.insync.replicas can withdraw the successor without voiding the proposal that names it.
+	// A higher min.insync.replicas can withdraw the successor without invalidating the proposal that names it.
 	proposed := l.proposed != nil && l.proposed.Leader != l.state.Leader
 	if wanted := h.stopping || proposed || successor != cluster.NoLeader; wanted != h.holding {
 		h.holding, h.began, h.barrier = wanted, now, l.log.HoldAcks(wanted)
 	}
-	if now-h.began > HandoverWait { // records flow again, in case Raft has no quorum
+	if now-h.began > HandoverWait { // resume replication, in case Raft has no quorum
 		h.barrier = unbounded
 	}
 	if successor != cluster.NoLeader && l.Drained() {

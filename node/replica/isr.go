@@ -46,13 +46,14 @@ func (l *Leader) mayJoin(image *cluster.Image, f *Progress) bool {
 		image.Current(f.Session) && image.Live(f.NodeID)
 }
 
-// join reports whether a follower has all that is committed, and keeps that true.
+// join reports whether a follower has every committed record. If so, it makes the high watermark wait for the follower, so that
+// this stays true.
 func (l *Leader) join(f *Progress, now time.Duration) bool {
 	_, high, _ := l.log.Offsets()
 	if !f.joining && (f.LogEnd >= high && now-f.CaughtUp < l.lagMax || f.near && now-f.joinBegan >= joinPause) {
 		f.joining, f.joinBegan = true, now
 		l.bound()
-		_, high, _ = l.log.Offsets() // it may have moved before it was bound
+		_, high, _ = l.log.Offsets() // it may have advanced before bound took effect
 	}
 	if f.joining && f.LogEnd >= high {
 		return true

@@ -9,18 +9,18 @@ import (
 	"millrace/meta/cluster"
 )
 
-// unbounded is the replicated end of a leader that is its own ISR, as engine.Unreplicated.
+// unbounded is the replicated end of a leader that is alone in its ISR. It equals engine.Unreplicated.
 const unbounded = math.MaxInt64
 
 // Progress is what a leader knows of one follower.
 type Progress struct {
 	cluster.Session
-	LogEnd    int64 // confirmed in this leader epoch; -1: nothing yet
+	LogEnd    int64 // as confirmed in this leader epoch, or -1
 	LogStart  int64
-	Connected bool          // it pulls
-	CaughtUp  time.Duration // it has all that the leader had then
+	Connected bool          // it is pulling
+	CaughtUp  time.Duration // it has every record that the leader had at this time
 
-	number    uint64 // of its last pull
+	number    uint64 // the number of its last pull
 	cleaned   int64
 	target    int64 // the leader's log end at targetAt
 	targetAt  time.Duration
@@ -29,7 +29,7 @@ type Progress struct {
 	joinBegan time.Duration
 }
 
-// Leader is the leading side of one partition in one leader epoch.
+// Leader is the leader's side of one partition in one leader epoch.
 type Leader struct {
 	id         model.ShardID
 	log        Log
@@ -43,12 +43,13 @@ type Leader struct {
 	handover  handover
 }
 
-// NewLeader begins an epoch at epochStart, with the log's high watermark held. Update comes next.
+// NewLeader begins a leader epoch at the offset epochStart. The log's high watermark must be held back, and Update must be
+// called next.
 func NewLeader(id model.ShardID, log Log, epochStart int64, lagMax time.Duration) *Leader {
 	return &Leader{id: id, log: log, epochStart: epochStart, lagMax: lagMax}
 }
 
-// Update takes the partition's state from an image in which the epoch still holds.
+// Update reads the partition's state from an image in which the leader epoch is still current.
 func (l *Leader) Update(image *cluster.Image, now time.Duration) {
 	topic, state := image.Partition(l.id)
 	if state.PartitionEpoch != l.state.PartitionEpoch {
@@ -57,7 +58,9 @@ func (l *Leader) Update(image *cluster.Image, now time.Duration) {
 	l.state, l.minISR = *state, image.MinISR(topic)
 	for _, id := range state.Replicas { // a removal would have ended the epoch
 		if id != state.Leader && l.Follower(id) == nil {
-			l.followers = append(l.followers, &Progress{Session: cluster.Session{NodeID: id}, LogEnd: -1, CaughtUp: now, joinBegan: now - joinPause})
+			l.followers = append(l.followers, &Progress{
+				Session: cluster.Session{NodeID: id}, LogEnd: -1, CaughtUp: now, joinBegan: now - joinPause,
+			})
 		}
 	}
 	for _, f := range l.followers {
@@ -69,7 +72,7 @@ func (l *Leader) Update(image *cluster.Image, now time.Duration) {
 // Followers returns the progress of every follower. The caller must not change it.
 func (l *Leader) Followers() []*Progress { return l.followers }
 
-// Follower returns one of Followers, nil for a broker that is no replica.
+// Follower returns one of Followers, or nil if the broker is not a follower of the partition.
 func (l *Leader) Follower(nodeID int32) *Progress {
 	for _, f := range l.followers {
 		if f.NodeID == nodeID {
@@ -79,7 +82,7 @@ func (l *Leader) Follower(nodeID int32) *Progress {
 	return nil
 }
 
-// UnderMinISR reports whether the high watermark stands still for lack of in-sync replicas.
+// UnderMinISR reports whether the high watermark is stalled for lack of in-sync replicas.
 func (l *Leader) UnderMinISR() bool { return l.state.UnderMinISR(l.minISR) }
 
 // Awaits reports whether the high watermark waits for a follower. A proposed member counts: it may be in the ISR, and be
@@ -89,7 +92,7 @@ func (l *Leader) Awaits(f *Progress) bool {
 	return slices.Contains(l.state.ISR, f.NodeID) || f.joining || proposed
 }
 
-// confirmed returns the least log end of the awaited followers.
+// confirmed returns the lowest log end of the awaited followers.
 func (l *Leader) confirmed() int64 {
 	end := int64(unbounded)
 	for _, f := range l.followers {
@@ -101,15 +104,15 @@ func (l *Leader) confirmed() int64 {
 }
 
 func (l *Leader) bound() {
-	if l.UnderMinISR() { // the ELR stays eligible only because nothing is committed without it
+	if l.UnderMinISR() { // the ELR stays eligible only because nothing is committed in this state
 		l.log.SetReplicatedEnd(0)
 	} else {
 		l.log.SetReplicatedEnd(l.confirmed())
 	}
 }
 
-// Pull takes a follower's pull; ok is false if it is stale or comes from a state that the image does not show yet. An answer
-// of kind Records is due when the log has something between the pull's Next and ReadLimit, any other at once.
+// Pull handles a follower's pull; ok is false if it is stale or comes from a state that the image does not show yet. An answer
+// of kind Records is to be sent once the log has records between the pull's Next and ReadLimit; any other kind immediately.
 func (l *Leader) Pull(image *cluster.Image, from cluster.Session, p Pull, now time.Duration) (a Answer, ok bool) {
 	f := l.Follower(from.NodeID)
 	if f == nil || p.Epoch != l.state.LeaderEpoch || !image.Current(from) || f.Session == from && p.Number <= f.number {
@@ -131,7 +134,8 @@ func (l *Leader) Pull(image *cluster.Image, from cluster.Session, p Pull, now ti
 // match compares the follower's log with the leader's.
 func (l *Leader) match(f *Progress, p Pull) Answer {
 	start, _, end := l.log.Offsets()
-	// Logs that do not overlap cannot be compared, so a replica that nothing vouches for has to begin where the leader does.
+	// Logs that do not overlap cannot be compared, so a replica that is neither eligible nor confirmed in this epoch must
+	// restart at the leader's log start.
 	disjoint := p.LastEpoch < 0 || p.Next == start
 	unproven := f.LogEnd < 0 && !l.state.Eligible(f.NodeID)
 	if p.Next < start || p.LastEpoch < 0 && p.Next > end || disjoint && unproven && p.LogStart != start {
@@ -141,8 +145,8 @@ func (l *Leader) match(f *Progress, p Pull) Answer {
 	if unproven && p.LastEpoch >= 0 && l.state.Incoming(f.NodeID) && l.log.Compacted() {
 		return Answer{Kind: Restart}
 	}
-	// A log that went back in time, as with a backup, may end before tombstones and markers that are gone by now. It would keep
-	// deleted keys, and take a later commit for the end of an aborted transaction.
+	// A log that went back in time, such as a restored backup, may end before tombstones and markers that have since been
+	// purged. It would keep deleted keys, and mistake a later commit marker for the end of an aborted transaction.
 	if unproven && p.LastEpoch >= 0 && p.Next < l.log.Purged() {
 		return Answer{Kind: Restart}
 	}

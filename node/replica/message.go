@@ -5,23 +5,23 @@ type Marks struct {
 	HighWatermark  int64
 	LogStart       int64
 	TombstoneBound int64 // every replica has compacted below it
-	Purged         int64 // the leader's Log.Purged; pulls do not have it
+	Purged         int64 // the leader's Log.Purged; not set in pulls
 }
 
-// Pull confirms a follower's log and asks for what follows. It stands until it is answered with anything but News.
+// Pull confirms a follower's log and asks for the next records. It stays outstanding until it gets an answer other than News.
 type Pull struct {
-	Number    uint64 // rises within the follower's session
-	Epoch     int32  // of the leader, as the follower knows it
+	Number    uint64 // increases within the follower's session
+	Epoch     int32  // the leader epoch, as the follower knows it
 	Next      int64  // the follower's log end
-	LastEpoch int32  // of its last record, -1 if it has none
+	LastEpoch int32  // the leader epoch of its last record, or -1 if it has none
 	Cleaned   int64  // how far it has compacted
-	Marks            // its own
+	Marks            // the follower's own marks
 }
 
 // Kind is what an Answer tells the follower to do.
 type Kind uint8
 
-// The kinds.
+// The kinds of Answer.
 const (
 	Records  Kind = iota // append the records that come with it, adopt the marks
 	News                 // adopt the marks

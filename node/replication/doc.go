@@ -1,14 +1,14 @@
 // Package replication copies partitions between the brokers of a cluster. It drives the rules of node/replica with the
 // engine's shards, the cluster state and peer links.
 //
-// A follower keeps one pull standing per partition, so idle partitions cause no traffic. Its partitions are spread over
-// several links to each leader, so that no one core copies or encrypts them all. A fetcher sends the pulls of one link; the
-// leader's feed answers each as soon as there are records, with the bytes as they are stored. The next pull confirms them.
-// Raft is involved only when an ISR or a leader changes.
+// A follower keeps one pull, its fetch request, outstanding per partition, so idle partitions cause no traffic. Its partitions
+// are spread over several links to each leader, so that no single core copies or encrypts them all. A fetcher sends the pulls
+// of one link; the leader's feed answers each as soon as there are records, with the bytes as they are stored. The next pull
+// confirms them. Raft is involved only when an ISR or a leader changes.
 //
-// Under load a round trip wakes one goroutine at each end: the one that takes a pull answers it, and the one that stores
+// Under load a round trip wakes one goroutine at each end: the one that receives a pull answers it, and the one that stores
 // the last records of a frame sends the next pulls.
 //
-// Records and pulls pass only the locks of their partition and their link. The order is feed.intake, partition.mu, and then
+// Records and pulls acquire only the locks of their partition and their link. The order is feed.intake, partition.mu, and then
 // one of Replicator.mu, feed.mu, fetcher.mu and the shard's. None is held while waiting for I/O.
 package replication

@@ -10,11 +10,13 @@ import (
 	"millrace/meta/cluster"
 )
 
-// faultPause keeps a replica out after its fault is gone, so that a nearly full disk does not make the ISR flap.
+// faultPause is how long a replica stays out after its fault has cleared, so that a nearly full disk does not make the ISR
+// flap.
 const faultPause = 3 * time.Second
 
-// fault is why a replica takes no part. In order: it stops pulling; it resigns from ISR and ELR; if it is damaged, it is
-// emptied and copies the leader. The last eligible replica cannot resign and goes on as well as it can.
+// fault records why a replica has stopped replicating. A faulty replica first stops pulling, then resigns from the ISR and ELR,
+// and finally, if it is damaged, is emptied and copied from the leader. The last eligible replica cannot resign and keeps
+// serving what it can.
 type fault struct {
 	err      error
 	seen     time.Duration

@@ -13,33 +13,36 @@ import (
 	"millrace/netio/peer"
 )
 
-// newsDelay lets a new high watermark travel with the next records, which under load halves the messages.
+// newsDelay is how long a new high watermark waits to be sent together with the next records. Under load that halves the number
+// of messages.
 const newsDelay = 5 * time.Millisecond
 
-// feed is the leader's end of a link. One goroutine takes its pulls and, if it can have the turn, sends a frame of answers.
-// Another sends what becomes due meanwhile or later.
+// feed is the leader's end of a link. One goroutine receives pulls and, if it can take the turn, sends a frame of answers
+// itself. Another sends the answers that become due meanwhile or later.
+//
+// The turn is the exclusive right to use the sender.
 type feed struct {
 	r      *Replicator
 	conn   *peer.Conn
-	sender sender      // belongs to whoever has the turn
+	sender sender      // used only by the holder of the turn
 	wake   signal      // passes the turn to runSender
-	timer  *time.Timer // for news and delayed
+	timer  *time.Timer // fires for the seats in news and delayed
 
 	// Set by the first frame.
 	from cluster.Session
 	lane lane
 
-	heard atomic.Int64 // the follower was still pulling after this time
-	limit throttle     // the follower's
+	heard atomic.Int64 // this broker's clock reading that the follower last echoed; it was still pulling then
+	limit throttle     // the follower's replication throttle
 
 	intake sync.Mutex                      // keeps the link's pulls in order
-	early  map[model.ShardID]versionedPull // made in a state that this broker has not reached
+	early  map[model.ShardID]versionedPull // pulls made under a cluster state that this broker has not reached
 
 	mu        sync.Mutex
-	taken     bool // the turn; its holder looks for more work before giving it up
+	taken     bool // Someone holds the turn, and checks for more work before releasing it.
 	due       []*seat
 	news      []*seat
-	delayed   []*seat // by a throttle
+	delayed   []*seat // seats held back by a throttle
 	newsDue   bool
 	keepalive bool // a frame is due, even an empty one
 }
@@ -114,7 +117,7 @@ func (f *feed) retryEarly() {
 	}
 }
 
-// takePull needs the intake lock.
+// takePull handles one pull. The caller must hold f.intake.
 func (f *feed) takePull(pulled versionedPull) {
 	if f.place(&pulled) {
 		f.early[pulled.id] = pulled
@@ -123,7 +126,7 @@ func (f *feed) takePull(pulled versionedPull) {
 	}
 }
 
-// place seats a pull, drops it, or reports that it is early.
+// place gives a pull a seat or drops it. It returns true if the pull is ahead of this broker's state and must be retried.
 func (f *feed) place(pulled *versionedPull) (early bool) {
 	p := f.r.partition(pulled.id)
 	if p == nil {
@@ -143,10 +146,10 @@ func (f *feed) place(pulled *versionedPull) (early bool) {
 	case p.leader != nil && f.seat(p, image, pulled.pull):
 		return false
 	}
-	return pulled.version > image.Version || p.busy || p.gone // its successor may be about to lead
+	return pulled.version > image.Version || p.busy || p.gone // a new replica of the partition may be about to lead
 }
 
-// seat reports whether the partition's leader took a pull.
+// seat offers a pull to the partition's leader, and reports whether it was accepted.
 func (f *feed) seat(p *partition, image *cluster.Image, pulled pull) bool {
 	r, shard := f.r, p.shard()
 	if shard.State().Quarantined { // its offsets mean nothing, and would make followers truncate
@@ -163,7 +166,7 @@ func (f *feed) seat(p *partition, image *cluster.Image, pulled pull) bool {
 	return ok
 }
 
-// queue, queueNews and delay need the lock of the seat's partition.
+// queue schedules an answer to a seat's pull. Like queueNews and delay, it requires the lock of the seat's partition.
 func (f *feed) queue(s *seat) {
 	if s.due {
 		return
@@ -203,7 +206,8 @@ func (f *feed) onTimer() {
 	f.wakeLocked()
 }
 
-// runKeepalives is apart from runSender, where a select with a ticker would set a timer, and wake a thread, for each frame.
+// runKeepalives schedules a frame every heartbeat interval. It is separate from runSender, where a select with a ticker would
+// set a timer, and wake a thread, for each frame.
 func (f *feed) runKeepalives(ctx context.Context) {
 	ticker := time.NewTicker(f.r.o.Config.HeartbeatInterval)
 	defer ticker.Stop()
@@ -247,7 +251,7 @@ func (f *feed) takeTurn() bool {
 	return free
 }
 
-// sendFrame needs the turn, and keeps it if there is more to send.
+// sendFrame builds and sends one frame. The caller must hold the turn, and keeps it only if there is more to send.
 func (f *feed) sendFrame() (more bool) {
 	s := &f.sender
 	f.mu.Lock()
@@ -267,7 +271,7 @@ func (f *feed) sendFrame() (more bool) {
 	s.addAnswers()
 	if s.flush() != nil {
 		f.conn.Close()
-		return false // nobody gets the turn again
+		return false // keep the turn for good, since the link is dead
 	}
 
 	f.mu.Lock()

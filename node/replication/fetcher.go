@@ -13,9 +13,10 @@ import (
 )
 
 const (
-	framesMax   = 4 // of one link that are being written
+	framesMax   = 4 // frames per link whose records may be being written at once
 	dialTimeout = 700 * time.Millisecond
-	// pullDelay is how long a pull waits for company, above all for the writes of the other records of its frame.
+	// pullDelay is how long a pull waits to be batched with others, mainly those of the partitions whose records arrived in the
+	// same frame.
 	pullDelay = time.Millisecond
 )
 
@@ -25,8 +26,8 @@ type route struct {
 	stripe int
 }
 
-// fetcher is the follower's end of a link, and dials it again for as long as a partition needs it. One goroutine takes the
-// answers. Pulls are sent by whoever releases a frame last; another goroutine sends those that this leaves over.
+// fetcher is the follower's end of a link, which it redials for as long as a partition needs it. One goroutine receives the
+// answers. Whoever releases the last reference to a frame sends the next pulls; another goroutine sends any that remain.
 type fetcher struct {
 	route
 	r          *Replicator
@@ -69,8 +70,9 @@ func (f *frame) release() {
 	from.sendNow()
 }
 
-// assign gives a partition, whose lock the caller holds, a fetcher for its lane, or none with NoLeader. Taking the stripes in
-// turn spreads each topic evenly, whichever of its partitions the leader has.
+// assign gives a partition the fetcher for its leader and lane, or none if leader is NoLeader. The caller must hold the
+// partition's lock. Stripes are assigned round-robin, which spreads each topic evenly whichever of its partitions the leader
+// has.
 func (r *Replicator) assign(p *partition, leader int32) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -100,7 +102,8 @@ func (r *Replicator) assign(p *partition, leader int32) {
 func (f *fetcher) run() {
 	r := f.r
 	for failures := 0; f.needed(); failures++ {
-		// A short timeout finds a healed network before TCP's backoff does; a longer one in between suits a distant leader.
+		// A short timeout detects a healed network sooner than TCP's backoff does. Every eighth attempt uses a longer one, for
+		// a distant leader.
 		ctx, cancel := context.WithTimeout(r.ctx, dialTimeout*time.Duration(1+failures%8/7*4))
 		conn, err := r.o.Peers.DialNode(ctx, f.leader, r.o.Address(f.leader), peer.Replication)
 		cancel()
@@ -116,7 +119,7 @@ func (f *fetcher) run() {
 	}
 }
 
-// needed retires a fetcher without partitions.
+// needed reports whether the fetcher still has partitions, and unregisters it if not.
 func (f *fetcher) needed() bool {
 	f.r.mu.Lock()
 	defer f.r.mu.Unlock()
@@ -159,7 +162,7 @@ func (f *fetcher) serve(conn *peer.Conn) error {
 	}
 }
 
-// use begins or ends a link. A new link gets all pulls afresh.
+// use sets the current link, or clears it if conn is nil. Queued pulls are dropped, since a new link gets all pulls afresh.
 func (f *fetcher) use(conn *peer.Conn) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -211,7 +214,7 @@ func (f *fetcher) queue(p *pull) {
 	}
 }
 
-// sendSoon has the queued pulls sent within pullDelay.
+// sendSoon schedules the queued pulls to be sent within pullDelay.
 func (f *fetcher) sendSoon() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -270,8 +273,8 @@ func (f *fetcher) fillFrame() (conn *peer.Conn, pulls bool) {
 	return f.conn, pulls
 }
 
-// rate divides the follower's throttle between the leaders that send it throttled replicas. On the other lanes it only
-// tells the leader that there is one.
+// rate returns this link's share of the follower's throttle, which is divided among the leaders of its throttled replicas. On
+// the other lanes the value only tells the leader that a throttle is set.
 func (f *fetcher) rate() int64 {
 	r, rate := f.r, f.r.followerRate.Load()
 	if rate == 0 || f.lane != throttledLane {

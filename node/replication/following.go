@@ -15,22 +15,22 @@ import (
 // following is the state of a partition while another broker leads it.
 type following struct {
 	follower replica.Follower
-	fetcher  *fetcher // that has or gets its pull
+	fetcher  *fetcher // the fetcher that carries its pulls
 	lane     lane
 	stripe   int
-	cleaned  int64 // as in the last pull
+	cleaned  int64 // the compaction progress reported in the last pull
 
-	// While busy, an answer is being carried out. The role does not change then, and no pull is sent.
+	// busy is set while an answer is being applied. Meanwhile the role does not change, and no pull is sent.
 	busy    bool
 	frame   *frame        // holds the records being written
-	marks   replica.Marks // that came with them
-	failure error         // of the last answer
+	marks   replica.Marks // the marks that came with those records
+	failure error         // the error from applying the last answer
 
-	logStart int64 // the leader's
+	logStart int64 // the leader's log start offset
 	trimming bool
 }
 
-// pull has the log's end reported to the leader, unless there is nothing to report yet.
+// pull queues a pull that reports the log end offset to the leader, unless the replica cannot follow now.
 func (p *partition) pull() {
 	if p.gone || p.busy || p.leader != nil || p.state.Leader == cluster.NoLeader || p.fault.err != nil {
 		return
@@ -43,10 +43,14 @@ func (p *partition) pull() {
 		p.pause(time.Millisecond)
 		return
 	}
-	out := pull{id: p.id, Pull: p.follower.Pull(p.log, p.r.pulls.Add(1), p.state.LeaderEpoch, lastEpoch), corrupt: errors.Is(p.failure, engine.ErrCorrupt)}
+	out := pull{
+		id:      p.id,
+		Pull:    p.follower.Pull(p.log, p.r.pulls.Add(1), p.state.LeaderEpoch, lastEpoch),
+		corrupt: errors.Is(p.failure, engine.ErrCorrupt),
+	}
 	p.cleaned = out.Cleaned
 	p.fetcher.queue(&out)
-	if p.frame == nil || p.frame.fetcher != p.fetcher { // otherwise the frame's release sees to it
+	if p.frame == nil || p.frame.fetcher != p.fetcher { // otherwise releasing the frame sends it
 		p.fetcher.sendSoon()
 	}
 }
@@ -61,7 +65,7 @@ func (p *partition) stopFollowing() {
 	p.lane, p.logStart = liveLane, 0
 }
 
-// takeAnswer reports whether the answer's payload has records that are to be appended, which ends in Stored.
+// takeAnswer handles an answer. If it returns true, the caller must append the records in payload, which completes with Stored.
 func (p *partition) takeAnswer(a answer, payload []byte, in *frame) bool {
 	if !p.follower.Accept(a.Answer) {
 		return false
@@ -106,7 +110,7 @@ func (p *partition) adopt(m replica.Marks) {
 	p.trim()
 }
 
-// trim follows the leader's log start, beside the appends.
+// trim advances the log start offset to the leader's, concurrently with appends.
 func (p *partition) trim() {
 	start, high, _ := p.log.Offsets()
 	shard, target := p.shard(), min(p.logStart, high)
@@ -119,12 +123,12 @@ func (p *partition) trim() {
 		if err == nil {
 			p.pull() // DeleteRecords waits for it
 		} else {
-			p.cleaned = -1 // the next sweep pulls, and is told again
+			p.cleaned = -1 // makes the next sweep pull, which fetches the log start again
 		}
 	})
 }
 
-// cut truncates or empties the log. producers are those below the leader's log start.
+// cut truncates or empties the log. producers is the encoded producer state below the leader's log start.
 func (p *partition) cut(a replica.Answer, producers []byte) {
 	offset, reset := replica.Cut(p.log, a)
 	_, high, end := p.log.Offsets()
@@ -141,7 +145,7 @@ func (p *partition) cut(a replica.Answer, producers []byte) {
 	p.diskJob(func() error { return job(offset) }, p.finish)
 }
 
-// finish ends the work on an answer.
+// finish completes the handling of an answer.
 func (p *partition) finish(err error) {
 	passing := errors.Is(err, engine.ErrBackpressure) || errors.Is(err, engine.ErrShardDeleted) || errors.Is(err, engine.ErrClosed)
 	if err != nil && p.failure == nil && !passing {

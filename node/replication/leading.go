@@ -12,16 +12,16 @@ import (
 
 // leading is the state of a partition while this broker leads it.
 type leading struct {
-	leader   *replica.Leader // nil while it does not
+	leader   *replica.Leader // nil while this broker does not lead
 	seats    []*seat
-	proposal *cluster.ISRChange // as in Replicator.proposals
+	proposal *cluster.ISRChange // the pending change, also in Replicator.proposals
 }
 
 // seat holds the last pull of one follower. The partition's lock guards it.
 type seat struct {
 	p      *partition
-	feed   *feed // that it came by
-	pull   pull  // its marks are those that the follower was told last
+	feed   *feed // the feed on which the pull arrived
+	pull   pull  // its marks are updated to those last sent to the follower
 	answer replica.Answer
 
 	standing bool // not answered yet
@@ -59,7 +59,7 @@ func (p *partition) lead(image *cluster.Image, previous cluster.Partition) {
 	}
 }
 
-// prepare has the log caught up with the object store, and then takes the role again.
+// prepare catches the log up with the object store in the background, and then retries becoming the leader.
 func (p *partition) prepare() {
 	r, shard, epoch := p.r, p.shard(), p.state.LeaderEpoch
 	shard.Follow(epoch)
@@ -84,7 +84,7 @@ func (p *partition) stopLeading() {
 	p.shard().SetObserver(nil)
 }
 
-// propose replaces the change that goes to Raft; nil withdraws it.
+// propose replaces the partition's pending ISR change; nil withdraws it.
 func (p *partition) propose(change *cluster.ISRChange) {
 	if change == p.proposal {
 		return
@@ -101,7 +101,8 @@ func (p *partition) propose(change *cluster.ISRChange) {
 	}
 }
 
-// review acts on whatever the leader has learned.
+// review acts on the leader's current state: it proposes ISR changes, fails appends below min.insync.replicas and answers
+// pulls.
 func (p *partition) review(image *cluster.Image) {
 	p.propose(p.leader.Review(image, p.r.now()))
 	if p.leader.UnderMinISR() {
@@ -120,7 +121,7 @@ func (p *partition) LogMoved() {
 	}
 }
 
-// offer queues the standing pulls for which there are records or newer marks.
+// offer queues the outstanding pulls for which there are records or newer marks.
 func (p *partition) offer() {
 	limit, marks := p.leader.ReadLimit(), p.leader.Marks()
 	for _, s := range p.seats {
@@ -134,7 +135,7 @@ func (p *partition) offer() {
 	}
 }
 
-// seatOf returns the seat of a follower, nil if it does not pull.
+// seatOf returns the seat of a follower, or nil if the follower is not pulling.
 func (p *partition) seatOf(nodeID int32) *seat {
 	for _, s := range p.seats {
 		if s.feed.from.NodeID == nodeID {
@@ -160,7 +161,7 @@ func (p *partition) dropSeat(s *seat) {
 	}
 }
 
-// disconnect ends the pull that came by a feed.
+// disconnect drops the pull that arrived on a feed.
 func (p *partition) disconnect(f *feed) {
 	if s := p.seatOf(f.from.NodeID); s != nil && s.feed == f {
 		p.dropSeat(s)

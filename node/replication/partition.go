@@ -10,7 +10,7 @@ import (
 	"millrace/meta/cluster"
 )
 
-// partition is this broker's replica of one partition. Unexported methods but shard and locked need its lock.
+// partition is this broker's replica of one partition. Its unexported methods, except shard and locked, require mu to be held.
 type partition struct {
 	r     *Replicator
 	id    model.ShardID
@@ -18,8 +18,8 @@ type partition struct {
 	log   shardLog
 
 	mu      sync.Mutex
-	state   cluster.Partition // that its role follows
-	version uint64            // of the image that state is from
+	state   cluster.Partition // the state that its current role is based on
+	version uint64            // the version of the image that state came from
 	gone    bool
 
 	leading
@@ -27,7 +27,7 @@ type partition struct {
 	fault fault
 }
 
-// shardLog is a shard as a replica.Log, wherever moves between directories have taken it.
+// shardLog adapts a shard to replica.Log, following it across moves between directories.
 type shardLog struct{ *engine.Shard }
 
 // Offsets implements replica.Log.
@@ -79,8 +79,8 @@ func (p *partition) diskJob(job func() error, done func(error)) {
 	})
 }
 
-// currentImage returns the newest image, after taking the role that it gives. Apply may not have come by yet, and the rules
-// must not see a follower's new session beside the ISR of its old one.
+// currentImage returns the newest image, after updating the partition's role to match it. Apply may not have reached this
+// partition yet, and the rules must not see a follower's new session together with the ISR of its old one.
 func (p *partition) currentImage() *cluster.Image {
 	image := p.r.image.Load()
 	if image.Version != p.version {
@@ -91,7 +91,8 @@ func (p *partition) currentImage() *cluster.Image {
 
 func (p *partition) update() { p.takeRole(p.r.image.Load()) }
 
-// takeRole follows an image. While the log is being changed for the previous leader, resume does it.
+// takeRole makes the partition a leader or a follower according to image. While the log is being changed for the previous
+// leader, that is left to resume.
 func (p *partition) takeRole(image *cluster.Image) {
 	if p.gone {
 		return
@@ -146,7 +147,8 @@ func (p *partition) sweep() {
 	}
 }
 
-// report logs an event. A failure hits thousands of partitions at once, so a topic's first few stand for the rest.
+// report logs an event. A failure hits thousands of partitions at once, so info events are logged at that level only for a
+// topic's first few partitions.
 func (p *partition) report(level slog.Level, message string, attributes ...any) {
 	if level <= slog.LevelInfo && p.id.Partition >= 4 {
 		level = slog.LevelDebug

@@ -10,10 +10,10 @@ import (
 	"millrace/meta/cluster"
 )
 
-// proposalPause lets the changes of many partitions gather into one command.
+// proposalPause lets the changes of many partitions be batched into one command.
 const proposalPause = 10 * time.Millisecond
 
-// runProposals takes the partitions' changes to Raft, one command at a time.
+// runProposals proposes the partitions' changes to Raft, one command at a time.
 func (r *Replicator) runProposals() {
 	for pause := time.Duration(0); sleep.For(r.ctx, pause); {
 		select {
@@ -30,7 +30,7 @@ func (r *Replicator) runProposals() {
 	}
 }
 
-// proposeISRChanges needs no outcomes: leaders see them in the image.
+// proposeISRChanges proposes the pending ISR changes. It ignores the outcomes, which leaders see in the image.
 func (r *Replicator) proposeISRChanges() error {
 	var command cluster.AlterISR
 	r.locked(func() {

@@ -27,36 +27,36 @@ const (
 	retryPause   = 100 * time.Millisecond
 	prepareRetry = time.Second
 	sweepEvery   = 500 * time.Millisecond
-	diskJobsMax  = 16 // truncations and moves of the log start at once; they mostly wait for fsyncs
-	stripesMax   = 8  // links of one lane to one leader; each more makes frames smaller
+	diskJobsMax  = 16 // concurrent truncations and log start updates; they mostly wait for fsyncs
+	stripesMax   = 8  // links per lane and leader; more links mean smaller frames
 )
 
-// Options are what a Replicator works with. All but Tier are required.
+// Options holds the dependencies of a Replicator. All but Tier are required.
 type Options struct {
 	Session    cluster.Session
 	Config     config.Cluster
 	Peers      *peer.Network
-	Address    func(nodeID int32) string         // of a node's peer port
-	Shard      func(model.ShardID) *engine.Shard // nil while there is none
+	Address    func(nodeID int32) string         // returns the address of a node's peer port
+	Shard      func(model.ShardID) *engine.Shard // returns nil if the shard does not exist
 	Tier       Tier
 	Controller *cluster.Client
 	Logger     *slog.Logger
 }
 
-// Tier keeps a replica from leading while its log lacks what the object store has. It is a *tier.Service.
+// Tier keeps a replica from leading while its log lacks records that are in the object store. *tier.Service implements it.
 type Tier interface {
 	Ready(*engine.Shard) bool
 	Prepare(ctx context.Context, shard *engine.Shard, epoch int32) error
 }
 
-// Metrics count what replication did.
+// Metrics holds the counters of replication.
 type Metrics struct {
 	SentBytes, ReceivedBytes atomic.Int64
 	ISRExpands, ISRShrinks   atomic.Int64 // of the partitions led here
 	Truncations, Resets      atomic.Int64
 }
 
-// Replicator gives a broker's shards their roles and keeps them in step with the other replicas.
+// Replicator makes a broker's shards leaders or followers, and keeps them in sync with the other replicas.
 type Replicator struct {
 	Metrics Metrics
 
@@ -73,7 +73,7 @@ type Replicator struct {
 
 	image        atomic.Pointer[cluster.Image]
 	partitions   sync.Map      // model.ShardID to *partition
-	pulls        atomic.Uint64 // number of the last one
+	pulls        atomic.Uint64 // the number of the last pull
 	stopping     atomic.Bool
 	anyResigning atomic.Bool // resigning is not empty; written under mu
 	sendLimit    throttle
@@ -103,13 +103,13 @@ func New(o Options) *Replicator {
 	return r
 }
 
-// Close ends all links and waits for the disk jobs.
+// Close closes all links and waits for the disk jobs.
 func (r *Replicator) Close() {
 	r.locked(r.stop)
 	r.workers.Wait()
 }
 
-// Apply follows a change of the cluster state, after its shards were created. Calls must not overlap.
+// Apply applies a change to the cluster state, after its shards have been created. Calls must not overlap.
 func (r *Replicator) Apply(d cluster.Delta, settings *config.Resolver) {
 	leaderRate, followerRate := settings.ReplicationRates()
 	r.sendLimit.rate.Store(leaderRate)
@@ -141,7 +141,7 @@ func (r *Replicator) partition(id model.ShardID) *partition {
 	return p
 }
 
-// eachPartition calls f with one partition after the other locked.
+// eachPartition calls f for each partition, with that partition's lock held.
 func (r *Replicator) eachPartition(f func(*partition)) {
 	for _, found := range r.partitions.Range {
 		p := found.(*partition)
@@ -149,7 +149,7 @@ func (r *Replicator) eachPartition(f func(*partition)) {
 	}
 }
 
-// runSweeps looks for what no event announces: lagging followers, disk faults and progress of compaction.
+// runSweeps polls for conditions that raise no event: lagging followers, disk faults and progress of compaction.
 func (r *Replicator) runSweeps() {
 	for sleep.For(r.ctx, sweepEvery) {
 		r.eachPartition((*partition).sweep)

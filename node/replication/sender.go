@@ -13,22 +13,22 @@ import (
 )
 
 const (
-	answerBytes = 1 << 20 // of records in one answer, and after which a frame is sent; one append may be larger
+	answerBytes = 1 << 20 // Limits an answer's records, and is the size at which a frame is sent. One append may exceed it.
 	bulkBytes   = 8 << 20
-	copiedBytes = 32 << 10 // less is copied into the frame, which costs less than a sendfile of its own
-	vectorBytes = 4 << 10  // the same for a cached append and an element of writev
+	copiedBytes = 32 << 10 // Smaller ranges are copied into the frame, which is cheaper than a separate sendfile.
+	vectorBytes = 4 << 10  // Smaller cached appends are copied, which is cheaper than a separate writev element.
 )
 
 // sender builds the frames of one feed.
 type sender struct {
 	*feed
 	batch    []*seat
-	answered int     // of batch
-	told     []*seat // are to get news
+	answered int     // how many seats of batch are answered
+	told     []*seat // seats that are to be sent new marks
 	buf      []byte
 	parts    []peer.Part
 	cut      int // buf up to here is in parts
-	size     int // of the records in the frame
+	size     int // total bytes of the records in the frame
 	leases   []*lease
 	leased   int
 	cached   []tailcache.Batch // leased until the frame is sent
@@ -86,8 +86,8 @@ func (s *sender) addAnswers() {
 	}
 }
 
-// addBare adds an answer without records. If it may empty the follower's log, and the records below the leader's local log
-// still exist, their producers follow it.
+// addBare adds an answer without records. If the answer may empty the follower's log and the topic is tiered, the producer
+// state below the leader's local log start is sent with it.
 func (s *sender) addBare(at *seat, job *read) {
 	var producers []byte
 	if shard := at.p.shard(); job.Kind != replica.Records && shard.Config().RemoteStorage {
@@ -106,7 +106,13 @@ func (s *sender) plan(at *seat) (job read, ok bool) {
 	if !at.standing {
 		return job, false
 	}
-	job = read{answer: answer{id: p.id, Answer: at.answer}, epoch: p.state.LeaderEpoch, from: at.pull.Next, upTo: p.leader.ReadLimit(), most: answerBytes}
+	job = read{
+		answer: answer{id: p.id, Answer: at.answer},
+		epoch:  p.state.LeaderEpoch,
+		from:   at.pull.Next,
+		upTo:   p.leader.ReadLimit(),
+		most:   answerBytes,
+	}
 	job.Marks = p.leader.Marks()
 	if job.Kind == replica.Records && job.from < job.upTo {
 		job.throttles = s.throttlesOf(p)
@@ -115,7 +121,7 @@ func (s *sender) plan(at *seat) (job read, ok bool) {
 		} else if p.shard().Reader().Behind(job.from) > bulkBytes {
 			job.lane = bulkLane
 		}
-		if job.lane <= s.lane { // otherwise the answer only redirects
+		if job.lane <= s.lane { // otherwise the answer only redirects the follower to a slower lane
 			job.shard = p.shard()
 		}
 	}
@@ -152,7 +158,7 @@ func (s *sender) throttlesOf(p *partition) (throttles [2]*throttle) {
 func (s *sender) addCached(job *read) bool {
 	cache, first := job.shard.FollowerCache(), len(s.cached)
 	view := cache.View()
-	if job.shard.State().LeaderEpoch != job.epoch { // a later truncation voids the view
+	if job.shard.State().LeaderEpoch != job.epoch { // a later truncation invalidates the view
 		return false
 	}
 	var run tailcache.Run
@@ -197,7 +203,7 @@ func (s *sender) addRecords(at *seat, job *read) {
 	s.addLease(l)
 }
 
-// announce adds the answer that precedes so many bytes of records.
+// announce adds the answer that precedes the given number of record bytes, and charges them to the throttles.
 func (s *sender) announce(job *read, bytes int) {
 	job.bytes = bytes
 	s.add(job.answer)
@@ -233,7 +239,7 @@ func (s *sender) addPart(records peer.Part) {
 
 func (s *sender) copyRange(fd int, position int64, size int) bool {
 	grown := slices.Grow(s.buf, size)[:len(s.buf)+size]
-	n, _ := syscall.Pread(fd, grown[len(s.buf):], position) // sendfile meets the error again
+	n, _ := syscall.Pread(fd, grown[len(s.buf):], position) // on failure, sendfile reports the error
 	if n == size {
 		s.buf = grown
 	}

@@ -16,7 +16,7 @@ type Follower struct {
 	Connected bool
 	LogStart  int64
 	LogEnd    int64         // -1 until it has confirmed anything in this leader epoch
-	Lag       time.Duration // since it last had all that the leader had
+	Lag       time.Duration // time since it was last fully caught up
 }
 
 // Followers describes the followers of a partition; leads is false if this broker does not lead it.
@@ -32,7 +32,10 @@ func (r *Replicator) Followers(id model.ShardID) (followers []Follower, leads bo
 	}
 	_, _, end := p.log.Offsets()
 	for _, f := range p.leader.Followers() {
-		out := Follower{NodeID: f.NodeID, InSync: slices.Contains(p.state.ISR, f.NodeID), Connected: f.Connected, LogStart: f.LogStart, LogEnd: f.LogEnd}
+		out := Follower{
+			NodeID: f.NodeID, InSync: slices.Contains(p.state.ISR, f.NodeID), Connected: f.Connected,
+			LogStart: f.LogStart, LogEnd: f.LogEnd,
+		}
 		if f.LogEnd < end {
 			out.Lag = r.now() - f.CaughtUp
 		}
@@ -65,7 +68,7 @@ func (r *Replicator) Undisputed(id model.ShardID) bool {
 	return true
 }
 
-// Drain prepares a clean stop: it returns when the in-sync followers have all that this broker acknowledged, or ctx ends.
+// Drain prepares a clean stop: it returns when the in-sync followers have every record that this broker acknowledged, or ctx ends.
 func (r *Replicator) Drain(ctx context.Context) {
 	r.stopping.Store(true)
 	for {

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// throttleStep is the granularity of a throttle: how much is sent at once, and how much unused time is kept.
+// throttleStep is the granularity of a throttle. It sends this much time's worth of bytes at once, and saves up at most this
+// much idle time.
 const throttleStep = 100 * time.Millisecond
 
 // throttle is a token bucket that may go into debt, since an append is sent whole.

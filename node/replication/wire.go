@@ -13,12 +13,12 @@ import (
 // A follower's frame is a pullHeader and pulls. A leader's frame is its clock reading and answers, each followed by its
 // records or, for a tiered log that may start over, its producers. Frames without items keep a link alive.
 
-// lane is one of the links from a follower to a leader. Cold reads and throttles on one do not delay the others.
+// lane is a class of links from a follower to a leader. Cold reads and throttling on one lane do not delay the others.
 type lane uint8
 
 const (
 	liveLane lane = iota
-	bulkLane      // more than bulkBytes behind
+	bulkLane      // for followers more than bulkBytes behind
 	throttledLane
 	lanes
 )
@@ -26,7 +26,7 @@ const (
 type pullHeader struct {
 	lane        lane
 	brokerEpoch int64
-	version     uint64        // of the follower's image
+	version     uint64        // the version of the follower's image
 	echo        time.Duration // the leader's last clock reading
 	rate        int64         // this link's share of follower.replication.throttled.rate; 0: unlimited
 }
@@ -41,7 +41,7 @@ type pull struct {
 type answer struct {
 	id model.ShardID
 	replica.Answer
-	lane  lane // for the next pull
+	lane  lane // the lane on which to send the next pull
 	bytes int
 }
 
@@ -71,7 +71,8 @@ func readPull(r *fields.Reader) pull {
 		Cleaned: r.Varint(), Marks: readMarks(r)}, r.Bool(), r.Bool()}
 }
 
-// append puts Purged in the place of EpochEnd, which only Diverged needs. Older releases send 0 there, and ignore it.
+// append encodes the answer. Purged shares a field with EpochEnd, which only Diverged needs. For the other kinds, older
+// releases send 0 in that field and ignore it.
 func (a *answer) append(dst []byte) []byte {
 	last := a.Purged
 	if a.Kind == replica.Diverged {

@@ -8,26 +8,26 @@ import (
 	"millrace/node/work"
 )
 
-// The bounds of the pause between two attempts.
+// PauseMin and PauseMax limit the backoff between two attempts.
 const (
 	PauseMin = 2 * time.Millisecond
 	PauseMax = 200 * time.Millisecond
 )
 
-// catchUpPause is how often a caller looks whether its cluster state has reached that of a response.
+// catchUpPause is how often a caller checks whether its cluster state has reached the version in a response.
 const catchUpPause = 10 * time.Millisecond
 
-// Backoff returns the pause that follows one of the given length; 0 stands for none so far.
+// Backoff returns the next pause, given the previous one. Pass 0 for the first.
 func Backoff(pause time.Duration) time.Duration { return min(max(2*pause, PauseMin), PauseMax) }
 
-// Sync says how the two nodes' versions of the cluster state are ordered by a call.
+// Sync selects what a call guarantees about the two nodes' versions of the cluster state.
 type Sync uint8
 
-// The orders.
+// The guarantees, from weakest to strongest.
 const (
 	SyncNone   Sync = iota
-	SyncCallee      // the callee answers ErrRetry until it knows all that the caller knew
-	SyncBoth        // and the caller gets the response only once it knows all that the callee knew
+	SyncCallee      // The callee answers ErrRetry until its state is as new as the caller's.
+	SyncBoth        // In addition, the response is held until the caller's state is as new as the callee's.
 )
 
 // Method is a call with request Q and response R.
@@ -36,16 +36,17 @@ type Method[Q, R any] struct {
 	Sync Sync
 }
 
-// Call sends a request once. It must be called on the loop, where done runs once, and not before Call has returned. A
-// handler's error arrives as its text, and matches ErrRetry if it did.
+// Call sends a request once. It must be called on loop. done runs exactly once on that loop, after Call has returned. Only the
+// text of a handler's error is transmitted, and whether it matches ErrRetry.
 func (m Method[Q, R]) Call(e *Endpoint, loop work.Loop, to Target, request Q, done func(R, error)) {
 	loop.Later((&call[Q, R]{method: m, endpoint: e, loop: loop, to: to, request: request, done: done}).attempt)
 }
 
-// Ask is Call, repeated while it fails with ErrRetry. Once *cancelled is true, ErrGone takes the place of the next
-// repeat. cancelled belongs to the loop, and may be nil.
+// Ask is like Call, but retries while the call fails with ErrRetry. Once *cancelled is true, the call fails with ErrGone
+// instead of being retried. cancelled may be nil, and must be accessed only on the loop.
 func (m Method[Q, R]) Ask(e *Endpoint, loop work.Loop, to Target, request Q, cancelled *bool, done func(R, error)) {
-	loop.Later((&call[Q, R]{method: m, endpoint: e, loop: loop, to: to, request: request, done: done, retries: true, cancelled: cancelled}).attempt)
+	c := &call[Q, R]{method: m, endpoint: e, loop: loop, to: to, request: request, done: done, retries: true, cancelled: cancelled}
+	loop.Later(c.attempt)
 }
 
 // Await is Ask for a goroutine: it blocks until the call has a result or ctx ends.
@@ -53,7 +54,7 @@ func (m Method[Q, R]) Await(ctx context.Context, e *Endpoint, to Target, request
 	return (&call[Q, R]{method: m, endpoint: e, to: to, request: request, retries: true}).await(ctx)
 }
 
-// call belongs to its loop.
+// call is the state of one call across its attempts. Only its loop accesses it.
 type call[Q, R any] struct {
 	method    Method[Q, R]
 	endpoint  *Endpoint
@@ -63,7 +64,7 @@ type call[Q, R any] struct {
 	done      func(R, error)
 	retries   bool
 	cancelled *bool
-	pause     time.Duration // before this attempt
+	pause     time.Duration // The backoff that preceded this attempt.
 }
 
 func (c *call[Q, R]) attempt() {
@@ -137,7 +138,7 @@ func (c *call[Q, R]) finish(response R, err error) {
 	}
 }
 
-// await makes the calling goroutine the call's loop.
+// await runs the call with the calling goroutine acting as its loop.
 func (c *call[Q, R]) await(ctx context.Context) (response R, err error) {
 	tasks, over := make(waiter, 1), false
 	c.loop, c.done = tasks, func(r R, e error) { response, err, over = r, e, true }
@@ -152,7 +153,7 @@ func (c *call[Q, R]) await(ctx context.Context) (response R, err error) {
 	return response, err
 }
 
-// waiter is the loop of one call, which has at most one task at a time.
+// waiter is the work.Loop of a single awaited call, which has at most one task queued at a time.
 type waiter chan func()
 
 func (w waiter) Post(task func())  { w <- task }

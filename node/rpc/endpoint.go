@@ -10,18 +10,18 @@ import (
 	"millrace/netio/peer"
 )
 
-// Options are what an Endpoint works with. A single broker needs neither Peers nor Address.
+// Options holds the dependencies of an Endpoint. A standalone broker needs neither Peers nor Address.
 type Options struct {
 	NodeID     int32
 	Image      func() *cluster.Image
 	Controller func() int32 // the Raft leader, or cluster.NoLeader
 	Peers      *peer.Network
-	Address    func(nodeID int32) string // of a node's peer port
-	// Timeout bounds a query that makes no progress, and the context of a handler on a goroutine.
+	Address    func(nodeID int32) string // returns the address of a node's peer port
+	// Timeout limits a query that makes no progress, and is the deadline of a handler that runs on a goroutine.
 	Timeout time.Duration
 }
 
-// Endpoint is one node's end of all calls. It is safe for concurrent use.
+// Endpoint sends and serves the calls of one node. It is safe for concurrent use.
 type Endpoint struct {
 	o        Options
 	ctx      context.Context
@@ -32,11 +32,11 @@ type Endpoint struct {
 	arrivals arrivals
 
 	mu     sync.Mutex
-	newest LinkID // of the link opened last
+	newest LinkID // ID of the most recently opened link
 	links  map[int32]*link
 	legacy Codec
 	closed bool
-	// progressed is when a slow message last moved on one of the links.
+	// progressed is when a slow message last made progress on any link.
 	progressed time.Time
 }
 
@@ -48,7 +48,7 @@ func New(o Options) *Endpoint {
 	return e
 }
 
-// Join lets the node call its peers and be called. epoch is that of its registration, which orders its runs.
+// Join lets the node call its peers and be called by them. epoch is the broker epoch, which orders the node's restarts.
 func (e *Endpoint) Join(epoch int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -57,8 +57,8 @@ func (e *Endpoint) Join(epoch int64) {
 	e.o.Peers.Handle(peer.Query, e.serveQueryLink)
 }
 
-// SpeakLegacy sets the protocol of the links below cluster.LevelRPC. It is served at any level, since a peer may not know
-// yet that the level was raised.
+// SpeakLegacy sets the codec that links use below cluster.LevelRPC. Incoming links may use it at any level, since a peer may
+// not know yet that the level was raised.
 func (e *Endpoint) SpeakLegacy(codec Codec) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -78,7 +78,7 @@ func (e *Endpoint) Refresh() {
 	}
 }
 
-// Close ends all links and waits for the handlers on goroutines. Calls fail from then on.
+// Close closes all links and waits for the handlers that run on goroutines. Later calls fail.
 func (e *Endpoint) Close() {
 	e.mu.Lock()
 	e.closed = true
@@ -87,8 +87,8 @@ func (e *Endpoint) Close() {
 	e.running.Wait()
 }
 
-// WithTimeout returns a context for calls whose timeout does not run while a message is crossing a slow link, since that may be the
-// call's own or one before it. At the timeout the context's cause is context.DeadlineExceeded.
+// WithTimeout returns a context for calls whose timeout is extended while a message is making progress on a slow link, since
+// that message may be the call's own or one queued ahead of it. On timeout, the context's cause is context.DeadlineExceeded.
 func (e *Endpoint) WithTimeout(parent context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
 	var check func()
@@ -109,7 +109,7 @@ func (e *Endpoint) WithTimeout(parent context.Context, timeout time.Duration) (c
 	}
 }
 
-// spawn runs f on a goroutine that Close waits for, and reports whether it is not too late for that.
+// spawn runs f on a goroutine that Close waits for. It returns false, without running f, if the endpoint is closed.
 func (e *Endpoint) spawn(f func()) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -119,16 +119,16 @@ func (e *Endpoint) spawn(f func()) bool {
 	return !e.closed
 }
 
-// Target finds the node that a call goes to, anew for each attempt. It runs on the caller's loop.
+// Target resolves the node that a call goes to. It is called for each attempt, on the caller's loop.
 type Target func() (nodeID int32, err error)
 
-// Node is the target that does not move.
+// Node returns the Target for a fixed node.
 func Node(id int32) Target { return func() (int32, error) { return id, nil } }
 
-// Controller is a Target: the Raft leader.
+// Controller is the Target for the Raft leader.
 func (e *Endpoint) Controller() (int32, error) { return leader(e.o.Controller()) }
 
-// Leader returns the target that leads a partition. Calls to it end with ErrGone if this node knows no such partition.
+// Leader returns the Target for a partition's leader. Calls to it fail with ErrGone if this node knows no such partition.
 func (e *Endpoint) Leader(id model.ShardID) Target {
 	return func() (int32, error) {
 		if _, p := e.o.Image().Partition(id); p != nil {

@@ -9,14 +9,14 @@ import (
 	"millrace/node/work"
 )
 
-// Handle serves a method on loops. loopFor runs on any goroutine, must not change the request, and returns nil if the node
-// cannot serve it now. serve runs on that loop, and has reply called there once, at once or later. repeated says that an earlier
-// attempt may have been served.
+// Handle serves a method on loops. loopFor picks the loop for a request, or returns nil if the node cannot serve it now; it may
+// run on any goroutine and must not modify the request. serve runs on that loop and must call reply there exactly once,
+// immediately or later. repeated is true if an earlier attempt may have been served.
 func (m Method[Q, R]) Handle(e *Endpoint, loopFor func(*Q) work.Loop, serve func(request Q, repeated bool, reply func(R, error))) {
 	e.handlers.Store(m.Name, &handlerOf[Q, R]{m.Sync, loopFor, serve})
 }
 
-// Serve serves a method that may block, each call on its own goroutine and in no order.
+// Serve serves a method that may block, each call on its own goroutine and in no particular order.
 func (m Method[Q, R]) Serve(e *Endpoint, serve func(context.Context, Q) (R, error)) {
 	m.Handle(e, func(*Q) work.Loop { return inline{} }, func(request Q, _ bool, reply func(R, error)) {
 		started := e.spawn(func() {
@@ -36,9 +36,9 @@ type inline struct{}
 func (inline) Post(task func())  { task() }
 func (inline) Later(task func()) { task() }
 
-// handler is a handlerOf any types.
+// handler is a handlerOf with its type parameters erased.
 type handler interface {
-	// receive reads a request and has it served. An error ends the link.
+	// receive reads a request and dispatches it. An error closes the link.
 	receive(e *Endpoint, h Header, body Body, out *outbox) error
 }
 
@@ -90,8 +90,8 @@ func (e *Endpoint) serveLink(c *peer.Conn, codec Codec) {
 		out.put(refusal(h.ID, errNotServed), nil)
 		return body(nil)
 	}
-	// Only this end can tell that a request is still coming in, so it tells the caller.
-	_ = exchange(e.ctx, c, out, codec.WriteResponse, codec.ReadRequest, receive, out.keepAlive) // the caller sees the link end
+	// Only the callee can see that a request is still arriving, so it sends keepalives to the caller.
+	_ = exchange(e.ctx, c, out, codec.WriteResponse, codec.ReadRequest, receive, out.keepAlive) // the caller sees the link close
 }
 
 var errSuperseded = errors.New("the sender has opened a later link")
@@ -99,10 +99,10 @@ var errSuperseded = errors.New("the sender has opened a later link")
 // arrivals keeps a request that was delayed on an abandoned link from undoing what its sender has done since.
 type arrivals struct {
 	mu     sync.Mutex
-	newest map[Sender]LinkID // the key has no epoch
+	newest map[Sender]LinkID // Keyed with Epoch set to zero.
 }
 
-// post hands a request to its loop, unless a later link of the same sender has been heard.
+// post passes a request to its loop, unless a request has already arrived on a newer link of the same sender.
 func (a *arrivals) post(id LinkID, loop work.Loop, serve func()) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -10,7 +10,8 @@ import (
 	"millrace/netio/peer"
 )
 
-// silenceTimeout ends a link on which calls wait, no response comes and no message is on its way. A long poll must end well before it.
+// silenceTimeout is how long a link with pending calls may go without a response or other progress before it is closed. A long
+// poll must finish well within it.
 const silenceTimeout = 10 * time.Second
 
 // link carries this node's calls to one peer. It is dialed for the first call, and again for the first after a failure.
@@ -25,7 +26,7 @@ type link struct {
 	// Guarded by Endpoint.mu.
 	lastID   uint64
 	pending  map[uint64]pending // nil once closed
-	heard    time.Time          // of the last response or progress, or since when one is expected
+	heard    time.Time          // time of the last response or progress, or when the wait for one began
 	watchdog *time.Timer
 }
 
@@ -36,7 +37,7 @@ type pending interface {
 	complete(response any, version uint64, err error)
 }
 
-// standing is what the cluster state says about a link. A link lasts only as long as that stays the same.
+// standing is the part of the cluster state that a link depends on. The link is closed when it changes.
 type standing struct {
 	epoch  int64
 	live   bool
@@ -91,7 +92,8 @@ func (e *Endpoint) openLocked(nodeID int32, now standing) *link {
 	e.running.Go(func() {
 		c, err := e.o.Peers.DialNode(ctx, nodeID, e.o.Address(nodeID), service)
 		if err == nil {
-			err = fmt.Errorf("the link ended: %w", exchange(ctx, c, k.outbox, codec.WriteRequest, codec.ReadResponse, k.receive, k.noteProgress))
+			err = exchange(ctx, c, k.outbox, codec.WriteRequest, codec.ReadResponse, k.receive, k.noteProgress)
+			err = fmt.Errorf("the link ended: %w", err)
 		}
 		e.mu.Lock()
 		defer e.mu.Unlock()
@@ -108,7 +110,7 @@ func (k *link) receive(h Header, body Body) (err error) {
 	k.endpoint.mu.Unlock()
 	switch {
 	case p == nil:
-		return fmt.Errorf("a response to call %d, which does not wait", h.ID)
+		return fmt.Errorf("received a response to call %d, which is not pending", h.ID)
 	case h.Retry:
 		p.complete(nil, 0, retryError{errors.New(h.Error)})
 	case h.Failed:
@@ -123,7 +125,7 @@ func (k *link) receive(h Header, body Body) (err error) {
 	return err
 }
 
-// noteProgress is called while a response is slow to arrive, or the peer says so of a request.
+// noteProgress is called while a response is slow to arrive, or the peer reports that a request is still arriving.
 func (k *link) noteProgress() {
 	k.endpoint.mu.Lock()
 	defer k.endpoint.mu.Unlock()

@@ -44,7 +44,7 @@ func (name Query[Q, R]) Answer(e *Endpoint, handle func(context.Context, Q) (R, 
 // Ask sends a query to a node, which may be this one. It gives up after Options.Timeout without progress.
 func (name Query[Q, R]) Ask(ctx context.Context, e *Endpoint, nodeID int32, request Q) (R, error) {
 	withTimeout := e.WithTimeout
-	if nodeID == e.o.NodeID { // nothing is transferred, and the handler goes by the context's deadline
+	if nodeID == e.o.NodeID { // Nothing is transferred, and the handler needs a real deadline.
 		withTimeout = context.WithTimeout
 	}
 	ctx, cancel := withTimeout(ctx, e.o.Timeout)
@@ -86,7 +86,7 @@ func (name Query[Q, R]) via(request Q, ask func(envelope) (envelope, error)) (re
 func (e *Endpoint) answer(ctx context.Context, q envelope) (envelope, error) {
 	handle, ok := e.queries.Load(q.Name)
 	if !ok {
-		return envelope{}, errors.New("it is starting, or runs a release without this query")
+		return envelope{}, errors.New("the node is starting, or runs a release without this query")
 	}
 	body, err := handle.(queryHandler)(ctx, q.Body)
 	return envelope{Body: body}, err
@@ -110,7 +110,7 @@ func askOnce(ctx context.Context, q envelope, dial func() (*peer.Conn, error)) (
 	return answer, err
 }
 
-// serveQueryLink is the other end of askOnce.
+// serveQueryLink is the server side of askOnce.
 func (e *Endpoint) serveQueryLink(c *peer.Conn) {
 	ctx, cancel := context.WithTimeout(e.ctx, e.o.Timeout)
 	defer cancel()
@@ -123,7 +123,7 @@ func (e *Endpoint) serveQueryLink(c *peer.Conn) {
 	if err != nil {
 		answer.Error = err.Error()
 	}
-	_ = sendEnvelope(c, answer) // the asker sees a closed link
+	_ = sendEnvelope(c, answer) // on failure the client sees a closed link
 }
 
 func sendEnvelope(c *peer.Conn, e envelope) error {

@@ -303,7 +303,7 @@ func TestBelowTheLevelOnlyTheOlderProtocolsAreSpoken(t *testing.T) {
 	text, err = name.AskAt(t.Context(), from.o.Peers, to.address, struct{}{})
 	expect(t, result{text, err}, "one", nil)
 	_, err = name.Ask(t.Context(), from.Endpoint, 2, struct{}{})
-	if !strings.HasPrefix(fmt.Sprint(err), "ask broker 2 for name: it is starting") {
+	if !strings.HasPrefix(fmt.Sprint(err), "ask broker 2 for name: the node is starting") {
 		t.Errorf("a query without a handler got %v", err)
 	}
 

@@ -16,11 +16,11 @@ const (
 	arrivingInterval = 100 * time.Millisecond
 )
 
-// Sender names the opener of links in one run of a node.
+// Sender identifies the process that opened a link: a node and its broker epoch.
 type Sender struct {
 	Node  int32
 	Epoch int64
-	Loop  int // 0, unless the release is one that has links for each event loop
+	Loop  int // 0, except from older releases that open links per event loop
 }
 
 // LinkID orders the links of a sender.
@@ -31,23 +31,23 @@ type LinkID struct {
 
 // Header precedes each request and response.
 type Header struct {
-	ID      uint64 // of the call on its link
-	Version uint64 // of the sender's cluster state; 0 in a response that need not be waited for
+	ID      uint64 // Identifies the call within its link.
+	Version uint64 // Version of the sender's cluster state. 0 in a response that the caller need not catch up with.
 
-	// Of a request.
+	// Set in requests.
 	Link     LinkID
 	Method   string
 	Repeated bool
 
-	// Of a response. One that has failed has no body.
+	// Set in responses. A failed response has no body.
 	Failed, Retry bool
 	Error         string
 }
 
-// Body decodes the request or response that follows a header into a pointer. With nil it skips it.
+// Body decodes the request or response that follows a header into a pointer. If into is nil, it skips the body.
 type Body func(into any) error
 
-// Codec is the form of calls in the two gob streams of a link. Bodies are pointers to a method's types.
+// Codec encodes calls in the two gob streams of a link. Bodies are pointers to a method's types.
 type Codec interface {
 	Carries(method string) bool
 	WriteRequest(out *gob.Encoder, h Header, body any) error
@@ -84,8 +84,8 @@ type (
 	readFunc  func(*gob.Decoder) (Header, Body, error)
 )
 
-// exchange sends and receives until the link fails or ctx ends, and returns the first cause. It calls arriving now and then while
-// bytes come in and complete no message.
+// exchange sends and receives until the link fails or ctx ends, and returns the first error. It calls arriving periodically
+// while a message is only partly received.
 func exchange(ctx context.Context, c *peer.Conn, out *outbox, write writeFunc, read readFunc, receive func(Header, Body) error,
 	arriving func()) error {
 	var sender sync.WaitGroup
@@ -93,7 +93,7 @@ func exchange(ctx context.Context, c *peer.Conn, out *outbox, write writeFunc, r
 	ctx, cancel := context.WithCancelCause(ctx)
 	context.AfterFunc(ctx, func() { c.Close() })
 	sender.Go(func() { cancel(out.run(ctx, c, write)) })
-	var since time.Time // of the present message's first bytes, or of the last report on it
+	var since time.Time // when the current message began to arrive, or arriving was last called
 	c.OnBytes(func() {
 		if since.IsZero() {
 			since = time.Now()
@@ -115,7 +115,8 @@ func exchange(ctx context.Context, c *peer.Conn, out *outbox, write writeFunc, r
 	}
 }
 
-// outbox lets loops send without blocking. It is bounded by the calls in flight, which their callers bound.
+// outbox queues messages so that loops can send without blocking. Its size is limited by the number of calls in flight, which
+// the callers limit.
 type outbox struct {
 	filled chan struct{}
 	alive  chan struct{} // a keepalive is due
@@ -133,7 +134,7 @@ func newOutbox() *outbox {
 	return &outbox{filled: make(chan struct{}, 1), alive: make(chan struct{}, 1)}
 }
 
-// keepAlive sends an empty frame, which adds nothing to the gob stream and so suits every release.
+// keepAlive sends an empty frame, which adds nothing to the gob stream and so is compatible with every release.
 func (o *outbox) keepAlive() {
 	select {
 	case o.alive <- struct{}{}:
@@ -151,7 +152,7 @@ func (o *outbox) put(h Header, body any) {
 	}
 }
 
-// run writes all that has gathered with one flush, until that fails or ctx ends.
+// run writes the queued messages, flushing once per batch, until a write fails or ctx ends.
 func (o *outbox) run(ctx context.Context, c *peer.Conn, write writeFunc) error {
 	var batch []message
 	w := bufio.NewWriterSize(&stream{conn: c}, writeBufferBytes)
@@ -179,7 +180,7 @@ func (o *outbox) run(ctx context.Context, c *peer.Conn, write writeFunc) error {
 	}
 }
 
-// stream presents the frames of a link as bytes.
+// stream adapts the frames of a link to a byte stream.
 type stream struct {
 	conn        *peer.Conn
 	frame, rest []byte

@@ -7,12 +7,12 @@ import (
 	"millrace/internal/fifo"
 )
 
-// Loop runs tasks one at a time, in the order of their posting: a protocol's event loop, or a Serial. What belongs to a
-// loop needs no lock, and must not block.
+// Loop runs tasks one at a time, in the order in which they were posted. It is a protocol's event loop, or a Serial. State that
+// only one loop accesses needs no lock. Tasks must not block.
 type Loop interface {
-	// Post runs task in a later turn. Any goroutine may call it, and it does not block.
+	// Post runs task in a later iteration. Any goroutine may call it, and it does not block.
 	Post(task func())
-	// Later runs task at the end of this turn. Only the loop may call it.
+	// Later runs task at the end of the current iteration. Only the loop may call it.
 	Later(task func())
 }
 
@@ -71,7 +71,7 @@ func (s *Serial) run() {
 	}
 }
 
-// Close runs what is posted and waits for the loop's end. It may be called again, but not on the loop.
+// Close runs the tasks already posted and waits for the loop to exit. It is idempotent, and must not be called on the loop.
 func (s *Serial) Close() {
 	s.mu.Lock()
 	if !s.closed {

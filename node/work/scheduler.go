@@ -1,4 +1,5 @@
-// Package work runs what is too slow for an event loop, for all protocols, on goroutines that come and go.
+// Package work runs jobs that are too slow for an event loop, for all protocols, on goroutines that are started on demand. It
+// also defines Loop, the interface through which results return to an event loop.
 package work
 
 import (
@@ -6,14 +7,15 @@ import (
 	"sync"
 )
 
-// Class is a kind of job. Each has a FIFO queue, bounded by the bytes in flight of the requests that wait in it.
+// Class is a kind of job. Each class has a FIFO queue, whose length is limited indirectly by the memory budget of the requests
+// in it.
 type Class int
 
-// All classes but Ordinary are CPU-heavy: they share one bound and take turns.
+// All classes but Ordinary are CPU-heavy: they share one concurrency limit and are served round-robin.
 const (
 	Ordinary Class = iota // little CPU; may block on the disk or on Raft
 	Large                 // requests that take megabytes to decode and answer; may block
-	Busy                  // appending, decompressing and compressing much
+	Busy                  // appending, decompressing and compressing large amounts of data
 	Replies               // encoding large fetch replies
 	classes
 )
@@ -36,7 +38,8 @@ type Scheduler struct {
 // New returns a scheduler that leaves about half of the CPUs to event loops and writers.
 func New() *Scheduler { return &Scheduler{heavyMax: max(1, runtime.GOMAXPROCS(0)/2) + 1} }
 
-// classMax keeps one class from taking the whole bound: a Large job that waits for Raft must not stop the other classes.
+// classMax returns a class's concurrency limit. No class may use all CPU-heavy slots, so that a Large job that waits for Raft
+// cannot stall the other classes.
 func (s *Scheduler) classMax(c Class) int {
 	if c == Ordinary {
 		return ordinaryMax
@@ -69,7 +72,7 @@ func (s *Scheduler) work(c Class, job func()) {
 	}
 }
 
-// next gives the place of a finished job to a queued one, trying the other classes first.
+// next gives the slot of a finished job to a queued one, trying the other classes first.
 func (s *Scheduler) next(finished Class) (Class, func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -86,7 +89,7 @@ func (s *Scheduler) next(finished Class) (Class, func()) {
 	return 0, nil
 }
 
-// Wait returns when no job runs or waits. Only jobs may call Run meanwhile.
+// Wait returns when no job is running or queued. Only jobs may call Run meanwhile.
 func (s *Scheduler) Wait() { s.workers.Wait() }
 
 // Load is how busy one class is.
