@@ -14,7 +14,7 @@ import (
 	"millrace/meta/cluster"
 )
 
-// namesShownMax bounds the names in a message.
+// namesShownMax limits how many names a message lists.
 const namesShownMax = 20
 
 func someOf(names []string) string {
@@ -24,13 +24,13 @@ func someOf(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// syncAccess copies ACLs and quotas. Its notes tell what is not copied.
+// syncAccess copies ACLs and quotas. The notes describe anything that is not copied.
 func (s *Service) syncAccess(ctx context.Context, src *source) (notes []TopicNote, _ error) {
 	note := func(format string, values ...any) {
 		notes = append(notes, TopicNote{Text: fmt.Sprintf(format, values...)})
 	}
 	rules, aclErr := src.acls(ctx)
-	image := s.node.Image() // after the rules: a fence is recorded before it is set
+	image := s.node.Image() // Read after the rules, since a fence is recorded before it is set.
 	for _, r := range rules {
 		t := image.TopicByName([]byte(r.Name))
 		if r == fenceRule(r.Name) && t != nil && t.Following() && !image.Mirror.Fences[r.Name].ACL {
@@ -69,7 +69,7 @@ func (s *Service) syncAccess(ctx context.Context, src *source) (notes []TopicNot
 	return notes, errors.Join(aclErr, quotaErr, err)
 }
 
-// acls returns none of a source without an authorizer.
+// acls returns the source's ACLs, or none if the source has no authorizer.
 func (s *source) acls(ctx context.Context) (rules []acl.Rule, _ error) {
 	response, err := ask[*kmsg.DescribeACLsResponse](ctx, s, &kmsg.DescribeACLsRequest{ResourceType: acl.Any, ResourcePatternType: acl.Any,
 		Operation: acl.Any, PermissionType: acl.Any})
@@ -81,8 +81,15 @@ func (s *source) acls(ctx context.Context) (rules []acl.Rule, _ error) {
 	}
 	for _, r := range response.Resources {
 		for _, a := range r.ACLs {
-			rules = append(rules, acl.Rule{Principal: a.Principal, Host: a.Host, Name: r.ResourceName, Resource: acl.Resource(r.ResourceType),
-				Pattern: acl.Pattern(r.ResourcePatternType), Operation: acl.Operation(a.Operation), Permission: acl.Permission(a.PermissionType)})
+			rules = append(rules, acl.Rule{
+				Principal:  a.Principal,
+				Host:       a.Host,
+				Name:       r.ResourceName,
+				Resource:   acl.Resource(r.ResourceType),
+				Pattern:    acl.Pattern(r.ResourcePatternType),
+				Operation:  acl.Operation(a.Operation),
+				Permission: acl.Permission(a.PermissionType),
+			})
 		}
 	}
 	return rules, nil
@@ -121,7 +128,7 @@ func (s *source) quotas(ctx context.Context) (map[cluster.QuotaEntity]cluster.Qu
 	return table, nil
 }
 
-// missingUsers lists the source's SCRAM users that this cluster lacks, if the source tells them.
+// missingUsers lists the source's SCRAM users that this cluster lacks. It returns nil if the source does not list its users.
 func (s *source) missingUsers(ctx context.Context, image *cluster.Image) (names []string) {
 	response, err := ask[*kmsg.DescribeUserSCRAMCredentialsResponse](ctx, s, kmsg.NewPtrDescribeUserSCRAMCredentialsRequest())
 	if err != nil {

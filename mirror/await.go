@@ -11,11 +11,11 @@ import (
 	"millrace/meta/cluster"
 )
 
-// progressTime is how long a promotion waits for a copy that gains, before it tells how far that is.
+// progressTime is how long a promotion waits for a copy that is catching up before it reports the progress.
 const progressTime = 3 * time.Second
 
-// CatchingUpError ends a promotion whose copy is behind but gains on the source. The caller repeats it, so that neither a request
-// nor the controller's turn is held for as long as a first copy may take.
+// CatchingUpError ends a promotion attempt whose copy is behind the source but catching up. The caller retries, so that neither
+// a request nor the controller's turn is held for as long as an initial copy may take.
 type CatchingUpError struct {
 	Lag  int64 // offsets
 	Left time.Duration
@@ -26,23 +26,23 @@ func (e *CatchingUpError) Error() string {
 	return fmt.Sprintf("the copy is catching up: lag %d, about %v left", e.Lag, e.Left)
 }
 
-// catchingUp returns nil unless the lag has shrunk.
+// catchingUp estimates the time left from how much the lag has shrunk. It returns nil if it has not shrunk.
 func catchingUp(before, lag int64, waited time.Duration) *CatchingUpError {
 	if lag >= before {
 		return nil
 	}
-	const secondsMax = 1e9 // within a Duration
+	const secondsMax = 1e9 // avoids overflowing a Duration
 	seconds := math.Ceil(waited.Seconds() * float64(lag) / float64(before-lag))
 	return &CatchingUpError{lag, time.Duration(min(seconds, secondsMax)) * time.Second}
 }
 
-// pendingError names a partition that was waited for in vain.
+// pendingError names a partition for which a wait timed out.
 type pendingError struct{ error }
 
-// anyAnswer waits only for a leader.
+// anyAnswer is a condition for await that any leader's answer satisfies.
 func anyAnswer(*cluster.Topic, partitionReport) string { return "" }
 
-// settled waits for a leader that copies no more, and whose log is replicated and has no open transaction.
+// settled is a condition for await: the leader has stopped copying, and its log is replicated and has no open transaction.
 func settled(t *cluster.Topic, r partitionReport) string {
 	switch {
 	case r.LeaderEpoch < t.Mirror.EndEpoch:
@@ -55,8 +55,11 @@ func settled(t *cluster.Topic, r partitionReport) string {
 	return ""
 }
 
-// await surveys the leaders until lacks has nothing to say of any partition.
-func (p *promotion) await(ctx context.Context, limit time.Duration, request reportRequest, lacks func(*cluster.Topic, partitionReport) string) (survey, error) {
+// await polls the leaders until lacks, which describes what a partition is still waiting for, returns "" for every partition.
+// It gives up after limit.
+func (p *promotion) await(
+	ctx context.Context, limit time.Duration, request reportRequest, lacks func(*cluster.Topic, partitionReport) string,
+) (survey, error) {
 	for deadline := time.Now().Add(limit); ; {
 		leaders := p.survey(ctx, request)
 		var pending error
@@ -71,7 +74,8 @@ func (p *promotion) await(ctx context.Context, limit time.Duration, request repo
 					return leaders, fmt.Errorf("%s cannot be copied: %s", at, r.Halt)
 				}
 				if why != "" && pending == nil {
-					pending = pendingError{fmt.Errorf("%s %s: repeat the command once `millrace mirror status` shows neither lag nor faults", at, why)}
+					pending = pendingError{fmt.Errorf("%s %s: repeat the command "+
+						"once `millrace mirror status` shows neither lag nor faults", at, why)}
 				}
 			}
 		}
@@ -81,8 +85,8 @@ func (p *promotion) await(ctx context.Context, limit time.Duration, request repo
 	}
 }
 
-// awaitCopy waits until the leaders have all that the source had in a snapshot, and have heard from it since. It gives up after
-// limit, or with a CatchingUpError.
+// awaitCopy waits until the leaders have every record that the source had in a snapshot, and have heard from the source since.
+// It gives up after limit, or earlier with a CatchingUpError.
 func (p *promotion) awaitCopy(ctx context.Context, limit time.Duration, s snapshot) error {
 	before, began := s.lag(p.topics, p.survey(ctx, reportRequest{})), time.Now()
 	for {

@@ -10,9 +10,9 @@ import (
 	"millrace/meta/config"
 )
 
-// The source's retention.bytes, and the disks that were bought for it, count compressed bytes. So mirror topics keep their batches
-// compressed, unless the operator has set config.KeepCompressed on the topic or the brokers. The topic gets that as a config of its
-// own, which stays after the promotion and can be changed at any time.
+// The source's retention.bytes, and the disks that were sized for it, count compressed bytes. So mirror topics keep their
+// batches compressed, unless the operator has set config.KeepCompressed on the topic or the brokers. The setting becomes a
+// topic config, which stays after the promotion and can be changed at any time.
 
 // brokersChooseCompression reports whether config.KeepCompressed is set as a default of the brokers, to either value.
 func brokersChooseCompression(settings *config.Resolver) bool {
@@ -26,7 +26,8 @@ func choosesCompression(t *cluster.Topic) bool {
 	return set
 }
 
-// keepsCompressed also covers the first batches of a topic, which are copied before keepCompression has set its config.
+// keepsCompressed reports whether the partition's batches are stored compressed. It also covers the first batches of a topic,
+// which are copied before keepCompression has set its config.
 func (c *cursor) keepsCompressed() bool {
 	f := c.fetcher
 	if settings := f.node.Settings(); settings != f.settings {
@@ -35,7 +36,7 @@ func (c *cursor) keepsCompressed() bool {
 	return c.local.Config.KeepCompressed || !f.brokersChoose && !choosesCompression(c.local.Topic)
 }
 
-// keepCompression sets config.KeepCompressed on the mirror topics for which nobody has chosen.
+// keepCompression sets config.KeepCompressed on the mirror topics for which neither the topic nor the brokers set it.
 func (s *Service) keepCompression(ctx context.Context) error {
 	if brokersChooseCompression(s.node.Settings()) {
 		return nil
@@ -47,7 +48,7 @@ func (s *Service) keepCompression(ctx context.Context) error {
 	return s.setConfig(ctx, config.KeepCompressed, values)
 }
 
-// setConfig gives one config of topics the values, which are by topic name. Topics that are gone are left out.
+// setConfig sets one config on several topics; values is keyed by topic name. Topics that no longer exist are skipped.
 func (s *Service) setConfig(ctx context.Context, name string, values map[string]string) error {
 	for topics := range slices.Chunk(slices.Sorted(maps.Keys(values)), topicsPerCommand) {
 		var command cluster.AlterConfigs
@@ -69,7 +70,7 @@ func (s *Service) setConfig(ctx context.Context, name string, values map[string]
 			return fmt.Errorf("set %s: %w", name, err)
 		}
 		for i, o := range outcomes {
-			// A start and a round may make the same change at once, and then one of them is refused.
+			// Start and a controller round may make the same change concurrently, and then one of them is refused.
 			t := s.node.Image().TopicByName([]byte(command.Resources[i].Name))
 			if o.Failed() && t != nil && t.Configs[name] != values[t.Name] {
 				return fmt.Errorf("set %s of topic %s: %w", name, t.Name, o.Err())

@@ -15,7 +15,8 @@ import (
 const (
 	roundQuery rpc.Query[struct{}, roundReport] = "mirror.round"
 
-	// The pause after a round is roundCost times its length, within these bounds, so a large source is asked less often.
+	// The pause after a round is roundCost times the round's duration, within these limits, so that a large source is polled
+	// less often.
 	roundPauseMin = time.Second
 	roundPauseMax = 5 * time.Second
 	roundCost     = 20
@@ -24,27 +25,27 @@ const (
 	strayWatch = 24 * time.Hour
 )
 
-// roundReport is what the controller's last round found.
+// roundReport is the result of the controller's last round.
 type roundReport struct {
-	Age     time.Duration // of the last round without an error, or else of the first attempt
+	Age     time.Duration // time since the last round without an error, or else since the first attempt
 	Error   string
 	Groups  int
 	Skipped []TopicNote // topics that are not mirrored
 	Notes   []TopicNote
 }
 
-// TopicNote is something to know of a topic, or of the mirror as a whole if Topic is empty.
+// TopicNote is a remark about a topic, or about the mirror as a whole if Topic is empty.
 type TopicNote struct {
 	Topic string `json:"topic"`
 	Text  string `json:"text"`
 }
 
-// controller does the work that one node does for the whole mirror.
+// controller does the cluster-wide work of the mirror, in periodic rounds on the controller node.
 type controller struct {
 	*Service
 	wake signal
 
-	// turn is held by a round or a promotion, and guards the two fields after it.
+	// turn is a lock held by a round or a promotion. It guards source and gone.
 	turn   chan struct{}
 	source *source
 	gone   map[string]error // the topics that were missing in the last round
@@ -52,7 +53,7 @@ type controller struct {
 	mu        sync.Mutex
 	endRound  context.CancelFunc
 	last      roundReport
-	succeeded time.Time // zero while this node does no rounds
+	succeeded time.Time // zero while this node runs no rounds
 	jobs      map[string]*job
 }
 
@@ -99,7 +100,7 @@ func (c *controller) retire() {
 	c.last, c.succeeded = roundReport{}, time.Time{}
 }
 
-// connected returns a client for the mirror's present settings.
+// connected returns a client for the mirror's current settings.
 func (c *controller) connected() (_ *source, err error) {
 	if settings := c.node.Image().Mirror.MirrorSource; !c.source.is(settings) {
 		c.source.close()
@@ -147,7 +148,8 @@ func (c *controller) answerRound(context.Context, struct{}) (roundReport, error)
 	return report, nil
 }
 
-// round goes on after a step that fails, since the others do not depend on it.
+// round syncs topics, configs, ACLs, quotas and offsets once. It continues after a failed step, since the others do not depend
+// on it.
 func (c *controller) round(ctx context.Context, report *roundReport) error {
 	if err := c.unseal(ctx); err != nil {
 		return err
@@ -184,7 +186,8 @@ func (c *controller) round(ctx context.Context, report *roundReport) error {
 		c.noteCurrent(ctx, present, leaders), c.stopMissing(ctx, src, missing))
 }
 
-// unseal takes back what a promotion left when it failed. The caller has the turn, so none is under way.
+// unseal resumes copying the topics that a failed promotion left sealed. The caller holds the turn, so no promotion is in
+// progress.
 func (c *controller) unseal(ctx context.Context) error {
 	sealed := topicsWhere(c.node.Image(), func(t *cluster.Topic) bool { return t.Mirror.State == cluster.MirrorSealed })
 	if len(sealed) == 0 {
@@ -193,14 +196,15 @@ func (c *controller) unseal(ctx context.Context) error {
 	return c.propose(ctx, stateChange(cluster.MirrorFollowing, "", sealed...))
 }
 
-// stopMissing stops the topics that the source has not had in two rounds. One could be the word of a broker that lags.
+// stopMissing stops the topics that were missing from the source in two consecutive rounds. A single answer could come from a
+// broker that lags.
 func (c *controller) stopMissing(ctx context.Context, src *source, missing []*cluster.Topic) error {
 	before := c.gone
 	c.gone = map[string]error{}
 	if len(missing) == 0 {
 		return nil
 	}
-	md, err := src.metadata(ctx, namesOf(missing)) // by name, since a list of all also leaves out what may not be seen
+	md, err := src.metadata(ctx, namesOf(missing)) // by name, since a full listing also omits unauthorized topics
 	if err != nil {
 		return err
 	}
@@ -215,7 +219,8 @@ func (c *controller) stopMissing(ctx context.Context, src *source, missing []*cl
 	return err
 }
 
-// noteCurrent records, now and then, how fresh the compacted topics are, for the leaders to come.
+// noteCurrent periodically records in the cluster state when each topic was last up to date. Future leaders need that to decide
+// whether a compacted topic may have missed tombstones.
 func (c *controller) noteCurrent(ctx context.Context, topics []*cluster.Topic, leaders survey) error {
 	const notesPerRetention = 16
 	var command cluster.NoteMirror
@@ -225,7 +230,7 @@ func (c *controller) noteCurrent(ctx context.Context, topics []*cluster.Topic, l
 			p, ok := leaders.of(t, i)
 			age, known = max(age, p.FreshAge), known && ok
 		}
-		// A topic may become a compacted one later, so all have the note.
+		// Record it for all topics, since any of them may become compacted later.
 		every := config.DeleteRetention / notesPerRetention
 		if !config.CleanupCompact {
 			every = max(every, time.Hour)

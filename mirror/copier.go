@@ -20,11 +20,11 @@ import (
 )
 
 const (
-	// tick is how often the copier looks after its partitions, and the least time between two Metadata requests.
+	// tick is how often the copier checks its partitions, and the minimum time between two Metadata requests.
 	tick = 250 * time.Millisecond
-	// routesAgeMax is when the source's leaders and its cluster id are read again although nothing has failed.
+	// routesAgeMax is how often the source's leaders and its cluster id are refreshed when nothing has failed.
 	routesAgeMax = 5 * time.Second
-	// warnEvery bounds the log lines about a problem that lasts.
+	// warnEvery limits how often a persistent problem is logged.
 	warnEvery = time.Minute
 )
 
@@ -33,7 +33,7 @@ type mirrored struct {
 	id       model.ShardID
 	at       topicPartition
 	sourceID model.TopicID
-	route    route // the copier's
+	route    route // used only by the copier's goroutine
 
 	mu sync.Mutex
 	progress
@@ -41,11 +41,11 @@ type mirrored struct {
 
 // progress is what fetchers have found out about a partition.
 type progress struct {
-	sourceStart, sourceEnd int64     // -1: not known
-	current                time.Time // when the source last had no more than the log; zero: not under this leader
-	fresh                  time.Time // the same, but a first copy that goes on without a pause counts too
-	problem                error     // that may pass
-	keeps                  bool      // records that the source has deleted; see cursor.followStart
+	sourceStart, sourceEnd int64     // -1 if unknown
+	current                time.Time // when the log was last level with the source; zero if never under this leader
+	fresh                  time.Time // like current, but an uninterrupted initial copy counts too
+	problem                error     // an error that may be transient
+	keeps                  bool      // the log keeps records that the source has deleted; see cursor.followStart
 	halt                   string    // why the topic has to stop
 }
 
@@ -63,7 +63,7 @@ func (p *mirrored) read() progress {
 
 func (p *mirrored) setProblem(err error) { p.update(func(p *progress) { p.problem = err }) }
 
-// copier gives the mirror partitions that this node leads to fetchers.
+// copier distributes the mirror partitions that this node leads among fetchers.
 type copier struct {
 	*Service
 	wake        signal
@@ -73,7 +73,7 @@ type copier struct {
 	meter       meter
 	partitions  atomic.Pointer[map[model.ShardID]*mirrored] // replaced as a whole
 
-	// Of run.
+	// Owned by run.
 	image    *cluster.Image
 	source   *source
 	fetchers map[int32]*fetcher
@@ -110,7 +110,7 @@ func (c *copier) run(ctx context.Context) {
 	}
 }
 
-// follow takes the partitions that this node leads in an image.
+// follow updates the set of partitions to those that this node leads in image.
 func (c *copier) follow(image *cluster.Image) {
 	old, led, leaders := *c.partitions.Load(), map[model.ShardID]*mirrored{}, map[int32]bool{}
 	for _, t := range topicsWhere(image, (*cluster.Topic).Mirroring) {
@@ -146,7 +146,7 @@ func (c *copier) disconnect() {
 	c.source = nil
 }
 
-// reroute asks the source who leads the partitions.
+// reroute asks the source for the partitions' leaders, and reassigns the partitions to fetchers.
 func (c *copier) reroute(ctx context.Context) {
 	c.routed = time.Now()
 	partitions, topics := *c.partitions.Load(), map[model.TopicID]*cluster.Topic{}
@@ -179,7 +179,7 @@ func (c *copier) reroute(ctx context.Context) {
 		if r, listed := routes[p.at]; listed && r.epoch >= p.route.epoch {
 			p.route = r
 		} else if listed && p.read().problem != nil {
-			p.route = r // or the source was restored to an earlier state, which the cursor has to see
+			p.route = r // the source may have been restored to an earlier state, which the cursor must see
 		}
 		failure := failures[id.Topic]
 		if err != nil && !errors.Is(err, errOtherCluster) && c.fetchers[p.route.broker] != nil {
@@ -199,7 +199,7 @@ func (c *copier) reroute(ctx context.Context) {
 	c.assign(byBroker)
 }
 
-// assign starts and ends fetchers.
+// assign starts and stops fetchers.
 func (c *copier) assign(byBroker map[int32][]assignment) {
 	for broker, f := range c.fetchers {
 		if byBroker[broker] == nil {
@@ -216,7 +216,7 @@ func (c *copier) assign(byBroker map[int32][]assignment) {
 	}
 }
 
-// upkeep does what would hold up a fetcher: it stops topics, and moves log starts.
+// upkeep does the slow work that would block a fetcher: it stops topics and advances log start offsets.
 func (c *copier) upkeep(ctx context.Context) {
 	for id, p := range *c.partitions.Load() {
 		t, shard, known := c.node.Image().TopicByID(id.Topic), c.node.Replica(id.Topic, id.Partition), p.read()
@@ -233,7 +233,8 @@ func (c *copier) upkeep(ctx context.Context) {
 		}
 		err = errors.Join(known.problem, err)
 		if err != nil && c.warnings.Due(warnEvery) {
-			c.o.Logger.Warn("mirror partition is held up; `millrace mirror status` shows all", "topic", t.Name, "partition", id.Partition, "err", err)
+			c.o.Logger.Warn("mirror partition is held up; `millrace mirror status` shows all",
+				"topic", t.Name, "partition", id.Partition, "err", err)
 		}
 	}
 }

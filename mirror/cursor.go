@@ -20,45 +20,47 @@ import (
 
 const (
 	retryPause = 250 * time.Millisecond
-	// A fault that stops a topic for good, but could also be one of the moment, has to be seen strikesMax times.
+	// A fault that would stop a topic permanently, but might be transient, must be seen strikesMax times first.
 	strikesMax  = 3
 	strikePause = time.Second
-	// unreplicatedBytesMax is half of how far a log may get ahead of its high watermark.
+	// A log may get about twice unreplicatedBytesMax ahead of its high watermark.
 	unreplicatedBytesMax = 8 << 20
-	// gapMax bounds the offsets that are skipped at once, each 2^31 of which take an empty append.
+	// gapMax limits the offsets that are skipped at once. Every 2^31 of them need one empty append.
 	gapMax = 1 << 44
 )
 
-// cursor is a fetcher's place in one partition.
+// cursor is a fetcher's position in one partition.
 type cursor struct {
 	assignment
 	fetcher *fetcher
 	local   node.Partition
 
 	placed    bool  // the following fields are valid
-	end       int64 // of the log, with what is submitted
-	next      int64 // to fetch; below end while the tail is compared
-	lastEpoch int32 // the source's, of the batch before next; -1: not known
+	end       int64 // the log end offset, including submitted appends
+	next      int64 // the next offset to fetch; below end while the tail is being compared
+	lastEpoch int32 // the source's leader epoch of the batch before next, or -1 if unknown
 	tail      tail
 
-	wanted, answered bool // in this round
-	justPlaced       bool // likewise
+	wanted, answered bool // whether this round requested it, and got an answer
+	justPlaced       bool // whether this round placed it
 	retryAt          time.Time
 	strikes          int
-	strikesAt        int64 // the end at which they were counted
+	strikesAt        int64 // the value of end when the strikes were counted
 
 	unreplicated int   // bytes since mark was set
-	mark         int64 // an earlier end
+	mark         int64 // an earlier value of end, which the high watermark must reach
 }
 
-// prepare reports whether the partition is to be fetched now, and places the cursor if it is not sure to be at the log end.
+// prepare reports whether the partition should be fetched now. If the cursor is not known to be at the log end, prepare places
+// it, so that the tail is compared again.
 func (c *cursor) prepare(now time.Time) bool {
 	c.answered, c.justPlaced = false, false
 	if now.Before(c.retryAt) || c.read().halt != "" {
 		return false
 	}
 	n := c.fetcher.node
-	local, err := c.fetcher.lookup.Partition(node.TopicRef{ID: c.id.Topic, ByID: true, Session: n.Access.Internal(), Operation: acl.Write}, c.id.Partition)
+	ref := node.TopicRef{ID: c.id.Topic, ByID: true, Session: n.Access.Internal(), Operation: acl.Write}
+	local, err := c.fetcher.lookup.Partition(ref, c.id.Partition)
 	if err != nil || !local.Topic.Following() {
 		return false
 	}
@@ -88,7 +90,7 @@ func (c *cursor) prepare(now time.Time) bool {
 	return true
 }
 
-// noteEmpty makes a compacted log without records fresh: no tombstone can be missing from it.
+// noteEmpty marks a compacted log without records as fresh, since no tombstone can be missing from it.
 func (c *cursor) noteEmpty(now time.Time) {
 	if c.local.Config.CleanupCompact {
 		c.update(func(p *progress) {
@@ -99,7 +101,8 @@ func (c *cursor) noteEmpty(now time.Time) {
 	}
 }
 
-// ahead reports whether the followers have to catch up first. Otherwise a first copy would push them out of the ISR.
+// ahead reports whether the followers must catch up before more is fetched. Otherwise an initial copy would push them out of
+// the ISR.
 func (c *cursor) ahead() bool {
 	if c.unreplicated < unreplicatedBytesMax {
 		return false
@@ -111,19 +114,19 @@ func (c *cursor) ahead() bool {
 	return false
 }
 
-// fail tries again after a pause, from a comparison of the tail.
+// fail records an error and schedules a retry, which begins by comparing the tail.
 func (c *cursor) fail(err error) {
 	c.setProblem(err)
 	c.wanted, c.placed, c.retryAt = false, false, time.Now().Add(retryPause)
 }
 
-// halt has the topic stopped.
+// halt asks the copier to stop the topic permanently.
 func (c *cursor) halt(format string, values ...any) {
 	c.update(func(p *progress) { p.halt = fmt.Sprintf(format, values...) })
 	c.wanted = false
 }
 
-// strike is fail, and halt once the partition has failed like that a few times without getting further.
+// strike is like fail, but halts once the partition has failed strikesMax times without making progress.
 func (c *cursor) strike(err error) {
 	if c.strikesAt != c.end {
 		c.strikes, c.strikesAt = 0, c.end
@@ -137,16 +140,16 @@ func (c *cursor) strike(err error) {
 	}
 }
 
-// diverged takes the source's word that the last fetched epoch ended at an offset (KIP-320).
+// diverged handles the source's report that the last fetched epoch ended at offset (KIP-320).
 func (c *cursor) diverged(offset int64) {
 	if offset < c.end {
 		c.halt("the source's log diverges from the copy at offset %d, and the copy ends at %d", offset, c.end)
 	} else {
-		c.strike(fmt.Errorf("the source's log has other leader epochs before offset %d than it had", c.end))
+		c.strike(fmt.Errorf("the source's log has changed its leader epochs before offset %d", c.end))
 	}
 }
 
-// take stores the whole batches of a response.
+// take stores the complete batches of a response.
 func (c *cursor) take(p *kmsg.FetchResponseTopicPartition) {
 	before := c.end
 	var b recordbatch.Batch
@@ -174,17 +177,17 @@ func (c *cursor) take(p *kmsg.FetchResponseTopicPartition) {
 		known.sourceEnd = p.HighWatermark
 	})
 	c.fetcher.meter.gain.Add(gain)
-	// Records are deleted only for a source whose log is known to continue ours.
+	// Delete records only for a source whose log is known to continue ours.
 	if c.wanted && c.next == c.end && p.HighWatermark >= c.end {
 		c.followStart(p.LogStartOffset, p.HighWatermark)
 	}
 }
 
-// followStart takes the bounds of the source's log, below whose start the copier then deletes.
+// followStart records the source's log start offset, below which the copier then deletes.
 //
-// A leader that finds that log empty at its first look keeps the records until the source is written again. An empty log cannot be
-// compared with ours. And it is what a source looks like after the move, when this cluster's state is from before the promotion:
-// the copy may then be the only one.
+// If a leader's first fetch finds the source's log empty, it keeps the records until the source is written to again. An empty
+// log cannot be compared with ours. It is also what the source looks like after a migration, if this cluster's state was
+// restored from before the promotion; the copy may then be the only one left.
 func (c *cursor) followStart(start, end int64) {
 	known, own := c.read(), c.local.Shard.State().LogStart
 	firstDeletion := known.sourceStart < 0 && own < min(start, c.end)
@@ -205,7 +208,7 @@ func (c *cursor) followStart(start, end int64) {
 	c.fetcher.o.Logger.Warn(text, "topic", c.at.topic, "partition", c.id.Partition, "from_offset", own, "to_offset", min(start, c.end))
 }
 
-// takeBatch compares what the log has of a batch, and appends the rest.
+// takeBatch compares the part of a batch that the log already has, and appends the rest.
 func (c *cursor) takeBatch(b *recordbatch.Batch) error {
 	batches := c.fetcher.batches
 	defer batches.Close()
@@ -262,7 +265,8 @@ func (c *cursor) submit(a *engine.Append, e engine.Encoder) error {
 	return nil
 }
 
-// Appended implements engine.Owner, on any goroutine. After a failure prepare finds another log end.
+// Appended implements engine.Owner, and may run on any goroutine. After a failure, prepare notices that the log end differs
+// from c.end.
 func (c *cursor) Appended(a *engine.Append) {
 	if a.Err != nil {
 		c.setProblem(a.Err)
@@ -278,14 +282,16 @@ type noRecords struct{}
 func (noRecords) SizeBound() int                           { return model.HeaderSize }
 func (noRecords) EncodeAppend(*model.Builder, int64) error { return nil }
 
-// cover takes the log end up to an offset by empty appends.
+// cover advances the log end to offset with empty appends.
 func (c *cursor) cover(offset int64) error {
 	if offset-c.end > gapMax {
-		return fmt.Errorf("the source's log goes on at offset %d, more than %d after the copy's end", offset, gapMax)
+		return fmt.Errorf("the source's log continues at offset %d, more than %d after the copy's end", offset, gapMax)
 	}
 	for c.end < offset {
-		a := &engine.Append{Header: model.AppendHeader{Kind: model.KindEmpty, BaseOffset: c.end, LastOffset: min(offset, c.end+math.MaxInt32) - 1,
-			BaseTimestamp: -1, MaxTimestamp: -1, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LastSequence: -1}}
+		a := &engine.Append{Header: model.AppendHeader{
+			Kind: model.KindEmpty, BaseOffset: c.end, LastOffset: min(offset, c.end+math.MaxInt32) - 1,
+			BaseTimestamp: -1, MaxTimestamp: -1, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1, LastSequence: -1,
+		}}
 		if err := c.submit(a, noRecords{}); err != nil {
 			return err
 		}
@@ -296,12 +302,13 @@ func (c *cursor) cover(offset int64) error {
 // pauseMax returns how long a compacted partition may be behind. Tombstones stay that long on the source.
 func (c *cursor) pauseMax() time.Duration { return max(c.local.Config.DeleteRetention, 2*fetchWait) }
 
-// mayLackTombstones reports whether the source may have dropped a tombstone or a marker that ends a record of this log.
+// mayLackTombstones reports whether the source may have purged a tombstone or a transaction marker that applies to a record of
+// this log.
 func (c *cursor) mayLackTombstones() bool {
 	return c.local.Config.CleanupCompact && time.Since(c.read().fresh) > c.pauseMax()
 }
 
-// advance notes a round without a failure, whose request was made at a time.
+// advance records a successful round whose request was sent at the time asked.
 func (c *cursor) advance(asked time.Time) {
 	c.update(func(p *progress) {
 		p.problem = nil
@@ -313,7 +320,7 @@ func (c *cursor) advance(asked time.Time) {
 	})
 }
 
-// relocate takes the bounds of a source's log that does not have the cursor's offset, or whose end was below ours.
+// relocate handles a source whose log, now spanning [start, end), does not have the cursor's offset or ended below ours.
 func (c *cursor) relocate(ctx context.Context, start, end int64) {
 	c.wanted = false
 	switch {
@@ -333,25 +340,28 @@ func (c *cursor) relocate(ctx context.Context, start, end int64) {
 	}
 }
 
-// isFirstLook reports whether no leader has seen the source's partition before, so that what it has deleted was never ours to copy.
-// An empty log does not prove that: the partition may have been empty when the mirror stopped, or when its data was backed up.
+// isFirstLook reports whether no leader has seen the source's partition before, in which case the records that the source has
+// deleted do not count as missed. An empty log does not prove that: the partition may have been empty when the mirror stopped,
+// or when its data was backed up.
 func (c *cursor) isFirstLook() bool {
 	m := c.local.Topic.Mirror
 	return c.end == 0 && c.read().sourceEnd < 0 && c.local.LeaderEpoch == m.EpochFloor && m.Version > c.fetcher.openedAt
 }
 
-// skipTo goes on at the start of the source's log, which is above our end.
+// skipTo resumes copying at the start of the source's log, which is above our log end.
 func (c *cursor) skipTo(ctx context.Context, start, end int64) error {
 	f := c.fetcher
 	if !c.isFirstLook() {
 		missed := cluster.OffsetRange{Partition: c.id.Partition, From: c.end, To: start}
-		if err := f.propose(ctx, cluster.NoteMirror{Topics: []cluster.MirrorNote{{ID: c.id.Topic, Missed: []cluster.OffsetRange{missed}}}}); err != nil {
+		note := cluster.MirrorNote{ID: c.id.Topic, Missed: []cluster.OffsetRange{missed}}
+		if err := f.propose(ctx, cluster.NoteMirror{Topics: []cluster.MirrorNote{note}}); err != nil {
 			return err
 		}
 		f.o.Logger.Warn("the source deleted records before they were mirrored", "topic", c.at.topic, "partition", c.id.Partition,
 			"from_offset", missed.From, "to_offset", missed.To)
 	}
-	// The markers of open transactions may be among what was missed. They are aborted, since nobody knows how they ended.
+	// The missed records may include the markers of open transactions. Abort those transactions, since their outcome is
+	// unknown.
 	markers := abortMarkers(c.local.Shard)
 	if int64(len(markers)) > start-c.end {
 		c.halt("the source deleted the offsets %d to %d, which may have ended open transactions", c.end, start-1)
@@ -372,7 +382,9 @@ func (c *cursor) skipTo(ctx context.Context, start, end int64) error {
 func abortMarkers(shard *engine.Shard) (markers []*engine.Marker) {
 	for _, p := range shard.Producers() {
 		if p.TransactionStart >= 0 {
-			markers = append(markers, &engine.Marker{ProducerID: p.ID, ProducerEpoch: p.Epoch, Overrides: true, Timestamp: time.Now().UnixMilli()})
+			markers = append(markers, &engine.Marker{
+				ProducerID: p.ID, ProducerEpoch: p.Epoch, Overrides: true, Timestamp: time.Now().UnixMilli(),
+			})
 		}
 	}
 	return markers

@@ -15,8 +15,8 @@ import (
 	"millrace/meta/config"
 )
 
-// The settings of the source's brokers are not copied. A promotion names those whose value here would refuse what the source
-// takes, or delete what it keeps.
+// The settings of the source's brokers are not copied. A promotion reports those whose value here would refuse requests that
+// the source accepts, or delete records that it keeps.
 
 // hazard is a way in which a setting here can be worse for clients than the source's.
 type hazard struct {
@@ -25,7 +25,7 @@ type hazard struct {
 	effect string
 }
 
-// topicHazards are about the brokers' defaults of topic configs.
+// topicHazards lists the hazards in the brokers' defaults for topic configs.
 func topicHazards() []hazard {
 	return []hazard{
 		{"message.timestamp.before.max.ms", lower, "records with older timestamps are refused"},
@@ -38,7 +38,7 @@ func topicHazards() []hazard {
 		{"segment.ms", lower, "retention and compaction delete records sooner"},
 		{"max.compaction.lag.ms", lower, "compaction deletes superseded records sooner"},
 		{"compression.type", compressesLess, "new records may take more space, so retention.bytes deletes sooner"},
-		// Mirrored topics have the source's values of the rest.
+		// Mirrored topics copy the source's values of the following, so only new topics are affected.
 		{"retention.ms", lower, "topics that are created here delete records sooner"},
 		{retentionBytes, lower, "topics that are created here delete records sooner"},
 		{"delete.retention.ms", lower, "topics that are created here delete tombstones sooner"},
@@ -48,7 +48,7 @@ func topicHazards() []hazard {
 	}
 }
 
-// brokerHazards are about settings that have no topic config.
+// brokerHazards lists the hazards in settings that have no topic config.
 func brokerHazards() []hazard {
 	return []hazard{
 		{"offsets.retention.minutes", lower, "the committed offsets of idle groups are deleted sooner"},
@@ -65,7 +65,7 @@ func brokerHazards() []hazard {
 	}
 }
 
-// bound parses a limit, of which a negative one is none.
+// bound parses a limit. A negative value means unlimited.
 func bound(text string) (int64, bool) {
 	n, err := strconv.ParseInt(text, 10, 64)
 	if n < 0 {
@@ -92,7 +92,7 @@ func otherCleanup(here, source string) bool {
 	})
 }
 
-// hazardNotes compares the source's values, which are by name, with this broker's.
+// hazardNotes compares the source's settings, keyed by name, with this broker's.
 func hazardNotes(hazards []hazard, here []config.Entry, source map[string]string) (notes []TopicNote) {
 	values := map[string]string{}
 	for _, e := range here {
@@ -107,8 +107,8 @@ func hazardNotes(hazards []hazard, here []config.Entry, source map[string]string
 	return notes
 }
 
-// noteDefaults keeps the configs that a topic of the source has from its brokers, unless the operator has set them on the copy.
-// local may be nil.
+// noteDefaults records the configs that a topic of the source inherits from its brokers, unless the operator has set them on
+// the copy. local may be nil.
 func (r *topicSync) noteDefaults(described []kmsg.DescribeConfigsResponseResourceConfig, local *cluster.Topic) {
 	if r.defaults == nil {
 		r.defaults = map[string]string{}
@@ -139,13 +139,13 @@ func (p *promotion) compareDefaults(ctx context.Context, md *metadata, topicDefa
 	notes := hazardNotes(topicHazards(), settings.DescribeTopic(nil), topicDefaults)
 	theirs, err := p.src.brokerSettings(ctx, md)
 	if err != nil {
-		return append(notes, TopicNote{Text: fmt.Sprintf("the settings of the source's brokers are not compared with those here, which needs "+
-			"DESCRIBE_CONFIGS on its cluster: %v", err)})
+		return append(notes, TopicNote{Text: fmt.Sprintf("the settings of the source's brokers are not compared with those here, "+
+			"which needs DESCRIBE_CONFIGS on its cluster: %v", err)})
 	}
 	return append(notes, hazardNotes(brokerHazards(), settings.DescribeBroker(true), theirs)...)
 }
 
-// brokerSettings returns those of one broker.
+// brokerSettings returns the settings of one of the source's brokers.
 func (s *source) brokerSettings(ctx context.Context, md *metadata) (map[string]string, error) {
 	if len(md.brokers) == 0 {
 		return nil, errors.New("the source lists no broker")

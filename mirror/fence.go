@@ -16,9 +16,9 @@ import (
 	"millrace/meta/cluster"
 )
 
-// There are two ways to stop the writes to a topic of the source, each with a trap. A rule that denies WRITE lets open transactions
-// end, but as a topic's first ACL it would lock out its readers under allow.everyone.if.no.acl.found. max.message.bytes=0 stops
-// everybody, but also the marker of an open transaction.
+// A fence stops the writes to a topic of the source. There are two ways to do that, each with a drawback. An ACL that denies
+// WRITE lets open transactions end, but if it is the topic's first ACL it locks out readers under
+// allow.everyone.if.no.acl.found. max.message.bytes=0 stops all writers, but also blocks the marker of an open transaction.
 
 func fenceRule(topic string) acl.Rule {
 	return acl.Rule{Principal: acl.UserPrefix + acl.Wildcard, Host: acl.Wildcard, Name: topic, Resource: acl.Topic, Pattern: acl.Literal,
@@ -29,10 +29,11 @@ func isFence(c kmsg.DescribeConfigsResponseResourceConfig) bool {
 	return c.Name == messageBytesMax && c.Value != nil && *c.Value == "0"
 }
 
-// unknownFenceNote is for a fence that this cluster has not recorded. It is the only trace that a promotion leaves on the source.
+// unknownFenceNote returns the note for a fence that this cluster has not recorded. A fence is the only trace that a promotion
+// leaves on the source.
 func unknownFenceNote(topic, fence string) TopicNote {
-	return TopicNote{topic, fmt.Sprintf("the source is fenced (%s), but by no promotion that this cluster knows of: if it was restored from "+
-		"before one, it lacks what was written here since, and has to be promoted again", fence)}
+	return TopicNote{topic, fmt.Sprintf("the source is fenced (%s), but by no promotion that this cluster knows of: "+
+		"if this cluster was restored from before one, it lacks what was written here since, and has to be promoted again", fence)}
 }
 
 // fenceAgain fences the promoted topics of the request, whose fences may have been lifted since.
@@ -49,7 +50,7 @@ func (p *promotion) fenceAgain(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	md, err := p.src.metadata(ctx, namesOf(promoted)) // nothing is changed in another cluster, or in another topic of that name
+	md, err := p.src.metadata(ctx, namesOf(promoted)) // so as not to alter a different cluster or a recreated topic
 	if err != nil {
 		return err
 	}
@@ -63,7 +64,7 @@ func (p *promotion) fenceAgain(ctx context.Context) (err error) {
 func (p *promotion) fence(ctx context.Context, topics []*cluster.Topic) error {
 	fences, err := p.planFences(ctx, topics)
 	if err == nil && len(fences) > 0 {
-		// First, so that no crash loses the way back, and the fence is never copied.
+		// Record the fences first, so that they can be undone after a crash and are never copied back.
 		err = p.propose(ctx, cluster.NoteMirror{Fenced: fences})
 	}
 	if err != nil {
@@ -72,9 +73,15 @@ func (p *promotion) fence(ctx context.Context, topics []*cluster.Topic) error {
 	rules, limits := kmsg.NewPtrCreateACLsRequest(), map[string]*string{}
 	for name, f := range fences {
 		if r := fenceRule(name); f.ACL {
-			rules.Creations = append(rules.Creations, kmsg.CreateACLsRequestCreation{ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: name,
-				ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral, Principal: r.Principal, Host: r.Host,
-				Operation: kmsg.ACLOperationWrite, PermissionType: kmsg.ACLPermissionTypeDeny})
+			rules.Creations = append(rules.Creations, kmsg.CreateACLsRequestCreation{
+				ResourceType:        kmsg.ACLResourceTypeTopic,
+				ResourceName:        name,
+				ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+				Principal:           r.Principal,
+				Host:                r.Host,
+				Operation:           kmsg.ACLOperationWrite,
+				PermissionType:      kmsg.ACLPermissionTypeDeny,
+			})
 		} else {
 			limits[name] = new("0")
 		}
@@ -83,8 +90,8 @@ func (p *promotion) fence(ctx context.Context, topics []*cluster.Topic) error {
 	err = errors.Join(p.src.createACLs(ctx, rules, refused), p.src.setMessageLimits(ctx, limits, refused))
 	if names := slices.Sorted(maps.Keys(refused)); len(names) > 0 {
 		err = errors.Join(err, p.propose(ctx, cluster.NoteMirror{Unfenced: names}),
-			fmt.Errorf("the source refuses to fence %s, which needs ALTER on its cluster for a topic with ACLs, and otherwise ALTER_CONFIGS on the topic: %w",
-				someOf(names), refused[names[0]]))
+			fmt.Errorf("the source refuses to fence %s, which needs ALTER on its cluster for a topic with ACLs, "+
+				"and otherwise ALTER_CONFIGS on the topic: %w", someOf(names), refused[names[0]]))
 	}
 	if err == nil {
 		p.o.Logger.Info("writes to the source are fenced", "topics", someOf(namesOf(topics)))
@@ -92,7 +99,7 @@ func (p *promotion) fence(ctx context.Context, topics []*cluster.Topic) error {
 	return err
 }
 
-// planFences leaves out the topics that are fenced already.
+// planFences chooses the kind of fence for each topic. It omits the topics that are already fenced.
 func (p *promotion) planFences(ctx context.Context, topics []*cluster.Topic) (map[string]cluster.Fence, error) {
 	rules, err := p.src.acls(ctx)
 	if err != nil {
@@ -121,7 +128,7 @@ func (p *promotion) planFences(ctx context.Context, topics []*cluster.Topic) (ma
 	for _, r := range response.Resources {
 		if r.ErrorCode != 0 || len(r.Configs) != 1 || r.Configs[0].Value == nil {
 			return nil, fmt.Errorf("%s of topic %s at the source: %w", messageBytesMax, r.ResourceName,
-				cmp.Or(codeError(r.ErrorCode, r.ErrorMessage), errors.New("it is not told")))
+				cmp.Or(codeError(r.ErrorCode, r.ErrorMessage), errors.New("the source does not report its value")))
 		}
 		if c := r.Configs[0]; *c.Value != "0" && c.Source == kmsg.ConfigSourceDynamicTopicConfig {
 			fences[r.ResourceName] = cluster.Fence{Previous: *c.Value}
@@ -132,7 +139,8 @@ func (p *promotion) planFences(ctx context.Context, topics []*cluster.Topic) (ma
 	return fences, nil
 }
 
-// liftForTransaction returns err. If that is of an open transaction, which began just before a fence, it lets the marker through.
+// liftForTransaction returns err. If err is about an open transaction, which may have begun just before a fence, it first lifts
+// the max.message.bytes fences so that the transaction's marker can be written.
 func (p *promotion) liftForTransaction(ctx context.Context, err error) error {
 	if !p.Fence || p.DryRun || !errors.Is(err, errOpenTransaction) {
 		return err
@@ -153,7 +161,7 @@ func (p *promotion) liftForTransaction(ctx context.Context, err error) error {
 		p.propose(ctx, cluster.NoteMirror{Unfenced: slices.Collect(maps.Keys(limits))}))
 }
 
-// createACLs adds the topics that the source refuses to refused.
+// createACLs creates ACLs on the source. Topics for which the source refuses are added to refused.
 func (s *source) createACLs(ctx context.Context, request *kmsg.CreateACLsRequest, refused map[string]error) error {
 	if len(request.Creations) == 0 {
 		return nil
@@ -168,19 +176,24 @@ func (s *source) createACLs(ctx context.Context, request *kmsg.CreateACLsRequest
 	return err
 }
 
-// setMessageLimits is createACLs for max.message.bytes. A nil value takes it off the topic.
+// setMessageLimits is like createACLs, but sets max.message.bytes. A nil value deletes the config from the topic.
 func (s *source) setMessageLimits(ctx context.Context, limits map[string]*string, refused map[string]error) error {
 	if len(limits) == 0 {
 		return nil
 	}
 	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	for name, value := range limits {
-		change := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: messageBytesMax, Op: kmsg.IncrementalAlterConfigOpSet, Value: value}
+		change := kmsg.IncrementalAlterConfigsRequestResourceConfig{
+			Name: messageBytesMax, Op: kmsg.IncrementalAlterConfigOpSet, Value: value,
+		}
 		if value == nil {
 			change.Op = kmsg.IncrementalAlterConfigOpDelete
 		}
-		request.Resources = append(request.Resources, kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic,
-			ResourceName: name, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{change}})
+		request.Resources = append(request.Resources, kmsg.IncrementalAlterConfigsRequestResource{
+			ResourceType: kmsg.ConfigResourceTypeTopic,
+			ResourceName: name,
+			Configs:      []kmsg.IncrementalAlterConfigsRequestResourceConfig{change},
+		})
 	}
 	response, err := ask[*kmsg.IncrementalAlterConfigsResponse](ctx, s, request)
 	if err != nil {
@@ -192,7 +205,8 @@ func (s *source) setMessageLimits(ctx context.Context, limits map[string]*string
 	return err
 }
 
-// classify notes a change that was certainly not made in refused, and returns the error of one that may have been.
+// classify handles the error code of a change. If the change was certainly not made, it adds the topic to refused; if it may
+// have been made, it returns the error.
 func classify(topic string, code int16, message *string, refused map[string]error) error {
 	switch code {
 	case errcode.None:
@@ -206,7 +220,9 @@ func classify(topic string, code int16, message *string, refused map[string]erro
 
 // undo returns the commands that lift the fences of the request's topics.
 func (p *promotion) undo() []string {
-	return undoCommands(p.node.Image().Mirror, func(name string) bool { return p.Fence && !p.DryRun && (p.All || slices.Contains(p.Topics, name)) })
+	return undoCommands(p.node.Image().Mirror, func(name string) bool {
+		return p.Fence && !p.DryRun && (p.All || slices.Contains(p.Topics, name))
+	})
 }
 
 // undoCommands returns the commands that lift the fences of the chosen topics. m may be nil.

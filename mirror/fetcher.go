@@ -23,9 +23,9 @@ import (
 const (
 	partitionBytesMax = 2 << 20
 	fetchWait         = 500 * time.Millisecond
-	// heldWait takes its place while a partition is left out only until its followers have caught up.
+	// heldWait replaces fetchWait while some partition is left out of the request only until its followers have caught up.
 	heldWait = 5 * time.Millisecond
-	// topicIDVersion is the first Fetch that names topics by id.
+	// topicIDVersion is the first version of Fetch that identifies topics by id.
 	topicIDVersion = 13
 )
 
@@ -35,18 +35,19 @@ type assignment struct {
 	sourceEpoch int32
 }
 
-// fetcher copies from one broker of the source, with one Fetch in flight, while the batches of the one before are written.
+// fetcher copies from one broker of the source. It keeps one Fetch in flight while the batches of the previous one are being
+// written.
 type fetcher struct {
 	*copier
 	source   *source
 	broker   int32
-	assigned atomic.Pointer[[]assignment] // nil once it is taken
+	assigned atomic.Pointer[[]assignment] // a new list of assignments, or nil once it has been adopted
 	cancel   context.CancelFunc
 	ended    chan struct{}
 
-	unwritten atomic.Int64 // appends
+	unwritten atomic.Int64 // appends that are submitted and not yet written
 	written   signal
-	submitted int64 // appends so far
+	submitted int64 // appends submitted so far
 
 	cursors map[topicPartition]*cursor
 	names   map[model.TopicID]string // by the source's id
@@ -55,8 +56,8 @@ type fetcher struct {
 	batches *recordbatch.Copier
 	size    fetchSize
 
-	settings      *config.Resolver // of which the next field is known
-	brokersChoose bool             // whether batches are kept compressed
+	settings      *config.Resolver // the settings from which brokersChoose was computed
+	brokersChoose bool             // whether the brokers set a default for config.KeepCompressed
 }
 
 func startFetcher(c *copier, broker int32, list []assignment) *fetcher {
@@ -79,7 +80,7 @@ func (f *fetcher) close() {
 	<-f.ended
 }
 
-// adopt keeps the cursors whose assignment is the same.
+// adopt switches to a new list of assignments, keeping the cursors whose assignment is unchanged.
 func (f *fetcher) adopt(list []assignment) {
 	old := f.cursors
 	f.cursors, f.names = make(map[topicPartition]*cursor, len(list)), map[model.TopicID]string{}
@@ -136,21 +137,23 @@ func (f *fetcher) round(ctx context.Context) {
 	bytes, lost := f.take(response)
 	f.locate(ctx, lost)
 	for _, c := range wanted {
-		// A session leaves out the partitions of which there is nothing new. A throttled response leaves out all.
+		// A fetch session omits the partitions that have nothing new. A throttled response omits all partitions.
 		if c.wanted && (c.answered || response.ThrottleMillis == 0 && response.SessionID != 0) {
 			c.advance(asked)
 		}
 	}
 	f.meter.bytes.Add(int64(bytes))
 	f.size = f.size.after(bytes, took, response.ThrottleMillis > 0)
-	// A pause between a comparison and the next batch could outlast the connection, and so lead to nothing but the next comparison.
+	// Do not throttle after a round that only compared tails. The pause could outlast the connection, which would force another
+	// comparison and prevent any progress.
 	if !onlyCompares || f.submitted != submitted {
 		f.limiter.pay(ctx, bytes, asked)
 	}
 }
 
-// distrust follows a lost session or a new connection, which the client may open without any error. The source may have come back
-// with an older log meanwhile, so the cursors compare their tails again, unless this round's request began that.
+// distrust is called after a lost session or a new connection, which the client may open without any error. The source may have
+// restarted with an older log meanwhile, so the cursors compare their tails again, except those whose comparison began with
+// this round's request.
 func (f *fetcher) distrust() {
 	for _, c := range f.cursors {
 		if !c.wanted || !c.justPlaced {
@@ -183,7 +186,8 @@ func (f *fetcher) fetch(ctx context.Context, wanted []*cursor, wait time.Duratio
 	return response, nil
 }
 
-// confirmTopics follows an answer about topics by name. It fails the cursors whose topic may have been another one by then.
+// confirmTopics checks the topic ids after a response that identified topics only by name. It fails the cursors whose topic may
+// have been recreated by then.
 func (f *fetcher) confirmTopics(ctx context.Context, cursors []*cursor) {
 	topics := map[string]*cluster.Topic{}
 	for _, c := range cursors {
@@ -233,7 +237,7 @@ func (f *fetcher) take(response *kmsg.FetchResponse) (bytes int, lost []*cursor)
 	return bytes, lost
 }
 
-// locate finds out where the source's logs are for cursors that are outside them.
+// locate fetches the source's start and end offsets for cursors that are out of range, and relocates them.
 func (f *fetcher) locate(ctx context.Context, lost []*cursor) {
 	if len(lost) == 0 {
 		return

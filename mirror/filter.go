@@ -13,16 +13,17 @@ import (
 )
 
 const (
-	// reservedPrefix begins the names of topics that brokers and tools keep for themselves. A wildcard does not select those.
+	// reservedPrefix is the prefix of the internal topics of brokers and tools. A wildcard does not select those.
 	reservedPrefix = "__"
-	// spelled stands in a name for an underscore that only a literal may match. Names are ASCII, so none has it.
+	// spelled is substituted in a name for an underscore that only a literal may match. Topic names are ASCII, so it never
+	// occurs in one.
 	spelled = '\u2017'
 )
 
 // filter selects topics by the mirror's expressions, which have to match whole names.
 type filter struct {
 	topics, exclude *regexp.Regexp
-	literal         *regexp.Regexp // topics, for names with spelled
+	literal         *regexp.Regexp // topics, rewritten to match names that contain spelled
 }
 
 func newFilter(settings cluster.MirrorSource) (f filter, err error) {
@@ -46,7 +47,7 @@ func newFilter(settings cluster.MirrorSource) (f filter, err error) {
 }
 
 func compileWhole(expression string) (*regexp.Regexp, error) {
-	if _, err := regexp.Compile(expression); err != nil { // the parentheses could make a bad one valid
+	if _, err := regexp.Compile(expression); err != nil { // the added parentheses could make an invalid one valid
 		return nil, err
 	}
 	return regexp.Compile("^(?:" + expression + ")$")
@@ -79,7 +80,7 @@ func matchSpelledByLiterals(re *syntax.Regexp) {
 	}
 }
 
-// selects reports whether a topic is to be copied. If it is left out although the expressions match it, why says so.
+// selects reports whether a topic is to be copied. If it is left out although the expressions match it, why gives the reason.
 func (f filter) selects(name string) (selected bool, why string) {
 	if !f.topics.MatchString(name) || f.exclude.MatchString(name) {
 		return false, ""
@@ -92,7 +93,8 @@ func (f filter) selects(name string) (selected bool, why string) {
 	case isBrokerState(name):
 		return false, ""
 	case reserved && !named:
-		return false, fmt.Sprintf("it is left out because its name begins with __; to copy it, spell that out, as in --topics '.*|%s'", name)
+		return false, fmt.Sprintf("it is left out because its name begins with __; to copy it, spell that out, as in --topics '.*|%s'",
+			name)
 	}
 	return true, ""
 }

@@ -16,9 +16,11 @@ const (
 	forced = "forced"
 )
 
-// force promotes without the source. The topics are stopped first: once a marker of ours is in a log, it can never follow again.
+// force promotes without contacting the source. The topics are stopped first: once a log contains a marker written by this
+// cluster, it can never follow the source again.
 func (p *promotion) force(ctx context.Context) error {
-	// Without every leader it could not finish, and would have ended the copying for nothing.
+	// Check for leaders first: without all of them the promotion could not finish, and would have stopped the copying for
+	// nothing.
 	before, err := p.await(ctx, settleTime, reportRequest{}, anyAnswer)
 	if err != nil {
 		return err
@@ -26,7 +28,8 @@ func (p *promotion) force(ctx context.Context) error {
 	for _, t := range p.topics {
 		for i := range t.Partitions {
 			if r, _ := before.of(t, i); r.OpenTransactions {
-				p.out.Notes = append(p.out.Notes, TopicNote{t.Name, fmt.Sprintf("partition %d has open transactions, which --force aborts", i)})
+				text := fmt.Sprintf("partition %d has open transactions, which --force aborts", i)
+				p.out.Notes = append(p.out.Notes, TopicNote{t.Name, text})
 			}
 		}
 	}

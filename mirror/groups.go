@@ -15,16 +15,17 @@ import (
 	"millrace/meta/cluster"
 )
 
-// groupsPerRequest bounds an OffsetFetch.
+// groupsPerRequest limits the groups in one OffsetFetch request.
 const groupsPerRequest = 500
 
-// sourceGroups is what the source's groups have to do with some mirror topics.
+// sourceGroups holds the source's groups and their committed offsets in some mirror topics.
 type sourceGroups struct {
 	listed  []kmsg.ListGroupsResponseGroup
-	offsets map[string][]group.CommitOffset // by group, in order; with this cluster's topic ids
+	offsets map[string][]group.CommitOffset // by group, sorted, with this cluster's topic ids
 }
 
-// readGroups returns what it could read, also with an error. With stable, offsets that an open transaction holds are an error.
+// readGroups reads the source's groups and their offsets. On error it still returns whatever it could read. If stable is set,
+// offsets that are pending in an open transaction are an error.
 func readGroups(ctx context.Context, src *source, topics []*cluster.Topic, stable bool) (g sourceGroups, failure error) {
 	g.offsets = map[string][]group.CommitOffset{}
 	list, err := ask[*kmsg.ListGroupsResponse](ctx, src, kmsg.NewPtrListGroupsRequest())
@@ -59,7 +60,9 @@ func readGroups(ctx context.Context, src *source, topics []*cluster.Topic, stabl
 	return g, failure
 }
 
-func (g sourceGroups) take(fetched kmsg.OffsetFetchResponseGroup, byName map[string]*cluster.Topic, byID map[model.TopicID]*cluster.Topic) error {
+func (g sourceGroups) take(
+	fetched kmsg.OffsetFetchResponseGroup, byName map[string]*cluster.Topic, byID map[model.TopicID]*cluster.Topic,
+) error {
 	if fetched.ErrorCode != 0 && fetched.ErrorCode != kerr.GroupIDNotFound.Code {
 		return codeError(fetched.ErrorCode, nil)
 	}
@@ -86,8 +89,8 @@ func (g sourceGroups) take(fetched kmsg.OffsetFetchResponseGroup, byName map[str
 	return nil
 }
 
-// subscriptions returns the topics of the members of each group that has any. Where they cannot be told, as in a rebalance or
-// under another protocol, the topics of its offsets stand for them.
+// subscriptions returns the subscribed topics of each group that has members. If they cannot be determined, as during a
+// rebalance or under another protocol, it uses the topics of the group's committed offsets instead.
 func (g sourceGroups) subscriptions(ctx context.Context, src *source) (map[string][]string, error) {
 	live := map[string][]string{}
 	classic, modern := kmsg.NewPtrDescribeGroupsRequest(), kmsg.NewPtrConsumerGroupDescribeRequest()
@@ -153,8 +156,8 @@ func describeModern(ctx context.Context, src *source, request *kmsg.ConsumerGrou
 	return nil
 }
 
-// ownOffsets names each group that has committed another offset here than it has on the source, and so keeps that. behind is the
-// first whose consumers would read records again.
+// ownOffsets returns a note for each group that has committed a different offset here than on the source, and therefore keeps
+// its own. behind describes the first group whose consumers would read records twice.
 func (s *Service) ownOffsets(g sourceGroups) (notes []TopicNote, behind error) {
 	for _, id := range slices.Sorted(maps.Keys(g.offsets)) {
 		noted := false
@@ -176,8 +179,8 @@ func (s *Service) ownOffsets(g sourceGroups) (notes []TopicNote, behind error) {
 	return notes, behind
 }
 
-// copyOffsets keeps the source's offsets, but none above the high watermark here: whoever began there after a forced promotion
-// would skip new records.
+// copyOffsets commits the source's offsets here, capped at the local high watermark. A consumer that started above it after a
+// forced promotion would skip new records.
 func (s *Service) copyOffsets(ctx context.Context, g sourceGroups, leaders survey) error {
 	return s.inGroups(ctx, slices.Collect(maps.Keys(g.offsets)), func(c *group.Coordinator, now group.Now, id string, done func(error)) {
 		var offsets []group.CommitOffset
@@ -191,13 +194,15 @@ func (s *Service) copyOffsets(ctx context.Context, g sourceGroups, leaders surve
 	})
 }
 
-// inGroups has the coordinator, which runs on this node, change groups, and waits until all changes are kept.
-func (s *Service) inGroups(ctx context.Context, ids []string, change func(c *group.Coordinator, now group.Now, id string, done func(error))) (failure error) {
+// inGroups applies change to each group in the coordinator, which runs on this node, and waits until all changes are durable.
+func (s *Service) inGroups(
+	ctx context.Context, ids []string, change func(c *group.Coordinator, now group.Now, id string, done func(error)),
+) (failure error) {
 	results := make(chan error, len(ids))
 	for _, id := range ids {
 		done := func(err error) {
 			if err != nil {
-				err = fmt.Errorf("keep the offsets of group %q: %w", id, err)
+				err = fmt.Errorf("store the offsets of group %q: %w", id, err)
 			}
 			results <- err
 		}

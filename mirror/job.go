@@ -12,13 +12,13 @@ import (
 	"millrace/node/rpc"
 )
 
-// A promotion outlasts a call between nodes. So the node that was asked polls the controller for a job by its id. A new controller
-// does not know the id and starts the job again, which a promotion allows at any step.
+// A promotion takes longer than a call between nodes may last. So the node that received the request polls the controller for a
+// job by its id. A new controller does not know the id and restarts the job, which is safe at any step of a promotion.
 
 const (
 	promoteQuery rpc.Query[jobRequest, jobResult] = "mirror.promote"
 
-	// PromoteTimeout bounds Promote. It is below the minute that the admin endpoint has for a response.
+	// PromoteTimeout limits Promote. It is below the admin endpoint's response timeout of one minute.
 	PromoteTimeout = 55 * time.Second
 	jobTimeout     = PromoteTimeout - 5*time.Second
 	jobPoll        = 500 * time.Millisecond
@@ -43,8 +43,8 @@ type job struct {
 	result jobResult // valid once done is closed
 }
 
-// Promote makes mirror topics ordinary ones, all or none. The Promotion's Undo counts also with an error, which may be a
-// *CatchingUpError. It blocks.
+// Promote turns mirror topics into ordinary ones, either all or none. The result's Undo is valid even with an error, which may
+// be a *CatchingUpError. It blocks.
 func (s *Service) Promote(ctx context.Context, request PromoteRequest) (Promotion, error) {
 	if err := request.check(); err != nil {
 		return Promotion{}, err
@@ -86,7 +86,7 @@ func (c *controller) answerPromote(ctx context.Context, request jobRequest) (job
 	}
 }
 
-// jobOf starts the job unless it is known.
+// jobOf returns the job for a request, starting it if it is new.
 func (c *controller) jobOf(request jobRequest) (*job, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -94,7 +94,7 @@ func (c *controller) jobOf(request jobRequest) (*job, error) {
 		return j, nil
 	}
 	if !c.leads() || c.ctx.Err() != nil {
-		return nil, errors.New("it is not the controller")
+		return nil, errors.New("the node is not the controller")
 	}
 	for id, j := range c.jobs {
 		if time.Since(j.began) > PromoteTimeout {
@@ -103,14 +103,14 @@ func (c *controller) jobOf(request jobRequest) (*job, error) {
 	}
 	j := &job{began: time.Now(), done: make(chan struct{})}
 	c.jobs[request.ID] = j
-	c.endRound() // it may be waiting for a source that is gone
+	c.endRound() // the round may be waiting for a source that is gone
 	c.running.Go(func() {
 		defer close(j.done)
 		ctx, cancel := context.WithTimeout(c.ctx, request.TimeLeft)
 		defer cancel()
 		p := &promotion{controller: c, PromoteRequest: request.Request}
 		err := p.inTurn(ctx)
-		j.result = (jobResult{Done: true, Promotion: p.result()})
+		j.result = jobResult{Done: true, Promotion: p.result()}
 		if err != nil {
 			j.result.Error = err.Error()
 			errors.As(err, &j.result.CatchingUp)

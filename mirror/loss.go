@@ -11,8 +11,9 @@ import (
 	"millrace/meta/cluster"
 )
 
-// A topic lacks records of the source that were missed, because the source deleted them first, or are strays, written there after
-// the promotion. Neither can be mended here, so they are faults until the operator acknowledges them.
+// A topic can lack records of the source in two ways. Missed records were deleted by the source before they were copied. Stray
+// records were written to the source after the promotion. Neither can be repaired here, so they are reported as faults until
+// the operator acknowledges them.
 
 // AcknowledgeRequest names the topics whose missed and stray records are accepted.
 type AcknowledgeRequest struct {
@@ -22,10 +23,10 @@ type AcknowledgeRequest struct {
 
 // Acknowledgement answers an AcknowledgeRequest.
 type Acknowledgement struct {
-	Faults []TopicNote `json:"faults"` // that have ended
+	Faults []TopicNote `json:"faults"` // the faults that were cleared
 }
 
-// Acknowledge ends the faults of the missed and stray records that are known. Later ones are faults again. It blocks.
+// Acknowledge clears the faults for the missed and stray records known so far. Later ones raise new faults. It blocks.
 func (s *Service) Acknowledge(ctx context.Context, request AcknowledgeRequest) (Acknowledgement, error) {
 	out := Acknowledgement{Faults: []TopicNote{}}
 	if request.All == (len(request.Topics) > 0) {
@@ -50,7 +51,8 @@ func (s *Service) Acknowledge(ctx context.Context, request AcknowledgeRequest) (
 			out.Faults = append(out.Faults, TopicNote{t.Name, text})
 		}
 		if len(faults) > 0 {
-			command.Topics = append(command.Topics, cluster.MirrorNote{ID: t.ID, Acknowledged: rangeEnds(slices.Concat(t.Mirror.Missed, t.Mirror.Strays))})
+			ends := rangeEnds(slices.Concat(t.Mirror.Missed, t.Mirror.Strays))
+			command.Topics = append(command.Topics, cluster.MirrorNote{ID: t.ID, Acknowledged: ends})
 		}
 	}
 	if len(command.Topics) == 0 {
@@ -75,8 +77,9 @@ func lossFaults(m *cluster.TopicMirror) (faults []string) {
 	if missed := m.Unacknowledged(m.Missed); len(missed) > 0 {
 		faults = append(faults, missedText(missed))
 	}
-	if strays := m.Unacknowledged(m.Strays); len(strays) > 0 && m.Reason == forced { // nobody knows where the source ended at the time
-		faults = append(faults, "only the source has these, which the forced promotion left behind or which were written since: "+rangesText(strays))
+	if strays := m.Unacknowledged(m.Strays); len(strays) > 0 && m.Reason == forced { // the source's end at that time is unknown
+		faults = append(faults, "only the source has these, which the forced promotion left behind or which were written since: "+
+			rangesText(strays))
 	} else if len(strays) > 0 {
 		faults = append(faults, "stray writes, which only the source has: "+rangesText(strays))
 	}
@@ -102,7 +105,7 @@ func offsetsIn(ranges []cluster.OffsetRange) (n int64) {
 	return n
 }
 
-// watchStrays records what the source has beyond the mirrored records of promoted topics.
+// watchStrays records the offsets that the source has beyond the mirrored records of promoted topics.
 func (c *controller) watchStrays(ctx context.Context, src *source, md *metadata) error {
 	var topics []*cluster.Topic
 	var origins []*kmsg.MetadataResponseTopic
@@ -120,7 +123,8 @@ func (c *controller) watchStrays(ctx context.Context, src *source, md *metadata)
 		}
 		command.Topics = append(command.Topics, cluster.MirrorNote{ID: t.ID, Strays: strays})
 		if len(t.Mirror.Unacknowledged(t.Mirror.Strays)) == 0 {
-			c.o.Logger.Error("the source has records that the promoted topic lacks; `millrace mirror status` shows their offsets", "topic", t.Name)
+			c.o.Logger.Error("the source has records that the promoted topic lacks; `millrace mirror status` shows their offsets",
+				"topic", t.Name)
 		}
 	}
 	if len(command.Topics) > 0 {

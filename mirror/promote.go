@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// quietTime is how long the source has to stand still.
+	// quietTime is how long the source must see no writes or commits before a promotion.
 	quietTime = 2 * time.Second
-	// stallTime is how long a promotion waits for a copy that does not gain, or for its markers to be replicated; settleTime, for a
-	// fence to take hold or a leader to come.
+	// stallTime is how long a promotion waits for a copy that is not catching up, or for its markers to be replicated.
+	// settleTime is how long it waits for a fence to take effect or a leader to be elected.
 	stallTime   = 25 * time.Second
 	settleTime  = 10 * time.Second
 	surveyPause = 50 * time.Millisecond
@@ -25,7 +25,7 @@ const (
 // PromoteRequest names the topics to promote.
 type PromoteRequest struct {
 	Topics []string `json:"topics"`
-	All    bool     `json:"all"` // and end the mirror
+	All    bool     `json:"all"` // promote all topics and end the mirror
 	Fence  bool     `json:"fence"`
 	Force  bool     `json:"force"`
 	DryRun bool     `json:"dry_run"`
@@ -41,12 +41,12 @@ func (r PromoteRequest) check() error {
 	return nil
 }
 
-// Promotion is the result of a PromoteRequest, or of a dry run what it would be.
+// Promotion is the result of a PromoteRequest. For a dry run it is the predicted result.
 type Promotion struct {
 	Topics  []PromotedTopic `json:"topics"`
 	Already []string        `json:"already"` // promoted earlier
-	Groups  int             `json:"groups"`  // whose offsets were copied a last time
-	Ended   bool            `json:"ended"`   // the mirror
+	Groups  int             `json:"groups"`  // the number of groups whose offsets got their final copy
+	Ended   bool            `json:"ended"`   // whether the mirror has ended
 	Undo    []string        `json:"undo"`    // commands that lift the fences on the source
 	Notes   []TopicNote     `json:"notes"`
 }
@@ -55,7 +55,7 @@ type Promotion struct {
 type PromotedTopic struct {
 	Name       string `json:"name"`
 	Partitions int    `json:"partitions"`
-	Lag        *int64 `json:"lag"` // offsets that the source was last known to have beyond the copy; null: not known
+	Lag        *int64 `json:"lag"` // offsets that the source was last known to have beyond the copy; null if unknown
 }
 
 // promotion is one attempt at a PromoteRequest.
@@ -108,12 +108,12 @@ func (p *promotion) inTurn(ctx context.Context) error {
 	}
 	err := p.promote(ctx)
 	if err != nil {
-		_ = p.unseal(p.ctx) // or the next round does
+		_ = p.unseal(p.ctx) // on failure the next round does it
 	}
 	return err
 }
 
-// choose takes the topics from the newest cluster state.
+// choose selects the topics to promote from the newest cluster state.
 func (p *promotion) choose() error {
 	image := p.node.Image()
 	p.topics, p.out.Already = nil, nil
@@ -132,13 +132,14 @@ func (p *promotion) choose() error {
 	}
 	for _, t := range p.topics {
 		if t.Mirror.State == cluster.MirrorStopped && !p.Force {
-			return fmt.Errorf("topic %s is stopped (%s): promote it as it is with `millrace mirror promote %[1]s --force`, or delete it", t.Name, t.Mirror.Reason)
+			return fmt.Errorf("topic %s is stopped (%s): promote it as it is with `millrace mirror promote %[1]s --force`, or delete it",
+				t.Name, t.Mirror.Reason)
 		}
 	}
 	return nil
 }
 
-// change takes all topics to a state, or none.
+// change atomically moves topics to a state, and checks that all of p.topics are now in that state.
 func (p *promotion) change(ctx context.Context, state cluster.MirrorState, reason string, topics []*cluster.Topic) error {
 	if err := p.propose(ctx, stateChange(state, reason, topics...)); err != nil {
 		return err
@@ -202,7 +203,7 @@ func (p *promotion) promote(ctx context.Context) error {
 	return p.finish(ctx, leaders, len(last.groups.offsets)-len(own), limits)
 }
 
-// prepare copies topics, configs, ACLs and quotas a last time.
+// prepare makes the final copy of topics, configs, ACLs and quotas.
 func (p *promotion) prepare(ctx context.Context) (err error) {
 	p.src, err = p.connected()
 	if err != nil {
@@ -228,7 +229,7 @@ func (p *promotion) prepare(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if p.All { // after this, nothing would tell of them any more
+	if p.All { // this is the last chance to report them
 		p.out.Notes = append(p.out.Notes, topics.leftOut...)
 	}
 	p.out.Notes = append(p.out.Notes, p.compareDefaults(ctx, md, topics.defaults)...)
@@ -247,13 +248,14 @@ func (p *promotion) checkNoNewTopics(md *metadata) error {
 	return err
 }
 
-// quiet returns a snapshot of a source that has stood still since.
+// quiet returns a snapshot of the source after which it saw no writes or commits for quietTime. It sets the fences if
+// requested.
 func (p *promotion) quiet(ctx context.Context) (snapshot, error) {
 	first, err := p.snapshot(ctx)
-	if err == nil && (p.Fence || p.DryRun) { // a fence before a long wait would leave producers without any cluster
+	if err == nil && (p.Fence || p.DryRun) { // catch up first: producers have no cluster while fenced
 		err = p.awaitCopy(ctx, settleTime, first)
 	}
-	if err != nil || p.Fence && p.DryRun { // the writers would be stopped
+	if err != nil || p.Fence && p.DryRun { // a real run would stop the writers
 		return first, err
 	}
 	if p.Fence {
@@ -288,7 +290,7 @@ func mirroredEnds(t *cluster.Topic, leaders survey) []int64 {
 	return ends
 }
 
-// finish promotes in one command. limits are those of limitsToRaise.
+// finish promotes all topics with one command. limits is the result of limitsToRaise.
 func (p *promotion) finish(ctx context.Context, leaders survey, groups int, limits map[string]string) error {
 	command := stateChange(cluster.MirrorPromoted, "", p.topics...)
 	for i, t := range p.topics {
@@ -306,7 +308,8 @@ func (p *promotion) finish(ctx context.Context, leaders survey, groups int, limi
 	}
 	p.describe(leaders, groups)
 	p.o.Logger.Info("mirror topics promoted", "topics", someOf(namesOf(p.topics)), "forced", p.Force, "mirror_ended", p.All)
-	// A producer that comes at once to a node that lags would be refused, and does not try again.
+	// Wait until all nodes know of the promotion. A lagging node would refuse a producer that arrives at once, and the producer
+	// would not retry.
 	version := p.node.Image().Version
 	for deadline := time.Now().Add(surveyTimeout); p.survey(ctx, reportRequest{}).version < version && time.Now().Before(deadline); {
 		sleep.For(ctx, surveyPause)

@@ -14,14 +14,15 @@ const (
 	fetchBytesMin   = 128 << 10
 	fetchBytesFirst = 1 << 20
 	fetchBytesMax   = 8 << 20
-	// fetchTime is how long a response should take at most. Nothing of it is stored, or shows as progress, before it is complete.
+	// fetchTime is the target for the maximum duration of a response. No part of a response is stored, or shows as progress,
+	// until it is complete.
 	fetchTime = 2 * time.Second
 )
 
 // fetchSize is how many bytes a fetcher asks for. It adapts to the link and to the source's quota.
 type fetchSize int32
 
-// after returns the size that follows a response.
+// after returns the size for the next request, given the last response.
 func (s fetchSize) after(bytes int, took time.Duration, throttled bool) fetchSize {
 	switch {
 	case throttled || took > fetchTime:
@@ -34,7 +35,7 @@ func (s fetchSize) after(bytes int, took time.Duration, throttled bool) fetchSiz
 
 // limiter keeps a node's fetchers to its share of the mirror's throttle.
 type limiter struct {
-	rate   atomic.Int64 // bytes per second; 0: no limit
+	rate   atomic.Int64 // bytes per second; 0 means unlimited
 	bucket throttle.Bucket
 }
 
@@ -48,7 +49,7 @@ func (l *limiter) set(bytesPerSecond int64, nodes int) {
 	}
 }
 
-// fetchBytes returns the size of a response, small enough that a throttled mirror does not come in long bursts.
+// fetchBytes returns the maximum size of a response, small enough that a throttled mirror does not transfer in long bursts.
 func (l *limiter) fetchBytes() int32 {
 	if rate := l.rate.Load(); rate > 0 {
 		return int32(min(rate/4+1, fetchBytesMax))
@@ -56,7 +57,7 @@ func (l *limiter) fetchBytes() int32 {
 	return fetchBytesMax
 }
 
-// pay waits until bytes that were asked for at a time are within the rate.
+// pay waits until bytes, which were requested at the time asked, are within the rate.
 func (l *limiter) pay(ctx context.Context, bytes int, asked time.Time) {
 	rate := l.rate.Load()
 	if rate == 0 || bytes == 0 {
@@ -67,7 +68,7 @@ func (l *limiter) pay(ctx context.Context, bytes int, asked time.Time) {
 	}
 }
 
-// meterWindow is the time over which rates are taken.
+// meterWindow is the period over which rates are averaged.
 const meterWindow = 10 * time.Second
 
 // meter measures how fast a node copies.
@@ -76,7 +77,7 @@ type meter struct {
 	gain  atomic.Int64 // offsets that were copied, less those that the source has added
 
 	mu      sync.Mutex
-	samples []sample // of the window, oldest first
+	samples []sample // the samples within the window, oldest first
 }
 
 type sample struct {

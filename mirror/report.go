@@ -23,31 +23,31 @@ const (
 type reportRequest struct {
 	// Abort names stopped topics whose open transactions are to be aborted first.
 	Abort map[string]bool
-	// Sizes asks for the Size of the partitions that have a retention.bytes, which may take a read of each.
+	// Sizes requests the Size of the partitions that have retention.bytes set, which may need a disk read for each.
 	Sizes bool
 }
 
-// nodeReport tells of the mirror partitions that a node leads.
+// nodeReport describes the mirror partitions that a node leads.
 type nodeReport struct {
-	Version                       uint64 // of its cluster state
+	Version                       uint64 // the version of its cluster state
 	BytesPerSecond, GainPerSecond float64
 	Partitions                    []partitionReport
 }
 
-// partitionReport has ages rather than times, so that the nodes' clocks need not agree.
+// partitionReport describes one mirror partition. It has ages rather than times, so that the nodes' clocks need not agree.
 type partitionReport struct {
 	ID                           model.ShardID
 	LeaderEpoch                  int32
-	LogStart, HighWatermark, End int64 // End includes what is not written yet
-	MirroredEnd                  int64 // once the copying has ended
-	SourceEnd                    int64 // -1: not known
+	LogStart, HighWatermark, End int64 // End includes appends that are not yet written
+	MirroredEnd                  int64 // valid once the copying has ended
+	SourceEnd                    int64 // -1 if unknown
 	CurrentAge                   time.Duration
 	FreshAge                     time.Duration
 	WasCurrent                   bool
 	OpenTransactions             bool
 	Problem, Halt                string
-	Keeps                        bool     // records that the source has deleted
-	Bytes                        int64    // of its segments
+	Keeps                        bool     // the log keeps records that the source has deleted
+	Bytes                        int64    // the size of its segments
 	Size                         *logSize // nil unless it was asked for and is known
 }
 
@@ -107,7 +107,7 @@ func reportOf(local node.Partition, known progress) (p partitionReport, ok bool)
 	return p, true
 }
 
-// unwatched owns appends whose outcome the next report shows.
+// unwatched is the engine.Owner of appends whose outcome is read from the next report instead.
 type unwatched struct{}
 
 func (unwatched) Appended(*engine.Append) {}
@@ -124,11 +124,11 @@ func (c *copier) abortTransactions(local node.Partition) error {
 	return nil
 }
 
-// survey is the reports of the live nodes that answered.
+// survey combines the reports of the live nodes that answered.
 type survey struct {
 	partitions                    map[model.ShardID]partitionReport
 	bytesPerSecond, gainPerSecond float64
-	version                       uint64 // the least; 0 if a node did not answer
+	version                       uint64 // the lowest cluster state version; 0 if a node did not answer
 }
 
 func (s survey) of(t *cluster.Topic, partition int) (partitionReport, bool) {
@@ -136,8 +136,8 @@ func (s survey) of(t *cluster.Topic, partition int) (partitionReport, bool) {
 	return p, ok
 }
 
-// continued leaves out the partitions whose source may have gone back to an older log. Its committed offsets would then be those of
-// other records, and a group that began there would skip some of ours.
+// continued omits the partitions whose source may have reverted to an older log. The source's committed offsets would then
+// refer to different records, and a group that started from them would skip some of ours.
 func (s survey) continued() survey {
 	s.partitions = maps.Clone(s.partitions)
 	maps.DeleteFunc(s.partitions, func(_ model.ShardID, p partitionReport) bool { return !p.continued() })
@@ -150,7 +150,7 @@ func (s *Service) survey(ctx context.Context, request reportRequest) survey {
 	all := survey{partitions: map[model.ShardID]partitionReport{}, version: s.node.Image().Version}
 	var mu sync.Mutex
 	s.eachNode(func(id int32) {
-		report, _ := reportQuery.Ask(ctx, s.node.RPC, id, request) // its partitions are then missing
+		report, _ := reportQuery.Ask(ctx, s.node.RPC, id, request) // on failure its partitions are missing from the survey
 		mu.Lock()
 		defer mu.Unlock()
 		all.version = min(all.version, report.Version)
@@ -164,7 +164,7 @@ func (s *Service) survey(ctx context.Context, request reportRequest) survey {
 	return all
 }
 
-// eachNode calls f for the live nodes, side by side.
+// eachNode calls f concurrently for each live node, and waits for the calls.
 func (s *Service) eachNode(f func(id int32)) {
 	var calls sync.WaitGroup
 	for _, b := range s.node.Image().Brokers() {

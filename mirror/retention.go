@@ -12,20 +12,21 @@ import (
 	"millrace/meta/cluster"
 )
 
-// Retention begins with the promotion, under the source's retention.bytes. But the copy may be larger than the source's log, as when
-// its batches were stored decoded, and its segments end elsewhere. Where that would cost records which the source keeps, the
-// promotion raises the limit.
+// Retention starts with the promotion, using the source's retention.bytes. But the copy may be larger than the source's log,
+// for example if its batches were stored decompressed, and its segments have different boundaries. If that would delete records
+// which the source keeps, the promotion raises the limit.
 
 const retentionBytes = "retention.bytes"
 
-// logSize is what retention by size goes by in a partition.
+// logSize holds the sizes of a partition that size-based retention depends on.
 type logSize struct {
 	Bytes int64 // from the log start on
-	// Remaining is what would be left without the oldest segment that has records. That is deleted once this reaches the limit.
+	// Remaining is the size without the oldest segment that has records. That segment is deleted once Remaining reaches the
+	// limit.
 	Remaining int64
 }
 
-// sizeOf returns nil if the log cannot be read. It blocks.
+// sizeOf returns the sizes of a shard's log, or nil if the log cannot be read. It blocks.
 func sizeOf(shard *engine.Shard) *logSize {
 	state, reader := shard.State(), shard.Reader()
 	if state.LogStart >= state.LogEnd {
@@ -45,7 +46,8 @@ func sizeOf(shard *engine.Shard) *logSize {
 	return &logSize{Bytes: bytes} // the active segment is never deleted by size
 }
 
-// limitFor returns the retention.bytes under which a partition keeps what its source keeps. sourceBytes is 0 if it is not known.
+// limitFor returns the retention.bytes under which a partition keeps the records that its source keeps.
+// sourceBytes is 0 if it is not known.
 func limitFor(limit int64, size logSize, sourceBytes int64) int64 {
 	// The two formats differ a little in size, which is no reason to change a config.
 	if excess := size.Bytes - sourceBytes; sourceBytes > 0 && excess > limit/10 {
@@ -57,7 +59,7 @@ func limitFor(limit int64, size logSize, sourceBytes int64) int64 {
 	return limit
 }
 
-// limitsToRaise returns the new retention.bytes by topic name, and notes each. It changes nothing.
+// limitsToRaise returns the new retention.bytes by topic name, and adds a note for each. It changes no config.
 func (p *promotion) limitsToRaise(ctx context.Context) (map[string]string, error) {
 	settings := p.node.Settings()
 	bounded := slices.DeleteFunc(slices.Clone(p.topics), func(t *cluster.Topic) bool {
@@ -69,7 +71,7 @@ func (p *promotion) limitsToRaise(ctx context.Context) (map[string]string, error
 	}
 	var sourceSizes map[topicPartition]int64
 	if !p.Force {
-		sourceSizes, _ = p.src.sizes(ctx) // limitFor does without them
+		sourceSizes, _ = p.src.sizes(ctx) // optional for limitFor
 	}
 	leaders, err := p.await(ctx, settleTime, reportRequest{Sizes: true}, anyAnswer)
 	if err != nil {
@@ -83,7 +85,8 @@ func (p *promotion) limitsToRaise(ctx context.Context) (map[string]string, error
 			at := topicPartition{t.Name, int32(i)}
 			size := p.partitionSize(t, i, leaders)
 			if size == nil {
-				unknown := fmt.Sprintf("the leader of %s does not tell its size, so retention.bytes may delete records that the source keeps", at)
+				unknown := fmt.Sprintf("the leader of %s does not report its size, "+
+					"so retention.bytes may delete records that the source keeps", at)
 				if !p.Force {
 					return nil, refusef("%s: finish the upgrade of this cluster, or see that node's log for a damaged partition", unknown)
 				}
@@ -94,15 +97,17 @@ func (p *promotion) limitsToRaise(ctx context.Context) (map[string]string, error
 		}
 		if limit > old {
 			raised[t.Name] = strconv.FormatInt(limit, 10)
-			p.out.Notes = append(p.out.Notes, TopicNote{t.Name, fmt.Sprintf("the promotion raises retention.bytes from %d to %d: a partition takes "+
-				"%s here, and would lose records that the source keeps; once they are read, `millrace config set topic %s retention.bytes=%[1]d` "+
-				"lowers it again", old, limit, bytesText(largest), t.Name)})
+			text := fmt.Sprintf("the promotion raises retention.bytes from %d to %d: a partition takes %s here, "+
+				"and would lose records that the source keeps; once they are read, "+
+				"`millrace config set topic %s retention.bytes=%[1]d` lowers it again", old, limit, bytesText(largest), t.Name)
+			p.out.Notes = append(p.out.Notes, TopicNote{t.Name, text})
 		}
 	}
 	return raised, nil
 }
 
-// partitionSize falls back on this node's replica, since a leader of an earlier release reports no size.
+// partitionSize returns the size that a partition's leader reported. It falls back on this node's replica, since a leader of an
+// earlier release reports no size.
 func (p *promotion) partitionSize(t *cluster.Topic, partition int, leaders survey) *logSize {
 	r, _ := leaders.of(t, partition)
 	if shard := p.node.Replica(t.ID, int32(partition)); r.Size == nil && shard != nil && shard.State().LogEnd >= r.HighWatermark {
@@ -111,8 +116,8 @@ func (p *promotion) partitionSize(t *cluster.Topic, partition int, leaders surve
 	return r.Size
 }
 
-// raiseLimits gives the topics that still follow their new limits, as if those were the source's. If the promotion then fails, the
-// next round copies the real ones again.
+// raiseLimits sets the new limits on the topics that are still following, as if they came from the source. If the promotion
+// then fails, the next round restores the source's real limits.
 func (p *promotion) raiseLimits(ctx context.Context, limits map[string]string) error {
 	var topics []cluster.SourceTopic
 	for _, t := range p.topics {
@@ -137,8 +142,8 @@ func (p *promotion) raiseLimits(ctx context.Context, limits map[string]string) e
 	return nil
 }
 
-// finishRaising follows a promotion. It gives the topics that were stopped their limits, since their copied configs could not
-// change until now.
+// finishRaising runs after a promotion. It sets the new limits on the topics that were stopped, whose copied configs could not
+// be changed until now.
 func (p *promotion) finishRaising(ctx context.Context, limits map[string]string) error {
 	left := map[string]string{}
 	for _, t := range p.topics {

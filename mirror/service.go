@@ -21,7 +21,7 @@ import (
 // Access says how to connect to the source.
 type Access struct {
 	Dial func(ctx context.Context, address string) (net.Conn, error)
-	SASL sasl.Mechanism // nil: no login
+	SASL sasl.Mechanism // nil if no login is needed
 }
 
 // Groups is the group coordinator; *coordinator.Service is one.
@@ -30,13 +30,14 @@ type Groups interface {
 	GroupStore() *group.Store
 }
 
-// Options are the parts of a Service. All are required.
+// Options holds the dependencies of a Service. All are required.
 type Options struct {
 	Node   *node.Node
 	Groups Groups
 	Pool   *perf.Pool
 	Logger *slog.Logger
-	// LoadAccess reads a file of client properties; the empty path is plaintext without a login. Its errors hold no secret.
+	// LoadAccess reads a file of client properties; an empty path means plaintext without a login. Its errors contain no
+	// secrets.
 	LoadAccess func(path string) (Access, error)
 }
 
@@ -46,9 +47,9 @@ type Service struct {
 	node       *node.Node
 	copier     *copier
 	controller *controller
-	openedAt   uint64 // the version of the cluster state
+	openedAt   uint64 // the version of the cluster state at Open
 
-	ctx     context.Context // ends at Close
+	ctx     context.Context // cancelled by Close
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 }
@@ -73,7 +74,7 @@ func Open(o Options) *Service {
 	return s
 }
 
-// Close ends the copying, and a promotion under way.
+// Close stops the copying and any promotion in progress.
 func (s *Service) Close() {
 	s.controller.mu.Lock() // no promotion starts after this
 	s.cancel()
@@ -92,7 +93,8 @@ func (s *Service) propose(ctx context.Context, command cluster.Command) error {
 	return err
 }
 
-// stateChange returns the command that takes topics, as they were seen, to a state.
+// stateChange returns the command that moves topics to a state, provided that their mirror state has not changed since they
+// were read.
 func stateChange(state cluster.MirrorState, reason string, topics ...*cluster.Topic) cluster.SetMirrorState {
 	c := cluster.SetMirrorState{State: state, Reason: reason, Time: time.Now()}
 	for _, t := range topics {
@@ -101,7 +103,7 @@ func stateChange(state cluster.MirrorState, reason string, topics ...*cluster.To
 	return c
 }
 
-// stop ends the copying of a topic for good.
+// stop permanently stops copying a topic.
 func (s *Service) stop(ctx context.Context, t *cluster.Topic, reason string) error {
 	err := s.propose(ctx, stateChange(cluster.MirrorStopped, reason, t))
 	if err == nil {
@@ -117,7 +119,7 @@ var (
 
 func noMirrorTopic(name string) error { return fmt.Errorf("there is no mirror topic %q", name) }
 
-// topicsWhere lists the topics that match, by name.
+// topicsWhere returns the current and former mirror topics that match, sorted by name.
 func topicsWhere(image *cluster.Image, match func(*cluster.Topic) bool) (list []*cluster.Topic) {
 	for t := range image.Topics {
 		if t.Mirror != nil && match(t) {

@@ -11,10 +11,10 @@ import (
 // session is a fetcher's side of an incremental fetch session (KIP-227), which keeps idle partitions out of requests and responses.
 type session struct {
 	id, epoch int32
-	sent      map[topicPartition]position // what the broker knows
+	sent      map[topicPartition]position // the positions that the broker's session holds
 }
 
-// position is what a Fetch says of a partition.
+// position is a partition's entry in a Fetch request.
 type position struct {
 	topic                  model.TopicID
 	offset                 int64
@@ -24,7 +24,7 @@ type position struct {
 // reset makes the next request a full one, which replaces the broker's session.
 func (s *session) reset() { s.epoch = 0 }
 
-// resend makes the broker tell all about a partition again, which in a session it does only once.
+// resend makes the broker report a partition's full state again, which it does only once per session.
 func (s *session) resend(at topicPartition) {
 	if _, known := s.sent[at]; known {
 		s.reset()
@@ -40,7 +40,8 @@ func (s *session) answered(id int32) {
 	}
 }
 
-// request names the partitions that are new or have moved, and those that are no longer wanted.
+// request builds a Fetch that lists the partitions that are new or whose position has changed, and those that are no longer
+// wanted.
 func (s *session) request(wanted []*cursor) *kmsg.FetchRequest {
 	request := kmsg.NewPtrFetchRequest()
 	request.SessionID, request.SessionEpoch = s.id, s.epoch

@@ -16,7 +16,7 @@ import (
 	"millrace/meta/cluster"
 )
 
-// snapshot is the state of the source's side of the topics at one time.
+// snapshot is the state of the topics on the source at one time.
 type snapshot struct {
 	at       time.Time // when it was complete
 	metadata *metadata
@@ -26,7 +26,8 @@ type snapshot struct {
 
 var errOpenTransaction = errors.New("an open transaction")
 
-// snapshot refuses open transactions and live groups. It outlasts an election on the source.
+// snapshot takes a snapshot of the source, and refuses if there are open transactions or live groups. It retries long enough to
+// survive an election on the source.
 func (p *promotion) snapshot(ctx context.Context) (snapshot, error) {
 	for deadline := time.Now().Add(settleTime); ; {
 		s, err := p.trySnapshot(ctx)
@@ -52,7 +53,7 @@ func (p *promotion) trySnapshot(ctx context.Context) (s snapshot, err error) {
 		}
 	}
 	routes := routesOf(origins...)
-	// In this order, a write in between cannot look like an open transaction.
+	// Read the high watermarks first, so that a write in between cannot look like an open transaction.
 	s.ends, err = p.src.offsets(ctx, routes, highWatermark())
 	if err != nil {
 		return s, err
@@ -63,7 +64,8 @@ func (p *promotion) trySnapshot(ctx context.Context) (s snapshot, err error) {
 	}
 	for _, at := range sortedPartitions(s.ends) {
 		if stable[at] < s.ends[at] {
-			return s, refusef("%s has %w on the source, from offset %d: let its producer end it, or wait for its timeout", at, errOpenTransaction, stable[at])
+			return s, refusef("%s has %w on the source, from offset %d: let its producer end it, or wait for its timeout",
+				at, errOpenTransaction, stable[at])
 		}
 	}
 	s.groups, err = readGroups(ctx, p.src, p.topics, true)
@@ -91,11 +93,12 @@ func sortedPartitions(m map[topicPartition]int64) []topicPartition {
 	})
 }
 
-// differs names who has written or committed since an earlier snapshot.
+// differs returns an error that names a partition written to, or a group that committed, since an earlier snapshot.
 func (s snapshot) differs(earlier snapshot) error {
 	for _, at := range sortedPartitions(s.ends) {
 		if s.ends[at] != earlier.ends[at] {
-			return fmt.Errorf("%s has a writer on the source, where its end moved from offset %d to %d: stop the producers", at, earlier.ends[at], s.ends[at])
+			return fmt.Errorf("%s has a writer on the source, where its end moved from offset %d to %d: stop the producers",
+				at, earlier.ends[at], s.ends[at])
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.groups.offsets)) {
@@ -106,7 +109,7 @@ func (s snapshot) differs(earlier snapshot) error {
 	return nil
 }
 
-// copied returns what keeps a leader from having all of the snapshot, or "".
+// copied is a condition for await. It returns why a leader does not have the whole snapshot yet, or "".
 func (s snapshot) copied(t *cluster.Topic, r partitionReport) (lacks string) {
 	switch end := s.ends[topicPartition{t.Name, r.ID.Partition}]; {
 	case r.HighWatermark < end:
@@ -120,7 +123,7 @@ func (s snapshot) copied(t *cluster.Topic, r partitionReport) (lacks string) {
 	return lacks
 }
 
-// lag returns the offsets that the source has beyond the high watermarks, with what it has added since the snapshot.
+// lag returns the number of offsets that the source has beyond the high watermarks, including any added since the snapshot.
 func (s snapshot) lag(topics []*cluster.Topic, leaders survey) (lag int64) {
 	for _, t := range topics {
 		for i := range t.Partitions {

@@ -20,7 +20,7 @@ import (
 const (
 	clientID       = "millrace-mirror"
 	dialTimeout    = 5 * time.Second
-	requestTimeout = 10 * time.Second // with the source, it runs from the last progress
+	requestTimeout = 10 * time.Second // for requests to the source, measured from the last progress
 	// idleTimeout is the longest that franz-go allows. A throttled mirror pauses for minutes, and a new connection costs a comparison.
 	idleTimeout = 15 * time.Minute
 	// responseBytesMax is the most that franz-go reads, and so the largest batch that can be copied.
@@ -34,17 +34,18 @@ type source struct {
 	traffic *traffic
 }
 
-// Request implements kmsg.Requestor, for what any broker or a coordinator answers.
+// Request implements kmsg.Requestor, for requests that go to any broker or to a coordinator.
 func (s *source) Request(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
 	return watchedRequestor{s.client, s.traffic}.Request(ctx, request)
 }
 
-// broker returns the way to one broker.
+// broker returns a requestor for one broker of the source.
 func (s *source) broker(id int32) kmsg.Requestor {
 	return watchedRequestor{s.client.Broker(int(id)), s.traffic}
 }
 
-// connect makes no connection yet. Each one reads the file of properties anew, so credentials can change under a running mirror.
+// connect returns a client, which connects lazily. Each new connection rereads the properties file, so credentials can be
+// rotated while the mirror runs.
 func (s *Service) connect(settings cluster.MirrorSource, options ...kgo.Opt) (*source, error) {
 	load := func() (Access, error) { return s.o.LoadAccess(settings.ConfigFile) }
 	access, err := load()
@@ -83,16 +84,16 @@ func (s *source) is(settings cluster.MirrorSource) bool {
 	return s != nil && reflect.DeepEqual(s.MirrorSource, settings)
 }
 
-// close may be called on nil.
+// close closes the client. s may be nil.
 func (s *source) close() {
 	if s != nil {
 		s.client.Close()
 	}
 }
 
-// login is the mechanism that the file of properties has at the time.
+// login is a sasl.Mechanism that delegates to the mechanism currently in the properties file.
 type login struct {
-	first string // its name when the client was made
+	first string // the mechanism's name when the client was created
 	load  func() (Access, error)
 }
 
@@ -122,7 +123,7 @@ func ask[R kmsg.Response](ctx context.Context, to kmsg.Requestor, request kmsg.R
 	return answer.(R), nil
 }
 
-// codeError returns the error of a code, in the broker's own words if there are any.
+// codeError returns the error for a Kafka error code, with the broker's own message if there is one.
 func codeError(code int16, message *string) error {
 	err := kerr.ErrorForCode(code)
 	if err == nil || message == nil || *message == "" {
@@ -155,7 +156,8 @@ func (s *source) metadata(ctx context.Context, names []string) (*metadata, error
 	return s.metadataFrom(ctx, s, metadataRequest(names))
 }
 
-// metadataFrom refuses the answer of another cluster, once the source's id is known.
+// metadataFrom sends a Metadata request to a broker. Once the source's cluster id is known, it refuses a response from another
+// cluster.
 func (s *source) metadataFrom(ctx context.Context, broker kmsg.Requestor, request *kmsg.MetadataRequest) (*metadata, error) {
 	response, err := ask[*kmsg.MetadataResponse](ctx, broker, request)
 	switch {
@@ -166,7 +168,8 @@ func (s *source) metadataFrom(ctx context.Context, broker kmsg.Requestor, reques
 	case response.ClusterID == nil || *response.ClusterID == "":
 		return nil, errors.New("the source names no cluster id")
 	case s.ClusterID != "" && *response.ClusterID != s.ClusterID:
-		return nil, fmt.Errorf("%w: its id is %s, and nothing is copied until %s is back", errOtherCluster, *response.ClusterID, s.ClusterID)
+		return nil, fmt.Errorf("%w: its id is %s, and nothing is copied until %s is back",
+			errOtherCluster, *response.ClusterID, s.ClusterID)
 	}
 	md := &metadata{*response.ClusterID, response.Brokers, map[string]*kmsg.MetadataResponseTopic{}}
 	for i := range response.Topics {
@@ -231,7 +234,7 @@ func routesOf(topics ...*kmsg.MetadataResponseTopic) map[topicPartition]route {
 	return routes
 }
 
-// boundary is an offset that ListOffsets is asked for.
+// boundary selects the offset that a ListOffsets request asks for.
 type boundary struct {
 	timestamp int64
 	isolation int8
@@ -241,8 +244,10 @@ func logStart() boundary      { return boundary{-2, 0} }
 func highWatermark() boundary { return boundary{-1, 0} }
 func lastStable() boundary    { return boundary{-1, 1} }
 
-// offsets asks the leaders of partitions. It returns those that it got, and one of the errors of the rest.
-func (s *source) offsets(ctx context.Context, routes map[topicPartition]route, of boundary) (found map[topicPartition]int64, failure error) {
+// offsets asks the leaders of partitions for an offset. It returns the offsets that it got, and one error if any are missing.
+func (s *source) offsets(
+	ctx context.Context, routes map[topicPartition]route, of boundary,
+) (found map[topicPartition]int64, failure error) {
 	byBroker := map[int32]map[string][]kmsg.ListOffsetsRequestTopicPartition{}
 	for at, r := range routes {
 		if r.broker < 0 {

@@ -11,9 +11,9 @@ import (
 	"millrace/meta/cluster"
 )
 
-// Space compares what is still to be copied with the disks.
+// Space compares the data that remains to be copied with the free disk space.
 type Space struct {
-	NeededBytes int64 `json:"needed_bytes"` // by all replicas, at the size that the records have on the source's disks
+	NeededBytes int64 `json:"needed_bytes"` // for all replicas, at the records' size on the source's disks
 	FreeBytes   int64 `json:"free_bytes"`   // on the live nodes together
 }
 
@@ -23,7 +23,7 @@ func (s *source) sizes(ctx context.Context) (map[topicPartition]int64, error) {
 	if err != nil {
 		return nil, err
 	}
-	if response.ErrorCode != 0 || len(response.Dirs) == 0 { // older brokers refuse by an empty answer
+	if response.ErrorCode != 0 || len(response.Dirs) == 0 { // older brokers refuse with an empty response
 		return nil, fmt.Errorf("the source does not describe its log directories (error code %d)", response.ErrorCode)
 	}
 	sizes := map[topicPartition]int64{}
@@ -38,7 +38,7 @@ func (s *source) sizes(ctx context.Context) (map[topicPartition]int64, error) {
 	return sizes, nil
 }
 
-// freeBytes returns the room for new partitions on this node, or nil if the file systems do not tell.
+// freeBytes returns the space available for new partitions on this node, or nil if a file system does not report it.
 func (s *Service) freeBytes() *int64 {
 	var free int64
 	for _, disk := range s.node.Dirs.Disks() {
@@ -52,8 +52,8 @@ func (s *Service) freeBytes() *int64 {
 	return &free
 }
 
-// compareSpace takes the free bytes by node. Its notes name the nodes that are too small for their partitions, or say why that is
-// not known; the Space is nil then.
+// compareSpace compares the source's size with free, the free bytes by node. Its notes name the nodes that are too small for
+// their partitions. If the comparison is not possible, the Space is nil and a note says why.
 func (s *Service) compareSpace(ctx context.Context, src *source, free map[int32]*int64) (*Space, []TopicNote) {
 	unknown := func(why any) (*Space, []TopicNote) {
 		return nil, []TopicNote{{Text: fmt.Sprint("the source's size is not compared with the free space: ", why)}}
@@ -75,18 +75,19 @@ func (s *Service) compareSpace(ctx context.Context, src *source, free map[int32]
 	var notes []TopicNote
 	for _, id := range slices.Sorted(maps.Keys(free)) {
 		if free[id] == nil {
-			return unknown(fmt.Sprintf("node %d does not tell what it has", id))
+			return unknown(fmt.Sprintf("node %d does not report its free space", id))
 		}
 		space.NeededBytes += needed[id]
 		space.FreeBytes += *free[id]
 		if needed[id] > *free[id] {
-			notes = append(notes, TopicNote{Text: fmt.Sprintf("NOT ENOUGH free space on node %d: its part of the source takes %s more, and %s are "+
-				"free; add disks, or --exclude topics and delete their copies", id, bytesText(needed[id]), bytesText(*free[id]))})
+			text := fmt.Sprintf("NOT ENOUGH free space on node %d: its part of the source takes %s more, and %s are free; "+
+				"add disks, or --exclude topics and delete their copies", id, bytesText(needed[id]), bytesText(*free[id]))
+			notes = append(notes, TopicNote{Text: text})
 		}
 	}
 	if settings := s.node.Settings(); brokersChooseCompression(settings) && !settings.Topic(nil).KeepCompressed {
-		notes = append(notes, TopicNote{Text: "the brokers have millrace.keep.compressed=false, so compressed batches take several times the " +
-			"space that they take on the source"})
+		notes = append(notes, TopicNote{Text: "the brokers have millrace.keep.compressed=false, " +
+			"so compressed batches take several times the space that they take on the source"})
 	}
 	return &space, notes
 }

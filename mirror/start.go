@@ -30,12 +30,13 @@ const (
 	probeQuery rpc.Query[cluster.MirrorSource, probed] = "mirror.probe"
 
 	addressesMax = 100
-	// Producer ids move up by a random number within these bounds, far beyond what a source has counted up to.
+	// A mirror advances this cluster's producer ids by a random number within these limits, far beyond any id that the source
+	// has assigned.
 	producerIDGapMin = 1 << 48
 	producerIDGapMax = 1 << 52
 )
 
-// StartRequest starts a mirror or changes it. What is nil stays as it is, or is off in a new mirror.
+// StartRequest starts a mirror or changes it. A nil field keeps its current value, or is unset in a new mirror.
 type StartRequest struct {
 	Addresses      []string `json:"addresses"`
 	ConfigFile     *string  `json:"config_file"`
@@ -46,17 +47,17 @@ type StartRequest struct {
 
 // Started answers a StartRequest.
 type Started struct {
-	ClusterID string      `json:"cluster_id"` // of the source
-	Changed   bool        `json:"changed"`    // the mirror was there
+	ClusterID string      `json:"cluster_id"` // the source's cluster id
+	Changed   bool        `json:"changed"`    // an existing mirror was changed
 	Topics    []string    `json:"topics"`
 	Skipped   []TopicNote `json:"skipped"`
 	Notes     []TopicNote `json:"notes"`
-	Space     *Space      `json:"space"` // null: not known, and a note says why
+	Space     *Space      `json:"space"` // null if unknown; a note then says why
 }
 
 // probed is the answer of a node that has reached the source.
 type probed struct {
-	FreeBytes *int64 // nil: not known, as from an earlier release
+	FreeBytes *int64 // nil if unknown, as from an earlier release
 }
 
 func (r StartRequest) settings(m *cluster.Mirror) (s cluster.MirrorSource, _ error) {
@@ -67,7 +68,8 @@ func (r StartRequest) settings(m *cluster.Mirror) (s cluster.MirrorSource, _ err
 		Exclude: *cmp.Or(r.Exclude, &s.Exclude), BytesPerSecond: *cmp.Or(r.BytesPerSecond, &s.BytesPerSecond)}
 	for _, address := range s.Addresses {
 		host, port, err := net.SplitHostPort(address)
-		if n, _ := strconv.ParseUint(port, 10, 16); err != nil || host == "" || strings.ContainsAny(host, "/@ ") || strconv.FormatUint(n, 10) != port || n == 0 {
+		n, _ := strconv.ParseUint(port, 10, 16)
+		if err != nil || host == "" || strings.ContainsAny(host, "/@ ") || strconv.FormatUint(n, 10) != port || n == 0 {
 			return s, fmt.Errorf("source %q is not HOST:PORT", address)
 		}
 	}
@@ -83,8 +85,8 @@ func (r StartRequest) settings(m *cluster.Mirror) (s cluster.MirrorSource, _ err
 	return s, err
 }
 
-// Start tries the source from every live node and then starts or changes the mirror. After an error nothing has changed, unless it
-// says that the outcome is unknown. It blocks.
+// Start checks that every live node can reach the source, and then starts or changes the mirror. After an error nothing has
+// changed, unless the error says that the outcome is unknown. It blocks.
 func (s *Service) Start(ctx context.Context, request StartRequest) (out Started, _ error) {
 	if err := s.catchUp(ctx); err != nil {
 		return out, err
@@ -127,8 +129,8 @@ func (s *Service) Start(ctx context.Context, request StartRequest) (out Started,
 		out.Notes = append(out.Notes, TopicNote{Text: "not all topics are created yet: " + err.Error()})
 	}
 	if !out.Changed && image.HasProducerIDs() {
-		out.Notes = append(out.Notes, TopicNote{Text: "producers that have used this cluster may have the ids of the source's: restart them before they " +
-			"write to a promoted topic, transactional ones under a new transactional.id"})
+		out.Notes = append(out.Notes, TopicNote{Text: "producers that have used this cluster may have the ids of the source's: " +
+			"restart them before they write to a promoted topic, transactional ones under a new transactional.id"})
 	}
 	return out, nil
 }
@@ -146,7 +148,8 @@ func (s *Service) catchUp(ctx context.Context) error {
 	return nil
 }
 
-// probe connects to the source and to each of its brokers. The caller closes the client, which knows the source's id.
+// probe connects to the source and to each of its brokers. The returned client has the source's cluster id set, and the caller
+// must close it.
 func (s *Service) probe(ctx context.Context, settings cluster.MirrorSource, request *kmsg.MetadataRequest) (*source, *metadata, error) {
 	src, err := s.connect(settings)
 	if err != nil {
@@ -155,7 +158,8 @@ func (s *Service) probe(ctx context.Context, settings cluster.MirrorSource, requ
 	md, err := src.metadataFrom(ctx, src, request)
 	if err != nil {
 		src.close()
-		return nil, nil, fmt.Errorf("node %d cannot use the source %s: %w", s.node.ID, strings.Join(settings.Addresses, ","), s.explain(ctx, settings, err))
+		return nil, nil, fmt.Errorf("node %d cannot use the source %s: %w",
+			s.node.ID, strings.Join(settings.Addresses, ","), s.explain(ctx, settings, err))
 	}
 	src.ClusterID = md.clusterID
 	failures := make([]error, len(md.brokers))
@@ -190,7 +194,8 @@ func (s *Service) explain(ctx context.Context, settings cluster.MirrorSource, er
 	return err
 }
 
-// offeredMechanisms repeats the handshake, whose answer franz-go keeps to itself. It returns nil if that fails.
+// offeredMechanisms returns the source's SASL mechanisms, or nil on failure. It repeats the handshake, because franz-go does
+// not expose the response.
 func (s *Service) offeredMechanisms(ctx context.Context, settings cluster.MirrorSource) []string {
 	access, err := s.o.LoadAccess(settings.ConfigFile)
 	if err != nil || access.SASL == nil {
@@ -212,12 +217,12 @@ func (s *Service) offeredMechanisms(ctx context.Context, settings cluster.Mirror
 }
 
 func (s *Service) answerProbe(ctx context.Context, settings cluster.MirrorSource) (probed, error) {
-	src, _, err := s.probe(ctx, settings, metadataRequest([]string{})) // a list of all topics could outlast the query
+	src, _, err := s.probe(ctx, settings, metadataRequest([]string{})) // listing all topics could exceed the query's timeout
 	src.close()
 	return probed{s.freeBytes()}, err
 }
 
-// probeFromOthers returns the free bytes of the other live nodes.
+// probeFromOthers has the other live nodes probe the source, and returns their free bytes.
 func (s *Service) probeFromOthers(ctx context.Context, settings cluster.MirrorSource) (free map[int32]*int64, failure error) {
 	var mu sync.Mutex
 	free = map[int32]*int64{}
@@ -235,7 +240,7 @@ func (s *Service) probeFromOthers(ctx context.Context, settings cluster.MirrorSo
 	return free, failure
 }
 
-// checkRights names a right that the mirror's user lacks on the source.
+// checkRights returns an error that names a permission which the mirror's user lacks on the source.
 func checkRights(ctx context.Context, image *cluster.Image, src *source, md *metadata) error {
 	names, err := new(topicSync).choose(image, src, md)
 	if err != nil {
@@ -244,10 +249,11 @@ func checkRights(ctx context.Context, image *cluster.Image, src *source, md *met
 	for _, operation := range []acl.Operation{acl.Read, acl.DescribeConfigs} {
 		denied := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 			granted := md.topics[name].AuthorizedOperations
-			return granted < 0 || acl.Operations(granted).Has(operation) // negative: the source does not tell
+			return granted < 0 || acl.Operations(granted).Has(operation) // negative if the source does not report them
 		})
 		if len(denied) > 0 {
-			return fmt.Errorf("the source does not grant %s on these topics: %s; grant it, or leave them out with --exclude", operation, someOf(denied))
+			return fmt.Errorf("the source does not grant %s on these topics: %s; grant it, or leave them out with --exclude",
+				operation, someOf(denied))
 		}
 	}
 	if _, err := src.acls(ctx); err != nil {

@@ -23,9 +23,9 @@ type Status struct {
 	Throttle       int64    `json:"throttle_bytes_per_second"`
 	BytesPerSecond float64  `json:"bytes_per_second"`
 	Progress
-	SecondsLeft *float64 `json:"seconds_left"` // null: the lag is not known, or does not shrink
+	SecondsLeft *float64 `json:"seconds_left"` // null if the lag is unknown or not shrinking
 
-	Groups         int           `json:"groups"`           // with offsets in mirror topics on the source
+	Groups         int           `json:"groups"`           // groups on the source that have offsets in mirror topics
 	SyncAgeSeconds float64       `json:"sync_age_seconds"` // since topics, configs, offsets, ACLs and quotas were last copied
 	Topics         []TopicStatus `json:"topics"`
 	Skipped        []TopicNote   `json:"skipped"` // the source's topics that should be mirrored and are not
@@ -34,7 +34,7 @@ type Status struct {
 	Undo           []string      `json:"undo"` // commands that lift the fences on the source
 }
 
-// Progress counts offsets, which gaps and markers make more than records.
+// Progress counts offsets. Because of gaps and transaction markers, there may be more offsets than records.
 type Progress struct {
 	Copied int64 `json:"copied"` // from the log start to the high watermark
 	Lag    int64 `json:"lag"`
@@ -46,28 +46,32 @@ type Progress struct {
 type TopicStatus struct {
 	Name       string `json:"name"`
 	State      string `json:"state"`
-	Reason     string `json:"reason"` // why it is stopped; "forced" after such a promotion
+	Reason     string `json:"reason"` // why it is stopped, or "forced" after a forced promotion
 	Partitions int    `json:"partitions"`
 	Progress
-	Fenced bool                  `json:"fenced"` // a promotion stopped the writes on the source, which may have been undone
-	Missed []cluster.OffsetRange `json:"missed"` // with those that are acknowledged, like the next
+	Fenced bool                  `json:"fenced"` // a promotion fenced it on the source; the fence may have been lifted since
+	Missed []cluster.OffsetRange `json:"missed"` // includes acknowledged ranges, as does Strays
 	Strays []cluster.OffsetRange `json:"stray_writes"`
 	Ends   []int64               `json:"mirrored_ends"` // by partition; null until it is promoted
 }
 
-// Status asks the leaders and the controller, and tells of the topics that are visible. It gives up on nodes
-// that are silent for a few seconds.
+// Status queries the leaders and the controller, and reports on the topics for which visible returns true. It gives up on nodes
+// that do not answer within a few seconds.
 func (s *Service) Status(ctx context.Context, visible func(topic string) bool) Status {
 	ctx, cancel := s.node.RPC.WithTimeout(ctx, 2*surveyTimeout)
 	defer cancel()
-	out := Status{State: "none", Addresses: []string{}, Topics: []TopicStatus{}, Skipped: []TopicNote{}, Notes: []TopicNote{}, Faults: []TopicNote{}}
+	out := Status{
+		State: "none", Addresses: []string{}, Topics: []TopicStatus{},
+		Skipped: []TopicNote{}, Notes: []TopicNote{}, Faults: []TopicNote{},
+	}
 	out.Undo = undoCommands(s.node.Image().Mirror, visible)
 	if s.node.Image().Mirror == nil {
 		return out
 	}
 	leaders, image := s.survey(ctx, reportRequest{}), s.node.Image()
 	m := image.Mirror
-	out.ClusterID, out.Addresses, out.ConfigFile, out.Filter, out.Exclude, out.Throttle = m.ClusterID, m.Addresses, m.ConfigFile, m.Topics, m.Exclude, m.BytesPerSecond
+	out.ClusterID, out.Addresses, out.ConfigFile = m.ClusterID, m.Addresses, m.ConfigFile
+	out.Filter, out.Exclude, out.Throttle = m.Topics, m.Exclude, m.BytesPerSecond
 	out.State = "ended"
 	if m.Active() {
 		out.State, out.BytesPerSecond = "active", leaders.bytesPerSecond
@@ -108,12 +112,12 @@ func (s *Service) addRound(ctx context.Context, out *Status, m *cluster.Mirror, 
 	}
 	if round.Error != "" && m.Active() {
 		out.Faults = append(out.Faults, TopicNote{Text: "topics, configs, offsets or ACLs do not follow: " + round.Error})
-	} else if round.Error != "" { // no fault: the source is meant to go away
+	} else if round.Error != "" { // not a fault, since the source is expected to go away
 		out.Notes = append(out.Notes, TopicNote{Text: "the source cannot be watched for stray writes: " + round.Error})
 	}
 }
 
-// keptNotes names the partitions of a topic that do not follow the start of an empty source.
+// keptNotes returns a note about the partitions of a topic that keep their records although the source is empty.
 func keptNotes(t *cluster.Topic, leaders survey) []TopicNote {
 	var partitions []string
 	for i := range t.Partitions {
@@ -124,11 +128,13 @@ func keptNotes(t *cluster.Topic, leaders survey) []TopicNote {
 	if len(partitions) == 0 {
 		return nil
 	}
-	return []TopicNote{{t.Name, fmt.Sprintf("the source has deleted all records of partitions %s while the mirror was not following, so they "+
-		"are kept here until it is written again; if this cluster was restored from before a promotion, promote again", someOf(partitions))}}
+	text := fmt.Sprintf("the source has deleted all records of partitions %s while the mirror was not following, "+
+		"so they are kept here until it is written again; if this cluster was restored from before a promotion, promote again",
+		someOf(partitions))
+	return []TopicNote{{t.Name, text}}
 }
 
-// holdUp is the partitions of a topic that cannot be copied at present, with the cause of the first.
+// holdUp counts the partitions of a topic that currently cannot be copied, and holds the first of them and its cause.
 type holdUp struct {
 	topic        *cluster.Topic
 	count, first int
@@ -152,7 +158,7 @@ func holdUpOf(t *cluster.Topic, leaders survey) holdUp {
 	return h
 }
 
-// holdUpFaults has one fault for all topics with the same cause, since a source that is down holds up every one.
+// holdUpFaults returns one fault for all topics with the same cause, since a source that is down holds up every topic.
 func holdUpFaults(topics []*cluster.Topic, leaders survey) (faults []TopicNote) {
 	byCause := map[string][]holdUp{}
 	for _, t := range topics {
@@ -166,9 +172,11 @@ func holdUpFaults(topics []*cluster.Topic, leaders survey) (faults []TopicNote) 
 			names, count = append(names, h.topic.Name), count+h.count
 		}
 		if len(names) > 1 {
-			faults = append(faults, TopicNote{Text: fmt.Sprintf("%d partitions are held up, of topics %s; %s", count, someOf(names), cause)})
+			text := fmt.Sprintf("%d partitions are held up, of topics %s; %s", count, someOf(names), cause)
+			faults = append(faults, TopicNote{Text: text})
 		} else {
-			faults = append(faults, TopicNote{h.topic.Name, fmt.Sprintf("%d of %d partitions are held up; partition %d: %s", count, len(h.topic.Partitions), h.first, cause)})
+			text := fmt.Sprintf("%d of %d partitions are held up; partition %d: %s", count, len(h.topic.Partitions), h.first, cause)
+			faults = append(faults, TopicNote{h.topic.Name, text})
 		}
 	}
 	return faults
@@ -190,7 +198,8 @@ func topicStatus(t *cluster.Topic, leaders survey) (row TopicStatus, faults []st
 		}
 	}
 	if m.State == cluster.MirrorStopped {
-		faults = append(faults, fmt.Sprintf("stopped: %s; its records are kept: promote it with --force, or delete it to have it copied again", m.Reason))
+		faults = append(faults, fmt.Sprintf("stopped: %s; its records are kept: "+
+			"promote it with --force, or delete it to have it copied again", m.Reason))
 	}
 	for _, text := range lossFaults(m) {
 		faults = append(faults, fmt.Sprintf("%s; `millrace mirror acknowledge %s` ends this fault", text, t.Name))
@@ -198,21 +207,22 @@ func topicStatus(t *cluster.Topic, leaders survey) (row TopicStatus, faults []st
 	return row, faults
 }
 
-// Metrics are one node's figures. It is cheap to take them, and asks no other node.
+// Metrics holds one node's mirror metrics. Collecting them is cheap and involves no other node.
 type Metrics struct {
-	Topics         map[cluster.MirrorState]int // of the cluster, like the next two
+	Topics         map[cluster.MirrorState]int // cluster-wide, as are Missed and Strays
 	Missed, Strays int64                       // offsets that are not acknowledged
 
 	FetchedBytes int64
-	Lag          map[string]int64 // by topic, of the following partitions led here
-	HeldUp       int              // those of them that have a problem
-	Behind       time.Duration    // the longest time since one of them had all that the source had
-	SyncAge      time.Duration    // of the controller's last round without an error; 0 on other nodes
+	Lag          map[string]int64 // by topic, for the following partitions that this node leads
+	HeldUp       int              // how many of those partitions have a problem
+	Behind       time.Duration    // the longest time since one of them was level with the source
+	SyncAge      time.Duration    // time since the controller's last error-free round; 0 on other nodes
 }
 
-// Metrics returns this node's figures.
+// Metrics returns this node's metrics.
 func (s *Service) Metrics() Metrics {
-	m, image := Metrics{Topics: map[cluster.MirrorState]int{}, FetchedBytes: s.copier.meter.bytes.Load(), Lag: map[string]int64{}}, s.node.Image()
+	m := Metrics{Topics: map[cluster.MirrorState]int{}, FetchedBytes: s.copier.meter.bytes.Load(), Lag: map[string]int64{}}
+	image := s.node.Image()
 	for _, t := range topicsWhere(image, func(*cluster.Topic) bool { return true }) {
 		m.Topics[t.Mirror.State]++
 		if t.Mirroring() {
@@ -224,7 +234,7 @@ func (s *Service) Metrics() Metrics {
 	if !image.Mirror.Active() {
 		return m
 	}
-	report, _ := s.copier.answerReport(s.ctx, reportRequest{}) // it has no error, nor has the next
+	report, _ := s.copier.answerReport(s.ctx, reportRequest{}) // neither this nor answerRound can fail
 	round, _ := s.controller.answerRound(s.ctx, struct{}{})
 	m.SyncAge = round.Age
 	for _, p := range report.Partitions {

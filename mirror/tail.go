@@ -33,12 +33,13 @@ func digest(r *model.Record, timestamp int64) [sha256.Size]byte {
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
-// readTail blocks.
+// readTail computes the digests of the last records below end. It blocks.
 func readTail(log tier.Log, end int64, pool *perf.Pool) (t tail, err error) {
 	t = tail{max(end-tailOffsets, log.State().LogStart), map[int64][sha256.Size]byte{}}
 	reader := partition.Reader{Pool: pool}
 	for next := t.from; next < end; {
-		next, err = reader.Scan(log, partition.Scan{From: next, To: end, Isolation: partition.ReadUncommitted, BytesMax: partitionBytesMax, Blocking: true}, t)
+		scan := partition.Scan{From: next, To: end, Isolation: partition.ReadUncommitted, BytesMax: partitionBytesMax, Blocking: true}
+		next, err = reader.Scan(log, scan, t)
 		if err != nil {
 			return t, fmt.Errorf("read the copy's last records: %w", err)
 		}
@@ -52,7 +53,8 @@ func (t tail) Visit(r *partition.Record) bool {
 	return true
 }
 
-// firstDifference returns the first offset, from an offset on, at which a batch has another record than the log; -1 if there is none.
+// firstDifference returns the first offset at or above from where a batch's record differs from the log's, or -1 if there is
+// none.
 func (t tail) firstDifference(batches *recordbatch.Copier, b *recordbatch.Batch, from int64) (offset int64, err error) {
 	offset = -1
 	if err := batches.Open(b, from, packed.Method{}); err != nil {

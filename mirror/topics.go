@@ -16,20 +16,21 @@ import (
 )
 
 const (
-	// epochMargin is how far a mirror topic's leader epochs begin above the source's, which go on rising meanwhile.
+	// epochMargin is how far above the source's leader epochs those of a mirror topic begin, since the source's keep
+	// increasing.
 	epochMargin = 100_000
-	// topicsPerCommand bounds a Raft command.
+	// topicsPerCommand limits the topics in one Raft command.
 	topicsPerCommand = 200
 	messageBytesMax  = "max.message.bytes"
 )
 
 // topicSync is the result of syncTopics.
 type topicSync struct {
-	skipped []TopicNote // are not mirrored
-	leftOut []TopicNote // for their names, although the expressions match them
+	skipped []TopicNote // topics that should be mirrored and are not
+	leftOut []TopicNote // topics excluded by their reserved names, although the expressions match them
 	failed  []TopicNote // mirror topics that do not have the source's partitions or configs
 	notes   []TopicNote
-	// defaults are the configs that the topics have from the source's brokers.
+	// defaults holds the configs that the topics inherit from the source's brokers.
 	defaults map[string]string
 }
 
@@ -61,7 +62,8 @@ func (r *topicSync) choose(image *cluster.Image, src *source, md *metadata) (nam
 			r.leftOut = append(r.leftOut, TopicNote{name, why})
 		case !wanted:
 		case local != nil:
-			r.skipped = append(r.skipped, TopicNote{name, "this cluster has a topic of that name, which is left alone: delete it to have the source's, or --exclude it"})
+			r.skipped = append(r.skipped, TopicNote{name, "this cluster has a topic of that name, which is left alone: " +
+				"delete it to have the source's, or --exclude it"})
 		case origin.ErrorCode != 0:
 			r.fail(image, name, codeError(origin.ErrorCode, nil))
 		case origin.TopicID == [16]byte{}:
@@ -71,13 +73,13 @@ func (r *topicSync) choose(image *cluster.Image, src *source, md *metadata) (nam
 		}
 	}
 	if !anyWanted {
-		r.notes = append(r.notes, TopicNote{Text: fmt.Sprintf("NONE of the source's %d topics is selected; --topics is a regular expression, "+
-			"such as 'a|b'", len(md.topics))})
+		text := fmt.Sprintf("NONE of the source's %d topics is selected; --topics is a regular expression, such as 'a|b'", len(md.topics))
+		r.notes = append(r.notes, TopicNote{Text: text})
 	}
 	return names, nil
 }
 
-// syncTopics creates the mirror topics that are missing, and gives the others the source's partitions and configs.
+// syncTopics creates the missing mirror topics, and updates the others to the source's partition counts and configs.
 func (s *Service) syncTopics(ctx context.Context, src *source, md *metadata) (r topicSync, _ error) {
 	image := s.node.Image()
 	names, err := r.choose(image, src, md)
@@ -86,7 +88,8 @@ func (s *Service) syncTopics(ctx context.Context, src *source, md *metadata) (r 
 	}
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	for _, name := range names {
-		request.Resources = append(request.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name})
+		request.Resources = append(request.Resources,
+			kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name})
 	}
 	described, err := ask[*kmsg.DescribeConfigsResponse](ctx, src, request)
 	if err != nil {
@@ -114,7 +117,8 @@ func (s *Service) syncTopics(ctx context.Context, src *source, md *metadata) (r 
 }
 
 func (s *Service) putTopics(ctx context.Context, src *source, topics []cluster.SourceTopic, r *topicSync) error {
-	// Configs are described by name. Those of a topic that was created again meanwhile could have the copy compacted.
+	// Configs are described by name, so check the topic ids again. The configs of a recreated topic could cause the copy to be
+	// compacted.
 	var names []string
 	for _, t := range topics {
 		names = append(names, t.Name)
@@ -130,7 +134,7 @@ func (s *Service) putTopics(ctx context.Context, src *source, topics []cluster.S
 		}
 		return other
 	})
-	// What is bound to be refused, round after round, stays out of the Raft log.
+	// Check first, so that a command that would be refused in every round stays out of the Raft log.
 	command := cluster.SyncMirrorTopics{ClusterID: src.ClusterID, Time: time.Now(), Topics: topics}
 	outcomes, err := s.node.Image().Check(command)
 	if err == nil && slices.Contains(outcomes, cluster.Outcome{}) {
@@ -146,8 +150,10 @@ func (s *Service) putTopics(ctx context.Context, src *source, topics []cluster.S
 	return err
 }
 
-// sourceTopic describes a topic as it is to be here. local is nil if it is new.
-func (s *Service) sourceTopic(origin *kmsg.MetadataResponseTopic, configs *kmsg.DescribeConfigsResponseResource, local *cluster.Topic, r *topicSync) (cluster.SourceTopic, error) {
+// sourceTopic describes a topic of the source as it should exist here. local is nil if it does not exist yet.
+func (s *Service) sourceTopic(
+	origin *kmsg.MetadataResponseTopic, configs *kmsg.DescribeConfigsResponseResource, local *cluster.Topic, r *topicSync,
+) (cluster.SourceTopic, error) {
 	t := cluster.SourceTopic{NewTopic: s.node.NewTopic(*origin.Topic), SourceID: origin.TopicID}
 	if err := codeError(configs.ErrorCode, configs.ErrorMessage); err != nil {
 		return t, fmt.Errorf("DescribeConfigs at the source: %w", err)
@@ -171,7 +177,7 @@ func (s *Service) sourceTopic(origin *kmsg.MetadataResponseTopic, configs *kmsg.
 	return t, s.node.Settings().CheckTopic(t.Configs)
 }
 
-// unfencedLimit returns the max.message.bytes that stands for a fence's 0, or "" if none is known. local may be nil.
+// unfencedLimit returns the max.message.bytes to use in place of a fence's 0, or "" if none is known. local may be nil.
 func (s *Service) unfencedLimit(name string, local *cluster.Topic) string {
 	if local != nil && slices.Contains(local.Mirror.Copied, messageBytesMax) {
 		return local.Configs[messageBytesMax]
@@ -179,7 +185,7 @@ func (s *Service) unfencedLimit(name string, local *cluster.Topic) string {
 	return s.node.Image().Mirror.Fences[name].Previous
 }
 
-// decidesWhatIsKept reports whether a config is copied even where it is a default of the source's brokers.
+// decidesWhatIsKept reports whether a config is copied even if it is only a default of the source's brokers.
 func decidesWhatIsKept(name string) bool {
 	switch name {
 	case "retention.ms", retentionBytes, "cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms", messageBytesMax,
@@ -191,8 +197,8 @@ func decidesWhatIsKept(name string) bool {
 
 // isOfTheCluster reports whether a config is about the source's brokers, storage or MQTT names rather than its records.
 func isOfTheCluster(name string) bool {
-	return strings.HasSuffix(name, ".throttled.replicas") || strings.HasPrefix(name, "remote.") || strings.HasPrefix(name, "local.retention.") ||
-		name == config.MQTTTopics
+	return strings.HasSuffix(name, ".throttled.replicas") || strings.HasPrefix(name, "remote.") ||
+		strings.HasPrefix(name, "local.retention.") || name == config.MQTTTopics
 }
 
 // copiedConfigs returns the configs to set here, and the names of those that are set on the source and left out.
@@ -201,7 +207,7 @@ func copiedConfigs(described []kmsg.DescribeConfigsResponseResourceConfig, unfen
 	for _, c := range described {
 		switch {
 		case c.Value == nil || c.Source != kmsg.ConfigSourceDynamicTopicConfig && !decidesWhatIsKept(c.Name):
-		case isFence(c): // whoever has set it
+		case isFence(c): // regardless of who set it
 			if unfencedLimit != "" {
 				copied[c.Name] = unfencedLimit
 			} else {

@@ -20,7 +20,8 @@ type traffic struct {
 	opened map[int32]int // connections so far, by broker
 }
 
-// OnBrokerThrottle implements kgo.HookBrokerThrottle. The client waits out a quota before its next request, which is no timeout.
+// OnBrokerThrottle implements kgo.HookBrokerThrottle. Time that the client spends waiting out a quota does not count towards a
+// timeout.
 func (t *traffic) OnBrokerThrottle(_ kgo.BrokerMetadata, pause time.Duration, clientWaits bool) {
 	if clientWaits {
 		t.Pause(pause)
@@ -36,14 +37,14 @@ func (t *traffic) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ 
 	}
 }
 
-// connections returns how many were ever opened to a broker.
+// connections returns how many connections were ever opened to a broker.
 func (t *traffic) connections(broker int32) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.opened[broker]
 }
 
-// watchedRequestor gives a request up after requestTimeout without progress.
+// watchedRequestor cancels a request after requestTimeout without progress.
 type watchedRequestor struct {
 	to      kmsg.Requestor
 	traffic *traffic

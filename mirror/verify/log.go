@@ -18,13 +18,13 @@ import (
 
 const (
 	fetchBytes = 4 << 20
-	// patience covers an election, and a few rounds of a mirror.
+	// patience is long enough for an election and a few rounds of a mirror.
 	patience   = 15 * time.Second
 	retryPause = 250 * time.Millisecond
 )
 
-// eventually returns the last error of a check that has not passed within patience. That runs from its first failure, since
-// the transfer before it may have taken any time.
+// eventually retries check until it passes, and returns its last error if that does not happen within patience. The time is
+// counted from the first failure, since the transfer before it may have taken arbitrarily long.
 func eventually(ctx context.Context, check func() error) error {
 	for deadline := (time.Time{}); ; {
 		err := check()
@@ -90,7 +90,7 @@ func (s side) describe(ctx context.Context, name string) (t topicInfo, err error
 			return t, cmp.Or(err, into.Error())
 		}
 		if len((*into)[name]) < len(t.leaders) {
-			return t, errors.New("it does not tell the offsets of all partitions")
+			return t, errors.New("it does not report the offsets of all partitions")
 		}
 	}
 	return t, nil
@@ -101,7 +101,7 @@ type log struct {
 	side
 	topic     topicInfo
 	partition int32
-	// committed leaves out markers and aborted records, which compaction removes at different times on the two sides.
+	// committed omits markers and aborted records, which compaction removes at different times on the two sides.
 	committed bool
 
 	start, end, next int64
@@ -132,7 +132,7 @@ func (l *log) refresh(ctx context.Context) error {
 	})
 }
 
-// seek never goes back.
+// seek skips forward to offset. It never moves backwards.
 func (l *log) seek(offset int64) {
 	for l.next = max(l.next, offset); len(l.records) > 0 && l.records[0].Offset < offset; {
 		l.take()
@@ -165,7 +165,8 @@ func (l *log) take() *kgo.Record {
 	return r
 }
 
-// fetch is by hand because a consumer of franz-go does not tell when it has passed the last offsets of a compacted log.
+// fetch sends a raw Fetch request, because a franz-go consumer does not report when it has passed the last offsets of a
+// compacted log.
 func (l *log) fetch(ctx context.Context) error {
 	options := kgo.ProcessFetchPartitionOpts{KeepControlRecords: !l.committed, Offset: l.next, Topic: l.topic.name, Partition: l.partition}
 	request, asked := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
@@ -174,10 +175,12 @@ func (l *log) fetch(ctx context.Context) error {
 	}
 	asked.Partition, asked.FetchOffset, asked.PartitionMaxBytes = l.partition, l.next, fetchBytes
 	request.MaxBytes, request.SessionEpoch = fetchBytes, -1
-	request.Topics = []kmsg.FetchRequestTopic{{Topic: l.topic.name, TopicID: l.topic.id, Partitions: []kmsg.FetchRequestTopicPartition{asked}}}
+	request.Topics = []kmsg.FetchRequestTopic{
+		{Topic: l.topic.name, TopicID: l.topic.id, Partitions: []kmsg.FetchRequestTopicPartition{asked}},
+	}
 	response, err := request.RequestWith(ctx, l.client.Broker(int(l.topic.leaders[l.partition])))
 	if err == nil && response.ThrottleMillis > 0 && len(response.Topics) == 0 {
-		return nil // a quota withholds the records; the client waits as it was told, and peek asks again
+		return nil // throttled: the client waits out the quota, and peek retries
 	}
 	if err != nil || len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
 		return cmp.Or(err, errors.New("the response lacks the partition"))

@@ -25,7 +25,7 @@ func (s side) configs(ctx context.Context, topics []string) (map[string]map[stri
 	return all, err
 }
 
-// carriesOver tells the configs that docs/migration.md promises.
+// carriesOver reports whether a config is one that the mirror promises to copy; see docs/migration.md.
 func carriesOver(c kadm.Config) bool {
 	switch c.Key {
 	case "max.message.bytes":
@@ -82,8 +82,8 @@ func (s side) commits(ctx context.Context, topics []string) (map[commit]int64, e
 	return all, err
 }
 
-// offsets waits for the copy of each committed offset to be one that the source has had since the comparison began. It may stop
-// short at the copy's end.
+// offsets waits until the copy of each committed offset is within the range of values that the source has had since the
+// comparison began. It may be lower if it is capped at the copy's log end.
 func (c *comparison) offsets(ctx context.Context, topics []string) error {
 	var first map[commit]int64
 	return eventually(ctx, func() error {
@@ -100,8 +100,8 @@ func (c *comparison) offsets(ctx context.Context, topics []string) error {
 			now, still := theirs[at]
 			own, has := ours[at]
 			if still && (!has || own < min(then, now, ends[at.topic][at.partition].Offset) || own > max(then, now)) {
-				return fmt.Errorf("group %q has offset %d of partition %d of topic %s on the source and %s in the copy", at.group, now, at.partition, at.topic,
-					map[bool]string{true: fmt.Sprint(own), false: "none"}[has])
+				return fmt.Errorf("group %q has offset %d of partition %d of topic %s on the source and %s in the copy",
+					at.group, now, at.partition, at.topic, map[bool]string{true: fmt.Sprint(own), false: "none"}[has])
 			}
 		}
 		c.result.Offsets = len(first)

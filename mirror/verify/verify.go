@@ -22,11 +22,12 @@ const parallelMax = 8
 // Topic is a topic to compare.
 type Topic struct {
 	Name string
-	// Ends are set once the copy is written independently. Only the records below them are compared, and neither configs nor offsets.
+	// Ends is set once the copy is written to independently. Only the records below these offsets are then compared, and
+	// neither configs nor committed offsets.
 	Ends []int64
 }
 
-// Result counts what was found equal.
+// Result counts the items that were found to be equal.
 type Result struct {
 	Topics  int   `json:"topics"`
 	Records int64 `json:"records"`
@@ -122,7 +123,8 @@ type partition struct {
 	equal        int64
 
 	compacted bool
-	// lone has, by key, the difference that a record on only one side is, unless a later one of its key explains it.
+	// lone holds, by key, the error for a record that only one side has. A later record with the same key clears it, since
+	// compaction then explains the difference.
 	lone map[string]error
 }
 
@@ -188,7 +190,7 @@ func (p *partition) takeLone(l *log) error {
 	return nil
 }
 
-// explainLone reads both sides to their present ends, since compaction may have gone by records beyond the common range.
+// explainLone reads both sides to their current ends, since records beyond the common range may have caused the compaction.
 func (p *partition) explainLone(ctx context.Context) error {
 	for _, l := range []*log{p.theirs, p.ours} {
 		if len(p.lone) == 0 {
