@@ -2,12 +2,16 @@ module millrace/bench/clients
 
 go 1.26.0
 
+// The launcher of broker processes is shared with the main module.
+replace millrace => ../..
+
 require (
 	github.com/IBM/sarama v1.62.0
 	github.com/segmentio/kafka-go v0.4.51
 	github.com/twmb/franz-go v1.22.3
 	github.com/twmb/franz-go/pkg/kadm v1.20.0
 	github.com/xdg-go/scram v1.1.2
+	millrace v0.0.0
 )
 
 require (

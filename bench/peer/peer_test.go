@@ -79,7 +79,7 @@ func TestKafkaIsFormattedFirst(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Start(t.Context(), dir, nil); err == nil || !strings.Contains(err.Error(), "it ended before it answered") || !strings.Contains(err.Error(), "the last words") {
+	if _, err := s.Start(t.Context(), dir, nil); err == nil || !strings.Contains(err.Error(), "exited before it was ready") || !strings.Contains(err.Error(), "the last words") {
 		t.Errorf("%v", err)
 	}
 	raw, _ := os.ReadFile(calls)

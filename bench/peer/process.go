@@ -1,16 +1,12 @@
 package peer
 
 import (
-	"bytes"
 	"context"
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +14,7 @@ import (
 	"time"
 
 	"millrace/bench/wire"
+	"millrace/internal/launch"
 	"millrace/perf"
 )
 
@@ -40,13 +37,12 @@ type Process struct {
 	Ready time.Duration
 	Roots *x509.CertPool // trusts its TLS listener; nil without one
 
-	spec    *Spec
-	seat    seat
-	dir     string
-	argv    []string
-	cpus    []int
-	ended   chan struct{} // nil for a broker from outside
-	command *exec.Cmd
+	spec  *Spec
+	seat  seat
+	dir   string
+	argv  []string
+	cpus  []int
+	child *launch.Process // Nil for an external broker, and before the first Launch.
 }
 
 // Start runs the broker on an empty directory that the caller made and removes, on the given processors (nil:
@@ -114,66 +110,29 @@ func (p *Process) Launch(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return context.Cause(ctx)
 	}
-	log, err := os.OpenFile(p.logFile(), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+	// The tests of the command line run their own binary as the broker, which needs a MILLRACE_TEST_ variable.
+	options := launch.Options{Argv: p.argv, LogFile: p.logFile(), KeepEnv: "MILLRACE_TEST_", OwnGroup: true, OwnThread: true}
+	if p.cpus != nil {
+		options.SetUpThread = func() error { return perf.SetThreadAffinity(p.cpus) }
+	}
+	p.Began = time.Now()
+	child, err := launch.Start(options)
 	if err != nil {
 		return err
 	}
-	p.command = exec.Command(p.argv[0], p.argv[1:]...)
-	p.command.Stdout, p.command.Stderr, p.command.Env = log, log, environment()
-	p.command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
-	ended, started := make(chan struct{}), make(chan error)
-	p.Began = time.Now()
-	go p.own(p.command, log, started, ended)
-	if err := <-started; err != nil {
-		return err
-	}
-	p.ended, p.PID = ended, p.command.Process.Pid
+	p.child, p.PID = child, child.PID()
 	return nil
-}
-
-// own starts a process and waits for its end on a thread of its own: a child inherits the processors of the
-// thread that starts it, and is told to die when that thread ends.
-func (p *Process) own(command *exec.Cmd, log io.Closer, started chan<- error, ended chan<- struct{}) {
-	// A changed thread ends with this goroutine. Any other stays, or the processes that it started earlier would die too.
-	runtime.LockOSThread()
-	if p.cpus == nil {
-		defer runtime.UnlockOSThread()
-	}
-	defer log.Close()
-	var err error
-	if p.cpus != nil {
-		err = perf.SetThreadAffinity(p.cpus)
-	}
-	if err == nil {
-		err = command.Start()
-	}
-	started <- err
-	if err == nil {
-		// How it ended is told by who asked for it.
-		_ = command.Wait()
-		close(ended)
-	}
 }
 
 // AwaitReady waits until the broker answers and sets Ready.
 func (p *Process) AwaitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, startMax, fmt.Errorf("it does not answer within %v", startMax))
 	defer cancel()
-	tick := time.NewTicker(pollEvery)
-	defer tick.Stop()
-	for {
-		if err := p.ask(ctx); err == nil {
-			p.Ready = time.Since(p.Began)
-			return nil
-		}
-		select {
-		case <-p.ended:
-			return p.Blame(errors.New("it ended before it answered"))
-		case <-ctx.Done():
-			return p.Blame(context.Cause(ctx))
-		case <-tick.C:
-		}
+	if err := p.child.AwaitReady(ctx, pollEvery, func() bool { return p.ask(ctx) == nil }); err != nil {
+		return p.Blame(err)
 	}
+	p.Ready = time.Since(p.Began)
+	return nil
 }
 
 // AddressOf returns the listener for a protocol that Start was given.
@@ -212,41 +171,28 @@ func ask(ctx context.Context, address string) error {
 
 // Alive tells that the process has not ended. A broker from outside is taken to live.
 func (p *Process) Alive() bool {
-	if p.ended == nil {
+	if p.child == nil {
 		return !p.spec.Owned()
 	}
-	select {
-	case <-p.ended:
-		return false
-	default:
-		return true
-	}
+	return p.child.Alive()
 }
 
 // Stop ends a broker that was started: SIGTERM, and SIGKILL where that is not enough.
 func (p *Process) Stop() {
-	if p == nil || p.ended == nil {
-		return
-	}
-	_ = p.command.Process.Signal(syscall.SIGTERM) // fails where it has ended, which is what is wanted
-	select {
-	case <-p.ended:
-	case <-time.After(stopGrace):
-		p.Kill()
+	if p != nil && p.child != nil {
+		_ = p.child.Stop(stopGrace) // The exit status does not affect a measurement.
 	}
 }
 
 // Kill ends a broker that was started with SIGKILL and waits for its end.
 func (p *Process) Kill() {
-	if p == nil || p.ended == nil {
-		return
+	if p != nil && p.child != nil {
+		p.child.Kill()
 	}
-	_ = p.command.Process.Kill() // as above
-	<-p.ended
 }
 
 // Signal sends a signal to a broker that was started.
-func (p *Process) Signal(signal syscall.Signal) error { return p.command.Process.Signal(signal) }
+func (p *Process) Signal(signal syscall.Signal) error { return p.child.Signal(signal) }
 
 // Blame adds the end of the broker's log to the text of a failure, and leaves its type behind: what befell a broker that was
 // started is no mistake of the command line, also where its end was not noticed yet.
@@ -263,12 +209,7 @@ func (p *Process) LogEnd() string {
 	if p.dir == "" {
 		return ""
 	}
-	raw, err := os.ReadFile(p.logFile())
-	if err != nil {
-		return err.Error()
-	}
-	raw = bytes.TrimSpace(raw[max(0, len(raw)-logEndMax):])
-	return string(bytes.ToValidUTF8(raw, []byte("?")))
+	return launch.LogTail(p.logFile(), logEndMax)
 }
 
 func (p *Process) logFile() string { return filepath.Join(p.dir, "broker.log") }

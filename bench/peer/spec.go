@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -90,13 +89,6 @@ func Millrace(name, binary, version string, settings []string) *Spec {
 			return argv, nil
 		},
 	}
-}
-
-// environment is this process's, without what would be settings to a millrace broker.
-func environment() []string {
-	return slices.DeleteFunc(os.Environ(), func(v string) bool {
-		return strings.HasPrefix(v, "MILLRACE_") && !strings.HasPrefix(v, "MILLRACE_TEST_")
-	})
 }
 
 // freePorts returns ports of the loopback that were free a moment ago.

@@ -60,7 +60,7 @@ func (n *Node) AwaitReady(t testing.TB) {
 func (n *Node) AwaitExit(t testing.TB) int {
 	t.Helper()
 	Eventually(t, fmt.Sprintf("node %d exits", n.ID), func() bool { return !n.Alive() })
-	return n.process.cmd.ProcessState.ExitCode()
+	return n.process.ExitCode()
 }
 
 // Restart is Spawn and AwaitReady, so it needs a quorum. Cluster.Start brings several nodes back at once.
@@ -93,7 +93,7 @@ func (n *Node) Resume(t testing.TB) {
 
 func (n *Node) signal(t testing.TB, signal syscall.Signal) {
 	t.Helper()
-	if err := n.process.cmd.Process.Signal(signal); err != nil {
+	if err := n.process.Signal(signal); err != nil {
 		t.Fatalf("node %d: %v", n.ID, err)
 	}
 }

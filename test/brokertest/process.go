@@ -2,15 +2,13 @@ package brokertest
 
 import (
 	"fmt"
-	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
+
+	"millrace/internal/launch"
 )
 
 // Broker is a running broker under test.
@@ -21,16 +19,12 @@ type Broker struct {
 	Pid       int    // of the running process; 0 for a broker from outside
 
 	settings map[string]string
-	process  *process
+	process  *launch.Process
 	wrapper  []string // a command that executes the broker
 }
 
-// process is one life of a broker: the command, and a channel that closes when it has ended.
-type process struct {
-	cmd   *exec.Cmd
-	log   *os.File
-	ended chan struct{}
-}
+// FreeAddrs returns n loopback addresses that no other test, in any process, gets until this process exits.
+func FreeAddrs(n int) ([]string, error) { return launch.FreeAddrs(n) }
 
 // Outside returns the address of a broker from outside that the tests are to use, or "".
 func Outside() string { return os.Getenv("MILLRACE_TEST_BROKER") }
@@ -77,11 +71,11 @@ func Launch(dir string, settings map[string]string) (*Broker, error) {
 		return nil, err
 	}
 	b := &Broker{Addr: addrs[0], AdminAddr: addrs[1], DataDir: filepath.Join(dir, "data"), settings: settings}
-	return b, b.launch(binary)
+	return b, b.start(binary)
 }
 
-// launch starts the process on b's addresses and directory and returns when /readyz says so.
-func (b *Broker) launch(binary string) error {
+// start starts the process on b's addresses and directory and returns when /readyz says so.
+func (b *Broker) start(binary string) error {
 	if err := b.spawn(binary); err != nil {
 		return err
 	}
@@ -90,70 +84,32 @@ func (b *Broker) launch(binary string) error {
 
 // spawn starts the process without waiting for it.
 func (b *Broker) spawn(binary string, flags ...string) error {
-	args := slices.Concat(b.wrapper, []string{binary, "serve"}, flags)
-	if b.settings["millrace.admin.listen"] == "" {
-		args = append(args, "--set", "millrace.admin.listen="+b.AdminAddr)
-	}
-	if b.settings["log.dirs"] == "" {
-		args = append(args, "--data-dir", b.DataDir)
-	}
-	if b.settings["listeners"] == "" {
-		args = append(args, "--listen", b.Addr)
-	}
+	var settings []string
 	if backend := os.Getenv("MILLRACE_TEST_BACKEND"); backend != "" && b.settings["millrace.io.backend"] == "" {
-		args = append(args, "--set", "millrace.io.backend="+backend)
+		settings = append(settings, "millrace.io.backend="+backend)
 	}
 	for key, value := range b.settings {
-		args = append(args, "--set", key+"="+value)
+		settings = append(settings, key+"="+value)
 	}
 	if err := os.MkdirAll(b.DataDir, 0o755); err != nil {
 		return err
 	}
-	log, err := os.OpenFile(b.DataDir+".log", os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+	argv := slices.Concat(b.wrapper, []string{binary, "serve"}, flags, launch.ServeFlags(b.DataDir, b.Addr, b.AdminAddr, settings))
+	p, err := launch.Start(launch.Options{Argv: argv, LogFile: b.DataDir + ".log"})
 	if err != nil {
-		return err
-	}
-	p := &process{cmd: exec.Command(args[0], args[1:]...), log: log, ended: make(chan struct{})}
-	p.cmd.Stdout, p.cmd.Stderr = log, log
-	// What begins with MILLRACE_ is a setting to the broker, and an option of the tests to us.
-	p.cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "MILLRACE_") })
-	// The broker must not outlive a test binary that is killed or times out.
-	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := p.cmd.Start(); err != nil {
-		log.Close()
 		return fmt.Errorf("start %s: %w", binary, err)
 	}
-	go func() { // ends with the process
-		p.cmd.Wait()
-		log.Close()
-		close(p.ended)
-	}()
-	b.process, b.Pid = p, p.cmd.Process.Pid
+	b.process, b.Pid = p, p.PID()
 	return nil
 }
 
 // Ready reports whether /readyz says so now.
-func (b *Broker) Ready() bool {
-	client := http.Client{Timeout: time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
-	resp, err := client.Get("http://" + b.AdminAddr + "/readyz")
-	if err != nil {
-		return false
-	}
-	resp.Body.Close()
-	return resp.StatusCode == http.StatusOK
-}
+func (b *Broker) Ready() bool { return launch.Ready(b.AdminAddr) }
 
 func (b *Broker) awaitReady() error {
-	deadline := time.After(Patience)
-	for wait := 5 * time.Millisecond; !b.Ready(); wait = min(wait+time.Millisecond, 50*time.Millisecond) {
-		select {
-		case <-b.process.ended:
-			return fmt.Errorf("the broker ended before it was ready:\n%s", b.LogTail(4000))
-		case <-deadline:
-			b.End()
-			return fmt.Errorf("the broker was not ready within %v:\n%s", Patience, b.LogTail(4000))
-		case <-time.After(wait):
-		}
+	if err := b.process.AwaitReadyz(b.AdminAddr, Patience); err != nil {
+		b.End()
+		return fmt.Errorf("%w:\n%s", err, b.LogTail(4000))
 	}
 	return nil
 }
@@ -163,12 +119,7 @@ func (b *Broker) Alive() bool {
 	if b.process == nil {
 		return Outside() != ""
 	}
-	select {
-	case <-b.process.ended:
-		return false
-	default:
-		return true
-	}
+	return b.process.Alive()
 }
 
 // Restart starts the broker again on the same directory and addresses, after Stop or Kill.
@@ -177,7 +128,7 @@ func (b *Broker) Restart(t testing.TB) {
 	skipOutside(t, "a restart")
 	binary, err := Binary()
 	if err == nil {
-		err = b.launch(binary)
+		err = b.start(binary)
 	}
 	if err != nil {
 		t.Fatalf("restart: %v", err)
@@ -188,14 +139,8 @@ func (b *Broker) Restart(t testing.TB) {
 func (b *Broker) Stop(t testing.TB) {
 	t.Helper()
 	skipOutside(t, "a clean stop")
-	b.process.cmd.Process.Signal(syscall.SIGTERM)
-	select {
-	case <-b.process.ended:
-	case <-time.After(Patience):
-		t.Fatalf("the broker did not stop within %v of SIGTERM", Patience)
-	}
-	if code := b.process.cmd.ProcessState.ExitCode(); code != 0 {
-		t.Fatalf("exit status %d after SIGTERM:\n%s", code, b.LogTail(4000))
+	if err := b.process.Stop(Patience); err != nil {
+		t.Fatalf("%v:\n%s", err, b.LogTail(4000))
 	}
 }
 
@@ -211,8 +156,7 @@ func (b *Broker) End() {
 	if b.process == nil {
 		return
 	}
-	b.process.cmd.Process.Kill()
-	<-b.process.ended
+	b.process.Kill()
 	b.awaitUnlocked()
 }
 
@@ -233,10 +177,7 @@ func skipOutside(t testing.TB, what string) {
 }
 
 // LogTail returns the last bytes of what the broker wrote to its log.
-func (b *Broker) LogTail(bytesMax int) string {
-	log := b.Log()
-	return strings.TrimSpace(log[max(0, len(log)-bytesMax):])
-}
+func (b *Broker) LogTail(bytesMax int) string { return launch.LogTail(b.DataDir+".log", bytesMax) }
 
 // Log returns what the broker has logged in all its runs.
 func (b *Broker) Log() string {

@@ -1,4 +1,4 @@
-package brokertest
+package launch
 
 import (
 	"errors"
@@ -7,13 +7,13 @@ import (
 	"syscall"
 )
 
-// The ports of FreeAddrs lie below the ephemeral range, so the kernel gives none away while its broker is down.
+// FreeAddrs picks ports below the ephemeral range, so that no outgoing connection gets a broker's port while the broker is down.
 const (
 	portMin   = 22_000
 	portCount = 10_000
 )
 
-// FreeAddrs returns n loopback addresses that no other test, in any process, gets until this process ends.
+// FreeAddrs returns n free loopback addresses. They stay reserved against FreeAddrs in any process until this process exits.
 func FreeAddrs(n int) (addrs []string, err error) {
 	for i, first := 0, rand.IntN(portCount); len(addrs) < n; i++ {
 		if i == portCount {
@@ -29,7 +29,7 @@ func FreeAddrs(n int) (addrs []string, err error) {
 	return addrs, nil
 }
 
-// claimPort binds an abstract Unix socket named after a free port, and leaves it open.
+// claimPort checks that a port is free, and reserves it by binding an abstract Unix socket named after it, which is never closed.
 func claimPort(port int) error {
 	probe, err := bindSocket(syscall.AF_INET, &syscall.SockaddrInet4{Port: port})
 	if err != nil {
@@ -40,7 +40,8 @@ func claimPort(port int) error {
 	return err
 }
 
-// bindSocket does not listen: a child that is being forked could keep a listener open, and the broker out.
+// bindSocket binds a socket without listening on it: a child that is being forked could hold a listener open, and so keep the
+// broker from binding the port.
 func bindSocket(domain int, addr syscall.Sockaddr) (fd int, err error) {
 	fd, err = syscall.Socket(domain, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
