@@ -13,13 +13,13 @@ import (
 	"millrace/access/scram"
 )
 
-// AdminSocketName is the local admin socket in the first data directory.
+// AdminSocketName is the file name of the local admin socket, which is in the first data directory.
 const AdminSocketName = "admin.sock"
 
 // AdminSocket returns the path of the local admin socket, which is open if Access.Enabled.
 func (b *Broker) AdminSocket() string { return filepath.Join(b.DataDir, AdminSocketName) }
 
-// Access holds the settings of logins and rights.
+// Access holds the settings for authentication, authorization and auditing.
 type Access struct {
 	// Enabled says that connections have principals: there is an authorizer, a TLS or SASL listener, a bootstrap user or an audit file.
 	Enabled       bool
@@ -28,24 +28,25 @@ type Access struct {
 	SuperUsers    []string
 	FailureDelay  time.Duration
 	AuditFile     string
-	Logins        map[string]Login // by listener; "" has the mapping rules for other endpoints
+	// Logins is keyed by listener name. The entry "" holds the principal mapping rules for other endpoints.
+	Logins map[string]Login
 
 	AllowDowngrade bool // see SecurityDowngrade
 }
 
 // Login says how the clients of one listener are identified.
 type Login struct {
-	Open          bool                     // a client without credentials may do everything, or all that no ACL covers
-	Required      bool                     // by SASL or a client certificate
-	Mechanisms    []string                 // empty: no SASL
-	Lifetimes     map[string]time.Duration // by mechanism; 0: unlimited
-	FrameBytesMax int                      // before the login
-	Passwords     map[string]Secret        // of the PLAIN users in sasl.jaas.config
+	Open          bool                     // Anonymous clients may do everything, or everything that no ACL covers.
+	Required      bool                     // Clients must authenticate by SASL or a client certificate.
+	Mechanisms    []string                 // Empty if the listener does not use SASL.
+	Lifetimes     map[string]time.Duration // Session lifetime by mechanism; 0 means unlimited.
+	FrameBytesMax int                      // Largest request accepted before authentication.
+	Passwords     map[string]Secret        // Passwords of the PLAIN users in sasl.jaas.config.
 	MappingRules  principal.Rules
 	OAuth         *OAuth // nil without OAUTHBEARER
 }
 
-// OAuth says which tokens are valid.
+// OAuth holds the settings that OAUTHBEARER tokens are validated against.
 type OAuth struct {
 	KeysURL      string
 	KeysRefresh  time.Duration
@@ -80,7 +81,8 @@ func (p *brokerParser) access(listeners []Listener) Access {
 	a.Enabled = a.Authorizer || a.AuditFile != "" || p.value(bootstrapUsers).Text != ""
 	for _, l := range listeners {
 		login := p.login(l)
-		login.Required = len(login.Mechanisms) > 0 || l.Protocol == "SSL" && strings.EqualFold(p.value(p.loginSetting(l, "", "ssl.client.auth")).Text, "required")
+		clientAuth := p.value(p.loginSetting(l, "", "ssl.client.auth")).Text
+		login.Required = len(login.Mechanisms) > 0 || l.Protocol == "SSL" && strings.EqualFold(clientAuth, "required")
 		login.Open = !login.Required && (!a.Authorizer || a.OpenByDefault || slices.Contains(a.SuperUsers, "User:ANONYMOUS"))
 		a.Logins[l.Name] = login
 		a.Enabled = a.Enabled || l.Protocol == "SSL" || login.Required
@@ -88,13 +90,15 @@ func (p *brokerParser) access(listeners []Listener) Access {
 	return a
 }
 
-// CheckClientAuth refuses a dynamic config that would be the first to require a login. It would close one Kafka listener
-// and leave the same records open through MQTT and the admin endpoint, which follow the settings of the start.
+// CheckClientAuth refuses a dynamic config that requires client certificates on a broker started without logins. The change
+// would secure one Kafka listener but leave the same records readable through MQTT and the admin endpoint, which keep the
+// settings that the broker started with.
 func (b *Broker) CheckClientAuth(now, next *Resolver) error {
 	for _, l := range b.Listeners {
 		if !b.AdminLogin && l.Protocol == "SSL" && next.TLS(l).ClientAuth == "required" && now.TLS(l).ClientAuth != "required" {
-			return &Error{Kind: KindConflict, Name: "listener " + l.Name, Reason: "this broker was started without logins, so MQTT and the " +
-				"admin endpoint would stay open: put ssl.client.auth=required in its settings and restart it"}
+			return &Error{Kind: KindConflict, Name: "listener " + l.Name,
+				Reason: "this broker was started without logins, so MQTT and the " +
+					"admin endpoint would stay open: put ssl.client.auth=required in its settings and restart it"}
 		}
 	}
 	return nil

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// adapt rewrites a static setting that Kafka starts with into the form that the table accepts, or removes it.
+// adapt rewrites a static setting that Kafka would accept into the form that the table accepts, or removes it with a notice.
 func (p *brokerParser) adapt(name string) {
 	s, d := p.settings[name], BrokerDefinition(name)
 	text, ignored := strings.TrimSpace(s.Value), ""
@@ -22,7 +22,7 @@ func (p *brokerParser) adapt(name string) {
 		return
 	case name == "replica.selector.class" && text != rackAwareSelector && s.Lenient:
 		ignored = "ignored: Java classes cannot be loaded, so consumers read from leaders; " + rackAwareSelector + " is built in"
-	case name == "authorizer.class.name" && text == "kafka.security.authorizer.AclAuthorizer": // the same rules, with ZooKeeper
+	case name == "authorizer.class.name" && text == "kafka.security.authorizer.AclAuthorizer": // ZooKeeper-era; same rules
 		s.Value = StandardAuthorizer
 	case name == "group.consumer.migration.policy":
 		s.Value = strings.ToLower(text)
@@ -42,7 +42,7 @@ func (p *brokerParser) adapt(name string) {
 	}
 }
 
-// nearestSupported returns the bound to use for a number that is within Kafka's range and outside of the table's.
+// nearestSupported clamps a number that Kafka accepts but the table does not. ok is false if no clamping applies.
 func nearestSupported(d *Definition, text string) (bound int64, ok bool) {
 	kafkaLow, low, high := math.Inf(-1), math.Inf(-1), math.Inf(1)
 	switch d.Name {
@@ -69,18 +69,18 @@ func nearestSupported(d *Definition, text string) (bound int64, ok bool) {
 		return 0, false
 	}
 	v, err := (&Definition{Type: d.Type}).parse(text)
-	n := v.Double + float64(v.Number) // the type fills one of the two
+	n := v.Double + float64(v.Number) // Only one of the two is set, depending on the type.
 	return int64(min(max(n, low), high)), err == nil && n >= kafkaLow && (n < low || n > high)
 }
 
-// derive gives a setting the value that another one implies, so that it is also described with that value.
+// derive sets name to a value implied by the setting from, so that DescribeConfigs and --print-config show that value too.
 func (p *brokerParser) derive(name string, value int64, from string) {
 	p.settings[name] = Setting{Value: strconv.FormatInt(value, 10), Origin: "derived from " + from}
 	p.check(name, p.settings[name])
 }
 
-// fitRequestQueue makes room for the largest request and batch. Kafka's queue is unbounded by default, and its files do
-// not know the limit of decoded batches.
+// fitRequestQueue raises queued.max.request.bytes to fit the largest request and the largest decoded batch. Files written for
+// Kafka need this: its queue is unbounded by default, and it has no limit on decoded batches.
 func (p *brokerParser) fitRequestQueue() {
 	const name, request, decoded = "queued.max.request.bytes", "socket.request.max.bytes", "millrace.produce.decoded.bytes.max"
 	given, largest := p.value(name).Number, request
@@ -100,7 +100,7 @@ func (p *brokerParser) fitRequestQueue() {
 	case given >= p.value(request).Number && !p.isSet(decoded):
 		p.notice(name, fmt.Sprintf("counts as %d, the value of %s", needed, decoded))
 	default:
-		return // a contradiction, which compare reports
+		return // The settings contradict each other, which compare reports.
 	}
 	p.derive(name, needed, largest)
 }

@@ -38,7 +38,8 @@ func checkAdminAddress(v Parsed) error {
 	return err
 }
 
-// admin runs after access. The endpoint shows records, so it needs a login as soon as any listener does.
+// admin parses the settings of the admin endpoint and must run after access. The endpoint shows records, so it requires a login
+// as soon as any listener does.
 func (p *brokerParser) admin(b *Broker) {
 	b.AdminListen, b.AdminTLS = splitAdminAddress(p.value(adminListen).Text)
 	p.schemaRegistry(b)
@@ -60,13 +61,15 @@ func (p *brokerParser) admin(b *Broker) {
 	switch hasToken := b.AdminToken != "" || p.bad["millrace.admin.token"]; {
 	case err != nil, IsLoopback(host), b.AdminLogin && b.AdminTLS:
 	case !hasToken && b.AdminLogin:
-		p.fault(adminListen, "would take passwords from other hosts unencrypted: use https://"+b.AdminListen+", listen on 127.0.0.1, or set millrace.admin.token if a TLS proxy is in front")
+		p.fault(adminListen, "would accept passwords from other hosts unencrypted: use https://"+b.AdminListen+", listen on "+
+			"127.0.0.1, or set millrace.admin.token if a TLS proxy is in front")
 	case !hasToken:
-		p.fault(adminListen, "is reached from other hosts, and shows records: set millrace.admin.token to a secret, or listen on 127.0.0.1")
+		p.fault(adminListen,
+			"is reachable from other hosts and shows records: set millrace.admin.token to a secret, or listen on 127.0.0.1")
 	}
 }
 
-// The settings of the schema registry by which the admin page decodes records.
+// The settings of the schema registry that the admin page uses to decode records.
 const (
 	schemaRegistryURL      = "millrace.schema.registry.url"
 	schemaRegistryUserInfo = "millrace.schema.registry.user.info"
@@ -79,8 +82,8 @@ func (p *brokerParser) schemaRegistry(b *Broker) {
 	}
 }
 
-// CheckSchemaRegistry looks at a registry's address, which may be empty, and at the login that is given under the name
-// userInfoName. Its errors quote neither, since either may hold a password.
+// CheckSchemaRegistry validates a registry's address, which may be empty, and its login. userInfoName is the setting or flag
+// that the login came from. Errors quote neither value, since either may contain a password.
 func CheckSchemaRegistry(address, userInfo, userInfoName string) error {
 	switch u, err := url.Parse(address); {
 	case address == "":

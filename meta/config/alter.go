@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// faultsMax is how many faults of one resource are looked for: clients choose how many there are.
+// faultsMax limits the errors reported for one resource, since a client can send any number of invalid configs.
 const faultsMax = 20
 
-// CheckTopicConfigs checks the overrides of a topic, each alone; see Resolver.CheckTopic for the rest. Faults are *Error,
-// or Faults of more than one.
+// CheckTopicConfigs validates each override of a topic on its own; Resolver.CheckTopic checks them against each other. The
+// error is an *Error, or Faults if there are several.
 func CheckTopicConfigs(configs map[string]string) error {
 	var faults []error
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
@@ -28,7 +28,7 @@ func CheckTopicConfigs(configs map[string]string) error {
 	return join(faults)
 }
 
-// checkLags compares the lags of compaction, whose names begin with prefix in this scope.
+// checkLags checks that the minimum compaction lag does not exceed the maximum. prefix is prepended to both setting names.
 func checkLags(prefix string, lag func(name string) int64) error {
 	least, most := lag(prefix+"min.compaction.lag.ms"), lag(prefix+"max.compaction.lag.ms")
 	if least <= most {
@@ -38,7 +38,7 @@ func checkLags(prefix string, lag func(name string) int64) error {
 		Reason: fmt.Sprintf("%d is more than %smax.compaction.lag.ms, %d", least, prefix, most)}
 }
 
-// CheckBrokerConfigs checks dynamic configs of a broker: known, dynamic, legal, and not against each other.
+// CheckBrokerConfigs checks that a broker's dynamic configs are known, dynamic, valid and consistent with each other.
 func CheckBrokerConfigs(configs map[string]string) error {
 	var faults []error
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
@@ -71,10 +71,10 @@ func CheckBrokerConfigs(configs map[string]string) error {
 	})
 }
 
-// OpKind is what an Op does.
+// OpKind is the type of change that an Op makes.
 type OpKind uint8
 
-// The kinds, as IncrementalAlterConfigs has them (KIP-339).
+// The operations of IncrementalAlterConfigs (KIP-339).
 const (
 	Set OpKind = iota + 1
 	Delete
@@ -90,9 +90,9 @@ type Op struct {
 	Null  bool // the value was null, which only Delete allows
 }
 
-// Alter returns the overrides after all ops, or the faults, in which case none counts. current is not
-// changed. Append and Subtract begin with the table's default where nothing is set, as Kafka does. A name
-// that stands twice is the caller's to refuse; here the last one counts.
+// Alter returns a copy of current with all ops applied. If it returns an error, none of them may be applied. As in Kafka,
+// Append and Subtract start from the default if the config is not set. The caller must refuse duplicate names; here the last
+// one wins.
 func Alter(scope Scope, current map[string]string, ops []Op) (map[string]string, error) {
 	next := maps.Clone(current)
 	if next == nil {
@@ -128,7 +128,7 @@ func alterOne(scope Scope, next map[string]string, op Op) error {
 	d := definition(scope, op.Name)
 	switch {
 	case op.Kind == Delete:
-		// What an older program took and this one does not know must be deletable.
+		// A config that an older version stored must be deletable even if this version does not know it.
 		if _, stored := next[op.Name]; d == nil && !stored {
 			return unknown(scope, op.Name)
 		}

@@ -16,7 +16,7 @@ func boundNames(name string) (low, high string) {
 	return "group." + kind + ".min." + rest, "group." + kind + ".max." + rest
 }
 
-// boundsOf returns what a group config must be within, both ends included. setting returns a broker's.
+// boundsOf returns the inclusive range allowed for a group config. setting looks up a broker setting.
 func boundsOf(name string, setting func(name string) Parsed) (low, high int64) {
 	bound := func(name string, none int64) int64 {
 		if d := theTable().brokerByName[name]; d != nil && d.Standing == Effective {
@@ -33,13 +33,14 @@ func boundsOf(name string, setting func(name string) Parsed) (low, high int64) {
 func bounded(config *Definition, floor int64, low, high string) []*Definition {
 	lowName, highName := boundNames(config.Name)
 	return []*Definition{
-		numbered("group."+config.Name, Int, config.Default, floor, "", "Default of "+config.Name+" for groups that do not set it. "+config.Doc),
-		numbered(lowName, Int, low, floor, "", "The least that "+config.Name+" of a group may be."),
-		numbered(highName, Int, high, floor, "", "The most that "+config.Name+" of a group may be."),
+		numbered("group."+config.Name, Int, config.Default, floor, "",
+			"Default of "+config.Name+" for groups that do not set it. "+config.Doc),
+		numbered(lowName, Int, low, floor, "", "The lowest "+config.Name+" that a group may set."),
+		numbered(highName, Int, high, floor, "", "The highest "+config.Name+" that a group may set."),
 	}
 }
 
-// groupValue returns the value of a group config that counts. What an older bound allowed is brought within the bounds.
+// groupValue returns the effective value of a group config. A value stored under earlier bounds is clamped to the current ones.
 func (r *Resolver) groupValue(name string, overrides map[string]string) Parsed {
 	d := GroupDefinition(name)
 	v := d.defaultValue()
@@ -51,14 +52,14 @@ func (r *Resolver) groupValue(name string, overrides map[string]string) Parsed {
 	return v
 }
 
-// sessionOf returns the session timeout that goes with a group config, if that is a heartbeat interval.
+// sessionOf returns the name of the matching session timeout if name is a heartbeat interval.
 func sessionOf(name string) (session string, ok bool) {
 	kind, ok := strings.CutSuffix(name, ".heartbeat.interval.ms")
 	return kind + ".session.timeout.ms", ok
 }
 
-// CheckGroup reports which of a group's overrides, each of which is legal alone, are out of the broker's bounds, and a heartbeat
-// interval that no session lasts.
+// CheckGroup checks a group's overrides, which must be valid individually. It reports values outside the broker's bounds, and
+// heartbeat intervals that are not shorter than the session timeout.
 func (r *Resolver) CheckGroup(overrides map[string]string) error {
 	var faults, conflicts []error
 	for _, d := range GroupDefinitions() {
@@ -72,7 +73,7 @@ func (r *Resolver) CheckGroup(overrides map[string]string) error {
 		if session, ok := sessionOf(d.Name); ok {
 			if interval, timeout := r.groupValue(d.Name, overrides).Number, r.groupValue(session, overrides).Number; interval >= timeout {
 				conflicts = append(conflicts, &Error{Kind: KindConflict, Name: d.Name, Reason: fmt.Sprintf(
-					"%d must be below %s, %d, or members would be taken out between two heartbeats: set both", interval, session, timeout)})
+					"%d must be below %s, %d, or members would be removed between two heartbeats: set both", interval, session, timeout)})
 			}
 		}
 	}
@@ -99,7 +100,7 @@ func (p *brokerParser) compareGroupBounds() {
 			p.fault(name, "must be from "+lowName+" to "+highName)
 		}
 		if session, ok := sessionOf(name); ok && p.value(name).Number >= p.value(session).Number {
-			p.fault(name, "must be below "+session+", or members would be taken out between two heartbeats")
+			p.fault(name, "must be below "+session+", or members would be removed between two heartbeats")
 		}
 	}
 }

@@ -1,3 +1,4 @@
+// Listener is an address that the broker listens on, together with the address that it advertises for it.
 package config
 
 import (
@@ -11,11 +12,11 @@ import (
 // Listener is one address that the broker listens on, and the address it is known by.
 type Listener struct {
 	Name           string // for example PLAINTEXT
-	Protocol       string // PLAINTEXT
-	Host           string // empty: all addresses
-	Port           int    // 0: the system picks one
+	Protocol       string // PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL.
+	Host           string // Empty means all addresses.
+	Port           int    // 0 lets the system pick a port.
 	AdvertisedHost string
-	AdvertisedPort int // 0: the port that is listened on
+	AdvertisedPort int // 0 means the port that is listened on.
 }
 
 // Broker holds the static settings of one broker, parsed and checked against each other. It is immutable.
@@ -32,7 +33,7 @@ type Broker struct {
 	Access    Access
 	Tier      Tier
 
-	// NodeIDSet and ReplicationFactorSet tell a value that the user gave from the default, which a cluster replaces.
+	// NodeIDSet and ReplicationFactorSet report whether the user set the value. A cluster replaces the default of either.
 	NodeIDSet, ReplicationFactorSet bool
 	// KRaft says that the settings were written for a node of Kafka: process.roles is set.
 	KRaft bool
@@ -49,7 +50,7 @@ type Broker struct {
 	FetchBytesMax            int           // fetch.max.bytes
 	DescribedPartitionsMax   int           // max.request.partition.size.limit
 	FetchSessionSlots        int           // max.incremental.fetch.session.cache.slots
-	ConnectionsMaxIdle       time.Duration // 0: never
+	ConnectionsMaxIdle       time.Duration // 0 means never.
 	ConnectionsMax           int
 	ConnectionsMaxPerAddress int
 	ConnectionsMaxOverrides  map[string]int
@@ -79,18 +80,18 @@ type Broker struct {
 
 	IOBackend              string // auto, ring, posix
 	RingBytesMin           int64  // millrace.io.ring.bytes.min
-	NetLoops               int    // 0: chosen from the CPUs
-	AdminListen            string // host:port; empty: no admin endpoint
+	NetLoops               int    // 0 means derived from the number of CPUs.
+	AdminListen            string // HOST:PORT, or empty for no admin endpoint.
 	AdminTLS               bool
-	AdminLogin             bool // the admin endpoint requires a user
+	AdminLogin             bool // The admin endpoint requires a login.
 	AdminListenSet         bool
-	AdminToken             string `json:"-"` // empty: the admin endpoint asks for none
+	AdminToken             string `json:"-"` // Empty if the admin endpoint requires no token.
 	AdminWrite             bool
 	ProduceDecodedBytesMax int64 // millrace.produce.decoded.bytes.max; see DecodedLimit
 	ProduceDecodedSet      bool
 	CacheBytes             int64  // millrace.cache.bytes
 	OutboundBytesMax       int64  // millrace.net.outbound.bytes.max
-	SchemaRegistryURL      string // empty: none
+	SchemaRegistryURL      string // Empty if there is no registry.
 	SchemaRegistryUserInfo string `json:"-"`
 	SlowReader             time.Duration
 	MetaFsync              bool
@@ -98,25 +99,24 @@ type Broker struct {
 	LogLevels              LogLevels
 	LogFormat              string // auto, text, json
 
-	// Topic holds the defaults of topics that these settings make.
+	// Topic holds the topic defaults that result from these settings.
 	Topic *Topic
 
-	given    Settings // as written
-	settings Settings // in force
+	given    Settings // As the user wrote them.
+	settings Settings // After adjustment; these are in effect.
 }
 
-// Windows are the times over which clients are measured.
+// Windows describes the sampling windows over which a client's usage is measured against its quota.
 type Windows struct {
 	Number int
 	Length time.Duration
 }
 
-// Upkeep are the settings of what goes on in the background of partitions, all of them dynamic but for
-// log.cleaner.enable.
+// Upkeep holds the settings for background maintenance of partitions. All are dynamic except log.cleaner.enable.
 type Upkeep struct {
-	CleanInterval        time.Duration // log.cleaner.backoff.ms; never without log.cleaner.enable
+	CleanInterval        time.Duration // log.cleaner.backoff.ms; infinite if log.cleaner.enable is false
 	CleanMemoryBytes     int64         // log.cleaner.dedupe.buffer.size
-	CleanBytesPerSecond  int64         // log.cleaner.io.max.bytes.per.second; 0: no bound
+	CleanBytesPerSecond  int64         // log.cleaner.io.max.bytes.per.second; 0 means unlimited
 	ProducerIDExpiration time.Duration // producer.id.expiration.ms
 }
 
@@ -125,18 +125,18 @@ type Upkeep struct {
 type Setting struct {
 	Value  string
 	Origin string
-	// Lenient makes an unknown name a Notice rather than a fault, for sources that other programs also write to.
+	// Lenient turns an unknown name into a Notice instead of an error. It is set for sources that other programs also write to.
 	Lenient bool
-	// Remark, if not empty, makes this entry no setting, but a Notice with that text.
+	// Remark, if not empty, means that the entry is not a setting and only produces a Notice with this text.
 	Remark string
 	// Replaces is the origin of a different value earlier in the same file.
 	Replaces string
-	// File is where the value was read from, if that can be read again.
+	// File is the file that the value was read from, if it can be read again.
 	File string
 }
 
-// Reread returns these settings with the dynamic ones as they are in again, and the names, in order, of the others that
-// are not the same there: those wait for the next start.
+// Reread returns b with its dynamic settings replaced by those of again. waiting lists, sorted, the other settings that differ
+// in again; they take effect only after a restart.
 func (b *Broker) Reread(again *Broker) (now *Broker, waiting []string, err error) {
 	merged := maps.Clone(b.settings)
 	for _, d := range brokerDefinitions(maps.Keys(b.settings), maps.Keys(again.settings)) {
@@ -155,15 +155,15 @@ func (b *Broker) Reread(again *Broker) (now *Broker, waiting []string, err error
 	return now, waiting, err
 }
 
-// Names of settings whose values depend on what a broker cannot change while it runs.
+// Names of settings that are used in several places.
 const (
 	cordonedDirs   = "cordoned.log.dirs"
 	connectionRate = "max.connection.creation.rate"
 	perAddressMax  = "max.connections.per.ip"
 )
 
-// CheckDynamic checks dynamic configs, each of which is legal alone, against what cannot change while the broker runs:
-// its directories and its listeners. Faults are *Error, or Faults of more than one.
+// CheckDynamic checks dynamic configs, which must be valid individually, against the broker's directories and listeners, which
+// cannot change while it runs. The error is an *Error, or Faults if there are several.
 func (b *Broker) CheckDynamic(configs map[string]string) error {
 	var faults []error
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
@@ -174,7 +174,7 @@ func (b *Broker) CheckDynamic(configs map[string]string) error {
 	return join(faults)
 }
 
-// unfit says why this broker cannot have a value that is legal alone, empty where it can.
+// unfit returns why an otherwise valid value does not suit this broker, or "" if it does.
 func (b *Broker) unfit(name, value string) string {
 	if b.AdminTLS && strings.HasPrefix(name, "listener.name.https.ssl.") {
 		return ""
@@ -184,14 +184,14 @@ func (b *Broker) unfit(name, value string) string {
 		return "there is no listener " + listener + " (names are in lower case here)"
 	}
 	if name == perAddressMax && strings.TrimSpace(value) == "0" && len(b.ConnectionsMaxOverrides) == 0 {
-		return "0 lets nobody in without max.connections.per.ip.overrides among the broker's own settings"
+		return "0 lets nobody in unless max.connections.per.ip.overrides is in the broker's static settings"
 	}
 	if name != cordonedDirs {
 		return ""
 	}
 	for dir := range splitList(value) {
 		if dir == "*" && strings.TrimSpace(value) != "*" {
-			return "* stands for all directories and must stand alone"
+			return "* means all directories and must stand alone"
 		}
 		if dir != "*" && !slices.ContainsFunc(b.DataDirs, func(o string) bool { return sameDir(dir, o) }) {
 			return dir + " is not in log.dirs"
@@ -200,7 +200,7 @@ func (b *Broker) unfit(name, value string) string {
 	return ""
 }
 
-// sameDir tells whether two paths, each of which may be relative, name one directory.
+// sameDir reports whether two paths, either of which may be relative, name the same directory.
 func sameDir(a, b string) bool {
 	a, errA := filepath.Abs(a)
 	b, errB := filepath.Abs(b)

@@ -22,13 +22,14 @@ const peerListenerName = "PEER"
 // Cluster holds the static settings of a node of a cluster.
 type Cluster struct {
 	// Enabled is set if there are Addresses, and by Broker.AsMember. The other fields are checked only then.
+	// Addresses are the peers to contact, as HOST:PORT in lower case, in the order given and without duplicates.
 	Enabled bool
 	// Addresses are the peers to ask, as HOST:PORT in lower case, in the order given and without duplicates.
 	Addresses []string
 	// Listener is the explicit peer listener or nil. AdvertisedHost is empty if it binds every address and is not advertised.
 	Listener   *Listener
 	SecretFile string
-	Secret     Secret // in place of the file
+	Secret     Secret // Alternative to SecretFile.
 	// PreviousSecretFile names the secret that is being replaced.
 	PreviousSecretFile string
 	Voters             int
@@ -65,8 +66,8 @@ func (b *Broker) AsMember() (*Broker, error) {
 // ParseMember is ParseBroker for a node whose data directory belongs to a cluster.
 func ParseMember(settings Settings) (*Broker, error) { return parseBroker(settings, true) }
 
-// AsNode returns the settings with what a node learns when it joins: its id, and the host of its peer address, which listeners on
-// a wildcard address advertise.
+// AsNode returns the settings completed with the node id and peer host, which a node learns when it joins. Listeners on a
+// wildcard address advertise that host.
 func (b *Broker) AsNode(id int32, host string) *Broker {
 	node := *b
 	node.NodeID, node.Listeners = id, slices.Clone(b.Listeners)
@@ -80,7 +81,7 @@ func (b *Broker) AsNode(id int32, host string) *Broker {
 	return &node
 }
 
-// originCluster marks a setting that the cluster gave.
+// originCluster is the Origin of a setting that the cluster assigned.
 const originCluster = "the cluster"
 
 func (p *brokerParser) cluster(listener *Listener) Cluster {
@@ -161,11 +162,14 @@ func parsePeerAddress(element string) (string, error) {
 			return "", err
 		}
 	}
-	// The last label of a name has a letter, which catches 10.0.0.256, a lone port, and a dot typed for the colon.
 	if ip, err := parseAddress(host); err == nil {
 		host = ip
-	} else if host = strings.ToLower(host); !regexp.MustCompile(`^([\w-]+\.)*[\w-]*[a-z][\w-]*\.?$`).MatchString(host) {
-		return "", fmt.Errorf("%q is not HOST:PORT", element)
+	} else {
+		// Requiring a letter in the last label catches 10.0.0.256, a lone port, and a dot typed for the colon.
+		host = strings.ToLower(host)
+		if !regexp.MustCompile(`^([\w-]+\.)*[\w-]*[a-z][\w-]*\.?$`).MatchString(host) {
+			return "", fmt.Errorf("%q is not HOST:PORT", element)
+		}
 	}
 	if isWildcard(host) || port == 0 {
 		return "", fmt.Errorf("other nodes cannot connect to %q: name the host and the port at which they reach it", element)
@@ -173,9 +177,11 @@ func parsePeerAddress(element string) (string, error) {
 	return net.JoinHostPort(host, strconv.Itoa(port)), nil
 }
 
-// takePeerListener removes the peer listener from the bound and the advertised endpoints. A broker alone serves clients on
-// a listener of such a name, provided that it is set up for clients.
-func (p *brokerParser) takePeerListener(bound []endpoint, advertised map[string]endpoint, protocols map[string]string) ([]endpoint, *Listener) {
+// takePeerListener removes the peer listener from the bound and the advertised endpoints. A standalone broker keeps a listener
+// with a peer listener's name as a client listener, provided that it is configured like one.
+func (p *brokerParser) takePeerListener(
+	bound []endpoint, advertised map[string]endpoint, protocols map[string]string,
+) ([]endpoint, *Listener) {
 	names := append(p.controllerListenerNames(), peerListenerName)
 	var clients, peers []endpoint
 	for _, e := range bound {
@@ -196,13 +202,17 @@ func (p *brokerParser) takePeerListener(bound []endpoint, advertised map[string]
 	e := peers[0]
 	switch protocol := protocols[e.name]; {
 	case len(peers) > 1:
-		p.fault("listeners", "there is more than one peer listener: keep one of --peer-listen, the entry PEER and those in controller.listener.names")
+		p.fault("listeners", "there is more than one peer listener: keep one of --peer-listen, the entry PEER and those in "+
+			"controller.listener.names")
 	case len(clients) == 0 && len(bound) > 0:
-		p.fault("listeners", "has only the peer listener "+e.name+", but every node is also a broker: add PLAINTEXT://HOST:PORT, or retire this controller and list the brokers as the quorum")
+		p.fault("listeners", "has only the peer listener "+e.name+", but every node is also a broker: "+
+			"add PLAINTEXT://HOST:PORT, or retire this controller and list the brokers as the quorum")
 	case slices.ContainsFunc(clients, e.conflicts):
-		p.fault("listeners", fmt.Sprintf("port %d cannot serve both clients and peers: give --listen and --peer-listen different ports", e.port))
+		p.fault("listeners", fmt.Sprintf("port %d cannot serve both clients and peers: give --listen and --peer-listen "+
+			"different ports", e.port))
 	case protocol != "" && protocol != plaintext && !p.hasSecret():
-		p.fault("listeners", fmt.Sprintf("peer listener %s cannot speak %s: give every node --cluster-secret FILE or MILLRACE_CLUSTER_SECRET, which turns on mutual TLS between them instead", e.name, protocol))
+		p.fault("listeners", fmt.Sprintf("peer listener %s cannot speak %s: give every node --cluster-secret FILE or "+
+			"MILLRACE_CLUSTER_SECRET, which turns on mutual TLS between them instead", e.name, protocol))
 	}
 	a, ok := advertised[e.name]
 	delete(advertised, e.name)

@@ -77,7 +77,7 @@ func TestBrokerFaults(t *testing.T) {
 	f(map[string]string{"listeners": "A://127.0.0.1:1,B://127.0.0.1:1", "listener.security.protocol.map": "A:PLAINTEXT,B:PLAINTEXT"}, "both bind port 1")
 	f(map[string]string{"advertised.listeners": "OTHER://h:1"}, "listener OTHER is advertised but not in listeners")
 	f(map[string]string{"queued.max.request.bytes": "1048576"}, "at least socket.request.max.bytes", "at least millrace.produce.decoded.bytes.max")
-	f(map[string]string{"max.connections.per.ip": "0"}, "0 lets nobody in without max.connections.per.ip.overrides")
+	f(map[string]string{"max.connections.per.ip": "0"}, "0 lets nobody in unless max.connections.per.ip.overrides")
 	f(map[string]string{"max.connections.per.ip.overrides": "somewhere:3"}, "is not an address")
 	f(map[string]string{"millrace.admin.listen": "9644"}, "is not HOST:PORT")
 	for _, host := range []string{"0.0.0.0", "", "[::]", "10.1.2.3", "broker.example.org"} {
@@ -296,10 +296,10 @@ func TestDescribeBroker(t *testing.T) {
 			}
 		}
 	}
-	f("num.partitions", "takes effect", "How many partitions a topic gets that does not say so itself.")
-	f("log.cleaner.min.compaction.lag.ms", "takes effect", "Of topics, min.compaction.lag.ms: How old the newest record of a segment must be before the segment is compacted.")
-	f("log.roll.hours", "takes effect", "Of topics, segment.ms in hours: How old a segment may get before a new one is begun, so that retention can delete it.")
-	f("min.insync.replicas", "takes effect", "Of topics, min.insync.replicas: How many replicas must be in sync for a produce request with acks=all to be taken.")
+	f("num.partitions", "takes effect", "The number of partitions for a topic that is created without specifying one.")
+	f("log.cleaner.min.compaction.lag.ms", "takes effect", "Default of min.compaction.lag.ms: How old the newest record of a segment must be before the segment is compacted.")
+	f("log.roll.hours", "takes effect", "Default of segment.ms in hours: The age at which a segment is sealed and a new one started, so that retention can delete it.")
+	f("min.insync.replicas", "takes effect", "Default of min.insync.replicas: The minimum number of in-sync replicas for a produce request with acks=all to be accepted.")
 	if len(rows) != len(BrokerDefinitions()) {
 		t.Errorf("%d rows", len(rows))
 	}

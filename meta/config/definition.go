@@ -25,7 +25,7 @@ func (t Type) String() string {
 	return names[t]
 }
 
-// Scope tells where a definition is set.
+// Scope is the kind of resource that a setting belongs to.
 type Scope uint8
 
 // The scopes.
@@ -35,7 +35,7 @@ const (
 	ScopeGroup
 )
 
-// Standing tells what a definition does here.
+// Standing says whether millrace implements, ignores or refuses a setting.
 type Standing uint8
 
 // The standings.
@@ -76,17 +76,17 @@ func (i Importance) String() string {
 	return names[i]
 }
 
-// Source tells where a value stands.
+// Source says where a value was set.
 type Source uint8
 
-// The sources, nearest first.
+// The sources, in order of precedence.
 const (
 	SourceTopic                Source = iota + 1 // override of the topic
 	SourceGroup                                  // override of the group
 	SourceDynamicBroker                          // dynamic config of this broker
 	SourceDynamicDefaultBroker                   // dynamic config of all brokers
 	SourceStaticBroker                           // file, flag or environment of this broker
-	SourceDefault                                // the table
+	SourceDefault                                // default from the table
 	SourceLogger                                 // the level of a logger of this broker
 )
 
@@ -99,11 +99,11 @@ func (s Source) String() string {
 	return names[s]
 }
 
-// Synonym is a broker setting that stands in for another definition where that has no value of its own.
+// Synonym is a broker setting that supplies the value of a topic or group config that is not set.
 type Synonym struct {
 	Name   string
-	Factor int64 // what one unit of the synonym's value is worth: 1, or 60,000 for minutes against milliseconds
-	Null   bool  // the first synonym has no default of its own
+	Factor int64 // Converts to the config's unit, for example 60,000 from minutes to milliseconds.
+	Null   bool  // The first synonym has no default of its own.
 }
 
 // Definition is one row of the table. It is immutable.
@@ -114,27 +114,27 @@ type Definition struct {
 	Standing   Standing
 	Importance Importance
 	Default    string
-	Null       bool   // there is no default: DescribeConfigs answers null
-	Doc        string // what it does, in one or two sentences
-	Reason     string // for Refused: why, and what to do instead
-	// Synonyms are the broker settings that are asked where this one is not set, nearest first.
+	Null       bool   // There is no default, so DescribeConfigs returns null.
+	Doc        string // The description for operators.
+	Reason     string // Why a Refused setting is refused, and what to do instead.
+	// Synonyms are the broker settings to fall back on if this one is not set, in order of precedence.
 	Synonyms []Synonym
 	// Dynamic broker settings may be altered while the broker runs.
 	Dynamic bool
-	// PerListener broker settings may be set for one listener besides, as listener.name.NAME.SETTING.
+	// PerListener broker settings may also be set for a single listener, as listener.name.NAME.SETTING.
 	PerListener bool
 	// Sensitive values are never shown.
 	Sensitive bool
-	// Check tells what is wrong with a value that has the right type; nil: nothing can be.
+	// Check validates a value that has the right type. If it is nil, every such value is valid.
 	Check func(v Parsed) error
 	// Valid describes the legal values for the documentation, for example "[0,...]".
 	Valid string
 
-	short          string // Doc in one sentence; empty: its first one
-	clusterDefault string // replaces Default in a cluster; empty: the same
+	short          string // One-sentence summary; if empty, the first sentence of Doc is used.
+	clusterDefault string // If not empty, replaces Default in a cluster.
 }
 
-// defaultFor returns the default of a broker alone or in a cluster.
+// defaultFor returns the default for a cluster node or for a standalone broker.
 func (d *Definition) defaultFor(clustered bool) string {
 	if clustered && d.clusterDefault != "" {
 		return d.clusterDefault
@@ -142,7 +142,7 @@ func (d *Definition) defaultFor(clustered bool) string {
 	return d.Default
 }
 
-// Parsed is a value in the form that its type asks for. Text always holds the trimmed text.
+// Parsed is a value converted to its definition's type. Text always holds the trimmed text.
 type Parsed struct {
 	Text   string
 	Bool   bool
@@ -151,7 +151,7 @@ type Parsed struct {
 	List   []string // without empty elements
 }
 
-// ReadOnly tells whether the value can only be set at the start.
+// ReadOnly reports whether the value can only be set at startup.
 func (d *Definition) ReadOnly() bool { return d.Scope == ScopeBroker && !d.Dynamic }
 
 // SynonymValue is one line of a DescribeConfigs entry.
@@ -162,16 +162,16 @@ type SynonymValue struct {
 	Source Source
 }
 
-// Entry is what DescribeConfigs says of one definition.
+// Entry describes one setting in a DescribeConfigs response.
 type Entry struct {
 	Definition *Definition
 	Name       string
-	Value      string // empty where Null
-	Null       bool   // no value, or a sensitive one
+	Value      string // Empty if Null.
+	Null       bool   // There is no value, or it is sensitive.
 	Source     Source
 	ReadOnly   bool
 	Sensitive  bool
 	Type       Type
 	Doc        string
-	Synonyms   []SynonymValue // nearest first; the first is the value itself
+	Synonyms   []SynonymValue // In order of precedence; the first is the effective value.
 }

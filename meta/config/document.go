@@ -12,14 +12,14 @@ import (
 // Row is one line of --print-config.
 type Row struct {
 	Name    string
-	Value   string // empty where nothing is set and there is no default
+	Value   string // Empty if the setting is unset and has no default.
 	Default string
 	Source  string // "default", or where the value was written
-	Effect  string // of a value here: "takes effect", "no meaning here" or "refused"
+	Effect  string // "takes effect", "no meaning here" or "refused"
 	Doc     string // one sentence
 }
 
-// Rows returns every setting of the broker in the order of names. Sensitive values are hidden.
+// Rows returns every setting of the broker, sorted by name. Sensitive values are hidden.
 func (b *Broker) Rows() []Row {
 	var rows []Row
 	for _, d := range brokerDefinitions(maps.Keys(b.settings)) {
@@ -39,7 +39,7 @@ func (b *Broker) Rows() []Row {
 	return rows
 }
 
-// firstSentence ends at the first full stop that a blank follows.
+// firstSentence returns doc up to the first full stop that is followed by a space.
 func firstSentence(doc string) string {
 	if i := strings.Index(doc, ". "); i >= 0 {
 		return doc[:i+1]
@@ -56,9 +56,9 @@ func WriteDocumentation(w io.Writer) error {
 
 Settings carry the names, defaults and types of Apache Kafka 4.4 where it has them; millrace's own begin
 with ` + "`millrace.`" + `. They come from a properties file (` + "`--config FILE`" + `), from the environment (` + "`MILLRACE_NODE_ID`" + `
-is ` + "`node.id`, `MILLRACE_IO_BACKEND` is `millrace.io.backend`" + `) and from ` + "`--set KEY=VALUE`" + `. An invalid value stops the
-start. An unknown name does so on the command line; in the file or the environment it costs a warning
-([details](migration.md#settings)). ` + "`millrace serve --print-config`" + ` shows every setting with its value and where it is from.
+is ` + "`node.id`, `MILLRACE_IO_BACKEND` is `millrace.io.backend`" + `) and from ` + "`--set KEY=VALUE`" + `. An invalid value prevents
+startup. So does an unknown name on the command line; in the file or the environment it usually only causes a warning
+([details](migration.md#settings)). ` + "`millrace serve --print-config`" + ` shows every setting with its value and its source.
 
 A topic's value is the first one found in: the topic's configs, the broker's dynamic configs, the cluster-wide dynamic
 configs, the broker's static settings, the default below. *Dynamic* settings can be altered while the broker runs.
@@ -88,7 +88,7 @@ that take effect are in [configuration.md](configuration.md).
 	return err
 }
 
-// writeSections writes a table for each scope, either of the effective settings or of the others.
+// writeSections writes one table per scope, listing either the settings that take effect or all the others.
 func writeSections(b *bytes.Buffer, effective bool) {
 	section := func(heading string, all []*Definition) {
 		shown := slices.DeleteFunc(slices.Clone(all), func(d *Definition) bool { return (d.Standing == Effective) != effective })
@@ -99,7 +99,8 @@ func writeSections(b *bytes.Buffer, effective bool) {
 	}
 	section("Broker settings", BrokerDefinitions())
 	section("Topic configs", TopicDefinitions())
-	section("Group configs\n\nSet with the resource type GROUP. The first word of a name says which kind of group it is for.", GroupDefinitions())
+	section("Group configs\n\nSet these with the resource type GROUP. The first word of a name says which kind of group "+
+		"it applies to.", GroupDefinitions())
 }
 
 func writeTable(b *bytes.Buffer, definitions []*Definition) {
@@ -111,7 +112,7 @@ func writeTable(b *bytes.Buffer, definitions []*Definition) {
 			for _, s := range d.Synonyms {
 				names = append(names, "`"+s.Name+"`")
 			}
-			doc += " Default of the broker: " + strings.Join(names, ", ") + "."
+			doc += " Broker-wide default: " + strings.Join(names, ", ") + "."
 		}
 		fmt.Fprintf(b, "| `%s` | %s | %s | %s | %s | %s |\n", d.Name, d.Type, d.shownDefault(), escape(d.Valid), d.kind(), escape(doc))
 	}

@@ -6,28 +6,28 @@ import (
 	"strings"
 )
 
-// Kind tells faults of settings apart.
+// Kind classifies an Error.
 type Kind uint8
 
 // The kinds.
 const (
 	KindUnknown    Kind = iota + 1 // there is no such setting
 	KindInvalid                    // the value has the wrong type or is out of its range
-	KindRefused                    // a legal value that this program does not support
-	KindNotDynamic                 // the setting can only be set at the start
+	KindRefused                    // a value that Kafka accepts but millrace does not support
+	KindNotDynamic                 // the setting can only be set at startup
 	KindNull                       // no value was given
 	KindNotList                    // append and subtract need a list
 	KindConflict                   // two settings contradict each other
 )
 
-// Error is one fault of one setting. Its text is made for the one who set it.
+// Error is one problem with one setting. Its message is written for the user who set it.
 type Error struct {
 	Kind   Kind
 	Name   string
 	Value  string
 	Reason string
-	Origin string // where it was written, where that is known
-	Near   string // for KindUnknown: the nearest valid name
+	Origin string // Where the setting was written, if known.
+	Near   string // For KindUnknown, the most similar valid name.
 }
 
 // Error implements error.
@@ -58,7 +58,7 @@ func (e *Error) Error() string {
 	return b.String()
 }
 
-// clip cuts what somebody else chose the length of.
+// clip truncates user-supplied text for use in a message.
 func clip(text string) string {
 	const most = 200
 	if len(text) <= most {
@@ -67,7 +67,7 @@ func clip(text string) string {
 	return strings.ToValidUTF8(text[:most], "") + "..."
 }
 
-// Faults is more than one Error.
+// Faults is a list of two or more Errors.
 type Faults []error
 
 // Error implements error.
@@ -79,10 +79,10 @@ func (f Faults) Error() string {
 	return strings.Join(lines, "; ")
 }
 
-// Unwrap lets errors.As find each.
+// Unwrap returns the individual errors, for errors.As.
 func (f Faults) Unwrap() []error { return f }
 
-// join returns nil for none, the error itself for one.
+// join combines errors. It returns nil if there are none, and the error itself if there is only one.
 func join(faults []error) error {
 	switch len(faults) {
 	case 0:
@@ -102,7 +102,7 @@ func KindOf(err error) Kind {
 	return 0
 }
 
-// Null returns the fault of a setting that was given null as its value.
+// Null returns the error for a setting whose value is null.
 func Null(name string) error { return &Error{Kind: KindNull, Name: name} }
 
 func unknown(scope Scope, name string) *Error {

@@ -19,16 +19,16 @@ type Group struct {
 func groupTable() []*Definition {
 	list := []*Definition{
 		numbered("consumer.session.timeout.ms", Int, "45000", 1, "group.consumer.session.timeout.ms",
-			"How long a member of the group may be silent before it is taken out."),
+			"How long the coordinator waits for a member's heartbeat before it removes the member from the group."),
 		numbered("consumer.heartbeat.interval.ms", Int, "5000", 1, "group.consumer.heartbeat.interval.ms",
 			"How often members of the group are told to send heartbeats."),
 		numbered("consumer.assignment.interval.ms", Int, "1000", 0, "group.consumer.assignment.interval.ms",
-			"The least time between two computations of the group's assignment; what changes within it is taken together."),
+			"The minimum time between two computations of the group's assignment. Changes within that time are handled together."),
 	}
 	streams, _ := streamsConfigs()
 	list = slices.Concat(list, shareGroupConfigs(), streams)
-	list = append(list, definitionsOf(NoMeaning, "Whether a thread of its own divides the partitions of the group. "+
-		"Accepted, and changes nothing: the coordinator does that itself.", "", `consumer.assignor.offload.enable boolean "true"`)...)
+	list = append(list, definitionsOf(NoMeaning, "Whether the group's assignment is computed on a background thread. "+
+		"Accepted, and changes nothing: the coordinator computes it directly.", "", `consumer.assignor.offload.enable boolean "true"`)...)
 	for _, d := range list {
 		d.Scope, d.Importance, d.Standing = ScopeGroup, Medium, cmp.Or(d.Standing, Effective)
 	}
@@ -39,23 +39,32 @@ func brokerConsumerGroups() []*Definition {
 	policy, policyValid := oneOf("bidirectional", "upgrade", "downgrade", "disabled")
 	return []*Definition{
 		numbered("group.consumer.session.timeout.ms", Int, "45000", 1, "",
-			"How long a member of a group of the consumer protocol may be silent before it is taken out."),
-		numbered("group.consumer.min.session.timeout.ms", Int, "45000", 1, "", "The least that consumer.session.timeout.ms of a group may be."),
-		numbered("group.consumer.max.session.timeout.ms", Int, "60000", 1, "", "The most that consumer.session.timeout.ms of a group may be."),
+			"How long the coordinator waits for a heartbeat before it removes a member from a group that uses the consumer protocol."),
+		numbered("group.consumer.min.session.timeout.ms", Int, "45000", 1, "",
+			"The lowest consumer.session.timeout.ms that a group may set."),
+		numbered("group.consumer.max.session.timeout.ms", Int, "60000", 1, "",
+			"The highest consumer.session.timeout.ms that a group may set."),
 		numbered("group.consumer.heartbeat.interval.ms", Int, "5000", 1, "",
-			"How often members of groups of the consumer protocol are told to send heartbeats."),
-		numbered("group.consumer.min.heartbeat.interval.ms", Int, "5000", 1, "", "The least that consumer.heartbeat.interval.ms of a group may be."),
-		numbered("group.consumer.max.heartbeat.interval.ms", Int, "15000", 1, "", "The most that consumer.heartbeat.interval.ms of a group may be."),
+			"How often members of groups that use the consumer protocol are told to send heartbeats."),
+		numbered("group.consumer.min.heartbeat.interval.ms", Int, "5000", 1, "",
+			"The lowest consumer.heartbeat.interval.ms that a group may set."),
+		numbered("group.consumer.max.heartbeat.interval.ms", Int, "15000", 1, "",
+			"The highest consumer.heartbeat.interval.ms that a group may set."),
 		dynamic(numbered("group.consumer.assignment.interval.ms", Int, "1000", 0, "",
-			"The least time between two computations of a group's assignment; what changes within it is taken together.")),
-		numbered("group.consumer.min.assignment.interval.ms", Int, "0", 0, "", "The least that consumer.assignment.interval.ms of a group may be."),
-		numbered("group.consumer.max.assignment.interval.ms", Int, "15000", 0, "", "The most that consumer.assignment.interval.ms of a group may be."),
-		numbered("group.consumer.max.size", Int, "2147483647", 1, "", "How many members a group of the consumer protocol may have."),
+			"The minimum time between two computations of a group's assignment. Changes within that time are handled together.")),
+		numbered("group.consumer.min.assignment.interval.ms", Int, "0", 0, "",
+			"The lowest consumer.assignment.interval.ms that a group may set."),
+		numbered("group.consumer.max.assignment.interval.ms", Int, "15000", 0, "",
+			"The highest consumer.assignment.interval.ms that a group may set."),
+		numbered("group.consumer.max.size", Int, "2147483647", 1, "",
+			"The maximum number of members in a group that uses the consumer protocol."),
 		checked(&Definition{Name: "group.consumer.assignors", Type: List, Default: "uniform,range",
-			Doc: "What divides partitions among the members of a group of the consumer protocol, where a member may choose; the first is for those that do not."},
+			Doc: "The server-side partition assignors available to groups that use the consumer protocol. " +
+				"The first is used if the members do not choose one."},
 			assignors, "[uniform, range]"),
 		checked(&Definition{Name: "group.consumer.migration.policy", Type: String, Default: "bidirectional",
-			Doc: "Whether a group with members may change its protocol: from classic to consumer (upgrade), back (downgrade), both or neither. Empty groups always may."},
+			Doc: "Whether a group with members may change its protocol: from classic to consumer (upgrade), back " +
+				"(downgrade), both or neither. Empty groups always may."},
 			policy, policyValid),
 	}
 }
@@ -69,13 +78,13 @@ func assignors(v Parsed) error {
 			return fmt.Errorf("there is no assignor %q here, only uniform and range", name)
 		}
 		if slices.Contains(v.List[:i], name) {
-			return fmt.Errorf("%s stands twice", name)
+			return fmt.Errorf("%s is listed twice", name)
 		}
 	}
 	return nil
 }
 
-// CheckGroupConfigs checks the overrides of a group, each alone.
+// CheckGroupConfigs validates each override of a group on its own.
 func CheckGroupConfigs(configs map[string]string) error {
 	var faults []error
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
@@ -92,7 +101,7 @@ func CheckGroupConfigs(configs map[string]string) error {
 	return join(faults)
 }
 
-// Group returns the values that count for a group with these overrides.
+// Group returns the effective settings of a group with these overrides.
 func (r *Resolver) Group(overrides map[string]string) Group {
 	value := func(name string) time.Duration { return milliseconds(r.groupValue(name, overrides).Number) }
 	return Group{
@@ -102,7 +111,7 @@ func (r *Resolver) Group(overrides map[string]string) Group {
 	}
 }
 
-// DescribeGroup returns every config of a group with these overrides, in the order of names.
+// DescribeGroup returns every config of a group with these overrides, sorted by name.
 func (r *Resolver) DescribeGroup(overrides map[string]string) []Entry {
 	return r.describe(GroupDefinitions(), overrides)
 }

@@ -20,14 +20,15 @@ func (p *brokerParser) controllerListenerNames() []string {
 
 func (p *brokerParser) hasSecret() bool { return p.isSet(secretFile) || p.isSet(secretValue) }
 
-// standsAlone reports whether a KRaft node is its own whole quorum at an address where, without a secret, no node could join it.
+// standsAlone reports whether a KRaft node should run as a standalone broker. That is so if it is the only member of its
+// quorum, its address is not loopback, and it has no cluster secret, without which no other node could join it there.
 func (p *brokerParser) standsAlone() bool {
 	addresses := p.peerAddresses()
 	if len(addresses) != 1 || p.hasSecret() || !slices.Contains(p.value(processRoles).List, "controller") {
 		return false
 	}
 	host, port, _ := splitHostPort(addresses[0])
-	bound, _ := parseEndpoints(p.value("listeners").List) // faults are reported with the listeners
+	bound, _ := parseEndpoints(p.value("listeners").List) // Errors are reported by p.listeners.
 	advertised, _ := parseEndpoints(p.value("advertised.listeners").List)
 	own := slices.ContainsFunc(bound, func(e endpoint) bool { return e.port == port }) &&
 		slices.ContainsFunc(slices.Concat(bound, advertised), func(e endpoint) bool { return strings.EqualFold(e.host, host) })
@@ -41,7 +42,7 @@ func (p *brokerParser) standsAlone() bool {
 	return own && !IsLoopback(host)
 }
 
-// fitQuorum derives what the settings of a KRaft cluster imply.
+// fitQuorum derives millrace's cluster settings from the settings of a KRaft cluster.
 func (p *brokerParser) fitQuorum() {
 	if len(p.value(quorumVoters).List) >= 5 && !p.isSet("millrace.meta.voters") {
 		p.derive("millrace.meta.voters", 5, quorumVoters)
@@ -49,7 +50,7 @@ func (p *brokerParser) fitQuorum() {
 	if !p.isSet(processRoles) {
 		return
 	}
-	if p.isSet(heartbeatInterval) && !p.isSet(sessionTimeout) { // it was chosen for Kafka's longer default
+	if p.isSet(heartbeatInterval) && !p.isSet(sessionTimeout) { // The interval was chosen for Kafka's longer default timeout.
 		p.derive(sessionTimeout, p.value(sessionTimeout).Number, heartbeatInterval)
 	}
 	if !slices.Contains(p.value(processRoles).List, "controller") {
@@ -79,7 +80,8 @@ func (p *brokerParser) fitControllerListeners(bound []endpoint, advertised map[s
 	return bound
 }
 
-// controllerHost narrows a wildcard to the node's loopback address in the quorum, if only loopback peers would be accepted.
+// controllerHost returns the host to bind a controller listener to. Without a secret only loopback peers are accepted, so a
+// wildcard is narrowed to the node's loopback address in the quorum.
 func (p *brokerParser) controllerHost(e endpoint) string {
 	if isWildcard(e.host) && !p.hasSecret() {
 		for _, address := range p.peerAddresses() {
@@ -91,8 +93,8 @@ func (p *brokerParser) controllerHost(e endpoint) string {
 	return e.host
 }
 
-// OnHost returns the settings with the machine's name advertised by the listeners that name no host, as in Kafka. A
-// cluster that is not set up by KRaft settings advertises peer hosts instead; see AsNode.
+// OnHost returns the settings with the machine's name as the advertised host of each listener that has none, as in Kafka. A
+// cluster that is not configured with KRaft settings advertises peer hosts instead; see AsNode.
 func (b *Broker) OnHost(hostName func() string) *Broker {
 	if b.Cluster.Enabled && !b.KRaft {
 		return b

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// The protocols of the protocol's own guide, of which PLAINTEXT exists here.
+// plaintext is the security protocol without TLS or SASL.
 const plaintext = "PLAINTEXT"
 
 func splitList(text string) iter.Seq[string] {
@@ -72,7 +72,7 @@ func parseEndpoints(list []string) ([]endpoint, error) {
 		e := endpoint{name: strings.ToUpper(name), host: host, port: port}
 		for _, other := range endpoints {
 			if other.name == e.name {
-				return nil, fmt.Errorf("listener %s stands twice", e.name)
+				return nil, fmt.Errorf("listener %s is listed twice", e.name)
 			}
 		}
 		endpoints = append(endpoints, e)
@@ -83,7 +83,7 @@ func parseEndpoints(list []string) ([]endpoint, error) {
 	return endpoints, nil
 }
 
-// isWildcard tells whether the host means every address, which no client can connect to.
+// isWildcard reports whether host means all addresses. Clients cannot connect to such a host.
 func isWildcard(host string) bool {
 	if host == "" {
 		return true
@@ -92,7 +92,7 @@ func isWildcard(host string) bool {
 	return err == nil && a.IsUnspecified()
 }
 
-// IsLoopback tells whether a host is reached from this machine alone.
+// IsLoopback reports whether host is reachable only from this machine.
 func IsLoopback(host string) bool {
 	a, err := netip.ParseAddr(host)
 	return host == "localhost" || err == nil && a.Unmap().IsLoopback()
@@ -113,19 +113,19 @@ func parseProtocols(text string) (map[string]string, error) {
 			return nil, fmt.Errorf("protocol %q of %s is not one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL", protocol, name)
 		}
 		if _, twice := protocols[name]; twice {
-			return nil, fmt.Errorf("listener %s stands twice", name)
+			return nil, fmt.Errorf("listener %s is listed twice", name)
 		}
 		protocols[name] = protocol
 	}
 	return protocols, nil
 }
 
-// conflicts tells whether two listeners would bind the same port of the same address.
+// conflicts reports whether two listeners would bind the same port of the same address.
 func (e endpoint) conflicts(other endpoint) bool {
 	return e.port != 0 && e.port == other.port && (e.host == other.host || isWildcard(e.host) || isWildcard(other.host))
 }
 
-// listeners joins listeners, advertised.listeners and listener.security.protocol.map.
+// listeners combines the settings listeners, advertised.listeners and listener.security.protocol.map.
 func (p *brokerParser) listeners() (listeners []Listener, peer *Listener) {
 	bound := p.endpoints("listeners")
 	protocols, err := parseProtocols(p.value("listener.security.protocol.map").Text)
@@ -146,7 +146,8 @@ func (p *brokerParser) listeners() (listeners []Listener, peer *Listener) {
 		}
 		l := Listener{Name: e.name, Protocol: protocols[e.name], Host: e.host, Port: e.port}
 		if l.Protocol == "" {
-			p.fault("listeners", fmt.Sprintf("listener %s has no protocol: add %s:PLAINTEXT to listener.security.protocol.map", e.name, e.name))
+			p.fault("listeners", fmt.Sprintf("listener %s has no protocol: add %s:PLAINTEXT to "+
+				"listener.security.protocol.map", e.name, e.name))
 		}
 		a, ok := advertised[e.name]
 		delete(advertised, e.name)
@@ -155,7 +156,8 @@ func (p *brokerParser) listeners() (listeners []Listener, peer *Listener) {
 		case e.host == "", isWildcard(e.host) && p.clustered:
 			a.port = e.port // Broker.OnHost or AsNode adds the host
 		case isWildcard(e.host):
-			p.fault("listeners", fmt.Sprintf("listener %s binds every address (%s), which clients cannot be told to connect to: set advertised.listeners=%s://HOST:%d with a name or address that they reach (--advertise HOST:PORT)",
+			p.fault("listeners", fmt.Sprintf("listener %s binds every address (%s), which clients cannot be told to connect "+
+				"to: set advertised.listeners=%s://HOST:%d with a name or address that they reach (--advertise HOST:PORT)",
 				e.name, net.JoinHostPort(e.host, strconv.Itoa(e.port)), e.name, e.port))
 		default:
 			a = e
@@ -180,7 +182,8 @@ func (p *brokerParser) advertised() []endpoint {
 	endpoints := p.endpoints("advertised.listeners")
 	for _, e := range endpoints {
 		if e.host != "" && isWildcard(e.host) {
-			p.fault("advertised.listeners", fmt.Sprintf("%s://%s advertises every address, which clients cannot connect to: name one that they reach",
+			p.fault("advertised.listeners", fmt.Sprintf("%s://%s advertises every address, which clients cannot connect to: "+
+				"name one that they reach",
 				e.name, net.JoinHostPort(e.host, strconv.Itoa(e.port))))
 		}
 	}

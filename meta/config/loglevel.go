@@ -13,7 +13,7 @@ import (
 // LogLevels holds the minimum log level of each component.
 type LogLevels = logs.Levels
 
-// RootLogger is what clients call the level of components that have none of their own.
+// RootLogger is the logger name under which clients see the default level of all components.
 const RootLogger = "root"
 
 // AuditLogger is the component of the audit log.
@@ -22,18 +22,19 @@ const AuditLogger = "audit"
 // LogComponents returns the names of all components.
 func LogComponents() []string { return strings.Fields(logComponents) }
 
-// levelNames are the levels as clients call them, four apart.
+// levelNames returns Kafka's names for the log levels. Consecutive names are four slog levels apart.
 func levelNames() []string { return strings.Fields("TRACE DEBUG INFO WARN ERROR FATAL") }
 
-const traceLevel = slog.LevelDebug - 4 // the first of levelNames; nothing is logged at it or at the last
+// traceLevel is the level of TRACE. Nothing is logged at TRACE or at FATAL.
+const traceLevel = slog.LevelDebug - 4
 
-// LogLevelName returns what clients call a level.
+// LogLevelName returns Kafka's name for a level.
 func LogLevelName(level slog.Level) string {
 	names := levelNames()
 	return names[min(max(int(level-traceLevel)/4, 0), len(names)-1)]
 }
 
-// ParseLogLevelName reads what clients call a level.
+// ParseLogLevelName parses Kafka's name for a level.
 func ParseLogLevelName(name string) (slog.Level, error) {
 	at := slices.Index(levelNames(), name)
 	if at < 0 {
@@ -45,10 +46,10 @@ func ParseLogLevelName(name string) (slog.Level, error) {
 const (
 	logLevelSetting = "millrace.log.level"
 	logComponents   = "broker engine meta netio kafka mqtt admin " + AuditLogger
-	logLevelValid   = "debug, info, warn or error, and COMPONENT=LEVEL with commas between"
+	logLevelValid   = "debug, info, warn or error, and COMPONENT=LEVEL, separated by commas"
 )
 
-// ParseLogLevels reads millrace.log.level: a level, levels of components, or both, with commas between.
+// ParseLogLevels parses millrace.log.level, a comma-separated list of a default level and COMPONENT=LEVEL entries.
 func ParseLogLevels(text string) (LogLevels, error) {
 	levels := LogLevels{}
 	for entry := range strings.SplitSeq(text, ",") {
@@ -64,7 +65,7 @@ func ParseLogLevels(text string) (LogLevels, error) {
 			return nil, fmt.Errorf("there is no level %q, only debug, info, warn, error", name)
 		}
 		if _, twice := levels[component]; twice {
-			return nil, fmt.Errorf("%q stands twice", entry)
+			return nil, fmt.Errorf("%q is listed twice", entry)
 		}
 		levels[component] = slog.LevelDebug + slog.Level(4*at)
 	}
@@ -76,14 +77,14 @@ func logLevel(v Parsed) error {
 	return err
 }
 
-// logLevels reads a value that was checked.
+// logLevels parses a value that has already been validated.
 func logLevels(text string) LogLevels {
 	levels, _ := ParseLogLevels(text)
 	return levels
 }
 
-// LogLevels returns what components log at least. On a secured broker the audit log has the level of the static settings,
-// because those whom it watches can change the dynamic ones.
+// LogLevels returns the minimum log level of each component. On a secured broker the audit log's level comes from the static
+// settings only, because the users being audited can change the dynamic ones.
 func (r *Resolver) LogLevels() LogLevels {
 	levels := logLevels(r.broker(logLevelSetting).Text)
 	if r.audited {
@@ -94,7 +95,8 @@ func (r *Resolver) LogLevels() LogLevels {
 }
 
 // ErrAuditLevel refuses a client's change of the audit log's level.
-var ErrAuditLevel = errors.New("the level of the audit log cannot be changed by a request: set " + logLevelSetting + " in the broker's settings and send it SIGHUP")
+var ErrAuditLevel = errors.New("the level of the audit log cannot be changed by a request: " +
+	"set " + logLevelSetting + " in the broker's settings and send it SIGHUP")
 
 // CheckAuditLevel refuses a change of dynamic configs that gives the audit log a level, which LogLevels would ignore.
 func (b *Broker) CheckAuditLevel(current, next map[string]string) error {

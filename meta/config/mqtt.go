@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 )
 
-// MQTTTopics is the topic config by which a topic claims MQTT topic names.
+// MQTTTopics is the topic config that lists the MQTT topic filters whose messages are stored in that topic.
 const MQTTTopics = "mqtt.topics"
 
 // MQTTPacketBytesDefault is the default of millrace.mqtt.packet.bytes.max. It fits the default of max.message.bytes.
@@ -20,8 +20,8 @@ const MQTTPacketBytesDefault = 1 << 20
 // MQTT holds the settings millrace.mqtt.*.
 type MQTT struct {
 	Listeners        []MQTTListener
-	Login            bool // the broker is secured: passwords are checked, and clients need one or a certificate
-	AllowAnonymous   bool // despite Login
+	Login            bool // The broker is secured: clients need a valid password or a certificate.
+	AllowAnonymous   bool // Admit clients without credentials even if Login is set.
 	PacketBytesMax   int  // see Broker.MQTTPacketLimit
 	PacketBytesSet   bool
 	ReceiveMax       uint16
@@ -63,7 +63,7 @@ func (m *MQTT) tlsListeners() (list []Listener) {
 
 func (l MQTTListener) sharesName(other Listener) bool { return other.Name == l.Name() }
 
-// secureMQTT runs after admin. Like that endpoint, MQTT needs a login as soon as anything else does.
+// secureMQTT must run after admin. Like the admin endpoint, MQTT requires a login as soon as any other listener does.
 func (p *brokerParser) secureMQTT(b *Broker) {
 	b.MQTT.Login, b.MQTT.AllowAnonymous = b.AdminLogin, p.value("millrace.mqtt.allow.anonymous").Bool
 	for _, l := range b.MQTT.Listeners {
@@ -100,11 +100,19 @@ func (p *brokerParser) mqtt() MQTT {
 	number := func(name string) int64 { return p.value("millrace.mqtt." + name).Number }
 	listeners, _ := parseMQTTListeners(p.value("millrace.mqtt.listeners").List) // checked by its definition
 	return MQTT{
-		Listeners: listeners, PacketBytesMax: int(number("packet.bytes.max")), ReceiveMax: uint16(number("receive.max")),
-		AliasMax: uint16(number("alias.max")), KeepAliveMax: uint16(number("keep.alive.max")), SessionExpiryMax: uint32(number("session.expiry.max")),
-		FiltersMax: int(number("filters.max")), SessionsMax: int(number("sessions.max")), RetainedBytesMax: number("retained.index.bytes.max"),
-		QueueMessagesMax: int(number("queue.messages.max")), QueueBytesMax: number("queue.bytes.max"),
-		InflightMax: uint16(number("inflight.max")), PacketBytesSet: p.isSet("millrace.mqtt.packet.bytes.max"),
+		Listeners:        listeners,
+		PacketBytesMax:   int(number("packet.bytes.max")),
+		PacketBytesSet:   p.isSet("millrace.mqtt.packet.bytes.max"),
+		ReceiveMax:       uint16(number("receive.max")),
+		InflightMax:      uint16(number("inflight.max")),
+		AliasMax:         uint16(number("alias.max")),
+		KeepAliveMax:     uint16(number("keep.alive.max")),
+		SessionExpiryMax: uint32(number("session.expiry.max")),
+		FiltersMax:       int(number("filters.max")),
+		SessionsMax:      int(number("sessions.max")),
+		RetainedBytesMax: number("retained.index.bytes.max"),
+		QueueMessagesMax: int(number("queue.messages.max")),
+		QueueBytesMax:    number("queue.bytes.max"),
 	}
 }
 
@@ -115,29 +123,43 @@ func brokerMQTT() []*Definition {
 	}
 	return []*Definition{
 		{Name: "millrace.mqtt.listeners", Type: List, Check: listeners, Valid: "[mqtt://, mqtts://, ws:// or wss://]HOST:PORT,...",
-			Doc: "The addresses on which to serve MQTT (--mqtt), over TCP or, with ws://, over WebSocket. mqtts:// and wss:// add TLS, as the listeners MQTTS and WSS. Empty for none."},
+			Doc: "The addresses on which to serve MQTT (--mqtt), over TCP or, with ws://, over WebSocket. " +
+				"mqtts:// and wss:// add TLS and use the listener names MQTTS and WSS. If empty, MQTT is off."},
 		{Name: "millrace.mqtt.allow.anonymous", Type: Bool, Default: "false",
 			Doc: "Whether a broker with logins or ACLs admits MQTT clients without a password or certificate, as User:ANONYMOUS."},
 		limited("millrace.mqtt.packet.bytes.max", Int, strconv.Itoa(MQTTPacketBytesDefault), 16, mqttPacketBytesMax,
-			"The largest packet that an MQTT client may send. Unless set, it follows the highest max.message.bytes that was raised for the broker or a topic, up to socket.request.max.bytes. A message must also fit max.message.bytes of its Kafka topic; the topic mqtt is created with room for a value above the default."),
+			"The largest packet that an MQTT client may send, in bytes. If not set, it grows with the highest "+
+				"max.message.bytes of the broker or any topic, up to socket.request.max.bytes. "+
+				"A message must also fit max.message.bytes of its Kafka topic; "+
+				"if this setting is above its default, the topic mqtt is created with a limit that fits."),
 		limited("millrace.mqtt.receive.max", Int, "1000", 1, math.MaxUint16,
-			"The Receive Maximum announced to MQTT 5 clients. One with more unreleased QoS 2 messages is disconnected."),
+			"The Receive Maximum announced to MQTT 5 clients. A client with more unreleased QoS 2 messages than this is disconnected."),
 		limited("millrace.mqtt.inflight.max", Int, "1024", 1, 1024,
-			"The QoS 1 and 2 messages that are sent to a client ahead of its acknowledgements, unless it states a Receive Maximum, which MQTT 3 cannot. Mosquitto's max_inflight_messages is 20."),
-		limited("millrace.mqtt.alias.max", Int, "10", 0, 1024, "The topic aliases of an MQTT 5 connection, in each direction."),
+			"The maximum number of unacknowledged QoS 1 and 2 messages sent to a client that states no Receive Maximum (MQTT "+
+				"3 clients cannot state one). Mosquitto's equivalent, max_inflight_messages, defaults to 20."),
+		limited("millrace.mqtt.alias.max", Int, "10", 0, 1024,
+			"The maximum number of topic aliases per MQTT 5 connection, in each direction."),
 		limited("millrace.mqtt.keep.alive.max", Int, "65535", 1, math.MaxUint16,
-			"The longest keep-alive of an MQTT 5 client, in seconds. Below the default it also applies to clients that ask for none."),
+			"The longest keep-alive interval allowed for an MQTT 5 client, in seconds. "+
+				"A value below the default also applies to clients that ask for no keep-alive."),
 		limited("millrace.mqtt.session.expiry.max", Long, "4294967295", 0, math.MaxUint32,
-			"How many seconds an offline MQTT session is kept at most, from its next connection on. The default means forever."),
+			"The longest time an offline MQTT session is kept, in seconds. A change applies to a session from its next "+
+				"connection on. The default means forever."),
 		limited("millrace.mqtt.filters.max", Int, "20000", 1, 100_000,
-			"The subscriptions of one MQTT session. Their filters may take 128 bytes for each, and at least 256 KiB together."),
-		limited("millrace.mqtt.sessions.max", Int, "1000000", 1, 10_000_000, "The MQTT sessions of the cluster, connected or offline. Further clients are refused."),
+			"The maximum number of subscriptions per MQTT session. The total size of a session's filters is limited to 128 "+
+				"bytes times this number, or 256 KiB if that is more."),
+		limited("millrace.mqtt.sessions.max", Int, "1000000", 1, 10_000_000,
+			"The maximum number of MQTT sessions in the cluster, connected or offline. Further clients are refused."),
 		limited("millrace.mqtt.retained.index.bytes.max", Long, "1073741824", 0, math.MaxInt64,
-			"The memory for the names of retained MQTT messages, at 512 bytes and its length for each. Further names are stored but not served as retained. The keys of compacted topics have as much again."),
+			"The memory limit for the index of retained MQTT messages, in bytes. "+
+				"Each topic name uses 512 bytes plus its length. Once the index is full, messages with new names are stored "+
+				"but not served as retained. The keys of compacted topics have a separate limit of the same size."),
 		limited("millrace.mqtt.queue.messages.max", Int, "1000", 0, math.MaxUint16,
-			"How many messages of an offline MQTT session are kept beyond their topic's retention. Further ones wait only in their topic, and the session ends if retention deletes them."),
+			"The maximum number of messages per offline MQTT session that are kept beyond their topic's retention. "+
+				"Further messages remain only in their topic, and the session ends if retention deletes them."),
 		limited("millrace.mqtt.queue.bytes.max", Long, "268435456", 0, math.MaxInt64,
-			"The size of all messages that are kept beyond their topic's retention for offline MQTT sessions. One session may take a sixteenth."),
+			"The maximum total size, in bytes, of the messages kept beyond their topic's retention for offline MQTT "+
+				"sessions. One session may use a sixteenth of it."),
 	}
 }
 
@@ -160,5 +182,7 @@ func topicMQTT() *Definition {
 		return nil
 	}
 	return &Definition{Name: MQTTTopics, Type: List, Check: check, Valid: "FILTER,...",
-		Doc: "The MQTT topic filters whose messages are stored in this topic instead of in mqtt; the most specific filter of all topics wins. MQTT subscribers also get every record of this topic, under its key."}
+		Doc: "The MQTT topic filters whose messages are stored in this topic instead of the topic mqtt. " +
+			"If several topics match, the most specific filter wins. Every record of this topic is also delivered to MQTT " +
+			"subscribers, with its key as the MQTT topic name."}
 }

@@ -28,16 +28,18 @@ func (b *Broker) Inactive() []string {
 	})
 }
 
-// ReplicaShortage explains why so many brokers cannot create topics with the default replication factor; empty if they can.
+// ReplicaShortage explains why this number of brokers is too small for the default replication factor, or returns "" if it
+// suffices.
 func (b *Broker) ReplicaShortage(brokers int) string {
 	if int(b.DefaultReplicationFactor) <= brokers {
 		return ""
 	}
 	return fmt.Sprintf("default.replication.factor is %d, but the number of brokers is %d: add brokers, "+
-		"restart with default.replication.factor=%[2]d, or create each topic with replication factor %[2]d", b.DefaultReplicationFactor, brokers)
+		"restart with default.replication.factor=%[2]d, or create each topic with replication factor %[2]d",
+		b.DefaultReplicationFactor, brokers)
 }
 
-// whyIgnored returns the notice for a name that is not in the table, or nothing if the name must stop the start.
+// whyIgnored returns the notice for a name that is not in the table, or "" if the name must prevent startup.
 func whyIgnored(name string, s Setting) string {
 	switch {
 	case s.Remark != "":
@@ -63,8 +65,8 @@ func whyIgnored(name string, s Setting) string {
 	return "ignored: unknown setting"
 }
 
-// protects reports whether a name looks like a security setting: by its first word, its likeness to one, or as a listener's.
-// Ignoring it could leave the broker more open than its operator believes.
+// protects reports whether a name looks like a security setting, judging by its first word, its similarity to a known one, or
+// the setting after listener.name.NAME. Ignoring such a name could leave the broker more open than its operator believes.
 func protects(name string) bool {
 	isSecurity := func(word string) bool { return slices.Contains(strings.Fields(securityWords), word) }
 	if _, setting := ofListener(name); setting != "" {
@@ -77,18 +79,21 @@ func protects(name string) bool {
 	if len(words) > 0 && (words[0] == "kafka" || words[0] == "millrace") {
 		words = words[1:]
 	}
+	isForeign := func(known string) bool { return strings.HasPrefix(name+".", known+".") }
 	switch {
-	case len(words) == 0, slices.ContainsFunc(strings.Fields(foreignSecurity), func(known string) bool { return strings.HasPrefix(name+".", known+".") }):
+	case len(words) == 0, slices.ContainsFunc(strings.Fields(foreignSecurity), isForeign):
 		return false
 	case words[0] == "listener", words[0] == "listeners", words[0] == "allow":
 		return slices.ContainsFunc(words, isSecurity)
 	}
-	return isSecurity(words[0]) && words[0] != "secret" && words[0] != "token" // alone, these begin other programs' variables
+	// Names that begin with "secret" or "token" are likely to be other programs' environment variables.
+	return isSecurity(words[0]) && words[0] != "secret" && words[0] != "token"
 }
 
 const securityWords = "ssl tls sasl security authorizer authorization acl acls principal reauth secret token super audit"
 
-// foreignSecurity are names, or their first words, that Kafka's clients, container images and distributions leave in a broker's file.
+// foreignSecurity lists names and name prefixes that look like security settings but are harmless. Kafka's clients, container
+// images and distributions leave them in a broker's file.
 const foreignSecurity = `security.protocol sasl.mechanism sasl.server.authn authorizer.zookeeper
 ssl.keystore.filename ssl.keystore.credentials ssl.key.credentials ssl.truststore.filename ssl.truststore.credentials`
 

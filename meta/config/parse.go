@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// ParseBroker checks the static settings, each alone and against each other, and returns them typed. The
-// error names every fault at once: setting, origin, reason, and for an unknown setting the nearest valid
+// ParseBroker validates the static settings, individually and against each other, and returns them typed. The error reports
+// every problem at once, each with the setting, its origin, the reason and, for an unknown setting, the most similar valid
 // name.
 func ParseBroker(settings Settings) (*Broker, error) { return parseBroker(settings, false) }
 
@@ -27,7 +27,7 @@ func parseBroker(settings Settings, member bool) (*Broker, error) {
 	}
 }
 
-// parseWithout leaves the waived settings out, with a notice of the reason for each.
+// parseWithout parses the settings except the waived ones, for each of which it adds a notice with the reason.
 func parseWithout(settings Settings, waived map[string]string, member bool) (*Broker, []error) {
 	p := &brokerParser{settings: Settings{}, values: map[string]Parsed{}, bad: map[string]bool{}}
 	maps.Copy(p.settings, settings)
@@ -82,7 +82,7 @@ func (p *brokerParser) check(name string, s Setting) {
 	p.values[name] = v
 }
 
-// value returns what is set, or else the default.
+// value returns the configured value of a setting, or else its default.
 func (p *brokerParser) value(name string) Parsed {
 	if v, ok := p.values[name]; ok {
 		return v
@@ -101,7 +101,7 @@ func (p *brokerParser) isSet(name string) bool {
 	return ok
 }
 
-// fault reports a setting that is legal alone.
+// fault records an error for a setting that passed its own Check but is unusable, usually because of another setting.
 func (p *brokerParser) fault(name, reason string) {
 	p.faults = append(p.faults, &Error{Kind: KindConflict, Name: name, Reason: reason, Origin: p.settings[name].Origin})
 }
@@ -179,8 +179,11 @@ func (p *brokerParser) transactions(b *Broker) {
 }
 
 func (p *brokerParser) quotas(b *Broker) {
-	b.QuotaWindows = Windows{int(p.number("quota.window.num")), time.Duration(p.number("quota.window.size.seconds")) * time.Second}
-	b.MutationWindows = Windows{int(p.number("controller.quota.window.num")), time.Duration(p.number("controller.quota.window.size.seconds")) * time.Second}
+	windows := func(prefix string) Windows {
+		return Windows{Number: int(p.number(prefix + "num")), Length: time.Duration(p.number(prefix+"size.seconds")) * time.Second}
+	}
+	b.QuotaWindows = windows("quota.window.")
+	b.MutationWindows = windows("controller.quota.window.")
 }
 
 func (p *brokerParser) process(b *Broker) {
@@ -200,14 +203,15 @@ func (p *brokerParser) process(b *Broker) {
 	b.LogFormat = p.value("millrace.log.format").Text
 }
 
-// compare reports what contradicts itself.
+// compare reports settings that contradict each other.
 func (p *brokerParser) compare(b *Broker) {
 	p.compareGroupBounds()
 	for _, name := range slices.Sorted(maps.Keys(p.values)) {
 		listener, _ := ofListener(name)
+		ofController := slices.Contains(p.controllerListenerNames(), strings.ToUpper(listener))
 		switch reason := b.unfit(name, p.values[name].Text); {
 		case reason == "":
-		case listener != "" && p.settings[name].Lenient && (!protects(name) || slices.Contains(p.controllerListenerNames(), strings.ToUpper(listener))):
+		case listener != "" && p.settings[name].Lenient && (!protects(name) || ofController):
 			p.notice(name, "ignored: "+reason)
 		default:
 			p.fault(name, reason)
@@ -217,19 +221,21 @@ func (p *brokerParser) compare(b *Broker) {
 		p.notice("max.connections", "0 lets no client connect; leave it out for no limit")
 	}
 	if !p.isSet("listeners") && len(b.Listeners) > 0 && !IsLoopback(b.Listeners[0].AdvertisedHost) {
-		p.notice("advertised.listeners", "only this host can connect, since listeners defaults to loopback; Kafka's default is listeners=PLAINTEXT://:9092")
+		p.notice("advertised.listeners",
+			"only this host can connect, since listeners defaults to loopback; Kafka's default is listeners=PLAINTEXT://:9092")
 	}
 	if b.GroupSessionMin > b.GroupSessionMax {
 		p.fault("group.min.session.timeout.ms", "is above group.max.session.timeout.ms: no member could join")
 	}
-	if least, most := p.value("log.cleaner.min.compaction.lag.ms").Number, p.value("log.cleaner.max.compaction.lag.ms").Number; least > most {
+	if p.number("log.cleaner.min.compaction.lag.ms") > p.number("log.cleaner.max.compaction.lag.ms") {
 		p.fault("log.cleaner.min.compaction.lag.ms", "is above log.cleaner.max.compaction.lag.ms: nothing could be compacted in time")
 	}
 	if b.QueuedRequestBytesMax < int64(b.RequestBytesMax) {
 		p.fault("queued.max.request.bytes", "must be at least socket.request.max.bytes, or the largest request would wait forever")
 	}
 	if b.QueuedRequestBytesMax < b.ProduceDecodedBytesMax {
-		p.fault("queued.max.request.bytes", "must be at least millrace.produce.decoded.bytes.max, or the largest batch would never be decoded")
+		p.fault("queued.max.request.bytes",
+			"must be at least millrace.produce.decoded.bytes.max, or the largest batch would never be decoded")
 	}
 }
 
@@ -250,7 +256,7 @@ func (p *brokerParser) nodeID() int32 {
 	return int32(id)
 }
 
-// dataDirsMax bounds the data directories: each takes memory and goroutines.
+// dataDirsMax limits the number of data directories, since each costs memory and goroutines.
 const dataDirsMax = 64
 
 func (p *brokerParser) dataDirs() []string {
@@ -268,7 +274,7 @@ func (p *brokerParser) dataDirs() []string {
 		return []string{""}
 	}
 	if len(dirs) > dataDirsMax {
-		p.fault(name, fmt.Sprintf("names %d directories; %d are possible", len(dirs), dataDirsMax))
+		p.fault(name, fmt.Sprintf("names %d directories; the maximum is %d", len(dirs), dataDirsMax))
 	}
 	seen := map[string]bool{}
 	for _, dir := range dirs {
@@ -288,7 +294,7 @@ func nonEmpty(text string) []string {
 	return []string{text}
 }
 
-// milliseconds is the longest duration for what is longer or negative, which mean "never".
+// milliseconds converts n to a Duration. A negative or overflowing n means "never" and yields the longest Duration.
 func milliseconds(n int64) time.Duration {
 	if n < 0 || n > math.MaxInt64/int64(time.Millisecond) {
 		return math.MaxInt64

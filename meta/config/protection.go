@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Protection is the set of what a broker's settings enforce on clients. The nodes of a cluster compare theirs, since the weakest
-// opens all. The bits are stored and sent, and never renumbered.
+// Protection is the set of security measures that a broker enforces on clients. The nodes of a cluster compare theirs, because
+// one unprotected node exposes the whole cluster. The bits are stored and sent, so they must never be renumbered.
 type Protection uint8
 
 // The protections.
@@ -14,13 +14,14 @@ const (
 	ProtectEndpoints     Protection = 1 << iota // logins for MQTT and the admin endpoint
 	ProtectKafka                                // logins on a Kafka listener
 	ProtectACLs                                 // the authorizer
-	ProtectEveryListener                        // no listener lets strangers do everything
+	ProtectEveryListener                        // no listener gives anonymous clients full access
 
-	// BeingClosed is no protection. It stands alone, for a broker with an authorizer at which anonymous clients are still super users.
+	// BeingClosed marks a broker that is in the process of being secured: it has an authorizer, but anonymous clients are still
+	// super users. It does not count as a protection and is never combined with other bits.
 	BeingClosed Protection = 1 << 7
 )
 
-// Protection returns what the settings enforce.
+// Protection returns the security measures that the settings enforce.
 func (b *Broker) Protection() Protection {
 	a := b.Access
 	has := func(test func(Login) bool) bool {

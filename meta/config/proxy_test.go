@@ -30,6 +30,6 @@ func TestProxiesOfAListener(t *testing.T) {
 	f("listener.name.ws.@=10.0.0.1", "WS", "[10.0.0.1/32]")
 	f("listener.name.ws.@=10.0.0.1", "PLAINTEXT", "[]")
 	f("listener.name.wss.@=10.0.0.1", "", "there is no listener wss")
-	f("@=balancer.example.org", "", "host names are not taken")
+	f("@=balancer.example.org", "", "host names are not accepted")
 	f("@=10.0.0.0/33", "", "neither an IP address nor a network")
 }

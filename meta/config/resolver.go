@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Resolver finds the values of topics and of the broker through all places where they may stand. It is
-// immutable and safe for concurrent use; when dynamic configs change a new one is made.
+// Resolver finds the effective value of topic, group and broker settings across all their sources. It is immutable and safe for
+// concurrent use; a change of dynamic configs creates a new one.
 type Resolver struct {
 	static       Settings
 	dynamic      map[string]string // of this broker
@@ -21,24 +21,30 @@ type Resolver struct {
 	hasStore     bool
 }
 
-// NewResolver returns a resolver over the static settings of b and the dynamic configs of all brokers and
-// of this one. It keeps the maps, which must not change any more.
+// NewResolver returns a resolver over the static settings of b, the cluster-wide dynamic configs and this broker's dynamic
+// configs. It retains the maps, which the caller must not modify afterwards.
 func NewResolver(b *Broker, dynamicAll, dynamicBroker map[string]string) *Resolver {
-	r := &Resolver{static: b.settings, dynamic: dynamicBroker, dynamicAll: dynamicAll, clustered: b.Cluster.Enabled, audited: b.Access.Enabled,
-		hasStore: b.Tier.Enabled}
+	r := &Resolver{
+		static:     b.settings,
+		dynamic:    dynamicBroker,
+		dynamicAll: dynamicAll,
+		clustered:  b.Cluster.Enabled,
+		audited:    b.Access.Enabled,
+		hasStore:   b.Tier.Enabled,
+	}
 	r.defaultTopic = r.parseTopic(nil)
 	return r
 }
 
-// found is a value in one place. It has the form of the topic's config, also where an older synonym in
-// larger units holds it.
+// found is a config's value from one source. parsed is in the config's own unit, even if the value came from a synonym in
+// minutes or hours.
 type found struct {
 	SynonymValue
 	parsed Parsed
 }
 
-// search returns the values of a topic's config, nearest first, the default last. A value that does not
-// parse, such as one that an older program took, is passed over.
+// search returns the values set for a topic or group config, in order of precedence and without the default. It skips values
+// that do not parse, such as ones that an older version accepted.
 func (r *Resolver) search(d *Definition, overrides map[string]string) []found {
 	var all []found
 	add := func(definition *Definition, factor int64, values map[string]string, source Source) {
@@ -72,7 +78,7 @@ func (r *Resolver) search(d *Definition, overrides map[string]string) []found {
 	return all
 }
 
-// topicValue returns the value that counts.
+// topicValue returns the effective value of a topic config.
 func (r *Resolver) topicValue(name string, overrides map[string]string) Parsed {
 	d := TopicDefinition(name)
 	if all := r.search(d, overrides); len(all) > 0 {
@@ -81,8 +87,8 @@ func (r *Resolver) topicValue(name string, overrides map[string]string) Parsed {
 	return d.defaultValue()
 }
 
-// Topic returns the values that count for a topic with these overrides. Without overrides it returns the
-// same Topic each time and costs nothing.
+// Topic returns the effective settings of a topic with these overrides. Without overrides it returns a shared Topic and does
+// not allocate.
 func (r *Resolver) Topic(overrides map[string]string) *Topic {
 	if len(overrides) == 0 {
 		return r.defaultTopic
@@ -90,10 +96,10 @@ func (r *Resolver) Topic(overrides map[string]string) *Topic {
 	return r.parseTopic(overrides)
 }
 
-// CheckTopic checks the overrides of a topic, each of which is legal, against each other and what it has of the broker.
+// CheckTopic checks a topic's overrides, which must be valid individually, against each other and the broker's defaults.
 func (r *Resolver) CheckTopic(overrides map[string]string) error {
 	if len(overrides) == 0 {
-		return nil // the broker's own are not its affair
+		return nil // Conflicts among the broker's defaults are not the topic's fault.
 	}
 	if err := r.checkTiering(overrides); err != nil {
 		return err
@@ -101,7 +107,7 @@ func (r *Resolver) CheckTopic(overrides map[string]string) error {
 	return checkLags("", func(name string) int64 { return r.topicValue(name, overrides).Number })
 }
 
-// broker returns the value of a broker's setting that counts. One that does not parse is passed over.
+// broker returns the effective value of a broker setting. It skips values that do not parse.
 func (r *Resolver) broker(name string) Parsed {
 	d := BrokerDefinition(name)
 	places := []map[string]string{r.dynamic, r.dynamicAll}
@@ -121,25 +127,25 @@ func (r *Resolver) broker(name string) Parsed {
 	return d.defaultValue()
 }
 
-// SlowRequest returns from how long on a request is logged; 0: none is.
+// SlowRequest returns the duration from which a request is logged as slow, or 0 if none are logged.
 func (r *Resolver) SlowRequest() time.Duration {
 	return milliseconds(r.broker("millrace.log.slow.request.ms").Number)
 }
 
-// FillOffsetsTopic is the setting by which __consumer_offsets gets its records.
+// FillOffsetsTopic is the setting that enables copying group state and offsets to __consumer_offsets.
 const FillOffsetsTopic = "millrace.offsets.topic.enable"
 
 // FillsOffsetsTopic returns the value of FillOffsetsTopic.
 func (r *Resolver) FillsOffsetsTopic() bool { return r.broker(FillOffsetsTopic).Bool }
 
-// ConnectionsMax returns how many connections there may be, how many of an address, and exceptions by address.
+// ConnectionsMax returns the total connection limit, the limit per address, and the overrides for individual addresses.
 func (r *Resolver) ConnectionsMax() (all, perAddress int, overrides map[string]int) {
-	overrides, _ = parseOverrides(r.broker("max.connections.per.ip.overrides").Text) // it was checked
+	overrides, _ = parseOverrides(r.broker("max.connections.per.ip.overrides").Text) // already validated
 	return int(r.broker("max.connections").Number), int(r.broker(perAddressMax).Number), overrides
 }
 
-// ConnectionRate returns how many new connections a second one listener takes or, for "", all of them together; 0: any
-// number.
+// ConnectionRate returns the limit on new connections per second for a listener, or for all listeners together if listener is
+// "". 0 means unlimited.
 func (r *Resolver) ConnectionRate(listener string) int {
 	name := connectionRate
 	if listener != "" {
@@ -151,7 +157,7 @@ func (r *Resolver) ConnectionRate(listener string) int {
 	return 0
 }
 
-// MoveRate returns how many bytes a second may be copied between data directories; 0: any number.
+// MoveRate returns the limit in bytes per second for copying between data directories. 0 means unlimited.
 func (r *Resolver) MoveRate() int64 {
 	if rate := r.broker("replica.alter.log.dirs.io.max.bytes.per.second").Number; rate < math.MaxInt64 {
 		return rate
@@ -159,12 +165,12 @@ func (r *Resolver) MoveRate() int64 {
 	return 0
 }
 
-// Cordoned tells whether a data directory gets no new partitions.
+// Cordoned reports whether a data directory is closed to new partitions.
 func (r *Resolver) Cordoned(dir string) bool {
 	return slices.ContainsFunc(r.broker(cordonedDirs).List, func(cordoned string) bool { return cordoned == "*" || sameDir(cordoned, dir) })
 }
 
-// Upkeep returns the values that count for the background of partitions.
+// Upkeep returns the effective settings for background maintenance of partitions.
 func (r *Resolver) Upkeep() Upkeep {
 	u := Upkeep{
 		CleanInterval:        milliseconds(r.broker("log.cleaner.backoff.ms").Number),
@@ -172,7 +178,7 @@ func (r *Resolver) Upkeep() Upkeep {
 		ProducerIDExpiration: milliseconds(r.broker("producer.id.expiration.ms").Number),
 	}
 	if rate := r.broker("log.cleaner.io.max.bytes.per.second").Double; rate < math.MaxInt64/2 {
-		u.CleanBytesPerSecond = int64(rate) // otherwise more than any disk has
+		u.CleanBytesPerSecond = int64(rate) // A higher rate is treated as unlimited.
 	}
 	if !r.broker("log.cleaner.enable").Bool {
 		u.CleanInterval = math.MaxInt64
@@ -180,7 +186,7 @@ func (r *Resolver) Upkeep() Upkeep {
 	return u
 }
 
-// DescribeTopic returns every config of a topic with these overrides, in the order of names.
+// DescribeTopic returns every config of a topic with these overrides, sorted by name.
 func (r *Resolver) DescribeTopic(overrides map[string]string) []Entry {
 	return r.describe(TopicDefinitions(), overrides)
 }
@@ -193,7 +199,7 @@ func (r *Resolver) describe(definitions []*Definition, overrides map[string]stri
 		for _, f := range all {
 			synonyms = append(synonyms, f.SynonymValue)
 		}
-		// Kafka lists the default under the broker's name, and only where that has one.
+		// Kafka lists the default under the broker setting's name, and only if that setting has a default.
 		if len(d.Synonyms) > 0 {
 			if s := BrokerDefinition(d.Synonyms[0].Name); !s.Null {
 				synonyms = append(synonyms, SynonymValue{Name: s.Name, Value: s.Default, Source: SourceDefault})
@@ -210,15 +216,17 @@ func (r *Resolver) describe(definitions []*Definition, overrides map[string]stri
 	return entries
 }
 
-// shown is the value as it was written, and for an older synonym the number that it comes to.
+// shown returns the value as it was written or, for a synonym in minutes or hours, converted to the config's unit.
 func (d *Definition) shown(f *found) string {
-	if s := BrokerDefinition(f.Name); f.Source != SourceTopic && f.Source != SourceGroup && len(d.Synonyms) > 1 && s != nil && s.Name != d.Synonyms[0].Name {
+	s := BrokerDefinition(f.Name)
+	fromBroker := f.Source != SourceTopic && f.Source != SourceGroup
+	if fromBroker && len(d.Synonyms) > 1 && s != nil && s.Name != d.Synonyms[0].Name {
 		return strconv.FormatInt(f.parsed.Number, 10)
 	}
 	return f.Value
 }
 
-// entry fills what does not depend on the value, and hides what is sensitive.
+// entry returns an Entry with the fields that do not depend on the value. It blanks sensitive values in synonyms.
 func (d *Definition) entry(synonyms []SynonymValue) Entry {
 	if d.Sensitive {
 		for i := range synonyms {
@@ -228,8 +236,8 @@ func (d *Definition) entry(synonyms []SynonymValue) Entry {
 	return Entry{Definition: d, Name: d.Name, ReadOnly: d.ReadOnly(), Sensitive: d.Sensitive, Type: d.Type, Doc: d.Doc, Synonyms: synonyms}
 }
 
-// DescribeBroker returns, in the order of names, every setting of this broker (own), or the dynamic
-// configs of all brokers that are set.
+// DescribeBroker returns every setting of this broker if own is true, and otherwise the cluster-wide dynamic configs that are
+// set. The entries are sorted by name.
 func (r *Resolver) DescribeBroker(own bool) []Entry {
 	var entries []Entry
 	for _, d := range brokerDefinitions(maps.Keys(r.dynamic), maps.Keys(r.dynamicAll), maps.Keys(r.static)) {

@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// Names of the configs of dead letters.
+// Names of the dead-letter configs.
 const (
-	DeadLetterTopic  = "errors.deadletterqueue.topic.name"   // of a group
-	TakesDeadLetters = "errors.deadletterqueue.group.enable" // of a topic
+	DeadLetterTopic  = "errors.deadletterqueue.topic.name"   // group config
+	TakesDeadLetters = "errors.deadletterqueue.group.enable" // topic config
 	DeadLetterPrefix = "errors.deadletterqueue.topic.name.prefix"
 )
 
@@ -25,24 +25,24 @@ type Share struct {
 	DeliveryLimit int           // share.delivery.count.limit
 	LocksMax      int           // share.partition.max.record.locks
 	Reset         OffsetReset   // share.auto.offset.reset
-	ResetDuration time.Duration // of ResetByDuration
+	ResetDuration time.Duration // Used with ResetByDuration.
 	ReadCommitted bool          // share.isolation.level
 	Renew         bool          // share.renew.acknowledge.enable
 	RetryBackoff  time.Duration // millrace.share.retry.backoff.ms
 
-	DeadLetterTopic  string // empty: none
-	DeadLetterPrefix string // that its name must have; a dynamic setting of the broker
+	DeadLetterTopic  string // Empty if there is none.
+	DeadLetterPrefix string // Required prefix of DeadLetterTopic; a dynamic broker setting.
 	CopyRecord       bool   // errors.deadletterqueue.copy.record.enable
 	CopyHeaders      bool   // millrace.share.dlq.copy.headers
 }
 
-// DeadLetterTarget is what decides whether a topic can be a group's DeadLetterTopic.
+// DeadLetterTarget holds the facts that decide whether a topic can be a group's DeadLetterTopic.
 type DeadLetterTarget struct {
 	Name, Prefix                string // Prefix is the value of DeadLetterPrefix
 	Exists, Consents, Compacted bool   // Consents is the value of TakesDeadLetters
 }
 
-// Check returns why no letter can be written there, with the remedy.
+// Check returns an error, including the remedy, if dead letters cannot be written to the topic.
 func (t DeadLetterTarget) Check() error {
 	switch {
 	case !strings.HasPrefix(t.Name, t.Prefix):
@@ -57,7 +57,7 @@ func (t DeadLetterTarget) Check() error {
 	return nil
 }
 
-// OffsetReset is where a share group begins in a partition that is new to it.
+// OffsetReset says where a share group starts reading a partition that it has not read before.
 type OffsetReset uint8
 
 // The values of share.auto.offset.reset.
@@ -67,7 +67,7 @@ const (
 	ResetByDuration
 )
 
-// Share returns the values that count for a share group with these overrides.
+// Share returns the effective settings of a share group with these overrides.
 func (r *Resolver) Share(overrides map[string]string) Share {
 	value := func(name string) Parsed { return r.groupValue(name, overrides) }
 	s := Share{
@@ -84,11 +84,11 @@ func (r *Resolver) Share(overrides map[string]string) Share {
 		CopyRecord:       value("errors.deadletterqueue.copy.record.enable").Bool,
 		CopyHeaders:      value("millrace.share.dlq.copy.headers").Bool,
 	}
-	s.Reset, s.ResetDuration, _ = parseOffsetReset(value("share.auto.offset.reset").Text) // it was checked
+	s.Reset, s.ResetDuration, _ = parseOffsetReset(value("share.auto.offset.reset").Text) // already validated
 	return s
 }
 
-// OfShareGroups returns the name of one of configs that only share groups give a meaning to, or "".
+// OfShareGroups returns the name of a config in configs that applies only to share groups, or "" if there is none.
 func OfShareGroups(configs map[string]string) string {
 	if strings.EqualFold(strings.TrimSpace(configs[TakesDeadLetters]), "true") {
 		return TakesDeadLetters
@@ -101,17 +101,20 @@ func OfShareGroups(configs map[string]string) string {
 	return ""
 }
 
-// shareNumbers lists the configs of share groups that the broker's settings bound, with those settings.
+// shareNumbers returns the numeric share group configs, and the broker settings that hold their defaults and bounds.
 func shareNumbers() (group, broker []*Definition) {
 	add := func(name, value string, floor int64, low, high, doc string) {
 		d := numbered(name, Int, value, floor, "group."+name, doc)
 		group, broker = append(group, d), append(broker, bounded(d, floor, low, high)...)
 	}
-	add("share.session.timeout.ms", "45000", 1, "45000", "60000", "How long a member of a share group may be silent before it is taken out.")
+	add("share.session.timeout.ms", "45000", 1, "45000", "60000",
+		"How long the coordinator waits for a heartbeat before it removes a member from a share group.")
 	add("share.heartbeat.interval.ms", "5000", 1, "5000", "15000", "How often members of a share group are told to send heartbeats.")
-	add("share.record.lock.duration.ms", "30000", 1000, "15000", "60000", "How long a member has to acknowledge or renew a record before another may get it.")
-	add("share.delivery.count.limit", "5", 2, "2", "10", "How often a record is delivered before it is given up.")
-	add("share.partition.max.record.locks", "2000", 100, "100", "4000", "How many records of one partition the members may hold at a time.")
+	add("share.record.lock.duration.ms", "30000", 1000, "15000", "60000",
+		"How long a member has to acknowledge a record or renew its lock before the record may be delivered to another member.")
+	add("share.delivery.count.limit", "5", 2, "2", "10", "The maximum number of delivery attempts for a record.")
+	add("share.partition.max.record.locks", "2000", 100, "100", "4000",
+		"The maximum number of records per partition that the members of a share group may have acquired at a time.")
 	for _, d := range broker {
 		switch { // Kafka's own ceilings; a delivery count is 16 bits on the wire
 		case strings.HasSuffix(d.Name, "delivery.count.limit"):
@@ -128,30 +131,38 @@ func shareGroupConfigs() []*Definition {
 	isolation, isolationValid := oneOf("read_uncommitted", "read_committed")
 	return slices.Concat(numbers, []*Definition{
 		checked(&Definition{Name: "share.auto.offset.reset", Type: String, Default: "latest",
-			Doc: "Where a share group begins in a partition that is new to it: at the end as of its first subscription, at the start, " +
-				"or an ISO 8601 duration back, as in by_duration:PT1H."},
+			Doc: "Where a share group starts in a partition that it has not read before: " +
+				"at the end as of its first subscription (latest), at the start (earliest), " +
+				"or an ISO 8601 duration in the past, as in by_duration:PT1H."},
 			func(v Parsed) error { _, _, err := parseOffsetReset(v.Text); return err }, "[latest, earliest, by_duration:PnDTnHnMnS]"),
 		checked(&Definition{Name: "share.isolation.level", Type: String, Default: "read_uncommitted",
 			Doc: "With read_committed, a share group gets no records of open or aborted transactions."}, isolation, isolationValid),
-		{Name: "share.renew.acknowledge.enable", Type: Bool, Default: "true", Doc: "Whether members of a share group may renew the lock on a record."},
+		{Name: "share.renew.acknowledge.enable", Type: Bool, Default: "true",
+			Doc: "Whether members of a share group may renew the lock on a record."},
 		limited("millrace.share.retry.backoff.ms", Int, "0", 0, hour,
-			"How long a released record waits before its second delivery. The wait doubles with each further one."),
+			"How long a released record waits before its second delivery. The wait doubles with each further delivery."),
 		checked(&Definition{Name: DeadLetterTopic, Type: String,
-			Doc: "The topic that gets a dead letter for each record that is rejected or reaches the delivery limit. Its name must begin with " +
-				DeadLetterPrefix + ", and it must set " + TakesDeadLetters + ". Without one, such records are skipped."}, deadLetterTopic, ""),
-		{Name: "errors.deadletterqueue.copy.record.enable", Type: Bool, Default: "false", Doc: "Whether a dead letter carries the key and value of its record."},
-		{Name: "millrace.share.dlq.copy.headers", Type: Bool, Default: "false", Doc: "Whether a dead letter carries the headers of its record."},
+			Doc: "The topic that receives a dead letter for each record that is rejected or reaches the delivery limit. " +
+				"Its name must begin with the value of " + DeadLetterPrefix + ", and it must set " + TakesDeadLetters + ". " +
+				"If empty, such records are skipped."}, deadLetterTopic, ""),
+		{Name: "errors.deadletterqueue.copy.record.enable", Type: Bool, Default: "false",
+			Doc: "Whether a dead letter carries the key and value of its record."},
+		{Name: "millrace.share.dlq.copy.headers", Type: Bool, Default: "false",
+			Doc: "Whether a dead letter carries the headers of its record."},
 	}, definitionsOf(NoMeaning, "When and where the assignment of a share group is computed. Accepted, and changes nothing: "+
-		"the coordinator computes it at once.", "", "share.assignment.interval.ms int \"1000\"\nshare.assignor.offload.enable boolean \"true\""))
+		"the coordinator computes it at once.", "",
+		"share.assignment.interval.ms int \"1000\"\nshare.assignor.offload.enable boolean \"true\""))
 }
 
 func brokerShareGroups() []*Definition {
 	_, numbers := shareNumbers()
 	return append(numbers,
-		limited("group.share.max.size", Int, "200", 1, 1000, "How many members a share group may have."),
-		numbered("group.share.max.share.sessions", Int, "2000", 1, "", "How many share consumers may fetch from this broker at a time."),
+		limited("group.share.max.size", Int, "200", 1, 1000, "The maximum number of members in a share group."),
+		numbered("group.share.max.share.sessions", Int, "2000", 1, "",
+			"The maximum number of share consumers that may fetch from this broker at a time."),
 		dynamic(&Definition{Name: DeadLetterPrefix, Type: String, Default: "dlq.",
-			Doc: "What the name of a dead-letter topic must begin with. The broker writes dead letters with no client's rights."}),
+			Doc: "The prefix that the name of a dead-letter topic must have. It limits where dead letters can go, since the " +
+				"broker writes them without checking any client's ACLs."}),
 	)
 }
 
@@ -182,7 +193,7 @@ func parseOffsetReset(text string) (OffsetReset, time.Duration, error) {
 	return 0, 0, errors.New("value must be latest, earliest, or by_duration: and an ISO 8601 duration such as PT1H or P2DT30M")
 }
 
-// parseISODuration reads PnDTnHnMn.nS, without signs. What exceeds a century counts as one.
+// parseISODuration parses PnDTnHnMn.nS, without signs. The result is capped at a century.
 func parseISODuration(text string) (time.Duration, bool) {
 	rest, ok := strings.CutPrefix(strings.ToUpper(text), "P")
 	days, clock, timed := strings.Cut(rest, "T")

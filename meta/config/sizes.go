@@ -1,9 +1,9 @@
 package config
 
-// mqttHeadBytesMax is what a PUBLISH takes beside name, properties and payload.
+// mqttHeadBytesMax is the overhead of a PUBLISH packet beyond its topic name, properties and payload.
 const mqttHeadBytesMax = 13
 
-// mqttPacketBytesMax is the largest packet of the protocol.
+// mqttPacketBytesMax is the largest packet that MQTT allows.
 const mqttPacketBytesMax = 1<<28 - 1
 
 // The defaults of max.message.bytes and max.decompressed.message.bytes.
@@ -12,14 +12,14 @@ const (
 	decompressedBytesDefault = 2147483639
 )
 
-// SizeLimit is a number of bytes, and the setting by which to raise it.
+// SizeLimit is a limit in bytes, with the name of the setting that raises it.
 type SizeLimit struct {
 	Bytes   int64
 	Setting string
 }
 
-// DecodedLimit returns how large a batch for t may get when it is decompressed. Unless the broker has a limit of its
-// own, what the topic takes uncompressed it also takes compressed, as far as the request queue could hold it.
+// DecodedLimit returns the largest decompressed size of a batch for t. Unless the broker sets its own limit, a batch that the
+// topic would accept uncompressed is also accepted compressed, provided that it fits the request queue.
 func (b *Broker) DecodedLimit(t *Topic) SizeLimit {
 	own := SizeLimit{b.ProduceDecodedBytesMax, "millrace.produce.decoded.bytes.max"}
 	topic := SizeLimit{int64(t.MessageBytesMax), "max.message.bytes, which millrace.produce.decoded.bytes.max follows"}
@@ -36,8 +36,8 @@ func (b *Broker) DecodedLimit(t *Topic) SizeLimit {
 	return topic
 }
 
-// MQTTPacketLimit returns the largest MQTT packet, given the highest max.message.bytes of any topic. Unless MQTT has a
-// limit of its own, it follows a raised one as far as Kafka's requests do.
+// MQTTPacketLimit returns the largest MQTT packet, given the highest max.message.bytes of any topic. Unless the MQTT limit is
+// set explicitly, it grows with a raised max.message.bytes, up to the largest Kafka request.
 func (b *Broker) MQTTPacketLimit(messageBytesMax int) int {
 	if b.MQTT.PacketBytesSet || messageBytesMax <= messageBytesDefault {
 		return b.MQTT.PacketBytesMax

@@ -15,7 +15,7 @@ type Streams struct {
 	MembersMax   int           // group.streams.max.size
 }
 
-// Streams returns the values that count for a streams group with these overrides.
+// Streams returns the effective settings of a streams group with these overrides.
 func (r *Resolver) Streams(overrides map[string]string) Streams {
 	number := func(name string) int64 { return r.groupValue(name, overrides).Number }
 	return Streams{
@@ -28,7 +28,7 @@ func (r *Resolver) Streams(overrides map[string]string) Streams {
 	}
 }
 
-// OfStreamsGroups returns the name of one of configs that only streams groups give a meaning to, or "".
+// OfStreamsGroups returns the name of a config in configs that applies only to streams groups, or "" if there is none.
 func OfStreamsGroups(configs map[string]string) string {
 	for _, d := range GroupDefinitions() {
 		if _, set := configs[d.Name]; set && strings.HasPrefix(d.Name, "streams.") {
@@ -51,10 +51,15 @@ func streamsConfigs() (group, broker []*Definition) {
 		}
 		return settings[0]
 	}
-	add("streams.session.timeout.ms", "45000", 1, "45000", "60000", "How long a member of a streams group may be silent before its tasks go to others.")
+	add("streams.session.timeout.ms", "45000", 1, "45000", "60000",
+		"How long the coordinator waits for a heartbeat from a member of a streams group before it reassigns the member's tasks.")
 	add("streams.heartbeat.interval.ms", "5000", 1, "5000", "15000", "How often members of a streams group are told to send heartbeats.")
-	dynamic(add("streams.assignment.interval.ms", "1000", 0, "0", "15000", "The least time between two computations of a streams group's assignment."))
-	add("streams.initial.rebalance.delay.ms", "3000", 0, "", "", "How long an empty streams group waits for more members before it assigns tasks.")
-	add("streams.num.standby.replicas", "0", 0, "", "2", "How many other processes keep a copy of the state of each stateful task.")
-	return group, append(broker, numbered("group.streams.max.size", Int, "2147483647", 1, "", "How many members a streams group may have."))
+	dynamic(add("streams.assignment.interval.ms", "1000", 0, "0", "15000",
+		"The minimum time between two computations of a streams group's assignment."))
+	add("streams.initial.rebalance.delay.ms", "3000", 0, "", "",
+		"How long an empty streams group waits for more members before it assigns tasks.")
+	add("streams.num.standby.replicas", "0", 0, "", "2",
+		"The number of standby replicas, which are copies in other processes, of each stateful task's state.")
+	return group, append(broker, numbered("group.streams.max.size", Int, "2147483647", 1, "",
+		"The maximum number of members in a streams group."))
 }

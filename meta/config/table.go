@@ -8,13 +8,13 @@ import (
 	"sync"
 )
 
-// table is the one table, in the order of names.
+// table holds the definitions of all settings, sorted by name.
 type table struct {
 	topic, broker, group                   []*Definition
 	topicByName, brokerByName, groupByName map[string]*Definition
 }
 
-// theTable is made on first use and never changed.
+// theTable is built on first use and never changed.
 var theTable = sync.OnceValue(func() *table {
 	t := &table{topic: topicTable(), group: groupTable()}
 	t.broker = brokerTable()
@@ -34,8 +34,8 @@ func index(definitions []*Definition) map[string]*Definition {
 	return byName
 }
 
-// synonymDefinitions makes the broker settings that are the defaults of a topic's. The first has the
-// topic's type and may be altered while the broker runs; the others are older forms in larger units.
+// synonymDefinitions returns the broker settings that hold the default of a topic config. The first has the config's type and
+// is dynamic; the others are older forms in minutes or hours.
 func synonymDefinitions(topic *Definition) []*Definition {
 	var list []*Definition
 	for i, s := range topic.Synonyms {
@@ -43,7 +43,7 @@ func synonymDefinitions(topic *Definition) []*Definition {
 			Name: s.Name, Scope: ScopeBroker, Standing: topic.Standing, Importance: Medium,
 			Type: topic.Type, Default: topic.Default, Check: topic.Check, Valid: topic.Valid, Reason: topic.Reason,
 			Doc:   "Default of " + topic.Name + " for topics that do not set it. " + topic.Doc,
-			short: "Of topics, " + topic.Name + ": " + firstSentence(topic.Doc),
+			short: "Default of " + topic.Name + ": " + firstSentence(topic.Doc),
 		}
 		last := i == len(topic.Synonyms)-1
 		if i == 0 {
@@ -51,8 +51,9 @@ func synonymDefinitions(topic *Definition) []*Definition {
 			d.Null = !last || s.Null
 		} else {
 			d.Type = Int
-			d.Doc = topic.Name + " in " + unitOf(s.Factor) + ", where " + topic.Synonyms[0].Name + " is not set. " + topic.Doc
-			d.short = "Of topics, " + topic.Name + " in " + unitOf(s.Factor) + ": " + firstSentence(topic.Doc)
+			d.Doc = "Default of " + topic.Name + " in " + unitOf(s.Factor) + ", used if " + topic.Synonyms[0].Name + " is not set. " +
+				topic.Doc
+			d.short = "Default of " + topic.Name + " in " + unitOf(s.Factor) + ": " + firstSentence(topic.Doc)
 			d.Null = !last
 			d.Check, d.Valid = olderForm(topic, s.Factor)
 			if last {
@@ -67,7 +68,7 @@ func synonymDefinitions(topic *Definition) []*Definition {
 	return list
 }
 
-// olderForm checks a value in larger units as the topic's in milliseconds.
+// olderForm returns a check that converts a value in minutes or hours to milliseconds and applies the topic config's check.
 func olderForm(topic *Definition, factor int64) (func(Parsed) error, string) {
 	check := func(v Parsed) error {
 		v.Number = scale(v.Number, factor)
@@ -79,7 +80,7 @@ func olderForm(topic *Definition, factor int64) (func(Parsed) error, string) {
 	return check, topic.Valid
 }
 
-// scale keeps negative numbers, which mean "forever".
+// scale multiplies n by factor. It leaves negative numbers, which mean "forever", unchanged.
 func scale(n, factor int64) int64 {
 	if n < 0 {
 		return n
@@ -107,7 +108,7 @@ func GroupDefinitions() []*Definition { return theTable().group }
 // GroupDefinition returns a group's config, nil if there is none of that name.
 func GroupDefinition(name string) *Definition { return theTable().groupByName[name] }
 
-// definitions returns those of a scope.
+// definitions returns all definitions of a scope.
 func definitions(scope Scope) []*Definition {
 	switch scope {
 	case ScopeTopic:
@@ -118,7 +119,7 @@ func definitions(scope Scope) []*Definition {
 	return BrokerDefinitions()
 }
 
-// definition returns the one of a name, nil if there is none.
+// definition returns the definition with this name in a scope, or nil.
 func definition(scope Scope, name string) *Definition {
 	switch scope {
 	case ScopeTopic:
@@ -132,7 +133,7 @@ func definition(scope Scope, name string) *Definition {
 // TopicDefinition returns a topic's config, nil if there is none of that name.
 func TopicDefinition(name string) *Definition { return theTable().topicByName[name] }
 
-// BrokerDefinition returns a broker's setting, nil if there is none of that name. It may be that of one listener.
+// BrokerDefinition returns a broker setting, or nil if there is none of that name. It also resolves listener.name.NAME.SETTING.
 func BrokerDefinition(name string) *Definition {
 	if d := theTable().brokerByName[name]; d != nil {
 		return d
@@ -147,7 +148,7 @@ func BrokerDefinition(name string) *Definition {
 	return &one
 }
 
-// ofListener splits listener.name.NAME.SETTING. The listener is empty where name is none.
+// ofListener splits listener.name.NAME.SETTING. Both results are empty if name lacks that prefix.
 func ofListener(name string) (listener, setting string) {
 	rest, ok := strings.CutPrefix(name, "listener.name.")
 	if !ok {
@@ -157,7 +158,7 @@ func ofListener(name string) (listener, setting string) {
 	return listener, setting
 }
 
-// brokerDefinitions returns the settings of brokers and those of single listeners among names, in the order of names.
+// brokerDefinitions returns all broker settings plus the per-listener settings found in names, sorted by name.
 func brokerDefinitions(names ...iter.Seq[string]) []*Definition {
 	list := slices.Clone(BrokerDefinitions())
 	seen := map[string]bool{}
@@ -175,7 +176,7 @@ func brokerDefinitions(names ...iter.Seq[string]) []*Definition {
 	return list
 }
 
-// Nearest returns the valid name that is most like name, empty if none is.
+// Nearest returns the valid name most similar to name, or "" if none is similar.
 func Nearest(scope Scope, name string) string {
 	if len(name) > 256 {
 		return ""
@@ -191,13 +192,14 @@ func Nearest(scope Scope, name string) string {
 	if best != "" {
 		return best
 	}
-	// Somebody who left out the beginning or the end is not near by edits.
+	// Edit distance misses a name whose first or last words were left out.
 	for _, d := range definitions {
 		if len(name) >= 5 && (strings.HasSuffix(d.Name, "."+name) || strings.HasPrefix(d.Name, name+".")) {
 			return d.Name
 		}
 	}
-	for _, d := range slices.Backward(definitions) { // nor is one who went on after it; the longest comes first
+	// It also misses a valid name with extra text after it. Going backward finds the longest match first.
+	for _, d := range slices.Backward(definitions) {
 		if strings.HasPrefix(name, d.Name) {
 			return d.Name
 		}
@@ -205,7 +207,8 @@ func Nearest(scope Scope, name string) string {
 	return ""
 }
 
-// editDistance is Levenshtein's, or most where it is not less.
+// editDistance returns the Levenshtein distance between a and b. It may give up and return most if the distance is at least
+// that.
 func editDistance(a, b string, most int) int {
 	if len(a)-len(b) >= most || len(b)-len(a) >= most {
 		return most

@@ -17,7 +17,7 @@ const StandardAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthori
 // SecurityDowngrade is the setting that lets a broker start without the logins or ACLs of its last run.
 const SecurityDowngrade = "millrace.security.downgrade"
 
-// GroupsClaim is the setting that makes ACLs of groups count.
+// GroupsClaim is the setting that names the token claim with a user's groups, which enables ACLs for Group: principals.
 const GroupsClaim = "millrace.oauthbearer.groups.claim.name"
 
 const (
@@ -30,21 +30,26 @@ const (
 // brokerAccess lists the settings of logins, ACLs and the audit log.
 func brokerAccess() []*Definition {
 	return append(listenerLogins(),
-		&Definition{Name: "authorizer.class.name", Type: String, Importance: High, Check: checkAuthorizer, Valid: "[" + StandardAuthorizer + "]",
-			Doc: "If set, ACLs are enforced and whatever no ACL allows is refused. This authorizer is built in; other classes cannot be loaded."},
+		&Definition{Name: "authorizer.class.name", Type: String, Importance: High,
+			Check: checkAuthorizer, Valid: "[" + StandardAuthorizer + "]",
+			Doc: "If set, ACLs are enforced and any operation that no ACL allows is refused. This authorizer is built in; " +
+				"other classes cannot be loaded."},
 		&Definition{Name: "super.users", Type: String, Importance: High, Check: checkSuperUsers, Valid: "User:NAME;...",
 			Doc: "The principals that no ACL restricts, separated by semicolons."},
 		&Definition{Name: "allow.everyone.if.no.acl.found", Type: Bool, Default: "false",
 			Doc: "Whether a resource that no ACL covers is open to everybody."},
 		&Definition{Name: bootstrapUsers, Type: Password, Null: true, Sensitive: true, Check: checkBootstrapUsers,
 			Valid: "NAME:MECHANISM:ITERATIONS:SALT:STORED_KEY:SERVER_KEY,...",
-			Doc:   "SCRAM verifiers of the users to create if the broker starts and the cluster has no user. 'millrace secure' writes it."},
+			Doc: "The initial users, as SCRAM verifiers. They are created at startup if the cluster has no users. " +
+				"'millrace secure' writes this setting."},
 		&Definition{Name: SecurityDowngrade, Type: Bool, Default: "false",
-			Doc: "Whether the broker may start without the logins or the authorizer that its data directory was last run with, or that its cluster enforces. One such start is enough."},
+			Doc: "Whether the broker may start without the logins or the authorizer that it last ran with, or that its " +
+				"cluster enforces. It only needs to be set for one start."},
 		&Definition{Name: "millrace.audit.log", Type: String,
-			Doc: "The file to append logins, refusals and changes to, as JSON lines. If empty, a secured broker logs them as the component audit."},
+			Doc: "The file to which logins, denied requests and changes are appended as JSON lines. " +
+				"If empty, a secured broker writes them to its main log under the component audit."},
 		&Definition{Name: "connection.failed.authentication.delay.ms", Type: Int, Default: "100",
-			Doc: "How long a failed login takes at least."})
+			Doc: "The minimum time before a failed login is answered, which slows down password guessing."})
 }
 
 // listenerLogins lists the settings that may differ by listener.
@@ -55,28 +60,40 @@ func listenerLogins() []*Definition {
 	}
 	handler, handlerValid := oneOf("org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler")
 	list := []*Definition{
-		{Name: saslMechanisms, Type: List, Default: "SCRAM-SHA-256,SCRAM-SHA-512", Importance: High, Valid: "[PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER]",
-			Doc: "The mechanisms of SASL listeners. PLAIN and SCRAM check the same users."},
+		{Name: saslMechanisms, Type: List, Default: "SCRAM-SHA-256,SCRAM-SHA-512", Importance: High,
+			Valid: "[PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER]",
+			Doc:   "The SASL mechanisms that SASL listeners offer. PLAIN and SCRAM share the same users."},
 		limited("connections.max.reauth.ms", Long, "0", 0, math.MaxInt64,
-			"How long a SASL login lasts before the client must authenticate again; 0 means unlimited. A login by token also ends with the token."),
-		limited("sasl.server.max.receive.size", Int, "524288", 1024, math.MaxInt32, "The largest request before a SASL login, in bytes."),
+			"How long a SASL login lasts before the client must authenticate again; 0 means unlimited. "+
+				"A login by token also expires with the token."),
+		limited("sasl.server.max.receive.size", Int, "524288", 1024, math.MaxInt32,
+			"The largest request accepted before a SASL login completes, in bytes."),
 		{Name: mappingRules, Type: String, Default: "DEFAULT", Check: rules, Valid: "RULE:PATTERN/REPLACEMENT/[L or U],...,DEFAULT",
-			Doc: "How the subject of a client certificate becomes a user name. The first matching rule counts; DEFAULT keeps the subject."},
+			Doc: "The rules that map the subject of a client certificate to a user name. The first matching rule applies; " +
+				"DEFAULT keeps the subject."},
 		{Name: oauth + "jwks.endpoint.url", Type: String, Null: true, Check: checkKeysURL, Valid: "https://..., file:...",
-			Doc: "The key set that verifies OAUTHBEARER tokens."},
+			Doc: "The URL of the JSON Web Key Set that verifies OAUTHBEARER tokens."},
 		limited(oauth+"jwks.endpoint.refresh.ms", Long, "3600000", 0, math.MaxInt64,
-			"The age from which a login reloads the key set. An unknown key id also does; reloads are at least 10 seconds apart."),
+			"How old the key set may be before a login reloads it. An unknown key id also triggers a reload. "+
+				"Reloads are at least 10 seconds apart."),
 		{Name: oauth + "expected.issuer", Type: String, Null: true, Doc: "The iss claim that tokens must have."},
-		{Name: oauth + "expected.audience", Type: List, Doc: "The audiences of which tokens must name one."},
-		{Name: oauth + "allow.unverified.issuer", Type: Bool, Default: "false", Doc: "Whether OAUTHBEARER may run without an expected issuer."},
-		{Name: oauth + "allow.unverified.audience", Type: Bool, Default: "false", Doc: "Whether OAUTHBEARER may run without an expected audience."},
-		{Name: oauth + "sub.claim.name", Type: String, Default: "sub", Doc: "The claim that holds the user name."},
+		{Name: oauth + "expected.audience", Type: List,
+			Doc: "The accepted audiences. A token's aud claim must contain at least one of them."},
+		{Name: oauth + "allow.unverified.issuer", Type: Bool, Default: "false",
+			Doc: "Whether OAUTHBEARER may run without an expected issuer."},
+		{Name: oauth + "allow.unverified.audience", Type: Bool, Default: "false",
+			Doc: "Whether OAUTHBEARER may run without an expected audience."},
+		{Name: oauth + "sub.claim.name", Type: String, Default: "sub", Doc: "The token claim that holds the user name."},
 		{Name: GroupsClaim, Type: String, Null: true,
-			Doc: "The claim that lists a token's groups, to which the ACLs of Group:NAME apply. Dots lead into nested claims, as in realm_access.roles."},
-		limited(oauth+"clock.skew.seconds", Int, "30", 0, math.MaxInt32, "The tolerance for the times in a token."),
+			Doc: "The token claim that lists the user's groups, to which ACLs for Group:NAME apply. " +
+				"Use dots for nested claims, as in realm_access.roles."},
+		limited(oauth+"clock.skew.seconds", Int, "30", 0, math.MaxInt32,
+			"The clock skew allowed when a token's validity period is checked."),
 		{Name: "sasl.jaas.config", Type: Password, Null: true, Sensitive: true, Check: checkJAAS,
-			Doc: `Each user_NAME="PASSWORD" in it can log in to a Kafka listener by PLAIN, in place of a stored user of that name. Login modules are built in, so the rest is ignored.`},
-		{Name: "sasl.server.callback.handler.class", Type: Class, Null: true, Standing: NoMeaning, Importance: Low, Check: handler, Valid: handlerValid,
+			Doc: `Each user_NAME="PASSWORD" entry defines a user who can log in to a Kafka listener with PLAIN, ` +
+				"overriding a stored user of that name. Login modules are built in, so everything else in the value is ignored."},
+		{Name: "sasl.server.callback.handler.class", Type: Class, Null: true, Standing: NoMeaning, Importance: Low,
+			Check: handler, Valid: handlerValid,
 			Doc: "Tokens are always validated, and other classes cannot be loaded. Accepted, and changes nothing."},
 	}
 	for _, d := range list {
@@ -137,8 +154,11 @@ func checkBootstrapUsers(v Parsed) error {
 
 func checkKeysURL(v Parsed) error {
 	u, err := url.Parse(v.Text)
-	if err != nil || !(u.Scheme == "file" && u.Host == "" || u.Scheme == "https" && u.Host != "" || u.Scheme == "http" && IsLoopback(u.Hostname())) {
-		return errors.New("expected https://HOST/PATH or file:PATH; http is only accepted on loopback, since whoever can replace the keys can log in")
+	isValid := err == nil &&
+		(u.Scheme == "file" && u.Host == "" || u.Scheme == "https" && u.Host != "" || u.Scheme == "http" && IsLoopback(u.Hostname()))
+	if !isValid {
+		return errors.New("expected https://HOST/PATH or file:PATH; http is only accepted on loopback, since whoever can " +
+			"replace the keys can log in")
 	}
 	return nil
 }

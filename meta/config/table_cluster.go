@@ -17,8 +17,8 @@ const (
 
 const rackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
-// brokerCluster lists the settings of a cluster's nodes. The durations have no Check, because a broker alone accepts any
-// number for them; brokerParser.cluster checks them.
+// brokerCluster lists the settings of cluster nodes. The durations have no Check because a standalone broker accepts any number
+// for them; brokerParser.cluster validates them.
 func brokerCluster() []*Definition {
 	addresses := func(v Parsed) error {
 		_, err := ParsePeerAddresses(v.Text)
@@ -37,27 +37,38 @@ func brokerCluster() []*Definition {
 	selector, selectorValid := oneOf(rackAwareSelector)
 	return []*Definition{
 		{Name: bootstrapServers, Type: List, Importance: High, Check: addresses, Valid: "HOST:PORT,...",
-			Doc: "The peer addresses of the cluster to found or join (--cluster). The port defaults to 9093. A new cluster is founded when all listed nodes are up and have the same list; after that the data directory remembers the members."},
+			Doc: "The peer addresses of the cluster to create or join (--cluster). The port defaults to 9093. " +
+				"A new cluster is created once all listed nodes are up and have the same list; " +
+				"after that, the members are stored in the data directory."},
 		{Name: quorumVoters, Type: List, Check: addresses, Valid: "ID@HOST:PORT,...",
-			Doc: "More addresses for " + bootstrapServers + ". The cluster chooses its voters itself: five if five or more are listed."},
+			Doc: "Additional addresses for " + bootstrapServers + ". The cluster chooses its voters itself: " +
+				"five if five or more are listed."},
 		{Name: controllerListeners, Type: List, Null: true,
-			Doc: "In a cluster, the entry of listeners that is for the other nodes and not for clients, if it is not named PEER. A single broker does not open it."},
+			Doc: "The name of the listener that cluster nodes use to reach each other, if it is not named PEER. " +
+				"It does not serve clients, and a standalone broker does not open it."},
 		{Name: processRoles, Type: List, Null: true,
-			Doc: "Marks the settings as those of a KRaft node, which are read as docs/migration.md describes. Every node is both broker and controller."},
+			Doc: "Marks the settings as those of a KRaft node, which are read as docs/migration.md describes. " +
+				"Every node is both broker and controller."},
 		{Name: peerListen, Type: String, Null: true, Importance: High, Check: listen, Valid: "HOST:PORT",
-			Doc: "The address to listen on for the other nodes of the cluster (--peer-listen). Equivalent to an entry named PEER in listeners."},
+			Doc: "The address to listen on for the other nodes of the cluster (--peer-listen). " +
+				"Equivalent to an entry named PEER in listeners."},
 		{Name: secretFile, Type: String, Null: true, Importance: High,
-			Doc: "The file with the secret that all nodes of the cluster share (--cluster-secret). 'millrace cluster secret FILE' creates one. Required unless every peer address is loopback."},
+			Doc: "The file with the secret that all nodes of the cluster share (--cluster-secret). " +
+				"'millrace cluster secret FILE' creates one. Required unless every peer address is loopback."},
 		{Name: secretValue, Type: Password, Null: true, Sensitive: true,
-			Doc: "The secret itself, in place of its file: 16 or more random characters. For containers, as MILLRACE_CLUSTER_SECRET."},
+			Doc: "The cluster secret itself, as an alternative to millrace.cluster.secret.file: " +
+				"16 or more random characters. In containers, set it as MILLRACE_CLUSTER_SECRET."},
 		{Name: previousSecretFile, Type: String, Null: true,
-			Doc: "The file with the old secret while the nodes are restarted one by one with a new one. The node accepts both. Remove it once all nodes have the new secret."},
+			Doc: "The file with the old cluster secret, for use during a rolling restart with a new one. " +
+				"The node accepts both secrets. Remove this setting once all nodes have the new secret."},
 		{Name: "millrace.meta.voters", Type: Int, Default: "3", Check: voters, Valid: "[3, 5]",
-			Doc: "How many nodes vote on the cluster state once there are enough. Three tolerate one failure, five tolerate two."},
+			Doc: "The number of Raft voters for the cluster state, once the cluster has that many nodes. " +
+				"Three tolerate one failure, five tolerate two."},
 		{Name: heartbeatInterval, Type: Int, Default: "2000", clusterDefault: "500",
 			Doc: "How often a node of a cluster sends a heartbeat to the controller."},
 		{Name: sessionTimeout, Type: Int, Default: "9000", clusterDefault: "3000",
-			Doc: "How long the controller waits for a heartbeat before it fences a node and elects other leaders. A node whose peer port refuses connections is fenced at once."},
+			Doc: "How long the controller waits for a heartbeat before it fences a node and elects other leaders. " +
+				"A node whose peer port refuses connections is fenced at once."},
 		{Name: "controlled.shutdown.enable", Type: Bool, Default: "true",
 			Doc: "Whether a node of a cluster hands its partitions over to other replicas before a clean stop."},
 		{Name: "auto.leader.rebalance.enable", Type: Bool, Default: "true",
@@ -67,11 +78,14 @@ func brokerCluster() []*Definition {
 		{Name: "replica.lag.time.max.ms", Type: Long, Default: "30000",
 			Doc: "How long a follower may lag behind its leader before it leaves the in-sync replicas."},
 		{Name: "replica.selector.class", Type: String, Null: true, Check: selector, Valid: selectorValid,
-			Doc: "If set, consumers are sent to an in-sync replica whose broker.rack matches their client.rack. This selector is built in; other classes cannot be loaded."},
+			Doc: "If set, consumers are sent to an in-sync replica whose broker.rack matches their client.rack. " +
+				"This selector is built in; other classes cannot be loaded."},
 		{Name: "leader.replication.throttled.rate", Type: Long, Default: forever, Dynamic: true,
-			Doc: "Bytes per second that this broker sends to out-of-sync followers of the replicas in leader.replication.throttled.replicas. Negative means unlimited."},
+			Doc: "The rate limit, in bytes per second, at which this broker sends to out-of-sync followers of the replicas " +
+				"in leader.replication.throttled.replicas. Negative means unlimited."},
 		{Name: "follower.replication.throttled.rate", Type: Long, Default: forever, Dynamic: true,
-			Doc: "Bytes per second that this broker pulls for its out-of-sync replicas in follower.replication.throttled.replicas. Negative means unlimited."},
+			Doc: "The rate limit, in bytes per second, at which this broker fetches for its out-of-sync replicas in " +
+				"follower.replication.throttled.replicas. Negative means unlimited."},
 	}
 }
 
@@ -82,7 +96,7 @@ func (r *Resolver) ReplicationRates() (leader, follower int64) {
 		if n < 0 || n == math.MaxInt64 {
 			return 0
 		}
-		return max(n, 1) // a configured 0 asks for a standstill
+		return max(n, 1) // A configured 0 means as slow as possible, not unlimited.
 	}
 	return rate("leader.replication.throttled.rate"), rate("follower.replication.throttled.rate")
 }

@@ -13,7 +13,7 @@ const (
 	forever   = "9223372036854775807"
 	minute    = int64(60_000)
 	hour      = 60 * minute
-	noCopyLag = "Uploads follow millrace.tier.upload.interval.ms here: accepted, and changes nothing."
+	noCopyLag = "Accepted, and changes nothing: uploads follow millrace.tier.upload.interval.ms."
 )
 
 // topicTable lists the configs of topics: those of Apache Kafka 4.4, KeepCompressed and MQTTTopics.
@@ -27,7 +27,8 @@ func topicTable() []*Definition {
 	list = append(list, topicCompaction()...)
 	list = append(list, topicReplication()...)
 	list = append(list, topicMQTT())
-	list = append(list, &Definition{Name: TakesDeadLetters, Type: Bool, Default: "false", Doc: "Whether share groups may write their dead letters to the topic."})
+	list = append(list, &Definition{Name: TakesDeadLetters, Type: Bool, Default: "false",
+		Doc: "Whether share groups may write their dead letters to the topic."})
 	list = append(list, topicWithoutMeaning()...)
 	for _, d := range list {
 		d.Scope = ScopeTopic
@@ -89,7 +90,7 @@ func checked(d *Definition, check func(Parsed) error, valid string) *Definition 
 	return d
 }
 
-// numbered is a number that must be low or more, with one synonym.
+// numbered defines a numeric setting with the minimum low and an optional synonym.
 func numbered(name string, t Type, value string, low int64, synonym, doc string) *Definition {
 	check, valid := atLeast(low)
 	d := &Definition{Name: name, Type: t, Default: value, Check: check, Valid: valid, Doc: doc}
@@ -118,16 +119,21 @@ func topicCompression() []*Definition {
 	zstd, zstdValid := between(-131072, 22)
 	return []*Definition{
 		{Name: KeepCompressed, Type: Bool, Default: "false", Synonyms: same(KeepCompressed),
-			Doc: "Whether compressed batches are stored and fetched as they came, which takes as little disk and network as in Kafka. Otherwise records are stored decoded. It applies to new records and needs feature level 3."},
+			Doc: "Whether compressed batches are stored and fetched as the producer sent them, which uses as little disk and " +
+				"network as Kafka does. Otherwise records are stored decoded. It applies to new records and needs feature level 3."},
 		checked(&Definition{Name: "compression.type", Type: String, Default: "producer", Synonyms: same("compression.type"),
-			Doc: "What batches are encoded with when they are fetched. Records are stored decoded: 'producer' and 'uncompressed' fetch as uncompressed batches, a codec's name as batches compressed with it. With millrace.keep.compressed it says how batches are stored, as in Kafka."},
+			Doc: "The codec of the batches that consumers fetch. Records are stored decoded, so 'producer' and " +
+				"'uncompressed' both yield uncompressed batches, and a codec's name yields batches compressed with that " +
+				"codec. With millrace.keep.compressed, it determines how batches are stored, as in Kafka."},
 			types, typesValid),
 		checked(&Definition{Name: "compression.gzip.level", Type: Int, Default: "-1", Synonyms: same("compression.gzip.level"),
-			Doc: "The level of compression where compression.type is gzip."}, gzip, "[1,...,9] or -1"),
+			Doc: "The compression level used if compression.type is gzip."}, gzip, "[1,...,9] or -1"),
 		checked(&Definition{Name: "compression.lz4.level", Type: Int, Default: "9", Synonyms: same("compression.lz4.level"),
-			Doc: "The level of compression where compression.type is lz4: up to 9 the fast compressor, above it slower ones that compress better."}, lz4, lz4Valid),
+			Doc: "The compression level used if compression.type is lz4. Levels up to 9 use the fast compressor; " +
+				"higher ones are slower and compress better."}, lz4, lz4Valid),
 		checked(&Definition{Name: "compression.zstd.level", Type: Int, Default: "3", Synonyms: same("compression.zstd.level"),
-			Doc: "The level of compression where compression.type is zstd; the nearest of the encoder's levels is taken."}, zstd, zstdValid),
+			Doc: "The compression level used if compression.type is zstd. The nearest level that the encoder " +
+				"supports is used."}, zstd, zstdValid),
 	}
 }
 
@@ -136,18 +142,21 @@ func topicMessages() []*Definition {
 	decompressed, decompressedValid := between(1, 2147483639)
 	return []*Definition{
 		numbered("max.message.bytes", Int, strconv.Itoa(messageBytesDefault), 0, "message.max.bytes",
-			"The largest batch that a producer may send, as it is on the wire (compressed where it is compressed)."),
+			"The largest batch that a producer may send, in bytes on the wire (after compression, if any)."),
 		checked(&Definition{Name: "max.decompressed.message.bytes", Type: Int, Default: strconv.Itoa(decompressedBytesDefault),
 			Synonyms: same("max.decompressed.message.bytes"),
-			Doc:      "The largest record after decompression; a larger one is refused as invalid. millrace.produce.decoded.bytes.max bounds the whole batch besides."},
+			Doc: "The largest size of a record after decompression, in bytes; a larger record is refused as invalid. " +
+				"millrace.produce.decoded.bytes.max also limits the whole batch."},
 			decompressed, decompressedValid),
-		checked(&Definition{Name: "message.timestamp.type", Type: String, Default: "CreateTime", Synonyms: same("log.message.timestamp.type"),
-			Doc: "Whether a record keeps the time that its producer gave it (CreateTime) or gets the time of its append (LogAppendTime)."},
+		checked(&Definition{Name: "message.timestamp.type", Type: String, Default: "CreateTime",
+			Synonyms: same("log.message.timestamp.type"),
+			Doc: "Whether a record keeps the time that its producer gave it (CreateTime) or gets the time of its append " +
+				"(LogAppendTime)."},
 			timestamp, timestampValid),
 		numbered("message.timestamp.before.max.ms", Long, forever, 0, "log.message.timestamp.before.max.ms",
-			"How far a record's timestamp may lie before the broker's clock; an older one is refused. It counts for CreateTime only."),
+			"How far a record's timestamp may be behind the broker's clock; an older record is refused. It applies only to CreateTime."),
 		numbered("message.timestamp.after.max.ms", Long, "3600000", 0, "log.message.timestamp.after.max.ms",
-			"How far a record's timestamp may lie after the broker's clock; a later one is refused. It counts for CreateTime only."),
+			"How far a record's timestamp may be ahead of the broker's clock; a later record is refused. It applies only to CreateTime."),
 	}
 }
 
@@ -155,31 +164,42 @@ func topicRetention() []*Definition {
 	orNone, orNoneValid := atLeast(-1)
 	list := []*Definition{
 		checked(&Definition{Name: "cleanup.policy", Type: List, Default: "delete", Synonyms: same("log.cleanup.policy"),
-			Doc: "What happens to old segments: 'delete' removes them by retention.ms and retention.bytes, 'compact' keeps the last record of each key, both do both, an empty list keeps everything. With 'compact' a record without a key is refused; those from before are dropped."},
+			Doc: "What happens to old segments: 'delete' removes them according to retention.ms and retention.bytes, and " +
+				"'compact' keeps the last record of each key. List both to do both, or neither to keep everything. " +
+				"With 'compact', new records without a key are refused and existing ones are dropped."},
 			checkCleanupPolicy, "[compact, delete]"),
 		checked(&Definition{Name: "retention.ms", Type: Long, Default: "604800000",
-			Synonyms: []Synonym{{Name: "log.retention.ms", Factor: 1}, {Name: "log.retention.minutes", Factor: minute}, {Name: "log.retention.hours", Factor: hour}},
-			Doc:      "How long records are kept at least before their sealed segment is deleted, in milliseconds by their timestamps; -1 keeps them forever."},
+			Synonyms: []Synonym{
+				{Name: "log.retention.ms", Factor: 1},
+				{Name: "log.retention.minutes", Factor: minute},
+				{Name: "log.retention.hours", Factor: hour},
+			},
+			Doc: "The minimum time that records are kept, measured from their timestamps, before their sealed segment is " +
+				"deleted; -1 keeps them forever."},
 			orNone, orNoneValid),
 		{Name: "retention.bytes", Type: Long, Default: "-1", Synonyms: same("log.retention.bytes"),
-			Doc: "How large a partition may get before its oldest sealed segments are deleted; 0 deletes all that is there, a negative value sets no bound."},
+			Doc: "How large a partition may grow, in bytes, before its oldest sealed segments are deleted. " +
+				"0 deletes all existing data; a negative value means unlimited."},
 		numbered("segment.bytes", Int, "1073741824", 1<<20, "log.segment.bytes",
-			"How large a segment may get before a new one is begun; a segment passes it by one append at most."),
+			"The size in bytes at which a new segment is started. A segment may exceed it by one append."),
 		checked(&Definition{Name: "segment.ms", Type: Long, Default: "604800000",
 			Synonyms: []Synonym{{Name: "log.roll.ms", Factor: 1}, {Name: "log.roll.hours", Factor: hour}},
-			Doc:      "How old a segment may get before a new one is begun, so that retention can delete it."}, firstOf(atLeast(1)), "[1,...]"),
+			Doc: "The age at which a segment is sealed and a new one started, so that retention " +
+				"can delete it."}, firstOf(atLeast(1)), "[1,...]"),
 		checked(&Definition{Name: "segment.jitter.ms", Type: Long, Default: "0",
 			Synonyms: []Synonym{{Name: "log.roll.jitter.ms", Factor: 1}, {Name: "log.roll.jitter.hours", Factor: hour}},
-			Doc:      "How much is taken at random from segment.ms for each segment, so that not all roll at once."}, firstOf(atLeast(0)), "[0,...]"),
+			Doc: "The maximum random time subtracted from segment.ms for each segment, so that segments do not all " +
+				"roll at once."}, firstOf(atLeast(0)), "[0,...]"),
 		numbered("file.delete.delay.ms", Long, "60000", 0, "log.segment.delete.delay.ms",
-			"How long the file of a deleted segment or partition stays before its space is given back."),
+			"How long the files of a deleted segment or partition are kept before their disk space is freed."),
 	}
 	return list
 }
 
 func firstOf(check func(Parsed) error, _ string) func(Parsed) error { return check }
 
-// checkCleanupPolicy refuses what Kafka refuses. An empty list keeps everything: it must not come of a stray comma.
+// checkCleanupPolicy refuses the values that Kafka refuses. An empty list keeps everything, so a stray comma must not produce
+// one.
 func checkCleanupPolicy(v Parsed) error {
 	if v.Text != "" && len(v.List) <= strings.Count(v.Text, ",") {
 		return errors.New("an element is empty")
@@ -194,11 +214,12 @@ func checkCleanupPolicy(v Parsed) error {
 
 func topicFlush() []*Definition {
 	interval := numbered("flush.ms", Long, forever, 0, "log.flush.interval.ms",
-		"How long records may lie in the page cache before they are synced to disk. A partition that takes a record and sees no sync for this long is synced.")
+		"The longest time that appended records stay in the page cache before the partition is fsynced.")
 	interval.Synonyms[0].Null = true
 	return []*Definition{
 		numbered("flush.messages", Long, forever, 1, "log.flush.interval.messages",
-			"After how many records a partition is synced to disk; with 1 no produce request is acknowledged before its records are on disk."),
+			"The number of records after which a partition is fsynced. With 1, no produce request is acknowledged before its "+
+				"records are on disk."),
 		interval,
 	}
 }
@@ -212,35 +233,45 @@ func topicCompaction() []*Definition {
 	}
 	return []*Definition{
 		numbered("delete.retention.ms", Long, "86400000", 0, "log.cleaner.delete.retention.ms",
-			"How long a tombstone stays in a compacted topic after the first compaction that met it, so that readers get to see it."),
+			"How long a tombstone stays in a compacted topic after it was first compacted, so that consumers have time to read it."),
 		numbered("min.compaction.lag.ms", Long, "0", 0, "log.cleaner.min.compaction.lag.ms",
 			"How old the newest record of a segment must be before the segment is compacted."),
 		numbered("max.compaction.lag.ms", Long, forever, 1, "log.cleaner.max.compaction.lag.ms",
-			"How long after its append a record is compacted at the latest; a segment is sealed for it where it must be."),
-		checked(&Definition{Name: "min.cleanable.dirty.ratio", Type: Double, Default: "0.5", Synonyms: same("log.cleaner.min.cleanable.ratio"),
-			Doc: "A partition is compacted when more than this part of what could be compacted was written since the last time."}, ratio, "[0,...,1]"),
+			"The longest time after its append that a record may remain uncompacted. The active segment is sealed early if necessary."),
+		checked(&Definition{Name: "min.cleanable.dirty.ratio", Type: Double, Default: "0.5",
+			Synonyms: same("log.cleaner.min.cleanable.ratio"),
+			Doc: "A partition is compacted when more than this fraction of its compactable data was written since the " +
+				"last compaction."}, ratio, "[0,...,1]"),
 	}
 }
 
 func topicWithoutMeaning() []*Definition {
 	return []*Definition{
 		without(numbered("index.interval.bytes", Int, "4096", 0, "log.index.interval.bytes",
-			"How many bytes lie between two entries of the offset index. The index here has an entry for each 64 KiB or so: accepted, and changes nothing.")),
+			"The number of bytes between entries of the offset index. Accepted, and changes nothing: "+
+				"millrace indexes about every 64 KiB.")),
 		without(numbered("segment.index.bytes", Int, "10485760", 4, "log.index.size.max.bytes",
-			"How large the index of a segment may get. The index here is one for all segments and has no bound of its own: accepted, and changes nothing.")),
+			"The maximum size of a segment's index. Accepted, and changes nothing: "+
+				"millrace keeps one index for all segments, without a size limit.")),
 		without(&Definition{Name: "preallocate", Type: Bool, Default: "false", Synonyms: same("log.preallocate"),
-			Doc: "Whether a new segment's file is allocated at once. Files are allocated ahead here in steps that follow the rate of writing: accepted, and changes nothing."}),
-		without(numbered("remote.copy.lag.ms", Long, "0", -1, "log.remote.copy.lag.ms", "How long a sealed segment waits before it is tiered. "+noCopyLag)),
-		without(numbered("remote.copy.lag.bytes", Long, "-1", -1, "log.remote.copy.lag.bytes", "How much stays untiered. "+noCopyLag)),
+			Doc: "Whether a new segment's file is preallocated in full. Accepted, and changes nothing: " +
+				"millrace preallocates in steps that follow the write rate."}),
+		without(numbered("remote.copy.lag.ms", Long, "0", -1, "log.remote.copy.lag.ms",
+			"How long a sealed segment waits before it is tiered. "+noCopyLag)),
+		without(numbered("remote.copy.lag.bytes", Long, "-1", -1, "log.remote.copy.lag.bytes",
+			"How many bytes of a partition may remain before they are tiered. "+noCopyLag)),
 	}
 }
 
 func topicReplication() []*Definition {
 	return []*Definition{
 		numbered("min.insync.replicas", Int, "1", 1, "min.insync.replicas",
-			"How many replicas must be in sync for a produce request with acks=all to be taken. With fewer, the high watermark does not advance either. A value above the replication factor counts as the replication factor."),
+			"The minimum number of in-sync replicas for a produce request with acks=all to be accepted. "+
+				"With fewer, the high watermark does not advance either. A value above the replication factor is treated as "+
+				"the replication factor."),
 		{Name: "unclean.leader.election.enable", Type: Bool, Default: "false", Synonyms: same("unclean.leader.election.enable"),
-			Doc: "Whether an out-of-sync replica may become leader when no other is left. Acknowledged records that it lacks are then lost."},
+			Doc: "Whether an out-of-sync replica may become leader when no other is left. " +
+				"Acknowledged records that it lacks are then lost."},
 		throttled("leader.replication.throttled.replicas", "leader"),
 		throttled("follower.replication.throttled.replicas", "follower"),
 	}
@@ -260,6 +291,7 @@ func throttled(name, role string) *Definition {
 		return nil
 	}
 	return checked(&Definition{Name: name, Type: List, Default: "",
-		Doc: "Replicas whose replication is throttled on the " + role + "'s side, to " + role + ".replication.throttled.rate; * means all. In-sync followers are never throttled."},
+		Doc: "The replicas whose replication is limited to " + role + ".replication.throttled.rate on the " + role + "'s side; " +
+			"* means all. In-sync followers are never throttled."},
 		check, "[partitionId]:[brokerId],[partitionId]:[brokerId],...")
 }

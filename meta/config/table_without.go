@@ -5,45 +5,56 @@ import (
 	"strings"
 )
 
-// brokerWithoutEffect lists the settings of brokers of Apache Kafka 4.4 that do nothing here. They are known all the
-// same: a file of settings written for Kafka is taken as far as it asks for nothing that is not there, and what asks
-// for it is refused with the reason.
+// brokerWithoutEffect lists the broker settings of Apache Kafka 4.4 that do nothing in millrace. Knowing them lets a properties
+// file written for Kafka be used as it is. A value that asks for a missing feature is refused with the reason.
 func brokerWithoutEffect() []*Definition {
 	var list []*Definition
 	accept := func(doc, rows string) {
 		list = append(list, definitionsOf(NoMeaning, doc+" Accepted, and changes nothing.", "", rows)...)
 	}
 	refuse := func(doc, reason, rows string) {
-		list = append(list, definitionsOf(Refused, doc+" Only the default is taken: "+reason+".", reason, rows)...)
+		list = append(list, definitionsOf(Refused, doc+" Only the default is accepted: "+reason+".", reason, rows)...)
 	}
-	refuse("For Kerberos, for the broker as a SASL client, or for Java's token handling.",
+	refuse("Configures Kerberos, the broker as a SASL client, or Java's token handling.",
 		"Kerberos is not supported, brokers do not log in by SASL, and token validation is built in: leave it out", rowsOfSASL)
-	refuse("For a part of security that is built in or not supported.",
-		"there are no delegation tokens or security plugins, and nodes identify each other by the cluster secret: leave it out", rowsOfUsers)
-	accept("For logins between brokers. Nodes identify each other by the cluster secret.", rowsOfPeerLogins)
-	accept("For delegation tokens, which are not supported.", rowsOfTokens)
-	refuse("A class of Java to be loaded.",
-		"classes of Java cannot be loaded here: leave it out", rowsOfClasses)
-	refuse("The providers that resolve ${PROVIDER:PATH:KEY}. In the static settings, Kafka's file, directory and environment providers work.",
+	refuse("Configures a security feature that is either built in or not supported.",
+		"there are no delegation tokens or security plugins, and nodes identify each other by the cluster secret: "+
+			"leave it out", rowsOfUsers)
+	accept("Configures logins between brokers. millrace nodes authenticate each other with the cluster secret.", rowsOfPeerLogins)
+	accept("Configures delegation tokens, which are not supported.", rowsOfTokens)
+	refuse("Names a Java class or provider to load.",
+		"Java classes cannot be loaded: leave it out", rowsOfClasses)
+	refuse("The providers that resolve ${PROVIDER:PATH:KEY}. In the static settings, Kafka's file, directory and environment "+
+		"providers work.",
 		"dynamic configs cannot use providers", rowsOfProviders)
-	accept("A Java class that reports on the broker. Metrics are at millrace.admin.listen here.", rowsOfReporters)
-	accept("The directory of the cluster state, which is kept in one of log.dirs here.", rowsOfMetaDirectory)
-	accept("The protocols of groups. All kinds of groups are always available here.", rowsOfProtocols)
-	accept("Of Kafka's plug-ins, threads and caches for tiered storage. The settings named millrace.tier take their place here.", rowsOfTiers)
-	accept("Of the topic of transactions and its timers. Transactions are in the cluster state here, time out to the second and are always verified; there is no two-phase commit.", rowsOfTransactions)
-	accept("Of the share coordinator, the assignor of share groups, and making dead-letter topics. Here a partition's leader keeps the delivery state, assignments are computed at once, and dead letters wait for their topic.", rowsOfShares)
-	accept("Of the assignor of streams groups. It is always the sticky one here, which places standbys without regard to racks.", rowsOfStreams)
-	accept("Of the topic of offsets and the threads of its coordinator. Groups and offsets are in the cluster state here.", rowsOfOffsets)
-	accept("Of the controllers and their log. The cluster state here bounds and compacts its log by itself.", rowsOfQuorum)
-	accept("Of replication among brokers or directories. Followers pull over the peer listener, which needs no tuning.", rowsOfReplication)
-	accept("Of threads and queues. Event loops (millrace.net.loops) and workers take their place here, and queued.max.request.bytes bounds what waits.", rowsOfThreads)
-	accept("Of when and how files are read and written. The broker decides that here.", rowsOfDisk)
-	accept("Of sockets. The kernel fits their buffers to each connection here.", rowsOfSockets)
-	accept("Of measuring. Metrics are at millrace.admin.listen here.", rowsOfMeasures)
+	accept("Names a Java class that reports on the broker. millrace serves its metrics at millrace.admin.listen.", rowsOfReporters)
+	accept("Names the directory of the metadata log. millrace keeps the cluster state in one of log.dirs.", rowsOfMetaDirectory)
+	accept("Lists the enabled group protocols. In millrace all kinds of groups are always available.", rowsOfProtocols)
+	accept("Configures Kafka's plug-ins, threads and caches for tiered storage. "+
+		"millrace uses the millrace.tier.* settings instead.", rowsOfTiers)
+	accept("Tunes Kafka's transaction coordinator and its state topic. millrace keeps transactions in the cluster state, "+
+		"times them out to the second and always verifies them; two-phase commit is not supported.", rowsOfTransactions)
+	accept("Tunes Kafka's share coordinator, share group assignor or creation of dead-letter topics. "+
+		"In millrace a partition's leader keeps the delivery state, assignments are computed immediately, and dead letters "+
+		"wait until their topic exists.", rowsOfShares)
+	accept("Configures the assignor of streams groups. millrace always uses the sticky assignor, which ignores racks when it "+
+		"places standbys.", rowsOfStreams)
+	accept("Tunes Kafka's offsets topic or group coordinator threads. millrace keeps groups and offsets in the "+
+		"cluster state.", rowsOfOffsets)
+	accept("Tunes Kafka's controller quorum or metadata log. millrace limits and compacts its Raft log automatically.", rowsOfQuorum)
+	accept("Tunes replication between brokers or directories. millrace's followers fetch over the peer listener, which "+
+		"needs no tuning.", rowsOfReplication)
+	accept("Sizes Kafka's thread pools and queues. millrace uses event loops (millrace.net.loops) and workers instead, and "+
+		"queued.max.request.bytes limits queued requests.", rowsOfThreads)
+	accept("Tunes when and how Kafka reads and writes files. millrace decides this automatically.", rowsOfDisk)
+	accept("Sizes socket buffers or the listen backlog. millrace leaves these to the kernel, which sizes the buffers for "+
+		"each connection.", rowsOfSockets)
+	accept("Configures how Kafka samples and collects metrics. millrace serves its metrics at millrace.admin.listen.", rowsOfMeasures)
 	return list
 }
 
-// definitionsOf makes definitions of rows. The rows are the table's own; a test makes sure that they are sound.
+// definitionsOf parses rows, one definition per line. It panics on a malformed row; the rows are constants, and a test covers
+// them.
 func definitionsOf(standing Standing, doc, reason, rows string) []*Definition {
 	var list []*Definition
 	for line := range strings.Lines(strings.TrimSpace(rows)) {
@@ -68,7 +79,7 @@ func definitionsOf(standing Standing, doc, reason, rows string) []*Definition {
 	return list
 }
 
-// The rows: name, type, default, and whether the setting may be altered at run time or hides its value.
+// Each row has a name, a type, a default, and the optional marks "dynamic" and "hidden" (sensitive).
 const (
 	rowsOfSASL = `
 sasl.client.callback.handler.class class none

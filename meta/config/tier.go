@@ -23,16 +23,16 @@ const (
 	tierEnable      = "remote.log.storage.system.enable"
 )
 
-// InstanceCredentials is the value of TierCredentials that allows asking a metadata service.
+// InstanceCredentials is the value of TierCredentials that allows fetching credentials from a metadata service.
 const InstanceCredentials = "instance"
 
 // Tier holds the static settings of tiered storage.
 type Tier struct {
-	Enabled bool   // there is a store
-	URL     string // empty: the store is in the data directory
-	Dir     string // of a file URL
-	Bucket  string // of an s3 URL
-	Prefix  string // in the bucket, without a slash at either end
+	Enabled bool   // An object store is configured.
+	URL     string // If empty, the store is in the data directory.
+	Dir     string // Set for a file URL.
+	Bucket  string // Set for an s3 URL.
+	Prefix  string // Key prefix in the bucket, without a slash at either end.
 
 	Endpoint, Region, Credentials, CA string
 
@@ -48,7 +48,7 @@ type Tiering struct {
 	UploadInterval     time.Duration // millrace.tier.upload.interval.ms
 	DeleteDelay        time.Duration // millrace.tier.delete.delay.ms
 	Compress           bool          // millrace.tier.compression
-	CopyBytesPerSecond int64         // remote.log.manager.copy.max.bytes.per.second; 0: no bound
+	CopyBytesPerSecond int64         // remote.log.manager.copy.max.bytes.per.second; 0 means unlimited
 	Readers            int           // remote.log.reader.threads
 	ListOffsetsTimeout time.Duration // remote.list.offsets.request.timeout.ms
 }
@@ -59,36 +59,47 @@ func brokerTier() []*Definition {
 	encryption, encryptionValid := oneOf("none", "sse-s3", "sse-kms")
 	return []*Definition{
 		{Name: TierURL, Type: String, Null: true, Importance: High, Valid: "s3://BUCKET/PREFIX, file:///PATH",
-			Doc: "The object store for tiered topics and the backup of the cluster state; see docs/tiering.md. All nodes of a cluster need the same one."},
+			Doc: "The object store for tiered topics and the backup of the cluster state; see docs/tiering.md. " +
+				"All nodes of a cluster need the same one."},
 		{Name: tierEnable, Type: Bool, Default: "false",
-			Doc: "Gives a single broker without " + TierURL + " a store in tier/ of its data directory, which saves space but is no backup. With a URL it need not be set."},
+			Doc: "Gives a standalone broker without " + TierURL + " a store in the tier/ folder of its data directory, " +
+				"which saves space but is not a backup. It is not needed if a URL is set."},
 		{Name: TierEndpoint, Type: String, Null: true, Valid: "https://HOST:PORT, http://HOST:PORT",
-			Doc: "The S3 server. If it is not set, AWS_ENDPOINT_URL counts, and then Amazon S3."},
-		{Name: TierRegion, Type: String, Null: true, Doc: "The bucket's region. If it is not set, AWS_REGION counts, and then us-east-1."},
+			Doc: "The address of the S3 server. If it is not set, AWS_ENDPOINT_URL is used, or else Amazon S3."},
+		{Name: TierRegion, Type: String, Null: true, Doc: "The bucket's region. If it is not set, AWS_REGION is used, or else us-east-1."},
 		{Name: TierCredentials, Type: String, Null: true, Valid: "FILE, " + InstanceCredentials,
-			Doc: "A file with aws_access_key_id and aws_secret_access_key, which may change while the broker runs. If it is not set, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY count. Only the word 'instance' makes the broker ask a metadata service for the role of its machine, container or pod."},
-		{Name: TierCA, Type: String, Null: true, Doc: "A PEM file with the authorities of the S3 server's certificate, in place of the system's."},
+			Doc: "A file with aws_access_key_id and aws_secret_access_key, which may change while the broker runs. " +
+				"If it is not set, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are used. " +
+				"The broker asks a metadata service for the role of its machine, container or pod only if the value is 'instance'."},
+		{Name: TierCA, Type: String, Null: true,
+			Doc: "A PEM file with the CA certificates that verify the S3 server, in place of the system's."},
 		{Name: tierAddressing, Type: String, Default: "auto", Check: addressing, Valid: addressingValid,
-			Doc: "Where requests name the bucket: 'path' is HOST/BUCKET, and 'virtual' is BUCKET.HOST. " +
-				"'auto' takes virtual hosts for Amazon, Google and Alibaba, and paths for other servers."},
+			Doc: "How requests name the bucket: 'path' is HOST/BUCKET, and 'virtual' is BUCKET.HOST. " +
+				"'auto' uses virtual hosts for Amazon, Google and Alibaba, and paths for other servers."},
 		{Name: tierEncryption, Type: String, Default: "none", Check: encryption, Valid: encryptionValid,
-			Doc: "The server-side encryption that each upload asks for, as a bucket's policy may demand. " +
+			Doc: "The server-side encryption requested for each upload, which a bucket's policy may require. " +
 				"With 'none' the bucket's default applies."},
 		{Name: tierKMSKeyID, Type: String, Null: true,
 			Doc: "The id, alias or ARN of the KMS key for " + tierEncryption + "=sse-kms. If it is not set, the store chooses."},
 		{Name: "millrace.tier.compression", Type: String, Default: "zstd", Dynamic: true, Check: codec, Valid: codecValid,
-			Doc: "How records are compressed for the store. What does not shrink is stored as it is."},
+			Doc: "The codec for records uploaded to the object store. Data that does not shrink is stored uncompressed."},
 		dynamic(numbered("millrace.tier.upload.interval.ms", Long, "900000", 1, "",
-			"How long a record of a tiered topic may wait for its upload, and so how much a restore can lose. The cluster state is uploaded this often too, and at least each minute.")),
-		dynamic(numbered("millrace.tier.delete.delay.ms", Long, "600000", 0, "", "How long an object that is no longer needed stays in the store.")),
-		numbered("millrace.tier.cache.bytes", Long, "134217728", 1<<20, "", "The memory for records and indexes that are read from the store."),
-		dynamic(numbered("remote.log.manager.copy.max.bytes.per.second", Long, forever, 1, "", "How many bytes this broker uploads in a second.")),
-		dynamic(numbered("remote.log.reader.threads", Int, "10", 1, "", "How many reads from the store this broker has in flight.")),
-		dynamic(numbered("remote.list.offsets.request.timeout.ms", Long, "30000", 1, "", "How long a look-up by time waits for the store.")),
+			"The longest time that a record of a tiered topic waits to be uploaded, which limits how much a restore can "+
+				"lose. The cluster state is also uploaded at this interval, but at least once a minute.")),
+		dynamic(numbered("millrace.tier.delete.delay.ms", Long, "600000", 0, "",
+			"How long an object that is no longer needed stays in the store.")),
+		numbered("millrace.tier.cache.bytes", Long, "134217728", 1<<20, "",
+			"The size, in bytes, of the cache for records and indexes read from the object store."),
+		dynamic(numbered("remote.log.manager.copy.max.bytes.per.second", Long, forever, 1, "",
+			"The rate limit, in bytes per second, for this broker's uploads to the object store.")),
+		dynamic(numbered("remote.log.reader.threads", Int, "10", 1, "",
+			"The maximum number of concurrent reads from the object store by this broker.")),
+		dynamic(numbered("remote.list.offsets.request.timeout.ms", Long, "30000", 1, "",
+			"How long an offset lookup by timestamp waits for the object store.")),
 	}
 }
 
-// Tiering returns the values that count for tiered storage.
+// Tiering returns the effective dynamic settings of tiered storage.
 func (r *Resolver) Tiering() Tiering {
 	t := Tiering{
 		UploadInterval:     milliseconds(r.broker("millrace.tier.upload.interval.ms").Number),
@@ -105,7 +116,7 @@ func (r *Resolver) Tiering() Tiering {
 
 const keyAdvice = "must not hold a key: put that into a file, and name the file in " + TierCredentials
 
-// tier reports faults without the value, since people put keys into URLs.
+// tier parses the tiered storage settings. Its errors omit the value, since people put access keys into URLs.
 func (p *brokerParser) tier() Tier {
 	t := Tier{URL: p.value(TierURL).Text, Endpoint: p.value(TierEndpoint).Text, Region: p.value(TierRegion).Text,
 		Credentials: p.value(TierCredentials).Text, CA: p.value(TierCA).Text, CacheBytes: p.value("millrace.tier.cache.bytes").Number,
@@ -144,7 +155,8 @@ func (t *Tier) parseURL() error {
 	u, err := url.Parse(t.URL)
 	switch lower := strings.ToLower(t.URL); {
 	case regexp.MustCompile(`^(az|azblob|azure|abfss?|wasbs?):|^https?:.*\.core\.windows\.net`).MatchString(lower):
-		return errors.New("names Azure Storage, which has no S3 interface: put an S3 gateway before it, or mount a share for file:///PATH")
+		return errors.New("names Azure Storage, which has no S3 interface: put an S3 gateway in front of it, or mount a " +
+			"share for file:///PATH")
 	case strings.HasPrefix(lower, "http"):
 		return errors.New("must be s3://BUCKET/PREFIX; the server's address belongs in " + TierEndpoint)
 	case strings.HasPrefix(lower, "s3:") && strings.Contains(t.URL, "@"):
@@ -157,7 +169,8 @@ func (t *Tier) parseURL() error {
 		t.Dir = path.Clean(u.Path)
 		return nil
 	case !regexp.MustCompile(`^[A-Za-z0-9][\w.-]{1,61}[A-Za-z0-9]$`).MatchString(u.Host):
-		return errors.New("must be s3://BUCKET/PREFIX, where a bucket has 3 to 63 letters, digits, dots or hyphens; a server's address belongs in " + TierEndpoint)
+		return errors.New("must be s3://BUCKET/PREFIX, where a bucket has 3 to 63 letters, digits, dots or hyphens; " +
+			"a server's address belongs in " + TierEndpoint)
 	}
 	t.Bucket, t.Prefix = u.Host, strings.Trim(u.Path, "/")
 	if t.Prefix != "" && path.Clean("/"+t.Prefix) != "/"+t.Prefix {

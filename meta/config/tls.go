@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// UsesTLS tells whether the listener's connections are encrypted.
+// UsesTLS reports whether the listener's connections are encrypted.
 func (l Listener) UsesTLS() bool { return strings.HasSuffix(l.Protocol, "SSL") }
 
 // TLS holds the ssl.* settings of a listener or a client. It is comparable.
@@ -20,17 +20,17 @@ type TLS struct {
 	KeystorePassword, KeyPassword, TruststorePassword Secret
 	Key, Chain, Trusted                               Secret // PEM text, in place of the files
 	ClientAuth                                        string // none, requested or required
-	Protocols, CipherSuites                           string // lists
+	Protocols, CipherSuites                           string // comma-separated lists
 	Files                                             TLSFiles
 }
 
-// TLSFiles names the files that the fields of TLS with the same names were read from, as NAME.file.
+// TLSFiles holds, for each field of TLS with the same name, the file that the value was read from through a NAME.file setting.
 type TLSFiles struct {
 	KeystorePassword, KeyPassword, TruststorePassword string
 	Key, Chain, Trusted                               string
 }
 
-// WithKeystoreOf returns the settings with the key and certificate of others.
+// WithKeystoreOf returns t with its key and certificate settings replaced by those of other.
 func (t TLS) WithKeystoreOf(other TLS) TLS {
 	other.TruststoreLocation, other.TruststorePassword, other.Trusted = t.TruststoreLocation, t.TruststorePassword, t.Trusted
 	other.Files.TruststorePassword, other.Files.Trusted = t.Files.TruststorePassword, t.Files.Trusted
@@ -55,7 +55,7 @@ func ReadTLS(get func(name string) string) TLS {
 	}
 }
 
-// TLS returns the settings of a listener: its own over those of all listeners.
+// TLS returns the TLS settings of a listener. Its listener.name.NAME.* settings override the broker-wide ones.
 func (r *Resolver) TLS(l Listener) TLS {
 	prefix := "listener.name." + strings.ToLower(l.Name) + "."
 	t := ReadTLS(func(name string) string {
@@ -76,8 +76,12 @@ func (r *Resolver) TLS(l Listener) TLS {
 		return r.static[name].File
 	}
 	t.Files = TLSFiles{
-		KeystorePassword: file("ssl.keystore.password"), KeyPassword: file("ssl.key.password"), TruststorePassword: file("ssl.truststore.password"),
-		Key: file("ssl.keystore.key"), Chain: file("ssl.keystore.certificate.chain"), Trusted: file("ssl.truststore.certificates"),
+		KeystorePassword:   file("ssl.keystore.password"),
+		KeyPassword:        file("ssl.key.password"),
+		TruststorePassword: file("ssl.truststore.password"),
+		Key:                file("ssl.keystore.key"),
+		Chain:              file("ssl.keystore.certificate.chain"),
+		Trusted:            file("ssl.truststore.certificates"),
 	}
 	return t
 }
@@ -87,7 +91,8 @@ func (r *Resolver) HandshakeTimeout() time.Duration {
 	return milliseconds(r.broker("millrace.tls.handshake.ms").Number)
 }
 
-// With returns the resolver with other dynamic configs, of all brokers or of this one.
+// With returns a copy of r in which configs replaces the cluster-wide dynamic configs if allBrokers is set, and otherwise this
+// broker's.
 func (r *Resolver) With(allBrokers bool, configs map[string]string) *Resolver {
 	next := *r
 	if allBrokers {
@@ -119,7 +124,8 @@ func (t TLS) Restrict(c *tls.Config) error {
 		}
 	}
 	if len(modern) == 1 || len(modern) == 2 {
-		return errors.New("the suites of TLS 1.3 cannot be chosen: list all or none of TLS_AES_128_GCM_SHA256, TLS_AES_256_GCM_SHA384 and TLS_CHACHA20_POLY1305_SHA256")
+		return errors.New("the suites of TLS 1.3 cannot be chosen: list all or none of TLS_AES_128_GCM_SHA256, " +
+			"TLS_AES_256_GCM_SHA384 and TLS_CHACHA20_POLY1305_SHA256")
 	}
 	c.MinVersion, c.MaxVersion = tls.VersionTLS13, tls.VersionTLS12
 	if slices.Contains(protocols, "TLSv1.2") && (t.CipherSuites == "" || len(c.CipherSuites) > 0) {

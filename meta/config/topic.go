@@ -8,7 +8,7 @@ const KeepCompressed = "millrace.keep.compressed"
 // Topic holds the settings in force for a topic.
 type Topic = topicconfig.Topic
 
-// Compression is what compression.type names.
+// Compression is a value of compression.type.
 type Compression = topicconfig.Compression
 
 // The codecs.
@@ -37,7 +37,7 @@ func compressionOf(text string) Compression {
 	return CompressionProducer
 }
 
-// replicaSetOf reads a checked list of throttled replicas. A number beyond 32 bits names no replica.
+// replicaSetOf parses a validated list of throttled replicas. It skips entries whose numbers do not fit 32 bits.
 func replicaSetOf(list []string) *topicconfig.ReplicaSet {
 	if len(list) == 0 {
 		return nil

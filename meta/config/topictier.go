@@ -5,32 +5,36 @@ import (
 	"slices"
 )
 
-// The topic configs that switch tiering.
+// The topic configs that turn tiering on and off.
 const (
 	RemoteStorage         = "remote.storage.enable"
 	RemoteCopyDisable     = "remote.log.copy.disable"
 	RemoteDeleteOnDisable = "remote.log.delete.on.disable"
 )
 
-// asTotal is the local retention that equals the total one.
+// asTotal is the local retention value that means "the same as the total retention".
 const asTotal = -2
 
 func topicTiering() []*Definition {
 	return []*Definition{
 		{Name: RemoteStorage, Type: Bool, Default: "false",
-			Doc: "Whether records are uploaded to the object store, and then kept on local disks only within local.retention.ms and local.retention.bytes. A compacted topic is uploaded as a backup and stays local. It needs feature level 9."},
+			Doc: "Whether records are uploaded to the object store and then kept on local disks only for local.retention.ms " +
+				"and local.retention.bytes. A compacted topic is uploaded as a backup and also stays local. " +
+				"It needs feature level 9."},
 		numbered("local.retention.ms", Long, "-2", asTotal, "log.local.retention.ms",
-			"How long uploaded records of a tiered topic stay on local disks; -2 is as retention.ms, -1 forever."),
+			"How long uploaded records of a tiered topic stay on local disks; -2 means the value of retention.ms, and -1 means forever."),
 		numbered("local.retention.bytes", Long, "-2", asTotal, "log.local.retention.bytes",
-			"How large the local part of a tiered partition may get before its oldest uploaded segments are evicted; -2 is as retention.bytes, -1 sets no bound."),
+			"How large the local part of a tiered partition may grow, in bytes, before its oldest uploaded segments are "+
+				"evicted; -2 means the value of retention.bytes, and -1 means unlimited."),
 		{Name: RemoteCopyDisable, Type: Bool, Default: "false",
-			Doc: "Whether uploads of a tiered topic stop. What is in the store stays readable until it expires, and newer records stay local."},
+			Doc: "Whether uploads of a tiered topic are stopped. Records already in the store stay readable until they " +
+				"expire, and newer records stay local."},
 		{Name: RemoteDeleteOnDisable, Type: Bool, Default: "false",
 			Doc: "Allows switching " + RemoteStorage + " off, which deletes the topic's records in the store."},
 	}
 }
 
-// own returns the value that a topic's overrides give a config, the zero value if none.
+// own returns the value of a config in a topic's overrides, or the zero value if it is not overridden.
 func own(configs map[string]string, name string) (v Parsed) {
 	if text, set := configs[name]; set {
 		v, _ = TopicDefinition(name).parse(text)
@@ -38,7 +42,7 @@ func own(configs map[string]string, name string) (v Parsed) {
 	return v
 }
 
-// Tiered reports whether a topic's overrides switch tiering on. Brokers have no default for that.
+// Tiered reports whether a topic's overrides turn tiering on. There is no broker-wide default for this config.
 func Tiered(configs map[string]string) bool { return own(configs, RemoteStorage).Bool }
 
 // DeletesOnDisable reports whether a topic's overrides allow switching tiering off.
@@ -46,7 +50,7 @@ func DeletesOnDisable(configs map[string]string) bool {
 	return own(configs, RemoteDeleteOnDisable).Bool
 }
 
-// AcceptsLoss reports whether a topic's overrides allow a leader that lacks records.
+// AcceptsLoss reports whether a topic's overrides allow unclean leader election.
 func AcceptsLoss(configs map[string]string) bool {
 	return own(configs, "unclean.leader.election.enable").Bool
 }
@@ -56,7 +60,7 @@ func Compacts(configs map[string]string) bool {
 	return slices.Contains(own(configs, "cleanup.policy").List, "compact")
 }
 
-// parseTiering needs the retention of t.
+// parseTiering fills the tiering fields of t, whose retention and cleanup fields must already be set.
 func parseTiering(t *Topic, value func(name string) Parsed) {
 	t.RemoteStorage, t.RemoteCopyDisabled = value(RemoteStorage).Bool, value(RemoteCopyDisable).Bool
 	t.LocalRetentionAge, t.LocalRetentionBytes = -1, -1
@@ -77,7 +81,8 @@ func (r *Resolver) checkTiering(overrides map[string]string) error {
 		return nil
 	}
 	if !r.hasStore {
-		return &Error{Kind: KindConflict, Name: RemoteStorage, Reason: "this broker has no object store: start every broker with " + TierURL}
+		return &Error{Kind: KindConflict, Name: RemoteStorage,
+			Reason: "this broker has no object store: start every broker with " + TierURL}
 	}
 	for _, name := range []string{"retention.ms", "retention.bytes"} {
 		local, total := r.topicValue("local."+name, overrides).Number, r.topicValue(name, overrides).Number

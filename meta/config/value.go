@@ -7,10 +7,11 @@ import (
 	"strings"
 )
 
-// valueBytesMax is how long a value may be, as in Kafka: what clients set is kept in the cluster state.
+// valueBytesMax is the maximum length of a value, as in Kafka. It matters because clients' values are kept in the cluster
+// state.
 const valueBytesMax = 32767
 
-// parse reads a value as its definition's type asks for and checks it. Surrounding blanks do not count.
+// parse converts a value to the definition's type and validates it. Surrounding white space is ignored.
 func (d *Definition) parse(value string) (Parsed, error) {
 	if len(value) > valueBytesMax {
 		return Parsed{}, d.invalid(value, fmt.Sprintf("longer than %d bytes", valueBytesMax))
@@ -60,7 +61,7 @@ func (d *Definition) parse(value string) (Parsed, error) {
 	return v, nil
 }
 
-// isDefault compares in the form that the type asks for, so that TRUE is true.
+// isDefault reports whether v equals the default, comparing by type so that TRUE equals true.
 func (d *Definition) isDefault(v Parsed) bool {
 	if d.Null {
 		return false
@@ -68,7 +69,7 @@ func (d *Definition) isDefault(v Parsed) bool {
 	return d.canonical(v) == d.canonical(d.defaultValue())
 }
 
-// canonical is the text by which equal values are equal.
+// canonical returns a normalized text of v for comparisons.
 func (d *Definition) canonical(v Parsed) string {
 	switch d.Type {
 	case Bool:
@@ -81,8 +82,8 @@ func (d *Definition) canonical(v Parsed) string {
 	return v.Text
 }
 
-// defaultValue returns the parsed default of a definition that has one. The table's own values are legal,
-// which a test makes sure of.
+// defaultValue returns the parsed default of a definition that has one. A test ensures that all defaults in the table are
+// valid.
 func (d *Definition) defaultValue() Parsed {
 	unchecked := Definition{Name: d.Name, Type: d.Type}
 	v, err := unchecked.parse(d.Default)

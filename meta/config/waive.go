@@ -5,10 +5,13 @@ import (
 	"strings"
 )
 
-// onceInactive returns the family of a setting that earlier releases accepted without effect, or "". They start with any
-// number, so one that is out of range must not stop this program either.
+// onceInactive returns the name prefix of a setting that earlier releases accepted and ignored, or "" for any other setting.
+// Those releases started with any number there, so an out-of-range value must not prevent startup now.
 func onceInactive(name string) string {
-	for _, family := range []string{"group.share.", "group.streams.", "remote.log.", "remote.list.", "transaction.max.timeout.ms", "transactional.id.expiration.ms"} {
+	families := []string{
+		"group.share.", "group.streams.", "remote.log.", "remote.list.", "transaction.max.timeout.ms", "transactional.id.expiration.ms",
+	}
+	for _, family := range families {
 		if strings.HasPrefix(name, family) {
 			return family
 		}
@@ -16,8 +19,8 @@ func onceInactive(name string) string {
 	return ""
 }
 
-// waive adds the once inactive settings that are at fault to waived, with the reason, and reports whether there were any. If a
-// default contradicts the settings that are given, all of its family go.
+// waive adds formerly ignored settings (see onceInactive) that caused faults to waived, with the reason, and reports whether it
+// added any. If the fault is in a default that contradicts the given settings, all given settings of that family are waived.
 func waive(waived map[string]string, settings Settings, faults []error) bool {
 	had := len(waived)
 	for _, fault := range faults {
