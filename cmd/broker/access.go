@@ -23,10 +23,10 @@ import (
 
 const bootstrapTimeout = 10 * time.Second
 
-// accessParts are what logins and ACLs need beside the node.
+// accessParts holds the broker's state for authentication, authorization and the audit log.
 type accessParts struct {
 	lastRun protection
-	waived  config.Protection // what the cluster enforces and this run does not
+	waived  config.Protection // What the cluster enforces but this run does not.
 
 	watch     sync.WaitGroup
 	stopWatch context.CancelFunc
@@ -51,7 +51,8 @@ func (b *Broker) openAudit() error {
 		return fmt.Errorf("millrace.audit.log: %w; name a file in a directory that the broker can write", err)
 	}
 	a.auditOutput = logs.NewOutput(a.auditFile, false)
-	a.audit = logs.New(a.auditOutput, config.LogLevels{}, config.AuditLogger) // with levels of its own, which no client can change
+	// The audit log has its own levels, so that no client can turn it off.
+	a.audit = logs.New(a.auditOutput, config.LogLevels{}, config.AuditLogger)
 	return nil
 }
 
@@ -150,18 +151,22 @@ func (b *Broker) createBootstrapUsers(ctx context.Context) error {
 func (b *Broker) warnOfAccess() {
 	access, image := b.config.Access, b.node.Image()
 	if !access.Authorizer && len(access.SuperUsers)+len(image.ACLs()) > 0 {
-		b.log.Warn("super.users and ACLs are not enforced, so every client may do everything: set authorizer.class.name=" + config.StandardAuthorizer)
+		b.log.Warn("super.users and ACLs are not enforced, so every client may do everything: " +
+			"set authorizer.class.name=" + config.StandardAuthorizer)
 	}
 	if access.Enabled && access.AuditFile == "" && b.config.LogLevels.Of(config.AuditLogger) > slog.LevelInfo {
 		b.log.Warn("millrace.log.level turns the audit log off: add audit=info to it, or set millrace.audit.log")
 	}
 	if access.Authorizer && beingClosed(b.config) {
-		b.log.Warn("clients without a login may do everything: once all have one, remove the open listener, and User:ANONYMOUS from super.users")
+		b.log.Warn("clients without a login may do everything: " +
+			"once all have one, remove the open listener, and User:ANONYMOUS from super.users")
 	}
 	for _, l := range b.config.Listeners {
 		mechanisms := access.Logins[l.Name].Mechanisms
-		if len(image.Users())+len(access.Logins[l.Name].Passwords) == 0 && slices.ContainsFunc(mechanisms, func(m string) bool { return m != sasl.OAuthBearer }) {
-			b.log.Warn("there is no user yet: run `millrace user create NAME --data-dir DIR` on this host", "listener", l.Name, "dir", b.config.DataDir)
+		needsPassword := slices.ContainsFunc(mechanisms, func(m string) bool { return m != sasl.OAuthBearer })
+		if needsPassword && len(image.Users())+len(access.Logins[l.Name].Passwords) == 0 {
+			b.log.Warn("there is no user yet: run `millrace user create NAME --data-dir DIR` on this host",
+				"listener", l.Name, "dir", b.config.DataDir)
 		}
 		readable := slices.ContainsFunc(mechanisms, func(m string) bool { return !strings.HasPrefix(m, "SCRAM") })
 		if readable && l.Protocol == "SASL_PLAINTEXT" && !config.IsLoopback(l.Host) {

@@ -17,13 +17,16 @@ import (
 	"millrace/meta/config"
 )
 
-// openAdmin starts the admin endpoint first, so that /readyz tells what a long start is doing.
+// openAdmin starts the admin endpoint before everything else, so that /readyz reports the progress of a long start.
 func (b *Broker) openAdmin() error {
 	if b.config.AdminListen == "" {
 		return nil
 	}
-	o := admin.Options{Listen: b.config.AdminListen, Token: b.config.AdminToken, Write: b.config.AdminWrite, Healthy: b.Healthy, Ready: b.Ready, Impaired: b.Impaired,
-		Login: b.config.AdminLogin, Version: b.program.Version, Logger: logs.For(b.log, "admin")}
+	o := admin.Options{
+		Listen: b.config.AdminListen, Token: b.config.AdminToken, Write: b.config.AdminWrite, Login: b.config.AdminLogin,
+		Healthy: b.Healthy, Ready: b.Ready, Impaired: b.Impaired,
+		Version: b.program.Version, Logger: logs.For(b.log, "admin"),
+	}
 	for _, l := range b.config.AdminListeners() {
 		o.TLS = new(certs.Server) // dynamic configs are not known yet
 		if _, err := o.TLS.Load(config.NewResolver(b.config, nil, nil).TLS(l)); !o.TLS.Loaded() {
@@ -31,12 +34,13 @@ func (b *Broker) openAdmin() error {
 		}
 	}
 	if host, _, _ := net.SplitHostPort(o.Listen); o.TLS == nil && !config.IsLoopback(host) {
-		b.log.Warn("the admin endpoint carries credentials and records unencrypted: use https:// in millrace.admin.listen, or a TLS proxy", "address", o.Listen)
+		b.log.Warn("the admin endpoint carries credentials and records unencrypted: use https:// in millrace.admin.listen, or a TLS proxy",
+			"address", o.Listen)
 	}
 	var err error
 	b.admin, err = admin.Start(o)
 	if errors.Is(err, syscall.EADDRINUSE) && b.config.KRaft && !b.config.AdminListenSet {
-		// Kafka's files for several nodes on one host cannot know of this port.
+		// Kafka's config files for several nodes on one host do not set this port, so all of them would use the default.
 		b.log.Warn("the default admin port is in use, so a free one is taken; millrace.admin.listen sets it", "address", o.Listen)
 		o.Listen = "127.0.0.1:0"
 		b.admin, err = admin.Start(o)
@@ -44,10 +48,11 @@ func (b *Broker) openAdmin() error {
 	return err
 }
 
-// showAdmin fills the admin page and the metrics, and answers the admin pages of other nodes.
+// showAdmin connects the admin page and the metrics to the running broker, and starts serving the admin queries of other nodes.
 func (b *Broker) showAdmin() error {
 	source := admin.Source{
-		Node: b.node, Kafka: b.kafka, MQTT: b.mqtt, Mirror: b.mirror, Net: b.net.Metrics(), Pool: b.pool, Version: b.program.Version, Started: time.Now(),
+		Node: b.node, Kafka: b.kafka, MQTT: b.mqtt, Mirror: b.mirror, Net: b.net.Metrics(), Pool: b.pool,
+		Version: b.program.Version, Started: time.Now(),
 		Schemas: schemas.New(b.config.SchemaRegistryURL, b.config.SchemaRegistryUserInfo),
 		TLS:     b.certificates.servers[config.AdminListener],
 		Healthy: func() error { return errors.Join(b.Impaired(), b.meta.Failed(), b.node.Disconnected()) },
@@ -60,10 +65,21 @@ func (b *Broker) showAdmin() error {
 		return nil
 	}
 	b.admin.Show(source)
-	return b.admin.Export(admin.Kafka(b.kafka, b.node), admin.Groups(b.kafka), admin.Shares(b.kafka.Delivery()), admin.Transactions(b.kafka.Groups(), b.node),
-		admin.Tier(b.node.Tier), admin.Mirror(b.mirror),
-		admin.Net(b.net.Metrics()), admin.MQTT(b.mqtt, b.config.MQTT.SessionsMax),
-		admin.Limits(b.config, b.dirs.Disks), admin.Cluster(b.node), admin.Store(b.node), admin.Access(&b.node.Access.Metrics, b.access.auditDropped), admin.TLS(b.net.Metrics(), b.mqtt, b.certificates.servers))
+	return b.admin.Export(
+		admin.Kafka(b.kafka, b.node),
+		admin.Groups(b.kafka),
+		admin.Shares(b.kafka.Delivery()),
+		admin.Transactions(b.kafka.Groups(), b.node),
+		admin.Tier(b.node.Tier),
+		admin.Mirror(b.mirror),
+		admin.Net(b.net.Metrics()),
+		admin.MQTT(b.mqtt, b.config.MQTT.SessionsMax),
+		admin.Limits(b.config, b.dirs.Disks),
+		admin.Cluster(b.node),
+		admin.Store(b.node),
+		admin.Access(&b.node.Access.Metrics, b.access.auditDropped),
+		admin.TLS(b.net.Metrics(), b.mqtt, b.certificates.servers),
+	)
 }
 
 // storeCollectors export the metrics of each directory. Where there are several, each series names its directory.

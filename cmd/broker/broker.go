@@ -35,8 +35,8 @@ import (
 	"millrace/perf"
 )
 
-// poolRetainBytes bounds the idle buffers that are kept for the next burst. The buffer of the largest batch that
-// may be decompressed by default fits beside the small ones: without it each would be garbage of 64 MiB.
+// poolRetainBytes limits the idle buffers that the pool keeps for the next burst. It leaves room for one 64 MiB buffer, the
+// default limit for a decompressed batch, which would otherwise be allocated anew for each such batch.
 const poolRetainBytes = 96 << 20
 
 // poolRetainBytesPerCPU raises that bound on large hosts, where more requests are in flight at once.
@@ -47,7 +47,7 @@ type Broker struct {
 	config  *config.Broker
 	program Program
 	log     *slog.Logger
-	levels  config.LogLevels // of the settings
+	levels  config.LogLevels // The levels from the settings, before any change by clients.
 	ready   atomic.Bool
 	start   starting
 	access  accessParts
@@ -71,27 +71,27 @@ type Broker struct {
 	certificates certificates
 	objects      objectStore
 
-	// Both are nil for a broker alone.
+	// Both are nil on a single broker.
 	membership *membership.Agent
 	peers      *peer.Network
 
-	// simulate, where a test sets it, puts both stores on a simulated disk.
+	// simulate is set by tests to put the engine and the Raft log on a simulated disk.
 	simulate func(*engine.Options, *meta.Options)
 }
 
-// Program is what a broker has to know of the program that it runs in.
+// Program describes the program that embeds the broker.
 type Program struct {
 	Version string
 	Environ []string // NAME=VALUE, for the object store's credentials
-	// Compact makes a command that runs engine.Compact, for compaction to have a process of its own.
+	// Compact returns a command that runs engine.Compact, so that compaction runs in a child process.
 	Compact func() *exec.Cmd
-	// OnWait, if set, is told why Open waits for other nodes whenever that changes, and nil when the wait is over.
+	// OnWait, if set, is called whenever the reason changes for which Open waits for other nodes, and with nil when the wait is
+	// over.
 	OnWait func(reason error)
 }
 
-// Open starts a broker and returns when clients can connect, or why they never will. It blocks for the
-// recovery of an unclean stop; ctx ends that. Everything that was started is ended again on an error. program is what
-// it runs in.
+// Open starts a broker and returns once clients can connect. It blocks during crash recovery; cancelling ctx aborts the start.
+// On an error, everything that was started is closed again.
 func Open(ctx context.Context, settings *config.Broker, program Program, log *slog.Logger) (*Broker, error) {
 	pool := perf.NewPool(max(poolRetainBytes, poolRetainBytesPerCPU*int64(runtime.GOMAXPROCS(0))))
 	b := &Broker{config: settings, program: program, log: log, pool: pool, machine: cluster.NewMachine(),
@@ -168,8 +168,8 @@ func (b *Broker) open(ctx context.Context) error {
 func (b *Broker) openStores(ctx context.Context) error {
 	metaOptions := meta.Options{
 		Dir: b.dirs.StateDir(), NodeID: b.config.NodeID, Sync: b.config.MetaFsync,
-		Machines: map[uint8]meta.Machine{offline.ClusterMachine: b.machine, offline.GroupMachine: b.groups}, Logger: logs.For(b.log, "meta"),
-		Watch: b.start.watch,
+		Machines: map[uint8]meta.Machine{offline.ClusterMachine: b.machine, offline.GroupMachine: b.groups},
+		Logger:   logs.For(b.log, "meta"), Watch: b.start.watch,
 	}
 	engineOptions := b.dirs.EngineOptions(b.config)
 	engineOptions.Cache = b.cache
@@ -213,8 +213,8 @@ func (b *Broker) openAlone(ctx context.Context, engineOptions engine.Options, me
 	return errors.Join(err, metaErr)
 }
 
-// checkOrphans refuses to make a new cluster over the shards of an old one: their topics would be unknown,
-// and taken for deleted ones.
+// checkOrphans refuses to found a new cluster in directories that hold shards. The new cluster would not know their topics and
+// would treat them as deleted.
 func (b *Broker) checkOrphans() error {
 	if !offline.IsNew(b.machine.Image()) {
 		return nil
@@ -222,7 +222,7 @@ func (b *Broker) checkOrphans() error {
 	return b.dirs.CheckEmpty()
 }
 
-// join makes this broker a part of the cluster and its shards follow the cluster's state.
+// join registers this broker in the cluster and makes its shards follow the cluster state.
 func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 	defer context.AfterFunc(ctx, b.giveUp)()
 	client := cluster.NewClient(patient{b}, offline.ClusterMachine, b.machine)
@@ -232,7 +232,7 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 		}
 	}
 	if b.peers == nil && !b.dirs.Clean() && b.machine.Image().TopicCount() > 0 {
-		// Readers may have seen records that the stop took: the new epoch makes them look where theirs ended.
+		// Consumers may have read records that the crash lost. A new leader epoch makes them check for truncation (KIP-320).
 		raised, err := client.RaiseLeaderEpochs(ctx, cluster.RaiseLeaderEpochs{NodeID: b.config.NodeID})
 		if err = errors.Join(err, raised.Err()); err != nil {
 			return fmt.Errorf("raise leader epochs: %w", err)
@@ -250,7 +250,8 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 		}
 	}
 	b.node = node.New(node.Options{Bucket: b.objects.bucket, Config: b.config, Advertised: endpoints, Dirs: &b.dirs, Cluster: b.machine,
-		Controller: cluster.NewClient(b.meta, offline.ClusterMachine, b.machine), Raft: b.meta, Peers: b.peers, Logger: b.log, Audit: b.access.audit})
+		Controller: cluster.NewClient(b.meta, offline.ClusterMachine, b.machine),
+		Raft:       b.meta, Peers: b.peers, Logger: b.log, Audit: b.access.audit})
 	b.node.OnSettings(b.setLogLevels)
 	if err := b.node.RemoveOrphans(); err != nil {
 		return err
@@ -270,7 +271,7 @@ func (b *Broker) join(ctx context.Context, endpoints []cluster.Endpoint) error {
 	return nil
 }
 
-// serve lets clients in.
+// serve opens the Kafka and MQTT listeners and starts the services behind them.
 func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 	network := netio.Options{
 		Listeners: b.netListeners(endpoints), Loops: b.config.NetLoops, HandshakeTimeout: b.node.Settings().HandshakeTimeout(),
@@ -280,7 +281,9 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 		IdleTimeout: orNever(b.config.ConnectionsMaxIdle), SlowTimeout: b.config.SlowReader, Pool: b.pool, Logger: logs.For(b.log, "netio"),
 	}
 	network.EnsureDefaults()
-	b.partitions = partition.Start(partition.Options{Node: b.node, Pool: b.pool, Logger: logs.For(b.log, "mqtt"), Fences: mqtt.CoordinatorChanged})
+	b.partitions = partition.Start(partition.Options{
+		Node: b.node, Pool: b.pool, Logger: logs.For(b.log, "mqtt"), Fences: mqtt.CoordinatorChanged,
+	})
 	var err error
 	b.kafka, err = kafka.New(kafka.Options{
 		Node: b.node, Proposer: b.meta, Groups: b.groups, GroupCode: offline.GroupMachine, Partitions: b.partitions,
@@ -301,7 +304,9 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 	b.net = server
 	b.node.OnSettings(b.limitConnections)
 	b.machine.OnChange(b.limitAddresses)
-	b.offsets = offsetstopic.Start(offsetstopic.Options{Node: b.node, Groups: b.groups, Partitions: b.partitions, Logger: logs.For(b.log, "kafka")})
+	b.offsets = offsetstopic.Start(offsetstopic.Options{
+		Node: b.node, Groups: b.groups, Partitions: b.partitions, Logger: logs.For(b.log, "kafka"),
+	})
 	b.openMirror()
 	if err := b.serveMQTT(); err != nil {
 		return err
@@ -309,7 +314,7 @@ func (b *Broker) serve(endpoints []cluster.Endpoint) error {
 	return b.showAdmin()
 }
 
-// orNever makes a limit that is off one that is never reached.
+// orNever turns a disabled timeout into one that never expires.
 func orNever(d time.Duration) time.Duration {
 	if d <= 0 {
 		return math.MaxInt64
@@ -317,7 +322,7 @@ func orNever(d time.Duration) time.Duration {
 	return d
 }
 
-// Ready returns why clients are not served now, nil while they are.
+// Ready returns nil while the broker serves clients, and otherwise the reason why it does not.
 func (b *Broker) Ready() error {
 	if b.ready.Load() {
 		return cmp.Or(b.Healthy(), b.node.Disconnected())
@@ -325,7 +330,7 @@ func (b *Broker) Ready() error {
 	return b.start.why()
 }
 
-// Healthy returns why the broker cannot go on in full, nil while it can.
+// Healthy returns an error if the Raft log or all data directories have failed, and otherwise nil.
 func (b *Broker) Healthy() error {
 	if !b.ready.Load() {
 		return nil // starting or stopping; the stores may not be there
@@ -336,8 +341,8 @@ func (b *Broker) Healthy() error {
 	return b.meta.Failed()
 }
 
-// Impaired returns which data directories failed while others serve, what waits until there is room again, and why the
-// object store cannot be used; nil where nothing is wrong.
+// Impaired returns the faults under which the broker keeps running: failed data directories, writes that wait for disk space,
+// and an unusable object store. It returns nil if there are none.
 func (b *Broker) Impaired() error {
 	if !b.ready.Load() {
 		return nil
@@ -358,7 +363,7 @@ func (b *Broker) Addresses() []string {
 	return all[:len(all)-len(b.localListener())]
 }
 
-// AdminAddress returns that of the admin endpoint, empty where there is none.
+// AdminAddress returns the address of the admin endpoint, or "" if it is disabled.
 func (b *Broker) AdminAddress() string {
 	if b.admin == nil {
 		return ""
@@ -369,9 +374,9 @@ func (b *Broker) AdminAddress() string {
 // ClusterID returns the cluster's id.
 func (b *Broker) ClusterID() string { return b.meta.ClusterID() }
 
-// Close stops the broker. A member of a cluster first hands its partitions over. Then no
-// more connections and requests are taken, answers that are due go out, the records that nobody else will upload go to the object
-// store, and everything is synced and closed. ctx bounds how long clients are waited for, not the uploads or the closing of stores.
+// Close stops the broker. A cluster member first hands over the partitions that it leads. The broker then stops accepting
+// connections and requests, sends the pending responses, uploads the tiered records that no other replica will upload, and
+// fsyncs and closes its files. ctx limits only the wait for clients, not the uploads or the closing of files.
 func (b *Broker) Close(ctx context.Context) error {
 	b.start.stage("stopping")
 	wasReady := b.ready.Swap(false)
@@ -386,8 +391,9 @@ func (b *Broker) Close(ctx context.Context) error {
 	if wasReady && b.node.Leave(ctx) {
 		b.kafka.Linger(ctx)
 	}
-	b.giveUp()           // first: Hide waits for admin requests, which may wait for disk space
-	if b.mirror != nil { // or for a promotion
+	// Hide waits for admin requests, and those may be waiting for disk space or for a mirror's promotion. End both waits first.
+	b.giveUp()
+	if b.mirror != nil {
 		b.mirror.Close()
 	}
 	if b.admin != nil {
@@ -445,7 +451,7 @@ func (b *Broker) Close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// giveUp ends all waits for room on a disk: a stop would never end, nor a start that is not wanted any more.
+// giveUp aborts all waits for disk space, which would otherwise block a stop or a cancelled start for ever.
 func (b *Broker) giveUp() {
 	if b.meta != nil {
 		b.meta.GiveUp()

@@ -1,8 +1,8 @@
-// Package broker wires one broker: data directory, disk backend, engine, Raft group, cluster state, the
-// Kafka server, the network and the admin endpoint. It decides nothing about records or requests; it knows
-// in which order the parts start and stop.
+// Package broker wires one broker together: data directories, engine, Raft group, cluster state, the Kafka and MQTT servers
+// and the admin endpoint. It makes no decisions about records or requests; it only knows the order in which the parts start
+// and stop. Go programs may embed it, and its exported names stay compatible across releases.
 //
-// Start: lock of the directory; engine and Raft group, side by side; after an unclean stop the leader epochs
-// are raised; shards follow the cluster state; the broker registers itself; clients are let in. Stop is the
-// reverse: clients are answered, then the parts are closed from the network inwards.
+// A start locks the data directories, opens the engine and the Raft group, raises the leader epochs after an unclean stop,
+// aligns the shards with the cluster state, registers the broker and opens the listeners. A stop goes the opposite way: it
+// finishes the requests in progress and then closes the parts from the network inwards.
 package broker

@@ -13,19 +13,22 @@ import (
 	"millrace/meta/config"
 )
 
-// A member is held to what its cluster enforces, which may be more than its own last run did (protection.go).
+// This file makes a node enforce the security that its cluster enforces. protection.go compares only with the node's own last
+// run.
 
 const (
 	declareTimeout  = 5 * time.Second
-	protectionCheck = 10 * time.Second // besides each change of a broker
+	protectionCheck = 10 * time.Second // The check also runs whenever a broker's registration changes.
 )
 
-// checkEnforced refuses a member whose settings would open its cluster. It runs on a current image, before the member registers.
+// checkEnforced refuses to start a node whose settings enforce less than its cluster does. It runs on an up-to-date image,
+// before the node registers.
 func (b *Broker) checkEnforced() error {
 	missing := b.machine.Image().Missing(b.config.NodeID, b.config.Protection())
 	if missing != 0 && !b.config.Access.AllowDowngrade {
-		return fmt.Errorf("the cluster enforces %s, which these settings turn off: start with this node's secured settings (--config FILE) or, "+
-			"to open the cluster on purpose, once with --set %s=true", missing, config.SecurityDowngrade)
+		return fmt.Errorf("the cluster enforces %s, which these settings turn off: "+
+			"start with this node's secured settings (--config FILE) or, to open the cluster on purpose, once with --set %s=true",
+			missing, config.SecurityDowngrade)
 	}
 	b.access.waived = missing
 	return nil
@@ -48,7 +51,7 @@ func (b *Broker) watchProtection(start context.Context) {
 	declare(start)
 	changed := make(chan struct{}, 1)
 	b.machine.OnChange(func(d cluster.Delta) {
-		if d.Brokers && len(changed) == 0 { // the only sender
+		if d.Brokers && len(changed) == 0 { // This is the only sender, so the send cannot block.
 			changed <- struct{}{}
 		}
 	})
@@ -78,7 +81,8 @@ func (b *Broker) watchProtection(start context.Context) {
 func (b *Broker) logUnprotected(before, now map[int32]string) {
 	for _, id := range slices.Sorted(maps.Keys(now)) {
 		if now[id] != before[id] {
-			b.log.Warn("securing the cluster is unfinished: a node lets clients around it; restart that node with the secured settings", "node", id, "lacks", now[id])
+			b.log.Warn("securing the cluster is unfinished: a node lets clients bypass it; restart that node with the secured settings",
+				"node", id, "lacks", now[id])
 		}
 	}
 	if len(now) == 0 && len(before) > 0 {
@@ -93,7 +97,8 @@ func (a *accessParts) stopWatching() {
 	a.watch.Wait()
 }
 
-// auditWaiver writes also on a broker without an audit log of its own, which this one has just become.
+// auditWaiver records a security downgrade in the audit log. It writes directly, because the downgrade may have turned auditing
+// off.
 func (a *accessParts) auditWaiver(nodeID int32, waived config.Protection) {
 	audit.New(a.audit).Write(audit.Event{Kind: "changed", Operation: config.SecurityDowngrade, Resource: acl.Cluster.String(),
 		Name: fmt.Sprint("node ", nodeID), Detail: "serves without " + waived.String()})

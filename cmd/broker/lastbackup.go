@@ -9,11 +9,12 @@ import (
 // the stores have yet to be closed after these steps.
 const (
 	lastUploadTimeout     = 20 * time.Second
-	lastUploadEnd         = 45 * time.Second // after the stop began
+	lastUploadEnd         = 45 * time.Second // Counted from the beginning of the stop.
 	lastCheckpointTimeout = 2 * time.Second
 )
 
-// backUpBeforeLeaving saves what a member of a cluster can save only while it leads its partitions, and perhaps Raft.
+// backUpBeforeLeaving backs up the state that a cluster member can only save while it still leads its partitions, and perhaps
+// Raft.
 func (b *Broker) backUpBeforeLeaving() {
 	if !b.node.Clustered() {
 		return

@@ -7,11 +7,13 @@ import (
 	"millrace/meta/cluster"
 )
 
-// settleLevel gives a new single broker the highest feature level, and refuses one above it. A member's registration does both.
+// settleLevel gives a new single broker the highest feature level, and refuses data of a level that this program does not
+// support. In a cluster, the node's registration does both.
 func settleLevel(ctx context.Context, client *cluster.Client) error {
 	image := client.Image()
 	if image.Level > cluster.LevelMax {
-		return fmt.Errorf("the data is at feature level %d and this program supports up to %d: install the release that wrote it", image.Level, cluster.LevelMax)
+		return fmt.Errorf("the data is at feature level %d and this program supports up to %d: install the release that wrote it",
+			image.Level, cluster.LevelMax)
 	}
 	if image.ClusterID != "" {
 		return nil

@@ -15,7 +15,7 @@ import (
 	"millrace/netio"
 )
 
-// checkListeners logs one warning where everybody on the network could write.
+// checkListeners logs a warning if a listener accepts unauthenticated clients from other hosts.
 func checkListeners(settings *config.Broker, log *slog.Logger) error {
 	for _, l := range settings.Listeners {
 		if !config.IsLoopback(l.Host) && (!settings.Access.Enabled || settings.Access.Logins[l.Name].Open) {
@@ -27,8 +27,8 @@ func checkListeners(settings *config.Broker, log *slog.Logger) error {
 	return nil
 }
 
-// resolvePorts returns the address that clients are told for each listener. A port 0 is replaced by a free
-// one here, before the broker registers and thus before the listener opens.
+// resolvePorts returns the advertised address of each listener. It replaces port 0 by a free port, because the broker must
+// register its addresses before it opens its listeners.
 func resolvePorts(settings *config.Broker) ([]cluster.Endpoint, error) {
 	var endpoints []cluster.Endpoint
 	for i := range settings.Listeners {
@@ -73,7 +73,7 @@ func (b *Broker) netListeners(endpoints []cluster.Endpoint) []netio.Listener {
 	return listeners
 }
 
-// netListener returns a listener with what Kafka's and MQTT's have in common.
+// netListener returns a listener with the options that Kafka and MQTT listeners share.
 func (b *Broker) netListener(name, host string, port int) netio.Listener {
 	l := netio.Listener{Name: name, Address: net.JoinHostPort(host, strconv.Itoa(port))}
 	l.Proxies, l.ProxiesSetting = b.config.Proxies(name)
@@ -84,7 +84,7 @@ func (b *Broker) netListener(name, host string, port int) netio.Listener {
 	return l
 }
 
-// listenHint adds the commands to the remedy of a port in use.
+// listenHint adds advice to the error for a port that is in use.
 func listenHint(err error) error {
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf("%w (`ss -ltnp` shows which process it is, --listen HOST:PORT sets the port)", err)

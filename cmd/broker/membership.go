@@ -61,7 +61,8 @@ func (b *Broker) NodeID() int32 { return b.config.NodeID }
 // ErrRemoved is what Expelled delivers after the broker was removed from its cluster.
 var ErrRemoved = meta.ErrRemoved
 
-// Expelled delivers why this broker is no longer a member of its cluster; it must then be closed. Alone, it never does.
+// Expelled returns a channel that receives the reason when this broker stops being a member of its cluster. The caller must
+// then close the broker. On a single broker the channel is nil.
 func (b *Broker) Expelled() <-chan error {
 	if b.membership == nil {
 		return nil

@@ -9,23 +9,23 @@ import (
 	"millrace/perf"
 )
 
-// memoryTrimmer gives memory back that a burst of work left behind. Where little happens afterwards, nothing else would:
-// the pool keeps its buffers, and the collector, which runs when enough was allocated, does not run.
+// memoryTrimmer returns memory to the operating system after a burst of work. On an idle broker nothing else would: the pool
+// keeps its buffers, and the garbage collector runs only when enough has been allocated.
 type memoryTrimmer struct {
 	pool      *perf.Pool
 	cache     *tailcache.Cache
 	samples   []metrics.Sample
-	cycles    uint64 // of the collector, when it was looked at last
-	collected bool   // once since it came to rest
-	before    bool   // there was much to give back when it was looked at last
+	cycles    uint64 // The count of GC cycles at the last check.
+	collected bool   // A GC was forced since the broker became idle.
+	before    bool   // The last check found much unused memory.
 	end       chan struct{}
 	ended     chan struct{}
 }
 
 const (
-	// memoryInterval is the time from one look to the next. What is needless at two of them is given back.
+	// memoryInterval is the time between checks. Memory that is unused at two checks in a row is released.
 	memoryInterval = 10 * time.Second
-	// memorySlack is left to the runtime, beside the garbage that it lets gather.
+	// memorySlack is the unused memory that the runtime may keep, in addition to half of the live heap.
 	memorySlack = 32 << 20
 )
 
@@ -35,7 +35,7 @@ func newMemoryTrimmer(pool *perf.Pool, cache *tailcache.Cache) *memoryTrimmer {
 		{Name: "/memory/classes/heap/unused:bytes"}, {Name: "/memory/classes/heap/free:bytes"}, {Name: "/gc/cycles/total:gc-cycles"}}}
 }
 
-// run looks again and again until close.
+// run checks the memory every memoryInterval until close is called.
 func (k *memoryTrimmer) run() {
 	defer close(k.ended)
 	tick := time.NewTicker(memoryInterval)
@@ -55,9 +55,10 @@ func (k *memoryTrimmer) close() {
 	<-k.ended
 }
 
-// look trims cache and pool and, where much of the heap is needless for the second time, has it collected: the runtime gives back
-// what it has too much of after that, in pieces. debug.FreeOSMemory does it at once, and what runs beside it waits: 115 ms
-// for a gigabyte. What is live is known from the last collection: where that may have been amid the burst, there is one more.
+// look trims the cache and the pool. If much of the heap is unused for the second time in a row, it forces a GC, after which
+// the runtime releases the excess gradually. debug.FreeOSMemory would release it at once, but stalls other goroutines for 115
+// ms per gigabyte. The size of the live heap comes from the last GC, so one more is forced if that GC may have run during the
+// burst.
 func (k *memoryTrimmer) look() {
 	k.cache.Sweep()
 	if k.pool.Trim() > memorySlack/8 { // the last collection counted these buffers as live

@@ -9,7 +9,9 @@ import (
 )
 
 func (b *Broker) openMirror() {
-	b.mirror = mirror.Open(mirror.Options{Node: b.node, Groups: b.kafka.Groups(), Pool: b.pool, Logger: logs.For(b.log, "kafka"), LoadAccess: loadSourceAccess})
+	b.mirror = mirror.Open(mirror.Options{
+		Node: b.node, Groups: b.kafka.Groups(), Pool: b.pool, Logger: logs.For(b.log, "kafka"), LoadAccess: loadSourceAccess,
+	})
 }
 
 func loadSourceAccess(path string) (_ mirror.Access, err error) {

@@ -11,7 +11,9 @@ import (
 
 // serveMQTT opens the MQTT listeners. A cluster member without any may still coordinate the sessions.
 func (b *Broker) serveMQTT() (err error) {
-	o := mqtt.Options{Node: b.node, Partitions: b.partitions, Beside: b.net, Pool: b.pool, Logger: logs.For(b.log, "mqtt"), Version: b.program.Version}
+	o := mqtt.Options{
+		Node: b.node, Partitions: b.partitions, Beside: b.net, Pool: b.pool, Logger: logs.For(b.log, "mqtt"), Version: b.program.Version,
+	}
 	for i, l := range b.config.MQTT.Listeners {
 		listener := b.netListener(l.Name(), l.Host, l.Port)
 		listener.Name += strconv.Itoa(i + 1)
@@ -24,9 +26,11 @@ func (b *Broker) serveMQTT() (err error) {
 		switch {
 		case config.IsLoopback(l.Host):
 		case !b.config.MQTT.Login:
-			b.log.Warn("serving MQTT beyond this host without authentication: whoever reaches the port can read and write every topic", "address", listener.Address)
+			b.log.Warn("serving MQTT beyond this host without authentication: whoever reaches the port can read and write every topic",
+				"address", listener.Address)
 		case b.config.MQTT.AllowAnonymous:
-			b.log.Warn("millrace.mqtt.allow.anonymous gives whoever reaches the port the rights of User:ANONYMOUS", "address", listener.Address)
+			b.log.Warn("millrace.mqtt.allow.anonymous gives whoever reaches the port the rights of User:ANONYMOUS",
+				"address", listener.Address)
 		case !l.UsesTLS():
 			b.log.Warn("MQTT passwords from other hosts are not encrypted: use mqtts:// or wss://", "address", listener.Address)
 		}

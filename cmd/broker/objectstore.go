@@ -19,13 +19,13 @@ import (
 	"millrace/objstore"
 )
 
-// TierDirName is the default store, beside the cluster state.
+// TierDirName is the directory, beside the cluster state, that serves as the object store if no URL is set.
 const TierDirName = "tier"
 
 // staleName is the file beside the cluster state that marks it as older than its object store.
 const staleName = "store.stale"
 
-// OpenStore returns the store that t.URL names, and what ends its connections. It sends no request.
+// OpenStore returns the object store that t.URL names and a function that closes its connections. It sends no request.
 func OpenStore(t config.Tier, environ []string) (store objstore.Store, closeStore func(), err error) {
 	if t.Bucket == "" {
 		return objstore.Intercept(objstore.Dir(t.Dir), requireMount(t.Dir)), func() {}, nil
@@ -37,8 +37,9 @@ func OpenStore(t config.Tier, environ []string) (store objstore.Store, closeStor
 	return objstore.Sub(bucket, t.Prefix), bucket.Close, nil
 }
 
-// requireMount tells a directory store from its bare mount point, which takes uploads that the next mount hides, and says of every
-// object that it is gone. A cluster writes its owner object first, so its other objects are only where that or a state is.
+// requireMount fails requests to a directory store whose file system is not mounted. The bare mount point would accept uploads
+// that the next mount hides, and would report every object as missing. A cluster writes its owner object first, so a mounted
+// store always has that object or a backup of the state.
 func requireMount(dir string) objstore.Interceptor {
 	return func(_ context.Context, r objstore.Request, send func() error) error {
 		clusterID, rest, _ := strings.Cut(r.Name, "/")
@@ -48,13 +49,13 @@ func requireMount(dir string) objstore.Interceptor {
 		}
 		mounted := func() error {
 			for _, mark := range []string{"owner", "state"} {
-				// Another error than this one is left to the request, which meets it too.
+				// Any other error is left to the request, which will run into it too.
 				if _, err := os.Stat(filepath.Join(dir, clusterID, mark)); !errors.Is(err, fs.ErrNotExist) {
 					return nil
 				}
 			}
-			return fmt.Errorf("%s file://%s: %w: the cluster's owner object is not there, nor a backup of its state; mount %s, or correct %s",
-				r.Op, filepath.Join(dir, r.Name), objstore.ErrUnavailable, dir, config.TierURL)
+			return fmt.Errorf("%s file://%s: %w: the cluster's owner object is not there, nor a backup of its state; "+
+				"mount %s, or correct %s", r.Op, filepath.Join(dir, r.Name), objstore.ErrUnavailable, dir, config.TierURL)
 		}
 		if err := mounted(); err != nil {
 			return err
@@ -64,7 +65,7 @@ func requireMount(dir string) objstore.Interceptor {
 	}
 }
 
-// s3Options fills what the settings leave open from the variables that AWS's tools read.
+// s3Options takes the options that the settings leave unset from the standard AWS environment variables.
 func s3Options(t config.Tier, environ []string) objstore.S3Options {
 	aws := map[string]string{}
 	for _, pair := range environ {
@@ -88,13 +89,13 @@ func s3Options(t config.Tier, environ []string) objstore.S3Options {
 	return o
 }
 
-// objectStore is the broker's use of its store. It is zero without tiered storage.
+// objectStore holds the broker's connection to its object store. It is the zero value without tiered storage.
 type objectStore struct {
 	bucket *backup.Bucket
 	close  func()
 }
 
-// openObjectStore needs the cluster's id.
+// openObjectStore must run after the Raft group is open, because it needs the cluster ID.
 func (b *Broker) openObjectStore() error {
 	t := b.config.Tier
 	if !t.Enabled {
@@ -115,7 +116,8 @@ func (b *Broker) openObjectStore() error {
 		return err
 	}
 	b.objects = objectStore{close: closeStore, bucket: backup.New(backup.Options{Store: store, Raft: b.meta,
-		Cluster: cluster.NewClient(b.meta, offline.ClusterMachine, b.machine), Protection: sharedProtection(b.config), Decode: offline.BackedUpImage,
+		Cluster:    cluster.NewClient(b.meta, offline.ClusterMachine, b.machine),
+		Protection: sharedProtection(b.config), Decode: offline.BackedUpImage,
 		StaleFile: filepath.Join(filepath.Dir(b.dirs.StateDir()), staleName), Logger: b.log})}
 	return nil
 }

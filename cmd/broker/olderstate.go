@@ -13,17 +13,18 @@ import (
 )
 
 const (
-	// lostProducerIDsMax bounds how far above the state's next producer id one in a log can be and still be this cluster's.
-	// Clients may write any number.
+	// lostProducerIDsMax is how far a producer ID in a log may exceed the state's next ID and still count as issued by this
+	// cluster. The limit is needed because clients can write any ID.
 	lostProducerIDsMax = 1 << 30
-	// producerIDSpread is the range in which a run begins its producer ids at random.
+	// producerIDSpread is the size of the range from which each run picks its first producer ID at random.
 	producerIDSpread = 1_000_000
-	// groupsWarnedMax bounds the lines of warnOfOffsetsBeyondLogs.
+	// groupsWarnedMax limits the log lines of warnOfOffsetsBeyondLogs.
 	groupsWarnedMax = 100
 )
 
-// watchConfigs keeps a single broker from deleting records under configs that its state has forgotten were changed. A node of a
-// cluster gets a lost state from the others. It must run before the shards get their configs.
+// watchConfigs holds retention on a single broker whose cluster state has lost config changes, since an outdated retention
+// could delete records. A cluster member needs no such check, because it gets a lost state from the other nodes. It must run
+// before the shards get their configs.
 func (b *Broker) watchConfigs() error {
 	if err := b.dirs.HoldIfConfigsWereLost(b.machine.Image().Version); err != nil {
 		return fmt.Errorf("hold retention, since the cluster state may lack changes of configs: %w", err)
@@ -48,9 +49,9 @@ func changesConfigs(t cluster.TopicChange) bool {
 	return t.Old != nil && t.New != nil && t.Old.ConfigVersion != t.New.ConfigVersion
 }
 
-// avoidUsedProducerIDs keeps ids that the state has forgotten from being given out again. The records of a second producer
-// with the same id would be acknowledged as repetitions, and not stored. Ids that the logs know are passed for certain. Those that
-// only clients know, because the logs went back too, are missed by chance.
+// avoidUsedProducerIDs prevents the reuse of producer IDs that a rolled-back cluster state has forgotten. The records of a
+// second producer with the same ID would be acknowledged as duplicates and not stored. IDs that occur in the logs are always
+// skipped. A random gap makes it unlikely to reuse one that only a client remembers, because the logs were rolled back too.
 func (b *Broker) avoidUsedProducerIDs() {
 	image := b.machine.Image()
 	if image.Broker(b.config.NodeID) == nil {

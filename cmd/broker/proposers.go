@@ -8,10 +8,10 @@ import (
 	"millrace/meta"
 )
 
-// shortRetry is the time between two looks whether a start can go on.
+// shortRetry is the backoff between attempts of a step that the start is waiting for.
 const shortRetry = 250 * time.Millisecond
 
-// patient proposes changes of a start, which waits while the cluster state takes none.
+// patient is the Proposer used during a start. It retries while the Raft log accepts no commands for lack of resources.
 type patient struct{ b *Broker }
 
 // Propose implements cluster.Proposer.
@@ -22,7 +22,7 @@ func (p patient) Propose(ctx context.Context, machine uint8, command []byte) ([]
 			return result, err
 		}
 		if !waited {
-			p.b.log.Error("start waits", "err", err)
+			p.b.log.Error("the start is waiting until the cluster state can be written", "err", err)
 		}
 		select {
 		case <-ctx.Done():

@@ -27,7 +27,7 @@ func protectionOf(c *config.Broker) protection {
 	return protection{Logins: true, Kafka: required, ACLs: c.Access.Authorizer}
 }
 
-// lostProtection names what was enforced and is not by next, or returns "".
+// lostProtection names the protections that was has and next lacks, or returns "".
 func lostProtection(was, next protection) string {
 	var lost []string
 	if was.ACLs && !next.ACLs {
@@ -45,7 +45,7 @@ func beingClosed(c *config.Broker) bool {
 		slices.ContainsFunc(c.Listeners, func(l config.Listener) bool { return c.Access.Logins[l.Name].Open })
 }
 
-// sharedProtection is what a member asks of nodes that join its cluster.
+// sharedProtection returns the protection that this node requires of nodes that join its cluster.
 func sharedProtection(c *config.Broker) protection {
 	if beingClosed(c) {
 		return protection{}
@@ -72,8 +72,9 @@ func (b *Broker) checkProtection() error {
 		*last = protection{Logins: true, Kafka: true, ACLs: true}
 	}
 	if lost := lostProtection(*last, protectionOf(b.config)); lost != "" && !b.config.Access.AllowDowngrade {
-		return fmt.Errorf("data directory %s was last run with %s, which these settings turn off: start with its settings (--config FILE) or, "+
-			"to open it on purpose, once with --set %s=true. A lost password needs no restart: `millrace user passwd NAME --data-dir DIR`",
+		return fmt.Errorf("data directory %s was last run with %s, which these settings turn off: "+
+			"start with its settings (--config FILE) or, to open it on purpose, once with --set %s=true. "+
+			"A lost password needs no restart: `millrace user passwd NAME --data-dir DIR`",
 			filepath.Dir(path), lost, config.SecurityDowngrade)
 	}
 	return nil
@@ -81,12 +82,14 @@ func (b *Broker) checkProtection() error {
 
 const joinAdvice = "join with this node's secured settings (--config FILE); only a member can be opened, with " + config.SecurityDowngrade
 
-// checkJoiner is the members' side of inheritProtection, which a joining node could skip.
+// checkJoiner runs on a member and refuses a joining node that enforces less than the cluster. The joining node checks that
+// too, in inheritProtection, but cannot be trusted to.
 func checkJoiner(image *cluster.Image, own config.Protection, enforces *config.Protection) error {
 	switch {
 	case enforces != nil:
 	case image.Level >= cluster.LevelEnforced:
-		return fmt.Errorf("the cluster is at feature level %d, which the joining program does not support: install the release that the other nodes run", image.Level)
+		return fmt.Errorf("the cluster is at feature level %d, which the joining program does not support: "+
+			"install the release that the other nodes run", image.Level)
 	default: // an older program, as during a rolling upgrade
 		return nil
 	}
@@ -98,8 +101,9 @@ func checkJoiner(image *cluster.Image, own config.Protection, enforces *config.P
 	return nil
 }
 
-// inheritProtection holds a node that joins, as after a change of disk, to what the members enforce: one open node would open
-// the cluster. It is recorded at once, because a node that is killed while it catches up returns as a member.
+// inheritProtection makes a joining node, such as one with a new disk, enforce what the members enforce, since one open node
+// would open the whole cluster. The result is saved at once, because a node that is killed while it catches up restarts as a
+// member.
 func (b *Broker) inheritProtection(members protection) error {
 	if lost := lostProtection(members, protectionOf(b.config)); lost != "" {
 		return fmt.Errorf("the cluster's other nodes run with %s, which these settings turn off: %s", lost, joinAdvice)

@@ -27,18 +27,18 @@ func (b *Broker) Reread(again *config.Broker) error {
 	b.logNotices(again)
 	b.log.Info("settings read again")
 	if len(waiting) > 0 {
-		b.log.Warn("settings that changed wait for the next start", "settings", strings.Join(waiting, ","))
+		b.log.Warn("some changed settings take effect only after a restart", "settings", strings.Join(waiting, ","))
 	}
 	return nil
 }
 
-// checkStatic refuses a broker's own settings that the cluster state rules out.
+// checkStatic refuses static settings that conflict with the cluster state.
 func checkStatic(image *cluster.Image, static *config.Broker) error {
 	return cmp.Or(node.CheckStaticPacking(image, static), node.CheckStaticOffsetsTopic(image, static))
 }
 
 func (b *Broker) setLogLevels(r *config.Resolver) {
-	if levels := r.LogLevels(); !maps.Equal(levels, b.levels) { // or levels that clients have set would be reset
+	if levels := r.LogLevels(); !maps.Equal(levels, b.levels) { // Storing unchanged levels would reset those that clients have set.
 		b.levels = levels
 		logs.LevelsOf(b.log).Store(&levels)
 	}
@@ -51,11 +51,11 @@ func (b *Broker) limitConnections(r *config.Resolver) {
 		limits.ListenerRate[l.Name] = r.ConnectionRate(l.Name)
 	}
 	if err := b.net.Limit(limits); err != nil {
-		b.log.Error("limits of connections stay as they were", "err", err)
+		b.log.Error("the connection limits could not be changed", "err", err)
 	}
 }
 
-// limitAddresses puts the quotas of addresses in force.
+// limitAddresses applies the connection rate quotas of IP addresses.
 func (b *Broker) limitAddresses(d cluster.Delta) {
 	if !d.Quotas {
 		return

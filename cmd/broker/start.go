@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// starting is what /readyz says while the broker is not ready.
+// starting holds the progress that /readyz reports while the broker is not ready.
 type starting struct {
 	mu    sync.Mutex
-	what  string // is being done
+	what  string // The current stage.
 	since time.Time
-	waits []func() error // what the stores wait for meanwhile
-	peers error          // what it waits for from other nodes
+	waits []func() error // Each returns why a data directory or the Raft log is blocked, or nil.
+	peers error          // Why the start waits for other nodes, or nil.
 }
 
 func (s *starting) stage(what string) {
@@ -28,7 +28,7 @@ func (s *starting) watch(waiting func() error) {
 	s.waits = append(s.waits, waiting)
 }
 
-// waitFor notes why the start waits for other nodes, and reports whether that is news.
+// waitFor records why the start waits for other nodes, and reports whether the reason has changed.
 func (s *starting) waitFor(reason error) (changed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -36,7 +36,7 @@ func (s *starting) waitFor(reason error) (changed bool) {
 	return changed
 }
 
-// why returns what is done, and on further lines what that waits for.
+// why returns the current stage and, on further lines, what it is waiting for.
 func (s *starting) why() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

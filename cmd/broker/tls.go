@@ -12,10 +12,10 @@ import (
 	"millrace/netio"
 )
 
-// certificatePoll is how often stores are read again. Watching files would miss those that are swapped by symbolic link.
+// certificatePoll is how often keystores and truststores are reloaded. Watching the files would miss a swapped symbolic link.
 const certificatePoll = 5 * time.Second
 
-// certificates are those of the TLS listeners.
+// certificates holds the certificates of the TLS listeners and the goroutine that reloads them.
 type certificates struct {
 	listeners []config.Listener
 	servers   map[string]*certs.Server // by listener
@@ -24,12 +24,16 @@ type certificates struct {
 	running   sync.WaitGroup
 }
 
-// openTLS gives those of the listeners that use TLS their certificates, and keeps them current until Close.
+// openTLS loads the certificates of the TLS listeners and keeps reloading them until Close.
 func (b *Broker) openTLS(network *netio.Options, listeners []config.Listener) error {
 	c, settings := &b.certificates, b.node.Settings()
 	c.listeners = slices.DeleteFunc(slices.Clone(listeners), func(l config.Listener) bool { return !l.UsesTLS() })
 	if len(c.listeners) == 0 {
-		if slices.ContainsFunc(listeners, func(l config.Listener) bool { t := settings.TLS(l); return t.KeystoreLocation != "" || t.Key != "" }) {
+		hasKeystore := func(l config.Listener) bool {
+			t := settings.TLS(l)
+			return t.KeystoreLocation != "" || t.Key != ""
+		}
+		if slices.ContainsFunc(listeners, hasKeystore) {
 			b.log.Warn("a keystore is set, but no listener uses TLS: add SSL://HOST:PORT or SASL_SSL://HOST:PORT to listeners")
 		}
 		return nil
@@ -40,11 +44,12 @@ func (b *Broker) openTLS(network *netio.Options, listeners []config.Listener) er
 		c.servers[l.Name] = server
 		wanted := settings.TLS(l)
 		if err := b.loadCertificate(l, wanted); !server.Loaded() {
-			// Only a running broker can correct its dynamic configs, so the static keystore stands in. Whom the listener
-			// trusts never falls back.
+			// Only a running broker can correct its dynamic configs, so it falls back to the static keystore. The truststore
+			// never falls back.
 			static := config.NewResolver(b.config, nil, nil).TLS(l)
 			if wanted != static {
-				err = fmt.Errorf("%w; the listener has dynamic configs, which override the settings and change only while the broker runs: put back the files that they name", err)
+				err = fmt.Errorf("%w; the listener has dynamic configs, which override the settings and change only while the broker runs: "+
+					"put back the files that they name", err)
 			}
 			_ = b.loadCertificate(l, wanted.WithKeystoreOf(static))
 			if !server.Loaded() {
@@ -97,7 +102,8 @@ func (b *Broker) loadCertificate(l config.Listener, settings config.TLS) error {
 	if changed {
 		b.log.Info("TLS certificate loaded", "listener", l.Name, "expires", server.Expires(), "client_auth", settings.ClientAuth)
 		if l.AdvertisedHost != "" && !server.Covers(l.AdvertisedHost) {
-			b.log.Warn("the TLS certificate lacks the advertised name, so clients that check names refuse it", "listener", l.Name, "name", l.AdvertisedHost)
+			b.log.Warn("the TLS certificate lacks the advertised name, so clients that check names refuse it",
+				"listener", l.Name, "name", l.AdvertisedHost)
 		}
 	}
 	return err

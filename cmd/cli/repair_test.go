@@ -45,7 +45,7 @@ func TestRepair(t *testing.T) {
 		t.Fatalf("start on damage: code %d, no %q in %s", code, want, errOut)
 	}
 	f(1, "nothing was changed")
-	f(1, "it would be made again of "+dir+"/meta.copy")
+	f(1, "it would be rebuilt from "+dir+"/meta.copy")
 	f(0, "repaired", "--dry-run=false")
 	f(0, "nothing to repair")
 	if kept, err := filepath.Glob(filepath.Join(dir, "meta.damaged-*", "MANIFEST-*")); err != nil || len(kept) != len(damaged) {

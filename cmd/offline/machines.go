@@ -12,7 +12,7 @@ const (
 	GroupMachine   uint8 = 2
 )
 
-// NewMachines returns every machine of the cluster state, empty.
+// NewMachines returns an empty instance of each state machine of the Raft group.
 func NewMachines() map[uint8]meta.Machine {
 	return map[uint8]meta.Machine{ClusterMachine: cluster.NewMachine(), GroupMachine: group.NewStore()}
 }

@@ -15,9 +15,9 @@ import (
 	"millrace/node/membership"
 )
 
-// Recover makes the stopped node in dir the only voter of its cluster. It passes what the node has to report and, without apply,
-// changes nothing. It is also how an old copy of a node, or of a single broker, takes its object store over.
-// It refuses while enough voters are running to form a majority with this node.
+// Recover makes the stopped node in dir the only voter of its cluster. It first passes the node's stored state to report, and
+// changes nothing unless apply is set. An old copy of a node or of a single broker also uses it to take over its object store.
+// It fails if enough voters are running to form a majority with this node.
 func Recover(ctx context.Context, dir string, apply bool, report func(*meta.Survivor)) error {
 	if _, err := os.Stat(filepath.Join(dir, datadir.LockName)); err != nil {
 		return fmt.Errorf("%s is not a broker's data directory: %w", dir, err)

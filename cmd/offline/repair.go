@@ -15,15 +15,16 @@ import (
 	"millrace/node/membership"
 )
 
-// Repair tells report what keeps a broker from starting on the data directory, or partitions out of service, and what is
-// done, or without apply would be done, about it; nothing where there is nothing to do. Nothing is removed: what is replaced is kept beside it. It refuses
-// a directory that is in use, and one that it cannot repair. fsys is any that reaches the directory.
+// Repair finds damage that keeps a broker from starting on dir or keeps partitions offline. It passes each finding and its
+// remedy to report, and applies the remedies only if apply is set. Replaced files are kept, never deleted. It fails if the
+// directory is in use or cannot be repaired. fsys may be any file system that can reach dir.
 func Repair(ctx context.Context, dir string, fsys diskio.FS, apply bool, report func(string)) error {
 	lock, err := lockForRepair(dir, fsys)
 	if err != nil {
 		return err
 	}
-	damaged, err := RepairMeta(ctx, meta.Options{Dir: filepath.Join(dir, datadir.StateName), Member: membership.IsMember(dir)}, apply, report)
+	state := meta.Options{Dir: filepath.Join(dir, datadir.StateName), Member: membership.IsMember(dir)}
+	damaged, err := RepairMeta(ctx, state, apply, report)
 	if err == nil {
 		err = inspect.Repair(dir, fsys, apply, report)
 	}
@@ -35,7 +36,8 @@ func Repair(ctx context.Context, dir string, fsys diskio.FS, apply bool, report 
 	return errors.Join(err, lock.Close())
 }
 
-// SkipEntry drops the entry of the cluster state's log that a failed start has named. Its other arguments are those of Repair.
+// SkipEntry drops the Raft log entry at index, which the error of a failed start names. Its other arguments are those of
+// Repair.
 func SkipEntry(ctx context.Context, dir string, fsys diskio.FS, index uint64, apply bool, report func(string)) error {
 	lock, err := lockForRepair(dir, fsys)
 	if err != nil {
@@ -99,10 +101,11 @@ func reportMetaRepair(repaired *meta.Repair, apply bool, report func(string)) {
 	if repaired.Rejoin {
 		report(fmt.Sprintf("  it %s set aside: the next start gets the state from the cluster and keeps the partitions", verb))
 	} else {
-		report(fmt.Sprintf("  it %s made again of %s", verb, repaired.From))
+		report(fmt.Sprintf("  it %s rebuilt from %s", verb, repaired.From))
 		report("  if topics were created after that, the next start renames their partitions to *.orphan: prefer a newer backup")
 		report("  with an object store: if changes are lost, nothing is uploaded until you run `millrace cluster recover`")
-		report("  lost changes can bring back old passwords and rights: on a secured broker, check `millrace user list` and `millrace acl list`")
+		report("  lost changes can bring back old passwords and permissions: " +
+			"on a secured broker, check `millrace user list` and `millrace acl list`")
 	}
 	if repaired.Aside != "" {
 		report(fmt.Sprintf("  the damaged state %s kept in %s", verb, repaired.Aside))

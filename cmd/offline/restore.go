@@ -36,35 +36,35 @@ const ProtectionName = "secured.json"
 // factorsName is the file in which a restore leaves the replication factors of the lost cluster. No broker reads it.
 const factorsName = "replication-factors.json"
 
-// RestoreOptions say what to restore, and where.
+// RestoreOptions say which cluster to restore, and into which data directories.
 type RestoreOptions struct {
-	Store     objstore.Store // what the URL names
+	Store     objstore.Store // The store that millrace.tier.url names.
 	ClusterID string         // may be empty if the store holds one cluster
-	DataDirs  []string       // the first gets the cluster state
+	DataDirs  []string       // The first directory receives the cluster state.
 	NodeID    int32
 	Drill     bool // neither the restore nor the restored cluster writes to the store
 
-	// Both are required, and are called one at a time.
+	// Warn and Progress are required. They are never called concurrently.
 	Warn     func(error)
 	Progress func(done, partitions int)
 }
 
-// Restoration is a backup that was read and fitted to one node, and is ready to be applied.
+// Restoration is a backup that has been read and rewritten for a single node. Apply writes it to disk.
 type Restoration struct {
 	ClusterID string
 	State     *backup.State
 	Image     *cluster.Image
 	Groups    *group.Store
 	group.Recovered
-	Tiers   map[model.ShardID]cluster.Tier // what the store holds of each partition
-	Damage  map[model.ShardID][]error      // what it lacks of that
-	Unknown []string                       // directories of topics that the state does not know
+	Tiers   map[model.ShardID]cluster.Tier // The range of each partition that the store holds.
+	Damage  map[model.ShardID][]error      // The missing or damaged objects within that range.
+	Unknown []string                       // The directories of topics that were created after the backup.
 	// FactorsFile is where Apply writes the replication factors that topics had, as a JSON object by name. It is empty if all were 1.
 	FactorsFile string
 
 	factors  map[string]int
 	o        RestoreOptions
-	store    objstore.Store // below the cluster's id
+	store    objstore.Store // The store, with the cluster ID as its prefix.
 	machines map[uint8]meta.Machine
 }
 
@@ -75,7 +75,7 @@ func PlanRestore(ctx context.Context, o RestoreOptions) (*Restoration, error) {
 			return nil, err
 		}
 	}
-	// Each request is repeated by itself: of the hundreds that a step may take, a throttling store refuses some every time.
+	// Retries are per request: a step can take hundreds of requests, and a throttling store would fail some in every attempt.
 	o.Store = objstore.Retrying(o.Store)
 	r := &Restoration{o: o, machines: NewMachines(), Tiers: map[model.ShardID]cluster.Tier{}, Damage: map[model.ShardID][]error{}}
 	owners, err := r.readState(ctx)
@@ -107,7 +107,8 @@ func PlanRestore(ctx context.Context, o RestoreOptions) (*Restoration, error) {
 	return r, err
 }
 
-// replicationFactors returns those above 1, by topic. Of a topic's partitions, the one with the most replicas counts.
+// replicationFactors returns each topic's replication factor, omitting factors of 1. If a topic's partitions differ, the
+// highest counts.
 func replicationFactors(image *cluster.Image) map[string]int {
 	factors := map[string]int{}
 	for t := range image.Topics {
@@ -145,7 +146,7 @@ func (r *Restoration) readState(ctx context.Context) (owners []uint64, err error
 		return nil, err
 	}
 	epochMax := uint64(math.MaxUint64)
-	if len(owners) > 0 { // a higher one is of a restore that was taken back
+	if len(owners) > 0 { // A higher epoch belongs to a restore that was undone.
 		epochMax = backup.Highest(owners)
 	}
 	r.State, err = backup.NewestState(ctx, r.store, epochMax, func(err error) { r.o.Warn(fmt.Errorf("%w; trying the one before", err)) })
@@ -154,12 +155,12 @@ func (r *Restoration) readState(ctx context.Context) (owners []uint64, err error
 	}
 	err = meta.LoadBackup(r.State.Machines, r.machines)
 	switch image := r.machines[ClusterMachine].(*cluster.Machine).Image(); {
-	case err != nil: // its checksum is right
+	case err != nil: // The checksum matched, so this is no damage.
 		return nil, fmt.Errorf("%s: %w (%w)", r.State.Name, backup.ErrNewerFormat, err)
 	case image.Level > cluster.LevelMax:
 		return nil, fmt.Errorf("%s has feature level %d: %w", r.State.Name, image.Level, backup.ErrNewerFormat)
 	case image.ClusterID != r.ClusterID:
-		return nil, fmt.Errorf("%s/%s is of cluster %s: give its directory that name again", r.ClusterID, r.State.Name, image.ClusterID)
+		return nil, fmt.Errorf("%s/%s belongs to cluster %s: give its directory that name again", r.ClusterID, r.State.Name, image.ClusterID)
 	}
 	return owners, nil
 }
@@ -182,7 +183,8 @@ func chooseCluster(ctx context.Context, store objstore.Store, named string) (str
 	return "", fmt.Errorf("name one of the store's clusters with --cluster-id:\n  %s", strings.Join(ids, "\n  "))
 }
 
-// describeBackup tells a lost cluster from the empty one that a blank node has founded since.
+// describeBackup summarizes a cluster's backup, so that the operator can tell the lost cluster from an empty one that a blank
+// node has founded since.
 func describeBackup(ctx context.Context, store objstore.Store) string {
 	machines := NewMachines()
 	s, err := backup.NewestState(ctx, store, math.MaxUint64, func(error) {})
@@ -199,7 +201,8 @@ func describeBackup(ctx context.Context, store objstore.Store) string {
 			bytes += image.Tier(model.ShardID{Topic: t.ID, Partition: int32(i)}).Bytes
 		}
 	}
-	return fmt.Sprintf(", backed up at %s; %.1f MB of records, topics: %d%s", s.Taken.UTC().Format(time.RFC3339), float64(bytes)/1e6, image.TopicCount(), example)
+	return fmt.Sprintf(", backed up at %s; %.1f MB of records, topics: %d%s",
+		s.Taken.UTC().Format(time.RFC3339), float64(bytes)/1e6, image.TopicCount(), example)
 }
 
 // findUnknown lists the topics in the store that were created after the backup.
@@ -217,7 +220,7 @@ func (r *Restoration) findUnknown(ctx context.Context) error {
 	return err
 }
 
-// findEnds looks for the uploads that the state does not know of yet, as the partitions' leader will.
+// findEnds finds the last uploaded object of each tiered partition, including uploads that are newer than the backup.
 func (r *Restoration) findEnds(ctx context.Context) error {
 	var ids []model.ShardID
 	for t := range r.Image.Topics {
@@ -263,8 +266,8 @@ func (r *Restoration) findEnd(ctx context.Context, id model.ShardID) (newest clu
 	return newest, damage, err
 }
 
-// Apply writes the data directory and, unless it is a drill, the owner object that fences the old cluster. That comes last but
-// for a rename, so that a directory which cannot be written fences nobody.
+// Apply writes the data directory and, unless this is a drill, the owner object that fences the old cluster. The owner object
+// is written just before the final rename, so a directory that cannot be written leaves the old cluster running.
 func (r *Restoration) Apply(ctx context.Context) (err error) {
 	dir, claim := r.o.DataDirs[0], r.Image.Store
 	if err := os.MkdirAll(dir, 0o750); err != nil {

@@ -12,7 +12,8 @@ import (
 	"millrace/node/datadir"
 )
 
-// IsNew reports whether no start has got past checkOrphans with this state. The first meta.copy has a feature level, but no broker.
+// IsNew reports whether no broker has ever finished starting on this cluster state. Such a state may already have a feature
+// level, but has no registered broker.
 func IsNew(image *cluster.Image) bool {
 	return len(image.Brokers()) == 0 && image.Level == cluster.LevelAlone
 }

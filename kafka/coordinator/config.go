@@ -27,7 +27,7 @@ func (s *Service) groupOptions(topics *groupTopics) group.Options {
 	}
 }
 
-// consumerConfig returns what takes effect for a group of the consumer protocol.
+// consumerConfig returns the effective config of a group that uses the consumer protocol (KIP-848).
 func (s *Service) consumerConfig(id string) consumer.Config {
 	b, image := s.node.Config, s.node.Image()
 	g := s.node.Settings().Group(image.GroupConfigs(id).Configs)
@@ -44,7 +44,7 @@ func (s *Service) shareConfig(id string) share.Config {
 		FromLatest: c.Reset == config.ResetLatest}
 }
 
-// streamsConfig returns what takes effect for a streams group.
+// streamsConfig returns the effective config of a streams group.
 func (s *Service) streamsConfig(id string) streams.Config {
 	c := s.node.Settings().Streams(s.node.Image().GroupConfigs(id).Configs)
 	return streams.Config{SessionTimeout: c.Session, HeartbeatInterval: c.Heartbeat, AssignmentInterval: c.Assignment,
@@ -70,11 +70,12 @@ func (s *Service) transactionOptions(tenure context.Context, term func() uint64)
 }
 
 func (s *Service) logSetAside(id, reason string, pause time.Duration) {
-	s.o.Logger.Error("group set aside after an internal error: its offsets are kept and its members rejoin after the pause; please report this",
+	s.o.Logger.Error("group set aside after an internal error: its offsets are kept and its members rejoin after the pause; "+
+		"please report this",
 		slog.String("group", id), slog.String("reason", reason), slog.Duration("pause", pause), slog.String("stack", string(debug.Stack())))
 }
 
-// newMemberID returns a random text in the form of a UUID.
+// newMemberID returns a random version 4 UUID.
 func newMemberID() string {
 	var b [16]byte
 	rand.Read(b[:]) // never fails

@@ -6,12 +6,12 @@ import "millrace/engine/model"
 type GroupLag struct {
 	Group, Topic string
 	Partition    int32
-	Offset       int64 // committed
-	Records      int64 // from there to the high watermark, at least 0
+	Offset       int64 // The committed offset.
+	Records      int64 // The records between Offset and the high watermark; never negative.
 }
 
-// GroupLags returns the lag of every committed offset by group, topic and partition. Partitions of which no replica
-// has reported are left out, here and below.
+// GroupLags returns the lag of every committed offset, sorted by group, topic and partition. Like the other lag functions, it
+// omits partitions for which no replica has reported a high watermark.
 func (s *Service) GroupLags() []GroupLag {
 	s.refreshWatermarks()
 	var list []GroupLag

@@ -13,24 +13,25 @@ import (
 	"millrace/node"
 )
 
-// Proposer replicates a command of the cluster's state and returns the machine's result once it is applied.
-// It blocks and may be called from many goroutines.
+// Proposer replicates commands through Raft. It is safe for concurrent use.
 type Proposer interface {
-	// ProposeIn proposes a command that is valid only in a term; in any other the error is meta.ErrNotLeader.
+	// ProposeIn replicates a command and blocks until the state machine has applied it. It fails with meta.ErrNotLeader unless
+	// this node leads in the given term.
 	ProposeIn(ctx context.Context, term uint64, machine uint8, command []byte) ([]byte, error)
 	// Term returns the term of the last applied entry. It does not block.
 	Term() uint64
-	// Waiting returns why no command is taken for now, and those taken may wait, nil where they are. It does not block.
+	// Waiting returns why the Raft log accepts no commands for now, such as a full disk, or nil. It does not block.
 	Waiting() error
 }
 
-// Options wire a Service. All are required.
+// Options configure a Service. All fields are required.
 type Options struct {
 	Node      *node.Node
 	Proposer  Proposer
-	Groups    *group.Store // registered with Proposer as the machine GroupCode
+	Groups    *group.Store // The state machine that Proposer knows by the ID GroupCode.
 	GroupCode uint8
-	// WriteMarkers ends a transaction in its partitions, and fails only when ctx ends. confirmed is Service.Confirmed.
+	// WriteMarkers writes a transaction's commit or abort markers to its partitions. It retries until ctx is cancelled. Its
+	// argument confirmed is Service.Confirmed.
 	WriteMarkers func(ctx context.Context, m txn.Markers, term uint64, confirmed func() bool) error
 	Logger       *slog.Logger
 	Now          func() time.Time

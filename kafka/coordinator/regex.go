@@ -10,13 +10,13 @@ import (
 	"millrace/meta/cluster"
 )
 
-// regexResolver finds the topics that regular expressions of groups stand for, beside the coordinator: some take long,
-// and all groups would wait for them.
+// regexResolver matches the regular expressions of subscriptions against the topic names. It has its own goroutine, because a
+// slow expression would otherwise delay every group.
 type regexResolver struct {
 	groups  *Service
 	mu      sync.Mutex
 	queue   []regexJob
-	running sync.WaitGroup // the goroutine that works the queue off, where there is anything in it
+	running sync.WaitGroup // Tracks the worker goroutine, which exists only while the queue is not empty.
 }
 
 type regexJob struct {
@@ -24,10 +24,10 @@ type regexJob struct {
 	regexes []string
 }
 
-// regexTimeout bounds what one expression may take: the members of its group keep what it stood for before.
+// regexTimeout limits the time for matching one expression. After a timeout the expression keeps its previous topics.
 const regexTimeout = 500 * time.Millisecond
 
-// resolve queues expressions of a group.
+// resolve queues a group's expressions for matching.
 func (r *regexResolver) resolve(id string, regexes []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -37,7 +37,7 @@ func (r *regexResolver) resolve(id string, regexes []string) {
 	}
 }
 
-// work is the goroutine. A job stays in the queue until it is done.
+// work drains the queue. A job stays in the queue until it is done, so that resolve starts no second worker.
 func (r *regexResolver) work() {
 	for {
 		r.mu.Lock()
@@ -69,7 +69,7 @@ func (r *regexResolver) match(job regexJob) {
 			continue
 		}
 		givenUp++
-		g.o.Logger.Warn("groups: a regular expression takes too long to match against the topics, and stands for what it did before",
+		g.o.Logger.Warn("groups: a regular expression takes too long to match against the topics, so it keeps its previous matches",
 			slog.String("group", job.group), slog.String("regex", regex[:min(len(regex), 200)]), slog.Int("topics", image.TopicCount()))
 	}
 	g.Run(func(c *group.Coordinator, now group.Now) { c.Resolved(now, job.group, found, givenUp) })

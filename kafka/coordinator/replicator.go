@@ -16,18 +16,18 @@ type replicator struct {
 	tenure      context.Context
 	currentTerm func() uint64
 	coordinator *group.Coordinator
-	result      chan groupOutcome // of the command in flight
-	stall       *time.Timer       // runs while there is one
+	result      chan groupOutcome // Receives the outcome of the command in flight.
+	stall       *time.Timer       // Runs while a command is in flight.
 
-	term    uint64 // read before the coordinator loaded its state
+	term    uint64 // The Raft term, read before the coordinator loaded its state.
 	command []byte
-	upTo    uint64 // the coordinator's number of it
-	busy    bool   // a command is in flight
-	lost    bool   // and nobody waits for it any more
-	unswept bool   // deletions of topics may have been lost with a command
+	upTo    uint64 // The coordinator's sequence number for command.
+	busy    bool   // A command is in flight.
+	lost    bool   // The requests that waited for that command have been failed.
+	unswept bool   // A failed command may have contained topic deletions.
 }
 
-// groupOutcome is what became of a command.
+// groupOutcome is the result of proposing a command.
 type groupOutcome struct {
 	result []byte
 	err    error
@@ -39,7 +39,7 @@ func newReplicator(tenure context.Context, s *Service, term func() uint64) *repl
 	return &replicator{service: s, tenure: tenure, currentTerm: term, term: term(), result: make(chan groupOutcome, 1), stall: stall}
 }
 
-// send begins to replicate what the coordinator has, unless a command is in flight.
+// send proposes the coordinator's pending changes, unless a command is already in flight.
 func (w *replicator) send() {
 	if w.busy {
 		return
@@ -50,11 +50,11 @@ func (w *replicator) send() {
 	}
 	w.busy, w.lost = true, false
 	w.stall.Reset(proposePause)
-	go w.propose() // until result
+	go w.propose() // It ends by sending to w.result.
 }
 
-// stalled is for a command that is in flight for long: where the log waits, until somebody makes room perhaps, those who
-// wait for the command are refused.
+// stalled is called when a command has been in flight for proposePause. If the Raft log is blocked, as on a full disk, it fails
+// the requests that wait for the command.
 func (w *replicator) stalled(now group.Now) {
 	if w.service.o.Proposer.Waiting() != nil {
 		w.coordinator.Lost(now)
@@ -63,7 +63,8 @@ func (w *replicator) stalled(now group.Now) {
 	w.stall.Reset(proposePause)
 }
 
-// arrived takes the result of the command in flight. A coordinator that gave it up loads what came of it from the store.
+// arrived handles the outcome of the command in flight. If the command failed or was abandoned, the coordinator reloads its
+// state from the store.
 func (w *replicator) arrived(o groupOutcome, now group.Now) {
 	w.stall.Stop()
 	w.busy = false
@@ -77,7 +78,7 @@ func (w *replicator) arrived(o groupOutcome, now group.Now) {
 	if o.err != nil && w.tenure.Err() == nil {
 		w.service.o.Logger.Warn("groups: changes were not replicated", slog.Any("err", o.err))
 	}
-	w.command = nil // it may still be read
+	w.command = nil // Raft may still read this buffer.
 	w.term, w.unswept = w.currentTerm(), true
 	w.coordinator.Lost(now)
 }
@@ -88,8 +89,8 @@ func (w *replicator) sweepTopics() {
 	w.coordinator.SweepTopics(func(id model.TopicID) bool { return w.service.node.Image().TopicByID(id) != nil })
 }
 
-// proposePause is how long the coordinator does not load its memory anew after a command failed: where the log
-// cannot be written every command fails.
+// proposePause is the backoff after a failed command. Each failure reloads the coordinator's state, and every command fails
+// while the Raft log cannot be written.
 const proposePause = 250 * time.Millisecond
 
 // propose replicates the command.

@@ -13,9 +13,9 @@ import (
 	"millrace/perf"
 )
 
-// Service drives the coordinator: one goroutine owns it, takes what is asked of it in order, and has its changes
-// replicated, one command at a time. What comes in while a command is in flight goes into the next one: commits
-// of many members share a command and a sync.
+// Service runs the coordinator on one goroutine, which executes queued functions in order and replicates the resulting changes,
+// one Raft command at a time. Changes made while a command is in flight are batched into the next, so the commits of many
+// members share one command and one fsync.
 type Service struct {
 	o       Options
 	node    *node.Node
@@ -23,12 +23,13 @@ type Service struct {
 	started time.Time // origin of the monotonic clock
 	clock   perf.SteadyClock
 
-	mu     sync.Mutex
-	queue  []func(*group.Coordinator, group.Now)
-	tenure context.Context // ends when this node ceases to coordinate; nil if it never did
+	mu    sync.Mutex
+	queue []func(*group.Coordinator, group.Now)
+	// tenure is cancelled when this node stops being the coordinator. It is nil if this node never was.
+	tenure context.Context
 
-	wake    chan struct{}   // of size 1
-	running context.Context // ends at Stop
+	wake    chan struct{}   // Buffered, with capacity 1.
+	running context.Context // Cancelled by Stop.
 	stop    context.CancelFunc
 	done    chan struct{} // closed when the goroutine has ended
 	regexes regexResolver
@@ -38,7 +39,7 @@ type Service struct {
 	watermarks watermarks
 }
 
-// Start runs the coordinator, whenever this node leads Raft, until Stop. ctx bounds its proposals.
+// Start runs the coordinator until Stop, whenever this node is the Raft leader. Cancelling ctx aborts its proposals.
 func Start(ctx context.Context, o Options) *Service {
 	s := &Service{o: o, node: o.Node, ctx: ctx, started: time.Now(),
 		wake: make(chan struct{}, 1), done: make(chan struct{})}
@@ -60,7 +61,8 @@ func Start(ctx context.Context, o Options) *Service {
 	return s
 }
 
-// groupTopics are the topics of one image: the coordinator's goroutine takes a newer one between calls only.
+// groupTopics looks topics up in one image. The image is replaced only between calls to the coordinator, so each call sees a
+// consistent set of topics.
 type groupTopics struct{ image *cluster.Image }
 
 func groupTopic(t *cluster.Topic) (consumer.Topic, bool) {
@@ -80,15 +82,15 @@ func (s *groupTopics) TopicByID(id model.TopicID) (consumer.Topic, bool) {
 	return groupTopic(s.image.TopicByID(id))
 }
 
-// now is the time of both clocks.
+// now returns the monotonic time and the wall clock time.
 func (s *Service) now() group.Now {
 	wall := s.o.Now()
 	steady := s.clock.Millis(wall)
 	return group.Now{Monotonic: time.Since(s.started), Unix: steady, Doubt: max(steady-wall.UnixMilli(), 0)}
 }
 
-// Run lets f run on the coordinator's goroutine. It returns false, and f never runs, unless this node coordinates.
-// What is queued is bounded by the bytes in flight of the requests that it is for.
+// Run queues f for the coordinator's goroutine. If this node is not the coordinator, it returns false and f never runs. The
+// queue needs no limit of its own, because queued.max.request.bytes limits the requests that fill it.
 func (s *Service) Run(f func(*group.Coordinator, group.Now)) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -114,7 +116,7 @@ func (s *Service) nudge() {
 	}
 }
 
-// Stop refuses what waits and whatever comes, with NOT_COORDINATOR, and ends the goroutine.
+// Stop ends the coordinator's goroutine. Pending and later requests get NOT_COORDINATOR.
 func (s *Service) Stop() {
 	s.stop()
 	<-s.done
@@ -126,7 +128,7 @@ func (s *Service) Stop() {
 
 func (s *Service) coordinatesLocked() bool { return s.tenure != nil && s.tenure.Err() == nil }
 
-// take returns what is queued, and whether nothing will come any more.
+// take returns the queued functions, and reports whether this node has stopped being the coordinator.
 func (s *Service) take(into []func(*group.Coordinator, group.Now)) (list []func(*group.Coordinator, group.Now), stopped bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,7 +136,7 @@ func (s *Service) take(into []func(*group.Coordinator, group.Now)) (list []func(
 	return list, !s.coordinatesLocked()
 }
 
-// onChange tells the coordinator of topics that came, went or grew, and of configs.
+// onChange notifies the coordinator of created, deleted and expanded topics, and of changed configs.
 func (s *Service) onChange(d cluster.Delta) {
 	if len(d.Topics) > 0 {
 		s.Run(func(c *group.Coordinator, _ group.Now) { c.TopicsChanged() })

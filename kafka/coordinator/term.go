@@ -8,8 +8,8 @@ import (
 	"millrace/kafka/group"
 )
 
-// serve coordinates whenever this node leads Raft. A broker alone always does, so that its offsets can be read even after
-// its Raft log has failed.
+// serve runs the coordinator whenever this node is the Raft leader. A single broker is always the coordinator, so that its
+// offsets can be read even after its Raft log has failed.
 func (s *Service) serve() {
 	defer close(s.done)
 	if !s.node.Clustered() {
@@ -49,7 +49,8 @@ func (s *Service) awaitLeading(met func(term uint64, leads bool) bool) {
 	}
 }
 
-// coordinate loads the groups from the store and runs them until tenure ends. Requests that wait then get NOT_COORDINATOR.
+// coordinate loads the groups from the store and serves them until tenure is cancelled. Pending requests then get
+// NOT_COORDINATOR.
 func (s *Service) coordinate(tenure context.Context, term func() uint64) {
 	topics := &groupTopics{image: s.node.Image()}
 	raft := newReplicator(tenure, s, term)
@@ -83,7 +84,8 @@ func (s *Service) coordinate(tenure context.Context, term func() uint64) {
 		select {
 		case <-tenure.Done():
 		case <-s.wake:
-			// The scheduler runs a woken goroutine ahead of those that were runnable, which would make a command of each request.
+			// The Go scheduler runs a woken goroutine first. Yielding lets other requests queue up, so that they share a
+			// command.
 			runtime.Gosched()
 		case <-timer.C:
 		case <-raft.stall.C:

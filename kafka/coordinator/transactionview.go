@@ -23,7 +23,7 @@ func (s *Service) UnfinishedTransactions() (list []txn.Unfinished, current bool)
 	return list, current
 }
 
-// unfinished is a txn.Unfinished whose id survives JSON.
+// unfinished carries a txn.Unfinished between nodes. Its ID is bytes, because JSON would alter invalid UTF-8.
 type unfinished struct {
 	txn.Unfinished
 	ID []byte

@@ -23,8 +23,7 @@ const (
 	viewWait = 150 * time.Millisecond
 )
 
-// askGroups returns what f says on the coordinator's goroutine, and whether this broker coordinates groups now. It
-// waits for the coordinator's turn.
+// askGroups runs f on the coordinator's goroutine and waits for its result. ok is false if this node is not the coordinator.
 func askGroups[T any](s *Service, f func(*group.Coordinator) T) (answer T, ok bool) {
 	got := make(chan T, 1)
 	if !s.Run(func(c *group.Coordinator, _ group.Now) { got <- f(c) }) {
@@ -38,8 +37,8 @@ func askGroups[T any](s *Service, f func(*group.Coordinator) T) (answer T, ok bo
 	}
 }
 
-// GroupMetrics returns the figures of groups, and whether this broker coordinates any now. It waits for the
-// coordinator's turn.
+// GroupMetrics returns the metrics of groups. ok is false if this node is not the coordinator. It blocks until the
+// coordinator's goroutine is free.
 func (s *Service) GroupMetrics() (m group.Metrics, ok bool) {
 	return askGroups(s, (*group.Coordinator).Metrics)
 }
@@ -57,8 +56,8 @@ func answerView[T any](s *Service, query string, read view[T]) {
 	})
 }
 
-// show returns a view from the coordinator, wherever it runs. If that does not answer, current is false and the view comes
-// from this node's store, which lacks only rebalances under way and what this node has missed.
+// show reads a view from the coordinator, on whichever node that runs. If it does not respond, current is false and the view is
+// built from this node's store, which lacks rebalances in progress and may lag behind.
 func show[T any](s *Service, query string, read view[T], id string) (answer T, current bool) {
 	answer, current = askGroups(s, func(c *group.Coordinator) T { return read(c, id) })
 	if current || !s.node.Clustered() {
@@ -88,7 +87,7 @@ func (s *Service) GroupSummaries() (list []group.Summary, current bool) {
 	return list, current
 }
 
-// summary is a group.Summary whose id survives JSON.
+// summary carries a group.Summary between nodes. Its ID is bytes, because JSON would alter invalid UTF-8.
 type summary struct {
 	group.Summary
 	ID []byte

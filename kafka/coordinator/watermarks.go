@@ -14,8 +14,10 @@ const (
 	watermarksQuery      rpc.Query[struct{}, []topicWatermarks]        = "group watermarks"
 	topicWatermarksQuery rpc.Query[[]model.TopicID, []topicWatermarks] = "topic watermarks"
 
-	joinWait      = time.Second // for the leaders, when a share group first subscribes
-	watermarksAge = time.Second // after which a broker is asked again
+	// joinWait limits the wait for partition leaders when a share group first subscribes to a topic.
+	joinWait = time.Second
+	// watermarksAge is how long a broker's report is cached.
+	watermarksAge = time.Second
 )
 
 // watermarks caches the high watermarks that other brokers reported, for consumer lag. The last report of a broker that is
@@ -30,7 +32,7 @@ type watermarks struct {
 type watermarkReport struct {
 	asked    time.Time
 	answered chan struct{}           // closed when the last query has ended
-	high     map[model.ShardID]int64 // replaced, never changed
+	high     map[model.ShardID]int64 // Immutable; each report replaces the whole map.
 }
 
 // topicWatermarks is one topic in the response to watermarksQuery.
@@ -57,8 +59,8 @@ func (s *Service) watermarksOf(_ context.Context, topics []model.TopicID) (list 
 	return list, nil
 }
 
-// LeaderWatermarks asks the leaders of topics for their high watermarks, past the cache. It leaves out those that do not answer
-// within joinWait.
+// LeaderWatermarks asks the partition leaders of topics for their high watermarks, bypassing the cache. It omits the partitions
+// whose leader does not respond within joinWait.
 func (s *Service) LeaderWatermarks(topics []*cluster.Topic) map[model.ShardID]int64 {
 	var ids []model.TopicID
 	led := map[int32]map[model.ShardID]bool{}

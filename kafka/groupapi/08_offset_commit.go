@@ -12,8 +12,8 @@ import (
 // OffsetCommit (8), versions 2 to 10: retention in v2 to v4 only (KIP-211), v6 leader epochs (KIP-320), v7 static
 // members (KIP-345), v9 GROUP_ID_NOT_FOUND and KIP-848's errors, v10 topics by id (KIP-848).
 
-// OffsetCommit answers when the offsets are kept. A partition that does not exist is refused without regard to the
-// group, and where none is left the group is not asked, as in Kafka.
+// OffsetCommit responds once the offsets are replicated. As in Kafka, an unknown partition is refused without consulting the
+// group, and if no partition remains, the group is not checked at all.
 func (s *Service) OffsetCommit(r *call.Request) {
 	req := r.Body.(*kmsg.OffsetCommitRequest)
 	resp := req.ResponseKind().(*kmsg.OffsetCommitResponse)
@@ -41,7 +41,9 @@ func (s *Service) OffsetCommit(r *call.Request) {
 				answer.ErrorCode = errcode.UnknownTopicOrPartition
 				continue
 			}
-			o := group.CommitOffset{Topic: topic.ID, Name: topic.Name, Partition: p.Partition, Offset: p.Offset, LeaderEpoch: -1, Metadata: textIn(p.Metadata)}
+			o := group.CommitOffset{
+				Topic: topic.ID, Name: topic.Name, Partition: p.Partition, Offset: p.Offset, LeaderEpoch: -1, Metadata: textIn(p.Metadata),
+			}
 			if r.Version >= 6 {
 				o.LeaderEpoch = p.LeaderEpoch
 			}
@@ -67,7 +69,8 @@ func (s *Service) OffsetCommit(r *call.Request) {
 	}
 }
 
-// namedOrIdentified looks a topic up by its name or its id; missing is the code for one that is not there or is forbidden.
+// namedOrIdentified looks a topic up by name or, from version 10, by ID. missing is the error code for an unknown or forbidden
+// topic.
 func namedOrIdentified(r *call.Request, image *cluster.Image, name string, id [16]byte) (topic *cluster.Topic, missing int16) {
 	ref := r.Topic(name)
 	ref.ID, ref.ByID = id, r.Version >= 10
@@ -75,7 +78,7 @@ func namedOrIdentified(r *call.Request, image *cluster.Image, name string, id [1
 	return topic, errcode.Of(err)
 }
 
-// textIn is a text that may be missing.
+// textIn returns a nullable string's value, or "" for null.
 func textIn(s *string) string {
 	if s == nil {
 		return ""

@@ -18,11 +18,11 @@ import (
 // require_stable (KIP-447), v8 several groups (KIP-709), v9 member id and
 // epoch (of KIP-848 groups only), v10 topics by id.
 
-// offsetOnWire is about what an offset takes in an answer without its metadata.
+// offsetOnWire is the approximate size of one offset in a response, without its metadata.
 const offsetOnWire = 24
 
-// OffsetFetch reads what is applied. A group that does not exist has no offsets, which is no error, and an offset
-// that was never committed is -1 with empty metadata.
+// OffsetFetch returns the committed offsets. An unknown group has no offsets, which is not an error. An offset that was never
+// committed is -1 with empty metadata.
 func (s *Service) OffsetFetch(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.OffsetFetchRequest)
 	resp := req.ResponseKind().(*kmsg.OffsetFetchResponse)
@@ -71,7 +71,8 @@ func (s *Service) OffsetFetch(r *call.Request) kmsg.Response {
 		out.Topic = t.Topic
 		for _, p := range t.Partitions {
 			answer := kmsg.NewOffsetFetchResponseTopicPartition()
-			answer.Partition, answer.Offset, answer.LeaderEpoch, answer.Metadata, answer.ErrorCode = p.Partition, p.Offset, p.LeaderEpoch, p.Metadata, p.ErrorCode
+			answer.Partition, answer.ErrorCode = p.Partition, p.ErrorCode
+			answer.Offset, answer.LeaderEpoch, answer.Metadata = p.Offset, p.LeaderEpoch, p.Metadata
 			if code != errcode.None {
 				answer.ErrorCode, answer.Offset, answer.Metadata = code, -1, new("")
 			}
@@ -82,7 +83,7 @@ func (s *Service) OffsetFetch(r *call.Request) kmsg.Response {
 	return resp
 }
 
-// offsetsOf returns what is asked of one group, or all of it.
+// offsetsOf returns the requested offsets of one group, or all of them if the list of topics is null.
 func (s *Service) offsetsOf(r *call.Request, asked *kmsg.OffsetFetchRequestGroup) []kmsg.OffsetFetchResponseGroupTopic {
 	image := s.node.Image()
 	if asked.Topics == nil {
@@ -106,7 +107,10 @@ func (s *Service) offsetsOf(r *call.Request, asked *kmsg.OffsetFetchRequestGroup
 		for j, p := range in.Partitions {
 			if topic != nil {
 				out.Partitions[j] = s.offsetOf(r, asked.Group, group.Place{Topic: topic.ID, Name: topic.Name, Partition: p})
-			} else if out.Partitions[j] = fetchedOffset(p, group.Offset{}, false); r.Version >= 10 || missing == errcode.TopicAuthorizationFailed {
+				continue
+			}
+			out.Partitions[j] = fetchedOffset(p, group.Offset{}, false)
+			if r.Version >= 10 || missing == errcode.TopicAuthorizationFailed {
 				out.Partitions[j].ErrorCode = missing
 			}
 		}
@@ -115,7 +119,7 @@ func (s *Service) offsetsOf(r *call.Request, asked *kmsg.OffsetFetchRequestGroup
 	return list
 }
 
-// allOffsetsOf returns all that is committed of topics that exist.
+// allOffsetsOf returns a group's committed offsets in all topics that still exist.
 func (s *Service) allOffsetsOf(r *call.Request, image *cluster.Image, id string) []kmsg.OffsetFetchResponseGroupTopic {
 	list := []kmsg.OffsetFetchResponseGroupTopic{}
 	var last model.TopicID
@@ -134,7 +138,8 @@ func (s *Service) allOffsetsOf(r *call.Request, image *cluster.Image, id string)
 	return list
 }
 
-// offsetOf looks for a staged offset first: the other way round, a transaction could commit in between unnoticed.
+// offsetOf checks for a pending transactional offset before it reads the committed one. In the opposite order, a transaction
+// could commit between the two reads unnoticed.
 func (s *Service) offsetOf(r *call.Request, id string, p group.Place) kmsg.OffsetFetchResponseGroupTopicPartition {
 	if r.Body.(*kmsg.OffsetFetchRequest).RequireStable && s.store.Unstable(id, p) {
 		unstable := fetchedOffset(p.Partition, group.Offset{}, false)

@@ -11,14 +11,15 @@ import (
 )
 
 // FindCoordinator (10), versions 0 to 6: v1 types of keys, v4 several keys (KIP-699), v6 share groups (KIP-932).
-// There are no share groups yet: a share key is a type that is not known.
+// Share keys are refused as an unknown type: only Kafka's brokers send them, and millrace has no separate share coordinator.
 
 const (
 	coordinatorOfGroup       = 0
 	coordinatorOfTransaction = 1
 )
 
-// FindCoordinator names the Raft leader for every group and transactional id. During an election the dispatcher has waited briefly for one.
+// FindCoordinator returns the Raft leader for every group and transactional ID. During an election, the dispatcher has already
+// waited briefly for a leader.
 func (s *Service) FindCoordinator(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.FindCoordinatorRequest)
 	resp := req.ResponseKind().(*kmsg.FindCoordinatorResponse)
@@ -41,7 +42,7 @@ func (s *Service) FindCoordinator(r *call.Request) kmsg.Response {
 		answer.ErrorCode = errcode.InvalidRequest
 		answer.ErrorMessage = call.TextOrNull(fmt.Sprintf("coordinator type %d is not known", kind))
 	}
-	// Clients take this code as final, where "not available" would make them ask again for ever.
+	// Clients treat this code as fatal. COORDINATOR_NOT_AVAILABLE would make them retry for ever.
 	if kind == coordinatorOfTransaction {
 		if err := s.node.CheckTransactions(); err != nil {
 			answer = kmsg.FindCoordinatorResponseCoordinator{ErrorCode: errcode.TransactionalIDAuthorizationFailed,

@@ -11,7 +11,8 @@ import (
 // JoinGroup (11), versions 0 to 9: v1 rebalance timeout, v4 required member id (KIP-394), v5 static members
 // (KIP-345), v7 protocol type (KIP-559), v8 reason (KIP-800), v9 skip_assignment (KIP-814).
 
-// JoinGroup answers when the generation begins, which may take minutes: no bytes of the frame are kept for it.
+// JoinGroup responds when the generation begins. That can take minutes, so it copies what it needs and releases the request's
+// frame.
 func (s *Service) JoinGroup(r *call.Request) {
 	req := r.Body.(*kmsg.JoinGroupRequest)
 	for i := range req.Protocols {

@@ -10,7 +10,7 @@ import (
 
 // Heartbeat (12), versions 0 to 4: v3 static members (KIP-345).
 
-// Heartbeat keeps a member's session and tells whether it has to join again.
+// Heartbeat renews a member's session and tells the member whether it must rejoin.
 func (s *Service) Heartbeat(r *call.Request) {
 	req := r.Body.(*kmsg.HeartbeatRequest)
 	if !s.coordinator.Run(func(c *group.Coordinator, now group.Now) { c.Heartbeat(now, req, r.Reply) }) {

@@ -10,7 +10,7 @@ import (
 
 // LeaveGroup (13), versions 0 to 5: v3 several members, also by instance id (KIP-345), v5 reason (KIP-800).
 
-// LeaveGroup takes members out.
+// LeaveGroup removes members from a group.
 func (s *Service) LeaveGroup(r *call.Request) {
 	req := r.Body.(*kmsg.LeaveGroupRequest)
 	if !s.coordinator.Run(func(c *group.Coordinator, now group.Now) { c.Leave(now, req, r.Reply) }) {

@@ -11,7 +11,7 @@ import (
 // SyncGroup (14), versions 0 to 5: v3 static members (KIP-345), v5 protocol type and name (KIP-559), which a request
 // must carry there.
 
-// SyncGroup answers when the leader's assignment is kept.
+// SyncGroup responds once the group leader's assignment is replicated.
 func (s *Service) SyncGroup(r *call.Request) {
 	req := r.Body.(*kmsg.SyncGroupRequest)
 	refuse := func(code int16) {

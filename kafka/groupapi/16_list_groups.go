@@ -20,7 +20,9 @@ func (s *Service) ListGroups(r *call.Request) {
 	list := func(c *group.Coordinator, _ group.Now) {
 		resp.Groups = c.List(req.StatesFilter, req.TypesFilter)
 		if rights := r.Session.Rights(); !rights.Allows(r.Operation, acl.Cluster, acl.ClusterName) {
-			resp.Groups = slices.DeleteFunc(resp.Groups, func(g kmsg.ListGroupsResponseGroup) bool { return !rights.Allows(r.Operation, acl.Group, g.Group) })
+			resp.Groups = slices.DeleteFunc(resp.Groups, func(g kmsg.ListGroupsResponseGroup) bool {
+				return !rights.Allows(r.Operation, acl.Group, g.Group)
+			})
 		}
 		r.Reply(resp)
 	}

@@ -14,8 +14,8 @@ import (
 
 // DeleteGroups (42), versions 0 to 3 (KIP-229; v3 error messages, KIP-1043).
 
-// DeleteGroups forgets groups without members, and answers when all of them are gone. One that is named twice is
-// answered once. A share group stays while its dead letters wait.
+// DeleteGroups deletes empty groups and responds when all of them are gone. A group that is named twice gets one result. A
+// share group is not deleted while it has dead letters that are not written yet.
 func (s *Service) DeleteGroups(r *call.Request) {
 	req := r.Body.(*kmsg.DeleteGroupsRequest)
 	resp := req.ResponseKind().(*kmsg.DeleteGroupsResponse)

@@ -14,7 +14,7 @@ import (
 
 // OffsetDelete (47), version 0 (KIP-496).
 
-// OffsetDelete forgets committed offsets of topics that no member of the group reads.
+// OffsetDelete deletes a group's committed offsets in topics to which no member is subscribed.
 func (s *Service) OffsetDelete(r *call.Request) {
 	req := r.Body.(*kmsg.OffsetDeleteRequest)
 	resp := req.ResponseKind().(*kmsg.OffsetDeleteResponse)

@@ -13,7 +13,7 @@ import (
 
 // ConsumerGroupHeartbeat (68), versions 0 to 1 (KIP-848; v1 regular expressions and member ids that clients make).
 
-// ConsumerGroupHeartbeat answers when what the member is told is kept.
+// ConsumerGroupHeartbeat responds once the state that the response reveals is replicated.
 func (s *Service) ConsumerGroupHeartbeat(r *call.Request) {
 	req := r.Body.(*kmsg.ConsumerGroupHeartbeatRequest)
 	refuse := func(code int16) {
@@ -23,7 +23,8 @@ func (s *Service) ConsumerGroupHeartbeat(r *call.Request) {
 	}
 	client := clientOf(r)
 	if session := r.Session; session.Restricted() {
-		if slices.ContainsFunc(req.SubscribedTopicNames, func(topic string) bool { return !session.Authorize(acl.Describe, acl.Topic, topic) }) {
+		hidden := func(topic string) bool { return !session.Authorize(acl.Describe, acl.Topic, topic) }
+		if slices.ContainsFunc(req.SubscribedTopicNames, hidden) {
 			refuse(errcode.TopicAuthorizationFailed)
 			return
 		}

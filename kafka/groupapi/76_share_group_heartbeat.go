@@ -17,7 +17,8 @@ import (
 
 // ShareGroupHeartbeat (76), version 1 (KIP-932).
 
-// ShareGroupHeartbeat answers when what the member is told is kept. The first reply has its partitions.
+// ShareGroupHeartbeat responds once the state that the response reveals is replicated. The first response already has the
+// member's assignment.
 func (s *Service) ShareGroupHeartbeat(r *call.Request) {
 	req := r.Body.(*kmsg.ShareGroupHeartbeatRequest)
 	resp := req.ResponseKind().(*kmsg.ShareGroupHeartbeatResponse)
@@ -41,12 +42,13 @@ func (s *Service) ShareGroupHeartbeat(r *call.Request) {
 	r.Reply(resp)
 }
 
-// ShareConnectionClosed tells that a connection has ended which carried heartbeats to a share group. It does not block.
+// ShareConnectionClosed notifies the coordinator that a connection which carried a share group's heartbeats has closed. It does
+// not block.
 func (s *Service) ShareConnectionClosed(id string, connection uint64) {
 	s.coordinator.Run(func(c *group.Coordinator, now group.Now) { c.ShareDisconnected(now, id, connection) })
 }
 
-// requireShareGroups returns the refusal of a request below the feature level of share groups.
+// requireShareGroups returns an error code and message if the cluster's feature level is too low for share groups.
 func (s *Service) requireShareGroups() (int16, *string) {
 	if err := s.node.Image().Require(cluster.LevelShareGroups, "a share group"); err != nil {
 		return errcode.UnsupportedVersion, call.TextOrNull(err.Error())
@@ -54,8 +56,9 @@ func (s *Service) requireShareGroups() (int16, *string) {
 	return errcode.None, nil
 }
 
-// endsAtJoin returns where the topics end that a heartbeat brings to a group that begins at the latest offset. So whatever is produced
-// after the reply is delivered, however late the first fetch comes.
+// endsAtJoin returns the high watermarks of newly subscribed topics, for a group that starts at the latest offset. Fixing the
+// start offsets at the join means that every record produced after the response is delivered, however late the first fetch
+// arrives.
 func (s *Service) endsAtJoin(req *kmsg.ShareGroupHeartbeatRequest) map[model.ShardID]int64 {
 	if req.SubscribedTopicNames == nil || share.CheckHeartbeat(req) != nil || s.node.Clustered() && s.node.ControllerID() != s.node.ID ||
 		s.node.ShareConfig(req.GroupID).Reset != config.ResetLatest {

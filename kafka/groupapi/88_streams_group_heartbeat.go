@@ -20,10 +20,10 @@ import (
 
 // StreamsGroupHeartbeat (88), versions 0 to 1 (KIP-1071; v1 KIP-1331).
 
-// creationTimeout bounds how long a heartbeat waits for internal topics. The next one goes on from there.
+// creationTimeout limits how long a heartbeat waits for internal topics to be created. The next heartbeat continues the work.
 const creationTimeout = 5 * time.Second
 
-// StreamsGroupHeartbeat answers when what the member is told is kept.
+// StreamsGroupHeartbeat responds once the state that the response reveals is replicated.
 func (s *Service) StreamsGroupHeartbeat(r *call.Request) {
 	client := clientOf(r)
 	beat, err := streams.NewRequest(r.Body.(*kmsg.StreamsGroupHeartbeatRequest), client.ID, client.Host)
@@ -46,9 +46,11 @@ func (s *Service) checkStreamsJoin(r *call.Request, topics []string) error {
 		case err != nil:
 			return &consumer.Refusal{Code: kerr.StreamsInvalidTopology, Message: err.Error()}
 		case node.IsOwnTopic(name) || name == node.ReservedTopic:
-			return &consumer.Refusal{Code: kerr.StreamsInvalidTopology, Message: "A topology cannot use the broker's internal topic " + name + "."}
+			return &consumer.Refusal{Code: kerr.StreamsInvalidTopology,
+				Message: "A topology cannot use the broker's internal topic " + name + "."}
 		case !r.Session.Authorize(acl.Describe, acl.Topic, name):
-			return &consumer.Refusal{Code: kerr.TopicAuthorizationFailed, Message: "Joining a streams group needs DESCRIBE on topic " + name + "."}
+			return &consumer.Refusal{Code: kerr.TopicAuthorizationFailed,
+				Message: "Joining a streams group needs DESCRIBE on topic " + name + "."}
 		}
 	}
 	return nil
@@ -66,13 +68,15 @@ func (s *Service) streamsHeartbeat(r *call.Request, beat *streams.Request) {
 	}
 }
 
-// createInternalTopics sends CreateTopics in the client's name, so its rights and its quota of mutations apply. It returns the
-// first failure as a sentence.
+// createInternalTopics runs CreateTopics on behalf of the client, so its permissions and its controller mutation quota apply.
+// It returns the first failure as a sentence.
 func (s *Service) createInternalTopics(r *call.Request, topics []kmsg.TopicInfo) (failure string) {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version, req.TimeoutMillis = req.MaxVersion(), int32(creationTimeout.Milliseconds())
 	for _, t := range topics {
-		topic := kmsg.CreateTopicsRequestTopic{Topic: t.Topic, NumPartitions: t.NumPartitions, ReplicationFactor: cmp.Or(t.ReplicationFactor, -1)}
+		topic := kmsg.CreateTopicsRequestTopic{
+			Topic: t.Topic, NumPartitions: t.NumPartitions, ReplicationFactor: cmp.Or(t.ReplicationFactor, -1),
+		}
 		for _, c := range t.Configs {
 			topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: c.Key, Value: &c.Value})
 		}

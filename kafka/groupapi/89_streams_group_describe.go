@@ -13,11 +13,11 @@ import (
 
 // StreamsGroupDescribe (89), versions 0 to 1 (KIP-1071; v1 the assignor, and descriptions of topologies, which are not stored).
 
-// StreamsStatusTag is a tagged field of StreamsGroupDescribe that only millrace knows. In the request it is empty and asks for
-// statuses; in a group of the response it holds the text of why that is NotReady.
+// StreamsStatusTag is a private tagged field of StreamsGroupDescribe. In the request it is empty and asks for the groups'
+// statuses. In a group of the response it holds the reason why that group is NotReady.
 const StreamsStatusTag = 0x4D52
 
-// StreamsStatus returns the field of that tag, if it is there.
+// StreamsStatus returns the value of StreamsStatusTag, if tags has it.
 func StreamsStatus(tags *kmsg.Tags) (text string, found bool) {
 	field, found := call.Tagged(tags, StreamsStatusTag)
 	return string(field), found
@@ -37,7 +37,7 @@ func (s *Service) StreamsGroupDescribe(r *call.Request) {
 			out.ErrorCode = errcode.GroupAuthorizationFailed
 		} else if c != nil {
 			if described := c.StreamsDescribe(id); r.Session.Restricted() && topologyHidden(r, described.Topology) {
-				out.ErrorCode, out.ErrorMessage = errcode.TopicAuthorizationFailed, call.TextOrNull("describing a group needs DESCRIBE on all of its topics")
+				out.ErrorCode, out.ErrorMessage = errcode.TopicAuthorizationFailed, call.TextOrNull(hiddenTopics)
 			} else {
 				out = described
 			}
@@ -59,6 +59,8 @@ func topologyHidden(r *call.Request, t *kmsg.StreamsGroupDescribeResponseGroupTo
 	hidden := func(topic string) bool { return !r.May(acl.Topic, topic) }
 	return t != nil && slices.ContainsFunc(t.Subtopologies, func(s kmsg.StreamsGroupDescribeResponseGroupTopologySubtopology) bool {
 		return slices.ContainsFunc(slices.Concat(s.SourceTopics, s.RepartitionSinkTopics), hidden) ||
-			slices.ContainsFunc(slices.Concat(s.StateChangelogTopics, s.RepartitionSourceTopics), func(t kmsg.TopicInfo) bool { return hidden(t.Topic) })
+			slices.ContainsFunc(slices.Concat(s.StateChangelogTopics, s.RepartitionSourceTopics), func(t kmsg.TopicInfo) bool {
+				return hidden(t.Topic)
+			})
 	})
 }

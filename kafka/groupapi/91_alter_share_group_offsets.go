@@ -15,7 +15,7 @@ import (
 
 // AlterShareGroupOffsets (91), version 0 (KIP-932).
 
-// AlterShareGroupOffsets sets start offsets of a share group without members, and makes the group if there is none.
+// AlterShareGroupOffsets sets the start offsets of an empty share group, and creates the group if it does not exist.
 func (s *Service) AlterShareGroupOffsets(r *call.Request) {
 	req := r.Body.(*kmsg.AlterShareGroupOffsetsRequest)
 	resp := req.ResponseKind().(*kmsg.AlterShareGroupOffsetsResponse)

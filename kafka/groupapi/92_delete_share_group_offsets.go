@@ -14,7 +14,7 @@ import (
 
 // DeleteShareGroupOffsets (92), version 0 (KIP-932).
 
-// DeleteShareGroupOffsets has a share group without members forget how far it is in topics.
+// DeleteShareGroupOffsets deletes the state of an empty share group in the given topics.
 func (s *Service) DeleteShareGroupOffsets(r *call.Request) {
 	req := r.Body.(*kmsg.DeleteShareGroupOffsetsRequest)
 	resp := req.ResponseKind().(*kmsg.DeleteShareGroupOffsetsResponse)

@@ -44,12 +44,12 @@ func New(o Options) *Service {
 	return &Service{o: o, node: o.Node, coordinator: o.Coordinator, store: o.Coordinator.GroupStore()}
 }
 
-// groupsInTurn is how many groups of one request the coordinator shows at a time.
+// groupsInTurn is how many groups of one request are described before the coordinator serves other requests.
 const groupsInTurn = 256
 
-// each lets show run for every group that a request names, once for one that it names again: its members may take a
-// megabyte of the answer. Other requests come between, however many there are. Then it lets end run. From where the
-// coordinator has stopped, show is given none. Both run on one goroutine, the coordinator's or the caller's.
+// each calls show for every distinct group in ids, and then calls end. Duplicates are dropped because one description can take
+// a megabyte. The groups are handled in batches, so that a large request does not starve others. If this node is not, or no
+// longer, the coordinator, show gets a nil coordinator. The callbacks never run concurrently.
 func (s *Service) each(ids []string, show func(c *group.Coordinator, id string), end func()) {
 	var named call.Seen[string]
 	ids = slices.DeleteFunc(ids, named.Again)
@@ -76,12 +76,12 @@ func (s *Service) each(ids []string, show func(c *group.Coordinator, id string),
 	goOn()
 }
 
-// clientOf is who sent a request.
+// clientOf returns the client ID and host of a request's sender.
 func clientOf(r *call.Request) group.Client {
 	return group.Client{ID: r.ClientID, Host: "/" + node.HostOf(r.Remote)}
 }
 
-// codeOfGroup returns the code of an error of the coordinator, which are all Kafka's own.
+// codeOfGroup converts an error of the coordinator to a Kafka error code and message.
 func codeOfGroup(err error) (int16, *string) {
 	if err == nil {
 		return errcode.None, nil

@@ -31,7 +31,7 @@ func backUp(t *testing.T, b *bt.Broker, name string) (putBack func()) {
 func loseState(t *testing.T, b *bt.Broker) {
 	b.Kill(t)
 	bt.Want(t, "remove", os.RemoveAll(filepath.Join(b.DataDir, "meta")), nil)
-	(&stoppedLog{Broker: b}).inspect(t, 0, "made again", "--repair", "--dry-run=false")
+	(&stoppedLog{Broker: b}).inspect(t, 0, "rebuilt from", "--repair", "--dry-run=false")
 	b.Restart(t)
 }
 
