@@ -15,12 +15,12 @@ func TestLimitFor(t *testing.T) {
 		t.Helper()
 		want(t, limitFor(1000, size, sourceBytes), limit)
 	}
-	f(logSize{1500, 900}, 1450, "1000") // as on the source
+	f(logSize{1500, 900}, 1450, "1000") // about the same size as on the source
 	f(logSize{900, 500}, 0, "1000")
-	f(logSize{900, 500}, 100, "1800") // nothing would go at once, but sooner than on the source
+	f(logSize{900, 500}, 100, "1800") // nothing is deleted at once, but it would be sooner than on the source
 	f(logSize{8000, 7000}, 800, "8200")
 	f(logSize{8000, 7000}, 0, "8000")
-	f(logSize{1500, 1000}, 1500, "1500") // its segments end elsewhere
+	f(logSize{1500, 1000}, 1500, "1500") // its segments have different boundaries
 }
 
 func TestFetchSizeFollowsTheLink(t *testing.T) {

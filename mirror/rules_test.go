@@ -14,7 +14,7 @@ import (
 	"millrace/meta/cluster"
 )
 
-// want compares printed forms.
+// want compares the printed forms of two values.
 func want(t *testing.T, got any, want string) {
 	t.Helper()
 	if text := fmt.Sprint(got); text != want {
@@ -22,7 +22,7 @@ func want(t *testing.T, got any, want string) {
 	}
 }
 
-// wantError takes "" for no error.
+// wantError checks an error's text; "" means that no error is expected.
 func wantError(t *testing.T, err error, part string) {
 	t.Helper()
 	if (err == nil) != (part == "") || err != nil && !strings.Contains(err.Error(), part) {
@@ -80,7 +80,8 @@ func TestCopiedConfigs(t *testing.T) {
 	const set, inherited = kmsg.ConfigSourceDynamicTopicConfig, kmsg.ConfigSourceDefaultConfig
 	f := func(name, value string, source kmsg.ConfigSource, unfencedLimit, copiedAndLeft string) {
 		t.Helper()
-		copied, left := copiedConfigs([]kmsg.DescribeConfigsResponseResourceConfig{{Name: name, Value: &value, Source: source}}, unfencedLimit)
+		described := []kmsg.DescribeConfigsResponseResourceConfig{{Name: name, Value: &value, Source: source}}
+		copied, left := copiedConfigs(described, unfencedLimit)
 		want(t, fmt.Sprint(copied, left), copiedAndLeft)
 	}
 	f("segment.ms", "5", set, "", "map[segment.ms:5] []")
@@ -94,7 +95,9 @@ func TestCopiedConfigs(t *testing.T) {
 }
 
 func TestStraysOutlastASourceThatDoesNotAnswer(t *testing.T) {
-	topic := &cluster.Topic{Name: "t", Mirror: &cluster.TopicMirror{Ends: []int64{5, 5, 5}, Strays: []cluster.OffsetRange{{Partition: 1, From: 5, To: 9}}}}
+	topic := &cluster.Topic{Name: "t", Mirror: &cluster.TopicMirror{
+		Ends: []int64{5, 5, 5}, Strays: []cluster.OffsetRange{{Partition: 1, From: 5, To: 9}},
+	}}
 	strays := straysOf(topic, 4, map[topicPartition]int64{{"t", 0}: 5, {"t", 2}: 6, {"t", 3}: 2}) // partition 3 was added since
 	want(t, strays, "[{1 5 9} {2 5 6} {3 0 2}]")
 	want(t, rangeEnds(append(strays, cluster.OffsetRange{Partition: 1, To: 3})), "[0 9 6 2]")
@@ -129,7 +132,8 @@ func TestSnapshotIsCopied(t *testing.T) {
 
 func TestSnapshotDiffers(t *testing.T) {
 	of := func(end, committed int64) snapshot {
-		return snapshot{ends: map[topicPartition]int64{{"t", 0}: end}, groups: sourceGroups{offsets: map[string][]group.CommitOffset{"g": {{Offset: committed}}}}}
+		groups := sourceGroups{offsets: map[string][]group.CommitOffset{"g": {{Offset: committed}}}}
+		return snapshot{ends: map[topicPartition]int64{{"t", 0}: end}, groups: groups}
 	}
 	wantError(t, of(5, 3).differs(of(5, 3)), "")
 	wantError(t, of(6, 3).differs(of(5, 3)), "moved from offset 5 to 6")
@@ -156,11 +160,11 @@ func TestSessionSendsOnlyChanges(t *testing.T) {
 		want(t, text, asked)
 		s.answered(answer)
 	}
-	f(0, "session 0 epoch 0: 0@0 1@0", at(0, 0), at(1, 0)) // the broker makes none
+	f(0, "session 0 epoch 0: 0@0 1@0", at(0, 0), at(1, 0)) // the broker creates no session
 	f(7, "session 0 epoch 0: 0@0 1@0", at(0, 0), at(1, 0))
 	f(7, "session 7 epoch 1: 1@5", at(0, 0), at(1, 5))
 	f(7, "session 7 epoch 2: 2@0 forget [0]", at(1, 5), at(2, 0))
-	s.resend(topicPartition{"t", 0}) // which it does not have
+	s.resend(topicPartition{"t", 0}) // a partition that is not in the session
 	f(7, "session 7 epoch 3:", at(1, 5), at(2, 0))
 	s.resend(topicPartition{"t", 1})
 	f(8, "session 7 epoch 0: 1@5 2@0", at(1, 5), at(2, 0))

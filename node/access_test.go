@@ -14,7 +14,9 @@ import (
 func twoReaders(t testing.TB, authorizer string) (n *Node, refs [2]TopicRef) {
 	n = newTestNodeWith(t, config.Settings{"authorizer.class.name": {Value: authorizer}})
 	createTopic(t, n, "t")
-	rules := []acl.Rule{{Principal: "User:*", Host: "*", Name: "t", Resource: acl.Topic, Pattern: acl.Literal, Operation: acl.Read, Permission: acl.Allow}}
+	rules := []acl.Rule{
+		{Principal: "User:*", Host: "*", Name: "t", Resource: acl.Topic, Pattern: acl.Literal, Operation: acl.Read, Permission: acl.Allow},
+	}
 	for i := 1; i < 10_000; i++ {
 		rules = append(rules, rules[0])
 		rules[i].Name, rules[i].Pattern = fmt.Sprint(i), acl.Literal+acl.Pattern(i%2)

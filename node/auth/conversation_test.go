@@ -99,7 +99,7 @@ func TestRenewalKeepsTheUser(t *testing.T) {
 	}
 }
 
-// withTokens returns a fixture whose listener takes the issuer's tokens, for an hour at most.
+// withTokens returns a fixture whose listener accepts the issuer's tokens, for an hour at most.
 func withTokens(t *testing.T) (*fixture, *tokentest.Issuer, string) {
 	issuer, keys := tokentest.New("key"), filepath.Join(t.TempDir(), "keys")
 	if err := os.WriteFile(keys, issuer.KeySet(), 0o600); err != nil {

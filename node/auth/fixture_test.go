@@ -17,7 +17,7 @@ type fixture struct {
 	*Service
 	t        *testing.T
 	machine  *cluster.Machine
-	log      strings.Builder // with the audit log
+	log      strings.Builder // includes the audit log
 	catchUp  func()          // runs once, at the next barrier
 	listener Origin
 }
@@ -45,7 +45,8 @@ func (f *fixture) commit(c cluster.Command) {
 }
 
 func (f *fixture) setPassword(user string, m scram.Mechanism, password string) {
-	f.commit(cluster.AlterUsers{Secret: "decoys", Changes: []cluster.UserChange{{Name: user, Set: []scram.Credential{scram.New(m, password)}}}})
+	change := cluster.UserChange{Name: user, Set: []scram.Credential{scram.New(m, password)}}
+	f.commit(cluster.AlterUsers{Secret: "decoys", Changes: []cluster.UserChange{change}})
 }
 
 func (f *fixture) deleteUser(user string, m scram.Mechanism) {

@@ -21,7 +21,8 @@ type change func(*cluster.Image) cluster.Command
 func always(c cluster.Command) change { return func(*cluster.Image) cluster.Command { return c } }
 
 func start(run byte) change {
-	return always(cluster.RegisterBroker{ClusterID: "c", NodeID: 1, Incarnation: [16]byte{run}, Time: firstStart.Add(time.Duration(run) * time.Hour)})
+	at := firstStart.Add(time.Duration(run) * time.Hour)
+	return always(cluster.RegisterBroker{ClusterID: "c", NodeID: 1, Incarnation: [16]byte{run}, Time: at})
 }
 
 func create(name string, id model.TopicID) change {
@@ -40,7 +41,8 @@ func upload(random uint64) change {
 }
 
 func keepLonger(image *cluster.Image) cluster.Command {
-	return cluster.AlterConfigs{Resources: []cluster.ResourceConfigs{{Kind: cluster.TopicResource, Name: "t", Version: image.TopicByID(tieredID).ConfigVersion,
+	return cluster.AlterConfigs{Resources: []cluster.ResourceConfigs{{Kind: cluster.TopicResource, Name: "t",
+		Version: image.TopicByID(tieredID).ConfigVersion,
 		Configs: map[string]string{"remote.storage.enable": "true", "retention.ms": "-1"}}}}
 }
 
@@ -48,7 +50,8 @@ func keepLonger(image *cluster.Image) cluster.Command {
 func after(t *testing.T, changes ...change) *cluster.Image {
 	t.Helper()
 	m := cluster.NewMachine()
-	for _, c := range append([]change{always(cluster.RaiseLevel{Level: cluster.LevelTiering}), start(1), create("t", tieredID)}, changes...) {
+	setup := []change{always(cluster.RaiseLevel{Level: cluster.LevelTiering}), start(1), create("t", tieredID)}
+	for _, c := range append(setup, changes...) {
 		if _, err := m.Apply(c(m.Image()).AppendCommand(nil)); err != nil {
 			t.Fatal(err)
 		}

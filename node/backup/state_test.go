@@ -49,7 +49,8 @@ func TestNewestState(t *testing.T) {
 	newer[4]++
 	binary.BigEndian.PutUint32(newer, perf.UpdateCRC32C(0, newer[4:]))
 	store := objstore.Dir(t.TempDir())
-	for name, data := range map[string][]byte{stateName(1, 9): good, stateName(1, 10): good, stateName(2, 1): good[:5], stateName(3, 1): newer,
+	for name, data := range map[string][]byte{stateName(1, 9): good, stateName(1, 10): good,
+		stateName(2, 1): good[:5], stateName(3, 1): newer,
 		"state/notes.txt": nil, stateName(0, 1): nil} {
 		if err := objstore.PutBytes(t.Context(), store, "c/"+name, data); err != nil {
 			t.Fatal(err)

@@ -21,7 +21,7 @@ import (
 // member is a broker's control plane on real Raft and links, without partitions.
 type member struct {
 	*Agent
-	end func() // as if the process were killed
+	end func() // stops it as if the process were killed
 }
 
 func must[T any](v T, err error) T {
@@ -76,7 +76,8 @@ func startMember(t *testing.T, c config.Cluster) *member {
 	eventually(t, "registered", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		r, err := client.RegisterMember(ctx, cluster.RegisterMember{RegisterBroker: cluster.RegisterBroker{ClusterID: raft.Meta.ClusterID(), NodeID: id}, LevelMax: cluster.LevelMax})
+		broker := cluster.RegisterBroker{ClusterID: raft.Meta.ClusterID(), NodeID: id}
+		r, err := client.RegisterMember(ctx, cluster.RegisterMember{RegisterBroker: broker, LevelMax: cluster.LevelMax})
 		session = cluster.Session{NodeID: id, Epoch: r.Epoch}
 		return err == nil && r.Err() == nil
 	})
@@ -121,7 +122,7 @@ func TestSilentBrokerLosesItsLeaseAndIsFenced(t *testing.T) {
 	if silent.o.Raft.IsLeader() {
 		silent, other = other, silent
 	}
-	silent.Close() // its Raft goes on
+	silent.Close() // its Raft node keeps running
 	eventually(t, "it has no lease", func() bool { return !silent.Leased() })
 	eventually(t, "it is fenced", func() bool {
 		if silent.o.Raft.IsLeader() { // which would leave the cluster without a controller

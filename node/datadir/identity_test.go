@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestUnreadableIdentity: a further directory that cannot say whose it is costs its own partitions, not the start.
+// TestUnreadableIdentity checks that a further directory whose identity cannot be read takes only its own partitions offline,
+// and does not prevent the start.
 func TestUnreadableIdentity(t *testing.T) {
 	paths, opened := []string{t.TempDir(), t.TempDir()}, []bool{true, true}
 	if _, _, err := identify(1, paths, opened); err != nil {
@@ -25,8 +26,7 @@ func TestUnreadableIdentity(t *testing.T) {
 	}
 }
 
-// A start was refused for ever where either of the files that keep data directories together was lost, and what it said was to
-// empty the further ones.
+// The broker must start when either of the files that tie the data directories together is lost.
 func TestLostDirectoryFiles(t *testing.T) {
 	paths, opened := []string{t.TempDir(), t.TempDir(), t.TempDir()}, []bool{true, true, true}
 	start := func(paths []string, opened []bool) error {
@@ -43,7 +43,7 @@ func TestLostDirectoryFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	list, identity := filepath.Join(paths[0], furtherName), filepath.Join(paths[1], identityName)
-	// The first start was killed before the list was there.
+	// The first start was killed before it wrote the list.
 	if err := errors.Join(os.Remove(list), os.Remove(filepath.Join(paths[2], identityName)), start(paths, opened)); err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func TestLostDirectoryFiles(t *testing.T) {
 			if err := harm(); err != nil {
 				t.Fatal(err)
 			}
-			if path == list { // nothing may be forgotten
+			if path == list { // no directory may be dropped from the list
 				if start(paths, []bool{true, true, false}) == nil {
 					t.Error("a start without one of the directories")
 				}

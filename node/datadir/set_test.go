@@ -12,21 +12,25 @@ import (
 	"millrace/engine/model"
 )
 
-// TestDirectoryFailsWhileServing: a failed sync stops the writes of one directory alone, and new shards go elsewhere.
+// TestDirectoryFailsWhileServing checks that a failed fsync stops writes to that directory only, and that new shards go
+// elsewhere.
 func TestDirectoryFailsWhileServing(t *testing.T) {
 	disks := []*disktest.Disk{disktest.New(1), disktest.New(2)}
 	d := &Set{list: []*directory{{path: "/first"}, {path: "/second"}}}
 	for i, at := range d.list {
 		at.fs = disks[i]
 		var err error
-		at.store, err = engine.Open(t.Context(), engine.Options{Dir: at.path, FS: disks[i], IndexFS: disks[i].PebbleFS(), Logger: slog.New(slog.DiscardHandler)})
+		at.store, err = engine.Open(t.Context(), engine.Options{
+			Dir: at.path, FS: disks[i], IndexFS: disks[i].PebbleFS(), Logger: slog.New(slog.DiscardHandler),
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
 	defer d.Close()
 	ensure := func(partition int32) *engine.Shard {
-		sh, err := d.Ensure(model.ShardID{Topic: model.TopicID{1}, Partition: partition}, engine.ShardSpec{TopicName: "a", Config: &engine.ShardConfig{SegmentBytes: 1 << 20}}, false)
+		spec := engine.ShardSpec{TopicName: "a", Config: &engine.ShardConfig{SegmentBytes: 1 << 20}}
+		sh, err := d.Ensure(model.ShardID{Topic: model.TopicID{1}, Partition: partition}, spec, false)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,7 +59,8 @@ func TestDirectoryFailsWhileServing(t *testing.T) {
 	}
 }
 
-// TestPick: much more room decides, else the fewest shards do, and a cordoned directory is taken where all are.
+// TestPick checks that placement prefers clearly more free space, then fewer shards, and uses a cordoned directory only if all
+// are cordoned.
 func TestPick(t *testing.T) {
 	const segment = 1 << 20
 	dir := func(segments, shards int) *directory {

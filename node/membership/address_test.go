@@ -56,7 +56,10 @@ func TestWildcardListenerFindsItsAddress(t *testing.T) {
 func TestStaleNameOfAnotherMemberIsNotTakenForOwn(t *testing.T) {
 	f := func(want, recorded, advertised string, answers ...answer) {
 		t.Helper()
-		a := &Agent{options: Options{Settings: &config.Broker{}}, list: []string{"a:1", "b:1", "c:1"}, listen: ":1", record: record{Address: recorded}}
+		a := &Agent{
+			options: Options{Settings: &config.Broker{}}, list: []string{"a:1", "b:1", "c:1"},
+			listen: ":1", record: record{Address: recorded},
+		}
 		a.options.Settings.Cluster.Listener = &config.Listener{Port: 1, AdvertisedHost: advertised, AdvertisedPort: 1}
 		if got, _ := a.locate(answers, true); got != want {
 			t.Errorf("address %q, want %q", got, want)

@@ -38,7 +38,7 @@ func TestLocalGateAdmitsOnlyTheUsersOfNodes(t *testing.T) {
 		return l
 	}
 	peer := listen(nodeUser, "127.0.0.1:0").Addr().String()
-	if l, err := net.Listen("tcp", "127.0.0.2:"+portOf(peer)); err == nil { // the same port at another address is no peer's
+	if l, err := net.Listen("tcp", "127.0.0.2:"+portOf(peer)); err == nil { // same port, but not a peer's address
 		l.Close()
 		listen(stranger, l.Addr().String())
 	}
@@ -64,7 +64,8 @@ func TestLocalGateAdmitsOnlyTheUsersOfNodes(t *testing.T) {
 		}
 		c.Close()
 	}
-	if _, err := refused.Read(make([]byte, 1)); err != io.EOF || len(refusals) != 1 || !strings.Contains((<-refusals).Error(), "user 4712") {
+	_, err := refused.Read(make([]byte, 1))
+	if err != io.EOF || len(refusals) != 1 || !strings.Contains((<-refusals).Error(), "user 4712") {
 		t.Errorf("the stranger is not closed and reported once: %v", err)
 	}
 }

@@ -80,8 +80,12 @@ func (c *testCluster) startNode(id int32) *testNode {
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
 	peers, address := peer.New(peer.Options{Listener: listener}), func(id int32) string { return c.nodes[id].address }
 	peers.SetIdentity(peer.Identity{ClusterID: "c", NodeID: id})
-	registered := must(c.client.RegisterMember(ctx, cluster.RegisterMember{RegisterBroker: cluster.RegisterBroker{ClusterID: "c", NodeID: id}, LevelMax: cluster.LevelMax}))
-	n := &testNode{session: cluster.Session{NodeID: id, Epoch: registered.Epoch}, address: listener.Addr().String(), loop: work.NewSerial(), advanced: make(chan model.ShardID, 1)}
+	broker := cluster.RegisterBroker{ClusterID: "c", NodeID: id}
+	registered := must(c.client.RegisterMember(ctx, cluster.RegisterMember{RegisterBroker: broker, LevelMax: cluster.LevelMax}))
+	n := &testNode{
+		session: cluster.Session{NodeID: id, Epoch: registered.Epoch}, address: listener.Addr().String(),
+		loop: work.NewSerial(), advanced: make(chan model.ShardID, 1),
+	}
 	must(c.client.Operate(ctx, cluster.UnfenceBrokers{Brokers: []cluster.Session{n.session}}))
 	settings := must(config.ParseBroker(config.Settings{"node.id": {Value: fmt.Sprint(id)}}))
 	n.Node = node.New(node.Options{Config: settings, Dirs: dirs, Cluster: c.machine, Controller: c.client, Peers: peers, Logger: log})
@@ -127,7 +131,8 @@ type appendReply = func(AppendResponse, error)
 
 // intercept puts a function between the calls to append and their handler.
 func (n *testNode) intercept(f func(serve func(reply appendReply), reply appendReply)) {
-	AppendCall.Handle(n.RPC, func(q *AppendRequest) work.Loop { return n.service.loopOf(q.Shard) }, func(q AppendRequest, _ bool, reply appendReply) {
+	loopFor := func(q *AppendRequest) work.Loop { return n.service.loopOf(q.Shard) }
+	AppendCall.Handle(n.RPC, loopFor, func(q AppendRequest, _ bool, reply appendReply) {
 		f(func(reply appendReply) { n.service.leaderOf(q.Shard).append(q, reply) }, reply)
 	})
 }

@@ -115,7 +115,8 @@ func TestAppenderEndsWithItsEpochOrTopic(t *testing.T) {
 	must(c.client.DeleteTopics(t.Context(), cluster.DeleteTopics{IDs: []model.TopicID{c.id.Topic}}))
 	other.add("c")
 	other.expect(t, "c: "+ErrClosed.Error())
-	if _, err := await(other.node, func(done func(Page, error)) { other.client.Read(ReadRequest{Shard: c.id}, nil, done) }); !errors.Is(err, rpc.ErrGone) {
+	read := func(done func(Page, error)) { other.client.Read(ReadRequest{Shard: c.id}, nil, done) }
+	if _, err := await(other.node, read); !errors.Is(err, rpc.ErrGone) {
 		t.Errorf("a read of a deleted topic got %v", err)
 	}
 }

@@ -19,7 +19,8 @@ type transactor struct {
 
 func (x *transactor) run(submit func() error) {
 	must(await(x.c.nodes[0], func(done appendReply) {
-		x.done, x.append = done, engine.Append{Loop: x.c.nodes[0].client.sink, Owner: x, ExpectedEpoch: anyEpoch, RequireHighWatermark: true}
+		x.done = done
+		x.append = engine.Append{Loop: x.c.nodes[0].client.sink, Owner: x, ExpectedEpoch: anyEpoch, RequireHighWatermark: true}
 		if err := submit(); err != nil {
 			done(AppendResponse{}, err)
 		}
@@ -31,7 +32,9 @@ func (x *transactor) write(producer int64, value string) {
 		ticket, sequence := x.c.shard(0).Ticket(), x.sequences[producer]
 		x.sequences[producer]++
 		x.records, x.count, x.append.Ticket = AppendRecord(nil, &model.Record{Value: []byte(value)}), 1, &ticket
-		x.append.Header = model.AppendHeader{Flags: model.FlagTransactional, ProducerID: producer, BaseSequence: sequence, LastSequence: sequence}
+		x.append.Header = model.AppendHeader{
+			Flags: model.FlagTransactional, ProducerID: producer, BaseSequence: sequence, LastSequence: sequence,
+		}
 		return x.c.shard(0).Submit(&x.append, x)
 	})
 }
@@ -74,7 +77,8 @@ func TestCommittedReadShowsNeitherOpenNorAbortedRecords(t *testing.T) {
 	}
 	replayed := 0
 	must(await(remote, func(done func(bool, error)) {
-		remote.client.Replay(Position{c.id, 0, -1}, new(bool), func(*model.Record) bool { replayed++; return true }, func() { done(true, nil) })
+		visit := func(*model.Record) bool { replayed++; return true }
+		remote.client.Replay(Position{c.id, 0, -1}, new(bool), visit, func() { done(true, nil) })
 	}))
 	if replayed != 4 {
 		t.Errorf("replayed %d records", replayed)

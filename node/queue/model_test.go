@@ -18,9 +18,13 @@ type model struct {
 func TestWindowAgainstModel(t *testing.T) {
 	for seed := range uint64(300) {
 		m := &model{T: t, random: rand.New(rand.NewPCG(seed, 0)), w: New(0)}
-		m.w.Rules = Rules{LockDuration: 40, Backoff: time.Duration(seed % 3 * 5), DeliveriesMax: int16(2 + seed%5), LocksMax: int64(5 + seed%40),
-			Renew: true, DeadLetters: seed%2 == 0}
-		steps := []func(){m.produce, m.fetch, m.fetch, m.fetch, m.acknowledge, m.acknowledge, m.acknowledge, m.acknowledge, m.expire, m.rare}
+		m.w.Rules = Rules{LockDuration: 40, Backoff: time.Duration(seed % 3 * 5), DeliveriesMax: int16(2 + seed%5),
+			LocksMax: int64(5 + seed%40),
+			Renew:    true, DeadLetters: seed%2 == 0}
+		steps := []func(){
+			m.produce, m.fetch, m.fetch, m.fetch,
+			m.acknowledge, m.acknowledge, m.acknowledge, m.acknowledge, m.expire, m.rare,
+		}
 		for step := range 400 {
 			m.now++
 			steps[m.random.IntN(len(steps))]()
@@ -193,7 +197,7 @@ func (m *model) rare() {
 	}
 }
 
-// reload is a change of leader, to one that may lack the end of the log.
+// reload simulates a change to a new leader, which may lack the end of the log.
 func (m *model) reload() {
 	w, err := ParseState(m.w.AppendState(nil))
 	if err != nil {
@@ -253,7 +257,8 @@ func (m *model) compare() {
 func checkRuns(t *testing.T, w *Window) {
 	next := w.start
 	for i, r := range w.runs {
-		if r.First != next || r.Len() <= 0 || i == 0 && r.state == finished || i > 0 && r.status == w.runs[i-1].status || i == len(w.runs)-1 && r.fresh() {
+		if r.First != next || r.Len() <= 0 || i == 0 && r.state == finished ||
+			i > 0 && r.status == w.runs[i-1].status || i == len(w.runs)-1 && r.fresh() {
 			t.Errorf("run %d of %+v from %d", i, w.runs, w.start)
 		}
 		next = r.Next

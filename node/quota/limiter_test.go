@@ -18,7 +18,7 @@ const (
 	mutated   = cluster.ControllerMutationRate
 )
 
-// quotaTest is a limiter with a clock that stands still.
+// quotaTest is a limiter with a manually advanced clock.
 type quotaTest struct {
 	*testing.T
 	*Limiter
@@ -47,11 +47,12 @@ func part(name string) cluster.QuotaPart {
 	return cluster.QuotaPart{Match: cluster.QuotaNamed, Name: name}
 }
 
-// limit sets a quota of a user and a client id; "*" is the default, "" none.
+// limit sets a quota for a user and a client id. "*" selects the default, and "" leaves that part out.
 func (q *quotaTest) limit(user, client string, key cluster.QuotaKey, value float64) {
 	q.Helper()
 	e := cluster.QuotaEntity{cluster.QuotaUser: part(user), cluster.QuotaClientID: part(client)}
-	outcomes, err := cluster.NewClient(q, 1, q.machine).AlterQuotas(q.Context(), cluster.AlterQuotas{Changes: []cluster.QuotaChange{{Entity: e, Set: []cluster.QuotaSetting{{Key: key, Value: value}}}}})
+	changes := []cluster.QuotaChange{{Entity: e, Set: []cluster.QuotaSetting{{Key: key, Value: value}}}}
+	outcomes, err := cluster.NewClient(q, 1, q.machine).AlterQuotas(q.Context(), cluster.AlterQuotas{Changes: changes})
 	if err != nil || outcomes[0].Failed() {
 		q.Fatal(outcomes, err)
 	}
@@ -86,7 +87,7 @@ func TestRates(t *testing.T) {
 	q.equal("after a long time", c.Record(produced, 10_000), time.Duration(0))
 }
 
-// A client that waits as it is told comes to its quota.
+// A client that obeys its throttle times converges on its quota.
 func TestWaitingKeepsTheRate(t *testing.T) {
 	q := newQuotaTest(t)
 	q.limit("", "*", fetched, 1<<20)
@@ -143,7 +144,7 @@ func TestPrecedence(t *testing.T) {
 	q.limit("", "other", produced, 1)
 	for i, p := range places {
 		q.limit(p[0], p[1], produced, float64(i+1))
-		q.limit("me", "c", fetched, 99) // of another kind
+		q.limit("me", "c", fetched, 99) // a different kind of quota
 		most, _ := q.of("c").Burst(produced)
 		q.equal(fmt.Sprint(p), most, float64(i+1)*10)
 	}
@@ -157,7 +158,7 @@ func TestPrecedence(t *testing.T) {
 	}
 }
 
-// All client ids of a user share its quota; a default for client ids is each one's own.
+// All client ids of a user share the user's quota, but a default client id quota applies to each id separately.
 func TestWhoIsMeasuredTogether(t *testing.T) {
 	f := func(user, client string, together bool) {
 		t.Helper()

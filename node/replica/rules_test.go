@@ -14,10 +14,10 @@ import (
 // rule is a piece of the product's source without which the simulation must fail.
 type rule struct {
 	name string
-	seed uint64 // a history that needs it; after a change of the simulation the search goes on from here
+	seed uint64 // a history that needs the rule; if the simulation changes, the search continues from here
 	file string
 	code string // occurs once in the file
-	how  string // code with a switch
+	how  string // the format that wraps code in a switch
 }
 
 // scripted is the seed of a rule that one of the TestScripted histories needs.
@@ -64,7 +64,8 @@ var rules = []rule{
 	{"numbered answers", 2, "follower.go", "a.Number != f.number", "(f.number == 0 || ruleOff != %q && %s)"},
 	{"a copy inherits what was purged", scripted, "follower.go", "log.RaisePurged(m.Purged)", skipped},
 	{"one answer per pull", scripted, "follower.go", "a.Kind != News", asFalse},
-	{"cut to the own end of the epoch", 9, "follower.go", "offset = min(a.EpochEnd, ownEnd)", "if offset = a.EpochEnd; ruleOff != %q { %s }"},
+	{"cut to the own end of the epoch", 9, "follower.go", "offset = min(a.EpochEnd, ownEnd)",
+		"if offset = a.EpochEnd; ruleOff != %q { %s }"},
 	{"no cut into what was cleaned", scripted, "follower.go", "offset < log.Cleaned()", asFalse},
 
 	{"ELR", 0, inCluster + "draft.go", "d.transition.elr = without(union(d.transition.elr, d.ISR), isr...)", skipped},
@@ -111,7 +112,8 @@ func TestRulesAreNeeded(t *testing.T) {
 			}
 			run := func(off, seed, histories string) ([]byte, error) {
 				command := exec.CommandContext(t.Context(), program, "-test.run", tests)
-				command.Env = append(os.Environ(), "MILLRACE_TEST_RULE_OFF="+off, "MILLRACE_TEST_SEED="+seed, "MILLRACE_TEST_HISTORIES="+histories)
+				command.Env = append(os.Environ(),
+					"MILLRACE_TEST_RULE_OFF="+off, "MILLRACE_TEST_SEED="+seed, "MILLRACE_TEST_HISTORIES="+histories)
 				return command.CombinedOutput()
 			}
 			out, err := run(r.name, fmt.Sprint(r.seed), "20000")
@@ -142,7 +144,8 @@ func switchedSources(t *testing.T) map[string]string {
 		}
 		sources[path] = strings.Replace(sources[path], r.code, fmt.Sprintf(r.how, r.name, r.code), 1)
 		dir := filepath.Dir(path)
-		sources[filepath.Join(dir, "ruleoff.go")] = "package " + filepath.Base(dir) + `; import "os"; var ruleOff = os.Getenv("MILLRACE_TEST_RULE_OFF")`
+		sources[filepath.Join(dir, "ruleoff.go")] = "package " + filepath.Base(dir) +
+			`; import "os"; var ruleOff = os.Getenv("MILLRACE_TEST_RULE_OFF")`
 	}
 	return sources
 }
@@ -157,7 +160,8 @@ func buildWith(t *testing.T, sources map[string]string) (program string) {
 	check(t, err)
 	overlay, program := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "simulation")
 	check(t, os.WriteFile(overlay, encoded, 0o600))
-	if out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-c", "-o", program).CombinedOutput(); err != nil {
+	build := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-c", "-o", program)
+	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)
 	}
 	return program

@@ -50,7 +50,7 @@ func TestScriptedSecondFollowerJoinsDuringAProposal(t *testing.T) {
 	}
 }
 
-// Neither log can come about by the simulated faults, but both can by a restored backup.
+// The simulated faults cannot produce either log, but a restored backup can produce both.
 func TestScriptedForeignLogStartsOver(t *testing.T) {
 	w, n := withNewcomer()
 	emptyAt := func(offset int64) {

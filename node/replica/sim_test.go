@@ -37,7 +37,8 @@ func simulate(t *testing.T, seed uint64) {
 	w := newWorld(seed)
 	w.tracing = true
 	failure := w.run()
-	t.Fatalf("\n%sseed %d violates %s\nrepeat with: MILLRACE_TEST_SEED=%[2]d MILLRACE_TEST_HISTORIES=1 go test -run 'TestSimulation$' ./node/replica",
+	t.Fatalf("\n%sseed %d violates %s\nrepeat with: "+
+		"MILLRACE_TEST_SEED=%[2]d MILLRACE_TEST_HISTORIES=1 go test -run 'TestSimulation$' ./node/replica",
 		&w.trace, seed, failure)
 }
 

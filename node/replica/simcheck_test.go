@@ -8,15 +8,15 @@ import (
 	"millrace/meta/cluster"
 )
 
-// ledger is what clients were promised. It begins anew when a replica that was not eligible is elected.
+// ledger records the guarantees given to clients. It is reset when a replica that was not eligible is elected.
 type ledger struct {
 	since     int32     // the epoch of that election
 	committed []*record // by offset; nil where no reader saw one
-	expired   int64     // retention has removed what is below
+	expired   int64     // retention has removed the offsets below this
 	leaders   map[int32]cluster.Session
 	highs     map[int32]int64
-	lastLost  []int32 // ceased to be eligible while the partition was offline
-	grown     bool    // since the logs were checked
+	lastLost  []int32 // replicas that ceased to be eligible while the partition was offline
+	grown     bool    // it has grown since the logs were last checked
 }
 
 // violation is the panic that ends a history.
@@ -63,7 +63,7 @@ func (w *world) checkCommitted(n *node) {
 	w.read(n)
 }
 
-// read consumes all that a leader or follower serves.
+// read consumes every record that a leader or follower serves.
 func (w *world) read(n *node) {
 	if n.log.matched < w.since {
 		return
@@ -182,7 +182,8 @@ func (w *world) checkCommand(before *cluster.Image, c cluster.Command) {
 	}
 }
 
-// checkLongest requires that a comparison of logs loses no acknowledged record while a replica that it had to ask has all.
+// checkLongest requires that an election by longest log loses no acknowledged record, provided that one of the replicas
+// compared has them all.
 func (w *world) checkLongest(winner *node) {
 	lost, p := w.missing(winner.log), w.partition()
 	if lost == nil || !lost.acked || !lost.acksAll || w.since > 0 {
@@ -225,7 +226,8 @@ func (w *world) converged() bool {
 	p := w.partition()
 	return w.inSync() && !slices.ContainsFunc(p.Replicas, func(id int32) bool {
 		n, leader := w.node(id), w.node(p.Leader).log
-		return n.process == nil || n.epoch != p.LeaderEpoch || n.log.end != leader.end || n.log.high != leader.end || n.log.start < leader.start
+		return n.process == nil || n.epoch != p.LeaderEpoch || n.log.end != leader.end ||
+			n.log.high != leader.end || n.log.start < leader.start
 	})
 }
 

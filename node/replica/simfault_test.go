@@ -10,9 +10,9 @@ import (
 // profile varies between histories: a few kinds of fault at a time reach deeper states than all at once.
 type profile struct {
 	faults    []int // indexes into the table
-	calm      int   // one tick in so many has a fault
-	hiccups   int   // one message in so many is lost, and as many come late
-	load      int   // one tick in so many has a record, 0 for none
+	calm      int   // one in this many ticks has a fault
+	hiccups   int   // one in this many messages is lost, and as many are delayed
+	load      int   // one in this many ticks produces a record; 0 for none
 	batch     int   // records in an answer
 	outage    int   // longest fault in ticks
 	slowRaft  bool
@@ -102,7 +102,7 @@ func (w *world) anyReplicas() (ids []int32) {
 	return ids
 }
 
-// kill keeps the page cache. The high watermark falls back to a checkpoint's.
+// kill kills a node's process, which keeps the page cache. The high watermark falls back to the last checkpoint.
 func (n *node) kill() {
 	w, l := n.w, n.log
 	if n.process != nil && w.oneIn(2) { // its refused port is noticed

@@ -125,7 +125,7 @@ func (l *listLog) latestEpoch() int32 {
 	return l.epochs[len(l.epochs)-1].epoch
 }
 
-// lastEpoch is that of engine.Shard.Tail.
+// lastEpoch returns the last epoch as engine.Shard.Tail does.
 func (l *listLog) lastEpoch() int32 {
 	for _, e := range slices.Backward(l.epochs) {
 		if e.start < l.end && l.start < l.end {

@@ -23,25 +23,25 @@ type node struct {
 	downUntil, pausedUntil, behindUntil time.Duration
 }
 
-// process is what a kill destroys.
+// process is the state of a node that a kill destroys.
 type process struct {
 	session cluster.Session // without an epoch until it is registered
 	image   *cluster.Image
-	epoch   int32 // of its role
+	epoch   int32 // the leader epoch of its current role
 
 	leader   *Leader
 	standing [nodesMax + 1]*standingPull
-	early    []standingPull // made in a state that this node has not reached
+	early    []standingPull // pulls made under a state that this node has not reached
 	proposed *cluster.ISRChange
 	stopping bool
 
 	follower   Follower
 	pulls      uint64
-	pullAt     time.Duration // never while a pull stands
+	pullAt     time.Duration // when to pull next; never while a pull is outstanding
 	cleaned    int64         // as in the last pull
 	storing    func()        // completes the pending write
 	repairs    int
-	resignedAt uint64 // the version that took its resignation
+	resignedAt uint64 // the version that applied its resignation
 }
 
 const never = time.Hour

@@ -48,7 +48,8 @@ func partitionOf(image *cluster.Image) *cluster.Partition {
 }
 
 func registration(id int32, run byte) cluster.RegisterMember {
-	return cluster.RegisterMember{LevelMax: cluster.LevelMax, RegisterBroker: cluster.RegisterBroker{ClusterID: "c", NodeID: id, Incarnation: [16]byte{run}}}
+	broker := cluster.RegisterBroker{ClusterID: "c", NodeID: id, Incarnation: [16]byte{run}}
+	return cluster.RegisterMember{LevelMax: cluster.LevelMax, RegisterBroker: broker}
 }
 
 func newWorld(seed uint64) *world {
@@ -187,7 +188,7 @@ func (w *world) succeeded(before *cluster.Image, c cluster.Command) bool {
 	return !outcomes[0].Failed()
 }
 
-// restored passes the state through a snapshot, so that whatever a snapshot forgets is missed from then on.
+// restored round-trips the state through a snapshot, so that anything a snapshot omits stays missing.
 func (w *world) restored() *cluster.Image {
 	snapshot, err := w.machine.Snapshot(nil)
 	w.must(err)
@@ -225,6 +226,7 @@ func (w *world) control() {
 	}
 	if leader, ok := controller.Longest(image, p, tails, w.unclean); ok {
 		w.checkLongest(w.node(leader.NodeID))
-		w.propose(w.controller, cluster.ElectLeaders{Elections: []cluster.Election{{ID: shard, PartitionEpoch: p.PartitionEpoch, Leader: leader}}}, nil)
+		election := cluster.Election{ID: shard, PartitionEpoch: p.PartitionEpoch, Leader: leader}
+		w.propose(w.controller, cluster.ElectLeaders{Elections: []cluster.Election{election}}, nil)
 	}
 }

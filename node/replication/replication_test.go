@@ -85,13 +85,16 @@ func newPairOf(t *testing.T, partitions int) *pair {
 	for id := range int32(2) {
 		dir, listener := t.TempDir(), must(net.Listen("tcp", "127.0.0.1:0"))
 		fs := must(diskio.Open(dir, diskio.Options{}))
-		store := must(engine.Open(t.Context(), engine.Options{Dir: dir, FS: fs, Pool: perf.NewPool(16 << 20), Cache: tailcache.New(4 << 20)}))
+		options := engine.Options{Dir: dir, FS: fs, Pool: perf.NewPool(16 << 20), Cache: tailcache.New(4 << 20)}
+		store := must(engine.Open(t.Context(), options))
 		registered := must(p.client.RegisterMember(t.Context(), cluster.RegisterMember{
 			RegisterBroker: cluster.RegisterBroker{ClusterID: "c", NodeID: id}, LevelMax: cluster.LevelMax}))
-		b := &testBroker{session: cluster.Session{NodeID: id, Epoch: registered.Epoch}, address: listener.Addr().String(), done: make(chan error, partitions),
+		b := &testBroker{session: cluster.Session{NodeID: id, Epoch: registered.Epoch}, address: listener.Addr().String(),
+			done:  make(chan error, partitions),
 			peers: peer.New(peer.Options{Listener: listener})}
 		for i := range int32(partitions) {
-			b.shards = append(b.shards, must(store.EnsureShard(model.ShardID{Topic: p.id.Topic, Partition: i}, engine.ShardSpec{TopicName: "t", Replicated: true})))
+			spec := engine.ShardSpec{TopicName: "t", Replicated: true}
+			b.shards = append(b.shards, must(store.EnsureShard(model.ShardID{Topic: p.id.Topic, Partition: i}, spec)))
 		}
 		b.shard = b.shards[0]
 		t.Cleanup(func() { b.peers.Close(); store.Close(); fs.Close() })

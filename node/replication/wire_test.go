@@ -13,7 +13,8 @@ import (
 
 // Nodes of different releases exchange these bytes.
 func TestWireBytes(t *testing.T) {
-	id, marks := model.ShardID{Topic: model.TopicID{15: 0xaa}, Partition: 1}, replica.Marks{HighWatermark: 2, LogStart: 3, TombstoneBound: 4}
+	id := model.ShardID{Topic: model.TopicID{15: 0xaa}, Partition: 1}
+	marks := replica.Marks{HighWatermark: 2, LogStart: 3, TombstoneBound: 4}
 	f := func(got []byte, want string) {
 		t.Helper()
 		if hex.EncodeToString(got) != want {
@@ -22,8 +23,10 @@ func TestWireBytes(t *testing.T) {
 	}
 	shard := strings.Repeat("00", 15) + "aa02"
 	f(pullHeader{bulkLane, 1, 2, 3, 4}.append(nil), "0102040608")
-	f((&pull{id, replica.Pull{Number: 5, Epoch: 6, Next: 7, LastEpoch: -1, Cleaned: 8, Marks: marks}, false, true}).append(nil), shard+"0a0c0e01100406080001")
-	f((&answer{id, replica.Answer{Number: 5, Kind: replica.Diverged, Marks: marks, Epoch: 6, EpochEnd: 7}, bulkLane, 9}).append(nil), shard+"0a0406080c0e020109")
+	f((&pull{id, replica.Pull{Number: 5, Epoch: 6, Next: 7, LastEpoch: -1, Cleaned: 8, Marks: marks}, false, true}).append(nil),
+		shard+"0a0c0e01100406080001")
+	f((&answer{id, replica.Answer{Number: 5, Kind: replica.Diverged, Marks: marks, Epoch: 6, EpochEnd: 7}, bulkLane, 9}).append(nil),
+		shard+"0a0406080c0e020109")
 	marks.Purged = 8
 	f((&answer{id, replica.Answer{Number: 5, Kind: replica.Records, Marks: marks}, bulkLane, 9}).append(nil), shard+"0a0406080010000109")
 }

@@ -51,8 +51,10 @@ func newTrio(t *testing.T, level cluster.Level) *trio {
 		listener := must(net.Listen("tcp", "127.0.0.1:0"))
 		peers := peer.New(peer.Options{Listener: listener})
 		peers.SetIdentity(peer.Identity{ClusterID: "c", NodeID: id})
-		registered := must(c.client.RegisterMember(t.Context(), cluster.RegisterMember{RegisterBroker: cluster.RegisterBroker{ClusterID: "c", NodeID: id}, LevelMax: level}))
-		n := &testNode{session: cluster.Session{NodeID: id, Epoch: registered.Epoch}, address: listener.Addr().String(), loop: work.NewSerial()}
+		broker := cluster.RegisterBroker{ClusterID: "c", NodeID: id}
+		registered := must(c.client.RegisterMember(t.Context(), cluster.RegisterMember{RegisterBroker: broker, LevelMax: level}))
+		session := cluster.Session{NodeID: id, Epoch: registered.Epoch}
+		n := &testNode{session: session, address: listener.Addr().String(), loop: work.NewSerial()}
 		n.Endpoint = New(Options{NodeID: id, Image: n.image.Load, Controller: c.controller.Load, Peers: peers, Timeout: time.Minute,
 			Address: func(id int32) string { n.dials.Add(1); return c.nodes[id].address }})
 		n.Join(registered.Epoch)
@@ -178,7 +180,7 @@ func TestFailuresLeaveTheLinkUsable(t *testing.T) {
 	if dials := from.dials.Load(); dials != 1 {
 		t.Errorf("%d dials", dials)
 	}
-	// Types that do not match cost the link, but not the node.
+	// Mismatched types close the link, but do not harm the node.
 	expect(t, result{err: func() error {
 		_, err := (&call[int, int]{method: Method[int, int]{Name: greet.Name}, endpoint: from.Endpoint, to: Node(1)}).await(t.Context())
 		return err

@@ -14,7 +14,7 @@ import (
 
 const slowBytesPerSecond = 20_000
 
-// slowDown puts a relay before a node, which takes in at once whatever is sent and passes it on at slowBytesPerSecond.
+// slowDown puts a relay in front of a node. It buffers whatever is sent at once, and forwards it at slowBytesPerSecond.
 func slowDown(t *testing.T, n *testNode) {
 	listener, target := must(net.Listen("tcp", "127.0.0.1:0")), n.address
 	t.Cleanup(func() { listener.Close() })

@@ -9,7 +9,7 @@ func TestThrottlingHalvesTheRequestsInFlight(t *testing.T) {
 	l := limiter{max: func() int { return 8 }}
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	// after ends one request, and returns how many are admitted then.
+	// after finishes one request, and returns how many are admitted afterwards.
 	after := func(throttled bool) int {
 		if err := l.acquire(t.Context()); err != nil {
 			t.Fatal(err)
