@@ -27,7 +27,7 @@ func (b *Broker) Reread(again *config.Broker) error {
 	b.logNotices(again)
 	b.log.Info("settings read again")
 	if len(waiting) > 0 {
-		b.log.Warn("some changed settings take effect only after a restart", "settings", strings.Join(waiting, ","))
+		b.log.Warn("some changed settings take effect only at the next start", "settings", strings.Join(waiting, ","))
 	}
 	return nil
 }
