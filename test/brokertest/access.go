@@ -31,7 +31,9 @@ func SetPasswordRequest(user, password string, m scram.Mechanism) *kmsg.AlterUse
 
 // DeleteUserRequest builds the request that deletes a user's SCRAM-SHA-256 credential.
 func DeleteUserRequest(user string) *kmsg.AlterUserSCRAMCredentialsRequest {
-	return &kmsg.AlterUserSCRAMCredentialsRequest{Deletions: []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: user, Mechanism: int8(scram.SHA256)}}}
+	return &kmsg.AlterUserSCRAMCredentialsRequest{
+		Deletions: []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: user, Mechanism: int8(scram.SHA256)}},
+	}
 }
 
 func minimalAccess(key int16, topic Topic) kmsg.Request {
@@ -41,11 +43,14 @@ func minimalAccess(key int16, topic Topic) kmsg.Request {
 	case 17:
 		return &kmsg.SASLHandshakeRequest{Mechanism: "PLAIN"}
 	case 29:
-		return &kmsg.DescribeACLsRequest{ResourceType: anything, ResourceName: &missing, ResourcePatternType: anything, Operation: anything, PermissionType: anything}
+		return &kmsg.DescribeACLsRequest{
+			ResourceType: anything, ResourceName: &missing, ResourcePatternType: anything, Operation: anything, PermissionType: anything,
+		}
 	case 30:
-		return &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: missing,
-			ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral, Principal: "User:missing", Host: "*", Operation: kmsg.ACLOperationRead,
-			PermissionType: kmsg.ACLPermissionTypeDeny}}}
+		return &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{
+			ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: missing, ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+			Principal: "User:missing", Host: "*", Operation: kmsg.ACLOperationRead, PermissionType: kmsg.ACLPermissionTypeDeny,
+		}}}
 	case 31:
 		return &kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{{ResourceType: anything, ResourceName: &missing,
 			ResourcePatternType: anything, Operation: anything, PermissionType: anything}}}

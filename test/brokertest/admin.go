@@ -14,7 +14,7 @@ import (
 func (b *Broker) AskAdmin(t *testing.T, method, target string, headers ...string) (int, string) {
 	t.Helper()
 	if b.AdminAddr == "" {
-		t.Skip("the broker from outside has no admin endpoint")
+		t.Skip("the external broker has no admin endpoint")
 	}
 	req, err := http.NewRequest(method, "http://"+b.AdminAddr+target, nil)
 	if err != nil {
@@ -39,7 +39,7 @@ func (b *Broker) AskAdmin(t *testing.T, method, target string, headers ...string
 	return resp.StatusCode, string(raw)
 }
 
-// AdminJSON asks below /api/ and reads the answer into v.
+// AdminJSON gets a path below /api/ and decodes the response into v. parameters are pairs of name and value.
 func (b *Broker) AdminJSON(t *testing.T, path string, v any, parameters ...string) {
 	t.Helper()
 	query := url.Values{}
@@ -55,7 +55,7 @@ func (b *Broker) AdminJSON(t *testing.T, path string, v any, parameters ...strin
 	}
 }
 
-// Metrics reads the broker's metrics; "" of one from outside.
+// Metrics returns the broker's metrics page, or "" for an external broker.
 func (b *Broker) Metrics(t testing.TB) string {
 	t.Helper()
 	if b.AdminAddr == "" {
@@ -74,7 +74,7 @@ func (b *Broker) Metrics(t testing.TB) string {
 	return string(raw)
 }
 
-// Metric reads one metric without labels; 0 of a broker from outside.
+// Metric returns the value of one metric without labels, or 0 for an external broker.
 func (b *Broker) Metric(t testing.TB, name string) (value float64) {
 	t.Helper()
 	for line := range strings.Lines(b.Metrics(t)) {
@@ -91,7 +91,7 @@ func (b *Broker) Metric(t testing.TB, name string) (value float64) {
 	return 0
 }
 
-// Goroutines reads how many goroutines the broker has.
+// Goroutines returns the number of goroutines in the broker, or 0 for an external broker.
 func (b *Broker) Goroutines(t *testing.T) int {
 	t.Helper()
 	if b.AdminAddr == "" {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Codecs as the low three bits of a batch's attributes name them.
+// The compression codecs, as encoded in the low three bits of a batch's attributes.
 const (
 	None int16 = iota
 	Gzip
@@ -33,14 +33,14 @@ type Record struct {
 	Offset      int64 // absolute; set when decoding only
 }
 
-// Batch is a v2 record batch in which every field can be set wrong. NewBatch fills what follows from the
-// records; a test then spoils what it wants and calls Encode.
+// Batch is a v2 record batch in which every field can be set to an invalid value. NewBatch derives the fields from the records;
+// a test then corrupts any that it wants and calls Encode.
 type Batch struct {
 	BaseOffset      int64
-	Length          *int32 // nil: what Encode finds
+	Length          *int32 // if nil, Encode computes it
 	LeaderEpoch     int32
 	Magic           int8
-	CRC             *uint32 // nil: what Encode finds
+	CRC             *uint32 // if nil, Encode computes it
 	Attributes      int16   // without the codec
 	Codec           int16
 	LastOffsetDelta int32
@@ -52,11 +52,11 @@ type Batch struct {
 	Count           int32
 	Records         []Record
 
-	// Plain, if not nil, stands for the encoded records before compression, Payload for them after it.
+	// If not nil, Plain replaces the encoded records before compression, and Payload replaces them after compression.
 	Plain, Payload []byte
 }
 
-// NewBatch makes a valid, uncompressed batch without a producer id. Records without an offset delta are numbered.
+// NewBatch returns a valid, uncompressed batch without a producer id. It numbers the records' offset deltas from 0.
 func NewBatch(records ...Record) *Batch {
 	b := &Batch{
 		LeaderEpoch: -1, Magic: 2, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1,
@@ -95,7 +95,7 @@ func (b *Batch) Compressed(codec int16) *Batch {
 	return b
 }
 
-// AppendRecord encodes r against the batch's first timestamp.
+// AppendRecord encodes r relative to the batch's first timestamp.
 func AppendRecord(dst []byte, firstTimestamp int64, r Record) []byte {
 	body := []byte{byte(r.Attributes)}
 	body = binary.AppendVarint(body, r.Timestamp-firstTimestamp)
@@ -121,7 +121,7 @@ func appendVarBytes(dst, b []byte) []byte {
 	return append(dst, b...)
 }
 
-// EncodeRecords returns the records as they stand in the batch before compression.
+// EncodeRecords returns the batch's encoded records before compression.
 func (b *Batch) EncodeRecords() []byte {
 	var plain []byte
 	for _, r := range b.Records {
@@ -130,7 +130,7 @@ func (b *Batch) EncodeRecords() []byte {
 	return plain
 }
 
-// Encode returns the batch's bytes. It panics when a codec fails, which none does on memory.
+// Encode returns the batch's bytes. It panics if a codec fails, which cannot happen when writing to memory.
 func (b *Batch) Encode() []byte {
 	payload := b.Payload
 	if payload == nil {
@@ -166,13 +166,13 @@ func (b *Batch) Encode() []byte {
 	return append(raw, checked...)
 }
 
-// RecordOf puts the attributes and the length around the body of a record.
+// RecordOf prefixes the body of a record with its length and attributes.
 func RecordOf(body []byte) []byte {
 	record := binary.AppendVarint(nil, int64(len(body)+1))
 	return append(append(record, 0), body...)
 }
 
-// Varints encodes zigzag varints one behind the other.
+// Varints encodes a sequence of zigzag varints.
 func Varints(values ...int64) []byte {
 	var out []byte
 	for _, v := range values {
@@ -181,10 +181,10 @@ func Varints(values ...int64) []byte {
 	return out
 }
 
-// Now is a timestamp that every default accepts.
+// Now returns the current time as a record timestamp, which every default setting accepts.
 func Now() int64 { return time.Now().UnixMilli() }
 
-// BatchOf is a valid batch of the given values at the present time.
+// BatchOf returns a valid batch of the given values, timestamped now.
 func BatchOf(values ...string) *Batch {
 	return NewBatch(Values(Now(), values...)...)
 }
@@ -192,12 +192,12 @@ func BatchOf(values ...string) *Batch {
 // FixedTime is the first timestamp of records that must be the same in every run, such as those of golden directories.
 const FixedTime = 1_780_000_000_000
 
-// LogBatch is a hundred log lines, each with its offset in value and timestamp.
+// LogBatch returns a batch of a hundred log lines, each of which has its offset encoded in its value and timestamp.
 func LogBatch(codec int16, base int64) *Batch {
 	var records []Record
 	for n := base; n < base+100; n++ {
-		records = append(records, Record{Timestamp: FixedTime + n, Key: fmt.Append(nil, "key ", n),
-			Value: fmt.Appendf(nil, `{"level":"info","service":"checkout","message":"the request was served from the cache","line":%d}`, n)})
+		const line = `{"level":"info","service":"checkout","message":"the request was served from the cache","line":%d}`
+		records = append(records, Record{Timestamp: FixedTime + n, Key: fmt.Append(nil, "key ", n), Value: fmt.Appendf(nil, line, n)})
 	}
 	return NewBatch(records...).Compressed(codec)
 }

@@ -17,7 +17,7 @@ func Binary() (string, error) { return built() }
 
 var built = sync.OnceValues(buildBinary)
 
-// buildBinary brings tmp/millrace up to date. Test binaries that run side by side take turns, so only the first links.
+// buildBinary brings tmp/millrace up to date. Concurrent test binaries serialize on a file lock, so only the first one links.
 func buildBinary() (string, error) {
 	if path := os.Getenv("MILLRACE_TEST_BINARY"); path != "" {
 		return path, nil
@@ -39,11 +39,11 @@ func buildBinary() (string, error) {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return "", fmt.Errorf("lock %s: %w", lock.Name(), err)
 	}
-	// Others may be starting the old binary, so it is replaced by a rename. The go command leaves an output that is
-	// current alone, and unlinks any other.
+	// Other tests may be starting the old binary, so it is replaced by a rename. The go command leaves an up-to-date output
+	// alone, and unlinks any other.
 	next := path + ".next"
 	defer os.Remove(next)   // a rename between two links of one file keeps both
-	_ = os.Link(path, next) // without it the broker is just linked again
+	_ = os.Link(path, next) // on failure the broker is just linked again
 	cmd := exec.Command("go", "build", "-ldflags=-s -w", "-o", next, "./cmd/millrace")
 	cmd.Dir = root
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
@@ -60,7 +60,7 @@ func dependOnSources(root string) {
 		if err == nil && entry.IsDir() && path != root && slices.Contains([]string{".git", "bin", "data", "tmp"}, entry.Name()) {
 			return filepath.SkipDir
 		}
-		return nil // what cannot be listed is no source of a build that succeeds
+		return nil // a directory that cannot be listed is not part of a successful build
 	})
 }
 

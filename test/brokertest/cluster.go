@@ -12,16 +12,16 @@ import (
 	"testing"
 )
 
-// Every node has an IP address of its own and these ports. They lie below the ephemeral range, so no outgoing connection
-// takes one while its node is down.
+// Every node has its own IP address and uses these ports. They lie below the ephemeral range, so no outgoing connection can
+// take one while its node is down.
 const (
 	clientPort = ":21092"
 	peerPort   = ":21093"
 	adminPort  = ":21644"
 )
 
-// Cluster is a set of broker processes that ends with the test. With MILLRACE_TEST_LOGS=DIR a failed test leaves their whole
-// logs there.
+// Cluster is a set of broker processes that are killed when the test ends. With MILLRACE_TEST_LOGS=DIR, a failed test saves
+// their complete logs there.
 type Cluster struct {
 	Nodes []*Node // node i has the id i+1
 
@@ -83,7 +83,7 @@ func claimSubnet(t testing.TB) string {
 	}
 }
 
-// NewNode prepares one more node, with the founders' list, and does not start it.
+// NewNode prepares one more node, with the founding nodes' --cluster list, and does not start it.
 func (c *Cluster) NewNode() *Node {
 	id := len(c.Nodes) + 1
 	host := fmt.Sprintf("%s.%d", c.subnet, id)

@@ -101,7 +101,7 @@ func Decompress(codec int16, payload []byte) ([]byte, error) {
 	return nil, fmt.Errorf("codec %d", codec)
 }
 
-// decompressGzip reads member after member and leaves what follows the last one, as every reader of batches does.
+// decompressGzip reads consecutive gzip members and ignores any bytes after the last one, as every reader of batches does.
 func decompressGzip(payload []byte) ([]byte, error) {
 	src := bytes.NewReader(payload)
 	r, err := gzip.NewReader(src)

@@ -1,6 +1,6 @@
 package brokertest
 
-// Kafka's error codes, written out so that the tests do not rest on the broker's own table.
+// Kafka's error codes, written out so that the tests do not depend on the broker's own table.
 const (
 	ErrNone                    = 0
 	ErrOffsetOutOfRange        = 1

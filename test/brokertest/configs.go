@@ -30,7 +30,7 @@ func AlterTopicRequest(topic string, changes ...ConfigChange) *kmsg.IncrementalA
 	return req
 }
 
-// AlterTopic changes one topic and returns the error.
+// AlterTopic changes one topic and returns the error code.
 func (c *Conn) AlterTopic(topic string, changes ...ConfigChange) int16 {
 	return c.Request(AlterTopicRequest(topic, changes...), 1).(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode
 }
@@ -54,7 +54,7 @@ func (c *Conn) TopicConfig(t *testing.T, topic, key string) kmsg.DescribeConfigs
 	return resource.Configs[0]
 }
 
-// SetQuota sets a quota of a client id or, for another kind, of what else an entity can be; 0 removes it.
+// SetQuota sets a quota on the entity of the given kind, such as "client-id", and name. A value of 0 removes the quota.
 func (c *Conn) SetQuota(t *testing.T, kind, name, key string, value float64) {
 	t.Helper()
 	entry := kmsg.NewAlterClientQuotasRequestEntry()
@@ -68,8 +68,8 @@ func (c *Conn) SetQuota(t *testing.T, kind, name, key string, value float64) {
 	}
 }
 
-// SetBrokerConfigs changes dynamic configs of broker 1, or of all where all is set; an empty value deletes. It returns
-// the code and its message.
+// SetBrokerConfigs changes dynamic configs of broker 1, or of all brokers if all is set; an empty value deletes a config. It
+// returns the error code and message.
 func (c *Conn) SetBrokerConfigs(all bool, configs map[string]string) (int16, string) {
 	resource := kmsg.NewIncrementalAlterConfigsRequestResource()
 	resource.ResourceType = kmsg.ConfigResourceTypeBroker
@@ -93,7 +93,7 @@ func (c *Conn) SetBrokerConfigs(all bool, configs map[string]string) (int16, str
 	return out.ErrorCode, *out.ErrorMessage
 }
 
-// AlterBroker changes a config of a broker, or of all where its name is empty; nil deletes it. It returns the error.
+// AlterBroker changes a config of one broker, or of all if broker is empty; a nil value deletes it. It returns the error code.
 func (c *Conn) AlterBroker(broker, name string, value *string) int16 {
 	one := ConfigChange{name, 0, value}
 	if value == nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Consumer is a member of a group of the consumer protocol (KIP-848) that sends what it is told, on a connection of
-// its own.
+// Consumer is a member of a consumer protocol (KIP-848) group that sends only the requests that the test asks for, on its own
+// connection.
 type Consumer struct {
 	*Conn
 	Group, ID string
@@ -17,12 +17,12 @@ type Consumer struct {
 	Rebalance int32 // milliseconds
 	Topics    []string
 	Regex     *string
-	Assigned  map[[16]byte][]int32 // as it was told last
-	Owned     map[[16]byte][]int32 // as it last said
+	Assigned  map[[16]byte][]int32 // the last assignment received
+	Owned     map[[16]byte][]int32 // the last ownership reported
 	Version   int16
 }
 
-// NewConsumer returns one that has not joined and makes its own id.
+// NewConsumer returns a consumer that has not joined yet, with a client-generated member id.
 func (b *Broker) NewConsumer(t testing.TB, group string, topics ...string) *Consumer {
 	t.Helper()
 	b.awaitCoordinator(t, group)
@@ -41,7 +41,7 @@ func (m *Consumer) JoinRequest() *kmsg.ConsumerGroupHeartbeatRequest {
 	return r
 }
 
-// heartbeat sends one and takes over what the answer says.
+// heartbeat sends a heartbeat and updates the member from the response.
 func (m *Consumer) heartbeat(r *kmsg.ConsumerGroupHeartbeatRequest) *kmsg.ConsumerGroupHeartbeatResponse {
 	m.t.Helper()
 	resp := m.Request(r, m.Version).(*kmsg.ConsumerGroupHeartbeatResponse)
@@ -65,27 +65,27 @@ func (m *Consumer) Join() *kmsg.ConsumerGroupHeartbeatResponse {
 	return m.heartbeat(m.JoinRequest())
 }
 
-// BeatRequest builds a heartbeat that says nothing but the epoch.
+// BeatRequest builds a heartbeat that carries only the epoch.
 func (m *Consumer) BeatRequest(epoch int32) *kmsg.ConsumerGroupHeartbeatRequest {
 	r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	r.Group, r.MemberID, r.InstanceID, r.MemberEpoch = m.Group, m.ID, m.Instance, epoch
 	return r
 }
 
-// Beat says nothing but the epoch.
+// Beat sends a heartbeat that carries only the epoch.
 func (m *Consumer) Beat() *kmsg.ConsumerGroupHeartbeatResponse {
 	m.t.Helper()
 	return m.heartbeat(m.BeatRequest(m.Epoch))
 }
 
-// Own says that the member owns what it is assigned, and nothing else.
+// Own sends a heartbeat which reports that the member owns exactly its assigned partitions.
 func (m *Consumer) Own() *kmsg.ConsumerGroupHeartbeatResponse {
 	m.t.Helper()
 	m.Owned = m.Assigned
 	return m.heartbeat(m.OwnRequest(m.Epoch, m.Assigned))
 }
 
-// OwnRequest builds a heartbeat that says what the member owns.
+// OwnRequest builds a heartbeat that reports the given partitions as owned.
 func (m *Consumer) OwnRequest(epoch int32, owned map[[16]byte][]int32) *kmsg.ConsumerGroupHeartbeatRequest {
 	r := m.BeatRequest(epoch)
 	r.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
@@ -112,7 +112,7 @@ func (m *Consumer) Partitions() int {
 	return n
 }
 
-// Has tells whether the member is assigned a partition.
+// Has reports whether the member is assigned a partition.
 func (m *Consumer) Has(topic Topic, partition int32) bool {
 	return slices.Contains(m.Assigned[topic.ID], partition)
 }
@@ -131,7 +131,7 @@ func StartForConsumers(t *testing.T, more ...string) *Broker {
 	return Start(t, ConsumerSettings(more...))
 }
 
-// ConsumerSettings are those of StartForConsumers; more is pairs of name and value.
+// ConsumerSettings returns the settings that StartForConsumers uses. more holds additional pairs of name and value.
 func ConsumerSettings(more ...string) map[string]string {
 	settings := map[string]string{
 		"group.initial.rebalance.delay.ms": "0", "group.min.session.timeout.ms": "100",
@@ -145,7 +145,8 @@ func ConsumerSettings(more ...string) map[string]string {
 	return settings
 }
 
-// Settle lets members report what they are assigned until each has its part of n partitions, and nobody shares one.
+// Settle sends heartbeats that acknowledge the assignments until all members have the same epoch and hold n partitions in
+// total.
 func Settle(t *testing.T, n int, members ...*Consumer) {
 	t.Helper()
 	Eventually(t, "the group has settled", func() bool {

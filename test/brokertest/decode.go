@@ -10,8 +10,8 @@ import (
 // batchHeaderBytes is the size of a v2 batch up to its first record.
 const batchHeaderBytes = 61
 
-// DecodeBatches decodes the records field of a fetch reply: whole v2 batches, a cut one at the end is left out.
-// It is strict: magic 2, a right CRC, counts and deltas that agree, no byte left over inside a batch.
+// DecodeBatches decodes the v2 batches in the records field of a fetch response, ignoring a truncated batch at the end. It is
+// strict: it requires magic 2, a correct CRC, consistent counts and deltas, and no trailing bytes inside a batch.
 func DecodeBatches(raw []byte) ([]*Batch, error) {
 	var batches []*Batch
 	for at := 0; len(raw)-at >= batchHeaderBytes; {
@@ -58,7 +58,7 @@ func decodeBatch(raw []byte) (*Batch, error) {
 		return nil, fmt.Errorf("magic %d", b.Magic)
 	}
 	if got := crc32.Checksum(raw[21:], crc32.MakeTable(crc32.Castagnoli)); got != crc {
-		return nil, fmt.Errorf("crc %08x stands, %08x is right", crc, got)
+		return nil, fmt.Errorf("crc is %08x, want %08x", crc, got)
 	}
 	plain, err := Decompress(b.Codec, b.Payload)
 	if err != nil {
@@ -79,7 +79,7 @@ func decodeBatch(raw []byte) (*Batch, error) {
 	return b, b.check()
 }
 
-// check demands what every broker must serve: rising deltas within last_offset_delta.
+// check requires increasing offset deltas that do not exceed last_offset_delta, which every broker must guarantee.
 func (b *Batch) check() error {
 	last := int32(-1)
 	for i, r := range b.Records {
@@ -91,7 +91,7 @@ func (b *Batch) check() error {
 	return nil
 }
 
-// varReader goes bad once: after the first fault it returns zero values and keeps err.
+// varReader has a sticky error: after the first failure it returns zero values and keeps err.
 type varReader struct {
 	src []byte
 	err error

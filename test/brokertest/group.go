@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Member is a member of a classic group that sends what it is told, on a connection of its own. The versions are
-// those that carry every field, but where a test sets another.
+// Member is a member of a classic group that sends only the requests that the test asks for, on its own connection. It uses API
+// versions that carry every field, unless a test sets another.
 type Member struct {
 	*Conn
 	Group, ID   string
@@ -21,7 +21,8 @@ type Member struct {
 	JoinVersion int16
 }
 
-// NewMember returns one that has not joined: consumer protocol type, protocol "range", subscribed to topics.
+// NewMember returns a member that has not joined yet. It uses the consumer protocol type and the "range" protocol, and
+// subscribes to topics.
 func (b *Broker) NewMember(t testing.TB, group string, topics ...string) *Member {
 	t.Helper()
 	b.awaitCoordinator(t, group)
@@ -31,7 +32,7 @@ func (b *Broker) NewMember(t testing.TB, group string, topics ...string) *Member
 		Protocols: []string{"range"}, Metadata: meta.AppendTo(nil), JoinVersion: 9}
 }
 
-// awaitCoordinator waits until a broker from outside coordinates the group: Apache Kafka first makes the topic for it.
+// awaitCoordinator waits until an external broker coordinates the group. Apache Kafka first has to create its offsets topic.
 func (b *Broker) awaitCoordinator(t testing.TB, group string) {
 	t.Helper()
 	if Outside() == "" {
@@ -49,7 +50,7 @@ func (b *Broker) awaitCoordinator(t testing.TB, group string) {
 	})
 }
 
-// JoinRequest builds the member's Join.
+// JoinRequest builds the member's JoinGroup request.
 func (m *Member) JoinRequest() *kmsg.JoinGroupRequest {
 	r := kmsg.NewPtrJoinGroupRequest()
 	r.Group, r.MemberID, r.InstanceID, r.ProtocolType = m.Group, m.ID, m.Instance, m.Kind
@@ -62,7 +63,7 @@ func (m *Member) JoinRequest() *kmsg.JoinGroupRequest {
 	return r
 }
 
-// Join sends one Join and waits for its answer; it takes over the member id and the generation.
+// Join sends one JoinGroup request, and adopts the member id and generation in the response.
 func (m *Member) Join() *kmsg.JoinGroupResponse {
 	m.t.Helper()
 	return m.joined(m.Request(m.JoinRequest(), m.JoinVersion).(*kmsg.JoinGroupResponse))
@@ -75,7 +76,8 @@ func (m *Member) joined(r *kmsg.JoinGroupResponse) *kmsg.JoinGroupResponse {
 	return r
 }
 
-// Enter takes an id where the broker demands one and starts the Join that waits for the generation.
+// Enter obtains a member id if the broker requires one, and then sends a JoinGroup request without waiting. wait returns the
+// response.
 func (m *Member) Enter() (wait func() *kmsg.JoinGroupResponse) {
 	m.t.Helper()
 	if m.ID == "" && m.Instance == nil && m.JoinVersion >= 4 {
@@ -91,7 +93,7 @@ func (m *Member) Enter() (wait func() *kmsg.JoinGroupResponse) {
 	}
 }
 
-// SyncRequest builds the member's Sync with assignments by member id.
+// SyncRequest builds the member's SyncGroup request, with assignments by member id.
 func (m *Member) SyncRequest(assignments map[string]string) *kmsg.SyncGroupRequest {
 	r := kmsg.NewPtrSyncGroupRequest()
 	r.Group, r.MemberID, r.InstanceID, r.Generation = m.Group, m.ID, m.Instance, m.Generation
@@ -103,13 +105,13 @@ func (m *Member) SyncRequest(assignments map[string]string) *kmsg.SyncGroupReque
 	return r
 }
 
-// Sync sends a Sync and waits for its answer.
+// Sync sends a SyncGroup request and waits for the response.
 func (m *Member) Sync(assignments map[string]string) *kmsg.SyncGroupResponse {
 	m.t.Helper()
 	return m.Request(m.SyncRequest(assignments), 3).(*kmsg.SyncGroupResponse)
 }
 
-// Heartbeat returns the code of the answer.
+// Heartbeat sends a heartbeat and returns the error code.
 func (m *Member) Heartbeat() int16 {
 	m.t.Helper()
 	r := kmsg.NewPtrHeartbeatRequest()
@@ -117,7 +119,7 @@ func (m *Member) Heartbeat() int16 {
 	return m.Request(r, 4).(*kmsg.HeartbeatResponse).ErrorCode
 }
 
-// Leave returns the member's code in the answer.
+// Leave leaves the group and returns the member's error code.
 func (m *Member) Leave() int16 {
 	m.t.Helper()
 	r := kmsg.NewPtrLeaveGroupRequest()
@@ -125,7 +127,7 @@ func (m *Member) Leave() int16 {
 	return m.Request(r, 5).(*kmsg.LeaveGroupResponse).Members[0].ErrorCode
 }
 
-// Commit keeps an offset of partition 0 and returns the partition's code.
+// Commit commits an offset for partition 0 and returns the partition's error code.
 func (m *Member) Commit(version int16, topic Topic, offset int64, metadata *string) int16 {
 	m.t.Helper()
 	return m.Request(m.CommitRequest(topic, offset, metadata), version).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode
@@ -144,7 +146,7 @@ func (m *Member) CommitRequest(topic Topic, offset int64, metadata *string) *kms
 	return r
 }
 
-// Committed returns what the group has committed of partition 0.
+// Committed returns the group's committed offset for partition 0.
 func (c *Conn) Committed(group string, topic Topic) kmsg.OffsetFetchResponseGroupTopicPartition {
 	c.t.Helper()
 	r := kmsg.NewPtrOffsetFetchRequest()
@@ -165,7 +167,7 @@ func (c *Conn) DescribeGroup(version int16, group string) kmsg.DescribeGroupsRes
 	return c.Request(r, version).(*kmsg.DescribeGroupsResponse).Groups[0]
 }
 
-// DeleteGroup returns the code of the answer.
+// DeleteGroup deletes a group and returns the error code.
 func (c *Conn) DeleteGroup(group string) int16 {
 	c.t.Helper()
 	r := kmsg.NewPtrDeleteGroupsRequest()
@@ -175,7 +177,9 @@ func (c *Conn) DeleteGroup(group string) int16 {
 
 // minimalGroups asks about a group that does not exist, and commits to one that has no members.
 func minimalGroups(key, version int16, topic Topic) kmsg.Request {
-	m := &Member{Group: topic.Name + "-missing", ID: "missing", Session: 30_000, Rebalance: 30_000, Kind: "consumer", Protocols: []string{"range"}}
+	m := &Member{
+		Group: topic.Name + "-missing", ID: "missing", Session: 30_000, Rebalance: 30_000, Kind: "consumer", Protocols: []string{"range"},
+	}
 	switch key {
 	case 8:
 		m.Group, m.ID, m.Generation = topic.Name, "", -1
@@ -242,13 +246,13 @@ func minimalOffsetFetch(version int16, topic Topic) kmsg.Request {
 	return r
 }
 
-// StartForGroups returns a broker whose groups begin at once and whose sessions may be short.
+// StartForGroups returns a broker without an initial rebalance delay that allows short sessions.
 func StartForGroups(t *testing.T) *Broker {
 	t.Helper()
 	return Start(t, map[string]string{"group.initial.rebalance.delay.ms": "0", "group.min.session.timeout.ms": "100"})
 }
 
-// JoinAlone lets a member join an empty group and take an assignment.
+// JoinAlone joins an empty group and completes the sync.
 func (m *Member) JoinAlone(t *testing.T) {
 	t.Helper()
 	r := m.Enter()()

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// HangTransaction leaves a transaction of one record open in partition 0, of which the coordinator knows nothing: it restarts the
-// broker on a cluster state from before the transaction. Connections are lost, also that of the producer.
+// HangTransaction leaves a one-record transaction open in partition 0 that the coordinator knows nothing about, by restarting
+// the broker on a cluster state from before the transaction. All connections are lost, including the producer's.
 func (b *Broker) HangTransaction(t testing.TB, topic Topic) *Transactor {
 	t.Helper()
 	x, state, saved := Dial(t, b.Addr).NewTransactor(topic), filepath.Join(b.DataDir, "meta"), t.TempDir()

@@ -49,6 +49,6 @@ func (c gatedConn) Write(frame []byte) (int, error) {
 	c.gate.closed.RLock()
 	defer c.gate.closed.RUnlock()
 	c.gate.waiting.Add(-1)
-	c.SetWriteDeadline(time.Time{}) // the delay is the network's, so the client's write does not time out
+	c.SetWriteDeadline(time.Time{}) // simulate a network delay, which must not time out the client's write
 	return c.Conn.Write(frame)
 }

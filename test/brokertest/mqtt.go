@@ -31,7 +31,7 @@ func (b *Broker) MQTTAddr(t testing.TB, scheme string) (addr string) {
 	return addr
 }
 
-// MQTT is a client that sends exactly what it is told. Any error fails the test.
+// MQTT is a client that sends only the packets that the test asks for. Any error fails the test.
 type MQTT struct {
 	net.Conn
 	Version packet.Version
@@ -41,7 +41,7 @@ type MQTT struct {
 
 // MQTTPacket is a packet from the broker.
 type MQTTPacket struct {
-	First byte // 0: the connection is closed
+	First byte // the packet's first byte, or 0 if the connection is closed
 	Body  []byte
 	packet.Publish
 }
@@ -71,7 +71,7 @@ func (p MQTTPacket) String() string {
 	return s
 }
 
-// DialMQTT opens a connection that ends with the test, and sends nothing.
+// DialMQTT opens a connection that is closed when the test ends, and sends nothing.
 func DialMQTT(t testing.TB, addr string, v packet.Version) *MQTT {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)

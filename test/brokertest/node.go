@@ -48,7 +48,7 @@ func (n *Node) Spawn(t testing.TB) {
 	}
 }
 
-// AwaitReady waits until /readyz says so.
+// AwaitReady waits until /readyz reports that the node is ready.
 func (n *Node) AwaitReady(t testing.TB) {
 	t.Helper()
 	if err := n.awaitReady(); err != nil {
@@ -56,7 +56,7 @@ func (n *Node) AwaitReady(t testing.TB) {
 	}
 }
 
-// AwaitExit waits until the process ends by itself and returns its exit status.
+// AwaitExit waits until the process exits by itself and returns its exit status.
 func (n *Node) AwaitExit(t testing.TB) int {
 	t.Helper()
 	Eventually(t, fmt.Sprintf("node %d exits", n.ID), func() bool { return !n.Alive() })
@@ -77,7 +77,8 @@ func (n *Node) Pause(t testing.TB) {
 	Eventually(t, fmt.Sprintf("node %d is paused", n.ID), func() bool {
 		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", n.Pid))
 		for _, path := range threads {
-			if stat, err := os.ReadFile(path); err == nil && !strings.Contains(string(stat), ") T ") && !strings.Contains(string(stat), "(iou-") {
+			stat, err := os.ReadFile(path)
+			if err == nil && !strings.Contains(string(stat), ") T ") && !strings.Contains(string(stat), "(iou-") {
 				return false
 			}
 		}

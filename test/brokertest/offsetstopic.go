@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// AwaitOffsetsTopic waits until the last records of the keys of __consumer_offsets are as wanted, and returns how many records
-// it has in all. A commit reads "GROUP=OFFSET", a classic group "GROUP:MEMBERS", and any other record "GROUP#TYPE".
-// leader connects to the topic's leader, and is called again after an error.
+// AwaitOffsetsTopic waits until the latest record of each key in __consumer_offsets matches want, and returns the total number
+// of records. In want, a commit is "GROUP=OFFSET", a classic group "GROUP:MEMBERS", and any other record "GROUP#TYPE". leader
+// connects to the topic's leader, and is called again after an error.
 func AwaitOffsetsTopic(t testing.TB, want string, leader func() *Conn) (records int) {
 	t.Helper()
 	c, state, next, seen := leader(), map[string]string{}, int64(0), ""

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Number reads an option of the tests from the environment.
+// Number reads a numeric test option from the environment, and returns otherwise if it is not set.
 func Number(t *testing.T, name string, otherwise uint64) uint64 {
 	t.Helper()
 	s := os.Getenv(name)
@@ -21,7 +21,7 @@ func Number(t *testing.T, name string, otherwise uint64) uint64 {
 	return n
 }
 
-// TimeLimit reads how long a test may go on from MILLRACE_TEST_TIME; 0 is for ever.
+// TimeLimit reads how long a test may run from MILLRACE_TEST_TIME; 0 means no limit.
 func TimeLimit(t *testing.T) time.Duration {
 	t.Helper()
 	s := os.Getenv("MILLRACE_TEST_TIME")

@@ -14,9 +14,9 @@ import (
 // Broker is a running broker under test.
 type Broker struct {
 	Addr      string // host:port of its plaintext listener
-	AdminAddr string // host:port of its admin listener; "" for a broker from outside
-	DataDir   string // "" for a broker from outside
-	Pid       int    // of the running process; 0 for a broker from outside
+	AdminAddr string // host:port of its admin listener; "" for an external broker
+	DataDir   string // "" for an external broker
+	Pid       int    // of the running process; 0 for an external broker
 
 	settings map[string]string
 	process  *launch.Process
@@ -26,11 +26,12 @@ type Broker struct {
 // FreeAddrs returns n loopback addresses that no other test, in any process, gets until this process exits.
 func FreeAddrs(n int) ([]string, error) { return launch.FreeAddrs(n) }
 
-// Outside returns the address of a broker from outside that the tests are to use, or "".
+// Outside returns the address of the external broker that the tests should use, or "".
 func Outside() string { return os.Getenv("MILLRACE_TEST_BROKER") }
 
-// Start runs a fresh broker with the given settings in a directory of its own and waits until it is ready; it
-// ends with the test. With "listeners" among the settings Addr means nothing. A broker from outside is used as it is, where the test asks for no other settings than its own.
+// Start runs a fresh broker with the given settings in its own directory, and waits until it is ready. The broker is killed
+// when the test ends. If the settings include "listeners", Addr is meaningless. An external broker is used as it is, and the
+// test is skipped unless that broker has all the requested settings.
 func Start(t testing.TB, settings map[string]string) *Broker {
 	t.Helper()
 	if addr := Outside(); addr != "" {
@@ -55,12 +56,12 @@ func skipUnlessSet(t testing.TB, settings map[string]string) {
 	have := strings.Split(os.Getenv("MILLRACE_TEST_BROKER_SETTINGS"), ",")
 	for key, value := range settings {
 		if !slices.Contains(have, key+"="+value) {
-			t.Skipf("the broker from outside runs without %s=%s", key, value)
+			t.Skipf("the external broker runs without %s=%s", key, value)
 		}
 	}
 }
 
-// Launch is Start without a test: the caller calls End. dir is made if it is missing and is kept.
+// Launch is like Start, without a test; the caller must call End. dir is created if it is missing, and is not removed.
 func Launch(dir string, settings map[string]string) (*Broker, error) {
 	binary, err := Binary()
 	if err != nil {
@@ -74,7 +75,7 @@ func Launch(dir string, settings map[string]string) (*Broker, error) {
 	return b, b.start(binary)
 }
 
-// start starts the process on b's addresses and directory and returns when /readyz says so.
+// start starts the process on b's addresses and directory, and returns when it is ready.
 func (b *Broker) start(binary string) error {
 	if err := b.spawn(binary); err != nil {
 		return err
@@ -103,7 +104,7 @@ func (b *Broker) spawn(binary string, flags ...string) error {
 	return nil
 }
 
-// Ready reports whether /readyz says so now.
+// Ready reports whether /readyz currently reports that the broker is ready.
 func (b *Broker) Ready() bool { return launch.Ready(b.AdminAddr) }
 
 func (b *Broker) awaitReady() error {
@@ -114,7 +115,7 @@ func (b *Broker) awaitReady() error {
 	return nil
 }
 
-// Alive says whether the process runs (a broker from outside always does).
+// Alive reports whether the process is running. An external broker always counts as running.
 func (b *Broker) Alive() bool {
 	if b.process == nil {
 		return Outside() != ""
@@ -135,7 +136,7 @@ func (b *Broker) Restart(t testing.TB) {
 	}
 }
 
-// Stop ends the broker with SIGTERM and waits for a clean exit.
+// Stop stops the broker with SIGTERM and waits for a clean exit.
 func (b *Broker) Stop(t testing.TB) {
 	t.Helper()
 	skipOutside(t, "a clean stop")
@@ -144,14 +145,14 @@ func (b *Broker) Stop(t testing.TB) {
 	}
 }
 
-// Kill ends the broker with SIGKILL.
+// Kill kills the broker with SIGKILL.
 func (b *Broker) Kill(t testing.TB) {
 	t.Helper()
 	skipOutside(t, "a kill")
 	b.End()
 }
 
-// End kills the process, if one runs, and waits for its end.
+// End kills the process, if one is running, and waits for it to exit.
 func (b *Broker) End() {
 	if b.process == nil {
 		return
@@ -160,8 +161,8 @@ func (b *Broker) End() {
 	b.awaitUnlocked()
 }
 
-// SkipOnKafka skips a test of something that this broker does better than Apache Kafka, when it runs against a
-// broker from outside.
+// SkipOnKafka skips the test if it runs against an external broker. It is for behaviour in which this broker improves on Apache
+// Kafka.
 func (b *Broker) SkipOnKafka(t testing.TB, why string) {
 	t.Helper()
 	if Outside() != "" {
@@ -172,7 +173,7 @@ func (b *Broker) SkipOnKafka(t testing.TB, why string) {
 func skipOutside(t testing.TB, what string) {
 	t.Helper()
 	if Outside() != "" {
-		t.Skipf("needs %s, and the broker is from outside", what)
+		t.Skipf("needs %s, and the broker is external", what)
 	}
 }
 

@@ -70,7 +70,8 @@ func (c *Cluster) NewTopic(t testing.TB, configs map[string]string, replicas ...
 	spec := NewTopicSpec(FreshName("cases"), -1, configs)
 	spec.ReplicationFactor = -1
 	for i, ids := range replicas {
-		spec.ReplicaAssignment = append(spec.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: ids})
+		spec.ReplicaAssignment = append(spec.ReplicaAssignment,
+			kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: ids})
 	}
 	req := CreateTopicsRequest(false, spec)
 	req.TimeoutMillis = int32(Patience.Milliseconds())

@@ -4,15 +4,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Keys returns the APIs that Minimal can fill with content.
+// Keys returns the API keys for which Minimal can build a request.
 func Keys() []int16 {
-	return []int16{0, 1, 2, 3, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 42, 43, 44, 45, 46, 47, 48, 49,
-		50, 51, 55, 57, 60, 61, 64, 65, 66, 68, 69, 74, 75, 76, 77, 78, 79, 88, 89, 90, 91, 92, 93}
+	return []int16{
+		0, 1, 2, 3, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37,
+		42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 55, 57, 60, 61, 64, 65, 66, 68, 69, 74, 75, 76, 77, 78, 79, 88, 89, 90, 91, 92, 93,
+	}
 }
 
-// Minimal returns a small valid request of the given API and version that asks about partition 0 of topic,
-// without an effect on what exists: creating and altering only validates, deleting names a topic that is missing.
-// It is nil for an API that is not in Keys.
+// Minimal returns a small valid request of the given API and version that refers to partition 0 of topic. It avoids altering
+// existing topics: create and alter requests only validate, and delete requests name a missing topic. It returns nil for an API
+// that is not in Keys.
 func Minimal(key, version int16, topic Topic) kmsg.Request {
 	var req kmsg.Request
 	switch key {
@@ -118,7 +120,8 @@ func minimalQuotas(key int16) kmsg.Request {
 	}
 	r := kmsg.NewPtrAlterClientQuotasRequest()
 	r.ValidateOnly = true
-	re, rt, ro := kmsg.NewAlterClientQuotasRequestEntry(), kmsg.NewAlterClientQuotasRequestEntryEntity(), kmsg.NewAlterClientQuotasRequestEntryOp()
+	re := kmsg.NewAlterClientQuotasRequestEntry()
+	rt, ro := kmsg.NewAlterClientQuotasRequestEntryEntity(), kmsg.NewAlterClientQuotasRequestEntryOp()
 	rt.Type, rt.Name = clientID, kmsg.StringPtr("minimal")
 	ro.Key, ro.Value = "producer_byte_rate", 1e6
 	re.Entity, re.Ops = append(re.Entity, rt), append(re.Ops, ro)
@@ -144,7 +147,7 @@ func minimalDescribe(key int16, topic Topic) kmsg.Request {
 	case 45:
 		r := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 		rt, rp := kmsg.NewAlterPartitionAssignmentsRequestTopic(), kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
-		rt.Topic, rt.Partitions = topic.Name, append(rt.Partitions, rp) // null replicas take back what is not there
+		rt.Topic, rt.Partitions = topic.Name, append(rt.Partitions, rp) // null replicas cancel a reassignment, and there is none
 		r.Topics = append(r.Topics, rt)
 		return r
 	case 46:
@@ -178,7 +181,7 @@ type Part struct {
 	Records   []byte
 }
 
-// ProduceRequest builds a Produce of one topic; from version 13 the topic goes by its id.
+// ProduceRequest builds a Produce for one topic. From version 13 the topic is identified by its id.
 func ProduceRequest(version, acks int16, topic Topic, parts ...Part) *kmsg.ProduceRequest {
 	r := kmsg.NewPtrProduceRequest()
 	r.Version, r.Acks, r.TimeoutMillis = version, acks, 10_000
@@ -193,14 +196,14 @@ func ProduceRequest(version, acks int16, topic Topic, parts ...Part) *kmsg.Produ
 	return r
 }
 
-// FetchFrom is one partition of a Fetch. Zero byte limits become 10 MiB, a zero epoch check is none.
+// FetchFrom is one partition of a Fetch. A BytesMax of zero means 10 MiB. The leader epoch is not checked.
 type FetchFrom struct {
 	Partition int32
 	Offset    int64
 	BytesMax  int32
 }
 
-// FetchRequest builds a sessionless Fetch of one topic that waits for one byte at most waitMillis.
+// FetchRequest builds a sessionless Fetch for one topic that waits at most waitMillis for its first byte.
 func FetchRequest(version int16, waitMillis int32, topic Topic, from ...FetchFrom) *kmsg.FetchRequest {
 	r := kmsg.NewPtrFetchRequest()
 	r.Version, r.MaxWaitMillis, r.MinBytes, r.MaxBytes = version, waitMillis, 1, 50<<20
@@ -237,7 +240,7 @@ func ListOffsetsRequest(topic Topic, partition int32, timestamp int64) *kmsg.Lis
 	return r
 }
 
-// MetadataRequest asks for the named topics without creating any; no names at all is an empty list.
+// MetadataRequest asks for the named topics without creating any. Without names it asks for no topics, not for all.
 func MetadataRequest(names ...string) *kmsg.MetadataRequest {
 	r := kmsg.NewPtrMetadataRequest()
 	r.Topics = []kmsg.MetadataRequestTopic{}
@@ -268,7 +271,7 @@ func CreateTopicsRequest(validateOnly bool, topics ...kmsg.CreateTopicsRequestTo
 	return r
 }
 
-// DeleteTopicsRequest deletes by name, in the fields of old versions and of new ones.
+// DeleteTopicsRequest deletes topics by name, filling the fields of both old and new versions.
 func DeleteTopicsRequest(names ...string) *kmsg.DeleteTopicsRequest {
 	r := kmsg.NewPtrDeleteTopicsRequest()
 	r.TimeoutMillis, r.TopicNames = 10_000, names
@@ -309,11 +312,19 @@ func EpochRequest(topic Topic, partition, currentEpoch, leaderEpoch int32) *kmsg
 func minimalCluster(key int16, topic Topic) kmsg.Request {
 	switch key {
 	case 43:
-		return &kmsg.ElectLeadersRequest{Topics: []kmsg.ElectLeadersRequestTopic{{Topic: topic.Name, Partitions: []int32{0}}}, TimeoutMillis: 60000}
+		return &kmsg.ElectLeadersRequest{
+			Topics:        []kmsg.ElectLeadersRequestTopic{{Topic: topic.Name, Partitions: []int32{0}}},
+			TimeoutMillis: 60000,
+		}
 	case 55:
-		return &kmsg.DescribeQuorumRequest{Topics: []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}}}
+		return &kmsg.DescribeQuorumRequest{Topics: []kmsg.DescribeQuorumRequestTopic{
+			{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)},
+		}}
 	case 57:
-		return &kmsg.UpdateFeaturesRequest{FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: "group.version", MaxVersionLevel: 1, UpgradeType: 1}}, TimeoutMillis: 60000}
+		return &kmsg.UpdateFeaturesRequest{
+			FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: "group.version", MaxVersionLevel: 1, UpgradeType: 1}},
+			TimeoutMillis:  60000,
+		}
 	}
 	return &kmsg.UnregisterBrokerRequest{BrokerID: 9999}
 }

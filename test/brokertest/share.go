@@ -6,23 +6,24 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ShareMember is a member of a share group that sends the heartbeats it is told to, on a connection of its own.
+// ShareMember is a member of a share group that sends only the heartbeats that the test asks for, on its own connection.
 type ShareMember struct {
 	*Conn
 	Group, ID string
 	Epoch     int32
 	Topics    []string
-	Assigned  map[[16]byte][]int32 // as it was told last
+	Assigned  map[[16]byte][]int32 // the last assignment received
 }
 
-// NewShareMember returns one that has not joined.
+// NewShareMember returns a member that has not joined yet.
 func (b *Broker) NewShareMember(t testing.TB, group string, topics ...string) *ShareMember {
 	t.Helper()
 	b.awaitCoordinator(t, group)
 	return &ShareMember{Conn: Dial(t, b.Addr), Group: group, ID: FreshName("m"), Topics: topics}
 }
 
-// BeatAt sends a heartbeat with an epoch, at 0 with the subscription, and takes over what the answer says.
+// BeatAt sends a heartbeat with the given epoch, and updates the member from the response. At epoch 0 it includes the
+// subscription.
 func (m *ShareMember) BeatAt(epoch int32, changes ...func(*kmsg.ShareGroupHeartbeatRequest)) *kmsg.ShareGroupHeartbeatResponse {
 	m.t.Helper()
 	req := &kmsg.ShareGroupHeartbeatRequest{GroupID: m.Group, MemberID: m.ID, MemberEpoch: epoch}
@@ -54,7 +55,7 @@ func (m *ShareMember) Join() *ShareMember {
 	return m
 }
 
-// Beat says nothing but the epoch.
+// Beat sends a heartbeat that carries only the epoch.
 func (m *ShareMember) Beat() *kmsg.ShareGroupHeartbeatResponse { return m.BeatAt(m.Epoch) }
 
 // Leave leaves the group and returns the code.
@@ -93,7 +94,8 @@ func deleteShareRequest(group, topic string) kmsg.Request {
 	return &kmsg.DeleteShareGroupOffsetsRequest{GroupID: group, Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: topic}}}
 }
 
-// DeleteShareOffsets has a share group forget a topic, and returns the code of the request or else that of the topic.
+// DeleteShareOffsets deletes a share group's offsets for a topic, and returns the code of the request or else that of the
+// topic.
 func (c *Conn) DeleteShareOffsets(group, topic string) int16 {
 	c.t.Helper()
 	resp := c.Request(deleteShareRequest(group, topic), 0).(*kmsg.DeleteShareGroupOffsetsResponse)
@@ -103,11 +105,13 @@ func (c *Conn) DeleteShareOffsets(group, topic string) int16 {
 	return resp.Topics[0].ErrorCode
 }
 
-// minimalShareGroups asks about a share group without members, which AlterShareGroupOffsets makes.
+// minimalShareGroups asks about a share group without members, which AlterShareGroupOffsets creates.
 func minimalShareGroups(key int16, topic Topic) kmsg.Request {
 	switch group := topic.Name + "-share"; key {
 	case 76:
-		return &kmsg.ShareGroupHeartbeatRequest{GroupID: group, MemberID: "missing", MemberEpoch: 1, SubscribedTopicNames: []string{topic.Name}}
+		return &kmsg.ShareGroupHeartbeatRequest{
+			GroupID: group, MemberID: "missing", MemberEpoch: 1, SubscribedTopicNames: []string{topic.Name},
+		}
 	case 77:
 		return &kmsg.ShareGroupDescribeRequest{GroupIDs: []string{group}}
 	case 78:

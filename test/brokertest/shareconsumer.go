@@ -18,8 +18,8 @@ type ShareConsumer struct {
 	*Conn
 	Topic      Topic
 	Group, ID  string
-	Partitions []int32 // that it names; acknowledgements are for the first
-	Epoch      int32   // of its next request
+	Partitions []int32 // the partitions to fetch; acknowledgements are for the first
+	Epoch      int32   // the session epoch of its next request
 	Records    []Record
 	Last       *kmsg.ShareFetchResponse
 }
@@ -27,13 +27,13 @@ type ShareConsumer struct {
 // ShareOption changes a ShareFetch.
 type ShareOption = func(*kmsg.ShareFetchRequest)
 
-// NewShareConsumer returns one without a session.
+// NewShareConsumer returns a consumer that has no share session yet.
 func (b *Broker) NewShareConsumer(t testing.TB, group string, topic Topic) *ShareConsumer {
 	t.Helper()
 	return &ShareConsumer{Conn: Dial(t, b.Addr), Topic: topic, Group: group, ID: FreshName("m"), Partitions: []int32{0}}
 }
 
-// NewQueue returns a share group with configs of the form name=value, which has subscribed to a topic from its start.
+// NewQueue creates a share group that consumes a topic from its start. configs are group configs of the form name=value.
 func (b *Broker) NewQueue(t testing.TB, topic Topic, configs ...string) (group string, member *ShareMember) {
 	t.Helper()
 	b.SkipOnKafka(t, "it hands out whole batches")
@@ -47,7 +47,7 @@ func (b *Broker) NewQueue(t testing.TB, topic Topic, configs ...string) (group s
 	return member.Group, member.Join()
 }
 
-// Limit asks for so many records in the mode record_limit.
+// Limit asks for the given number of records, in record_limit mode.
 func Limit(records int32) ShareOption {
 	return func(q *kmsg.ShareFetchRequest) { q.MaxRecords, q.ShareAcquireMode = records, 1 }
 }
@@ -64,8 +64,10 @@ func Acking(acks string) ShareOption {
 
 // FetchRequest returns the next ShareFetch, which does not wait.
 func (c *ShareConsumer) FetchRequest(options ...ShareOption) *kmsg.ShareFetchRequest {
-	q := &kmsg.ShareFetchRequest{Version: 2, GroupID: &c.Group, MemberID: &c.ID, ShareSessionEpoch: c.Epoch, MinBytes: 1, MaxBytes: 50 << 20,
-		MaxRecords: 500, Topics: []kmsg.ShareFetchRequestTopic{{TopicID: c.Topic.ID}}}
+	q := &kmsg.ShareFetchRequest{
+		Version: 2, GroupID: &c.Group, MemberID: &c.ID, ShareSessionEpoch: c.Epoch, MinBytes: 1, MaxBytes: 50 << 20,
+		MaxRecords: 500, Topics: []kmsg.ShareFetchRequestTopic{{TopicID: c.Topic.ID}},
+	}
 	for _, p := range c.Partitions {
 		q.Topics[0].Partitions = append(q.Topics[0].Partitions, kmsg.ShareFetchRequestTopicPartition{Partition: p})
 	}
@@ -87,10 +89,11 @@ func (c *ShareConsumer) Take(options ...ShareOption) string {
 	return c.Poll(append([]ShareOption{Waiting}, options...)...)
 }
 
-// Waiting makes a ShareFetch wait for longer than a test does.
+// Waiting makes a ShareFetch wait for longer than any test runs.
 func Waiting(q *kmsg.ShareFetchRequest) { q.MaxWaitMillis = 600_000 }
 
-// Begin sends a ShareFetch, and returns what reads its result. That fails the test unless exactly the acquired records were sent.
+// Begin sends a ShareFetch, and returns a function that reads its result. That function fails the test unless the response
+// holds exactly the acquired records.
 func (c *ShareConsumer) Begin(options ...ShareOption) func() string {
 	c.t.Helper()
 	q := c.FetchRequest(options...)
@@ -142,7 +145,8 @@ func (c *ShareConsumer) read(p kmsg.ShareFetchResponseTopicPartition) (words []s
 	return words
 }
 
-// parseAcks reads "0-4a 5-7arj 8n": Gap, Accept, Release, reJect, reNew, and x, which does not exist.
+// parseAcks parses acknowledgements such as "0-4a 5-7arj 8n". The letters are Gap, Accept, Release, reJect and reNew; x is an
+// invalid type.
 func parseAcks(acks string) (batches []kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch) {
 	const types = "garjnx"
 	for word := range strings.FieldsSeq(acks) {
@@ -161,7 +165,8 @@ func parseAcks(acks string) (batches []kmsg.ShareAcknowledgeRequestTopicPartitio
 
 // AckRequest returns the next ShareAcknowledge; see parseAcks.
 func (c *ShareConsumer) AckRequest(acks string) *kmsg.ShareAcknowledgeRequest {
-	return &kmsg.ShareAcknowledgeRequest{Version: 2, GroupID: &c.Group, MemberID: &c.ID, ShareSessionEpoch: c.Epoch, IsRenewAck: strings.Contains(acks, "n"),
+	return &kmsg.ShareAcknowledgeRequest{Version: 2, GroupID: &c.Group, MemberID: &c.ID, ShareSessionEpoch: c.Epoch,
+		IsRenewAck: strings.Contains(acks, "n"),
 		Topics: []kmsg.ShareAcknowledgeRequestTopic{{TopicID: c.Topic.ID, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{
 			{Partition: c.Partitions[0], AcknowledgementBatches: parseAcks(acks)}}}}}
 }
@@ -184,7 +189,7 @@ func (c *ShareConsumer) Ack(acks string, options ...func(*kmsg.ShareAcknowledgeR
 	return "ok"
 }
 
-// AckAll gives one verdict on all that the last fetch acquired.
+// AckAll acknowledges all records that the last fetch acquired, with one verdict.
 func (c *ShareConsumer) AckAll(verdict string) string {
 	c.t.Helper()
 	var acks strings.Builder

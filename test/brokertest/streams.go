@@ -7,7 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Thread is a member of a streams group (KIP-1071) and a process by itself. It has the tasks that it was told last.
+// Thread is a member of a streams group (KIP-1071) with its own process id. Active and Standby are the tasks last assigned to
+// it.
 type Thread struct {
 	*Conn
 	Group, ID       string
@@ -17,19 +18,22 @@ type Thread struct {
 	Last            *kmsg.StreamsGroupHeartbeatResponse
 }
 
-// NewThread returns one that has not joined. Its topology reads source, and keeps state in the changelogs.
+// NewThread returns a thread that has not joined yet. Its topology reads source, and keeps state in the changelogs.
 func (c *Conn) NewThread(group, source string, changelogs ...kmsg.TopicInfo) *Thread {
 	m := &Thread{Conn: c, Group: group, ID: FreshName("thread")}
-	m.Topology.Subtopologies = []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SubtopologyID: "0", SourceTopics: []string{source}, StateChangelogTopics: changelogs}}
+	m.Topology.Subtopologies = []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{
+		{SubtopologyID: "0", SourceTopics: []string{source}, StateChangelogTopics: changelogs},
+	}
 	return m
 }
 
-// Beat sends a heartbeat, and sums up the member after it, as in "2 active, 0 standby, status 3" or "error 25".
+// Beat sends a heartbeat and returns a summary of the member's state, such as "2 active, 0 standby, status 3" or "error 25".
 func (m *Thread) Beat() string {
 	m.t.Helper()
 	r := kmsg.NewPtrStreamsGroupHeartbeatRequest()
 	r.Group, r.MemberID, r.MemberEpoch = m.Group, m.ID, m.Epoch
-	r.ActiveTasks, r.StandbyTasks, r.WarmupTasks = append([]kmsg.TaskIDs{}, m.Active...), append([]kmsg.TaskIDs{}, m.Standby...), []kmsg.TaskIDs{}
+	r.ActiveTasks, r.StandbyTasks = append([]kmsg.TaskIDs{}, m.Active...), append([]kmsg.TaskIDs{}, m.Standby...)
+	r.WarmupTasks = []kmsg.TaskIDs{}
 	if m.Epoch == 0 {
 		r.Topology, r.ProcessID, r.RebalanceTimeoutMillis = &m.Topology, &m.ID, 60_000
 	}
@@ -63,13 +67,13 @@ func (m *Thread) Leave() {
 	}
 }
 
-// Commit keeps an offset of partition 0 and returns the partition's code.
+// Commit commits an offset for partition 0 and returns the partition's error code.
 func (m *Thread) Commit(topic Topic, offset int64) int16 {
 	m.t.Helper()
 	return (&Member{Conn: m.Conn, Group: m.Group, ID: m.ID, Generation: m.Epoch}).Commit(9, topic, offset, nil)
 }
 
-// SettleThreads lets threads send heartbeats until each says what is wanted, and their group is stable.
+// SettleThreads sends heartbeats until every thread's Beat returns want and the group is stable.
 func SettleThreads(want string, threads ...*Thread) {
 	threads[0].t.Helper()
 	Eventually(threads[0].t, "every thread has "+want, func() bool {
@@ -88,10 +92,16 @@ func (c *Conn) DescribeStreamsGroup(group string) kmsg.StreamsGroupDescribeRespo
 	return c.Request(req, 1).(*kmsg.StreamsGroupDescribeResponse).Groups[0]
 }
 
-// StreamsSettings let streams groups assign tasks at once, with one standby, and keep silent members for longer than a test runs.
+// StreamsSettings returns settings under which streams groups assign tasks at once, with one standby, and keep silent members
+// for longer than a test runs.
 func StreamsSettings() map[string]string {
-	return map[string]string{"group.streams.initial.rebalance.delay.ms": "0", "group.streams.assignment.interval.ms": "0", "group.streams.num.standby.replicas": "1",
-		"group.streams.session.timeout.ms": "3600000", "group.streams.max.session.timeout.ms": "3600000"}
+	return map[string]string{
+		"group.streams.initial.rebalance.delay.ms": "0",
+		"group.streams.assignment.interval.ms":     "0",
+		"group.streams.num.standby.replicas":       "1",
+		"group.streams.session.timeout.ms":         "3600000",
+		"group.streams.max.session.timeout.ms":     "3600000",
+	}
 }
 
 func minimalStreams(key int16, topic Topic) kmsg.Request {

@@ -11,13 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Topic is a topic that exists, by both of its names.
+// Topic identifies an existing topic by name and id.
 type Topic struct {
 	Name string
 	ID   [16]byte
 }
 
-// FreshName returns a topic name that no other test uses, also on a broker that outlives the test.
+// FreshName returns a topic name that no other test uses, even on a broker that outlives the test.
 func FreshName(prefix string) string {
 	var random [6]byte
 	rand.Read(random[:])
@@ -44,7 +44,7 @@ func (b *Broker) CreateTopic(t testing.TB, name string, partitions int32, config
 		t.Fatalf("create topic %s: error %d %s", name, rt.ErrorCode, message)
 	}
 	topic := Topic{Name: name, ID: rt.TopicID}
-	if Outside() != "" { // Apache Kafka answers 6 for tens of milliseconds after it said NONE
+	if Outside() != "" { // Apache Kafka answers NOT_LEADER_OR_FOLLOWER for tens of milliseconds after the creation
 		Eventually(t, "every partition of "+name+" has its leader", func() bool {
 			for p := range partitions {
 				if c.ListOffset(topic, p, -1).ErrorCode != 0 {
@@ -77,7 +77,7 @@ func (c *Conn) Produce(topic Topic, partition int32, records []byte) kmsg.Produc
 	return c.ProduceParts(9, -1, topic, Part{partition, records})[0]
 }
 
-// MustProduce is Produce that demands success and returns the base offset.
+// MustProduce is like Produce, but requires success and returns the base offset.
 func (c *Conn) MustProduce(topic Topic, partition int32, b *Batch) int64 {
 	c.t.Helper()
 	rp := c.Produce(topic, partition, b.Encode())
@@ -120,7 +120,8 @@ func (c *Conn) ListOffset(topic Topic, partition int32, timestamp int64) kmsg.Li
 func (c *Conn) ListOffsetV(version int16, topic Topic, partition int32, timestamp int64) kmsg.ListOffsetsResponseTopicPartition {
 	c.t.Helper()
 	resp := c.Request(ListOffsetsRequest(topic, partition, timestamp), version).(*kmsg.ListOffsetsResponse)
-	if len(resp.Topics) != 1 || resp.Topics[0].Topic != topic.Name || len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].Partition != partition {
+	if len(resp.Topics) != 1 || resp.Topics[0].Topic != topic.Name ||
+		len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].Partition != partition {
 		c.t.Fatalf("list offsets reply does not echo %s-%d: %+v", topic.Name, partition, resp)
 	}
 	return resp.Topics[0].Partitions[0]
@@ -193,7 +194,7 @@ func (c *Conn) Batches(topic Topic, partition int32, offset int64) []*Batch {
 	return all
 }
 
-// Records is Batches as records, without those below offset.
+// Records is like Batches, but returns the records, without those below offset.
 func (c *Conn) Records(topic Topic, partition int32, offset int64) []Record {
 	c.t.Helper()
 	var records []Record
@@ -207,7 +208,7 @@ func (c *Conn) Records(topic Topic, partition int32, offset int64) []Record {
 	return records
 }
 
-// ProducerID takes a fresh producer id.
+// ProducerID obtains a fresh producer id.
 func (c *Conn) ProducerID() (id int64, epoch int16) {
 	c.t.Helper()
 	req := kmsg.NewPtrInitProducerIDRequest()
@@ -247,7 +248,7 @@ func (c *Conn) FillPartitions(t testing.TB, topic Topic, partitions int) {
 	}
 }
 
-// TopicExists says whether Metadata knows the topic.
+// TopicExists reports whether Metadata knows the topic.
 func (c *Conn) TopicExists(name string) bool {
 	return c.Request(MetadataRequest(name), 9).(*kmsg.MetadataResponse).Topics[0].ErrorCode == ErrNone
 }

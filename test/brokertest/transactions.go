@@ -20,19 +20,22 @@ func minimalTransactions(key int16, topic Topic) kmsg.Request {
 		return &kmsg.AddOffsetsToTxnRequest{TransactionalID: id, Group: topic.Name}
 	case 26:
 		return &kmsg.EndTxnRequest{TransactionalID: id}
-	case 27: // of no producer
+	case 27: // for an invalid producer id
 		return &kmsg.WriteTxnMarkersRequest{Markers: []kmsg.WriteTxnMarkersRequestMarker{{ProducerID: -1,
 			Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: topic.Name, Partitions: []int32{0}}}}}}
 	case 28:
 		return &kmsg.TxnOffsetCommitRequest{TransactionalID: id, Group: topic.Name, Generation: -1,
-			Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: topic.Name, TopicID: topic.ID, Partitions: make([]kmsg.TxnOffsetCommitRequestTopicPartition, 1)}}}
+			Topics: []kmsg.TxnOffsetCommitRequestTopic{
+				{Topic: topic.Name, TopicID: topic.ID, Partitions: make([]kmsg.TxnOffsetCommitRequestTopicPartition, 1)},
+			}}
 	case 65:
 		return &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{id}}
 	}
 	return kmsg.NewPtrListTransactionsRequest()
 }
 
-// Transactor is a transactional producer that sends raw requests for one topic. A copy goes on independently, as a zombie does.
+// Transactor is a transactional producer that sends raw requests for one topic. A copy of the struct continues independently,
+// like a zombie producer.
 type Transactor struct {
 	Conn       *Conn
 	Topic      Topic
@@ -54,7 +57,7 @@ func (c *Conn) NewTransactor(topic Topic) *Transactor {
 	return x
 }
 
-// Try is Request on a connection that may break. It returns nil then.
+// Try is like Request, but returns nil if the connection breaks.
 func (c *Conn) Try(req kmsg.Request, version int16) kmsg.Response {
 	frame, correlation := c.Frame(req, version)
 	if c.TrySendFrame(frame) != nil {
@@ -64,7 +67,7 @@ func (c *Conn) Try(req kmsg.Request, version int16) kmsg.Response {
 	return resp
 }
 
-// ask returns the code that read finds in the response.
+// ask sends a request and returns the error code that read extracts from the response.
 func ask[R kmsg.Response](x *Transactor, req kmsg.Request, version int16, read func(R) int16) int16 {
 	if !x.MayBreak {
 		return read(x.Conn.Request(req, version).(R))
@@ -80,14 +83,16 @@ func (x *Transactor) become(id int64, epoch int16) {
 	clear(x.Sequences[:])
 }
 
-// Init takes the transactional id over.
+// Init sends an InitProducerId that takes over the transactional id.
 func (x *Transactor) Init(timeoutMillis int32) int16 { return x.init(5, timeoutMillis, -1, -1) }
 
 // Bump is an InitProducerId that names the producer's id and epoch.
 func (x *Transactor) Bump(version int16) int16 { return x.init(version, 60_000, x.ProducerID, x.Epoch) }
 
 func (x *Transactor) init(version int16, timeoutMillis int32, id int64, epoch int16) int16 {
-	req := &kmsg.InitProducerIDRequest{TransactionalID: &x.ID, TransactionTimeoutMillis: timeoutMillis, ProducerID: id, ProducerEpoch: epoch}
+	req := &kmsg.InitProducerIDRequest{
+		TransactionalID: &x.ID, TransactionTimeoutMillis: timeoutMillis, ProducerID: id, ProducerEpoch: epoch,
+	}
 	return ask(x, req, version, func(resp *kmsg.InitProducerIDResponse) int16 {
 		if resp.ErrorCode == ErrNone {
 			x.become(resp.ProducerID, resp.ProducerEpoch)
@@ -112,12 +117,14 @@ func (x *Transactor) AddRequest(partitions ...int32) *kmsg.AddPartitionsToTxnReq
 	return req
 }
 
-// Add enrols partitions, as clients do whose Produce is older than v12.
+// Add adds partitions to the transaction, as clients do whose Produce is older than v12.
 func (x *Transactor) Add(partitions ...int32) int16 {
-	return ask(x, x.AddRequest(partitions...), 3, func(resp *kmsg.AddPartitionsToTxnResponse) int16 { return resp.Topics[0].Partitions[0].ErrorCode })
+	return ask(x, x.AddRequest(partitions...), 3, func(resp *kmsg.AddPartitionsToTxnResponse) int16 {
+		return resp.Topics[0].Partitions[0].ErrorCode
+	})
 }
 
-// AddGroup enrols a group, as clients do whose TxnOffsetCommit is older than v5.
+// AddGroup adds a group to the transaction, as clients do whose TxnOffsetCommit is older than v5.
 func (x *Transactor) AddGroup(version int16, group string) int16 {
 	req := &kmsg.AddOffsetsToTxnRequest{TransactionalID: x.ID, ProducerID: x.ProducerID, ProducerEpoch: x.Epoch, Group: group}
 	return ask(x, req, version, func(resp *kmsg.AddOffsetsToTxnResponse) int16 { return resp.ErrorCode })
@@ -127,7 +134,8 @@ func (x *Transactor) AddGroup(version int16, group string) int16 {
 func (x *Transactor) ProduceRequest(value string, partitions ...int32) *kmsg.ProduceRequest {
 	var parts []Part
 	for _, p := range orFirst(partitions) {
-		batch := NewBatch(Record{Key: []byte(value), Value: []byte(value), Timestamp: Now()}).Idempotent(x.ProducerID, x.Epoch, x.Sequences[p])
+		record := Record{Key: []byte(value), Value: []byte(value), Timestamp: Now()}
+		batch := NewBatch(record).Idempotent(x.ProducerID, x.Epoch, x.Sequences[p])
 		batch.Attributes |= TransactionalBit
 		parts = append(parts, Part{p, batch.Encode()})
 	}
@@ -136,7 +144,8 @@ func (x *Transactor) ProduceRequest(value string, partitions ...int32) *kmsg.Pro
 	return req
 }
 
-// Produce sends one record to each partition and returns the first error. After one, the next call repeats all sequences.
+// Produce sends one record to each partition and returns the first error code. After an error, the next call reuses all
+// sequence numbers.
 func (x *Transactor) Produce(version int16, value string, partitions ...int32) int16 {
 	return ask(x, x.ProduceRequest(value, partitions...), version, func(resp *kmsg.ProduceResponse) (code int16) {
 		for _, p := range resp.Topics[0].Partitions {
@@ -151,7 +160,7 @@ func (x *Transactor) Produce(version int16, value string, partitions ...int32) i
 	})
 }
 
-// StageRequest builds a TxnOffsetCommit of partition 0, from no member.
+// StageRequest builds a TxnOffsetCommit of partition 0, without a member id.
 func (x *Transactor) StageRequest(group string, offset int64) *kmsg.TxnOffsetCommitRequest {
 	req := minimalTransactions(28, x.Topic).(*kmsg.TxnOffsetCommitRequest)
 	req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Group = x.ID, x.ProducerID, x.Epoch, group
@@ -161,10 +170,12 @@ func (x *Transactor) StageRequest(group string, offset int64) *kmsg.TxnOffsetCom
 
 // Stage commits an offset of a group inside the transaction.
 func (x *Transactor) Stage(version int16, group string, offset int64) int16 {
-	return ask(x, x.StageRequest(group, offset), version, func(resp *kmsg.TxnOffsetCommitResponse) int16 { return resp.Topics[0].Partitions[0].ErrorCode })
+	return ask(x, x.StageRequest(group, offset), version, func(resp *kmsg.TxnOffsetCommitResponse) int16 {
+		return resp.Topics[0].Partitions[0].ErrorCode
+	})
 }
 
-// End commits or aborts, and from v5 on takes the new epoch.
+// End commits or aborts, and from v5 on adopts the new epoch.
 func (x *Transactor) End(version int16, commit bool) int16 {
 	req := &kmsg.EndTxnRequest{TransactionalID: x.ID, ProducerID: x.ProducerID, ProducerEpoch: x.Epoch, Commit: commit}
 	return ask(x, req, version, func(resp *kmsg.EndTxnResponse) int16 {
@@ -175,7 +186,7 @@ func (x *Transactor) End(version int16, commit bool) int16 {
 	})
 }
 
-// Describe returns what the coordinator says of the transactional id.
+// Describe returns the coordinator's description of the transactional id.
 func (x *Transactor) Describe() kmsg.DescribeTransactionsResponseTransactionState {
 	x.Conn.t.Helper()
 	resp := x.Conn.Request(&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{x.ID}}, 0)
@@ -195,7 +206,8 @@ func CommittedFetch(topic Topic, from ...FetchFrom) *kmsg.FetchRequest {
 	return req
 }
 
-// Delivered returns the records that a client with read_committed delivers of a fetch from an offset, and where it goes on.
+// Delivered returns the records that a read_committed client delivers from a fetch at the offset from, and the offset to fetch
+// next.
 func Delivered(p kmsg.FetchResponseTopicPartition, from int64) (records []Record, next int64, err error) {
 	batches, err := DecodeBatches(p.RecordBatches)
 	aborted, skipping := slices.Clone(p.AbortedTransactions), map[int64]bool{}

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// ResidentBytes reads the process's memory from the kernel; 0 for a broker from outside.
+// ResidentBytes returns the process's anonymous resident memory, or 0 for an external broker.
 func (b *Broker) ResidentBytes(t testing.TB) int64 {
 	t.Helper()
 	if b.Pid == 0 {
@@ -30,7 +30,7 @@ func (b *Broker) ResidentBytes(t testing.TB) int64 {
 	return 0
 }
 
-// OpenFiles counts the process's descriptors; 0 for a broker from outside.
+// OpenFiles returns the number of the process's open file descriptors, or 0 for an external broker.
 func (b *Broker) OpenFiles(t *testing.T) int {
 	t.Helper()
 	if b.Pid == 0 {

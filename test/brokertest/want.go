@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// WantRefused sends records to partition 0 and demands one of the codes, base offset -1, an unchanged log end and a
-// socket that goes on.
+// WantRefused sends records to partition 0 and requires one of the error codes, base offset -1, an unchanged log end and a
+// connection that stays usable.
 func WantRefused(t *testing.T, c *Conn, topic Topic, what string, records []byte, codes ...int16) {
 	t.Helper()
 	end := c.LogEnd(topic, 0)
@@ -17,7 +17,7 @@ func WantRefused(t *testing.T, c *Conn, topic Topic, what string, records []byte
 	Want(t, what+": log end", c.LogEnd(topic, 0), end)
 }
 
-// WantRoundTrip produces records with the codec and demands them back exactly, at consecutive offsets.
+// WantRoundTrip produces a batch and requires that its records are fetched back unchanged, at consecutive offsets.
 func WantRoundTrip(t *testing.T, c *Conn, topic Topic, what string, b *Batch) {
 	t.Helper()
 	raw := b.Encode()
@@ -47,7 +47,7 @@ func WantRecords(t *testing.T, what string, got, sent []Record, from int64) {
 	}
 }
 
-// differs names the first difference of a fetched record from the sent one, null and empty apart.
+// differs describes the first difference between a fetched record and the sent one. Null and empty count as different.
 func differs(got, sent Record, offset int64) string {
 	same := func(a, b []byte) bool { return (a == nil) == (b == nil) && bytes.Equal(a, b) }
 	switch {
@@ -58,7 +58,8 @@ func differs(got, sent Record, offset int64) string {
 	case !same(got.Key, sent.Key):
 		return fmt.Sprintf("key %q (null %v), want %q (null %v)", got.Key, got.Key == nil, sent.Key, sent.Key == nil)
 	case !same(got.Value, sent.Value):
-		return fmt.Sprintf("value of %d bytes (null %v), want %d (null %v)", len(got.Value), got.Value == nil, len(sent.Value), sent.Value == nil)
+		return fmt.Sprintf("value of %d bytes (null %v), want %d (null %v)",
+			len(got.Value), got.Value == nil, len(sent.Value), sent.Value == nil)
 	case len(got.Headers) != len(sent.Headers):
 		return fmt.Sprintf("%d headers, want %d", len(got.Headers), len(sent.Headers))
 	}
@@ -70,7 +71,7 @@ func differs(got, sent Record, offset int64) string {
 	return ""
 }
 
-// Want fails the test, without ending it, when got differs.
+// Want marks the test as failed, without stopping it, if got differs from want.
 func Want[T comparable](t *testing.T, what string, got, want T) {
 	t.Helper()
 	if got != want {
@@ -78,7 +79,7 @@ func Want[T comparable](t *testing.T, what string, got, want T) {
 	}
 }
 
-// WantOneOf is Want for answers of which several are right.
+// WantOneOf is like Want, but accepts any of several values.
 func WantOneOf[T comparable](t *testing.T, what string, got T, wants ...T) {
 	t.Helper()
 	for _, w := range wants {

@@ -19,7 +19,7 @@ import (
 // sized for a machine that is busy with other work.
 const Patience = 2 * time.Minute
 
-// frameBytesMax bounds what a reply may announce; larger is a fault of the broker under test.
+// frameBytesMax limits the announced size of a reply; a larger one is a fault of the broker under test.
 const frameBytesMax = 256 << 20
 
 // The byte-exact frames of the behaviour cases: length prefix included, correlation id 01020304, client id "t".
@@ -54,7 +54,7 @@ func Hex(t testing.TB, s string) []byte {
 	return b
 }
 
-// Conn is one connection that sends what it is told and checks nothing by itself. For one goroutine.
+// Conn is a connection that sends only the requests that the test asks for. It is not safe for concurrent use.
 type Conn struct {
 	NetConn  net.Conn
 	ClientID *string // sent in request headers; nil is the null client id
@@ -63,7 +63,7 @@ type Conn struct {
 	correlation int32
 }
 
-// Dial connects to addr, failing the test if it cannot; the connection ends with the test.
+// Dial connects to addr, failing the test if it cannot; the connection is closed when the test ends.
 func Dial(t testing.TB, addr string) *Conn {
 	t.Helper()
 	nc, err := net.DialTimeout("tcp", addr, Patience)
@@ -125,7 +125,7 @@ func (c *Conn) MustClose() {
 	}
 }
 
-// Frame encodes req at version with its header and length prefix, and takes the next correlation id.
+// Frame encodes req at version with its header and length prefix, and uses the next correlation id.
 func (c *Conn) Frame(req kmsg.Request, version int16) (raw []byte, correlation int32) {
 	c.correlation++
 	return FrameOf(req, version, c.correlation, c.ClientID), c.correlation
@@ -189,9 +189,9 @@ func (c *Conn) TryReceive(req kmsg.Request, correlation int32, timeout time.Dura
 	return DecodeReply(req, correlation, body)
 }
 
-// DecodeReply decodes body as the reply to req and demands that it is exact: the correlation id, header
-// v0 or v1 as the version asks for, no byte missing and none left over, non-nullable arrays not null. The last
-// three by encoding the decoded value again.
+// DecodeReply decodes body as the reply to req and requires it to be exact: the right correlation id, header v0 or v1 as the
+// version demands, no missing or trailing bytes, and no null in a non-nullable array. It checks the last of these by encoding
+// the decoded value again.
 func DecodeReply(req kmsg.Request, correlation int32, body []byte) (kmsg.Response, error) {
 	if got := int32(binary.BigEndian.Uint32(body)); got != correlation {
 		return nil, fmt.Errorf("reply carries correlation id %d, want %d", got, correlation)
@@ -213,7 +213,8 @@ func DecodeReply(req kmsg.Request, correlation int32, body []byte) (kmsg.Respons
 		for at < min(len(again), len(rest)) && again[at] == rest[at] {
 			at++
 		}
-		return nil, fmt.Errorf("reply of %d bytes differs from its own encoding of %d bytes at %d: % x", len(rest), len(again), at, rest[at:min(len(rest), at+32)])
+		return nil, fmt.Errorf("reply of %d bytes differs from its own encoding of %d bytes at %d: % x",
+			len(rest), len(again), at, rest[at:min(len(rest), at+32)])
 	}
 	return resp, nil
 }
