@@ -12,9 +12,8 @@ func Keys() []int16 {
 	}
 }
 
-// Minimal returns a small valid request of the given API and version that refers to partition 0 of topic. It avoids altering
-// existing topics: create and alter requests only validate, and delete requests name a missing topic. It returns nil for an API
-// that is not in Keys.
+// Minimal returns a small valid request of the given API and version that refers to partition 0 of topic. Requests that
+// create or alter topics only validate, and DeleteTopics names a missing topic. It returns nil for an API that is not in Keys.
 func Minimal(key, version int16, topic Topic) kmsg.Request {
 	var req kmsg.Request
 	switch key {
