@@ -1,5 +1,5 @@
-// Package clientconfig reads how a client reaches a secured broker from the properties file that Kafka's tools take.
-// It also knows librdkafka's names, and ignores settings that are not about security.
+// Package clientconfig reads a client's TLS and SASL settings from the kind of properties file that Kafka's tools use. It also
+// accepts librdkafka's names, and ignores settings that do not concern security.
 package clientconfig
 
 import (
@@ -26,11 +26,11 @@ const fileBytesMax = 1 << 20
 // Config says how to connect. The zero value is plaintext TCP without a login.
 type Config struct {
 	Brokers []string       // bootstrap.servers
-	TLS     *tls.Config    // nil: plaintext
-	SASL    sasl.Mechanism // nil: no login
-	Socket  string         // a Unix socket that stands for every address
+	TLS     *tls.Config    // nil for plaintext
+	SASL    sasl.Mechanism // nil for no login
+	Socket  string         // If set, this Unix socket is dialled instead of any address.
 
-	// The credentials of a PLAIN or SCRAM login, which the admin endpoint takes too.
+	// User and Password are the credentials of a PLAIN or SCRAM login. The admin endpoint accepts them too.
 	User     string
 	Password config.Secret
 }
@@ -79,7 +79,7 @@ func loadTLS(file config.Settings) (*tls.Config, error) {
 	}
 	c, err := certs.ClientConfig(s)
 	if algorithm, set := file["ssl.endpoint.identification.algorithm"]; err == nil && set && cmp.Or(algorithm.Value, "none") == "none" {
-		c.InsecureSkipVerify = true // only the name goes unchecked
+		c.InsecureSkipVerify = true // VerifyConnection still checks the chain, but not the host name
 		c.VerifyConnection = func(state tls.ConnectionState) error {
 			options := x509.VerifyOptions{Roots: c.RootCAs, Intermediates: x509.NewCertPool()}
 			for _, issuer := range state.PeerCertificates[1:] {

@@ -38,13 +38,14 @@ func (c *Config) loadSASL(file config.Settings) (m sasl.Mechanism, _ error) {
 		return nil, fmt.Errorf("sasl.mechanism %q is not SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or OAUTHBEARER", name)
 	}
 	if user == "" || password == "" {
-		return nil, errors.New(`the login needs username="..." and password="..." in sasl.jaas.config, or sasl.username and sasl.password; a JAAS file in KAFKA_OPTS is not read`)
+		return nil, errors.New(`the login needs username="..." and password="..." in sasl.jaas.config, ` +
+			"or sasl.username and sasl.password; a JAAS file in KAFKA_OPTS is not read")
 	}
 	c.User, c.Password = user, config.Secret(password)
 	return m, nil
 }
 
-// loadOAuth takes each token from a file or from a client credentials grant (KIP-768).
+// loadOAuth returns a mechanism that gets each token from a file or through a client credentials grant (KIP-768).
 func loadOAuth(file config.Settings, jaas map[string]string) (sasl.Mechanism, error) {
 	get := func(name string) string { return file["sasl.oauthbearer."+name].Value }
 	endpoint, err := url.Parse(get("token.endpoint.url"))

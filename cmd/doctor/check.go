@@ -11,26 +11,27 @@ import (
 	"millrace/diskio"
 )
 
-// Level ranks a finding.
+// Level is the severity of a finding.
 type Level string
 
-// The levels.
+// The levels, from least to most severe.
 const (
 	OK      Level = "ok"
-	Note    Level = "note"    // slower or smaller than it could be
-	Warning Level = "warning" // will hurt under load
-	Serious Level = "serious" // a broker does not run, or not safely
+	Note    Level = "note"    // The broker is slower or has less capacity than it could.
+	Warning Level = "warning" // The problem will hurt under load.
+	Serious Level = "serious" // The broker cannot run, or cannot run safely.
 )
 
-// Finding is what one check found.
+// Finding is the result of one check.
 type Finding struct {
 	Check string `json:"check"`
-	// Directory is which data directory it is about; empty: all, or the only one.
+	// Directory is the data directory that the finding concerns. It is empty if the finding concerns all of them, or if there
+	// is only one.
 	Directory string `json:"directory,omitempty"`
 	Level     Level  `json:"level"`
 	Found     string `json:"found"`
-	Says      string `json:"says,omitempty"`   // what it means; empty where all is well
-	Repair    string `json:"repair,omitempty"` // the command that repairs it
+	Says      string `json:"says,omitempty"`   // The consequence; usually empty at level OK.
+	Repair    string `json:"repair,omitempty"` // The command or action that fixes the problem.
 }
 
 // Check runs every check. The order is fixed.
@@ -47,22 +48,24 @@ func Check(h Host) []Finding {
 		}
 		found = append(found, of...)
 	}
-	return append(found, openFiles(h), lockedMemory(h), mapCount(h), hugePages(h), dirty(h), swap(h), clock(h), clockSource(h), pageCache(h))
+	return append(found,
+		openFiles(h), lockedMemory(h), mapCount(h), hugePages(h), dirty(h), swap(h), clock(h), clockSource(h), pageCache(h))
 }
 
-// disk looks for a directory before d on the same file system.
+// disk checks whether d shares its file system with one of the directories listed before it.
 func disk(d *Directory, before []Directory) Finding {
 	f := Finding{Check: "disk of its own", Level: OK, Found: d.Probe.Point}
 	i := slices.IndexFunc(before, func(o Directory) bool { return o.Device == d.Device })
 	if i >= 0 {
 		f.Level, f.Found = Note, "the file system of "+before[i].Path
-		f.Says = "two directories on one disk fail together, are no faster than one, and take its free room for twice as much"
-		f.Repair = "mount a disk of its own on " + d.Path + ", or name only one of them in --data-dir (log.dirs)"
+		f.Says = "two directories on one disk fail together, are no faster than one, and count its free space twice"
+		f.Repair = "mount a separate disk on " + d.Path + ", or name only one of them in --data-dir (log.dirs)"
 	}
 	return f
 }
 
-// kernelMinimum has all that is used: io_uring with the opcodes in use, and cachestat is optional.
+// kernelMinimum is the oldest Linux version that has all the io_uring opcodes that the broker uses. Cachestat needs a newer
+// one, but is optional.
 var kernelMinimum = [2]int{5, 10}
 
 func kernel(h Host) Finding {
@@ -70,20 +73,20 @@ func kernel(h Host) Finding {
 	major, minor, ok := kernelVersion(h.Kernel)
 	switch {
 	case !ok:
-		f.Level, f.Says = Note, "the version cannot be told"
+		f.Level, f.Says = Note, "the version cannot be determined"
 	case major < kernelMinimum[0] || major == kernelMinimum[0] && minor < kernelMinimum[1]:
 		f.Level = Warning
 		f.Says = fmt.Sprintf("older than %d.%d: the broker falls back to plain system calls", kernelMinimum[0], kernelMinimum[1])
 		f.Repair = "install a kernel of version 5.10 or later, best 6.5 or later, and reboot"
 	case !h.Directories[0].Probe.Cachestat && !h.Directories[0].Probe.CachestatRefused && h.Directories[0].Probe.Err == nil:
 		f.Level = Note
-		f.Says = "no cachestat (Linux 6.5): what is in the page cache is found out at a higher cost"
+		f.Says = "no cachestat (Linux 6.5): checking whether data is in the page cache costs more"
 		f.Repair = "install a kernel of version 6.5 or later and reboot"
 	}
 	return f
 }
 
-// kernelVersion reads "6.18.4-arch".
+// kernelVersion parses a release string such as "6.18.4-arch".
 func kernelVersion(release string) (major, minor int, ok bool) {
 	parts := strings.SplitN(release, ".", 3)
 	if len(parts) < 2 {
@@ -105,7 +108,7 @@ func ioUring(h Host) Finding {
 	f := Finding{Check: "io_uring", Level: OK, Found: "available"}
 	if p := h.Directories[0].Probe; !p.Uring {
 		f.Level, f.Found = Warning, "refused"
-		f.Says = p.UringReason + "; the broker works by plain system calls, and syncs of many files take two to four times as long"
+		f.Says = p.UringReason + "; the broker uses plain system calls, and fsyncs of many files take two to four times as long"
 		f.Repair = p.UringRemedy
 	}
 	return f
@@ -142,13 +145,13 @@ func dataDirectory(d *Directory) Finding {
 		f.Repair = "give --data-dir another path"
 	case d.Path != "" && d.Path != d.ProbedDir:
 		f.Level, f.Found = Note, d.Path+" is missing"
-		f.Says = "serve makes it at its first start; what is said of the file system is that of " + d.ProbedDir
-		f.Repair = "check the path; where it is right, nothing is to be done"
+		f.Says = "serve creates it at its first start; the file system checks apply to " + d.ProbedDir
+		f.Repair = "check the path; if it is right, no action is needed"
 	}
 	return f
 }
 
-// volatile file systems lose everything with the machine; foreign ones lack what a log needs.
+// Volatile file systems lose their data at a reboot. Foreign ones lack the fsync, locking or mmap behaviour that a log needs.
 var (
 	volatileSystems = []string{"tmpfs", "ramfs"}
 	foreignSystems  = []string{"nfs", "nfs4", "cifs", "smb3", "fuse", "9p", "vboxsf", "overlay", "vfat", "exfat"}
@@ -156,7 +159,8 @@ var (
 
 func fileSystem(d *Directory) Finding {
 	p := d.Probe
-	f := Finding{Check: "file system", Level: OK, Found: fmt.Sprintf("%s on %s (%s), backend %s", p.FileSystem, p.Point, p.Options, p.Backend)}
+	found := fmt.Sprintf("%s on %s (%s), backend %s", p.FileSystem, p.Point, p.Options, p.Backend)
+	f := Finding{Check: "file system", Level: OK, Found: found}
 	switch kind := p.FileSystem; {
 	case p.Err != nil:
 		f.Level, f.Found = Serious, d.ProbedDir
@@ -164,13 +168,13 @@ func fileSystem(d *Directory) Finding {
 		dir := cmp.Or(d.Path, p.Dir)
 		f.Repair = fmt.Sprintf("mkdir -p %s && chown $(id -u):$(id -g) %s", dir, dir)
 	case slices.Contains(volatileSystems, kind):
-		f.Level, f.Says = Warning, kind+" keeps its files in memory: all records are lost with the machine"
+		f.Level, f.Says = Warning, kind+" keeps its files in memory: all records are lost at a reboot"
 		f.Repair = "set --data-dir to a directory on a disk (ext4 or XFS)"
 	case slices.Contains(foreignSystems, kind) || strings.HasPrefix(kind, "fuse."):
-		f.Level, f.Says = Warning, kind+" is not made for a log: syncs, locks or mapped reads may be slow or missing"
+		f.Level, f.Says = Warning, kind+" is unsuitable for a log: fsyncs, locks or mapped reads may be slow or missing"
 		f.Repair = "set --data-dir to a directory on a local ext4 or XFS"
 	case hasOption(p.Options, "nobarrier") || hasOption(p.Options, "barrier=0"):
-		f.Level, f.Says = Warning, "mounted without barriers: a power loss takes records that were synced"
+		f.Level, f.Says = Warning, "mounted without barriers: a power loss can lose records even after an fsync"
 		f.Repair = "mount -o remount,barrier " + p.Point
 	case hasOption(p.Options, "sync"):
 		f.Level, f.Says = Warning, "mounted with sync: every write waits for the disk"
@@ -193,8 +197,8 @@ func space(d *Directory) Finding {
 		f.Level, f.Says = Serious, "less than 256 MiB: writes will be refused soon"
 		f.Repair = "du -xh --max-depth=2 " + d.Probe.Point + " | sort -h | tail"
 	case d.FreeBytes < 4<<30, d.FreeBytes < d.TotalBytes/20:
-		f.Level, f.Says = Warning, "less than 4 GiB or 5 %: one busy topic fills it before retention deletes"
-		f.Repair = "free space, or bound topics with retention.bytes"
+		f.Level, f.Says = Warning, "less than 4 GiB or 5 %: one busy topic can fill it before retention deletes anything"
+		f.Repair = "free space, or limit topics with retention.bytes"
 	}
 	return f
 }
@@ -215,12 +219,12 @@ func openFiles(h Host) Finding {
 	f := Finding{Check: "open files", Level: OK, Found: limits(h.OpenFiles, "")}
 	const want = 65_536
 	const service = "LimitNOFILE=1048576 in the service's unit, or ulimit -n 1048576 in its shell"
-	// The runtime raises the current limit to the highest one at the start.
+	// The Go runtime raises the soft limit to the hard limit at startup.
 	switch highest := h.OpenFiles.Highest; {
 	case highest < 4096:
 		f.Level, f.Says, f.Repair = Serious, "too few for connections and segments: some will be refused", service
 	case highest < want:
-		f.Level, f.Says, f.Repair = Note, fmt.Sprintf("below %d: enough for some thousand connections and partitions", want), service
+		f.Level, f.Says, f.Repair = Note, fmt.Sprintf("below %d: enough for a few thousand connections and partitions", want), service
 	}
 	return f
 }
@@ -229,7 +233,7 @@ func lockedMemory(h Host) Finding {
 	f := Finding{Check: "locked memory", Level: OK, Found: limits(h.LockedMemory, " bytes")}
 	major, minor, ok := kernelVersion(h.Kernel)
 	old := ok && (major < 5 || major == 5 && minor < 12)
-	// From Linux 5.12 on rings are charged to the memory cgroup; before that, to this limit.
+	// Since Linux 5.12, io_uring's memory is charged to the memory cgroup; before that, to this limit.
 	if h.LockedMemory.Current < 8<<20 && old {
 		f.Level = Warning
 		f.Says = "below 8 MiB: before Linux 5.12 io_uring takes its memory from this limit"
@@ -244,7 +248,7 @@ func mapCount(h Host) Finding {
 		f.Level, f.Says = Warning, "below the usual 65,530: fewer segments can be mapped at once"
 		f.Repair = "sysctl -w vm.max_map_count=262144"
 	} else if f.Level == OK && n < 262_144 {
-		f.Says = "enough: mappings of segments are kept within it"
+		f.Says = "enough: the broker keeps its segment mappings within this limit"
 	}
 	return f
 }
@@ -255,13 +259,13 @@ func hugePages(h Host) Finding {
 	if err != nil {
 		f.Found = "not in this kernel"
 	} else if f.Found == "always" {
-		f.Level, f.Says = Note, "always: memory that is barely used grows to whole huge pages, and latency has peaks"
+		f.Level, f.Says = Note, "always: memory that is barely used grows to whole huge pages, and latency has spikes"
 		f.Repair = "echo madvise > /sys/kernel/mm/transparent_hugepage/enabled"
 	}
 	return f
 }
 
-// selected is the word in brackets of "always [madvise] never".
+// selected returns the bracketed word of a text such as "always [madvise] never".
 func selected(text string) string {
 	_, rest, ok := strings.Cut(text, "[")
 	word, _, closed := strings.Cut(rest, "]")
@@ -282,10 +286,10 @@ func dirty(h Host) Finding {
 	case ratio == 0 && background == 0:
 		f.Says = "set in bytes (vm.dirty_bytes)"
 	case ratio < 10:
-		f.Level, f.Says = Warning, "writers are held up as soon as little is unwritten"
+		f.Level, f.Says = Warning, "the kernel throttles writers after only a few dirty pages"
 		f.Repair = "sysctl -w vm.dirty_ratio=40 vm.dirty_background_ratio=5"
 	case background >= ratio:
-		f.Level, f.Says = Warning, "writing back begins only when writers are held up already"
+		f.Level, f.Says = Warning, "background writeback starts only once writers are already throttled"
 		f.Repair = "sysctl -w vm.dirty_background_ratio=5 vm.dirty_ratio=40"
 	}
 	return f
@@ -299,7 +303,7 @@ func swap(h Host) Finding {
 		return f
 	}
 	if f.Level == OK && n > 30 {
-		f.Level, f.Says = Note, "the broker's own memory may be swapped out for the page cache that its records fill"
+		f.Level, f.Says = Note, "the broker's own memory may be swapped out to make room for records in the page cache"
 		f.Repair = "sysctl -w vm.swappiness=1"
 	}
 	return f
@@ -325,13 +329,14 @@ func clockSource(h Host) Finding {
 	if err != nil {
 		f.Found = "unknown"
 	} else if slices.Contains([]string{"hpet", "acpi_pm", "jiffies"}, text) {
-		f.Level, f.Says = Note, "reading the time is a slow system call with it"
-		f.Repair = "echo tsc > /sys/devices/system/clocksource/clocksource0/current_clocksource, where that is listed in available_clocksource"
+		f.Level, f.Says = Note, "with this source, reading the time is a slow system call"
+		f.Repair = "echo tsc > /sys/devices/system/clocksource/clocksource0/current_clocksource, " +
+			"if available_clocksource lists tsc"
 	}
 	return f
 }
 
-// number reads one number of the kernel.
+// number reads an integer kernel parameter from path. The finding has level Note if it cannot be read.
 func number(h Host, check, path string) (int64, Finding) {
 	f := Finding{Check: check, Level: OK}
 	text, err := h.ReadFile(path)

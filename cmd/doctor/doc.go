@@ -1,3 +1,3 @@
-// Package doctor looks at the host that a broker is to run on, and at its peers, and says what is in the way, each with the
-// command that repairs it. It leaves everything as it was.
+// Package doctor checks the host, settings, peers and object store of a broker, and reports each problem with the command that
+// fixes it. It makes no lasting changes.
 package doctor

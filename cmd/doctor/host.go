@@ -12,47 +12,47 @@ import (
 	"millrace/perf"
 )
 
-// Host is where the facts come from. System reads those of this machine; tests make their own.
+// Host holds the facts that the checks examine. System collects those of this machine; tests build their own.
 type Host struct {
 	// ReadFile returns the text of a file below /proc or /sys.
 	ReadFile func(path string) (string, error)
 	// Kernel is the release, as uname prints it.
 	Kernel string
-	// VectorKernels tells whether the CPU runs the assembly that checksums and copies records.
+	// VectorKernels reports whether the CPU can run the assembly that checksums and copies records.
 	VectorKernels bool
-	// Disk is what the settings say about writes.
+	// Disk holds the broker's disk I/O settings.
 	Disk diskio.Options
-	// OpenFiles and LockedMemory are the limits of this process, current and the highest it may set.
+	// OpenFiles and LockedMemory are the resource limits of this process.
 	OpenFiles, LockedMemory Limit
 	// Directories are the data directories, at least one.
 	Directories []Directory
 	Now         time.Time
-	// Synchronized tells whether the kernel holds the clock for synchronized; Known whether it could be asked.
+	// Synchronized reports whether the kernel considers the clock synchronized. It is valid only if SynchronizedKnown is set.
 	Synchronized, SynchronizedKnown bool
 }
 
 // Directory is one data directory.
 type Directory struct {
-	// Path is absolute; empty: ProbedDir. Obstacle is the first part of it that is there and no directory, empty where
-	// there is none.
+	// Path is the absolute path; if it is empty, ProbedDir applies. Obstacle is a prefix of Path that exists but is not a
+	// directory, or empty.
 	Path, Obstacle string
-	// Probe is of ProbedDir, the data directory or, where that does not exist yet, the nearest directory above.
+	// Probe describes ProbedDir, which is the data directory or, if that does not exist yet, its nearest existing ancestor.
 	Probe     diskio.Report
 	ProbedDir string
-	// FreeBytes and TotalBytes, FreeFiles and TotalFiles are those of the file system (0 totals: unknown).
+	// These are the file system's space and inodes. A total of 0 means unknown.
 	FreeBytes, TotalBytes uint64
 	FreeFiles, TotalFiles uint64
-	// Device is the number of the file system.
+	// Device is the device ID of the file system.
 	Device uint64
 }
 
-// Limit is one resource limit. Infinity is the kernel's RLIM_INFINITY.
+// Limit is a resource limit: Current is the soft limit and Highest the hard limit.
 type Limit struct{ Current, Highest uint64 }
 
-// Infinity is no limit.
+// Infinity is the kernel's RLIM_INFINITY, which means no limit.
 const Infinity = ^uint64(0)
 
-// System collects the facts of this machine for a broker with its data in dirs, at least one.
+// System collects the facts of this machine for a broker with the data directories dirs, which must not be empty.
 func System(dirs []string) Host {
 	h := Host{
 		ReadFile: func(path string) (string, error) {
@@ -103,8 +103,8 @@ func limit(resource int) Limit {
 	return Limit{Current: r.Cur, Highest: r.Max}
 }
 
-// locate returns dir as an absolute path, it or the nearest directory above it that is there, and what stands
-// in its way.
+// locate returns the absolute path of dir, the nearest existing directory on that path (possibly dir itself), and the file, if
+// any, that is in the place of a directory on that path.
 func locate(dir string) (absolute, existing, obstacle string) {
 	absolute, err := filepath.Abs(dir)
 	if err != nil {

@@ -40,7 +40,7 @@ func Packing(dataDirs []string, configOf func(topic string) *topicconfig.Topic) 
 	for _, topic := range slices.Sorted(maps.Keys(sizes)) {
 		if s := sizes[topic]; s.Advice(topic) != "" && wouldPack(configOf(topic)) {
 			found = append(found, Finding{Check: "size of topic " + topic, Level: Note, Repair: s.Advice(topic),
-				Found: fmt.Sprintf("%d bytes, stored decoded although its producers compress", s.Bytes),
+				Found: fmt.Sprintf("%d bytes, stored decompressed although its producers compress", s.Bytes),
 				Says:  fmt.Sprintf("kept compressed, new records would take about %d%% of the disk and network", 100*s.Packed/s.Bytes)})
 		}
 	}

@@ -20,19 +20,19 @@ const (
 	roundTripSlow = 50 * time.Millisecond
 )
 
-// visit is what one peer address showed.
+// visit is the result of contacting one peer address.
 type visit struct {
 	address   string
-	hasSecret bool // doctor was given one
+	hasSecret bool // Whether doctor was given a cluster secret.
 	err       error
 	identity  peer.Identity
 	roundTrip time.Duration
-	setup     *setup // nil unless it is serving
+	setup     *setup // The peer's settings, or nil if it is not serving.
 }
 
-// Peers checks the nodes that the settings list or the data directories remember, and the members that those name.
-// configured says that the settings are this node's own, so that they are checked too. For a single broker it checks only
-// the default replication factor.
+// Peers checks the nodes that are listed in the settings or recorded in the data directories, and the other members that those
+// nodes report. If configured is set, the settings are this node's own and are checked too. For a single broker, Peers checks
+// only the default replication factor.
 func Peers(ctx context.Context, settings *config.Broker, configured bool) []Finding {
 	clusterID, addresses, err := membership.Remembered(settings.DataDirs)
 	if err != nil {
@@ -61,7 +61,7 @@ func Peers(ctx context.Context, settings *config.Broker, configured bool) []Find
 	return append(judgePeers(visits, clusterID, own), replicaShortage(settings, len(visits))...)
 }
 
-// visitAll adds a visit to each address that has had none.
+// visitAll contacts, in parallel, each address that is not yet in visits, and appends the results.
 func visitAll(ctx context.Context, visits []*visit, addresses []string, secret []byte) []*visit {
 	var visiting sync.WaitGroup
 	for _, address := range addresses {
@@ -104,7 +104,8 @@ func (v *visit) run(ctx context.Context, secret []byte) error {
 	return nil
 }
 
-// judgePeers compares the visits with the cluster of the data directory or, if clusterID is empty, of the first peer.
+// judgePeers turns the visits into findings. The peers must belong to the cluster clusterID or, if that is empty, to the
+// cluster of the first peer.
 func judgePeers(visits []*visit, clusterID string, own *setup) (found []Finding) {
 	expected, spread := peer.Identity{ClusterID: clusterID}, false
 	for _, v := range visits {
@@ -167,7 +168,7 @@ func (v *visit) finding(expected peer.Identity) Finding {
 		f.Repair = "stop it; its log says how to rejoin"
 	case v.setup == nil:
 		f.Level, f.Says = Warning, "it is not serving yet"
-		f.Repair = "its /readyz and its log say what it waits for"
+		f.Repair = "its /readyz and its log show what it is waiting for"
 	case v.roundTrip > roundTripSlow:
 		f.Level, f.Says = Warning, "every acks=all request and every offset commit can take that much longer"
 		f.Repair = "keep the nodes in one region"

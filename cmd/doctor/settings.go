@@ -7,7 +7,8 @@ import (
 	"millrace/node/datadir"
 )
 
-// Settings reports data directories that belong to Kafka, settings that are not used as they were written, and certificates.
+// Settings reports data directories that belong to Apache Kafka, settings that are ignored or adjusted, and the state of each
+// TLS listener's certificate.
 func Settings(settings *config.Broker) (findings []Finding) {
 	for _, dir := range settings.DataDirs {
 		if err := datadir.CheckNotKafka(dir); err != nil {
@@ -25,7 +26,7 @@ func Settings(settings *config.Broker) (findings []Finding) {
 	return findings
 }
 
-// replicaShortage reports a default replication factor that so many brokers cannot meet.
+// replicaShortage reports a default replication factor that the given number of brokers cannot meet.
 func replicaShortage(settings *config.Broker, brokers int) []Finding {
 	remedy := settings.ReplicaShortage(brokers)
 	if remedy == "" {

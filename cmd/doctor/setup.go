@@ -18,14 +18,14 @@ const querySetup rpc.Query[struct{}, setup] = "doctor.setup"
 
 // setup holds the settings of one node that matter to a cluster.
 type setup struct {
-	Advertised                []string // hosts
+	Advertised                []string // Advertised hosts.
 	Peers                     []string
-	ReplicationFactor, MinISR int    // defaults for new topics
-	WeakTopics                int    // with three replicas or more and min.insync.replicas 1
-	WeakTopic                 string // one of them
-	LacksSecret               bool   // although it is secured
+	ReplicationFactor, MinISR int    // Defaults for new topics.
+	WeakTopics                int    // Topics with three or more replicas and min.insync.replicas=1.
+	WeakTopic                 string // One of those topics.
+	LacksSecret               bool   // The node is secured but has no cluster secret.
 	HasPreviousSecret         bool
-	Unprotected               map[int32]string // see node.Node.Unprotected
+	Unprotected               map[int32]string // See node.Node.Unprotected.
 }
 
 func setupOf(b *config.Broker, settings *config.Resolver, nodes int) setup {
@@ -40,7 +40,7 @@ func setupOf(b *config.Broker, settings *config.Resolver, nodes int) setup {
 	return s
 }
 
-// AnswerPeers lets a doctor that has the cluster's secret ask a member for the settings in force.
+// AnswerPeers registers the query by which a doctor that has the cluster secret reads this node's effective settings.
 func AnswerPeers(n *node.Node) {
 	querySetup.Answer(n.RPC, func(context.Context, struct{}) (setup, error) {
 		image := n.Image()
@@ -58,15 +58,15 @@ func AnswerPeers(n *node.Node) {
 	})
 }
 
-// advertised checks one node; spread says that the peer addresses are not all loopback.
+// advertised checks the advertised hosts of one node. spread reports whether any peer address is not a loopback address.
 func (s *setup) advertised(who string, spread bool) Finding {
 	f := Finding{Check: "advertised host of " + who, Level: OK, Found: cmp.Or(strings.Join(s.Advertised, ", "), "that of its peer address")}
 	if slices.ContainsFunc(s.Advertised, func(host string) bool { return !config.IsLoopback(host) }) {
 		return f
 	}
 	f.Level, f.Says = Note, "loopback: clients on other hosts cannot reach the partitions that it leads"
-	f.Repair = "serve with --listen 0.0.0.0:9092, and --advertise HOST:9092 if clients use another name than peers; " +
-		"keep a protocol such as SASL_SSL:// before both"
+	f.Repair = "serve with --listen 0.0.0.0:9092, and --advertise HOST:9092 if clients and peers use different names; " +
+		"keep any protocol prefix, such as SASL_SSL://, on both"
 	if spread {
 		f.Level = Serious
 	}
@@ -74,7 +74,8 @@ func (s *setup) advertised(who string, spread bool) Finding {
 }
 
 func (s *setup) durability() Finding {
-	f := Finding{Check: "min.insync.replicas", Level: OK, Found: fmt.Sprintf("%d by default, with replication factor %d", s.MinISR, s.ReplicationFactor)}
+	found := fmt.Sprintf("%d by default, with replication factor %d", s.MinISR, s.ReplicationFactor)
+	f := Finding{Check: "min.insync.replicas", Level: OK, Found: found}
 	switch {
 	case s.ReplicationFactor >= 3 && s.MinISR < 2:
 		f.Repair = "set min.insync.replicas=2 on every node"
@@ -88,11 +89,12 @@ func (s *setup) durability() Finding {
 	return f
 }
 
-// security reports the ways around the logins and ACLs of a cluster that its nodes know of.
+// security reports the known ways to bypass the cluster's authentication and ACLs.
 func security(nodes []*setup) (found []Finding) {
 	if slices.ContainsFunc(nodes, func(s *setup) bool { return s.LacksSecret }) {
 		found = append(found, Finding{Check: "cluster secret", Level: Warning, Found: "none, although clients need logins or ACLs",
-			Says:   "any process of the broker's user can act as a node, and so can a local user who takes the peer port of a node that is down",
+			Says: "any process of the broker's user can act as a node, " +
+				"and so can a local user who binds the peer port of a node that is down",
 			Repair: "run `millrace cluster secret FILE`, and start every node with --cluster-secret FILE"})
 	}
 	if slices.ContainsFunc(nodes, func(s *setup) bool { return s.HasPreviousSecret }) {
@@ -106,7 +108,8 @@ func security(nodes []*setup) (found []Finding) {
 	}
 	for _, id := range slices.Sorted(maps.Keys(gaps)) {
 		found = append(found, Finding{Check: fmt.Sprint("security of node ", id), Level: Serious, Found: "lacks " + gaps[id],
-			Says: "securing the cluster is unfinished: clients of this node get around it", Repair: "restart it with the secured settings"})
+			Says:   "the cluster is only partly secured: clients of this node bypass its security",
+			Repair: "restart it with the secured settings"})
 	}
 	return found
 }

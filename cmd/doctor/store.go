@@ -19,8 +19,8 @@ import (
 
 const storeTimeout = 15 * time.Second
 
-// Store checks the object store that the settings name. It writes and deletes one small object, unless the data directory is that
-// of a drill. image is the cluster state in the data directories, nil if they have none.
+// Store checks the configured object store. It writes and deletes one small object, unless the data directory was restored as a
+// drill. image is the cluster state in the data directories, or nil if they have none.
 func Store(ctx context.Context, store objstore.Store, settings *config.Broker, image *cluster.Image) []Finding {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
@@ -45,7 +45,8 @@ func Store(ctx context.Context, store objstore.Store, settings *config.Broker, i
 	found := []Finding{f}
 	if objstore.Versioned(store) {
 		found = append(found, Finding{Check: "versions in the object store", Level: Note, Found: "the bucket is versioned",
-			Says:   "what retention, compaction or a deleted topic frees stays stored, readable and billed until a lifecycle rule expires it",
+			Says: "data freed by retention, compaction or topic deletion stays stored, readable and billed " +
+				"until a lifecycle rule expires it",
 			Repair: "give the bucket a lifecycle rule that expires noncurrent versions and removes expired delete markers"})
 	}
 	if claimed {
@@ -57,7 +58,7 @@ func Store(ctx context.Context, store objstore.Store, settings *config.Broker, i
 	return found
 }
 
-// probe makes each kind of request, at the top of the store, where it leaves no directory behind.
+// probe tries PUT, GET, LIST and DELETE. It uses the root of the store, so that it leaves no directory behind.
 func probe(ctx context.Context, store objstore.Store) (err error) {
 	const prefix = "doctor-"
 	name := prefix + rand.Text()
@@ -70,7 +71,7 @@ func probe(ctx context.Context, store objstore.Store) (err error) {
 		return err
 	}
 	if string(read) != name[1:] {
-		return errors.New("GET returned other bytes than were written")
+		return errors.New("GET returned different bytes from those written")
 	}
 	for o, err := range store.List(ctx, "", name[:len(name)-1]) {
 		if err != nil || o.Name == name {
@@ -94,7 +95,7 @@ func owner(image *cluster.Image, highest uint64) Finding {
 	return f
 }
 
-// sharedWith says how a directory store would be lost together with a data directory, or returns "".
+// sharedWith describes how a directory store shares a disk with a data directory, or returns "" if it does not.
 func sharedWith(store string, dataDirs []string) (where string) {
 	var own, other unix.Stat_t
 	store, err := filepath.EvalSymlinks(store)
@@ -114,9 +115,10 @@ func sharedWith(store string, dataDirs []string) (where string) {
 	return where
 }
 
-// NoBackup is the finding about a store that is lost with the data directory; where says why.
+// NoBackup returns the finding for a store that would be lost together with the data directory. where describes its location.
 func NoBackup(where string) Finding {
 	return Finding{Check: "backup", Level: Warning, Found: "the object store is " + where,
-		Says:   "it saves space, but is no backup: it is lost with that disk",
-		Repair: "stop the broker, copy the store's content to a bucket or to another machine's disk, and set " + config.TierURL + " to that"}
+		Says: "it saves space, but is no backup: it is lost with that disk",
+		Repair: "stop the broker, copy the store's content to a bucket or to another machine's disk, and set " +
+			config.TierURL + " to that"}
 }

@@ -15,12 +15,12 @@ const (
 	largeWrite = 256 << 10
 	manyFiles  = 32
 	syncWrite  = 16 << 10
-	// fileBytes is where a file begins anew, so that no more than this lies on the disk of each.
+	// Writes wrap around to the start of a file at these sizes, which limits the disk space used.
 	fileBytes     = 256 << 20
 	manyFileBytes = 8 << 20
 )
 
-// kind is one way to write.
+// kind is one write pattern to measure.
 type kind struct {
 	what        string
 	files       int
@@ -36,7 +36,10 @@ func kinds() []kind {
 		{what: "append 64 KiB to one file, blocks reserved", files: 1, write: midWrite, preallocate: true},
 		{what: "append 4 KiB to each of 32 files in one batch", files: manyFiles, write: smallWrite, preallocate: true},
 		{what: "append 16 KiB and sync, one file", files: 1, write: syncWrite, preallocate: true, sync: true},
-		{what: "append 16 KiB to each of 32 files and sync them in one batch", files: manyFiles, write: syncWrite, preallocate: true, sync: true},
+		{
+			what:  "append 16 KiB to each of 32 files and sync them in one batch",
+			files: manyFiles, write: syncWrite, preallocate: true, sync: true,
+		},
 	}
 }
 
@@ -48,7 +51,7 @@ type disk struct {
 	each   time.Duration
 }
 
-// backend measures all kinds of writes by one backend.
+// backend measures every write pattern with the named I/O backend.
 func (d *disk) backend(name string) error {
 	fs, err := diskio.Open(d.dir, diskio.Options{Backend: name})
 	if err != nil {
@@ -74,7 +77,7 @@ func (d *disk) backend(name string) error {
 	return nil
 }
 
-// kind measures one way to write on files of its own.
+// kind measures one write pattern on fresh files.
 func (d *disk) kind(fs diskio.FS, ring diskio.Ring, backend string, number int, k kind) (err error) {
 	end := int64(manyFileBytes)
 	if k.files == 1 {
@@ -91,13 +94,13 @@ func (d *disk) kind(fs diskio.FS, ring diskio.Ring, backend string, number int, 
 		defer fs.Remove(path)
 		defer f.Close()
 		if k.preallocate {
-			// A file system that does not reserve blocks is measured as it is.
+			// If the file system cannot preallocate, measure it without.
 			_ = f.Preallocate(0, end)
 		}
 		writes[i], syncs[i] = diskio.WriteOp{File: f, Bufs: [][]byte{buffer}}, diskio.SyncOp{File: f}
 	}
 	position, rounds := int64(0), 0
-	began, cpu := time.Now(), processorTime()
+	began, cpu := time.Now(), cpuTime()
 	for (rounds == 0 || time.Since(began) < d.each) && d.ctx.Err() == nil {
 		if position+int64(k.write) > end {
 			position = 0
@@ -111,7 +114,7 @@ func (d *disk) kind(fs diskio.FS, ring diskio.Ring, backend string, number int, 
 		position += int64(k.write)
 		rounds++
 	}
-	seconds, used := time.Since(began).Seconds(), (processorTime() - cpu).Seconds()
+	seconds, used := time.Since(began).Seconds(), (cpuTime() - cpu).Seconds()
 	gigabytes := float64(rounds) * float64(k.files) * float64(k.write) / 1e9
 	f := Figure{What: k.what, Backend: backend, Value: round(gigabytes * 1000 / seconds), Unit: "MB/s", CPU: round(used / gigabytes)}
 	if k.sync {
@@ -121,7 +124,7 @@ func (d *disk) kind(fs diskio.FS, ring diskio.Ring, backend string, number int, 
 	return nil
 }
 
-// batch writes, and syncs where that is asked for.
+// batch performs the writes and, if sync is set, the fsyncs.
 func batch(fs diskio.FS, ring diskio.Ring, writes []diskio.WriteOp, syncs []diskio.SyncOp, sync bool) error {
 	diskio.WriteAndWait(fs, ring, writes)
 	for _, op := range writes {

@@ -1,4 +1,3 @@
-// Package hostspeed measures what the parts of a host give that a broker stands on: a directory's file system by both
-// disk backends, syncs, memory, checksums and the loopback. It takes some seconds, writes below the directory it is
-// given, and removes what it wrote.
+// Package hostspeed measures the parts of a host that limit a broker's speed: writes and fsyncs with both disk backends, memory
+// copies, checksums and loopback round trips. A run takes a few seconds and removes the files that it wrote.
 package hostspeed

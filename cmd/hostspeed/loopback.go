@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// pingBytes is a small request.
+// pingBytes is the size of a small request.
 const pingBytes = 100
 
-// loopback measures how long a small message takes to another thread and back through a socket.
+// loopback measures the round-trip time of a small message over a loopback TCP connection.
 func (r *Report) loopback(ctx context.Context, each time.Duration) error {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -24,12 +24,13 @@ func (r *Report) loopback(ctx context.Context, each time.Duration) error {
 		err = ended
 	}
 	if err == nil && trips > 0 {
-		r.Figures = append(r.Figures, Figure{What: "round trip of 100 B over the loopback", Value: round(took.Seconds() * 1e6 / float64(trips)), Unit: "us"})
+		micros := took.Seconds() * 1e6 / float64(trips)
+		r.Figures = append(r.Figures, Figure{What: "round trip of 100 B over the loopback", Value: round(micros), Unit: "us"})
 	}
 	return err
 }
 
-// echo sends back what one connection brings.
+// echo accepts one connection and sends back everything that it receives.
 func echo(listener net.Listener) error {
 	c, err := listener.Accept()
 	if err != nil {
@@ -40,7 +41,7 @@ func echo(listener net.Listener) error {
 	return err
 }
 
-// pings counts round trips.
+// pings counts the round trips to address that fit into the duration each.
 func pings(ctx context.Context, address string, each time.Duration) (trips int, took time.Duration, err error) {
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {

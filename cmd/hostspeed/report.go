@@ -16,15 +16,16 @@ import (
 // Figure is one measurement.
 type Figure struct {
 	What      string  `json:"what"`
-	Directory string  `json:"directory,omitempty"` // of several the one it is about
-	Backend   string  `json:"backend,omitempty"`   // ring, posix or "": it has nothing to do with it
+	Directory string  `json:"directory,omitempty"` // Set if several directories were measured.
+	Backend   string  `json:"backend,omitempty"`   // "ring", "posix", or empty if no disk is involved.
 	Value     float64 `json:"value"`
 	Unit      string  `json:"unit"`
-	// CPU is the processor time of this process, io_uring's workers included, in seconds a GB; 0: not of bytes.
+	// CPU is the CPU time of this process, including io_uring's workers, in seconds per GB. It is 0 unless the figure is a byte
+	// rate.
 	CPU float64 `json:"cpu_seconds_per_gb,omitempty"`
 }
 
-// Report is what was measured.
+// Report holds the results of Measure.
 type Report struct {
 	Probe   diskio.Report `json:"-"`
 	Figures []Figure      `json:"figures"`
@@ -32,8 +33,8 @@ type Report struct {
 	Missing []string `json:"missing,omitempty"`
 }
 
-// Measure measures for about the given time in all, below each of dirs, at least one, in a directory of its own that it
-// removes. It ends early with ctx, with its cause.
+// Measure runs all measurements in about the time budget. It writes to a temporary directory in each of dirs, which must not be
+// empty. If ctx is cancelled, it returns early with the cause.
 func Measure(ctx context.Context, dirs []string, budget time.Duration) (*Report, error) {
 	r := &Report{Probe: diskio.Probe(dirs[0])}
 	backends := []string{diskio.BackendPosix}
@@ -63,7 +64,7 @@ func Measure(ctx context.Context, dirs []string, budget time.Duration) (*Report,
 	return r, nil
 }
 
-// disk measures one directory by each backend.
+// disk measures one directory with each backend.
 func (r *Report) disk(ctx context.Context, dir string, backends []string, each time.Duration) error {
 	work, err := os.MkdirTemp(dir, "millrace-hostspeed-")
 	if err != nil {
@@ -79,13 +80,13 @@ func (r *Report) disk(ctx context.Context, dir string, backends []string, each t
 	return nil
 }
 
-// memoryBytes is more than the caches hold, so that it is memory that is measured.
+// memoryBytes exceeds the CPU caches, so that the copy measures main memory.
 const memoryBytes = 64 << 20
 
 // memory measures copying, and checksums of bytes that are in the cache.
 func (r *Report) memory(each time.Duration) {
 	from, to := make([]byte, memoryBytes), make([]byte, memoryBytes)
-	copy(to, from) // touched once before it counts
+	copy(to, from) // Fault the pages in before measuring.
 	r.add("copy memory", "", "GB/s", each, func() int64 { return int64(copy(to, from)) })
 	block := from[:64<<10]
 	r.add("CRC-32C of 64 KiB in the cache", "", "GB/s", each, func() int64 {
@@ -94,20 +95,22 @@ func (r *Report) memory(each time.Duration) {
 	})
 }
 
-// add measures what f does again and again, which says how many bytes it moved.
+// add calls f repeatedly and records its throughput. f returns the number of bytes that it processed.
 func (r *Report) add(what, backend, unit string, each time.Duration, f func() int64) {
-	began, cpu := time.Now(), processorTime()
+	began, cpu := time.Now(), cpuTime()
 	var bytes int64
 	for bytes == 0 || time.Since(began) < each {
 		bytes += f()
 	}
 	seconds := time.Since(began).Seconds()
-	used := (processorTime() - cpu).Seconds()
-	r.Figures = append(r.Figures, Figure{What: what, Backend: backend, Value: round(float64(bytes) / 1e9 / seconds), Unit: unit, CPU: round(used / (float64(bytes) / 1e9))})
+	used := (cpuTime() - cpu).Seconds()
+	gigabytes := float64(bytes) / 1e9
+	figure := Figure{What: what, Backend: backend, Value: round(gigabytes / seconds), Unit: unit, CPU: round(used / gigabytes)}
+	r.Figures = append(r.Figures, figure)
 }
 
-// processorTime is that of this process.
-func processorTime() time.Duration {
+// cpuTime returns the user and system CPU time that this process has used.
+func cpuTime() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		return 0
@@ -115,7 +118,7 @@ func processorTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// round keeps three digits.
+// round rounds to three significant digits.
 func round(v float64) float64 {
 	if v == 0 || math.IsInf(v, 0) || math.IsNaN(v) {
 		return 0

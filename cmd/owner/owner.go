@@ -1,4 +1,5 @@
-// Package owner gives the files that root makes for a broker to the user that the broker runs as. For any other user it does nothing.
+// Package owner transfers files that root creates for a broker to the user that the broker runs as. It does nothing unless the
+// process runs as root.
 package owner
 
 import (
@@ -14,23 +15,24 @@ import (
 	"millrace/node/datadir"
 )
 
-// brokersOwn matches the entries of a data directory that a broker makes, unlike lost+found or an operator's files.
-var brokersOwn = regexp.MustCompile(`^(LOCK|meta|tier|index|written|sync\.failed|(directories|directory|member|secured|evidence)\.json|[0-9a-f]{32}-\d+)([.-]|$)`)
+// brokersOwn matches the entries of a data directory that a broker creates, as opposed to lost+found or an operator's files.
+var brokersOwn = regexp.MustCompile(`^(LOCK|meta|tier|index|written|sync\.failed|` +
+	`(directories|directory|member|secured|evidence)\.json|[0-9a-f]{32}-\d+)([.-]|$)`)
 
-// Restore gives root's files in a data directory to the owner of its lock file, which the broker's first start made. That
-// includes what an interrupted command left.
+// Restore transfers the root-owned files in a data directory to the owner of its lock file, which the broker created at its
+// first start. That includes files left by an interrupted command.
 func Restore(dir string) error {
 	to := ownerOf(filepath.Join(dir, datadir.LockName))
 	if to == nil {
 		return nil
 	}
-	root, err := os.OpenRoot(dir) // the broker's user controls the links in it
+	root, err := os.OpenRoot(dir) // The broker's user could plant symbolic links that lead outside.
 	if err != nil {
 		return err
 	}
 	defer root.Close()
 	var first error
-	_ = fs.WalkDir(root.FS(), ".", func(name string, entry fs.DirEntry, err error) error { // errors are kept, and the walk goes on
+	_ = fs.WalkDir(root.FS(), ".", func(name string, entry fs.DirEntry, err error) error { // keep the first error and continue
 		top, _, _ := strings.Cut(name, "/")
 		switch {
 		case err != nil, name == ".":
@@ -45,12 +47,13 @@ func Restore(dir string) error {
 		return nil
 	})
 	if first != nil {
-		return fmt.Errorf("files in %s may belong to root, and keep the broker from starting: run `chown -R %d:%d %[1]s`: %[4]w", dir, to.Uid, to.Gid, first)
+		return fmt.Errorf("files in %s may belong to root, and keep the broker from starting: run `chown -R %d:%d %[1]s`: %[4]w",
+			dir, to.Uid, to.Gid, first)
 	}
 	return nil
 }
 
-// Inherit gives a new file or directory to the owner of the directory that it is in.
+// Inherit transfers a new file or directory to the owner of its parent directory.
 func Inherit(path string) error {
 	dir := filepath.Dir(path)
 	to := ownerOf(dir + "/.")
@@ -65,7 +68,7 @@ func Inherit(path string) error {
 	return give(root, filepath.Base(path), to)
 }
 
-// ownerOf returns nil unless root is running and the file belongs to another user.
+// ownerOf returns the file's status if the process runs as root and the file belongs to another user, and nil otherwise.
 func ownerOf(path string) *syscall.Stat_t {
 	info, err := os.Lstat(path)
 	if err != nil || os.Geteuid() != 0 || info.Sys().(*syscall.Stat_t).Uid == 0 {
@@ -74,7 +77,8 @@ func ownerOf(path string) *syscall.Stat_t {
 	return info.Sys().(*syscall.Stat_t)
 }
 
-// give checks and changes the same open file, and leaves alone a hard link, which may be to any file of root's.
+// give changes the owner of a root-owned file. It checks and changes one open descriptor to avoid a race, and skips hard links,
+// which could lead to any file that root owns.
 func give(root *os.Root, name string, to *syscall.Stat_t) error {
 	file, err := root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 	"millrace/cmd/settings"
 )
 
-// The files that commands are started with.
+// The names of the properties files that users pass to the broker and to the admin commands.
 const (
 	BrokerProperties = "broker.properties"
 	AdminProperties  = "admin.properties"
@@ -39,13 +39,13 @@ const (
 	authorityYears = 20
 )
 
-// Directory holds an authority and what it has issued. Each value is for one operation.
+// Directory holds a certificate authority (CA) and the files issued with it. Use a new value for each operation.
 type Directory struct {
 	Path  string
-	Wrote func(path, what string) // told of each file
+	Wrote func(path, what string) // Called for each file written, with a description.
 
 	authority tls.Certificate
-	files     []file // to be written
+	files     []file // Files still to be written.
 }
 
 type file struct {
@@ -60,7 +60,8 @@ func (d *Directory) has(name ...string) bool {
 	return err == nil
 }
 
-// Create writes a new directory, or adds the missing nodes to that of a cluster. It returns the nodes that it wrote.
+// Create writes a new directory, or adds the missing nodes to an existing cluster's directory. It returns the nodes that it
+// wrote.
 func (d *Directory) Create(nodes []Node) (added []Node, err error) {
 	var users string
 	var secret []byte
@@ -83,7 +84,8 @@ func (d *Directory) Create(nodes []Node) (added []Node, err error) {
 		if n.Peer != "" {
 			d.files = append(d.files, file{filepath.Join(n.Dir, clusterSecret), "the secret that the nodes share", secret})
 		}
-		d.files = append(d.files, file{filepath.Join(n.Dir, BrokerProperties), "settings of " + n.address(), brokerProperties(n, nodes, users, certs.ChainPEM(d.authority))})
+		properties := brokerProperties(n, nodes, users, certs.ChainPEM(d.authority))
+		d.files = append(d.files, file{filepath.Join(n.Dir, BrokerProperties), "settings of " + n.address(), properties})
 	}
 	if len(added) == 0 {
 		return nil, d.errExists(filepath.Join(nodes[0].Dir, BrokerProperties))
@@ -91,6 +93,7 @@ func (d *Directory) Create(nodes []Node) (added []Node, err error) {
 	return added, d.writeNew()
 }
 
+// found creates the CA, the super user and the cluster secret of a new directory.
 func (d *Directory) found(nodes []Node) (users string, secret []byte, err error) {
 	d.authority, err = certs.NewAuthority("millrace authority "+rand.Text()[:8], time.Now().AddDate(authorityYears, 0, 0))
 	if err != nil {
@@ -99,15 +102,15 @@ func (d *Directory) found(nodes []Node) (users string, secret []byte, err error)
 	key, err := certs.KeystorePEM(d.authority)
 	public, password := certs.ChainPEM(d.authority), rand.Text()
 	d.files = []file{
-		{authorityKey, "the authority's key: keep it safe, brokers do not need it", key},
-		{authorityFile, "the authority that clients trust", public},
+		{authorityKey, "the certificate authority's key: keep it safe, brokers do not need it", key},
+		{authorityFile, "the CA certificate that clients trust", public},
 		{clientTemplate, "client settings without a login", clientProperties(nodes, public)},
 		{AdminProperties, "client settings with the password of the super user " + adminUser, adminProperties(nodes, public, password)},
 	}
 	return bootstrapUsers(password), []byte(rand.Text() + rand.Text() + "\n"), err
 }
 
-// extend reads what new nodes share with the first.
+// extend loads the bootstrap users, the cluster secret and the CA, which new nodes share with the first node.
 func (d *Directory) extend(nodes []Node) (users string, secret []byte, err error) {
 	first, err := settings.ReadProperties(d.path(nodes[0].Dir, BrokerProperties), nil)
 	if err != nil {
@@ -116,7 +119,8 @@ func (d *Directory) extend(nodes []Node) (users string, secret []byte, err error
 	founders := first["controller.quorum.bootstrap.servers"].Value
 	for i, peer := range strings.Split(founders, ",") {
 		if i >= len(nodes) || nodes[i].Peer != peer {
-			return "", nil, fmt.Errorf("%s is for the cluster %s: add new nodes at the end of that list, or name another --dir", d.Path, founders)
+			return "", nil, fmt.Errorf("%s is for the cluster %s: add new nodes at the end of that list, or name another --dir",
+				d.Path, founders)
 		}
 	}
 	secret, err = os.ReadFile(d.path(nodes[0].Dir, clusterSecret))
@@ -137,7 +141,7 @@ func (d *Directory) AddClient(name string) error {
 	return d.writeNew()
 }
 
-// Renew replaces each keystore by one with a new key and the same names. Those of brokers also get moreNames, and are
+// Renew replaces each keystore with one that has a new key and the same names. Broker keystores also get moreNames, and are
 // issued again if they are missing.
 func (d *Directory) Renew(moreNames []string) error {
 	if err := d.loadAuthority(); err != nil {
@@ -180,7 +184,7 @@ func (d *Directory) Renew(moreNames []string) error {
 	return nil
 }
 
-// replaceMissing issues a keystore for the advertised names of each broker that has lost its own.
+// replaceMissing issues a keystore for the advertised names of each broker whose keystore is missing.
 func (d *Directory) replaceMissing(moreNames []string) error {
 	nodes, _ := fs.Glob(os.DirFS(d.Path), "node*") // the pattern is valid
 	for _, dir := range append(nodes, "") {
@@ -200,7 +204,8 @@ func (d *Directory) replaceMissing(moreNames []string) error {
 		}
 		names = append(names, moreNames...)
 		if len(names) == 0 {
-			return fmt.Errorf("%s is missing, and the settings beside it advertise no name: give one with --host", d.path(dir, brokerKeystore))
+			return fmt.Errorf("%s is missing, and the settings beside it advertise no name: give one with --host",
+				d.path(dir, brokerKeystore))
 		}
 		if err := d.issueBroker(dir, names); err != nil {
 			return err
@@ -216,10 +221,11 @@ func (d *Directory) loadAuthority() (err error) {
 		return fmt.Errorf("the authority's key: %w; --dir names the directory that `millrace secure` wrote", err)
 	}
 	trusted := x509.NewCertPool()
-	if public, _ := os.ReadFile(d.path(authorityFile)); trusted.AppendCertsFromPEM(public) { // the key may be kept without it
+	if public, _ := os.ReadFile(d.path(authorityFile)); trusted.AppendCertsFromPEM(public) { // ca.pem is optional here
 		_, err := d.authority.Leaf.Verify(x509.VerifyOptions{Roots: trusted, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 		if _, foreign := errors.AsType[x509.UnknownAuthorityError](err); foreign {
-			return fmt.Errorf("%s is not the key of %s: put back the files that were written together", d.path(authorityKey), d.path(authorityFile))
+			return fmt.Errorf("%s is not the key of %s: put back the files that were written together",
+				d.path(authorityKey), d.path(authorityFile))
 		}
 	}
 	if expires := d.authority.Leaf.NotAfter; expires.Before(time.Now().AddDate(1, 0, 0)) {
@@ -245,7 +251,8 @@ func (d *Directory) issue(name, subject string, hosts []string) error {
 }
 
 func (d *Directory) errExists(name string) error {
-	return fmt.Errorf("%s already exists, and nothing was changed: --renew makes new certificates, --dir names another directory", d.path(name))
+	return fmt.Errorf("%s already exists, and nothing was changed: --renew makes new certificates, --dir names another directory",
+		d.path(name))
 }
 
 // writeNew writes all files or none, and replaces nothing.
@@ -269,8 +276,8 @@ func (d *Directory) writeNew() error {
 	return nil
 }
 
-// write renames a file into place, so that a broker never reads half of it. A replaced file keeps its owner and mode,
-// and a broker's new one gets its directory's owner, or a run by root would lock the broker out.
+// write replaces a file atomically, so that a broker never reads half of it. A replaced file keeps its owner and mode. A new
+// file for a broker gets the owner of its directory, so that the broker can read it after a run as root.
 func (d *Directory) write(f file) error {
 	path := d.path(f.name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {

@@ -19,13 +19,13 @@ const (
 
 // Node is one broker to write files for.
 type Node struct {
-	Dir   string   // below the directory; empty for a single broker
-	Names []string // of its certificate; the first is advertised
-	Port  int      // for clients
+	Dir   string   // Subdirectory of the node's files; empty for a single broker.
+	Names []string // Host names in its certificate; the first is advertised.
+	Port  int      // Port for Kafka clients.
 	Peer  string   // HOST:PORT; empty for a single broker
-	// Neighbours counts the nodes before it on the same machine, which need other data directories and admin ports.
+	// Neighbours is the number of earlier nodes on the same machine. It keeps their data directories and ports distinct.
 	Neighbours int
-	MQTT       bool // it listens on MQTTAddresses
+	MQTT       bool // Whether it listens on MQTTAddresses.
 }
 
 func (n Node) address() string { return net.JoinHostPort(n.Names[0], strconv.Itoa(n.Port)) }
@@ -54,7 +54,8 @@ func ParseHosts(hosts []string) (names []string, _ error) {
 	return names, nil
 }
 
-// Plan lays out a single broker with the given names or, if there are lists of peer addresses, a cluster.
+// Plan returns the nodes to write files for: a single broker with the given names or, if cluster lists peer addresses, one node
+// for each.
 func Plan(names, cluster []string, port int) (nodes []Node, _ error) {
 	peers, err := config.ParsePeerAddresses(strings.Join(cluster, ","))
 	switch {

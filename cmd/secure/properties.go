@@ -12,10 +12,12 @@ import (
 const adminUser = "admin"
 
 func bootstrapUsers(password string) string {
-	return scram.FormatUser(adminUser, scram.New(scram.SHA256, password)) + "," + scram.FormatUser(adminUser, scram.New(scram.SHA512, password))
+	return scram.FormatUser(adminUser, scram.New(scram.SHA256, password)) + "," +
+		scram.FormatUser(adminUser, scram.New(scram.SHA512, password))
 }
 
-// bound returns what to listen on for an advertised address. A public name need not be one of the machine's own.
+// bound returns the listen address for an advertised address. Except for loopback it binds all interfaces, because a public
+// name may not resolve to a local address.
 func bound(address string) string {
 	if host, port, _ := net.SplitHostPort(address); !config.IsLoopback(host) {
 		return ":" + port
@@ -32,7 +34,7 @@ ssl.keystore.location=%s
 sasl.enabled.mechanisms=SCRAM-SHA-512,SCRAM-SHA-256,PLAIN
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users=User:%s
-# Verifiers of the first password. They count only while there is no user.
+# SCRAM verifiers of the initial password. They apply only while no user exists.
 millrace.bootstrap.users=%s
 `, bound(n.address()), n.address(), bound(n.AdminAddress()), brokerKeystore, adminUser, users)
 	if n.Peer != "" {
@@ -64,7 +66,7 @@ func inline(pem []byte) string {
 	return strings.ReplaceAll(strings.TrimSpace(string(pem)), "\n", " \\\n  ")
 }
 
-// clientProperties embeds the authority, so that the file works wherever it is copied.
+// clientProperties returns client settings with the CA certificate inline, so that the file works wherever it is copied.
 func clientProperties(nodes []Node, authority []byte) []byte {
 	var addresses []string
 	for _, n := range nodes {

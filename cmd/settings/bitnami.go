@@ -16,8 +16,8 @@ import (
 	"millrace/meta/config"
 )
 
-// takeBitnami reads the variables by which Bitnami's image sets up users and TLS, and returns the settings that they imply. That
-// image's default user and password are left out: everybody knows them.
+// takeBitnami consumes the variables with which Bitnami's image sets up users and TLS, and returns the settings that they
+// imply. That image's default user and password are not applied, because they are public.
 func (v variables) takeBitnami() (config.Settings, error) {
 	found := config.Settings{}
 	isBitnami := slices.ContainsFunc(slices.Collect(maps.Keys(v)), func(name string) bool { return strings.HasPrefix(name, bitnamiPrefix) })
@@ -44,14 +44,15 @@ func (v variables) takeBitnami() (config.Settings, error) {
 
 const originBitnami = "default with KAFKA_CFG_*"
 
-// addUsers makes PLAIN follow the variables at every start, and SCRAM at the first.
+// addUsers adds the users for PLAIN, which reads them at every start, and for SCRAM, which stores them at the first start only.
 func addUsers(found config.Settings, users, passwords config.Setting) error {
 	split := func(text string) []string {
 		return strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(",; \t\r\n", r) })
 	}
 	names, secrets := split(users.Value), split(passwords.Value)
 	if len(names) != len(secrets) {
-		return fmt.Errorf("KAFKA_CLIENT_USERS has %d names and KAFKA_CLIENT_PASSWORDS %d passwords: give one for each, separated by commas", len(names), len(secrets))
+		return fmt.Errorf("KAFKA_CLIENT_USERS has %d names and KAFKA_CLIENT_PASSWORDS %d passwords: "+
+			"give one for each, separated by commas", len(names), len(secrets))
 	}
 	if len(names) == 0 {
 		return nil
@@ -59,7 +60,8 @@ func addUsers(found config.Settings, users, passwords config.Setting) error {
 	module, verifiers := "org.apache.kafka.common.security.plain.PlainLoginModule required", []string{}
 	for i, name := range names {
 		if strings.ContainsAny(name, `="'`) {
-			return fmt.Errorf("%s: the name %q has a quote or an equals sign; create this user with `millrace user create`", users.Origin, name)
+			return fmt.Errorf("%s: the name %q has a quote or an equals sign; create this user with `millrace user create`",
+				users.Origin, name)
 		}
 		module += " user_" + name + `="` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(secrets[i]) + `"`
 		for _, m := range []scram.Mechanism{scram.SHA256, scram.SHA512} {
@@ -71,7 +73,8 @@ func addUsers(found config.Settings, users, passwords config.Setting) error {
 	return nil
 }
 
-// takeCertificates looks for the stores where that image has them mounted. As there, clients need a certificate by default.
+// takeCertificates looks for the keystore and truststore at the paths where Bitnami's image mounts them. As in that image,
+// clients then need a certificate by default.
 func (v variables) takeCertificates(found config.Settings, isBitnami bool) error {
 	password, kind, clientAuth := v.take("KAFKA_CERTIFICATE_PASSWORD"), v.take("KAFKA_TLS_TYPE"), v.take("KAFKA_TLS_CLIENT_AUTH")
 	dirs := []string{v.take("KAFKA_CERTS_DIR").Value, "/bitnami/kafka/config/certs", "/opt/bitnami/kafka/config/certs"}
@@ -84,10 +87,15 @@ func (v variables) takeCertificates(found config.Settings, isBitnami bool) error
 	if clientAuth.Value != "" {
 		found["ssl.client.auth"] = clientAuth
 	}
-	files, passwords := map[string]string{"keystore.jks": "keystore.location", "truststore.jks": "truststore.location"}, []string{"keystore", "truststore"}
+	files := map[string]string{"keystore.jks": "keystore.location", "truststore.jks": "truststore.location"}
+	passwords := []string{"keystore", "truststore"}
 	switch strings.ToUpper(kind.Value) {
 	case "PEM":
-		files = map[string]string{"keystore.pem": "keystore.certificate.chain.file", "keystore.key": "keystore.key.file", "truststore.pem": "truststore.location"}
+		files = map[string]string{
+			"keystore.pem":   "keystore.certificate.chain.file",
+			"keystore.key":   "keystore.key.file",
+			"truststore.pem": "truststore.location",
+		}
 		passwords = []string{"key"}
 	case "JKS", "":
 	default:

@@ -10,7 +10,8 @@ import (
 
 const originContainer = "default of --container"
 
-// mountedFile returns the path of a file that is mounted where one of Kafka's images has its own, or nothing.
+// mountedFile looks for the named file in the configuration directories of Kafka's container images. It returns the path, or ""
+// if there is none.
 func mountedFile(name string) string {
 	for _, dir := range []string{"/mnt/shared/config", "/opt/kafka/config", "/etc/kafka",
 		"/bitnami/kafka/config", "/bitnami/kafka/config/kraft", "/opt/bitnami/kafka/config", "/opt/bitnami/kafka/config/kraft"} {
@@ -21,7 +22,7 @@ func mountedFile(name string) string {
 	return ""
 }
 
-// addContainerDefaults fills in what no source has set.
+// addContainerDefaults applies the defaults of --container to the settings that no source has set.
 func addContainerDefaults(merged config.Settings) {
 	unset := func(name string) bool {
 		_, set := merged[name]
@@ -38,7 +39,8 @@ func addContainerDefaults(merged config.Settings) {
 	}
 }
 
-// volumeDir keeps the data in a volume that was mounted for one of Kafka's images: anywhere else it would go with the container.
+// volumeDir returns the default data directory. It prefers a volume mounted for one of Kafka's images, because data outside a
+// volume is deleted with the container.
 func volumeDir() string {
 	for _, dir := range [][]string{{"/bitnami/kafka/data", "/bitnami/kafka", "/bitnami"}, {"/var/lib/kafka/data", "/var/lib/kafka"}} {
 		for _, volume := range dir {

@@ -39,13 +39,13 @@ func parseEnviron(environ []string) (config.Settings, error) {
 	return found, errors.Join(faults...)
 }
 
-// known reports whether a name is that of a setting, or of a setting's file.
+// known reports whether name is a broker setting, with or without the suffix ".file".
 func known(name string) bool {
 	return config.BrokerDefinition(name) != nil || config.BrokerDefinition(strings.TrimSuffix(name, ".file")) != nil
 }
 
-// foreign reports whether NAME=VALUE is one of the variables that Kubernetes sets for every Service, whose name may begin
-// with millrace or kafka, or an option of the project's tests.
+// foreign reports whether NAME=VALUE only looks like a setting: it is a variable that Kubernetes sets for a Service whose name
+// begins with millrace or kafka, or an option of this project's tests.
 func foreign(pair string) bool {
 	return regexp.MustCompile(`^MILLRACE_(TEST|CLIENTS)_|^\w+_(` +
 		`SERVICE_(HOST|PORT(_\w+)?)=|PORT=(tcp|udp|sctp)://|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?=)`).MatchString(pair)

@@ -38,7 +38,7 @@ func resolveFiles(source config.Settings) error {
 		}
 		delete(source, key)
 		read := config.Setting{Value: value, Origin: "file " + s.Value}
-		if info, err := os.Stat(s.Value); err == nil && info.Mode().IsRegular() { // a pipe gives its content once
+		if info, err := os.Stat(s.Value); err == nil && info.Mode().IsRegular() { // a pipe can be read only once
 			read.File = s.Value
 		}
 		source[name] = read
@@ -46,8 +46,8 @@ func resolveFiles(source config.Settings) error {
 	return errors.Join(faults...)
 }
 
-// findBeside looks next to a properties file for the stores and secrets that it names and that the working directory
-// lacks, so that a directory with all of them can be copied anywhere.
+// findBeside resolves the relative paths of stores and secrets against the properties file's directory if they are not found in
+// the working directory. A directory that holds all these files can then be copied anywhere.
 func findBeside(file string, source config.Settings) {
 	for key, s := range source {
 		if !strings.HasSuffix(key, ".location") && !strings.HasSuffix(key, ".file") || s.Value == "" || filepath.IsAbs(s.Value) {

@@ -16,7 +16,8 @@ import (
 	"millrace/meta/config"
 )
 
-// The container images of Apache Kafka and Confluent take the setting a.b as KAFKA_A_B, that of Bitnami as KAFKA_CFG_A_B.
+// The container images of Apache Kafka and Confluent read the setting a.b from KAFKA_A_B; Bitnami's reads it from
+// KAFKA_CFG_A_B.
 
 const (
 	kafkaPrefix   = "KAFKA_"
@@ -24,7 +25,7 @@ const (
 	secretsDir    = "/etc/kafka/secrets"
 )
 
-// variables are those of the environment that begin with KAFKA_. What has been interpreted is taken out.
+// variables holds the environment variables that begin with KAFKA_. Each is removed once it has been interpreted.
 type variables map[string]string
 
 func kafkaVariables(environ []string) variables {
@@ -53,13 +54,15 @@ func settingName(variable string) string {
 	return strings.NewReplacer(".scram.sha.256.", ".scram-sha-256.", ".scram.sha.512.", ".scram-sha-512.").Replace(name)
 }
 
-// isForLauncher reports whether a variable steers Java, logging or an image's scripts, or is a login between Kafka's own nodes.
+// isForLauncher reports whether a variable configures Java, logging, an image's scripts or a login between Kafka's own nodes.
 func isForLauncher(variable string) bool {
-	return regexp.MustCompile(`^KAFKA_((\w+_)?OPTS|(JMX|LOG4J|TOOLS_LOG4J|ZOOKEEPER_TLS)_\w+|(INTER_BROKER|CONTROLLER|ZOOKEEPER)_(USER|PASSWORD)(_FILE)?|` +
+	return regexp.MustCompile(`^KAFKA_((\w+_)?OPTS|(JMX|LOG4J|TOOLS_LOG4J|ZOOKEEPER_TLS)_\w+|` +
+		`(INTER_BROKER|CONTROLLER|ZOOKEEPER)_(USER|PASSWORD)(_FILE)?|` +
 		`VERSION|HOME|DEBUG|ENABLE_KRAFT|EXTRA_FLAGS|CLIENT_LISTENER_NAME|INITIAL_CONTROLLERS|SECURITY_PROTOCOL)$`).MatchString(variable)
 }
 
-// noticeKafkaEnviron is for a start that does not read these variables. Those of clients, such as KAFKA_BROKERS, draw no notice.
+// noticeKafkaEnviron returns a notice that names the KAFKA_* settings which are ignored without --kafka-env. Variables meant
+// for clients, such as KAFKA_BROKERS, cause no notice.
 func noticeKafkaEnviron(environ []string) config.Settings {
 	v := kafkaVariables(environ)
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(v)), func(name string) bool {
@@ -68,10 +71,13 @@ func noticeKafkaEnviron(environ []string) config.Settings {
 	if len(names) == 0 {
 		return nil
 	}
-	return config.Settings{kafkaPrefix + "*": {Origin: "environment " + strings.Join(names, ", "), Remark: "ignored: these variables are read only with --kafka-env"}}
+	return config.Settings{kafkaPrefix + "*": {
+		Origin: "environment " + strings.Join(names, ", "),
+		Remark: "ignored: these variables are read only with --kafka-env",
+	}}
 }
 
-// parseKafkaEnviron reads the variables as those images do.
+// parseKafkaEnviron reads the KAFKA_* variables as Kafka's container images do.
 func parseKafkaEnviron(environ []string, inContainer bool) (config.Settings, error) {
 	v, found := kafkaVariables(environ), config.Settings{}
 	path := jaasPath(v.take("KAFKA_OPTS").Value)
@@ -150,7 +156,7 @@ func readJAAS(path string) (config.Settings, error) {
 	return found, nil
 }
 
-// bindAdvertised binds every address at the ports that KAFKA_ADVERTISED_LISTENERS names, if nothing says where to listen.
+// bindAdvertised derives listeners, if it is unset, from KAFKA_ADVERTISED_LISTENERS: the same ports on all interfaces.
 func bindAdvertised(merged config.Settings) {
 	s := merged["advertised.listeners"]
 	if _, set := merged["listeners"]; !set && s.Origin == "environment KAFKA_ADVERTISED_LISTENERS" && s.Value != "" {
@@ -159,13 +165,15 @@ func bindAdvertised(merged config.Settings) {
 	}
 }
 
-// checkKafkaEnviron refuses what would start, but as something else than its environment asks for.
+// checkKafkaEnviron refuses an environment in which the broker would start, but not behave as the variables request.
 func checkKafkaEnviron(merged config.Settings, environ []string) error {
 	forbidsPlaintext := slices.ContainsFunc(environ, regexp.MustCompile(`^ALLOW_PLAINTEXT_LISTENER=(?i:no|false|0)$`).MatchString)
 	if forbidsPlaintext && slices.ContainsFunc(clientListeners(merged), isPlaintext) {
-		return errors.New("ALLOW_PLAINTEXT_LISTENER forbids a listener without TLS or SASL: secure each of listeners, or remove the variable")
+		return errors.New("ALLOW_PLAINTEXT_LISTENER forbids a listener without TLS or SASL: " +
+			"secure every listener, or remove the variable")
 	}
-	if merged["zookeeper.connect"].Value == "" || merged["controller.quorum.bootstrap.servers"].Value+merged["controller.quorum.voters"].Value != "" {
+	quorum := merged["controller.quorum.bootstrap.servers"].Value + merged["controller.quorum.voters"].Value
+	if merged["zookeeper.connect"].Value == "" || quorum != "" {
 		return nil
 	}
 	replicates := slices.ContainsFunc([]string{"offsets.topic.replication.factor", "default.replication.factor"}, func(name string) bool {
@@ -174,7 +182,8 @@ func checkKafkaEnviron(merged config.Settings, environ []string) error {
 	})
 	if replicates || merged["millrace.cluster.secret"].Value != "" {
 		return errors.New("brokers do not find each other through ZooKeeper, so each would run alone: give all the same " +
-			"KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=HOST1:9093,HOST2:9093,... and MILLRACE_CLUSTER_SECRET, or remove KAFKA_ZOOKEEPER_CONNECT for a single broker")
+			"KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=HOST1:9093,HOST2:9093,... and MILLRACE_CLUSTER_SECRET, " +
+			"or remove KAFKA_ZOOKEEPER_CONNECT for a single broker")
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 
 const plaintextName = "PLAINTEXT"
 
-// listener is one for clients, as the settings have it before they are checked.
+// listener is a client listener as the settings describe it before validation.
 type listener struct {
 	name, port string
 	plaintext  bool
@@ -26,7 +26,8 @@ func clientListeners(settings config.Settings) (clients []listener) {
 		if name, address, ok := strings.Cut(text, "://"); ok && !slices.Contains(peers, name) {
 			_, port, _ := net.SplitHostPort(address)
 			mapped := slices.ContainsFunc(protocols, func(pair string) bool { return strings.HasPrefix(pair, name+":") })
-			clients = append(clients, listener{name, port, !mapped && name == plaintextName || slices.Contains(protocols, name+":"+plaintextName)})
+			plaintext := !mapped && name == plaintextName || slices.Contains(protocols, name+":"+plaintextName)
+			clients = append(clients, listener{name, port, plaintext})
 		}
 	}
 	return clients
@@ -34,7 +35,8 @@ func clientListeners(settings config.Settings) (clients []listener) {
 
 func isPlaintext(l listener) bool { return l.plaintext }
 
-// soleListener returns the name and port of the one listener for clients. Of none or several, the name is PLAINTEXT.
+// soleListener returns the name and port of the only client listener. If there are none or several, it returns PLAINTEXT and no
+// port.
 func soleListener(settings config.Settings) (name, port string) {
 	if clients := clientListeners(settings); len(clients) == 1 {
 		return clients[0].name, clients[0].port
@@ -42,17 +44,19 @@ func soleListener(settings config.Settings) (name, port string) {
 	return plaintextName, ""
 }
 
-// checkListen refuses a bare address that would put one open listener in the place of several secured ones.
+// checkListen refuses a --listen address without a listener name if it would replace several secured listeners with an
+// unsecured one.
 func checkListen(settings config.Settings, listen string) error {
 	clients := clientListeners(settings)
 	if listen == "" || strings.Contains(listen, "://") || len(clients) < 2 || slices.ContainsFunc(clients, isPlaintext) {
 		return nil
 	}
-	return fmt.Errorf("--listen replaces %d secured listeners (%s): name each that is to stay, as in --listen %s://%s, or open the broker with PLAINTEXT://",
+	return fmt.Errorf("--listen replaces %d secured listeners (%s): name each one to keep, as in --listen %s://%s, "+
+		"or use PLAINTEXT:// to serve without security",
 		len(clients), settings["listeners"].Origin, clients[0].name, listen)
 }
 
-// named makes a listener of each HOST:PORT that does not name one itself. Only a sole address gets the name.
+// named prefixes each HOST:PORT that lacks a listener name with one: name if there is a single address, otherwise PLAINTEXT.
 func named(name, addresses string) string {
 	parts := strings.Split(addresses, ",")
 	if len(parts) > 1 {
@@ -67,8 +71,9 @@ func named(name, addresses string) string {
 	return strings.Join(parts, ",")
 }
 
-// moveAdvertised lets the advertised port of a named listener follow --listen, if it was the port that the listener bound.
-// With the listener's name, the flag replaces nothing but listeners, so that draws a remark instead.
+// moveAdvertised changes the advertised port of a named listener to the port of --listen, if the listener advertised the port
+// that it bound. If --listen includes the listener's name, it replaces only the setting listeners, so moveAdvertised adds a
+// remark instead.
 func moveAdvertised(settings config.Settings, listen string) {
 	name, from := soleListener(settings)
 	s, set := settings["advertised.listeners"]
@@ -80,7 +85,8 @@ func moveAdvertised(settings config.Settings, listen string) {
 	for i, part := range parts {
 		if rest, ok := strings.CutSuffix(strings.TrimSpace(part), ":"+from); ok && strings.HasPrefix(strings.ToUpper(rest), name+"://") {
 			if strings.Contains(listen, "://") {
-				settings["--listen"] = config.Setting{Origin: s.Origin, Remark: "clients are still told port " + from + ": add --advertise, unless that port is forwarded"}
+				remark := "clients are still told port " + from + ": add --advertise, unless that port is forwarded"
+				settings["--listen"] = config.Setting{Origin: s.Origin, Remark: remark}
 				return
 			}
 			parts[i] = rest + ":" + to

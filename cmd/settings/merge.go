@@ -14,7 +14,7 @@ import (
 
 const fileBytesMax = 16 << 20
 
-// Flags are what the command line says. Empty fields were not given.
+// Flags holds the settings given on the command line. An empty field means that the flag was not given.
 type Flags struct {
 	ConfigFile string
 	Set        []string // KEY=VALUE
@@ -29,10 +29,10 @@ type Flags struct {
 	ClusterSecret string   // short for millrace.cluster.secret.file
 
 	KafkaEnv  bool // read the variables of Kafka's container images
-	Container bool // also their mounted file, and add the defaults of our image
+	Container bool // like KafkaEnv; also read their mounted file and apply the defaults of millrace's image
 }
 
-// Load reads all sources and parses what they say. It reports every fault at once.
+// Load merges all sources and parses the result. It reports all errors at once.
 func Load(flags Flags, environ []string) (*config.Broker, error) {
 	merged, err := Merge(flags, environ)
 	if err != nil {
@@ -41,8 +41,8 @@ func Load(flags Flags, environ []string) (*config.Broker, error) {
 	return config.ParseBroker(merged)
 }
 
-// Merge reads all sources and returns each setting with the value and origin that count: command line over
-// MILLRACE_* over KAFKA_* over file. Whether a name exists and a value fits is not checked here.
+// Merge reads all sources and returns the effective value and origin of each setting. The command line overrides MILLRACE_*,
+// which overrides KAFKA_*, which overrides the file. Merge does not validate names or values.
 func Merge(flags Flags, environ []string) (config.Settings, error) {
 	var faults []error
 	merged := config.Settings{}
@@ -52,7 +52,8 @@ func Merge(flags Flags, environ []string) (config.Settings, error) {
 	if flags.ConfigFile != "" {
 		text, err := textfile.Read(flags.ConfigFile, fileBytesMax)
 		if errors.Is(err, fs.ErrPermission) {
-			err = fmt.Errorf("%w; give the broker's user access, but not all users if the file holds secrets (for systemd see docs/security.md)", err)
+			err = fmt.Errorf("%w; give the broker's user access, but not all users if the file holds secrets "+
+				"(for systemd see docs/security.md)", err)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("settings file: %w", err)
@@ -94,7 +95,7 @@ func Merge(flags Flags, environ []string) (config.Settings, error) {
 	return merged, nil
 }
 
-// parse gives the addresses that name no listener to the one of that name.
+// parse converts the flags to settings. An address without a listener name is assigned to the listener sole.
 func (f *Flags) parse(sole string) (config.Settings, error) {
 	var faults []error
 	found := config.Settings{}
@@ -120,7 +121,8 @@ func (f *Flags) parse(sole string) (config.Settings, error) {
 		faults = append(faults, errors.New("--mqtt names no address; give it HOST:PORT or leave it out"))
 	}
 	if slices.ContainsFunc(f.Cluster, func(list string) bool { return strings.Trim(list, ",;\"' \t\r\n") == "" }) {
-		faults = append(faults, errors.New("--cluster names no address (a variable that is not set?); give it HOST:PORT,... or leave it out"))
+		faults = append(faults,
+			errors.New("--cluster names no address (a variable that is not set?); give it HOST:PORT,... or leave it out"))
 	}
 	if slices.ContainsFunc(f.Set, func(pair string) bool {
 		return strings.HasPrefix(pair, "advertised.listeners=") && !strings.Contains(strings.ToUpper(pair), sole+"://")

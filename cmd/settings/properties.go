@@ -33,7 +33,7 @@ func parseFile(file, text string) (config.Settings, error) {
 		case err != nil:
 			faults = append(faults, fmt.Errorf("%s: %w", origin, err))
 			continue
-		case key == "": // such as a ruler of equals signs
+		case key == "": // for example a separator line of equals signs
 			continue
 		}
 		s := config.Setting{Value: strings.TrimSpace(value), Origin: origin, Lenient: !strings.HasPrefix(key, "millrace.")}

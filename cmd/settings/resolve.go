@@ -54,7 +54,7 @@ func resolveProviders(settings config.Settings, environ []string) error {
 	return errors.Join(faults...)
 }
 
-// provide does the work of the three providers that come with Kafka.
+// provide resolves one reference as the three config providers that ship with Kafka do.
 func provide(class, path, key string, environ []string) (string, error) {
 	switch strings.TrimPrefix(class, "org.apache.kafka.common.config.provider.") {
 	case "EnvVarConfigProvider":
@@ -78,7 +78,8 @@ func provide(class, path, key string, environ []string) (string, error) {
 		}
 		return found[key].Value, err
 	}
-	return "", fmt.Errorf("class %q cannot be loaded: use Kafka's EnvVarConfigProvider, FileConfigProvider or DirectoryConfigProvider", class)
+	return "", fmt.Errorf("class %q cannot be loaded: "+
+		"use Kafka's EnvVarConfigProvider, FileConfigProvider or DirectoryConfigProvider", class)
 }
 
 // resolveOverrides replaces the host names in max.connections.per.ip.overrides by their addresses.
