@@ -17,7 +17,7 @@ import (
 )
 
 func (a *App) aclCommand() *cobra.Command {
-	cmd := parentCommand("acl", "Allow and deny operations to users; list and delete such rules",
+	cmd := parentCommand("acl", "Create, list and delete access rules (ACLs)",
 		a.aclCreateCommand("allow", "Allow operations", kmsg.ACLPermissionTypeAllow),
 		a.aclCreateCommand("deny", "Deny operations, whatever other rules allow", kmsg.ACLPermissionTypeDeny),
 		a.aclListCommand(), a.aclDeleteCommand())
@@ -31,8 +31,10 @@ func (a *App) aclCommand() *cobra.Command {
 func (a *App) aclCreateCommand(verb, short string, permission kmsg.ACLPermissionType) *cobra.Command {
 	var f aclFlags
 	cmd := &cobra.Command{Use: verb, Short: short, Args: noArgs, RunE: func(cmd *cobra.Command, _ []string) error {
-		if len(f.users) == 0 || len(f.resources()) == 0 || !f.hasOperations() && slices.ContainsFunc(f.resources(), aclRule.lacksOperation) {
-			return usagef("a rule needs --user, a resource (--topic, --group, --transactional-id, --mqtt, --cluster), and --operation, --producer or --consumer; or --user and --publish or --subscribe")
+		incomplete := !f.hasOperations() && slices.ContainsFunc(f.resources(), aclRule.lacksOperation)
+		if len(f.users) == 0 || len(f.resources()) == 0 || incomplete {
+			return usagef("a rule needs --user, a resource (--topic, --group, --transactional-id, --mqtt, --cluster), " +
+				"and --operation, --producer or --consumer; or --user and --publish or --subscribe")
 		}
 		for _, name := range f.topics {
 			if err := checkTopicPattern(name); err != nil {
@@ -67,7 +69,7 @@ func checkTopicPattern(pattern string) error {
 	case strings.ContainsAny(pattern, "/#+"):
 		return usagef("--topic %q would match no topic: an MQTT filter goes in --publish, --subscribe or --mqtt", pattern)
 	}
-	return usagef("--topic %q would match no topic: names consist of a-z A-Z 0-9 . _ -, and * stands alone or at the end", pattern)
+	return usagef("--topic %q would match no topic: names consist of a-z A-Z 0-9 . _ -, and * is allowed only alone or at the end", pattern)
 }
 
 func (a *App) aclListCommand() *cobra.Command {
@@ -88,7 +90,7 @@ func (a *App) aclDeleteCommand() *cobra.Command {
 			if len(f.users) == 0 && len(f.resources()) == 0 {
 				return usagef("select rules by --user or by a resource; `millrace acl list` shows them")
 			}
-			if deny { // a flag of its own, because this widens access
+			if deny { // requires an explicit flag, because deleting a deny rule widens access
 				return a.runACL(cmd.Context(), &f, kmsg.ACLPermissionTypeDeny, deleteACLs)
 			}
 			return a.runACL(cmd.Context(), &f, kmsg.ACLPermissionTypeAllow, deleteACLs)
@@ -98,8 +100,11 @@ func (a *App) aclDeleteCommand() *cobra.Command {
 	return cmd
 }
 
-// runACL prints the rules that do returns, also those that it changed before an error.
-func (a *App) runACL(ctx context.Context, f *aclFlags, permission kmsg.ACLPermissionType, do func(context.Context, *session, []aclRule) ([]aclRule, error)) error {
+// runACL calls do with the rules that the flags select and prints the rules that it returns, even if it also returns an error.
+func (a *App) runACL(
+	ctx context.Context, f *aclFlags, permission kmsg.ACLPermissionType,
+	do func(context.Context, *session, []aclRule) ([]aclRule, error),
+) error {
 	selected, err := f.rules(permission)
 	if err != nil {
 		return err
@@ -111,7 +116,8 @@ func (a *App) runACL(ctx context.Context, f *aclFlags, permission kmsg.ACLPermis
 		}
 		slices.SortFunc(rules, func(a, b aclRule) int {
 			return cmp.Or(cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Resource, b.Resource), cmp.Compare(a.Name, b.Name),
-				cmp.Compare(a.Pattern, b.Pattern), cmp.Compare(a.Permission, b.Permission), cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Host, b.Host))
+				cmp.Compare(a.Pattern, b.Pattern), cmp.Compare(a.Permission, b.Permission),
+				cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Host, b.Host))
 		})
 		rules = append([]aclRule{}, slices.Compact(rules)...)
 		if f.asJSON {
@@ -159,8 +165,11 @@ func describeACLs(ctx context.Context, s *session, filters []aclRule) (rules []a
 		if f.Pattern == kmsg.ACLResourcePatternTypeLiteral {
 			f.Pattern = kmsg.ACLResourcePatternTypeMatch
 		}
-		resp, err := (&kmsg.DescribeACLsRequest{Principal: nilIfEmpty(f.Principal), PermissionType: f.Permission, Operation: f.Operation,
-			ResourceType: f.Resource, ResourcePatternType: f.Pattern, ResourceName: nilIfEmpty(f.Name), Host: nilIfEmpty(f.Host)}).RequestWith(ctx, s)
+		req := &kmsg.DescribeACLsRequest{
+			Principal: nilIfEmpty(f.Principal), PermissionType: f.Permission, Operation: f.Operation, Host: nilIfEmpty(f.Host),
+			ResourceType: f.Resource, ResourcePatternType: f.Pattern, ResourceName: nilIfEmpty(f.Name),
+		}
+		resp, err := req.RequestWith(ctx, s)
 		if err == nil {
 			err = refusal(resp.ErrorCode, resp.ErrorMessage)
 		}
@@ -169,7 +178,9 @@ func describeACLs(ctx context.Context, s *session, filters []aclRule) (rules []a
 		}
 		for _, on := range resp.Resources {
 			for _, r := range on.ACLs {
-				rules = append(rules, aclRule{r.Principal, r.PermissionType, r.Operation, on.ResourceType, on.ResourcePatternType, on.ResourceName, r.Host})
+				rules = append(rules, aclRule{
+					r.Principal, r.PermissionType, r.Operation, on.ResourceType, on.ResourcePatternType, on.ResourceName, r.Host,
+				})
 			}
 		}
 	}
@@ -179,8 +190,10 @@ func describeACLs(ctx context.Context, s *session, filters []aclRule) (rules []a
 func deleteACLs(ctx context.Context, s *session, filters []aclRule) (deleted []aclRule, _ error) {
 	req := kmsg.NewPtrDeleteACLsRequest()
 	for _, f := range filters {
-		req.Filters = append(req.Filters, kmsg.DeleteACLsRequestFilter{Principal: nilIfEmpty(f.Principal), PermissionType: f.Permission, Operation: f.Operation,
-			ResourceType: f.Resource, ResourcePatternType: f.Pattern, ResourceName: nilIfEmpty(f.Name), Host: nilIfEmpty(f.Host)})
+		req.Filters = append(req.Filters, kmsg.DeleteACLsRequestFilter{
+			Principal: nilIfEmpty(f.Principal), PermissionType: f.Permission, Operation: f.Operation, Host: nilIfEmpty(f.Host),
+			ResourceType: f.Resource, ResourcePatternType: f.Pattern, ResourceName: nilIfEmpty(f.Name),
+		})
 	}
 	resp, err := req.RequestWith(ctx, s)
 	if err != nil {
@@ -191,7 +204,9 @@ func deleteACLs(ctx context.Context, s *session, filters []aclRule) (deleted []a
 		for _, r := range result.MatchingACLs {
 			err = cmp.Or(err, refusal(r.ErrorCode, r.ErrorMessage))
 			if r.ErrorCode == 0 {
-				deleted = append(deleted, aclRule{r.Principal, r.PermissionType, r.Operation, r.ResourceType, r.ResourcePatternType, r.ResourceName, r.Host})
+				deleted = append(deleted, aclRule{
+					r.Principal, r.PermissionType, r.Operation, r.ResourceType, r.ResourcePatternType, r.ResourceName, r.Host,
+				})
 			}
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// aclRule is a rule or, with empty and Any fields, a filter.
+// aclRule is one ACL. With empty or Any fields it acts as a filter.
 type aclRule struct {
 	Principal  string                      `json:"principal"`
 	Permission kmsg.ACLPermissionType      `json:"permission"`
@@ -22,7 +22,7 @@ type aclRule struct {
 
 func (r aclRule) lacksOperation() bool { return r.Operation == kmsg.ACLOperationUnknown }
 
-// aclFlags select rules: each combination of user, resource and operation.
+// aclFlags selects one rule for each combination of user, resource and operation.
 type aclFlags struct {
 	client clientFlags
 	asJSON bool
@@ -37,17 +37,19 @@ type aclFlags struct {
 func (f *aclFlags) add(cmd *cobra.Command) {
 	f.client.addLocal(cmd)
 	flags := cmd.Flags()
-	flags.StringArrayVarP(&f.users, "user", "u", nil, "`NAME` of a user, * for all, or Group:NAME for the tokens of a group; repeatable")
+	flags.StringArrayVarP(&f.users, "user", "u", nil,
+		"`NAME` of a user, * for all, or Group:NAME for OAuth tokens that list that group; repeatable")
 	flags.StringSliceVar(&f.topics, "topic", nil, "`NAME` of a topic, PREFIX* or *; repeatable")
 	flags.StringArrayVar(&f.groups, "group", nil, "`NAME` of a group, PREFIX* or *; repeatable")
 	flags.StringArrayVar(&f.transactionalIDs, "transactional-id", nil, "transactional `ID`, PREFIX* or *; repeatable")
-	flags.StringArrayVar(&f.mqtt, "mqtt", nil, "MQTT topic `FILTER`, in which a level %u is the user's name; repeatable")
-	flags.StringArrayVar(&f.publish, "publish", nil, "write on an MQTT topic `FILTER`; repeatable")
-	flags.StringArrayVar(&f.subscribe, "subscribe", nil, "read on an MQTT topic `FILTER`; repeatable")
-	flags.BoolVar(&f.cluster, "cluster", false, "the cluster itself")
-	flags.StringSliceVar(&f.operations, "operation", nil, "read, write, create, delete, alter, describe, describe-configs, alter-configs, idempotent-write or all; repeatable")
-	flags.BoolVar(&f.producer, "producer", false, "what a producer needs: write and create on the topics, write on the transactional ids")
-	flags.BoolVar(&f.consumer, "consumer", false, "what a consumer needs: read on the topics and groups")
+	flags.StringArrayVar(&f.mqtt, "mqtt", nil, "MQTT topic `FILTER`, in which a level %u stands for the user's name; repeatable")
+	flags.StringArrayVar(&f.publish, "publish", nil, "write access to an MQTT topic `FILTER`; repeatable")
+	flags.StringArrayVar(&f.subscribe, "subscribe", nil, "read access to an MQTT topic `FILTER`; repeatable")
+	flags.BoolVar(&f.cluster, "cluster", false, "select the cluster as the resource")
+	flags.StringSliceVar(&f.operations, "operation", nil,
+		"read, write, create, delete, alter, describe, describe-configs, alter-configs, idempotent-write or all; repeatable")
+	flags.BoolVar(&f.producer, "producer", false, "a producer's operations: write and create on the topics, write on the transactional ids")
+	flags.BoolVar(&f.consumer, "consumer", false, "a consumer's operations: read on the topics and groups")
 	flags.StringVar(&f.host, "host", "", "IP `ADDRESS` or CIDR range of the client (default: any)")
 	flags.BoolVar(&f.asJSON, "json", false, "print JSON")
 }
@@ -55,7 +57,12 @@ func (f *aclFlags) add(cmd *cobra.Command) {
 const mqttRulePrefix = "mqtt:"
 
 func (f *aclFlags) resources() (rules []aclRule) {
-	for kind, names := range [][]string{kmsg.ACLResourceTypeTopic: f.topics, kmsg.ACLResourceTypeGroup: f.groups, kmsg.ACLResourceTypeTransactionalId: f.transactionalIDs} {
+	namesByKind := [][]string{
+		kmsg.ACLResourceTypeTopic:           f.topics,
+		kmsg.ACLResourceTypeGroup:           f.groups,
+		kmsg.ACLResourceTypeTransactionalId: f.transactionalIDs,
+	}
+	for kind, names := range namesByKind {
 		for _, name := range names {
 			r := aclRule{Resource: kmsg.ACLResourceType(kind), Pattern: kmsg.ACLResourcePatternTypeLiteral, Name: name}
 			if prefix, ok := strings.CutSuffix(name, "*"); ok && prefix != "" {
@@ -64,14 +71,23 @@ func (f *aclFlags) resources() (rules []aclRule) {
 			rules = append(rules, r)
 		}
 	}
-	for operation, filters := range [][]string{kmsg.ACLOperationUnknown: f.mqtt, kmsg.ACLOperationRead: f.subscribe, kmsg.ACLOperationWrite: f.publish} {
+	filtersByOperation := [][]string{
+		kmsg.ACLOperationUnknown: f.mqtt,
+		kmsg.ACLOperationRead:    f.subscribe,
+		kmsg.ACLOperationWrite:   f.publish,
+	}
+	for operation, filters := range filtersByOperation {
 		for _, filter := range filters {
-			rules = append(rules, aclRule{Resource: kmsg.ACLResourceTypeTopic, Pattern: kmsg.ACLResourcePatternTypeLiteral, Name: mqttRulePrefix + filter,
-				Operation: kmsg.ACLOperation(operation)})
+			rules = append(rules, aclRule{
+				Resource: kmsg.ACLResourceTypeTopic, Pattern: kmsg.ACLResourcePatternTypeLiteral,
+				Name: mqttRulePrefix + filter, Operation: kmsg.ACLOperation(operation),
+			})
 		}
 	}
 	if f.cluster {
-		rules = append(rules, aclRule{Resource: kmsg.ACLResourceTypeCluster, Pattern: kmsg.ACLResourcePatternTypeLiteral, Name: "kafka-cluster"})
+		rules = append(rules, aclRule{
+			Resource: kmsg.ACLResourceTypeCluster, Pattern: kmsg.ACLResourcePatternTypeLiteral, Name: "kafka-cluster",
+		})
 	}
 	return rules
 }
@@ -103,14 +119,16 @@ func (f *aclFlags) operationsOn(r aclRule) (operations []kmsg.ACLOperation, _ er
 		operations = append(operations, kmsg.ACLOperationCreate)
 	}
 	if len(operations) == 0 {
-		return nil, usagef("--producer applies to topics and transactional ids, --consumer to topics and groups; for others use --operation")
+		return nil, usagef("--producer applies to topics and transactional ids, --consumer to topics and groups; " +
+			"for others use --operation")
 	}
 	return operations, nil
 }
 
-// rules expands the flags. What they leave out matches anything.
+// rules expands the flags into rules. A field for which no flag is given matches anything.
 func (f *aclFlags) rules(permission kmsg.ACLPermissionType) (rules []aclRule, _ error) {
-	if slices.Contains(slices.Concat(f.users, f.topics, f.groups, f.transactionalIDs, f.mqtt, f.publish, f.subscribe), "") || f.client.given("topic") && len(f.topics) == 0 ||
+	names := slices.Concat(f.users, f.topics, f.groups, f.transactionalIDs, f.mqtt, f.publish, f.subscribe)
+	if slices.Contains(names, "") || f.client.given("topic") && len(f.topics) == 0 ||
 		f.client.given("operation") && len(f.operations) == 0 || f.client.given("host") && f.host == "" {
 		return nil, usagef("a flag is empty: give it a value or leave it out (a variable that is not set?)")
 	}

@@ -21,14 +21,14 @@ import (
 )
 
 const (
-	tokenName        = "MILLRACE_ADMIN_TOKEN" // also where the broker takes its token from
+	tokenName        = "MILLRACE_ADMIN_TOKEN" // The broker reads its token from the same variable.
 	defaultAdminPort = "9644"
 	adminTimeout     = 10 * time.Second
 )
 
-// adminClient uses a broker's admin API.
+// adminClient is a client of a broker's admin HTTP API.
 type adminClient struct {
-	address, configFile string // flags
+	address, configFile string // Set by flags.
 	timeout             time.Duration
 
 	token  string
@@ -39,11 +39,13 @@ type adminClient struct {
 func (c *adminClient) addFlags(cmd *cobra.Command, timeout time.Duration) {
 	f := cmd.Flags()
 	f.StringVar(&c.address, "admin", "127.0.0.1:"+defaultAdminPort, "HOST:PORT or URL of the broker's admin endpoint")
-	f.StringVar(&c.configFile, "client-config", "", "`FILE` of Kafka client properties with TLS and login (default $MILLRACE_CLIENT_CONFIG)")
+	f.StringVar(&c.configFile, "client-config", "",
+		"`FILE` of Kafka client properties with TLS and login (default $MILLRACE_CLIENT_CONFIG)")
 	f.DurationVar(&c.timeout, "timeout", timeout, "how long the broker may take to answer")
 }
 
-// prepare loads the credentials. With TLS the default host is the first broker's, which its certificate names.
+// prepare loads the credentials. With TLS, the default host is that of the first bootstrap server, because the certificate is
+// valid for that name.
 func (c *adminClient) prepare(cmd *cobra.Command, environ []string) (err error) {
 	for _, e := range environ {
 		if token, ok := strings.CutPrefix(e, tokenName+"="); ok {
@@ -74,8 +76,8 @@ func hostIn(address string) string {
 	return (&url.URL{Host: address}).Hostname()
 }
 
-// base accepts HOST:PORT or the page's URL as a browser shows it. A password leaves this host unencrypted only after an
-// explicit http://.
+// base returns the endpoint's base URL. The address may be HOST:PORT or a URL copied from a browser. A password is sent to
+// another host unencrypted only if the address explicitly begins with http://.
 func (c *adminClient) base() string {
 	address, _, _ := strings.Cut(c.address, "#")
 	address = strings.TrimRight(address, "/")
@@ -92,7 +94,8 @@ func (c *adminClient) ask(ctx context.Context, path string, into any) error {
 	return c.exchange(ctx, http.MethodGet, path, nil, into)
 }
 
-// post is all that a command does with the endpoint if it only asks for a change.
+// post loads the credentials, sends change as JSON and decodes the response into into. It serves commands that make a single
+// request.
 func (c *adminClient) post(cmd *cobra.Command, environ []string, path string, change, into any) error {
 	body, err := json.Marshal(change)
 	if err = cmp.Or(err, c.prepare(cmd, environ)); err != nil {
@@ -133,21 +136,22 @@ func (c *adminClient) exchange(ctx context.Context, method, path string, body []
 		return c.refusal(resp, raw)
 	}
 	if err := json.Unmarshal(raw, into); err != nil {
-		return fmt.Errorf("admin endpoint %s: what it answers is not understood: %w", c.address, err)
+		return fmt.Errorf("admin endpoint %s: cannot parse the response: %w", c.address, err)
 	}
 	return nil
 }
 
 func (c *adminClient) unreachable(err error) error {
 	if errors.Is(err, http.ErrSchemeMismatch) {
-		return fmt.Errorf("admin endpoint %s does not use TLS: set https:// in millrace.admin.listen, or accept an unencrypted login with --admin %s",
+		return fmt.Errorf("admin endpoint %s does not use TLS: "+
+			"set https:// in millrace.admin.listen, or accept an unencrypted login with --admin %s",
 			c.address, strings.Replace(c.base(), "https", "http", 1))
 	}
 	hint := cmp.Or(securityHint(err), "is the broker running there, and is --admin its millrace.admin.listen?")
 	return fmt.Errorf("no admin endpoint answers at %s: %w; %s", c.address, err, hint)
 }
 
-// tooEarlyError is the answer to a request that will succeed later.
+// tooEarlyError is an HTTP 425 response: the request can be retried later.
 type tooEarlyError struct{ error }
 
 func (c *adminClient) refusal(resp *http.Response, body []byte) error {
@@ -155,13 +159,15 @@ func (c *adminClient) refusal(resp *http.Response, body []byte) error {
 	_ = json.Unmarshal(body, &told) // other servers send no JSON
 	switch login := strings.HasPrefix(resp.Header.Get("WWW-Authenticate"), "Basic"); {
 	case login && c.config.User == "":
-		return fmt.Errorf("admin endpoint %s needs a login: pass --client-config FILE with a user and password, or with a certificate that the listener HTTPS accepts", c.address)
+		return fmt.Errorf("admin endpoint %s needs a login: pass --client-config FILE with a user and password, "+
+			"or with a certificate that the HTTPS listener accepts", c.address)
 	case login:
 		return fmt.Errorf("admin endpoint %s: %s: check the credentials in the client config", c.address, told.Error)
 	case resp.StatusCode == http.StatusUnauthorized:
-		return fmt.Errorf("admin endpoint %s asks for a token: put the broker's millrace.admin.token into the environment as %s, and use no login", c.address, tokenName)
+		return fmt.Errorf("admin endpoint %s asks for a token: "+
+			"put the broker's millrace.admin.token into the environment as %s, and use no login", c.address, tokenName)
 	case resp.StatusCode == http.StatusMethodNotAllowed:
-		return fmt.Errorf("admin endpoint %s only reads: start that broker with millrace.admin.write=true", c.address)
+		return fmt.Errorf("admin endpoint %s is read-only: start that broker with millrace.admin.write=true", c.address)
 	case resp.StatusCode == http.StatusConflict && told.Error != "":
 		return errors.New(told.Error)
 	case resp.StatusCode == http.StatusTooEarly && told.Error != "":
@@ -169,5 +175,6 @@ func (c *adminClient) refusal(resp *http.Response, body []byte) error {
 	case strings.Contains(string(body), "HTTP request to an HTTPS server"):
 		return fmt.Errorf("admin endpoint %s uses TLS: pass --client-config FILE, or --admin https://HOST:PORT", c.address)
 	}
-	return fmt.Errorf("admin endpoint %s: %s: %s", c.address, resp.Status, cmp.Or(told.Error, "is it that of a broker of this make?"))
+	return fmt.Errorf("admin endpoint %s: %s: %s", c.address, resp.Status, cmp.Or(told.Error,
+		"is this the admin endpoint of a millrace broker?"))
 }

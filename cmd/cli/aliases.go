@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// commandAliases are the names that other tools have for a command, at any level.
+// commandAliases lists the names that other tools use for each command. They apply at any level of the command tree.
 var commandAliases = map[string][]string{
 	"serve": {"start", "run", "server"}, "topic": {"topics"}, "group": {"groups", "consumer-groups"}, "config": {"configs"},
 	"shard": {"shards"}, "produce": {"producer", "console-producer"}, "consume": {"consumer", "console-consumer"},
@@ -23,12 +23,13 @@ var flagAliases = map[string]string{
 	"offset": "from", "max-messages": "count", "compression-codec": "codec", "compression": "codec",
 	"request-required-acks": "acks", "override": "set", "replicas": "replication-factor", "dry-run": "validate-only",
 	"command-config": "client-config", "producer.config": "client-config", "consumer.config": "client-config",
-	"isolation": "isolation-level", "isolation.level": "isolation-level", "transactional-id-pattern": "pattern", "transactionalId": "transactional-id",
+	"isolation": "isolation-level", "isolation.level": "isolation-level",
+	"transactional-id-pattern": "pattern", "transactionalId": "transactional-id",
 }
 
 const propertyHint = "use --key-separator for keys, and --format json for headers, partitions and timestamps"
 
-// flagHints say what replaces those flags of Kafka's tools that have no direct equivalent.
+// flagHints holds advice for the flags of Kafka's tools that have no direct equivalent.
 var flagHints = map[string]string{
 	"zookeeper":          "there is no ZooKeeper: use --broker HOST:PORT",
 	"property":           propertyHint,
@@ -41,7 +42,7 @@ var flagHints = map[string]string{
 	"entity-name":        "type and name are arguments, as in `millrace config describe topic orders`",
 	"add-config":         "use `millrace config set topic orders NAME=VALUE`",
 	"duration-filter":    "use --older-than with a unit, such as 30s",
-	"broker-id":          "leave it out: all brokers are asked",
+	"broker-id":          "leave it out: all brokers are queried",
 	"timeout-ms":         "consume stops at the end of the topic unless --follow is given",
 }
 
@@ -58,10 +59,12 @@ func addAliases(cmd *cobra.Command) {
 		case flag.Name == "key-separator":
 			flag.Value = rewrittenValue{flag.Value, unescapeSeparator}
 		case flag.Name == "broker":
-			flag.Value = rewrittenValue{flag.Value, strings.NewReplacer("SASL_SSL://", "", "SASL_PLAINTEXT://", "", "SSL://", "", "PLAINTEXT://", "", "plaintext://", "", " ", "").Replace}
+			stripProtocols := strings.NewReplacer(
+				"SASL_SSL://", "", "SASL_PLAINTEXT://", "", "SSL://", "", "PLAINTEXT://", "", "plaintext://", "", " ", "")
+			flag.Value = rewrittenValue{flag.Value, stripProtocols.Replace}
 		}
 		if flag.DefValue == "0s" {
-			flag.DefValue = "0" // the zero that help omits for a wrapped value
+			flag.DefValue = "0" // pflag omits the default of a wrapped value only if it is "0".
 		}
 	})
 	cmd.Flags().SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
@@ -131,7 +134,8 @@ func configArgument(cmd *cobra.Command, args []string) error {
 	case len(args) == 0:
 		return nil
 	case len(args) > 1 || cmd.Flags().Changed("config"):
-		return usagef("%s takes one settings file, not %q as well; give single settings with --set KEY=VALUE", cmd.CommandPath(), args[len(args)-1])
+		return usagef("%s takes one settings file, not %q as well; give single settings with --set KEY=VALUE",
+			cmd.CommandPath(), args[len(args)-1])
 	}
 	return cmd.Flags().Set("config", args[0])
 }

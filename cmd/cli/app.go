@@ -21,18 +21,18 @@ const (
 	exitUsage  = 2
 )
 
-// App is what a command line runs in. Main fills it from the process; tests fill it by hand.
+// App is the environment in which a command line runs. Main fills it in from the process; tests build their own.
 type App struct {
 	Args     []string // without the program's name
 	In       io.Reader
 	Out, Err io.Writer
 	Environ  []string // NAME=VALUE
 	Version  string
-	// Terminal tells that Err is a terminal: progress is shown and logs are text.
+	// Terminal reports whether Err is a terminal. If so, progress is shown and logs are plain text.
 	Terminal bool
-	// InTerminal and OutTerminal tell it of In and Out.
+	// InTerminal and OutTerminal report whether In and Out are terminals.
 	InTerminal, OutTerminal bool
-	// Context ends with the caller; nil: the background.
+	// Context cancels the command. If it is nil, context.Background is used.
 	Context context.Context
 }
 
@@ -74,7 +74,7 @@ func (a *App) Run() int {
 
 const startedKey = "started"
 
-// wasStarted tells whether a command's own work began; before that every error is one of usage.
+// wasStarted reports whether the command's RunE was called. Any error before that is a usage error.
 func wasStarted(cmd *cobra.Command) bool { return cmd.Annotations[startedKey] != "" }
 
 func (a *App) root() *cobra.Command {
@@ -85,21 +85,25 @@ func (a *App) root() *cobra.Command {
 		SilenceUsage:  true,
 		Args:          noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return usagef("name a command: serve, secure, cluster, topic, shard, group, transaction, mirror, config, user, acl, quota, produce, consume, top, inspect, bench, tune, doctor, health or version")
+			return usagef("name a command: serve, secure, cluster, topic, shard, group, transaction, mirror, config, user, acl, " +
+				"quota, produce, consume, top, inspect, bench, tune, doctor, health or version")
 		},
 	}
 	root.CompletionOptions.HiddenDefaultCmd = true
 	root.SuggestionsMinimumDistance = 2
 	root.SetFlagErrorFunc(flagError)
-	root.AddCommand(a.serveCommand(), a.clusterCommand(), a.topicCommand(), a.shardCommand(), a.groupCommand(), a.configCommand(), a.produceCommand(), a.consumeCommand(),
-		a.topCommand(), a.inspectCommand(), a.benchCommand(), a.tuneCommand(), a.doctorCommand(), a.versionCommand(), a.docsCommand(), a.compactCommand())
-	root.AddCommand(a.secureCommand(), a.userCommand(), a.aclCommand(), a.quotaCommand(), a.transactionCommand(), a.mirrorCommand(), a.healthCommand())
+	root.AddCommand(
+		a.serveCommand(), a.clusterCommand(), a.topicCommand(), a.shardCommand(), a.groupCommand(), a.configCommand(),
+		a.produceCommand(), a.consumeCommand(), a.topCommand(), a.inspectCommand(), a.benchCommand(), a.tuneCommand(),
+		a.doctorCommand(), a.versionCommand(), a.docsCommand(), a.compactCommand(), a.secureCommand(), a.userCommand(),
+		a.aclCommand(), a.quotaCommand(), a.transactionCommand(), a.mirrorCommand(), a.healthCommand(),
+	)
 	addAliases(root)
 	markStarts(root)
 	return root
 }
 
-// markStarts wraps every RunE so that Run can tell a wrong command line from work that failed.
+// markStarts wraps every RunE so that Run can distinguish a usage error from a command that ran and failed.
 func markStarts(cmd *cobra.Command) {
 	if run := cmd.RunE; run != nil {
 		cmd.RunE = func(c *cobra.Command, args []string) error {

@@ -20,9 +20,9 @@ import (
 func (a *App) benchCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Measure a broker of any make that speaks the Kafka protocol",
-		Long: `Measure a broker of any make that speaks the Kafka protocol: throughput, latency, and what the broker's process
-uses for it. docs/contributing/benchmarking.md tells the method and its pitfalls.`,
+		Short: "Benchmark any broker that speaks the Kafka protocol",
+		Long: `Benchmark any broker that speaks the Kafka protocol: throughput, latency, and the resources that its process
+uses. docs/contributing/benchmarking.md describes the method and its pitfalls.`,
 		Args: noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			return usagef("name what to do: list, run, compare, scale or chart")
@@ -75,10 +75,10 @@ func (a *App) benchRunCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run WORKLOAD",
 		Short: "Run a workload against a broker",
-		Long: `Run a workload against a broker. millrace bench list names the workloads. The options below take the place of
-what the workload says; one that means nothing for it is refused.
+		Long: `Run a workload against a broker. millrace bench list shows the workloads. The flags below override the
+workload's defaults; a flag that does not apply to the workload is refused.
 
-The topics that are made begin with millrace-bench-, and are deleted at the end, also after Ctrl-C and a failure.
+The names of its topics begin with millrace-bench-. They are deleted at the end, even after Ctrl-C or a failure.
 Everything that is read back is verified; wrong or missing records make the run fail.`,
 		Example: `  millrace bench run P1 --broker 127.0.0.1:9092 --broker-pid $(pidof millrace)
   millrace bench run L1 --broker kafka1:9092 --rate 500 --duration 1m --json`,
@@ -87,7 +87,8 @@ Everything that is read back is verified; wrong or missing records make the run 
 	}
 	flags := cmd.Flags()
 	flags.StringVarP(&f.broker, "broker", "b", "127.0.0.1:9092", "HOST:PORT of a broker")
-	flags.IntVar(&f.pid, "broker-pid", 0, "number of the broker's process, when it runs on this host: its use of processor, memory and disk is measured")
+	flags.IntVar(&f.pid, "broker-pid", 0,
+		"process id of the broker, if it runs on this host; enables measuring its CPU, memory and disk use")
 	flags.StringVar(&f.configFile, "client-config", "", clientConfigUsage)
 	flags.BoolVar(&f.asJSON, "json", false, "print JSON")
 	f.addSettings(flags)
@@ -97,29 +98,29 @@ Everything that is read back is verified; wrong or missing records make the run 
 func (f *benchFlags) addSettings(flags *pflag.FlagSet) {
 	s := &f.settings
 	flags.IntVar(&s.Partitions, "partitions", 0, "partitions of the topic")
-	flags.IntVar(&s.Connections, "connections", 0, "connections that produce")
+	flags.IntVar(&s.Connections, "connections", 0, "producer connections")
 	flags.IntVar(&s.PerRequest, "per-request", 0, "partitions in a produce request, one batch each")
 	flags.IntVar(&s.Window, "window", 0, "requests in flight on a connection")
 	flags.IntVar(&s.Batch, "batch", 0, "records in a batch")
 	flags.IntVar(&s.Size, "size", 0, "bytes of a record's value")
-	flags.Float64Var(&s.Rate, "rate", 0, "requests a second, sent when they are due whatever the broker does; 0: as fast as it answers")
-	flags.StringVar(&f.bytes, "bytes", "", "payload after which the measured part ends, like 500MB or 4GB")
-	flags.DurationVar(&s.Duration, "duration", 0, "time after which the measured part ends")
-	flags.DurationVar(&s.Warmup, "warmup", 0, "time before the measured part")
+	flags.Float64Var(&s.Rate, "rate", 0, "requests per second, sent on schedule even if the broker is slow; 0 sends as fast as it answers")
+	flags.StringVar(&f.bytes, "bytes", "", "stop measuring after this much payload, such as 500MB or 4GB")
+	flags.DurationVar(&s.Duration, "duration", 0, "stop measuring after this time")
+	flags.DurationVar(&s.Warmup, "warmup", 0, "how long to run before measuring")
 	flags.StringVar(&f.acks, "acks", "", "all, 1 or 0")
 	flags.StringVar(&s.Codec, "codec", "", strings.Join(bench.Codecs(), ", "))
-	flags.BoolVar(&s.Idempotent, "idempotent", false, "number the batches")
-	flags.IntVar(&s.Readers, "readers", 0, "readers, each of which reads everything")
+	flags.BoolVar(&s.Idempotent, "idempotent", false, "produce idempotently, with sequence numbers")
+	flags.IntVar(&s.Readers, "readers", 0, "number of consumers; each reads all records")
 	flags.IntVar(&s.Idle, "idle", 0, "idle connections of S1 and MQ4")
 }
 
-// oneWorkload is the argument rule of bench run.
+// oneWorkload validates the arguments of bench run.
 func oneWorkload(cmd *cobra.Command, args []string) error {
 	if len(args) != 1 {
-		return usagef("name one workload: %s WORKLOAD; millrace bench list tells them", cmd.CommandPath())
+		return usagef("name one workload: %s WORKLOAD; millrace bench list shows them", cmd.CommandPath())
 	}
 	if bench.Find(strings.ToUpper(args[0])) == nil {
-		return usagef("there is no workload %q; millrace bench list tells them", args[0])
+		return usagef("there is no workload %q; millrace bench list shows them", args[0])
 	}
 	return nil
 }
@@ -149,9 +150,9 @@ func (a *App) benchRun(cmd *cobra.Command, workload string, f *benchFlags) error
 	if a.Terminal {
 		fmt.Fprint(a.Err, "\r\033[K")
 	}
-	var senseless *bench.UsageError
+	var usage *bench.UsageError
 	switch {
-	case errors.As(err, &senseless):
+	case errors.As(err, &usage):
 		return usagef("%w", err)
 	case err != nil:
 		return err
@@ -165,7 +166,7 @@ func (a *App) benchRun(cmd *cobra.Command, workload string, f *benchFlags) error
 	return a.printBench(result, changed.String())
 }
 
-// options checks what is not a setting's own affair.
+// options validates the flags that package bench does not check itself, and converts all flags to bench.Options.
 func (f *benchFlags) options(flags *pflag.FlagSet) (bench.Options, error) {
 	o := bench.Options{BrokerPID: f.pid}
 	host, port, err := net.SplitHostPort(f.broker)
@@ -177,7 +178,7 @@ func (f *benchFlags) options(flags *pflag.FlagSet) (bench.Options, error) {
 	}
 	o.Broker = net.JoinHostPort(host, port)
 	if flags.Changed("broker-pid") && f.pid <= 0 {
-		return o, usagef("--broker-pid %d is no process", f.pid)
+		return o, usagef("--broker-pid %d is not a process id", f.pid)
 	}
 	if flags.Changed("bytes") {
 		f.settings.Bytes, err = parseSize(f.bytes)
@@ -188,7 +189,7 @@ func (f *benchFlags) options(flags *pflag.FlagSet) (bench.Options, error) {
 	if flags.Changed("acks") {
 		acks, ok := map[string]int{"all": -1, "-1": -1, "1": 1, "0": 0}[f.acks]
 		if !ok {
-			return o, usagef("--acks %q is none of all, 1, 0", f.acks)
+			return o, usagef("--acks %q must be all, 1 or 0", f.acks)
 		}
 		f.settings.Acks = acks
 	}
@@ -202,7 +203,7 @@ func (f *benchFlags) options(flags *pflag.FlagSet) (bench.Options, error) {
 	return o, nil
 }
 
-// parseSize reads a number of bytes with a unit of 1,000 or, as KiB, of 1,024.
+// parseSize parses a byte count with an optional decimal (kB, MB, GB) or binary (KiB, MiB, GiB) unit.
 func parseSize(text string) (int64, error) {
 	units := []struct {
 		name  string

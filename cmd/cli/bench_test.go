@@ -31,7 +31,7 @@ func TestBenchUsage(t *testing.T) {
 	f("name one workload", "run")
 	f(`no workload "P99"`, "run", "P99")
 	f(`--bytes: "many" is not a number of bytes`, "run", "P1", "--bytes", "many")
-	f(`--acks "2" is none of`, "run", "P1", "--acks", "2")
+	f(`--acks "2" must be`, "run", "P1", "--acks", "2")
 	f(`--broker ":1" is not HOST:PORT`, "run", "P1", "--broker", ":1")
 	f("--broker-pid 0", "run", "P1", "--broker-pid", "0")
 	f("--broker-pid: process 1073741824: the process has ended", "run", "P1", "--broker-pid", "1073741824")

@@ -12,9 +12,9 @@ func (a *App) benchChartCommand() *cobra.Command {
 	var out string
 	cmd := &cobra.Command{
 		Use:   "chart COMPARE.JSON",
-		Short: "Draw the small chart of a comparison from its JSON",
-		Long: `Draw the small chart of a comparison from its JSON: throughput, processor time and their ratios as an SVG that
-needs nothing else, for a page in light or dark. bench compare leaves the same beside its JSON.`,
+		Short: "Draw the summary chart of a comparison from its JSON",
+		Long: `Draw the summary chart of a comparison from its JSON: throughput, CPU time and their ratios, as a self-contained
+SVG for light and dark pages. bench compare writes the same chart next to its JSON.`,
 		Example: "  millrace bench chart bench-results/full/compare.json --out docs/images/bench.svg",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {

@@ -21,18 +21,18 @@ import (
 	"millrace/internal/escape"
 )
 
-// fullBytes is the payload of P1, which --bytes is a share of.
+// fullBytes is the default payload of workload P1. All workloads are scaled by the ratio of --bytes to it.
 const fullBytes = 4_000_000_000
 
-// shortCommit is how many digits of a commit a table has room for.
+// shortCommit is the number of digits of a commit hash that tables show.
 const shortCommit = 12
 
-// compareFlags are the options of bench compare, some of which bench scale has too.
+// compareFlags holds the flags of bench compare. bench scale shares some of them.
 type compareFlags struct {
 	against, home    string
 	pid              int
-	settings         []string // of millrace
-	others           []string // of the other broker
+	settings         []string // Settings for millrace.
+	others           []string // Settings for the other broker.
 	workloads        []string
 	rounds           int
 	pinned, unpinned bool
@@ -48,20 +48,20 @@ func (a *App) benchCompareCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "compare",
 		Short: "Run workloads against millrace and another broker side by side",
-		Long: `Run workloads against millrace and another broker, alternating between them, and tell whether what differs is more
-than noise. Both brokers are started here, on fresh data directories that are removed at the end, Apache Kafka
+		Long: `Run workloads against millrace and another broker, alternating between them, and report whether the differences exceed
+noise. The command starts both brokers on fresh data directories, which it removes at the end. Apache Kafka runs
 from its published jars (needs Java 17 and Maven; they are kept in the user's cache directory).
 
 --against is one of
   kafka       Apache Kafka ` + peer.KafkaVersion + `, or the one installed in --against-home
   mosquitto   the one on the PATH, for the MQTT workloads
-  HOST:PORT   any broker that runs already; --against-pid says which process it is
-  millrace    this program once more: what differs then is noise
+  HOST:PORT   any broker that is already running; --against-pid gives its process id
+  millrace    a second copy of this program, so that any difference is noise
   ./BINARY    another millrace
 
-The output directory gets compare.json, compare.html, a page with charts that needs nothing else, and compare.svg, a
-small chart of throughput and processor time. A comparison
-that was interrupted goes on with the same command and --resume.`,
+The output directory gets compare.json, compare.html (a self-contained page with charts) and compare.svg (a
+summary chart of throughput and CPU time). To continue an interrupted comparison, repeat the command
+with --resume.`,
 		Example: `  millrace bench compare --workloads P1,P3,L1,F1 --rounds 3 --bytes 1GB
   millrace bench compare --against 127.0.0.1:9092 --against-pid $(pidof redpanda) --unpinned
   millrace bench compare --rounds 7 --placement both --out full --resume`,
@@ -69,21 +69,23 @@ that was interrupted goes on with the same command and --resume.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.benchCompare(cmd, &f) },
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&f.against, "against", "kafka", "the other broker: kafka, mosquitto, HOST:PORT, millrace, or the path of another millrace")
+	flags.StringVar(&f.against, "against", "kafka",
+		"the other broker: kafka, mosquitto, HOST:PORT, millrace, or the path of another millrace")
 	flags.StringVar(&f.home, "against-home", "", "directory of an installed Apache Kafka, in place of the published jars")
-	flags.IntVar(&f.pid, "against-pid", 0, "number of the other broker's process, when it runs already on this host")
+	flags.IntVar(&f.pid, "against-pid", 0, "process id of the other broker, if it is already running on this host")
 	flags.StringArrayVarP(&f.settings, "set", "s", nil, "KEY=VALUE of a setting of millrace; repeatable")
 	flags.StringArrayVar(&f.others, "against-set", nil, "KEY=VALUE of a setting of the other broker; repeatable")
-	flags.StringSliceVar(&f.workloads, "workloads", nil, "workloads with commas between; all if not given")
-	flags.IntVar(&f.rounds, "rounds", 7, "starts of each broker in each placement; 4 are the least for a verdict")
-	flags.BoolVar(&f.pinned, "pinned", false, "--placement pinned")
-	flags.BoolVar(&f.unpinned, "unpinned", false, "--placement unpinned")
-	flags.StringVar(&f.placement, "placement", "", "pinned (the broker on the first processor, the load on the others), unpinned, or both; pinned where it can be")
+	flags.StringSliceVar(&f.workloads, "workloads", nil, "comma-separated workloads; all if not given")
+	flags.IntVar(&f.rounds, "rounds", 7, "starts of each broker in each placement; a verdict needs at least 4")
+	flags.BoolVar(&f.pinned, "pinned", false, "short for --placement pinned")
+	flags.BoolVar(&f.unpinned, "unpinned", false, "short for --placement unpinned")
+	flags.StringVar(&f.placement, "placement", "",
+		"pinned (the broker on the first CPU, the load on the others), unpinned, or both; the default is pinned where possible")
 	flags.StringVar(&f.bytes, "bytes", "", "payload of P1, 4GB if not given; the bytes and times of all workloads shrink in proportion")
-	flags.DurationVar(&f.warm, "warm", time.Minute, "load on the other broker after each start, before it is measured")
-	flags.StringVarP(&f.out, "out", "o", "", "output directory; bench-results/ and the time if not given")
-	flags.StringVar(&f.dir, "dir", "", "directory below which the data directories are made; the output directory if not given")
-	flags.BoolVar(&f.resume, "resume", false, "go on with the comparison in --out, if there is one")
+	flags.DurationVar(&f.warm, "warm", time.Minute, "how long to warm up the other broker after each start")
+	flags.StringVarP(&f.out, "out", "o", "", "output directory; bench-results/TIME if not given")
+	flags.StringVar(&f.dir, "dir", "", "parent directory of the data directories; the output directory if not given")
+	flags.BoolVar(&f.resume, "resume", false, "continue the comparison in --out, if there is one")
 	flags.BoolVar(&f.asJSON, "json", false, "print the report as JSON")
 	return cmd
 }
@@ -105,9 +107,9 @@ func (a *App) benchCompare(cmd *cobra.Command, f *compareFlags) error {
 	if a.Terminal {
 		fmt.Fprint(a.Err, "\r\033[K")
 	}
-	var senseless *bench.UsageError
+	var usage *bench.UsageError
 	switch {
-	case errors.As(err, &senseless):
+	case errors.As(err, &usage):
 		return usagef("%w", err)
 	case err != nil:
 		return err
@@ -118,13 +120,15 @@ func (a *App) benchCompare(cmd *cobra.Command, f *compareFlags) error {
 }
 
 func (a *App) compareOptions(ctx context.Context, cmd *cobra.Command, f *compareFlags) (compare.Options, error) {
-	o := compare.Options{Dir: f.dir, Resume: f.resume, Version: a.Version, Commit: commit(), Command: "millrace " + strings.Join(a.Args, " "),
-		Say: a.say, Plan: compare.Plan{Rounds: f.rounds, Warm: f.warm, Scale: 1}}
+	o := compare.Options{
+		Dir: f.dir, Resume: f.resume, Version: a.Version, Commit: commit(), Command: "millrace " + strings.Join(a.Args, " "),
+		Say: a.say, Plan: compare.Plan{Rounds: f.rounds, Warm: f.warm, Scale: 1},
+	}
 	if a.Terminal {
 		o.Progress = func(p compare.Progress) { fmt.Fprintf(a.Err, "\r\033[K%s", compareLine(p)) }
 	}
 	if f.resume && f.out == "" {
-		return o, usagef("--resume goes on with what is in --out: name it")
+		return o, usagef("--resume needs --out, the directory of the comparison to continue")
 	}
 	if err := f.directories(); err != nil {
 		return o, err
@@ -149,12 +153,12 @@ func (f *compareFlags) directories() error {
 		f.out = filepath.Join("bench-results", time.Now().UTC().Format("20060102-150405"))
 	}
 	if info, err := os.Stat(f.dir); f.dir != "" && (err != nil || !info.IsDir()) {
-		return usagef("--dir %s is no directory", f.dir)
+		return usagef("--dir %s is not a directory", f.dir)
 	}
 	return nil
 }
 
-// say tells what begins: in place of the progress line on a terminal, a line of its own elsewhere.
+// say announces the next step. On a terminal it overwrites the progress line; otherwise it prints a line with the time.
 func (a *App) say(line string) {
 	if a.Terminal {
 		fmt.Fprintf(a.Err, "\r\033[K%s", line)
@@ -163,7 +167,7 @@ func (a *App) say(line string) {
 	fmt.Fprintf(a.Err, "%s %s\n", time.Now().UTC().Format("15:04:05"), line)
 }
 
-// plan takes workloads and placements over.
+// plan fills in the workloads and placements of p from the flags.
 func (a *App) plan(f *compareFlags, p *compare.Plan) error {
 	for _, w := range f.workloads {
 		p.Workloads = append(p.Workloads, strings.ToUpper(strings.TrimSpace(w)))
@@ -174,7 +178,7 @@ func (a *App) plan(f *compareFlags, p *compare.Plan) error {
 				continue
 			}
 			if w.ID == "S3" && strings.Contains(f.against, ":") {
-				continue // it kills the broker, which runs already
+				continue // S3 kills the broker, and this one was not started by the command.
 			}
 			if err := bench.Feasible(&w); err != nil {
 				a.say("leaving out " + w.ID + ": " + err.Error())
@@ -204,12 +208,12 @@ func (a *App) plan(f *compareFlags, p *compare.Plan) error {
 			p.Placements = []string{compare.Unpinned}
 		}
 	default:
-		return usagef("--placement %q is none of pinned, unpinned, both", f.placement)
+		return usagef("--placement %q must be pinned, unpinned or both", f.placement)
 	}
 	return nil
 }
 
-// knownToSpeak selects the default workloads.
+// knownToSpeak reports whether the other broker is known to support protocol p. It selects the default workloads.
 func (f *compareFlags) knownToSpeak(p wire.Protocol) bool {
 	switch f.against {
 	case "millrace":
@@ -222,7 +226,7 @@ func (f *compareFlags) knownToSpeak(p wire.Protocol) bool {
 	return p == wire.Kafka
 }
 
-// sides finds the two brokers.
+// sides sets o.A and o.B to the two brokers to compare.
 func (a *App) sides(ctx context.Context, cmd *cobra.Command, f *compareFlags, o *compare.Options) error {
 	if err := errors.Join(peer.ParseSettings(f.settings), peer.ParseSettings(f.others)); err != nil {
 		return usagef("%w", err)
@@ -239,11 +243,11 @@ func (a *App) sides(ctx context.Context, cmd *cobra.Command, f *compareFlags, o 
 	running := strings.Contains(f.against, ":") && !strings.Contains(f.against, "/")
 	switch {
 	case f.home != "" && f.against != "kafka":
-		return usagef("--against-home belongs to --against kafka")
+		return usagef("--against-home requires --against kafka")
 	case !running && cmd.Flags().Changed("against-pid"):
-		return usagef("--against-pid belongs to --against HOST:PORT: others are started here")
+		return usagef("--against-pid requires --against HOST:PORT: the command starts other brokers itself")
 	case running && len(f.others) > 0:
-		return usagef("--against-set %s: the broker at %s runs already", f.others[0], f.against)
+		return usagef("--against-set %s: the broker at %s is already running", f.others[0], f.against)
 	case f.against == "kafka":
 		o.B, err = peer.Kafka(ctx, f.home, f.others, a.say)
 	case f.against == "mosquitto":
@@ -258,11 +262,11 @@ func (a *App) sides(ctx context.Context, cmd *cobra.Command, f *compareFlags, o 
 			return usagef("--against %q is not HOST:PORT", f.against)
 		}
 		if cmd.Flags().Changed("against-pid") && f.pid <= 0 {
-			return usagef("--against-pid %d is no process", f.pid)
+			return usagef("--against-pid %d is not a process id", f.pid)
 		}
 		o.B = peer.Running(f.against, f.pid)
 	default:
-		return usagef("--against %q is none of kafka, HOST:PORT, mosquitto, millrace and the path of another millrace", f.against)
+		return usagef("--against %q must be kafka, HOST:PORT, mosquitto, millrace or the path of another millrace", f.against)
 	}
 	return err
 }
@@ -270,22 +274,25 @@ func (a *App) sides(ctx context.Context, cmd *cobra.Command, f *compareFlags, o 
 func otherMillrace(ctx context.Context, path string, settings []string) (*peer.Spec, error) {
 	out, err := exec.CommandContext(ctx, path, "version").CombinedOutput()
 	if err != nil {
-		return nil, usagef("--against %s is no millrace: %w", path, err)
+		return nil, usagef("--against %s is not a millrace binary: %w", path, err)
 	}
 	return peer.Millrace("other millrace", path, strings.TrimSpace(string(out)), settings), nil
 }
 
 func compareLine(p compare.Progress) string {
-	return fmt.Sprintf("round %d/%d %s %s, %s | in all about %v left", p.Round, p.Rounds, p.Placement, p.Broker, statusLine(p.Run), p.Left.Round(time.Second))
+	return fmt.Sprintf("round %d/%d %s %s, %s | in all about %v left",
+		p.Round, p.Rounds, p.Placement, p.Broker, statusLine(p.Run), p.Left.Round(time.Second))
 }
 
-// printCompare writes the table, what must be known of it, and where the rest is.
+// printCompare prints the table of results, its notes and the paths of the report files.
 func (a *App) printCompare(r *compare.Report, out string) error {
 	h := r.Host
-	escape.Fprintf(a.Out, "%s against %s %s\n%s, %d CPUs, Linux %s, data on %s (%s)\n\n", r.Brokers[0].Name+" "+r.Brokers[0].Version, r.Brokers[1].Name, r.Brokers[1].Version,
+	escape.Fprintf(a.Out, "%s against %s %s\n%s, %d CPUs, Linux %s, data on %s (%s)\n\n",
+		r.Brokers[0].Name+" "+r.Brokers[0].Version, r.Brokers[1].Name, r.Brokers[1].Version,
 		h.CPU, h.CPUs, h.Kernel, h.FileSystem, h.Mount)
 	err := a.table(func(w *tabwriter.Writer) {
-		fmt.Fprintf(w, "WORKLOAD\tFIGURE\tUNIT\t%s\t%s\tRATIO (RANGE)\tVERDICT\n", strings.ToUpper(r.Brokers[0].Name), strings.ToUpper(r.Brokers[1].Name))
+		fmt.Fprintf(w, "WORKLOAD\tFIGURE\tUNIT\t%s\t%s\tRATIO (RANGE)\tVERDICT\n",
+			strings.ToUpper(r.Brokers[0].Name), strings.ToUpper(r.Brokers[1].Name))
 		for _, row := range r.Rows {
 			name := strings.TrimSpace(row.Workload + " " + row.Part)
 			if len(r.Plan.Placements) > 1 {
@@ -298,7 +305,8 @@ func (a *App) printCompare(r *compare.Report, out string) error {
 	if err != nil {
 		return err
 	}
-	lines := []string{fmt.Sprintf("\nmedians of %s; ratio: median of millrace / %s over the pairs, with its range", count(int64(r.Plan.Rounds), "round"), r.Brokers[1].Name)}
+	lines := []string{fmt.Sprintf("\nmedians of %s; ratio: median of millrace / %s over the pairs, with its range",
+		count(int64(r.Plan.Rounds), "round"), r.Brokers[1].Name)}
 	for _, d := range r.Durability() {
 		lines = append(lines, "acknowledged means, "+d)
 	}
@@ -310,7 +318,7 @@ func (a *App) printCompare(r *compare.Report, out string) error {
 	return err
 }
 
-// commit is what the binary was built from.
+// commit returns the commit that the binary was built from, and notes uncommitted changes.
 func commit() string {
 	c := revision()
 	if c != "" && modified() {

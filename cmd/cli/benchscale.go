@@ -23,9 +23,9 @@ func (a *App) benchScaleCommand() *cobra.Command {
 	var plan scale.Plan
 	cmd := &cobra.Command{
 		Use:   "scale",
-		Short: "Measure throughput and p99 on 1, 2, 4 ... cores, and name what saturates",
-		Long: `Measure throughput and p99 on 1, 2, 4 ... and all cores of this host, and name what saturates: the broker's cores, one
-goroutine, the disk or the load. Brokers are started here, on fresh data directories that are removed at the end. The
+		Short: "Measure throughput and p99 on 1, 2, 4 ... cores, and name the bottleneck",
+		Long: `Measure throughput and p99 on 1, 2, 4 ... and all cores of this host, and name the bottleneck: the broker's cores, one
+goroutine, the disk or the load generator. Brokers start on fresh data directories that are removed at the end. The
 load runs on the other cores, and shares the last ones with the broker when too few are left.
 
 Apache Kafka runs beside millrace where Java 17 and Maven are installed. The output directory gets scale.json and the
@@ -40,13 +40,13 @@ chart scale.svg.`,
 	flags.IntSliceVar(&plan.Cores, "cores", nil, "numbers of cores for the broker; 1, 2, 4 ... and all if not given")
 	flags.IntVar(&plan.Rounds, "rounds", 3, "starts of each broker on each number of cores")
 	flags.DurationVar(&plan.Duration, "duration", 5*time.Second, "how long each workload is measured")
-	flags.DurationVar(&plan.Warm, "warm", 20*time.Second, "load on Apache Kafka after each start, before it is measured")
+	flags.DurationVar(&plan.Warm, "warm", 20*time.Second, "how long to warm up Apache Kafka after each start")
 	flags.StringVar(&f.against, "against", "kafka", "the other broker: kafka, none, or the path of another millrace")
 	flags.StringVar(&f.home, "against-home", "", "directory of an installed Apache Kafka, in place of the published jars")
 	flags.StringArrayVarP(&f.settings, "set", "s", nil, "KEY=VALUE of a setting of millrace; repeatable")
 	flags.StringArrayVar(&f.others, "against-set", nil, "KEY=VALUE of a setting of the other broker; repeatable")
-	flags.StringVarP(&f.out, "out", "o", "", "output directory; bench-results/ and the time if not given")
-	flags.StringVar(&f.dir, "dir", "", "directory below which the data directories are made; the output directory if not given")
+	flags.StringVarP(&f.out, "out", "o", "", "output directory; bench-results/TIME if not given")
+	flags.StringVar(&f.dir, "dir", "", "parent directory of the data directories; the output directory if not given")
 	flags.BoolVar(&f.asJSON, "json", false, "print the report as JSON")
 	return cmd
 }
@@ -77,9 +77,9 @@ func (a *App) benchScale(cmd *cobra.Command, f *compareFlags, plan scale.Plan) e
 	if a.Terminal {
 		fmt.Fprint(a.Err, "\r\033[K")
 	}
-	var senseless *bench.UsageError
+	var usage *bench.UsageError
 	switch {
-	case errors.As(err, &senseless):
+	case errors.As(err, &usage):
 		return usagef("%w", err)
 	case err != nil:
 		return err
@@ -89,7 +89,7 @@ func (a *App) benchScale(cmd *cobra.Command, f *compareFlags, plan scale.Plan) e
 	return a.printScale(report, o.Out)
 }
 
-// scaleBrokers leaves Kafka out where it cannot be had, unless a flag asks for it.
+// scaleBrokers chooses the brokers to measure. If Kafka cannot run on this host it is left out, unless a flag asked for it.
 func (a *App) scaleBrokers(ctx context.Context, cmd *cobra.Command, f *compareFlags, o *scale.Options) error {
 	if err := errors.Join(peer.ParseSettings(f.settings), peer.ParseSettings(f.others)); err != nil {
 		return usagef("%w", err)
@@ -102,7 +102,7 @@ func (a *App) scaleBrokers(ctx context.Context, cmd *cobra.Command, f *compareFl
 	var other *peer.Spec
 	switch {
 	case f.home != "" && f.against != "kafka":
-		return usagef("--against-home belongs to --against kafka")
+		return usagef("--against-home requires --against kafka")
 	case f.against == "none" && len(f.others) > 0:
 		return usagef("--against-set %s: there is no other broker", f.others[0])
 	case f.against == "none":
@@ -117,7 +117,8 @@ func (a *App) scaleBrokers(ctx context.Context, cmd *cobra.Command, f *compareFl
 	case strings.Contains(f.against, "/"):
 		other, err = otherMillrace(ctx, f.against, f.others)
 	default:
-		return usagef("--against %q is none of kafka, none and the path of another millrace: the broker must be started here", f.against)
+		return usagef("--against %q must be kafka, none or the path of another millrace: the command must start the broker itself",
+			f.against)
 	}
 	o.Brokers = append(o.Brokers, other)
 	return err
@@ -129,11 +130,12 @@ func (a *App) printScale(r *scale.Report, out string) error {
 	for _, b := range r.Brokers {
 		names = append(names, b.Name+" "+b.Version)
 	}
-	escape.Fprintf(a.Out, "%s\n%s, %d CPUs, Linux %s, data on %s (%s)\n\n", strings.Join(names, " beside "), h.CPU, h.CPUs, h.Kernel, h.FileSystem, h.Mount)
+	escape.Fprintf(a.Out, "%s\n%s, %d CPUs, Linux %s, data on %s (%s)\n\n",
+		strings.Join(names, " beside "), h.CPU, h.CPUs, h.Kernel, h.FileSystem, h.Mount)
 	err := a.table(func(w *tabwriter.Writer) {
 		line := func(cells ...any) {
 			if len(r.Brokers) == 1 {
-				cells = append(cells[:5], cells[6:]...) // the ratio
+				cells = append(cells[:5], cells[6:]...) // Drop the ratio column.
 			}
 			fmt.Fprintf(w, strings.Repeat("%v\t", len(cells)-1)+"%v\n", cells...)
 		}
@@ -146,7 +148,8 @@ func (a *App) printScale(r *scale.Report, out string) error {
 	if err != nil {
 		return err
 	}
-	legend := fmt.Sprintf("\nmedians (ranges) of %s; speedup: over %s in the same round; ", count(int64(r.Plan.Rounds), "round"), count(int64(r.Plan.Cores[0]), "core"))
+	legend := fmt.Sprintf("\nmedians (ranges) of %s; speedup: over %s in the same round; ",
+		count(int64(r.Plan.Rounds), "round"), count(int64(r.Plan.Cores[0]), "core"))
 	if len(r.Brokers) > 1 {
 		legend += "ratio: millrace / " + r.Brokers[1].Name + "; "
 	}

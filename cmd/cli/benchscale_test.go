@@ -27,9 +27,9 @@ func TestBenchScaleUsage(t *testing.T) {
 			t.Errorf("%q: the output directory was made", args)
 		}
 	}
-	f("must be started here", "--against", "redpanda")
-	f("is no millrace", "--against", "./no-such-file")
-	f("belongs to --against kafka", "--against", "none", "--against-home", "x")
+	f("must start the broker itself", "--against", "redpanda")
+	f("is not a millrace binary", "--against", "./no-such-file")
+	f("requires --against kafka", "--against", "none", "--against-home", "x")
 	f("there is no other broker", "--against", "none", "--against-set", "a=b")
 	f("is not KEY=VALUE", "--set", "novalue")
 	f(`"L1" is none of`, "--workloads", "l1")
@@ -40,7 +40,7 @@ func TestBenchScaleUsage(t *testing.T) {
 	f("--rounds 0", "--rounds", "0")
 	f("--duration 0s", "--duration", "0s")
 	f("--warm -1s", "--warm", "-1s")
-	f("is no directory", "--dir", filepath.Join(t.TempDir(), "missing"))
+	f("is not a directory", "--dir", filepath.Join(t.TempDir(), "missing"))
 	t.Setenv("GOMAXPROCS", "1")
 	f("GOMAXPROCS is set")
 }

@@ -11,14 +11,14 @@ import (
 	"millrace/internal/escape"
 )
 
-// benchRow is a line of the table: a name, and what each part has there; empty where it has nothing.
+// benchRow is one row of the table: a name, and a function that returns the cell for one part of the workload, or "".
 type benchRow struct {
 	name  string
 	value func(f *bench.Figures) string
 }
 
-// printBench writes the parts of a result side by side, and below what there is to say of them. changed are the options that
-// took the place of what the summary tells.
+// printBench prints the parts of a result side by side, followed by notes. changed lists the flags that overrode the workload's
+// defaults.
 func (a *App) printBench(r *bench.Result, changed string) error {
 	summary := r.Summary
 	if changed != "" {
@@ -59,7 +59,7 @@ func (a *App) printBench(r *bench.Result, changed string) error {
 	return nil
 }
 
-// benchNotes are the lines below the table; what holds for several parts is said once.
+// benchNotes returns the lines below the table, without duplicates.
 func benchNotes(r *bench.Result) []string {
 	var lines []string
 	add := func(line string) {
@@ -126,7 +126,7 @@ func benchRows(r *bench.Result) []benchRow {
 	return rows
 }
 
-// unlessZero writes what there is to divide by; a workload without records has none.
+// unlessZero formats v, or returns "" if it is 0, as the per-GB and per-record figures of a workload without records are.
 func unlessZero(format string, v float64) string {
 	if v == 0 {
 		return ""
@@ -159,7 +159,7 @@ func usageRows() []benchRow {
 	}
 }
 
-// latencyRows has a row for each latency that a part tells.
+// latencyRows returns rows for each kind of latency that any part reports.
 func latencyRows(r *bench.Result) []benchRow {
 	var rows []benchRow
 	seen := map[string]bool{}
@@ -184,13 +184,13 @@ func latencyRows(r *bench.Result) []benchRow {
 	return rows
 }
 
-// percentile is one column of a latency.
+// percentile is one statistic of a latency distribution.
 type percentile struct {
 	name  string
 	value func(l bench.Latency) float64
 }
 
-// percentiles are those worth a row: of how late the load itself was, the ends do.
+// percentiles returns the percentiles to show. For the load generator's own send delay, p50 and p99 are enough.
 func percentiles(of string) []percentile {
 	all := []percentile{
 		{"p50", func(l bench.Latency) float64 { return l.P50 }},

@@ -25,13 +25,13 @@ import (
 
 const clientID = "millrace-cli"
 
-// clientFlags are those of every command that talks to a broker.
+// clientFlags holds the flags shared by all commands that connect to a broker.
 type clientFlags struct {
 	brokers    []string
 	timeout    time.Duration
 	configFile string
-	dataDir    string // only after addLocal
-	user       string // of a login by password; set by client
+	dataDir    string // Set only by commands that call addLocal.
+	user       string // The user of a password login; set by client.
 	cmd        *cobra.Command
 	shared     *transfers // see traffic
 }
@@ -40,8 +40,9 @@ func (f *clientFlags) add(cmd *cobra.Command) {
 	f.cmd = cmd
 	flags := cmd.Flags()
 	flags.StringVar(&f.configFile, "client-config", "", clientConfigUsage)
-	flags.StringSliceVarP(&f.brokers, "broker", "b", []string{"127.0.0.1:9092"}, "HOST:PORT of a broker of any make that speaks the Kafka protocol; repeatable")
-	flags.DurationVar(&f.timeout, "timeout", 10*time.Second, "how long a broker may take to be reached and to answer")
+	flags.StringSliceVarP(&f.brokers, "broker", "b", []string{"127.0.0.1:9092"},
+		"HOST:PORT of any broker that speaks the Kafka protocol; repeatable")
+	flags.DurationVar(&f.timeout, "timeout", 10*time.Second, "how long to wait for a broker to connect or answer")
 	if strings.Contains(cmd.Use, "TOPIC") || strings.Contains(cmd.Use, "GROUP") {
 		cmd.ValidArgsFunction = f.complete
 	}
@@ -49,10 +50,11 @@ func (f *clientFlags) add(cmd *cobra.Command) {
 
 const clientConfigUsage = "`FILE` of Kafka client properties with TLS, login and bootstrap.servers (default $MILLRACE_CLIENT_CONFIG)"
 
-// completionTimeout is how long who presses Tab waits for a broker that is not there.
+// completionTimeout limits how long shell completion waits for a broker.
 const completionTimeout = time.Second
 
-// complete gives a shell the names of topics or groups, whichever the command takes; none where the broker does not answer.
+// complete returns topic or group names for shell completion, whichever the command takes. It returns none if the broker does
+// not answer.
 func (f *clientFlags) complete(cmd *cobra.Command, _ []string, begun string) (names []string, _ cobra.ShellCompDirective) {
 	f.timeout = completionTimeout
 	_ = f.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
@@ -72,8 +74,8 @@ func (f *clientFlags) complete(cmd *cobra.Command, _ []string, begun string) (na
 	return names, cobra.ShellCompDirectiveNoFileComp
 }
 
-// client makes a client and asks for the versions once, so that a broker that is not there is said at once
-// and not after minutes of retries.
+// client creates a client and pings the broker, so that an unreachable broker is reported immediately rather than after minutes
+// of retries.
 func (f *clientFlags) client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
 	access, err := f.access(ctx)
 	if err != nil {
@@ -84,7 +86,8 @@ func (f *clientFlags) client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client,
 		opts = append(slices.Clip(opts), kgo.SASL(access.SASL))
 	}
 	if access.Socket != "" {
-		// Every address leads to the one local broker, which from v5 on would refuse to stand in for the others (KIP-1242).
+		// Every address leads to the one local broker. From ApiVersions v5 on, it would refuse connections meant for another
+		// node (KIP-1242).
 		versions := kversion.Stable()
 		versions.SetMaxKeyVersion(kmsg.ApiVersions.Int16(), 4)
 		opts = append(slices.Clip(opts), kgo.MaxVersions(versions))
@@ -131,8 +134,8 @@ func (f *clientFlags) client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client,
 	return client, nil
 }
 
-// consumer is client for batches of any size. Such a client takes a TLS alert for the length of a long response, so a
-// connection that ends early is explained by an ordinary one.
+// consumer is like client, but accepts responses of any size. Such a client mistakes a TLS alert for the length of a long
+// response, so if the connection closes early, consumer retries with an ordinary client to get a better error.
 func (f *clientFlags) consumer(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
 	client, err := f.client(ctx, append(slices.Clip(opts), kgo.BrokerMaxReadBytes(requestBytesMax))...)
 	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) {
@@ -145,7 +148,7 @@ func (f *clientFlags) consumer(ctx context.Context, opts ...kgo.Opt) (*kgo.Clien
 	return client, err
 }
 
-// admin runs do with an admin client and explains its error.
+// admin runs do with an admin session. If do fails because the cluster has no quorum, the error says so.
 func (f *clientFlags) admin(parent context.Context, do func(ctx context.Context, adm *session) error) error {
 	ctx, stop := interruptible(parent)
 	defer stop()
@@ -171,47 +174,61 @@ func (f *clientFlags) unreachable(err error) error {
 	}
 	hint := "is the broker running there (`millrace serve`), and is the address right (--broker HOST:PORT)?"
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		hint = "what listens there closed the connection: it may ask for TLS or SASL (--client-config FILE), speak another protocol, or have no room for more connections (max.connections, max.connections.per.ip)"
+		hint = "the server closed the connection: it may require TLS or SASL (--client-config FILE), speak another protocol, " +
+			"or be at its connection limit (max.connections, max.connections.per.ip)"
 	}
 	return fmt.Errorf("no broker answers at %s: %w; %s", brokers, err, hint)
 }
 
-// explain names the topic in an error of a broker and, where there is one, the way out.
+// explain adds the topic's name and, for known errors, a remedy to a broker's error.
 func explain(topic string, err error) error {
 	hint := ""
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.UnknownTopicID):
-		hint = fmt.Sprintf("there is no such topic or partition; see `millrace topic list`, or make it with `millrace topic create %s`", topic)
-	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.GroupAuthorizationFailed), errors.Is(err, kerr.ClusterAuthorizationFailed):
+		hint = fmt.Sprintf("there is no such topic or partition; "+
+			"see `millrace topic list`, or create it with `millrace topic create %s`", topic)
+	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.GroupAuthorizationFailed),
+		errors.Is(err, kerr.ClusterAuthorizationFailed):
 		hint = rightHint
 	case errors.Is(err, kerr.TopicAlreadyExists):
-		hint = fmt.Sprintf("it is there already; `millrace topic describe %s` shows it, and --if-not-exists makes this no error", topic)
+		hint = fmt.Sprintf("it already exists; `millrace topic describe %s` shows it, and --if-not-exists suppresses this error", topic)
 	case errors.Is(err, kerr.InvalidTopicException) && topic == node.OffsetsTopic:
 		hint = "it is read-only; `millrace group reset-offsets` changes offsets"
 	case errors.Is(err, kerr.InvalidTopicException):
 		hint = "a name has 1 to 249 of the characters a-z A-Z 0-9 . _ - and is neither . nor .."
 	case errors.Is(err, kerr.InvalidReplicationFactor):
-		hint = "there must be a broker that takes new partitions for each replica; a topic gets the broker's default.replication.factor unless it is created with `millrace topic create --replication-factor N`"
+		hint = "each replica needs its own broker that accepts new partitions; " +
+			"a topic gets the broker's default.replication.factor unless it is created with " +
+			"`millrace topic create --replication-factor N`"
 	case errors.Is(err, kerr.InvalidPartitions):
 		hint = "the number of partitions must be at least 1, and can only grow"
 	case errors.Is(err, kerr.InvalidConfig):
 		hint = "see docs/reference/configuration.md for the names and values of configs"
 	case errors.Is(err, kerr.KafkaStorageError):
-		hint = "the broker's disk is full or has failed, or it has closed a damaged partition; its log says which, and `millrace doctor` and `millrace inspect` on its host check both; for a tiered topic, `millrace cluster status` shows whether the object store fails"
+		hint = "the broker's disk is full or has failed, or it has closed a damaged partition; " +
+			"its log says which, and `millrace doctor` and `millrace inspect` on its host check both; " +
+			"for a tiered topic, `millrace cluster status` shows whether the object store fails"
 	case errors.Is(err, kerr.MessageTooLarge):
-		hint = fmt.Sprintf("a record or batch is larger than --batch-bytes or than the broker takes; make batches smaller with --batch-bytes, or allow larger ones with `millrace topic alter %s --config max.message.bytes=N`; the broker's log names the limit", topic)
+		hint = fmt.Sprintf("a record or batch is larger than --batch-bytes or than the broker accepts; "+
+			"make batches smaller with --batch-bytes, or allow larger ones with "+
+			"`millrace topic alter %s --config max.message.bytes=N`; the broker's log names the limit", topic)
 	case errors.Is(err, kerr.InvalidRecord):
-		hint = "a topic whose cleanup.policy is compact wants a key in each record (--key, --key-separator), and no topic takes one larger than its max.decompressed.message.bytes"
+		hint = "a topic whose cleanup.policy is compact requires a key in each record (--key, --key-separator), " +
+			"and no topic accepts a record larger than its max.decompressed.message.bytes"
 	case errors.Is(err, kerr.PolicyViolation):
-		hint = "if `millrace mirror status` lists it, only its source writes it until `millrace mirror promote`"
+		hint = "if `millrace mirror status` lists it, it is a read-only mirror until `millrace mirror promote`"
 	case errors.Is(err, kerr.InvalidTimestamp):
-		hint = fmt.Sprintf("a record's time is too far from the broker's clock; `millrace config describe topic %s message.timestamp.before.max.ms message.timestamp.after.max.ms` shows how far it may be", topic)
+		hint = fmt.Sprintf("a record's timestamp is too far from the broker's clock; "+
+			"`millrace config describe topic %s message.timestamp.before.max.ms message.timestamp.after.max.ms` shows "+
+			"how far it may be", topic)
 	case errors.Is(err, errConnectionLost):
-		hint = "the broker may have stopped, or it takes no request as large as this (its socket.request.max.bytes); a smaller --batch-bytes makes requests smaller"
+		hint = "the broker may have stopped, or the request exceeds its socket.request.max.bytes; " +
+			"a smaller --batch-bytes makes requests smaller"
 	case errors.Is(err, kerr.LeaderNotAvailable):
-		hint = "no leader answers; `millrace cluster status` shows which nodes are down, and the other partitions can be named singly"
+		hint = "no leader answers; `millrace cluster status` shows which nodes are down, " +
+			"and the other partitions can be selected individually"
 	case errors.Is(err, kerr.NotEnoughReplicas), errors.Is(err, kerr.NotEnoughReplicasAfterAppend):
 		hint = "fewer replicas are in sync than min.insync.replicas; `millrace cluster status` shows which are missing"
 	case errors.Is(err, kerr.NotLeaderForPartition):
@@ -219,7 +236,8 @@ func explain(topic string, err error) error {
 	case errors.Is(err, kerr.TopicDeletionDisabled):
 		hint = "the broker runs with delete.topic.enable=false"
 	case errors.Is(err, kgo.ErrRecordTimeout), errors.Is(err, kgo.ErrRecordRetries):
-		hint = "the broker did not acknowledge in time; --timeout allows it longer, and `millrace cluster status` shows offline partitions"
+		hint = "the broker did not acknowledge in time; raise --timeout to wait longer, " +
+			"and `millrace cluster status` shows offline partitions"
 	}
 	if hint == "" {
 		return fmt.Errorf("topic %s: %w", topic, err)
@@ -236,7 +254,7 @@ type hinted struct {
 func (h *hinted) Error() string { return h.text }
 func (h *hinted) Unwrap() error { return h.err }
 
-// brief leaves the protocol's description of a code out of an error's text.
+// brief returns the error's text without the generic description of its Kafka error code.
 func brief(err error) string {
 	text := err.Error()
 	var protocol *kerr.Error
@@ -246,10 +264,10 @@ func brief(err error) string {
 	return text
 }
 
-// topicID writes an id as Kafka's tools do.
+// topicID formats a topic id as Kafka's tools do.
 func topicID(id kadm.TopicID) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
 
-// withMessage adds the broker's own words to its error code.
+// withMessage adds the broker's error message to the error for its code.
 func withMessage(err error, message string) error {
 	if err == nil || message == "" {
 		return err
@@ -257,7 +275,7 @@ func withMessage(err error, message string) error {
 	return fmt.Errorf("%w (%s)", err, message)
 }
 
-// isRetriable tells that the client goes on by itself after the error.
+// isRetriable reports whether the client recovers from the error by itself.
 func isRetriable(err error) bool {
 	var protocol *kerr.Error
 	if errors.As(err, &protocol) {

@@ -108,9 +108,9 @@ func TestProduceRefused(t *testing.T) {
 	}
 	f(kerr.KafkaStorageError.Code, "topic a: KAFKA_STORAGE_ERROR; the broker's disk is full")
 	f(kerr.MessageTooLarge.Code, "a record or batch is larger")
-	f(kerr.InvalidRecord.Code, "topic a: INVALID_RECORD; a topic whose cleanup.policy is compact wants a key")
+	f(kerr.InvalidRecord.Code, "topic a: INVALID_RECORD; a topic whose cleanup.policy is compact requires a key")
 	f(kerr.InvalidRecord.Code, "max.decompressed.message.bytes")
-	f(kerr.InvalidTimestamp.Code, "topic a: INVALID_TIMESTAMP; a record's time is too far from the broker's clock")
+	f(kerr.InvalidTimestamp.Code, "topic a: INVALID_TIMESTAMP; a record's timestamp is too far from the broker's clock")
 }
 
 // TestProduceRequestTooLarge holds that a connection which the broker closes is named, with the remedy.

@@ -221,7 +221,7 @@ func TestCommands(t *testing.T) {
 	f(1, "", "", "a name has 1 to 249", "topic", "create", "no/slash")
 	f(0, "", "would create b, 1 partition\n", "", "topic", "create", "b", "--validate-only")
 	f(0, "", "changed 1 config of broker 1\n", "", "config", "set", "broker", "1", "cordoned.log.dirs=*")
-	f(1, "", "", "are cordoned: take one out of cordoned.log.dirs); there must be", "topic", "create", "b")
+	f(1, "", "", "are cordoned: take one out of cordoned.log.dirs); each replica needs", "topic", "create", "b")
 	f(0, "", "changed 1 config of broker 1\n", "", "config", "delete", "broker", "1", "cordoned.log.dirs")
 	f(0, "", "altered a\n", "", "topic", "alter", "a", "-p", "4", "-c", "flush.messages=1", "--delete-config", "retention.ms")
 	f(1, "", "", "the number of partitions", "topic", "alter", "a", "-p", "2")
