@@ -25,7 +25,7 @@ func (a *App) benchCommand() *cobra.Command {
 uses. docs/contributing/benchmarking.md describes the method and its pitfalls.`,
 		Args: noArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return usagef("name what to do: list, run, compare, scale or chart")
+			return usagef("name a subcommand: list, run, compare, scale or chart")
 		},
 	}
 	cmd.AddCommand(a.benchListCommand(), a.benchRunCommand(), a.benchCompareCommand(), a.benchScaleCommand(), a.benchChartCommand())

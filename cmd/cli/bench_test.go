@@ -27,7 +27,7 @@ func TestBenchUsage(t *testing.T) {
 			t.Errorf("%q: code %d, out %q, err %q; want %q", args, code, out, errOut, want)
 		}
 	}
-	f("name what to do: list, run, compare, scale or chart")
+	f("name a subcommand: list, run, compare, scale or chart")
 	f("name one workload", "run")
 	f(`no workload "P99"`, "run", "P99")
 	f(`--bytes: "many" is not a number of bytes`, "run", "P1", "--bytes", "many")
@@ -169,7 +169,8 @@ func TestBenchRun(t *testing.T) {
 		t.Errorf("groups %v are left", left)
 	}
 	code, out, errOut := run(t, "", append([]string{"bench", "run", "P3", "--broker", c.address}, rated...)...)
-	if code != 0 || !strings.Contains(out, "sent after due p99") || strings.Contains(out, "broker CPU") || !strings.Contains(out, "\nchanged by --duration 200ms --warmup 20ms\n") || !strings.Contains(out, "\nacknowledged means: written") {
+	if code != 0 || !strings.Contains(out, "sent after due p99") || strings.Contains(out, "broker CPU") || !strings.Contains(out,
+		"\nchanged by --duration 200ms --warmup 20ms\n") || !strings.Contains(out, "\nacknowledged means: written") {
 		t.Errorf("code %d, %s%s", code, out, errOut)
 	}
 	benchCold(t, c)

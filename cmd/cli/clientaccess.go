@@ -15,25 +15,27 @@ import (
 	"millrace/meta/config"
 )
 
-// environKey finds App.Environ in a command's context.
+// environKey is the key of App.Environ in a command's context.
 type environKey struct{}
 
-// addLocal is add for the commands that can also use a broker's local socket.
+// addLocal is like add, but also offers --data-dir, which connects through a local broker's admin socket.
 func (f *clientFlags) addLocal(cmd *cobra.Command) {
 	f.add(cmd)
-	cmd.Flags().StringVarP(&f.dataDir, "data-dir", "d", "", "data directory of a broker that runs on this host: act as a super user, without a password")
+	cmd.Flags().StringVarP(&f.dataDir, "data-dir", "d", "",
+		"data directory of a broker that runs on this host: act as a super user, without a password")
 	cmd.MarkFlagsMutuallyExclusive("data-dir", "broker")
 	cmd.MarkFlagsMutuallyExclusive("data-dir", "client-config")
 }
 
-// access returns how to connect, and takes the brokers from the client config unless --broker names them.
+// access returns the connection settings. The brokers come from the client config unless --broker is given.
 func (f *clientFlags) access(ctx context.Context) (c clientconfig.Config, err error) {
 	if f.dataDir != "" {
 		first, _, _ := strings.Cut(f.dataDir, ",")
 		c.Socket = filepath.Join(first, config.AdminSocketName)
 		conn, err := c.Dial(ctx, "")
 		if err != nil {
-			return c, fmt.Errorf("%w; --data-dir needs a broker that runs on this directory with logins or ACLs, and its user or root", err)
+			return c, fmt.Errorf("%w; --data-dir needs a broker that runs on this directory with logins or ACLs, "+
+				"and must be run as the broker's user or root", err)
 		}
 		return c, conn.Close()
 	}
@@ -63,21 +65,22 @@ func (f *clientFlags) access(ctx context.Context) (c clientconfig.Config, err er
 
 func (f *clientFlags) given(flag string) bool { return f.cmd != nil && f.cmd.Flags().Changed(flag) }
 
-// securityHint returns the way out of a failed handshake or login, and nothing for other errors.
+// securityHint returns advice for a failed TLS handshake or login, and "" for other errors.
 func securityHint(err error) string {
 	switch text := err.Error(); {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return "name the authority of the broker's certificate as ssl.truststore.location in the client config"
+		return "set ssl.truststore.location in the client config to the CA that issued the broker's certificate"
 	case errors.As(err, new(x509.HostnameError)):
 		return "use one of the certificate's names, or issue a certificate for this one"
 	case errors.As(err, new(x509.CertificateInvalidError)):
 		return "renew the broker's certificate, or correct the clock"
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
-		return "check the credentials in the client config; `millrace user passwd NAME --data-dir DIR` on a broker's host sets a new password"
+		return "check the credentials in the client config; `millrace user passwd NAME --data-dir DIR` on a broker's " +
+			"host sets a new password"
 	case errors.Is(err, kerr.UnsupportedSaslMechanism):
 		return "set sasl.mechanism to one of the broker's sasl.enabled.mechanisms"
 	case errors.Is(err, kerr.IllegalSaslState):
-		return "this listener takes no login: check security.protocol and the port"
+		return "this listener does not use SASL: check security.protocol and the port"
 	case strings.Contains(text, "tls: protocol version"):
 		return "this listener is plaintext or has other TLS versions: check security.protocol and the port"
 	case strings.Contains(text, "remote error: tls") && strings.Contains(text, "certificate"):

@@ -16,7 +16,7 @@ func (a *App) clusterCommand() *cobra.Command {
 			for _, sub := range cmd.Commands() {
 				names = append(names, sub.Name())
 			}
-			return usagef("name what to do: %s", strings.Join(names, ", "))
+			return usagef("name a subcommand: %s", strings.Join(names, ", "))
 		},
 	}
 	cmd.AddCommand(a.clusterSecretCommand())

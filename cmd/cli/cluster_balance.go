@@ -42,21 +42,21 @@ func (a *App) clusterBalanceCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "balance",
-		Short: "Even out replicas and leaders, as after adding a node",
-		Long: `Show a plan that spreads each partition over the racks, and evens out the numbers of replicas and leaders per broker with few
-copies. --execute carries it out and waits. If it is interrupted the moves go on, and the same command finishes the work.
+		Short: "Even out replicas and leaders, for example after adding a node",
+		Long: `Show a plan that spreads each partition over the racks, and evens out the numbers of replicas and leaders per broker while
+moving few replicas. --execute applies the plan and waits. If it is interrupted, the moves continue; repeat it to finish.
 
-After a restore, --replication-factors names the file that it left in the data directory, and topics get their replicas back.`,
+After a restore, pass the file that it left in the data directory to --replication-factors to give topics their replicas back.`,
 		Example: `  millrace cluster balance
   millrace cluster balance --execute --throttle 50MB
   millrace cluster balance --replication-factors /var/lib/millrace/replication-factors.json --execute`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.cancel && (f.execute || f.throttle > 0) {
-				return usagef("--cancel goes with neither --execute nor --throttle")
+				return usagef("--cancel cannot be combined with --execute or --throttle")
 			}
 			if f.cancel && f.factorsFile != "" {
-				return usagef("--cancel does not go with --replication-factors")
+				return usagef("--cancel cannot be combined with --replication-factors")
 			}
 			if err := refuseEmpty(cmd, "replication-factors"); err != nil {
 				return err
@@ -75,14 +75,14 @@ After a restore, --replication-factors names the file that it left in the data d
 	}
 	client.add(cmd)
 	f.throttle.add(cmd)
-	cmd.Flags().StringVar(&f.factorsFile, "replication-factors", "", "JSON `FILE` of topics and the replicas that each is to have at least")
-	cmd.Flags().BoolVar(&f.execute, "execute", false, "carry the plan out")
-	cmd.Flags().BoolVar(&f.cancel, "cancel", false, "cancel all reassignments under way and remove their throttles")
+	cmd.Flags().StringVar(&f.factorsFile, "replication-factors", "", "JSON `FILE` with the minimum replication factor of each topic")
+	cmd.Flags().BoolVar(&f.execute, "execute", false, "apply the plan")
+	cmd.Flags().BoolVar(&f.cancel, "cancel", false, "cancel all reassignments in progress and remove their throttles")
 	cmd.Flags().BoolVar(&f.asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-// readFactors returns the replication factors in a file, by topic; none without a file.
+// readFactors reads the replication factors, by topic, from a JSON file. It returns nil if file is empty.
 func readFactors(file string) (factors map[string]int, err error) {
 	if file == "" {
 		return nil, nil
@@ -97,7 +97,8 @@ func readFactors(file string) (factors map[string]int, err error) {
 	return factors, nil
 }
 
-// raiseFactors never takes a replica away, since the file may be older than a change of the topic.
+// raiseFactors raises replication factors to those given. It never lowers one, because the topic may have changed since the
+// file was written.
 func (pl *planner) raiseFactors(factors map[string]int) error {
 	for i, p := range pl.partitions {
 		if factor := factors[p.Topic]; factor > len(pl.Replicas(i)) && !pl.Resize(i, factor) {
@@ -134,7 +135,7 @@ func (a *App) balance(ctx context.Context, s *session, f balanceFlags, factors m
 	case f.execute || len(r.Moves)+len(r.Elections) == 0:
 		_, err = fmt.Fprintln(a.Out, "the cluster is balanced")
 	default:
-		fmt.Fprintln(a.Err, "nothing is changed yet: --execute does it")
+		fmt.Fprintln(a.Err, "nothing was changed: add --execute to apply the plan")
 	}
 	return err
 }
@@ -149,7 +150,8 @@ func planBalance(pl *planner) (r balanceResult, err error) {
 	for i, p := range pl.partitions {
 		for _, id := range p.Replicas {
 			if _, answers := pl.storage.open[id]; !answers {
-				return r, fmt.Errorf("broker %d is down: start it first, or run `millrace cluster remove %d` if it is gone for good", id, id)
+				return r, fmt.Errorf("broker %d is down: start it first, or run `millrace cluster remove %d` if it is gone for good",
+					id, id)
 			}
 		}
 		for _, id := range p.origin() {

@@ -33,11 +33,12 @@ Stop all surviving nodes and run this command on each; it prints the term and in
 Every other node is refused until its meta directory is moved away. It then joins again under its node id and keeps its
 partitions. A partition whose in-sync replicas are all lost has no leader until an unclean election.
 
-The command is also the way on after old copies of all data directories, or of a single broker's, were put back. Such a state
-writes nothing to its object store until it is recovered. It then adopts the records there. Its retention may be shorter than
-the original's was, so the command makes a file retention.hold, which you remove when the topics' configs are right.`,
-		Example: "  millrace cluster recover --data-dir /var/lib/millrace\n  millrace cluster recover --data-dir /var/lib/millrace --dry-run=false",
-		Args:    noArgs,
+The command is also needed after all data directories, or a single broker's, were restored from old copies. Such a broker
+writes nothing to its object store until it is recovered. It then adopts the records there. The copy may have shorter
+retention settings, so the command creates the file retention.hold. Remove it once the topics' configs are right.`,
+		Example: `  millrace cluster recover --data-dir /var/lib/millrace
+  millrace cluster recover --data-dir /var/lib/millrace --dry-run=false`,
+		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if dirs == "" {
 				return usagef("name the surviving node's data directory: --data-dir DIR")
@@ -54,20 +55,22 @@ the original's was, so the command makes a file retention.hold, which you remove
 			case dryRun:
 				fmt.Fprintln(a.Out, "Nothing was changed. Make sure that no other copy of this broker runs, then add --dry-run=false.")
 			case !member:
-				fmt.Fprintln(a.Out, "Start the broker. It hands out no earlier epoch or producer id again, and takes its object store over.")
+				fmt.Fprintln(a.Out, "Start the broker. It will not reuse an earlier epoch or producer id, and takes over its object store.")
 			default:
-				fmt.Fprintln(a.Out, "This node is now the only voter. Start it; on every other node, move the meta directory away before starting.")
+				fmt.Fprintln(a.Out,
+					"This node is now the only voter. Start it; on every other node, move the meta directory away before starting.")
 			}
 			hold := filepath.Join(dir, datadir.HoldName)
 			if _, err := os.Stat(hold); err == nil && !dryRun {
-				escape.Fprintf(a.Out, "Retention and compaction wait, since this state may have older configs. Check the topics' retention, "+
-					"then remove %s. In a cluster, make that file on every other node too before it starts.\n", hold)
+				escape.Fprintf(a.Out, "Retention and compaction are paused, since this state may have older configs. "+
+					"Check the topics' retention, then remove %s. "+
+					"In a cluster, create that file on every other node too before it starts.\n", hold)
 			}
 			return nil
 		},
 	}
 	cmd.Flags().StringVarP(&dirs, "data-dir", "d", "", "data directory of the stopped node, as given to serve")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", true, "only show what the node has")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", true, "only show the node's cluster state")
 	return cmd
 }
 
@@ -79,7 +82,7 @@ func holdsClusterState(dir string) bool {
 func (a *App) printSurvivor(s *meta.Survivor) {
 	escape.Fprintf(a.Out, "Node %d of cluster %s: last entry at term %d, index %d\n", s.NodeID, s.ClusterID, s.Term, s.Index)
 	if s.FromCopy {
-		fmt.Fprintln(a.Out, "Its log is gone; this is the state of meta.copy, from its last snapshot, start or clean stop.")
+		fmt.Fprintln(a.Out, "Its Raft log is gone; this state is from meta.copy, saved at its last snapshot, start or clean stop.")
 	}
 	for _, m := range s.Members {
 		role := ""

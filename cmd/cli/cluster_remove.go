@@ -28,7 +28,7 @@ func (a *App) clusterRemoveCommand() *cobra.Command {
 	r := removal{Moves: []move{}}
 	cmd := &cobra.Command{
 		Use:   "remove ID",
-		Short: "Take a node out of the cluster for good",
+		Short: "Remove a node from the cluster permanently",
 		Long: `Move a node's replicas to the other brokers, wait for you to stop it, then unregister it and take it out of Raft. The node
 may already be down. If the command is interrupted, repeat it.`,
 		Example: "  millrace cluster remove 4 --throttle 50MB",
@@ -61,7 +61,8 @@ may already be down. If the command is interrupted, repeat it.`,
 	return cmd
 }
 
-// remove plans again after each step, because new topics may get replicas on the node for as long as it runs.
+// remove moves the node's replicas away and unregisters it. It plans again after each step, because new topics may get replicas
+// on the node as long as it runs.
 func (a *App) remove(ctx context.Context, s *session, r *removal) error {
 	for first := true; ; first = false {
 		pl, err := s.planner(ctx)
@@ -73,7 +74,7 @@ func (a *App) remove(ctx context.Context, s *session, r *removal) error {
 			return err
 		}
 		if first && !slices.ContainsFunc(nodeStatuses(pl.clusterView, q, nil), func(n nodeStatus) bool { return n.ID == r.Node }) {
-			return fmt.Errorf("the cluster has no node %d, or no longer; `millrace cluster status` lists its nodes", r.Node)
+			return fmt.Errorf("the cluster has no node %d (it may already be removed); `millrace cluster status` lists its nodes", r.Node)
 		}
 		moves, err := r.plan(pl, q)
 		r.Moves = append(r.Moves, moves...)
@@ -109,7 +110,8 @@ func (r *removal) plan(pl *planner, q *quorumView) ([]move, error) {
 	others := except(voters, r.Node)
 	switch down := slices.DeleteFunc(slices.Clone(others), pl.up); {
 	case len(others) == 0:
-		return nil, fmt.Errorf("node %d is the only voter, so the cluster stops with it: grow the cluster to three nodes first", r.Node)
+		return nil, fmt.Errorf("node %d is the only voter, so removing it would stop the cluster: "+
+			"grow the cluster to three nodes first", r.Node)
 	case pl.up(r.Node) && len(others)-len(down) <= len(voters)/2:
 		return nil, fmt.Errorf("the voters %v would have no majority once node %d stops: start or remove %v first", voters, r.Node, down)
 	}
@@ -140,7 +142,8 @@ func (a *App) unregister(ctx context.Context, s *session, id int32, before *quor
 		return fmt.Errorf("unregister node %d: %w; repeat the command to finish", id, err)
 	}
 	if q, err := s.quorum(ctx); err == nil && len(q.CurrentVoters) < len(before.CurrentVoters) {
-		fmt.Fprintf(a.Err, "the voters are now %v, so the cluster tolerates one failure fewer until a node is added\n", memberIDs(q.CurrentVoters))
+		fmt.Fprintf(a.Err,
+			"the voters are now %v, so the cluster tolerates one failure fewer until a node is added\n", memberIDs(q.CurrentVoters))
 	}
 	return nil
 }

@@ -31,12 +31,12 @@ func (a *App) clusterRestoreCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore --from URL --data-dir DIR",
 		Short: "Bring a cluster back from its object store after all its disks are lost",
-		Long: `Make an empty data directory that of a broker with the topics, configs, group offsets, users, ACLs and quotas of the last
+		Long: `Fill an empty data directory with the topics, configs, group offsets, users, ACLs and quotas of the last
 backup. Tiered topics have their records up to the last upload, and read them from the store; other topics are empty. Every
-partition has one replica, on this node: start it, alone or with blank nodes. The restore ends with the command that
-then brings back the replication factors and balances the leaders.
+partition has one replica, on this node: start it, alone or with blank nodes. At the end, the restore prints the command that
+brings back the replication factors and balances the leaders.
 
-Without --dry-run=false it only shows what would come back, and exits with 1 if objects are missing or cut short.
+Without --dry-run=false it only shows what would be restored, and exits with 1 if objects are missing or truncated.
 A restore takes the store over, and the old cluster stops uploading if it still runs.
 With --drill neither this command nor the restored broker ever writes to the store.
 
@@ -69,10 +69,10 @@ The endpoint and the credentials come from --config, --set and the environment, 
 	f.StringVarP(&flags.DataDir, "data-dir", "d", "", "empty or new data directory, as it will be given to serve")
 	f.StringVarP(&flags.ConfigFile, "config", "c", "", "properties file with the node's settings")
 	f.StringArrayVarP(&flags.Set, "set", "s", nil, "KEY=VALUE of a setting; repeatable")
-	f.StringVar(&flags.NodeID, "node-id", "", "number of the restored broker, if it is not 1 (node.id)")
-	f.StringVar(&o.ClusterID, "cluster-id", "", "which cluster, if the store holds several")
+	f.StringVar(&flags.NodeID, "node-id", "", "id of the restored broker, if it is not 1 (node.id)")
+	f.StringVar(&o.ClusterID, "cluster-id", "", "id of the cluster to restore, if the store holds several")
 	f.BoolVar(&o.Drill, "drill", false, "restore a copy that never writes to the store")
-	f.BoolVar(&dryRun, "dry-run", true, "only show what would come back")
+	f.BoolVar(&dryRun, "dry-run", true, "only show what would be restored")
 	return cmd
 }
 
@@ -96,13 +96,15 @@ func (a *App) restore(parent context.Context, loaded *config.Broker, o offline.R
 	}
 	switch {
 	case dryRun && len(r.Damage) > 0:
-		return errors.New("the backup is damaged, unless those topics were deleted after it; nothing was changed, and --dry-run=false restores the rest")
+		return errors.New("the backup is damaged, unless those topics were deleted after it; " +
+			"nothing was changed, and --dry-run=false restores the rest")
 	case dryRun && o.Drill:
 		fmt.Fprintln(a.Out, "\nNothing was changed. Add --dry-run=false to write the data directory.")
 		return nil
 	case dryRun:
-		fmt.Fprintln(a.Out, "\nNothing was changed. --dry-run=false takes the store over: if the old cluster still runs, it stops uploading. "+
-			"Add --drill to leave it alone.")
+		fmt.Fprintln(a.Out,
+			"\nNothing was changed. --dry-run=false takes the store over: if the old cluster still runs, it stops uploading. "+
+				"Add --drill to leave it alone.")
 		return nil
 	}
 	defer a.restoreOwner(o.DataDirs[0])
@@ -163,16 +165,17 @@ func writeRestoration(w *tabwriter.Writer, r *offline.Restoration) {
 	}
 	fmt.Fprintf(w, "\n%s with %s, %d lowered to the end of a log; %s aborted\n%s, %s, %s\n", count(int64(groups), "group"),
 		count(int64(offsets), "offset"), r.Lowered, count(int64(r.Aborted), "open transaction"),
-		count(int64(len(r.Image.Users())), "user"), count(int64(len(r.Image.ACLs())), "ACL"), count(int64(len(r.Image.QuotaEntities())), "quota"))
+		count(int64(len(r.Image.Users())), "user"), count(int64(len(r.Image.ACLs())), "ACL"),
+		count(int64(len(r.Image.QuotaEntities())), "quota"))
 	for _, line := range damage {
 		escape.Fprintf(w, "%s\n", line)
 	}
 	for _, id := range r.Unknown {
-		escape.Fprintf(w, "topics/%s is of a topic that this state does not know; it is neither restored nor deleted\n", id)
+		escape.Fprintf(w, "topics/%s belongs to a topic that is not in this backup; it is neither restored nor deleted\n", id)
 	}
 }
 
-// timeAndAge describes the timestamp of a record, or 0 for none.
+// timeAndAge formats a record's timestamp with its age. It returns "-" if there is no timestamp.
 func timeAndAge(milliseconds int64) string {
 	if milliseconds <= 0 {
 		return "-"

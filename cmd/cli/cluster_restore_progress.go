@@ -12,7 +12,7 @@ import (
 	"millrace/objstore"
 )
 
-// restoreProgress tells how far a restore has read the store, about once a second. It is safe for concurrent use.
+// restoreProgress prints, about once a second, how much of the store a restore has read. It is safe for concurrent use.
 type restoreProgress struct {
 	url string
 

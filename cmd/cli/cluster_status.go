@@ -47,7 +47,7 @@ type nodeStatus struct {
 	Leaders  int    `json:"leaders"`
 	Replicas int    `json:"replicas"`
 
-	Lacks string `json:"lacks,omitempty"` // logins or ACLs that other nodes enforce
+	Lacks string `json:"lacks,omitempty"` // The logins or ACLs that other nodes enforce and this one does not.
 }
 
 type partitionStatus struct {
@@ -63,10 +63,10 @@ func (a *App) clusterStatusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show nodes, voters, the controller and partitions that need attention",
-		Long: `Show nodes, voters, the controller and partitions that need attention. Without a quorum it shows what the broker knew last.
+		Long: `Show nodes, voters, the controller and partitions that need attention. Without a quorum it shows the last known state.
 A node is up, fenced (the controller gets no heartbeat from it), unreachable (not fenced, but it does not answer this command),
 unlisted (it has no listener of the name that this command reached) or unregistered.
-"At min ISR" counts under-replicated partitions that one more failure would close to acks=all.`,
+"At min ISR" counts under-replicated partitions that would refuse acks=all after one more failure.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
@@ -121,7 +121,7 @@ func (s *session) status(ctx context.Context) (*clusterStatus, error) {
 	})
 	c.Store = sumStores(s.storeReports(ctx, slices.Collect(maps.Keys(supported))))
 	c.advise()
-	if c.Store != nil { // healthy all the same: a rolling restart must not wait for the store
+	if c.Store != nil { // still healthy: a rolling restart must not wait for the store
 		c.Advice = append(c.Advice, c.Store.advice()...)
 	}
 	return c, nil
@@ -211,19 +211,21 @@ func (c *clusterStatus) advise() {
 		case "unlisted":
 			say("Node %d has no listener of this name: for its state, run this command against a listener that all nodes have.", n.ID)
 		case "unregistered":
-			say("Node %d is unregistered, or has no listener of this name. If it is gone for good, run `millrace cluster remove %d`.", n.ID, n.ID)
+			say("Node %d is unregistered, or has no listener of this name. If it is gone for good, run `millrace cluster remove %d`.",
+				n.ID, n.ID)
 		default:
 			say("Node %d is %s: start or reconnect it, or run `millrace cluster remove %d` if it is gone for good.", n.ID, n.State, n.ID)
 		}
 		upgradable = upgradable && n.LevelMax != nil && *n.LevelMax > int32(c.Level)
 	}
 	if c.Offline > 0 {
-		say("Offline partitions wait for a replica that has all records. `millrace topic elect --all --unclean` shows what the others have.")
+		say("Offline partitions wait for a replica that has all records. " +
+			"`millrace topic elect --all --unclean` shows what the others have.")
 	}
 	c.Healthy = len(c.Advice) == 0 && c.UnderReplicated == 0
-	for _, n := range c.Nodes { // healthy all the same: the rolling restart that ends this waits for --check
+	for _, n := range c.Nodes { // still healthy: the rolling restart that fixes this waits for --check
 		if n.Lacks != "" {
-			say("Securing the cluster is unfinished: node %d lacks %s. Restart it with the secured settings.", n.ID, n.Lacks)
+			say("The cluster is only partly secured: node %d lacks %s. Restart it with the secured settings.", n.ID, n.Lacks)
 		}
 	}
 	if upgradable {
@@ -233,10 +235,12 @@ func (c *clusterStatus) advise() {
 
 func (c *clusterStatus) write(w *tabwriter.Writer) {
 	const shownMax = 20
-	escape.Fprintf(w, "cluster %s: controller %s, term %d, voters %v, feature level %d\n\n", c.ClusterID, known(int64(c.Controller)), c.Term, c.Voters, c.Level)
+	escape.Fprintf(w, "cluster %s: controller %s, term %d, voters %v, feature level %d\n\n",
+		c.ClusterID, known(int64(c.Controller)), c.Term, c.Voters, c.Level)
 	fmt.Fprintln(w, "NODE\tADDRESS\tPEER\tRACK\tSTATE\tROLE\tRAFT LAG\tMAX LEVEL\tLEADERS\tREPLICAS")
 	for _, n := range c.Nodes {
-		escape.Fprintf(w, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\n", n.ID, dash(n.Address), dash(n.Peer), dash(n.Rack), n.State, dash(n.Role),
+		escape.Fprintf(w, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\n",
+			n.ID, dash(n.Address), dash(n.Peer), dash(n.Rack), n.State, dash(n.Role),
 			number(n.RaftLag), number(n.LevelMax), n.Leaders, n.Replicas)
 	}
 	fmt.Fprintf(w, "\n%s: %d offline, %d under-replicated, %d under min ISR, %d at min ISR, %d reassigning\n",

@@ -48,7 +48,7 @@ previous release. Afterwards that release refuses to start, and the level cannot
 			})
 		},
 	}
-	flags.addLocal(cmd) // nobody can log in before the level allows users
+	flags.addLocal(cmd) // Logins are impossible until the feature level supports users.
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only check whether the level can be raised")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
@@ -77,7 +77,8 @@ func (s *session) upgrade(ctx context.Context, dryRun bool) (upgradeResult, erro
 	return r, refusal(resp.ErrorCode, resp.ErrorMessage)
 }
 
-// levels returns the feature level, and the highest that each answering broker supports. One that names none is at level 1.
+// levels returns the cluster's feature level, and the highest level that each responding broker supports. A broker that reports
+// none supports level 1.
 func (s *session) levels(ctx context.Context, v *clusterView) (level int16, supported map[int32]int16) {
 	level, supported = 1, map[int32]int16{}
 	requests := map[int32]kmsg.Request{}

@@ -22,27 +22,27 @@ const (
 	uploadPoll = 200 * time.Millisecond
 	// uploadLineInterval is the time between two lines of progress.
 	uploadLineInterval = 2 * time.Second
-	// uploadLeftLinesMax bounds the partitions that the text names one by one.
+	// uploadLeftLinesMax limits how many unfinished partitions the text output lists.
 	uploadLeftLinesMax = 20
 )
 
-// uploadResult is what `cluster upload` has achieved.
+// uploadResult is the outcome of `cluster upload`.
 type uploadResult struct {
-	Partitions    int              `json:"partitions"` // all tiered ones that were asked for
+	Partitions    int              `json:"partitions"` // The number of tiered partitions selected.
 	Left          []*awaitedUpload `json:"left"`
 	StateBackedUp bool             `json:"state_backed_up"`
 }
 
-// awaitedUpload is a partition of which the store lacks the offsets [Offset, EndOffset).
+// awaitedUpload is a partition whose offsets [Offset, EndOffset) are not yet in the object store.
 type awaitedUpload struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	Offset    int64  `json:"offset"`     // -1: no leader has told
-	EndOffset int64  `json:"end_offset"` // the first high watermark that a leader told, or -1
+	Offset    int64  `json:"offset"`     // -1 until a leader has reported.
+	EndOffset int64  `json:"end_offset"` // The first high watermark that a leader reported, or -1.
 	Reason    string `json:"reason"`
 
 	leader int32
-	final  bool // waiting does not help
+	final  bool // Set if waiting longer cannot help.
 }
 
 func (a *App) clusterUploadCommand() *cobra.Command {
@@ -53,8 +53,8 @@ func (a *App) clusterUploadCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "upload [TOPIC...]",
-		Short: "Upload the records that wait for the object store, and back the cluster state up",
-		Long: `Upload what the named topics, or all tiered topics, hold at this moment, without waiting for the upload interval. Then back up
+		Short: "Upload pending records to the object store, and back up the cluster state",
+		Long: `Upload the current records of the named topics, or of all tiered topics, without waiting for the interval. Then back up
 the cluster state, with the offsets of consumer and share groups. The exit code is 0 only if a restore would bring all of that back.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, names []string) error {
@@ -78,13 +78,13 @@ the cluster state, with the offsets of consumer and share groups. The exit code 
 	return cmd
 }
 
-// tieredPartitions lists those of the named topics, which must be tiered, or of all tiered topics.
+// tieredPartitions lists the partitions of the named topics, which must be tiered, or of all tiered topics if names is empty.
 func (s *session) tieredPartitions(ctx context.Context, names []string) ([]*awaitedUpload, error) {
 	details, err := topics(ctx, s, names...)
 	if err != nil {
 		return nil, err
 	}
-	var asked []string // configs are described only by name
+	var asked []string // describeTopics returns configs only for topics that are named.
 	for _, d := range details {
 		asked = append(asked, d.Topic)
 	}
@@ -99,7 +99,7 @@ func (s *session) tieredPartitions(ctx context.Context, names []string) ([]*awai
 		})
 		switch {
 		case t.configsDenied:
-			return nil, errors.New("to tell which topics are tiered, the command needs the right DESCRIBE_CONFIGS on each")
+			return nil, errors.New("to tell which topics are tiered, the command needs the DESCRIBE_CONFIGS permission on each")
 		case !tiered && len(names) > 0:
 			return nil, fmt.Errorf("topic %q is not tiered: set its config %s=true", t.Topic, config.RemoteStorage)
 		case !tiered:
@@ -112,7 +112,7 @@ func (s *session) tieredPartitions(ctx context.Context, names []string) ([]*awai
 	return all, nil
 }
 
-// uploadRecords asks the leaders until they have uploaded all, or nothing for the time of wait.
+// uploadRecords polls the leaders until they have uploaded everything or have made no progress for the duration wait.
 func (a *App) uploadRecords(ctx context.Context, s *session, names []string, wait time.Duration) (uploadResult, error) {
 	left, err := s.tieredPartitions(ctx, names)
 	if err != nil {
@@ -147,7 +147,7 @@ func (a *App) uploadRecords(ctx context.Context, s *session, names []string, wai
 
 func pauseUpload(ctx context.Context) error {
 	if !sleep.For(ctx, uploadPoll) {
-		return errors.New("interrupted; the uploads that have begun go on")
+		return errors.New("interrupted; the uploads that have begun will continue")
 	}
 	return nil
 }
@@ -161,7 +161,8 @@ func recordsOf(left []*awaitedUpload) (records int64) {
 	return records
 }
 
-// findLeaders looks again for the partitions that no leader has told of. A failure leaves them as they are.
+// findLeaders refreshes the leader and end offset of the partitions for which no leader has reported. On an error they stay
+// unchanged.
 func (s *session) findLeaders(ctx context.Context, left []*awaitedUpload) {
 	lost := map[topicPartition]*awaitedUpload{}
 	var names []string
@@ -189,7 +190,7 @@ func (s *session) findLeaders(ctx context.Context, left []*awaitedUpload) {
 	}
 }
 
-// askForUploads asks each leader once, notes the answers, and reports whether any upload has moved on.
+// askForUploads asks each leader once to upload, records the responses, and reports whether any upload has advanced.
 func (s *session) askForUploads(ctx context.Context, left []*awaitedUpload) (moved bool, err error) {
 	var asked []topicDescription
 	awaited := map[topicPartition]*awaitedUpload{}
@@ -219,13 +220,13 @@ func (s *session) askForUploads(ctx context.Context, left []*awaitedUpload) (mov
 	return moved, err
 }
 
-// note takes a leader's report in, and reports whether the upload has moved on.
+// note records a leader's report, and reports whether the upload has advanced.
 func (u *awaitedUpload) note(leader int32, r *node.TierReport, store *adminapi.StoreReport) (moved bool) {
 	before := u.Offset
 	u.leader, u.Offset, u.final = leader, max(r.TieredEnd, r.LocalStart), r.Disabled > 0
 	switch {
 	case r.Disabled > 0:
-		u.Reason = "uploads are off by " + config.RemoteCopyDisable
+		u.Reason = "uploads are disabled by " + config.RemoteCopyDisable
 	case r.Held > 0:
 		u.Reason = "held by an open transaction; see `millrace transaction list`"
 	case cmp.Or(r.Error, store.Error) != "":
@@ -248,7 +249,8 @@ func (u *awaitedUpload) String() string {
 	return fmt.Sprintf("%s:%d, offsets %d to %d: %s", u.Topic, u.Partition, u.Offset, u.EndOffset-1, u.Reason)
 }
 
-// takeUploadStep passes the answers of the brokers that took a step to handle. It fails if one refuses, not if one is silent.
+// takeUploadStep asks the brokers to perform a step of the upload and passes each successful response to handle. It returns an
+// error if a broker refuses, but not if one fails to answer.
 func (s *session) takeUploadStep(ctx context.Context, step string, requests map[int32]*kmsg.DescribeLogDirsRequest,
 	handle func(int32, *kmsg.DescribeLogDirsResponse)) (refused error) {
 	for _, req := range requests {
@@ -270,7 +272,7 @@ func (s *session) takeUploadStep(ctx context.Context, step string, requests map[
 	return refused
 }
 
-// takeUploadStepEverywhere fails unless each broker has taken the step.
+// takeUploadStepEverywhere is like takeUploadStep, but fails unless every broker in ids performs the step.
 func (s *session) takeUploadStepEverywhere(ctx context.Context, step string, ids []int32) error {
 	requests := map[int32]*kmsg.DescribeLogDirsRequest{}
 	for _, id := range ids {
@@ -286,7 +288,8 @@ func (s *session) takeUploadStepEverywhere(ctx context.Context, step string, ids
 	return err
 }
 
-// backUpState has the share groups checkpointed, and waits for a backup of the cluster state that began after that.
+// backUpState asks the brokers to checkpoint the share groups, then waits for a backup of the cluster state that began
+// afterwards.
 func (s *session) backUpState(ctx context.Context, wait time.Duration) error {
 	metadata, err := s.brokers(ctx)
 	if err != nil {
@@ -299,7 +302,8 @@ func (s *session) backUpState(ctx context.Context, wait time.Duration) error {
 	err = s.takeUploadStepEverywhere(ctx, adminapi.UploadCheckpoint, ids)
 	began := time.Now()
 	for err == nil {
-		// Each time, since a backup that began at once can look older than this wait by the time that the report takes.
+		// Request the backup in every iteration. The delay of the report can make a backup that began immediately look older
+		// than this wait.
 		if err = s.takeUploadStepEverywhere(ctx, adminapi.UploadState, ids); err != nil {
 			break
 		}
@@ -317,7 +321,7 @@ func (s *session) backUpState(ctx context.Context, wait time.Duration) error {
 	return fmt.Errorf("the cluster state is not backed up: %w", err)
 }
 
-// printUpload fails if records are left.
+// printUpload prints the result, and returns an error if some records were not uploaded.
 func (a *App) printUpload(r uploadResult, asJSON bool) (err error) {
 	switch {
 	case asJSON:

@@ -17,12 +17,12 @@ import (
 	"millrace/node"
 )
 
-// clusterView is the placement of a cluster as one of its brokers knows it.
+// clusterView holds the brokers and replica assignments of a cluster, as one of its brokers reports them.
 type clusterView struct {
 	id          string
 	controller  int32
-	brokers     []kmsg.DescribeClusterResponseBroker // fenced ones too
-	unprotected map[int32]string                     // what a node does not enforce although others do
+	brokers     []kmsg.DescribeClusterResponseBroker // Includes fenced brokers.
+	unprotected map[int32]string                     // By node: the security that others enforce and it does not.
 	topics      []string
 	partitions  []partitionView
 }
@@ -41,7 +41,7 @@ type partitionView struct {
 
 func (p partitionView) moving() bool { return len(p.Adding)+len(p.Removing) > 0 }
 
-// origin and target are the replicas before and after the reassignment under way, if there is one.
+// origin and target return the replicas before and after any reassignment in progress.
 func (p partitionView) origin() []int32 { return except(p.Replicas, p.Adding...) }
 func (p partitionView) target() []int32 { return except(p.Replicas, p.Removing...) }
 
@@ -64,7 +64,8 @@ func (s *session) view(ctx context.Context) (*clusterView, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Reassignments come first: one that ended after the partitions were read would look like a higher replication factor.
+	// Read the reassignments first. One that finished between reading the partitions and reading the reassignments would look
+	// like a higher replication factor.
 	moving, err := kmsg.NewPtrListPartitionReassignmentsRequest().RequestWith(ctx, s)
 	if err != nil {
 		return nil, err
@@ -78,7 +79,7 @@ func (s *session) view(ctx context.Context) (*clusterView, error) {
 	v := &clusterView{id: cluster.ClusterID, controller: cluster.ControllerID, brokers: cluster.Brokers}
 	cluster.UnknownTags.Each(func(tag uint32, text []byte) {
 		if tag == adminapi.TagUnprotected {
-			_ = json.Unmarshal(text, &v.unprotected) // another broker may use the tag otherwise
+			_ = json.Unmarshal(text, &v.unprotected) // another implementation may use this tag for something else
 		}
 	})
 	for req := kmsg.NewPtrDescribeTopicPartitionsRequest(); ; {
@@ -105,7 +106,7 @@ func (s *session) view(ctx context.Context) (*clusterView, error) {
 	}
 }
 
-// currentView is view for a command that changes something. It waits for an election.
+// currentView is like view, but waits for a controller to be elected. Commands that change the cluster use it.
 func (s *session) currentView(ctx context.Context) (*clusterView, error) {
 	for began := time.Now(); ; {
 		if v, err := s.view(ctx); err != nil || v.controller >= 0 {
@@ -133,7 +134,8 @@ func memberIDs(members []raftMember) []int32 {
 }
 
 func (s *session) quorum(ctx context.Context) (*quorumView, error) {
-	req := kmsg.DescribeQuorumRequest{Topics: []kmsg.DescribeQuorumRequestTopic{{Topic: node.ReservedTopic, Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}}}
+	topic := kmsg.DescribeQuorumRequestTopic{Topic: node.ReservedTopic, Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}
+	req := kmsg.DescribeQuorumRequest{Topics: []kmsg.DescribeQuorumRequestTopic{topic}}
 	resp, err := req.RequestWith(ctx, s)
 	if err != nil {
 		return nil, err
@@ -150,10 +152,10 @@ func (s *session) quorum(ctx context.Context) (*quorumView, error) {
 	return q, refusal(q.ErrorCode, q.ErrorMessage)
 }
 
-// storage is what the brokers that answer have on disk.
+// storage holds the replica sizes and disk states of the brokers that responded.
 type storage struct {
 	bytes map[replicaName]int64
-	open  map[int32]bool // it has a directory that takes new replicas
+	open  map[int32]bool // Whether the broker has a directory that accepts new replicas.
 }
 
 func (s *session) storage(ctx context.Context, v *clusterView) storage {
@@ -189,7 +191,7 @@ func (st storage) toCopy(p partitionView, replicas []int32) (bytes int64) {
 	return bytes
 }
 
-// resourcesMax keeps requests about configs well below a broker's limits.
+// resourcesMax is the number of resources per config request. It keeps requests well below a broker's limits.
 const resourcesMax = 2000
 
 // eachConfig visits the named configs of many topics or brokers. Topics deleted meanwhile are skipped.
@@ -198,7 +200,8 @@ func (s *session) eachConfig(ctx context.Context, kind kmsg.ConfigResourceType, 
 	for chunk := range slices.Chunk(owners, resourcesMax) {
 		var req kmsg.DescribeConfigsRequest
 		for _, owner := range chunk {
-			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: owner, ConfigNames: names})
+			resource := kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: owner, ConfigNames: names}
+			req.Resources = append(req.Resources, resource)
 		}
 		resp, err := req.RequestWith(ctx, s)
 		if err != nil {

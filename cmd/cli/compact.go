@@ -15,8 +15,8 @@ import (
 
 const compactName = "compact"
 
-// compactCommand is what a broker starts to compact its topics: it takes orders and reports through pipes, is not for
-// people, and not listed.
+// compactCommand returns the hidden command that a broker runs as a child process to compact its topics. It reads jobs from
+// stdin and reports on stdout.
 func (a *App) compactCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:    compactName,
@@ -25,15 +25,16 @@ func (a *App) compactCommand() *cobra.Command {
 		Args:   noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			perf.StepAside()
-			_ = os.WriteFile("/proc/self/comm", []byte("millrace"), 0) // or tools show the name that it was started by, exe
-			// Signals are meant for the broker, which ends this process. After a kill the next start removes unfinished files.
+			_ = os.WriteFile("/proc/self/comm", []byte("millrace"), 0) // otherwise ps and top show "exe"
+			// Signals are meant for the broker, which stops this process itself. If it is killed, the next start removes
+			// unfinished files.
 			signal.Ignore(os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE, syscall.SIGQUIT)
 			return engine.Compact(diskio.Plain(), a.In, a.Out)
 		},
 	}
 }
 
-// compactProcess makes the command that runs this program, as it was started, as compactCommand.
+// compactProcess returns the command that runs compactCommand in the binary of the current process.
 func compactProcess() *exec.Cmd {
 	return &exec.Cmd{Path: "/proc/self/exe", Args: []string{"millrace", compactName}}
 }

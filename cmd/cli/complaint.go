@@ -12,16 +12,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// errConnectionLost is a connection that ended on a produce request.
-var errConnectionLost = errors.New("the connection ended on a produce request")
+// errConnectionLost reports that a connection closed during a produce request.
+var errConnectionLost = errors.New("the connection closed during a produce request")
 
-// complaint keeps what the broker said last against produce requests. The client retries most errors until
-// it gives up, and then only says that it was too late; the error of a retry it tells to its log alone.
-// It is safe for concurrent use.
+// complaint remembers the broker's last error for a produce request. The client retries most errors and finally reports only a
+// timeout. The underlying error appears only in its log, so complaint acts as the client's logger. It is safe for concurrent
+// use.
 type complaint struct{ last atomic.Pointer[error] }
 
-// reason returns why records that were not acknowledged in time were not: ErrRecordTimeout where the broker
-// did not say.
+// reason returns the cause of a produce timeout, or kgo.ErrRecordTimeout if the broker gave none.
 func (c *complaint) reason() error {
 	if last := c.last.Load(); last != nil {
 		return *last
@@ -29,7 +28,7 @@ func (c *complaint) reason() error {
 	return kgo.ErrRecordTimeout
 }
 
-// OnBrokerE2E notes how a produce request's connection fared.
+// OnBrokerE2E records a connection error during a produce request.
 func (c *complaint) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, e2e kgo.BrokerE2E) {
 	if key != int16(kmsg.Produce) {
 		return
@@ -40,13 +39,13 @@ func (c *complaint) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, e2e kgo.BrokerE
 	}
 }
 
-// Level asks for the client's lines on each produce request.
+// Level requests debug logging, at which the client logs each produce request.
 func (c *complaint) Level() kgo.LogLevel { return kgo.LogLevelDebug }
 
 // retried finds the code in a line like "topic[0{retrying@-1,1(KAFKA_STORAGE_ERROR: Disk error...)}".
 var retried = regexp.MustCompile(`\{retrying@-?[0-9]+,[0-9]+\(([A-Z_]+)`)
 
-// Log keeps the error that made the client retry.
+// Log records the error that made the client retry.
 func (c *complaint) Log(_ kgo.LogLevel, message string, pairs ...any) {
 	if message != "produced" {
 		return
@@ -70,7 +69,7 @@ func (c *complaint) answered(text string) {
 	}
 }
 
-// protocolError returns the error of the protocol with this name, nil if there is none.
+// protocolError returns the Kafka error with the given name, or nil if there is none.
 func protocolError(name string) error {
 	const codesMax = 1000
 	for code := range int16(codesMax) {

@@ -117,7 +117,8 @@ func TestProduceRefused(t *testing.T) {
 func TestProduceRequestTooLarge(t *testing.T) {
 	c := serve(t, t.TempDir(), "--set", "socket.request.max.bytes=10000")
 	code, _, errOut := run(t, strings.Repeat("x", 50_000)+"\n", "produce", "a", "--timeout", "1s", "--broker", c.address)
-	if code != 1 || !strings.Contains(errOut, "the connection ended on a produce request") || !strings.Contains(errOut, "--batch-bytes") {
+	if code != 1 || !strings.Contains(errOut,
+		"the connection closed during a produce request") || !strings.Contains(errOut, "--batch-bytes") {
 		t.Errorf("code %d: %q", code, errOut)
 	}
 	code, _, errOut = run(t, `{"value":"x","partition":77}`, "produce", "a", "-f", "json", "--broker", c.address)

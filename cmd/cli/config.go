@@ -19,29 +19,29 @@ func (a *App) configCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
 		Short: "Show and change configs of topics, brokers, loggers and groups",
-		Long: `Show and change configs of a broker of any make that speaks the Kafka protocol. What they belong to is named by kind:
+		Long: `Show and change configs of any broker that speaks the Kafka protocol. The first arguments select the resource:
   topic NAME        a topic
-  broker ID         what one broker runs with; its dynamic configs can be set
-  loggers ID        what the components of one broker log at least, until it stops
+  broker ID         the configs of one broker; only the dynamic ones can be set
+  loggers ID        the log levels of one broker's components; changes last until it stops
   brokers           the dynamic configs that all brokers have in common
   group NAME        a consumer, share or streams group`,
 		Args: noArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return usagef("name what to do: describe, set or delete")
+			return usagef("name a subcommand: describe, set or delete")
 		},
 	}
 	cmd.AddCommand(a.configDescribeCommand(), a.configSetCommand(), a.configDeleteCommand())
 	return cmd
 }
 
-// configOwner is what configs belong to.
+// configOwner is the resource that configs belong to.
 type configOwner struct {
 	kind kmsg.ConfigResourceType
 	name string
-	text string // as people call it
+	text string // The name for messages, such as "topic orders".
 }
 
-// parseOwner reads kind and name off the arguments, and returns the rest of them.
+// parseOwner parses the kind and name at the start of args, and returns the remaining arguments.
 func parseOwner(cmd *cobra.Command, args []string) (configOwner, []string, error) {
 	if len(args) > 0 && args[0] == "brokers" {
 		return configOwner{kmsg.ConfigResourceTypeBroker, "", "all brokers"}, args[1:], nil
@@ -49,19 +49,20 @@ func parseOwner(cmd *cobra.Command, args []string) (configOwner, []string, error
 	kinds := map[string]kmsg.ConfigResourceType{"topic": kmsg.ConfigResourceTypeTopic, "broker": kmsg.ConfigResourceTypeBroker,
 		"loggers": kmsg.ConfigResourceTypeBrokerLogger, "group": kmsg.ConfigResourceTypeGroupConfig}
 	if len(args) == 0 || args[0] != "" && kinds[args[0]] == 0 {
-		return configOwner{}, nil, usagef("name what the configs belong to: %s topic NAME, broker ID, brokers, loggers ID or group NAME", cmd.CommandPath())
+		return configOwner{}, nil, usagef("name what the configs belong to: "+
+			"%s topic NAME, broker ID, brokers, loggers ID or group NAME", cmd.CommandPath())
 	}
 	if len(args) < 2 || args[1] == "" {
 		return configOwner{}, nil, usagef("name the %s: %s %s NAME", args[0], cmd.CommandPath(), args[0])
 	}
 	if _, err := strconv.ParseInt(args[1], 10, 32); (args[0] == "broker" || args[0] == "loggers") && err != nil {
-		return configOwner{}, nil, usagef("broker %q is not the number of one", args[1])
+		return configOwner{}, nil, usagef("%q is not a broker id", args[1])
 	}
 	name := escape.ParseID(args[1])
 	return configOwner{kinds[args[0]], name, args[0] + " " + escape.Label(name)}, args[2:], nil
 }
 
-// configEntry is what --json prints of a config.
+// configEntry is one config as --json prints it.
 type configEntry struct {
 	configDescription
 	ReadOnly      bool    `json:"read_only"`
@@ -92,7 +93,9 @@ func (a *App) configDescribeCommand() *cobra.Command {
 					return err
 				}
 				if !all && len(names) == 0 {
-					entries = slices.DeleteFunc(entries, func(e configEntry) bool { return e.Source == kmsg.ConfigSourceDefaultConfig.String() })
+					entries = slices.DeleteFunc(entries, func(e configEntry) bool {
+						return e.Source == kmsg.ConfigSourceDefaultConfig.String()
+					})
 				}
 				if jsonOut {
 					return a.printJSON(entries)
@@ -102,8 +105,8 @@ func (a *App) configDescribeCommand() *cobra.Command {
 		},
 	}
 	flags.add(cmd)
-	cmd.Flags().BoolVarP(&all, "all", "a", false, "show what has its default as well")
-	cmd.Flags().BoolVar(&docs, "docs", false, "show what each is for")
+	cmd.Flags().BoolVarP(&all, "all", "a", false, "also show configs that have their default value")
+	cmd.Flags().BoolVar(&docs, "docs", false, "show the description of each config")
 	cmd.Flags().BoolVar(&jsonOut, "json", false, "print JSON")
 	return cmd
 }
@@ -148,19 +151,20 @@ func describeConfigs(ctx context.Context, client kmsg.Requestor, owner configOwn
 			return nil, owner.explain(err, r.ErrorMessage)
 		}
 		for _, c := range r.Configs {
-			entries = append(entries, configEntry{configDescription{c.Name, c.Value, c.Source.String()}, c.ReadOnly, c.IsSensitive, c.Documentation})
+			description := configDescription{c.Name, c.Value, c.Source.String()}
+			entries = append(entries, configEntry{description, c.ReadOnly, c.IsSensitive, c.Documentation})
 		}
 	}
 	for _, name := range names {
 		if !slices.ContainsFunc(entries, func(e configEntry) bool { return e.Name == name }) {
-			return nil, fmt.Errorf("%s has no config %s; `--all` without a name shows what there is", owner.text, name)
+			return nil, fmt.Errorf("%s has no config %s; `--all` without a name lists all configs", owner.text, name)
 		}
 	}
 	slices.SortFunc(entries, func(a, b configEntry) int { return strings.Compare(a.Name, b.Name) })
 	return entries, nil
 }
 
-// configValue returns one config, or "" and why it is not known.
+// configValue returns the value of one config.
 func (s *session) configValue(ctx context.Context, kind kmsg.ConfigResourceType, owner, name string) (string, error) {
 	entries, err := describeConfigs(ctx, s.raw, configOwner{kind, owner, owner}, []string{name}, false)
 	if err != nil {
@@ -169,7 +173,7 @@ func (s *session) configValue(ctx context.Context, kind kmsg.ConfigResourceType,
 	return deref(entries[0].Value), nil
 }
 
-// explain names the owner in an error of a broker.
+// explain adds the resource's name to a broker's error.
 func (o configOwner) explain(err error, message *string) error {
 	if o.kind == kmsg.ConfigResourceTypeTopic {
 		return explain(o.name, withMessage(err, deref(message)))
@@ -178,10 +182,10 @@ func (o configOwner) explain(err error, message *string) error {
 	return &hinted{text: o.text + ": " + brief(err), err: err}
 }
 
-// unasked explains why a request did not reach what it is about.
+// unasked explains the error of a request that could not be sent to the broker that it concerns.
 func (o configOwner) unasked(err error) error {
 	if o.kind != kmsg.ConfigResourceTypeTopic && strings.Contains(err.Error(), "unknown broker") {
-		return fmt.Errorf("%s: the cluster has no broker of this number, or it is down", o.text)
+		return fmt.Errorf("%s: the cluster has no broker with this id, or it is down", o.text)
 	}
 	return err
 }
@@ -189,7 +193,7 @@ func (o configOwner) unasked(err error) error {
 func (a *App) configSetCommand() *cobra.Command {
 	return a.configAlterCommand(&cobra.Command{
 		Use:   "set topic|broker|brokers|loggers|group [NAME] CONFIG=VALUE...",
-		Short: "Set configs; all of them, or none where one is wrong",
+		Short: "Set configs; if one is invalid, none is changed",
 		Example: `  millrace config set topic orders retention.ms=3600000 cleanup.policy=compact,delete
   millrace config set group billing consumer.session.timeout.ms=50000`,
 	}, "CONFIG=VALUE", func(arg string, c *kmsg.IncrementalAlterConfigsRequestResourceConfig) error {
@@ -205,19 +209,22 @@ func (a *App) configSetCommand() *cobra.Command {
 func (a *App) configDeleteCommand() *cobra.Command {
 	return a.configAlterCommand(&cobra.Command{
 		Use:     "delete topic|broker|brokers|loggers|group [NAME] CONFIG...",
-		Short:   "Give configs their defaults again",
+		Short:   "Reset configs to their defaults",
 		Example: `  millrace config delete topic orders retention.ms`,
 	}, "CONFIG", func(arg string, c *kmsg.IncrementalAlterConfigsRequestResourceConfig) error {
 		if strings.Contains(arg, "=") {
-			return usagef("%q names a value, and delete takes none", arg)
+			return usagef("%q includes a value, but delete takes only config names", arg)
 		}
 		c.Op, c.Name = kmsg.IncrementalAlterConfigOpDelete, arg
 		return nil
 	})
 }
 
-// configAlterCommand completes a command that changes configs, each of which parse reads from an argument.
-func (a *App) configAlterCommand(cmd *cobra.Command, what string, parse func(string, *kmsg.IncrementalAlterConfigsRequestResourceConfig) error) *cobra.Command {
+// configAlterCommand adds the flags and RunE to a command that changes configs. parse converts one argument into a change, and
+// what is the form of an argument, for usage errors.
+func (a *App) configAlterCommand(
+	cmd *cobra.Command, what string, parse func(string, *kmsg.IncrementalAlterConfigsRequestResourceConfig) error,
+) *cobra.Command {
 	var (
 		flags  clientFlags
 		dryRun bool
@@ -237,7 +244,8 @@ func (a *App) configAlterCommand(cmd *cobra.Command, what string, parse func(str
 			if err := parse(arg, &c); err != nil {
 				return err
 			}
-			if slices.ContainsFunc(resource.Configs, func(o kmsg.IncrementalAlterConfigsRequestResourceConfig) bool { return o.Name == c.Name }) {
+			sameName := func(o kmsg.IncrementalAlterConfigsRequestResourceConfig) bool { return o.Name == c.Name }
+			if slices.ContainsFunc(resource.Configs, sameName) {
 				return usagef("%s is named twice", c.Name)
 			}
 			resource.Configs = append(resource.Configs, c)
@@ -265,11 +273,12 @@ func (a *App) configAlterCommand(cmd *cobra.Command, what string, parse func(str
 		})
 	}
 	flags.add(cmd)
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only check whether the broker would take it")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only check whether the broker would accept the change")
 	return cmd
 }
 
-// configRoute returns where requests about an owner go. For a broker that is down, any other has its dynamic configs.
+// configRoute returns the client for config requests about owner. If owner is a broker that is down, requests go to any other
+// broker, since all of them know its dynamic configs.
 func (a *App) configRoute(ctx context.Context, s *session, owner configOwner) kmsg.Requestor {
 	id, err := strconv.ParseInt(owner.name, 10, 32)
 	if err != nil || owner.kind != kmsg.ConfigResourceTypeBroker {

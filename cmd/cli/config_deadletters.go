@@ -13,8 +13,8 @@ import (
 	"millrace/meta/config"
 )
 
-// warnOfDeadLetterTopic tells if a change of a group's configs names a topic that takes no letters. The broker accepts such a
-// name, since the topic may be set up later.
+// warnOfDeadLetterTopic warns if a change to a group's configs names a topic that cannot accept dead letters. The broker allows
+// such a name, since the topic may be set up later.
 func (a *App) warnOfDeadLetterTopic(ctx context.Context, s *session, change *kmsg.IncrementalAlterConfigsRequestResource) {
 	for _, c := range change.Configs {
 		name := strings.TrimSpace(deref(c.Value))
@@ -27,7 +27,8 @@ func (a *App) warnOfDeadLetterTopic(ctx context.Context, s *session, change *kms
 	}
 }
 
-// deadLetterTarget takes what this user may not read to be in order.
+// deadLetterTarget collects the configs that decide whether a topic accepts dead letters. Configs that the user may not read
+// are assumed to be correct.
 func (s *session) deadLetterTarget(ctx context.Context, name string) config.DeadLetterTarget {
 	target := config.DeadLetterTarget{Name: name}
 	if brokers, err := s.ListBrokers(ctx); err == nil && len(brokers) > 0 {

@@ -37,7 +37,7 @@ type consumeFlags struct {
 	quiet        bool
 	registry     registryFlags
 
-	topicID kadm.TopicID // as bounds has found it
+	topicID kadm.TopicID // Set by bounds.
 }
 
 func (a *App) consumeCommand() *cobra.Command {
@@ -45,29 +45,30 @@ func (a *App) consumeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "consume TOPIC",
 		Short: "Print the records of a topic",
-		Long: `Print the records of a topic from any broker that speaks the Kafka protocol, up to the end that the topic has
-at the start, or with --follow for ever. With --format lines a line is a value, with --key-separator key,
-separator and value; a null key is empty. With --format json a line is an object with all of the record; bytes
-that are not UTF-8 stand in base64 in key_base64, value_base64. On a terminal, control characters are escaped; a pipe
+		Long: `Print the records of a topic from any broker that speaks the Kafka protocol, up to its end offsets when the command
+starts, or indefinitely with --follow. With --format lines each line is a value or, with --key-separator, key,
+separator and value; a null key is empty. With --format json each line is an object with the whole record; bytes
+that are not UTF-8 appear in key_base64 and value_base64. On a terminal, control characters are escaped; a pipe
 or file gets keys and values byte for byte.
 
-With --group the records are those of the partitions that the group gives this member: it begins where the group has
-committed, or else where --from says, and commits what it has printed. Without --follow it ends when what it owns is read.
+With --group the command reads the partitions that the group assigns to it. It starts at the committed offsets, or
+at --from if there are none, and commits what it has printed. Without --follow it exits once its partitions are read.
 
 With --share the topic is a work queue: each record goes to one member of the share group, and is acknowledged once it is
-printed. Without --follow it ends when the group has finished what the topic has at the start. --format json adds delivery_count.
---acknowledge release takes one batch of each partition. That is no mere look: it counts as a delivery of those records.
+printed. Without --follow the command exits once the group has finished the records that existed when it started.
+--format json adds delivery_count.
+--acknowledge release reads one batch of each partition. This is not a peek: it counts as a delivery of those records.
 
 With --schema-registry, keys and values in Confluent's wire format (Avro, Protobuf, JSON Schema) are printed as JSON:
-in their place with --format lines, and beside them in key_decoded and value_decoded with --format json. One that
+in place of the raw bytes with --format lines, and beside them in key_decoded and value_decoded with --format json. One that
 cannot be decoded is printed as it is, with the reason on standard error or in key_error and value_error.
-` + registryLoginVariable + `=USER:PASSWORD in the environment is the login.
+To log in to the registry, set ` + registryLoginVariable + `=USER:PASSWORD in the environment.
 
 --from says where to begin in each partition:
   start             the oldest record (the default); also earliest, beginning
-  end               what comes after now; also latest
+  end               only new records; also latest
   N                 offset N
-  -N                N offsets before the end; the end of a transaction takes one too
+  -N                N offsets before the end; transaction markers count as offsets
   time:T            the first record at or after T: milliseconds since 1970 or ISO 8601, UTC if it has no zone`,
 		Example: `  millrace consume greetings
   millrace consume orders --from time:2026-01-31T12:00:00Z --format json --count 10
@@ -100,10 +101,11 @@ cannot be decoded is printed as it is, with the reason on standard error or in k
 	flags.StringVarP(&f.format, "format", "f", "lines", "lines or json")
 	flags.StringVarP(&f.from, "from", "o", "start", "start, end, an offset, -N before the end, or time:T")
 	flags.BoolVar(&f.beginning, "from-beginning", false, "the same as --from start")
-	flags.Int64VarP(&f.count, "count", "n", 0, "stop after so many records; 0: no limit")
+	flags.Int64VarP(&f.count, "count", "n", 0, "stop after this many records; 0 means no limit")
 	flags.Int32SliceVarP(&f.partitions, "partition", "p", nil, "partition to read; all if not given; repeatable")
-	flags.BoolVar(&f.follow, "follow", false, "wait for more at the end")
-	flags.StringVar(&f.isolation, "isolation-level", "read_uncommitted", "read_uncommitted, or read_committed to leave out aborted records and stop at an open transaction")
+	flags.BoolVar(&f.follow, "follow", false, "keep waiting for new records")
+	flags.StringVar(&f.isolation, "isolation-level", "read_uncommitted",
+		"read_uncommitted, or read_committed to leave out aborted records and stop at an open transaction")
 	flags.BoolVar(&f.committed, "read-committed", false, "the same as --isolation-level read_committed")
 	flags.StringVarP(&f.keySeparator, "key-separator", "K", "", `print key and separator before each value; \t is a tab`)
 	flags.BoolVarP(&f.quiet, "quiet", "q", false, "print no progress")
@@ -125,10 +127,10 @@ func (f *consumeFlags) resolveIsolation(given bool) error {
 	return nil
 }
 
-// start is where --from begins.
+// start is a parsed --from value.
 type start struct {
 	kind   startKind
-	number int64 // offset, records before the end, or milliseconds
+	number int64 // An offset, a count before the end, or a time in milliseconds, depending on kind.
 }
 
 type startKind int
@@ -141,7 +143,7 @@ const (
 	fromTime
 )
 
-// parseStart reads what a flag says of where to begin, or up to where.
+// parseStart parses the value of a flag that names a place in a partition, such as --from.
 func parseStart(flag, text string) (start, error) {
 	switch strings.ToLower(text) {
 	case "start", "earliest", "beginning", "oldest":
@@ -159,7 +161,7 @@ func parseStart(flag, text string) (start, error) {
 		if marked {
 			return start{}, usagef("--%s: %w", flag, err)
 		}
-		return start{}, usagef("--%s %q is none of start, end, an offset, -N, time:T", flag, text)
+		return start{}, usagef("--%s %q must be start, end, an offset, -N or time:T", flag, text)
 	}
 	if n < 0 || strings.HasPrefix(text, "-") {
 		return start{kind: fromBeforeEnd, number: -n}, nil
@@ -187,7 +189,7 @@ func (f *consumeFlags) check() (start, error) {
 	return from, f.group.check(f, from)
 }
 
-// checkPartitions looks at the numbers of --partition.
+// checkPartitions validates the values of --partition.
 func checkPartitions(partitions []int32) error {
 	for _, p := range partitions {
 		if p < 0 {
@@ -243,21 +245,26 @@ func (a *App) consume(parent context.Context, topic string, f *consumeFlags) err
 	return a.print(ctx, c, f, c.run)
 }
 
-// noteHoldUps tells why a read_committed consumer stops short of the end of some of its partitions.
+// noteHoldUps reports the open transactions that keep a read_committed consumer from reaching the end of its partitions.
 func (a *App) noteHoldUps(ctx context.Context, adm *session, topic string, f *consumeFlags, partitions map[int32]int64) {
 	if !f.committed || f.quiet {
 		return
 	}
 	set := kadm.TopicsSet{}
 	set.Add(topic, slices.Collect(maps.Keys(partitions))...)
-	ends, _ := adm.knownOffsets(ctx, offsetQuery{at: logEnd}, set) // reading reports what fails
+	ends, _ := adm.knownOffsets(ctx, offsetQuery{at: logEnd}, set) // the fetches will report any error
 	_, open := adm.holdingUp(ctx, set, ends)
 	a.printHoldUps(&f.client, open)
 }
 
 func (a *App) newConsumption(topic string, client *kgo.Client, f *consumeFlags, starts, ends map[int32]int64) *consumption {
-	c := &consumption{topic: topic, topicID: f.topicID, idChecked: time.Now(), client: client, ends: ends, follow: f.follow, committed: f.committed, left: f.count,
-		patience: newPatience(topic, f.client.timeout, starts, f.client.session(client).storeHint), out: bufio.NewWriterSize(a.Out, 1<<16), warnings: a.Err}
+	c := &consumption{
+		topic: topic, topicID: f.topicID, idChecked: time.Now(), client: client,
+		ends: ends, follow: f.follow, committed: f.committed, left: f.count,
+		patience: newPatience(topic, f.client.timeout, starts, f.client.session(client).storeHint),
+		out:      bufio.NewWriterSize(a.Out, 1<<16),
+		warnings: a.Err,
+	}
 	c.traffic = f.client.traffic()
 	c.decoder = &recordDecoder{registry: f.registry.client, warnings: a.Err, warned: map[int32]bool{}}
 	c.write = c.writeLine(f.keySeparator, a.OutTerminal)
@@ -267,9 +274,9 @@ func (a *App) newConsumption(topic string, client *kgo.Client, f *consumeFlags, 
 	return c
 }
 
-// print runs c to its end.
+// print calls run with a progress display, and flushes the output afterwards.
 func (a *App) print(ctx context.Context, c *consumption, f *consumeFlags, run func(context.Context) error) error {
-	// Records that run over the screen are their own progress.
+	// Show no progress line if the records themselves go to the terminal.
 	c.progress = startProgress(a.Err, "consumed", a.Terminal && !a.OutTerminal && !f.quiet)
 	err := run(ctx)
 	if flushErr := c.out.Flush(); err == nil {
@@ -279,7 +286,7 @@ func (a *App) print(ctx context.Context, c *consumption, f *consumeFlags, run fu
 	return err
 }
 
-// bounds resolves where each partition begins and, without --follow, ends.
+// bounds returns the offsets at which reading starts and, without --follow, stops in each partition.
 func (f *consumeFlags) bounds(ctx context.Context, adm *session, topic string, from start) (starts, ends map[int32]int64, err error) {
 	details, err := adm.ListTopics(ctx, topic)
 	if err != nil {
@@ -292,7 +299,8 @@ func (f *consumeFlags) bounds(ctx context.Context, adm *session, topic string, f
 	f.topicID = d.ID
 	for _, p := range f.partitions {
 		if _, ok := d.Partitions[p]; !ok {
-			return nil, nil, fmt.Errorf("topic %s has no partition %d: it has %s, numbered from 0", topic, p, count(int64(len(d.Partitions)), "partition"))
+			return nil, nil, fmt.Errorf("topic %s has no partition %d: it has %s, numbered from 0",
+				topic, p, count(int64(len(d.Partitions)), "partition"))
 		}
 	}
 	set := kadm.TopicsSet{}
@@ -321,10 +329,12 @@ func (f *consumeFlags) bounds(ctx context.Context, adm *session, topic string, f
 		ends[p] = high.Offset
 		starts[p] = from.resolve(low.Offset, high.Offset, timed[tp])
 		if from.kind == fromOffset && f.committed && starts[p] > high.Offset {
-			return nil, nil, fmt.Errorf("topic %s partition %d has committed records up to offset %d, not %d; `millrace transaction list` shows what is open", topic, p, high.Offset, starts[p])
+			return nil, nil, fmt.Errorf("topic %s partition %d has committed records up to offset %d, not %d; "+
+				"`millrace transaction list` shows the open transactions", topic, p, high.Offset, starts[p])
 		}
 		if from.kind == fromOffset && (starts[p] < low.Offset || starts[p] > high.Offset) {
-			return nil, nil, fmt.Errorf("topic %s partition %d has offsets %d to %d, not %d; start and end stand for its bounds, --partition leaves others out", topic, p, low.Offset, high.Offset, starts[p])
+			return nil, nil, fmt.Errorf("topic %s partition %d has offsets %d to %d, not %d; "+
+				"use --from start or end, or select other partitions with --partition", topic, p, low.Offset, high.Offset, starts[p])
 		}
 	}
 	return starts, ends, nil
@@ -340,7 +350,7 @@ func (s start) resolve(low, high int64, timed kadm.ListedOffset) int64 {
 		return max(low, high-s.number)
 	case fromTime:
 		if timed.Err != nil || timed.Offset < 0 {
-			return high // nothing is that young
+			return high // no record is that recent
 		}
 		return timed.Offset
 	}
@@ -353,11 +363,11 @@ type consumption struct {
 	topicID   kadm.TopicID
 	idChecked time.Time
 	client    *kgo.Client
-	member    *membership     // nil: without a group
-	ends      map[int32]int64 // partitions that are not read to their end yet; with follow, the last known ends
+	member    *membership     // nil without a group
+	ends      map[int32]int64 // End offsets of the unfinished partitions; with follow, the last known ones.
 	follow    bool
 	committed bool  // the isolation level is read_committed
-	left      int64 // records still wanted; 0 at the start: all
+	left      int64 // Records still to print; 0 from the start means no limit.
 	patience  *patience
 	traffic   *transfers
 	out       *bufio.Writer
@@ -366,7 +376,7 @@ type consumption struct {
 	progress  *progress
 
 	warnings io.Writer
-	warned   bool // of a stall that still lasts
+	warned   bool // Whether the current stall has been reported.
 }
 
 func (c *consumption) run(ctx context.Context) error {
@@ -396,7 +406,7 @@ func (c *consumption) run(ctx context.Context) error {
 				return err
 			}
 		}
-		// What came in goes out before the next wait, and before an error.
+		// Flush before the next poll, and before returning an error.
 		if err := c.out.Flush(); err != nil {
 			return err
 		}
@@ -423,7 +433,7 @@ func (c *consumption) run(ctx context.Context) error {
 	}
 }
 
-// noteWait counts a wait for the broker, of which only the time after the last progress of a transfer tries the patience.
+// noteWait counts a wait for the broker against the timeout. Only the time since a transfer last made progress counts.
 func (c *consumption) noteWait(began time.Time) {
 	waited := time.Since(began)
 	idle := c.traffic.Idle(began)
@@ -433,7 +443,7 @@ func (c *consumption) noteWait(began time.Time) {
 	c.patience.wait(idle)
 }
 
-// watch tells a follower of an object store that fails it.
+// watch warns, under --follow, when reading has stalled because the object store fails.
 func (c *consumption) watch(fetches kgo.Fetches) {
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
 		if len(p.Records) > 0 {
@@ -445,7 +455,7 @@ func (c *consumption) watch(fetches kgo.Fetches) {
 	}
 }
 
-// warnOfStall tells of a stall once, since following outlasts it. nil says that there is none.
+// warnOfStall reports a stall once, since --follow keeps waiting. A nil stall means that there is none.
 func (c *consumption) warnOfStall(stall error) {
 	if stall != nil && !c.warned {
 		printError(c.warnings, fmt.Errorf("%w; still waiting", stall))
@@ -455,7 +465,7 @@ func (c *consumption) warnOfStall(stall error) {
 
 func (c *consumption) interrupted() error {
 	if c.follow {
-		return nil // an interrupt is how following ends
+		return nil // An interrupt is the normal way to end --follow.
 	}
 	return errors.New("interrupted before the end")
 }
@@ -468,7 +478,7 @@ func (c *consumption) checkTopicID(ctx context.Context, fetches kgo.Fetches) err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*pollInterval)
 	defer cancel()
-	topics, _ := kadm.NewClient(c.client).ListTopics(ctx, c.topic) // reading reports what fails
+	topics, _ := kadm.NewClient(c.client).ListTopics(ctx, c.topic) // the fetches will report any error
 	c.idChecked = time.Now()
 	if t, ok := topics[c.topic]; ok && t.Err == nil && t.ID != c.topicID {
 		return fmt.Errorf("topic %s was deleted and created again: run the command again to read the new one", c.topic)
@@ -476,7 +486,7 @@ func (c *consumption) checkTopicID(ctx context.Context, fetches kgo.Fetches) err
 	return nil
 }
 
-// fault returns the first error that a retry does not heal, or has not healed for too long.
+// fault returns the first error that is not retriable, or that has lasted too long.
 func (c *consumption) fault(fetches kgo.Fetches) error {
 	var fault error
 	fetches.EachError(func(_ string, partition int32, err error) {
@@ -490,7 +500,7 @@ func (c *consumption) fault(fetches kgo.Fetches) error {
 	return fault
 }
 
-// take prints one record. It returns true when no more is wanted.
+// take prints one record. It returns true once --count is reached.
 func (c *consumption) take(ctx context.Context, r *kgo.Record) (done bool, err error) {
 	c.patience.advance(r.Partition, r.Offset+1)
 	end, unfinished := c.ends[r.Partition]
@@ -517,7 +527,7 @@ func (c *consumption) take(ctx context.Context, r *kgo.Record) (done bool, err e
 	return false, nil
 }
 
-// writeLine prints payloads byte for byte, except to a terminal, which would obey their control characters.
+// writeLine returns a function that prints payloads unchanged, except that it escapes control characters for a terminal.
 func (c *consumption) writeLine(separator string, terminal bool) func(context.Context, *kgo.Record) error {
 	write := c.out.Write
 	if terminal {
@@ -529,7 +539,7 @@ func (c *consumption) writeLine(separator string, terminal bool) func(context.Co
 			c.out.WriteString(separator)
 		}
 		write(c.decoder.text(ctx, r, r.Value))
-		return c.out.WriteByte('\n') // carries the error of the writes before
+		return c.out.WriteByte('\n') // bufio.Writer also returns the errors of earlier writes here.
 	}
 }
 

@@ -24,8 +24,8 @@ type groupFlags struct {
 
 func (f *groupFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVarP(&f.id, "group", "g", "", "read as a member of this group: begin where it has committed, and commit what was printed")
-	flags.StringVar(&f.protocol, "group-protocol", "", "classic (the default), or consumer for that of KIP-848")
+	flags.StringVarP(&f.id, "group", "g", "", "read as a member of this group: start at its committed offsets, and commit what was printed")
+	flags.StringVar(&f.protocol, "group-protocol", "", "classic (the default), or consumer for the KIP-848 protocol")
 	flags.StringVar(&f.instance, "group-instance", "", "be a static member with this instance id")
 }
 
@@ -42,12 +42,14 @@ func (f *groupFlags) check(c *consumeFlags, from start) error {
 	case len(c.partitions) > 0:
 		return usagef("--partition cannot be chosen in a group, which divides the partitions among its members")
 	case from.kind == fromOffset || from.kind == fromBeforeEnd:
-		return usagef("--from %s is for reading without a group; in one, --from start, end or time:T says where to begin without a committed offset, and `millrace group reset-offsets` moves those", c.from)
+		return usagef("--from %s is for reading without a group; "+
+			"in a group, --from start, end or time:T applies to partitions without a committed offset, "+
+			"and `millrace group reset-offsets` moves committed offsets", c.from)
 	}
 	return nil
 }
 
-// options are those of the client of a member.
+// options returns the client options for a group member.
 func (f *groupFlags) options(ctx context.Context, topic string, from start, m *membership) []kgo.Opt {
 	reset := kgo.NewOffset().AtStart()
 	switch from.kind {
@@ -57,7 +59,8 @@ func (f *groupFlags) options(ctx context.Context, topic string, from start, m *m
 		reset = kgo.NewOffset().AfterMilli(from.number)
 	}
 	opts := []kgo.Opt{kgo.WithContext(ctx), kgo.ConsumerGroup(f.id), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(reset),
-		kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.OnPartitionsAssigned(m.assigned), kgo.OnPartitionsRevoked(m.gone), kgo.OnPartitionsLost(m.gone)}
+		kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
+		kgo.OnPartitionsAssigned(m.assigned), kgo.OnPartitionsRevoked(m.gone), kgo.OnPartitionsLost(m.gone)}
 	if f.protocol == "consumer" {
 		opts = append(opts, kgo.ServerSideBalancer(), kgo.Balancers(kgo.StickyBalancer()))
 	} else {
@@ -72,28 +75,29 @@ func (f *groupFlags) options(ctx context.Context, topic string, from start, m *m
 	return opts
 }
 
-// eagerBalancer gives up its partitions before each JoinGroup, and so goes on from the committed offsets. A cooperative member of
-// franz-go 1.22.3 that is expelled during a JoinGroup keeps its positions, and repeats what others have committed meanwhile.
-// The name of the protocol stays, since a group refuses a member that has none in common with the others.
+// eagerBalancer revokes its partitions before each JoinGroup, and so resumes from the committed offsets. In franz-go 1.22.3, a
+// cooperative member that is expelled during a JoinGroup keeps its positions and repeats records that others have committed
+// meanwhile. The protocol name is unchanged, because a group refuses a member that shares no protocol with the others.
 type eagerBalancer struct{ kgo.GroupBalancer }
 
 // IsCooperative implements kgo.GroupBalancer.
 func (eagerBalancer) IsCooperative() bool { return false }
 
-// membership is the part that a run of consume has in its group. The client calls assigned and gone from elsewhere.
+// membership is the state of consume as a member of a group. The client calls assigned and gone on other goroutines.
 type membership struct {
 	group, topic string
-	starts, ends map[int32]int64 // where reading begins without a committed offset, and ends: of all partitions
+	starts, ends map[int32]int64 // For every partition: the start without a committed offset, and the end.
 
 	mu      sync.Mutex
-	started bool            // an assignment has come since partitions were last taken away
-	owned   map[int32]int64 // where reading goes on
+	started bool            // Whether an assignment has arrived since the last revocation.
+	owned   map[int32]int64 // The offset to resume from, or -1 once join has seen it.
 	err     error
 
-	printed map[int32]*kgo.Record // the last of each partition that is not committed yet; of the reader alone
+	// printed holds the last uncommitted record of each partition. Only the polling goroutine uses it.
+	printed map[int32]*kgo.Record
 }
 
-// assigned looks up where the group has committed: only so can be told what is at its end already.
+// assigned fetches the committed offsets of newly assigned partitions, to learn which of them are already read to the end.
 func (m *membership) assigned(ctx context.Context, client *kgo.Client, more map[string][]int32) {
 	committed, err := kadm.NewClient(client).FetchOffsetsForTopics(ctx, m.group, m.topic)
 	m.mu.Lock()
@@ -112,8 +116,8 @@ func (m *membership) assigned(ctx context.Context, client *kgo.Client, more map[
 	}
 }
 
-// beginAtStarts makes partitions without a committed offset begin where they ended when the command started. To look up the end
-// after each rebalance would skip the records that arrived during it.
+// beginAtStarts makes partitions without a committed offset start at the end offsets that they had when the command started.
+// Looking up the end after each rebalance would skip the records that arrived during it.
 func (m *membership) beginAtStarts(_ context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
 	for p, offset := range offsets[m.topic] {
 		if at, known := m.starts[p]; known && offset.EpochOffset().Offset < 0 {
@@ -132,8 +136,7 @@ func (m *membership) gone(_ context.Context, _ *kgo.Client, less map[string][]in
 	}
 }
 
-// join brings what a reader has left to read into line with what it owns. It returns false while an
-// assignment is awaited.
+// join updates c's unfinished partitions to match the current assignment. It returns false while an assignment is pending.
 func (m *membership) join(c *consumption) (started bool, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -161,14 +164,14 @@ func (m *membership) passed(r *kgo.Record) {
 	}
 }
 
-// commit keeps what was printed.
+// commit commits the offsets of the printed records.
 func (m *membership) commit(ctx context.Context, client *kgo.Client) error {
 	if len(m.printed) == 0 {
 		return nil
 	}
 	records := slices.Collect(maps.Values(m.printed))
 	if err := client.CommitRecords(ctx, records...); err != nil {
-		return fmt.Errorf("commit to group %s: %w; what was printed last comes again to the next reader", m.group, err)
+		return fmt.Errorf("commit to group %s: %w; the next consumer will get the last printed records again", m.group, err)
 	}
 	clear(m.printed)
 	return nil
@@ -191,7 +194,7 @@ func (a *App) consumeInGroup(parent context.Context, topic string, f *consumeFla
 	if err != nil {
 		return err
 	}
-	// The client outlives an interrupt: what was printed is committed, and the group is left.
+	// The client outlives an interrupt, so that it can commit the printed records and leave the group.
 	client, err := f.client.consumer(ctx, append(opts, f.group.options(context.WithoutCancel(ctx), topic, from, m)...)...)
 	if err != nil {
 		return err
@@ -211,7 +214,7 @@ func (a *App) consumeInGroup(parent context.Context, topic string, f *consumeFla
 	return explainOtherKind(last, f.client.session(client), f.group.id, err)
 }
 
-// explainOtherKind replaces the refusal to join a share or streams group by what to do instead.
+// explainOtherKind replaces the error for joining a share or streams group with advice.
 func explainOtherKind(ctx context.Context, adm *session, group string, err error) error {
 	if !errors.Is(err, kerr.InconsistentGroupProtocol) && !errors.Is(err, kerr.GroupIDNotFound) {
 		return err
@@ -220,7 +223,8 @@ func explainOtherKind(ctx context.Context, adm *session, group string, err error
 	case typeShare:
 		return fmt.Errorf("group %s is a share group: read it with --share, or give --group another name", view.Group)
 	case typeStreams:
-		return fmt.Errorf("group %s is a streams group with members: stop them and wait until it is Empty, or give --group another name", view.Group)
+		return fmt.Errorf("group %s is a streams group with members: "+
+			"stop them and wait until it is Empty, or give --group another name", view.Group)
 	}
 	return err
 }

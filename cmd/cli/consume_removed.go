@@ -9,10 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// passRemoved gets on in partitions whose next records compaction has removed, or that are aborted and not wanted. The client
-// passes their batches without a word: where they come last, no record tells that the end is reached.
+// passRemoved advances past records that compaction has removed, or that are aborted and filtered out. The client skips their
+// batches silently, so if they come last in a partition, no record shows that the end was reached.
 func (c *consumption) passRemoved(parent context.Context) {
-	if c.traffic.Idle(time.Now().Add(-pollInterval)) < pollInterval { // the next records are on their way, and would be fetched twice
+	if c.traffic.Idle(time.Now().Add(-pollInterval)) < pollInterval { // the next records are in transit and would be fetched twice
 		return
 	}
 	ctx, cancel := c.traffic.WithTimeout(parent, max(c.patience.timeout-c.patience.waited, pollInterval))
@@ -20,7 +20,7 @@ func (c *consumption) passRemoved(parent context.Context) {
 	defer c.noteWait(time.Now())
 	topics, err := kadm.NewClient(c.client).ListTopics(ctx, c.topic)
 	if err != nil {
-		return // the next poll has it too
+		return // The next poll reports the error.
 	}
 	topic := topics[c.topic]
 	for p, end := range c.ends {
@@ -37,7 +37,7 @@ func (c *consumption) passRemoved(parent context.Context) {
 	}
 }
 
-// removedUntil returns the offset after a fetch from at that yields no record, and otherwise at.
+// removedUntil fetches from offset at. If that yields no record, it returns the next offset to fetch; otherwise it returns at.
 func (c *consumption) removedUntil(ctx context.Context, topic kadm.TopicDetail, partition int32, at int64) int64 {
 	wanted := kmsg.NewFetchRequestTopicPartition()
 	wanted.Partition, wanted.FetchOffset, wanted.PartitionMaxBytes = partition, at, 1<<20
@@ -55,7 +55,8 @@ func (c *consumption) removedUntil(ctx context.Context, topic kadm.TopicDetail, 
 	}
 	for _, t := range response.(*kmsg.FetchResponse).Topics {
 		for _, p := range t.Partitions {
-			if fetched, next := kgo.ProcessFetchPartition(reading, &p, kgo.DefaultDecompressor(), nil); fetched.Err == nil && len(fetched.Records) == 0 {
+			fetched, next := kgo.ProcessFetchPartition(reading, &p, kgo.DefaultDecompressor(), nil)
+			if fetched.Err == nil && len(fetched.Records) == 0 {
 				return max(at, next)
 			}
 		}

@@ -15,20 +15,22 @@ import (
 	"millrace/meta/config"
 )
 
-// registryLoginVariable is no flag, because ps shows those to every user. It is the broker's setting of the same meaning.
+// registryLoginVariable holds the schema registry's login. It is not a flag, because ps shows flags to every user. The broker
+// reads its own registry login from the same variable.
 const registryLoginVariable = "MILLRACE_SCHEMA_REGISTRY_USER_INFO"
 
-// warningsMax is how many schemas are named for values that cannot be decoded.
+// warningsMax limits how many schemas get a warning about undecodable values.
 const warningsMax = 20
 
 // registryFlags name the schema registry of consume.
 type registryFlags struct {
 	address string
-	client  *schemas.Registry // after open; nil: none
+	client  *schemas.Registry // Set by open; nil without a registry.
 }
 
 func (f *registryFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.address, "schema-registry", "", "URL of a schema registry: print Avro, Protobuf and JSON Schema records as JSON")
+	cmd.Flags().StringVar(&f.address, "schema-registry", "",
+		"URL of a schema registry: print Avro, Protobuf and JSON Schema records as JSON")
 }
 
 func (f *registryFlags) open(environ []string) error {
@@ -45,7 +47,7 @@ func (f *registryFlags) open(environ []string) error {
 	return nil
 }
 
-// recordDecoder prints records by their schemas. Without a registry it changes nothing.
+// recordDecoder decodes keys and values by their schemas. Without a registry it passes them through.
 type recordDecoder struct {
 	registry *schemas.Registry
 	warnings io.Writer

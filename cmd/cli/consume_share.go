@@ -26,12 +26,13 @@ const shareBatchMax = 500
 type shareFlags struct {
 	id          string
 	acknowledge string
-	status      kgo.AckStatus // of acknowledge
+	status      kgo.AckStatus // Parsed from acknowledge.
 }
 
 func (f *shareFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.id, "share", "", "take records from the queue of this share `GROUP`, and acknowledge what was printed")
-	cmd.Flags().StringVar(&f.acknowledge, "acknowledge", "accept", "with --share: accept, release (it comes again, but has used a delivery) or reject (it becomes a dead letter)")
+	cmd.Flags().StringVar(&f.id, "share", "", "read as a member of this share `GROUP`, and acknowledge what was printed")
+	cmd.Flags().StringVar(&f.acknowledge, "acknowledge", "accept", "with --share: accept, release (the record is redelivered, "+
+		"and its delivery count rises) or reject (it becomes a dead letter)")
 }
 
 func (f *shareFlags) check(cmd *cobra.Command) error {
@@ -46,13 +47,16 @@ func (f *shareFlags) check(cmd *cobra.Command) error {
 	}
 	f.status = map[string]kgo.AckStatus{"accept": kgo.AckAccept, "release": kgo.AckRelease, "reject": kgo.AckReject}[f.acknowledge]
 	if f.status == 0 {
-		return usagef("--acknowledge %q is none of accept, release, reject", f.acknowledge)
+		return usagef("--acknowledge %q must be accept, release or reject", f.acknowledge)
 	}
 	if follow, _ := cmd.Flags().GetBool("follow"); follow && f.status == kgo.AckRelease {
-		return usagef("--follow cannot be given with --acknowledge release: the same records would come until their deliveries are used up")
+		return usagef("--follow cannot be given with --acknowledge release: " +
+			"the same records would be redelivered until they reach the delivery limit")
 	}
-	const start, isolation = "the group's config share.auto.offset.reset and `millrace group reset-offsets` say where it begins",
-		"the group's config share.isolation.level says that"
+	const (
+		start     = "the group's config share.auto.offset.reset and `millrace group reset-offsets` say where it begins"
+		isolation = "the group's config share.isolation.level sets the isolation level"
+	)
 	for _, c := range [][2]string{{"group", "--share names the group"}, {"partition", "the group assigns the partitions"},
 		{"from", start}, {"from-beginning", start}, {"isolation-level", isolation}, {"read-committed", isolation}} {
 		if cmd.Flags().Changed(c[0]) {
@@ -68,12 +72,12 @@ type sharing struct {
 	flags    *shareFlags
 	adm      *session
 	timeout  time.Duration
-	answered time.Time             // when the leaders of all unfinished partitions last told how far the group is
-	refused  atomic.Pointer[error] // an acknowledgement; set by the client
+	answered time.Time             // When the leaders of all unfinished partitions last reported the group's progress.
+	refused  atomic.Pointer[error] // The error of a refused acknowledgement; set by the client.
 
 	notes                     io.Writer
-	taken                     int64     // records
-	lastTaken                 time.Time // or the start
+	taken                     int64     // Records delivered so far.
+	lastTaken                 time.Time // When the last record arrived, or the run started.
 	toldOfWait, toldOfLetters bool
 }
 
@@ -97,17 +101,19 @@ func (a *App) consumeShared(parent context.Context, topic string, f *consumeFlag
 	maps.DeleteFunc(ends, func(p int32, end int64) bool { return starts[p] >= end })
 	switch view, err := viewGroup(ctx, s.adm, f.share.id); {
 	case errors.Is(err, kerr.GroupIDNotFound):
-		if reset, _ := s.adm.configValue(ctx, kmsg.ConfigResourceTypeGroupConfig, f.share.id, "share.auto.offset.reset"); reset == "latest" && len(ends) > 0 {
-			s.notef("is new and gets only records that come from now on; share.auto.offset.reset=earliest, set before its first use, gives a group all")
+		reset, _ := s.adm.configValue(ctx, kmsg.ConfigResourceTypeGroupConfig, f.share.id, "share.auto.offset.reset")
+		if reset == "latest" && len(ends) > 0 {
+			s.notef("is new and gets only records produced from now on; " +
+				"for a group to get all records, set share.auto.offset.reset=earliest before its first use")
 		}
 	case err == nil && view.Type != typeShare:
 		return fmt.Errorf("group %s is a %s group: read it with --group, or give --share another name", view.Group, view.Type)
 	}
 	batch := int64(shareBatchMax)
 	if f.count > 0 {
-		batch = min(batch, f.count) // a record that is taken and not printed uses up one of its deliveries
+		batch = min(batch, f.count) // Acquiring a record raises its delivery count even if it is not printed.
 	}
-	// The client outlives an interrupt: what was printed is acknowledged, and the group is left.
+	// The client outlives an interrupt, so that it can acknowledge the printed records and leave the group.
 	client, err := f.client.consumer(ctx, kgo.WithContext(context.WithoutCancel(ctx)), kgo.ShareGroup(f.share.id), kgo.ConsumeTopics(topic),
 		kgo.FetchMaxWait(pollInterval), kgo.ShareMaxRecords(int32(batch)), kgo.ShareMaxRecordsStrict(),
 		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
@@ -184,12 +190,12 @@ func (s *sharing) run(ctx context.Context) error {
 	}
 }
 
-// stalled returns an error if the object store fails a partition whose unfinished records nobody holds, or if a leader cannot load
-// a share-partition. Without --follow, drained reports the latter.
+// stalled returns an error if the object store fails for a partition with unfinished records that no member holds, or if a
+// leader cannot load a share-partition. Without --follow, drained reports the second case.
 func (s *sharing) stalled(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	rows, _ := s.adm.queues(ctx, s.flags.id) // reading reports what fails
+	rows, _ := s.adm.queues(ctx, s.flags.id) // the fetches will report any error
 	ends, unloaded := map[int32]int64{}, error(nil)
 	for _, r := range rows {
 		switch {
@@ -203,12 +209,12 @@ func (s *sharing) stalled(ctx context.Context) error {
 	return cmp.Or(s.patience.stalled(ends), unloaded)
 }
 
-// problem is what the leader says of a row's fault.
+// problem returns the leader's description of the row's fault as an error.
 func (r *groupLagRow) problem() error {
 	return fmt.Errorf("%s:%d: %s", r.Topic, r.Partition, r.Queue.Problem)
 }
 
-// deliver prints records, and acknowledges them once they are out. Records that could not be printed are released.
+// deliver prints records, and acknowledges them once the output is flushed. Records that could not be printed are released.
 func (s *sharing) deliver(ctx context.Context, records []*kgo.Record) (err error) {
 	if len(records) == 0 {
 		return nil
@@ -238,13 +244,13 @@ func (s *sharing) deliver(ctx context.Context, records []*kgo.Record) (err error
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("acknowledge in group %s: %w; what was printed last comes again", escape.Label(s.flags.id), err)
+		return fmt.Errorf("acknowledge in group %s: %w; the last printed records will be delivered again", escape.Label(s.flags.id), err)
 	}
 	return nil
 }
 
-// finishPartitions stops reading where records are about to be released. They would be the next to come, again and again up to their
-// delivery limit.
+// finishPartitions stops reading the partitions whose records are about to be released. Otherwise the same records would be
+// redelivered immediately, up to their delivery limit.
 func (s *sharing) finishPartitions(records []*kgo.Record) {
 	partitions := map[int32]bool{}
 	for _, r := range records {
@@ -260,7 +266,7 @@ func mayComeAgain(err error) bool {
 	return !errors.As(err, &code) || code.Retriable || code == kerr.InvalidRecordState
 }
 
-// drained reports whether the group has finished all that the topic had at the start, but for dead letters that wait.
+// drained reports whether the group has finished all records that existed at the start, apart from pending dead letters.
 func (s *sharing) drained(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()

@@ -10,14 +10,14 @@ import (
 	"millrace/internal/escape"
 )
 
-// noteDelay is how long a queue may take before that is worth a word.
+// noteDelay is how long no record may arrive before the command explains the wait.
 const noteDelay = 2 * time.Second
 
 func (s *sharing) notef(format string, args ...any) {
 	escape.Fprintf(s.notes, "millrace: share group %s %s\n", escape.Label(s.flags.id), fmt.Sprintf(format, args...))
 }
 
-// noteWait tells once why nothing comes although records are unfinished.
+// noteWait explains, once, why no records arrive although some are unfinished.
 func (s *sharing) noteWait(rows []groupLagRow) {
 	if s.toldOfWait || time.Since(s.lastTaken) < noteDelay {
 		return
@@ -30,18 +30,20 @@ func (s *sharing) noteWait(rows []groupLagRow) {
 	}
 	s.toldOfWait = retrying+locked > 0
 	if s.toldOfWait {
-		s.notef("has %s awaiting a retry (see millrace.share.retry.backoff.ms) and %d with other members; waiting for them", count(retrying, "record"), locked)
+		s.notef("has %s awaiting a retry (see millrace.share.retry.backoff.ms) and %d with other members; waiting for them",
+			count(retrying, "record"), locked)
 	}
 }
 
-// noteLetters tells once of dead letters that cannot be written. It reports whether there are any whose fate is open.
+// noteLetters warns, once, about dead letters that cannot be written. It reports whether any are still pending without an
+// error.
 func (s *sharing) noteLetters(ctx context.Context) (open bool) {
 	if s.toldOfLetters {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	rows, _ := s.adm.queues(ctx, s.flags.id) // the records are acknowledged all the same
+	rows, _ := s.adm.queues(ctx, s.flags.id) // the records are acknowledged regardless
 	if f, ok := deadLetterFinding(escape.Label(s.flags.id), rows); ok {
 		escape.Fprintf(s.notes, "millrace: share group %s: %s\n", escape.Label(s.flags.id), f.Says)
 		s.toldOfLetters = true
@@ -53,14 +55,15 @@ func (s *sharing) noteLetters(ctx context.Context) (open bool) {
 	return open
 }
 
-// noteOutcome tells at the end what has become of records that were not accepted.
+// noteOutcome explains, at the end of the run, what happens to the released or rejected records.
 func (s *sharing) noteOutcome(ctx context.Context) {
 	switch s.flags.status {
 	case kgo.AckRelease:
-		s.notef("got %s back, one batch of each partition at most; that counts as a delivery, and a record is given up at share.delivery.count.limit",
+		s.notef("got %s back, one batch of each partition at most; "+
+			"that counts as a delivery, and a record is given up at share.delivery.count.limit",
 			count(s.taken, "record"))
 	case kgo.AckReject:
-		// The broker writes letters after it has confirmed the rejection.
+		// The broker writes dead letters after it has confirmed the rejection.
 		for began := time.Now(); s.noteLetters(ctx) && time.Since(began) < s.timeout; {
 			time.Sleep(pollInterval / 10)
 		}

@@ -27,8 +27,8 @@ func TestDirectories(t *testing.T) {
 			t.Errorf("%q: code %d, want %d and %q in:\n%s%s", args, got, code, want, out, errOut)
 		}
 	}
-	f(0, "the first data directory of its broker; partitions are in "+second+" besides\ntopic a partition ", "inspect", "--data-dir", first)
-	f(0, "a further data directory of broker 1, whose first, with its topics, settings and groups, is "+first+"\ntopic a partition ", "inspect", "--data-dir", second)
+	f(0, "the first data directory of its broker; more partitions are in "+second+"\ntopic a partition ", "inspect", "--data-dir", first)
+	f(0, "a further data directory of broker 1, whose topics, settings and groups are in "+first+"\ntopic a partition ", "inspect", "--data-dir", second)
 	f(0, `{"type":"directory","path":"`+second+`","role":"further","first":"`+first+`","node_id":1}`, "inspect", "--data-dir", second, "--json")
 	f(0, "nothing to repair", "inspect", "--data-dir", second, "--repair")
 	f(2, "one directory at a time", "inspect", "--data-dir", both)

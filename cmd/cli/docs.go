@@ -12,8 +12,8 @@ import (
 	"millrace/meta/config"
 )
 
-// docsCommand prints what is made from the tables the broker runs on and from the commands themselves: pages of docs/,
-// man pages and shell completion. It is for the Makefile and not listed.
+// docsCommand returns the hidden command with which the Makefile generates reference pages from the broker's tables, and man
+// pages from the commands.
 func (a *App) docsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:    "docs",
@@ -37,7 +37,7 @@ func (a *App) docsCommand() *cobra.Command {
 	return cmd
 }
 
-// writeManPages writes the pages of section 1. They carry no date, so that the same program writes the same bytes.
+// writeManPages writes a section 1 man page for each command. The pages carry no date, so that builds are reproducible.
 func writeManPages(root *cobra.Command, dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err

@@ -19,18 +19,18 @@ func (a *App) doctorCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "doctor [FILE]",
-		Short: "Check this host and its peers, and say how to repair what is found",
+		Short: "Check this host and its peers, and suggest fixes",
 		Long: `Check this host for running a broker: kernel, io_uring, file system, limits, memory settings, free space and
-clock. Of several data directories each is checked. Nothing is changed there. The exit code is 1 when something serious is found.
+clock. Each data directory is checked, and none is changed. The exit code is 1 if a serious problem is found.
 
 For a cluster, each node is checked too: reachable, same secret, same cluster, round trip, advertised host and
 min.insync.replicas. The addresses come from --cluster, the settings or the data directory of a member. With --config
 or --set, a node's settings and certificates are checked before its first start.
 
-The object store of the settings is tried with one small object, which is deleted again.
+The configured object store is tested with one small object, which is deleted again.
 
-Failing uploads, and old and hanging transactions, are looked for at the broker that runs on the data directory,
-or at the one that --broker or --client-config names.`,
+To find failing uploads and old or hanging transactions, doctor queries the broker that runs on the data directory,
+or the one that --broker or --client-config names.`,
 		Example: `  millrace doctor --data-dir ./data
   millrace doctor --cluster a:9093,b:9093,c:9093 --cluster-secret cluster.secret
   millrace doctor --config /etc/millrace/broker.properties`,
@@ -90,7 +90,7 @@ func (a *App) doctorSettings(flags settings.Flags, configured bool) (*config.Bro
 	return &config.Broker{DataDirs: dirs}, err
 }
 
-// dataDirs splits what --data-dir says as serve does, and refuses what serve would.
+// dataDirs splits and validates the value of --data-dir as serve does.
 func dataDirs(text string) ([]string, error) {
 	b, err := config.ParseBroker(config.Settings{"log.dirs": {Value: text, Origin: "--data-dir"}})
 	if err != nil {

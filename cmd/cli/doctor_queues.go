@@ -9,27 +9,30 @@ import (
 	"millrace/meta/config"
 )
 
-// checkQueues looks for dead letters that cannot be written. Without share groups, or without a broker that lists them, it has nothing
-// to say: checkTransactions tells if there is no way to the broker.
+// checkQueues looks for dead letters that cannot be written. It returns no finding if there are no share groups or they cannot
+// be listed; checkTransactions reports an unreachable broker.
 func checkQueues(ctx context.Context, flags *clientFlags, settings *config.Broker) (found []doctor.Finding) {
 	_ = askRunningBroker(ctx, flags, settings, func(ctx context.Context, adm *session) error {
 		listed, err := adm.ListGroupsByType(ctx, []string{typeShare})
 		for _, name := range listed.Groups() {
 			if rows, err := adm.queues(ctx, name); err != nil {
-				found = append(found, doctor.Finding{Check: "queues", Level: doctor.Note, Found: "not all checked", Says: explainGroup(name, err).Error()})
+				says := explainGroup(name, err).Error()
+				found = append(found, doctor.Finding{Check: "queues", Level: doctor.Note, Found: "not all checked", Says: says})
 			} else if f, ok := deadLetterFinding(escape.Label(name), rows); ok {
 				found = append(found, f)
 			}
 		}
 		if len(found) == 0 && len(listed) > 0 {
-			found = append(found, doctor.Finding{Check: "queues", Level: doctor.OK, Found: count(int64(len(listed)), "share group") + ", no dead letter waits"})
+			summary := count(int64(len(listed)), "share group") + ", no dead letter waits"
+			found = append(found, doctor.Finding{Check: "queues", Level: doctor.OK, Found: summary})
 		}
 		return err
 	})
 	return found
 }
 
-// deadLetterFinding leaves out letters that are merely on their way.
+// deadLetterFinding returns a warning about the group's dead letters that cannot be written. Those that are merely in flight do
+// not count.
 func deadLetterFinding(name string, rows []groupLagRow) (f doctor.Finding, ok bool) {
 	waiting := int64(0)
 	for _, r := range rows {
@@ -38,6 +41,7 @@ func deadLetterFinding(name string, rows []groupLagRow) (f doctor.Finding, ok bo
 		}
 	}
 	f.Check, f.Level, f.Found = "queues", doctor.Warning, fmt.Sprintf("group %s has %s waiting", name, count(waiting, "dead letter"))
-	f.Repair = fmt.Sprintf("give the topic %s=true and a name with %s, or change the group's %s", config.TakesDeadLetters, config.DeadLetterPrefix, config.DeadLetterTopic)
+	f.Repair = fmt.Sprintf("give the topic %s=true and a name that begins with %s, or change the group's %s",
+		config.TakesDeadLetters, config.DeadLetterPrefix, config.DeadLetterTopic)
 	return f, waiting > 0
 }

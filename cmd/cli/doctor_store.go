@@ -12,7 +12,7 @@ import (
 	"millrace/meta/config"
 )
 
-// checkStore tries the object store that the settings name.
+// checkStore tests the configured object store.
 func (a *App) checkStore(ctx context.Context, settings *config.Broker) (found []doctor.Finding) {
 	if t := settings.Tier; t.URL != "" {
 		store, closeStore, err := broker.OpenStore(t, a.Environ)
@@ -30,7 +30,7 @@ func (a *App) checkStore(ctx context.Context, settings *config.Broker) (found []
 	return found
 }
 
-// checkUploads asks the running brokers how their store is doing.
+// checkUploads asks the running brokers for the state of their uploads to the object store.
 func checkUploads(ctx context.Context, flags *clientFlags, settings *config.Broker) (found []doctor.Finding) {
 	var status *storeStatus
 	_ = askRunningBroker(ctx, flags, settings, func(ctx context.Context, adm *session) error { // checkTransactions reports the error
@@ -54,7 +54,8 @@ func checkUploads(ctx context.Context, flags *clientFlags, settings *config.Brok
 	if found == nil {
 		f := doctor.Finding{Check: "uploads", Level: doctor.OK, Found: status.summary()}
 		if status.Held+status.Disabled > 0 {
-			f.Level, f.Says = doctor.Note, "what is not uploaded stays on the disks, and a restore loses it; `millrace topic describe` shows the partitions"
+			f.Level, f.Says = doctor.Note, "records that are not uploaded stay on the disks, and a restore loses them; "+
+				"`millrace topic describe` shows the partitions"
 		}
 		found = append(found, f)
 	}

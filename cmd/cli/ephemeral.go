@@ -46,14 +46,14 @@ func (a *App) serveEphemeral(parent context.Context, flags settings.Flags, start
 	}
 	announce := func(addresses []string) {
 		if _, err := fmt.Fprintln(a.Out, addresses[0]); err != nil {
-			stop() // the parent ended before it could be watched
+			stop() // The parent exited before untilOrphaned began to watch it.
 		}
 	}
 	return a.withLog(loaded, func(log *slog.Logger) error { return a.serve(ctx, log, loaded, started, load, announce) })
 }
 
-// untilOrphaned returns a context that ends with the parent process. It polls, because PR_SET_PDEATHSIG already fires
-// when the parent's spawning thread ends, which test runners' threads do.
+// untilOrphaned returns a context that is cancelled when the parent process exits. It polls, because PR_SET_PDEATHSIG fires as
+// soon as the thread that spawned this process exits, which is common in test runners.
 func untilOrphaned(outer context.Context) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(outer)
 	parent := os.Getppid()

@@ -13,10 +13,10 @@ import (
 	"millrace/internal/escape"
 )
 
-// errQuiet ends a command with code 1 after it has said everything itself.
+// errQuiet makes a command exit with code 1 without a message, because it has already printed its own.
 var errQuiet = errors.New("failed")
 
-// usageError is a wrong command line: code 2.
+// usageError is an error in the command line. It causes exit code 2.
 type usageError struct{ err error }
 
 func (e *usageError) Error() string { return e.err.Error() }
@@ -26,9 +26,9 @@ func usagef(format string, args ...any) error {
 	return &usageError{fmt.Errorf(format, args...)}
 }
 
-const rightHint = "this user lacks a right; the broker's audit log names it, and `millrace acl allow` grants it"
+const rightHint = "this user lacks a permission; the broker's audit log names it, and `millrace acl allow` grants it"
 
-// printError reports err, which may quote what a client or a broker sent.
+// printError prints err. It escapes the text, which may quote what a client or a broker sent.
 func printError(w io.Writer, err error) {
 	text := err.Error()
 	if strings.Contains(text, "_AUTHORIZATION_FAILED") && !strings.Contains(text, rightHint) { // kadm does not always wrap the code
@@ -37,7 +37,7 @@ func printError(w io.Writer, err error) {
 	fmt.Fprintf(w, "millrace: %s\n", escape.Text(text))
 }
 
-// isBrokenPipe tells that the reader of the output has gone, as `head` does: nothing is wrong then.
+// isBrokenPipe reports whether the reader of the output has exited, as `head` does. That is not a failure.
 func isBrokenPipe(err error) bool { return errors.Is(err, syscall.EPIPE) }
 
 func noArgs(cmd *cobra.Command, args []string) error {
@@ -54,7 +54,7 @@ func noArgs(cmd *cobra.Command, args []string) error {
 	return usagef("%s takes no argument %q", cmd.CommandPath(), args[0])
 }
 
-// oneTopic is the argument rule of commands on one topic.
+// oneTopic validates the arguments of a command that takes one topic.
 func oneTopic(cmd *cobra.Command, args []string) error {
 	switch {
 	case len(args) == 0:
@@ -65,7 +65,7 @@ func oneTopic(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// someTopics is the argument rule of commands on one topic or more.
+// someTopics validates the arguments of a command that takes one or more topics.
 func someTopics(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return usagef("name a topic: %s TOPIC...", cmd.CommandPath())
@@ -73,7 +73,7 @@ func someTopics(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// refuseEmpty refuses a flag that is given without a value, which is what a variable that is not set leaves.
+// refuseEmpty refuses flags that are given an empty value, which usually comes from an unset shell variable.
 func refuseEmpty(cmd *cobra.Command, flags ...string) error {
 	for _, name := range flags {
 		if flag := cmd.Flags().Lookup(name); flag.Changed && flag.Value.String() == "" {
@@ -83,7 +83,8 @@ func refuseEmpty(cmd *cobra.Command, flags ...string) error {
 	return nil
 }
 
-// unknownFlag blames the command if that is wrong or missing: the flag is then probably right.
+// unknownFlag explains an unknown flag. If the subcommand is wrong or missing, it reports that instead, since the flag is then
+// probably right.
 func unknownFlag(cmd *cobra.Command, err *pflag.NotExistError) error {
 	if cmd.HasSubCommands() && cmd.Flags().NArg() > 0 {
 		return noArgs(cmd, cmd.Flags().Args())
@@ -107,7 +108,7 @@ func commandNames(cmd *cobra.Command) string {
 	return strings.Join(names, ", ")
 }
 
-// flagError says what a flag expects, in place of what the parser of its type met.
+// flagError replaces a parser's error with one that says what kind of value the flag expects.
 func flagError(cmd *cobra.Command, err error) error {
 	var unknown *pflag.NotExistError
 	if errors.As(err, &unknown) {
@@ -126,7 +127,7 @@ func flagError(cmd *cobra.Command, err error) error {
 	case "int", "int64", "uint64":
 		expected = "a whole number"
 	case "int32Slice", "int64Slice":
-		expected = "a whole number, or several with commas between"
+		expected = "a whole number, or several separated by commas"
 	case "duration":
 		expected = "a duration like 500ms, 10s, 5m, 7d or PT1H30M"
 	case "float64":

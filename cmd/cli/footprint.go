@@ -10,7 +10,7 @@ import (
 	"millrace/kafka/adminapi"
 )
 
-// askLeaders makes a request with a tag for each leader of the wanted partitions.
+// askLeaders builds a DescribeLogDirs request with the given tagged field for each leader of the wanted partitions.
 func askLeaders(topics []topicDescription, tag uint32, wanted func(partitionDescription) bool) map[int32]*kmsg.DescribeLogDirsRequest {
 	requests := map[int32]*kmsg.DescribeLogDirsRequest{}
 	for _, t := range topics {
@@ -25,13 +25,14 @@ func askLeaders(topics []topicDescription, tag uint32, wanted func(partitionDesc
 				requests[leader] = kmsg.NewPtrDescribeLogDirsRequest()
 				requests[leader].UnknownTags.Set(tag, nil)
 			}
-			requests[leader].Topics = append(requests[leader].Topics, kmsg.DescribeLogDirsRequestTopic{Topic: t.Topic, Partitions: partitions})
+			topic := kmsg.DescribeLogDirsRequestTopic{Topic: t.Topic, Partitions: partitions}
+			requests[leader].Topics = append(requests[leader].Topics, topic)
 		}
 	}
 	return requests
 }
 
-// eachLogDirPartition visits the partitions in the responses. Brokers that fail or refuse have none.
+// eachLogDirPartition sends the requests and visits the partitions in the responses. It skips brokers that fail or refuse.
 func (s *session) eachLogDirPartition(ctx context.Context, requests map[int32]*kmsg.DescribeLogDirsRequest,
 	visit func(topicPartition, *kmsg.DescribeLogDirsResponseDirTopicPartition)) {
 	requestEach(ctx, s, requests, func(_ int32, resp kmsg.Response, err error) {
@@ -48,7 +49,7 @@ func (s *session) eachLogDirPartition(ctx context.Context, requests map[int32]*k
 	})
 }
 
-// footprints asks the leaders for estimates of their partitions. Brokers that are not millrace add none.
+// footprints asks the leaders for size estimates of their partitions. Brokers other than millrace return none.
 func (s *session) footprints(ctx context.Context, topics []topicDescription) map[topicPartition]footprint.Size {
 	requests := askLeaders(topics, adminapi.FootprintTag, func(p partitionDescription) bool { return p.EndOffset > p.StartOffset })
 	sizes := map[topicPartition]footprint.Size{}
@@ -71,7 +72,8 @@ func (s *session) addTopicSizes(ctx context.Context, topics []topicDescription) 
 	}
 }
 
-// addContentBytes applies the leader's ratio to each replica, which holds the same appends.
+// addContentBytes estimates each replica's uncompressed size from the leader's compression ratio, since all replicas hold the
+// same appends.
 func (s *session) addContentBytes(ctx context.Context, topics []topicDescription, rows []shardRow) {
 	sizes := s.footprints(ctx, topics)
 	for i, r := range rows {
@@ -82,7 +84,8 @@ func (s *session) addContentBytes(ctx context.Context, topics []topicDescription
 	}
 }
 
-// printTopicSize prints nothing for a topic that is not compressed and would not gain from it.
+// printTopicSize prints a topic's compression ratio and advice. It prints nothing for a topic that is not compressed and would
+// not gain from it.
 func (a *App) printTopicSize(t *topicDescription) error {
 	s := t.Size
 	if s.Content <= 0 || s.Content <= s.Bytes && t.Advice == "" {
@@ -90,7 +93,8 @@ func (a *App) printTopicSize(t *topicDescription) error {
 	}
 	_, err := escape.Fprintf(a.Out, "  %d bytes on disk, about %d%% of the content\n", s.Bytes, 100*s.Bytes/s.Content)
 	if err == nil && t.Advice != "" {
-		_, err = escape.Fprintf(a.Out, "  kept compressed, new records would take about %d%% of the space: %s\n", 100*s.Packed/s.Bytes, t.Advice)
+		_, err = escape.Fprintf(a.Out,
+			"  kept compressed, new records would take about %d%% of the space: %s\n", 100*s.Packed/s.Bytes, t.Advice)
 	}
 	return err
 }

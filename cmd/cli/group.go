@@ -24,14 +24,16 @@ func (a *App) groupCommand() *cobra.Command {
 are printed as escapes such as \x1b, and these commands accept a group id in that form.`,
 		Args: noArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return usagef("name what to do: list, describe, reset-offsets, delete or delete-offsets")
+			return usagef("name a subcommand: list, describe, reset-offsets, delete or delete-offsets")
 		},
 	}
-	cmd.AddCommand(a.groupListCommand(), a.groupDescribeCommand(), a.groupResetCommand(), a.groupDeleteCommand(), a.groupDeleteOffsetsCommand())
+	cmd.AddCommand(
+		a.groupListCommand(), a.groupDescribeCommand(), a.groupResetCommand(), a.groupDeleteCommand(), a.groupDeleteOffsetsCommand(),
+	)
 	return cmd
 }
 
-// oneGroup is the argument rule of commands on one group.
+// oneGroup validates the arguments of a command that takes one group.
 func oneGroup(cmd *cobra.Command, args []string) error {
 	switch {
 	case len(args) == 0 || args[0] == "":
@@ -42,7 +44,7 @@ func oneGroup(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// someGroups is the argument rule of commands on one group or more.
+// someGroups validates the arguments of a command that takes one or more groups.
 func someGroups(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 || slices.Contains(args, "") {
 		return usagef("name a group: %s GROUP...", cmd.CommandPath())
@@ -50,7 +52,7 @@ func someGroups(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// explainGroup names the group in an error of a broker and, where there is one, the way out.
+// explainGroup adds the group's name and, for known errors, a remedy to a broker's error.
 func explainGroup(group string, err error) error {
 	group = escape.Label(group)
 	hint := ""
@@ -68,7 +70,7 @@ func explainGroup(group string, err error) error {
 	case errors.Is(err, kerr.CoordinatorNotAvailable), errors.Is(err, kerr.NotCoordinator), errors.Is(err, kerr.CoordinatorLoadInProgress):
 		hint = "the group's coordinator is not ready; try again"
 	case errors.Is(err, kerr.UnsupportedVersion):
-		hint = "the broker does not offer this, or not at its feature level (`millrace cluster status`)"
+		hint = "the broker does not support this, or not at its feature level (`millrace cluster status`)"
 	}
 	if hint == "" {
 		return fmt.Errorf("group %s: %w", group, err)
@@ -110,7 +112,7 @@ type groupView struct {
 	Members     []groupMember `json:"members"`
 }
 
-// viewGroup asks for a group as one kind after the other, since each API finds only its own.
+// viewGroup describes a group of any kind. It tries each kind's API in turn, since each finds only groups of its own kind.
 func viewGroup(ctx context.Context, adm *session, name string) (groupView, error) {
 	v, err := viewConsumerGroup(ctx, adm, name)
 	if !errors.Is(err, kerr.GroupIDNotFound) {
@@ -123,7 +125,8 @@ func viewGroup(ctx context.Context, adm *session, name string) (groupView, error
 	return v, explainGroup(name, err)
 }
 
-// undescribed returns the error of a describe request, or GROUP_ID_NOT_FOUND if the broker has no groups of that kind.
+// undescribed returns the error for a describe request that found no group: GROUP_ID_NOT_FOUND if the request succeeded or the
+// broker lacks that API, and otherwise err.
 func (s *session) undescribed(ctx context.Context, key kmsg.Key, err error) error {
 	resp, failed := (&kmsg.ApiVersionsRequest{ClientSoftwareName: clientID, ClientSoftwareVersion: "1", NodeID: -1}).RequestWith(ctx, s)
 	if err == nil || failed == nil && !kversion.FromApiVersionsResponse(resp).HasKey(key.Int16()) {
@@ -132,9 +135,9 @@ func (s *session) undescribed(ctx context.Context, key kmsg.Key, err error) erro
 	return err
 }
 
-// viewConsumerGroup asks for a group of the consumer protocol, and else for a classic one.
+// viewConsumerGroup describes a group as a KIP-848 consumer group or, failing that, as a classic group.
 func viewConsumerGroup(ctx context.Context, adm *session, name string) (groupView, error) {
-	// A broker that has no such groups refuses the request, one that knows the group as a classic one does not find it.
+	// A broker without KIP-848 refuses the request. One that has the group as a classic group answers GROUP_ID_NOT_FOUND.
 	if modern, err := adm.DescribeConsumerGroups(ctx, name); err == nil {
 		g := modern[name]
 		switch {
@@ -154,10 +157,13 @@ func viewConsumerGroup(ctx context.Context, adm *session, name string) (groupVie
 		return groupView{}, fmt.Errorf("group %s: the broker did not answer for it", escape.Label(name))
 	case g.Err != nil:
 		return groupView{}, explainGroup(name, g.Err)
-	case g.State == "Dead": // what older versions say of a group that is not there
+	case g.State == "Dead": // Older brokers report an unknown group as Dead.
 		return groupView{}, explainGroup(name, kerr.GroupIDNotFound)
 	}
-	v := groupView{Group: escape.ID(name), Type: "classic", State: g.State, Assignor: escape.ID(g.Protocol), Coordinator: g.Coordinator.NodeID, Members: []groupMember{}}
+	v := groupView{
+		Group: escape.ID(name), Type: "classic", State: g.State, Assignor: escape.ID(g.Protocol),
+		Coordinator: g.Coordinator.NodeID, Members: []groupMember{},
+	}
 	for _, m := range g.Members {
 		member := groupMember{ID: escape.ID(m.MemberID), InstanceID: escape.ID(deref(m.InstanceID)), ClientID: escape.ID(m.ClientID),
 			Host: m.ClientHost, Assigned: []topicPartition{}}
@@ -175,10 +181,15 @@ func viewConsumerGroup(ctx context.Context, adm *session, name string) (groupVie
 }
 
 func modernView(g kadm.DescribedConsumerGroup) groupView {
-	v := groupView{Group: escape.ID(g.Group), Type: "consumer", State: g.State, Assignor: g.AssignorName, Epoch: &g.Epoch, Coordinator: g.Coordinator.NodeID, Members: []groupMember{}}
+	v := groupView{
+		Group: escape.ID(g.Group), Type: "consumer", State: g.State, Assignor: g.AssignorName, Epoch: &g.Epoch,
+		Coordinator: g.Coordinator.NodeID, Members: []groupMember{},
+	}
 	for _, m := range g.Members {
-		v.Members = append(v.Members, groupMember{ID: escape.ID(m.MemberID), InstanceID: escape.ID(deref(m.InstanceID)), ClientID: escape.ID(m.ClientID),
-			Host: m.ClientHost, Epoch: &m.MemberEpoch, Assigned: partitionsOf(m.Assignment)})
+		v.Members = append(v.Members, groupMember{
+			ID: escape.ID(m.MemberID), InstanceID: escape.ID(deref(m.InstanceID)), ClientID: escape.ID(m.ClientID),
+			Host: m.ClientHost, Epoch: &m.MemberEpoch, Assigned: partitionsOf(m.Assignment),
+		})
 	}
 	return v
 }
@@ -207,5 +218,5 @@ func deref(s *string) string {
 	return *s
 }
 
-// dash stands for what is not there in a table.
+// dash returns s, or "-" for an empty table cell.
 func dash(s string) string { return cmp.Or(s, "-") }

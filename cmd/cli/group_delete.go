@@ -16,7 +16,7 @@ import (
 	"millrace/internal/escape"
 )
 
-// groupResult is what --json prints of a change to a group or to one of its offsets.
+// groupResult is the result of changing a group or one of its offsets, as --json prints it.
 type groupResult struct {
 	Group     string `json:"group"`
 	Topic     string `json:"topic,omitempty"`
@@ -25,7 +25,7 @@ type groupResult struct {
 	Error     string `json:"error,omitempty"`
 }
 
-// reportGroups prints the results of a change, and fails if one of them did.
+// reportGroups prints the results of a change, and returns errQuiet if any of them is a failure.
 func (a *App) reportGroups(asJSON bool, results []groupResult) error {
 	failed := false
 	for _, r := range results {
@@ -65,7 +65,7 @@ func (a *App) groupDeleteCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "delete GROUP...",
-		Short: "Delete groups without members, and their offsets",
+		Short: "Delete empty groups and their offsets",
 		Args:  someGroups,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
@@ -95,7 +95,7 @@ func (a *App) groupDeleteOffsetsCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:     "delete-offsets GROUP --topic TOPIC[:P,P...]",
-		Short:   "Delete what a group has committed for topics",
+		Short:   "Delete a group's committed offsets for some topics",
 		Example: "  millrace group delete-offsets billing --topic orders:0,1",
 		Args:    oneGroup,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -105,7 +105,7 @@ func (a *App) groupDeleteOffsetsCommand() *cobra.Command {
 				return err
 			}
 			if len(wanted) == 0 {
-				return usagef("say which: --topic TOPIC or --topic TOPIC:P,P")
+				return usagef("name the topics: --topic TOPIC or --topic TOPIC:P,P")
 			}
 			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
 				set, err := groupPartitions(ctx, adm, wanted)
@@ -147,13 +147,13 @@ func (a *App) groupDeleteOffsetsCommand() *cobra.Command {
 	return cmd
 }
 
-// parseGroupTopics reads TOPIC and TOPIC:P,P; no partitions mean all.
+// parseGroupTopics parses values of the form TOPIC or TOPIC:P,P. A topic without partitions means all of its partitions.
 func parseGroupTopics(texts []string) (map[string][]int32, error) {
 	wanted := map[string][]int32{}
 	for _, text := range texts {
 		topic, list, some := strings.Cut(text, ":")
 		if _, twice := wanted[topic]; twice || topic == "" {
-			return nil, usagef("--topic %q names no topic, or one that is named already", text)
+			return nil, usagef("--topic %q is empty or repeats a topic", text)
 		}
 		wanted[topic] = nil
 		if !some {
@@ -170,7 +170,7 @@ func parseGroupTopics(texts []string) (map[string][]int32, error) {
 	return wanted, nil
 }
 
-// groupPartitions resolves the wanted topics to partitions that are there.
+// groupPartitions resolves the wanted topics to existing partitions.
 func groupPartitions(ctx context.Context, adm *session, wanted map[string][]int32) (kadm.TopicsSet, error) {
 	set := kadm.TopicsSet{}
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {

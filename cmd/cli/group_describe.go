@@ -13,7 +13,7 @@ import (
 	"millrace/internal/escape"
 )
 
-// groupLagRow is one partition of a group; an offset that is not known is null.
+// groupLagRow is a group's progress in one partition. An unknown offset is null.
 type groupLagRow struct {
 	topicPartition
 	Current    *int64 `json:"current_offset"`
@@ -23,10 +23,11 @@ type groupLagRow struct {
 	InstanceID string `json:"instance_id,omitempty"`
 	ClientID   string `json:"client_id,omitempty"`
 	Host       string `json:"host,omitempty"`
-	// These two are set where an open transaction holds up read_committed consumers.
+	// LastStable and HeldBy are set if an open transaction blocks read_committed consumers.
 	LastStable *int64           `json:"last_stable_offset,omitempty"`
 	HeldBy     *openTransaction `json:"held_by,omitempty"`
-	// In a share group, Current is the start offset, and the member is the one that holds the record there.
+	// Queue is set for share groups. Current is then the start offset, and the member is the one that holds the record at that
+	// offset.
 	Queue *queueDetails `json:"queue,omitempty"`
 	fault error         // why a share group's offsets are not known
 }
@@ -47,13 +48,13 @@ func (a *App) groupDescribeCommand() *cobra.Command {
 		Short: "Show groups: offsets and lag, members, state",
 		Long: `Show groups: offsets and lag, members, state.
 
-For a share group, START is the oldest unfinished record and LAG counts the unfinished ones. Of these, LOCKED are with a
-member, RETRYING were released or timed out, and DEAD-LETTERS wait for their letter to be written. DELIVERIES and HOLDER
-are those of the record at START.`,
+For a share group, START is the oldest unfinished record and LAG counts the unfinished ones. Of these, LOCKED are held by a
+member, RETRYING were released or timed out, and DEAD-LETTERS wait to be written to the dead-letter topic. DELIVERIES and HOLDER
+describe the record at START.`,
 		Args: someGroups,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			if members && state {
-				return usagef("--members and --state are two views: give one")
+				return usagef("--members and --state are different views: give one")
 			}
 			return flags.admin(cmd.Context(), func(ctx context.Context, adm *session) error {
 				descriptions, failed := []groupDescription{}, false
@@ -154,7 +155,7 @@ func describeGroup(ctx context.Context, adm *session, name string) (groupDescrip
 	return d, nil
 }
 
-// printGroupOffsets gives share groups a table of their own.
+// printGroupOffsets prints the groups' offsets, with a separate table for share groups.
 func (a *App) printGroupOffsets(f *clientFlags, groups []groupDescription) error {
 	var shares, others []groupDescription
 	for _, g := range groups {
@@ -215,24 +216,27 @@ func writeGroups(w *tabwriter.Writer, groups []groupDescription, members, state 
 					}
 					assigned += fmt.Sprintf("%s:%d", tp.Topic, tp.Partition)
 				}
-				escape.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s", g.Group, m.ID, dash(m.InstanceID), dash(m.ClientID), dash(m.Host), number(m.Epoch), len(m.Assigned), dash(assigned))
+				escape.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s",
+					g.Group, m.ID, dash(m.InstanceID), dash(m.ClientID), dash(m.Host), number(m.Epoch), len(m.Assigned), dash(assigned))
 				if process, active, standby := m.Streams.cells(); tasks {
 					escape.Fprintf(w, "\t%s\t%s\t%s", process, active, standby)
 				}
 				fmt.Fprintln(w)
 			}
 		case state:
-			escape.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%d\n", g.Group, g.Coordinator, g.Type, dash(g.Assignor), g.State, number(g.Epoch), len(g.Members))
+			escape.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%d\n",
+				g.Group, g.Coordinator, g.Type, dash(g.Assignor), g.State, number(g.Epoch), len(g.Members))
 		default:
 			for _, r := range g.Partitions {
-				escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", g.Group, r.Topic, r.Partition, number(r.Current), number(r.End), number(r.Lag),
+				escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+					g.Group, r.Topic, r.Partition, number(r.Current), number(r.End), number(r.Lag),
 					dash(r.MemberID), dash(r.InstanceID), dash(r.ClientID), dash(r.Host))
 			}
 		}
 	}
 }
 
-// number writes a number that may not be known.
+// number formats *n, or returns "-" if n is nil.
 func number[T int32 | int64](n *T) string {
 	if n == nil {
 		return "-"

@@ -13,17 +13,17 @@ import (
 	"millrace/internal/escape"
 )
 
-// What groups can be, as Apache Kafka 4.4 lists them.
+// The states and types of groups, as Apache Kafka 4.4 lists them.
 const (
 	groupStates = "PreparingRebalance CompletingRebalance Stable Dead Empty Assigning Reconciling NotReady"
 	groupTypes  = "classic consumer share streams"
 )
 
-// oneOf refuses values of a flag that a broker would find nothing for. Case does not count.
+// oneOf refuses flag values that are not in the space-separated list known. It ignores case.
 func oneOf(flag string, values []string, known string) error {
 	for _, v := range values {
 		if !slices.ContainsFunc(strings.Fields(known), func(k string) bool { return strings.EqualFold(k, v) }) {
-			return usagef("--%s %s: it is one of %s", flag, v, strings.ReplaceAll(known, " ", ", "))
+			return usagef("--%s %s: must be one of %s", flag, v, strings.ReplaceAll(known, " ", ", "))
 		}
 	}
 	return nil
@@ -71,7 +71,7 @@ func (a *App) groupListCommand() *cobra.Command {
 		},
 	}
 	flags.add(cmd)
-	cmd.Flags().StringSliceVar(&states, "state", nil, "list only groups in this state, as Stable or Empty; repeatable")
+	cmd.Flags().StringSliceVar(&states, "state", nil, "list only groups in this state, such as Stable or Empty; repeatable")
 	cmd.Flags().StringSliceVar(&types, "type", nil, "list only groups of this type: classic, consumer, share or streams; repeatable")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd

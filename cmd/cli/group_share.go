@@ -17,12 +17,12 @@ import (
 	"millrace/kafka"
 )
 
-// queueDetails is what millrace, unlike other brokers, tells of a partition of a share group.
+// queueDetails holds the details of a share-partition that only millrace reports.
 type queueDetails struct {
 	Locked      int64  `json:"locked"`
 	Retrying    int64  `json:"awaiting_retry"`
 	DeadLetters int64  `json:"dead_letters_waiting"`
-	Deliveries  int16  `json:"deliveries"` // of the oldest unfinished record, which the row's member holds
+	Deliveries  int16  `json:"deliveries"` // Delivery count of the oldest unfinished record.
 	Problem     string `json:"problem,omitempty"`
 }
 
@@ -45,7 +45,8 @@ func viewShareGroup(ctx context.Context, adm *session, name string) (groupView, 
 func (s *session) queues(ctx context.Context, name string) ([]groupLagRow, error) {
 	asked := kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: name}
 	asked.UnknownTags.Set(kafka.QueueStatusTag, nil)
-	resp, err := (&kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{asked}}).RequestWith(ctx, s.raw)
+	req := &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{asked}}
+	resp, err := req.RequestWith(ctx, s.raw)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +108,7 @@ func describeShareGroup(ctx context.Context, adm *session, name string, view gro
 	return groupDescription{view, rows}, explainGroup(name, err)
 }
 
-// writeQueues is the table of share groups' partitions. Its last columns are about the record at START.
+// writeQueues writes the table of share groups' partitions. Its last columns describe the record at START.
 func writeQueues(w *tabwriter.Writer, groups []groupDescription) {
 	fmt.Fprintln(w, "GROUP\tTOPIC\tPARTITION\tSTART\tEND\tLAG\tLOCKED\tRETRYING\tDEAD-LETTERS\tDELIVERIES\tHOLDER\tCLIENT\tHOST")
 	for _, g := range groups {
@@ -119,13 +120,15 @@ func writeQueues(w *tabwriter.Writer, groups []groupDescription) {
 					deliveries = new(int64(q.Deliveries))
 				}
 			}
-			escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", g.Group, r.Topic, r.Partition, number(r.Current), number(r.End), number(r.Lag),
+			escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+				g.Group, r.Topic, r.Partition, number(r.Current), number(r.End), number(r.Lag),
 				number(locked), number(retrying), number(letters), number(deliveries), dash(r.MemberID), dash(r.ClientID), dash(r.Host))
 		}
 	}
 }
 
-// printQueueNotes tells what needs an operator, and how to read the oldest records that were delivered in vain.
+// printQueueNotes prints the problems that need an operator and, where the oldest unfinished record was delivered repeatedly,
+// the command that shows it.
 func (a *App) printQueueNotes(groups []groupDescription) {
 	for _, g := range groups {
 		for _, r := range g.Partitions {
@@ -134,19 +137,21 @@ func (a *App) printQueueNotes(groups []groupDescription) {
 			case q.Problem != "":
 				escape.Fprintf(a.Err, "millrace: group %s, %s:%d: %s\n", g.Group, r.Topic, r.Partition, q.Problem)
 			case q.Deliveries > 1 && r.Current != nil:
-				escape.Fprintf(a.Err, "millrace: the oldest unfinished record of group %s in %s:%d was delivered %d times: millrace consume %s --partition %d --from %d --count 1\n",
+				escape.Fprintf(a.Err, "millrace: the oldest unfinished record of group %s in %s:%d was delivered %d times: "+
+					"millrace consume %s --partition %d --from %d --count 1\n",
 					g.Group, r.Topic, r.Partition, q.Deliveries, r.Topic, r.Partition, *r.Current)
 			}
 		}
 	}
 }
 
-// startOffsets returns those of a share group as if they were committed. One that is not known does not stand in the way of a reset.
+// startOffsets returns a share group's start offsets in the form of committed offsets. An unknown one does not prevent a reset.
 func (s *session) startOffsets(ctx context.Context, name string) (kadm.OffsetResponses, error) {
 	rows, err := s.queues(ctx, name)
 	starts := kadm.OffsetResponses{}
 	for _, r := range rows {
-		starts.Add(kadm.OffsetResponse{Offset: kadm.Offset{Topic: r.Topic, Partition: r.Partition, At: *cmp.Or(r.Current, new(int64(-1)))}, Err: r.fault})
+		offset := kadm.Offset{Topic: r.Topic, Partition: r.Partition, At: *cmp.Or(r.Current, new(int64(-1)))}
+		starts.Add(kadm.OffsetResponse{Offset: offset, Err: r.fault})
 	}
 	return starts, err
 }
@@ -173,7 +178,7 @@ func (s *session) setStartOffsets(ctx context.Context, name string, offsets kadm
 	return withPolicy(kerr.ErrorForCode(code), deref(resp.ErrorMessage))
 }
 
-// withPolicy words a refusal as the broker does if only its message tells the reason, as for dead letters that wait.
+// withPolicy replaces POLICY_VIOLATION with the broker's message, which alone gives the reason, such as pending dead letters.
 func withPolicy(err error, message string) error {
 	if errors.Is(err, kerr.PolicyViolation) && message != "" {
 		return &hinted{text: "nothing was changed: " + message, err: err}
@@ -181,7 +186,7 @@ func withPolicy(err error, message string) error {
 	return err
 }
 
-// deleteShareOffsets has a share group forget whole topics.
+// deleteShareOffsets deletes a share group's state for whole topics.
 func deleteShareOffsets(ctx context.Context, adm *session, name string, wanted map[string][]int32) ([]groupResult, error) {
 	topics := slices.Sorted(maps.Keys(wanted))
 	if i := slices.IndexFunc(topics, func(topic string) bool { return wanted[topic] != nil }); i >= 0 {

@@ -13,14 +13,15 @@ import (
 	"millrace/kafka/groupapi"
 )
 
-// streamsMember is what a member of a streams group has beyond others. Tasks are named as in Kafka Streams: SUBTOPOLOGY_PARTITION.
+// streamsMember holds the fields specific to a member of a streams group. Tasks are named as in Kafka Streams:
+// SUBTOPOLOGY_PARTITION.
 type streamsMember struct {
 	Process string   `json:"process_id"`
 	Active  []string `json:"active_tasks"`
 	Standby []string `json:"standby_tasks"`
 }
 
-// viewStreamsGroup gives each member the partitions that its active tasks read.
+// viewStreamsGroup describes a streams group. A member's assignment is the partitions that its active tasks read.
 func viewStreamsGroup(ctx context.Context, adm *session, name string) (groupView, error) {
 	coordinator := adm.FindGroupCoordinators(ctx, name)[name] // the client does not route this request
 	if coordinator.Err != nil {
@@ -45,13 +46,16 @@ func viewStreamsGroup(ctx context.Context, adm *session, name string) (groupView
 		Coordinator: coordinator.NodeID, Members: []groupMember{}}
 	v.Status, _ = groupapi.StreamsStatus(&g.UnknownTags)
 	for _, m := range g.Members {
-		member := groupMember{ID: escape.ID(m.MemberID), InstanceID: escape.ID(deref(m.InstanceID)), ClientID: escape.ID(m.ClientID), Host: m.ClientHost,
-			Epoch: &m.MemberEpoch, Assigned: []topicPartition{},
-			Streams: &streamsMember{escape.ID(m.ProcessID), taskNames(m.Assignment.ActiveTasks), taskNames(m.Assignment.StandbyTasks)}}
+		member := groupMember{
+			ID: escape.ID(m.MemberID), InstanceID: escape.ID(deref(m.InstanceID)), ClientID: escape.ID(m.ClientID),
+			Host: m.ClientHost, Epoch: &m.MemberEpoch, Assigned: []topicPartition{},
+			Streams: &streamsMember{escape.ID(m.ProcessID), taskNames(m.Assignment.ActiveTasks), taskNames(m.Assignment.StandbyTasks)},
+		}
 		for _, tasks := range m.Assignment.ActiveTasks {
 			for _, topic := range sources[tasks.SubtopologyID] {
 				for _, p := range tasks.Partitions {
-					if _, exists := details[topic].Partitions[p]; exists { // a subtopology has as many tasks as its widest source
+					// A subtopology has one task per partition of its largest source topic, so smaller topics lack some.
+					if _, exists := details[topic].Partitions[p]; exists {
 						member.Assigned = append(member.Assigned, topicPartition{topic, p})
 					}
 				}
@@ -89,7 +93,7 @@ func taskNames(list []kmsg.TaskIDs) []string {
 	return names
 }
 
-// cells are those of PROCESS, ACTIVE and STANDBY. m may be nil.
+// cells returns the columns PROCESS, ACTIVE and STANDBY. m may be nil.
 func (m *streamsMember) cells() (process, active, standby string) {
 	if m == nil {
 		m = &streamsMember{}

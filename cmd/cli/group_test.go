@@ -142,7 +142,7 @@ func TestGroupUsage(t *testing.T) {
 			t.Errorf("%q: code %d, err %q; want %q", args, code, errOut, wants)
 		}
 	}
-	f("name what to do")
+	f("name a subcommand")
 	f("name a group", "describe")
 	f("give one", "describe", "g", "--members", "--state")
 	f("--topic", "reset-offsets", "g", "--to-earliest")

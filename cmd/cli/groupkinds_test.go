@@ -52,7 +52,8 @@ func TestQueueFromTheCommandLine(t *testing.T) {
 	f(0, "workers 1 share simple Empty", "group describe workers --state")
 
 	f(0, "", "config set group workers errors.deadletterqueue.topic.name=dlq.jobs errors.deadletterqueue.copy.record.enable=true")
-	bt.Want(t, "rejected", len(f(0, "share group workers: dead letters wait: topic dlq.jobs does not exist", "consume jobs --share workers --acknowledge reject")), len("c\nd\n"))
+	bt.Want(t, "rejected", len(f(0, "share group workers: dead letters wait: topic dlq.jobs does not exist",
+		"consume jobs --share workers --acknowledge reject")), len("c\nd\n"))
 	doctor := func(wants string) {
 		t.Helper()
 		bt.Eventually(t, "doctor says "+wants, func() bool {
@@ -117,8 +118,8 @@ func TestFailedDescribeIsNotTakenForAMissingGroup(t *testing.T) {
 func TestConsumeShareRefuses(t *testing.T) {
 	f := commandsAt(t, "127.0.0.1:1") // it does not get that far
 	f(2, "give --share", "consume jobs --acknowledge reject")
-	f(2, "none of accept", "consume jobs --share q --acknowledge renew")
-	f(2, "used up", "consume jobs --share q --acknowledge release --follow")
+	f(2, "must be accept", "consume jobs --share q --acknowledge renew")
+	f(2, "reach the delivery limit", "consume jobs --share q --acknowledge release --follow")
 	f(2, "is empty", "consume jobs --share=")
 	for _, flag := range []string{"--group g", "--partition 0", "--from start", "--read-committed"} {
 		f(2, "cannot be given with --share", "consume jobs --share q "+flag)

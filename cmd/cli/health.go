@@ -24,9 +24,9 @@ func (a *App) healthCommand() *cobra.Command {
 	var flags settings.Flags
 	cmd := &cobra.Command{
 		Use:   "health [FILE]",
-		Short: "Tell whether the broker on this host is ready",
-		Long: `Ask /readyz of the broker that runs here with the given settings, and exit with 1 unless it is ready. This is the health
-check of the container image, which has no shell. Without an admin endpoint, the first listener must take a connection.`,
+		Short: "Check whether the broker on this host is ready",
+		Long: `Query /readyz of the broker that runs here with the given settings, and exit with 1 unless it is ready. This is the health
+check of the container image, which has no shell. Without an admin endpoint, the first listener must accept a connection.`,
 		Example: "  millrace health --config /etc/millrace/broker.properties\n  millrace health --container",
 		Args:    configArgument,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -51,7 +51,8 @@ check of the container image, which has no shell. Without an admin endpoint, the
 
 func addImageFlags(cmd *cobra.Command, flags *settings.Flags) {
 	cmd.Flags().BoolVar(&flags.KafkaEnv, "kafka-env", false, "read KAFKA_* and KAFKA_CFG_* variables, as Kafka's container images do")
-	cmd.Flags().BoolVar(&flags.Container, "container", false, "--kafka-env with the defaults of the container image: data in a volume, port 9092 on every address")
+	cmd.Flags().BoolVar(&flags.Container, "container", false,
+		"--kafka-env with the defaults of the container image: data in a volume, port 9092 on every address")
 }
 
 func askReady(ctx context.Context, b *config.Broker) error {
@@ -70,7 +71,7 @@ func askReady(ctx context.Context, b *config.Broker) error {
 	if err != nil {
 		return err
 	}
-	// The certificate names the broker as clients know it, and nothing secret is sent.
+	// Skip verification: the certificate is for the name that clients use, not this address, and nothing secret is sent.
 	response, err := (&http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}).RoundTrip(request)
 	if err != nil {
 		return err

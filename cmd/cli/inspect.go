@@ -37,12 +37,13 @@ func (a *App) inspectCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "inspect",
 		Short: "Read a data directory without a broker and verify every checksum",
-		Long: `Read a data directory without a broker, whether one runs on it or not, and verify every checksum. Of several data
-directories (log.dirs) name one; which of them it is comes first. The first damage of each segment is printed with file, position and the next good offset, and the exit code is then 1, as it is where
+		Long: `Read a data directory without a broker, whether one runs on it or not, and verify every checksum. If the broker has
+several data directories (log.dirs), name one; the first line of output shows its role. The first damage in each
+segment is printed with file, position and the next good offset. The exit code is 1 if there is damage or if
 nothing is found to read. "offsets A to B" names the first and the last; end_offset in JSON is the one after it.
 
-With --repair say instead what would let a broker start again that refuses to, and with --dry-run=false do it. No broker
-may run on the directory; what is replaced is kept beside it. Without --repair nothing is changed.
+If a broker refuses to start, --repair shows what would fix that, and --repair --dry-run=false does it. No broker
+may run on the directory; replaced files are kept beside the new ones. Without --repair nothing is changed.
 
 With --json each line is an object: its type is directory, note, shard, segment, append, record, state, damage or, last, summary.`,
 		Example: `  millrace inspect --data-dir ./data
@@ -58,16 +59,17 @@ With --json each line is an object: its type is directory, note, shard, segment,
 	flags.BoolVar(&f.appends, "appends", false, "list appends")
 	flags.BoolVar(&f.records, "records", false, "list appends and records")
 	flags.BoolVar(&f.state, "state", false, "show the state derived from each log, such as producers and leader epochs")
-	flags.BoolVar(&f.json, "json", false, "print JSON, an object a line")
-	flags.BoolVar(&f.repair, "repair", false, "say what would let a broker start again")
+	flags.BoolVar(&f.json, "json", false, "print JSON, one object per line")
+	flags.BoolVar(&f.repair, "repair", false, "show how to repair a directory on which the broker refuses to start")
 	flags.BoolVar(&f.dryRun, "dry-run", true, "with --repair: change nothing")
-	flags.Uint64Var(&f.skipEntry, "skip-entry", 0, "with --repair: drop this unreadable entry of the cluster state, as named by the failed start")
+	flags.Uint64Var(&f.skipEntry, "skip-entry", 0,
+		"with --repair: drop this unreadable entry of the cluster state, as named by the failed start")
 	return cmd
 }
 
 func (a *App) inspect(f *inspectFlags) error {
 	if f.dir == "" {
-		return usagef("say which directory: --data-dir DIR")
+		return usagef("name the data directory: --data-dir DIR")
 	}
 	if f.skipEntry != 0 && !f.repair {
 		return usagef("--skip-entry needs --repair")
@@ -110,16 +112,18 @@ func (a *App) inspect(f *inspectFlags) error {
 	return err
 }
 
-// nothing says why no shard was printed. Only a broker's directory without one is no error; unknown says why it may be none.
+// nothing explains why no shard was printed. That is an error unless the directory belongs to a broker without partitions.
+// unknown is the reason why the directory was not recognised as a broker's, or nil.
 func (a *App) nothing(f *inspectFlags, all int64, unknown error) error {
 	filtered := len(f.topics) > 0 || len(f.partitions) > 0
 	switch {
 	case unknown != nil && all == 0:
-		return fmt.Errorf("%s is no data directory of a broker: it has neither broker.lock nor partitions (%w); --data-dir wants one that serve has as log.dirs", f.dir, unknown)
+		return fmt.Errorf("%s is not a broker's data directory: it has neither broker.lock nor partitions (%w); "+
+			"--data-dir must be one of the broker's log.dirs", f.dir, unknown)
 	case filtered && all == 0:
-		return fmt.Errorf("%s has no partitions yet, so none that --topic and --partition name", f.dir)
+		return fmt.Errorf("%s has no partitions yet, so none matches --topic and --partition", f.dir)
 	case filtered:
-		return fmt.Errorf("none of the %s in %s is one that --topic and --partition name; without them all are listed", count(all, "shard"), f.dir)
+		return fmt.Errorf("none of the %s in %s matches --topic and --partition; without them all are listed", count(all, "shard"), f.dir)
 	}
 	escape.Fprintf(a.Err, "%s is a broker's data directory and has no partitions yet\n", f.dir)
 	return nil
@@ -131,8 +135,8 @@ type inspection struct {
 	out     *bufio.Writer
 	encoder *json.Encoder
 	topic   string
-	all     int64 // shards, also those that are not asked for
-	// of the segment that is walked
+	all     int64 // The number of shards, including those filtered out.
+	// appends and records count within the current segment.
 	appends, records int64
 	total            inspectSummary
 }
@@ -172,7 +176,7 @@ func (i *inspection) print(object any, format string, args ...any) error {
 	return err
 }
 
-// directory tells which of a broker's directories is inspected.
+// directory prints the role of the inspected directory among its broker's data directories.
 func (i *inspection) directory(r broker.Role) error {
 	object := struct {
 		Type    string   `json:"type"`
@@ -186,17 +190,17 @@ func (i *inspection) directory(r broker.Role) error {
 	switch {
 	case r.First != "":
 		object.Role, object.NodeID = "further", &r.NodeID
-		line = fmt.Sprintf("a further data directory of broker %d, whose first, with its topics, settings and groups, is %s", r.NodeID, r.First)
+		line = fmt.Sprintf("a further data directory of broker %d, whose topics, settings and groups are in %s", r.NodeID, r.First)
 	case len(r.Further) > 0:
 		object.Role = "first"
-		line = "the first data directory of its broker; partitions are in " + strings.Join(r.Further, ", ") + " besides"
+		line = "the first data directory of its broker; more partitions are in " + strings.Join(r.Further, ", ")
 	}
 	return i.print(object, "%s: %s", i.flags.dir, line)
 }
 
 func (i *inspection) shard(s *inspect.ShardInfo) error {
 	i.all++
-	// A shard whose file does not tell may be of any topic.
+	// A shard whose topic is unknown matches every --topic.
 	if len(i.flags.topics) > 0 && s.Topic != "" && !slices.Contains(i.flags.topics, s.Topic) ||
 		len(i.flags.partitions) > 0 && !slices.Contains(i.flags.partitions, s.ID.Partition) {
 		return inspect.ErrSkipShard
@@ -240,7 +244,8 @@ func (i *inspection) end(s *inspect.SegmentInfo) error {
 		FileBytes   int64  `json:"file_bytes"`
 		Appends     int64  `json:"appends"`
 		Records     int64  `json:"records"`
-	}{"segment", s.Path, s.Number, s.Generation, s.BaseOffset, s.EndOffset, s.LeaderEpoch, s.Created, s.Bytes, s.FileBytes, i.appends, i.records},
+	}{"segment", s.Path, s.Number, s.Generation, s.BaseOffset, s.EndOffset, s.LeaderEpoch, s.Created,
+		s.Bytes, s.FileBytes, i.appends, i.records},
 		"  segment %d generation %d: %s, %s, %s, %d of %d bytes, epoch %d", s.Number, s.Generation, offsets,
 		count(i.appends, "append"), count(i.records, "record"), s.Bytes, s.FileBytes, s.LeaderEpoch)
 }
@@ -273,11 +278,13 @@ func (i *inspection) append(s *inspect.SegmentInfo, position int64, h *model.App
 		LastSequence  int32  `json:"last_sequence"`
 		BodyCodec     string `json:"body_codec"`
 		ContentBytes  uint32 `json:"content_bytes,omitempty"`
-	}{"append", position, h.Length, h.Kind.String(), h.Flags.String(), h.Codec.String(), h.BaseOffset, h.LastOffset, h.RecordCount, h.BlockCount,
+	}{"append", position, h.Length, h.Kind.String(), h.Flags.String(), h.Codec.String(),
+		h.BaseOffset, h.LastOffset, h.RecordCount, h.BlockCount,
 		h.LeaderEpoch, h.BaseTimestamp, h.MaxTimestamp, h.ProducerID, h.ProducerEpoch, h.BaseSequence, h.LastSequence,
 		h.BodyCodec.String(), h.ContentLength},
-		"    append at %d: %v, offsets %d to %d, %s, %d bytes, epoch %d, producer %d epoch %d sequences %d to %d", position, kindOf(h), h.BaseOffset,
-		h.LastOffset, count(int64(h.RecordCount), "record"), h.Length, h.LeaderEpoch, h.ProducerID, h.ProducerEpoch, h.BaseSequence, h.LastSequence)
+		"    append at %d: %v, offsets %d to %d, %s, %d bytes, epoch %d, producer %d epoch %d sequences %d to %d",
+		position, kindOf(h), h.BaseOffset, h.LastOffset, count(int64(h.RecordCount), "record"), h.Length,
+		h.LeaderEpoch, h.ProducerID, h.ProducerEpoch, h.BaseSequence, h.LastSequence)
 }
 
 func kindOf(h *model.AppendHeader) string {
@@ -287,7 +294,7 @@ func kindOf(h *model.AppendHeader) string {
 	return h.Kind.String()
 }
 
-// inspectedRecord has the fields of the JSON form of consume.
+// inspectedRecord is a record in JSON, with the same field names as consume uses.
 type inspectedRecord struct {
 	Type        string       `json:"type"`
 	Offset      int64        `json:"offset"`
@@ -302,7 +309,8 @@ type inspectedRecord struct {
 func (i *inspection) record(_ *inspect.SegmentInfo, h *model.AppendHeader, r *model.Record) error {
 	timestamp := h.BaseTimestamp + r.TimestampDelta
 	if !i.flags.json {
-		_, err := fmt.Fprintf(i.out, "      record %d: timestamp %d, key %s, value %s\n", r.Offset, timestamp, quoted(r.Key), quoted(r.Value))
+		_, err := fmt.Fprintf(i.out,
+			"      record %d: timestamp %d, key %s, value %s\n", r.Offset, timestamp, quoted(r.Key), quoted(r.Value))
 		return err
 	}
 	j := inspectedRecord{Type: "record", Offset: r.Offset, Timestamp: timestamp}
@@ -316,7 +324,7 @@ func (i *inspection) record(_ *inspect.SegmentInfo, h *model.AppendHeader, r *mo
 	return i.encoder.Encode(j)
 }
 
-// quotedBytesMax bounds what a line shows of a key or value.
+// quotedBytesMax limits how much of a key or value a line shows.
 const quotedBytesMax = 100
 
 func quoted(b []byte) string {
@@ -329,7 +337,7 @@ func quoted(b []byte) string {
 	return fmt.Sprintf("%q", b)
 }
 
-// storedHeaders puts the headers of a record into the form of consume.
+// storedHeaders converts a record's stored headers to the JSON form that consume uses.
 func storedHeaders(raw []byte) ([]jsonHeader, error) {
 	var headers []jsonHeader
 	reader := model.ReadHeaders(raw)
@@ -339,7 +347,7 @@ func storedHeaders(raw []byte) ([]jsonHeader, error) {
 	return headers, reader.Err()
 }
 
-// note tells what limits the inspection.
+// note prints a remark about a limitation of the inspection.
 func (i *inspection) note(text string) error {
 	return i.print(struct {
 		Type string `json:"type"`

@@ -56,7 +56,7 @@ func TestInspect(t *testing.T) {
 	flipLast(t, path)
 	f(1, []string{"--topic", "a"}, "DAMAGE "+path+" at ", "1 damage")
 	f(0, []string{"--topic", "b"}, "0 damages")
-	for want, args := range map[string][]string{"say which directory": {"inspect"}, "no such file": {"inspect", "--data-dir", "/does/not/exist"}} {
+	for want, args := range map[string][]string{"name the data directory": {"inspect"}, "no such file": {"inspect", "--data-dir", "/does/not/exist"}} {
 		if code, _, errOut := run(t, "", args...); code == 0 || !strings.Contains(errOut, want) {
 			t.Errorf("%q: code %d, %s", args, code, errOut)
 		}
@@ -71,11 +71,11 @@ func TestInspectNothing(t *testing.T) {
 			t.Errorf("code %d, want %d, %s, want %q", got, code, errOut, want)
 		}
 	}
-	f(1, "is no data directory of a broker", t.TempDir())
+	f(1, "is not a broker's data directory", t.TempDir())
 	dir := filepath.Join(t.TempDir(), "data")
 	c := serve(t, dir)
 	f(0, "has no partitions yet\n", dir)
-	f(1, "so none that", dir, "--topic", "a")
+	f(1, "so none matches", dir, "--topic", "a")
 	run(t, "x\n", "produce", "a", "--broker", c.address)
 	f(1, "none of the 1 shard in", dir, "--topic", "nosuch")
 	c.end(syscall.SIGTERM)

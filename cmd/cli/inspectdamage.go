@@ -22,12 +22,14 @@ func (a *App) reportDamage(dir string, fs diskio.FS) (found bool, err error) {
 			return err
 		},
 		Damage: func(d *inspect.Damage) error {
-			if d.NextGood == 0 { // no consumer will stop there: a torn tail, for example, which the next start cuts off
+			// No consumer will stop here. An example is a torn tail, which the next start truncates.
+			if d.NextGood == 0 {
 				_, err := fmt.Fprintln(a.Out, "note:", escape.Text(d.Error()))
 				return err
 			}
 			found = true
-			_, err := fmt.Fprintf(a.Out, "topic %q partition %d has damage that cannot be repaired: %v\n", shard.Topic, shard.ID.Partition, escape.Text(d.Error()))
+			_, err := fmt.Fprintf(a.Out, "topic %q partition %d has damage that cannot be repaired: %v\n",
+				shard.Topic, shard.ID.Partition, escape.Text(d.Error()))
 			return err
 		},
 	})

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// jsonReader reads one JSON object after the other, or arrays of them.
+// jsonReader reads records from a stream of JSON objects, or of arrays of objects.
 type jsonReader struct {
 	decoder *json.Decoder
 	lines   *lineCounter
@@ -59,7 +59,7 @@ func (r *jsonReader) read() (*kgo.Record, error) {
 	return record, nil
 }
 
-// decode steps over the brackets of arrays to the next record.
+// decode decodes the next record, skipping the brackets of arrays.
 func (r *jsonReader) decode(j *jsonRecord) error {
 	for {
 		r.decoder.More() // skips white space
@@ -95,7 +95,7 @@ func (r *jsonReader) place() string {
 
 const jsonExample = `a record is an object like {"key":"k","value":"v"}`
 
-// explainJSON says what was expected in place of the decoder's view of it.
+// explainJSON replaces a decoder's error with one that says what was expected.
 func explainJSON(err error) error {
 	var syntax *json.SyntaxError
 	var mismatch *json.UnmarshalTypeError
@@ -107,16 +107,17 @@ func explainJSON(err error) error {
 	case errors.As(err, &syntax):
 		return fmt.Errorf("not JSON (%w); %s", syntax, jsonExample)
 	case errors.As(err, &mismatch) && mismatch.Field == "":
-		return fmt.Errorf("%s is no record; %s", article(mismatch.Value), jsonExample)
+		return fmt.Errorf("%s is not a record; %s", article(mismatch.Value), jsonExample)
 	case errors.As(err, &mismatch):
 		return fmt.Errorf("field %s is %s and must be %s", mismatch.Field, article(mismatch.Value), expected(mismatch))
 	case strings.HasPrefix(err.Error(), "json: unknown field "):
-		return fmt.Errorf("%s; those of a record are key, key_base64, value, value_base64, headers, partition and timestamp", strings.TrimPrefix(err.Error(), "json: "))
+		return fmt.Errorf("%s; a record's fields are key, key_base64, value, value_base64, headers, partition and timestamp",
+			strings.TrimPrefix(err.Error(), "json: "))
 	}
 	return err
 }
 
-// article makes "a number" of "number"; "number 1.5" stays as it is.
+// article adds "a" or "an" to the name of a JSON type. Other texts, such as "number 1.5", are returned unchanged.
 func article(value string) string {
 	switch value {
 	case "number", "string", "bool":
@@ -144,11 +145,11 @@ func expected(mismatch *json.UnmarshalTypeError) string {
 	return `an object like {"key":"h","value":"v"}`
 }
 
-// lineCounter knows on which line a byte of its input stands.
+// lineCounter is a reader that maps byte positions of its input to line numbers.
 type lineCounter struct {
 	in        io.Reader
 	read      int64
-	forgotten int     // line ends before those that are kept
+	forgotten int     // Line ends dropped from ends.
 	ends      []int64 // positions after line ends
 }
 
@@ -175,12 +176,12 @@ func (c *lineCounter) before(position int64) int {
 	return n
 }
 
-// forget frees what is only needed for positions before this one.
+// forget drops the line ends before position, to limit memory use.
 func (c *lineCounter) forget(position int64) {
 	n := c.before(position)
 	c.forgotten += n
 	c.ends = c.ends[:copy(c.ends, c.ends[n:])]
 }
 
-// line returns the number of the line, from 1, that the byte before the position stands on.
+// line returns the 1-based number of the line that holds the byte before position.
 func (c *lineCounter) line(position int64) int { return c.forgotten + c.before(position) + 1 }

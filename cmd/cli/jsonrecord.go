@@ -12,10 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// jsonRecord is the JSON form of a record, which consume writes and produce reads. Bytes that are valid
-// UTF-8 stand in key, value and the like; others in the field of the same name with _base64, and the plain
-// field is left out. null is a null key or value, which differs from "". Order and duplicates of headers are
-// kept. Times are milliseconds since 1970.
+// jsonRecord is the JSON form of a record, which consume writes and produce reads. Valid UTF-8 appears in key, value and so on;
+// other bytes appear in the field with the suffix _base64, and the plain field is omitted. A null key or value differs from "".
+// Headers keep their order and duplicates. Times are milliseconds since 1970.
 type jsonRecord struct {
 	Topic         string       `json:"topic,omitempty"`
 	Partition     *int32       `json:"partition,omitempty"`
@@ -29,9 +28,9 @@ type jsonRecord struct {
 	ValueBase64   *string      `json:"value_base64,omitempty"`
 	Headers       []jsonHeader `json:"headers,omitempty"`
 
-	DeliveryCount int32 `json:"delivery_count,omitempty"` // from consume --share; produce reads over it
+	DeliveryCount int32 `json:"delivery_count,omitempty"` // Set by consume --share; produce ignores it.
 
-	// From consume --schema-registry. produce reads over them.
+	// These are set by consume --schema-registry; produce ignores them.
 	KeySchemaID   int32           `json:"key_schema_id,omitempty"`
 	KeyDecoded    json.RawMessage `json:"key_decoded,omitempty"`
 	KeyError      string          `json:"key_error,omitempty"`
@@ -47,7 +46,7 @@ type jsonHeader struct {
 	ValueBase64 *string  `json:"value_base64,omitempty"`
 }
 
-// optional is a string that may be null or not there at all.
+// optional is a JSON string that may also be null or absent.
 type optional struct {
 	there, null bool
 	text        string
@@ -59,7 +58,7 @@ func (o optional) MarshalJSON() ([]byte, error) {
 	if o.null {
 		return []byte("null"), nil
 	}
-	// Marshal would escape <, > and &, which nobody asked for.
+	// json.Marshal would needlessly escape <, > and &.
 	var b bytes.Buffer
 	encoder := json.NewEncoder(&b)
 	encoder.SetEscapeHTML(false)
@@ -76,7 +75,7 @@ func (o *optional) UnmarshalJSON(b []byte) error {
 	return json.Unmarshal(b, &o.text)
 }
 
-// toText splits bytes into the two fields.
+// toText converts bytes to a plain field or, if they are not UTF-8, a base64 field.
 func toText(b []byte) (optional, *string) {
 	switch {
 	case b == nil:
@@ -88,7 +87,7 @@ func toText(b []byte) (optional, *string) {
 	return optional{}, &encoded
 }
 
-// toBytes joins the two fields. nil means null or not there.
+// toBytes is the inverse of toText. It returns nil for a null or absent value.
 func toBytes(name string, text optional, encoded *string) ([]byte, error) {
 	switch {
 	case text.there && encoded != nil:
@@ -112,7 +111,7 @@ func notNil(b []byte) []byte {
 	return b
 }
 
-// newJSONRecord is the form of a consumed record.
+// newJSONRecord converts a consumed record.
 func newJSONRecord(r *kgo.Record) jsonRecord {
 	timestamp := r.Timestamp.UnixMilli()
 	j := jsonRecord{Topic: r.Topic, Partition: &r.Partition, Offset: &r.Offset, Timestamp: &timestamp, TimestampType: "create"}
@@ -143,8 +142,8 @@ func newJSONHeader(name, value []byte) jsonHeader {
 	return h
 }
 
-// record is the record to produce. What only a consumed record has (topic, offset and the like) is read
-// over, so that the output of consume can be produced again.
+// record returns the record to produce. It ignores the fields that only a consumed record has, such as topic and offset, so
+// that the output of consume can be produced again.
 func (j *jsonRecord) record() (*kgo.Record, error) {
 	r := &kgo.Record{Partition: -1}
 	if !j.Value.there && j.ValueBase64 == nil {

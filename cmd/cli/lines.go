@@ -11,15 +11,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// lineBytesMax bounds one input line unless batches may be larger: an input without line ends must not fill the memory.
+// lineBytesMax limits an input line, unless --batch-bytes is larger, so that input without line ends cannot exhaust memory.
 const lineBytesMax = 64 << 20
 
-// lineReader makes a record of each line: the value, or key, separator and value. The line end, LF or CR LF,
-// does not belong to it; the last line needs none. Empty lines are records only without a separator and before
-// another record, or if raw is set.
+// lineReader makes a record of each line: the value, or key, separator and value. It strips the line end (LF or CR LF), which
+// the last line may lack. With a separator, it skips empty lines. Without one, an empty line becomes a record if a non-empty
+// line follows it, or if raw is set.
 type lineReader struct {
 	in        *bufio.Reader
-	separator []byte // nil: no keys
+	separator []byte // nil if lines have no keys
 	raw       bool
 	bytesMax  int
 	warn      func(string) // may be nil
@@ -83,8 +83,8 @@ func (r *lineReader) place() string {
 	return fmt.Sprintf("input line %d", n)
 }
 
-// checkCRLines looks for the "Macintosh" text of spreadsheets in an input without any LF. Only a second key is an error,
-// since single messages such as those of HL7 have these line ends too.
+// checkCRLines examines an input without any LF for CR line ends, which spreadsheets write as "Macintosh" text. It returns an
+// error only if it finds a second key, and otherwise warns, because single messages such as HL7's use CR too.
 func (r *lineReader) checkCRLines(input []byte) error {
 	const remedy = `convert them with tr '\r' '\n', or give --raw if one record is intended`
 	switch _, rest, _ := bytes.Cut(input, []byte("\r")); {
@@ -97,7 +97,7 @@ func (r *lineReader) checkCRLines(input []byte) error {
 	return nil
 }
 
-// line returns the next line in memory of its own.
+// line returns the next line in a newly allocated slice.
 func (r *lineReader) line() ([]byte, error) {
 	var line []byte
 	for {
@@ -106,7 +106,8 @@ func (r *lineReader) line() ([]byte, error) {
 		switch {
 		case errors.Is(err, bufio.ErrBufferFull):
 			if len(line) > r.bytesMax {
-				return nil, fmt.Errorf("input line %d is longer than %d bytes: a record must fit the topic's max.message.bytes and --batch-bytes", r.n+1, r.bytesMax)
+				return nil, fmt.Errorf("input line %d is longer than %d bytes: "+
+					"a record must fit the topic's max.message.bytes and --batch-bytes", r.n+1, r.bytesMax)
 			}
 			continue
 		case err != nil && err != io.EOF:

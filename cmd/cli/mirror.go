@@ -23,7 +23,7 @@ func (a *App) mirrorCommand() *cobra.Command {
 		Use:   "mirror",
 		Short: "Copy a running Kafka into this cluster at the same offsets, and take over from it",
 		Args:  noArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return usagef("name what to do: %s", commandNames(cmd)) },
+		RunE:  func(cmd *cobra.Command, _ []string) error { return usagef("name a subcommand: %s", commandNames(cmd)) },
 	}
 	cmd.AddCommand(a.mirrorStartCommand(), a.mirrorStatusCommand(), a.mirrorPromoteCommand(), a.mirrorAcknowledgeCommand())
 	return cmd
@@ -32,7 +32,7 @@ func (a *App) mirrorCommand() *cobra.Command {
 // mirrorTimeout is the default of --timeout for the commands that wait for the source.
 const mirrorTimeout = mirror.PromoteTimeout + 5*time.Second
 
-// ifGiven returns value if the flag is on the command line.
+// ifGiven returns a pointer to value if the flag is on the command line, and nil otherwise.
 func ifGiven[T any](cmd *cobra.Command, flag string, value T) *T {
 	if !cmd.Flags().Changed(flag) {
 		return nil
@@ -76,11 +76,11 @@ func (a *App) mirrorStartCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "start HOST:PORT[,...]",
-		Short: "Start to copy a source cluster, or change how",
+		Short: "Start mirroring a source cluster, or change the mirror's settings",
 		Long: `Copy the topics of a Kafka or millrace cluster with their offsets, configs and committed offsets, and its ACLs and quotas,
 and keep following it. Clients can read the copies but not write them. The source is only read.
 
-Run it again to change addresses or flags; those that you leave out stay. The brokers need millrace.admin.write=true.`,
+Run it again to change addresses or flags; those that you omit keep their values. The brokers need millrace.admin.write=true.`,
 		Example: `  millrace mirror start kafka1:9092
   millrace mirror start kafka1:9093,kafka2:9093 --source-config /etc/millrace/source.properties --exclude 'test-.*' --throttle 50MB`,
 		Args: func(_ *cobra.Command, args []string) error {
@@ -102,7 +102,8 @@ Run it again to change addresses or flags; those that you leave out stay. The br
 				return a.printJSON(started)
 			}
 			if space := started.Space; space != nil {
-				fmt.Fprintf(a.Out, "what is left to copy takes %s with its replicas; %s are free\n", size(space.NeededBytes), size(space.FreeBytes))
+				fmt.Fprintf(a.Out,
+					"what is left to copy takes %s with its replicas; %s are free\n", size(space.NeededBytes), size(space.FreeBytes))
 			}
 			a.printMirrorNotes(started.Skipped, started.Notes)
 			_, err = escape.Fprintf(a.Out, "mirroring %s of cluster %s; `millrace mirror status` shows the progress\n",
@@ -112,10 +113,12 @@ Run it again to change addresses or flags; those that you leave out stay. The br
 	}
 	admin.addFlags(cmd, mirrorTimeout)
 	flags := cmd.Flags()
-	flags.StringVar(&f.configFile, "source-config", "", "`FILE` of Kafka client properties with TLS and login for the source; every node reads it at this path")
-	flags.StringVar(&f.topics, "topics", "", "`REGEX` of whole names to copy (default: all); a leading __ has to be spelled out")
+	flags.StringVar(&f.configFile, "source-config", "",
+		"`FILE` of Kafka client properties with TLS and login for the source; every node reads it at this path")
+	flags.StringVar(&f.topics, "topics", "", "`REGEX` of whole names to copy (default: all); a leading __ must be written explicitly")
 	flags.StringVar(&f.exclude, "exclude", "", "`REGEX` of whole names to leave out")
-	flags.StringVar(&f.throttle, "throttle", "", "`RATE` in bytes per second, like 50MB, that all nodes together fetch; 0 lifts it")
+	flags.StringVar(&f.throttle, "throttle", "",
+		"`RATE` in bytes per second, like 50MB, that all nodes together fetch; 0 removes the limit")
 	flags.BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
@@ -157,8 +160,8 @@ func (a *App) mirrorAcknowledgeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "acknowledge TOPIC... | --all",
 		Short: "Accept the missed and stray records that status reports",
-		Long: `Accept that topics lack records which the source deleted before they were copied, or took after the promotion. They no longer
-count for status --check and the metrics. Later ones do.`,
+		Long: `Accept that topics lack records which the source deleted before they were copied, or accepted after the promotion.
+They no longer count for status --check and the metrics. Later ones do.`,
 		Args: topicsOrAll(&request.All),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			request.Topics = args
@@ -190,11 +193,11 @@ func (a *App) mirrorPromoteCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "promote TOPIC... | --all",
-		Short: "End the copying of topics and make them writable",
+		Short: "Stop mirroring topics and make them writable",
 		Long: `Stop the producers, let the consumers commit and stop, promote, and start both with this cluster's address.
 
 It is refused while the source has a writer, an open transaction or a live group on the topics. All topics are promoted or
-none, and the command can be repeated after any failure. It waits for as long as the copy gains on the source. Only --fence
+none, and the command can be repeated after any failure. It waits for as long as the copy is catching up. Only --fence
 changes the source.`,
 		Example: `  millrace mirror promote orders payments
   millrace mirror promote --all --fence
@@ -203,7 +206,7 @@ changes the source.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			request.Topics = args
 			if request.Fence && request.Force {
-				return usagef("--force does not ask the source, so it cannot --fence it")
+				return usagef("--force does not contact the source, so it cannot --fence it")
 			}
 			ctx, stop := interruptible(cmd.Context())
 			defer stop()
@@ -222,7 +225,8 @@ changes the source.`,
 	flags := cmd.Flags()
 	flags.BoolVar(&request.All, "all", false, "promote all mirror topics, and end the mirror")
 	flags.BoolVar(&request.Fence, "fence", false, "first stop the writes to the topics on the source, and print how to undo that")
-	flags.BoolVar(&request.Force, "force", false, "do without the source: what is not copied is lost, and open transactions are aborted")
+	flags.BoolVar(&request.Force, "force", false,
+		"promote without the source: records not yet copied are lost, and open transactions are aborted")
 	flags.BoolVar(&request.DryRun, "dry-run", false, "only check")
 	flags.BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
@@ -231,7 +235,7 @@ changes the source.`,
 // promotePause lets the mirror copy offsets and configs between two attempts at a promotion.
 const promotePause = time.Second
 
-// promote repeats the request while the copy catches up, and shows how far that is.
+// promote repeats the request while the copy catches up, and prints the progress.
 func (a *App) promote(cmd *cobra.Command, admin *adminClient, request mirror.PromoteRequest) (promotion mirror.Promotion, _ error) {
 	for ctx := cmd.Context(); ; {
 		switch err := admin.post(cmd, a.Environ, "mirror/promote", request, &promotion); {
@@ -241,8 +245,10 @@ func (a *App) promote(cmd *cobra.Command, admin *adminClient, request mirror.Pro
 			if !sleep.For(ctx, promotePause) {
 				return promotion, fmt.Errorf("interrupted, and nothing is promoted: %w", err)
 			}
-		case errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, context.DeadlineExceeded) || err != nil && ctx.Err() != nil:
-			return promotion, fmt.Errorf("the outcome is not known, and with --fence the source may be fenced: repeat the command (%w)", err)
+		case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, context.DeadlineExceeded),
+			err != nil && ctx.Err() != nil:
+			return promotion, fmt.Errorf("the outcome is not known, and with --fence the source may be fenced: "+
+				"repeat the command (%w)", err)
 		default:
 			return promotion, err
 		}
@@ -279,7 +285,7 @@ func (a *App) printPromotion(request mirror.PromoteRequest, p mirror.Promotion) 
 	return err
 }
 
-// printUndo takes "is" or "was": a fence may have been lifted since it was set.
+// printUndo prints the commands that lift the source's fences. tense is "is", or "was" if a fence may have been lifted since.
 func printUndo(w io.Writer, tense string, commands []string) {
 	if len(commands) > 0 {
 		fmt.Fprintf(w, "The source %s fenced. To let its producers write again:\n", tense)

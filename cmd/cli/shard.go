@@ -16,7 +16,7 @@ func (a *App) shardCommand() *cobra.Command {
 		Use:   "shard",
 		Short: "List the logs of partitions and where they are",
 		Args:  noArgs,
-		RunE:  func(*cobra.Command, []string) error { return usagef("name what to do: list") },
+		RunE:  func(*cobra.Command, []string) error { return usagef("name a subcommand: list") },
 	}
 	cmd.AddCommand(a.shardListCommand())
 	return cmd

@@ -21,7 +21,7 @@ func (a *App) topicCommand() *cobra.Command {
 		Short: "Create, list, describe, alter and delete topics, and their oldest records; elect leaders",
 		Args:  noArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return usagef("name what to do: create, list, describe, alter, elect, delete or delete-records")
+			return usagef("name a subcommand: create, list, describe, alter, elect, delete or delete-records")
 		},
 	}
 	cmd.AddCommand(a.topicCreateCommand(), a.topicListCommand(), a.topicDescribeCommand(), a.topicAlterCommand(), a.topicDeleteCommand(),

@@ -107,7 +107,7 @@ func mustSucceed(t *testing.T, err error) {
 
 func TestTransactionUsage(t *testing.T) {
 	o := operator{t, []string{"--broker", ":x"}}
-	o.want(2, "it is one of Empty, Ongoing", "transaction", "list", "--state", "open")
+	o.want(2, "must be one of Empty, Ongoing", "transaction", "list", "--state", "open")
 	o.want(2, "is not a regular expression", "txn", "ls", "--pattern", "*")
 	o.want(2, "must be 0 or more", "transactions", "list", "--older-than", "-1s")
 	o.want(2, "use --older-than", "transaction", "list", "--duration-filter", "5")

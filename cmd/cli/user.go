@@ -29,7 +29,9 @@ func parentCommand(name, short string, children ...*cobra.Command) *cobra.Comman
 		names = append(names, child.Name())
 	}
 	cmd := &cobra.Command{Use: name, Short: short, Args: noArgs,
-		RunE: func(*cobra.Command, []string) error { return usagef("name what to do: %s", strings.Join(names, ", ")) }}
+		RunE: func(*cobra.Command, []string) error {
+			return usagef("name a subcommand: %s", strings.Join(names, ", "))
+		}}
 	cmd.AddCommand(children...)
 	return cmd
 }
@@ -194,7 +196,8 @@ func (a *App) userDeleteCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
 				if flags.user == args[0] {
-					return fmt.Errorf("user %s is this command's login, which would end halfway: use another user, or --data-dir on a broker's host", args[0])
+					return fmt.Errorf("user %s is this command's login, which would end halfway: "+
+						"use another user, or --data-dir on a broker's host", args[0])
 				}
 				found, err := s.users(ctx, args[0])
 				if err == nil && len(found) == 0 {
@@ -223,7 +226,8 @@ func (a *App) warnOfUnknownUsers(ctx context.Context, s *session, names ...strin
 			continue
 		}
 		if found, err := s.users(ctx, name); err == nil && len(found) == 0 {
-			escape.Fprintf(a.Err, "warning: user %s is not in `millrace user list`: check the name, unless it logs in by certificate or token\n", name)
+			escape.Fprintf(a.Err,
+				"warning: user %s is not in `millrace user list`: check the name, unless it logs in by certificate or token\n", name)
 		}
 	}
 }
