@@ -30,7 +30,7 @@ type mirrorStatusFlags struct {
 	brokers               []string
 }
 
-// mirrorReport is what `mirror status --json` prints.
+// mirrorReport is the output of `mirror status --json`.
 type mirrorReport struct {
 	admin.MirrorStatus
 	Verified   *verify.Result `json:"verified,omitempty"`
@@ -42,7 +42,7 @@ func (a *App) mirrorStatusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show progress, lag and faults, or compare every record",
-		Long: `Show what is copied, the lag and the time left, and what needs attention. Counts are of offsets.
+		Long: `Show the progress, the lag, the time left and any faults. Counts are in offsets.
 
 --verify reads both clusters as a client and compares every record that both have by now (of a compacted topic, the last
 value of each key), the configs and the committed offsets. It names the first difference and then exits with 1.`,
@@ -63,9 +63,11 @@ value of each key), the configs and the committed offsets. It names the first di
 	f.admin.addFlags(cmd, adminTimeout)
 	flags := cmd.Flags()
 	flags.BoolVar(&f.verify, "verify", false, "compare records, configs and committed offsets with the source's")
-	flags.BoolVar(&f.check, "check", false, "exit with 1 if there is a fault, such as a topic that is stopped or not mirrored, or a stray write, or no mirror")
+	flags.BoolVar(&f.check, "check", false,
+		"exit with 1 if there is no mirror, or a fault such as a stopped or skipped topic or a stray write")
 	flags.StringVar(&f.sourceConfig, "source-config", "", "`FILE` of Kafka client properties with which --verify reads the source")
-	flags.StringSliceVarP(&f.brokers, "broker", "b", nil, "HOST:PORT at which --verify reads this cluster (default: from the client config, or the node's first listener)")
+	flags.StringSliceVarP(&f.brokers, "broker", "b", nil,
+		"HOST:PORT at which --verify reads this cluster (default: from the client config, or the node's first listener)")
 	flags.BoolVar(&f.asJSON, "json", false, "print JSON")
 	return cmd
 }
@@ -84,7 +86,10 @@ func (a *App) mirrorStatus(ctx context.Context, f *mirrorStatusFlags) error {
 		result, err = f.compare(ctx, report.MirrorStatus)
 		if err != nil {
 			report.Difference, err = err.Error(), fmt.Errorf("not verified: %w", err)
-		} else if report.Verified = &result; !f.asJSON {
+		} else {
+			report.Verified = &result
+		}
+		if err == nil && !f.asJSON {
 			_, err = fmt.Fprintf(a.Out, "verified: %s in %s, their configs and %s are the source's\n",
 				count(result.Records, "record"), count(int64(result.Topics), "topic"), count(int64(result.Offsets), "committed offset"))
 			if left := len(report.Topics) - result.Topics; left > 0 {
@@ -119,7 +124,7 @@ func mirrorSummary(s mirror.Status) string {
 	case s.Lag == 0:
 		return "no lag; " + rate
 	case s.SecondsLeft == nil:
-		return fmt.Sprintf("%s copied, lag %d, which does not shrink; %s", percentCopied(s.Progress), s.Lag, rate)
+		return fmt.Sprintf("%s copied, lag %d, not shrinking; %s", percentCopied(s.Progress), s.Lag, rate)
 	}
 	left := time.Duration(min(math.Ceil(*s.SecondsLeft), 1e9)) * time.Second
 	return fmt.Sprintf("%s copied, lag %d, about %v left; %s", percentCopied(s.Progress), s.Lag, left, rate)
@@ -135,7 +140,8 @@ func (a *App) printMirrorStatus(s mirror.Status) error {
 		escape.Fprintf(a.Out, "--topics %s --exclude %s\n", escape.Word(cmp.Or(s.Filter, ".*")), cmp.Or(escape.Word(s.Exclude), "''"))
 	}
 	if s.State == "active" {
-		fmt.Fprintf(a.Out, "%s\nconfigs, and offsets of %s, as of %.0f s ago\n", mirrorSummary(s), count(int64(s.Groups), "group"), s.SyncAgeSeconds)
+		fmt.Fprintf(a.Out,
+			"%s\nconfigs, and offsets of %s, as of %.0f s ago\n", mirrorSummary(s), count(int64(s.Groups), "group"), s.SyncAgeSeconds)
 	}
 	_, err := fmt.Fprint(a.Out, "\n", mirrorTable(s.Topics))
 	printUndo(a.Out, "was", s.Undo)
@@ -190,7 +196,8 @@ func (f *mirrorStatusFlags) compare(ctx context.Context, s admin.MirrorStatus) (
 	if f.sourceConfig == "" { // this cluster's credentials must not go to the source
 		sourceCtx = context.WithValue(ctx, environKey{}, []string(nil))
 	}
-	source, err := clientOfCluster(sourceCtx, &clientFlags{brokers: s.Addresses, configFile: f.sourceConfig, timeout: f.admin.timeout}, s.ClusterID)
+	remote := &clientFlags{brokers: s.Addresses, configFile: f.sourceConfig, timeout: f.admin.timeout}
+	source, err := clientOfCluster(sourceCtx, remote, s.ClusterID)
 	if err != nil {
 		return result, fmt.Errorf("the source: %w", err)
 	}
@@ -206,14 +213,14 @@ func (f *mirrorStatusFlags) compare(ctx context.Context, s admin.MirrorStatus) (
 	defer copied.Close()
 	var topics []verify.Topic
 	for _, t := range s.Topics {
-		if t.Ends == nil || t.Reason == "" { // a forced promotion has given up being equal
+		if t.Ends == nil || t.Reason == "" { // a topic promoted by force is not expected to match
 			topics = append(topics, verify.Topic{Name: t.Name, Ends: t.Ends})
 		}
 	}
 	return verify.Compare(ctx, source, copied, topics)
 }
 
-// clientOfCluster makes sure of the cluster, since a comparison of one with itself would always pass.
+// clientOfCluster connects and checks the cluster id, since comparing a cluster with itself would always pass.
 func clientOfCluster(ctx context.Context, f *clientFlags, id string) (*kgo.Client, error) {
 	client, err := f.consumer(ctx, kgo.MetadataMinAge(250*time.Millisecond))
 	if err != nil {
@@ -221,7 +228,7 @@ func clientOfCluster(ctx context.Context, f *clientFlags, id string) (*kgo.Clien
 	}
 	metadata, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, client)
 	if err == nil && (metadata.ClusterID == nil || *metadata.ClusterID != id) {
-		err = fmt.Errorf("%s is not of cluster %s", strings.Join(f.brokers, ","), id)
+		err = fmt.Errorf("%s does not belong to cluster %s", strings.Join(f.brokers, ","), id)
 	}
 	if err != nil {
 		client.Close()

@@ -22,11 +22,11 @@ const (
 	offsetFileFaultsMax = 20
 )
 
-// offsetFile is what the CSV file of reset-offsets says about one group.
+// offsetFile holds the offsets for one group from the CSV file of reset-offsets.
 type offsetFile struct {
 	path    string
 	offsets map[topicPartition]fileOffset
-	others  int // rows of other groups
+	others  int // The number of rows for other groups.
 }
 
 type fileOffset struct {
@@ -34,7 +34,7 @@ type fileOffset struct {
 	line   int
 }
 
-// csvRow has trimmed cells, the last of which is not empty.
+// csvRow is one row of the file. Its cells are trimmed, and trailing empty cells are dropped.
 type csvRow struct {
 	cells []string
 	line  int
@@ -65,7 +65,7 @@ func readOffsetFile(path, group string) (*offsetFile, error) {
 	return f, nil
 }
 
-// splitCSV uses the delimiter that gives the most rows of three cells or more. It drops comments and empty rows.
+// splitCSV parses text with whichever delimiter yields the most rows of at least three cells. It drops comments and empty rows.
 func splitCSV(text []byte) (best []csvRow) {
 	most := -1
 	for _, delimiter := range ",;\t| " {
@@ -113,13 +113,15 @@ func findColumns(rows []csvRow) (columns []string, data []csvRow, err error) {
 	}
 	for _, name := range []string{"topic", "partition", "offset"} {
 		if times[name] != 1 {
-			return nil, nil, fmt.Errorf("line %d: the header has %d columns for the %s and needs exactly one", header.line, times[name], name)
+			return nil, nil, fmt.Errorf("line %d: the header has %d columns for the %s and needs exactly one",
+				header.line, times[name], name)
 		}
 	}
 	return columns, slices.DeleteFunc(rows[first:], func(r csvRow) bool { return slices.Equal(r.cells, header.cells) }), nil
 }
 
-// isHeader asks for a row without numbers, since a topic may itself be named "topic".
+// isHeader reports whether no cell of the row begins with a digit. Column names cannot identify a header, since a topic may be
+// named "topic".
 func isHeader(row csvRow) bool {
 	return !slices.ContainsFunc(row.cells, func(cell string) bool { return cell != "" && cell[0] >= '0' && cell[0] <= '9' })
 }
@@ -181,7 +183,8 @@ func parseCell(name, cell string, bits int) (int64, error) {
 	}
 	n, err := strconv.ParseInt(digits, 10, bits)
 	if err != nil || n < 0 {
-		return 0, fmt.Errorf("%s %.40q is not a whole number from 0 on; write plain digits, without thousands separators or exponent", name, cell)
+		return 0, fmt.Errorf("%s %.40q is not a whole number of 0 or more; "+
+			"write plain digits, without thousands separators or exponent", name, cell)
 	}
 	return n, nil
 }
@@ -228,7 +231,7 @@ func missingPartition(details kadm.TopicDetails, tp topicPartition) error {
 	return fmt.Errorf("there is no topic %.250q; see `millrace topic list`", tp.Topic)
 }
 
-// writeOffsetFile writes what readOffsetFile and kafka-consumer-groups --from-file read.
+// writeOffsetFile writes rows in the format that readOffsetFile and kafka-consumer-groups --from-file read.
 func writeOffsetFile(w io.Writer, rows []resetRow) error {
 	var text bytes.Buffer
 	for _, r := range rows {

@@ -14,7 +14,7 @@ import (
 	"millrace/internal/sleep"
 )
 
-// Timestamps of ListOffsets that stand for a place in the log.
+// Special timestamps of ListOffsets.
 const (
 	logEnd   = -1
 	logStart = -2
@@ -33,7 +33,8 @@ type replicaName struct {
 	broker int32
 }
 
-// replicaOffsets asks once. Every replica is in the result: with offset -1 and an error if its broker did not tell.
+// replicaOffsets queries each replica once. Every replica is in the result; if its broker did not answer, it has offset -1 and
+// an error.
 func (s *session) replicaOffsets(ctx context.Context, q offsetQuery, replicas []replicaName) map[replicaName]kadm.ListedOffset {
 	listed, requests := map[replicaName]kadm.ListedOffset{}, map[int32]*kmsg.ListOffsetsRequest{}
 	for _, r := range replicas {
@@ -53,7 +54,8 @@ func (s *session) replicaOffsets(ctx context.Context, q offsetQuery, replicas []
 			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: r.Topic})
 		}
 		t := &req.Topics[len(req.Topics)-1]
-		t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: r.Partition, CurrentLeaderEpoch: -1, Timestamp: q.at})
+		partition := kmsg.ListOffsetsRequestTopicPartition{Partition: r.Partition, CurrentLeaderEpoch: -1, Timestamp: q.at}
+		t.Partitions = append(t.Partitions, partition)
 	}
 	delete(requests, -1)
 	requestEach(ctx, s, requests, func(id int32, resp kmsg.Response, err error) {
@@ -69,7 +71,8 @@ func (s *session) replicaOffsets(ctx context.Context, q offsetQuery, replicas []
 		}
 		for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
 			for _, p := range t.Partitions {
-				listed[replicaName{topicPartition{t.Topic, p.Partition}, id}] = kadm.ListedOffset{Offset: p.Offset, LeaderEpoch: p.LeaderEpoch, Err: kerr.ErrorForCode(p.ErrorCode)}
+				replica := replicaName{topicPartition{t.Topic, p.Partition}, id}
+				listed[replica] = kadm.ListedOffset{Offset: p.Offset, LeaderEpoch: p.LeaderEpoch, Err: kerr.ErrorForCode(p.ErrorCode)}
 			}
 		}
 	})
@@ -81,7 +84,7 @@ func (s *session) knownOffsets(ctx context.Context, q offsetQuery, set kadm.Topi
 	if len(set) == 0 {
 		return nil, nil
 	}
-	details, err := s.ListTopicsWithInternal(kadm.WithAuthorizedOps(ctx), set.Topics()...) // which bypasses the client's cache
+	details, err := s.ListTopicsWithInternal(kadm.WithAuthorizedOps(ctx), set.Topics()...) // WithAuthorizedOps bypasses the client's cache.
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +103,7 @@ func (s *session) knownOffsets(ctx context.Context, q offsetQuery, set kadm.Topi
 	return listed, ctx.Err()
 }
 
-// allOffsets needs an offset of every partition, and waits half the timeout for a failover.
+// allOffsets returns an offset for every partition, or fails. It waits up to half the timeout for a failover.
 func (s *session) allOffsets(ctx context.Context, q offsetQuery, set kadm.TopicsSet) (map[topicPartition]kadm.ListedOffset, error) {
 	partitions := partitionsOf(set)
 	for began := time.Now(); ; {
@@ -111,7 +114,8 @@ func (s *session) allOffsets(ctx context.Context, q offsetQuery, set kadm.Topics
 		}
 		tp := partitions[at]
 		err = listed[tp].Err
-		moving := errors.Is(err, kerr.LeaderNotAvailable) || errors.Is(err, kerr.NotLeaderForPartition) || errors.Is(err, kerr.OffsetNotAvailable)
+		moving := errors.Is(err, kerr.LeaderNotAvailable) || errors.Is(err, kerr.NotLeaderForPartition) ||
+			errors.Is(err, kerr.OffsetNotAvailable)
 		if !moving || time.Since(began) > s.timeout/2 || !sleep.For(ctx, 100*time.Millisecond) {
 			return nil, s.explainOffset(ctx, q, tp, err)
 		}

@@ -14,7 +14,8 @@ import (
 
 const passwordBytesMax = 1024
 
-// readPassword takes a password from a file, the terminal or standard input. Arguments are readable by other users.
+// readPassword reads a password from a file, the terminal or standard input. It is never an argument, which other users could
+// read.
 func (a *App) readPassword(file string) (string, error) {
 	var text []byte
 	var err error
@@ -35,7 +36,8 @@ func (a *App) readPassword(file string) (string, error) {
 	return password, nil
 }
 
-// askPassword uses raw mode, in which Ctrl-C is input and so cannot leave the terminal without echo.
+// askPassword prompts twice for a password. It uses raw mode, in which Ctrl-C is ordinary input and so cannot leave the
+// terminal with echo turned off.
 func (a *App) askPassword(in *os.File) ([]byte, error) {
 	state, err := term.MakeRaw(int(in.Fd()))
 	if err != nil {

@@ -36,7 +36,7 @@ func TestPatience(t *testing.T) {
 		t.Errorf("gives up though it got on: %v", err)
 	}
 	p.waited = time.Second
-	if err := p.over(missing); err == nil || !strings.Contains(err.Error(), "offset 6: the broker has given nothing") || !strings.Contains(err.Error(), "cluster status") {
+	if err := p.over(missing); err == nil || !strings.Contains(err.Error(), "offset 6: the broker has returned no records") || !strings.Contains(err.Error(), "cluster status") {
 		t.Errorf("%v", err)
 	}
 	p.advance(0, 8)

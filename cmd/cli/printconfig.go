@@ -37,7 +37,7 @@ func (a *App) printConfig(loaded *config.Broker, asJSON bool) error {
 	return a.printJSON(list)
 }
 
-// shown keeps a column from being empty.
+// shown returns value, or "-" for an empty table cell.
 func shown(value string) string {
 	if value == "" {
 		return "-"

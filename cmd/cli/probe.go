@@ -33,7 +33,7 @@ func (p *prober) dial(ctx context.Context, network, address string) (net.Conn, e
 		select {
 		case <-pending.(*probe).ended:
 		case <-time.After(time.Until(pending.(*probe).overdue)):
-			return nil, &net.OpError{Op: "dial", Net: network, Err: errSilent} // on which the client tries another broker
+			return nil, &net.OpError{Op: "dial", Net: network, Err: errSilent} // This error type makes the client try another broker.
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
@@ -41,7 +41,8 @@ func (p *prober) dial(ctx context.Context, network, address string) (net.Conn, e
 	return p.access.Dial(ctx, address)
 }
 
-// probe waits a tenth of the timeout for brokers among which there is a choice. Late ones are used once they answer.
+// probe sends ApiVersions to each address, if there are several. Once one has answered, it waits a tenth of the timeout for the
+// others. A slower broker is used as soon as it answers.
 func (p *prober) probe(ctx context.Context, addresses []string) {
 	if len(addresses) < 2 {
 		return

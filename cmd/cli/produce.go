@@ -17,15 +17,15 @@ import (
 )
 
 const (
-	// batchBytesMin is the smallest limit of a batch that the client accepts.
+	// batchBytesMin is the smallest batch size limit that the client accepts.
 	batchBytesMin = 512
-	// messageBytesDefault is max.message.bytes where nobody has raised it.
+	// messageBytesDefault is the default of max.message.bytes.
 	messageBytesDefault = 1_048_588
 	// requestBytesMax is the largest request and response that the client can handle.
 	requestBytesMax    = 1 << 30
 	requestOverheadMax = 1 << 10
-	// bufferedBytesMax is the most that several records take while they wait. It keeps a request with many partitions
-	// below the default of socket.request.max.bytes.
+	// bufferedBytesMax limits the bytes of buffered records, unless a single record is larger. It keeps a request with many
+	// partitions below the default of socket.request.max.bytes.
 	bufferedBytesMax = 96_000_000
 )
 
@@ -58,13 +58,13 @@ func (a *App) produceCommand() *cobra.Command {
 		Short: "Produce records from standard input or a file",
 		Long: `Produce records from standard input or a file to any broker that speaks the Kafka protocol.
 
-With --format lines each line is the value of a record; with --key-separator what stands before it is the key.
+With --format lines each line is the value of a record; with --key-separator the text before the separator is the key.
 With --format json each JSON object is a record, as consume --format json writes it:
   {"key":"k","value":"v","headers":[{"key":"h","value":"x"}],"partition":0,"timestamp":1700000000000}
 Bytes that are not UTF-8 are given in base64 as key_base64, value_base64. null is a null key or value.
 A timestamp is in milliseconds; one that looks like seconds is written as it is, with a warning.
 
-A file is checked completely before anything is written; of a pipe, the beginning is. Empty lines at the end are not
+A file is checked completely before anything is written; of a pipe, only the beginning. Trailing empty lines are not
 records. After a failure, the error says how many records were written and which --skip continues from there.`,
 		Example: `  echo hello | millrace produce greetings
   millrace produce orders --key-separator : --codec zstd --file orders.txt`,
@@ -78,22 +78,24 @@ records. After a failure, the error says how many records were written and which
 	flags.StringVarP(&f.format, "format", "f", "lines", "lines or json")
 	flags.StringVar(&f.file, "file", "-", "file to read; - is standard input")
 	flags.StringVarP(&f.key, "key", "k", "", "the key of every record that has none of its own")
-	flags.StringVarP(&f.keySeparator, "key-separator", "K", "", `what stands between key and value of a line; \t is a tab`)
+	flags.StringVarP(&f.keySeparator, "key-separator", "K", "", `separator between the key and the value of a line; \t is a tab`)
 	flags.StringArrayVarP(&f.headers, "header", "H", nil, "NAME=VALUE added to every record; repeatable")
 	flags.Int32VarP(&f.partition, "partition", "p", -1, "partition to produce to; chosen by key if not given")
-	flags.StringVar(&f.timestamp, "timestamp", "", "time of records that have none of their own: milliseconds since 1970 or ISO 8601, UTC if it has no zone; now if not given")
-	flags.StringVar(&f.acks, "acks", "all", "who must have a record before it counts: all, 1 (the leader) or 0 (nobody)")
+	flags.StringVar(&f.timestamp, "timestamp", "",
+		"time of records that have none of their own: milliseconds since 1970 or ISO 8601, UTC if it has no zone; now if not given")
+	flags.StringVar(&f.acks, "acks", "all", "acknowledgements to wait for: all (the in-sync replicas), 1 (the leader) or 0 (none)")
 	flags.StringVarP(&f.codec, "codec", "z", "none", "none, gzip, snappy, lz4 or zstd")
-	flags.BoolVar(&f.notIdempotent, "no-idempotence", false, "do not number batches; a retry may then write a record twice")
+	flags.BoolVar(&f.notIdempotent, "no-idempotence", false, "disable idempotence; a retry may then write a record twice")
 	flags.DurationVar(&f.linger, "linger", 5*time.Millisecond, "how long a batch waits for more records")
-	flags.Int32Var(&f.batchBytes, "batch-bytes", 1_000_000, "largest batch in bytes, before compression; unless given, it follows a raised max.message.bytes of the topic")
+	flags.Int32Var(&f.batchBytes, "batch-bytes", 1_000_000,
+		"largest batch in bytes, before compression; by default it grows with the topic's max.message.bytes")
 	flags.Uint64Var(&f.skip, "skip", 0, "skip this many records of the input, to continue after a failure")
 	flags.BoolVar(&f.raw, "raw", false, "keep a byte order mark and empty lines at the end, and do not convert UTF-16")
 	flags.BoolVarP(&f.quiet, "quiet", "q", false, "print neither progress nor totals")
 	return cmd
 }
 
-// template is what the flags say of every record.
+// template holds the record fields that are given by flags.
 type template struct {
 	key       []byte
 	headers   []kgo.RecordHeader
@@ -101,7 +103,7 @@ type template struct {
 	timestamp time.Time
 }
 
-// apply fills in what the record does not say itself.
+// apply fills in the fields that the record lacks, adds the headers, and overrides the partition if --partition is given.
 func (t *template) apply(topic string, r *kgo.Record) {
 	r.Topic = topic
 	if r.Key == nil {
@@ -146,12 +148,12 @@ func (f *produceFlags) options() ([]kgo.Opt, error) {
 		"snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}
 	codec, ok := codecs[f.codec]
 	if !ok {
-		return nil, usagef("--codec %q is none of none, gzip, snappy, lz4, zstd", f.codec)
+		return nil, usagef("--codec %q must be none, gzip, snappy, lz4 or zstd", f.codec)
 	}
 	opts := []kgo.Opt{
 		kgo.ProducerBatchCompression(codec), kgo.ProducerLinger(f.linger), kgo.BrokerMaxWriteBytes(requestBytesMax),
 		kgo.UnknownTopicRetries(1), kgo.AllowAutoTopicCreation(),
-		// A retry waits for new metadata, and records are given up only between two tries.
+		// A retry waits for new metadata, and records can be abandoned only between two attempts.
 		kgo.MetadataMinAge(250 * time.Millisecond),
 		// The client's own delivery timeout counts from a record's timestamp, which may be years ago; see watch.
 		kgo.AllowIdempotentProduceCancellation(),
@@ -164,19 +166,19 @@ func (f *produceFlags) options() ([]kgo.Opt, error) {
 	case "0":
 		opts = append(opts, kgo.RequiredAcks(kgo.NoAck()))
 	default:
-		return nil, usagef("--acks %q is none of all, 1, 0", f.acks)
+		return nil, usagef("--acks %q must be all, 1 or 0", f.acks)
 	}
-	// Only acks=all allows numbered batches.
+	// Idempotence requires acks=all.
 	if f.notIdempotent || (f.acks != "all" && f.acks != "-1") {
 		opts = append(opts, kgo.DisableIdempotentWrite())
 	}
 	return opts, nil
 }
 
-// partitioner sends a record to the partition it names and leaves the others to what it embeds.
+// partitioner sends a record to the partition that it names, and delegates other records to the embedded partitioner.
 type partitioner struct {
 	kgo.Partitioner
-	beyond *atomic.Pointer[error] // the first record that names a partition which is not there
+	beyond *atomic.Pointer[error] // The error for the first record that names a nonexistent partition.
 }
 
 func (p partitioner) ForTopic(topic string) kgo.TopicPartitioner {
@@ -186,7 +188,8 @@ func (p partitioner) ForTopic(topic string) kgo.TopicPartitioner {
 type topicPartitioner struct {
 	kgo.TopicPartitioner
 	beyond *atomic.Pointer[error]
-	// named tells that the current record names its partition. The client may ask twice, with its first pick in the record.
+	// named reports whether the current record names its partition. It is saved because the client may call Partition twice,
+	// the second time with its own first choice stored in the record.
 	named bool
 }
 
@@ -195,7 +198,7 @@ func (p *topicPartitioner) RequiresConsistency(r *kgo.Record) bool {
 	return p.named || p.TopicPartitioner.RequiresConsistency(r)
 }
 
-// Partition answers a number beyond the last partition as it is: the client then fails the record.
+// Partition returns a named partition even if it does not exist. The client then fails the record.
 func (p *topicPartitioner) Partition(r *kgo.Record, n int) int {
 	if !p.named {
 		return p.TopicPartitioner.Partition(r, n)
@@ -207,7 +210,7 @@ func (p *topicPartitioner) Partition(r *kgo.Record, n int) int {
 	return int(r.Partition)
 }
 
-// OnNewBatch passes on what a sticky partitioner needs to know.
+// OnNewBatch forwards the event to a sticky partitioner.
 func (p *topicPartitioner) OnNewBatch() {
 	if n, ok := p.TopicPartitioner.(kgo.TopicPartitionerOnNewBatch); ok {
 		n.OnNewBatch()
@@ -249,8 +252,9 @@ func (a *App) produce(parent context.Context, topic string, f *produceFlags) err
 	ctx, stop := interruptible(parent)
 	defer stop()
 	complaint, beyond := &complaint{}, &atomic.Pointer[error]{}
-	batchBytes := f.batchBytes // final before the first record, which is when the client asks for the topic's
-	opts = append(opts, kgo.ProducerBatchMaxBytesFn(func(string) int32 { return batchBytes }), kgo.WithHooks(complaint), kgo.WithLogger(complaint),
+	batchBytes := f.batchBytes // Set below, before the first record makes the client read it.
+	opts = append(opts, kgo.ProducerBatchMaxBytesFn(func(string) int32 { return batchBytes }),
+		kgo.WithHooks(complaint), kgo.WithLogger(complaint),
 		kgo.RecordPartitioner(partitioner{kgo.StickyKeyPartitioner(nil), beyond}))
 	client, err := f.client.client(ctx, opts...)
 	if err != nil {
@@ -266,7 +270,7 @@ func (a *App) produce(parent context.Context, topic string, f *produceFlags) err
 	batchBytes = limits.sizeBatches(ctx, f.client.cmd.Flags().Changed("batch-bytes"))
 	typed := a.InTerminal && f.file == "-"
 	if typed && !f.quiet {
-		fmt.Fprintln(a.Err, "Type one record a line; Ctrl-D ends.")
+		fmt.Fprintln(a.Err, "Type one record per line; Ctrl-D ends.")
 	}
 	p := &production{client: client, topic: topic, skipped: f.skip, timeout: f.client.timeout, traffic: f.client.traffic(),
 		complaint: complaint, beyond: beyond,
@@ -278,7 +282,7 @@ func (a *App) produce(parent context.Context, topic string, f *produceFlags) err
 	return err
 }
 
-// checkPartition says early what the client would only say after its retries.
+// checkPartition fails early for a nonexistent partition, which the client would report only after its retries.
 func checkPartition(ctx context.Context, client *kgo.Client, topic string, partition int32) error {
 	details, err := kadm.NewClient(client).ListTopics(ctx, topic)
 	if err != nil {
@@ -315,19 +319,20 @@ type production struct {
 	failed    error  // the first error of a record
 	lost      int64  // records that were not acknowledged
 	firstLost uint64 // how many were sent before the first of them
+	// run produces records until the input ends, an error occurs or the user interrupts, then waits for the acknowledgements.
 }
 
 // run reads until the end, an error or an interrupt, and waits for what was read to be acknowledged.
 func (p *production) run(ctx context.Context, in *input) error {
 	reading, stopReading := context.WithCancel(ctx)
 	defer stopReading()
-	// What was read is delivered also after an interrupt, as long as the broker goes on taking it.
+	// Records already read are delivered even after an interrupt, as long as the broker keeps accepting them.
 	sending, giveUp := context.WithCancelCause(context.WithoutCancel(ctx))
 	var watching sync.WaitGroup
 	watching.Go(func() { p.watch(sending, giveUp) })
 	readErr := in.feed(reading, func(r *kgo.Record) {
 		if p.client.BufferedProduceBytes()+int64(payloadBytes(r)) > bufferedBytesMax {
-			_ = p.client.Flush(sending) // the records report what failed
+			_ = p.client.Flush(sending) // failures reach the records' callbacks
 		}
 		index := p.sent
 		p.sent++
@@ -369,7 +374,9 @@ func (p *production) outcome(readErr error) error {
 		if again := written - int64(p.firstLost); again > 0 {
 			advice += fmt.Sprintf(", which writes %s a second time", count(again, "acknowledged record"))
 		}
-		if refused := new(kerr.Error); p.beyond.Load() == nil && (!errors.As(p.failed, &refused) || refused.Retriable && refused != kerr.UnknownTopicOrPartition) {
+		refused := new(kerr.Error)
+		definite := errors.As(p.failed, &refused) && (!refused.Retriable || refused == kerr.UnknownTopicOrPartition)
+		if p.beyond.Load() == nil && !definite {
 			advice += " (the broker may have stored records that it did not acknowledge)"
 		}
 		return fmt.Errorf("%w; %s not acknowledged, %d acknowledged%s", cause, count(p.lost, "record"), written, advice)
@@ -381,7 +388,7 @@ func (p *production) outcome(readErr error) error {
 	return fmt.Errorf("%w; %s written; to continue, repeat the command with --skip %d", readErr, count(written, "record"), p.skipped+p.sent)
 }
 
-// watch gives up when records wait and none of them is acknowledged, or moves towards the broker, for the timeout.
+// watch calls giveUp if records are buffered and, for the whole timeout, none is acknowledged and no bytes are transferred.
 func (p *production) watch(sending context.Context, giveUp context.CancelCauseFunc) {
 	tick := time.NewTicker(max(p.timeout/8, 10*time.Millisecond))
 	defer tick.Stop()

@@ -15,13 +15,13 @@ import (
 	"millrace/internal/textfile"
 )
 
-// batchOverheadMin is the least that a batch of one record needs beside key, value and headers.
+// batchOverheadMin is the minimum size of a one-record batch, excluding key, value and headers.
 const batchOverheadMin = 68
 
 type recordReader interface {
 	// read returns io.EOF at the end.
 	read() (*kgo.Record, error)
-	// place names the record last read, for errors.
+	// place describes where the last record was in the input, for error messages.
 	place() string
 }
 
@@ -36,7 +36,7 @@ type input struct {
 	warnedOfSeconds bool
 }
 
-// each passes the records after --skip to yield, until the end of the input, a fault or the end of ctx.
+// each passes the records after --skip to yield, until the input ends, an error occurs or ctx is cancelled.
 func (in *input) each(ctx context.Context, text io.Reader, yield func(*kgo.Record)) error {
 	reader := in.reader(text)
 	for n := uint64(0); ctx.Err() == nil; n++ {
@@ -76,7 +76,7 @@ func (in *input) reader(text io.Reader) recordReader {
 	return lines
 }
 
-// checkFile checks all of an input that can be read twice, and rewinds it. It reports whether it could.
+// checkFile validates the whole input and rewinds it, if it is seekable. It reports whether it was.
 func (in *input) checkFile(ctx context.Context) (bool, error) {
 	if file, ok := in.in.(*os.File); ok {
 		if info, err := file.Stat(); err != nil || !info.Mode().IsRegular() {
@@ -98,7 +98,8 @@ func (in *input) checkFile(ctx context.Context) (bool, error) {
 	return true, err
 }
 
-// feed passes the records to send, after checking as many as possible. It returns nil at the end of the input.
+// feed validates as much of the input as possible up front, then passes each record to send. It returns nil at the end of the
+// input.
 func (in *input) feed(ctx context.Context, send func(*kgo.Record)) error {
 	checked, err := in.checkFile(ctx)
 	if err != nil {
@@ -145,12 +146,12 @@ func payloadBytes(r *kgo.Record) int {
 	return n
 }
 
-// topicLimits recognises records that are certain to be refused. What the broker does not reveal is not checked.
+// topicLimits detects records that the broker is certain to refuse. Limits that the broker does not report are not checked.
 type topicLimits struct {
 	session    *session
 	topic      string
 	batchBytes int
-	follows    bool // batchBytes is the topic's limit
+	follows    bool // Whether batchBytes was taken from the topic's limit.
 	compressed bool
 
 	partitions   int // 0: not asked yet; -1: unknown
@@ -177,9 +178,11 @@ func (l *topicLimits) fault(r *kgo.Record) error {
 	case l.compacted && r.Key == nil:
 		return fmt.Errorf("topic %s is compacted, so each record needs a key (--key, --key-separator)", l.topic)
 	case bytes+batchOverheadMin > l.batchBytes && (!l.follows || bytes+batchOverheadMin <= l.messageBytes):
-		return fmt.Errorf("a record of %d bytes does not fit in --batch-bytes %d; unless given, that follows a raised max.message.bytes of the topic", bytes, l.batchBytes)
+		return fmt.Errorf("a record of %d bytes does not fit in --batch-bytes %d; "+
+			"by default it grows with the topic's max.message.bytes", bytes, l.batchBytes)
 	case l.messageBytes > 0 && bytes+batchOverheadMin > l.messageBytes && (!l.compressed || bytes+batchOverheadMin > l.batchBytes):
-		return fmt.Errorf("a record of %d bytes does not fit in the topic's limit of %d: raise it with `millrace topic alter %s --config max.message.bytes=N`", bytes, l.messageBytes, l.topic)
+		return fmt.Errorf("a record of %d bytes does not fit in the topic's limit of %d: "+
+			"raise it with `millrace topic alter %s --config max.message.bytes=N`", bytes, l.messageBytes, l.topic)
 	}
 	return nil
 }
@@ -192,10 +195,10 @@ func (l *topicLimits) loadPartitions(ctx context.Context) {
 	}
 }
 
-// sizeBatches returns the client's limit of a batch. Without --batch-bytes, that follows a higher limit of the topic
-// or, if the topic is yet to be created, of the broker.
+// sizeBatches returns the batch size limit for the client. Unless --batch-bytes is given, it rises to the topic's limit or, if
+// the topic does not exist yet, the broker's.
 func (l *topicLimits) sizeBatches(ctx context.Context, given bool) int32 {
-	const lengthPrefix = 4 // which the client counts too
+	const lengthPrefix = 4 // The client counts the batch's length prefix too.
 	l.loadConfigs(ctx)
 	if !given && l.messageBytes == 0 {
 		if cluster, err := l.session.brokers(ctx); err == nil && len(cluster.Brokers) > 0 {
@@ -218,7 +221,8 @@ func (l *topicLimits) loadConfigs(ctx context.Context) {
 }
 
 func (l *topicLimits) describe(ctx context.Context, kind kmsg.ConfigResourceType, name string, configs ...string) {
-	req := kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name, ConfigNames: configs}}}
+	resource := kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name, ConfigNames: configs}
+	req := kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{resource}}
 	resp, err := req.RequestWith(ctx, l.session)
 	if err != nil || len(resp.Resources) != 1 {
 		return

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// A pipe may never end, so only its beginning is held back to be checked. The time is counted in ticks, which are dropped
-// while this process gets no CPU.
+// A pipe may never end, so only its beginning is held back for validation. The wait is counted in ticks rather than wall time,
+// so that time in which this process gets no CPU does not count.
 const (
 	holdTick     = 10 * time.Millisecond
 	holdTicksMax = 25

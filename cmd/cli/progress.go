@@ -19,7 +19,7 @@ type progress struct {
 	live           bool
 }
 
-// startProgress begins to count. live shows the line; the caller ends it with finish.
+// startProgress starts counting. If live is set, it shows the progress line. The caller must call finish.
 func startProgress(out io.Writer, verb string, live bool) *progress {
 	p := &progress{out: out, verb: verb, started: time.Now(), stop: make(chan struct{}), live: live}
 	if live {
@@ -47,7 +47,7 @@ func (p *progress) show() {
 	}
 }
 
-// finish takes the live line away and, if asked, leaves the totals.
+// finish erases the progress line and, if summary is set, prints the totals.
 func (p *progress) finish(summary bool) {
 	close(p.stop)
 	p.ended.Wait()
@@ -63,7 +63,7 @@ func (p *progress) line() string {
 		float64(records)/took, size(int64(float64(bytes)/took)))
 }
 
-// size writes bytes with a unit, in steps of 1,000.
+// size formats a byte count with a decimal unit.
 func size(bytes int64) string {
 	if bytes < 1000 {
 		return fmt.Sprintf("%d B", bytes)

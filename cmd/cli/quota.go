@@ -38,12 +38,12 @@ func (e quotaEntity) String() string {
 	return strings.Join(parts, ",")
 }
 
-// newQuotaCommand adds the flags that name an entity, and the client's.
+// newQuotaCommand returns a command with the client flags and the flags that name an entity.
 func newQuotaCommand(use, short string, flags *clientFlags, entity quotaEntity) *cobra.Command {
 	cmd := &cobra.Command{Use: use, Short: short}
 	flags.addLocal(cmd)
 	for kind, help := range map[string]string{"user": "`NAME` of a user", "client-id": "client `ID`", "ip": "client's `ADDRESS`"} {
-		cmd.Flags().Func(kind, help+", or * for each that has no quota of its own", func(name string) error {
+		cmd.Flags().Func(kind, help+", or * for the default, which applies to each one without its own quota", func(name string) error {
 			if _, twice := entity[kind]; twice || name == "" {
 				return errors.New("give exactly one name")
 			}
@@ -118,7 +118,9 @@ func (a *App) quotaDeleteCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *App) alterQuotas(ctx context.Context, s *session, entity quotaEntity, ops []kmsg.AlterClientQuotasRequestEntryOp, done string) error {
+func (a *App) alterQuotas(
+	ctx context.Context, s *session, entity quotaEntity, ops []kmsg.AlterClientQuotasRequestEntryOp, done string,
+) error {
 	entry := kmsg.AlterClientQuotasRequestEntry{Ops: ops}
 	for kind, name := range entity {
 		entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: kind, Name: name})
@@ -142,7 +144,7 @@ type quotaRow struct {
 	Value  float64     `json:"value"`
 }
 
-// quotas returns those of an entity and, unless strict, of the entities that narrow it.
+// quotas returns the quotas of an entity and, unless strict is set, those of more specific entities that include it.
 func (s *session) quotas(ctx context.Context, entity quotaEntity, strict bool) ([]quotaRow, error) {
 	req := &kmsg.DescribeClientQuotasRequest{Strict: strict}
 	for kind, name := range entity {

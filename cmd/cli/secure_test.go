@@ -130,7 +130,7 @@ func TestUsersRulesAndQuotasByCommand(t *testing.T) {
 	s.want(0, `User:anna +ALLOW +WRITE +TOPIC +ord\*`, "", "acl allow --user anna --producer --consumer --topic ord* --group g --mqtt d/%u/# @admin")
 	s.want(0, "", "hello\n", "produce orders @anna")
 	s.want(0, "hello", "", "consume orders @anna")
-	s.want(0, "(?s)PARTITION.*need the right DESCRIBE_CONFIGS", "", "topic describe orders @anna")
+	s.want(0, "(?s)PARTITION.*need the DESCRIBE_CONFIGS permission", "", "topic describe orders @anna")
 	s.want(2, "would match no topic", "", "acl deny --user anna --consumer --topic ord*rs @admin")
 	s.want(2, "goes in --publish", "", "acl deny --user anna --operation write --topic d/# @admin")
 	s.want(2, "names consist of", "", "acl deny --user anna --operation write --topic bücher* @admin")

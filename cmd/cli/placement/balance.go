@@ -22,7 +22,8 @@ func (p *Plan) balanceReplicas() {
 	for i := range order {
 		order[i] = i
 	}
-	// Small partitions move first. Only the magnitude above 64 MiB counts, so that a plan stays the same while they grow.
+	// Small partitions move first. Only the order of magnitude above 64 MiB counts, so that the plan is stable while partitions
+	// grow.
 	magnitude := func(i int) int { return bits.Len64(uint64(p.partitions[i].Bytes) >> 26) }
 	slices.SortStableFunc(order, func(a, b int) int { return magnitude(a) - magnitude(b) })
 	for _, i := range order {
@@ -34,8 +35,8 @@ func (p *Plan) balanceReplicas() {
 		total += p.load[id]
 	}
 	floor, ceiling := total/len(p.open), (total+len(p.open)-1)/len(p.open)
-	// The first two bounds admit only moves that no later one undoes. The last is for racks of unequal size, where the
-	// mean is out of reach.
+	// The first two bounds allow only moves that no later move undoes. The last handles racks of unequal size, where the mean
+	// load cannot be reached.
 	for _, bound := range []struct{ above, below int }{{ceiling, floor}, {floor, ceiling}, {0, total}} {
 		for _, topicGap := range []int{2, 1, math.MinInt} {
 			for moved := true; moved; {
@@ -53,10 +54,11 @@ func (p *Plan) balanceReplicas() {
 	}
 }
 
-// improve moves one replica off a source, if that spreads the partition over more racks, or is wanted and costs no rack.
+// improve moves one replica of partition i off a broker that source selects. It does so if that spreads the partition over more
+// racks, or if wanted approves and the spread is no worse. It reports whether it moved one.
 func (p *Plan) improve(i int, source func(int32) bool, wanted func(from, to int32) bool) bool {
 	sources := slices.DeleteFunc(slices.Clone(p.Replicas(i)), func(id int32) bool { return !source(id) || !slices.Contains(p.open, id) })
-	leader := p.Replicas(i)[:1] // goes last, since clients notice its move
+	leader := p.Replicas(i)[:1] // The leader moves last, since clients notice that.
 	slices.SortStableFunc(sources, func(a, b int32) int {
 		return cmp.Or(slices.Index(leader, a)-slices.Index(leader, b), p.load[b]-p.load[a])
 	})
@@ -72,7 +74,7 @@ func (p *Plan) improve(i int, source func(int32) bool, wanted func(from, to int3
 	return false
 }
 
-// balanceLeaders only reorders replicas, which copies nothing.
+// balanceLeaders evens out the preferred leaders. It only reorders replica lists, so no data is copied.
 func (p *Plan) balanceLeaders() {
 	leads, topicLeads := map[int32]int{}, map[string]map[int32]int{}
 	for topic := range p.topicLoad {
@@ -109,8 +111,9 @@ func (p *Plan) balanceLeaders() {
 	}
 }
 
-// handovers finds a chain of partitions, keyed by new leader, that passes one leadership to a broker with at least two
-// fewer. The two ends need not share a partition.
+// handovers finds a chain of leader changes whose net effect moves one leadership to a broker that leads at least two
+// partitions fewer. The first and last broker need not share a partition. The result maps each new leader to a partition, and
+// is nil if there is no chain.
 func (p *Plan) handovers(leads map[int32]int) map[int32]int {
 	led := map[int32][]int{}
 	for i, part := range p.partitions {

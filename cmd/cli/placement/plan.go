@@ -5,11 +5,11 @@ import (
 	"slices"
 )
 
-// Broker is a place for replicas.
+// Broker is a broker that can hold replicas.
 type Broker struct {
 	ID   int32
-	Rack string // empty: a rack of its own
-	Open bool   // it takes new replicas
+	Rack string // If empty, the broker counts as a rack of its own.
+	Open bool   // Whether it accepts new replicas.
 }
 
 // Partition is the placement of one partition.
@@ -31,7 +31,12 @@ type Plan struct {
 
 // New starts from the current placement, which it does not modify.
 func New(brokers []Broker, partitions []Partition) *Plan {
-	p := &Plan{partitions: slices.Clone(partitions), racks: map[int32]string{}, load: map[int32]int{}, topicLoad: map[string]map[int32]int{}}
+	p := &Plan{
+		partitions: slices.Clone(partitions),
+		racks:      map[int32]string{},
+		load:       map[int32]int{},
+		topicLoad:  map[string]map[int32]int{},
+	}
 	for _, b := range brokers {
 		p.racks[b.ID] = b.Rack
 		if b.Open {
@@ -50,8 +55,8 @@ func New(brokers []Broker, partitions []Partition) *Plan {
 // Replicas returns the planned replicas of a partition.
 func (p *Plan) Replicas(i int) []int32 { return p.partitions[i].Replicas }
 
-// Resize gives a partition so many replicas, at least one, and reports whether there were enough open brokers. Replicas
-// that are out of sync go first, the preferred leader last.
+// Resize sets the number of replicas of partition i to factor, at least 1, and reports whether there were enough open brokers.
+// It removes out-of-sync replicas first and the preferred leader last.
 func (p *Plan) Resize(i, factor int) bool {
 	for len(p.Replicas(i)) < factor {
 		to, ok := p.destination(i, p.Replicas(i))
@@ -62,7 +67,8 @@ func (p *Plan) Resize(i, factor int) bool {
 	}
 	for part := &p.partitions[i]; len(part.Replicas) > factor; {
 		worth := func(id int32) []int {
-			return []int{min(0, slices.Index(part.ISR, id)), min(0, slices.Index(part.Replicas[:1], id)), -p.rackMates(part.Replicas, id), -p.load[id]}
+			inSync, preferred := min(0, slices.Index(part.ISR, id)), min(0, slices.Index(part.Replicas[:1], id)) // 0 or -1
+			return []int{inSync, preferred, -p.rackMates(part.Replicas, id), -p.load[id]}
 		}
 		p.set(i, without(part.Replicas, slices.MinFunc(part.Replicas, func(a, b int32) int { return slices.Compare(worth(a), worth(b)) })))
 	}
@@ -84,7 +90,7 @@ func (p *Plan) Evacuate(id int32) {
 	}
 }
 
-// destination returns the best broker for a new replica beside those that stay.
+// destination returns the best broker for a new replica of partition i, given the replicas that stay.
 func (p *Plan) destination(i int, staying []int32) (best int32, ok bool) {
 	topic := p.topicLoad[p.partitions[i].Topic]
 	for _, id := range p.open {
