@@ -55,7 +55,7 @@ func TestKafkaHabits(t *testing.T) {
 	}
 	f(0, "consume orders -o latest", "")
 	f(2, "consume orders -o latest --from-beginning", "give one")
-	f(2, "topic delete-records orders --before earliest", "say up to where")
+	f(2, "topic delete-records orders --before earliest", "say which records to delete")
 	reset := "consumer-groups --reset-offsets --group g --topic orders --dry-run --export "
 	f(0, reset+"--to-datetime 2020-01-31T12:00:00.000", "orders,0,0\n")
 	f(0, reset+"--to-datetime 2020-01-31T12:00:00.001", "orders,0,1\n")

@@ -25,7 +25,7 @@ type move struct {
 	Bytes int64   `json:"bytes"` // to be copied
 }
 
-// planner plans on top of the reassignments under way, so that an interrupted command can be repeated.
+// planner plans on top of the reassignments in progress, so that an interrupted command can be repeated.
 type planner struct {
 	*placement.Plan
 	*clusterView
@@ -78,7 +78,7 @@ func writeMoves(w *tabwriter.Writer, moves []move) {
 	fmt.Fprintf(w, "%s to reassign, %s to copy\n", count(int64(len(moves)), "partition"), size(bytes))
 }
 
-// reassign starts moves and waits for their end.
+// reassign starts the moves and waits until they finish. If rate is set, it throttles them meanwhile.
 func (a *App) reassign(ctx context.Context, s *session, v *clusterView, moves []move, rate rateFlag) (err error) {
 	var before throttles
 	if rate > 0 {
@@ -101,12 +101,13 @@ func (a *App) reassign(ctx context.Context, s *session, v *clusterView, moves []
 		err = errors.New("interrupted")
 	}
 	if err != nil {
-		return fmt.Errorf("%w; moves that have begun go on: repeat the command to finish, or run `millrace cluster balance --cancel`", err)
+		return fmt.Errorf("%w; moves that have begun will continue: "+
+			"repeat the command to finish, or run `millrace cluster balance --cancel`", err)
 	}
 	return nil
 }
 
-// startMoves cancels the moves whose To is nil.
+// startMoves starts the moves. A move whose To is nil cancels that partition's reassignment.
 func (s *session) startMoves(ctx context.Context, moves []move) error {
 	for chunk := range slices.Chunk(moves, resourcesMax) {
 		req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
@@ -167,11 +168,13 @@ func (a *App) awaitMoves(ctx context.Context, s *session, moves []move) error {
 		if left == 0 {
 			return "", nil
 		}
-		return fmt.Sprintf("reassigned %d of %s, %s left to copy%s", len(moves)-left, count(int64(len(moves)), "partition"), size(bytes), obstacle), nil
+		total := count(int64(len(moves)), "partition")
+		return fmt.Sprintf("reassigned %d of %s, %s left to copy%s", len(moves)-left, total, size(bytes), obstacle), nil
 	})
 }
 
-// await polls until look returns no line of progress. A terminal shows each line, a log one every ten seconds.
+// await polls look until it returns an empty progress line or an error. It shows every line on a terminal, and otherwise one
+// every ten seconds.
 func (a *App) await(ctx context.Context, look func() (string, error)) error {
 	if a.Terminal {
 		defer fmt.Fprint(a.Err, "\r\033[K")

@@ -11,10 +11,10 @@ import (
 	"millrace/internal/escape"
 )
 
-// repair shows, or with --dry-run=false does, what lets a broker start on the directory again.
+// repair shows the repairs that would let a broker start on the directory again. With --dry-run=false it performs them.
 func (a *App) repair(f *inspectFlags, fs diskio.FS) error {
 	if _, err := os.Stat(filepath.Join(f.dir, "broker.lock")); err != nil {
-		return fmt.Errorf("%s is no data directory of a broker: %w", f.dir, err)
+		return fmt.Errorf("%s is not a broker's data directory: %w", f.dir, err)
 	}
 	defer a.restoreOwner(f.dir)
 	found := false
@@ -31,7 +31,7 @@ func (a *App) repair(f *inspectFlags, fs diskio.FS) error {
 		err = offline.Repair(a.Context, f.dir, fs, !f.dryRun, report)
 	}
 	damaged := false
-	if err == nil && (!found || !f.dryRun) { // or what is yet to be repaired would be listed as beyond repair
+	if err == nil && (!found || !f.dryRun) { // a dry run would list repairable damage as beyond repair
 		damaged, err = a.reportDamage(f.dir, fs)
 	}
 	switch {
@@ -50,7 +50,8 @@ func (a *App) repair(f *inspectFlags, fs diskio.FS) error {
 	return errQuiet
 }
 
-// restoreOwner follows each command that writes to a data directory, whether it failed or not.
+// restoreOwner returns root-owned files to the broker's user. Every command that writes to a data directory calls it, even
+// after a failure.
 func (a *App) restoreOwner(dir string) {
 	if err := owner.Restore(dir); err != nil {
 		escape.Fprintf(a.Err, "warning: %v\n", err)

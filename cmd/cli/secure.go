@@ -59,12 +59,13 @@ func (a *App) secureCommand() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&hosts, "host", nil, "`NAME` or address by which clients reach the broker; further ones, and those beside --cluster or --renew, are added to the certificates")
+	f.StringSliceVar(&hosts, "host", nil, "`NAME` or address by which clients reach the broker; "+
+		"further names, and all names given with --cluster or --renew, are added to the certificates")
 	f.StringArrayVar(&cluster, "cluster", nil, "the nodes' peer addresses, as `HOST[:PORT],...`")
 	f.IntVar(&port, "port", 9092, "port for clients; nodes on the same host take the next unused ones")
 	f.BoolVar(&mqtt, "mqtt", false, "also serve MQTT, over TLS on port 8883 and over secure WebSocket on 8884")
 	f.StringVar(&dir, "dir", "secure", "directory to write to")
-	f.BoolVar(&renew, "renew", false, "replace the brokers' and clients' certificates by new ones of the same authority")
+	f.BoolVar(&renew, "renew", false, "replace the brokers' and clients' certificates with new ones from the same authority")
 	f.StringVar(&client, "client", "", "issue a client certificate with the subject CN=`NAME`")
 	cmd.MarkFlagsMutuallyExclusive("renew", "client", "cluster")
 	cmd.MarkFlagsMutuallyExclusive("renew", "client", "port")
@@ -90,7 +91,7 @@ func (a *App) printNextSteps(dir string, nodes []secure.Node) {
 		escape.Fprintf(a.Out, "  millrace serve --config %s\n", path(n.Dir, secure.BrokerProperties))
 	}
 	escape.Fprintf(a.Out, "Then try:\n  millrace topic list --client-config %s\n", path(secure.AdminProperties))
-	escape.Fprintf(a.Out, "The admin page at https://%s takes the user and password of that file.\n", nodes[0].AdminAddress())
+	escape.Fprintf(a.Out, "The admin page at https://%s accepts the user and password of that file.\n", nodes[0].AdminAddress())
 	if mqtts, wss := nodes[0].MQTTAddresses(); nodes[0].MQTT {
 		escape.Fprintf(a.Out, "MQTT clients trust %s and log in at mqtts://%s or wss://%s.\n", path("ca.pem"), mqtts, wss)
 	}

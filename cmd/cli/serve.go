@@ -22,7 +22,7 @@ import (
 	"millrace/perf"
 )
 
-// stopTimeout bounds how long a stop waits for clients; a service manager kills after 90 s or less.
+// stopTimeout limits how long a shutdown waits for clients. Service managers kill the process after 90 s or less.
 const stopTimeout = 30 * time.Second
 
 func (a *App) serveCommand() *cobra.Command {
@@ -36,20 +36,22 @@ func (a *App) serveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "serve [FILE]",
 		Short: "Run a broker",
-		Long: `Run a broker until SIGTERM or SIGINT: then clients are answered and everything is synced; another signal a
+		Long: `Run a broker until SIGTERM or SIGINT. It then answers pending requests and fsyncs everything; another signal a
 second or more after the first ends the process at once. SIGHUP reads the settings again: the dynamic ones take effect,
-and which others changed is logged. SIGQUIT logs the stacks of all goroutines, and the broker keeps running.
+and changes to others are logged. SIGQUIT logs the stacks of all goroutines, and the broker keeps running.
 
-Settings carry Kafka's names; those of millrace alone begin with millrace. They come from the command line
-(--set and the short forms), the environment (MILLRACE_LOG_RETENTION_MS is log.retention.ms; with --kafka-env, so is KAFKA_LOG_RETENTION_MS) and a properties
-file (FILE or --config), in this order of precedence. --print-config lists them all; docs/reference/configuration.md explains them. Those that are defaults of topics' configs,
-as log.retention.ms of retention.ms, stand in the same places; topic create --config sets them for one topic.`,
+Settings have Kafka's names; millrace's own have the prefix "millrace.". They come from the command line
+(--set and the short forms), the environment (MILLRACE_LOG_RETENTION_MS is log.retention.ms; with --kafka-env, so is
+KAFKA_LOG_RETENTION_MS) and a properties file (FILE or --config), in this order of precedence. --print-config lists
+them all; docs/reference/configuration.md explains them. Defaults for topic configs, such as log.retention.ms for
+retention.ms, are set in the same places; topic create --config overrides them for one topic.`,
 		Example: `  millrace serve --data-dir ./data
   millrace serve --data-dir /var/lib/millrace --listen 0.0.0.0:9092 --advertise broker1.example.org:9092
   millrace serve --config broker.properties --set log.retention.ms=86400000`,
 		Args: configArgument,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := refuseEmpty(cmd, "config", "data-dir", "listen", "advertise", "node-id", "peer-listen", "cluster-secret"); err != nil {
+			err := refuseEmpty(cmd, "config", "data-dir", "listen", "advertise", "node-id", "peer-listen", "cluster-secret")
+			if err != nil {
 				return err
 			}
 			if ephemeral {
@@ -63,7 +65,7 @@ as log.retention.ms of retention.ms, stand in the same places; topic create --co
 				return a.printConfig(loaded, asJSON)
 			}
 			if asJSON {
-				return usagef("--json belongs to --print-config")
+				return usagef("--json requires --print-config")
 			}
 			again := func() (*config.Broker, error) { return a.loadSettings(flags) }
 			return a.withLog(loaded, func(log *slog.Logger) error { return a.serve(cmd.Context(), log, loaded, started, again, nil) })
@@ -73,24 +75,29 @@ as log.retention.ms of retention.ms, stand in the same places; topic create --co
 	f.StringVarP(&flags.ConfigFile, "config", "c", "", "properties file with settings")
 	f.StringArrayVarP(&flags.Set, "set", "s", nil, "KEY=VALUE of a setting; repeatable")
 	f.StringVarP(&flags.DataDir, "data-dir", "d", "", "directory that all data is kept in, or several separated by commas (log.dirs)")
-	f.StringVarP(&flags.Listen, "listen", "l", "", "HOST:PORT to listen on; a sole listener of the file keeps its protocol (listeners)")
+	f.StringVarP(&flags.Listen, "listen", "l", "",
+		"HOST:PORT to listen on; if the settings have a single listener, it keeps its protocol (listeners)")
 	f.StringVarP(&flags.Advertise, "advertise", "a", "", "HOST:PORT that clients are told to connect to (advertised.listeners)")
-	f.StringArrayVar(&flags.MQTT, "mqtt", nil, "`HOST:PORT` to serve MQTT on, also after mqtts://, ws:// or wss://; repeatable (millrace.mqtt.listeners)")
-	f.StringVar(&flags.NodeID, "node-id", "", "number of this broker in its cluster (node.id)")
-	f.StringArrayVar(&flags.Cluster, "cluster", nil, "peer addresses of the cluster to found or join, as `HOST:PORT,...` (controller.quorum.bootstrap.servers)")
+	f.StringArrayVar(&flags.MQTT, "mqtt", nil,
+		"`HOST:PORT` to serve MQTT on, optionally prefixed with mqtts://, ws:// or wss://; repeatable (millrace.mqtt.listeners)")
+	f.StringVar(&flags.NodeID, "node-id", "", "id of this broker in its cluster (node.id)")
+	f.StringArrayVar(&flags.Cluster, "cluster", nil,
+		"peer addresses of the cluster to create or join, as `HOST:PORT,...` (controller.quorum.bootstrap.servers)")
 	f.StringVar(&flags.PeerListen, "peer-listen", "", "HOST:PORT to listen on for the other nodes (millrace.cluster.listen)")
 	f.StringVar(&flags.ClusterSecret, "cluster-secret", "", "`FILE` with the secret that all nodes share (millrace.cluster.secret.file)")
 	addImageFlags(cmd, &flags)
-	f.BoolVar(&print, "print-config", false, "print every setting with value, source, effect and meaning, and end")
+	f.BoolVar(&print, "print-config", false, "print every setting with value, source, effect and meaning, and exit")
 	f.BoolVar(&asJSON, "json", false, "print JSON (with --print-config)")
-	f.BoolVar(&ephemeral, "ephemeral", false, "for tests: use a free port and a temporary directory, print the address when ready, and stop with the parent process")
+	f.BoolVar(&ephemeral, "ephemeral", false,
+		"for tests: use a free port and a temporary directory, print the address when ready, and stop with the parent process")
 	for _, other := range []string{"data-dir", "container", "print-config", "json"} {
 		cmd.MarkFlagsMutuallyExclusive("ephemeral", other)
 	}
 	return cmd
 }
 
-// loadSettings also accepts settings that are valid only in a cluster, if the data directory remembers one.
+// loadSettings reads the broker's settings. It accepts settings that are valid only in a cluster if the data directory belongs
+// to a cluster member.
 func (a *App) loadSettings(flags settings.Flags) (*config.Broker, error) {
 	merged, err := settings.Merge(flags, a.Environ)
 	if err != nil {
@@ -105,7 +112,7 @@ func (a *App) loadSettings(flags settings.Flags) (*config.Broker, error) {
 	return loaded, err
 }
 
-// listed puts several faults on a line each.
+// listed formats an error to follow a colon. Several joined errors get an indented line each.
 func listed(err error) string {
 	faults := strings.Split(err.Error(), "\n")
 	if len(faults) == 1 {
@@ -114,19 +121,19 @@ func listed(err error) string {
 	return "\n  " + strings.Join(faults, "\n  ")
 }
 
-// garbagePercent is how much garbage may gather beside what is in use. What runs all the time leaves none, so that
-// a collection is rare; after a burst of large requests half of Go's own 100 keeps memory within its bounds, also
-// where the collector gets its turn late.
+// garbagePercent is the default GOGC. The steady state allocates nothing, so collections are rare. After a burst of large
+// requests, half of Go's default of 100 keeps memory within its limits even if the collector is scheduled late.
 const garbagePercent = 50
 
-// tellManager tells a service manager that waits for it (systemd's Type=notify) how far the broker is.
+// tellManager reports the broker's state to a service manager that waits for it (systemd's Type=notify).
 func tellManager(log *slog.Logger, state string) {
 	if _, err := daemon.SdNotify(false, state); err != nil {
-		log.Warn("the service manager could not be told", "state", state, "err", err)
+		log.Warn("could not notify the service manager", "state", state, "err", err)
 	}
 }
 
-// tellWaiting counts a node that waits for others as started: a service manager would otherwise kill it, or never start the next.
+// tellWaiting reports a node that is waiting for other nodes as ready. Otherwise the service manager would kill it, or never
+// start the next node.
 func tellWaiting(log *slog.Logger, reason error) {
 	state := daemon.SdNotifyReady + "\nSTATUS="
 	if reason != nil {
@@ -135,27 +142,32 @@ func tellWaiting(log *slog.Logger, reason error) {
 	tellManager(log, state)
 }
 
-func (a *App) serve(parent context.Context, log *slog.Logger, loaded *config.Broker, started time.Time, again func() (*config.Broker, error), onReady func(addresses []string)) error {
+// serve runs a broker until it is interrupted or expelled from its cluster. again reloads the settings on SIGHUP, and onReady,
+// which may be nil, receives the listeners' addresses.
+func (a *App) serve(
+	parent context.Context, log *slog.Logger, loaded *config.Broker, started time.Time,
+	again func() (*config.Broker, error), onReady func(addresses []string),
+) error {
 	ctx, stop := interruptible(parent)
 	defer stop()
 	hangups := make(chan os.Signal, 1)
-	signal.Notify(hangups, syscall.SIGHUP) // from now on: during a start it waits
+	signal.Notify(hangups, syscall.SIGHUP) // A SIGHUP during startup is queued and handled afterwards.
 	defer signal.Stop(hangups)
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(garbagePercent)
 	}
 	if err := perf.RelaxTimers(); err != nil {
-		log.Debug("the broker will use more of its processor than it has to", "err", err)
+		log.Debug("could not relax timers; the broker will use more CPU than necessary", "err", err)
 	}
 	nodeID := slog.Any("node_id", loaded.NodeID)
 	if !loaded.NodeIDSet && (loaded.Cluster.Enabled || broker.IsMember(loaded.DataDirs)) {
-		nodeID = slog.Attr{} // the cluster gives it
+		nodeID = slog.Attr{} // The cluster assigns the id later.
 	}
 	log.Info("broker starting", "version", a.Version, nodeID, "data_dirs", strings.Join(loaded.DataDirs, ","), "pid", os.Getpid())
 	defer func() {
 		for _, dir := range loaded.DataDirs {
 			if err := owner.Restore(dir); err != nil {
-				log.Warn("the data directory was not given back to its user", "err", err)
+				log.Warn("could not restore the owner of the data directory", "err", err)
 			}
 		}
 	}()
@@ -200,7 +212,7 @@ func (a *App) serve(parent context.Context, log *slog.Logger, loaded *config.Bro
 	}
 	log.Info("broker stopped", "took_ms", time.Since(stopped).Milliseconds())
 	if errors.Is(expelled, broker.ErrRemoved) {
-		return nil // as planned, so a service manager does not restart it
+		return nil // A planned removal is a success, so that a service manager does not restart the broker.
 	}
 	return expelled
 }

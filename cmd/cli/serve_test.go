@@ -253,9 +253,11 @@ func TestCommands(t *testing.T) {
 	f(1, "", "", "topic none: UNKNOWN_TOPIC_OR_PARTITION", "topic", "delete-records", "none", "--before", "end")
 	f(0, "", "PARTITION  START  END\n1          2      3\n", "", "topic", "delete-records", "a", "--before", "-1", "-p", "1")
 	f(0, "", "three\n", "", "consume", "a", "-p", "1")
-	f(0, "", "PARTITION  START  END\n1          2      3\n2          1      2\n", "", "topic", "delete-records", "a", "--before", "time:6", "-p", "1,2")
+	f(0, "", "PARTITION  START  END\n1          2      3\n2          1      2\n",
+		"", "topic", "delete-records", "a", "--before", "time:6", "-p", "1,2")
 	f(0, "", "altered a\n", "", "topic", "alter", "a", "-c", "cleanup.policy=compact")
-	f(1, "", "PARTITION  START  END\n2          -      2\n", "add delete to the policy", "topic", "delete-records", "a", "--before", "end", "-p", "2")
+	f(1, "", "PARTITION  START  END\n2          -      2\n",
+		"add delete to the policy", "topic", "delete-records", "a", "--before", "end", "-p", "2")
 
 	if _, out, _ := run(t, "", "__complete", "topic", "delete", "--broker", c.address, ""); out != "a\n:4\n" {
 		t.Errorf("a shell is told %q", out)
@@ -342,7 +344,7 @@ func TestServeRefusals(t *testing.T) {
 	f(2, "--data-dir is empty", "--data-dir", "")
 	f(2, "log.dirs", "--set", "log.dirs=")
 	f(2, "settings file", "--config", "/does/not/exist")
-	f(2, "--json belongs to --print-config", "--json")
+	f(2, "--json requires --print-config", "--json")
 	f(1, "in use by another broker", "--data-dir", dir, "--listen", "127.0.0.1:0", "--set", "millrace.admin.listen=")
 	f(1, "--listen HOST:PORT", "--data-dir", t.TempDir(), "--listen", c.address, "--set", "millrace.admin.listen=")
 	c.end(syscall.SIGTERM)

@@ -11,17 +11,17 @@ import (
 	"millrace/meta/config"
 )
 
-// withLog runs a broker with a log that can neither block nor kill it, and answers SIGQUIT with a goroutine dump, also
+// withLog calls run with a logger that can neither block nor kill the broker. It answers SIGQUIT with a goroutine dump, even
 // during startup and shutdown.
 func (a *App) withLog(loaded *config.Broker, run func(*slog.Logger) error) error {
-	// Go ends a process whose standard error is a broken pipe unless SIGPIPE is handled. This is never undone, since a
-	// blocked write may fail after the return; signal.Ignore would be inherited by child processes.
+	// Go kills a process whose standard error is a broken pipe unless SIGPIPE is handled. The handler is never removed, since a
+	// blocked write may fail after this function returns. signal.Ignore is no alternative: child processes would inherit it.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	out := logs.NewOutput(a.Err, loaded.LogFormat == "text" || loaded.LogFormat != "json" && a.Terminal)
 	defer onSignal(syscall.SIGQUIT, out.DumpGoroutines)()
 	defer out.Flush()
 	if err := run(logs.New(out, loaded.LogLevels, "broker")); err != nil {
-		printError(out, err) // Run would write it past the queue, and could block
+		printError(out, err) // App.Run would bypass the log's queue, and could block.
 		return errQuiet
 	}
 	return nil

@@ -35,8 +35,8 @@ func (f *clientFlags) session(client *kgo.Client) *session {
 // brokerTimeout is for the timeout field of a request. It is shorter than the client's, so the broker's own reason arrives first.
 func (s *session) brokerTimeout() int32 { return int32(s.timeout.Milliseconds() * 9 / 10) }
 
-// Request sends a request that any broker can answer. Unlike the client it needs no controller, and it stays with one
-// broker while that answers, so that successive views do not go back in time. It is not for concurrent use.
+// Request sends a request that any broker can answer. Unlike kgo.Client it needs no controller, and it sticks to one broker as
+// long as that answers, so that successive views do not go back in time. It is not safe for concurrent use.
 func (s *session) Request(ctx context.Context, req kmsg.Request) (resp kmsg.Response, err error) {
 	if timed, ok := req.(kmsg.SetTimeoutRequest); ok {
 		timed.SetTimeout(s.brokerTimeout())
@@ -77,7 +77,7 @@ func (s *session) brokers(ctx context.Context) (*kmsg.MetadataResponse, error) {
 
 var errNoQuorum = errors.New("the cluster has no controller: start a majority of the voters; `millrace cluster status` shows them")
 
-// blameQuorum adds the likely cause to a command's error where the cluster has no controller.
+// blameQuorum adds errNoQuorum to a command's error if the cluster has no controller, since that is the likely cause.
 func (s *session) blameQuorum(ctx context.Context, err error) error {
 	if err == nil || errors.Is(err, errNoQuorum) || len(s.raw.DiscoveredBrokers()) < 2 {
 		return err
@@ -91,19 +91,20 @@ func (s *session) blameQuorum(ctx context.Context, err error) error {
 	return fmt.Errorf("%w; %w", err, errNoQuorum)
 }
 
-// partial reports the brokers that did not answer a request to all of them, and returns an error only if none did.
+// partial handles the error of a request sent to all brokers. It warns about those that did not answer, and returns an error
+// only if none did.
 func (a *App) partial(err error) error {
 	var shards *kadm.ShardErrors
 	if !errors.As(err, &shards) || shards.AllFailed {
 		return err
 	}
 	for _, e := range shards.Errs {
-		escape.Fprintf(a.Err, "millrace: nothing is known from broker %d: %s\n", e.Broker.NodeID, brief(e.Err))
+		escape.Fprintf(a.Err, "millrace: no response from broker %d: %s\n", e.Broker.NodeID, brief(e.Err))
 	}
 	return nil
 }
 
-// refusal is a broker's error code with its message, or nil.
+// refusal returns the error for a broker's error code and message, or nil for code 0.
 func refusal(code int16, message *string) error {
 	err := withMessage(kerr.ErrorForCode(code), deref(message))
 	if err == nil {

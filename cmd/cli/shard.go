@@ -14,7 +14,7 @@ import (
 func (a *App) shardCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "shard",
-		Short: "List the logs of partitions and where they are",
+		Short: "List the partitions' logs and their locations",
 		Args:  noArgs,
 		RunE:  func(*cobra.Command, []string) error { return usagef("name a subcommand: list") },
 	}
@@ -22,12 +22,12 @@ func (a *App) shardCommand() *cobra.Command {
 	return cmd
 }
 
-// shardRow is one log on one broker. Offsets are -1 where the broker does not tell them.
+// shardRow is one log on one broker. Offsets that the broker does not report are -1.
 type shardRow struct {
 	Topic        string `json:"topic"`
 	Partition    int32  `json:"partition"`
 	Broker       int32  `json:"broker"`
-	Directory    string `json:"directory"` // empty where the broker does not tell it: it may have failed
+	Directory    string `json:"directory"` // Empty if the broker does not report it; it may have failed.
 	Bytes        int64  `json:"bytes"`
 	StartOffset  int64  `json:"start_offset"`
 	EndOffset    int64  `json:"end_offset"`
@@ -44,9 +44,9 @@ func (a *App) shardListCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list [TOPIC...]",
 		Short: "List logs with directory, size, offsets and leader epoch",
-		Long: `List the log of each partition with the data directory that it is in, the bytes it takes there, its first offset, the
-offset after its last, its leader epoch, and an estimate of its uncompressed content in bytes.
-Directories that failed are named besides.`,
+		Long: `List the log of each partition with its data directory, its size on disk, its log start offset, its log
+end offset, its leader epoch, and an estimate of its uncompressed size in bytes.
+Failed directories are reported on standard error.`,
 		Example: `  millrace shard list
   millrace shard list orders --json`,
 		RunE: func(cmd *cobra.Command, names []string) error {
@@ -128,7 +128,7 @@ func (a *App) printShards(rows []shardRow) error {
 	})
 }
 
-// known shows a number that may not be told.
+// known formats n, or returns "-" if it is negative, which means unknown.
 func known(n int64) string {
 	if n < 0 {
 		return "-"

@@ -11,12 +11,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// repeatGrace is how long after the first signal more of them mean the same: a terminal, GNU timeout and
-// service managers send one to the process and one to its group.
+// repeatGrace is how long further signals count as duplicates of the first. A terminal, GNU timeout and service managers send
+// one signal to the process and another to its process group.
 const repeatGrace = time.Second
 
-// interruptible returns a context that ends with the first SIGINT, SIGTERM or one of the others. Signals within the second
-// after it change nothing; after that they do what they do by default, so that another ends the process at once.
+// interruptible returns a context that is cancelled by the first SIGINT, SIGTERM or signal in others. Further signals are
+// ignored for repeatGrace. After that they have their default effect, so that another one kills the process.
 func interruptible(parent context.Context, others ...os.Signal) (context.Context, context.CancelFunc) {
 	ctx, stop := context.WithCancel(parent)
 	signals := make(chan os.Signal, 16)
@@ -26,21 +26,21 @@ func interruptible(parent context.Context, others ...os.Signal) (context.Context
 		for ctx.Err() == nil {
 			select {
 			case s := <-signals:
-				if s != syscall.SIGPIPE || unread(os.Stdout, os.Stderr) { // or it is a connection's, which a broker ended
+				if s != syscall.SIGPIPE || unread(os.Stdout, os.Stderr) { // ignore a SIGPIPE from a connection that a broker closed
 					stop()
 				}
 			case <-ctx.Done():
 				return
 			}
 		}
-		// The work may end before; what is sent then meets a process that ends anyway.
+		// The command may finish during this sleep; the process is then exiting anyway.
 		time.Sleep(repeatGrace)
 	}()
 	return ctx, stop
 }
 
-// abandoned are the signals of a terminal that was closed, unless nohup has them ignored, and of an output that nobody reads any
-// more. They are interrupts to commands that would otherwise leave brokers' data and topics behind.
+// abandoned returns the signals for a closed terminal (unless nohup ignores it) and a closed output pipe. Commands that must
+// clean up data directories or topics treat them as interrupts.
 func abandoned() []os.Signal {
 	if signal.Ignored(syscall.SIGHUP) {
 		return []os.Signal{syscall.SIGPIPE}
@@ -48,7 +48,7 @@ func abandoned() []os.Signal {
 	return []os.Signal{syscall.SIGHUP, syscall.SIGPIPE}
 }
 
-// unread tells whether one of these is a pipe or connection that nobody reads any more.
+// unread reports whether any of the outputs is a pipe or socket whose reader has gone.
 func unread(outputs ...*os.File) bool {
 	return slices.ContainsFunc(outputs, func(f *os.File) bool {
 		state := []unix.PollFd{{Fd: int32(f.Fd())}}

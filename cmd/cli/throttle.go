@@ -27,7 +27,8 @@ const (
 type rateFlag int64
 
 func (r *rateFlag) add(cmd *cobra.Command) {
-	cmd.Flags().Var(r, "throttle", "bytes per second, like 50MB, that each broker may send and receive for new replicas; removed afterwards")
+	cmd.Flags().Var(r, "throttle",
+		"bytes per second, like 50MB, that each broker may send and receive for new replicas; removed afterwards")
 }
 
 func (r *rateFlag) Type() string   { return "rate" }
@@ -38,7 +39,7 @@ func (r *rateFlag) Set(text string) error {
 	return err
 }
 
-// throttles are values of these configs on single topics and brokers. An empty value is not set.
+// throttles holds the values of the throttle configs of individual topics and brokers. An empty value means not set.
 type throttles map[throttleKey]string
 
 type throttleKey struct {
@@ -59,12 +60,13 @@ func (s *session) throttles(ctx context.Context, v *clusterView) (throttles, err
 	for _, b := range v.brokers {
 		brokers = append(brokers, fmt.Sprint(b.NodeID))
 	}
-	return found, cmp.Or(read(kmsg.ConfigResourceTypeTopic, kmsg.ConfigSourceDynamicTopicConfig, v.topics, leaderReplicas, followerReplicas),
-		read(kmsg.ConfigResourceTypeBroker, kmsg.ConfigSourceDynamicBrokerConfig, brokers, leaderRate, followerRate))
+	topicsErr := read(kmsg.ConfigResourceTypeTopic, kmsg.ConfigSourceDynamicTopicConfig, v.topics, leaderReplicas, followerReplicas)
+	brokersErr := read(kmsg.ConfigResourceTypeBroker, kmsg.ConfigSourceDynamicBrokerConfig, brokers, leaderRate, followerRate)
+	return found, cmp.Or(topicsErr, brokersErr)
 }
 
-// permanent returns the throttles that are to outlast a reassignment. A list of single replicas is the mark of an earlier
-// reassignment, to which the brokers' rates then belong too.
+// permanent returns the throttles that should remain after a reassignment. A list of individual replicas, as opposed to "*",
+// was left by an earlier reassignment; the brokers' rates are then taken to be leftovers too.
 func (t throttles) permanent() throttles {
 	kept := maps.Clone(t)
 	maps.DeleteFunc(kept, func(k throttleKey, value string) bool { return k.kind == kmsg.ConfigResourceTypeTopic && value != "*" })
@@ -74,7 +76,7 @@ func (t throttles) permanent() throttles {
 	return kept
 }
 
-// with returns the changes that add moves to these throttles.
+// with returns the config changes that extend these throttles to cover moves.
 func (t throttles) with(v *clusterView, moves []move, rate rateFlag) throttles {
 	changes, lists := throttles{}, map[throttleKey][]string{}
 	for _, m := range moves {
@@ -114,7 +116,9 @@ func (s *session) setThrottles(ctx context.Context, changes throttles) error {
 			c.Op, c.Value = kmsg.IncrementalAlterConfigOpSet, &value
 		}
 		key.name = ""
-		resources[key] = kmsg.IncrementalAlterConfigsRequestResource{ResourceType: key.kind, ResourceName: key.owner, Configs: append(resources[key].Configs, c)}
+		resources[key] = kmsg.IncrementalAlterConfigsRequestResource{
+			ResourceType: key.kind, ResourceName: key.owner, Configs: append(resources[key].Configs, c),
+		}
 	}
 	for chunk := range slices.Chunk(slices.Collect(maps.Values(resources)), resourcesMax) {
 		resp, err := (&kmsg.IncrementalAlterConfigsRequest{Resources: chunk}).RequestWith(ctx, s)
@@ -130,7 +134,7 @@ func (s *session) setThrottles(ctx context.Context, changes throttles) error {
 	return nil
 }
 
-// resetThrottles goes back to the permanent throttles, except for those that a reassignment still needs.
+// resetThrottles restores the permanent throttles, except where a reassignment in progress still needs the current ones.
 func (s *session) resetThrottles(ctx context.Context, permanent throttles) error {
 	v, err := s.view(ctx)
 	if err != nil {

@@ -18,10 +18,10 @@ import (
 	"millrace/node"
 )
 
-// storeHintTimeout bounds how long a command that has already failed looks for the cause.
+// storeHintTimeout limits how long a command that has already failed searches for the cause.
 const storeHintTimeout = 2 * time.Second
 
-// storeReports asks brokers about their object store. Those that answer and have none get nil.
+// storeReports asks brokers about their object store. A broker that answers but has no store maps to nil.
 func (s *session) storeReports(ctx context.Context, ids []int32) map[int32]*adminapi.StoreReport {
 	requests, reports := map[int32]*kmsg.DescribeLogDirsRequest{}, map[int32]*adminapi.StoreReport{}
 	for _, id := range ids {
@@ -36,7 +36,7 @@ func (s *session) storeReports(ctx context.Context, ids []int32) map[int32]*admi
 	return reports
 }
 
-// addTierReports asks the leaders about tiered partitions. Brokers that fail, refuse or are not millrace add none.
+// addTierReports asks the leaders about tiered partitions. It skips brokers that fail, refuse or are not millrace.
 func (s *session) addTierReports(ctx context.Context, topics []topicDescription) {
 	requests := askLeaders(topics, adminapi.TierTag, func(p partitionDescription) bool { return p.EndOffset >= 0 })
 	reports := map[topicPartition]*node.TierReport{}
@@ -53,8 +53,8 @@ func (s *session) addTierReports(ctx context.Context, topics []topicDescription)
 	}
 }
 
-// storeHint explains a read that does not get on, if the leader says that the offset is only in the object store, and reports
-// whether that fails.
+// storeHint explains a stalled read if the leader reports that the offset is only in the object store. It also reports whether
+// the store is failing.
 func (s *session) storeHint(topic string, partition int32, offset int64) (hint string, fails bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), min(s.timeout, storeHintTimeout))
 	defer cancel()
@@ -69,13 +69,15 @@ func (s *session) storeHint(topic string, partition int32, offset int64) (hint s
 		return "", false
 	}
 	if r := s.storeReports(ctx, []int32{p.Leader})[p.Leader]; r != nil && r.Error != "" {
-		return fmt.Sprintf("these records are only in the object store, which fails: %s; `millrace cluster status` shows its state", r.Error), true
+		return fmt.Sprintf("these records are only in the object store, which fails: %s; `millrace cluster status` shows its state",
+			r.Error), true
 	}
 	return "these records are only in the object store; `millrace cluster status` shows its state, and --timeout waits longer", false
 }
 
 func tierSummary(f node.TierFigures) string {
-	return fmt.Sprintf("%s local, %s remote (%s in the store), %s", size(f.LocalBytes), size(f.RemoteBytes), size(f.ObjectBytes), backlog(f))
+	return fmt.Sprintf("%s local, %s remote (%s in the store), %s",
+		size(f.LocalBytes), size(f.RemoteBytes), size(f.ObjectBytes), backlog(f))
 }
 
 func backlog(f node.TierFigures) string {
@@ -90,7 +92,8 @@ func backlog(f node.TierFigures) string {
 		notes = append(notes, count(int64(f.Held), "partition")+" held by an open transaction")
 	}
 	if f.Disabled > 0 {
-		notes = append(notes, fmt.Sprintf("uploads are off for %s by %s", count(int64(f.Disabled), "partition"), config.RemoteCopyDisable))
+		disabled := count(int64(f.Disabled), "partition")
+		notes = append(notes, fmt.Sprintf("uploads are disabled for %s by %s", disabled, config.RemoteCopyDisable))
 	}
 	if len(notes) == 0 {
 		return text + " to upload"
@@ -98,11 +101,11 @@ func backlog(f node.TierFigures) string {
 	return fmt.Sprintf("%s to upload (%s)", text, strings.Join(notes, "; "))
 }
 
-// behind is that column of one partition.
+// behind returns the column BEHIND for one partition.
 func behind(f node.TierFigures) string {
 	switch {
 	case f.Disabled > 0:
-		return "uploads are off"
+		return "uploads are disabled"
 	case f.Held > 0:
 		return fmt.Sprintf("%v, held by an open transaction", wholeSeconds(f.PendingSeconds))
 	}
@@ -111,7 +114,7 @@ func behind(f node.TierFigures) string {
 
 func wholeSeconds(s float64) time.Duration { return time.Duration(s) * time.Second }
 
-// writeTierRows continues the table of a topic's partitions.
+// writeTierRows appends a table of tiered storage figures to that of a topic's partitions.
 func writeTierRows(w io.Writer, t *topicDescription) {
 	if t.Tier == nil {
 		return
@@ -119,7 +122,8 @@ func writeTierRows(w io.Writer, t *topicDescription) {
 	fmt.Fprintln(w, "\nPARTITION\tLOCAL START\tTIERED END\tLOCAL\tREMOTE\tIN STORE\tTO UPLOAD\tBEHIND")
 	for _, p := range t.Partitions {
 		if r := p.Tier; r != nil {
-			fmt.Fprintf(w, "%d\t%d\t%d\t%s\t%s\t%s\t%s\t%v\n", p.Partition, r.LocalStart, r.TieredEnd, size(r.LocalBytes), size(r.RemoteBytes),
+			fmt.Fprintf(w, "%d\t%d\t%d\t%s\t%s\t%s\t%s\t%v\n",
+				p.Partition, r.LocalStart, r.TieredEnd, size(r.LocalBytes), size(r.RemoteBytes),
 				size(r.ObjectBytes), size(r.PendingBytes), behind(r.TierFigures))
 		}
 	}
@@ -130,7 +134,7 @@ func writeTierRows(w io.Writer, t *topicDescription) {
 
 // storeStatus is a cluster's use of its object store.
 type storeStatus struct {
-	node.StoreReport                                 // the sum
+	node.StoreReport                                 // The sum over all nodes.
 	Nodes            map[int32]*adminapi.StoreReport `json:"nodes"`
 }
 
@@ -160,7 +164,7 @@ func (s *storeStatus) summary() string {
 	return text
 }
 
-// troubles has a sentence for each thing that an operator must act on.
+// troubles returns a sentence for each problem that needs an operator.
 func (s *storeStatus) troubles() (list []string) {
 	for _, id := range slices.Sorted(maps.Keys(s.Nodes)) {
 		switch r := s.Nodes[id]; {
@@ -173,7 +177,8 @@ func (s *storeStatus) troubles() (list []string) {
 	return append(list, s.localDamage(true)...)
 }
 
-// localDamage has a sentence for each damage on a node's own disk that blocks uploads, or for each that does not.
+// localDamage returns a sentence for each case of damage on a node's disk: those that block uploads if blocks is set, otherwise
+// the rest.
 func (s *storeStatus) localDamage(blocks bool) (list []string) {
 	for _, id := range slices.Sorted(maps.Keys(s.Nodes)) {
 		if s.Nodes[id] == nil {

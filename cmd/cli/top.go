@@ -19,7 +19,7 @@ import (
 	"millrace/internal/escape"
 )
 
-// topFlags are those of top.
+// topFlags holds the flags of top.
 type topFlags struct {
 	adminClient
 	interval time.Duration
@@ -32,8 +32,8 @@ func (a *App) topCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "top",
 		Short: "Watch the busiest topics, clients and groups of a broker",
-		Long: `Show the busiest topics, clients and groups of one broker of this make, anew every --interval until Ctrl-C. Where the
-output is no terminal they are shown once, after one interval. They come from the broker's admin endpoint
+		Long: `Show the busiest topics, clients and groups of one millrace broker, refreshed every --interval until Ctrl-C. If the
+output is not a terminal, they are shown once, after one interval. They come from the broker's admin endpoint
 (millrace.admin.listen); the environment's ` + tokenName + ` is sent as its token.
 On a secured broker, --client-config gives the login. If that file uses TLS, so does top, and the default host is that of
 its bootstrap.servers.`,
@@ -59,16 +59,16 @@ its bootstrap.servers.`,
 	}
 	f := cmd.Flags()
 	flags.addFlags(cmd, adminTimeout)
-	f.DurationVar(&flags.interval, "interval", 2*time.Second, "how long between two looks; rates are over that time")
-	f.IntVar(&flags.rows, "rows", 10, "how many of each to show")
+	f.DurationVar(&flags.interval, "interval", 2*time.Second, "time between refreshes; rates are averaged over it")
+	f.IntVar(&flags.rows, "rows", 10, "rows to show in each table")
 	f.BoolVar(&flags.asJSON, "json", false, "print JSON, once")
 	return cmd
 }
 
-// busiest is one look at a broker.
+// busiest is one snapshot of a broker's activity.
 type busiest struct {
 	Overview admin.Overview     `json:"overview"`
-	Figures  map[string]float64 `json:"figures"` // of the last seconds, by the columns of /api/history; -1: not known
+	Figures  map[string]float64 `json:"figures"` // The latest row of /api/history, by column; -1 means unknown.
 	Topics   []admin.TopicRow   `json:"topics"`
 	Clients  []admin.ClientRow  `json:"clients"`
 	Groups   []admin.GroupRow   `json:"groups"`
@@ -118,7 +118,7 @@ func (a *App) top(ctx context.Context, flags *topFlags) error {
 	}
 }
 
-// paint fills the screen, cut to its size.
+// paint redraws the screen, truncating the output to the terminal's size.
 func (a *App) paint(look *busiest) error {
 	width, height := 80, 24
 	if out, ok := a.Out.(*os.File); ok {
@@ -141,7 +141,7 @@ func (a *App) paint(look *busiest) error {
 	return err
 }
 
-// look asks for everything once.
+// look fetches one snapshot from the admin API.
 func (f *topFlags) look(ctx context.Context) (*busiest, error) {
 	var out busiest
 	var history admin.History
@@ -192,7 +192,7 @@ func (b *busiest) writeSummary(out io.Writer) {
 	}
 	escape.Fprintf(out, ", %s\n", count(o.Connections, "connection"))
 	if o.Health != "" {
-		escape.Fprintf(out, "NOT WELL: %s\n", o.Health)
+		escape.Fprintf(out, "UNHEALTHY: %s\n", o.Health)
 	}
 	if b.Cluster != nil {
 		b.Cluster.write(out, o.Health)
@@ -203,10 +203,12 @@ func (b *busiest) writeSummary(out io.Writer) {
 		sizeOf(figure("produced_bytes_per_second")), sizeOf(figure("fetched_bytes_per_second")), rateOf(figure("requests_per_second")),
 		knownAs(figure("produce_p99_seconds"), milliseconds), knownAs(figure("cpus"), fixed), sizeOf(figure("memory_bytes")))
 	if m := b.MQTT; m != nil {
-		escape.Fprintf(out, "MQTT: %s, %s (%d offline), %s, %d queued, lag %d, in %s/s, out %s/s\n", count(m.Clients, "client"), count(m.Sessions, "session"),
+		escape.Fprintf(out, "MQTT: %s, %s (%d offline), %s, %d queued, lag %d, in %s/s, out %s/s\n",
+			count(m.Clients, "client"), count(m.Sessions, "session"),
 			m.OfflineSessions, count(m.Subscriptions, "subscription"), m.Queued, m.Lag, rateOf(m.PublishedRate), rateOf(m.DeliveredRate))
 		if m.OfflineSessions > 0 {
-			fmt.Fprintf(out, "MQTT offline: %s, %d queued, lag %d (largest %d), %s past retention\n", count(m.OfflineSubscriptions, "subscription"),
+			fmt.Fprintf(out, "MQTT offline: %s, %d queued, lag %d (largest %d), %s past retention\n",
+				count(m.OfflineSubscriptions, "subscription"),
 				m.OfflineQueued, m.OfflineLag, m.OfflineLagMax, count(m.OfflineOvertaken, "session"))
 		}
 		if len(m.NodesMissing) > 0 {
@@ -216,7 +218,7 @@ func (b *busiest) writeSummary(out io.Writer) {
 	fmt.Fprintln(out)
 }
 
-// write prints a look as text.
+// write prints the snapshot as text.
 func (b *busiest) write(out io.Writer) error {
 	b.writeSummary(out)
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
@@ -226,13 +228,15 @@ func (b *busiest) write(out io.Writer) error {
 		if t.Unknown > 0 {
 			partitions, atLeast = fmt.Sprintf("%d (%d unavailable)", t.Partitions, t.Unknown), ">="
 		}
-		escape.Fprintf(w, "%s\t%s\t%s%d\t%s%s\t%s\t%s\n", t.Name, partitions, atLeast, t.Offsets, atLeast, size(t.Bytes), rateOf(t.InRate), sizeOf(t.GrowthRate))
+		escape.Fprintf(w, "%s\t%s\t%s%d\t%s%s\t%s\t%s\n",
+			t.Name, partitions, atLeast, t.Offsets, atLeast, size(t.Bytes), rateOf(t.InRate), sizeOf(t.GrowthRate))
 	}
 	if !b.Overview.Limited {
 		fmt.Fprintln(w, "\nCLIENT\tADDRESS\tCONNECTIONS\tREQUESTS/S\tPRODUCED/S\tFETCHED/S")
 	}
 	for _, c := range b.Clients {
-		escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\n", dash(c.ID), c.Address, c.Connections, rateOf(c.RequestRate), sizeOf(c.ProducedRate), sizeOf(c.FetchedRate))
+		escape.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\n",
+			dash(c.ID), c.Address, c.Connections, rateOf(c.RequestRate), sizeOf(c.ProducedRate), sizeOf(c.FetchedRate))
 	}
 	fmt.Fprintln(w, "\nGROUP\tSTATE\tMEMBERS\tLAG\tLAG GROWS/S\tCOMMITTED/S")
 	for _, g := range b.Groups {
@@ -247,7 +251,7 @@ func (b *busiest) write(out io.Writer) error {
 	return w.Flush()
 }
 
-// knownAs writes a figure in its own way, and a dash where it is not known.
+// knownAs formats *v with format, or returns "-" if v is nil.
 func knownAs(v *float64, format func(float64) string) string {
 	if v == nil {
 		return "-"

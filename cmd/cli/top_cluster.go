@@ -8,7 +8,7 @@ import (
 	"millrace/internal/escape"
 )
 
-// clusterHealth is what top takes from /api/cluster.
+// clusterHealth holds the fields of /api/cluster that top uses.
 type clusterHealth struct {
 	Disconnected string `json:"disconnected"`
 	Partitions   struct {
@@ -22,7 +22,7 @@ type clusterHealth struct {
 	} `json:"nodes"`
 }
 
-// write leaves out what the node's own health has said already.
+// write prints the cluster's health. It omits a message that health, the node's own, already contains.
 func (c *clusterHealth) write(out io.Writer, health string) {
 	var down []string
 	for _, n := range c.Nodes {
@@ -37,9 +37,9 @@ func (c *clusterHealth) write(out io.Writer, health string) {
 	}
 	fmt.Fprintf(out, "cluster: %d of %d nodes up; partitions: %s\n", len(c.Nodes)-len(down), len(c.Nodes), partitions)
 	if len(down) > 0 {
-		escape.Fprintf(out, "NOT WELL: %s\n", strings.Join(down, ", "))
+		escape.Fprintf(out, "UNHEALTHY: %s\n", strings.Join(down, ", "))
 	}
 	if !strings.Contains(health, c.Disconnected) {
-		escape.Fprintf(out, "NOT WELL: %s\n", c.Disconnected)
+		escape.Fprintf(out, "UNHEALTHY: %s\n", c.Disconnected)
 	}
 }

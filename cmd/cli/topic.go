@@ -18,7 +18,7 @@ import (
 func (a *App) topicCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "topic",
-		Short: "Create, list, describe, alter and delete topics, and their oldest records; elect leaders",
+		Short: "Create, list, describe, alter and delete topics; delete old records; elect leaders",
 		Args:  noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			return usagef("name a subcommand: create, list, describe, alter, elect, delete or delete-records")
@@ -29,7 +29,7 @@ func (a *App) topicCommand() *cobra.Command {
 	return cmd
 }
 
-// topicResult is what --json prints of a change to one topic.
+// topicResult is the result of changing one topic, as --json prints it.
 type topicResult struct {
 	Topic             string `json:"topic"`
 	ID                string `json:"id,omitempty"`
@@ -39,7 +39,7 @@ type topicResult struct {
 	Error             string `json:"error,omitempty"`
 }
 
-// report prints the results of a change, and fails if one of them did.
+// report prints the results of a change, and returns errQuiet if any of them is a failure.
 func (a *App) report(asJSON bool, results []topicResult) error {
 	failed := false
 	for _, r := range results {

@@ -37,7 +37,8 @@ func (a *App) topicAlterCommand() *cobra.Command {
 			return client.admin(cmd.Context(), func(ctx context.Context, s *session) (err error) {
 				var results []topicResult
 				if !f.all {
-					results, err = []topicResult{{Topic: names[0], Result: "altered"}}, alterTopic(ctx, s, names[0], changes, f.partitions > 0, int(f.partitions))
+					results = []topicResult{{Topic: names[0], Result: "altered"}}
+					err = alterTopic(ctx, s, names[0], changes, f.partitions > 0, int(f.partitions))
 				}
 				if err == nil && f.factor > 0 {
 					results, err = a.setReplicationFactor(ctx, s, names, f.factor, f.throttle)
@@ -54,7 +55,7 @@ func (a *App) topicAlterCommand() *cobra.Command {
 	client.add(cmd)
 	f.throttle.add(cmd)
 	flags := cmd.Flags()
-	flags.Int32VarP(&f.partitions, "partitions", "p", 0, "new number of partitions, more than now")
+	flags.Int32VarP(&f.partitions, "partitions", "p", 0, "new number of partitions; it can only grow")
 	flags.Int16VarP(&f.factor, "replication-factor", "r", 0, "new number of replicas; waits until they are in sync")
 	flags.BoolVar(&f.all, "all", false, "change the replication factor of all topics")
 	flags.StringArrayVarP(&f.configs, "config", "c", nil, "NAME=VALUE of a topic config to set; repeatable")
@@ -86,7 +87,7 @@ func (f *alterFlags) changes(cmd *cobra.Command) (changes []kadm.AlterConfig, er
 	case resize && f.factor < 1:
 		err = usagef("--replication-factor %d must be at least 1", f.factor)
 	case f.all && (grow || len(changes) > 0):
-		err = usagef("--all goes with --replication-factor only")
+		err = usagef("--all can be used only with --replication-factor")
 	case f.throttle > 0 && !resize:
 		err = usagef("--throttle needs --replication-factor")
 	}
@@ -94,7 +95,7 @@ func (f *alterFlags) changes(cmd *cobra.Command) (changes []kadm.AlterConfig, er
 }
 
 func alterTopic(ctx context.Context, adm *session, topic string, changes []kadm.AlterConfig, grow bool, partitions int) error {
-	// Configs first: they are checked whole, so that a wrong one leaves the topic as it was.
+	// Change the configs first. The broker validates them together, so an invalid one leaves the topic unchanged.
 	if len(changes) > 0 {
 		responses, err := adm.AlterTopicConfigs(ctx, changes, topic)
 		if err != nil {
@@ -117,7 +118,7 @@ func alterTopic(ctx context.Context, adm *session, topic string, changes []kadm.
 		if r.Err != nil {
 			err := explain(topic, withMessage(r.Err, r.ErrMessage))
 			if len(changes) > 0 {
-				err = fmt.Errorf("%w (the configs are changed)", err)
+				err = fmt.Errorf("%w (the configs were changed)", err)
 			}
 			return err
 		}

@@ -52,10 +52,10 @@ func (a *App) topicCreateCommand() *cobra.Command {
 	flags.add(cmd)
 	f := cmd.Flags()
 	f.Int32VarP(&partitions, "partitions", "p", -1, "number of partitions; the broker's num.partitions if not given")
-	f.Int16VarP(&replication, "replication-factor", "r", -1, "copies of each partition; the broker's default if not given")
+	f.Int16VarP(&replication, "replication-factor", "r", -1, "replicas of each partition; the broker's default if not given")
 	f.StringArrayVarP(&configs, "config", "c", nil, "NAME=VALUE of a topic config; repeatable")
-	f.BoolVar(&ifNotExists, "if-not-exists", false, "a topic that is there already is no error")
-	f.BoolVar(&dryRun, "validate-only", false, "only check whether it could be created")
+	f.BoolVar(&ifNotExists, "if-not-exists", false, "do not fail if a topic already exists")
+	f.BoolVar(&dryRun, "validate-only", false, "only check whether the topics could be created")
 	f.BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }

@@ -53,13 +53,14 @@ func (a *App) topicDeleteCommand() *cobra.Command {
 		},
 	}
 	flags.add(cmd)
-	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "a topic that is not there is no error")
+	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "do not fail if a topic does not exist")
 	cmd.Flags().BoolVar(&force, "force", false, "also delete "+node.ShareStateTopic+", and with it what share groups have acknowledged")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-// protectShareState refuses names that include the broker's topic of acknowledgements. A user's topic may have the same name.
+// protectShareState refuses to delete the internal topic that holds share groups' acknowledgements. A user's topic of the same
+// name may be deleted.
 func protectShareState(ctx context.Context, adm *session, names []string) error {
 	if !slices.Contains(names, node.ShareStateTopic) {
 		return nil
@@ -68,6 +69,7 @@ func protectShareState(ctx context.Context, adm *session, names []string) error 
 	if err != nil || !topics[node.ShareStateTopic].IsInternal {
 		return err
 	}
-	return fmt.Errorf("nothing was deleted: topic %s holds the acknowledgements and delivery counts of all share groups; without it they start over "+
-		"where they first began, and get accepted and rejected records again; --force deletes it all the same", node.ShareStateTopic)
+	return fmt.Errorf("nothing was deleted: topic %s holds the acknowledgements and delivery counts of all share groups; "+
+		"without it they start over where they first began, and get accepted and rejected records again; "+
+		"--force deletes it anyway", node.ShareStateTopic)
 }

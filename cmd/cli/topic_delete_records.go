@@ -15,10 +15,10 @@ import (
 	"millrace/internal/escape"
 )
 
-// deletionRow is what --json prints of a partition whose oldest records were deleted.
+// deletionRow is the result of delete-records for one partition, as --json prints it.
 type deletionRow struct {
 	Partition   int32  `json:"partition"`
-	StartOffset int64  `json:"start_offset"` // now; -1 where it failed
+	StartOffset int64  `json:"start_offset"` // After the deletion; -1 if it failed.
 	EndOffset   int64  `json:"end_offset"`   // before the deletion
 	Error       string `json:"error,omitempty"`
 }
@@ -33,8 +33,8 @@ func (a *App) topicDeleteRecordsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete-records TOPIC --before WHERE",
 		Short: "Delete the oldest records of a topic",
-		Long: `Delete the records of each partition that lie before a place, at once and for good. --before says which place:
-  end               the end of now: all records that are there
+		Long: `Delete the oldest records of each partition, immediately and permanently. --before sets the first offset to keep:
+  end               the current end, which deletes all records
   N                 offset N
   -N                N records before the end
   time:T            the first record at or after T: milliseconds since 1970 or ISO 8601, UTC if it has no zone`,
@@ -44,7 +44,7 @@ func (a *App) topicDeleteRecordsCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			place, err := parseStart("before", before)
 			if before == "" || err == nil && place.kind == fromStart {
-				return usagef("say up to where: --before end, an offset, -N before the end, or time:T")
+				return usagef("say which records to delete: --before end, an offset, -N before the end, or time:T")
 			}
 			if err != nil {
 				return err
@@ -65,8 +65,8 @@ func (a *App) topicDeleteRecordsCommand() *cobra.Command {
 		},
 	}
 	client.add(cmd)
-	cmd.Flags().StringVar(&before, "before", "", "up to where: end, an offset, -N before the end, or time:T")
-	cmd.Flags().Int32SliceVarP(&partitions, "partition", "p", nil, "partition to delete in; all if not given; repeatable")
+	cmd.Flags().StringVar(&before, "before", "", "first offset to keep: end, an offset, -N before the end, or time:T")
+	cmd.Flags().Int32SliceVarP(&partitions, "partition", "p", nil, "partition to delete from; all if not given; repeatable")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
@@ -93,7 +93,7 @@ func deleteRecords(ctx context.Context, adm *session, topic string, place start,
 			row.Error = fmt.Sprintf("topic %s partition %d: the broker did not answer for it", topic, p)
 		case errors.Is(answer.Err, kerr.PolicyViolation):
 			row.Error = fmt.Sprintf("topic %s partition %d: its cleanup.policy keeps the last record of each key; "+
-				"write records without value to delete keys, or add delete to the policy", topic, p)
+				"write records with a null value to delete keys, or add delete to the policy", topic, p)
 		case answer.Err != nil:
 			row.Error = explain(topic, fmt.Errorf("partition %d: %w", p, answer.Err)).Error()
 		default:
@@ -104,7 +104,7 @@ func deleteRecords(ctx context.Context, adm *session, topic string, place start,
 	return rows, nil
 }
 
-// reportDeletions prints where partitions begin now, and fails if one of them could not be changed.
+// reportDeletions prints the partitions' new log start offsets, and fails if the deletion failed in any of them.
 func (a *App) reportDeletions(asJSON bool, rows []deletionRow) error {
 	var err error
 	if asJSON {

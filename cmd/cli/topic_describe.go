@@ -16,7 +16,7 @@ import (
 	"millrace/node"
 )
 
-// topicDescription is what --json prints of a topic.
+// topicDescription is a topic as --json prints it.
 type topicDescription struct {
 	Topic             string                 `json:"topic"`
 	ID                string                 `json:"id"`
@@ -66,7 +66,7 @@ func (a *App) topicDescribeCommand() *cobra.Command {
 					return err
 				}
 				if len(described) > 0 && described[0].configsDenied {
-					fmt.Fprintln(a.Err, "warning: configs are left out: they need the right DESCRIBE_CONFIGS on each topic")
+					fmt.Fprintln(a.Err, "warning: configs are left out: they need the DESCRIBE_CONFIGS permission on each topic")
 				}
 				adm.explainUnavailable(ctx, described)
 				adm.addTopicSizes(ctx, described)
@@ -84,7 +84,7 @@ func (a *App) topicDescribeCommand() *cobra.Command {
 		},
 	}
 	flags.add(cmd)
-	cmd.Flags().BoolVar(&all, "all-configs", false, "show configs that have their default as well")
+	cmd.Flags().BoolVar(&all, "all-configs", false, "also show configs that have their default value")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
@@ -122,7 +122,10 @@ func describeTopics(ctx context.Context, adm *session, names []string, allConfig
 	}
 	list := make([]topicDescription, 0, len(details))
 	for _, d := range details {
-		t := topicDescription{Topic: d.Topic, ID: topicID(d.ID), ReplicationFactor: d.Partitions.NumReplicas(), Configs: []configDescription{}, configsDenied: denied}
+		t := topicDescription{
+			Topic: d.Topic, ID: topicID(d.ID), ReplicationFactor: d.Partitions.NumReplicas(),
+			Configs: []configDescription{}, configsDenied: denied,
+		}
 		for _, p := range d.Partitions.Sorted() {
 			row := partitionDescription{Partition: p.Partition, Leader: p.Leader, LeaderEpoch: p.LeaderEpoch,
 				Replicas: p.Replicas, ISR: append([]int32{}, p.ISR...), StartOffset: -1, EndOffset: -1}
@@ -158,7 +161,8 @@ func (a *App) printTopic(t *topicDescription, separate bool) error {
 			return err
 		}
 	}
-	if _, err := escape.Fprintf(a.Out, "%s  id %s, %s, %s\n", t.Topic, t.ID, count(int64(len(t.Partitions)), "partition"), count(int64(t.ReplicationFactor), "replica")); err != nil {
+	partitions, replicas := count(int64(len(t.Partitions)), "partition"), count(int64(t.ReplicationFactor), "replica")
+	if _, err := escape.Fprintf(a.Out, "%s  id %s, %s, %s\n", t.Topic, t.ID, partitions, replicas); err != nil {
 		return err
 	}
 	for _, c := range t.Configs {

@@ -21,7 +21,7 @@ type electFlags struct {
 	unclean, execute, asJSON bool
 }
 
-// election is a partition that needs one.
+// election is a partition that needs a leader election, with its leader before and after.
 type election struct {
 	topicPartition
 	Before   int32       `json:"leader_before"`
@@ -29,7 +29,7 @@ type election struct {
 	Replicas []candidate `json:"replicas"`
 }
 
-// candidate is what a replica had before the election; -1 where its broker does not tell.
+// candidate is the state of a replica before the election. Values that its broker does not report are -1.
 type candidate struct {
 	Broker    int32 `json:"broker"`
 	Up        bool  `json:"up"`
@@ -45,13 +45,15 @@ func (a *App) topicElectCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "elect TOPIC",
-		Short: "Hand partitions to their preferred leaders, or force leaders for offline ones",
-		Long: `Hand each partition to its first replica, which loses nothing.
+		Short: "Elect the preferred leaders of partitions, or force leaders for offline ones",
+		Long: `Make the first replica of each partition its leader. This loses no records.
 
---unclean is for offline partitions whose clean replicas will not come back. It shows what each replica has. With --execute the
+--unclean is for offline partitions whose clean replicas will not come back. It shows each replica's log end. With --execute the
 running replica with the longest log (last epoch, then end offset) leads, and the records that it lacks are lost for good.`,
-		Example: "  millrace topic elect --all\n  millrace topic elect orders --unclean\n  millrace topic elect orders --unclean --partition 3 --execute",
-		Args:    oneTopicOrAll,
+		Example: `  millrace topic elect --all
+  millrace topic elect orders --unclean
+  millrace topic elect orders --unclean --partition 3 --execute`,
+		Args: oneTopicOrAll,
 		RunE: func(cmd *cobra.Command, names []string) error {
 			if len(names) == 0 && len(f.partitions) > 0 {
 				return usagef("--partition needs a topic, not --all")
@@ -64,7 +66,7 @@ running replica with the longest log (last epoch, then end offset) leads, and th
 	cmd.Flags().Bool("all", false, "all topics")
 	cmd.Flags().Int32SliceVarP(&f.partitions, "partition", "p", nil, "partition to elect for; all if not given; repeatable")
 	cmd.Flags().BoolVar(&f.unclean, "unclean", false, "elect replicas that may lack records, for offline partitions")
-	cmd.Flags().BoolVar(&f.execute, "execute", false, "carry an unclean election out")
+	cmd.Flags().BoolVar(&f.execute, "execute", false, "perform the unclean election")
 	cmd.Flags().BoolVar(&f.asJSON, "json", false, "print JSON")
 	return cmd
 }
@@ -102,7 +104,7 @@ func (a *App) elect(ctx context.Context, s *session, names []string, f electFlag
 	default:
 		err = a.table(func(w *tabwriter.Writer) { writeElections(w, rows) })
 		if !f.execute {
-			fmt.Fprintln(a.Err, "nothing is changed yet: --execute elects; records that the new leader lacks are then lost")
+			fmt.Fprintln(a.Err, "nothing was changed: add --execute to elect; records that the new leader lacks are then lost")
 		}
 	}
 	return cmp.Or(failed, err)
@@ -124,7 +126,8 @@ func (s *session) dueElections(ctx context.Context, names []string, f electFlags
 		}
 	}
 	due = slices.DeleteFunc(due, func(p partitionView) bool {
-		return p.Leader == p.Replicas[0] || f.unclean && p.Leader >= 0 || len(f.partitions) > 0 && !slices.Contains(f.partitions, p.Partition)
+		selected := len(f.partitions) == 0 || slices.Contains(f.partitions, p.Partition)
+		return !selected || p.Leader == p.Replicas[0] || f.unclean && p.Leader >= 0
 	})
 	var replicas []replicaName
 	for _, p := range due {
@@ -137,7 +140,8 @@ func (s *session) dueElections(ctx context.Context, names []string, f electFlags
 		row := election{topicPartition: p.topicPartition, Before: p.Leader, Leader: p.Leader}
 		for _, id := range p.Replicas {
 			end := ends[replicaName{p.topicPartition, id}]
-			row.Replicas = append(row.Replicas, candidate{id, v.up(id), slices.Contains(p.ISR, id) || slices.Contains(p.ELR, id), end.LeaderEpoch, end.Offset})
+			clean := slices.Contains(p.ISR, id) || slices.Contains(p.ELR, id)
+			row.Replicas = append(row.Replicas, candidate{id, v.up(id), clean, end.LeaderEpoch, end.Offset})
 		}
 		rows = append(rows, row)
 	}
@@ -179,7 +183,8 @@ func (s *session) elect(ctx context.Context, partitions []topicPartition, unclea
 		}
 	}
 	if failed != nil {
-		return fmt.Errorf("%s failed, first %w; repeat the command when that replica is back (`millrace cluster status`)", count(int64(len(failed)), "election"), failed[0])
+		return fmt.Errorf("%s failed, first %w; repeat the command when that replica is back (`millrace cluster status`)",
+			count(int64(len(failed)), "election"), failed[0])
 	}
 	return refusal(resp.ErrorCode, nil)
 }

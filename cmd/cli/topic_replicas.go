@@ -25,7 +25,8 @@ func (a *App) setReplicationFactor(ctx context.Context, s *session, names []stri
 			continue
 		}
 		if !pl.Resize(i, int(factor)) {
-			return nil, fmt.Errorf("topic %s: there are brokers for only %s, not %d; start or add nodes (`millrace cluster status`), and check cordoned.log.dirs",
+			return nil, fmt.Errorf("topic %s: there are brokers for only %s, not %d; "+
+				"start or add nodes (`millrace cluster status`), and check cordoned.log.dirs",
 				p.Topic, count(int64(len(pl.Replicas(i))), "replica"), factor)
 		}
 		if p.Partition == 0 {
@@ -39,7 +40,7 @@ func (a *App) setReplicationFactor(ctx context.Context, s *session, names []stri
 	return results, a.reassign(ctx, s, pl.clusterView, moves, rate)
 }
 
-// choose matches the partitions of the named topics, or all if none is named.
+// choose returns a predicate that matches the partitions of the named topics, or all partitions if names is empty.
 func (v *clusterView) choose(names []string) (func(partitionView) bool, error) {
 	for _, name := range names {
 		if !slices.Contains(v.topics, name) {
@@ -49,7 +50,7 @@ func (v *clusterView) choose(names []string) (func(partitionView) bool, error) {
 	return func(p partitionView) bool { return len(names) == 0 || slices.Contains(names, p.Topic) }, nil
 }
 
-// oneTopicOrAll is the argument rule of commands that take a topic or --all.
+// oneTopicOrAll validates the arguments of a command that takes one topic or --all.
 func oneTopicOrAll(cmd *cobra.Command, args []string) error {
 	switch all, _ := cmd.Flags().GetBool("all"); {
 	case !all:

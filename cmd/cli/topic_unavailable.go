@@ -9,7 +9,8 @@ import (
 	"millrace/internal/escape"
 )
 
-// explainUnavailable says of each partition that gave no offsets why. The cluster is asked only if there is one.
+// explainUnavailable fills in the reason for each partition that has no leader or returned no offsets. It queries the cluster
+// only if there is such a partition.
 func (s *session) explainUnavailable(ctx context.Context, topics []topicDescription) {
 	rows := map[topicPartition]*partitionDescription{}
 	for _, t := range topics {
@@ -22,14 +23,14 @@ func (s *session) explainUnavailable(ctx context.Context, topics []topicDescript
 	if len(rows) == 0 {
 		return
 	}
-	v, _ := s.view(ctx) // a refusal to list reassignments leaves the rest
+	v, _ := s.view(ctx) // The view is usable even if listing reassignments was refused.
 	if v == nil {
 		return
 	}
 	for _, p := range v.partitions {
 		if row := rows[p.topicPartition]; row != nil {
 			row.Unavailable = v.whyUnavailable(p)
-			if v.controller < 0 { // it does not answer, and no other can be elected
+			if v.controller < 0 { // the leader does not answer, and no other can be elected
 				row.Leader = -1
 			}
 		}
@@ -43,13 +44,16 @@ func (v *clusterView) whyUnavailable(p partitionView) string {
 	case v.controller < 0:
 		return "the broker has no contact with a controller, so no leader can be elected; see `millrace cluster status`"
 	case p.Leader >= 0:
-		return fmt.Sprintf("its leader, node %d, gave no offsets; if that lasts, see `millrace cluster status` and that node's log", p.Leader)
+		return fmt.Sprintf("its leader, node %d, gave no offsets; if that lasts, see `millrace cluster status` and that node's log",
+			p.Leader)
 	case slices.ContainsFunc(eligible, v.up):
 		return fmt.Sprintf("no leader: the eligible replicas %v cannot open their logs; see those nodes' logs", eligible)
 	case len(eligible) > 0:
-		return fmt.Sprintf("no leader: only the replicas %v have all records, and their nodes are down; start one. If they are lost, %s", eligible, unclean)
+		return fmt.Sprintf("no leader: only the replicas %v have all records, and their nodes are down; start one. "+
+			"If they are lost, %s", eligible, unclean)
 	case len(absent) > 0:
-		return fmt.Sprintf("no leader: every replica may have lost records, and the longest log is chosen when the nodes %v are back. If they are lost, %s", absent, unclean)
+		return fmt.Sprintf("no leader: every replica may have lost records, "+
+			"and the longest log is chosen when the nodes %v are back. If they are lost, %s", absent, unclean)
 	}
 	return "no leader: no replica is known to have all records; " + unclean
 }

@@ -10,10 +10,11 @@ import (
 	"millrace/internal/transfer"
 )
 
-// transfers tells when a command's exchanges with brokers last made progress. --timeout runs from then.
+// transfers tracks when a command's traffic with brokers last made progress. --timeout counts from that moment.
 type transfers struct{ transfer.Meter }
 
-// traffic returns the transfers that all clients of the command share. The first call is made with the first client.
+// traffic returns the transfers that all clients of the command share. It creates them on the first call, which comes from
+// creating the first client.
 func (f *clientFlags) traffic() *transfers {
 	if f.shared == nil {
 		f.shared = new(transfers)
@@ -23,7 +24,7 @@ func (f *clientFlags) traffic() *transfers {
 
 type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
-// watching makes the deadlines of a dialer's connections measure progress.
+// watching wraps dial so that its connections time out only when they make no progress.
 func (t *transfers) watching(dial dialFunc) dialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := dial(ctx, network, address)
@@ -34,14 +35,14 @@ func (t *transfers) watching(dial dialFunc) dialFunc {
 	}
 }
 
-// OnBrokerThrottle implements kgo.HookBrokerThrottle: the wait for a quota is no fault of the broker.
+// OnBrokerThrottle implements kgo.HookBrokerThrottle. Time spent waiting for a quota does not count towards the timeout.
 func (t *transfers) OnBrokerThrottle(_ kgo.BrokerMetadata, pause time.Duration, clientWaits bool) {
 	if clientWaits {
 		t.Pause(pause)
 	}
 }
 
-// Write implements io.Writer, for a tee on the body of an HTTP response.
+// Write notes progress and discards p. It lets an io.TeeReader track the body of an HTTP response.
 func (t *transfers) Write(p []byte) (int, error) {
 	t.Note()
 	return len(p), nil

@@ -21,7 +21,7 @@ import (
 	"millrace/perf"
 )
 
-// hostTime is how long the parts of the host are measured.
+// hostTime is the time budget for measuring the host.
 const hostTime = 8 * time.Second
 
 // tuneFlags are the options of tune.
@@ -37,30 +37,31 @@ func (a *App) tuneCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "tune",
 		Short: "Find the best settings for this host",
-		Long: `Find the best settings for this host. The file system of the directory, syncs, memory and the loopback are measured;
-then brokers are started with each setting that is worth a try here, in turn with the defaults, and loaded with
-workloads of millrace bench. Only what is better than the defaults by more than noise, and is so again when it is
-measured a second time, is recommended. Of several directories each is measured, and the brokers use all of them.
+		Long: `Find the best settings for this host. The command measures the file system, fsyncs, memory and the loopback.
+It then starts brokers with each promising setting, alternating with the defaults, and runs workloads of
+millrace bench on them. A setting is recommended only if it beats the defaults by more than noise, and does so
+again in a second measurement. With several directories, each is measured and the brokers use all of them.
 
-Everything happens in a directory of its own below each of --data-dir, which is removed at the end, also after Ctrl-C and a
+All files go into a temporary directory in each --data-dir, which is removed at the end, even after Ctrl-C or a
 failure. No broker may run in --data-dir meanwhile. --out FILE writes the settings as a file for serve --config.
-docs/contributing/benchmarking.md tells the method.`,
+docs/contributing/benchmarking.md describes the method.`,
 		Example: `  millrace tune --data-dir /var/lib/millrace --out tuned.properties
   millrace tune --data-dir /var/lib/millrace --for durability --json > tune.json`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.tune(cmd, &f) },
 	}
 	flags := cmd.Flags()
-	flags.StringVarP(&f.dataDir, "data-dir", "d", "", "directory on the disk that the broker shall use, or several separated by commas; made, and removed again, where it is missing")
-	flags.StringVar(&f.goal, "for", string(tune.Throughput), "what the settings shall be best for: throughput, latency or durability")
-	flags.IntVar(&f.rounds, "rounds", 5, "starts with each setting, beside as many with the defaults; 4 are the least for a verdict")
+	flags.StringVarP(&f.dataDir, "data-dir", "d", "",
+		"directory on the disk that the broker will use, or several separated by commas; created temporarily if missing")
+	flags.StringVar(&f.goal, "for", string(tune.Throughput), "what to optimise for: throughput, latency or durability")
+	flags.IntVar(&f.rounds, "rounds", 5, "broker starts with each setting, and as many with the defaults; a verdict needs at least 4")
 	flags.Float64Var(&f.seconds, "seconds", 2, "how long each workload is measured on each start")
 	flags.StringVarP(&f.out, "out", "o", "", "file to write the settings to; it must not exist")
 	flags.BoolVar(&f.asJSON, "json", false, "print JSON")
 	return cmd
 }
 
-// tuned is what tune prints as JSON.
+// tuned is the output of tune --json.
 type tuned struct {
 	*tune.Report
 	Measured *hostspeed.Report `json:"host_measured"`
@@ -71,7 +72,7 @@ func (a *App) tune(cmd *cobra.Command, f *tuneFlags) error {
 		return err
 	}
 	if f.dataDir == "" {
-		return usagef("name the directory on the disk that the broker shall use: --data-dir DIR")
+		return usagef("name the directory on the disk that the broker will use: --data-dir DIR")
 	}
 	if err := vacant(f.out); err != nil {
 		return err
@@ -84,8 +85,10 @@ func (a *App) tune(cmd *cobra.Command, f *tuneFlags) error {
 	if err != nil {
 		return err
 	}
-	o := tune.Options{DataDirs: dirs, Goal: tune.Goal(f.goal), Rounds: f.rounds, Duration: time.Duration(f.seconds * float64(time.Second)), Binary: binary,
-		Version: a.Version, Command: "millrace " + strings.Join(a.Args, " "), Say: a.say}
+	o := tune.Options{
+		DataDirs: dirs, Goal: tune.Goal(f.goal), Rounds: f.rounds, Duration: time.Duration(f.seconds * float64(time.Second)),
+		Binary: binary, Version: a.Version, Command: "millrace " + strings.Join(a.Args, " "), Say: a.say,
+	}
 	if a.Terminal {
 		o.Progress = func(p tune.Progress) { fmt.Fprintf(a.Err, "\r\033[K%s", tuneLine(p)) }
 	}
@@ -95,19 +98,19 @@ func (a *App) tune(cmd *cobra.Command, f *tuneFlags) error {
 	ctx, stop := interruptible(cmd.Context(), abandoned()...)
 	defer stop()
 	for _, dir := range dirs {
-		made, err := makeDir(dir)
+		remove, err := makeDir(dir)
 		if err != nil {
 			return err
 		}
-		defer made()
+		defer remove()
 	}
 	measured, report, err := a.tuneIn(ctx, o)
 	if a.Terminal {
 		fmt.Fprint(a.Err, "\r\033[K")
 	}
-	var senseless *bench.UsageError
+	var usage *bench.UsageError
 	switch {
-	case errors.As(err, &senseless):
+	case errors.As(err, &usage):
 		return usagef("%w", err)
 	case err != nil && ctx.Err() != nil:
 		return errors.New("interrupted")
@@ -125,7 +128,7 @@ func (a *App) tune(cmd *cobra.Command, f *tuneFlags) error {
 	return a.printTune(measured, report, dirs, f.out)
 }
 
-// tuneIn measures the host and sweeps.
+// tuneIn measures the host and then tries the candidate settings.
 func (a *App) tuneIn(ctx context.Context, o tune.Options) (*hostspeed.Report, *tune.Report, error) {
 	if err := tune.Refuse(o.DataDirs); err != nil {
 		return nil, nil, err
@@ -144,16 +147,16 @@ func (a *App) tuneIn(ctx context.Context, o tune.Options) (*hostspeed.Report, *t
 	return measured, report, err
 }
 
-// vacant refuses a file that is there or cannot be made.
+// vacant returns an error if file exists or cannot be created.
 func vacant(file string) error {
 	if file == "" {
 		return nil
 	}
 	if _, err := os.Lstat(file); err == nil {
-		return usagef("--out %s is there already: name another file, or remove it", file)
+		return usagef("--out %s already exists: name another file, or remove it", file)
 	}
 	if info, err := os.Stat(filepath.Dir(file)); err != nil || !info.IsDir() {
-		return usagef("--out %s: %s is no directory", file, filepath.Dir(file))
+		return usagef("--out %s: %s is not a directory", file, filepath.Dir(file))
 	}
 	if err := writeNew(file, ""); err != nil {
 		return usagef("--out: %w", err)
@@ -171,13 +174,13 @@ func writeNew(file, text string) error {
 	return errors.Join(err, f.Close())
 }
 
-// makeDir makes a directory where it is missing and returns what removes again what was made, as far as it is empty.
+// makeDir creates dir and its missing parents. The function that it returns removes the created directories if they are empty.
 func makeDir(dir string) (remove func(), err error) {
 	var fresh []string
 	for path := filepath.Clean(dir); ; path = filepath.Dir(path) {
 		info, err := os.Stat(path)
 		if err == nil && !info.IsDir() {
-			return nil, usagef("--data-dir %s: %s is no directory", dir, path)
+			return nil, usagef("--data-dir %s: %s is not a directory", dir, path)
 		}
 		if err == nil {
 			break
@@ -189,7 +192,7 @@ func makeDir(dir string) (remove func(), err error) {
 	}
 	remove = func() {
 		for _, path := range fresh {
-			_ = os.Remove(path) // fails where something else is in it by now, which then stays
+			_ = os.Remove(path) // Fails, as intended, if the directory is no longer empty.
 		}
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -200,10 +203,11 @@ func makeDir(dir string) (remove func(), err error) {
 }
 
 func tuneLine(p tune.Progress) string {
-	return fmt.Sprintf("%s %d/%d, %s, %s | in all at most about %v left", p.Phase, p.Round, p.Rounds, p.Variant, statusLine(p.Run), p.Left.Round(time.Second))
+	return fmt.Sprintf("%s %d/%d, %s, %s | at most about %v left in total",
+		p.Phase, p.Round, p.Rounds, p.Variant, statusLine(p.Run), p.Left.Round(time.Second))
 }
 
-// printTune writes what the host gives, what was tried, and what came of it.
+// printTune prints the host's measurements, the trials and the recommendation.
 func (a *App) printTune(h *hostspeed.Report, r *tune.Report, dirs []string, out string) error {
 	escape.Fprintf(a.Out, "%s, %d CPUs, Linux %s\n", r.Host.CPU, r.Host.CPUs, r.Host.Kernel)
 	for _, dir := range dirs {
@@ -231,13 +235,14 @@ func (a *App) printTune(h *hostspeed.Report, r *tune.Report, dirs []string, out 
 	var lines []string
 	for _, t := range r.Tunables {
 		if t.Reason != "" {
-			lines = append(lines, fmt.Sprintf("note: %s (%s) was not swept: %s", t.Setting, t.Name, t.Reason))
+			lines = append(lines, fmt.Sprintf("note: %s (%s) was not tried: %s", t.Setting, t.Name, t.Reason))
 		}
 	}
 	for _, s := range r.Starts {
 		lines = append(lines, fmt.Sprintf("note: %s: the broker does not start: %s", s.Variant, s.Reason))
 	}
-	lines = append(lines, "the load shares the processors with the broker: where clients run on other hosts, more event loops may pay than here", r.Says())
+	lines = append(lines,
+		"the load generator shares the CPUs with the broker: if clients run on other hosts, more event loops may help", r.Says())
 	for _, s := range r.Settings {
 		lines = append(lines, "  "+s)
 	}
@@ -269,7 +274,7 @@ func (a *App) printHostSpeed(h *hostspeed.Report) error {
 	return err
 }
 
-// tuneRows has a line for each figure of a trial; those that do not decide say so.
+// tuneRows writes a row for each figure of a trial, and marks those that do not affect the verdict.
 func tuneRows(w *tabwriter.Writer, prefix string, t tune.Trial) {
 	name := prefix + t.Variant.Name
 	for _, row := range t.Rows {
@@ -281,7 +286,8 @@ func tuneRows(w *tabwriter.Writer, prefix string, t tune.Trial) {
 			says = "(does not decide)"
 		}
 		a, b := row.Medians()
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", name, strings.TrimSpace(row.Workload+" "+row.Part), row.Metric, row.Unit, a, b, row.Ratios(), says)
+		workload := strings.TrimSpace(row.Workload + " " + row.Part)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", name, workload, row.Metric, row.Unit, a, b, row.Ratios(), says)
 		name = ""
 	}
 }

@@ -44,8 +44,8 @@ func TestTuneUsage(t *testing.T) {
 	f(`--for "speed" is none of`, "--data-dir", dir, "--for", "speed")
 	f("--rounds 0", "--data-dir", dir, "--rounds", "0")
 	f("--seconds 1000", "--data-dir", dir, "--seconds", "1000")
-	f("is there already", "--data-dir", dir, "--out", file)
-	f("is no directory", "--data-dir", dir, "--out", dir+"/none/x")
+	f("already exists", "--data-dir", dir, "--out", file)
+	f("is not a directory", "--data-dir", dir, "--out", dir+"/none/x")
 	f("--out: write the settings", "--data-dir", dir, "--out", "/proc/self/x")
 	f("there is no directory", "--data-dir", file)
 	if got := names(t, dir); len(got) != 1 {

@@ -22,7 +22,7 @@ import (
 
 const scramIterations = 4096
 
-// parentCommand only groups other commands.
+// parentCommand returns a command that only groups other commands.
 func parentCommand(name, short string, children ...*cobra.Command) *cobra.Command {
 	var names []string
 	for _, child := range children {
@@ -49,13 +49,13 @@ func oneUser(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// checkUserName refuses names that ACLs could not tell from others, or that clients could not log in with.
+// checkUserName refuses names that would be ambiguous in ACLs, or that clients could not log in with.
 func checkUserName(name string) error {
 	switch {
 	case name == "*", name == "ANONYMOUS":
 		return usagef("in ACLs, * stands for all users and ANONYMOUS for clients without a login: choose another name")
 	case strings.HasPrefix(name, "User:"):
-		return usagef("name the user without User:, which only ACLs and super.users put in front")
+		return usagef("name the user without User:, a prefix that only ACLs and super.users use")
 	case !utf8.ValidString(name), strings.ContainsFunc(name, unicode.IsControl):
 		return usagef("user name %q must be UTF-8 without control characters", name)
 	}
@@ -104,13 +104,18 @@ func (s *session) setPassword(ctx context.Context, name, password string, exists
 	case exists && len(found) == 0:
 		return errNoUser
 	case !exists && len(found) > 0:
-		return errors.New("it exists already; `millrace user passwd` changes its password")
+		return errors.New("it already exists; `millrace user passwd` changes its password")
 	}
 	// A request may change only one credential of a user.
 	for i, m := range []scram.Mechanism{scram.SHA256, scram.SHA512} {
 		salt := []byte(rand.Text())
-		err := s.alterUser(ctx, &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{
-			Name: name, Mechanism: int8(m), Iterations: scramIterations, Salt: salt, SaltedPassword: m.Salted(password, salt, scramIterations)}}})
+		upsertion := kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
+			Name: name, Mechanism: int8(m), Iterations: scramIterations,
+			Salt: salt, SaltedPassword: m.Salted(password, salt, scramIterations),
+		}
+		err := s.alterUser(ctx, &kmsg.AlterUserSCRAMCredentialsRequest{
+			Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{upsertion},
+		})
 		if err != nil && i > 0 {
 			return fmt.Errorf("%w; the password is not set for %s, so run `millrace user passwd`", err, m)
 		} else if err != nil {
@@ -192,7 +197,7 @@ func (a *App) userListCommand() *cobra.Command {
 func (a *App) userDeleteCommand() *cobra.Command {
 	var flags clientFlags
 	cmd := &cobra.Command{
-		Use: "delete NAME", Short: "Delete a user and end its connections; its ACLs and quotas stay", Args: oneUser,
+		Use: "delete NAME", Short: "Delete a user and close its connections; its ACLs and quotas remain", Args: oneUser,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return flags.admin(cmd.Context(), func(ctx context.Context, s *session) error {
 				if flags.user == args[0] {
@@ -204,8 +209,10 @@ func (a *App) userDeleteCommand() *cobra.Command {
 					err = errNoUser
 				}
 				for i := 0; err == nil && i < len(found[0].Mechanisms); i++ {
-					err = s.alterUser(ctx, &kmsg.AlterUserSCRAMCredentialsRequest{Deletions: []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{
-						Name: args[0], Mechanism: int8(scram.Named(found[0].Mechanisms[i]))}}})
+					mechanism := int8(scram.Named(found[0].Mechanisms[i]))
+					err = s.alterUser(ctx, &kmsg.AlterUserSCRAMCredentialsRequest{
+						Deletions: []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: args[0], Mechanism: mechanism}},
+					})
 				}
 				if err != nil {
 					return fmt.Errorf("user %s: %w", args[0], err)

@@ -28,8 +28,8 @@ func parseTime(text string) (time.Time, error) {
 	return time.Time{}, fmt.Errorf("%q is neither milliseconds since 1970 nor a time like 2026-01-31T12:00:00Z", text)
 }
 
-// secondsWarning returns a warning if t, given in milliseconds, is more likely to have been meant in seconds; else "".
-// The range is 1973 to 5138 in seconds, and ends in 1973 in milliseconds.
+// secondsWarning returns a warning if t, parsed as milliseconds, was probably meant in seconds, and "" otherwise. The
+// suspicious numbers mean the years 1973 to 5138 as seconds, but 1970 to 1973 as milliseconds.
 func secondsWarning(t time.Time) string {
 	n := t.UnixMilli()
 	if n < 1e8 || n >= 1e11 {
@@ -57,7 +57,7 @@ func goDuration(text string) string {
 	return text
 }
 
-// unescapeSeparator resolves escapes such as \t, \0, \x1f and \\. A backslash that begins none stands for itself.
+// unescapeSeparator resolves escapes such as \t, \0, \x1f and \\. Any other backslash is kept.
 func unescapeSeparator(text string) string {
 	escapes := regexp.MustCompile(`\\([tnr\\]|x[[:xdigit:]]{2}|u[[:xdigit:]]{4}|[0-3][0-7]{2}|0)`)
 	return escapes.ReplaceAllStringFunc(text, func(escape string) string {

@@ -22,7 +22,10 @@ func (a *App) versionCommand() *cobra.Command {
 				Modified bool   `json:"modified,omitempty"`
 				Go       string `json:"go"`
 				Platform string `json:"platform"`
-			}{Version: a.Version, Revision: revision(), Time: buildSetting("vcs.time"), Modified: modified(), Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+			}{
+				Version: a.Version, Revision: revision(), Time: buildSetting("vcs.time"), Modified: modified(),
+				Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
+			}
 			if asJSON {
 				return a.printJSON(facts)
 			}
@@ -42,10 +45,10 @@ func (a *App) versionCommand() *cobra.Command {
 	return cmd
 }
 
-// revision is the commit that the binary was built from, where the build recorded it.
+// revision returns the commit that the binary was built from, or "" if the build did not record it.
 func revision() string { return buildSetting("vcs.revision") }
 
-// modified tells that the binary was built from more than that commit.
+// modified reports whether the binary was built with uncommitted changes.
 func modified() bool { return buildSetting("vcs.modified") == "true" }
 
 func buildSetting(key string) string {

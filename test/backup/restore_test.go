@@ -49,7 +49,7 @@ func TestO22Restore(t *testing.T) {
 	await(t, metrics(t, old), `store_errors_total{class="unavailable",operation="PUT"} [1-9]`, `store_failing 1`)
 	late := old.NewTopic(t, 1, tiered())
 	produce(c, late, 0, 100)
-	s.awaitBackup(row(ahead, 600), "is of a topic that this state does not know")
+	s.awaitBackup(row(ahead, 600), "belongs to a topic that is not in this backup")
 	old.Kill(t)
 	s.bucket.SetFault()
 

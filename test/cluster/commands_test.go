@@ -206,5 +206,5 @@ func TestCommandsWithAFrozenNode(t *testing.T) {
 	frozen.Pause(t)
 	o.awaitOutput("cluster status --timeout 4s", fmt.Sprintf("Node %d is unreachable", frozen.ID))
 	o.awaitOutput("topic describe --timeout 4s "+topic.Name, "] 0 0 0")
-	o.awaitOutput("shard list --timeout 4s", fmt.Sprint("nothing is known from broker ", frozen.ID))
+	o.awaitOutput("shard list --timeout 4s", fmt.Sprint("no response from broker ", frozen.ID))
 }

@@ -74,7 +74,7 @@ func TestN65N66LoneSurvivor(t *testing.T) {
 
 	o.cli(0, "cluster status", "No controller")
 	o.cli(0, "topic describe "+shared.topic.Name, "no contact with a controller")
-	o.awaitTop(survivor, "1 of 3 nodes up; partitions: see", "NOT WELL: no contact with a controller")
+	o.awaitTop(survivor, "1 of 3 nodes up; partitions: see", "UNHEALTHY: no contact with a controller")
 }
 
 func TestOfflinePartitionIsExplained(t *testing.T) {
@@ -84,7 +84,7 @@ func TestOfflinePartitionIsExplained(t *testing.T) {
 	o.Node(3).Kill(t)
 	o.awaitOutput("topic describe "+topic.Name, "partitions [1 2]: no leader: only the replicas [3] have all records, and their nodes are down")
 	o.awaitOutput("topic describe --json "+topic.Name, `"unavailable": "no leader`)
-	o.awaitTop(o.Node(1), "2 of 3 nodes up; partitions: 2 offline", "NOT WELL: node 3 is fenced", "3 (2 unavailable)")
+	o.awaitTop(o.Node(1), "2 of 3 nodes up; partitions: 2 offline", "UNHEALTHY: node 3 is fenced", "3 (2 unavailable)")
 }
 
 func (o operated) awaitTop(n *brokertest.Node, texts ...string) {

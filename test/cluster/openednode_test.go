@@ -126,7 +126,7 @@ func halfSecure(t *testing.T, founder string) operated {
 func (o operated) awaitUnfinished() {
 	o.Helper()
 	const lacks = "lacks ACLs (authorizer.class.name) and logins"
-	o.awaitOutput("cluster status", "unfinished: node 3 "+lacks)
+	o.awaitOutput("cluster status", "partly secured: node 3 "+lacks)
 	o.is("doctor names the node", strings.Contains(doctorOf(o.T, o.Node(1)), "security of node 3: "+lacks), true)
 	for _, n := range o.Nodes {
 		brokertest.Eventually(o, "a warning", func() bool { return strings.Contains(n.Log(), `"node":3,"lacks":"ACLs`) })

@@ -124,7 +124,7 @@ func TestX30StartIsRefused(t *testing.T) {
 	topics, err := p.dst.admin.ListTopics(p.dst.ctx())
 	must(t, err, equal(topics.Names(), "[]"))
 
-	(&pair{t: t, dst: p.src}).want(1, "only reads: .*millrace.admin.write=true", "start", p.dst.addrs[0])
+	(&pair{t: t, dst: p.src}).want(1, "is read-only: .*millrace.admin.write=true", "start", p.dst.addrs[0])
 }
 
 // newMillraceAt returns the real address of a broker that advertises another.

@@ -64,7 +64,7 @@ func TestO34RecordsThatAreNotUploadedAreToldWithTheReason(t *testing.T) {
 
 	f.mustAlter("remote.log.copy.disable=true")
 	f.fill(200)
-	told(`2\d\d\.\d kB to upload \(uploads are off for 1 partition by remote.log.copy.disable\)`, `2\d\d\.\d kB +uploads are off`, "note")
+	told(`2\d\d\.\d kB to upload \(uploads are disabled for 1 partition by remote.log.copy.disable\)`, `2\d\d\.\d kB +uploads are disabled`, "note")
 	bt.Want(t, "the age, which an alert watches", f.metric("pending_seconds"), 0)
 }
 

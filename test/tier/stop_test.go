@@ -173,7 +173,7 @@ func TestO67CommandUploadsOnDemand(t *testing.T) {
 	upload(0, `"partitions": 3,\s+"left": \[\],\s+"state_backed_up": true`, "--json")
 	other.mustAlter(copyOff)
 	other.fill(1)
-	upload(1, "offsets 100 to 100: uploads are off")
+	upload(1, "offsets 100 to 100: uploads are disabled")
 }
 
 func TestO68DownloadOnASlowLinkDoesNotBeginAgain(t *testing.T) {
