@@ -18,15 +18,15 @@ import (
 	"millrace/perf"
 )
 
-// CreateTopics (19), versions 2 to 7: v4 defaults for counts (taken in earlier ones too, as Kafka does),
-// v5 answers with counts and configs (KIP-525), v7 with topic ids (KIP-516).
+// CreateTopics (19), versions 2 to 7: v4 lets -1 stand for the default counts (as in Kafka, earlier versions accept that too),
+// v5 returns counts and configs (KIP-525), v7 returns topic IDs (KIP-516).
 //
-// A topic is answered with NONE only when its logs can be used here.
+// A topic gets error code NONE only once its logs are usable on this broker.
 
-// CreateTopics judges each topic alone; what cannot be made does not keep others from it.
+// CreateTopics handles each topic independently, so one that fails does not prevent the others.
 func (s *Service) CreateTopics(r *call.Request) kmsg.Response { return createdTopics{s.Create(r)} }
 
-// Create is CreateTopics for those in the broker who act in a client's name.
+// Create is CreateTopics for code in the broker that creates topics on a client's behalf.
 func (s *Service) Create(r *call.Request) *kmsg.CreateTopicsResponse {
 	req := r.Body.(*kmsg.CreateTopicsRequest)
 	resp := req.ResponseKind().(*kmsg.CreateTopicsResponse)
@@ -37,7 +37,7 @@ func (s *Service) Create(r *call.Request) *kmsg.CreateTopicsResponse {
 	}
 	command := cluster.CreateTopics{Time: time.Now(), Topics: make([]cluster.NewTopic, 0, len(counts))}
 	resp.Topics = make([]kmsg.CreateTopicsResponseTopic, 0, len(counts))
-	var at []int // index in the answer of each topic of the command
+	var at []int // For each topic of the command, its index in the response.
 	for i := range req.Topics {
 		perf.GiveWayAt(i)
 		in := &req.Topics[i]
@@ -56,7 +56,7 @@ func (s *Service) Create(r *call.Request) *kmsg.CreateTopicsResponse {
 			code, message = errcode.ClusterAuthorizationFailed, claimDenied
 		}
 		if n > 1 {
-			code, message = errcode.InvalidRequest, "topic stands in the request more than once"
+			code, message = errcode.InvalidRequest, "topic appears in the request more than once"
 		}
 		if code == errcode.None {
 			command.Topics = append(command.Topics, topic)
@@ -90,12 +90,13 @@ func (s *Service) Create(r *call.Request) *kmsg.CreateTopicsResponse {
 	return resp
 }
 
-// createdTopics is encoded a few topics at a time: each has a kilobyte of configs, and kmsg cannot give way.
+// createdTopics is a response that is encoded a few topics at a time, yielding the CPU in between. Each topic has a kilobyte of
+// configs, and kmsg's encoder never yields.
 type createdTopics struct{ *kmsg.CreateTopicsResponse }
 
 // AppendTo implements kmsg.Response.
 func (r createdTopics) AppendTo(dst []byte) []byte {
-	const step, headBytes, tagBytes = 100, 4 + 1, 1 // the head is the throttle and a count below 127
+	const step, headBytes, tagBytes = 100, 4 + 1, 1 // The head is the throttle time and a one-byte count.
 	if !r.IsFlexible() || len(r.Topics) <= step {
 		return r.CreateTopicsResponse.AppendTo(dst)
 	}
@@ -128,7 +129,10 @@ func createdTopic(name string, code int16, message string) kmsg.CreateTopicsResp
 	return out
 }
 
-func fillCreated(out *kmsg.CreateTopicsResponseTopic, result cluster.CreateTopicResult, defaults []kmsg.CreateTopicsResponseTopicConfig, rights acl.Rights) {
+func fillCreated(
+	out *kmsg.CreateTopicsResponseTopic, result cluster.CreateTopicResult,
+	defaults []kmsg.CreateTopicsResponseTopicConfig, rights acl.Rights,
+) {
 	if result.Code == cluster.ErrNameCollision && !rights.Unrestricted() {
 		result.Message = "the name collides with another that differs only in dots and underscores"
 	}
@@ -146,7 +150,7 @@ func fillCreated(out *kmsg.CreateTopicsResponseTopic, result cluster.CreateTopic
 	out.Configs = withOwn(defaults, result.Topic.Configs)
 }
 
-// defaultConfigs describes what a topic has of configs that sets none.
+// defaultConfigs returns the configs of a topic that overrides none.
 func (s *Service) defaultConfigs() []kmsg.CreateTopicsResponseTopicConfig {
 	var configs []kmsg.CreateTopicsResponseTopicConfig
 	for _, e := range s.node.Settings().DescribeTopic(nil) {
@@ -160,8 +164,8 @@ func (s *Service) defaultConfigs() []kmsg.CreateTopicsResponseTopicConfig {
 	return configs
 }
 
-// withOwn describes the configs of a topic that sets some. What it does not set it has in common with all others of an
-// answer, of which there may be tens of thousands.
+// withOwn returns defaults with a topic's own configs applied. Topics without any share the defaults slice, because a response
+// may hold tens of thousands of them.
 func withOwn(defaults []kmsg.CreateTopicsResponseTopicConfig, own map[string]string) []kmsg.CreateTopicsResponseTopicConfig {
 	if len(own) == 0 {
 		return defaults
@@ -175,8 +179,8 @@ func withOwn(defaults []kmsg.CreateTopicsResponseTopicConfig, own map[string]str
 	return configs
 }
 
-// newTopic turns a request into what is proposed. It judges what needs no more than the request: but that
-// the name is taken comes before all other faults.
+// newTopic converts one topic of a request into its part of the Raft command. It runs the checks that need only the request,
+// except that an existing name is reported before the remaining errors.
 func (s *Service) newTopic(image *cluster.Image, in *kmsg.CreateTopicsRequestTopic) (cluster.NewTopic, int16, string) {
 	refuse := func(code int16, format string, args ...any) (cluster.NewTopic, int16, string) {
 		return cluster.NewTopic{}, code, fmt.Sprintf(format, args...)
@@ -202,7 +206,11 @@ func (s *Service) newTopic(image *cluster.Image, in *kmsg.CreateTopicsRequestTop
 	}
 	err := config.CheckTopicConfigs(topic.Configs)
 	if err == nil {
-		err = cmp.Or(s.node.CheckLevel(topic.Configs), node.CheckClaims(in.Topic, topic.Configs), s.node.Settings().CheckTopic(topic.Configs))
+		err = cmp.Or(
+			s.node.CheckLevel(topic.Configs),
+			node.CheckClaims(in.Topic, topic.Configs),
+			s.node.Settings().CheckTopic(topic.Configs),
+		)
 	}
 	if err != nil {
 		return refuse(errcode.InvalidConfig, "%v", err)
@@ -221,10 +229,11 @@ func (s *Service) newTopic(image *cluster.Image, in *kmsg.CreateTopicsRequestTop
 	return topic, errcode.None, ""
 }
 
-// assignmentsOf orders a manual assignment by partition. What it says of brokers the cluster state judges.
+// assignmentsOf orders a manual assignment by partition. The cluster state validates the broker IDs.
 func assignmentsOf(in *kmsg.CreateTopicsRequestTopic) ([][]int32, int16, string) {
 	if in.ReplicationFactor != -1 || in.NumPartitions != -1 {
-		return nil, errcode.InvalidRequest, "a manual partition assignment was given, but replication factor or number of partitions is not -1"
+		return nil, errcode.InvalidRequest,
+			"a manual partition assignment was given, but replication factor or number of partitions is not -1"
 	}
 	assignments := make([][]int32, len(in.ReplicaAssignment))
 	for _, a := range in.ReplicaAssignment {

@@ -12,7 +12,7 @@ import (
 
 // DeleteTopics (20), versions 1 to 6: v5 error messages (KIP-599), v6 topics by id (KIP-516).
 
-// namedTopic is a topic as a DeleteTopics request names it: by name, by id, or wrongly.
+// namedTopic identifies a topic in a DeleteTopics request. A valid one has either a name or an ID.
 type namedTopic struct {
 	name *string
 	id   model.TopicID
@@ -73,7 +73,7 @@ func (s *Service) DeleteTopics(r *call.Request) kmsg.Response {
 	return resp
 }
 
-// deletion is what becomes of one topic of the request.
+// deletion is the result for one topic of the request.
 type deletion struct {
 	asked   namedTopic
 	found   *cluster.Topic
@@ -108,8 +108,8 @@ func (d *deletion) answer() kmsg.DeleteTopicsResponseTopic {
 	return out
 }
 
-// judgeDeletions looks the topics up and finds what the request itself got wrong. A topic that is named
-// twice, whichever way, is answered once and not deleted.
+// judgeDeletions looks up the topics and validates the request. A topic that is listed twice, by name or by ID, is answered
+// once and not deleted.
 func judgeDeletions(r *call.Request, image *cluster.Image, asked []namedTopic) []deletion {
 	list := make([]deletion, 0, len(asked))
 	byName, byID := map[string]int{}, map[model.TopicID]int{}
@@ -122,7 +122,7 @@ func judgeDeletions(r *call.Request, image *cluster.Image, asked []namedTopic) [
 			d.refuse(errcode.InvalidRequest, "neither a topic name nor a topic id is given")
 		case a.name != nil:
 			if first, twice := byName[*a.name]; twice {
-				list[first].refuse(errcode.InvalidRequest, "topic name stands in the request more than once")
+				list[first].refuse(errcode.InvalidRequest, "topic name appears in the request more than once")
 				continue
 			}
 			byName[*a.name] = len(list)
@@ -132,7 +132,7 @@ func judgeDeletions(r *call.Request, image *cluster.Image, asked []namedTopic) [
 			}
 		default:
 			if first, twice := byID[a.id]; twice {
-				list[first].refuse(errcode.InvalidRequest, "topic id stands in the request more than once")
+				list[first].refuse(errcode.InvalidRequest, "topic id appears in the request more than once")
 				continue
 			}
 			byID[a.id] = len(list)
@@ -148,7 +148,7 @@ func judgeDeletions(r *call.Request, image *cluster.Image, asked []namedTopic) [
 	return list
 }
 
-// refuseNamedBothWays finds topics that one entry names and another gives the id of.
+// refuseNamedBothWays refuses topics that one entry lists by name and another by ID.
 func refuseNamedBothWays(list []deletion) {
 	first := map[*cluster.Topic]int{}
 	for i := range list {
@@ -157,7 +157,7 @@ func refuseNamedBothWays(list []deletion) {
 			continue
 		}
 		if other, twice := first[d.found]; twice {
-			const message = "topic name and topic id of the same topic stand in the request"
+			const message = "the request lists the same topic both by name and by id"
 			d.refuse(errcode.InvalidRequest, message)
 			list[other].refuse(errcode.InvalidRequest, message)
 			continue

@@ -9,10 +9,10 @@ import (
 	"millrace/kafka/errcode"
 )
 
-// DeleteRecords (21), versions 0 to 2 (KIP-107): moves the log start of partitions up. What was asked last
-// counts for a partition that is named twice.
+// DeleteRecords (21), versions 0 to 2 (KIP-107): advances the log start offset of partitions. If a partition is listed twice,
+// the last entry wins.
 
-// DeleteRecords waits until the new log starts are durable here and the live followers have them.
+// DeleteRecords waits until the new log start offsets are durable on this broker and have reached the live followers.
 func (s *Service) DeleteRecords(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.DeleteRecordsRequest)
 	resp := req.ResponseKind().(*kmsg.DeleteRecordsResponse)

@@ -14,8 +14,11 @@ import (
 func (s *Service) DescribeACLs(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.DescribeACLsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeACLsResponse)
-	filter := acl.Filter{Principal: req.Principal, Host: req.Host, Name: req.ResourceName, Resource: acl.Resource(req.ResourceType),
-		Pattern: acl.Pattern(req.ResourcePatternType), Operation: acl.Operation(req.Operation), Permission: acl.Permission(req.PermissionType)}
+	filter := acl.Filter{
+		Principal: req.Principal, Host: req.Host, Name: req.ResourceName,
+		Resource: acl.Resource(req.ResourceType), Pattern: acl.Pattern(req.ResourcePatternType),
+		Operation: acl.Operation(req.Operation), Permission: acl.Permission(req.PermissionType),
+	}
 	if err := filter.Check(); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = errcode.InvalidRequest, call.TextOrNull(err.Error())
 		return resp

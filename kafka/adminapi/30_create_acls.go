@@ -16,7 +16,7 @@ import (
 
 const noAuthorizer = "ACLs are not enforced: start the broker with authorizer.class.name=" + config.StandardAuthorizer
 
-// CreateACLs puts the valid rules of a request in force together.
+// CreateACLs adds the valid rules of a request atomically.
 func (s *Service) CreateACLs(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.CreateACLsRequest)
 	resp := req.ResponseKind().(*kmsg.CreateACLsResponse)
@@ -24,8 +24,11 @@ func (s *Service) CreateACLs(r *call.Request) kmsg.Response {
 	var command cluster.AlterACLs
 	var proposed []*kmsg.CreateACLsResponseResult
 	for i, in := range req.Creations {
-		rule := acl.Rule{Principal: in.Principal, Host: in.Host, Name: in.ResourceName, Resource: acl.Resource(in.ResourceType),
-			Pattern: acl.Pattern(in.ResourcePatternType), Operation: acl.Operation(in.Operation), Permission: acl.Permission(in.PermissionType)}
+		rule := acl.Rule{
+			Principal: in.Principal, Host: in.Host, Name: in.ResourceName,
+			Resource: acl.Resource(in.ResourceType), Pattern: acl.Pattern(in.ResourcePatternType),
+			Operation: acl.Operation(in.Operation), Permission: acl.Permission(in.PermissionType),
+		}
 		out := &resp.Results[i]
 		out.ErrorCode, out.ErrorMessage = s.aclRefusal(rule.Check())
 		if out.ErrorCode == errcode.None {
@@ -39,7 +42,8 @@ func (s *Service) CreateACLs(r *call.Request) kmsg.Response {
 	return resp
 }
 
-// aclRefusal returns why a rule or a filter is not acted on, given the result of its check.
+// aclRefusal returns the error for a rule or filter, given the result of its validation. Without an authorizer, all are
+// refused.
 func (s *Service) aclRefusal(invalid error) (code int16, message *string) {
 	switch {
 	case !s.node.Config.Access.Authorizer:

@@ -15,7 +15,7 @@ import (
 
 // DeleteAcls (31), versions 0 to 3 (KIP-140; v1 pattern types, KIP-290).
 
-// aclComparisonsMax bounds filters times rules of one request.
+// aclComparisonsMax limits the work of one request, which is the number of filters times the number of rules.
 const aclComparisonsMax = 200_000_000
 
 // DeleteACLs removes the rules that the filters match, in one step.
@@ -26,8 +26,11 @@ func (s *Service) DeleteACLs(r *call.Request) kmsg.Response {
 	rules, err := s.currentACLs(r.Ctx)
 	command := cluster.AlterACLs{Remove: true}
 	for i, in := range req.Filters {
-		filter := acl.Filter{Principal: in.Principal, Host: in.Host, Name: in.ResourceName, Resource: acl.Resource(in.ResourceType),
-			Pattern: acl.Pattern(in.ResourcePatternType), Operation: acl.Operation(in.Operation), Permission: acl.Permission(in.PermissionType)}
+		filter := acl.Filter{
+			Principal: in.Principal, Host: in.Host, Name: in.ResourceName,
+			Resource: acl.Resource(in.ResourceType), Pattern: acl.Pattern(in.ResourcePatternType),
+			Operation: acl.Operation(in.Operation), Permission: acl.Permission(in.PermissionType),
+		}
 		out, invalid := &resp.Results[i], filter.Check()
 		if i*len(rules) > aclComparisonsMax || len(command.Rules) > cluster.ACLsMax {
 			invalid = errors.New("too many filters or matches: send this filter in another request")
@@ -40,14 +43,20 @@ func (s *Service) DeleteACLs(r *call.Request) kmsg.Response {
 			perf.GiveWayAt(n)
 			if filter.Matches(rule) {
 				command.Rules = append(command.Rules, rule)
-				out.MatchingACLs = append(out.MatchingACLs, kmsg.DeleteACLsResponseResultMatchingACL{Principal: rule.Principal, Host: rule.Host,
-					ResourceName: rule.Name, ResourceType: kmsg.ACLResourceType(rule.Resource), ResourcePatternType: kmsg.ACLResourcePatternType(rule.Pattern),
-					Operation: kmsg.ACLOperation(rule.Operation), PermissionType: kmsg.ACLPermissionType(rule.Permission)})
+				out.MatchingACLs = append(out.MatchingACLs, kmsg.DeleteACLsResponseResultMatchingACL{
+					Principal:           rule.Principal,
+					Host:                rule.Host,
+					ResourceName:        rule.Name,
+					ResourceType:        kmsg.ACLResourceType(rule.Resource),
+					ResourcePatternType: kmsg.ACLResourcePatternType(rule.Pattern),
+					Operation:           kmsg.ACLOperation(rule.Operation),
+					PermissionType:      kmsg.ACLPermissionType(rule.Permission),
+				})
 			}
 		}
 	}
 	if err == nil {
-		_, err = s.alterACLs(r, command) // a stored rule is valid, so no item fails alone
+		_, err = s.alterACLs(r, command) // Stored rules are valid, so there are no per-rule errors.
 	}
 	for i := range resp.Results {
 		if out := &resp.Results[i]; err != nil && out.ErrorCode == errcode.None {
@@ -58,7 +67,8 @@ func (s *Service) DeleteACLs(r *call.Request) kmsg.Response {
 	return resp
 }
 
-// currentACLs insists on a quorum: a stale list would confirm a revocation that missed a rule.
+// currentACLs returns the rules after a Raft barrier. With a stale list, a revocation could miss a rule and still report
+// success.
 func (s *Service) currentACLs(ctx context.Context) ([]acl.Rule, error) {
 	if s.node.Clustered() {
 		ctx, cancel := context.WithTimeout(ctx, alterTimeout)

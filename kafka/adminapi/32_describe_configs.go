@@ -12,15 +12,15 @@ import (
 	"millrace/meta/config"
 )
 
-// DescribeConfigs (32), versions 1 to 4 (KIP-133; v1 synonyms, KIP-226; v3 types and documentation,
-// KIP-569). Topics, groups, this broker and its loggers have configs; a group need not exist for it. An empty list of keys asks for all, as null does; a broker
-// named by the empty string means the dynamic configs of all brokers.
+// DescribeConfigs (32), versions 1 to 4 (KIP-133; v1 synonyms, KIP-226; v3 types and documentation, KIP-569). Topics, groups,
+// this broker and its loggers have configs; a group need not exist to have them. An empty list of keys asks for all, as null
+// does. An empty broker name means the cluster-wide dynamic defaults.
 
-// configOnWire is about what a config takes in an answer without its documentation.
+// configOnWire is the approximate size of a config in a response, without its documentation.
 const configOnWire = 64
 
-// DescribeConfigs answers resources in the order asked. One that is named again is refused: a name is short
-// and what it stands for is not.
+// DescribeConfigs answers the resources in request order. It refuses a repeated resource, since otherwise a small request could
+// ask for a huge response.
 func (s *Service) DescribeConfigs(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.DescribeConfigsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
@@ -41,7 +41,7 @@ func (s *Service) DescribeConfigs(r *call.Request) kmsg.Response {
 			code, message := r.Denial(resource)
 			out.ErrorCode, out.ErrorMessage = code, &message
 		} else if seen.Again(resourceName{in.ResourceType, in.ResourceName}) {
-			out.ErrorCode, out.ErrorMessage = errcode.InvalidRequest, call.TextOrNull("resource stands in the request more than once")
+			out.ErrorCode, out.ErrorMessage = errcode.InvalidRequest, call.TextOrNull("resource appears in the request more than once")
 		} else {
 			d.describe(&out, in)
 		}
@@ -119,20 +119,20 @@ func (d *configDescriber) entries(in *kmsg.DescribeConfigsRequestResource) ([]co
 	return nil, errcode.InvalidRequest, fmt.Sprintf("configs of resource type %d are not supported", in.ResourceType)
 }
 
-// checkBrokerName tells what is wrong with a broker that configs are asked of; each knows only its own.
+// checkBrokerName returns an error message unless name is this broker's ID. A broker knows only its own static configs.
 func (s *Service) checkBrokerName(name string) string {
 	id, err := strconv.ParseInt(name, 10, 32)
 	switch {
 	case err != nil:
 		return fmt.Sprintf("broker id must be an integer, but it is %q", name)
 	case int32(id) != s.node.ID:
-		return fmt.Sprintf("unexpected broker id: %d or nothing was expected, not %d", s.node.ID, id)
+		return fmt.Sprintf("unexpected broker id: expected %d or an empty name, but got %d", s.node.ID, id)
 	}
 	return ""
 }
 
-// shared describes once what topics, or groups, have in common because they do not set it: tens of thousands of them may be
-// asked for.
+// shared describes a config. A default that topics or groups inherit is built once and reused, because a request may list tens
+// of thousands of them.
 func (d *configDescriber) shared(e *config.Entry) kmsg.DescribeConfigsResponseResourceConfig {
 	if e.Source == config.SourceTopic || e.Source == config.SourceGroup || e.Definition == nil || e.Definition.Scope == config.ScopeBroker {
 		return d.config(e)
@@ -150,7 +150,7 @@ func (d *configDescriber) config(e *config.Entry) kmsg.DescribeConfigsResponseRe
 	out.Name, out.ReadOnly, out.IsSensitive = e.Name, e.ReadOnly, e.Sensitive
 	out.Source, out.ConfigType = configSource(e.Source), configType(e.Type)
 	if !e.Null && !e.Sensitive {
-		value := e.Value // alone: a pointer into e would keep all that was looked up with it
+		value := e.Value // Copy it: a pointer into e would keep all the entries alive.
 		out.Value = &value
 	}
 	if d.documentation && e.Definition != nil {
@@ -170,7 +170,7 @@ func (d *configDescriber) config(e *config.Entry) kmsg.DescribeConfigsResponseRe
 	return out
 }
 
-// document returns the text once for all resources.
+// document returns a config's documentation, which all resources in the response share.
 func (d *configDescriber) document(e *config.Entry) *string {
 	if text := d.documents[e.Definition]; text != nil {
 		return text

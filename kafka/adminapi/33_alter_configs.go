@@ -8,9 +8,9 @@ import (
 	"millrace/meta/config"
 )
 
-// AlterConfigs (33), versions 0 to 2 (KIP-133): the older way, which replaces all configs of a resource.
+// AlterConfigs (33), versions 0 to 2 (KIP-133): the legacy API, which replaces all configs of a resource.
 
-// AlterConfigs answers every resource in its place.
+// AlterConfigs answers the resources in request order.
 func (s *Service) AlterConfigs(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.AlterConfigsRequest)
 	resp := req.ResponseKind().(*kmsg.AlterConfigsResponse)
@@ -33,13 +33,13 @@ func replacement(in *kmsg.AlterConfigsRequestResource) *alteration {
 	configs := make(map[string]string, len(in.Configs))
 	for _, c := range in.Configs {
 		if c.Value == nil {
-			a.refuse(errcode.InvalidRequest, "null is no value for %s", c.Name)
+			a.refuse(errcode.InvalidRequest, "the value of %s must not be null", c.Name)
 			return a
 		}
 		configs[c.Name] = *c.Value
 	}
 	if len(configs) != len(in.Configs) {
-		a.refuse(errcode.InvalidRequest, "a config stands in the request more than once")
+		a.refuse(errcode.InvalidRequest, "a config appears in the request more than once")
 		return a
 	}
 	a.compute = func(scope config.Scope, _ map[string]string) (map[string]string, error) {

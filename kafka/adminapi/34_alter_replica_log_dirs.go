@@ -8,9 +8,10 @@ import (
 	"millrace/kafka/errcode"
 )
 
-// AlterReplicaLogDirs (34), versions 1 to 2 (KIP-113): moves partitions to other data directories. The answer says that
-// a move was begun; DescribeLogDirs shows how far it came. What is asked last counts for a partition; asking for the
-// directory that it is in ends a move of it. A cordoned one is INVALID_REPLICA_ASSIGNMENT (KIP-1066). A restart ends all moves, and the partitions are where they were.
+// AlterReplicaLogDirs (34), versions 1 to 2 (KIP-113): moves partitions to other data directories. The response only confirms
+// that a move has started; DescribeLogDirs shows its progress. The last request for a partition wins, and asking for its
+// current directory cancels its move. A cordoned directory gets INVALID_REPLICA_ASSIGNMENT (KIP-1066). A restart cancels all
+// moves and leaves the partitions where they were.
 
 // AlterReplicaLogDirs begins moves and answers each partition.
 func (s *Service) AlterReplicaLogDirs(r *call.Request) kmsg.Response {
@@ -51,7 +52,7 @@ func (s *Service) moveTo(to *engine.Store, topic string, partition int32) int16 
 		return errcode.ReplicaNotAvailable // Kafka's tool retries on this until a reassignment has created the replica
 	case code != errcode.None:
 		return code
-	case cordoned && shard.Store() != to: // where it is already, a move ends
+	case cordoned && shard.Store() != to: // Naming the current directory only cancels a move.
 		return errcode.InvalidReplicaAssignment
 	}
 	s.node.Dirs.Move(shard, to)

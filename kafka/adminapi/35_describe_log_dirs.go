@@ -9,9 +9,9 @@ import (
 	"millrace/meta/cluster"
 )
 
-// DescribeLogDirs (35), versions 1 to 5 (KIP-113; v4 sizes of the volume, KIP-827; v5 cordoned directories,
-// KIP-1066). A directory that failed has KAFKA_STORAGE_ERROR and, as in Kafka, no partitions. Partitions that are not
-// here are left out: the answer has no place for an error of theirs.
+// DescribeLogDirs (35), versions 1 to 5 (KIP-113; v4 volume sizes, KIP-827; v5 cordoned directories, KIP-1066). A failed
+// directory has KAFKA_STORAGE_ERROR and, as in Kafka, no partitions. Partitions that are not on this broker are left out,
+// because the response has no error code per partition.
 
 // DescribeLogDirs asks the file systems for the size of their volumes.
 func (s *Service) DescribeLogDirs(r *call.Request) kmsg.Response {
@@ -66,7 +66,7 @@ func (s *Service) DescribeLogDirs(r *call.Request) kmsg.Response {
 type logDirs struct {
 	service *Service
 	list    []kmsg.DescribeLogDirsResponseDir
-	at      map[*engine.Store]int // place in list of those that work
+	at      map[*engine.Store]int // The index in list of each healthy directory.
 }
 
 func (d *logDirs) add(t *cluster.Topic, partition int32) {
@@ -77,7 +77,9 @@ func (d *logDirs) add(t *cluster.Topic, partition int32) {
 	d.put(sh.Store(), t, kmsg.DescribeLogDirsResponseDirTopicPartition{Partition: partition, Size: sh.Reader().Size()})
 	if to, progress := d.service.node.Dirs.Moving(sh.ID()); to != nil {
 		lag := max(sh.State().LogEnd-progress.Next.Load(), 0)
-		d.put(to, t, kmsg.DescribeLogDirsResponseDirTopicPartition{Partition: partition, Size: progress.Bytes.Load(), OffsetLag: lag, IsFuture: true})
+		d.put(to, t, kmsg.DescribeLogDirsResponseDirTopicPartition{
+			Partition: partition, Size: progress.Bytes.Load(), OffsetLag: lag, IsFuture: true,
+		})
 	}
 }
 

@@ -35,7 +35,7 @@ func (s *Service) CreatePartitions(r *call.Request) kmsg.Response {
 			code, message := r.Denial(acl.Topic)
 			out.ErrorCode, out.ErrorMessage = code, &message
 		} else if n > 1 {
-			out.ErrorCode, out.ErrorMessage = errcode.InvalidRequest, call.TextOrNull("topic stands in the request more than once")
+			out.ErrorCode, out.ErrorMessage = errcode.InvalidRequest, call.TextOrNull("topic appears in the request more than once")
 		} else {
 			command.Topics = append(command.Topics, newPartitions(in))
 			at = append(at, len(resp.Topics))

@@ -9,15 +9,15 @@ import (
 	"millrace/meta/cluster"
 )
 
-// ElectLeaders (43), versions 0 to 2 (KIP-183; v1 unclean elections, KIP-460). A null list of topics means all partitions
-// that need the election. An unclean one takes the live replica with the longest log.
+// ElectLeaders (43), versions 0 to 2 (KIP-183; v1 unclean elections, KIP-460). A null list of topics means all partitions that
+// need the election. An unclean election chooses the live replica with the longest log.
 
 const (
 	electionPreferred = 0
 	electionUnclean   = 1
 )
 
-// ElectLeaders answers when the new leaders lead.
+// ElectLeaders responds once the new leaders have taken over.
 func (s *Service) ElectLeaders(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.ElectLeadersRequest)
 	resp := req.ResponseKind().(*kmsg.ElectLeadersResponse)

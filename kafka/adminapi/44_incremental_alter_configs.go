@@ -13,7 +13,7 @@ import (
 // IncrementalAlterConfigs (44), versions 0 to 1 (KIP-339): sets, deletes, appends to and subtracts from
 // single configs. All operations of a resource take effect, or none.
 
-// IncrementalAlterConfigs answers every resource in its place.
+// IncrementalAlterConfigs answers the resources in request order.
 func (s *Service) IncrementalAlterConfigs(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.IncrementalAlterConfigsRequest)
 	resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
@@ -37,7 +37,7 @@ func increment(in *kmsg.IncrementalAlterConfigsRequestResource) *alteration {
 	var names call.Seen[string]
 	for _, c := range in.Configs {
 		if names.Again(c.Name) {
-			a.refuse(errcode.InvalidRequest, "config %s stands in the request more than once", c.Name)
+			a.refuse(errcode.InvalidRequest, "config %s appears in the request more than once", c.Name)
 			return a
 		}
 		op := config.Op{Name: c.Name, Null: c.Value == nil}
@@ -58,7 +58,7 @@ func increment(in *kmsg.IncrementalAlterConfigsRequestResource) *alteration {
 			return a
 		}
 		if op.Null && op.Kind != config.Delete {
-			a.refuse(errcode.InvalidRequest, "null is no value for %s", c.Name)
+			a.refuse(errcode.InvalidRequest, "the value of %s must not be null", c.Name)
 			return a
 		}
 		ops = append(ops, op)

@@ -30,7 +30,8 @@ func (s *Service) AlterPartitionReassignments(r *call.Request) kmsg.Response {
 			case p.Replicas != nil && len(p.Replicas) == 0:
 				answer.ErrorCode, answer.ErrorMessage = errcode.InvalidReplicaAssignment, call.TextOrNull("the list of replicas is empty")
 			case len(p.Replicas) > len(image.Brokers()): // kept out of the Raft log, since it may be huge
-				answer.ErrorCode, answer.ErrorMessage = errcode.InvalidReplicaAssignment, call.TextOrNull("there are more replicas than brokers")
+				answer.ErrorCode = errcode.InvalidReplicaAssignment
+				answer.ErrorMessage = call.TextOrNull("there are more replicas than brokers")
 			default:
 				command.Reassignments = append(command.Reassignments, cluster.Reassignment{ID: id, Replicas: p.Replicas})
 				answers = append(answers, answer)

@@ -12,8 +12,8 @@ import (
 
 // DescribeClientQuotas (48), versions 0 to 1 (KIP-546).
 
-// DescribeClientQuotas lists the quotas of the entities that have all parts which are asked for or, where that is strict, no
-// others besides.
+// DescribeClientQuotas lists the quotas of the entities that match all components of the filter. With a strict filter, an
+// entity must have no other components.
 func (s *Service) DescribeClientQuotas(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.DescribeClientQuotasRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeClientQuotasResponse)
@@ -65,21 +65,21 @@ func describedQuotas(e cluster.QuotaEntity, quotas cluster.Quotas) kmsg.Describe
 type quotaFilter struct {
 	strict bool
 	asked  [len(cluster.QuotaEntity{})]bool
-	want   cluster.QuotaEntity // of what is asked; QuotaAny: any name and the default
+	want   cluster.QuotaEntity // The wanted value of each asked component; QuotaAny matches any name and the default.
 }
 
-// add takes one component of a request, or returns what is wrong with it.
+// add adds one component of a request to the filter, or returns why it is invalid.
 func (f *quotaFilter) add(c *kmsg.DescribeClientQuotasRequestComponent) (code int16, message string) {
 	kind := quotaPartOf(c.EntityType)
 	switch {
 	case c.EntityType == "":
-		return errcode.InvalidRequest, "a component without an entity type"
+		return errcode.InvalidRequest, "a filter component has no entity type"
 	case kind < 0:
 		return errcode.UnsupportedVersion, fmt.Sprintf("entity type %q is not supported", c.EntityType)
 	case f.asked[kind]:
-		return errcode.InvalidRequest, fmt.Sprintf("entity type %s stands in the filter more than once", c.EntityType)
+		return errcode.InvalidRequest, fmt.Sprintf("entity type %s appears in the filter more than once", c.EntityType)
 	case (c.MatchType == kmsg.QuotasMatchTypeExact) != (c.Match != nil):
-		return errcode.InvalidRequest, "an exact match, and no other, has a name"
+		return errcode.InvalidRequest, "an exact match needs a name, and other match types must not have one"
 	}
 	f.asked[kind] = true
 	switch c.MatchType {
@@ -92,7 +92,7 @@ func (f *quotaFilter) add(c *kmsg.DescribeClientQuotasRequestComponent) (code in
 		return errcode.InvalidRequest, fmt.Sprintf("match type %d is unknown", c.MatchType)
 	}
 	if f.asked[cluster.QuotaIP] && (f.asked[cluster.QuotaUser] || f.asked[cluster.QuotaClientID]) {
-		return errcode.InvalidRequest, "no entity has an address and a user or client id"
+		return errcode.InvalidRequest, "a filter cannot combine an IP address with a user or client id"
 	}
 	return errcode.None, ""
 }
@@ -111,7 +111,7 @@ func (f *quotaFilter) matches(e cluster.QuotaEntity) bool {
 	return true
 }
 
-// quotaPartOf returns the place of a part of an entity by its name in the protocol, -1 where there is none of that name.
+// quotaPartOf returns the index in cluster.QuotaEntity of the named entity type, or -1 if it is unknown.
 func quotaPartOf(name string) int {
 	for kind := range (cluster.QuotaEntity{}) {
 		if cluster.QuotaPartName(kind) == name {

@@ -13,7 +13,7 @@ import (
 
 // AlterClientQuotas (49), versions 0 to 1 (KIP-546).
 
-// AlterClientQuotas answers every entity in its place. All operations of an entity take effect, or none.
+// AlterClientQuotas answers the entities in request order. The operations on one entity are atomic.
 func (s *Service) AlterClientQuotas(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.AlterClientQuotasRequest)
 	resp := req.ResponseKind().(*kmsg.AlterClientQuotasResponse)
@@ -31,7 +31,7 @@ func (s *Service) AlterClientQuotas(r *call.Request) kmsg.Response {
 		}
 		change, err := quotaChange(in)
 		if err == nil && entities.Again(change.Entity) {
-			err = fmt.Errorf("the entity stands in the request more than once")
+			err = fmt.Errorf("the entity appears in the request more than once")
 		}
 		if err != nil {
 			out.ErrorCode, out.ErrorMessage = errcode.InvalidRequest, call.TextOrNull(err.Error())
@@ -58,7 +58,7 @@ func (s *Service) alterQuotas(ctx context.Context, command cluster.AlterQuotas, 
 	return s.node.Controller.AlterQuotas(ctx, command)
 }
 
-// quotaChange reads one entry of a request. What can be known only of the whole of it the cluster state judges.
+// quotaChange converts one entry of a request. The cluster state runs the checks that need the whole change.
 func quotaChange(in *kmsg.AlterClientQuotasRequestEntry) (c cluster.QuotaChange, err error) {
 	for _, part := range in.Entity {
 		kind := quotaPartOf(part.Type)
@@ -78,9 +78,9 @@ func quotaChange(in *kmsg.AlterClientQuotasRequestEntry) (c cluster.QuotaChange,
 		key := quotaKeyOf(op.Key)
 		switch {
 		case keys.Again(op.Key):
-			return c, fmt.Errorf("quota %s stands in the entry more than once", op.Key)
+			return c, fmt.Errorf("quota %s appears in the entry more than once", op.Key)
 		case key < 0 && op.Remove:
-			continue // it is not there
+			continue // An unknown quota cannot be set, so there is nothing to remove.
 		case key < 0:
 			return c, fmt.Errorf("quota %q is unknown", op.Key)
 		case op.Remove:
@@ -93,7 +93,7 @@ func quotaChange(in *kmsg.AlterClientQuotasRequestEntry) (c cluster.QuotaChange,
 	return c, nil
 }
 
-// quotaKeyOf returns a quota by its name in the protocol, -1 where there is none of that name.
+// quotaKeyOf returns the key of the named quota, or -1 if it is unknown.
 func quotaKeyOf(name string) int {
 	for key := range (cluster.Quotas{}) {
 		if cluster.QuotaKey(key).String() == name {

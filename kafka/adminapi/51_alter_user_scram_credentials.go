@@ -19,7 +19,7 @@ import (
 )
 
 // AlterUserScramCredentials (51), version 0 (KIP-554). The salted password is enough to log in, so only the keys derived from
-// it are proposed.
+// it are written to the Raft log.
 
 // AlterUserSCRAMCredentials answers each user once. All changes of a user take effect, or none.
 func (s *Service) AlterUserSCRAMCredentials(r *call.Request) kmsg.Response {
@@ -35,7 +35,9 @@ func (s *Service) AlterUserSCRAMCredentials(r *call.Request) kmsg.Response {
 		if u.code == errcode.None {
 			command.Changes, at = append(command.Changes, u.UserChange), append(at, i)
 		}
-		resp.Results = append(resp.Results, kmsg.AlterUserSCRAMCredentialsResponseResult{User: u.Name, ErrorCode: u.code, ErrorMessage: call.TextOrNull(u.message)})
+		resp.Results = append(resp.Results, kmsg.AlterUserSCRAMCredentialsResponseResult{
+			User: u.Name, ErrorCode: u.code, ErrorMessage: call.TextOrNull(u.message),
+		})
 	}
 	if len(at) == 0 {
 		return resp
@@ -57,17 +59,19 @@ func (s *Service) AlterUserSCRAMCredentials(r *call.Request) kmsg.Response {
 	return resp
 }
 
-// warnOfOldPassword reports a new password that logins without SCRAM do not check, as happens below cluster.LevelEnforced.
+// warnOfOldPassword logs a warning if non-SCRAM logins will keep checking a user's old password, as happens below
+// cluster.LevelEnforced.
 func (s *Service) warnOfOldPassword(change cluster.UserChange) {
 	image := s.node.Image()
 	user, err := image.User(change.Name), image.Require(cluster.LevelEnforced, "checking the password that was set last")
 	if err != nil && user != nil && len(change.Set) > 0 && !slices.Contains(change.Set, user.Credentials[0]) {
-		s.log.Warn("PLAIN, MQTT and the admin page keep checking the user's SCRAM-SHA-256 password: change both with `millrace user passwd`",
+		s.log.Warn("PLAIN, MQTT and the admin page keep checking the user's SCRAM-SHA-256 password: "+
+			"change both with `millrace user passwd`",
 			"user", change.Name, "reason", err)
 	}
 }
 
-// userAlteration is what a request asks for one user.
+// userAlteration collects the changes that a request makes to one user.
 type userAlteration struct {
 	cluster.UserChange
 	mechanisms []scram.Mechanism
@@ -75,7 +79,7 @@ type userAlteration struct {
 	message    string
 }
 
-// refuse keeps the first error that is not nil.
+// refuse records err unless it is nil or an earlier error was recorded.
 func (u *userAlteration) refuse(code int16, err error) {
 	if err != nil {
 		u.code, u.message = cmp.Or(u.code, code), cmp.Or(u.message, err.Error())

@@ -21,7 +21,7 @@ import (
 
 const quorumWait = 5 * time.Second
 
-// DescribeQuorum gives the Raft leader's view at any node.
+// DescribeQuorum returns the Raft leader's view, whichever node is asked.
 func (s *Service) DescribeQuorum(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.DescribeQuorumRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeQuorumResponse)
@@ -29,7 +29,9 @@ func (s *Service) DescribeQuorum(r *call.Request) kmsg.Response {
 		for _, in := range req.Topics {
 			out := kmsg.DescribeQuorumResponseTopic{Topic: in.Topic}
 			for _, p := range in.Partitions {
-				out.Partitions = append(out.Partitions, kmsg.DescribeQuorumResponseTopicPartition{Partition: p.Partition, ErrorCode: errcode.UnknownTopicOrPartition})
+				out.Partitions = append(out.Partitions, kmsg.DescribeQuorumResponseTopicPartition{
+					Partition: p.Partition, ErrorCode: errcode.UnknownTopicOrPartition,
+				})
 			}
 			resp.Topics = append(resp.Topics, out)
 		}
@@ -42,7 +44,9 @@ func (s *Service) DescribeQuorum(r *call.Request) kmsg.Response {
 		resp.ErrorCode, resp.ErrorMessage = failure(err)
 		return resp
 	}
-	out := kmsg.DescribeQuorumResponseTopicPartition{LeaderID: quorum.Leader, LeaderEpoch: int32(quorum.Term), HighWatermark: int64(quorum.Commit)}
+	out := kmsg.DescribeQuorumResponseTopicPartition{
+		LeaderID: quorum.Leader, LeaderEpoch: int32(quorum.Term), HighWatermark: int64(quorum.Commit),
+	}
 	now := time.Now()
 	for _, m := range quorum.Members {
 		if state := memberState(m, quorum.Commit, now); m.Voter {
@@ -57,12 +61,15 @@ func (s *Service) DescribeQuorum(r *call.Request) kmsg.Response {
 		}
 		resp.Nodes = append(resp.Nodes, described)
 	}
-	resp.Topics = []kmsg.DescribeQuorumResponseTopic{{Topic: node.ReservedTopic, Partitions: []kmsg.DescribeQuorumResponseTopicPartition{out}}}
+	partitions := []kmsg.DescribeQuorumResponseTopicPartition{out}
+	resp.Topics = []kmsg.DescribeQuorumResponseTopic{{Topic: node.ReservedTopic, Partitions: partitions}}
 	return resp
 }
 
 func memberState(m meta.MemberProgress, commit uint64, now time.Time) kmsg.DescribeQuorumResponseTopicPartitionReplicaState {
-	state := kmsg.DescribeQuorumResponseTopicPartitionReplicaState{ReplicaID: m.NodeID, LogEndOffset: -1, LastFetchTimestamp: -1, LastCaughtUpTimestamp: -1}
+	state := kmsg.DescribeQuorumResponseTopicPartitionReplicaState{
+		ReplicaID: m.NodeID, LogEndOffset: -1, LastFetchTimestamp: -1, LastCaughtUpTimestamp: -1,
+	}
 	binary.BigEndian.PutUint64(state.ReplicaDirectoryID[8:], m.ID)
 	if m.Match > 0 {
 		state.LogEndOffset = int64(m.Match)

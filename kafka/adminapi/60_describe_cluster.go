@@ -22,11 +22,11 @@ const (
 	endpointControllers = 2
 )
 
-// TagUnprotected is a tagged field of the response, far above Kafka's: node.Node.Unprotected as JSON, if it is not empty and
-// the client may describe the cluster.
+// TagUnprotected is a private tagged field of the response, numbered far above Kafka's own. It holds node.Node.Unprotected as
+// JSON, and is sent only if that is not empty and the client may describe the cluster.
 const TagUnprotected = 10_000
 
-// DescribeCluster lists the brokers with the addresses of the listener that the client came in by.
+// DescribeCluster lists the brokers with their addresses for the listener that the client connected to.
 func (s *Service) DescribeCluster(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.DescribeClusterRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
@@ -53,7 +53,7 @@ func (s *Service) DescribeCluster(r *call.Request) kmsg.Response {
 		resp.Brokers = withFenced(resp.Brokers, image, r.Listener)
 	}
 	if gaps := s.node.Unprotected(); len(gaps) > 0 && r.Session.Rights().Allows(acl.Describe, acl.Cluster, acl.ClusterName) {
-		text, _ := json.Marshal(gaps) // numbers and strings
+		text, _ := json.Marshal(gaps) // Numbers and strings always marshal.
 		resp.UnknownTags.Set(TagUnprotected, text)
 	}
 	if req.IncludeClusterAuthorizedOperations {
@@ -65,9 +65,12 @@ func (s *Service) DescribeCluster(r *call.Request) kmsg.Response {
 func withFenced(list []kmsg.DescribeClusterResponseBroker, image *cluster.Image, listener string) []kmsg.DescribeClusterResponseBroker {
 	for _, b := range image.Brokers() {
 		if e, ok := b.Endpoint(listener); ok && b.Fenced {
-			at, listed := slices.BinarySearchFunc(list, b.NodeID, func(l kmsg.DescribeClusterResponseBroker, id int32) int { return cmp.Compare(l.NodeID, id) })
-			if !listed { // this broker is listed even while it is fenced
-				list = slices.Insert(list, at, kmsg.DescribeClusterResponseBroker{NodeID: b.NodeID, Host: e.Host, Port: e.Port, Rack: call.TextOrNull(b.Rack)})
+			at, listed := slices.BinarySearchFunc(list, b.NodeID, func(l kmsg.DescribeClusterResponseBroker, id int32) int {
+				return cmp.Compare(l.NodeID, id)
+			})
+			if !listed { // The local broker is in the list already, even while it is fenced.
+				fenced := kmsg.DescribeClusterResponseBroker{NodeID: b.NodeID, Host: e.Host, Port: e.Port, Rack: call.TextOrNull(b.Rack)}
+				list = slices.Insert(list, at, fenced)
 			}
 			list[at].IsFenced = true
 		}

@@ -9,9 +9,9 @@ import (
 	"millrace/meta/cluster"
 )
 
-// DescribeProducers (61), version 0 (KIP-664): the producers that a replica remembers, leader or follower.
+// DescribeProducers (61), version 0 (KIP-664): lists the producer state of a replica, leader or follower.
 
-// DescribeProducers answers each partition once, however often it is named: one may have many producers.
+// DescribeProducers answers a repeated partition only once, because its list of producers may be long.
 func (s *Service) DescribeProducers(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.DescribeProducersRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)
@@ -49,7 +49,7 @@ func (s *Service) producersOf(r *call.Request, topic string, partition int32) km
 	t := s.node.Image().TopicByID(shard.ID().Topic)
 	for _, p := range shard.Producers() {
 		if t != nil && t.Mirroring() {
-			p.TransactionStart = -1 // tools would take the source's transaction for a hanging one
+			p.TransactionStart = -1 // Tools would mistake the source's open transaction for a hanging one.
 		}
 		a := kmsg.NewDescribeProducersResponseTopicPartitionActiveProducer()
 		a.ProducerID, a.ProducerEpoch = p.ID, int32(p.Epoch)

@@ -10,8 +10,8 @@ import (
 	"millrace/meta/cluster"
 )
 
-// ListConfigResources (74), versions 0 to 1 (KIP-1000, KIP-1142). v0 asks for client metrics subscriptions
-// alone, of which there are none.
+// ListConfigResources (74), versions 0 to 1 (KIP-1000, KIP-1142). v0 lists only client metrics subscriptions, which this broker
+// does not have.
 
 const (
 	resourceTopic         = 2
@@ -21,8 +21,8 @@ const (
 	resourceGroup         = 32
 )
 
-// ListConfigResources lists what can have configs. Types that have none here yield nothing; a type that
-// Kafka does not know either is refused.
+// ListConfigResources lists the resources that can have configs. A type that this broker does not support yields an empty list,
+// and a type that is unknown to Kafka too is refused.
 func (s *Service) ListConfigResources(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.ListConfigResourcesRequest)
 	resp := req.ResponseKind().(*kmsg.ListConfigResourcesResponse)

@@ -13,10 +13,10 @@ import (
 	"millrace/node"
 )
 
-// DescribeTopicPartitions (75), version 0 (KIP-966): topics in the order of their names, at most so many
-// partitions at once (max.request.partition.size.limit); where the answer ends, the cursor of the next request begins.
+// DescribeTopicPartitions (75), version 0 (KIP-966): lists topics sorted by name, with at most max.request.partition.size.limit
+// partitions per response. A truncated response carries the cursor for the next request.
 
-// DescribeTopicPartitions lists all topics where none is named.
+// DescribeTopicPartitions lists all topics if none is named.
 func (s *Service) DescribeTopicPartitions(r *call.Request) kmsg.Response {
 	req := r.Body.(*kmsg.DescribeTopicPartitionsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeTopicPartitionsResponse)
@@ -72,8 +72,8 @@ type partitionDescriber struct {
 	rights         acl.Rights
 	image          *cluster.Image
 	resp           *kmsg.DescribeTopicPartitionsResponse
-	left           int    // partitions that the answer may still hold
-	first          string // topic that the cursor names
+	left           int    // The number of partitions that still fit in the response.
+	first          string // The topic in the request's cursor.
 	firstPartition int
 }
 

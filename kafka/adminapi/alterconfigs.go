@@ -19,9 +19,9 @@ import (
 	"millrace/node/auth"
 )
 
-// What AlterConfigs and IncrementalAlterConfigs have in common: resources are judged one by one, their new
-// configs are computed from what they have and proposed together; who was overtaken by another change
-// computes again.
+// This file holds the code that AlterConfigs and IncrementalAlterConfigs share. Each resource is validated, its new configs are
+// computed from its current ones, and all are proposed in one Raft command. A resource that was changed concurrently is
+// computed and proposed again.
 
 const (
 	alterAttempts = 10
@@ -32,9 +32,9 @@ const (
 type alteration struct {
 	kind kmsg.ConfigResourceType
 	name string
-	// compute returns the configs that are to be, all of them and checked. It may run more than once.
+	// compute returns the complete, validated set of new configs. It may run more than once.
 	compute func(scope config.Scope, current map[string]string) (map[string]string, error)
-	ops     []config.Op // what compute does; nil: it replaces all
+	ops     []config.Op // The operations that compute applies; nil if it replaces all configs.
 	by      *auth.Session
 
 	code    int16
@@ -45,7 +45,7 @@ func (a *alteration) refuse(code int16, format string, args ...any) {
 	a.code, a.message = code, fmt.Sprintf(format, args...)
 }
 
-// configOwner returns the resource whose rights guard a set of configs.
+// configOwner returns the ACL resource that controls access to a set of configs.
 func configOwner(kind kmsg.ConfigResourceType, name string) (acl.Resource, string) {
 	switch kind {
 	case kmsg.ConfigResourceTypeTopic:
@@ -56,7 +56,7 @@ func configOwner(kind kmsg.ConfigResourceType, name string) (acl.Resource, strin
 	return acl.Cluster, acl.ClusterName
 }
 
-// alterConfigsOf carries out the alterations that the client may make, and notes in each what became of it.
+// alterConfigsOf applies the alterations that the client is authorized to make, and records the result in each.
 func (s *Service) alterConfigsOf(r *call.Request, list []*alteration, validateOnly bool) {
 	var allowed []*alteration
 	for _, a := range list {
@@ -119,7 +119,7 @@ func (s *Service) applyAlterations(ctx context.Context, list []*alteration, vali
 		}
 	}
 	for _, a := range due {
-		a.refuse(errcode.RequestTimedOut, "configs were changed by others at the same time, again and again")
+		a.refuse(errcode.RequestTimedOut, "the configs kept being changed concurrently: retry")
 	}
 }
 
@@ -139,8 +139,7 @@ func refuseRepeatedResources(list []*alteration) {
 	}
 }
 
-// alteredResource computes what the resource is to have. Where that is refused it notes so and returns
-// false.
+// alteredResource computes a resource's new configs. If the change is refused, it records the error in a and returns false.
 func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.ResourceConfigs, bool) {
 	var out cluster.ResourceConfigs
 	var current map[string]string
@@ -148,7 +147,7 @@ func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.
 	switch a.kind {
 	case kmsg.ConfigResourceTypeTopic:
 		if a.name == "" {
-			a.refuse(errcode.InvalidRequest, "there are no defaults of all topics to change: name one")
+			a.refuse(errcode.InvalidRequest, "the topic name is empty: defaults for all topics cannot be changed this way")
 			return out, false
 		}
 		if err := cluster.CheckTopicName(a.name); err != nil {
@@ -178,7 +177,8 @@ func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.
 		out = cluster.ResourceConfigs{Kind: cluster.BrokerResource, Broker: broker, Version: resource.Version}
 	case kmsg.ConfigResourceTypeGroupConfig:
 		if a.name == "" {
-			a.refuse(errcode.InvalidRequest, "there are no defaults of all groups to change: name one, or set the group.consumer. settings of the broker")
+			a.refuse(errcode.InvalidRequest,
+				"the group name is empty: name a group, or change the defaults with the broker's group.consumer.* settings")
 			return out, false
 		}
 		resource := image.GroupConfigs(a.name)
@@ -192,7 +192,8 @@ func (s *Service) alteredResource(image *cluster.Image, a *alteration) (cluster.
 	if err == nil {
 		err = s.node.CheckLevel(configs)
 	}
-	if on := configs[config.FillOffsetsTopic]; err == nil && on != current[config.FillOffsetsTopic] && strings.EqualFold(strings.TrimSpace(on), "true") {
+	fill := configs[config.FillOffsetsTopic]
+	if err == nil && fill != current[config.FillOffsetsTopic] && strings.EqualFold(strings.TrimSpace(fill), "true") {
 		err = node.CheckOffsetsTopic(image)
 	}
 	if err == nil && scope == config.ScopeTopic {

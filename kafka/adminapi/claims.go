@@ -8,7 +8,7 @@ import (
 
 const claimDenied = "changing " + config.MQTTTopics + " redirects other users' MQTT messages, and needs ALTER on the cluster"
 
-// mayClaim reports whether a client may make the change, if any, of a topic's MQTT claims.
+// mayClaim reports whether a config change leaves the MQTT topics that a topic claims unchanged, or the client may change them.
 func mayClaim(by *auth.Session, current, next map[string]string) bool {
 	return current[config.MQTTTopics] == next[config.MQTTTopics] || by.Authorize(acl.Alter, acl.Cluster, acl.ClusterName)
 }

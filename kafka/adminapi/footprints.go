@@ -12,8 +12,8 @@ import (
 	"millrace/meta/cluster"
 )
 
-// FootprintTag is a tagged field of DescribeLogDirs that only millrace knows. In the request it is empty and asks for
-// estimates; in a partition of the response it holds the three big-endian integers of a footprint.Size.
+// FootprintTag is a private tagged field of DescribeLogDirs. In the request it is empty and asks for size estimates. In a
+// partition of the response it holds the three big-endian integers of a footprint.Size.
 const FootprintTag = 0x4D52
 
 const footprintTimeMax = 2 * time.Second

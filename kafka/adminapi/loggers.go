@@ -13,10 +13,10 @@ import (
 	"millrace/meta/config"
 )
 
-// The levels that components log at are configs of the broker's loggers, as in Kafka (KIP-412): they change at once, and
-// the next start goes by the settings again.
+// As in Kafka (KIP-412), the log levels of components are configs of the broker-logger resource. Changes apply at once and last
+// until the next restart.
 
-// describeLoggers returns the level that counts for each component, and that of those without one of their own.
+// describeLoggers returns the effective level of each component, and the root level that applies to those without their own.
 func (s *Service) describeLoggers() []config.Entry {
 	levels := *s.logLevels.Load()
 	var entries []config.Entry
@@ -30,7 +30,7 @@ func (s *Service) describeLoggers() []config.Entry {
 	return entries
 }
 
-// alterLoggers changes levels of loggers, all that are asked for or none. It returns false where a is about something else.
+// alterLoggers changes log levels atomically. It returns false if a is for another type of resource.
 func (s *Service) alterLoggers(a *alteration, validateOnly bool) bool {
 	if a.kind != kmsg.ConfigResourceTypeBrokerLogger {
 		return false
@@ -39,7 +39,7 @@ func (s *Service) alterLoggers(a *alteration, validateOnly bool) bool {
 		a.refuse(errcode.InvalidRequest, "%s", message)
 	}
 	if a.ops == nil && a.code == errcode.None {
-		a.refuse(errcode.InvalidRequest, "loggers can only be changed one by one, by IncrementalAlterConfigs")
+		a.refuse(errcode.InvalidRequest, "loggers can only be changed with IncrementalAlterConfigs")
 	}
 	namesAudit := slices.ContainsFunc(a.ops, func(op config.Op) bool { return op.Name == config.AuditLogger })
 	if namesAudit && s.node.Config.Access.Enabled && a.code == errcode.None {
@@ -56,7 +56,7 @@ func (s *Service) alterLoggers(a *alteration, validateOnly bool) bool {
 			break
 		}
 		if s.logLevels.CompareAndSwap(old, &levels) {
-			s.log.Info("levels of loggers changed", slog.Int("loggers", len(a.ops)))
+			s.log.Info("log levels changed", slog.Int("loggers", len(a.ops)))
 			break
 		}
 	}
@@ -70,9 +70,10 @@ func (a *alteration) alterLogger(levels config.LogLevels, op *config.Op) {
 	}
 	switch {
 	case op.Kind != config.Set && op.Kind != config.Delete:
-		a.refuse(errcode.InvalidRequest, "the level of a logger can be set or deleted, and nothing else")
+		a.refuse(errcode.InvalidRequest, "the level of a logger can only be set or deleted")
 	case component != "" && !slices.Contains(config.LogComponents(), component) || op.Name == "":
-		a.refuse(errcode.InvalidConfig, "there is no logger %q, only %s and %s", op.Name, config.RootLogger, strings.Join(config.LogComponents(), ", "))
+		a.refuse(errcode.InvalidConfig, "there is no logger %q, only %s and %s",
+			op.Name, config.RootLogger, strings.Join(config.LogComponents(), ", "))
 	case op.Kind == config.Delete && component == "":
 		a.refuse(errcode.InvalidRequest, "the level of the logger %s can be set, not deleted", config.RootLogger)
 	case op.Kind == config.Delete:

@@ -9,9 +9,9 @@ import (
 	"millrace/meta/cluster"
 )
 
-// mayMutate leaves of the changes in a request, and of their places in the answer, those that the client's quota allows.
-// judge tells how many partitions each of them would change, 0 where it would be refused; refuse is told the places of the
-// others.
+// mayMutate filters changes, and their response indexes in at, down to those that the client's mutation quota allows. judge
+// returns how many partitions each change would affect, or 0 if it would fail anyway. refuse is called with the response index
+// of each change that is over the quota.
 func mayMutate[C any](r *call.Request, strictFrom int16, changes []C, at []int, judge func() []int, refuse func(place int)) ([]C, []int) {
 	if _, limited := r.Quota.Burst(cluster.ControllerMutationRate); !limited {
 		return changes, at
@@ -28,9 +28,9 @@ func mayMutate[C any](r *call.Request, strictFrom int16, changes []C, at []int, 
 	return changes[:kept], at[:kept]
 }
 
-const overMutations = "too many partitions were changed by the client: its controller_mutation_rate is exceeded"
+const overMutations = "the client has changed too many partitions and exceeded its controller_mutation_rate quota"
 
-// outcomeAt returns code and message of the i-th of several changes, all of which failed where err is not nil.
+// outcomeAt returns the error code and message of the i-th change of a command. If err is not nil, all changes failed with it.
 func outcomeAt(outcomes []cluster.Outcome, i int, err error) (code int16, message *string) {
 	switch {
 	case err != nil:

@@ -15,7 +15,7 @@ import (
 // The dynamic configs of a broker are part of the cluster state, so any node can describe and change them, also while
 // that broker is down. Its static settings and loggers are known only to itself.
 
-// otherBroker reports whether a resource name is the id of another broker that is registered or has left configs behind.
+// otherBroker reports whether a resource name is the ID of another broker that is registered or still has dynamic configs.
 func (s *Service) otherBroker(image *cluster.Image, name string) (int32, bool) {
 	number, err := strconv.ParseUint(name, 10, 31)
 	id := int32(number)
@@ -34,7 +34,8 @@ func (s *Service) describeOtherBroker(image *cluster.Image, id int32) []config.E
 	return entries
 }
 
-// checkBrokerConfigs refuses for another broker the changes that depend on its listeners or files.
+// checkBrokerConfigs validates a change of broker configs. For another broker it refuses changes that only that broker can
+// check, because they depend on its listeners or files.
 func (s *Service) checkBrokerConfigs(id int32, current, next map[string]string) error {
 	if err := s.node.Config.CheckAuditLevel(current, next); err != nil {
 		return err
@@ -42,10 +43,17 @@ func (s *Service) checkBrokerConfigs(id int32, current, next map[string]string) 
 	if id == s.node.ID || id == cluster.AllBrokers {
 		now := s.node.Settings()
 		static, changed := s.node.Config, now.With(id == cluster.AllBrokers, next)
-		return cmp.Or(static.CheckDynamic(next), static.CheckClientAuth(now, changed), certs.CheckChange(static.AllListeners(), now, changed))
+		return cmp.Or(
+			static.CheckDynamic(next),
+			static.CheckClientAuth(now, changed),
+			certs.CheckChange(static.AllListeners(), now, changed),
+		)
 	}
 	for name, value := range next {
-		if value != current[name] && (strings.HasPrefix(name, "ssl.") || new(config.Broker).CheckDynamic(map[string]string{name: value}) != nil) {
+		if value == current[name] {
+			continue
+		}
+		if strings.HasPrefix(name, "ssl.") || new(config.Broker).CheckDynamic(map[string]string{name: value}) != nil {
 			return fmt.Errorf("only broker %d can check %s: send the request there", id, name)
 		}
 	}

@@ -37,7 +37,7 @@ func (s *Service) replica(topic string, index int32) (*engine.Shard, int16) {
 	return shard, errcode.Of(err)
 }
 
-// partitionsWhere yields each topic that has matching partitions, with their numbers.
+// partitionsWhere yields each topic that has matching partitions, with their indexes.
 func partitionsWhere(image *cluster.Image, match func(*cluster.Partition) bool) iter.Seq2[string, []int32] {
 	return func(yield func(string, []int32) bool) {
 		for t := range image.Topics {

@@ -15,12 +15,12 @@ import (
 	"millrace/node"
 )
 
-// Service holds what the handlers work on.
+// Service holds the state that the handlers share.
 type Service struct {
 	node      *node.Node
 	logLevels *atomic.Pointer[config.LogLevels]
 	log       *slog.Logger
-	running   atomic.Int32 // handlers inside Bounded
+	running   atomic.Int32 // The number of handlers running inside Bounded.
 }
 
 // New returns the handlers for a node. Clients read and replace logLevels as configs of the broker's loggers.
@@ -28,7 +28,8 @@ func New(n *node.Node, logLevels *atomic.Pointer[config.LogLevels], log *slog.Lo
 	return &Service{node: n, logLevels: logLevels, log: log}
 }
 
-// waitingMax is how many workers admin requests may hold while there is no controller. Metadata needs the others.
+// waitingMax is how many workers admin requests may occupy while there is no controller. The rest stay free for Metadata
+// requests.
 const waitingMax = 32
 
 // Bounded makes a handler's changes time out at once while too many others wait for a quorum.

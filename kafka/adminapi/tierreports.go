@@ -12,11 +12,12 @@ import (
 	"millrace/node/tier"
 )
 
-// TierTag is a tagged field of DescribeLogDirs that only millrace knows. In the request it is empty and asks for reports, which are
-// JSON: a StoreReport in the response of a broker that has a store, and a node.TierReport in each tiered partition that it leads.
+// TierTag is a private tagged field of DescribeLogDirs. In the request it is empty and asks for tiered storage reports in JSON.
+// A broker with an object store puts a StoreReport in the response, and a node.TierReport in each tiered partition that it
+// leads.
 const TierTag = 0x4D54
 
-// StoreReport is what a broker tells of its object store and, apart from that, of the local records of tiered partitions.
+// StoreReport is a broker's report on its object store, and on damage to the local records of tiered partitions.
 type StoreReport struct {
 	node.StoreReport
 	LocalDamage []tier.Damage `json:"local_damage,omitempty"`
@@ -43,7 +44,7 @@ func (s *Service) addTierReports(image *cluster.Image, req *kmsg.DescribeLogDirs
 
 func setTierTag[R any](tags *kmsg.Tags, report *R) {
 	if report != nil {
-		text, _ := json.Marshal(report) // numbers and strings
+		text, _ := json.Marshal(report) // Numbers and strings always marshal.
 		tags.Set(TierTag, text)
 	}
 }
@@ -51,7 +52,7 @@ func setTierTag[R any](tags *kmsg.Tags, report *R) {
 // TierReport returns the report under TierTag, or nil.
 func TierReport[R any](tags *kmsg.Tags) (report *R) {
 	tags.Each(func(tag uint32, text []byte) {
-		if tag == TierTag && json.Unmarshal(text, &report) != nil { // another broker may use the tag otherwise
+		if tag == TierTag && json.Unmarshal(text, &report) != nil { // Another Kafka implementation may use the tag differently.
 			report = nil
 		}
 	})

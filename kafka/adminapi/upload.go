@@ -11,15 +11,15 @@ import (
 	"millrace/kafka/errcode"
 )
 
-// UploadTag is a tagged field of DescribeLogDirs that only millrace knows. In the request it is one of the steps below, which need
-// ALTER on the cluster. In the response it is empty, or says why the step failed. The reports of TierTag show the progress.
+// UploadTag is a private tagged field of DescribeLogDirs. In the request it holds one of the steps below, which need ALTER on
+// the cluster. In the response it is empty on success, or says why the step failed. The reports of TierTag show the progress.
 const UploadTag = 0x4D55
 
-// The steps of a backup on demand, in their order.
+// The steps of an on-demand backup, in order.
 const (
-	UploadRecords    = "records"    // of the named partitions; it does not wait
-	UploadCheckpoint = "checkpoint" // the start offsets of share groups go into the cluster state
-	UploadState      = "state"      // the controller backs the cluster state up; it does not wait
+	UploadRecords    = "records"    // Starts uploading the named partitions, without waiting.
+	UploadCheckpoint = "checkpoint" // Copies the start offsets of share groups into the cluster state.
+	UploadState      = "state"      // Makes the controller back up the cluster state, without waiting.
 )
 
 func (s *Service) takeUploadStep(r *call.Request, req *kmsg.DescribeLogDirsRequest, resp *kmsg.DescribeLogDirsResponse) {
@@ -30,9 +30,9 @@ func (s *Service) takeUploadStep(r *call.Request, req *kmsg.DescribeLogDirsReque
 	var failure string
 	switch {
 	case !r.Session.Rights().Allows(acl.Alter, acl.Cluster, acl.ClusterName):
-		failure = "an upload on demand needs the right ALTER on the cluster"
+		failure = "an on-demand upload needs the ALTER permission on the cluster"
 	case s.node.Bucket == nil:
-		failure = "it has no object store: start it with millrace.tier.url"
+		failure = "no object store is configured: start the broker with millrace.tier.url"
 	case s.node.Image().Store.Drill:
 		failure = "this is a drill: nothing is written to the object store"
 	case string(step) == UploadRecords:
@@ -45,7 +45,7 @@ func (s *Service) takeUploadStep(r *call.Request, req *kmsg.DescribeLogDirsReque
 		s.node.Bucket.Wake()
 		r.Audit(errcode.None, acl.Cluster, acl.ClusterName, "upload on demand")
 	default:
-		failure = fmt.Sprintf("it does not know the step %.40q of an upload: use the command of its release", step)
+		failure = fmt.Sprintf("unknown upload step %.40q: use the millrace command of the broker's release", step)
 	}
 	resp.UnknownTags.Set(UploadTag, []byte(failure))
 }
@@ -64,11 +64,11 @@ func (s *Service) namedShards(req *kmsg.DescribeLogDirsRequest) (ids []model.Sha
 	return ids
 }
 
-// UploadFailure returns why a broker has not taken the step that a request asked for, or "".
+// UploadFailure returns why a broker did not perform the requested upload step, or "" if it did.
 func UploadFailure(resp *kmsg.DescribeLogDirsResponse) string {
 	failure, answered := call.Tagged(&resp.UnknownTags, UploadTag)
 	if !answered {
-		return "it cannot upload on demand: upgrade it"
+		return "on-demand uploads are not supported: upgrade the broker"
 	}
 	return string(failure)
 }

@@ -6,11 +6,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// textBytesMax bounds texts that go out: older versions have no room for more than 32,767 bytes, and requests of many
-// faults would be answered with more than they are.
+// textBytesMax limits the strings in responses. Older protocol versions cannot encode more than 32,767 bytes, and a request
+// with many errors could otherwise get a response far larger than itself.
 const textBytesMax = 8 << 10
 
-// TextOrNull is how a text that may be missing goes out.
+// TextOrNull converts text to a nullable string for a response: nil if it is empty, and truncated if it is too long.
 func TextOrNull(text string) *string {
 	if text == "" {
 		return nil
@@ -21,10 +21,10 @@ func TextOrNull(text string) *string {
 	return &text
 }
 
-// Seen is the set of keys that a request has named. The zero value knows none.
+// Seen is a set for detecting repeated keys in a request. The zero value is empty.
 type Seen[K comparable] struct{ seen map[K]struct{} }
 
-// Again adds a key and tells whether it was there.
+// Again adds a key and reports whether it was already present.
 func (r *Seen[K]) Again(key K) bool {
 	if r.seen == nil {
 		r.seen = make(map[K]struct{})

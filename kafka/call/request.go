@@ -1,5 +1,5 @@
-// Package call is what the dispatcher and the handlers of Kafka APIs share: one kind of handler and its request.
-// Produce and Fetch, which run on the event loops, do not use it.
+// Package call defines the handler and request types that the dispatcher shares with the handlers of Kafka APIs. Produce and
+// Fetch, which run on the event loops, do not use it.
 package call
 
 import (
@@ -17,8 +17,8 @@ import (
 	"millrace/node/quota"
 )
 
-// Handler answers a request on a worker and may block. The response is encoded in the request's version. nil closes
-// the connection; Pending promises one call of Reply.
+// Handler answers a request on a worker and may block. The response is encoded in the request's version. Returning nil closes
+// the connection. Returning Pending commits the handler to calling Reply exactly once.
 type Handler func(*Request) kmsg.Response
 
 // Pending is the response of a handler that answers later, without holding a worker.
@@ -26,29 +26,29 @@ type Pending struct{ kmsg.Response }
 
 // Request is one decoded request. Its handler owns it.
 type Request struct {
-	Ctx        context.Context // ends when the server stops
+	Ctx        context.Context // Canceled when the server stops.
 	Version    int16
 	Body       kmsg.Request
 	ClientID   string
-	Listener   string        // that the connection came in by
+	Listener   string        // The listener that accepted the connection.
 	Remote     string        // host:port
-	Connection uint64        // tells the connections of this broker apart
+	Connection uint64        // Unique among this broker's connections.
 	Session    *auth.Session // nil on a broker without security
-	Operation  acl.Operation // that the API needs
+	Operation  acl.Operation // The ACL operation that the API requires.
 	Lookup     node.Lookup
 	Quota      *quota.Client
 	Transport
 
 	Throttle   quota.Throttle // how long the client has to wait
-	ReplyBytes int            // the handler's estimate of a large response
+	ReplyBytes int            // The handler's estimate of the response size, if it is large.
 }
 
-// Transport is the way back to the client.
+// Transport gives a handler access to the connection and the memory of its request.
 type Transport interface {
 	// Reply sends the response that was Pending, from any goroutine.
 	Reply(kmsg.Response)
-	// Reserve waits until a response that describes so many partitions may be built. A handler calls it at most once,
-	// and returns nil if it fails.
+	// Reserve waits until there is memory for a response that describes the given number of partitions. A handler calls it at
+	// most once, and returns nil if it fails.
 	Reserve(partitions int) bool
 	// Own returns a bytes field of Body in memory that outlives the frame.
 	Own(field []byte) []byte
@@ -57,14 +57,14 @@ type Transport interface {
 	Forget()
 }
 
-// Bounds of the time that a request may ask the broker to take over it.
+// Limits on the timeout that a request may specify.
 const (
 	timeoutMin = time.Second
 	timeoutMax = 5 * time.Minute
 )
 
-// Deadline bounds a proposal by what the client asked for. A time that is too short to do anything in is
-// lengthened, since the change would be made all the same and only the answer lost.
+// Deadline returns a context with the client's timeout, for a Raft proposal. A very short timeout is raised to timeoutMin,
+// since the change would be applied anyway and only the response would be lost.
 func (r *Request) Deadline(milliseconds int32) (context.Context, context.CancelFunc) {
 	d := min(max(time.Duration(milliseconds)*time.Millisecond, timeoutMin), timeoutMax)
 	return context.WithTimeout(r.Ctx, d)
@@ -80,9 +80,9 @@ func (r *Request) Locate(topic string, index, knownEpoch int32) (p node.Partitio
 	return p, state, errcode.Of(err)
 }
 
-// Mutates counts changes of partitions against the client's quota of them, and returns whether they may be made. Versions
-// before strictFrom do not know that they may not: only their clients have to wait. What is refused for another reason is
-// no change.
+// Mutates charges partition changes to the client's mutation quota and reports whether they may proceed. Versions before
+// strictFrom have no error for an exceeded quota, so their changes proceed and the client is only throttled. Pass 0 for a
+// change that is refused for another reason.
 func (r *Request) Mutates(partitions int, strictFrom int16) bool {
 	if partitions == 0 {
 		return true

@@ -15,7 +15,7 @@ func (r *Request) Topic(name string) node.TopicRef {
 	return node.TopicRef{Name: []byte(name), Session: r.Session, Operation: r.Operation}
 }
 
-// May decides on the API's operation for a resource that the client has named, and audits a refusal.
+// May reports whether the client may perform the API's operation on a resource that it named, and audits a denial.
 func (r *Request) May(resource acl.Resource, name string) bool {
 	return r.Session.Authorize(r.Operation, resource, name)
 }
@@ -34,7 +34,7 @@ func (r *Request) Denial(resource acl.Resource) (code int16, message string) {
 	return code, fmt.Sprintf("User:%.100s needs an ACL that allows %s on the %s", r.Session.User(), r.Operation, resource)
 }
 
-// Operations returns the authorized operations of a resource as they go out (KIP-430).
+// Operations returns the authorized operations on a resource as a bit field for the wire (KIP-430).
 func Operations(rights acl.Rights, resource acl.Resource, name string) int32 {
 	operations := rights.Operations(resource, name)
 	if resource == acl.Cluster && !operations.Has(acl.Describe) {
@@ -43,7 +43,7 @@ func Operations(rights acl.Rights, resource acl.Resource, name string) int32 {
 	return int32(operations)
 }
 
-// Audit records a change that was answered with a code, if it took effect or still may.
+// Audit logs a change, given its response code, if it took effect or still may.
 func (r *Request) Audit(code int16, resource acl.Resource, name, detail string) {
 	if code == errcode.RequestTimedOut {
 		detail += " (not confirmed in time)"

@@ -15,13 +15,13 @@ const (
 	checkpointTimeout     = 10 * time.Second
 )
 
-// checkpointForever copies start offsets to the group store, which a backup holds while the state topic is lost. A restored
-// share-partition delivers again from its last checkpoint.
+// checkpointForever periodically copies start offsets to the group store, because a backup includes that store but not the
+// share state topic. After a restore, a share-partition redelivers from its last checkpoint.
 func (s *Service) checkpointForever() {
 	s.o.Node.Tier.OnCheckpoint(s.checkpoint)
 	for sleep.For(s.ctx, backup.Interval(s.o.Node.Settings().Tiering().UploadInterval)) {
 		if err := s.checkpoint(s.ctx); err != nil {
-			s.warn("the start offsets of share groups are not backed up, retrying", "err", err)
+			s.warn("cannot back up the start offsets of share groups, retrying", "err", err)
 		}
 	}
 }

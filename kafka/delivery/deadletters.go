@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// letterWritersMax bounds the share-partitions that build and send letters at a time.
+	// letterWritersMax limits how many share-partitions build and send dead letters at a time.
 	letterWritersMax = 16
-	// The bounds of a batch of letters, which has at least one.
+	// Limits on a batch of dead letters. A batch always holds at least one.
 	lettersMax     = 1000
 	letterBytesMax = 512 << 10
 
@@ -31,7 +31,8 @@ func (p *Partition) startLettersLocked() {
 	}
 }
 
-// writeLetters finishes records only when their letters are stored, so a crash in between repeats a letter and loses none.
+// writeLetters writes the pending dead letters. It marks a record as finished only once its dead letter is stored, so a crash
+// in between may duplicate a dead letter but never loses one.
 func (p *Partition) writeLetters() {
 	s := p.service
 	for s.ctx.Err() == nil {
@@ -47,13 +48,15 @@ func (p *Partition) writeLetters() {
 		}
 		p.lettersSent(due, err)
 		if err != nil {
-			s.warn("dead letters wait", "group", p.group.Name, "topic", p.found.Topic.Name, "partition", p.id.Partition, "reason", err)
+			s.warn("cannot write dead letters, retrying",
+				"group", p.group.Name, "topic", p.found.Topic.Name, "partition", p.id.Partition, "reason", err)
 			sleep.For(s.ctx, letterRetry)
 		}
 	}
 }
 
-// nextLetters returns no config if the group has given its dead-letter topic up.
+// nextLetters returns the next records that need dead letters. The config is nil if the group no longer has a dead-letter
+// topic.
 func (p *Partition) nextLetters() (due []queue.Letter, c *config.Share) {
 	defer p.unlock()
 	if p.lock() {
@@ -80,7 +83,7 @@ func (p *Partition) lettersSent(sent []queue.Letter, err error) {
 	}
 }
 
-// sendLetters appends the letters for the first of the due records, with acks=all, and returns those.
+// sendLetters appends one batch of dead letters with acks=all, and returns the prefix of due that it covers.
 func (p *Partition) sendLetters(due []queue.Letter, c *config.Share) ([]queue.Letter, error) {
 	n := p.service.o.Node
 	version := n.Image().Version
@@ -99,12 +102,14 @@ func (p *Partition) sendLetters(due []queue.Letter, c *config.Share) ([]queue.Le
 	r, err := partition.AppendCall.Await(ctx, n.RPC, n.RPC.Leader(to),
 		partition.AppendRequest{Shard: to, Version: version, Producer: partition.Producer{ID: -1}, Records: b.records})
 	if err != nil || r.Full {
-		return nil, fmt.Errorf("%s-%d takes no writes: it needs a leader, enough in-sync replicas and disk space", c.DeadLetterTopic, to.Partition)
+		return nil, fmt.Errorf("cannot write to %s-%d: it needs a leader, enough in-sync replicas and disk space",
+			c.DeadLetterTopic, to.Partition)
 	}
 	return b.sent, nil
 }
 
-// letterbox returns where the letters go. The broker writes them with no client's rights, so the topic has to consent.
+// letterbox returns the partition that receives the dead letters. The broker writes them without any client's ACLs, so the
+// topic must opt in.
 func (p *Partition) letterbox(c *config.Share) (to model.ShardID, bytesMax int, err error) {
 	n, name := p.service.o.Node, c.DeadLetterTopic
 	t := n.Image().TopicByName([]byte(name))
@@ -117,12 +122,12 @@ func (p *Partition) letterbox(c *config.Share) (to model.ShardID, bytesMax int, 
 		return to, 0, err
 	}
 	if err := n.CheckWritable(t); err != nil {
-		return to, 0, fmt.Errorf("topic %s takes no dead letters: %w", name, err)
+		return to, 0, fmt.Errorf("topic %s cannot accept dead letters: %w", name, err)
 	}
 	return model.ShardID{Topic: t.ID, Partition: p.id.Partition % int32(len(t.Partitions))}, bytesMax, nil
 }
 
-// letterBatch collects letters as flat records.
+// letterBatch collects dead letters as flat records.
 type letterBatch struct {
 	p        *Partition
 	config   *config.Share
@@ -133,12 +138,13 @@ type letterBatch struct {
 	records []byte
 	sent    []queue.Letter
 	due     queue.Letter
-	at      int64 // in due: the next offset without a letter
+	at      int64 // The next offset in due that has no dead letter yet.
 }
 
 func (b *letterBatch) full() bool { return len(b.records) > b.bytesMax }
 
-// add takes as much of a range as fits. A record that has left the log gets a letter without a copy.
+// add adds dead letters for as much of a range as fits. A record that is no longer in the log gets a dead letter without its
+// content.
 func (b *letterBatch) add(due queue.Letter) error {
 	for b.due, b.at = due, due.First; b.at < due.Next && !b.full(); {
 		next := due.Next
@@ -175,14 +181,20 @@ func (b *letterBatch) putBare(next int64) {
 	}
 }
 
-// put adds the letter for the offset b.at, with the headers of KIP-1191.
+// put adds the dead letter for offset b.at, with the headers of KIP-1191.
 func (b *letterBatch) put(original *model.Record) {
 	message := "Offset delivery count exceeded the threshold."
 	if b.due.Rejected {
 		message = "Offset rejected by client."
 	}
-	own := [][2]string{{"topic", b.p.found.Topic.Name}, {"partition", strconv.Itoa(int(b.p.id.Partition))}, {"offset", strconv.FormatInt(b.at, 10)},
-		{"group", b.p.group.Name}, {"delivery.count", strconv.Itoa(int(b.due.Deliveries))}, {"message", message}}
+	own := [][2]string{
+		{"topic", b.p.found.Topic.Name},
+		{"partition", strconv.Itoa(int(b.p.id.Partition))},
+		{"offset", strconv.FormatInt(b.at, 10)},
+		{"group", b.p.group.Name},
+		{"delivery.count", strconv.Itoa(int(b.due.Deliveries))},
+		{"message", message},
+	}
 	letter := model.Record{TimestampDelta: b.now}
 	if b.config.CopyRecord {
 		letter.Key, letter.Value = original.Key, original.Value

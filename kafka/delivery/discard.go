@@ -11,12 +11,12 @@ import (
 	"millrace/meta/config"
 )
 
-// lettersPoll is how often CheckDiscard looks at dead letters that are on their way.
+// lettersPoll is how often CheckDiscard polls dead letters that are being written.
 const lettersPoll = 50 * time.Millisecond
 
-// CheckDiscard returns an error if dead letters would be lost when a group's state in some partitions is discarded, or if a leader
-// cannot tell. starts has the offset from which each partition is delivered again. It waits for letters that are on their way,
-// until ctx ends.
+// CheckDiscard returns an error if discarding a group's state in some partitions would lose dead letters, or if a leader cannot
+// rule that out. starts holds the offset from which each partition will be redelivered. It waits for dead letters that are
+// being written, until ctx is done.
 func (s *Service) CheckDiscard(ctx context.Context, group string, starts map[model.ShardID]int64) error {
 	if s.o.Node.ShareConfig(group).DeadLetterTopic == "" {
 		return nil
@@ -28,7 +28,7 @@ func (s *Service) CheckDiscard(ctx context.Context, group string, starts map[mod
 			refs = append(refs, Ref{group, id})
 		}
 	}
-	const wayOut = "To give them up, delete the group's config " + config.DeadLetterTopic + " first"
+	const wayOut = "To discard them, delete the group's config " + config.DeadLetterTopic + " first"
 	for {
 		waiting, problem := int64(0), ""
 		for i, status := range s.Describe(ctx, refs) {

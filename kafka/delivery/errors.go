@@ -6,7 +6,7 @@ import "errors"
 var (
 	ErrUnassigned   = errors.New("the share group has never subscribed to this partition")
 	ErrNoSession    = errors.New("no such share session: open one with epoch 0")
-	ErrSessionEpoch = errors.New("not the epoch that the share session expects")
+	ErrSessionEpoch = errors.New("the share session expects a different epoch")
 	ErrSessionLimit = errors.New("this broker has too many share sessions, or partitions in them: see group.share.max.share.sessions")
 
 	// ErrBusy says that a Take has to wait for the member's own acknowledgements: see queue.Exclusive.

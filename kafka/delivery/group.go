@@ -13,17 +13,17 @@ import (
 	"millrace/node"
 )
 
-// Group is what this node has of one share group.
+// Group holds this node's share-partitions and sessions of one share group.
 type Group struct {
 	Name    string
 	service *Service
-	holders int // sessions, share-partitions and callers; under Service.mu
+	holders int // Reference count of sessions, share-partitions and callers. Guarded by Service.mu.
 	config  atomic.Pointer[groupConfig]
 
 	mu         sync.RWMutex
 	partitions map[model.ShardID]*Partition
 	sessions   map[string]*Session // by member id
-	served     model.ShardID       // of the session that has ended last, for new ones to go on from
+	served     model.ShardID       // Turn.Served of the session that ended last; new sessions continue from it.
 }
 
 type groupConfig struct {
@@ -32,7 +32,7 @@ type groupConfig struct {
 	settings *config.Resolver
 }
 
-// hold returns a group, which stays until release.
+// hold returns a group, creating it if necessary, and keeps it alive until release.
 func (s *Service) hold(name string) *Group {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -99,7 +99,10 @@ func (g *Group) add(id model.ShardID, found node.Partition) error {
 	if !ok {
 		return ErrUnassigned
 	}
-	p := &Partition{service: s, group: g, id: id, found: found, entry: entry, key: sharestate.Key(g.Name, id), attempted: make(chan struct{})}
+	p := &Partition{
+		service: s, group: g, id: id, found: found, entry: entry,
+		key: sharestate.Key(g.Name, id), attempted: make(chan struct{}),
+	}
 	p.resets.Store(resets)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -122,7 +125,7 @@ func (g *Group) holds(member string) bool {
 	return slices.ContainsFunc(partitions, func(p *Partition) bool { return p.holds(member) })
 }
 
-// drop gives a share-partition up, and wakes all who wait for it.
+// drop unloads a share-partition and wakes all fetches that wait on it.
 func (p *Partition) drop() {
 	s, g, shard := p.service, p.group, p.found.Shard
 	s.mu.Lock()

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// sealsMax is how many share-partitions are loaded by one round of calls.
+	// sealsMax is how many share-partitions are loaded in one batch.
 	sealsMax    = 256
 	loadTimeout = 5 * time.Second
 	loadRetry   = 100 * time.Millisecond
@@ -24,7 +24,7 @@ const (
 
 var errOutdated = errors.New("a newer leader or a reset has taken over")
 
-// loader is the share-partitions that wait for their state. One goroutine takes them in batches.
+// loader queues the share-partitions whose state must be loaded. One goroutine loads them in batches.
 type loader struct {
 	repairing atomic.Bool
 
@@ -83,7 +83,7 @@ func (s *Service) loadBatch(batch []*Partition) (failed []*Partition) {
 		p.mu.Lock()
 		p.problem = "its state cannot be loaded: " + strings.ReplaceAll(err.Error(), "\n", ": ")
 		if sealing == nil && err != errOutdated {
-			p.endAttemptLocked() // the other failures pass soon, or hold for all share-partitions
+			p.endAttemptLocked() // Other failures are transient or affect all share-partitions.
 		}
 		p.mu.Unlock()
 		if err != errOutdated {
@@ -94,7 +94,7 @@ func (s *Service) loadBatch(batch []*Partition) (failed []*Partition) {
 	return failed
 }
 
-// repairState is for a writer that keeps failing: somebody may have deleted the topic.
+// repairState recreates the state topic, in case it was deleted. A writer calls it when it keeps failing.
 func (s *Service) repairState() {
 	if s.loader.repairing.Swap(true) {
 		return
@@ -104,7 +104,8 @@ func (s *Service) repairState() {
 		ctx, cancel := context.WithTimeout(s.ctx, loadTimeout)
 		defer cancel()
 		_, err := s.state.Prepare(ctx)
-		s.warn("acknowledgements of share groups wait: no partition of the state topic takes writes", "topic", node.ShareStateTopic, "err", err)
+		s.warn("share group acknowledgements are delayed: no partition of the state topic accepts writes",
+			"topic", node.ShareStateTopic, "err", err)
 	})
 }
 
@@ -122,7 +123,7 @@ func (p *Partition) isDropped() bool {
 	return p.dropped
 }
 
-// begin puts p into service with the state that a seal has brought. It may block on the disk.
+// begin puts p into service with the state that sharestate.Log.Seal returned. It may block on the disk.
 func (p *Partition) begin(stored *sharestate.Entry) error {
 	if stored.Refused {
 		return errOutdated
@@ -131,7 +132,7 @@ func (p *Partition) begin(stored *sharestate.Entry) error {
 	if err != nil {
 		return err
 	}
-	// The same leader epoch goes on after a clean restart.
+	// A clean restart keeps the leader epoch, so new sequence numbers must continue above the stored one.
 	for sequence := &p.service.sequence; sequence.Load() < stored.Sequence; {
 		sequence.Add(max(stored.Sequence-sequence.Load(), 0))
 	}
@@ -154,8 +155,8 @@ func (p *Partition) begin(stored *sharestate.Entry) error {
 	return nil
 }
 
-// restore returns the stored window, or the first one. What a truncation has taken from the log is cut off, or the records that now
-// have those offsets would count as done. Only an operator's offset may lie beyond the end.
+// restore returns the stored window, or an initial one. Offsets that a log truncation removed are cut from it; otherwise the
+// new records at those offsets would count as finished. Only an offset that an operator set may lie beyond the log end.
 func (p *Partition) restore(stored *sharestate.Entry) (window *queue.Window, err error) {
 	shard := p.found.Shard
 	end := shard.NextOffset()
@@ -187,7 +188,8 @@ func (p *Partition) firstWindow() (*queue.Window, error) {
 	case c.Reset == config.ResetByDuration:
 		since -= c.ResetDuration.Milliseconds()
 	}
-	// Other share-partitions wait meanwhile. What the object store sends later is cached for the next attempt.
+	// Keep the lookup short, because other share-partitions are waiting to load. Data that arrives from the object store too
+	// late is cached for the next attempt.
 	ctx, cancel := context.WithTimeout(p.service.ctx, loadRetry)
 	defer cancel()
 	offset := state.HighWatermark

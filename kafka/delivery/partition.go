@@ -14,8 +14,8 @@ import (
 	"millrace/node/tier"
 )
 
-// extraRunsMax bounds the runs that the share-partitions of a node have together beyond queue.RunsGranted each. A run takes 56 bytes,
-// and as much again while it is rewritten.
+// extraRunsMax limits the total number of window runs that a node's share-partitions hold beyond queue.RunsGranted each. A run
+// takes 56 bytes, and twice that while it is rewritten.
 const extraRunsMax = 1 << 20
 
 // Partition is a share-partition, for one leader epoch and one state epoch.
@@ -29,32 +29,32 @@ type Partition struct {
 
 	attempted chan struct{} // closed when it is loaded or dropped, or a load has failed
 
-	resets      atomic.Uint64 // Service.resets when entry was last seen to hold
-	recordBytes atomic.Int64  // the mean of the last read
+	resets      atomic.Uint64 // The value of Service.resets when entry was last validated.
+	recordBytes atomic.Int64  // The mean record size in the last read.
 
 	mu      sync.Mutex
 	window  *queue.Window // nil while loading, and when dropped
 	dropped bool
-	begun   bool // it has a start offset, stored or given by the group store
+	begun   bool // Whether it has a start offset, stored or from the group store.
 	config  *config.Share
 	durable int64 // the highest sequence whose write has succeeded
 	timer   *time.Timer
-	timerAt time.Duration // 0: not set
+	timerAt time.Duration // When the timer fires, or 0 if it is not set.
 
 	extraRuns int64         // its part of Service.extraRuns
-	writeAt   time.Duration // a large state is not written again before
+	writeAt   time.Duration // The earliest time at which a large state may be written again.
 
-	events      uint64 // counts what may have made records available
-	first, last *Place // the fetches that wait
+	events      uint64 // Counts the events that may have made records available.
+	first, last *Place // The queue of waiting fetches.
 
 	writesLetters bool
-	problem       string // why it cannot load, or write dead letters
+	problem       string // Why loading or writing dead letters fails, if it does.
 }
 
 // Topic returns the name of the topic.
 func (p *Partition) Topic() string { return p.found.Topic.Name }
 
-// current reports whether p is the share-partition for what a Lookup has found.
+// current reports whether p is still valid: its state epoch is current, and it has the shard and leader epoch in found.
 func (p *Partition) current(found node.Partition) bool {
 	if resets := p.service.resets.Load(); resets != p.resets.Load() {
 		if entry, _ := p.service.o.Groups.SharePartition(p.group.Name, p.id.Topic, p.id.Partition); entry.StateEpoch != p.entry.StateEpoch {
@@ -65,7 +65,8 @@ func (p *Partition) current(found node.Partition) bool {
 	return found.Shard == p.found.Shard && found.LeaderEpoch == p.found.LeaderEpoch
 }
 
-// lock takes the mutex and brings the window up to date. It reports whether there is one.
+// lock locks p.mu and applies the current config to the window. It reports whether there is a window; the caller must unlock
+// either way.
 func (p *Partition) lock() bool {
 	c := p.group.Config()
 	p.mu.Lock()
@@ -74,15 +75,19 @@ func (p *Partition) lock() bool {
 	}
 	p.window.Cramped = p.service.extraRuns.Load() >= extraRunsMax
 	if c != p.config {
-		// A letter about a dead letter would be delivered to the same group, without end.
 		p.config = c
-		p.window.SetRules(queue.Rules{LockDuration: c.LockDuration, Backoff: c.RetryBackoff, DeliveriesMax: int16(c.DeliveryLimit),
-			LocksMax: int64(c.LocksMax), Renew: c.Renew, DeadLetters: c.DeadLetterTopic != "" && c.DeadLetterTopic != p.found.Topic.Name}, p.service.now())
+		// Dead letters in the group's own source topic would be delivered to it again, in an endless loop.
+		deadLetters := c.DeadLetterTopic != "" && c.DeadLetterTopic != p.found.Topic.Name
+		p.window.SetRules(queue.Rules{
+			LockDuration: c.LockDuration, Backoff: c.RetryBackoff, DeliveriesMax: int16(c.DeliveryLimit),
+			LocksMax: int64(c.LocksMax), Renew: c.Renew, DeadLetters: deadLetters,
+		}, p.service.now())
 	}
 	return true
 }
 
-// unlock sets the timer for what has changed, and releases the mutex. A timer that fires too early is set again.
+// unlock resets the timer if the window's deadline is now earlier, and unlocks p.mu. A timer that fires too early is set
+// again.
 func (p *Partition) unlock() {
 	if p.window != nil {
 		if at := p.window.Deadline(); at != queue.Never && (p.timerAt == 0 || at < p.timerAt) {
@@ -135,7 +140,7 @@ func (p *Partition) holds(member string) bool {
 	return p.window != nil && p.window.Holds(member)
 }
 
-// log does not go by found.Config, since the topic may have become tiered meanwhile.
+// log returns the partition's log. It does not rely on found.Config, since the topic may have become tiered meanwhile.
 func (p *Partition) log() tier.Log { return p.service.o.Node.Log(p.found.Shard) }
 
 func (p *Partition) logState() engine.State { return p.log().State() }
@@ -148,11 +153,11 @@ func (p *Partition) limitLocked(state engine.State) int64 {
 	return state.HighWatermark
 }
 
-// Ticket stands for the acknowledgements that a share-partition has taken up to some moment.
+// Ticket identifies the acknowledgements that a share-partition has applied up to some point. Pass it to Durable.
 type Ticket int64
 
-// Acknowledge applies ascending, disjoint acks, or fails with an error of package queue. Unless they only renew, w writes the
-// outcome: they may be confirmed once Durable says so.
+// Acknowledge applies ascending, disjoint acks, or fails with an error of package queue. Unless they are all renewals, w writes
+// the new state, and the caller may confirm them once Durable returns true.
 func (p *Partition) Acknowledge(member string, acks []queue.Ack, w *Writer) (Ticket, error) {
 	defer p.unlock()
 	if !p.lock() {
@@ -171,7 +176,7 @@ func (p *Partition) Acknowledge(member string, acks []queue.Ack, w *Writer) (Tic
 	return 0, nil
 }
 
-// Durable reports whether a ticket's acknowledgements are stored. With node.ErrNotLeader that will never be known.
+// Durable reports whether a ticket's acknowledgements are stored. It returns node.ErrNotLeader if that will never be known.
 func (p *Partition) Durable(t Ticket) (bool, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -13,33 +13,34 @@ import (
 )
 
 const (
-	// claimsMax bounds the separate ranges of one partition in a fetch, and readsMax the reads of one Take. Each read verifies a block.
+	// claimsMax limits the separate ranges of one partition in a fetch. readsMax limits the reads of one Take, because each
+	// read verifies a block.
 	claimsMax = 32
 	readsMax  = 2 * claimsMax
-	// guessedRecordBytes stands in until a partition's records were seen.
+	// guessedRecordBytes is the assumed record size until a partition has been read.
 	guessedRecordBytes = 256
 )
 
-// Effort is what a Take may cost.
+// Effort is how much slow work a Take may do.
 type Effort uint8
 
 // The efforts.
 const (
-	OnLoop    Effort = iota
-	WithDisk         // it may wait for the disk
-	WithCodec        // and decompress
+	OnLoop    Effort = iota // Neither blocks nor decompresses.
+	WithDisk                // May wait for the disk.
+	WithCodec               // May also decompress.
 )
 
-// Fetch is what one request wants, and what it has got. Take counts the limits down.
+// Fetch holds the limits and the results of one request. Take decrements the limits.
 type Fetch struct {
 	Member  string
 	Records int64
 	Bytes   int  // the first record may be larger
-	Whole   bool // Records may be exceeded for a packed append to stay compressed
+	Whole   bool // Whether Records may be exceeded so that a packed append stays compressed.
 
 	Batches  *perf.Buffer // nil before the first read; the caller releases it
 	Acquired []queue.Claim
-	// Isolation is that of the acquired records. Unless they are shared, Records is 0.
+	// Isolation is the isolation of the acquired records. Unless it is queue.Shared, Records is 0.
 	Isolation queue.Isolation
 }
 
@@ -71,7 +72,7 @@ type turn struct {
 	effort    Effort
 	lease     queue.Lease
 	allowed   queue.Isolation
-	isolation queue.Isolation // of the records that are next
+	isolation queue.Isolation // The isolation of the next available records.
 	limit     int64
 	committed bool
 	at        int64 // the next offset to account for
@@ -80,8 +81,8 @@ type turn struct {
 	full      bool
 }
 
-// Take adds records of p to f, and only those that it acquires. An error is returned only if it got none: ErrBusy, ErrNeedsDisk,
-// ErrNeedsCPU, or the engine's. Records that are being loaded from the object store are none: the waiters are woken for them.
+// Take acquires records of p and adds exactly those to f. It returns an error only if it got no records: ErrBusy, ErrNeedsDisk,
+// ErrNeedsCPU or an engine error. Waiting for the object store is not an error: the waiters are woken when the records arrive.
 func (r *Reader) Take(p *Partition, at *Place, f *Fetch, effort Effort) (err error) {
 	r.turn = turn{p: p, f: f, effort: effort, own: len(f.Acquired)}
 	if len(f.Acquired) == 0 {
@@ -115,7 +116,7 @@ func (r *Reader) Take(p *Partition, at *Place, f *Fetch, effort Effort) (err err
 		f.Isolation, f.Records = r.isolation, 0
 	}
 	if r.delivered() || err == tier.ErrLoading {
-		err = nil // the next fetch meets it again
+		err = nil // The next fetch will hit the error again.
 	}
 	r.turn = turn{}
 	return err
@@ -144,7 +145,8 @@ func (r *Reader) acquire(at *Place) (claims []queue.Claim) {
 	return claims
 }
 
-// settle wakes nobody if nothing could be read, because whoever looks next would fare no better.
+// settle returns the acquired but unsent records to the window. It wakes no waiter if nothing could be read, because that one
+// would fail too.
 func (r *Reader) settle() {
 	if len(r.unsent) == 0 {
 		return
@@ -156,13 +158,15 @@ func (r *Reader) settle() {
 		if r.f.Size() > 0 || r.reads > readsMax || r.unsent[0].Absent {
 			p.signalLocked()
 		}
-		if r.unsent[0].Absent && !r.delivered() { // no acknowledgement follows, and after a restart they would count as lag
+		// No acknowledgement will save this state, and after a restart the skipped offsets would count as lag.
+		if r.unsent[0].Absent && !r.delivered() {
 			p.service.save(p)
 		}
 	}
 }
 
-// Offers returns about how many bytes a Take would get, up to enough. It counts as a look at the partition.
+// Offers estimates how many bytes a Take would get, up to enough. Like Take, it counts as having checked the partition (see
+// Place).
 func (r *Reader) Offers(p *Partition, at *Place, f *Fetch, enough int) int {
 	var offset, count, limit int64
 	if p.lock() {
@@ -185,7 +189,7 @@ func (r *Reader) Offers(p *Partition, at *Place, f *Fetch, enough int) int {
 	return int(int64(r.span.Len()) * count / (limit - offset))
 }
 
-// step accounts for offsets from r.at on, or sets r.full.
+// step delivers or skips some offsets from r.at on, or sets r.full.
 func (r *Reader) step(c *queue.Claim) error {
 	defer r.span.Release()
 	r.reads++
@@ -214,7 +218,7 @@ func (r *Reader) step(c *queue.Claim) error {
 	return nil
 }
 
-// fallBack drops the error of damaged local records if the next step gets them from the object store.
+// fallBack suppresses the error for damaged local records if the next step can read them from the object store.
 func (r *Reader) fallBack(err error) error {
 	if err != nil && r.p.log().FallBack(&r.span, r.at, err) {
 		return nil
@@ -222,10 +226,11 @@ func (r *Reader) fallBack(err error) error {
 	return err
 }
 
-// read leases the stored bytes from r.at on, and returns how far they may be served.
+// read leases the stored bytes from r.at on into r.span, and returns the offset up to which they may be served.
 func (r *Reader) read(next int64) (upTo int64, err error) {
 	log, block := r.p.log(), r.effort > OnLoop
-	// The list comes first: the shard forgets a transaction once its records are gone, but a span would keep them.
+	// Get the aborted transactions before the records. The shard forgets a transaction once its records are deleted, but a span
+	// would still hold those records.
 	upTo, r.aborted = next, r.aborted[:0]
 	if r.committed {
 		r.aborted, upTo, err = log.AppendAborted(r.aborted, r.at, next, block)
@@ -245,16 +250,19 @@ func (r *Reader) read(next int64) (upTo int64, err error) {
 }
 
 func (r *Reader) isAborted(producerID, offset int64) bool {
-	return slices.ContainsFunc(r.aborted, func(a model.Aborted) bool { return a.ProducerID == producerID && a.First <= offset && offset < a.Last })
+	return slices.ContainsFunc(r.aborted, func(a model.Aborted) bool {
+		return a.ProducerID == producerID && a.First <= offset && offset < a.Last
+	})
 }
 
-// sendPacked sends the append that begins the span as it is if all of it is acquired, and otherwise a slice.
+// sendPacked sends the packed append at the start of the span. It stays compressed if all of it is acquired; otherwise a
+// decompressed slice is sent.
 func (r *Reader) sendPacked(c *queue.Claim, upTo int64) error {
 	h := &r.span.Header
 	whole := r.at == h.BaseOffset && int64(h.RecordCount) == h.LastOffset+1-h.BaseOffset
 	if whole && r.f.Whole && h.LastOffset >= c.Next && upTo == c.Next {
 		r.full = r.delivered() && c.Deliveries == 1
-		if r.full { // the next fetch takes it whole
+		if r.full { // Leave the whole append to the next fetch.
 			return nil
 		}
 		r.widen(c, h.LastOffset+1)
@@ -322,8 +330,8 @@ func (r *Reader) reserve(more int) {
 	}
 }
 
-// account goes through the batches from a position on. It removes markers and aborted batches, and notes which offsets the
-// others have.
+// account scans the encoded batches from a position on. It removes control and aborted batches, and records the offsets of the
+// others as delivered.
 func (r *Reader) account(position int, deliveries int16) {
 	b, kept, end := r.f.Batches.B, position, r.result.NextOffset
 	for position < len(b) {

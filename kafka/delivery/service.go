@@ -23,37 +23,37 @@ import (
 	"millrace/node/work"
 )
 
-// reviewPause is the least time between two reviews, each of which visits all share-partitions.
+// reviewPause is the minimum time between two reviews, each of which visits all share-partitions.
 const reviewPause = 20 * time.Millisecond
 
-// Options are the parts of a Service. All are required.
+// Options holds the dependencies of a Service. All are required.
 type Options struct {
 	Node       *node.Node
 	Groups     *group.Store
-	GroupCode  uint8 // of Groups among Raft's machines
+	GroupCode  uint8 // The code of Groups among the Raft state machines.
 	Partitions *partition.Service
 	Logger     *slog.Logger
 }
 
-// Service is the share-partitions and share sessions of one node. It is safe for concurrent use.
+// Service holds the share-partitions and share sessions of one node. It is safe for concurrent use.
 type Service struct {
 	o       Options
 	state   *sharestate.Log
-	started time.Time // origin of the locks' clock
+	started time.Time // The origin of the clock for record locks.
 	ctx     context.Context
 	stop    context.CancelFunc
-	sink    int // the engine's index of the service
+	sink    int // The service's index among the engine's sinks.
 
 	loop   *work.Serial
-	writer *Writer // of loop, for the changes that no request waits for; made on demand
+	writer *Writer // Runs on loop and writes the changes that no request waits for. Created on demand.
 
 	draining  atomic.Bool
-	resets    atomic.Uint64 // of share-partitions in the group store
-	sequence  atomic.Int64  // of the last state that was taken for a write
+	resets    atomic.Uint64 // Counts the times that share entries in the group store were replaced or removed.
+	sequence  atomic.Int64  // Sequence number of the last state snapshot taken for writing.
 	extraRuns atomic.Int64  // see extraRunsMax
 	reviewDue chan struct{}
 	loader    loader
-	letters   chan struct{} // turns at writing dead letters
+	letters   chan struct{} // A semaphore for writing dead letters.
 	unpacked  unpackedCache
 	warnings  logs.Limiter
 
@@ -63,7 +63,7 @@ type Service struct {
 	mu      sync.RWMutex
 	groups  map[string]*Group
 	byShard map[*engine.Shard][]*Partition
-	retired queue.Tally // of dropped share-partitions
+	retired queue.Tally // The counters of dropped share-partitions.
 
 	spawning sync.Mutex
 	running  sync.WaitGroup
@@ -95,10 +95,12 @@ func Start(o Options) *Service {
 	return s
 }
 
-// Drain tells that the broker is about to close its connections. The deliveries that this ends are not counted.
+// Drain notifies the service that the broker is about to close its connections. Deliveries that end for that reason do not
+// count as attempts.
 func (s *Service) Drain() { s.draining.Store(true) }
 
-// unreachable reports whether the node itself keeps consumers from acknowledging: it stops, or sends them to other brokers.
+// unreachable reports whether consumers cannot acknowledge because of this node: it is shutting down, or redirects them to
+// other brokers.
 func (s *Service) unreachable() bool { return s.draining.Load() || s.o.Node.CutOff() }
 
 // Close ends the service. Acknowledgements that were answered are durable already.
@@ -150,7 +152,7 @@ func (s *Service) all() []*Partition {
 	return slices.Concat(slices.Collect(maps.Values(s.byShard))...)
 }
 
-// save has the state of p written, without waiting.
+// save schedules a write of p's state, without waiting for it.
 func (s *Service) save(p *Partition) {
 	s.loop.Post(func() {
 		if s.writer == nil {
@@ -167,8 +169,8 @@ func (s *Service) reviewSoon() {
 	}
 }
 
-// reviewForever drops what this node has lost, and loads the share-partitions that may owe dead letters: those are due even
-// if nobody fetches.
+// reviewForever drops the share-partitions that this node no longer leads or that were reset. It also loads those that may have
+// pending dead letters, which must be written even if nobody fetches.
 func (s *Service) reviewForever() {
 	for sleep.For(s.ctx, reviewPause) {
 		lookup := s.o.Node.Lookup()
@@ -176,7 +178,7 @@ func (s *Service) reviewForever() {
 			if found, err := lookup.Partition(s.o.Node.OwnRef(p.id.Topic), p.id.Partition); err != nil || !p.current(found) {
 				p.drop()
 			} else {
-				p.lock() // takes changed configs
+				p.lock() // Applies changed configs.
 				p.unlock()
 			}
 		}
@@ -188,7 +190,7 @@ func (s *Service) reviewForever() {
 			for _, e := range s.o.Groups.SharePartitions(name) {
 				id := model.ShardID{Topic: e.Topic, Partition: e.Partition}
 				if _, p := image.Partition(id); p != nil && p.Leader == s.o.Node.ID {
-					if _, err := s.open(&lookup, name, id); err == node.ErrNotLeader { // the replica has yet to take its role
+					if _, err := s.open(&lookup, name, id); err == node.ErrNotLeader { // The replica has not become leader yet.
 						s.reviewSoon()
 					}
 				}

@@ -13,7 +13,7 @@ import (
 	"millrace/node/queue"
 )
 
-// sessionPartitionsMax bounds the partitions of all sessions together.
+// sessionPartitionsMax limits the total number of partitions in all sessions.
 const sessionPartitionsMax = 1 << 20
 
 // Session is a member's share session with this node: its epoch and the partitions that it fetches.
@@ -23,24 +23,24 @@ type Session struct {
 	over   atomic.Bool // ended or replaced
 
 	mu         sync.Mutex
-	epoch      int32           // of the next request
+	epoch      int32           // The epoch expected in the next request.
 	partitions []model.ShardID // ordered by CompareIDs
 	turn       Turn
 }
 
-// Turn is what a session's last fetch with records leaves for the next one.
+// Turn is the state that a session's last non-empty fetch passes on to the next one.
 type Turn struct {
-	// Served is the partition that the fetch has begun with. The next begins behind it, so each partition that has records comes
-	// first in its turn, whatever other requests the member sends.
+	// Served is the first partition from which that fetch got records. The next fetch starts after it, so every partition with
+	// records eventually comes first, whatever other requests the member sends.
 	Served model.ShardID
 
-	exclusive *Partition // gave it a record that is queue.Exclusive
+	exclusive *Partition // The partition that delivered a queue.Exclusive record, if any.
 }
 
-// Busy reports whether the member still holds a record beside which it gets no other.
+// Busy reports whether the member still holds an exclusive record, and so must not get any other.
 func (t Turn) Busy(member string) bool { return t.exclusive != nil && t.exclusive.holds(member) }
 
-// Turn returns where the next fetch stands.
+// Turn returns the state for the next fetch.
 func (x *Session) Turn() Turn {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -102,7 +102,7 @@ func (s *Service) Session(group, member []byte) (*Session, error) {
 // Over reports whether the session has ended or was replaced.
 func (x *Session) Over() bool { return x.over.Load() }
 
-// Advance takes the epoch of a request.
+// Advance checks the epoch of a request and increments the expected epoch.
 func (x *Session) Advance(epoch int32) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -113,7 +113,8 @@ func (x *Session) Advance(epoch int32) error {
 	return nil
 }
 
-// Update adds and then removes partitions, both ordered by CompareIDs, and appends all that the session has to dst.
+// Update adds and then removes partitions, and appends the session's resulting partitions to dst. Both lists must be sorted by
+// CompareIDs.
 func (x *Session) Update(dst, added, forgotten []model.ShardID) ([]model.ShardID, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

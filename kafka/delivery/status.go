@@ -27,8 +27,8 @@ type Ref struct {
 type statusRequest struct {
 	Group string
 	ID    model.ShardID
-	// Wait is how long the leader may wait for the state to load; 0 is half of statusTimeout. It ends before the caller's patience,
-	// or one share-partition that cannot load would cost the answers about all others.
+	// Wait is how long the leader may wait for the state to load; 0 means half of statusTimeout. It is shorter than the
+	// caller's timeout, so that one share-partition that cannot load does not make the answers for all others time out.
 	Wait time.Duration
 }
 
@@ -36,24 +36,24 @@ type statusRequest struct {
 type Status struct {
 	// Unknown says that the leader did not answer or cannot load the state. Only Problem is set then.
 	Unknown bool
-	Problem string // what an operator has to look into; empty: nothing
+	Problem string // A problem for an operator to look into, or empty.
 
-	Start       int64 // the oldest unfinished offset if Lag is positive; -1, as is Lag, if the group does not have the partition
+	Start       int64 // The oldest unfinished offset if Lag is positive. Both are -1 if the group lacks the partition.
 	Lag         int64
 	LeaderEpoch int32
-	Unfetched   bool // Start is where the first fetch would begin
+	Unfetched   bool // Whether nothing was fetched yet, so Start is where the first fetch would begin.
 
 	Locked      int64
 	Retrying    int64 // released, and not acquired again yet
-	DeadLetters int64 // records that wait for theirs
+	DeadLetters int64 // Records whose dead letters are not written yet.
 
 	Holder     string // the member that has the record at Start, if any
-	Deliveries int16  // of that record
+	Deliveries int16  // The delivery count of that record.
 }
 
 var statusCall = rpc.Method[[]statusRequest, []Status]{Name: "share.status"}
 
-// Describe asks the leaders of some share-partitions. It blocks for a few seconds at most.
+// Describe gets the status of share-partitions from their leaders. It blocks for a few seconds at most.
 func (s *Service) Describe(ctx context.Context, refs []Ref) []Status {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
@@ -94,7 +94,7 @@ func (s *Service) localStatus(ctx context.Context, refs []statusRequest) ([]Stat
 	defer cancel()
 	n := s.o.Node
 	if n.Clustered() && !n.CutOff() {
-		_ = n.Raft.Barrier(ctx) // without it, a reset may not show yet
+		_ = n.Raft.Barrier(ctx) // Without the barrier, a recent reset might not be visible.
 	}
 	lookup, all, partitions := n.Lookup(), make([]Status, len(refs)), make([]*Partition, len(refs))
 	for i, ref := range refs {
@@ -135,21 +135,24 @@ func (p *Partition) status() Status {
 	holder, deliveries := w.Oldest()
 	problem := p.problem
 	if w.Paused() {
-		const paused = "new records are not delivered until fewer wait for a dead letter, " +
+		const paused = "delivery of new records is paused until fewer records wait for a dead letter, " +
 			"a retry (millrace.share.retry.backoff.ms) or a member"
 		problem = strings.TrimPrefix(problem+"; "+paused, "; ")
 	}
-	return Status{Problem: problem, Start: w.Start(), Lag: w.Lag(state.HighWatermark), LeaderEpoch: p.found.LeaderEpoch,
-		Locked: counts.Locked, Retrying: counts.Retrying, DeadLetters: counts.Archiving, Holder: holder, Deliveries: deliveries, Unfetched: !p.begun}
+	return Status{
+		Problem: problem, Start: w.Start(), Lag: w.Lag(state.HighWatermark), LeaderEpoch: p.found.LeaderEpoch,
+		Locked: counts.Locked, Retrying: counts.Retrying, DeadLetters: counts.Archiving,
+		Holder: holder, Deliveries: deliveries, Unfetched: !p.begun,
+	}
 }
 
-// Totals are the figures of all share-partitions and sessions of this node.
+// Totals holds metrics summed over all share-partitions and sessions of this node.
 type Totals struct {
 	queue.Tally
 	Locks, DeadLetters, Sessions int64
 }
 
-// Totals adds up. It takes the mutex of every share-partition.
+// Totals returns the current totals. It locks every share-partition in turn.
 func (s *Service) Totals() Totals {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -167,5 +170,5 @@ func (s *Service) Totals() Totals {
 	return t
 }
 
-// WriteMicros returns how long the writes of state took.
+// WriteMicros returns the histogram of state write latencies.
 func (s *Service) WriteMicros() *engine.Histogram { return &s.writeMicros }

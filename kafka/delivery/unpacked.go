@@ -10,13 +10,14 @@ import (
 	"millrace/packed"
 )
 
-// The bounds of the cache, apart from its newest entry.
+// Limits on the cache. The newest entry may exceed them.
 const (
 	unpackedBytesMax   = 32 << 20
 	unpackedAppendsMax = 4096
 )
 
-// unpackedCache keeps the content of packed appends that several fetches take slices of. The oldest goes first.
+// unpackedCache holds the decompressed content of packed appends, so that several fetches can take slices of one. It evicts the
+// oldest first.
 type unpackedCache struct {
 	mu       sync.Mutex
 	contents map[appendID][]byte // never changed
@@ -24,7 +25,7 @@ type unpackedCache struct {
 	bytes    int
 }
 
-// appendID tells an append from one that a truncation or compaction has put in its place.
+// appendID identifies an append. The header distinguishes it from one that replaced it through truncation or compaction.
 type appendID struct {
 	shard  model.ShardID
 	header model.AppendHeader

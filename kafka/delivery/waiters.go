@@ -1,16 +1,16 @@
 package delivery
 
-// Place is a fetch's place among those that wait for one share-partition. Its fields are guarded by that partition's mutex.
+// Place is a fetch's entry in the queue of waiters of one share-partition. Its fields are guarded by that partition's mutex.
 type Place struct {
 	wake       func()
 	prev, next *Place
 	queued     bool
-	woken      bool   // and has not looked since, so others may be owed their turn
-	seen       uint64 // Partition.events at its last look
+	woken      bool   // Woken, but has not checked for records yet; it must pass the wakeup on.
+	seen       uint64 // Partition.events when it last checked for records.
 }
 
-// Wait has wake called once when there may be records. That may be at once, or on any goroutine; wake must not block. The
-// place must not move until Leave.
+// Wait arranges for wake to be called once when records may be available. wake may run at once or on any goroutine, and must
+// not block. The Place must not be moved until Leave.
 func (p *Partition) Wait(at *Place, wake func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -34,7 +34,8 @@ func (p *Partition) Leave(at *Place) {
 	p.unlinkLocked(at)
 }
 
-// Pass is for a fetch that ends, after Leave: if it was woken and has not looked, the next one is woken in its stead.
+// Pass is called after Leave when a fetch ends. If the fetch was woken but did not check for records, the next waiter is woken
+// instead.
 func (p *Partition) Pass(at *Place) {
 	if at.woken {
 		p.mu.Lock()
@@ -72,13 +73,14 @@ func (p *Partition) signalLocked() {
 	p.wakeFirstLocked()
 }
 
-// lookedLocked notes that a fetch has taken what it wants.
+// lookedLocked records that a fetch has checked for records, and wakes the next waiter if some are left.
 func (p *Partition) lookedLocked(at *Place) {
 	at.seen, at.woken = p.events, false
 	p.wakeFirstLocked()
 }
 
-// wakeFirstLocked spares a fetch that has declined these records, or two such would wake each other without end.
+// wakeFirstLocked wakes the first waiter if records are available. It skips a waiter that has already declined these records,
+// since two such waiters would wake each other forever.
 func (p *Partition) wakeFirstLocked() {
 	if p.first != nil && p.first.seen != p.events && p.availableLocked() {
 		p.wakeLocked(p.first)

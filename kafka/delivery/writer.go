@@ -10,17 +10,18 @@ import (
 	"millrace/node/work"
 )
 
-// writeBytesMax ends a batch.
+// writeBytesMax is the size at which a batch of state entries is closed.
 const writeBytesMax = 256 << 10
 
-// Every write has the whole state, which is large while many records wait between finished ones. A state of more than largeStateBytes
-// is therefore written at largeStateBytesPerSecond at most: acknowledgements take longer, and more of them share a write.
+// Every write contains a share-partition's whole state, which is large while many unfinished records lie between finished ones.
+// A state above largeStateBytes is therefore written at no more than largeStateBytesPerSecond. Acknowledgements then take
+// longer, and more of them share a write.
 const (
 	largeStateBytes          = 16 << 10
 	largeStateBytesPerSecond = 8 << 20
 )
 
-// Writer stores the share-partitions that one loop has changed. One batch is in flight, and the next gathers meanwhile.
+// Writer stores the share-partitions that one loop has changed. One batch is in flight while the next accumulates.
 type Writer struct {
 	service *Service
 	loop    work.Loop
@@ -32,13 +33,13 @@ type Writer struct {
 	queued  map[*Partition]struct{}
 	busy    bool
 	batch   []*Partition
-	entries []sharestate.Entry // of batch
+	entries []sharestate.Entry // Parallel to batch.
 	began   time.Duration
 	pause   time.Duration
 }
 
-// NewWriter returns the writer of a loop; net is nil unless that is an event loop. written runs there whenever Durable may have
-// another answer.
+// NewWriter returns a writer for a loop; net is nil unless that is an event loop. written runs on the loop whenever the result
+// of Durable may have changed.
 func (s *Service) NewWriter(loop work.Loop, net *netio.Loop, written func()) *Writer {
 	w := &Writer{service: s, loop: loop, written: written, queued: map[*Partition]struct{}{}}
 	w.out, w.flush = s.state.NewWriter(loop, net, w.done), w.send
@@ -80,7 +81,7 @@ func (w *Writer) send() {
 	}
 }
 
-// postpone leaves p among the queued meanwhile, so that it has one timer.
+// postpone adds p again after a pause. Meanwhile p stays in w.queued, so that it gets only one timer.
 func (w *Writer) postpone(p *Partition, pause time.Duration) {
 	work.After(w.loop, pause, func() {
 		delete(w.queued, p)

@@ -19,7 +19,7 @@ import (
 	"millrace/node/replication"
 )
 
-// The error codes of the wire that are sent, with the names of the protocol guide.
+// The error codes that this broker sends, named as in the protocol guide.
 const (
 	UnknownServerError                 int16 = -1
 	None                               int16 = 0
@@ -104,10 +104,10 @@ const (
 	ShareSessionLimitReached           int16 = 133
 )
 
-// Of returns the code of an error of the node, the engine or the batch codec, or of a proposal that did not come
-// back. An error it does not know is UNKNOWN_SERVER_ERROR.
+// Of returns the code for an error from the node, the engine, the batch codec or a Raft proposal. Unknown errors are
+// UNKNOWN_SERVER_ERROR.
 func Of(err error) int16 {
-	switch err { // what the hot path meets for each partition, without unwrapping or allocating
+	switch err { // Errors that are common on the hot path are matched without unwrapping or allocating.
 	case nil:
 		return None
 	case node.ErrUnknownTopic, node.ErrUnknownPartition:
@@ -132,7 +132,7 @@ func ofWrapped(err error) int16 {
 	}
 	var wire *kerr.Error
 	switch {
-	case errors.As(err, &wire): // of a coordinator
+	case errors.As(err, &wire): // Returned by the coordinators.
 		return wire.Code
 	case is(engine.ErrFencedEpoch):
 		return FencedLeaderEpoch
@@ -187,7 +187,7 @@ func ofWrapped(err error) int16 {
 	case is(meta.ErrNotLeader, meta.ErrRemoved):
 		return NotController
 	case is(context.Canceled, meta.ErrClosed):
-		return NotController // the broker stops
+		return NotController // The broker is shutting down.
 	default:
 		return UnknownServerError
 	}
@@ -196,8 +196,8 @@ func ofWrapped(err error) int16 {
 // AsError returns an error that Of turns into code; nil for None.
 func AsError(code int16) error { return kerr.ErrorForCode(code) }
 
-// OfConfig returns the code of a refusal of configs that are altered: INVALID_REQUEST where the request
-// cannot be meant, as in Kafka, INVALID_CONFIG where a value is at fault.
+// OfConfig returns the code for a refused config change. As in Kafka, that is INVALID_REQUEST if the config is not dynamic or
+// the value is null, and INVALID_CONFIG otherwise.
 func OfConfig(err error) int16 {
 	if e := (*config.Error)(nil); errors.As(err, &e) && (e.Kind == config.KindNotDynamic || e.Kind == config.KindNull) {
 		return InvalidRequest
@@ -205,7 +205,7 @@ func OfConfig(err error) int16 {
 	return InvalidConfig
 }
 
-// OfOutcome returns the code of what the cluster state answered.
+// OfOutcome returns the code for the outcome of a cluster state command.
 func OfOutcome(o cluster.Code) int16 {
 	switch o {
 	case cluster.OK:
@@ -247,7 +247,7 @@ func OfOutcome(o cluster.Code) int16 {
 	case cluster.ErrUnknownCredential:
 		return ResourceNotFound
 	case cluster.ErrConflict:
-		return RequestTimedOut // somebody else was faster again and again: retriable
+		return RequestTimedOut // Concurrent changes kept winning; the code is retriable.
 	default:
 		return UnknownServerError
 	}

@@ -8,29 +8,28 @@ import (
 )
 
 var (
-	// ErrNotFound answers FETCH_SESSION_ID_NOT_FOUND.
+	// ErrNotFound maps to FETCH_SESSION_ID_NOT_FOUND.
 	ErrNotFound = errors.New("fetch session is not known")
-	// ErrInvalidEpoch answers INVALID_FETCH_SESSION_EPOCH.
-	ErrInvalidEpoch = errors.New("fetch session epoch is not the next one")
-	// ErrTopicID answers FETCH_SESSION_TOPIC_ID_ERROR.
-	ErrTopicID = errors.New("fetch session names topics the other way")
+	// ErrInvalidEpoch maps to INVALID_FETCH_SESSION_EPOCH.
+	ErrInvalidEpoch = errors.New("fetch session epoch is not the expected one")
+	// ErrTopicID maps to FETCH_SESSION_TOPIC_ID_ERROR.
+	ErrTopicID = errors.New("fetch session cannot switch between topic names and topic ids")
 )
 
 // idleMillis is how long a session must be unused before a new one may take its slot (Kafka's constant).
 const idleMillis = 120_000
 
 const (
-	// partitionsMax bounds the partitions that all sessions follow together, at about 250 bytes each.
+	// partitionsMax limits the total number of partitions in all sessions. Each takes about 250 bytes.
 	partitionsMax = 1 << 18
-	// nameBytesMax is the length of the longest topic name there can be; others are not followed.
+	// nameBytesMax is the length of the longest valid topic name. Longer names are not added to a session.
 	nameBytesMax = 249
 )
 
-// Cache holds at most a fixed number of sessions, which follow a bounded number of partitions together. It is
-// safe for concurrent use.
+// Cache holds a limited number of sessions, with a limited total of partitions. It is safe for concurrent use.
 type Cache struct {
 	slots   int
-	follows atomic.Int64 // partitions of all sessions
+	follows atomic.Int64 // The number of partitions in all sessions.
 
 	byID sync.Map // a copy of sessions that every Fetch reads without a lock
 
@@ -44,7 +43,7 @@ func NewCache(slots int) *Cache {
 	return &Cache{slots: slots, sessions: make(map[int32]*Session)}
 }
 
-// Len returns the number of sessions, Evicted how many lost their slot to a new one.
+// Len returns the number of sessions.
 func (c *Cache) Len() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -58,9 +57,9 @@ func (c *Cache) Evicted() int64 {
 	return c.evicted
 }
 
-// Create makes a session for about as many partitions as given, whose next request carries epoch 1. It returns
-// nil when no slot is free and none has been idle long enough, or when all sessions together would follow too
-// many partitions; the client then goes on without a session.
+// Create creates a session sized for the given number of partitions, whose next request must carry epoch 1. It returns nil if
+// no slot is free and no session has been idle long enough to evict, or if the total of partitions would be too high. The
+// client then continues without a session.
 func (c *Cache) Create(nowMillis int64, usesIDs bool, partitions int) *Session {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -109,8 +108,8 @@ func (c *Cache) find(id int32) *Session {
 	return s
 }
 
-// Continue finds the session of an incremental request and, when its epoch is the expected one, returns it
-// locked and with its epoch moved on; the caller unlocks it.
+// Continue finds the session of an incremental request. If the epoch is the expected one, it increments that and returns the
+// session locked; the caller must unlock it.
 func (c *Cache) Continue(nowMillis int64, id, epoch int32, usesIDs bool) (*Session, error) {
 	s := c.find(id)
 	if s == nil {
@@ -139,7 +138,7 @@ func (c *Cache) Close(id int32) {
 	}
 }
 
-// Follows returns how many partitions a session follows; none for an unknown id.
+// Follows returns the number of partitions in a session, or 0 for an unknown ID.
 func (c *Cache) Follows(id int32) int {
 	if id == 0 {
 		return 0
@@ -153,7 +152,7 @@ func (c *Cache) Follows(id int32) int {
 // SetOwner notes the user who created a session.
 func (c *Cache) SetOwner(s *Session, user string) { s.owner.Store(user) }
 
-// OwnedBy reports whether a session exists and a user created it.
+// OwnedBy reports whether a session exists and was created by the user.
 func (c *Cache) OwnedBy(id int32, user string) bool {
 	s := c.find(id)
 	if s == nil {

@@ -1,6 +1,6 @@
-// Package fetchsession holds the incremental fetch sessions of KIP-227: which partitions a client follows,
-// what it was last told of each, and the epochs that keep both sides in step. It is pure but for the locks
-// that let connections of several event loops share it: time comes in as an argument.
+// Package fetchsession implements the incremental fetch sessions of KIP-227: which partitions a client fetches, what it was
+// last sent for each, and the epochs that keep both sides in step. Time is passed in as an argument. The package is pure except
+// for the locks that let several event loops share it.
 package fetchsession
 
 import (
@@ -19,23 +19,23 @@ type Key struct {
 	Index int32
 }
 
-// Partition is one partition that a session follows. Its fields are guarded by the session's lock.
+// Partition is one partition in a session. Its fields are guarded by the session's lock.
 type Partition struct {
 	Key
 	FetchOffset      int64
 	MaxBytes         int32
-	LeaderEpoch      int32 // the client's; -1: not to be checked
+	LeaderEpoch      int32 // The client's leader epoch, or -1 to skip the check.
 	LastFetchedEpoch int32
 
-	sentHighWatermark int64 // -1: nothing was sent yet, or an error
+	sentHighWatermark int64 // -1 if nothing was sent yet, or if the last response was an error.
 	sentLogStart      int64
-	served            bool // was given records in the last reply
-	forgotten         bool // is to leave the order
+	served            bool // Whether it got records in the last response.
+	forgotten         bool // Whether it is pending removal from Session.order.
 }
 
-// Changed tells whether the client must be told of the partition, and remembers that it was: when there are
-// records, an error, or a high watermark or log start that differ from what it was told last. A partition in
-// error is told of again each time.
+// Changed reports whether the response must include the partition, and records the values as sent. That is the case if there
+// are records or an error, or if the high watermark or log start offset differs from the last response. An error is repeated in
+// every response.
 func (p *Partition) Changed(code int16, recordBytes int, highWatermark, logStart int64) bool {
 	changed := recordBytes > 0 || code != 0 || p.sentHighWatermark != highWatermark || p.sentLogStart != logStart
 	p.sentHighWatermark, p.sentLogStart = highWatermark, logStart
@@ -46,35 +46,35 @@ func (p *Partition) Changed(code int16, recordBytes int, highWatermark, logStart
 	return changed
 }
 
-// Session is what one client follows.
+// Session is one client's fetch session.
 type Session struct {
 	ID         int32
 	UsesIDs    bool // topics are named by id (Fetch v13 and later)
 	cache      *Cache
-	follows    atomic.Int64 // partitions, as counted in the cache; leftSession once it has left that
+	follows    atomic.Int64 // Its partitions as counted in the cache, or leftSession once it is removed.
 	sync.Mutex              // guards what follows
 	epoch      int32
 	order      []*Partition // in the order in which they are served
 	byKey      map[Key]*Partition
-	moved      []*Partition // scratch of Rotate
-	forgot     bool         // order holds partitions that are forgotten
-	name       string       // of the partition that was put last: those of one topic share it
+	moved      []*Partition // Scratch space for Rotate.
+	forgot     bool         // Whether order contains forgotten partitions.
+	name       string       // The topic name of the last new partition, so that a topic's partitions share one string.
 
 	owner      atomic.Value // a string
 	usedMillis atomic.Int64
 }
 
-// Partitions returns what is followed, in serving order. Call it under the lock; the slice is valid until
-// the session changes.
+// Partitions returns the session's partitions in serving order. Call it under the lock; the slice is valid until the session
+// changes.
 func (s *Session) Partitions() []*Partition {
-	if s.forgot { // once for all of a request: there may be very many
+	if s.forgot { // Remove them in one pass, since a request may forget very many.
 		s.order = slices.DeleteFunc(s.order, func(p *Partition) bool { return p.forgotten })
 		s.forgot = false
 	}
 	return s.order
 }
 
-// leftSession stands in Session.follows of a session that is not in its cache any more.
+// leftSession is the value of Session.follows once the session has been removed from its cache.
 const leftSession = math.MinInt64
 
 // grow counts n more partitions and returns whether that is allowed.
@@ -85,7 +85,7 @@ func (s *Session) grow(n int64) bool {
 	for {
 		had := s.follows.Load()
 		if had == leftSession {
-			return true // its last request; it goes with that
+			return true // The session was removed, and is freed after this request.
 		}
 		if s.follows.CompareAndSwap(had, had+n) {
 			s.cache.follows.Add(n)
@@ -101,10 +101,12 @@ func (s *Session) leave() {
 	}
 }
 
-// Put adds a partition or changes what is asked of it. name may be a slice of a frame; it is copied when the
-// partition is new. It returns nil where the partition cannot be followed: all sessions together follow too many,
-// or no topic can have that name. Call it under the lock.
-func (s *Session) Put(name []byte, topic model.TopicID, index int32, offset int64, maxBytes, leaderEpoch, lastFetchedEpoch int32) *Partition {
+// Put adds a partition or updates its fetch parameters. name may alias a frame; it is copied if the partition is new. Put
+// returns nil if the partition cannot be added because the sessions have too many partitions or the name is too long. Call it
+// under the lock.
+func (s *Session) Put(
+	name []byte, topic model.TopicID, index int32, offset int64, maxBytes, leaderEpoch, lastFetchedEpoch int32,
+) *Partition {
 	p := s.byKey[Key{string(name), topic, index}]
 	if p == nil {
 		if len(name) > nameBytesMax || !s.grow(1) {
@@ -132,8 +134,8 @@ func (s *Session) Forget(name []byte, topic model.TopicID, index int32) {
 	s.grow(-1)
 }
 
-// Rotate moves the partitions that were given records in the last reply to the end, so that each has its
-// turn under a small reply limit. Call it under the lock.
+// Rotate moves the partitions that got records in the last response to the end, so that none is starved by a small response
+// limit. Call it under the lock.
 func (s *Session) Rotate() {
 	order := s.Partitions()
 	kept := order[:0]

@@ -33,21 +33,21 @@ const (
 // never is a version that no API reaches.
 const never = math.MaxInt16
 
-// field says how long a part of a request is on the wire and what it takes when it is decoded.
+// field describes one part of a request: its encoding on the wire and its size once decoded.
 type field struct {
 	kind     kind
 	isTagged bool
 	min, max int16 // versions that carry the field
 	nullFrom int16 // first version in which it may be null
 	tag      uint32
-	size     int64 // of the Go value; for kindFixed also on the wire
+	size     int64 // Size of the Go value; for kindFixed also the size on the wire.
 	reply    int64 // bytes of response structs for each element of an array, or for the body
 
 	element        *field
 	fields, tagged []field
 }
 
-// The rest of this file is the vocabulary of generated.go.
+// The functions below are the building blocks of generated.go.
 
 func request(flexibleFrom int16, body field) *Layout { return &Layout{flexibleFrom, body} }
 
@@ -78,7 +78,7 @@ func (f field) until(version int16) field    { f.max = version; return f }
 func (f field) nullable(version int16) field { f.nullFrom = version; return f }
 func (f field) withTag(tag uint32) field     { f.isTagged, f.tag = true, tag; return f }
 
-// answers adds n structs of the response.
+// answers adds the size of n response structs to the field.
 func (f field) answers(n int64, reply any) field { f.reply += n * sizeOf(reply); return f }
 
 func sizeOf(v any) int64 { return int64(reflect.TypeOf(v).Size()) }

@@ -2,8 +2,8 @@ package layout
 
 import "millrace/kafka/wire"
 
-// What kmsg's decoding takes beside the structs themselves, measured by TestEstimateCoversHeap: a slice or string is
-// rounded up to a size class (by at most a sixth and 16 bytes) or, above 32 KiB, to pages, and each struct with unknown
+// The overhead of kmsg's decoding beyond the structs themselves, as measured by TestEstimateCoversHeap. A slice or string is
+// rounded up to a size class (by at most a sixth plus 16 bytes) or, above 32 KiB, to whole pages. Each struct with unknown
 // tagged fields gets a map.
 const (
 	allocationBytes  = 16
@@ -14,7 +14,7 @@ const (
 	tagMapSmall      = 8
 )
 
-// Size is what a request takes, in bytes.
+// Size holds the sizes of a request in bytes.
 type Size struct {
 	Wire    int   // up to the end of the last field
 	Decoded int64 // heap of kmsg's request structs
@@ -138,7 +138,7 @@ func (m *meter) tag(r *wire.Reader, known []field) bool {
 	return false
 }
 
-// rounded is what an allocation of n bytes may take: the next size class, or whole pages.
+// rounded returns an upper bound of the memory that an allocation of n bytes takes: the next size class, or whole pages.
 func rounded(n int64) int64 {
 	if n > pagedBytes {
 		return n + pageBytes + allocationBytes

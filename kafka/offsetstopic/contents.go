@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// contents is what the log amounts to once it is compacted: a hash of each key's last value.
+// contents summarizes the log as it would be after compaction: a hash of each key's last value.
 type contents struct {
 	seed   maphash.Seed
 	groups map[string]map[string]uint64 // by group and key
@@ -15,7 +15,7 @@ func newContents() *contents {
 	return &contents{seed: maphash.MakeSeed(), groups: map[string]map[string]uint64{}}
 }
 
-// note takes the next record of the log.
+// note applies the next record of the log.
 func (c *contents) note(id string, r record) {
 	keys := c.groups[id]
 	if r.value == nil {
@@ -32,8 +32,8 @@ func (c *contents) note(id string, r record) {
 	keys[string(r.key)] = maphash.Bytes(c.seed, r.value)
 }
 
-// update notes and returns the records that leave the log with wanted for a group. Of two with one key the later counts, as
-// when a topic was created again before the offsets of the deleted one are gone.
+// update returns the records to append so that the log holds exactly wanted for a group, and applies them to c. If two wanted
+// records have the same key, the later wins. That happens when a topic is recreated before the old one's offsets are deleted.
 func (c *contents) update(id string, wanted []record) (changes []record) {
 	keys, last := c.groups[id], make(map[string]int, len(wanted))
 	for i, r := range wanted {

@@ -16,7 +16,7 @@ import (
 	"millrace/kafka/wire"
 )
 
-// The types of record, with which a key begins. The group's id follows in each.
+// The record types. Each key starts with its type, followed by the group ID.
 const (
 	typeOffsetCommit      = 1
 	typeGroupMetadata     = 2
@@ -27,7 +27,7 @@ const (
 	typeCurrentAssignment = 8
 )
 
-// valueVersion is the last one of commits and classic groups that is not flexible, which all monitors read.
+// valueVersion is the last non-flexible version of offset commit and classic group values. All monitors can read it.
 const valueVersion = 3
 
 type record struct{ key, value []byte }
@@ -40,7 +40,7 @@ func groupOf(key []byte) (id string, ok bool) {
 	return string(text), r.Err() == nil
 }
 
-// clip cuts a text to the longest that Kafka's strings hold.
+// clip truncates text to the maximum length of a Kafka string.
 func clip(text string) string { return text[:min(len(text), math.MaxInt16)] }
 
 func orNull(text string) *string {
@@ -50,7 +50,7 @@ func orNull(text string) *string {
 	return new(clip(text))
 }
 
-// recordsOf returns what a compacted log holds of a group, commits in the order of their time.
+// recordsOf returns the records that a compacted log should hold for a group, with offset commits sorted by time.
 func recordsOf(store *group.Store, id string) (records []record) {
 	if id != clip(id) {
 		return nil
@@ -113,7 +113,8 @@ func consumerRecord(id string, change consumer.Change) (r record, ok bool) {
 	case consumer.CurrentAssignment:
 		numbers := func(epochs map[int32]int32) []int32 { return slices.Collect(maps.Keys(epochs)) }
 		value = append(wire.AppendInt32(wire.AppendInt32(value, c.Epoch), c.PreviousEpoch), byte(c.State))
-		r = record{key(typeCurrentAssignment, c.MemberID), appendPartitions(appendPartitions(value, c.Assigned, numbers), c.Pending, numbers)}
+		value = appendPartitions(value, c.Assigned, numbers)
+		r = record{key(typeCurrentAssignment, c.MemberID), appendPartitions(value, c.Pending, numbers)}
 	default:
 		return r, false
 	}
@@ -137,7 +138,8 @@ func appendSubscription(b []byte, s *consumer.Subscription) []byte {
 	return nullable(wire.AppendInt32(nullable(b, s.Regex), int32(s.RebalanceTimeout.Milliseconds())), s.Assignor)
 }
 
-// appendClassicTag ends a member with its one tagged field. Kafka takes a member without the field for a classic one.
+// appendClassicTag appends a member's only tagged field. It is always written, because Kafka treats a member without it as
+// classic.
 func appendClassicTag(b []byte, m *consumer.ClassicMember) []byte {
 	field := []byte{0} // null
 	if m != nil {
@@ -151,7 +153,8 @@ func appendClassicTag(b []byte, m *consumer.ClassicMember) []byte {
 	return append(binary.AppendUvarint(append(b, fields, tag), uint64(len(field))), field...)
 }
 
-// appendPartitions sorts, so that the same assignment has the same bytes on every node. numbers returns a slice of its own.
+// appendPartitions appends an assignment in sorted order, so that it has the same bytes on every node. numbers must return a
+// slice that may be modified.
 func appendPartitions[P any](b []byte, topics map[model.TopicID]P, numbers func(P) []int32) []byte {
 	b = wire.AppendArrayLength(b, len(topics), true)
 	for _, id := range slices.SortedFunc(maps.Keys(topics), func(a, b model.TopicID) int { return bytes.Compare(a[:], b[:]) }) {

@@ -22,11 +22,11 @@ const (
 	retryPause = time.Second
 	// proposalTimeout bounds the wait for a quorum.
 	proposalTimeout = 10 * time.Second
-	// segmentBytes bounds what compaction cannot reach, and a new leader has to read.
+	// segmentBytes limits the active segment, which compaction cannot shrink and which a new leader has to read.
 	segmentBytes = "33554432"
 )
 
-// Options are the parts of a Service. All are required.
+// Options holds the dependencies of a Service. All are required.
 type Options struct {
 	Node       *node.Node
 	Groups     *group.Store
@@ -40,7 +40,7 @@ type Service struct {
 	stop context.CancelFunc
 	done chan struct{}
 
-	// Made when this node first leads.
+	// loop and client are created when this node first becomes leader.
 	loop   *work.Serial
 	client *partition.Client
 
@@ -49,12 +49,12 @@ type Service struct {
 	endDuty context.CancelFunc
 }
 
-// duty is what the settings and the cluster state ask of this node. The zero value is nothing.
+// duty is the work that the settings and the cluster state require of this node. The zero value means none.
 type duty struct {
 	refused string // why the setting has no effect
 	prepare bool   // the topic is missing or not compacted
 	shard   model.ShardID
-	epoch   int32 // under which this node leads shard, unless that is zero
+	epoch   int32 // The leader epoch of shard, if this node leads it; otherwise shard is zero.
 }
 
 // Start runs the service until Close.
@@ -92,7 +92,7 @@ func (s *Service) currentDuty() duty {
 	return duty{}
 }
 
-// review ends a duty that is over.
+// review cancels the current duty if it no longer applies.
 func (s *Service) review() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -135,7 +135,7 @@ func (s *Service) persist(ctx context.Context, attempt func(context.Context) err
 	}
 }
 
-// prepare creates the topic, or makes the empty stand-in compacted. Every node tries; the first one's success ends that.
+// prepare creates the topic, or enables compaction on the empty placeholder topic. Every node tries until one succeeds.
 func (s *Service) prepare(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, proposalTimeout)
 	defer cancel()
@@ -148,7 +148,7 @@ func (s *Service) prepare(ctx context.Context) error {
 	if t == nil {
 		wanted := n.AutoTopic(node.OffsetsTopic)
 		wanted.Configs = configs
-		if n.Clustered() { // a cluster that is being founded has not all its brokers yet
+		if n.Clustered() { // While a cluster is bootstrapping, not all its brokers have registered.
 			wanted.ReplicationFactor = int16(min(3, len(n.Raft.Members())))
 		}
 		results, err := n.CreateTopics(ctx, cluster.CreateTopics{Time: time.Now(), Topics: []cluster.NewTopic{wanted}}, false)

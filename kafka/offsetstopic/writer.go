@@ -16,25 +16,25 @@ import (
 )
 
 const (
-	// roundPause is the least time between two rounds, within which commits of one partition merge. After a long round
-	// it is pauseFactor times the round's work, which bounds the share of a CPU that the copy takes.
+	// roundPause is the minimum time between two rounds of copying; commits for one partition within it are merged. After a
+	// long round the pause is pauseFactor times the round's work, which limits the copy's share of a CPU.
 	roundPause  = 100 * time.Millisecond
 	pauseFactor = 9
-	// backlogBytes is how much is encoded before it is written, apart from the rest of one group.
+	// backlogBytes is how much is encoded before it is written. A group is never split, so it may be exceeded.
 	backlogBytes = 1 << 20
 )
 
-// writer copies groups to the topic for one leader epoch. Its methods block until ctx ends at most.
+// writer copies groups to the topic for one leader epoch. Its methods may block until ctx is done.
 type writer struct {
 	groups   *group.Store
 	loop     work.Loop
 	contents *contents
-	appender *partition.Appender[chan<- error] // belongs to loop; the last record of a write has a channel
+	appender *partition.Appender[chan<- error] // Owned by loop. Only the last record of a write carries a channel.
 }
 
-// fill returns only when ctx ends or the partition fails.
+// fill keeps the topic up to date. It returns only when ctx is done or the partition fails.
 func (s *Service) fill(ctx context.Context, d duty) error {
-	if n := s.o.Node; n.Clustered() { // or a store that lags would take back what the last leader wrote
+	if n := s.o.Node; n.Clustered() { // Without a barrier, a lagging store would undo the previous leader's writes.
 		if err := n.Raft.Barrier(ctx); err != nil {
 			return fmt.Errorf("catch up with the cluster state: %w", err)
 		}
@@ -102,7 +102,7 @@ func (w *writer) follow(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// copy brings the log up to date for some groups. It returns the time that it took without waiting for the log.
+// copy brings the log up to date for the given groups. It returns the time spent, not counting waits for the log.
 func (w *writer) copy(ctx context.Context, ids []string) (worked time.Duration, err error) {
 	for len(ids) > 0 && err == nil {
 		var backlog []record
@@ -140,7 +140,7 @@ func (w *writer) write(ctx context.Context, records []record) error {
 	}
 }
 
-// Done implements partition.Owner. A record fails only together with all behind it.
+// Done implements partition.Owner. If a record fails, all later ones fail too, so the last one reports for the whole write.
 func (*writer) Done(last chan<- error, _ int, _ int64, err error) {
 	if last != nil {
 		last <- err

@@ -1,6 +1,5 @@
-// Package purgatory keeps the waits of one event loop: requests that are answered when something they watch
-// changes or when their time is over. It is pure: time and events come in, the waits that are due go out. A
-// Set belongs to one goroutine.
+// Package purgatory holds the delayed requests of one event loop, which are answered when something they watch changes or when
+// they time out. It is pure: time and events come in, and the waits that are due go out. A Set belongs to one goroutine.
 package purgatory
 
 import "container/heap"
@@ -8,7 +7,7 @@ import "container/heap"
 // Wait is one waiting request. The zero value is ready; a Wait may be used again after it was removed, and
 // then allocates nothing as long as it watches no more keys than before.
 type Wait[K comparable] struct {
-	Owner any // whoever waits; the Set does not touch it
+	Owner any // The waiting request; the Set does not use it.
 
 	deadline int64 // in the caller's unit, as given to Add
 	links    []link[K]
@@ -16,7 +15,7 @@ type Wait[K comparable] struct {
 	waiting  bool
 }
 
-// Waiting tells whether the wait is in a Set.
+// Waiting reports whether the wait is in a Set.
 func (w *Wait[K]) Waiting() bool { return w.waiting }
 
 type link[K comparable] struct {
@@ -29,7 +28,7 @@ type link[K comparable] struct {
 type Set[K comparable] struct {
 	heads   map[K]*link[K]
 	byTime  deadlines[K]
-	onEmpty func(K) // told when the last wait on a key is gone
+	onEmpty func(K) // Called when the last wait on a key is removed.
 	found   []*Wait[K]
 }
 
@@ -65,7 +64,7 @@ func (s *Set[K]) Add(w *Wait[K], deadline int64, keys []K) {
 	heap.Push(&s.byTime, w)
 }
 
-// Remove takes w out; removing what does not wait does nothing.
+// Remove removes w from the set. It does nothing if w is not waiting.
 func (s *Set[K]) Remove(w *Wait[K]) {
 	if !w.waiting {
 		return

@@ -16,7 +16,7 @@ const (
 	faultTimestampRange
 )
 
-// BadRecord is a record for which its batch is refused.
+// BadRecord is a record that causes its batch to be refused.
 type BadRecord struct {
 	fault recordFault
 	at    walk
@@ -38,7 +38,7 @@ func (d *Decoder) BadRecords(yield func(BadRecord) bool) {
 	}
 }
 
-// Index returns the record's place in its batch, from 0.
+// Index returns the record's zero-based index in its batch.
 func (r BadRecord) Index() int32 { return int32(r.at.index) }
 
 // Cause returns ErrTimestamp or ErrInvalidRecord.
@@ -56,13 +56,13 @@ func (r BadRecord) Refusal() error {
 	case faultLength:
 		e.Message = "its length is wrong"
 	case faultFields:
-		e.Message = fmt.Sprintf("its lengths contradict each other in %d bytes", w.badBytes)
+		e.Message = fmt.Sprintf("its field lengths do not add up to its %d bytes", w.badBytes)
 	case faultOffsetDelta:
 		e.Message = fmt.Sprintf("its offset delta is %d", w.badValue)
 	case faultSize:
 		e.Message = fmt.Sprintf("it has %d bytes, %d are allowed by max.decompressed.message.bytes", w.badBytes, w.sizeMax)
 	case faultNoKey:
-		e.Message = "a compacted topic takes no record without a key"
+		e.Message = "a compacted topic does not accept a record without a key"
 	case faultTimestampOverflow:
 		e.Message = "its timestamp overflows"
 	case faultTimestampRange:

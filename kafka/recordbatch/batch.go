@@ -10,16 +10,16 @@ import (
 
 // Sizes and positions of the v2 batch header.
 const (
-	// HeaderSize is the bytes before the records.
+	// HeaderSize is the number of bytes before the records.
 	HeaderSize = 61
-	// logOverhead is base offset and batch length, which the length does not count.
+	// logOverhead is the size of the base offset and batch length fields, which the batch length excludes.
 	logOverhead = 12
-	// legacyOverhead is the least batch length of any magic.
+	// legacyOverhead is the minimum batch length for any magic.
 	legacyOverhead = 14
 	magicEnd       = 17 // bytes needed to see the magic
 	crcStart       = 21 // the checksum covers from the attributes to the end
 
-	// recordSizeMin is the bytes of the smallest record, with its length.
+	// recordSizeMin is the size of the smallest record, including its length field.
 	recordSizeMin = 7
 )
 
@@ -38,19 +38,19 @@ type Batch struct {
 	Attributes      int16
 	LastOffsetDelta int32
 	BaseTimestamp   int64
-	MaxTimestamp    int64 // as the client says; the decoder computes its own
+	MaxTimestamp    int64 // As claimed by the client; the decoder computes its own.
 	ProducerID      int64
 	ProducerEpoch   int16
 	BaseSequence    int32
 	Count           int32
-	// Records are the bytes behind the header, compressed by Codec. They share the parsed bytes.
+	// Records holds the bytes after the header, compressed by Codec. It aliases the parsed input.
 	Records []byte
 }
 
-// Codec returns how the records are compressed; it may be one that does not exist.
+// Codec returns the compression codec, which may be an unknown one.
 func (b *Batch) Codec() model.Codec { return model.Codec(b.Attributes & attributeCodec) }
 
-// LogAppendTime tells whether the batch claims that a broker set its timestamps.
+// LogAppendTime reports whether the batch claims that a broker set its timestamps.
 func (b *Batch) LogAppendTime() bool { return b.Attributes&attributeLogAppendTime != 0 }
 
 // PeekTransactional returns the producer of a batch that has not been validated, if it claims to be transactional.
@@ -62,18 +62,18 @@ func PeekTransactional(src []byte) (producerID int64, epoch int16, ok bool) {
 	return int64(binary.BigEndian.Uint64(src[producerAt:])), int16(binary.BigEndian.Uint16(src[producerAt+8:])), true
 }
 
-// Transactional tells whether the batch belongs to a transaction.
+// Transactional reports whether the batch belongs to a transaction.
 func (b *Batch) Transactional() bool { return b.Attributes&attributeTransactional != 0 }
 
-// Control tells whether the batch holds markers.
+// Control reports whether the batch holds markers.
 func (b *Batch) Control() bool { return b.Attributes&attributeControl != 0 }
 
 // Size returns the wire size of the batch, header included.
 func (b *Batch) Size() int { return HeaderSize + len(b.Records) }
 
-// Parse reads the batch at the start of src, checks its frame and checksum and returns its size. Counts and
-// records are not checked. b shares src. Errors wrap ErrCorrupt or, as Apache Kafka has it for bytes that
-// are no whole batch and for magic 0 and 1, ErrInvalidRecord.
+// Parse reads the batch at the start of src, checks its framing and checksum, and returns its size. Counts and records are not
+// checked. b aliases src. Errors wrap ErrCorrupt, except that an incomplete batch and magic 0 or 1 give ErrInvalidRecord, as in
+// Apache Kafka.
 func (b *Batch) Parse(src []byte) (n int, err error) {
 	n, err = frame(src)
 	if err != nil {
@@ -82,10 +82,9 @@ func (b *Batch) Parse(src []byte) (n int, err error) {
 	return n, b.parse(src[:n])
 }
 
-// ParseProduced reads the records field of a produce request: exactly one batch, of at most bytesMax bytes
-// on the wire, with right frame, checksum and counts. A tail that is no batch is dropped as Apache Kafka
-// does. b shares src. Errors are those of Parse and ErrTooLarge; codec and transactional bit are
-// Decoder.Open's to judge.
+// ParseProduced reads the records field of a Produce request. It must hold exactly one batch of at most bytesMax bytes, with
+// valid framing, checksum and counts. Trailing bytes that are not a whole batch are ignored, as in Apache Kafka. b aliases src.
+// It returns the errors of Parse, and ErrTooLarge. Decoder.Open checks the codec and the transactional bit.
 func (b *Batch) ParseProduced(src []byte, bytesMax int) error {
 	n, err := frame(src)
 	if err != nil {
@@ -109,23 +108,23 @@ func (b *Batch) ParseProduced(src []byte, bytesMax int) error {
 // frame returns the size of the v2 batch at the start of src.
 func frame(src []byte) (int, error) {
 	if len(src) < logOverhead {
-		return 0, refuse(ErrInvalidRecord, "%d bytes hold no batch", len(src))
+		return 0, refuse(ErrInvalidRecord, "%d bytes are too few for a batch", len(src))
 	}
 	length := int64(int32(binary.BigEndian.Uint32(src[8:])))
 	if length < legacyOverhead {
 		return 0, refuse(ErrCorrupt, "batch length %d is too small", length)
 	}
 	if len(src) < magicEnd {
-		return 0, refuse(ErrInvalidRecord, "%d bytes hold no batch", len(src))
+		return 0, refuse(ErrInvalidRecord, "%d bytes are too few for a batch", len(src))
 	}
 	switch magic := int8(src[16]); {
 	case magic < 0 || magic > 2:
 		return 0, refuse(ErrCorrupt, "unknown magic %d", magic)
 	case magic < 2:
-		return 0, refuse(ErrInvalidRecord, "magic %d is no longer taken", magic)
+		return 0, refuse(ErrInvalidRecord, "magic %d is no longer supported", magic)
 	}
 	if length+logOverhead > int64(len(src)) {
-		return 0, refuse(ErrInvalidRecord, "batch length %d, but only %d bytes are there", length, len(src)-logOverhead)
+		return 0, refuse(ErrInvalidRecord, "batch length is %d, but only %d bytes follow", length, len(src)-logOverhead)
 	}
 	if length+logOverhead < HeaderSize {
 		return 0, refuse(ErrCorrupt, "batch length %d is too small", length)
@@ -133,20 +132,20 @@ func frame(src []byte) (int, error) {
 	return int(length) + logOverhead, nil
 }
 
-// checkTail judges what stands behind the one batch: bytes that cannot be a whole batch are ignored.
+// checkTail checks the bytes after the batch. They are ignored unless they are corrupt or form a whole second batch.
 func checkTail(tail []byte) error {
 	if len(tail) < logOverhead {
 		return nil
 	}
 	length := int64(int32(binary.BigEndian.Uint32(tail[8:])))
 	if length < legacyOverhead {
-		return refuse(ErrCorrupt, "batch length %d behind the batch is too small", length)
+		return refuse(ErrCorrupt, "batch length %d after the first batch is too small", length)
 	}
 	if len(tail) < magicEnd {
 		return nil
 	}
 	if magic := int8(tail[16]); magic < 0 || magic > 2 {
-		return refuse(ErrCorrupt, "unknown magic %d behind the batch", magic)
+		return refuse(ErrCorrupt, "unknown magic %d after the first batch", magic)
 	}
 	if length+logOverhead > int64(len(tail)) {
 		return nil
@@ -154,7 +153,7 @@ func checkTail(tail []byte) error {
 	return refuse(ErrInvalidRecord, "more than one batch")
 }
 
-// parse reads a batch whose frame is right.
+// parse reads a batch whose framing is valid.
 func (b *Batch) parse(src []byte) error {
 	be := binary.BigEndian
 	d := src[:HeaderSize:HeaderSize]
@@ -175,7 +174,7 @@ func (b *Batch) parse(src []byte) error {
 	return nil
 }
 
-// checkCounts checks what a client may say of its batch as a whole.
+// checkCounts validates the header fields of a produced batch.
 func (b *Batch) checkCounts() error {
 	if b.Count <= 0 {
 		return refuse(ErrInvalidRecord, "the batch says it has %d records", b.Count)
@@ -195,7 +194,7 @@ func (b *Batch) checkCounts() error {
 	return nil
 }
 
-// addSequence moves a sequence by n records; sequences wrap from 2^31-1 to 0.
+// addSequence advances a sequence number by n records. Sequence numbers wrap from 2^31-1 to 0.
 func addSequence(base int32, n int64) int32 {
 	if base < 0 {
 		return base

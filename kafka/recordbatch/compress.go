@@ -9,8 +9,8 @@ import (
 // compressorKeepMax is the largest buffer that a Compressor keeps for its next call.
 const compressorKeepMax = 1 << 20
 
-// Compressor encodes like AppendBatches, but compresses decoded appends, and unpacks the packed ones that cannot leave as
-// they are. It belongs to one goroutine at a time and is not for event loops.
+// Compressor encodes like AppendBatches, but it compresses decoded appends, and decompresses packed appends that cannot be sent
+// as they are. It belongs to one goroutine at a time, and is too slow for event loops.
 type Compressor struct {
 	Method packed.Method // for decoded appends; the zero value leaves them uncompressed
 	Pool   *perf.Pool    // optional
@@ -20,9 +20,8 @@ type Compressor struct {
 	reader packed.Reader
 }
 
-// AppendBatches is the function of that name with compressed batches. A batch whose compressed form would
-// not fit MaxBytes, and control and empty batches, are appended uncompressed. MaxBytes bounds each batch
-// before compression, too.
+// AppendBatches is like the function AppendBatches, but compresses the batches. Control batches, empty batches and batches
+// whose compressed form would exceed MaxBytes are appended uncompressed. MaxBytes also limits each batch before compression.
 func (c *Compressor) AppendBatches(dst []byte, in *Input, res *Result) ([]byte, error) {
 	e := encoding{in: in, start: len(dst), compressor: c, vector: perf.HasVectorKernels()}
 	e.compresses = c.Method.Codec != model.CodecNone && !(in.NoZstd && c.Method.Codec == model.CodecZstd)

@@ -19,7 +19,7 @@ type Copier struct {
 	decoder *Decoder
 	batch   Batch
 	from    int64
-	whole   bool // it is as a producer would send it, so the decoder's fast paths apply
+	whole   bool // Whether the batch is as a producer would send it, so the decoder's fast paths apply.
 }
 
 // NewCopier returns a copier that decompresses into buffers of pool.
@@ -39,13 +39,15 @@ func (b *Batch) Sparse() bool { return b.Count <= b.LastOffsetDelta }
 // CheckFetched checks the offsets and the count of a parsed batch. Errors wrap ErrInvalidRecord.
 func (b *Batch) CheckFetched() error {
 	if b.BaseOffset < 0 || b.BaseOffset > math.MaxInt64/2 || b.LastOffsetDelta < 0 || b.Count < 0 || b.Count-1 > b.LastOffsetDelta {
-		return refuse(ErrInvalidRecord, "%d records from offset %d with a last offset delta of %d", b.Count, b.BaseOffset, b.LastOffsetDelta)
+		return refuse(ErrInvalidRecord, "%d records from offset %d with a last offset delta of %d",
+			b.Count, b.BaseOffset, b.LastOffsetDelta)
 	}
 	return nil
 }
 
-// Open takes the part of a batch that begins at offset from, which is below its end. The batch has passed CheckFetched. pack applies if
-// no record is missing or cut off. Errors are those of Decoder.Open and Decoder.Prepare.
+// Open prepares the part of a batch that starts at offset from, which must be below its end. The batch must have passed
+// CheckFetched. pack applies only if no record is missing or cut off. It returns the errors of Decoder.Open and
+// Decoder.Prepare.
 func (c *Copier) Open(b *Batch, from int64, pack packed.Method) error {
 	c.batch, c.from = *b, max(from, b.BaseOffset)
 	c.whole = from <= b.BaseOffset && !b.Sparse() && !b.Control()
@@ -91,7 +93,7 @@ func (c *Copier) Header(h *model.AppendHeader) {
 	}
 }
 
-// SizeBound returns the bytes that the stored append takes at most.
+// SizeBound returns an upper bound of the stored append's size.
 func (c *Copier) SizeBound() int { return c.decoder.SizeBound() }
 
 // EncodeAppend adds the records to the append that b has begun at the first offset of Header. Errors wrap ErrInvalidRecord or

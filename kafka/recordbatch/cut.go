@@ -6,14 +6,15 @@ import (
 	"millrace/engine/model"
 )
 
-// PutCutBatch writes over b as much as fits of the start of a batch at offset whose only record has a value of n bytes.
-// Cut to n bytes it fills a reply without delivering anything, also to a client that reads record by record.
+// PutCutBatch overwrites b with the start of a batch at the given offset whose only record has a value of n bytes. Truncated to
+// n bytes, the batch pads a response without delivering anything, even to a client that parses record by record.
 func PutCutBatch(b []byte, offset int64, n int) {
 	var room [HeaderSize + headSize]byte
 	head := binary.AppendVarint(room[:HeaderSize], int64(5+varintLen(int64(n))+n))
 	head = append(head, 0, 0, 0, 1) // attributes, timestamp delta, offset delta, null key
 	head = binary.AppendVarint(head, int64(n))
-	putHeader(head, &model.AppendHeader{LeaderEpoch: -1, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1}, model.CodecNone, offset, 0, 0, 1)
+	noProducer := model.AppendHeader{LeaderEpoch: -1, ProducerID: -1, ProducerEpoch: -1, BaseSequence: -1}
+	putHeader(head, &noProducer, model.CodecNone, offset, 0, 0, 1)
 	binary.BigEndian.PutUint32(head[8:], uint32(len(head)+n+1-logOverhead))
 	copy(b, head)
 }

@@ -10,18 +10,18 @@ import (
 	"millrace/perf"
 )
 
-// Limits say what a topic takes.
+// Limits describes which batches a topic accepts and how it stores them.
 type Limits struct {
-	// DecodedBytesMax bounds the decompressed records of a batch, also as they are stored, and
-	// RecordBytesMax each of them (max.decompressed.message.bytes). Neither applies to a batch that came
-	// uncompressed.
+	// DecodedBytesMax limits the size of a batch's records, both decompressed and in stored form. RecordBytesMax limits each
+	// record (max.decompressed.message.bytes). Neither applies to a batch that arrived uncompressed.
 	DecodedBytesMax int64
 	RecordBytesMax  int64
-	// DecodedSetting is what a refusal names as the source of DecodedBytesMax.
+	// DecodedSetting names the source of DecodedBytesMax in error messages.
 	DecodedSetting string
-	// PlainBytesMax is the size up to which decompressed records may take more when they are stored, as uncompressed ones may.
+	// PlainBytesMax is the decompressed size up to which the stored form may exceed DecodedBytesMax, as that of an uncompressed
+	// batch may.
 	PlainBytesMax int64
-	// UnpackBytesMax, if not 0, ends decompression earlier than DecodedBytesMax, for an event loop.
+	// UnpackBytesMax, if not 0, is a lower limit on decompression than DecodedBytesMax, for use on an event loop.
 	UnpackBytesMax int64
 	// Pack is how the batch is stored; the zero value stores it decoded. BatchBytesMax bounds it after a change of codec.
 	Pack          packed.Method
@@ -34,9 +34,9 @@ type Limits struct {
 	TimestampAfterMax  int64
 	// KeyRequired refuses records without a key (cleanup.policy=compact).
 	KeyRequired bool
-	// Yields lets others have their turn while a batch is decompressed.
+	// Yields makes decompression yield the CPU periodically.
 	Yields bool
-	// AllowTransactional takes batches of transactions.
+	// AllowTransactional accepts transactional batches.
 	AllowTransactional bool
 }
 
@@ -54,21 +54,21 @@ type Decoder struct {
 	packer   packed.Packer
 	kept     keptBody
 	record   model.Record
-	vector   bool // the kernels are used
+	vector   bool // Whether the assembly kernels are used.
 }
 
-// NewDecoder returns a decoder that decompresses into buffers of pool. charge is asked before memory is
-// taken, with the bytes to come, and told with a negative number when they were given back; false refuses
-// them. A nil charge allows everything.
+// NewDecoder returns a decoder that decompresses into buffers from pool. charge is called with a size before memory is
+// allocated, and may return false to refuse it. It is called with a negative size when the memory is released. A nil charge
+// allows everything.
 func NewDecoder(pool *perf.Pool, charge func(bytes int64) bool) *Decoder {
 	d := &Decoder{pool: pool, charge: charge, vector: perf.HasVectorKernels()}
 	d.unpacker.Memory = packed.Memory{Pool: pool, Charge: charge}
 	return d
 }
 
-// Open takes a batch that ParseProduced accepted and decompresses it. The batch's bytes are used until
-// Close. Errors: ErrUnsupportedCodec, ErrTransactional, ErrTimestamp, ErrTooLarge, ErrMemory and, for
-// bytes that do not decompress, ErrInvalidRecord (which, unlike ErrCorrupt, no client sends again).
+// Open decompresses a batch that ParseProduced accepted. The batch's bytes must stay valid until Close. It returns
+// ErrUnsupportedCodec, ErrTransactional, ErrTimestamp, ErrTooLarge or ErrMemory. Data that does not decompress gives
+// ErrInvalidRecord rather than ErrCorrupt, because clients retry the latter.
 func (d *Decoder) Open(b *Batch, limits *Limits) error {
 	d.Close()
 	if b.Codec() > model.CodecMax {
@@ -90,14 +90,16 @@ func (d *Decoder) Open(b *Batch, limits *Limits) error {
 	}
 	if int64(b.Count)*recordSizeMin > limits.DecodedBytesMax {
 		d.Close()
-		return refuse(ErrTooLarge, "%d records do not fit %d decompressed bytes (%s)", b.Count, limits.DecodedBytesMax, limits.DecodedSetting)
+		return refuse(ErrTooLarge, "%d records do not fit %d decompressed bytes (%s)",
+			b.Count, limits.DecodedBytesMax, limits.DecodedSetting)
 	}
 	if err := d.decompress(); err != nil {
 		d.Close()
 		return err
 	}
-	// Small records are larger when they are stored, so that the limit holds for that form, too.
-	if int64(len(d.records)) > limits.PlainBytesMax && int64(d.decodedSizeBound()) > limits.DecodedBytesMax+model.HeaderSize+model.BlockHeaderSize {
+	// Small records grow when they are stored, so check the limit against that form too.
+	storedMax := limits.DecodedBytesMax + model.HeaderSize + model.BlockHeaderSize
+	if int64(len(d.records)) > limits.PlainBytesMax && int64(d.decodedSizeBound()) > storedMax {
 		d.Close()
 		return refuse(ErrTooLarge, "%d records take more than %d bytes (%s)", b.Count, limits.DecodedBytesMax, limits.DecodedSetting)
 	}
@@ -118,7 +120,7 @@ func (d *Decoder) decompress() (err error) {
 	case errors.Is(err, packed.ErrTooLarge):
 		return refuse(ErrTooLarge, "more than %d decompressed bytes (%s)", most, d.limits.DecodedSetting)
 	case errors.Is(err, packed.ErrMemory):
-		return refuse(ErrMemory, "%d bytes of %s (queued.max.request.bytes)", len(d.batch.Records), codec)
+		return refuse(ErrMemory, "cannot decompress %d bytes of %s (queued.max.request.bytes)", len(d.batch.Records), codec)
 	case err != nil:
 		return refuse(ErrInvalidRecord, "%s: %v", codec, err)
 	case d.form == packed.Legacy && !d.packs():
@@ -140,9 +142,9 @@ func (d *Decoder) Close() {
 // DecodedBytes returns the size of the batch's records, uncompressed.
 func (d *Decoder) DecodedBytes() int { return len(d.records) }
 
-// Header fills h with what the open batch says: kind, flags, codec, counts, producer, sequences, base
-// timestamp, and the range of offsets from 0. Leader epoch and identity are left alone. The max timestamp
-// is known after EncodeAppend, which sets it in the builder's header.
+// Header fills h from the open batch: kind, flags, codec, counts, producer, sequences, base timestamp, and an offset range that
+// starts at 0. It does not touch the leader epoch or the identity. The max timestamp is only known after EncodeAppend, which
+// sets it in the builder's header.
 func (d *Decoder) Header(h *model.AppendHeader) {
 	b := &d.batch
 	h.Kind, h.Flags, h.Codec = model.KindData, 0, b.Codec()
@@ -162,7 +164,7 @@ func (d *Decoder) Header(h *model.AppendHeader) {
 	h.DeleteHorizon = 0
 }
 
-// SizeBound returns the bytes that the stored append takes at most.
+// SizeBound returns an upper bound of the stored append's size.
 func (d *Decoder) SizeBound() int {
 	if d.packs() {
 		return model.HeaderSize + len(d.kept.framing) + len(d.kept.stream)
@@ -171,8 +173,8 @@ func (d *Decoder) SizeBound() int {
 }
 
 func (d *Decoder) decodedSizeBound() int {
-	// Of a record's own length, attributes, offset delta and value length nothing is stored as it is: four
-	// bytes at least.
+	// A record's length, attributes, offset delta and value length are not copied to the stored form. They take at least four
+	// bytes.
 	n := int(d.batch.Count)
 	return model.SizeBound(n, len(d.records)-4*n)
 }

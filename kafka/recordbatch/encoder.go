@@ -12,71 +12,73 @@ import (
 
 // Input is what AppendBatches encodes. It is reused from call to call.
 type Input struct {
-	// Span is stored bytes that begin with an append header or, where AtBlock, with a block header whose
-	// append has the header Header. They may end anywhere: what is not whole is not served.
+	// Span holds stored bytes. They start with an append header or, if AtBlock is set, with a block header. They may end
+	// anywhere: an incomplete tail is not served.
 	Span    []byte
 	AtBlock bool
-	// Header is the append at the start of Span where AtBlock. AppendBatches leaves there the header of the
-	// append that Result.Consumed lies in, where Result.AtBlock.
+	// Header is the header of the append that Span starts in, if AtBlock is set. If Result.AtBlock is set, AppendBatches leaves
+	// here the header of the append that contains Result.Consumed.
 	Header   model.AppendHeader
 	Identity uint32
 	// From and UpTo bound the offsets that are served: [From, UpTo).
 	From, UpTo int64
-	// MaxBytes bounds what is appended. AtLeastOne serves the first record although it alone is larger.
+	// MaxBytes limits the bytes appended. With AtLeastOne, the first record is served even if it alone is larger.
 	MaxBytes   int
 	AtLeastOne bool
-	// Yields lets others have their turn every yieldBytes: who waits for a reply of megabytes can wait longer.
+	// Yields makes the encoder yield the CPU every yieldBytes. A little delay matters less to a response of megabytes than to
+	// the work behind it.
 	Yields bool
-	// NoZstd says that the consumer cannot read zstd, PackedOnly that decoded records must be compressed. See NeedsCompressor.
+	// NoZstd is set if the consumer cannot read zstd, and PackedOnly if decoded records must be compressed. See
+	// NeedsCompressor.
 	NoZstd, PackedOnly bool
 }
 
 const yieldBytes = 128 << 10
 
-// Result is what AppendBatches did.
+// Result describes how far AppendBatches got.
 type Result struct {
-	// NextOffset is the first offset that was not served and may exist; Input.From where nothing was.
+	// NextOffset is the first offset that was not served and may exist. It is Input.From if nothing was served.
 	NextOffset int64
-	// Consumed is the position in Span of the append or block to go on with; AtBlock tells which.
+	// Consumed is the position in Span at which to continue. AtBlock reports whether a block or an append starts there.
 	Consumed int
 	AtBlock  bool
 	Records  int
 }
 
-// AppendBatches appends v2 batches of the records in [From, UpTo) to dst, one per stored block, and returns
-// dst. Every block that is served is verified; where one is damaged nothing of it leaves: what stands
-// before it is served, and if that is nothing, the error is returned (model.ErrChecksum and the like;
-// model.ErrShort where Span holds no whole block). dst grows only where its capacity does not suffice.
+// AppendBatches appends v2 batches of the records in [From, UpTo) to dst, one per stored block, and returns dst. Every block
+// that is served is verified. At a damaged block it stops and serves only what came before. If that is nothing, it returns the
+// error: model.ErrChecksum or the like, or model.ErrShort if Span holds no whole block. dst is reallocated only if its capacity
+// is too small.
 //
-// A batch holds records of one append only, begins at its first record's offset and is cut between records.
-// Where the end of an append is served, the last offset delta reaches the append's last offset, so that
-// readers pass offsets whose records compaction removed; where no record is left for that, by an empty
-// batch. A packed append is the exception: it is one whole batch, which may begin below From.
+// A batch holds records of one append only, starts at its first record's offset and is cut between records. If it reaches the
+// end of an append, its last offset delta extends to the append's last offset, so that readers skip offsets that compaction
+// removed. If no record is left, an empty batch does that. A packed append is the exception: it is sent as one whole batch,
+// which may start below From.
 func AppendBatches(dst []byte, in *Input, res *Result) ([]byte, error) {
 	e := encoding{in: in, start: len(dst), vector: perf.HasVectorKernels()}
 	return e.run(dst, res)
 }
 
-// encoding is one run over a span.
+// encoding is the state of one AppendBatches call.
 type encoding struct {
 	in         *Input
-	start      int // of what is appended to dst
+	start      int // The length of dst at the start of the call.
 	compressor *Compressor
-	compresses bool // decoded appends
-	vector     bool // the kernels are used
-	// fused is the block at hand if it is verified while it is copied; bodySum is then the checksum of the batch's records.
+	compresses bool // Whether decoded appends are compressed.
+	vector     bool // Whether the assembly kernels are used.
+	// fused is the current block if it is verified while it is copied. bodySum is then the checksum of the batch's records.
 	fused   []byte
 	copier  perf.Copier
 	bodySum uint32
-	// batch is where the open batch begins, records what is in it.
+	// batch is the position of the open batch in dst, and records is its record count.
 	batch     int
 	records   int
 	base      int64 // offset of its first record
 	lastDelta int64
-	maxDelta  int64 // of timestamps
-	keepTime  int64 // mask of timestamp deltas: none where the append has one time
+	maxDelta  int64 // The largest timestamp delta.
+	keepTime  int64 // A mask for timestamp deltas: 0 with log append time, all ones otherwise.
 	next      int64
-	cut       bool // the batch ends before the block does, for want of room
+	cut       bool // Whether the batch ends before the block does, for lack of room.
 	bounded   bool // the block has records beyond Input.UpTo
 }
 
@@ -109,8 +111,8 @@ func (e *encoding) run(dst []byte, res *Result) ([]byte, error) {
 	return dst, nil
 }
 
-// header takes an append header: it goes to the blocks behind it, or over an append that has nothing to
-// serve. more is false where the run ends here.
+// header parses an append header. It then moves on to the append's blocks, serves a packed append, or skips an append with
+// nothing to serve. more is false if encoding must stop here.
 func (e *encoding) header(dst, rest []byte, res *Result) (out []byte, more bool, err error) {
 	h := &e.in.Header
 	if err := h.Parse(rest, e.in.Identity); err != nil {
@@ -157,8 +159,9 @@ func (e *encoding) block(dst, rest []byte, appendStart int64, res *Result) (out 
 	records := rest[model.BlockHeaderSize:b.Size()]
 	switch {
 	case appendStart != math.MinInt64 && appendStart+int64(b.Back) != int64(res.Consumed):
-		// A wrong checksum is the better explanation.
-		err = cmp.Or(b.Verify(rest, e.in.Identity), fmt.Errorf("block at %d: %w: not this append's", res.Consumed, model.ErrMalformed))
+		// Prefer to report a checksum error, which is the more likely cause.
+		foreign := fmt.Errorf("block at %d: %w: it belongs to another append", res.Consumed, model.ErrMalformed)
+		err = cmp.Or(b.Verify(rest, e.in.Identity), foreign)
 	case e.compresses:
 		dst, err = e.compressor.block(e, dst, records, b.Last, res.NextOffset)
 	default:
@@ -174,7 +177,7 @@ func (e *encoding) block(dst, rest []byte, appendStart int64, res *Result) (out 
 	}
 	from := max(e.in.Header.BaseOffset, res.NextOffset)
 	if e.records == 0 && (e.bounded || b.Last && from <= e.in.Header.LastOffset) {
-		// All that this append still had was removed: readers are led over it.
+		// Compaction removed the rest of this append. An empty batch moves readers past it.
 		var ok bool
 		dst, ok = e.emptyBatch(dst, from)
 		if !ok {
@@ -191,11 +194,12 @@ func (e *encoding) block(dst, rest []byte, appendStart int64, res *Result) (out 
 	return dst, true, nil
 }
 
-// fusedRecordMin is the mean size of records from which a block is verified while it is copied. Smaller ones are
-// cheaper by the kernel, with both checksums taken from the CPU's cache.
+// fusedRecordMin is the mean record size from which a block is verified while it is copied. For smaller records it is cheaper
+// to use the assembly kernel and compute both checksums from the CPU's cache.
 const fusedRecordMin = 768
 
-// fuses parses the header of the block at the start of rest, and reports whether that is whole and of large records.
+// fuses parses the header of the block at the start of rest, and reports whether the block is complete and should be verified
+// while it is copied.
 func (e *encoding) fuses(b *model.BlockHeader, rest []byte) bool {
 	return e.vector && !e.compresses && b.Parse(rest) == nil && b.Size() <= len(rest) && uint64(b.Length) >= uint64(b.Count)*fusedRecordMin
 }
@@ -220,7 +224,8 @@ func (e *encoding) plain(dst []byte, b *model.BlockHeader, records []byte, from 
 	return out, nil
 }
 
-// copyValue copies a value to out[at:]. behind is the bytes of its block that follow it; all of out before at is final.
+// copyValue copies a value to out[at:]. behind is the number of bytes that follow the value in its block. out[:at] must be
+// final.
 func (e *encoding) copyValue(out []byte, at int, value []byte, behind int) {
 	if e.fused == nil {
 		copy(out[at:], value)
@@ -229,9 +234,9 @@ func (e *encoding) copyValue(out []byte, at int, value []byte, behind int) {
 	e.copier.Copy(out, at, e.fused, len(e.fused)-behind-len(value), len(value))
 }
 
-// encode appends the records of a block that lie in [from, UpTo) as a batch without compression,
-// at most limit bytes of it, its header yet to be written by seal. Where nothing is to be served, dst comes
-// back as it was and e.records is 0. e.next is the first offset after what was served.
+// encode appends the records of a block that lie in [from, UpTo) as an uncompressed batch of at most limit bytes. The caller
+// writes the header with seal. If there is nothing to serve, dst is returned unchanged and e.records is 0. e.next is set to the
+// first offset after those served.
 func (e *encoding) encode(dst, records []byte, last bool, limit int, atLeastOne bool, from int64) ([]byte, error) {
 	h := &e.in.Header
 	e.batch, e.records, e.next = len(dst), 0, from
@@ -243,7 +248,7 @@ func (e *encoding) encode(dst, records []byte, last bool, limit int, atLeastOne 
 	out := reserve(dst, HeaderSize)
 	at, most := e.batch+HeaderSize, e.batch+max(limit, 0)
 	end := min(len(out), most)
-	// Records are taken one by one until the first is served, then plain ones in a run.
+	// The general path handles records up to the first one served. After that, the fast paths take runs of ordinary records.
 	for len(records) > 0 && !e.cut && !e.bounded {
 		switch {
 		case e.records == 0:
@@ -297,7 +302,7 @@ func (e *encoding) encode(dst, records []byte, last bool, limit int, atLeastOne 
 	return out[:at], nil
 }
 
-// bodySize returns the bytes of r on the wire behind its length.
+// bodySize returns the size of r on the wire, excluding its length field.
 func (e *encoding) bodySize(r *model.Record) int {
 	size := 3 + varintLen(r.TimestampDelta&e.keepTime) + varintLen(r.Offset-e.base) + max(len(r.Headers), 1)
 	if r.Key != nil {
@@ -309,7 +314,8 @@ func (e *encoding) bodySize(r *model.Record) int {
 	return size
 }
 
-// record writes r over d[at:], which is as long as r on the wire. behind is the bytes of its block that follow it.
+// record writes r over d[at:], which has exactly r's size on the wire. behind is the number of bytes that follow r in its
+// block.
 func (e *encoding) record(d []byte, at, body int, r *model.Record, behind int) {
 	timestampDelta, delta := r.TimestampDelta&e.keepTime, r.Offset-e.base
 	i := putVarint(d, at, int64(body))
@@ -334,9 +340,9 @@ func (e *encoding) record(d []byte, at, body int, r *model.Record, behind int) {
 	e.records++
 }
 
-// values writes records from the front as long as they have nothing but a value, fit and are to be served;
-// record takes every other one. It is what most records of a busy broker cost. What stands before a value
-// is put together in a register: at most seven bytes, then three.
+// values is the fast path that handles most records on a busy broker. It encodes leading records as long as they have only a
+// value, fit, and are in the range to serve; record handles all others. The fields before a value are assembled in a register
+// and written in two stores, of at most seven and three bytes.
 func (e *encoding) values(out []byte, at int, records []byte) (end int, rest []byte) {
 	le := binary.LittleEndian
 	base, span := e.base, e.shortSpan()
@@ -380,16 +386,16 @@ func (e *encoding) values(out []byte, at int, records []byte) (end int, rest []b
 	return at, records
 }
 
-// shortSpan bounds the offset deltas that are to be served and take at most two bytes.
+// shortSpan returns the exclusive limit of the offset deltas that are to be served and fit in two bytes.
 func (e *encoding) shortSpan() uint64 {
 	return uint64(min(min(e.in.UpTo, e.in.Header.LastOffset+1)-e.base, shortMax/2))
 }
 
-// reserveMore is what a dst that had to grow gets besides: a reply to a Fetch that is one large record is not copied once more
-// for the few bytes behind it.
+// reserveMore is the extra capacity added when dst must grow, so that a Fetch response with one large record is not copied
+// again for the few bytes that follow it.
 const reserveMore = 512
 
-// reserve returns dst with all its capacity, which is n bytes beyond its length at least.
+// reserve makes sure that dst has room for n more bytes, and returns it extended to its full capacity.
 func reserve(dst []byte, n int) []byte {
 	if n > cap(dst)-len(dst) {
 		grown := make([]byte, len(dst), len(dst)+n+reserveMore)
@@ -409,7 +415,7 @@ func putBytes(b []byte, i int, v []byte) int {
 	return i + copy(b[i:], v)
 }
 
-// seal writes the header of the open batch, which ends dst, checksum last.
+// seal writes the header and then the checksum of the open batch, which is at the end of dst.
 func (e *encoding) seal(dst []byte, codec model.Codec) {
 	h := &e.in.Header
 	maxTimestamp := h.MaxTimestamp
@@ -427,8 +433,7 @@ func (e *encoding) seal(dst []byte, codec model.Codec) {
 	}
 }
 
-// emptyBatch appends a batch without records from offset from to the append's last, and tells whether it
-// fitted.
+// emptyBatch appends an empty batch that covers the offsets from from to the end of the append, and reports whether it fit.
 func (e *encoding) emptyBatch(dst []byte, from int64) ([]byte, bool) {
 	if !e.fits(dst, HeaderSize) {
 		return dst, false
@@ -441,7 +446,8 @@ func (e *encoding) emptyBatch(dst []byte, from int64) ([]byte, bool) {
 	return dst, true
 }
 
-// putHeader writes the batch header, but for its checksum, over b[:HeaderSize]; the records stand behind it, compressed by codec.
+// putHeader writes the batch header, except for its checksum, over b[:HeaderSize]. The rest of b holds the records, compressed
+// by codec.
 func putHeader(b []byte, h *model.AppendHeader, codec model.Codec, base, lastDelta, maxTimestamp int64, count int) {
 	be := binary.BigEndian
 	attributes := uint16(codec)
@@ -472,7 +478,7 @@ func putHeader(b []byte, h *model.AppendHeader, codec model.Codec, base, lastDel
 // putSum completes the batch b with its checksum.
 func putSum(b []byte) { binary.BigEndian.PutUint32(b[17:], perf.CRC32C(b[crcStart:])) }
 
-// joinSum is putSum where the checksum of the bytes behind the header is known.
+// joinSum is like putSum, given the checksum of the bytes after the header.
 func joinSum(b []byte, body uint32) {
 	binary.BigEndian.PutUint32(b[17:], perf.JoinCRC32C(perf.CRC32C(b[crcStart:HeaderSize]), body, uint32(len(b)-HeaderSize)))
 }

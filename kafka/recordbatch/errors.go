@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// What a batch can be refused for; each stands for one wire error, which the caller maps.
+// The reasons for refusing a batch. The caller maps each to a Kafka error code.
 var (
 	// ErrCorrupt: CORRUPT_MESSAGE(2).
 	ErrCorrupt = errors.New("corrupt batch")
@@ -19,11 +19,11 @@ var (
 	ErrInvalidRecord = errors.New("invalid record")
 	// ErrTransactional: the batch belongs to a transaction and the caller did not allow that.
 	ErrTransactional = errors.New("batch is transactional")
-	// ErrMemory: the memory for decompressing was refused by the accounting for now.
-	ErrMemory = errors.New("no memory left to decompress in")
+	// ErrMemory: the memory budget has no room for decompression right now.
+	ErrMemory = errors.New("not enough memory to decompress or compress the batch")
 )
 
-// BatchError is a refusal. It wraps one of the errors above.
+// BatchError describes why a batch was refused. It wraps one of the errors above.
 type BatchError struct {
 	Err error
 	// Index is the first bad record in the batch, or -1 where the batch as a whole is bad (KIP-467).

@@ -21,8 +21,9 @@ func (d *Decoder) Compresses() bool {
 	return d.packs() && (d.limits.Pack.Codec != d.batch.Codec() || d.form >= packed.Unusual)
 }
 
-// Prepare comes between Open and EncodeAppend. It validates the records of a batch that is stored packed and makes its
-// body, so that only a copy remains to be done under the shard's lock. Errors: those of EncodeAppend, ErrMemory, ErrTooLarge.
+// Prepare must be called between Open and EncodeAppend. If the batch is stored packed, it validates the records and builds the
+// body, so that only a copy remains to be done under the shard's lock. It returns the errors of EncodeAppend, ErrMemory or
+// ErrTooLarge.
 func (d *Decoder) Prepare() (err error) {
 	if !d.packs() {
 		return nil
@@ -46,7 +47,7 @@ func (d *Decoder) compress() (err error) {
 	k, method, size := &d.kept, d.limits.Pack, len(d.records)
 	if d.charge != nil {
 		if !d.charge(int64(size)) {
-			return refuse(ErrMemory, "%d bytes to compress into (queued.max.request.bytes)", size)
+			return refuse(ErrMemory, "cannot reserve %d bytes for compression (queued.max.request.bytes)", size)
 		}
 		k.charged = int64(size)
 	}

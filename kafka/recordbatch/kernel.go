@@ -5,10 +5,10 @@ import (
 	"millrace/perf"
 )
 
-// The kernels convert runs of ordinary records: a value, perhaps a key below 128 bytes, headers and a timestamp within 8 s of
-// the base, about 8,000 bytes at most. They stop at any other record and at anything wrong, and leave that record to the Go
-// code, which alone decides what is an error. They copy whole vectors, so they also stop kernelSlack bytes before the end
-// of either side.
+// The assembly kernels convert runs of ordinary records. An ordinary record has at most about 8,000 bytes: a value, and
+// optionally a key below 128 bytes, headers and a timestamp within 8 s of the base. The kernels stop at any other or invalid
+// record and leave it to the Go code, which alone decides what is an error. They copy whole vectors, so they also stop
+// kernelSlack bytes before the end of the input or the output.
 const (
 	kernelSlack     = 64
 	kernelRecordMax = 8000
@@ -18,15 +18,15 @@ const (
 type encodeRun struct {
 	varints      *[shortMax / 2]uint16
 	base         int64  // offset
-	span         uint64 // bound of offset deltas, exclusive
-	refusedMarks byte   // of the metadata
+	span         uint64 // The exclusive limit of offset deltas.
+	refusedMarks byte   // Metadata bits that make the kernel stop.
 
 	records             int
 	lastDelta, maxDelta int64
 	untimed             bool // a record had no metadata: its timestamp delta of 0 is not in maxDelta
 }
 
-// varints holds the one or two bytes of each small number that is not negative.
+// varints is a table of the one- or two-byte varint encodings of small non-negative numbers.
 var varints = func() (table [shortMax / 2]uint16) {
 	for n := range table {
 		w, _ := short(uint64(n) << 1)
@@ -35,7 +35,7 @@ var varints = func() (table [shortMax / 2]uint16) {
 	return table
 }()
 
-// kernel is values by encodeVector.
+// kernel does the work of values with the assembly kernel encodeVector.
 func (e *encoding) kernel(out []byte, at int, records []byte) (end int, rest []byte) {
 	if len(records) <= kernelSlack || len(out)-at <= kernelSlack {
 		return at, records
@@ -64,9 +64,9 @@ type decodeRun struct {
 	keyRequired           bool
 }
 
-// kernel is values by decodeVector. It reports whether it took any record.
+// kernel does the work of values with the assembly kernel decodeVector. It reports whether it consumed any record.
 func (w *walk) kernel(b *model.Builder, count int, keyRequired bool) bool {
-	const reach = shortMax / 2 // of a timestamp delta of two bytes
+	const reach = shortMax / 2 // The range of a two-byte timestamp delta.
 	room := b.Room()
 	if len(w.src) <= kernelSlack || len(room) <= 2*kernelSlack || w.index >= 1<<27 || w.base > 1<<62 || w.base < -1<<62 {
 		return false

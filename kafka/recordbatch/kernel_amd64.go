@@ -2,7 +2,7 @@ package recordbatch
 
 import "millrace/engine/model"
 
-// For the assembly.
+// Constants for the assembly code.
 //
 //lint:file-ignore U1000 the assembly reads them
 const (
@@ -13,7 +13,7 @@ const (
 	nextBlock = model.BlockPayloadTarget
 )
 
-// encodeVector converts stored records to those of a batch. It may change any byte of dst.
+// encodeVector converts stored records to Kafka's record format. It may overwrite any byte of dst.
 //
 //go:noescape
 func encodeVector(r *encodeRun, dst, src []byte) (written, read int)

@@ -3,10 +3,10 @@
 
 // A stored record:  offset u64 | total u32 | metadata length u32 | metadata | protocol data length u32 | value length u32 | value
 // Its metadata:     marks | timestamp delta | key length | key | headers
-// One of a batch:   length | attributes | timestamp delta | offset delta | key length | key | value length | value | headers
+// A Kafka record:   length | attributes | timestamp delta | offset delta | key length | key | value length | value | headers
 //
-// In both kernels R8 is the state, SI and DI are the record at hand, and R10 and R11 are the last places where one may end.
-// A record is taken only if kernelSlack bytes follow it, which makes the first loads of the next one safe. DX is scratch.
+// In both kernels R8 is the state, SI and DI point at the current record, and R10 and R11 are the last addresses at which one may end.
+// A record is converted only if kernelSlack bytes follow it, which makes the first loads of the next one safe. DX is scratch.
 
 #define BEGIN(dstSlack) \
 	MOVQ r+0(FP), R8; \
@@ -24,7 +24,7 @@
 	VMOVDQU Y1, 32(to)(DX*1); \
 	ADDQ    $64, DX
 
-// COPY copies n bytes and up to 64 more, and moves to behind the n.
+// COPY copies n bytes and up to 64 more, and advances to by n.
 #define COPY(from, to, n, label) \
 	XORL DX, DX; \
 label: \
@@ -47,7 +47,7 @@ label: \
 	CMPQ n, $64; \
 	SBBQ $-2, sum
 
-// PUT_VARINT writes n at skip bytes behind DI, and moves DI behind it.
+// PUT_VARINT writes n at DI+skip, and advances DI past it.
 #define PUT_VARINT(n, skip) \
 	CMPQ    n, $64; \
 	MOVWLZX (R9)(n*2), DX; \
@@ -81,7 +81,7 @@ record:
 	LEAQ   12(SI)(BX*1), R12
 	CMPQ   R12, R10
 	JA     done
-	LEAQ   (DI)(BX*1), DX        // a record takes less than its total in a batch
+	LEAQ   (DI)(BX*1), DX        // a Kafka record is smaller than the stored total
 	CMPQ   DX, R11
 	JA     done
 	MOVBEQ (SI), AX
@@ -206,7 +206,7 @@ done:
 	VZEROUPPER
 	RET
 
-// GET_UVARINT reads one or two bytes at R14 and moves R14 behind them. A longer or padded number ends the run.
+// GET_UVARINT reads one or two bytes at R14 and advances R14 past them. A longer or padded number ends the run.
 #define GET_UVARINT(n, label) \
 	MOVBLZX (R14), n; \
 	INCQ    R14; \
@@ -342,7 +342,7 @@ someKey:
 	MOVQ BX, R14
 	JMP  value
 
-	// They are stored as they came, and must end with the record. AX counts them down while the marks wait in memory.
+	// Headers are stored unchanged, and must end where the record ends. AX counts them down, with the marks spilled to memory.
 headers:
 	ORL   $const_markHeaders, CX
 	MOVB  CX, 16(DI)

@@ -8,7 +8,7 @@ import (
 )
 
 // EncodeAppend walks the records once, checks each, and adds them to the append that b has begun at
-// baseOffset. It sets the base and max timestamp of b.Header. On an error the append is to be given up.
+// baseOffset. It sets the base and max timestamp of b.Header. On an error the append must be abandoned.
 // Errors wrap ErrInvalidRecord or ErrTimestamp and name the first bad record; BadRecords finds all. For a packed
 // append it only copies the body that Prepare made.
 //
@@ -18,8 +18,11 @@ func (d *Decoder) EncodeAppend(b *model.Builder, baseOffset int64) (err error) {
 	maxTimestamp := d.kept.maxTimestamp
 	if d.packs() {
 		b.AddPacked(d.limits.Pack.Codec, int(d.batch.Count), len(d.records), d.kept.framing, d.kept.stream)
-	} else if maxTimestamp, err = d.walkRecords(b, baseOffset); err != nil {
-		return err
+	} else {
+		maxTimestamp, err = d.walkRecords(b, baseOffset)
+		if err != nil {
+			return err
+		}
 	}
 	b.Header.BaseTimestamp, b.Header.MaxTimestamp = d.batch.BaseTimestamp, maxTimestamp
 	if d.limits.LogAppendTime {
@@ -53,16 +56,16 @@ func (d *Decoder) walkRecords(b *model.Builder, baseOffset int64) (maxTimestamp 
 
 // walk is the state of one walk over a batch's records.
 type walk struct {
-	src          []byte // records to come
-	index        int    // of the first of them
+	src          []byte // The remaining records.
+	index        int    // The index of the first remaining record.
 	baseOffset   int64
 	base         int64 // timestamp
 	maxTimestamp int64
 	least, most  int64 // timestamps allowed
-	keepTime     int64 // mask of the stored timestamp delta: none with log append time
+	keepTime     int64 // A mask for the stored timestamp delta: 0 with log append time, all ones otherwise.
 	sizeMax      int64
 
-	// Of the record that next refused.
+	// These describe the record that next refused.
 	badBytes int
 	badValue int64 // its offset delta or timestamp, where that is the fault
 }
@@ -81,9 +84,8 @@ func (d *Decoder) newWalk(baseOffset int64) walk {
 	return w
 }
 
-// values takes records from the front as long as they have nothing but a value, a timestamp near the base
-// and nothing wrong with them; next takes every other record. With everything in registers it is what most
-// records of a busy broker cost.
+// values is the fast path that handles most records on a busy broker, with all its state in registers. It consumes leading
+// records as long as they are valid and have only a value and a timestamp near the base; next handles all others.
 func (w *walk) values(b *model.Builder, count int) {
 	src, base, maxTimestamp := w.src, w.base, w.maxTimestamp
 	i := w.index
@@ -91,11 +93,11 @@ func (w *walk) values(b *model.Builder, count int) {
 		p := (*[headSize]byte)(src)
 		body, at := head(p, 0)
 		end := at + int(body>>1)
-		timeDelta, at := head(p, at+1) // behind the attributes, which are ignored
+		timeDelta, at := head(p, at+1) // Skip the attributes, which are ignored.
 		offsetDelta, at := head(p, at)
 		key := p[at&(headSize-1)]
 		length, at := head(p, at+1)
-		// Lengths are even, that of a null key is 1; behind the value is the count of headers.
+		// In zigzag encoding, valid lengths are even and a null key is 1. The header count follows the value.
 		if at >= headSize || (body|length)&1 != 0 || key != 1 || offsetDelta != uint64(i)<<1 ||
 			end > len(src) || at+int(length>>1)+1 != end || src[end-1] != 0 || int64(end) > w.sizeMax {
 			break
@@ -114,7 +116,8 @@ func (w *walk) values(b *model.Builder, count int) {
 	w.src, w.index, w.maxTimestamp = src, i, maxTimestamp
 }
 
-// next checks any one record and adds it to b, unless b is nil. On a fault w stays at the record.
+// next is the general path: it checks one record of any shape and adds it to b, unless b is nil. On a fault, w stays at the
+// record.
 func (d *Decoder) next(w *walk, b *model.Builder) recordFault {
 	i, r := w.index, &d.record
 	offsetDelta, end := packed.ParseRecord(w.src, r)

@@ -6,11 +6,12 @@ import (
 	"millrace/engine/model"
 )
 
-// Relayable reports whether the open batch, stored with header h, can go to consumers as it came, checksum included. codec is
-// what decoded appends are fetched with.
+// Relayable reports whether the open batch, stored with header h, can be sent to consumers exactly as it was received,
+// including its checksum. codec is the compression that fetches apply to decoded appends.
 func (d *Decoder) Relayable(h *model.AppendHeader, codec model.Codec) bool {
 	b := &d.batch
-	if b.Attributes&^(attributeCodec|attributeTransactional) != 0 || h.Flags&^model.FlagTransactional != 0 || b.MaxTimestamp != h.MaxTimestamp {
+	special := b.Attributes&^(attributeCodec|attributeTransactional) != 0 || h.Flags&^model.FlagTransactional != 0
+	if special || b.MaxTimestamp != h.MaxTimestamp {
 		return false
 	}
 	if d.packs() {

@@ -8,9 +8,9 @@ import (
 	"millrace/packed"
 )
 
-// AppendSlice appends an uncompressed batch of the records in [in.From, in.UpTo) of a packed append, whose header is
-// in.Header and whose decompressed content is given. It returns the offset to go on with. The batch keeps the append's base offset,
-// so the records need no encoding.
+// AppendSlice appends an uncompressed batch of the records in [in.From, in.UpTo) of a packed append. in.Header is the append's
+// header, and content is its decompressed body. It returns the offset at which to continue. The batch keeps the append's base
+// offset, so the records can be copied unchanged.
 func AppendSlice(dst []byte, in *Input, content []byte) (_ []byte, next int64, err error) {
 	h, next := &in.Header, min(in.Header.LastOffset+1, in.UpTo)
 	var r model.Record
@@ -60,7 +60,7 @@ func (s Served) Offsets() (first, next int64, records int) {
 // Control reports whether the batch is a transaction's marker.
 func (s Served) Control() bool { return s[crcStart+1]&attributeControl != 0 }
 
-// Compressed reports whether Each cannot be used.
+// Compressed reports whether the batch is compressed, in which case Each cannot be used.
 func (s Served) Compressed() bool { return s[crcStart+1]&attributeCodec != 0 }
 
 // Each calls f with the offset of every record.

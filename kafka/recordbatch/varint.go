@@ -2,11 +2,11 @@ package recordbatch
 
 import "math/bits"
 
-// headSize is the bytes that head may look at.
+// headSize is the number of bytes that head may read.
 const headSize = 32
 
-// head reads an unsigned number of one or two bytes at p[i]; for a longer one the next position lies, and
-// stays, beyond the head.
+// head reads an unsigned varint of one or two bytes at p[i]. For a longer varint it returns a position beyond headSize, and
+// further calls keep the position there, so one check at the end is enough.
 func head(p *[headSize]byte, i int) (u uint64, next int) {
 	u = uint64(p[i&(headSize-1)])
 	if u < 0x80 {
@@ -22,8 +22,7 @@ func head(p *[headSize]byte, i int) (u uint64, next int) {
 // shortMax is the first number that takes more than two bytes.
 const shortMax = 1 << 14
 
-// short returns the one or two bytes of an unsigned number below shortMax, the first in the lowest bits, and
-// their length in bits.
+// short returns the one- or two-byte varint encoding of a number below shortMax, little-endian, and its length in bits.
 func short(u uint64) (w uint64, bits uint) {
 	if u < 0x80 {
 		return u, 8
@@ -36,7 +35,7 @@ func unzigzag(u uint64) int64 { return int64(u>>1) ^ -int64(u&1) }
 // zigzag maps small magnitudes of either sign to small numbers.
 func zigzag(v int64) uint64 { return uint64(v<<1) ^ uint64(v>>63) }
 
-// varintLen returns the bytes of v as a varint.
+// varintLen returns the size of v as a varint.
 func varintLen(v int64) int { return (9*bits.Len64(zigzag(v)|1) + 64) / 64 }
 
 // putVarint writes v at b[i:] and returns the position after it. b has room.

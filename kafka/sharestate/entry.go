@@ -12,18 +12,18 @@ import (
 
 const entryVersion = 1
 
-// Entry is what is known of one share-partition. Without a Window it is a seal. The field names are part of the protocol
-// between nodes.
+// Entry is the stored state of one share-partition. An Entry without a Window is a seal, which only fences older leaders. The
+// field names are part of the protocol between nodes.
 type Entry struct {
 	Key        []byte
-	StateEpoch int64 // the group store's; a reset raises it
+	StateEpoch int64 // Assigned by the group store; a reset increases it.
 	Fence      int32 // the lowest leader epoch that may write
 
-	LeaderEpoch int32 // under which Window was written
+	LeaderEpoch int32 // The leader epoch in which Window was written.
 	Sequence    int64 // orders the writes of one leader epoch
 	Window      []byte
 
-	Refused bool // a result: the epochs are outdated
+	Refused bool // Set in results if the entry's epochs are outdated.
 }
 
 // Key returns the key of a share-partition.
@@ -36,10 +36,11 @@ func parseKey(key []byte) (group string, id model.ShardID, ok bool) {
 	if len(key) < groupAt {
 		return "", id, false
 	}
-	return string(key[groupAt:]), model.ShardID{Topic: model.TopicID(key), Partition: int32(binary.BigEndian.Uint32(key[partitionAt:]))}, true
+	id = model.ShardID{Topic: model.TopicID(key), Partition: int32(binary.BigEndian.Uint32(key[partitionAt:]))}
+	return string(key[groupAt:]), id, true
 }
 
-// merge takes what is newer in another entry of the same key, unless that one's epochs are outdated.
+// merge updates e with the newer parts of another entry for the same key. It returns false if that entry's epochs are outdated.
 func (e *Entry) merge(in *Entry) (accepted bool) {
 	if cmp.Or(cmp.Compare(in.StateEpoch, e.StateEpoch), cmp.Compare(in.Fence, e.Fence)) < 0 {
 		return false
@@ -63,14 +64,14 @@ func (e *Entry) appendValue(dst []byte) []byte {
 func (e *Entry) parseValue(value []byte) error {
 	r := fields.New(value)
 	if version := r.Byte(); version != entryVersion {
-		return fmt.Errorf("entry of version %d, and this program knows %d", version, entryVersion)
+		return fmt.Errorf("entry has version %d, but this build supports only %d", version, entryVersion)
 	}
 	e.StateEpoch, e.Fence, e.LeaderEpoch, e.Sequence = r.Varint(), r.Int32(), r.Int32(), r.Varint()
 	e.Window = append(e.Window[:0], r.Rest()...)
 	return r.Err()
 }
 
-// cloneEntries returns entries that share no changing bytes with the given ones.
+// cloneEntries copies entries with their windows. The keys are immutable and stay shared.
 func cloneEntries(entries []Entry) []Entry {
 	clones := make([]Entry, len(entries))
 	for i, e := range entries {

@@ -19,25 +19,25 @@ const (
 	loadRetry     = time.Second
 )
 
-// keeper is the memory of one partition of the topic, at its leader.
+// keeper holds the entries of one partition of the state topic in memory, on its leader.
 type keeper struct {
 	mu      sync.Mutex
-	tenure  tenure            // for which entries is loaded, or being loaded
+	tenure  tenure            // The tenure for which entries is loaded or being loaded.
 	entries map[string]*Entry // nil while loading
 	records []byte
 	value   []byte
 }
 
-// tenure is one leadership of a partition.
+// tenure identifies one period of leadership of a partition.
 type tenure struct {
 	shard *engine.Shard
 	epoch int32
 }
 
-// write merges entries and submits the results. It sets Refused, and turns each seal into the stored entry. Unless there is an
-// error, s reports when all that is durable.
+// write merges entries into the keeper and submits the results to the log. It sets Refused, and fills each seal with the stored
+// entry. Unless it returns an error, s reports when the results are durable.
 //
-// The memory runs ahead of the log. That is safe: nobody relies on an entry before an append of that entry has succeeded.
+// The keeper runs ahead of the log. That is safe because nobody relies on an entry until an append of that entry has succeeded.
 func (l *Log) write(p node.Partition, index int32, s *partition.Submission, entries []Entry) error {
 	k := &l.keepers[index]
 	k.mu.Lock()
@@ -69,7 +69,7 @@ func (k *keeper) submitLocked(s *partition.Submission) {
 	s.Submit(partition.AppendRequest{Shard: k.tenure.shard.ID(), Producer: partition.Producer{ID: -1}, Records: k.records}, k.tenure.epoch)
 }
 
-// loadedLocked reports whether the entries are those of p's leadership, and otherwise sees to it.
+// loadedLocked reports whether the entries are loaded for p's leader epoch. If not, it starts loading them.
 func (l *Log) loadedLocked(k *keeper, p node.Partition) bool {
 	if t := (tenure{p.Shard, p.LeaderEpoch}); t != k.tenure {
 		k.tenure, k.entries = t, nil
@@ -81,7 +81,7 @@ func (l *Log) loadedLocked(k *keeper, p node.Partition) bool {
 func (l *Log) load(k *keeper, t tenure) {
 	entries, err := l.scan(t)
 	if err != nil && l.ctx.Err() == nil && t.shard.Leads() {
-		l.o.Logger.Error("share groups cannot load their state; if it is damaged for good, delete the topic and reset their offsets",
+		l.o.Logger.Error("share groups cannot load their state; if it is damaged permanently, delete the topic and reset their offsets",
 			"topic", node.ShareStateTopic, "partition", t.shard.ID().Partition, "err", err)
 		sleep.For(l.ctx, loadRetry)
 	}
@@ -95,7 +95,8 @@ func (l *Log) load(k *keeper, t tenure) {
 	}
 }
 
-// scan reads up to the log end, since what is not committed yet will be. Nothing else appends meanwhile.
+// scan reads the entries up to the log end rather than the high watermark, since the uncommitted tail will be committed.
+// Nothing else appends meanwhile.
 func (l *Log) scan(t tenure) (map[string]*Entry, error) {
 	var reader partition.Reader
 	v := &loader{entries: map[string]*Entry{}}
@@ -111,7 +112,8 @@ func (l *Log) scan(t tenure) (map[string]*Entry, error) {
 			sleep.For(l.ctx, time.Millisecond)
 			continue
 		}
-		next, err := reader.Scan(tier.Log{Shard: t.shard}, partition.Scan{From: offset, To: state.LogEnd, BytesMax: loadReadBytes, Blocking: true}, v)
+		scan := partition.Scan{From: offset, To: state.LogEnd, BytesMax: loadReadBytes, Blocking: true}
+		next, err := reader.Scan(tier.Log{Shard: t.shard}, scan, v)
 		if err != nil {
 			return nil, err
 		} else if v.err != nil {

@@ -16,16 +16,16 @@ import (
 	"millrace/node/work"
 )
 
-// Options are the parts of a Log. All are required.
+// Options holds the dependencies of a Log. All are required.
 type Options struct {
 	Node       *node.Node
 	Partitions *partition.Service
 	Logger     *slog.Logger
-	// StateEpoch returns what this node's group store says of a share-partition.
+	// StateEpoch returns a share-partition's state epoch in this node's group store.
 	StateEpoch func(group string, id model.ShardID) (epoch int64, exists bool)
 }
 
-// Log is this node's side of the state topic. It is safe for concurrent use.
+// Log reads and writes the state topic for this node. It is safe for concurrent use.
 type Log struct {
 	o        Options
 	ctx      context.Context
@@ -35,17 +35,17 @@ type Log struct {
 	sweepDue chan struct{}
 	client   func() *partition.Client
 
-	mu      sync.Mutex // orders the start of goroutines and Close
+	mu      sync.Mutex // Keeps goroutines from starting after Close.
 	running sync.WaitGroup
 }
 
-// writeRequest has the leader of a partition merge entries and append the outcome.
+// writeRequest asks the leader of a partition to merge entries and append the result.
 type writeRequest struct {
 	Shard   model.ShardID
 	Entries []Entry
 }
 
-// writeResponse has the entries with Refused set, and with the stored state in place of each seal.
+// writeResponse returns the entries with Refused set, and with each seal replaced by the stored state.
 type writeResponse struct{ Entries []Entry }
 
 var writeCall = rpc.Method[writeRequest, writeResponse]{Name: "share.write"}
@@ -104,7 +104,7 @@ func outcome(r partition.AppendResponse, err error) error {
 	return err
 }
 
-// find returns a partition of the topic that this node leads. With node.ErrNotLeader its topic is set.
+// find returns a partition of the state topic that this node leads. With node.ErrNotLeader, the result's Topic is still set.
 func (l *Log) find(lookup *node.Lookup, index int32) (node.Partition, error) {
 	t := l.o.Node.Image().TopicByName([]byte(node.ShareStateTopic))
 	if t == nil || !node.IsInternal(t) || index >= node.ShareStatePartitions {
@@ -119,14 +119,15 @@ func (l *Log) Prepare(ctx context.Context) (*cluster.Topic, error) {
 	t := n.Image().TopicByName([]byte(node.ShareStateTopic))
 	if t == nil {
 		if n.Clustered() && len(n.Image().Brokers()) < min(3, len(n.Raft.Members())) {
-			return nil, fmt.Errorf("%s would get too few replicas: start the cluster's other founders", node.ShareStateTopic)
+			return nil, fmt.Errorf("%s would get too few replicas: start the cluster's other initial nodes", node.ShareStateTopic)
 		}
-		results, err := n.CreateTopics(ctx, cluster.CreateTopics{Time: time.Now(), Topics: []cluster.NewTopic{n.AutoTopic(node.ShareStateTopic)}}, false)
+		command := cluster.CreateTopics{Time: time.Now(), Topics: []cluster.NewTopic{n.AutoTopic(node.ShareStateTopic)}}
+		results, err := n.CreateTopics(ctx, command, false)
 		if err == nil {
 			err = results[0].Err()
 		}
 		t = n.Image().TopicByName([]byte(node.ShareStateTopic))
-		if t == nil { // another node may have been first
+		if t == nil { // Only this matters: err may just mean that another node created it first.
 			return nil, fmt.Errorf("create %s: %w", node.ShareStateTopic, errors.Join(err, errNoTopic))
 		}
 	}
@@ -156,7 +157,7 @@ func (l *Log) Seal(ctx context.Context, seals []Entry) error {
 	calls.Wait()
 	for i, answer := range answers {
 		if errs[i] != nil {
-			return fmt.Errorf("%s-%d takes no writes; it needs a leader, enough in-sync replicas and disk space: %w", t.Name, i, errs[i])
+			return fmt.Errorf("cannot write to %s-%d; it needs a leader, enough in-sync replicas and disk space: %w", t.Name, i, errs[i])
 		}
 		for j := range seals {
 			stored := &answer.Entries[j]

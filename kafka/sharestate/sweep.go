@@ -11,12 +11,12 @@ import (
 
 const (
 	sweepInterval = time.Minute
-	sweepPause    = time.Second // the least between two
-	// tombstonesMax bounds those of one partition and sweep.
+	sweepPause    = time.Second // The minimum time between two sweeps.
+	// tombstonesMax limits the tombstones that one sweep writes to one partition.
 	tombstonesMax = 10_000
 )
 
-// SweepSoon is for a change that has outdated entries. It does not block.
+// SweepSoon requests a sweep after a change that made entries obsolete. It does not block.
 func (l *Log) SweepSoon() {
 	select {
 	case l.sweepDue <- struct{}{}:
@@ -74,7 +74,8 @@ func (l *Log) dropLive(epochs map[string]int64) {
 	}
 }
 
-// bury ignores a failure: the partition's next leader finds the entries again.
+// bury writes tombstones for obsolete entries. It ignores a failure, because the partition's next leader will find the entries
+// again.
 func (l *Log) bury(k *keeper, epochs map[string]int64) {
 	s := partition.NewSubmission(l.client(), func(partition.AppendResponse, error) {})
 	k.mu.Lock()

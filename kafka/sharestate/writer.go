@@ -9,13 +9,14 @@ import (
 	"millrace/node/work"
 )
 
-// Writer appends for one loop, one batch at a time. To a partition that this node leads it does so without allocating.
+// Writer appends entries for one loop, one batch at a time. It does not allocate when it writes to a partition that this node
+// leads.
 type Writer struct {
 	log        *Log
 	loop       work.Loop
 	lookup     node.Lookup
 	submission *partition.Submission
-	index      int32 // of the partition that is tried first
+	index      int32 // The partition to try first.
 	err        error
 	finish     func()
 }
@@ -32,7 +33,8 @@ func (l *Log) NewWriter(loop work.Loop, net *netio.Loop, done func(error)) *Writ
 		}
 		done(w.err)
 	}
-	w.submission = partition.NewSubmission(l.o.Partitions.NewClient(loop, net, nil), func(r partition.AppendResponse, err error) { w.end(outcome(r, err)) })
+	ended := func(r partition.AppendResponse, err error) { w.end(outcome(r, err)) }
+	w.submission = partition.NewSubmission(l.o.Partitions.NewClient(loop, net, nil), ended)
 	return w
 }
 

@@ -8,7 +8,7 @@ import (
 	"millrace/internal/fields"
 )
 
-// Size is about what the change takes, encoded or in memory.
+// Size estimates the change's size in bytes, encoded or in memory.
 func (c *Change) Size() int {
 	n := 128 + len(c.ID) + 32*len(c.Partitions)
 	for _, group := range c.Groups {
@@ -44,7 +44,7 @@ func (c *Change) Append(dst []byte) []byte {
 	return dst
 }
 
-// ParseChange reads what Append wrote. A fault is left in r.
+// ParseChange decodes what Append wrote. Errors are recorded in r.
 func ParseChange(r *fields.Reader) *Change {
 	c := &Change{Record: Record{ID: r.Text()}, Delete: r.Bool()}
 	if c.Delete {
@@ -52,7 +52,7 @@ func ParseChange(r *fields.Reader) *Change {
 	}
 	c.Phase, c.Forced, c.Committed, c.Raises = Phase(r.Byte()), r.Bool(), r.Bool(), r.Bool()
 	if c.Phase >= phaseCount {
-		r.Fail(fmt.Errorf("a transaction in phase %d", c.Phase))
+		r.Fail(fmt.Errorf("unknown transaction phase %d", c.Phase))
 	}
 	for _, p := range [...]*Producer{&c.Producer, &c.Previous, &c.Marker} {
 		*p = Producer{r.Varint(), int16(r.Int32())}

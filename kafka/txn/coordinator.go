@@ -11,58 +11,63 @@ import (
 	"millrace/engine/model"
 )
 
-// Bounds on what clients can make a coordinator keep.
+// Limits on the state that clients can make a coordinator hold.
 const (
 	idsMax        = 200_000
 	bytesMax      = 256 << 20
-	partitionsMax = 100_000 // of one transaction
+	partitionsMax = 100_000 // Per transaction.
 	groupsMax     = 1000
 )
 
 const (
 	tickInterval = 50 * time.Millisecond
-	// replyWait is how long the answer to an EndTxn waits for the markers, so that a commit can be read at once.
+	// replyWait is how long the response to EndTxn waits for the markers, so that committed records are readable as soon as it
+	// arrives.
 	replyWait = 100 * time.Millisecond
-	// markerWait is how long other requests wait for them.
+	// markerWait is how long other requests wait for the markers.
 	markerWait = 5 * time.Second
-	// completionDelay is how long a completion waits to be recorded by the id's next change.
+	// completionDelay is how long recording a completion is deferred, in the hope that the ID's next change records it for
+	// free.
 	completionDelay = time.Second
 )
 
-// Now is the time of a call: monotonic for timeouts, so that a clock that is set ends nothing, and Unix milliseconds for what is kept.
+// Now is the time of a call. Timeouts use the monotonic clock, so that setting the wall clock expires nothing. Stored
+// timestamps use Unix milliseconds.
 type Now struct {
 	Monotonic time.Duration
 	Unix      int64
-	// Doubt is how many milliseconds Unix is ahead of a wall clock that was set back, while it is not known which of them is right.
+	// Doubt is how many milliseconds Unix is ahead of a wall clock that was set back, while it is unknown which of the two is
+	// right.
 	Doubt int64
 }
 
-// Earliest returns the Unix milliseconds by which what is kept expires.
+// Earliest returns the earliest possible current time in Unix milliseconds. Stored state expires by it, so that it never
+// expires early.
 func (n Now) Earliest() int64 { return n.Unix - n.Doubt }
 
 // Log replicates changes in the order of their emission.
 type Log interface {
-	// Emit takes a change over.
+	// Emit queues a change and takes ownership of it.
 	Emit(*Change)
-	// Settle calls applied once all that was emitted so far is applied, or else lost.
+	// Settle calls applied once all changes emitted so far are applied, or calls lost if they are lost.
 	Settle(applied, lost func())
 }
 
-// Markers are the end of one transaction, for each of its partitions.
+// Markers describes the control records that end one transaction in each of its partitions.
 type Markers struct {
 	Producer       Producer
 	Commit, Raises bool
 	Partitions     []model.ShardID
 }
 
-// Options are the bounds of transactions, and the way to the partitions.
+// Options holds the limits of transactions and the coordinator's callbacks.
 type Options struct {
 	TimeoutMax time.Duration // transaction.max.timeout.ms
 	Expiration time.Duration // transactional.id.expiration.ms
-	// Forced is told of each transaction that the coordinator aborts, and why.
+	// Forced is called with the reason for each transaction that the coordinator aborts.
 	Forced func(id, reason string)
-	// WriteMarkers tries until every partition has its marker or is deleted, and then has written called on the coordinator's
-	// goroutine, some time later. The returned function stops it.
+	// WriteMarkers retries until every partition has its marker or is deleted, and then calls written asynchronously on the
+	// coordinator's goroutine. The returned function cancels it.
 	WriteMarkers func(m Markers, written func(Now)) (cancel func())
 }
 
@@ -70,9 +75,10 @@ type Options struct {
 type Result struct {
 	Code     int16
 	Producer Producer
-	// Missing are the partitions of an Enrolment that only verifies which are not part of the transaction.
+	// Missing lists the partitions of a verify-only Enrolment that are not part of the transaction.
 	Missing []model.ShardID
-	// Logged says that the result rests on a change made for it. Any other may be that of a deposed coordinator.
+	// Logged is set if the result is backed by a change replicated for this request. Other results may come from a deposed
+	// coordinator.
 	Logged bool
 }
 
@@ -87,16 +93,16 @@ func (r Result) Codes(partitions []model.ShardID) []int16 {
 	return codes
 }
 
-// Coordinator holds the transactional ids. It belongs to one goroutine. Its memory runs ahead of the store; when a change is lost
-// it is closed, and another is made.
+// Coordinator holds the transactional IDs. It belongs to one goroutine. Its in-memory state runs ahead of the store, so when a
+// change is lost it must be closed and replaced.
 type Coordinator struct {
 	o      Options
 	log    Log
 	now    Now
 	ids    map[string]*entry
-	owners map[int64]*entry    // by the ids of Producer and Marker
-	byUse  list.List           // of *entry, the longest idle first
-	active map[*entry]struct{} // those that Tick looks at
+	owners map[int64]*entry    // By the producer IDs in Producer and Marker.
+	byUse  list.List           // Holds *entry, least recently used first.
+	active map[*entry]struct{} // The entries that Tick checks.
 	bytes  int
 	ticked time.Duration
 	ends   Ends
@@ -107,10 +113,10 @@ type entry struct {
 	State
 	use      *list.Element
 	bytes    int
-	deadline time.Duration // of an ongoing transaction, or for recording a completion
-	unsaved  bool          // it is complete, and the store still has it as decided
-	waiting  []waiter      // for the markers
-	cancel   func()        // of WriteMarkers
+	deadline time.Duration // When an ongoing transaction times out, or a completion must be recorded.
+	unsaved  bool          // Whether it is complete while the store still has it as decided.
+	waiting  []waiter      // Requests that wait for the markers.
+	cancel   func()        // Cancels WriteMarkers.
 }
 
 // waiter is a request that waits for markers. One of its functions is called.
@@ -120,7 +126,7 @@ type waiter struct {
 	giveUp func(code int16)
 }
 
-// New returns a coordinator of the ids that a store has, and resumes their markers.
+// New returns a coordinator for the stored transactional IDs, and resumes writing their markers.
 func New(o Options, log Log, stored []Change, now Now) *Coordinator {
 	c := &Coordinator{o: o, log: log, now: now, ids: map[string]*entry{}, owners: map[int64]*entry{}, active: map[*entry]struct{}{}}
 	slices.SortStableFunc(stored, func(a, b Change) int { return cmp.Compare(a.Updated, b.Updated) })
@@ -135,7 +141,7 @@ func New(o Options, log Log, stored []Change, now Now) *Coordinator {
 	return c
 }
 
-// Close refuses the requests that wait for markers, and stops writing those.
+// Close fails the requests that wait for markers, and stops writing markers.
 func (c *Coordinator) Close() {
 	for e := range c.active {
 		if e.cancel != nil {
@@ -184,14 +190,14 @@ func (c *Coordinator) apply(change *Change) *entry {
 	return e
 }
 
-// emit makes a change, and has it replicated.
+// emit applies a change in memory and queues it for replication.
 func (c *Coordinator) emit(change *Change) *entry {
 	change.Updated = c.now.Unix
 	c.log.Emit(change)
 	return c.apply(change)
 }
 
-// reply gives a result once all that it may rest on is applied.
+// reply delivers a result once all changes that it may depend on are applied.
 func (c *Coordinator) reply(done func(Result), r Result) {
 	c.log.Settle(func() { done(r) }, func() { done(Result{Code: kerr.NotCoordinator.Code}) })
 }
@@ -201,7 +207,8 @@ func (c *Coordinator) awaitMarkers(e *entry, done func(Result), again func()) {
 	e.waiting = append(e.waiting, waiter{c.now.Monotonic + markerWait, again, func(code int16) { done(Result{Code: code}) }})
 }
 
-// makeRoom forgets the longest idle ids until another fits, and reports whether it does. Open transactions stay.
+// makeRoom evicts the least recently used IDs until the given number of IDs and bytes fits, and reports whether it does.
+// Unfinished transactions and keep are never evicted.
 func (c *Coordinator) makeRoom(ids, bytes int, keep *entry) bool {
 	full := func() bool { return len(c.ids)+ids > idsMax || c.bytes+bytes > bytesMax }
 	for at := c.byUse.Front(); at != nil && full(); {

@@ -10,10 +10,10 @@ type End struct {
 	Producer Producer
 	Commit   bool
 	Raises   bool  // the epoch is bumped (KIP-890)
-	SpareID  int64 // a producer id that nobody has; needed from EpochMax on
+	SpareID  int64 // A producer ID that is not in use; needed once the epoch reaches EpochMax.
 }
 
-// End decides an open transaction, or recognises the repetition of a decision.
+// End commits or aborts an open transaction, or recognises a retry of such a request.
 func (c *Coordinator) End(now Now, q End, done func(Result)) {
 	c.now = now
 	e := c.ids[q.ID]
@@ -37,12 +37,14 @@ func (c *Coordinator) End(now Now, q End, done func(Result)) {
 			next.Producer = bump(e.Producer, q.SpareID)
 			r = Result{Producer: c.emit(&Change{Record: next}).Producer, Logged: true}
 		}
-	case own && q.Raises && !q.Commit: // the client cannot know whether a lost request has opened a transaction
+	case own && q.Raises && !q.Commit: // The client cannot know whether a lost request has opened a transaction.
 		next.Producer, next.Previous, next.Phase, next.Forced = bump(e.Producer, q.SpareID), e.Producer, CompleteAbort, false
 		r = Result{Producer: c.emit(&Change{Record: next}).Producer, Logged: true}
 	case own, repeats && !e.Forced:
 		r.Code = kerr.InvalidTxnState.Code
-	default: // also a commit that lost the race with a timeout: clients recover from this code, and not from the other
+	// This includes a commit that lost the race with a timeout. Clients recover from PRODUCER_FENCED, but not from
+	// INVALID_TXN_STATE.
+	default:
 		r.Code = kerr.ProducerFenced.Code
 	}
 	c.reply(done, r)
@@ -74,7 +76,7 @@ func (c *Coordinator) decideAndReply(e *entry, q End, done func(Result)) {
 	}, func() { done(Result{Code: kerr.NotCoordinator.Code}) })
 }
 
-// force aborts an ongoing transaction and fences its producer. Only heir may go on, by an Init or an abort.
+// force aborts an ongoing transaction and fences its producer. Only heir may continue, with an Init or an abort.
 func (c *Coordinator) force(e *entry, heir Producer, reason string) {
 	c.o.Forced(e.ID, reason)
 	next := e.Record
@@ -97,7 +99,7 @@ func (c *Coordinator) writeMarkers(e *entry) {
 	m := Markers{Producer: e.Marker, Commit: e.Phase == PrepareCommit, Raises: e.Raises, Partitions: e.Whole().Partitions}
 	e.cancel = c.o.WriteMarkers(m, func(now Now) {
 		c.now = now
-		if e.cancel != nil { // or the coordinator is closed
+		if e.cancel != nil { // A nil cancel means that the coordinator was closed.
 			c.complete(e, m.Commit)
 		}
 	})

@@ -9,7 +9,7 @@ import (
 	"millrace/engine/model"
 )
 
-// Enrolment makes partitions and groups part of a producer's transaction, and opens it if need be.
+// Enrolment is a request to add partitions and groups to a producer's transaction, opening it if necessary.
 type Enrolment struct {
 	ID         string
 	Producer   Producer
@@ -19,8 +19,8 @@ type Enrolment struct {
 	VerifyOnly bool
 }
 
-// Enrol answers when the enrolment is applied. accepted, if not nil, is called as soon as it is certain, and what it emits is
-// applied before the answer and before any decision.
+// Enrol answers once the enrolment is applied. accepted, if not nil, is called as soon as the enrolment is accepted. Changes
+// that it emits are applied before the answer, and before any commit or abort.
 func (c *Coordinator) Enrol(now Now, q Enrolment, accepted func(), done func(Result)) {
 	c.now = now
 	e := c.ids[q.ID]
@@ -66,7 +66,7 @@ func (c *Coordinator) open(e *entry, change *Change) {
 	c.emit(change)
 }
 
-// identify returns the code for a producer id that is not, and was not just, that of the transactional id. e may be nil.
+// identify returns an error code unless p has the current or previous producer ID of the transactional ID. e may be nil.
 func (e *entry) identify(p Producer) int16 {
 	if e == nil || p.ID != e.Producer.ID && (p.ID != e.Previous.ID || p.ID < 0) {
 		return kerr.InvalidProducerIDMapping.Code
@@ -74,7 +74,7 @@ func (e *entry) identify(p Producer) int16 {
 	return 0
 }
 
-// absent returns, each once, the keys that are not in a set; the set counts only if valid.
+// absent returns the distinct keys that are not in set. If valid is false, the set is treated as empty.
 func absent[K comparable](keys []K, set map[K]struct{}, valid bool) []K {
 	seen := map[K]bool{}
 	return slices.DeleteFunc(slices.Clone(keys), func(key K) bool {

@@ -7,18 +7,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// EpochMax is the last epoch that a producer gets. The one above is left for the marker that fences it.
+// EpochMax is the highest epoch that a producer gets. The one above is reserved for the marker that fences it.
 const EpochMax = math.MaxInt16 - 1
 
 // Init is a request for a producer id and a new epoch.
 type Init struct {
 	ID       string
-	Producer Producer // that the client has; ID -1: none, and it fences whoever has the transactional id
+	Producer Producer // The client's current producer; with ID -1, the request fences the current holder.
 	Timeout  int32    // milliseconds
-	SpareID  int64    // a producer id that nobody has
+	SpareID  int64    // A producer ID that is not in use.
 }
 
-// Init aborts an open transaction, waits for its markers, and bumps the epoch. A repetition bumps nothing.
+// Init aborts an open transaction, waits for its markers, and bumps the epoch. A retry does not bump it again.
 func (c *Coordinator) Init(now Now, q Init, done func(Result)) {
 	c.now = now
 	e, named := c.ids[q.ID], q.Producer != nobody
@@ -37,7 +37,7 @@ func (c *Coordinator) Init(now Now, q Init, done func(Result)) {
 		return
 	case e.Phase == Ongoing:
 		c.ends.Fenced++
-		c.force(e, q.Producer, "a new producer or an operator has taken this transactional id over")
+		c.force(e, q.Producer, "a new producer or an operator took over this transactional id")
 		fallthrough
 	case e.Phase.Decided():
 		c.awaitMarkers(e, done, func() { c.Init(c.now, q, done) })
@@ -48,7 +48,7 @@ func (c *Coordinator) Init(now Now, q Init, done func(Result)) {
 		next.Producer, next.Previous = bump(e.Producer, q.SpareID), q.Producer
 	}
 	if e != nil {
-		next.Marker, next.Committed, next.Raises = e.Marker, e.Committed, e.Raises // for Judge
+		next.Marker, next.Committed, next.Raises = e.Marker, e.Committed, e.Raises // Judge needs the last decision.
 	}
 	c.emit(&Change{Record: next})
 	c.reply(done, Result{Producer: next.Producer, Logged: true})

@@ -8,10 +8,10 @@ type Suspect struct {
 	Partition model.ShardID
 }
 
-// Judge returns for each suspect the marker that ends it, without partitions, or nil if the coordinator will see to it. A transaction
-// hangs when a log has lost its marker or the cluster state its enrolment. It gets the producer's last decision if that was about it,
-// and otherwise an abort that fences its epoch, so that no later part of it can commit alone. done is called once all that the
-// verdicts rest on is applied.
+// Judge returns for each suspect the marker that ends it, without Partitions, or nil if the coordinator will end it normally. A
+// transaction hangs when a log has lost its marker or the cluster state has lost its enrolment. If the producer's last decision
+// was about that transaction, it gets the same decision. Otherwise it gets an abort that fences its epoch, so that no later
+// part of it can commit alone. done is called once all changes that the verdicts depend on are applied.
 func (c *Coordinator) Judge(suspects []Suspect, done func([]*Markers, Result)) {
 	verdicts := make([]*Markers, len(suspects))
 	for i, s := range suspects {
@@ -20,7 +20,7 @@ func (c *Coordinator) Judge(suspects []Suspect, done func([]*Markers, Result)) {
 	c.reply(func(r Result) { done(verdicts, r) }, Result{})
 }
 
-// judge is for an entry that may be nil.
+// judge returns the verdict for one suspect. e may be nil.
 func (e *entry) judge(s Suspect) *Markers {
 	fence := &Markers{Producer: Producer{s.Producer.ID, s.Producer.Epoch + 1}, Raises: true}
 	if e == nil {

@@ -9,24 +9,24 @@ import (
 
 // Ends counts transactions by how they were decided.
 type Ends struct {
-	Commit, Abort int64 // by their producers
+	Commit, Abort int64 // Requested by their producers.
 	Timeout       int64
-	Fenced        int64 // by a new producer of the transactional id
+	Fenced        int64 // Aborted because a new producer took over the transactional ID.
 }
 
-// Metrics are the figures of a coordinator. Ends count from its start.
+// Metrics holds the gauges of a coordinator. Ends counts from its start.
 type Metrics struct {
 	IDs, IDsMax int
 	Open        int
 	OldestOpen  time.Duration
-	// MarkersOwed are the partitions of the transactions that are decided and not complete, and OldestOwed is the longest
-	// time since such a decision.
+	// MarkersOwed counts the partitions of transactions that are decided but not complete. OldestOwed is the age of the oldest
+	// such decision.
 	MarkersOwed int
 	OldestOwed  time.Duration
 	Ends        Ends
 }
 
-// Metrics costs with the number of unfinished transactions.
+// Metrics returns the current metrics. Its cost grows with the number of unfinished transactions.
 func (c *Coordinator) Metrics() Metrics {
 	m := Metrics{IDs: len(c.ids), IDsMax: idsMax, Ends: c.ends}
 	for e := range c.active {
@@ -52,13 +52,13 @@ type Unfinished struct {
 	Age time.Duration
 }
 
-// Includes reports whether its end also ends what its producer has open in a partition at an epoch.
+// Includes reports whether ending u also ends the transaction that its producer has open in the partition at the given epoch.
 func (u *Unfinished) Includes(partition model.ShardID, epoch int16) bool {
 	_, listed := slices.BinarySearchFunc(u.Partitions, partition, compareShards)
 	return !Coverage{Phase: u.Phase, Listed: listed, SameEpoch: u.Producer.Epoch == epoch}.Hangs()
 }
 
-// Unfinished lists them in no order.
+// Unfinished lists the unfinished transactions in no order.
 func (c *Coordinator) Unfinished() (list []Unfinished) {
 	for e := range c.active {
 		if e.Phase == Ongoing || e.Phase.Decided() {

@@ -9,7 +9,7 @@ import (
 	"millrace/engine/model"
 )
 
-// Phase is where a transactional id's latest transaction stands. The numbers are stored.
+// Phase is the state of a transactional ID's latest transaction. Its values are stored and must not change.
 type Phase uint8
 
 // The phases, by Kafka's names.
@@ -28,7 +28,7 @@ func (p Phase) String() string {
 	return [...]string{"Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort"}[p]
 }
 
-// Decided reports whether the markers are still to be written.
+// Decided reports whether the outcome is decided but the markers are still being written.
 func (p Phase) Decided() bool { return p == PrepareCommit || p == PrepareAbort }
 
 // Producer is a producer id at an epoch.
@@ -44,7 +44,7 @@ var nobody = Producer{-1, -1}
 type Record struct {
 	ID       string
 	Producer Producer
-	// Previous is what the client had before the last bump, if it may not know of that; otherwise its ID is -1.
+	// Previous is the producer before the last epoch bump, if the client may have missed that bump. Otherwise its ID is -1.
 	Previous Producer
 	Timeout  int32 // milliseconds
 	Phase    Phase
@@ -63,7 +63,7 @@ type State struct {
 	groups     map[string]struct{}
 }
 
-// Change replaces a transactional id's record and adds participants. Those of an earlier transaction go.
+// Change replaces a transactional ID's record and adds participants. The participants of an earlier transaction are removed.
 type Change struct {
 	Record
 	Partitions []model.ShardID
@@ -71,7 +71,7 @@ type Change struct {
 	Delete     bool // only the ID is set
 }
 
-// Apply makes a change that is no deletion.
+// Apply applies a change, which must not be a deletion.
 func (s *State) Apply(c *Change) {
 	if c.Phase != Ongoing && !c.Phase.Decided() || s.Phase != Ongoing {
 		s.partitions, s.groups = nil, nil
@@ -90,7 +90,7 @@ func withKeys[K comparable](set map[K]struct{}, keys []K) map[K]struct{} {
 	return set
 }
 
-// Whole returns the change that makes this state of none.
+// Whole returns the change that rebuilds this state from an empty one.
 func (s *State) Whole() Change {
 	return Change{Record: s.Record, Partitions: slices.SortedFunc(maps.Keys(s.partitions), compareShards), Groups: s.Groups()}
 }

@@ -11,7 +11,7 @@ func AppendInt32(b []byte, v int32) []byte { return binary.BigEndian.AppendUint3
 // AppendInt64 writes an INT64.
 func AppendInt64(b []byte, v int64) []byte { return binary.BigEndian.AppendUint64(b, uint64(v)) }
 
-// AppendArrayLength announces n elements.
+// AppendArrayLength writes the length prefix of an array of n elements.
 func AppendArrayLength(b []byte, n int, flexible bool) []byte {
 	if flexible {
 		return binary.AppendUvarint(b, uint64(n)+1)

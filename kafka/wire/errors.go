@@ -1,6 +1,6 @@
 package wire
 
-// Fault says why a request is malformed. Each costs the sender its connection.
+// Fault says why a request is malformed. Every fault closes the connection.
 type Fault uint8
 
 // The faults.
@@ -18,8 +18,8 @@ func (f Fault) Error() string {
 		ErrTruncated: "request ends before its fields do",
 		ErrLength:    "a length in the request reaches beyond its end",
 		ErrNull:      "a field that must have a value is null",
-		ErrElements:  "an array in the request announces too many elements",
-		ErrTags:      "the request announces too many tagged fields",
+		ErrElements:  "an array in the request declares too many elements",
+		ErrTags:      "the request declares too many tagged fields",
 		ErrTagSize:   "a tagged field in the request is longer than its value",
 	}[f]
 }

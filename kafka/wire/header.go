@@ -30,5 +30,5 @@ func BeginReply(b []byte, correlation int32, flexible bool) []byte {
 	return AppendNoTags(b, flexible)
 }
 
-// EndReply fills the length prefix of a reply that stands at the beginning of b.
+// EndReply fills in the length prefix of the response that starts at b[0].
 func EndReply(b []byte) { binary.BigEndian.PutUint32(b, uint32(len(b)-4)) }

@@ -13,8 +13,8 @@ const (
 	requestTagsMax = 10 * structTagsMax
 )
 
-// Reader walks a frame in place; the slices it returns point into the frame. After the first fault it yields zero values,
-// so one check at the end is enough. A copy of a Reader is a bookmark.
+// Reader parses a frame in place; the slices that it returns point into the frame. After the first fault it returns zero
+// values, so one check at the end is enough. A Reader can be copied to save its position.
 type Reader struct {
 	b        []byte
 	tagsLeft int
@@ -33,7 +33,7 @@ func (r *Reader) LiftTagLimit() { r.tagsLeft = math.MaxInt }
 // Rest returns the unread bytes.
 func (r *Reader) Rest() []byte { return r.b }
 
-// Bad tells whether there was a fault.
+// Bad reports whether there was a fault.
 func (r *Reader) Bad() bool { return r.fault != 0 }
 
 // Err returns the first Fault, or nil.
@@ -44,7 +44,7 @@ func (r *Reader) Err() error {
 	return nil
 }
 
-// Fail stops the reader.
+// Fail records a fault, unless there was one already, and stops the reader.
 func (r *Reader) Fail(f Fault) {
 	if r.fault == 0 {
 		r.fault = f

@@ -69,7 +69,7 @@ func (e *emitter) request(r kmsg.Request) string {
 	return fmt.Sprintf("request(%s, %s.answers(1, %s{}))", cmp.Or(m[2], "never"), e.object(d, t, reply), reply)
 }
 
-// object describes the struct t, which reply answers.
+// object describes the struct t. reply is the corresponding struct of the response.
 func (e *emitter) object(d *definition, t, reply reflect.Type) string {
 	d = cmp.Or(e.definitions[t.Name()], d) // a struct is defined either by name or inline
 	fields := reflect.VisibleFields(t)

@@ -30,8 +30,8 @@ var configReplies = map[string]any{
 
 const configsShown = 40
 
-// replyTo returns the struct that answers each element of a field of request, or nil. response answers request and may
-// be nil too.
+// replyTo returns the response struct that corresponds to each element of a field of request, or nil. response is the struct
+// that corresponds to request itself, and may be nil.
 func replyTo(request, response reflect.Type, field string) reflect.Type {
 	if reply, ok := otherReplies[request.Name()+"."+field]; ok {
 		return reflect.TypeOf(reply)
